@@ -15,30 +15,33 @@ use wmall_chain_runtime::assets::MAX_OUTPUTS;
 use wmall_devnet::Devnet;
 use wmall_ledger::{AccountId, CertifiedCheckpoint, decode};
 
-use crate::ledger::{ACCOUNTS, chain_of, connect, highest_memory, load_from, signed, validators};
-use crate::recovery::{status, wait_until_archived, wipe_and_recover};
+use crate::ledger::{
+    ACCOUNTS, chain_id_of, connect, encode_signed_transaction, highest_memory,
+    run_workload_from_keys, validator_pids_and_addresses,
+};
+use crate::recovery::{validator_status, wait_until_archived, wipe_and_recover};
 use crate::report::Report;
-use crate::transfers::{funded_accounts, payment};
-use crate::{RUNS, env_or, median, memory, mib};
+use crate::transfers::{funded_accounts, transfer_body};
+use crate::{RUNS_PER_MEASUREMENT, bytes_to_mib, env_or, median, memory};
 
 /// Number of transactions submitted in each step of creating the accounts. One step creates about a
 /// quarter of a million accounts.
 const TRANSACTIONS_PER_STEP: usize = 992;
-const TRANSFERS: usize = 4 * ACCOUNTS;
+const TRANSFERS_PER_RUN: usize = 4 * ACCOUNTS;
 
-fn account(number: u64) -> AccountId {
+fn account_id_for_number(number: u64) -> AccountId {
     AccountId(*blake3::hash(&number.to_le_bytes()).as_bytes())
 }
 
 /// Pays one unit to each of `outputs` accounts per transaction, and returns the transactions per second.
-async fn pay(
+async fn measure_payment_rate(
     devnet: &Devnet,
     payers: usize,
     count: usize,
     outputs: usize,
     payee: impl Fn() -> u64,
 ) -> Result<f64> {
-    let chain = chain_of(devnet)?;
+    let chain = chain_id_of(devnet)?;
     let keys = funded_accounts(
         devnet,
         payers,
@@ -47,25 +50,28 @@ async fn pay(
     .await?;
 
     let transfer = |key: &KeyFile, nonce| {
-        let outputs = (0..outputs).map(|_| (account(payee()), 1)).collect();
-        signed(&chain, key, nonce, payment(outputs))
+        let outputs = (0..outputs)
+            .map(|_| (account_id_for_number(payee()), 1))
+            .collect();
+        encode_signed_transaction(&chain, key, nonce, transfer_body(outputs))
     };
     Ok(
-        load_from(devnet, &chain, &keys, count, 256 + 40 * outputs, transfer)
+        run_workload_from_keys(devnet, &chain, &keys, count, 256 + 40 * outputs, transfer)
             .await?
             .rate,
     )
 }
 
 /// Creates the accounts in the order of their ids, which changes far fewer pages of the state than a random order.
-async fn create(devnet: &Devnet, numbers: Range<u64>) -> Result<()> {
+async fn create_accounts(devnet: &Devnet, numbers: Range<u64>) -> Result<()> {
     let mut numbers = Vec::from_iter(numbers);
-    numbers.sort_by_cached_key(|number| account(*number));
+    numbers.sort_by_cached_key(|number| account_id_for_number(*number));
 
     for step in numbers.chunks(TRANSACTIONS_PER_STEP * MAX_OUTPUTS) {
         let next = Cell::new(0);
         let payee = || step[next.replace(next.get() + 1) % step.len()];
-        let rate = pay(devnet, 32, TRANSACTIONS_PER_STEP, MAX_OUTPUTS, payee).await?;
+        let rate =
+            measure_payment_rate(devnet, 32, TRANSACTIONS_PER_STEP, MAX_OUTPUTS, payee).await?;
         eprintln!(
             "{} accounts, {:.0}/s",
             step.len(),
@@ -76,15 +82,15 @@ async fn create(devnet: &Devnet, numbers: Range<u64>) -> Result<()> {
 }
 
 /// Returns the rate of transfers to payees chosen at random from the first `created` accounts.
-async fn rate_among(devnet: &Devnet, created: u64) -> Result<f64> {
+async fn measure_random_transfer_rate(devnet: &Devnet, created: u64) -> Result<f64> {
     let mut rates = Vec::new();
-    for _ in 0..RUNS {
+    for _ in 0..RUNS_PER_MEASUREMENT {
         let any = || u64::from_le_bytes(wmall_runtime::random::bytes()) % created;
-        rates.push(pay(devnet, ACCOUNTS, TRANSFERS, 1, any).await?);
+        rates.push(measure_payment_rate(devnet, ACCOUNTS, TRANSFERS_PER_RUN, 1, any).await?);
     }
     eprintln!("transfers per second: {rates:.0?}");
 
-    let checkpoint = connect(validators(devnet)[0].1)
+    let checkpoint = connect(validator_pids_and_addresses(devnet)[0].1)
         .await?
         .checkpoint(None)
         .await?;
@@ -97,19 +103,19 @@ async fn rate_among(devnet: &Devnet, created: u64) -> Result<f64> {
 
 pub(crate) async fn run(devnet: &mut Devnet, binary: &Path, report: &mut Report) -> Result<()> {
     let accounts = env_or("WMALL_ACCOUNTS", 10_000_000);
-    create(devnet, 0..accounts / 10).await?;
-    let few = rate_among(devnet, accounts / 10).await?;
-    create(devnet, accounts / 10..accounts).await?;
-    let many = rate_among(devnet, accounts).await?;
+    create_accounts(devnet, 0..accounts / 10).await?;
+    let few = measure_random_transfer_rate(devnet, accounts / 10).await?;
+    create_accounts(devnet, accounts / 10..accounts).await?;
+    let many = measure_random_transfer_rate(devnet, accounts).await?;
 
-    report.share(
+    report.add_comparison_row(
         &format!("transfers among {accounts} accounts"),
         format!("{many:.0}/s"),
         format!("a tenth of them: {few:.0}/s"),
         many / few,
         0.6,
     );
-    report.plain(
+    report.add_row_without_target(
         "peak memory of a validator",
         &format!("{:.0} MiB", highest_memory(devnet)?),
         "",
@@ -117,36 +123,45 @@ pub(crate) async fn run(devnet: &mut Devnet, binary: &Path, report: &mut Report)
 
     let end = wait_until_archived(devnet).await?;
     // Check the invariants directly, because `chain audit` only warns if it cannot check them.
-    let broken = connect(validators(devnet)[0].1).await?.invariants().await?;
+    let broken = connect(validator_pids_and_addresses(devnet)[0].1)
+        .await?
+        .invariants()
+        .await?;
     ensure!(broken.is_none(), "an invariant is broken: {broken:?}");
 
     let config = devnet.layout().client().display().to_string();
     let started = Instant::now();
     let (peak, _) = memory::run_with_peak_memory(binary, &["--config", &config, "chain", "audit"])?;
-    report.at_most(
+    report.add_row_with_maximum(
         &format!(
             "memory of `chain audit`, which takes {:.0?}",
             started.elapsed()
         ),
-        mib(peak),
+        bytes_to_mib(peak),
         1024.0,
         "MiB",
     );
-    report.at_most(
+    report.add_row_with_maximum(
         "peak memory of a validator after the audit",
         highest_memory(devnet)?,
         1024.0,
         "MiB",
     );
 
-    rejoin(devnet, end, report).await
+    measure_validator_rejoin(devnet, end, report).await
 }
 
 /// Wipes a validator, and then stops another, so that the chain needs the wiped validator's votes.
-async fn rejoin(devnet: &mut Devnet, end: u64, report: &mut Report) -> Result<()> {
+async fn measure_validator_rejoin(
+    devnet: &mut Devnet,
+    end: u64,
+    report: &mut Report,
+) -> Result<()> {
     let seconds = wipe_and_recover(devnet, end).await?;
-    let peak = mib(memory::peak(validators(devnet)[1].0)?);
-    report.at_most(
+    let peak = bytes_to_mib(memory::peak_resident_bytes(
+        validator_pids_and_addresses(devnet)[1].0,
+    )?);
+    report.add_row_with_maximum(
         &format!("memory of a wiped validator, which catches up in {seconds:.0} s"),
         peak,
         1024.0,
@@ -154,7 +169,7 @@ async fn rejoin(devnet: &mut Devnet, end: u64, report: &mut Report) -> Result<()
     );
 
     let started = Instant::now();
-    while status(devnet, 1).await?.state != status(devnet, 0).await?.state {
+    while validator_status(devnet, 1).await?.state != validator_status(devnet, 0).await?.state {
         ensure!(
             started.elapsed() < Duration::from_secs(120),
             "the wiped validator does not vote"
@@ -164,7 +179,7 @@ async fn rejoin(devnet: &mut Devnet, end: u64, report: &mut Report) -> Result<()
 
     devnet.kill("validator-4")?;
     funded_accounts(devnet, 1, 1).await?;
-    report.plain(
+    report.add_row_without_target(
         "further time until a block with its vote",
         &format!("{:.0?}", started.elapsed()),
         "",

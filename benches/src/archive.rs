@@ -15,24 +15,25 @@ use wmall_devnet::{Devnet, UpOptions};
 use wmall_rbft::ChainId;
 
 use crate::ledger::{
-    ACCOUNTS, Load, RECORD_BYTES, chain_of, connect, genesis_directory, genesis_of, load,
-    validators,
+    ACCOUNTS, RECORD_BYTES, TransactionWorkload, chain_id_of, connect, genesis_directory,
+    genesis_of, run_record_workload, validator_pids_and_addresses,
 };
 use crate::recovery::{
-    CATCH_UP_TIMEOUT, prove_segments, segments, status, wait_until_archived, wipe_and_recover,
+    CATCH_UP_TIMEOUT, list_archived_segments, measure_segment_verification, validator_status,
+    wait_until_archived, wipe_and_recover,
 };
 use crate::report::{CallStats, Report};
-use crate::{RUNS, env_or, median};
+use crate::{RUNS_PER_MEASUREMENT, env_or, median};
 
 /// Number of reads in each latency measurement.
 const READS: u64 = 200;
 
 /// Measures reads by height of blocks that the validator has pruned, and gets of a one-chunk file for
 /// comparison.
-async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
+async fn measure_archived_block_reads(devnet: &Devnet, report: &mut Report) -> Result<()> {
     let started = Instant::now();
     let first = loop {
-        let first = status(devnet, 0).await?.first_block;
+        let first = validator_status(devnet, 0).await?.first_block;
         if first > 1 {
             break first;
         }
@@ -43,7 +44,7 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
 
-    let client = connect(validators(devnet)[0].1).await?;
+    let client = connect(validator_pids_and_addresses(devnet)[0].1).await?;
     let mut took = Vec::new();
     let begun = Instant::now();
     for n in 0..READS {
@@ -51,7 +52,7 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
         client.block(Some(1 + n * 7919 % (first - 1))).await?;
         took.push(started.elapsed());
     }
-    let blocks = CallStats::of(took, begun.elapsed());
+    let blocks = CallStats::from_latencies(took, begun.elapsed());
 
     let store = devnet.connect().await?;
     let file = store
@@ -67,15 +68,15 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
         while download.next().await?.is_some() {}
         took.push(started.elapsed());
     }
-    let gets = CallStats::of(took, begun.elapsed());
+    let gets = CallStats::from_latencies(took, begun.elapsed());
     store.close().await;
 
-    report.rate(
+    report.add_rate_row(
         "sequential reads of archived blocks by height",
         &blocks,
         0.0,
     );
-    report.rate("sequential gets of a 64 KiB file", &gets, 0.0);
+    report.add_rate_row("sequential gets of a 64 KiB file", &gets, 0.0);
     Ok(())
 }
 
@@ -86,7 +87,7 @@ async fn execute_segments(devnet: &Devnet, chain: &ChainId, report: &mut Report)
     let sections = wmall_chain_api::GenesisFiles::new(&genesis_directory(devnet)?).sections()?;
 
     let mut blocks = Vec::new();
-    for name in segments(&store, chain).await? {
+    for name in list_archived_segments(&store, chain).await? {
         let mut bytes = Vec::new();
         store
             .get(&Source::File(name.file), None)
@@ -109,7 +110,7 @@ async fn execute_segments(devnet: &Devnet, chain: &ChainId, report: &mut Report)
     let checked = rate(true)?;
 
     let beside = format!("with signature verification: {checked:.0}/s");
-    report.plain(
+    report.add_row_without_target(
         "execution of archived records, one core",
         &format!("{alone:.0}/s"),
         &beside,
@@ -122,10 +123,10 @@ async fn new_chain_rate(
     directory: &Path,
     binary: &Path,
     is_archived: bool,
-    work: Load,
+    work: TransactionWorkload,
 ) -> Result<f64> {
     let mut options = UpOptions {
-        ip: crate::machine::address(),
+        ip: crate::machine::benchmark_ip_address(),
         validators: 4,
         detach: false,
         ..UpOptions::default()
@@ -137,7 +138,7 @@ async fn new_chain_rate(
     }
 
     let devnet = Devnet::up(directory, binary, &options).await?;
-    let outcome = load(&devnet, &chain_of(&devnet)?, work).await;
+    let outcome = run_record_workload(&devnet, &chain_id_of(&devnet)?, work).await;
     devnet.down()?;
     Ok(outcome?.rate)
 }
@@ -151,9 +152,9 @@ pub(crate) async fn run(
     binary: &Path,
     report: &mut Report,
 ) -> Result<()> {
-    let chain = chain_of(devnet)?;
+    let chain = chain_id_of(devnet)?;
     let transactions = env_or("WMALL_TRANSACTIONS", 60_000) as usize;
-    let work = Load {
+    let work = TransactionWorkload {
         accounts: ACCOUNTS,
         count: transactions,
         bytes: RECORD_BYTES,
@@ -162,7 +163,7 @@ pub(crate) async fn run(
     let stop = Arc::new(AtomicBool::new(false));
     let max_lag = Arc::new(AtomicU64::new(0));
     let watching = tokio::spawn({
-        let address = validators(devnet)[0].1;
+        let address = validator_pids_and_addresses(devnet)[0].1;
         let stop = stop.clone();
         let behind = max_lag.clone();
         async move {
@@ -182,7 +183,7 @@ pub(crate) async fn run(
 
     let begun = Instant::now();
     while begun.elapsed().as_secs() < env_or("WMALL_SECONDS", 1) {
-        load(devnet, &chain, work).await?;
+        run_record_workload(devnet, &chain, work).await?;
     }
     let what = format!(
         "maximum archive lag in blocks, over {} s",
@@ -197,15 +198,15 @@ pub(crate) async fn run(
         "caught up {:.1} s after the load ended",
         started.elapsed().as_secs_f64()
     );
-    report.plain(&what, &max_lag.load(Ordering::Relaxed).to_string(), &rest);
+    report.add_row_without_target(&what, &max_lag.load(Ordering::Relaxed).to_string(), &rest);
 
-    read_archived(devnet, report).await?;
-    prove_segments(devnet, directory, report).await?;
+    measure_archived_block_reads(devnet, report).await?;
+    measure_segment_verification(devnet, directory, report).await?;
     execute_segments(devnet, &chain, report).await?;
 
     let seconds = wipe_and_recover(devnet, end).await?;
     let beside = format!("archive holds {end} blocks and their latest snapshot");
-    report.plain(
+    report.add_row_without_target(
         "recovery time of a wiped validator",
         &format!("{seconds:.1} s"),
         &beside,
@@ -214,7 +215,7 @@ pub(crate) async fn run(
     devnet.stop_all();
     let mut archived = Vec::new();
     let mut alone = Vec::new();
-    for _ in 0..RUNS {
+    for _ in 0..RUNS_PER_MEASUREMENT {
         archived.push(new_chain_rate(&directory.join("with"), binary, true, work).await?);
         alone.push(new_chain_rate(&directory.join("without"), binary, false, work).await?);
     }
@@ -223,7 +224,7 @@ pub(crate) async fn run(
     let alone = median(alone);
     let figure = format!("{archived:.0}/s");
     let reference = format!("without an archive: {alone:.0}/s");
-    report.share(
+    report.add_comparison_row(
         "signed records of 512 B, archived",
         figure,
         reference,

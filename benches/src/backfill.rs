@@ -16,7 +16,7 @@ use crate::report::CallStats;
 
 /// Number of 1 GiB files to store. The benchmark stores another third of a GiB, so with three
 /// replicas the cluster holds 10 GiB, or 2 GiB on each of its five data nodes.
-const FILES: u64 = 3;
+const LARGE_FILE_COUNT: u64 = 3;
 const LARGE_FILE_BYTES: u64 = 1 << 30;
 /// Duration of each measurement of gets.
 pub(crate) const MEASURE_TIME: Duration = Duration::from_secs(15);
@@ -96,7 +96,7 @@ pub(crate) async fn put_small(store: &Client) -> Result<Vec<FileId>> {
 }
 
 /// Connects one client per reader, as separate users would.
-pub(crate) async fn readers(devnet: &Devnet) -> Result<Vec<Client>> {
+pub(crate) async fn connect_readers(devnet: &Devnet) -> Result<Vec<Client>> {
     let mut readers = Vec::new();
     for _ in 0..READERS {
         readers.push(devnet.connect().await?);
@@ -162,7 +162,7 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<BackfillResults> {
         ack: Ack::All,
         ..PutOptions::default()
     };
-    for seed in 0..FILES {
+    for seed in 0..LARGE_FILE_COUNT {
         store
             .put(
                 &mut GeneratedReader::new(seed + 500, LARGE_FILE_BYTES),
@@ -197,9 +197,9 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<BackfillResults> {
 
     // Measure read latency before a second node is killed, and during its backfill.
     let stop = Arc::new(AtomicBool::new(false));
-    let before = measure_gets(readers(devnet).await?, &files, MEASURE_TIME, &stop).await?;
+    let before = measure_gets(connect_readers(devnet).await?, &files, MEASURE_TIME, &stop).await?;
 
-    let new_readers = readers(devnet).await?;
+    let new_readers = connect_readers(devnet).await?;
     devnet.kill("data-2")?;
     wait_for_status(&store, "the second backfill to start", |s| {
         s.repair.moving > 0

@@ -12,22 +12,24 @@ use wmall_devnet::{Devnet, UpOptions};
 use wmall_ledger::{AccountId, AssetId, Body, NEWEST_PROTOCOL, Transaction};
 use wmall_runtime::clock::now_ms;
 
-use crate::ledger::{connect, signed, submit, validators};
+use crate::ledger::{
+    connect, encode_signed_transaction, submit_with_retries, validator_pids_and_addresses,
+};
 use crate::median;
 use crate::report::Report;
-use crate::search::{listing, terms};
+use crate::search::{generate_product_listing, sample_shop_terms};
 
-const ACCOUNTS: usize = 1600;
+const ACCOUNT_COUNT: usize = 1600;
 const CONNECTIONS: usize = 16;
 /// Number of transactions that each account sends during one measurement of the transfer rate.
-const ROUNDS: usize = 15;
-const ORDERS: usize = 100_000;
+const TRANSACTIONS_PER_ACCOUNT: usize = 15;
+const ORDER_COUNT: usize = 100_000;
 /// Seconds after which an unaccepted order expires. Must be longer than it takes to place all
 /// orders.
-const ACCEPT_S: u64 = 120;
-pub(crate) const POINT: AssetId = AssetId(1);
+const ORDER_ACCEPT_TIMEOUT_SECONDS: u64 = 120;
+pub(crate) const POINT_ASSET_ID: AssetId = AssetId(1);
 
-/// A devnet with four validators, one merchant and `ACCOUNTS` funded accounts.
+/// A devnet with four validators, one merchant and `ACCOUNT_COUNT` funded accounts.
 pub(crate) struct FundedDevnet {
     pub(crate) devnet: Devnet,
     pub(crate) chain: ChainClient,
@@ -39,7 +41,7 @@ pub(crate) struct FundedDevnet {
 impl FundedDevnet {
     pub(crate) async fn up(directory: &Path, binary: &Path, protocol: u16) -> Result<Self> {
         let mut options = UpOptions {
-            ip: crate::machine::address(),
+            ip: crate::machine::benchmark_ip_address(),
             validators: 4,
             metadata: 1,
             data: 3,
@@ -52,7 +54,7 @@ impl FundedDevnet {
 
         let devnet = Devnet::up(directory, binary, &options).await?;
         let chain = Self::client(&devnet)?;
-        let keys = (0..ACCOUNTS)
+        let keys = (0..ACCOUNT_COUNT)
             .map(|_| KeyFile::generate())
             .collect::<Result<Vec<_>, _>>()?;
         let net = Self {
@@ -65,7 +67,7 @@ impl FundedDevnet {
         for payees in net.keys.chunks(assets::MAX_OUTPUTS) {
             net.run_as_merchant(
                 assets::Act::Transfer {
-                    asset: POINT,
+                    asset: POINT_ASSET_ID,
                     outputs: payees.iter().map(|key| (key.account(), 20_000)).collect(),
                 }
                 .body(),
@@ -126,7 +128,7 @@ impl FundedDevnet {
 
     /// Sends `rounds` transactions from each account, and returns the transactions per second.
     /// `make` builds each transaction's body from a payee and the nonce.
-    pub(crate) async fn send(
+    pub(crate) async fn send_from_each_account(
         &mut self,
         rounds: usize,
         make: impl Fn(AccountId, u64) -> Body,
@@ -140,23 +142,32 @@ impl FundedDevnet {
                 own.iter()
                     .zip(own.iter().cycle().skip(1))
                     .map(|(key, payee)| {
-                        Bytes(signed(&id, key, nonce, make(payee.account(), nonce)))
+                        Bytes(encode_signed_transaction(
+                            &id,
+                            key,
+                            nonce,
+                            make(payee.account(), nonce),
+                        ))
                     }),
             )
         };
         let all = Vec::from_iter(
             self.keys
-                .chunks(ACCOUNTS / CONNECTIONS)
+                .chunks(ACCOUNT_COUNT / CONNECTIONS)
                 .map(|own| Vec::from_iter(nonces.clone().map(|nonce| call(own, nonce)))),
         );
 
         let started = Instant::now();
         let mut writers = JoinSet::new();
-        for ((_, address), calls) in validators(&self.devnet).into_iter().cycle().zip(all) {
+        for ((_, address), calls) in validator_pids_and_addresses(&self.devnet)
+            .into_iter()
+            .cycle()
+            .zip(all)
+        {
             writers.spawn(async move {
                 let client = connect(address).await?;
                 let last = calls.last().cloned().unwrap_or_default();
-                submit(&client, calls).await?;
+                submit_with_retries(&client, calls).await?;
 
                 for sent in last.iter().rev().step_by(20) {
                     let code = client
@@ -174,14 +185,14 @@ impl FundedDevnet {
             .await
             .into_iter()
             .collect::<Result<()>>()?;
-        Ok((rounds * ACCOUNTS) as f64 / started.elapsed().as_secs_f64())
+        Ok((rounds * ACCOUNT_COUNT) as f64 / started.elapsed().as_secs_f64())
     }
 
     /// Returns the rate of plain transfers.
     pub(crate) async fn transfer_rate(&mut self) -> Result<f64> {
-        self.send(ROUNDS, |to, _| {
+        self.send_from_each_account(TRANSACTIONS_PER_ACCOUNT, |to, _| {
             assets::Act::Transfer {
-                asset: POINT,
+                asset: POINT_ASSET_ID,
                 outputs: vec![(to, 1)],
             }
             .body()
@@ -196,9 +207,9 @@ impl FundedDevnet {
             memo: String::new(),
             reference: nonce.to_string(),
         };
-        self.send(ROUNDS, |to, nonce| {
+        self.send_from_each_account(TRANSACTIONS_PER_ACCOUNT, |to, nonce| {
             payments::Act::Transfer {
-                asset: POINT,
+                asset: POINT_ASSET_ID,
                 to,
                 units: 1,
                 note: note(nonce),
@@ -210,12 +221,12 @@ impl FundedDevnet {
 
     /// Schedules `rounds` transfers per account for the same time, and returns the seconds from
     /// then until all are paid.
-    async fn due_seconds(&mut self, rounds: usize) -> Result<f64> {
+    async fn time_scheduled_transfers(&mut self, rounds: usize) -> Result<f64> {
         let to = KeyFile::generate()?.account();
         let at_ms = now_ms() + 3000 + 900 * rounds as u64;
-        self.send(rounds, |_, _| {
+        self.send_from_each_account(rounds, |_, _| {
             assets::Act::Schedule {
-                asset: POINT,
+                asset: POINT_ASSET_ID,
                 to,
                 units: 1,
                 at_ms,
@@ -230,7 +241,7 @@ impl FundedDevnet {
             .await?
             .holdings
             .first()
-            .is_none_or(|held| held.balance < (rounds * ACCOUNTS) as u64)
+            .is_none_or(|held| held.balance < (rounds * ACCOUNT_COUNT) as u64)
         {
             ensure!(
                 now_ms() < at_ms + 600_000,
@@ -245,13 +256,14 @@ impl FundedDevnet {
     /// Places orders, and halts the chain until all of them have expired.
     async fn expire_orders(&mut self) -> Result<()> {
         let merchant = self.key("merchant-1")?.account();
-        self.set_parameter("mall.accept_s", ACCEPT_S).await?;
-        self.run_as_merchant(mall::Act::Open(terms()).body())
+        self.set_parameter("mall.accept_s", ORDER_ACCEPT_TIMEOUT_SECONDS)
+            .await?;
+        self.run_as_merchant(mall::Act::Open(sample_shop_terms()).body())
             .await?;
         self.run_as_merchant(
             mall::Act::List {
                 merchant,
-                products: vec![listing(0)],
+                products: vec![generate_product_listing(0)],
             }
             .body(),
         )
@@ -273,11 +285,11 @@ impl FundedDevnet {
         let place = mall::Act::Place(purchase.into()).body();
 
         let started = Instant::now();
-        for _ in 0..ORDERS.div_ceil(9 * ACCOUNTS) {
-            self.send(9, |_, _| place.clone()).await?;
+        for _ in 0..ORDER_COUNT.div_ceil(9 * ACCOUNT_COUNT) {
+            self.send_from_each_account(9, |_, _| place.clone()).await?;
         }
         ensure!(
-            started.elapsed().as_secs() < ACCEPT_S,
+            started.elapsed().as_secs() < ORDER_ACCEPT_TIMEOUT_SECONDS,
             "orders expired while others were placed"
         );
 
@@ -285,20 +297,20 @@ impl FundedDevnet {
             std::process::Command::new("kill")
                 .arg(name)
                 .args(
-                    validators(&self.devnet)
+                    validator_pids_and_addresses(&self.devnet)
                         .iter()
                         .map(|(pid, _)| pid.to_string()),
                 )
                 .status()
         };
         signal("-STOP")?;
-        tokio::time::sleep(Duration::from_secs(ACCEPT_S)).await;
+        tokio::time::sleep(Duration::from_secs(ORDER_ACCEPT_TIMEOUT_SECONDS)).await;
         signal("-CONT")?;
 
         // Send one unmeasured round, so that the validators reconnect before the next measurement.
-        self.send(1, |to, _| {
+        self.send_from_each_account(1, |to, _| {
             assets::Act::Transfer {
-                asset: POINT,
+                asset: POINT_ASSET_ID,
                 outputs: vec![(to, 1)],
             }
             .body()
@@ -317,7 +329,7 @@ pub(crate) fn compare_rates(
     reference: f64,
     wanted: f64,
 ) {
-    report.share(
+    report.add_comparison_row(
         what,
         format!("{rate:.0}/s"),
         format!("{against}: {reference:.0}/s"),
@@ -326,7 +338,11 @@ pub(crate) fn compare_rates(
     );
 }
 
-pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
+pub(crate) async fn benchmark_allowances(
+    directory: &Path,
+    binary: &Path,
+    report: &mut Report,
+) -> Result<()> {
     let mut old = FundedDevnet::up(&directory.join("old"), binary, NEWEST_PROTOCOL - 1).await?;
     let mut open = FundedDevnet::up(&directory.join("open"), binary, NEWEST_PROTOCOL).await?;
     let mut restricted =
@@ -363,7 +379,7 @@ pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Rep
     );
 
     let mut runs = Vec::new();
-    for _ in 0..crate::RUNS {
+    for _ in 0..crate::RUNS_PER_MEASUREMENT {
         runs.push([open.payment_rate().await?, restricted.payment_rate().await?]);
     }
     let [plain, sponsored] = [0, 1].map(|at| median(runs.iter().map(|run| run[at]).collect()));
@@ -381,20 +397,24 @@ pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Rep
         .try_for_each(|net| net.devnet.down())?)
 }
 
-pub(crate) async fn due(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
+pub(crate) async fn benchmark_scheduled_actions(
+    directory: &Path,
+    binary: &Path,
+    report: &mut Report,
+) -> Result<()> {
     let mut net = FundedDevnet::up(directory, binary, NEWEST_PROTOCOL).await?;
     let few = median(vec![
-        net.due_seconds(3).await?,
-        net.due_seconds(3).await?,
-        net.due_seconds(3).await?,
+        net.time_scheduled_transfers(3).await?,
+        net.time_scheduled_transfers(3).await?,
+        net.time_scheduled_transfers(3).await?,
     ]);
-    let many = net.due_seconds(30).await?;
-    report.plain(
+    let many = net.time_scheduled_transfers(30).await?;
+    report.add_row_without_target(
         "48,000 due transfers",
         &format!("{many:.2} s"),
         &format!("4,800: {few:.2} s"),
     );
-    report.at_most(
+    report.add_row_with_maximum(
         "time for ten times the due actions",
         many / few,
         12.0,

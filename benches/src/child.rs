@@ -29,7 +29,7 @@ impl Child {
     }
 
     /// Sends an empty line as a request, and returns the numbers in the response.
-    pub(crate) fn ask(&mut self) -> Result<Vec<f64>> {
+    pub(crate) fn request_measurements(&mut self) -> Result<Vec<f64>> {
         writeln!(self.process.stdin.as_mut().context("no stdin")?)?;
         Ok(serde_json::from_str(
             &self

@@ -21,8 +21,8 @@ const BATCH_BYTES: usize = 1024;
 /// Batches submitted in one burst, split evenly among four validators.
 const BURST_BATCHES: u64 = 400;
 /// Validator set sizes to measure.
-const SIZES: [usize; 4] = [4, 7, 21, 100];
-const CHAIN: ChainId = ChainId(Digest([5; 32]));
+const VALIDATOR_SET_SIZES: [usize; 4] = [4, 7, 21, 100];
+const CHAIN_ID: ChainId = ChainId(Digest([5; 32]));
 
 /// A signature checker that accepts every signature and counts the calls.
 #[derive(Default)]
@@ -113,7 +113,7 @@ impl<'a> InMemoryNetwork<'a> {
         } else {
             SignatureScheme::Stub
         };
-        let keys: Vec<PublicKey> = (0..size).map(|n| kind.key(n)).collect();
+        let keys: Vec<PublicKey> = (0..size).map(|n| kind.public_key_of_node(n)).collect();
         let set = ValidatorSet::new(Epoch(0), keys.clone())?;
 
         let replica = |n: usize| {
@@ -122,7 +122,12 @@ impl<'a> InMemoryNetwork<'a> {
             } else {
                 Box::new(ZeroSigner) as Box<dyn Signer>
             };
-            Rbft::new(CHAIN, config, (keys[n], signer), Durable::new(set.clone()))
+            Rbft::new(
+                CHAIN_ID,
+                config,
+                (keys[n], signer),
+                Durable::new(set.clone()),
+            )
         };
         let replicas = (0..size).map(replica).collect::<Result<_, _>>()?;
 
@@ -149,7 +154,7 @@ impl<'a> InMemoryNetwork<'a> {
         };
 
         for n in 0..size {
-            net.step(
+            net.process_input(
                 n,
                 Input::Start {
                     secret: Nonce(n as u64 + 1),
@@ -162,7 +167,7 @@ impl<'a> InMemoryNetwork<'a> {
         Ok(net)
     }
 
-    fn step(&mut self, at: usize, input: Input) {
+    fn process_input(&mut self, at: usize, input: Input) {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             self.inputs += 1;
@@ -244,7 +249,7 @@ impl<'a> InMemoryNetwork<'a> {
         };
 
         let rules = Rules {
-            chain: &CHAIN,
+            chain: &CHAIN_ID,
             sets: &self.sets,
             checker: self.checkers[to % self.checkers.len()],
             max_batches: self.config.max_batches,
@@ -254,7 +259,7 @@ impl<'a> InMemoryNetwork<'a> {
         let verified = verify(rules, self.keys[from], message)?;
         self.busy[to] += started.elapsed();
 
-        self.step(to, Input::Message(verified));
+        self.process_input(to, Input::Message(verified));
         Ok(true)
     }
 
@@ -273,9 +278,9 @@ impl<'a> InMemoryNetwork<'a> {
     fn submit_batch(&mut self, at: usize, number: u64, signer: &dyn Signer) {
         let mut payload = vec![0; BATCH_BYTES];
         payload[..8].copy_from_slice(&number.to_le_bytes());
-        let batch = Batch::sign(&CHAIN, self.keys[at], payload, signer);
+        let batch = Batch::sign(&CHAIN_ID, self.keys[at], payload, signer);
         self.now += 1;
-        self.step(at, Input::Submit(batch));
+        self.process_input(at, Input::Submit(batch));
     }
 }
 
@@ -394,7 +399,7 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
         );
         net.now += 250;
         for n in 1..size {
-            net.step(n, Input::Tick);
+            net.process_input(n, Input::Tick);
         }
 
         while net.deliver()? {
@@ -426,8 +431,8 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
     ] {
         let [alone, checked] = inputs_per_second(at_once)?;
         let what = format!("consensus inputs per second, N = 4, one core, {load}");
-        report.at_least(&what, alone, 1e6, "/s");
-        report.plain(
+        report.add_row_with_minimum(&what, alone, 1e6, "/s");
+        report.add_row_without_target(
             "same, including message verification",
             &format!("{checked:.0}/s"),
             "",
@@ -435,7 +440,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
     }
 
     let mut first = None;
-    for size in SIZES {
+    for size in VALIDATOR_SET_SIZES {
         let [messages, bytes, checks] = cost_of_a_batch(size)?;
         let [m, b, c] = *first.get_or_insert([messages, bytes, checks]);
         let figure = format!(
@@ -448,7 +453,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
             bytes / b,
             checks / c
         );
-        report.plain(
+        report.add_row_without_target(
             &format!("cost of a block with one 1 KiB batch, N = {size}"),
             &figure,
             &growth,
@@ -462,6 +467,6 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
         executed.as_secs_f64() * 1e3
     );
     let what = "view change, N = 21, 40 prepared proposals, ed25519: busiest validator, one core";
-    report.plain(what, &figure, &format!("{checks} signatures checked"));
+    report.add_row_without_target(what, &figure, &format!("{checks} signatures checked"));
     Ok(())
 }

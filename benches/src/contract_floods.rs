@@ -12,22 +12,22 @@ use wmall_chain_runtime::contracts::{Act, Call};
 use wmall_client::ChainClient;
 use wmall_ledger::Body;
 
-use crate::business::{FundedDevnet, POINT};
-use crate::ledger::{connect, validators};
+use crate::business::{FundedDevnet, POINT_ASSET_ID};
+use crate::ledger::{connect, validator_pids_and_addresses};
 use crate::median;
 use crate::report::Report;
 
-const DURATION: Duration = Duration::from_secs(15);
+const FLOOD_DURATION: Duration = Duration::from_secs(15);
 /// Number of connections in a flood. Each has one request in progress.
-const CALLERS: usize = 32;
+const FLOOD_CONNECTION_COUNT: usize = 32;
 /// Size of the largest request that a contract can make to the host.
 const EVENT_BYTES: usize = 2048;
 /// Number of events that each contract call emits. This is about the most that a call can emit with
 /// the highest allowed limit on its computation.
-const EVENTS: i32 = 400;
+const EVENTS_PER_CALL: i32 = 400;
 
 /// Builds a WebAssembly contract whose method `shout` emits events of the maximum size in a loop.
-fn shouter_module() -> Vec<u8> {
+fn build_event_flood_contract() -> Vec<u8> {
     let mut types = wasm::TypeSection::new();
     types
         .ty()
@@ -49,7 +49,11 @@ fn shouter_module() -> Vec<u8> {
         .call(0)
         .drop();
     code.local_get(0).i32_const(1).i32_add().local_tee(0);
-    code.i32_const(EVENTS).i32_lt_u().br_if(0).end().end();
+    code.i32_const(EVENTS_PER_CALL)
+        .i32_lt_u()
+        .br_if(0)
+        .end()
+        .end();
 
     let mut request = vec![b'x'; EVENT_BYTES];
     request[1] = 0;
@@ -67,17 +71,17 @@ fn shouter_module() -> Vec<u8> {
 }
 
 /// Returns the median time to finality of single transfers, in milliseconds, while `load` runs until its deadline.
-async fn finality_ms(
+async fn measure_finality_ms(
     (chain, key): (&ChainClient, &KeyFile),
     load: impl AsyncFnOnce(Instant) -> Result<()>,
 ) -> Result<f64> {
-    let until = Instant::now() + DURATION;
+    let until = Instant::now() + FLOOD_DURATION;
     let probe = async {
         let transfer = assets::Act::Transfer {
-            asset: POINT,
+            asset: POINT_ASSET_ID,
             outputs: vec![(KeyFile::generate()?.account(), 1)],
         };
-        tokio::time::sleep(DURATION / 5).await;
+        tokio::time::sleep(FLOOD_DURATION / 5).await;
 
         let mut times = Vec::new();
         while Instant::now() < until {
@@ -105,7 +109,10 @@ async fn flood_with_queries(net: &FundedDevnet, contract: u32, until: Instant) -
         Ok(())
     };
 
-    let addresses = validators(&net.devnet).into_iter().cycle().take(CALLERS);
+    let addresses = validator_pids_and_addresses(&net.devnet)
+        .into_iter()
+        .cycle()
+        .take(FLOOD_CONNECTION_COUNT);
     try_join_all(addresses.map(caller)).await.map(drop)
 }
 
@@ -121,7 +128,9 @@ async fn flood_with_calls(chain: &ChainClient, call: &Body, until: Instant) -> R
         Ok(())
     };
 
-    try_join_all((0..CALLERS).map(caller)).await.map(drop)
+    try_join_all((0..FLOOD_CONNECTION_COUNT).map(caller))
+        .await
+        .map(drop)
 }
 
 /// Runs the contract flood benchmarks. `spinner` is the id of a deployed contract whose method
@@ -140,7 +149,7 @@ pub(crate) async fn run(
     net.run_as_merchant(
         Act::Deploy {
             name: "shouter".into(),
-            code: shouter_module(),
+            code: build_event_flood_contract(),
             arguments: Vec::new(),
         }
         .body(),
@@ -162,29 +171,29 @@ pub(crate) async fn run(
         }
         Ok(())
     };
-    let reference = finality_ms(prober, full_load).await?;
-    report.plain(
+    let reference = measure_finality_ms(prober, full_load).await?;
+    report.add_row_without_target(
         "finality under a full load of transfers",
         &format!("{reference:.0} ms"),
         "",
     );
 
-    let queries = finality_ms(prober, async |until| {
+    let queries = measure_finality_ms(prober, async |until| {
         flood_with_queries(net, spinner, until).await
     })
     .await?;
-    report.at_most(
+    report.add_row_with_maximum(
         "finality under contract queries",
         queries / reference,
         2.0,
         "times",
     );
 
-    let events = finality_ms(prober, async |until| {
+    let events = measure_finality_ms(prober, async |until| {
         flood_with_calls(&net.chain, &shout, until).await
     })
     .await?;
-    report.at_most(
+    report.add_row_with_maximum(
         "finality under the largest events",
         events / reference,
         2.0,

@@ -13,30 +13,31 @@ use wmall_chain_runtime::{assets, members};
 use wmall_evm::{EvmKey, Message, Node, TokenContract, Wallet};
 use wmall_ledger::{AccountId, AssetId, BLOCK_WORK, Body, TransactionId};
 
-use crate::business::{FundedDevnet, POINT, compare_rates};
+use crate::business::{FundedDevnet, POINT_ASSET_ID, compare_rates};
 use crate::execution::InMemoryLedger;
 use crate::report::Report;
-use crate::{RUNS, median};
+use crate::{RUNS_PER_MEASUREMENT, median};
 
-const STAMP_CARD: &[u8] = include_bytes!("../../client/contracts/build/stamp-card.wasm");
-const MISBEHAVE: &[u8] = include_bytes!("../../client/contracts/build/misbehave.wasm");
+const STAMP_CARD_WASM: &[u8] = include_bytes!("../../client/contracts/build/stamp-card.wasm");
+const MISBEHAVING_CONTRACT_WASM: &[u8] =
+    include_bytes!("../../client/contracts/build/misbehave.wasm");
 /// Result code of a call that exceeds its work limit.
-const OVER_LIMIT: u16 = 2406;
+const WORK_LIMIT_EXCEEDED_CODE: u16 = 2406;
 /// The expensive methods, with their result codes.
-const METHODS: [(&str, u16); 6] = [
-    ("spin", OVER_LIMIT),
-    ("divide", OVER_LIMIT),
-    ("fill", OVER_LIMIT),
-    ("read", OVER_LIMIT),
-    ("identify", OVER_LIMIT),
+const EXPENSIVE_METHODS: [(&str, u16); 6] = [
+    ("spin", WORK_LIMIT_EXCEEDED_CODE),
+    ("divide", WORK_LIMIT_EXCEEDED_CODE),
+    ("fill", WORK_LIMIT_EXCEEDED_CODE),
+    ("read", WORK_LIMIT_EXCEEDED_CODE),
+    ("identify", WORK_LIMIT_EXCEEDED_CODE),
     ("write", 0),
 ];
 /// Number of calls with the largest work limit that fill a block.
-const CALLS: u64 = BLOCK_WORK.div_ceil(MAX_LIMIT);
+const CALLS_PER_FULL_BLOCK: u64 = BLOCK_WORK.div_ceil(MAX_LIMIT);
 /// Number of transfers that fill a block.
-const TRANSFERS: u64 = BLOCK_WORK / 832;
+const TRANSFERS_PER_FULL_BLOCK: u64 = BLOCK_WORK / 832;
 
-fn deploy(code: &[u8], arguments: &[&str]) -> Body {
+fn deploy_contract_body(code: &[u8], arguments: &[&str]) -> Body {
     Act::Deploy {
         name: "bench".into(),
         code: code.into(),
@@ -45,7 +46,7 @@ fn deploy(code: &[u8], arguments: &[&str]) -> Body {
     .body()
 }
 
-fn call(contract: u32, method: &str, prefix: u64, limit: u64) -> Body {
+fn call_contract_body(contract: u32, method: &str, prefix: u64, limit: u64) -> Body {
     let call = Call {
         contract,
         method: method.into(),
@@ -99,10 +100,10 @@ fn slow_to_compile_module(seed: u32) -> Vec<u8> {
 
 /// Times contract calls and transfers on an in-memory ledger, so that only execution is measured.
 /// On real validators, signature checks and consensus make the transfers look slower.
-fn in_memory(report: &mut Report) -> Result<()> {
-    const SHOP: [u8; 32] = [7; 32];
+fn benchmark_in_memory(report: &mut Report) -> Result<()> {
+    const SHOP_PUBLIC_KEY: [u8; 32] = [7; 32];
     let (mut ledger, council) = InMemoryLedger::new()?;
-    let shop = AccountId::of(&SHOP);
+    let shop = AccountId::of(&SHOP_PUBLIC_KEY);
     let admit = members::Act::Admit {
         account: shop,
         name: "shop".into(),
@@ -122,15 +123,18 @@ fn in_memory(report: &mut Report) -> Result<()> {
             units: 1 << 40,
         }
         .body(),
-        deploy(MISBEHAVE, &[]),
+        deploy_contract_body(MISBEHAVING_CONTRACT_WASM, &[]),
     ];
     ledger.run(&[(council, admit.body())])?;
-    ledger.run(&setup.map(|body| (SHOP, body)))?;
+    ledger.run(&setup.map(|body| (SHOP_PUBLIC_KEY, body)))?;
 
     // Deploy several times as many modules as the cache holds.
     (0..600).try_for_each(|seed| {
         ledger
-            .run(&[(SHOP, deploy(&slow_to_compile_module(seed), &[]))])
+            .run(&[(
+                SHOP_PUBLIC_KEY,
+                deploy_contract_body(&slow_to_compile_module(seed), &[]),
+            )])
             .map(drop)
     })?;
     let trial = json!({ "try": { "call": { "contract": 500, "method": "run", "arguments": ["0/"] }, "at_ms": 0 } });
@@ -139,41 +143,46 @@ fn in_memory(report: &mut Report) -> Result<()> {
         .unwrap_or(0);
 
     let mut time = |count: u64, code, make: &dyn Fn(u64) -> Body| {
-        let block =
-            |run| Vec::from_iter((run * count..(run + 1) * count).map(|index| (SHOP, make(index))));
-        (0..RUNS as u64)
+        let block = |run| {
+            Vec::from_iter(
+                (run * count..(run + 1) * count).map(|index| (SHOP_PUBLIC_KEY, make(index))),
+            )
+        };
+        (0..RUNS_PER_MEASUREMENT as u64)
             .map(|run| Ok(ledger.run_expecting(&block(run), code)?.0))
             .collect::<Result<_>>()
             .map(median)
     };
 
     let payee = |index: u64| AccountId(blake3::hash(&index.to_le_bytes()).into());
-    let plain = time(TRANSFERS, 0, &|index| {
+    let plain = time(TRANSFERS_PER_FULL_BLOCK, 0, &|index| {
         assets::Act::Transfer {
             asset,
             outputs: vec![(payee(index), 1)],
         }
         .body()
     })?;
-    report.plain(
+    report.add_row_without_target(
         "executing a block of transfers",
         &format!("{plain:.0} ms"),
         "",
     );
 
-    for (method, code) in METHODS {
-        report.at_most(
+    for (method, code) in EXPENSIVE_METHODS {
+        report.add_row_with_maximum(
             &format!("executing a block of `{method}`"),
-            time(CALLS, code, &|index| call(1, method, index, MAX_LIMIT))? / plain,
+            time(CALLS_PER_FULL_BLOCK, code, &|index| {
+                call_contract_body(1, method, index, MAX_LIMIT)
+            })? / plain,
             3.0,
             "times",
         );
     }
 
     let cold = time(BLOCK_WORK / (load + 512), 0, &|index| {
-        call(index as u32 + 2, "run", 0, load)
+        call_contract_body(index as u32 + 2, "run", 0, load)
     })?;
-    report.at_most(
+    report.add_row_with_maximum(
         "executing a block of uncached modules",
         cold / plain,
         3.0,
@@ -182,10 +191,11 @@ fn in_memory(report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-async fn on_validators(net: &mut FundedDevnet, report: &mut Report) -> Result<()> {
-    const BLOCKS: u64 = 4;
-    net.run_as_merchant(deploy(MISBEHAVE, &[])).await?;
-    net.run_as_merchant(deploy(STAMP_CARD, &["1", "10", "1"]))
+async fn benchmark_on_validators(net: &mut FundedDevnet, report: &mut Report) -> Result<()> {
+    const BLOCK_COUNT: u64 = 4;
+    net.run_as_merchant(deploy_contract_body(MISBEHAVING_CONTRACT_WASM, &[]))
+        .await?;
+    net.run_as_merchant(deploy_contract_body(STAMP_CARD_WASM, &["1", "10", "1"]))
         .await?;
     net.run_as_merchant(
         members::Act::Delegate {
@@ -202,7 +212,7 @@ async fn on_validators(net: &mut FundedDevnet, report: &mut Report) -> Result<()
         method: "buy".into(),
         arguments: Vec::new(),
         funds: Some(Funds {
-            asset: POINT,
+            asset: POINT_ASSET_ID,
             units: 1,
         }),
     };
@@ -212,10 +222,10 @@ async fn on_validators(net: &mut FundedDevnet, report: &mut Report) -> Result<()
         .await?;
 
     let mut runs = Vec::new();
-    for _ in 0..RUNS {
+    for _ in 0..RUNS_PER_MEASUREMENT {
         runs.push([
             net.transfer_rate().await?,
-            net.send(10, |_, _| buy.clone()).await?,
+            net.send_from_each_account(10, |_, _| buy.clone()).await?,
         ]);
     }
     let [transfers, stamps] = [0, 1].map(|at| median(runs.iter().map(|run| run[at]).collect()));
@@ -228,12 +238,15 @@ async fn on_validators(net: &mut FundedDevnet, report: &mut Report) -> Result<()
         0.3,
     );
 
-    for (method, code) in METHODS {
+    for (method, code) in EXPENSIVE_METHODS {
         let mut signed = Vec::new();
-        for index in 0..BLOCKS * CALLS {
+        for index in 0..BLOCK_COUNT * CALLS_PER_FULL_BLOCK {
             signed.push(
                 net.chain
-                    .sign(&KeyFile::generate()?, call(1, method, index, MAX_LIMIT))
+                    .sign(
+                        &KeyFile::generate()?,
+                        call_contract_body(1, method, index, MAX_LIMIT),
+                    )
                     .await?,
             );
         }
@@ -246,9 +259,10 @@ async fn on_validators(net: &mut FundedDevnet, report: &mut Report) -> Result<()
             "`{method}` has another result"
         );
 
-        let ratio =
-            started.elapsed().as_secs_f64() / BLOCKS as f64 / (TRANSFERS as f64 / transfers);
-        report.at_most(
+        let ratio = started.elapsed().as_secs_f64()
+            / BLOCK_COUNT as f64
+            / (TRANSFERS_PER_FULL_BLOCK as f64 / transfers);
+        report.add_row_with_maximum(
             &format!("a block's work of `{method}`, on validators"),
             ratio,
             3.0,
@@ -259,7 +273,7 @@ async fn on_validators(net: &mut FundedDevnet, report: &mut Report) -> Result<()
 }
 
 /// Returns the gas of a token's first mint, which is its most expensive.
-async fn mint_gas() -> Result<u64> {
+async fn measure_mint_gas() -> Result<u64> {
     let (_anvil, url) = wmall_tests::anvil::start();
     let wallet = Wallet::new(Node::new(&url, false)?, EvmKey::generate()?);
     wallet
@@ -324,16 +338,16 @@ async fn mint_gas() -> Result<u64> {
 }
 
 pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
-    report.at_most(
+    report.add_row_with_maximum(
         "a mint with 15 signatures",
-        mint_gas().await? as f64,
+        measure_mint_gas().await? as f64,
         250_000.0,
         "gas",
     );
-    in_memory(report)?;
+    benchmark_in_memory(report)?;
 
     let mut net = FundedDevnet::up(directory, binary, wmall_ledger::NEWEST_PROTOCOL).await?;
-    on_validators(&mut net, report).await?;
+    benchmark_on_validators(&mut net, report).await?;
     crate::contract_floods::run(&mut net, 1, 3, report).await?;
     Ok(net.devnet.down()?)
 }

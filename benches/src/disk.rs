@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use anyhow::Result;
 
-use crate::{RUNS, median};
+use crate::{RUNS_PER_MEASUREMENT, median};
 
 const TOTAL_BYTES: usize = 3 << 30;
 const BYTES_PER_SYNC: usize = 4 << 20;
@@ -18,7 +18,7 @@ pub(crate) fn write_rate(directory: &Path) -> Result<f64> {
     let path = directory.join("raw");
 
     let mut rates = Vec::new();
-    for _ in 0..RUNS {
+    for _ in 0..RUNS_PER_MEASUREMENT {
         let mut file = File::create(&path)?;
         let started = Instant::now();
         for _ in 0..TOTAL_BYTES / BYTES_PER_SYNC {

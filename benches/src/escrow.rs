@@ -11,14 +11,14 @@ use wmall_rbft::PublicKey;
 use crate::execution::InMemoryLedger;
 use crate::median;
 use crate::report::Report;
-use crate::search::{listing, terms};
-use crate::state::key;
+use crate::search::{generate_product_listing, sample_shop_terms};
+use crate::state::uniform_state_key;
 
-const ORDERS: u64 = 100_000;
+const ORDER_COUNT: u64 = 100_000;
 /// Number of buyers, each of which sends one transfer per block.
-const BUYERS: u64 = 1000;
+const BUYER_COUNT: u64 = 1000;
 /// Number of line items in each order. This is the median for orders in the retail data set.
-const LINES: u64 = 15;
+const LINES_PER_ORDER: u64 = 15;
 /// Transactions per block while the orders are prepared.
 const TRANSACTIONS_PER_BLOCK: usize = 200;
 const FUNDS: u64 = 200_000;
@@ -26,10 +26,10 @@ const STAKE: u64 = 10_000_000;
 const RETURN_PERIOD_MS: u64 = 7 * 86_400_000;
 
 /// Returns a ledger whose orders were all received at the same time.
-fn with_received_orders() -> Result<InMemoryLedger> {
+fn ledger_with_received_orders() -> Result<InMemoryLedger> {
     let (mut ledger, council) = InMemoryLedger::new()?;
-    let gateway = key(BUYERS);
-    let shop = key(BUYERS + 1);
+    let gateway = uniform_state_key(BUYER_COUNT);
+    let shop = uniform_state_key(BUYER_COUNT + 1);
     let merchant = AccountId::of(&shop);
 
     let admit = |key: &PublicKey, role| {
@@ -43,7 +43,7 @@ fn with_received_orders() -> Result<InMemoryLedger> {
         .body()
     };
     let fund = |number: u64, units| {
-        let to = AccountId::of(&key(number));
+        let to = AccountId::of(&uniform_state_key(number));
         (
             gateway,
             reserve::Act::Attest {
@@ -67,9 +67,9 @@ fn with_received_orders() -> Result<InMemoryLedger> {
         (council, admit(&shop, Role::Merchant)),
     ];
     actions.extend(
-        (0..BUYERS)
+        (0..BUYER_COUNT)
             .map(|number| fund(number, FUNDS))
-            .chain([fund(BUYERS + 1, 2 * STAKE)]),
+            .chain([fund(BUYER_COUNT + 1, 2 * STAKE)]),
     );
     actions.push((
         shop,
@@ -80,19 +80,19 @@ fn with_received_orders() -> Result<InMemoryLedger> {
         }
         .body(),
     ));
-    actions.push((shop, Act::Open(terms()).body()));
+    actions.push((shop, Act::Open(sample_shop_terms()).body()));
     actions.push((
         shop,
         Act::List {
             merchant,
-            products: (0..LINES).map(listing).collect(),
+            products: (0..LINES_PER_ORDER).map(generate_product_listing).collect(),
         }
         .body(),
     ));
 
     let purchase = Purchase {
         merchant,
-        lines: (0..LINES)
+        lines: (0..LINES_PER_ORDER)
             .map(|number| Units {
                 sku: format!("p{number}"),
                 quantity: 1,
@@ -106,8 +106,8 @@ fn with_received_orders() -> Result<InMemoryLedger> {
         reference: String::new(),
     };
     let place = Act::Place(purchase.into()).body();
-    for order in 1..=ORDERS {
-        let buyer = key(order % BUYERS);
+    for order in 1..=ORDER_COUNT {
+        let buyer = uniform_state_key(order % BUYER_COUNT);
         let take = |step| Act::Update { order, step }.body();
         actions.extend([
             (buyer, place.clone()),
@@ -130,13 +130,17 @@ fn with_received_orders() -> Result<InMemoryLedger> {
 
 /// Runs the part of the `mall` benchmark that needs no cluster.
 pub(crate) fn run(report: &mut Report) -> Result<()> {
-    let mut ledger = with_received_orders()?;
+    let mut ledger = ledger_with_received_orders()?;
     let transfer = |number: u64| assets::Act::Transfer {
         asset: AssetId(0),
-        outputs: vec![(AccountId::of(&key((number + 1) % BUYERS)), 1)],
+        outputs: vec![(
+            AccountId::of(&uniform_state_key((number + 1) % BUYER_COUNT)),
+            1,
+        )],
     };
-    let transfers =
-        Vec::from_iter((0..BUYERS).map(|number| (key(number), transfer(number).body())));
+    let transfers = Vec::from_iter(
+        (0..BUYER_COUNT).map(|number| (uniform_state_key(number), transfer(number).body())),
+    );
 
     let quiet = median(
         (0..9)
@@ -147,7 +151,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
     ledger.now += RETURN_PERIOD_MS;
     let mut closed = 0;
     let mut times = Vec::new();
-    while closed < ORDERS as usize {
+    while closed < ORDER_COUNT as usize {
         // `run` fails if closing the orders postpones a transfer.
         let (millis, count) = ledger.run(&transfers)?;
         ensure!(count > 0, "only {closed} orders were closed");
@@ -156,7 +160,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
     }
 
     let blocks = format!("{} blocks", times.len());
-    report.plain(
+    report.add_row_without_target(
         "closing 100,000 orders of 15 lines",
         &blocks,
         "each also ran 1,000 transfers",
@@ -164,7 +168,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
     let slowest = times.iter().copied().fold(0.0, f64::max);
     let busy = median(times);
     let baseline = format!("slowest {slowest:.1} ms; without closings {quiet:.1} ms");
-    report.plain(
+    report.add_row_without_target(
         "same, execution time per block (p50)",
         &format!("{busy:.1} ms"),
         &baseline,

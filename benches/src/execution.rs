@@ -22,7 +22,7 @@ pub(crate) struct InMemoryLedger {
 impl InMemoryLedger {
     /// Returns a ledger at genesis, and the council's only key.
     pub(crate) fn new() -> Result<(Self, PublicKey)> {
-        let genesis = crate::scale::genesis()?;
+        let genesis = crate::scale::minimal_genesis()?;
         let first = wmall_chain_runtime::launch(&genesis, &Sections::new(), &BTreeMap::new())?;
         let state = first
             .into_iter()

@@ -11,13 +11,13 @@ use wmall_tests::flood::Flood;
 use crate::small;
 
 /// Calls per second without and with the flood, and the flood's datagrams per second.
-pub(crate) struct Goodput {
+pub(crate) struct FloodResults {
     pub(crate) before: f64,
     pub(crate) during: f64,
     pub(crate) datagrams: f64,
 }
 
-pub(crate) async fn run(devnet: &Devnet) -> Result<Goodput> {
+pub(crate) async fn run(devnet: &Devnet) -> Result<FloodResults> {
     let mut udp: Vec<SocketAddr> = Vec::new();
     let mut tcp: Vec<SocketAddr> = Vec::new();
     for node in devnet.nodes() {
@@ -33,13 +33,13 @@ pub(crate) async fn run(devnet: &Devnet) -> Result<Goodput> {
     let begun = std::time::Instant::now();
     tokio::time::sleep(Duration::from_millis(500)).await;
     let loud = small::run(devnet, "loud").await?;
-    let datagrams = flood.sent() as f64 / begun.elapsed().as_secs_f64();
+    let datagrams = flood.sent_datagram_count() as f64 / begun.elapsed().as_secs_f64();
     tokio::task::block_in_place(|| drop(flood));
 
     // Combined rate of an equal mix of puts and gets (the harmonic mean).
     let both =
         |s: &small::SmallFileResults| 2.0 / (1.0 / s.puts.per_second + 1.0 / s.gets.per_second);
-    Ok(Goodput {
+    Ok(FloodResults {
         before: both(&quiet),
         during: both(&loud),
         datagrams,

@@ -12,15 +12,15 @@ use wmall_proto::BucketName;
 
 use crate::large::GeneratedReader;
 use crate::report::Report;
-use crate::{median, mib, small};
+use crate::{bytes_to_mib, median, small};
 
-const FILES: usize = 2000;
+const SMALL_FILE_COUNT: usize = 2000;
 const LARGE_FILE_BYTES: u64 = 512 << 20;
 /// Number of runs with and without grants. They alternate, because the machine's speed drifts.
-const PAIRS: usize = 9;
+const RUNS_PER_SETTING: usize = 9;
 
 /// Enrols a user with a scope on the bucket `grants`, since operators need no grants.
-fn enrol(devnet: &Devnet, (directory, binary): (&Path, &Path)) -> Result<ClientConfig> {
+fn enrol_user(devnet: &Devnet, (directory, binary): (&Path, &Path)) -> Result<ClientConfig> {
     let create = "node token create --role client --name reader --scope grants:write".split(' ');
     let token = Command::new(binary)
         .arg("--config")
@@ -51,16 +51,30 @@ fn enrol(devnet: &Devnet, (directory, binary): (&Path, &Path)) -> Result<ClientC
 }
 
 /// Returns the gets of small files per second, and the bytes per second of a large one.
-async fn rates(user: &ClientConfig, bucket: &Arc<BucketName>) -> Result<[f64; 2]> {
+async fn measure_get_rates(user: &ClientConfig, bucket: &Arc<BucketName>) -> Result<[f64; 2]> {
     let mut clients = Vec::new();
-    for _ in 0..small::CLIENTS {
+    for _ in 0..small::CLIENT_COUNT {
         clients.push((Client::connect(user).await?, bucket.clone()));
     }
 
-    small::time_calls(&clients, "file", FILES / 4, FILES, small::get).await?;
+    small::time_calls(
+        &clients,
+        "file",
+        SMALL_FILE_COUNT / 4,
+        SMALL_FILE_COUNT,
+        small::get,
+    )
+    .await?;
     let started = Instant::now();
-    small::time_calls(&clients, "file", 3 * FILES, FILES, small::get).await?;
-    let gets = (3 * FILES) as f64 / started.elapsed().as_secs_f64();
+    small::time_calls(
+        &clients,
+        "file",
+        3 * SMALL_FILE_COUNT,
+        SMALL_FILE_COUNT,
+        small::get,
+    )
+    .await?;
+    let gets = (3 * SMALL_FILE_COUNT) as f64 / started.elapsed().as_secs_f64();
 
     let started = Instant::now();
     let download = clients[0]
@@ -86,10 +100,10 @@ pub(crate) async fn run(devnet: &Devnet, paths: (&Path, &Path), report: &mut Rep
         .await?;
 
     small::time_calls(
-        &vec![(operator.clone(), bucket.clone()); small::CLIENTS],
+        &vec![(operator.clone(), bucket.clone()); small::CLIENT_COUNT],
         "file",
-        FILES,
-        FILES,
+        SMALL_FILE_COUNT,
+        SMALL_FILE_COUNT,
         small::put,
     )
     .await?;
@@ -101,15 +115,15 @@ pub(crate) async fn run(devnet: &Devnet, paths: (&Path, &Path), report: &mut Rep
         .put(&mut GeneratedReader::new(1, LARGE_FILE_BYTES), &options)
         .await?;
 
-    let user = enrol(devnet, paths)?;
+    let user = enrol_user(devnet, paths)?;
     let mut pairs = Vec::new();
-    for round in 0..PAIRS {
+    for round in 0..RUNS_PER_SETTING {
         let mut pair = [[0.0; 2]; 2];
         for is_enforced in [round % 2 == 0, round % 2 == 1] {
             operator.enforce_grants(is_enforced).await?;
             // The data nodes learn of the change within a second.
             tokio::time::sleep(Duration::from_millis(1200)).await;
-            pair[usize::from(is_enforced)] = rates(&user, &bucket).await?;
+            pair[usize::from(is_enforced)] = measure_get_rates(&user, &bucket).await?;
         }
         pairs.push(pair);
     }
@@ -125,7 +139,7 @@ pub(crate) async fn run(devnet: &Devnet, paths: (&Path, &Path), report: &mut Rep
             [0, 1].map(
                 |side| match median(pairs.iter().map(|pair| pair[side][kind]).collect()) {
                     gets if kind == 0 => format!("{gets:.0}/s"),
-                    bytes => format!("{:.0} MiB/s", mib(bytes as u64)),
+                    bytes => format!("{:.0} MiB/s", bytes_to_mib(bytes as u64)),
                 },
             );
         let ratio = median(
@@ -134,7 +148,7 @@ pub(crate) async fn run(devnet: &Devnet, paths: (&Path, &Path), report: &mut Rep
                 .map(|[without, with]| with[kind] / without[kind])
                 .collect(),
         );
-        report.share(what, with, format!("without: {without}"), ratio, 0.95);
+        report.add_comparison_row(what, with, format!("without: {without}"), ratio, 0.95);
     }
     Ok(())
 }

@@ -28,7 +28,7 @@ struct GrowthResults {
     replacement_seconds: f64,
 }
 
-fn object(number: u64) -> (PutOptions, Vec<u8>) {
+fn object_options_and_content(number: u64) -> (PutOptions, Vec<u8>) {
     let object = Some((
         BUCKET.parse().unwrap(),
         format!("{number:012}").parse().unwrap(),
@@ -42,18 +42,18 @@ fn object(number: u64) -> (PutOptions, Vec<u8>) {
     )
 }
 
-async fn put(store: &Client, numbers: impl Iterator<Item = u64>) -> Result<()> {
+async fn put_objects(store: &Client, numbers: impl Iterator<Item = u64>) -> Result<()> {
     Ok(store
-        .put_many(stream::iter(numbers).map(object))
+        .put_many(stream::iter(numbers).map(object_options_and_content))
         .try_for_each(async |_| Ok(()))
         .await?)
 }
 
 /// Puts the objects with these numbers, and returns the objects per second.
-async fn fill(devnet: &Devnet, numbers: Range<u64>) -> Result<f64> {
+async fn measure_put_rate(devnet: &Devnet, numbers: Range<u64>) -> Result<f64> {
     let started = Instant::now();
     future::try_join_all((0..CLIENTS).map(async |lane| {
-        put(
+        put_objects(
             &devnet.connect().await?,
             numbers.clone().skip(lane).step_by(CLIENTS),
         )
@@ -65,13 +65,13 @@ async fn fill(devnet: &Devnet, numbers: Range<u64>) -> Result<f64> {
     eprintln!(
         "{} objects, {rate:.0}/s, memory {:?}",
         numbers.end,
-        memory::of_nodes(devnet)?
+        memory::peak_bytes_of_nodes(devnet)?
     );
     Ok(rate)
 }
 
 /// Restarts all nodes as after a reboot. Returns the seconds until a read, and a write to every data node, succeed.
-async fn reboot(devnet: &mut Devnet, is_clean: bool) -> Result<f64> {
+async fn time_cluster_reboot(devnet: &mut Devnet, is_clean: bool) -> Result<f64> {
     let names = Vec::from_iter(
         devnet
             .nodes()
@@ -104,7 +104,7 @@ async fn reboot(devnet: &mut Devnet, is_clean: bool) -> Result<f64> {
             },
         )
         .await?;
-    let (bucket, name) = object(1).0.object.context("no name")?;
+    let (bucket, name) = object_options_and_content(1).0.object.context("no name")?;
     store.read(&Source::Object(bucket, name), 64).await?;
     Ok(started.elapsed().as_secs_f64())
 }
@@ -126,7 +126,7 @@ fn evict_from_page_cache(path: &std::path::Path) -> Result<()> {
 
 /// Replaces a Raft follower while a client writes up to 500 objects per second. Returns the seconds
 /// until the replacement has caught up.
-async fn replace_member(devnet: &mut Devnet, first: u64) -> Result<f64> {
+async fn time_metadata_node_replacement(devnet: &mut Devnet, first: u64) -> Result<f64> {
     let store = devnet.connect().await?;
     let follower = store
         .status()
@@ -140,7 +140,7 @@ async fn replace_member(devnet: &mut Devnet, first: u64) -> Result<f64> {
 
     let writing = tokio::spawn(async move {
         for from in (first..).step_by(50) {
-            put(&store, from..from + 50).await?;
+            put_objects(&store, from..from + 50).await?;
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         anyhow::Ok(())
@@ -174,26 +174,29 @@ async fn replace_member(devnet: &mut Devnet, first: u64) -> Result<f64> {
         .map(|()| started.elapsed().as_secs_f64())
 }
 
-async fn measure(devnet: &mut Devnet, Range { start, end }: Range<u64>) -> Result<GrowthResults> {
+async fn grow_and_measure_cluster(
+    devnet: &mut Devnet,
+    Range { start, end }: Range<u64>,
+) -> Result<GrowthResults> {
     let mut rate = 0.0;
     for from in (start..end).step_by(end as usize / 10) {
-        rate = fill(devnet, from..from + end / 10).await?;
+        rate = measure_put_rate(devnet, from..from + end / 10).await?;
     }
-    let (metadata, data) = memory::of_nodes(devnet)?;
+    let (metadata, data) = memory::peak_bytes_of_nodes(devnet)?;
 
     let mut times = [Vec::new(), Vec::new()];
     for round in 0..6 {
         let from = (end << 8) + round * 10_000;
-        fill(devnet, from..from + 5000).await?;
-        times[round as usize % 2].push(reboot(devnet, round % 2 == 1).await?);
+        measure_put_rate(devnet, from..from + 5000).await?;
+        times[round as usize % 2].push(time_cluster_reboot(devnet, round % 2 == 1).await?);
     }
     eprintln!("reboots: {times:.1?}");
     let [after_kill, after_stop] = times.map(median);
 
-    let replacement = replace_member(devnet, end << 9).await?;
+    let replacement = time_metadata_node_replacement(devnet, end << 9).await?;
     eprintln!("replacement: {replacement:.1} s");
 
-    let metadata = metadata.max(memory::of_nodes(devnet)?.0);
+    let metadata = metadata.max(memory::peak_bytes_of_nodes(devnet)?.0);
     Ok(GrowthResults {
         rate,
         metadata_mib: (metadata >> 20) as f64,
@@ -212,10 +215,10 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
         .create_bucket(BUCKET.parse()?, None, Default::default())
         .await?;
 
-    let small = measure(devnet, 0..count / 10).await?;
-    let large = measure(devnet, count / 10..count).await?;
+    let small = grow_and_measure_cluster(devnet, 0..count / 10).await?;
+    let large = grow_and_measure_cluster(devnet, count / 10..count).await?;
 
-    report.share(
+    report.add_comparison_row(
         &format!("commit rate, last tenth of {count}"),
         format!("{:.0}/s", large.rate),
         format!("{:.0}/s", small.rate),
@@ -249,14 +252,14 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
             12.0,
         ),
     ] {
-        report.at_most(
+        report.add_row_with_maximum(
             &format!("{what}: {large:.1} against {small:.1}"),
             large / small,
             most,
             "×",
         );
     }
-    report.at_most(
+    report.add_row_with_maximum(
         "memory of any node",
         large.metadata_mib.max(large.data_mib),
         1024.0,

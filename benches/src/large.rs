@@ -10,9 +10,9 @@ use wmall_client::{PutOptions, Source};
 use wmall_devnet::Devnet;
 use wmall_proto::rpc::Ack;
 
-use crate::{RUNS, median};
+use crate::{RUNS_PER_MEASUREMENT, median};
 
-const SIZE: u64 = 1 << 30;
+const FILE_BYTES: u64 = 1 << 30;
 
 /// A reader that generates content on demand. Different seeds produce different chunks.
 pub(crate) struct GeneratedReader {
@@ -74,12 +74,15 @@ pub(crate) async fn put_rate(devnet: &Devnet) -> Result<f64> {
     };
 
     let mut rates = Vec::new();
-    for run in 0..RUNS {
+    for run in 0..RUNS_PER_MEASUREMENT {
         let started = Instant::now();
         store
-            .put(&mut GeneratedReader::new(run as u64 + 1, SIZE), &options)
+            .put(
+                &mut GeneratedReader::new(run as u64 + 1, FILE_BYTES),
+                &options,
+            )
             .await?;
-        rates.push(SIZE as f64 / started.elapsed().as_secs_f64());
+        rates.push(FILE_BYTES as f64 / started.elapsed().as_secs_f64());
     }
 
     store.close().await;
@@ -94,11 +97,11 @@ pub(crate) async fn get_rate(devnet: &Devnet) -> Result<f64> {
         ..PutOptions::default()
     };
     let summary = store
-        .put(&mut GeneratedReader::new(99, SIZE), &options)
+        .put(&mut GeneratedReader::new(99, FILE_BYTES), &options)
         .await?;
 
     let mut rates = Vec::new();
-    for _ in 0..RUNS {
+    for _ in 0..RUNS_PER_MEASUREMENT {
         crate::machine::empty_page_cache()?;
         let started = Instant::now();
         let mut download = store.get(&Source::File(summary.id), None).await?;
@@ -106,8 +109,11 @@ pub(crate) async fn get_rate(devnet: &Devnet) -> Result<f64> {
         while let Some(part) = download.next().await? {
             length += part.len() as u64;
         }
-        anyhow::ensure!(length == SIZE, "the downloaded file has the wrong length");
-        rates.push(SIZE as f64 / started.elapsed().as_secs_f64());
+        anyhow::ensure!(
+            length == FILE_BYTES,
+            "the downloaded file has the wrong length"
+        );
+        rates.push(FILE_BYTES as f64 / started.elapsed().as_secs_f64());
     }
 
     store.close().await;

@@ -23,16 +23,19 @@ use wmall_ledger::{Body, Genesis, Unsigned, encode};
 use wmall_proto::NodeName;
 use wmall_rbft::ChainId;
 
-use self::load_generator::single_calls;
-pub(crate) use self::load_generator::{Load, LoadResults, load, load_from, submit};
+use self::load_generator::measure_single_transaction_calls;
+pub(crate) use self::load_generator::{
+    LoadResults, TransactionWorkload, run_record_workload, run_workload_from_keys,
+    submit_with_retries,
+};
 use crate::processor::cpu_seconds_of;
 use crate::report::Report;
-use crate::{RUNS, env_or, median, memory};
+use crate::{RUNS_PER_MEASUREMENT, env_or, median, memory};
 
 pub(crate) const ACCOUNTS: usize = 10_000;
 pub(crate) const RECORD_BYTES: usize = 512;
 /// Payload size, in bytes, of a transaction that packs many records together.
-pub(crate) const PACKED_BYTES: usize = 63 << 10;
+pub(crate) const PACKED_RECORDS_PAYLOAD_BYTES: usize = 63 << 10;
 /// Concurrent calls to each validator.
 const CALLS_PER_VALIDATOR: usize = 8;
 /// Number of sequential transactions used to measure latency on an idle chain.
@@ -48,7 +51,7 @@ const CPU_CATEGORIES: [&str; 5] = [
 ];
 
 /// Returns how many signatures one core verifies per second, using batch verification.
-fn checks_per_second() -> Result<f64> {
+fn signature_checks_per_second() -> Result<f64> {
     let messages: Vec<[u8; 32]> = (0..4096u64)
         .map(|n| *blake3::hash(&n.to_le_bytes()).as_bytes())
         .collect();
@@ -80,15 +83,15 @@ pub(crate) fn genesis_directory(devnet: &Devnet) -> Result<std::path::PathBuf> {
 }
 
 /// Returns the ID of the devnet's chain.
-pub(crate) fn chain_of(devnet: &Devnet) -> Result<ChainId> {
+pub(crate) fn chain_id_of(devnet: &Devnet) -> Result<ChainId> {
     Ok(genesis_of(devnet)?.id())
 }
 
 /// Returns the highest peak memory among the running validators, in MiB.
 pub(crate) fn highest_memory(devnet: &Devnet) -> Result<f64> {
-    let all = validators(devnet)
+    let all = validator_pids_and_addresses(devnet)
         .into_iter()
-        .map(|(pid, _)| memory::peak(pid));
+        .map(|(pid, _)| memory::peak_resident_bytes(pid));
     let highest = all
         .collect::<Result<Vec<_>>>()?
         .into_iter()
@@ -103,30 +106,33 @@ async fn measure_under_attack(
     report: &mut Report,
     count: usize,
 ) -> Result<()> {
-    let last: NodeName = format!("validator-{}", validators(devnet).len()).parse()?;
+    let last: NodeName =
+        format!("validator-{}", validator_pids_and_addresses(devnet).len()).parse()?;
     let key = KeyFile::load(&devnet.layout().node(&last).join("validator.key"))?;
     devnet.kill(&last.to_string())?;
 
     let genesis = genesis_of(devnet)?;
-    let workload = Load {
+    let workload = TransactionWorkload {
         accounts: ACCOUNTS / 10,
         count,
         bytes: RECORD_BYTES,
     };
 
     // Warm up, since the remaining validators may need a view change first.
-    load(
+    run_record_workload(
         devnet,
         &genesis.id(),
-        Load {
+        TransactionWorkload {
             count: count / 20,
             ..workload
         },
     )
     .await?;
-    let without = load(devnet, &genesis.id(), workload).await?.rate;
+    let without = run_record_workload(devnet, &genesis.id(), workload)
+        .await?
+        .rate;
 
-    let left = validators(devnet).len();
+    let left = validator_pids_and_addresses(devnet).len();
     let victims = genesis
         .validators
         .iter()
@@ -135,23 +141,24 @@ async fn measure_under_attack(
     let victims = victims.collect::<Result<Vec<_>, _>>()?;
     let attack_genesis = genesis.clone();
     let attack_key = key.clone();
-    let attack =
-        tokio::spawn(
-            async move { wmall_chain::attack(&attack_genesis, &attack_key, &victims).await },
-        );
-    let with = load(devnet, &genesis.id(), workload).await?.rate;
+    let attack = tokio::spawn(async move {
+        wmall_chain::run_byzantine_validator(&attack_genesis, &attack_key, &victims).await
+    });
+    let with = run_record_workload(devnet, &genesis.id(), workload)
+        .await?
+        .rate;
     ensure!(!attack.is_finished(), "the attack stopped early");
     attack.abort();
 
     let what = format!("signed records while one validator attacks the other {left}");
-    report.share(
+    report.add_comparison_row(
         &what,
         format!("{with:.0}/s"),
         format!("without the attack: {without:.0}/s"),
         with / without,
         0.7,
     );
-    report.at_most(
+    report.add_row_with_maximum(
         "peak memory of a validator, same run",
         highest_memory(devnet)?,
         512.0,
@@ -161,7 +168,7 @@ async fn measure_under_attack(
 }
 
 /// Returns the process id and the RPC address of each running validator.
-pub(crate) fn validators(devnet: &Devnet) -> Vec<(u32, std::net::SocketAddr)> {
+pub(crate) fn validator_pids_and_addresses(devnet: &Devnet) -> Vec<(u32, std::net::SocketAddr)> {
     let rpc = |node: wmall_devnet::NodeView| match node.entry.kind {
         NodeKind::Validator { rpc } if node.running => Some((node.entry.pid, rpc)),
         _ => None,
@@ -174,13 +181,18 @@ pub(crate) async fn connect(address: std::net::SocketAddr) -> Result<WsClient> {
     Ok(builder.build(format!("ws://{address}")).await?)
 }
 
-pub(crate) fn signed(chain: &ChainId, key: &KeyFile, nonce: u64, body: Body) -> Vec<u8> {
+pub(crate) fn encode_signed_transaction(
+    chain: &ChainId,
+    key: &KeyFile,
+    nonce: u64,
+    body: Body,
+) -> Vec<u8> {
     let until = wmall_runtime::clock::now_ms() + 3_600_000;
     encode(&key.sign(Unsigned::new(chain, key.account(), nonce, until, body)))
 }
 
-fn record(chain: &ChainId, key: &KeyFile, nonce: u64, bytes: usize) -> Vec<u8> {
-    signed(
+fn signed_record_transaction(chain: &ChainId, key: &KeyFile, nonce: u64, bytes: usize) -> Vec<u8> {
+    encode_signed_transaction(
         chain,
         key,
         nonce,
@@ -194,7 +206,7 @@ fn record(chain: &ChainId, key: &KeyFile, nonce: u64, bytes: usize) -> Vec<u8> {
 
 /// Submits one record, and returns the seconds until it is ordered and until it is final.
 pub(crate) async fn time_one_record(client: &WsClient, chain: &ChainId) -> Result<[f64; 2]> {
-    let transaction = record(chain, &KeyFile::generate()?, 0, RECORD_BYTES);
+    let transaction = signed_record_transaction(chain, &KeyFile::generate()?, 0, RECORD_BYTES);
 
     let started = Instant::now();
     let answers = client.submit(vec![Bytes(transaction)]).await?;
@@ -211,7 +223,7 @@ pub(crate) async fn time_one_record(client: &WsClient, chain: &ChainId) -> Resul
 
 /// Returns the median milliseconds until a transaction on an idle chain is ordered, and until it is final.
 async fn idle_latency_ms(devnet: &Devnet, chain: &ChainId) -> Result<[f64; 2]> {
-    let client = connect(validators(devnet)[1].1).await?;
+    let client = connect(validator_pids_and_addresses(devnet)[1].1).await?;
     let mut times = Vec::new();
     for _ in 0..IDLE_SAMPLES {
         times.push(time_one_record(&client, chain).await?);
@@ -222,37 +234,37 @@ async fn idle_latency_ms(devnet: &Devnet, chain: &ChainId) -> Result<[f64; 2]> {
 
 /// Runs the `ledger` benchmark.
 pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
-    let chain = chain_of(devnet)?;
+    let chain = chain_id_of(devnet)?;
     let [ordered, last] = idle_latency_ms(devnet, &chain).await?;
-    report.at_most(
+    report.add_row_with_maximum(
         "time until a transaction is ordered, idle chain (p50)",
         ordered,
         150.0,
         "ms",
     );
-    report.plain(
+    report.add_row_without_target(
         "time until a transaction is final, idle chain (p50)",
         &format!("{last:.0} ms"),
         "",
     );
-    report.at_most(
+    report.add_row_with_maximum(
         "same, as a multiple of the time until it is ordered",
         last / ordered,
         20.0,
         "×",
     );
 
-    let checks = checks_per_second()?;
-    let count = validators(devnet).len();
+    let checks = signature_checks_per_second()?;
+    let count = validator_pids_and_addresses(devnet).len();
     let transactions = env_or("WMALL_TRANSACTIONS", 60_000) as usize;
     let LoadResults {
         rate,
         cores_used: busy,
         ordering_ms: ordered,
-    } = load(
+    } = run_record_workload(
         devnet,
         &chain,
-        Load {
+        TransactionWorkload {
             accounts: ACCOUNTS,
             count: transactions,
             bytes: RECORD_BYTES,
@@ -265,7 +277,7 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     let most = checks * cores / count as f64;
     let figure = format!("{rate:.0}/s");
     let what = format!("signed records of 512 B, {count} validators");
-    report.share(&what, figure, format!("{most:.0}/s"), rate / most, 0.5);
+    report.add_comparison_row(&what, figure, format!("{most:.0}/s"), rate / most, 0.5);
 
     let split: Vec<String> = CPU_CATEGORIES
         .iter()
@@ -273,38 +285,38 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
         .map(|(part, busy)| format!("{part} {busy:.2}"))
         .collect();
     let beside = format!("signatures alone would use {:.2}", rate / most * cores);
-    report.plain(
+    report.add_row_without_target(
         &format!("same, cores used out of {cores}"),
         &split.join("; "),
         &beside,
     );
-    report.plain(
+    report.add_row_without_target(
         "same, time until ordered (p50)",
         &format!("{ordered:.0} ms"),
         "",
     );
-    report.at_most(
+    report.add_row_with_maximum(
         "peak memory of a validator, same run",
         highest_memory(devnet)?,
         512.0,
         "MiB",
     );
 
-    single_calls(devnet, &chain, transactions / 2, report).await?;
+    measure_single_transaction_calls(devnet, &chain, transactions / 2, report).await?;
 
-    let packed = Load {
+    let packed = TransactionWorkload {
         accounts: (count * CALLS_PER_VALIDATOR).max(100),
         count: transactions / 20,
-        bytes: PACKED_BYTES,
+        bytes: PACKED_RECORDS_PAYLOAD_BYTES,
     };
     let LoadResults {
         rate,
         ordering_ms: ordered,
         ..
-    } = load(devnet, &chain, packed).await?;
-    let records = rate * (PACKED_BYTES / RECORD_BYTES) as f64;
+    } = run_record_workload(devnet, &chain, packed).await?;
+    let records = rate * (PACKED_RECORDS_PAYLOAD_BYTES / RECORD_BYTES) as f64;
     let beside = format!("ordered in {ordered:.0} ms (p50)");
-    report.plain(
+    report.add_row_without_target(
         "records of 512 B, 126 per transaction",
         &format!("{records:.0}/s"),
         &beside,

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use anyhow::{Context, Result};
 
 /// Returns the address that `isolated.sh` has set up, or else loopback.
-pub(crate) fn address() -> IpAddr {
+pub(crate) fn benchmark_ip_address() -> IpAddr {
     let isolated = std::env::var("WMALL_BENCH_IP")
         .ok()
         .and_then(|ip| ip.parse().ok());

@@ -63,27 +63,27 @@ use crate::report::Report;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Number of runs of each measurement. The median is reported.
-const RUNS: usize = 3;
+const RUNS_PER_MEASUREMENT: usize = 3;
 
 /// The benchmarks to run: the one named on the command line, or by default all the quick ones.
-struct Selection(Option<String>);
+struct BenchmarkSelection(Option<String>);
 
-impl Selection {
+impl BenchmarkSelection {
     /// Returns whether the benchmark `name` was named on the command line.
-    fn is(&self, name: &str) -> bool {
+    fn is_explicitly_selected(&self, name: &str) -> bool {
         self.0.as_deref() == Some(name)
     }
 
     /// Returns whether the quick benchmark `name` should run: either it or no benchmark was named.
-    fn wants(&self, name: &str) -> bool {
-        self.0.is_none() || self.is(name)
+    fn should_run(&self, name: &str) -> bool {
+        self.0.is_none() || self.is_explicitly_selected(name)
     }
 
     /// Returns the devnet options for the selected benchmarks.
-    fn cluster(&self) -> UpOptions {
+    fn devnet_options(&self) -> UpOptions {
         let mut options = UpOptions {
             detach: false,
-            ip: machine::address(),
+            ip: machine::benchmark_ip_address(),
             ..UpOptions::default()
         };
         match self.0.as_deref() {
@@ -93,11 +93,13 @@ impl Selection {
             }
             Some("move") => {
                 options.data = 6;
-                options.settings.upload_grace = pool_move::GRACE;
-                options.settings.condemned_grace = pool_move::GRACE;
+                options.settings.upload_grace = pool_move::UPLOAD_GRACE_PERIOD;
+                options.settings.condemned_grace = pool_move::UPLOAD_GRACE_PERIOD;
             }
             Some("ledger" | "opaque" | "points" | "mall") => {
-                options.settings.merchants = if self.is("points") || self.is("mall") {
+                options.settings.merchants = if self.is_explicitly_selected("points")
+                    || self.is_explicitly_selected("mall")
+                {
                     4
                 } else {
                     0
@@ -135,7 +137,7 @@ impl Selection {
 }
 
 fn main() -> Result<()> {
-    let which = Selection(std::env::args().nth(1));
+    let which = BenchmarkSelection(std::env::args().nth(1));
     // Exports traces if the environment specifies a collector.
     wmall_runtime::logging::init(&LogConfig {
         filter: "off".into(),
@@ -143,7 +145,7 @@ fn main() -> Result<()> {
     });
     let runtime = Runtime::new()?;
 
-    if which.is(opaque::ROLE) {
+    if which.is_explicitly_selected(opaque::VALIDATOR_ROLE_ARGUMENT) {
         return opaque::run_validator(
             &runtime,
             Path::new(
@@ -159,30 +161,30 @@ fn main() -> Result<()> {
         tempfile::tempdir_in(std::env::var_os("WMALL_BENCH_DIR").unwrap_or(".".into()))?;
     let mut report = Report::new();
 
-    if which.wants("planner") {
+    if which.should_run("planner") {
         measure_planner(&mut report)?;
     }
-    if which.wants("consensus") {
+    if which.should_run("consensus") {
         consensus::run(&mut report)?;
     }
 
     let needs_peers = ["batches", "gateway", "ranges", "wan"]
         .iter()
-        .any(|name| which.is(name));
+        .any(|name| which.is_explicitly_selected(name));
     anyhow::ensure!(
         cfg!(feature = "peers") || !needs_peers,
         "this build has no clients for other storage systems; run it with `make bench`"
     );
     #[cfg(feature = "peers")]
-    if which.is("wan") {
+    if which.is_explicitly_selected("wan") {
         peers::wan::run(directory.path(), &mut report)?;
-    } else if which.is("gateway") {
+    } else if which.is_explicitly_selected("gateway") {
         runtime.block_on(peers::gateway::compare(
             directory.path(),
             Path::new(&binary),
             &mut report,
         ))?;
-    } else if which.is("ranges") {
+    } else if which.is_explicitly_selected("ranges") {
         runtime.block_on(peers::ranges::run(
             directory.path(),
             Path::new(&binary),
@@ -190,45 +192,45 @@ fn main() -> Result<()> {
         ))?;
     }
 
-    if which.is("older") {
+    if which.is_explicitly_selected("older") {
         older::run(&runtime, directory.path(), Path::new(&binary), &mut report)?;
     }
-    if which.is("allowances") {
-        runtime.block_on(business::allowances(
+    if which.is_explicitly_selected("allowances") {
+        runtime.block_on(business::benchmark_allowances(
             directory.path(),
             Path::new(&binary),
             &mut report,
         ))?;
     }
-    if which.is("contracts") {
+    if which.is_explicitly_selected("contracts") {
         runtime.block_on(contracts::run(
             directory.path(),
             Path::new(&binary),
             &mut report,
         ))?;
     }
-    if which.is("export") {
+    if which.is_explicitly_selected("export") {
         runtime.block_on(export::run(
             directory.path(),
             Path::new(&binary),
             &mut report,
         ))?;
     }
-    if which.is("due") {
-        runtime.block_on(business::due(
+    if which.is_explicitly_selected("due") {
+        runtime.block_on(business::benchmark_scheduled_actions(
             directory.path(),
             Path::new(&binary),
             &mut report,
         ))?;
     }
 
-    if which.is("state") {
+    if which.is_explicitly_selected("state") {
         state::run(directory.path(), &mut report)?;
     }
-    if which.is("scale") {
+    if which.is_explicitly_selected("scale") {
         scale::run(directory.path(), &mut report)?;
     }
-    if which.is("operators") {
+    if which.is_explicitly_selected("operators") {
         runtime.block_on(operators::run(&mut report))?;
     }
 
@@ -249,14 +251,17 @@ fn main() -> Result<()> {
         "wan",
     ]
     .iter()
-    .any(|alone| which.is(alone))
+    .any(|alone| which.is_explicitly_selected(alone))
     {
         let net = directory.path().join("net");
-        let mut devnet =
-            runtime.block_on(Devnet::up(&net, Path::new(&binary), &which.cluster()))?;
+        let mut devnet = runtime.block_on(Devnet::up(
+            &net,
+            Path::new(&binary),
+            &which.devnet_options(),
+        ))?;
         let paths = (directory.path(), Path::new(&binary));
-        let measured = measure(&which, &runtime, &mut devnet, paths, &mut report)
-            .and_then(|()| measure_long(&which, &runtime, &mut devnet, paths, &mut report));
+        let measured = run_quick_benchmarks(&which, &runtime, &mut devnet, paths, &mut report)
+            .and_then(|()| run_long_benchmarks(&which, &runtime, &mut devnet, paths, &mut report));
         devnet.down()?;
         measured.inspect_err(|_| report.print())?;
     }
@@ -274,8 +279,8 @@ fn measure_planner(report: &mut Report) -> Result<()> {
     } = planner::run()?;
     let what =
         format!("planning {moves} moves after a zone failure, 100 nodes, 65,536 placement groups");
-    report.at_most(&what, plan.as_secs_f64(), 1.0, "s");
-    report.at_most(
+    report.add_row_with_maximum(&what, plan.as_secs_f64(), 1.0, "s");
+    report.add_row_with_maximum(
         "computing redundancy grades after a node failure, same cluster",
         grades.as_secs_f64() * 1e3,
         50.0,
@@ -283,7 +288,7 @@ fn measure_planner(report: &mut Report) -> Result<()> {
     );
 
     let (cut, code) = planner::erasure_coding_rates()?;
-    report.ratio(
+    report.add_throughput_row(
         "erasure-coding a chunk at 4+2, one core",
         cut,
         "Reed-Solomon library alone",
@@ -293,39 +298,39 @@ fn measure_planner(report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-fn mib(bytes: u64) -> f64 {
+fn bytes_to_mib(bytes: u64) -> f64 {
     bytes as f64 / f64::from(1 << 20)
 }
 
 /// Runs the selected benchmarks that take a few minutes on a running cluster.
-fn measure(
-    which: &Selection,
+fn run_quick_benchmarks(
+    which: &BenchmarkSelection,
     runtime: &Runtime,
     devnet: &mut Devnet,
     (directory, binary): (&Path, &Path),
     report: &mut Report,
 ) -> Result<()> {
     #[cfg(feature = "peers")]
-    if which.is("batches") {
+    if which.is_explicitly_selected("batches") {
         runtime.block_on(batches::run(devnet, directory, report))?;
     }
-    if which.is("sync") {
+    if which.is_explicitly_selected("sync") {
         sync::run(devnet, directory, binary, report)?;
     }
-    if which.is("archive") {
+    if which.is_explicitly_selected("archive") {
         runtime.block_on(archive::run(devnet, directory, binary, report))?;
     }
-    if which.is("recovery") {
+    if which.is_explicitly_selected("recovery") {
         runtime.block_on(recovery::run(devnet, directory, report))?;
     }
-    if which.is("snapshots") {
+    if which.is_explicitly_selected("snapshots") {
         runtime.block_on(snapshots::run(devnet, directory, report))?;
     }
 
-    if which.wants("put") {
+    if which.should_run("put") {
         let reference = disk::write_rate(directory)?;
         let put = runtime.block_on(large::put_rate(devnet))?;
-        report.ratio(
+        report.add_throughput_row(
             "put 1 GiB --ack all",
             put,
             "raw disk writing 3 GiB, divided by 3",
@@ -334,10 +339,10 @@ fn measure(
         );
     }
 
-    if which.wants("get") {
+    if which.should_run("get") {
         let reference = network::loopback_rate(directory)?;
         let get = runtime.block_on(large::get_rate(devnet))?;
-        report.ratio(
+        report.add_throughput_row(
             "cold get of 1 GiB, verified",
             get,
             "one QUIC connection",
@@ -346,26 +351,26 @@ fn measure(
         );
     }
 
-    if which.wants("small") {
+    if which.should_run("small") {
         let small = runtime.block_on(small::run(devnet, "small"))?;
-        report.rate("put of 16 KiB, 32 clients", &small.puts, 2000.0);
-        report.rate("get of 16 KiB, 32 clients", &small.gets, 7500.0);
+        report.add_rate_row("put of 16 KiB, 32 clients", &small.puts, 2000.0);
+        report.add_rate_row("get of 16 KiB, 32 clients", &small.gets, 7500.0);
         let [put, get] = small.switches;
-        report.plain(
+        report.add_row_without_target(
             "machine-wide context switches per put; per get",
             &format!("{put:.1}; {get:.1}"),
             "",
         );
     }
 
-    if which.wants("flood") {
-        let flood::Goodput {
+    if which.should_run("flood") {
+        let flood::FloodResults {
             before,
             during,
             datagrams,
         } = runtime.block_on(flood::run(devnet))?;
         let figure = format!("{during:.0}/s at {datagrams:.0} hostile datagrams/s");
-        report.share(
+        report.add_comparison_row(
             "puts and gets during a flood",
             figure,
             format!("{before:.0}/s"),
@@ -374,42 +379,42 @@ fn measure(
         );
     }
 
-    if which.wants("memory") {
-        let client = memory::of_client(binary, devnet, directory)?;
-        let (metadata, data) = memory::of_nodes(devnet)?;
-        report.at_most(
+    if which.should_run("memory") {
+        let client = memory::peak_bytes_of_client(binary, devnet, directory)?;
+        let (metadata, data) = memory::peak_bytes_of_nodes(devnet)?;
+        report.add_row_with_maximum(
             "peak memory of a client, put and get of 1 GiB",
-            mib(client),
+            bytes_to_mib(client),
             128.0,
             "MiB",
         );
-        report.at_most(
+        report.add_row_with_maximum(
             "peak memory of a data node, all of the above",
-            mib(data),
+            bytes_to_mib(data),
             256.0,
             "MiB",
         );
-        report.at_most(
+        report.add_row_with_maximum(
             "peak memory of a metadata node, all of the above",
-            mib(metadata),
+            bytes_to_mib(metadata),
             256.0,
             "MiB",
         );
     }
 
-    if which.is("upgrade") {
+    if which.is_explicitly_selected("upgrade") {
         runtime.block_on(upgrade::run(devnet, report))?;
     }
 
-    if which.is("backfill") {
+    if which.is_explicitly_selected("backfill") {
         let reference = disk::write_rate(directory)?;
         let b = runtime.block_on(backfill::run(devnet))?;
-        let what = format!("backfill of {:.1} MiB, idle cluster", mib(b.bytes));
-        report.ratio(&what, b.rate, "raw disk", reference, 0.5);
-        report.rate("gets of 64 KiB before backfill, 4 readers", &b.before, 0.0);
-        report.rate("gets of 64 KiB during backfill", &b.during, 0.0);
+        let what = format!("backfill of {:.1} MiB, idle cluster", bytes_to_mib(b.bytes));
+        report.add_throughput_row(&what, b.rate, "raw disk", reference, 0.5);
+        report.add_rate_row("gets of 64 KiB before backfill, 4 readers", &b.before, 0.0);
+        report.add_rate_row("gets of 64 KiB during backfill", &b.during, 0.0);
         let times = b.during.p99.as_secs_f64() / b.before.p99.as_secs_f64();
-        report.at_most(
+        report.add_row_with_maximum(
             "p99 of these gets, ratio of during to before",
             times,
             2.0,
@@ -420,43 +425,43 @@ fn measure(
 }
 
 /// Runs the benchmarks that take about a quarter of an hour. They run only when selected by name.
-fn measure_long(
-    which: &Selection,
+fn run_long_benchmarks(
+    which: &BenchmarkSelection,
     runtime: &Runtime,
     devnet: &mut Devnet,
     (directory, binary): (&Path, &Path),
     report: &mut Report,
 ) -> Result<()> {
-    if which.is("ledger") {
+    if which.is_explicitly_selected("ledger") {
         runtime.block_on(ledger::run(devnet, report))?;
     }
-    if which.is("accounts") {
+    if which.is_explicitly_selected("accounts") {
         runtime.block_on(accounts::run(devnet, binary, report))?;
     }
-    if which.is("points") {
+    if which.is_explicitly_selected("points") {
         runtime.block_on(points::run(devnet, (directory, binary), report))?;
         statements::run(report)?;
     }
-    if which.is("grants") {
+    if which.is_explicitly_selected("grants") {
         runtime.block_on(grants::run(devnet, (directory, binary), report))?;
     }
-    if which.is("privacy") {
+    if which.is_explicitly_selected("privacy") {
         runtime.block_on(privacy::run(devnet, directory, binary, report))?;
     }
-    if which.is("mall") {
+    if which.is_explicitly_selected("mall") {
         escrow::run(report)?;
         runtime.block_on(search::run(devnet, report))?;
     }
-    if which.is("explorer") {
+    if which.is_explicitly_selected("explorer") {
         runtime.block_on(explorer::run(devnet, report))?;
     }
-    if which.is("opaque") {
+    if which.is_explicitly_selected("opaque") {
         opaque::run(devnet, report)?;
     }
-    if which.is("growth") {
+    if which.is_explicitly_selected("growth") {
         runtime.block_on(growth::run(devnet, report))?;
     }
-    if which.is("move") {
+    if which.is_explicitly_selected("move") {
         runtime.block_on(pool_move::run(devnet, report))?;
     }
     Ok(())

@@ -8,12 +8,12 @@ use anyhow::{Context, Result, ensure};
 use wmall_devnet::{Devnet, NodeKind};
 
 /// Returns the peak resident memory of a process so far, in bytes.
-pub(crate) fn peak(pid: u32) -> Result<u64> {
+pub(crate) fn peak_resident_bytes(pid: u32) -> Result<u64> {
     status_field_bytes(pid, "VmHWM:")
 }
 
 /// Returns the current resident memory of a process, in bytes.
-pub(crate) fn resident(pid: u32) -> Result<u64> {
+pub(crate) fn resident_bytes(pid: u32) -> Result<u64> {
     status_field_bytes(pid, "VmRSS:")
 }
 
@@ -37,11 +37,11 @@ fn status_field_bytes(pid: u32, name: &str) -> Result<u64> {
 }
 
 /// Returns the highest peak memory among the metadata nodes and among the data nodes, in bytes.
-pub(crate) fn of_nodes(devnet: &Devnet) -> Result<(u64, u64)> {
+pub(crate) fn peak_bytes_of_nodes(devnet: &Devnet) -> Result<(u64, u64)> {
     let mut metadata = 0;
     let mut data = 0;
     for node in devnet.nodes() {
-        let bytes = peak(node.entry.pid)?;
+        let bytes = peak_resident_bytes(node.entry.pid)?;
         match node.entry.kind {
             NodeKind::MetadataNode { .. } => metadata = bytes.max(metadata),
             NodeKind::DataNode { .. } => data = bytes.max(data),
@@ -52,7 +52,11 @@ pub(crate) fn of_nodes(devnet: &Devnet) -> Result<(u64, u64)> {
 }
 
 /// Returns the higher peak memory of `wmall put` and `wmall get` for a 1 GiB file, in bytes.
-pub(crate) fn of_client(binary: &Path, devnet: &Devnet, directory: &Path) -> Result<u64> {
+pub(crate) fn peak_bytes_of_client(
+    binary: &Path,
+    devnet: &Devnet,
+    directory: &Path,
+) -> Result<u64> {
     let file = directory.join("gib");
     let out = directory.join("back");
     let mut content = vec![0u8; 1 << 20];
@@ -87,7 +91,7 @@ pub(crate) fn run_with_peak_memory(binary: &Path, args: &[&str]) -> Result<(u64,
     let mut highest = 0;
     while child.try_wait()?.is_none() {
         // The process may have exited since `try_wait`.
-        highest = peak(child.id()).unwrap_or(0).max(highest);
+        highest = peak_resident_bytes(child.id()).unwrap_or(0).max(highest);
         std::thread::sleep(Duration::from_millis(5));
     }
 

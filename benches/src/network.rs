@@ -15,11 +15,11 @@ use wmall_proto::rpc::{DataRequest, ReadRequest, Response};
 use wmall_proto::{ChunkId, NodeName, PoolId, Role};
 use wmall_transport::{Endpoint, Handler, Identity, Incoming, Target, create_authority};
 
-use crate::{RUNS, median};
+use crate::{RUNS_PER_MEASUREMENT, median};
 
 const MESSAGE_BYTES: usize = 1 << 20;
-const MESSAGES: usize = 2048;
-const IN_FLIGHT: usize = 16;
+const MESSAGE_COUNT: usize = 2048;
+const MESSAGES_IN_FLIGHT: usize = 16;
 
 struct FixedPieceHandler(Bytes);
 
@@ -60,7 +60,7 @@ pub(crate) fn loopback_rate(directory: &Path) -> Result<f64> {
     std::thread::spawn(move || -> Result<()> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
-            let any = SocketAddr::from((crate::machine::address(), 0));
+            let any = SocketAddr::from((crate::machine::benchmark_ip_address(), 0));
             let endpoint = Endpoint::server(any, &source)?;
             announce.send(endpoint.address()?)?;
             endpoint
@@ -78,19 +78,19 @@ pub(crate) fn loopback_rate(directory: &Path) -> Result<f64> {
     runtime.block_on(async {
         let endpoint = Endpoint::client(&sink)?;
         let mut rates = Vec::new();
-        for _ in 0..RUNS {
+        for _ in 0..RUNS_PER_MEASUREMENT {
             let started = Instant::now();
             let mut running = JoinSet::new();
-            for _ in 0..MESSAGES {
-                if running.len() >= IN_FLIGHT {
+            for _ in 0..MESSAGE_COUNT {
+                if running.len() >= MESSAGES_IN_FLIGHT {
                     running.join_next().await.transpose()?.transpose()?;
                 }
-                running.spawn(fetch(endpoint.clone(), target.clone()));
+                running.spawn(fetch_piece(endpoint.clone(), target.clone()));
             }
             while let Some(done) = running.join_next().await {
                 done??;
             }
-            rates.push((MESSAGE_BYTES * MESSAGES) as f64 / started.elapsed().as_secs_f64());
+            rates.push((MESSAGE_BYTES * MESSAGE_COUNT) as f64 / started.elapsed().as_secs_f64());
         }
 
         endpoint.close().await;
@@ -98,7 +98,7 @@ pub(crate) fn loopback_rate(directory: &Path) -> Result<f64> {
     })
 }
 
-async fn fetch(endpoint: Endpoint, target: Target) -> Result<()> {
+async fn fetch_piece(endpoint: Endpoint, target: Target) -> Result<()> {
     let read = ReadRequest {
         pool: PoolId(1),
         chunk: ChunkId([0; 32]),

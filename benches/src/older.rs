@@ -16,12 +16,12 @@ use wmall_client::{ChainClient, Client, ClientConfig};
 
 use crate::ledger::time_one_record;
 use crate::report::Report;
-use crate::{RUNS, median, small};
+use crate::{RUNS_PER_MEASUREMENT, median, small};
 
 /// Number of small transfers per release, by the CLI and by the SDK.
 const CLI_CALLS: usize = 100;
 const SDK_CALLS: usize = 2000;
-const RECORDS: usize = 60;
+const RECORD_COUNT: usize = 60;
 
 /// A devnet of one release, stopped on drop.
 struct ReleaseDevnet {
@@ -33,7 +33,7 @@ impl ReleaseDevnet {
     fn up(binary: PathBuf, directory: PathBuf, options: &[&str]) -> Result<Self> {
         let release = Self { binary, directory };
         let directory = release.directory.display().to_string();
-        release.run(
+        release.run_cli(
             &[
                 &[
                     "devnet", "up", "--detach", "--scheme", "3x", "--dir", &directory,
@@ -42,7 +42,7 @@ impl ReleaseDevnet {
             ]
             .concat(),
         )?;
-        release.timed(&["bucket", "create", "b"])?;
+        release.time_client_command(&["bucket", "create", "b"])?;
         Ok(release)
     }
 
@@ -50,7 +50,7 @@ impl ReleaseDevnet {
         self.directory.join("client.toml")
     }
 
-    fn run(&self, args: &[&str]) -> Result<()> {
+    fn run_cli(&self, args: &[&str]) -> Result<()> {
         let output = Command::new(&self.binary)
             .args(args)
             .stdin(Stdio::null())
@@ -64,16 +64,16 @@ impl ReleaseDevnet {
     }
 
     /// Runs a client command, and returns its duration in seconds.
-    fn timed(&self, args: &[&str]) -> Result<f64> {
+    fn time_client_command(&self, args: &[&str]) -> Result<f64> {
         let begun = Instant::now();
-        self.run(&[&["--config", &self.config().to_string_lossy(), "-q"], args].concat())?;
+        self.run_cli(&[&["--config", &self.config().to_string_lossy(), "-q"], args].concat())?;
         Ok(begun.elapsed().as_secs_f64())
     }
 }
 
 impl Drop for ReleaseDevnet {
     fn drop(&mut self) {
-        let _ = self.run(&["devnet", "down", "--dir", &self.directory.to_string_lossy()]);
+        let _ = self.run_cli(&["devnet", "down", "--dir", &self.directory.to_string_lossy()]);
     }
 }
 
@@ -101,7 +101,10 @@ pub(crate) fn run(
     };
 
     compare_chains(runtime, &start("chain", &["--validators", "4"])?, report)?;
-    let stores = start("store", &["--ip", &crate::machine::address().to_string()])?;
+    let stores = start(
+        "store",
+        &["--ip", &crate::machine::benchmark_ip_address().to_string()],
+    )?;
     compare_stores(runtime, &stores, directory, report)
 }
 
@@ -120,11 +123,11 @@ fn compare_chains(
     };
     let chains = [connect(&releases[0])?, connect(&releases[1])?];
 
-    compare(
+    compare_release_latencies(
         report,
         ["ordering", "finality"],
         "a record",
-        RECORDS,
+        RECORD_COUNT,
         |_, release| {
             // Let the other chain finish its block first.
             std::thread::sleep(Duration::from_millis(100));
@@ -142,18 +145,21 @@ fn compare_stores(
 ) -> Result<()> {
     let input = directory.join("in").display().to_string();
     let output = directory.join("out").display().to_string();
-    for (what, rounds, blocks) in [("16 KiB, CLI", CLI_CALLS, 1), ("1 GiB, CLI", RUNS, 1 << 16)] {
-        compare(report, ["put", "get"], what, rounds, |round, release| {
+    for (what, rounds, blocks) in [
+        ("16 KiB, CLI", CLI_CALLS, 1),
+        ("1 GiB, CLI", RUNS_PER_MEASUREMENT, 1 << 16),
+    ] {
+        compare_release_latencies(report, ["put", "get"], what, rounds, |round, release| {
             let name = format!("b/{blocks}-{round}");
             let mut file = std::fs::File::create(&input)?;
             (0..blocks).try_for_each(|block| {
-                file.write_all(&small::content(&format!("{name}/{block}")))
+                file.write_all(&small::generate_file_content(&format!("{name}/{block}")))
             })?;
             file.sync_all()?;
 
             let times = [
-                releases[release].timed(&["put", &input, &name])?,
-                releases[release].timed(&["get", &name, "-O", &output])?,
+                releases[release].time_client_command(&["put", &input, &name])?,
+                releases[release].time_client_command(&["get", &name, "-O", &output])?,
             ];
             std::fs::remove_file(&output)?;
             Ok(times)
@@ -166,7 +172,7 @@ fn compare_stores(
     let clients = [connect(&releases[0])?, connect(&releases[1])?];
     let bucket = Arc::new("b".parse()?);
 
-    compare(
+    compare_release_latencies(
         report,
         ["put", "get"],
         "16 KiB, SDK",
@@ -189,7 +195,7 @@ fn compare_stores(
 /// `measure` is called with the round number and the release (0 for the earlier, 1 for the
 /// current), and returns the seconds that each operation took. The release that goes first
 /// alternates between rounds.
-fn compare(
+fn compare_release_latencies(
     report: &mut Report,
     steps: [&str; 2],
     what: &str,
@@ -207,7 +213,7 @@ fn compare(
         let [old, new] = times
             .each_ref()
             .map(|times| 1e3 * median(times.iter().map(|time| time[i]).collect()));
-        report.at_most(
+        report.add_row_with_maximum(
             &format!("{verb} of {what}, p50: {new:.2} ms against {old:.2} ms"),
             100.0 * new / old,
             110.0,

@@ -12,16 +12,16 @@ use wmall_devnet::{Devnet, NodeKind};
 
 use crate::child::{Child, serve_requests};
 use crate::report::Report;
-use crate::{env_or, median, memory, mib};
+use crate::{bytes_to_mib, env_or, median, memory};
 
 /// Argument that starts this program as a validator with an opaque load.
-pub(crate) const ROLE: &str = "opaque-validator";
+pub(crate) const VALIDATOR_ROLE_ARGUMENT: &str = "opaque-validator";
 const WARM_UP: Duration = Duration::from_secs(5);
 /// Maximum number of warm-up periods to wait for the first envelope to be ordered.
-const MAX_WARM_UPS: usize = 12;
+const MAX_WARM_UP_PERIODS: usize = 12;
 /// Total in-flight envelope copies on this machine; every validator holds a copy of each envelope.
 /// `WMALL_ENVELOPES` overrides this with a number of envelopes per validator.
-const ENVELOPE_COPIES: u64 = 704;
+const TOTAL_ENVELOPE_COPIES_IN_FLIGHT: u64 = 704;
 /// Duration of the measurement in seconds, unless `WMALL_SECONDS` is set.
 const MEASURE_SECONDS: u64 = 20;
 
@@ -34,7 +34,7 @@ pub(crate) fn run_validator(runtime: &Runtime, config: &Path) -> Result<()> {
     let config = Config::load(config)?;
     let in_flight = env_or(
         "WMALL_ENVELOPES",
-        ENVELOPE_COPIES / env_or("WMALL_VALIDATORS", 4).pow(2),
+        TOTAL_ENVELOPE_COPIES_IN_FLIGHT / env_or("WMALL_VALIDATORS", 4).pow(2),
     ) as usize;
 
     runtime.spawn(async move {
@@ -65,7 +65,10 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
             .layout()
             .node(&node.entry.name)
             .join("validator.toml");
-        validators.push(Child::start(&[ROLE, &config.display().to_string()], &[])?);
+        validators.push(Child::start(
+            &[VALIDATOR_ROLE_ARGUMENT, &config.display().to_string()],
+            &[],
+        )?);
     }
 
     let what = format!(
@@ -77,13 +80,13 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
         anyhow::Ok(
             validators
                 .iter_mut()
-                .map(Child::ask)
+                .map(Child::request_measurements)
                 .collect::<Result<Vec<_>>>()?
                 .concat(),
         )
     };
 
-    for _ in 0..MAX_WARM_UPS {
+    for _ in 0..MAX_WARM_UP_PERIODS {
         if !ordered_within(WARM_UP)?.is_empty() {
             break;
         }
@@ -100,24 +103,24 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     let p50 = median(times);
 
     if validators.len() == 4 {
-        report.at_least(&what, rate, 60_000.0, "/s");
-        report.at_most(
+        report.add_row_with_minimum(&what, rate, 60_000.0, "/s");
+        report.add_row_with_maximum(
             "same, time until in a durable block (p50)",
             p50,
             400.0,
             "ms",
         );
     } else {
-        report.plain(&what, &format!("{rate:.0}/s"), &format!("p50 {p50:.0} ms"));
+        report.add_row_without_target(&what, &format!("{rate:.0}/s"), &format!("p50 {p50:.0} ms"));
     }
 
     let peaks = validators
         .iter()
-        .map(|validator| memory::peak(validator.pid()))
+        .map(|validator| memory::peak_resident_bytes(validator.pid()))
         .collect::<Result<Vec<_>>>()?;
-    report.at_most(
+    report.add_row_with_maximum(
         "same, peak memory of a validator",
-        mib(peaks.into_iter().max().unwrap_or(0)),
+        bytes_to_mib(peaks.into_iter().max().unwrap_or(0)),
         512.0,
         "MiB",
     );

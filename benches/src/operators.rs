@@ -28,8 +28,8 @@ use crate::report::{CallStats, Report};
 use crate::simulated::SimulatedUploader;
 
 const SIMULATED_NODES: u16 = 97;
-const DISKS: u8 = 4;
-const GROUPS: &str = "65536";
+const DISKS_PER_NODE: u8 = 4;
+const PLACEMENT_GROUP_COUNT: &str = "65536";
 const ROUNDS: usize = 50;
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -43,12 +43,20 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     let mut nodes = Vec::new();
     for number in 0..SIMULATED_NODES {
         nodes.push(
-            register(&cluster, number)
+            register_simulated_node(&cluster, number)
                 .await
                 .with_context(|| format!("node {number}"))?,
         );
     }
-    cluster.run(&["pool", "create", "many", "--scheme", "3x", "--pgs", GROUPS]);
+    cluster.run(&[
+        "pool",
+        "create",
+        "many",
+        "--scheme",
+        "3x",
+        "--pgs",
+        PLACEMENT_GROUP_COUNT,
+    ]);
 
     let keys = nodes.iter().flat_map(|node| node.keys.clone()).collect();
     let mut heartbeats = JoinSet::new();
@@ -67,7 +75,7 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     let config = ClientConfig::load(Path::new(&cluster.config()))?;
     let store = Client::connect(&config).await?;
     let begun = Instant::now();
-    let chunks = fill(&cluster, &config, &store, keys).await?;
+    let chunks = fill_pool(&cluster, &config, &store, keys).await?;
     eprintln!(
         "committed {chunks} chunks in {:.0} s",
         begun.elapsed().as_secs_f64()
@@ -78,8 +86,8 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
 
     // Upgrade the cluster to the current release.
     for node in cluster.nodes() {
-        cluster.devnet("stop", &node, &[]);
-        cluster.devnet("start", &node, &[]);
+        cluster.control_node("stop", &node, &[]);
+        cluster.control_node("start", &node, &[]);
     }
     cluster.run(&["upgrade", "finalize"]);
     cluster.wait_status("all nodes have reported again", TIMEOUT * 4, |status| {
@@ -92,7 +100,7 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     });
 
     let mut compare = |what: &str, ms: f64, old_ms: f64| {
-        report.at_most(
+        report.add_row_with_maximum(
             &format!("{what}: {ms:.1} ms against {old_ms:.1} ms, p50"),
             ms / old_ms,
             2.0,
@@ -103,12 +111,12 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     for line in ["status", "capacity"] {
         compare(
             &format!("wmall {line}"),
-            command_ms(&wmall_tests::binary(), &cluster, line)?,
+            command_ms(&wmall_tests::wmall_binary_path(), &cluster, line)?,
             old_command,
         );
     }
 
-    let links = cluster.json(&["dashboard"]);
+    let links = cluster.run_json(&["dashboard"]);
     let reader = DashboardClient::sign_in(
         links[0]
             .as_str()
@@ -124,15 +132,15 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     ] {
         compare(
             &format!("page {path}"),
-            timed(|| Ok(reader.page(path)))?,
+            median_response_ms(|| Ok(reader.page(path)))?,
             old_call,
         );
     }
 
-    let ops = cluster.ops("metadata-1");
-    report.at_most(
+    let ops = cluster.ops_address("metadata-1");
+    report.add_row_with_maximum(
         "metrics scrape, p50",
-        timed(|| Ok(http_get(&ops, "/metrics")?))?,
+        median_response_ms(|| Ok(http_get(&ops, "/metrics")?))?,
         50.0,
         "ms",
     );
@@ -140,7 +148,7 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     for scenario in ["add=2x4T@hall-1", "lose=rack-1", "lose-zone=hall-1"] {
         let begun = Instant::now();
         reader.page(&format!("/plan?{scenario}"));
-        report.plain(
+        report.add_row_without_target(
             &format!("computing the plan {scenario}"),
             &format!("{:.2} s", begun.elapsed().as_secs_f64()),
             "",
@@ -163,7 +171,7 @@ async fn status_call_ms(store: &Client) -> Result<f64> {
 }
 
 fn command_ms(program: &Path, cluster: &Cluster, name: &str) -> Result<f64> {
-    timed(|| {
+    median_response_ms(|| {
         let output = std::process::Command::new(program)
             .args(["--config", &cluster.config(), name])
             .output()?;
@@ -172,7 +180,7 @@ fn command_ms(program: &Path, cluster: &Cluster, name: &str) -> Result<f64> {
 }
 
 /// Commits files to the new pool. Returns the total number of chunks afterwards.
-async fn fill(
+async fn fill_pool(
     cluster: &Cluster,
     config: &ClientConfig,
     store: &Client,
@@ -203,7 +211,7 @@ async fn fill(
 }
 
 /// Returns the median milliseconds of `ask`. Fails if a response is too short to be complete.
-fn timed(ask: impl Fn() -> Result<String>) -> Result<f64> {
+fn median_response_ms(ask: impl Fn() -> Result<String>) -> Result<f64> {
     let one = |_| {
         let begun = Instant::now();
         ensure!(ask()?.len() > 1_000, "the response is too short");
@@ -214,7 +222,7 @@ fn timed(ask: impl Fn() -> Result<String>) -> Result<f64> {
 
 fn median_ms(times: Vec<Duration>) -> f64 {
     let all = times.iter().sum();
-    CallStats::of(times, all).p50.as_secs_f64() * 1e3
+    CallStats::from_latencies(times, all).p50.as_secs_f64() * 1e3
 }
 
 /// A simulated data node that sends a healthy heartbeat every second.
@@ -257,12 +265,12 @@ impl SimulatedNode {
 }
 
 /// Derives the signing key of a simulated disk.
-fn key_of(number: u16, disk: u8) -> SigningKey {
+fn simulated_disk_key(number: u16, disk: u8) -> SigningKey {
     SigningKey::from(*blake3::hash(&[number.to_le_bytes()[0], disk]).as_bytes())
 }
 
 /// Registers a simulated data node.
-async fn register(cluster: &Cluster, number: u16) -> Result<SimulatedNode> {
+async fn register_simulated_node(cluster: &Cluster, number: u16) -> Result<SimulatedNode> {
     let name = format!("rack-{number}");
     let net = cluster.devnet_dir().display().to_string();
     let identity = cluster.path(&name);
@@ -280,7 +288,7 @@ async fn register(cluster: &Cluster, number: u16) -> Result<SimulatedNode> {
             .repeat(8)
             .try_into()
             .unwrap_or([0; 16]);
-        let public_key = VerificationKey::from(&key_of(number, disk)).into();
+        let public_key = VerificationKey::from(&simulated_disk_key(number, disk)).into();
         let name = format!("disk-{disk}").parse()?;
         let incarnation = Incarnation(own);
         Ok(DiskRegistration {
@@ -299,7 +307,7 @@ async fn register(cluster: &Cluster, number: u16) -> Result<SimulatedNode> {
         address: ([127, 1, 0, 1], 7500 + number).into(),
         process: [1; 16],
         release: Release::own(),
-        disks: (1..=DISKS).map(disk).collect::<Result<_>>()?,
+        disks: (1..=DISKS_PER_NODE).map(disk).collect::<Result<_>>()?,
     };
 
     let member = Target::metadata(
@@ -325,7 +333,7 @@ async fn register(cluster: &Cluster, number: u16) -> Result<SimulatedNode> {
     let keys = ids
         .iter()
         .map(|disk| disk.id)
-        .zip((1..=DISKS).map(|disk| key_of(number, disk)))
+        .zip((1..=DISKS_PER_NODE).map(|disk| simulated_disk_key(number, disk)))
         .collect();
     let beat = |(disk, incarnation): (RegisteredDisk, Incarnation)| DiskHeartbeat {
         disk: disk.id,

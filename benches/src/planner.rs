@@ -15,13 +15,13 @@ use wmall_placement::{
 use wmall_proto::chunk::PieceState;
 use wmall_proto::{DiskId, NodeName, PgId, PoolId, Scheme, ZoneName};
 
-use crate::{RUNS, median};
+use crate::{RUNS_PER_MEASUREMENT, median};
 
 const NODES: u32 = 100;
 const ZONES: u32 = 10;
 const PG_BITS: u8 = 16;
 /// Total number of chunks.
-const CHUNKS: u64 = 10_000_000;
+const TOTAL_CHUNKS: u64 = 10_000_000;
 /// Chunk size, in bytes.
 const CHUNK_BYTES: usize = 4 << 20;
 
@@ -32,7 +32,7 @@ pub(crate) struct PlannerResults {
     pub(crate) grading_time: Duration,
 }
 
-fn snapshot() -> Result<(Snapshot, Scheme)> {
+fn build_cluster_snapshot() -> Result<(Snapshot, Scheme)> {
     let scheme: Scheme = "3x".parse()?;
     let candidate = |i: u32| {
         let node = NodeName::new(format!("data-{i}"))?;
@@ -77,7 +77,7 @@ fn snapshot() -> Result<(Snapshot, Scheme)> {
         key: (PoolId(1), PgId(number as u32)),
         row_version: 1,
         needed: scheme.needed(),
-        slot_bytes: CHUNKS / (1 << PG_BITS) * CHUNK_BYTES as u64,
+        slot_bytes: TOTAL_CHUNKS / (1 << PG_BITS) * CHUNK_BYTES as u64,
         slots: row.into_iter().map(slot).collect(),
     };
     let groups = rows.into_iter().enumerate().map(group).collect();
@@ -112,7 +112,7 @@ fn mark_down(snapshot: &mut Snapshot, gone: impl Fn(&Candidate) -> bool) {
 }
 
 pub(crate) fn run() -> Result<PlannerResults> {
-    let (whole, scheme) = snapshot()?;
+    let (whole, scheme) = build_cluster_snapshot()?;
     let mut zone_lost = whole.clone();
     mark_down(&mut zone_lost, |c| c.zone.as_str() == "zone-3");
     let policy = Policy {
@@ -127,7 +127,7 @@ pub(crate) fn run() -> Result<PlannerResults> {
 
     let mut plans = Vec::new();
     let mut moves = 0;
-    for _ in 0..RUNS {
+    for _ in 0..RUNS_PER_MEASUREMENT {
         let begun = Instant::now();
         moves = plan_repairs(&zone_lost, &policy, &budget).moves.len();
         plans.push(begun.elapsed().as_secs_f64());
@@ -143,12 +143,12 @@ pub(crate) fn run() -> Result<PlannerResults> {
             .iter()
             .map(|s| PieceFact { state: s.piece })
             .collect(),
-        chunks: CHUNKS / (1 << PG_BITS),
+        chunks: TOTAL_CHUNKS / (1 << PG_BITS),
         ticketed: Vec::new(),
     };
 
     let mut grades = Vec::new();
-    for _ in 0..RUNS {
+    for _ in 0..RUNS_PER_MEASUREMENT {
         let begun = Instant::now();
         let counts = tally(node_lost.groups.iter().map(facts));
         grades.push(begun.elapsed().as_secs_f64());
@@ -169,7 +169,7 @@ pub(crate) fn run() -> Result<PlannerResults> {
 /// Returns the bytes per second of splitting chunks into 4+2 shards, and of the bare Reed-Solomon library on
 /// the same data.
 pub(crate) fn erasure_coding_rates() -> Result<(f64, f64)> {
-    const TIMES: usize = 200;
+    const REPETITIONS: usize = 200;
     let chunk: Vec<u8> = (0..CHUNK_BYTES as u32)
         .map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8)
         .collect();
@@ -179,23 +179,23 @@ pub(crate) fn erasure_coding_rates() -> Result<(f64, f64)> {
 
     let mut cut = Vec::new();
     let mut alone = Vec::new();
-    for _ in 0..RUNS {
+    for _ in 0..RUNS_PER_MEASUREMENT {
         let begun = Instant::now();
-        for _ in 0..TIMES {
+        for _ in 0..REPETITIONS {
             let pieces = stripe.cut(&parts)?;
             std::hint::black_box(pieces.last().context("no piece")?);
         }
-        cut.push((CHUNK_BYTES * TIMES) as f64 / begun.elapsed().as_secs_f64());
+        cut.push((CHUNK_BYTES * REPETITIONS) as f64 / begun.elapsed().as_secs_f64());
 
         let data: Vec<&[u8]> = chunk.chunks(CHUNK_BYTES / 4).collect();
         let mut parity = vec![vec![0u8; CHUNK_BYTES / 4]; 2];
         let begun = Instant::now();
-        for _ in 0..TIMES {
+        for _ in 0..REPETITIONS {
             code.encode_sep(&data, &mut parity)
                 .map_err(|e| anyhow::anyhow!("{e:?}"))?;
             std::hint::black_box(&parity);
         }
-        alone.push((CHUNK_BYTES * TIMES) as f64 / begun.elapsed().as_secs_f64());
+        alone.push((CHUNK_BYTES * REPETITIONS) as f64 / begun.elapsed().as_secs_f64());
     }
     Ok((median(cut), median(alone)))
 }

@@ -15,25 +15,25 @@ use wmall_client::{ChainClient, ClientConfig};
 use wmall_devnet::Devnet;
 use wmall_ledger::{AccountId, AssetId, Body};
 
-use crate::ledger::{load_from, signed};
+use crate::ledger::{encode_signed_transaction, run_workload_from_keys};
 use crate::report::Report;
-use crate::{RUNS, env_or, median, memory, mib};
+use crate::{RUNS_PER_MEASUREMENT, bytes_to_mib, env_or, median, memory};
 
 /// Number of senders. Each of the four merchants has a quarter of them as its tills.
-const KEYS: usize = 1000;
+const SENDER_COUNT: usize = 1000;
 /// Approximate size of a transaction in bytes.
 const TRANSACTION_BYTES: usize = 256;
 /// Units of TEA in each conversion. Four TEA convert to one NOODLE.
-const CONVERTED_UNITS: u64 = 4;
+const UNITS_PER_CONVERSION: u64 = 4;
 
-struct Shops<'a> {
+struct PointsBenchmark<'a> {
     devnet: &'a Devnet,
     client: ChainClient,
     merchants: Vec<KeyFile>,
     count: usize,
 }
 
-fn award(reference: String, to: AccountId, units: u64) -> Entry {
+fn award_entry(reference: String, to: AccountId, units: u64) -> Entry {
     Entry {
         reference,
         change: Change::Award {
@@ -66,8 +66,8 @@ pub(crate) async fn send_all(client: &ChainClient, key: &KeyFile, bodies: &[Body
     Ok(())
 }
 
-impl Shops<'_> {
-    async fn supply(&self, merchant: usize) -> Result<u64> {
+impl PointsBenchmark<'_> {
+    async fn points_supply(&self, merchant: usize) -> Result<u64> {
         let asset = self
             .client
             .points(&self.merchants[merchant].account())
@@ -77,17 +77,17 @@ impl Shops<'_> {
     }
 
     /// Returns new keys that each have enough TEA for their transactions.
-    async fn customers(&self) -> Result<Vec<KeyFile>> {
-        let keys = (0..KEYS)
+    async fn create_funded_customers(&self) -> Result<Vec<KeyFile>> {
+        let keys = (0..SENDER_COUNT)
             .map(|_| KeyFile::generate())
             .collect::<Result<Vec<_>, _>>()?;
 
         let shop = &self.merchants[0];
         for some in keys.chunks(points::MAX_ENTRIES) {
-            let units = CONVERTED_UNITS * (self.count / KEYS + 2) as u64;
+            let units = UNITS_PER_CONVERSION * (self.count / SENDER_COUNT + 2) as u64;
             let entries = Vec::from_iter(
                 some.iter()
-                    .map(|key| award(key.account().to_string(), key.account(), units)),
+                    .map(|key| award_entry(key.account().to_string(), key.account(), units)),
             );
             self.client
                 .record_entries(shop, shop.account(), &entries)
@@ -96,15 +96,19 @@ impl Shops<'_> {
         Ok(keys)
     }
 
-    async fn rate(&self, keys: &[KeyFile], body: impl Fn(&KeyFile, u64) -> Body) -> Result<f64> {
+    async fn measure_transaction_rate(
+        &self,
+        keys: &[KeyFile],
+        body: impl Fn(&KeyFile, u64) -> Body,
+    ) -> Result<f64> {
         let chain = self.client.genesis().id();
-        let rate = load_from(
+        let rate = run_workload_from_keys(
             self.devnet,
             &chain,
             keys,
             self.count,
             TRANSACTION_BYTES,
-            |key, nonce| signed(&chain, key, nonce, body(key, nonce)),
+            |key, nonce| encode_signed_transaction(&chain, key, nonce, body(key, nonce)),
         )
         .await?
         .rate;
@@ -115,13 +119,13 @@ impl Shops<'_> {
     }
 
     /// Returns the transfers, awards and conversions per second.
-    async fn rates(&self, tea: AssetId) -> Result<[f64; 3]> {
-        let keys = self.customers().await?;
+    async fn measure_rates_by_action(&self, tea: AssetId) -> Result<[f64; 3]> {
+        let keys = self.create_funded_customers().await?;
         let payee = |key: &KeyFile, nonce: u64| {
-            keys[(usize::from(key.public()[0]) * 4 + nonce as usize) % KEYS].account()
+            keys[(usize::from(key.public()[0]) * 4 + nonce as usize) % SENDER_COUNT].account()
         };
         let transfers = self
-            .rate(&keys, |key, nonce| {
+            .measure_transaction_rate(&keys, |key, nonce| {
                 assets::Act::Transfer {
                     asset: tea,
                     outputs: vec![(payee(key, nonce), 1)],
@@ -130,13 +134,13 @@ impl Shops<'_> {
             })
             .await?;
 
-        let tills = (0..KEYS)
+        let tills = (0..SENDER_COUNT)
             .map(|_| KeyFile::generate())
             .collect::<Result<Vec<_>, _>>()?;
         let staff = || {
             self.merchants
                 .iter()
-                .zip(tills.chunks(KEYS / self.merchants.len()))
+                .zip(tills.chunks(SENDER_COUNT / self.merchants.len()))
         };
         let employer: std::collections::BTreeMap<_, _> = staff()
             .flat_map(|(shop, own)| own.iter().map(|till| (till.public(), shop.account())))
@@ -154,9 +158,9 @@ impl Shops<'_> {
             send_all(&self.client, shop, &Vec::from_iter(own.iter().map(hire))).await?;
         }
 
-        let before = self.supply(3).await?;
-        let awards = self.rate(&tills, |till, nonce| {
-            let entry = award(
+        let before = self.points_supply(3).await?;
+        let awards = self.measure_transaction_rate(&tills, |till, nonce| {
+            let entry = award_entry(
                 format!("{:.12}-{nonce}", till.account().to_string()),
                 payee(till, nonce),
                 1,
@@ -169,7 +173,7 @@ impl Shops<'_> {
         });
         let awards = awards.await?;
         ensure!(
-            self.supply(3).await? - before > self.count as u64 / 5,
+            self.points_supply(3).await? - before > self.count as u64 / 5,
             "the awards failed"
         );
 
@@ -187,22 +191,24 @@ impl Shops<'_> {
             .await?;
         }
 
-        let keys = self.customers().await?;
-        let before = self.supply(1).await?;
+        let keys = self.create_funded_customers().await?;
+        let before = self.points_supply(1).await?;
         let from = self.merchants[0].account();
         let to = self.merchants[1].account();
         let convert = exchange::Act::Convert {
             from,
             to,
-            units: CONVERTED_UNITS,
+            units: UNITS_PER_CONVERSION,
             limit: 1,
             reference: String::new(),
         }
         .body();
 
-        let conversions = self.rate(&keys, |_, _| convert.clone()).await?;
+        let conversions = self
+            .measure_transaction_rate(&keys, |_, _| convert.clone())
+            .await?;
         ensure!(
-            self.supply(1).await? - before > self.count as u64 * 9 / 10,
+            self.points_supply(1).await? - before > self.count as u64 * 9 / 10,
             "the conversions failed"
         );
         Ok([transfers, awards, conversions])
@@ -210,7 +216,11 @@ impl Shops<'_> {
 }
 
 /// Imports a generated export, and returns the seconds and the importer's peak memory.
-fn import(devnet: &Devnet, (directory, binary): (&Path, &Path), rows: u64) -> Result<(f64, u64)> {
+fn measure_import(
+    devnet: &Devnet,
+    (directory, binary): (&Path, &Path),
+    rows: u64,
+) -> Result<(f64, u64)> {
     let file = directory.join("sales.csv");
     let layout = devnet.layout();
     let mut out = std::io::BufWriter::new(std::fs::File::create(&file)?);
@@ -262,7 +272,7 @@ pub(crate) async fn run(devnet: &Devnet, paths: (&Path, &Path), report: &mut Rep
     });
     let client = ChainClient::new(&config, Duration::from_secs(60))?;
     let count = env_or("WMALL_TRANSACTIONS", 32_000) as usize;
-    let shops = Shops {
+    let shops = PointsBenchmark {
         devnet,
         client,
         merchants: merchants.collect::<Result<_, _>>()?,
@@ -271,8 +281,8 @@ pub(crate) async fn run(devnet: &Devnet, paths: (&Path, &Path), report: &mut Rep
 
     let tea = shops.client.asset_by_symbol("TEA").await?.id;
     let mut runs = Vec::new();
-    for _ in 0..RUNS {
-        runs.push(shops.rates(tea).await?);
+    for _ in 0..RUNS_PER_MEASUREMENT {
+        runs.push(shops.measure_rates_by_action(tea).await?);
     }
 
     let rate = |kind: usize| median(runs.iter().map(|run| run[kind]).collect());
@@ -281,7 +291,7 @@ pub(crate) async fn run(devnet: &Devnet, paths: (&Path, &Path), report: &mut Rep
         (2, "signed conversions"),
     ] {
         let ratio = median(runs.iter().map(|run| run[kind] / run[0]).collect());
-        report.share(
+        report.add_comparison_row(
             what,
             format!("{:.0}/s", rate(kind)),
             format!("transfers: {:.0}/s", rate(0)),
@@ -291,15 +301,15 @@ pub(crate) async fn run(devnet: &Devnet, paths: (&Path, &Path), report: &mut Rep
     }
 
     let rows = env_or("WMALL_ROWS", 20_000);
-    let small = import(devnet, paths, rows)?;
-    let large = import(devnet, paths, 10 * rows)?;
+    let small = measure_import(devnet, paths, rows)?;
+    let large = measure_import(devnet, paths, 10 * rows)?;
     for (rows, (seconds, peak)) in [(rows, small), (10 * rows, large)] {
-        report.plain(
+        report.add_row_without_target(
             &format!("importing {rows} rows"),
             &format!("{seconds:.1} s"),
-            &format!("peak memory {:.0} MiB", mib(peak)),
+            &format!("peak memory {:.0} MiB", bytes_to_mib(peak)),
         );
     }
-    report.at_most("time for ten times the rows", large.0 / small.0, 12.0, "×");
+    report.add_row_with_maximum("time for ten times the rows", large.0 / small.0, 12.0, "×");
     Ok(())
 }

@@ -10,17 +10,17 @@ use wmall_proto::lifecycle::{Destination, MoveRequest, Selection};
 use wmall_proto::rpc::Ack;
 
 use crate::report::Report;
-use crate::{RUNS, median};
+use crate::{RUNS_PER_MEASUREMENT, median};
 
 const FILES: usize = 16;
 const FILE_BYTES: usize = 32 << 20;
 
-fn rate(started: Instant) -> f64 {
+fn bytes_per_second_since(started: Instant) -> f64 {
     (FILES * FILE_BYTES) as f64 / started.elapsed().as_secs_f64()
 }
 
 /// Fills a new bucket, and returns the bytes per second.
-async fn upload(store: &Client, bucket: &str, pool: &str) -> Result<f64> {
+async fn measure_upload_rate(store: &Client, bucket: &str, pool: &str) -> Result<f64> {
     store
         .create_bucket(bucket.parse()?, Some(&pool.parse()?), Default::default())
         .await?;
@@ -49,12 +49,12 @@ async fn upload(store: &Client, bucket: &str, pool: &str) -> Result<f64> {
                 .map(drop)?)
         })
         .await?;
-    Ok(rate(started))
+    Ok(bytes_per_second_since(started))
 }
 
 /// Waits for released pieces to be deleted, and returns the bytes used on all disks.
 async fn used_bytes(store: &Client) -> Result<f64> {
-    tokio::time::sleep(GRACE + Duration::from_secs(4)).await;
+    tokio::time::sleep(UPLOAD_GRACE_PERIOD + Duration::from_secs(4)).await;
     Ok(store
         .status()
         .await?
@@ -66,7 +66,7 @@ async fn used_bytes(store: &Client) -> Result<f64> {
 }
 
 /// The devnet's upload grace period. A piece is kept at least this long after its upload.
-pub(crate) const GRACE: Duration = Duration::from_secs(10);
+pub(crate) const UPLOAD_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 pub(crate) async fn run(devnet: &Devnet, report: &mut Report) -> Result<()> {
     let store = devnet.connect().await?;
@@ -75,10 +75,10 @@ pub(crate) async fn run(devnet: &Devnet, report: &mut Report) -> Result<()> {
     }
 
     let [mut direct, mut moved, mut freed] = [const { Vec::new() }; 3];
-    for run in 0..RUNS {
-        direct.push(upload(&store, &format!("direct-{run}"), "cold").await?);
+    for run in 0..RUNS_PER_MEASUREMENT {
+        direct.push(measure_upload_rate(&store, &format!("direct-{run}"), "cold").await?);
         let bucket = format!("moved-{run}");
-        upload(&store, &bucket, "hot").await?;
+        measure_upload_rate(&store, &bucket, "hot").await?;
         let before = used_bytes(&store).await?;
 
         let started = Instant::now();
@@ -100,18 +100,18 @@ pub(crate) async fn run(devnet: &Devnet, report: &mut Report) -> Result<()> {
         while !store.job(job).await?.job.state.has_ended() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        moved.push(rate(started));
+        moved.push(bytes_per_second_since(started));
 
         freed.push((before - used_bytes(&store).await?) / (3 * FILES * FILE_BYTES) as f64);
     }
 
-    report.ratio(
+    report.add_throughput_row(
         "move from 3x to rs:4+2",
         median(moved),
         "direct upload",
         median(direct),
         0.7,
     );
-    report.at_least("space freed", 100.0 * median(freed), 45.0, "%");
+    report.add_row_with_minimum("space freed", 100.0 * median(freed), 45.0, "%");
     Ok(())
 }

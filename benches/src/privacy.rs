@@ -20,25 +20,25 @@ use wmall_proto::pool::BucketRules;
 use wmall_rbft::{Digest, Epoch, Sequence, Time};
 
 use crate::large::GeneratedReader;
-use crate::ledger::{Load, load};
+use crate::ledger::{TransactionWorkload, run_record_workload};
 use crate::report::Report;
-use crate::{median, mib, small};
+use crate::{bytes_to_mib, median, small};
 
-const LARGE: u64 = 512 << 20;
+const LARGE_FILE_BYTES: u64 = 512 << 20;
 const FILES: usize = 2000;
-const PAIRS: usize = 5;
-const PREFIXES: [&str; PAIRS] = ["a", "b", "c", "d", "e"];
+const COMPARISON_ROUNDS: usize = 5;
+const PREFIXES: [&str; COMPARISON_ROUNDS] = ["a", "b", "c", "d", "e"];
 /// Hidden transfers in a full block.
 const PROOFS_PER_BLOCK: usize = 256;
 
-fn seconds<T>(work: impl FnOnce() -> T) -> f64 {
+fn time_in_seconds<T>(work: impl FnOnce() -> T) -> f64 {
     let started = Instant::now();
     black_box(work());
     started.elapsed().as_secs_f64()
 }
 
 /// Reports the median ratio of pairs of rates. The first rate of each pair is the baseline.
-fn compare(
+fn report_median_ratio(
     report: &mut Report,
     what: &str,
     unit: &str,
@@ -53,18 +53,22 @@ fn compare(
         )
     });
     let ratio = median(pairs.iter().map(|[without, with]| with / without).collect());
-    report.share(what, with, format!("{reference}: {without}"), ratio, wanted);
+    report.add_comparison_row(what, with, format!("{reference}: {without}"), ratio, wanted);
 }
 
 /// Returns the rates of a large put and get, and of small puts and gets.
-async fn rates(store: &Client, bucket: &BucketName, round: u64) -> Result<[f64; 4]> {
+async fn measure_put_and_get_rates(
+    store: &Client,
+    bucket: &BucketName,
+    round: u64,
+) -> Result<[f64; 4]> {
     let name = format!("large-{round}").parse::<wmall_proto::ObjectName>()?;
     let prefix = PREFIXES[round as usize];
     let options = PutOptions {
         object: Some((bucket.clone(), name.clone())),
         ..PutOptions::default()
     };
-    let clients = vec![(store.clone(), Arc::new(bucket.clone())); small::CLIENTS];
+    let clients = vec![(store.clone(), Arc::new(bucket.clone())); small::CLIENT_COUNT];
 
     let mut started = Instant::now();
     let mut per_second = |count: f64| {
@@ -75,16 +79,16 @@ async fn rates(store: &Client, bucket: &BucketName, round: u64) -> Result<[f64; 
     };
 
     store
-        .put(&mut GeneratedReader::new(round, LARGE), &options)
+        .put(&mut GeneratedReader::new(round, LARGE_FILE_BYTES), &options)
         .await?;
-    let put = per_second(mib(LARGE));
+    let put = per_second(bytes_to_mib(LARGE_FILE_BYTES));
 
     store
         .get(&Source::Object(bucket.clone(), name), None)
         .await?
         .copy_to(&mut tokio::io::sink(), None)
         .await?;
-    let get = per_second(mib(LARGE));
+    let get = per_second(bytes_to_mib(LARGE_FILE_BYTES));
 
     small::time_calls(&clients, prefix, FILES, FILES, small::put).await?;
     let puts = per_second(FILES as f64);
@@ -92,7 +96,7 @@ async fn rates(store: &Client, bucket: &BucketName, round: u64) -> Result<[f64; 
     Ok([put, get, puts, per_second(3.0 * FILES as f64)])
 }
 
-async fn buckets(devnet: &Devnet, report: &mut Report) -> Result<()> {
+async fn compare_plain_and_sealed_buckets(devnet: &Devnet, report: &mut Report) -> Result<()> {
     let store = devnet.connect().await?;
     let buckets = [BucketName::new("plain")?, BucketName::new("sealed")?];
     for bucket in &buckets {
@@ -105,10 +109,10 @@ async fn buckets(devnet: &Devnet, report: &mut Report) -> Result<()> {
         ReaderKey::load_or_create(&ClientConfig::load(&devnet.layout().client())?.identity_dir)?;
     store.seal_bucket(&buckets[1], &owner).await?;
 
-    let mut rounds = [[[0.0; 4]; 2]; PAIRS];
+    let mut rounds = [[[0.0; 4]; 2]; COMPARISON_ROUNDS];
     for (round, pair) in rounds.iter_mut().enumerate() {
         for side in [round % 2, 1 - round % 2] {
-            pair[side] = rates(&store, &buckets[side], round as u64).await?;
+            pair[side] = measure_put_and_get_rates(&store, &buckets[side], round as u64).await?;
         }
     }
 
@@ -119,7 +123,7 @@ async fn buckets(devnet: &Devnet, report: &mut Report) -> Result<()> {
         ("sealed get of 16 KiB, 32 clients", "/s"),
     ];
     for (kind, (what, unit)) in kinds.into_iter().enumerate() {
-        compare(
+        report_median_ratio(
             report,
             what,
             unit,
@@ -134,7 +138,7 @@ async fn buckets(devnet: &Devnet, report: &mut Report) -> Result<()> {
 /// Returns the rate at which the main chain or a channel, alone on the machine, orders and archives records.
 async fn archiving_rate(directory: &Path, binary: &Path, is_channel: bool) -> Result<f64> {
     let mut options = UpOptions {
-        ip: crate::machine::address(),
+        ip: crate::machine::benchmark_ip_address(),
         validators: 4,
         detach: false,
         ..UpOptions::default()
@@ -152,13 +156,13 @@ async fn archiving_rate(directory: &Path, binary: &Path, is_channel: bool) -> Re
     let chain = GenesisFiles::new(&directory.join(genesis)).load()?.id();
 
     let started = Instant::now();
-    let work = Load {
+    let work = TransactionWorkload {
         accounts: crate::ledger::ACCOUNTS,
         count: 60_000,
         bytes: crate::ledger::RECORD_BYTES,
     };
     let done = async {
-        load(&devnet, &chain, work)
+        run_record_workload(&devnet, &chain, work)
             .await
             .and(crate::recovery::wait_until_archived(&devnet).await)
     }
@@ -169,8 +173,8 @@ async fn archiving_rate(directory: &Path, binary: &Path, is_channel: bool) -> Re
     done.map(|_| rate)
 }
 
-fn range_proofs(report: &mut Report) -> Result<()> {
-    let chain = crate::scale::genesis()?.id();
+fn benchmark_range_proofs(report: &mut Report) -> Result<()> {
+    let chain = crate::scale::minimal_genesis()?.id();
     let owner = AccountId([1; 32]);
     let mut claims = Vec::new();
     let mut all = Vec::new();
@@ -222,11 +226,14 @@ fn range_proofs(report: &mut Report) -> Result<()> {
         "a proof is invalid"
     );
 
-    let pairs = [(); 3 * PAIRS].map(|()| {
-        [seconds(&library), seconds(|| Modules.verify_proofs(&all))]
-            .map(|took| PROOFS_PER_BLOCK as f64 / took)
+    let pairs = [(); 3 * COMPARISON_ROUNDS].map(|()| {
+        [
+            time_in_seconds(&library),
+            time_in_seconds(|| Modules.verify_proofs(&all)),
+        ]
+        .map(|took| PROOFS_PER_BLOCK as f64 / took)
     });
-    compare(
+    report_median_ratio(
         report,
         "range proofs of two amounts, verified on one core",
         "/s",
@@ -238,9 +245,9 @@ fn range_proofs(report: &mut Report) -> Result<()> {
 }
 
 /// A runtime that runs the modules, but does not search transactions for zero-knowledge proofs.
-struct WithoutProofs;
+struct RuntimeWithoutProofs;
 
-impl Runtime for WithoutProofs {
+impl Runtime for RuntimeWithoutProofs {
     fn run(&self, transaction: &Transaction, context: &mut Context<'_, '_>) -> Result<(), u16> {
         Modules.run(transaction, context)
     }
@@ -254,16 +261,16 @@ impl Runtime for WithoutProofs {
     }
 }
 
-fn plain_transfers(report: &mut Report) -> Result<()> {
-    const COUNT: u64 = 10_000;
-    let mut genesis = crate::scale::genesis()?;
+fn benchmark_plain_transfers(report: &mut Report) -> Result<()> {
+    const TRANSFER_COUNT: u64 = 10_000;
+    let mut genesis = crate::scale::minimal_genesis()?;
     let key = [9; 32];
     let sender = AccountId::of(&key);
     genesis.assets = vec![wmall_ledger::FirstAsset {
         name: "points".into(),
         decimals: 0,
         issuer: sender,
-        balances: vec![(sender, COUNT)],
+        balances: vec![(sender, TRANSFER_COUNT)],
     }];
     let first = wmall_chain_runtime::launch(
         &genesis,
@@ -290,7 +297,7 @@ fn plain_transfers(report: &mut Report) -> Result<()> {
         }],
     };
     let none = Digest([0; 32]);
-    let transactions = (0..COUNT).map(transfer).collect();
+    let transactions = (0..TRANSFER_COUNT).map(transfer).collect();
     let block = Block {
         sequence: Sequence(1),
         epoch: Epoch(0),
@@ -301,13 +308,15 @@ fn plain_transfers(report: &mut Report) -> Result<()> {
     };
 
     ensure!(
-        u64::from(execute(&Modules, &state, &block)?.header.count) == COUNT,
+        u64::from(execute(&Modules, &state, &block)?.header.count) == TRANSFER_COUNT,
         "a transfer was skipped"
     );
 
-    let rate = |runtime: &dyn Runtime| COUNT as f64 / seconds(|| execute(runtime, &state, &block));
-    let pairs = [(); 5 * PAIRS].map(|()| [rate(&WithoutProofs), rate(&Modules)]);
-    compare(
+    let rate = |runtime: &dyn Runtime| {
+        TRANSFER_COUNT as f64 / time_in_seconds(|| execute(runtime, &state, &block))
+    };
+    let pairs = [(); 5 * COMPARISON_ROUNDS].map(|()| [rate(&RuntimeWithoutProofs), rate(&Modules)]);
+    report_median_ratio(
         report,
         "plain transfers executed, one core",
         "/s",
@@ -324,9 +333,9 @@ pub(crate) async fn run(
     binary: &Path,
     report: &mut Report,
 ) -> Result<()> {
-    range_proofs(report)?;
-    plain_transfers(report)?;
-    buckets(devnet, report).await?;
+    benchmark_range_proofs(report)?;
+    benchmark_plain_transfers(report)?;
+    compare_plain_and_sealed_buckets(devnet, report).await?;
 
     devnet.stop_all();
     let mut pairs = Vec::new();
@@ -338,7 +347,7 @@ pub(crate) async fn run(
         ]);
     }
 
-    compare(
+    report_median_ratio(
         report,
         "signed records of 512 B in a sealed archive",
         "/s",

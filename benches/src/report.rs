@@ -14,7 +14,7 @@ pub(crate) struct CallStats {
 
 impl CallStats {
     /// Summarizes the latencies of individual calls, which took `all` of wall-clock time in total.
-    pub(crate) fn of(mut times: Vec<Duration>, all: Duration) -> Self {
+    pub(crate) fn from_latencies(mut times: Vec<Duration>, all: Duration) -> Self {
         times.sort_unstable();
         let at = |q: f64| times[((times.len() - 1) as f64 * q) as usize];
         Self {
@@ -31,7 +31,7 @@ impl Report {
     }
 
     /// Adds a throughput in bytes per second, with a baseline and the target ratio `wanted`.
-    pub(crate) fn ratio(
+    pub(crate) fn add_throughput_row(
         &mut self,
         what: &str,
         rate: f64,
@@ -54,12 +54,12 @@ impl Report {
     }
 
     /// Adds a rate in calls per second, with the target rate `wanted`. Pass 0 for no target.
-    pub(crate) fn rate(&mut self, what: &str, calls: &CallStats, wanted: f64) {
+    pub(crate) fn add_rate_row(&mut self, what: &str, calls: &CallStats, wanted: f64) {
         let ms = |d: Duration| d.as_secs_f64() * 1e3;
         let figure = format!("{:.0}/s", calls.per_second);
         let times = format!("p50 {:.1} ms, p99 {:.1} ms", ms(calls.p50), ms(calls.p99));
         if wanted == 0.0 {
-            return self.plain(what, &figure, &times);
+            return self.add_row_without_target(what, &figure, &times);
         }
 
         let verdict = if calls.per_second >= wanted {
@@ -73,7 +73,7 @@ impl Report {
     }
 
     /// Adds a preformatted result and baseline, with their ratio and the target ratio `wanted`.
-    pub(crate) fn share(
+    pub(crate) fn add_comparison_row(
         &mut self,
         what: &str,
         figure: String,
@@ -92,7 +92,13 @@ impl Report {
     }
 
     /// Adds a result that must not exceed `wanted`.
-    pub(crate) fn at_most(&mut self, what: &str, figure: f64, wanted: f64, unit: &str) {
+    pub(crate) fn add_row_with_maximum(
+        &mut self,
+        what: &str,
+        figure: f64,
+        wanted: f64,
+        unit: &str,
+    ) {
         let verdict = if figure <= wanted {
             "reached"
         } else {
@@ -104,7 +110,13 @@ impl Report {
     }
 
     /// Adds a result that must be at least `wanted`.
-    pub(crate) fn at_least(&mut self, what: &str, figure: f64, wanted: f64, unit: &str) {
+    pub(crate) fn add_row_with_minimum(
+        &mut self,
+        what: &str,
+        figure: f64,
+        wanted: f64,
+        unit: &str,
+    ) {
         let verdict = if figure >= wanted {
             "reached"
         } else {
@@ -116,7 +128,7 @@ impl Report {
     }
 
     /// Adds a result that has no target, with optional text for the reference column.
-    pub(crate) fn plain(&mut self, what: &str, figure: &str, beside: &str) {
+    pub(crate) fn add_row_without_target(&mut self, what: &str, figure: &str, beside: &str) {
         self.0
             .push(format!("| {what} | {figure} | {beside} | | | |"));
     }

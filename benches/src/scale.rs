@@ -7,17 +7,17 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Result, anyhow};
-use wmall_chain::SnapshotTrial;
+use wmall_chain::SnapshotBenchmark;
 use wmall_chain_api::KeyFile;
 use wmall_ledger::{Council, FirstValidator, Genesis, NEWEST_PROTOCOL, Parameters};
 use wmall_rbft::Time;
 
 use crate::report::Report;
-use crate::state::{UpdateCost, key, measure_updates};
-use crate::{env_or, memory, mib, snapshots};
+use crate::state::{UpdateCost, measure_updates, uniform_state_key};
+use crate::{bytes_to_mib, env_or, memory, snapshots};
 
 /// Returns a genesis without assets, whose council has one key.
-pub(crate) fn genesis() -> Result<Genesis> {
+pub(crate) fn minimal_genesis() -> Result<Genesis> {
     let validator = |n| {
         Ok(FirstValidator {
             key: KeyFile::generate()?.public(),
@@ -40,23 +40,32 @@ pub(crate) fn genesis() -> Result<Genesis> {
 }
 
 /// Builds a validator's state, and takes a snapshot of it.
-fn snapshot(directory: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) -> Result<()> {
-    let trial = SnapshotTrial::new(directory, genesis.clone(), snapshots::leaves(leaves, false));
+fn measure_snapshot(
+    directory: &Path,
+    genesis: &Genesis,
+    leaves: u64,
+    report: &mut Report,
+) -> Result<()> {
+    let trial = SnapshotBenchmark::new(
+        directory,
+        genesis.clone(),
+        snapshots::generate_state_leaves(leaves, false),
+    );
     let trial = trial.map_err(|error| anyhow!(error))?;
 
     // Exclude the list of all keys, which only the benchmark needs, from the peak memory.
     memory::reset_peak()?;
     let started = Instant::now();
-    let files = trial.take().map_err(|error| anyhow!(error))?;
+    let files = trial.take_snapshot().map_err(|error| anyhow!(error))?;
     let took = started.elapsed().as_secs_f64();
-    let peak = memory::peak(std::process::id())?;
+    let peak = memory::peak_resident_bytes(std::process::id())?;
 
     let beside = format!(
         "{:.0} MiB, peak memory {:.0} MiB",
-        mib(snapshots::total_bytes(files.iter())?),
-        mib(peak)
+        bytes_to_mib(snapshots::total_bytes(files.iter())?),
+        bytes_to_mib(peak)
     );
-    report.plain(
+    report.add_row_without_target(
         "same, time to take a snapshot",
         &format!("{took:.1} s"),
         &beside,
@@ -67,7 +76,12 @@ fn snapshot(directory: &Path, genesis: &Genesis, leaves: u64, report: &mut Repor
 }
 
 /// Measures one size, and returns the microseconds per changed key.
-fn measure(directory: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) -> Result<f64> {
+fn measure_state_of_size(
+    directory: &Path,
+    genesis: &Genesis,
+    leaves: u64,
+    report: &mut Report,
+) -> Result<f64> {
     let UpdateCost {
         micros,
         written,
@@ -75,36 +89,36 @@ fn measure(directory: &Path, genesis: &Genesis, leaves: u64, report: &mut Report
         disk,
         restart,
         ..
-    } = measure_updates(directory, leaves, key)?;
+    } = measure_updates(directory, leaves, uniform_state_key)?;
     std::fs::remove_dir_all(directory)?;
 
     let what = format!("time per changed key, {leaves} keys");
-    report.plain(
+    report.add_row_without_target(
         &what,
         &format!("{micros:.1} µs"),
         &format!("{written:.0} B written"),
     );
-    report.at_most("same, memory", mib(memory), 512.0, "MiB");
-    report.plain("same, disk", &format!("{:.0} MiB", mib(disk)), "");
-    report.plain(
+    report.add_row_with_maximum("same, memory", bytes_to_mib(memory), 512.0, "MiB");
+    report.add_row_without_target("same, disk", &format!("{:.0} MiB", bytes_to_mib(disk)), "");
+    report.add_row_without_target(
         "same, time to reopen",
         &format!("{:.0} ms", restart.as_secs_f64() * 1e3),
         "",
     );
 
-    snapshot(directory, genesis, leaves, report)?;
+    measure_snapshot(directory, genesis, leaves, report)?;
     Ok(micros)
 }
 
 /// Runs the `scale` benchmark.
 pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
-    let genesis = &genesis()?;
+    let genesis = &minimal_genesis()?;
     let leaves = env_or("WMALL_LEAVES", 100_000_000);
     let directory = directory.join("state");
 
-    let small = measure(&directory, genesis, leaves / 10, report)?;
-    let large = measure(&directory, genesis, leaves, report)?;
-    report.at_most(
+    let small = measure_state_of_size(&directory, genesis, leaves / 10, report)?;
+    let large = measure_state_of_size(&directory, genesis, leaves, report)?;
+    report.add_row_with_maximum(
         "time per changed key, as a multiple of that in the smaller state",
         large / small,
         2.0,

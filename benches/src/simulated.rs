@@ -118,9 +118,9 @@ impl SimulatedUploader {
         let mut chunks = Vec::new();
         for some in ids.chunks(MAX_BATCH) {
             let some: Vec<_> = some.iter().map(|id| (*id, MIN_CHUNK_SIZE)).collect();
-            chunks.extend(self.with_receipts(upload, &some)?);
+            chunks.extend(self.sign_chunk_receipts(upload, &some)?);
         }
-        chunks.extend(self.with_receipts(upload, &[block])?);
+        chunks.extend(self.sign_chunk_receipts(upload, &[block])?);
 
         let pool = self.pool;
         let chunk_size = MIN_CHUNK_SIZE;
@@ -143,7 +143,7 @@ impl SimulatedUploader {
     }
 
     /// Signs receipts from every disk of the replica set, for chunks of one placement group.
-    fn with_receipts(
+    fn sign_chunk_receipts(
         &self,
         upload: UploadId,
         chunks: &[(ChunkId, u32)],

@@ -13,13 +13,13 @@ use wmall_proto::{BucketName, ObjectName};
 use crate::processor::context_switches;
 use crate::report::CallStats;
 
-const FILES: usize = 2000;
+const FILE_COUNT: usize = 2000;
 /// Number of times each file is fetched. A single pass would be too short to measure reliably.
 const GETS_PER_FILE: usize = 5;
-pub(crate) const CLIENTS: usize = 32;
+pub(crate) const CLIENT_COUNT: usize = 32;
 /// Warm-up puts, enough for each client to have connected to nearly every node.
-const WARM_UP_PUTS: usize = CLIENTS * 12;
-pub(crate) const SIZE: usize = 16 << 10;
+const WARM_UP_PUTS: usize = CLIENT_COUNT * 12;
+pub(crate) const FILE_BYTES: usize = 16 << 10;
 
 /// Results of the small-file workload.
 pub(crate) struct SmallFileResults {
@@ -31,11 +31,14 @@ pub(crate) struct SmallFileResults {
 
 /// Puts all files into a new bucket, then gets them by name.
 pub(crate) async fn run(devnet: &Devnet, bucket: &str) -> Result<SmallFileResults> {
-    measure(&clients(devnet, bucket).await?, put, get).await
+    measure_puts_and_gets(&create_bucket_and_clients(devnet, bucket).await?, put, get).await
 }
 
-/// Creates a bucket and connects `CLIENTS` clients.
-async fn clients(devnet: &Devnet, bucket: &str) -> Result<Vec<(Client, Arc<BucketName>)>> {
+/// Creates a bucket and connects `CLIENT_COUNT` clients.
+async fn create_bucket_and_clients(
+    devnet: &Devnet,
+    bucket: &str,
+) -> Result<Vec<(Client, Arc<BucketName>)>> {
     let bucket = BucketName::new(bucket)?;
     devnet
         .connect()
@@ -48,7 +51,7 @@ async fn clients(devnet: &Devnet, bucket: &str) -> Result<Vec<(Client, Arc<Bucke
         .await?;
 
     let mut clients = Vec::new();
-    for _ in 0..CLIENTS {
+    for _ in 0..CLIENT_COUNT {
         clients.push(devnet.connect().await?);
     }
 
@@ -60,7 +63,7 @@ async fn clients(devnet: &Devnet, bucket: &str) -> Result<Vec<(Client, Arc<Bucke
 }
 
 /// Measures 32 clients putting all files and then getting them.
-pub(crate) async fn measure<C, P, G>(
+pub(crate) async fn measure_puts_and_gets<C, P, G>(
     clients: &[C],
     put: impl Fn(C, String) -> P + Copy + Send + 'static,
     get: impl Fn(C, String) -> G + Copy + Send + 'static,
@@ -70,12 +73,12 @@ where
     P: Future<Output = Result<()>> + Send + 'static,
     G: Future<Output = Result<()>> + Send + 'static,
 {
-    time_calls(clients, "warm", WARM_UP_PUTS, FILES, put).await?;
+    time_calls(clients, "warm", WARM_UP_PUTS, FILE_COUNT, put).await?;
 
     let at_first = context_switches()?;
-    let puts = time_calls(clients, "file", FILES, FILES, put).await?;
+    let puts = time_calls(clients, "file", FILE_COUNT, FILE_COUNT, put).await?;
     let between = context_switches()?;
-    let gets = time_calls(clients, "file", FILES * GETS_PER_FILE, FILES, get).await?;
+    let gets = time_calls(clients, "file", FILE_COUNT * GETS_PER_FILE, FILE_COUNT, get).await?;
 
     let of_puts = (between - at_first) as f64;
     let of_gets = (context_switches()? - between) as f64;
@@ -83,15 +86,15 @@ where
         puts,
         gets,
         switches: [
-            of_puts / FILES as f64,
-            of_gets / (FILES * GETS_PER_FILE) as f64,
+            of_puts / FILE_COUNT as f64,
+            of_gets / (FILE_COUNT * GETS_PER_FILE) as f64,
         ],
     })
 }
 
 /// Returns the content of a file, which is unique to its name and incompressible.
-pub(crate) fn content(name: &str) -> Vec<u8> {
-    let mut content = vec![0u8; SIZE];
+pub(crate) fn generate_file_content(name: &str) -> Vec<u8> {
+    let mut content = vec![0u8; FILE_BYTES];
     blake3::Hasher::new()
         .update(name.as_bytes())
         .finalize_xof()
@@ -100,7 +103,7 @@ pub(crate) fn content(name: &str) -> Vec<u8> {
 }
 
 pub(crate) async fn put((store, bucket): (Client, Arc<BucketName>), name: String) -> Result<()> {
-    let content = content(&format!("{bucket}/{name}"));
+    let content = generate_file_content(&format!("{bucket}/{name}"));
     let object = Some(((*bucket).clone(), ObjectName::new(name)?));
     let options = PutOptions {
         object,
@@ -115,22 +118,25 @@ pub(crate) async fn put((store, bucket): (Client, Arc<BucketName>), name: String
 
 pub(crate) async fn get((store, bucket): (Client, Arc<BucketName>), name: String) -> Result<()> {
     let source = Source::Object((*bucket).clone(), ObjectName::new(name)?);
-    fetch(store, source)
+    download_file(store, source)
         .instrument(wmall_traces::begin("get"))
         .await
 }
 
-async fn fetch(store: Client, source: Source) -> Result<()> {
-    read(store.get(&source, None).await?).await
+async fn download_file(store: Client, source: Source) -> Result<()> {
+    drain_download(store.get(&source, None).await?).await
 }
 
 /// Reads a download to its end.
-pub(crate) async fn read(mut download: Download) -> Result<()> {
+pub(crate) async fn drain_download(mut download: Download) -> Result<()> {
     let mut length = 0;
     while let Some(part) = download.next().await? {
         length += part.len();
     }
-    anyhow::ensure!(length == SIZE, "the downloaded file has the wrong length");
+    anyhow::ensure!(
+        length == FILE_BYTES,
+        "the downloaded file has the wrong length"
+    );
     Ok(())
 }
 
@@ -167,5 +173,5 @@ where
     while let Some(done) = running.join_next().await {
         times.extend(done??);
     }
-    Ok(CallStats::of(times, started.elapsed()))
+    Ok(CallStats::from_latencies(times, started.elapsed()))
 }

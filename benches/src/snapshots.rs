@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use anyhow::{Context, Result, anyhow};
-use wmall_chain::SnapshotTrial;
+use wmall_chain::SnapshotBenchmark;
 use wmall_chain_api::GenesisFiles;
 use wmall_client::{ClientConfig, PutOptions};
 use wmall_devnet::Devnet;
@@ -17,14 +17,17 @@ use wmall_proto::FileId;
 use wmall_proto::rpc::Ack;
 
 use crate::report::Report;
-use crate::{env_or, mib};
+use crate::{bytes_to_mib, env_or};
 
 const VALUE_BYTES: usize = 48;
 /// One in this many leaves changes between the two snapshots. All changes are in the first tenth of the keys.
 const LEAVES_PER_CHANGE: usize = 100;
 
 /// Generates the leaves of a state in key order. With `is_second`, some values differ.
-pub(crate) fn leaves(count: u64, is_second: bool) -> impl Iterator<Item = (Key, Vec<u8>)> {
+pub(crate) fn generate_state_leaves(
+    count: u64,
+    is_second: bool,
+) -> impl Iterator<Item = (Key, Vec<u8>)> {
     let mut keys: Vec<Key> = (0..count)
         .map(|n| *blake3::hash(&n.to_le_bytes()).as_bytes())
         .collect();
@@ -43,7 +46,7 @@ pub(crate) fn leaves(count: u64, is_second: bool) -> impl Iterator<Item = (Key, 
 }
 
 /// Uploads the files, and returns the seconds that the uploads took.
-async fn put(devnet: &Devnet, files: &[(FileId, PathBuf)]) -> Result<f64> {
+async fn time_uploads(devnet: &Devnet, files: &[(FileId, PathBuf)]) -> Result<f64> {
     let client = devnet.connect().await?;
     let options = PutOptions {
         ack: Ack::Quorum,
@@ -80,26 +83,26 @@ pub(crate) async fn run(devnet: &Devnet, directory: &Path, report: &mut Report) 
     )
     .load()?;
     let failed = |error: Box<dyn std::error::Error + Send + Sync>| anyhow!(error);
-    let trial = SnapshotTrial::new(
+    let trial = SnapshotBenchmark::new(
         &directory.join("first"),
         genesis.clone(),
-        leaves(count, false),
+        generate_state_leaves(count, false),
     );
     let trial = trial.map_err(failed)?;
 
     let started = Instant::now();
-    let first = trial.take().map_err(failed)?;
+    let first = trial.take_snapshot().map_err(failed)?;
     let took = started.elapsed().as_secs_f64();
     let size = total_bytes(first.iter())?;
-    let sent = put(devnet, &first).await?;
+    let sent = time_uploads(devnet, &first).await?;
 
-    let rate = |seconds: f64| mib(size) / seconds;
+    let rate = |seconds: f64| bytes_to_mib(size) / seconds;
     let what = format!(
         "snapshot of {count} leaves, {:.0} MiB, taken and uploaded",
-        mib(size)
+        bytes_to_mib(size)
     );
     let figure = format!("{:.0} MiB/s", rate(took + sent));
-    report.share(
+    report.add_comparison_row(
         &what,
         figure,
         format!("upload alone: {:.0} MiB/s", rate(sent)),
@@ -110,7 +113,7 @@ pub(crate) async fn run(devnet: &Devnet, directory: &Path, report: &mut Report) 
     let started = Instant::now();
     trial.restore(&directory.join("restored")).map_err(failed)?;
     let restored = count as f64 / started.elapsed().as_secs_f64();
-    report.plain(
+    report.add_row_without_target(
         "leaves restored and verified",
         &format!("{restored:.0}/s"),
         "",
@@ -118,13 +121,17 @@ pub(crate) async fn run(devnet: &Devnet, directory: &Path, report: &mut Report) 
     drop(trial);
     std::fs::remove_dir_all(directory.join("restored"))?;
 
-    let second = SnapshotTrial::new(&directory.join("second"), genesis, leaves(count, true))
-        .map_err(failed)?;
-    let files = second.take().map_err(failed)?;
+    let second = SnapshotBenchmark::new(
+        &directory.join("second"),
+        genesis,
+        generate_state_leaves(count, true),
+    )
+    .map_err(failed)?;
+    let files = second.take_snapshot().map_err(failed)?;
     let known: BTreeSet<FileId> = first.iter().map(|(file, _)| *file).collect();
     let new = total_bytes(files.iter().filter(|(file, _)| !known.contains(file)))?;
     let share = 100.0 * new as f64 / size as f64;
-    report.at_most(
+    report.add_row_with_maximum(
         "new data in a second snapshot, after changing 1% of the leaves within a tenth of the key range",
         share,
         15.0,

@@ -6,13 +6,13 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use wmall_chain::UpperPages;
+use wmall_chain::UpperTriePageCache;
 use wmall_kv::{Changes, Store};
 use wmall_ledger::{Key, PageId, Pages, StateError, Writes, encode, update};
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
 use crate::report::Report;
-use crate::{env_or, memory, mib};
+use crate::{bytes_to_mib, env_or, memory};
 
 /// Keys changed per round.
 const CHANGES_PER_ROUND: u64 = 10_000;
@@ -33,7 +33,7 @@ impl Pages for DiskPages {
 
 /// Reads the pages of the state tree as a validator does: pages near the root come from a cache,
 /// and the rest from disk.
-struct CachedPages<'a>(&'a UpperPages, &'a DiskPages);
+struct CachedPages<'a>(&'a UpperTriePageCache, &'a DiskPages);
 
 impl Pages for CachedPages<'_> {
     fn page(&self, id: &PageId) -> Result<Option<Vec<u8>>, StateError> {
@@ -45,14 +45,14 @@ impl Pages for CachedPages<'_> {
 type KeyGenerator = fn(u64) -> Key;
 
 /// Returns a uniformly distributed key.
-pub(crate) fn key(n: u64) -> Key {
+pub(crate) fn uniform_state_key(n: u64) -> Key {
     *blake3::hash(&n.to_le_bytes()).as_bytes()
 }
 
 /// Returns the `n`th key of a state in which every account holds one asset. Each account then has
 /// two keys, for its record and its balance, and both start with the same 16 bytes.
 fn key_of_account(n: u64) -> Key {
-    let mut key = key(n / 2);
+    let mut key = uniform_state_key(n / 2);
     if n.is_multiple_of(2) {
         key[16..].fill(0);
     }
@@ -60,7 +60,7 @@ fn key_of_account(n: u64) -> Key {
 }
 
 /// Returns all keys of a state, sorted so that filling it writes each page once.
-fn keys(leaves: u64, key: KeyGenerator) -> Vec<Key> {
+fn sorted_state_keys(leaves: u64, key: KeyGenerator) -> Vec<Key> {
     let mut all: Vec<Key> = (0..leaves).map(key).collect();
     all.sort_unstable();
     all
@@ -68,12 +68,12 @@ fn keys(leaves: u64, key: KeyGenerator) -> Vec<Key> {
 
 /// Returns the number of measured rounds. A large state gets more, so that several compactions occur during
 /// the run.
-fn rounds(leaves: u64) -> u64 {
+fn measured_round_count(leaves: u64) -> u64 {
     (3 * leaves / 10 / CHANGES_PER_ROUND).clamp(100, 600)
 }
 
 /// Returns the keys that change in a round. Both keys of an account change together.
-fn changed(round: u64, leaves: u64, key: KeyGenerator) -> impl Iterator<Item = Key> {
+fn keys_changed_in_round(round: u64, leaves: u64, key: KeyGenerator) -> impl Iterator<Item = Key> {
     (0..CHANGES_PER_ROUND).map(move |n| key((n / 2 * 2 * 7919 + round * 104_728 + n % 2) % leaves))
 }
 
@@ -94,7 +94,7 @@ pub(crate) struct UpdateCost {
 }
 
 /// Returns the number of bytes that this process has written so far.
-fn written() -> Result<f64> {
+fn process_written_bytes() -> Result<f64> {
     let io = std::fs::read_to_string("/proc/self/io")?;
     Ok(io
         .lines()
@@ -120,7 +120,7 @@ pub(crate) fn measure_updates(
     key: KeyGenerator,
 ) -> Result<UpdateCost> {
     let disk = DiskPages(Buffered::write_back(LsmStore::create_anew(directory)?));
-    let upper = UpperPages::default();
+    let upper = UpperTriePageCache::default();
     let change = |keys: &mut dyn Iterator<Item = Key>, value: u8| -> Result<usize> {
         let writes: Writes = keys
             .map(|key| (key, Some(vec![value; VALUE_BYTES])))
@@ -136,24 +136,27 @@ pub(crate) fn measure_updates(
         Ok(bytes)
     };
 
-    for some in keys(leaves, key).chunks(FILL_BATCH_KEYS) {
+    for some in sorted_state_keys(leaves, key).chunks(FILL_BATCH_KEYS) {
         change(&mut some.iter().copied(), 0)?;
     }
     disk.0.flush();
 
     let started = Instant::now();
-    let written_before = written()?;
+    let written_before = process_written_bytes()?;
     let mut bytes = 0;
-    for round in 0..rounds(leaves) {
-        bytes += change(&mut changed(round, leaves, key), (round % 255) as u8 + 1)?;
+    for round in 0..measured_round_count(leaves) {
+        bytes += change(
+            &mut keys_changed_in_round(round, leaves, key),
+            (round % 255) as u8 + 1,
+        )?;
     }
-    let memory = memory::resident(std::process::id())?;
+    let memory = memory::resident_bytes(std::process::id())?;
 
     // Flush, so that the measured interval both starts and ends with all pages on disk.
     disk.0.flush();
-    let count = (CHANGES_PER_ROUND * rounds(leaves)) as f64;
+    let count = (CHANGES_PER_ROUND * measured_round_count(leaves)) as f64;
     let micros = started.elapsed().as_secs_f64() * 1e6 / count;
-    let written = (written()? - written_before) / count;
+    let written = (process_written_bytes()? - written_before) / count;
 
     let root = update(&disk, &Writes::new())?.root;
     drop(disk);
@@ -178,7 +181,7 @@ pub(crate) fn measure_updates(
 /// Measures an in-memory Jellyfish Merkle tree (the `jmt` crate) with the same keys and hash function.
 /// Returns microseconds per changed key.
 #[cfg(feature = "peers")]
-fn jellyfish(leaves: u64) -> Result<f64> {
+fn measure_jellyfish_tree(leaves: u64) -> Result<f64> {
     use std::collections::BTreeMap;
 
     use jmt::mock::MockTreeStore;
@@ -215,15 +218,16 @@ fn jellyfish(leaves: u64) -> Result<f64> {
         Ok(())
     };
 
-    for some in keys(leaves, key).chunks(FILL_BATCH_KEYS) {
+    for some in sorted_state_keys(leaves, uniform_state_key).chunks(FILL_BATCH_KEYS) {
         change(&mut some.iter().copied())?;
     }
 
     let started = Instant::now();
-    for round in 0..rounds(leaves) {
-        change(&mut changed(round, leaves, key))?;
+    for round in 0..measured_round_count(leaves) {
+        change(&mut keys_changed_in_round(round, leaves, uniform_state_key))?;
     }
-    Ok(started.elapsed().as_secs_f64() * 1e6 / (CHANGES_PER_ROUND * rounds(leaves)) as f64)
+    Ok(started.elapsed().as_secs_f64() * 1e6
+        / (CHANGES_PER_ROUND * measured_round_count(leaves)) as f64)
 }
 
 /// Runs the `state` benchmark.
@@ -236,19 +240,23 @@ pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
         memory,
         restart,
         ..
-    } = measure_updates(&directory.join("state"), leaves, key)?;
+    } = measure_updates(&directory.join("state"), leaves, uniform_state_key)?;
     let of_account = measure_updates(&directory.join("accounts"), leaves, key_of_account)?.micros;
 
     let what = format!("time per changed key, {leaves} keys, 10,000 changes per checkpoint");
-    report.at_most(&what, micros, 8.0, "µs");
-    report.at_most("same, for accounts with one asset", of_account, 8.0, "µs");
-    report.plain(
+    report.add_row_with_maximum(&what, micros, 8.0, "µs");
+    report.add_row_with_maximum("same, for accounts with one asset", of_account, 8.0, "µs");
+    report.add_row_without_target(
         "same, bytes of changed pages per key",
         &format!("{bytes:.0} B"),
         &format!("{written:.0} B written"),
     );
-    report.plain("same, memory", &format!("{:.0} MiB", mib(memory)), "");
-    report.plain(
+    report.add_row_without_target(
+        "same, memory",
+        &format!("{:.0} MiB", bytes_to_mib(memory)),
+        "",
+    );
+    report.add_row_without_target(
         "time to reopen the state",
         &format!("{:.1} ms", restart.as_secs_f64() * 1e3),
         "",
@@ -257,9 +265,9 @@ pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
     // The Jellyfish tree is held entirely in memory, and a larger one would not fit.
     #[cfg(feature = "peers")]
     if leaves <= 10_000_000 {
-        let other = jellyfish(leaves)?;
+        let other = measure_jellyfish_tree(leaves)?;
         let what = "time per changed key, compared with an in-memory Jellyfish Merkle tree";
-        report.share(
+        report.add_comparison_row(
             what,
             format!("{micros:.1} µs"),
             format!("{other:.1} µs"),

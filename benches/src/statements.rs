@@ -11,18 +11,18 @@ use wmall_rbft::PublicKey;
 use crate::execution::InMemoryLedger;
 use crate::median;
 use crate::report::Report;
-use crate::state::key;
+use crate::state::uniform_state_key;
 
-const MERCHANTS: u64 = 10_000;
+const MERCHANT_COUNT: u64 = 10_000;
 /// Transactions per block.
 const TRANSACTIONS_PER_BLOCK: usize = 1000;
-const DEPOSIT: u64 = 1_000_000;
-const PERIOD_MS: u64 = 30 * 86_400_000;
+const DEPOSIT_PER_MERCHANT: u64 = 1_000_000;
+const STATEMENT_PERIOD_MS: u64 = 30 * 86_400_000;
 
 /// Runs the part of the `points` benchmark that needs no cluster.
 pub(crate) fn run(report: &mut Report) -> Result<()> {
     let (mut ledger, council) = InMemoryLedger::new()?;
-    let gateway = key(MERCHANTS);
+    let gateway = uniform_state_key(MERCHANT_COUNT);
     let admit = |key: &PublicKey, role| {
         members::Act::Admit {
             account: AccountId::of(key),
@@ -43,7 +43,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
         ),
         (council, admit(&gateway, Role::Gateway)),
     ];
-    for (number, key) in (0..MERCHANTS).map(|number| (number, key(number))) {
+    for (number, key) in (0..MERCHANT_COUNT).map(|number| (number, uniform_state_key(number))) {
         let merchant = AccountId::of(&key);
         setup.extend([
             (council, admit(&key, Role::Merchant)),
@@ -51,7 +51,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
                 gateway,
                 reserve::Act::Attest {
                     to: merchant,
-                    units: 2 * DEPOSIT,
+                    units: 2 * DEPOSIT_PER_MERCHANT,
                     reference: number.to_string(),
                 }
                 .body(),
@@ -60,7 +60,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
                 key,
                 settlement::Act::Deposit {
                     merchant,
-                    units: DEPOSIT,
+                    units: DEPOSIT_PER_MERCHANT,
                     reference: String::new(),
                 }
                 .body(),
@@ -73,10 +73,11 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
 
     let transfer = |number| assets::Act::Transfer {
         asset: AssetId(0),
-        outputs: vec![(AccountId::of(&key(number + 1)), 1)],
+        outputs: vec![(AccountId::of(&uniform_state_key(number + 1)), 1)],
     };
     let transfers = Vec::from_iter(
-        (0..TRANSACTIONS_PER_BLOCK as u64).map(|number| (key(number), transfer(number).body())),
+        (0..TRANSACTIONS_PER_BLOCK as u64)
+            .map(|number| (uniform_state_key(number), transfer(number).body())),
     );
     let quiet = median(
         (0..9)
@@ -84,17 +85,17 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
             .collect::<Result<_>>()?,
     );
 
-    ledger.now += PERIOD_MS;
+    ledger.now += STATEMENT_PERIOD_MS;
     let mut closed = 0;
     let mut times = Vec::new();
-    while closed < MERCHANTS as usize {
+    while closed < MERCHANT_COUNT as usize {
         let (millis, count) = ledger.run(&transfers)?;
         ensure!(count > 0, "only {closed} statements were closed");
         closed += count;
         times.push(millis);
     }
 
-    report.plain(
+    report.add_row_without_target(
         "closing 10,000 statements",
         &format!("{} blocks", times.len()),
         "each also ran 1,000 transfers",
@@ -102,7 +103,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
     let slowest = times.iter().copied().fold(0.0, f64::max);
     let busy = median(times);
     let beside = format!("slowest {slowest:.1} ms; without closings {quiet:.1} ms");
-    report.plain(
+    report.add_row_without_target(
         "same, execution time per block (p50)",
         &format!("{busy:.1} ms"),
         &beside,

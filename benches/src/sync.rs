@@ -8,9 +8,9 @@ use wmall_devnet::Devnet;
 
 use crate::memory::run_with_peak_memory;
 use crate::report::Report;
-use crate::small::content;
+use crate::small::generate_file_content;
 
-const COUNTS: [usize; 2] = [10_000, 100_000];
+const FILE_COUNTS: [usize; 2] = [10_000, 100_000];
 const FILE_BYTES: usize = 2 << 10;
 
 pub(crate) fn run(
@@ -30,14 +30,14 @@ pub(crate) fn run(
 
     let mut seconds = Vec::new();
     let mut peak = 0;
-    for count in COUNTS {
+    for count in FILE_COUNTS {
         let source = directory.join(format!("source-{count}"));
         let remote = format!("sync/{count}/");
         std::fs::create_dir(&source)?;
         for n in 0..count {
             std::fs::write(
                 source.join(format!("{n:08}.block")),
-                &content(&format!("{count}/{n}"))[..FILE_BYTES],
+                &generate_file_content(&format!("{count}/{n}"))[..FILE_BYTES],
             )?;
         }
 
@@ -66,16 +66,16 @@ pub(crate) fn run(
     {
         let few = seconds[0][i];
         let many = seconds[1][i];
-        report.at_most(
+        report.add_row_with_maximum(
             &format!("sync, {pass}: 100,000 files ({many:.1} s) against 10,000 ({few:.2} s)"),
             many / few,
             12.0,
             "times",
         );
     }
-    report.at_most(
+    report.add_row_with_maximum(
         "peak memory of `wmall sync`",
-        crate::mib(peak),
+        crate::bytes_to_mib(peak),
         256.0,
         "MiB",
     );

@@ -7,15 +7,17 @@ use wmall_client::{ChainClient, ClientConfig};
 use wmall_devnet::Devnet;
 use wmall_ledger::{AccountId, AssetId, Body};
 
-use crate::ledger::{ACCOUNTS, LOAD_TIMEOUT, chain_of, load_from, signed};
+use crate::ledger::{
+    ACCOUNTS, LOAD_TIMEOUT, chain_id_of, encode_signed_transaction, run_workload_from_keys,
+};
 
-const ASSET: AssetId = AssetId(0);
+const TRANSFER_ASSET_ID: AssetId = AssetId(0);
 /// Approximate size of a transfer in bytes.
 const TRANSFER_BYTES: usize = 256;
 
-pub(crate) fn payment(outputs: Vec<(AccountId, u64)>) -> Body {
+pub(crate) fn transfer_body(outputs: Vec<(AccountId, u64)>) -> Body {
     Act::Transfer {
-        asset: ASSET,
+        asset: TRANSFER_ASSET_ID,
         outputs,
     }
     .body()
@@ -39,15 +41,23 @@ pub(crate) async fn funded_accounts(
 
     for some in keys.chunks(MAX_OUTPUTS) {
         let outputs = some.iter().map(|key| (key.account(), units)).collect();
-        let code = client.act(&operator, payment(outputs)).await?.receipt.code;
+        let code = client
+            .act(&operator, transfer_body(outputs))
+            .await?
+            .receipt
+            .code;
         ensure!(code == 0, "funding the accounts failed with code {code}");
     }
     Ok(keys)
 }
 
 /// Funds new accounts, lets them pay each other, and returns the transfers per second. `shop` gets every tenth payment.
-pub(crate) async fn rate(devnet: &Devnet, count: usize, shop: Option<AccountId>) -> Result<f64> {
-    let chain = chain_of(devnet)?;
+pub(crate) async fn measure_transfer_rate(
+    devnet: &Devnet,
+    count: usize,
+    shop: Option<AccountId>,
+) -> Result<f64> {
+    let chain = chain_id_of(devnet)?;
     let keys = funded_accounts(devnet, ACCOUNTS, count.div_ceil(ACCOUNTS) as u64 + 1).await?;
 
     let transfer = |key: &KeyFile, nonce: u64| {
@@ -56,10 +66,10 @@ pub(crate) async fn rate(devnet: &Devnet, count: usize, shop: Option<AccountId>)
         let payee = shop
             .filter(|_| at.is_multiple_of(10))
             .unwrap_or_else(|| keys[at % ACCOUNTS].account());
-        signed(&chain, key, nonce, payment(vec![(payee, 1)]))
+        encode_signed_transaction(&chain, key, nonce, transfer_body(vec![(payee, 1)]))
     };
     Ok(
-        load_from(devnet, &chain, &keys, count, TRANSFER_BYTES, transfer)
+        run_workload_from_keys(devnet, &chain, &keys, count, TRANSFER_BYTES, transfer)
             .await?
             .rate,
     )

@@ -7,7 +7,7 @@ use anyhow::Result;
 use wmall_devnet::Devnet;
 
 use crate::backfill::{
-    MEASURE_TIME, STEP_TIMEOUT, is_fully_redundant, measure_gets, put_small, readers,
+    MEASURE_TIME, STEP_TIMEOUT, connect_readers, is_fully_redundant, measure_gets, put_small,
     wait_for_status,
 };
 use crate::report::Report;
@@ -20,9 +20,9 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     wait_for_status(&store, "full redundancy", is_fully_redundant).await?;
 
     let stop = Arc::new(AtomicBool::new(false));
-    let before = measure_gets(readers(devnet).await?, &files, MEASURE_TIME, &stop).await?;
+    let before = measure_gets(connect_readers(devnet).await?, &files, MEASURE_TIME, &stop).await?;
 
-    let new_readers = readers(devnet).await?;
+    let new_readers = connect_readers(devnet).await?;
     let names: Vec<String> = devnet
         .nodes()
         .into_iter()
@@ -45,10 +45,10 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     let during = during?;
     store.close().await;
 
-    report.rate("gets of 64 KiB before the upgrade, 4 readers", &before, 0.0);
-    report.rate("gets of 64 KiB during a rolling upgrade", &during, 0.0);
+    report.add_rate_row("gets of 64 KiB before the upgrade, 4 readers", &before, 0.0);
+    report.add_rate_row("gets of 64 KiB during a rolling upgrade", &during, 0.0);
     let times = during.p99.as_secs_f64() / before.p99.as_secs_f64();
-    report.at_most(
+    report.add_row_with_maximum(
         "p99 of these gets, ratio of during to before",
         times,
         3.0,

@@ -34,7 +34,7 @@ impl Clock {
     /// Returns the time in milliseconds since the Unix epoch. It never decreases.
     pub(crate) fn now(&self) -> Time {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        Time(last.read(Instant::now(), wmall_runtime::clock::now_ms()))
+        Time(last.advance_to(Instant::now(), wmall_runtime::clock::now_ms()))
     }
 
     /// Returns the absolute difference between this clock and the wall clock, in milliseconds.
@@ -46,7 +46,7 @@ impl Clock {
 impl ClockReading {
     /// Advances the clock to the instant `at`, slews it towards `wall_ms`, and returns the new
     /// time.
-    fn read(&mut self, at: Instant, wall_ms: u64) -> u64 {
+    fn advance_to(&mut self, at: Instant, wall_ms: u64) -> u64 {
         let elapsed_ms = at.saturating_duration_since(self.at).as_millis() as u64;
         // Carry the fraction of a millisecond over to the next reading.
         self.at += std::time::Duration::from_millis(elapsed_ms);
@@ -87,7 +87,7 @@ mod tests {
             let mut last = clock.time_ms;
             for passed in (every_ms..=1_000_000u64).step_by(every_ms as usize) {
                 let wall = (10_000_000 + passed as i64 + jump) as u64;
-                let now = clock.read(start + Duration::from_millis(passed), wall);
+                let now = clock.advance_to(start + Duration::from_millis(passed), wall);
                 assert!(
                     (now - last).abs_diff(every_ms) <= every_ms.div_ceil(SLEW_PERIOD_MS),
                     "{}",

@@ -39,8 +39,8 @@ pub use error::RunError;
 pub use fault_point::abort_at;
 #[cfg(feature = "testing")]
 pub use network::{
-    attack::{attack, occupy_follower_slots},
-    lying::begin_lying,
+    attack::{occupy_follower_slots, run_byzantine_validator},
+    lying::start_corrupting_responses,
 };
 pub use node::check::check;
 pub use node::init::{InitError, InitOptions, init};
@@ -49,9 +49,9 @@ pub use node::run::run;
 pub use node::snapshot::take_snapshot;
 pub use storage::snapshots::{SuccessionError, check_succession, succeed};
 #[cfg(feature = "testing")]
-pub use storage::upper_pages::UpperPages;
+pub use storage::upper_pages::UpperTriePageCache;
 #[cfg(feature = "testing")]
 pub use testing::{
-    EmptyValidator, OPAQUE_TRANSACTIONS_PER_ENVELOPE, RpcFuzzHarness, SnapshotTrial,
-    execute_blocks, read_any_frame, run_with_opaque_load,
+    EmptyValidator, OPAQUE_TRANSACTIONS_PER_ENVELOPE, RpcFuzzHarness, SnapshotBenchmark,
+    execute_blocks, fuzz_peer_frame_decoding, run_with_opaque_load,
 };

@@ -8,7 +8,7 @@ use wmall_ledger::{Runtime, Unsigned};
 
 /// Runs [`Runtime::verify_proofs`] on all cores. A proof's result does not depend on how the proofs
 /// are split, so it is the same for any number of cores.
-pub(crate) fn verify_in_parallel(all: &[&Unsigned]) -> Vec<bool> {
+pub(crate) fn verify_proofs_in_parallel(all: &[&Unsigned]) -> Vec<bool> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let mut shares = all.chunks(all.len().div_ceil(cores).max(1));
     let own = shares.next().unwrap_or_default();

@@ -19,15 +19,15 @@ const SIGNATURE_CACHE_SIZE: usize = 1 << 16;
 /// A cache of valid signatures. A `ViewChange` carries hundreds of votes, most of them seen before, and every
 /// validator retransmits its own. Without the cache, a view change would overload all validators with
 /// verification.
-pub(crate) struct KnownSignatures(Cache<[u8; 32], ()>);
+pub(crate) struct VerifiedSignatureCache(Cache<[u8; 32], ()>);
 
-impl Default for KnownSignatures {
+impl Default for VerifiedSignatureCache {
     fn default() -> Self {
         Self(Cache::new(SIGNATURE_CACHE_SIZE))
     }
 }
 
-impl Checker for KnownSignatures {
+impl Checker for VerifiedSignatureCache {
     fn check(&self, key: &PublicKey, bytes: &[u8], signature: &wmall_rbft::Signature) -> bool {
         let mut hasher = blake3::Hasher::new();
         hasher.update(key).update(signature).update(bytes);
@@ -43,9 +43,9 @@ impl Checker for KnownSignatures {
 
 /// A `Checker` that provisionally accepts every signature, and queues it for one batch verification.
 #[derive(Default)]
-struct BatchChecker(Mutex<batch::Verifier>);
+struct BatchSignatureChecker(Mutex<batch::Verifier>);
 
-impl Checker for BatchChecker {
+impl Checker for BatchSignatureChecker {
     fn check(&self, key: &PublicKey, bytes: &[u8], signature: &wmall_rbft::Signature) -> bool {
         let item = (
             VerificationKeyBytes::from(*key),
@@ -60,7 +60,7 @@ impl Checker for BatchChecker {
     }
 }
 
-impl BatchChecker {
+impl BatchSignatureChecker {
     fn verify_all(self) -> bool {
         // Batch verification needs random numbers for each signature. Seed a generator once,
         // because asking the kernel each time would cost a system call per signature.
@@ -81,7 +81,7 @@ pub(crate) fn decode_and_verify_transactions<B: AsRef<[u8]>>(
     chain: &ChainId,
     all: &[B],
 ) -> Vec<Result<TransactionWithId, Rejected>> {
-    let batch_checker = BatchChecker::default();
+    let batch_checker = BatchSignatureChecker::default();
     let check = |checker: &dyn Checker| -> Vec<_> {
         all.iter()
             .map(|bytes| Transaction::check_with_id(bytes.as_ref(), chain, checker))
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn cached_signature_is_bound_to_key_and_message() {
-        let known = KnownSignatures::default();
+        let known = VerifiedSignatureCache::default();
         let key = KeyFile::generate().unwrap();
         let signature = wmall_rbft::Signer::sign(&key.signer(), b"vote");
 

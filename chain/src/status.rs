@@ -37,7 +37,7 @@ pub(crate) struct ConsensusStatus {
 }
 
 impl ConsensusStatus {
-    pub(crate) fn report(&self) -> ConsensusReport {
+    pub(crate) fn latest_report(&self) -> ConsensusReport {
         self.report
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -49,23 +49,23 @@ impl ConsensusStatus {
     }
 
     /// Whether this validator is in the validator set, so that its batches are proposed.
-    pub(crate) fn has_seat(&self) -> bool {
-        self.report().seat.is_some()
+    pub(crate) fn is_in_validator_set(&self) -> bool {
+        self.latest_report().seat.is_some()
     }
 
     /// Whether this validator is still waiting for responses from a quorum of peers.
     pub(crate) fn is_isolated(&self) -> bool {
-        matches!(self.report().state, "" | "negotiating" | "locating")
+        matches!(self.latest_report().state, "" | "negotiating" | "locating")
     }
 
     /// Whether a quorum has certified a state or a history that differs from the ledger's.
     pub(crate) fn is_diverged(&self, ledger: &Ledger) -> bool {
-        ledger.fork().is_some() || self.report().state == "diverged"
+        ledger.fork_description().is_some() || self.latest_report().state == "diverged"
     }
 
     /// Returns the height up to which consensus regards the chain as archived.
     pub(crate) fn archived_height(&self) -> Sequence {
-        Sequence(self.report().persisted)
+        Sequence(self.latest_report().persisted)
     }
 
     /// Returns the height that the validator must reach before it votes.

@@ -20,9 +20,9 @@ use crate::network::{Hello, Request, Response};
 pub use empty::EmptyValidator;
 pub use execution::execute_blocks;
 pub use opaque::{OPAQUE_TRANSACTIONS_PER_ENVELOPE, run_with_opaque_load};
-pub use trial::SnapshotTrial;
+pub use trial::SnapshotBenchmark;
 
-type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
+type HarnessResult<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// Timeout for one fuzzed RPC call. Some calls wait for new blocks, which the fuzzed validator
 /// never produces.
@@ -40,7 +40,7 @@ fn assert_canonical<T: Encode + Decode<()>>(bytes: &[u8]) {
 
 /// Decodes arbitrary bytes as a batch payload, a peer's hello, a request, a response and a block. Panics if a
 /// decoded value encodes to different bytes.
-pub fn read_any_frame(bytes: &[u8]) {
+pub fn fuzz_peer_frame_decoding(bytes: &[u8]) {
     if let Ok(transactions) = read_batch(bytes) {
         assert_eq!(
             join_batch(&transactions),
@@ -63,7 +63,7 @@ pub struct RpcFuzzHarness {
 
 impl RpcFuzzHarness {
     /// Creates a validator for `genesis` in an empty directory.
-    pub fn new(directory: &Path, genesis: &Genesis) -> Outcome<Self> {
+    pub fn new(directory: &Path, genesis: &Genesis) -> HarnessResult<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -77,7 +77,7 @@ impl RpcFuzzHarness {
     }
 
     /// Sends arbitrary bytes as a JSON-RPC call. Panics if the response has neither a result nor an error.
-    pub fn answer(&self, call: &[u8]) {
+    pub fn fuzz_call(&self, call: &[u8]) {
         let Ok(text) = std::str::from_utf8(call) else {
             return;
         };

@@ -25,7 +25,7 @@ use wmall_runtime::{Shutdown, ports};
 use crate::node::init::init;
 use crate::node::parts::ValidatorParts;
 use crate::node::run::run_on_disks;
-use crate::node::start::{open_data_dir, real_disks};
+use crate::node::start::{open_data_dir, real_disk_opener};
 use crate::{Config, FollowersConfig, InitOptions, MovedValidator, RawConfig, RpcConfig, RunError};
 
 mod amnesia;
@@ -49,7 +49,7 @@ pub(crate) struct RunningValidator {
 }
 
 /// A test chain whose validators run in this process and are addressed by index.
-pub(crate) struct Chain {
+pub(crate) struct TestChain {
     /// Each validator's simulated disk for its logs. `None` keeps the logs in the data directory.
     disks: Vec<Option<SimDisk>>,
     root: TempDir,
@@ -73,7 +73,7 @@ fn free_addresses(count: usize) -> Vec<SocketAddr> {
 }
 
 /// Creates the configuration, key and data directory of validator `i`.
-fn configure(root: &Path, i: usize) -> Config {
+fn configure_validator(root: &Path, i: usize) -> Config {
     let home = root.join(format!("validator-{i}"));
     std::fs::create_dir(&home).unwrap();
     let addresses = free_addresses(2);
@@ -119,14 +119,14 @@ fn default_chain_file(user: &KeyFile) -> ChainFile {
     }
 }
 
-impl Chain {
+impl TestChain {
     pub(crate) fn new(validators: usize) -> Self {
-        Self::with(validators, |_| {})
+        Self::with_genesis(validators, |_| {})
     }
 
     /// Creates a chain whose genesis is modified by `change`. If it has an archive, the store is permanently
     /// unreachable.
-    pub(crate) fn with(validators: usize, change: impl FnOnce(&mut ChainFile)) -> Self {
+    pub(crate) fn with_genesis(validators: usize, change: impl FnOnce(&mut ChainFile)) -> Self {
         let root = tempfile::tempdir().unwrap();
         let user = KeyFile::generate().unwrap();
         let files = GenesisFiles::new(&root.path().join("genesis"));
@@ -142,7 +142,9 @@ impl Chain {
         );
         std::fs::write(&store, client.to_text().unwrap()).unwrap();
 
-        let mut configs: Vec<Config> = (0..validators).map(|i| configure(root.path(), i)).collect();
+        let mut configs: Vec<Config> = (0..validators)
+            .map(|i| configure_validator(root.path(), i))
+            .collect();
         for config in &mut configs {
             config.raw.archive = (archive != ArchiveEntry::None).then(|| store.clone());
             files
@@ -169,7 +171,7 @@ impl Chain {
     /// Adds a node that is not in the validator set, and returns its number.
     fn add_follower(&mut self) -> usize {
         let added = self.configs.len();
-        let mut config = configure(self.root.path(), added);
+        let mut config = configure_validator(self.root.path(), added);
         config.raw.archive = self.configs[0].raw.archive.clone();
         self.configs.push(config);
         self.running.push(None);
@@ -207,9 +209,10 @@ impl Chain {
 
         let task = tokio::spawn(async move {
             loop {
-                let disks = disk
-                    .as_ref()
-                    .map_or_else(|| real_disks(&config.raw.data_dir), crash::simulated_disks);
+                let disks = disk.as_ref().map_or_else(
+                    || real_disk_opener(&config.raw.data_dir),
+                    crash::simulated_disks,
+                );
                 let (inside, parts) = oneshot::channel();
                 let _ = tries.send(parts);
                 match run_on_disks(config.clone(), disks, stop.clone(), inside).await {
@@ -234,7 +237,7 @@ impl Chain {
     /// Starts a validator, and returns its parts.
     pub(crate) async fn start_with_parts(&mut self, i: usize) -> Arc<ValidatorParts> {
         self.start(i);
-        self.client(i).await;
+        self.connect_rpc_client(i).await;
         let last = self.running[i]
             .as_ref()
             .unwrap()
@@ -250,12 +253,12 @@ impl Chain {
         running.task.await.unwrap().unwrap();
     }
 
-    fn rpc(&self, i: usize) -> SocketAddr {
+    fn rpc_address(&self, i: usize) -> SocketAddr {
         self.configs[i].raw.rpc.as_ref().unwrap().listen
     }
 
-    pub(crate) async fn client(&self, i: usize) -> WsClient {
-        let url = format!("ws://{}", self.rpc(i));
+    pub(crate) async fn connect_rpc_client(&self, i: usize) -> WsClient {
+        let url = format!("ws://{}", self.rpc_address(i));
         let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
         loop {
             match WsClientBuilder::default()
@@ -271,13 +274,13 @@ impl Chain {
     }
 
     /// Polls the status of validator `i` until `holds` accepts it, and returns that status.
-    pub(crate) async fn wait(
+    pub(crate) async fn wait_for_status(
         &self,
         i: usize,
         what: &str,
         holds: impl Fn(&StatusView) -> bool,
     ) -> StatusView {
-        let client = self.client(i).await;
+        let client = self.connect_rpc_client(i).await;
         let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
         loop {
             let status = client.status().await.unwrap();
@@ -290,7 +293,7 @@ impl Chain {
     }
 
     /// Submits a council decision with the council's next `nonce`, and waits until it is final.
-    async fn decide(&self, nonce: u64, act: council::Act) {
+    async fn submit_council_decision(&self, nonce: u64, act: council::Act) {
         let until = wmall_runtime::clock::now_ms() + 600_000;
         let unsigned = Unsigned::new(
             &self.genesis.id(),
@@ -300,7 +303,7 @@ impl Chain {
             act.body(),
         );
 
-        let client = self.client(0).await;
+        let client = self.connect_rpc_client(0).await;
         let answers = client
             .submit(vec![Bytes(encode(&self.user.sign(unsigned)))])
             .await
@@ -313,7 +316,7 @@ impl Chain {
     }
 
     /// Returns a signed transaction of the user that adds a record to the topic `t`.
-    pub(crate) fn record(&self, nonce: u64) -> Bytes {
+    pub(crate) fn signed_record_transaction(&self, nonce: u64) -> Bytes {
         self.sign_as_user(
             nonce,
             Record {
@@ -331,11 +334,14 @@ impl Chain {
     }
 
     /// Submits one record per nonce through validator `i`, and verifies the proof that each is final.
-    pub(crate) async fn put(&self, i: usize, nonces: std::ops::Range<u64>) {
-        let client = self.client(i).await;
+    pub(crate) async fn submit_records(&self, i: usize, nonces: std::ops::Range<u64>) {
+        let client = self.connect_rpc_client(i).await;
         let mut ids = Vec::new();
         for nonce in nonces {
-            let answers = client.submit(vec![self.record(nonce)]).await.unwrap();
+            let answers = client
+                .submit(vec![self.signed_record_transaction(nonce)])
+                .await
+                .unwrap();
             assert_eq!(answers[0].refused, None, "{answers:?}");
             ids.push(answers[0].id.unwrap());
         }
@@ -359,18 +365,18 @@ impl Chain {
 
     /// Makes the chain longer by submitting transactions, so that each of the given nonces adds at
     /// least one block.
-    pub(crate) async fn grow(&self, nonces: std::ops::Range<u64>) {
+    pub(crate) async fn add_blocks(&self, nonces: std::ops::Range<u64>) {
         for nonce in nonces {
-            self.put(0, nonce..nonce + 1).await;
+            self.submit_records(0, nonce..nonce + 1).await;
         }
     }
 
     /// Opens the data directory of a stopped validator.
-    pub(crate) fn parts_of(&self, i: usize) -> Arc<ValidatorParts> {
+    pub(crate) fn open_stopped_validator(&self, i: usize) -> Arc<ValidatorParts> {
         let key = KeyFile::load(&self.configs[i].raw.key).unwrap();
         open_data_dir(
             &self.configs[i],
-            &real_disks(&self.data_dir(i)),
+            &real_disk_opener(&self.data_dir(i)),
             &key,
             &self.genesis,
         )
@@ -385,11 +391,11 @@ impl Chain {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn validators_agree_across_restarts_and_moves() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     (0..4).for_each(|i| chain.start(i));
     for i in 0..4 {
         chain
-            .wait(i, "all take part", |s| {
+            .wait_for_status(i, "all take part", |s| {
                 s.state == "active" && s.connected == 4
             })
             .await;
@@ -400,29 +406,29 @@ async fn validators_agree_across_restarts_and_moves() {
         chain.stop(i).await;
     }
     (0..4).for_each(|i| chain.start(i));
-    chain.put(0, 0..20).await;
+    chain.submit_records(0, 0..20).await;
 
     // One validator stops, then restarts and catches up with the others.
     chain.stop(3).await;
-    chain.put(1, 20..40).await;
+    chain.submit_records(1, 20..40).await;
     let height = chain
-        .wait(1, "some blocks", |s| s.final_height > 0)
+        .wait_for_status(1, "some blocks", |s| s.final_height > 0)
         .await
         .final_height;
     chain.start(3);
     chain
-        .wait(3, "it catches up", |s| {
+        .wait_for_status(3, "it catches up", |s| {
             s.final_height >= height && s.state == "active"
         })
         .await;
 
-    let client = chain.client(0).await;
+    let client = chain.connect_rpc_client(0).await;
     let mut history = client
         .follow_history(Subject::Topic("t".into()), PlaceView::default())
         .await
         .unwrap();
-    chain.put(3, 40..45).await;
-    let sent = chain.record(45);
+    chain.submit_records(3, 40..45).await;
+    let sent = chain.signed_record_transaction(45);
     let id = client.submit(vec![sent.clone()]).await.unwrap()[0]
         .id
         .unwrap();
@@ -445,7 +451,7 @@ async fn validators_agree_across_restarts_and_moves() {
     // A client that lost the response submits again and gets the result, although no validator keeps an
     // index.
     for i in 0..4 {
-        let client = chain.client(i).await;
+        let client = chain.connect_rpc_client(i).await;
         assert_eq!(
             client.submit(vec![sent.clone()]).await.unwrap()[0].refused,
             None
@@ -459,19 +465,19 @@ async fn validators_agree_across_restarts_and_moves() {
                 .is_some()
         );
     }
-    chain.put(2, 46..50).await;
+    chain.submit_records(2, 46..50).await;
 
     // All validators have the same blocks.
     let height = chain
-        .wait(2, "final", |s| s.final_height >= height)
+        .wait_for_status(2, "final", |s| s.final_height >= height)
         .await
         .final_height;
     let mut hashes = Vec::new();
     for i in 0..4 {
         chain
-            .wait(i, "it has them all", |s| s.height >= height)
+            .wait_for_status(i, "it has them all", |s| s.height >= height)
             .await;
-        let client = chain.client(i).await;
+        let client = chain.connect_rpc_client(i).await;
         let mut own = Vec::new();
         for at in 1..=height {
             own.push(client.block(Some(at)).await.unwrap().hash);
@@ -481,7 +487,7 @@ async fn validators_agree_across_restarts_and_moves() {
     assert!(hashes.windows(2).all(|pair| pair[0] == pair[1]));
 
     // A subscriber receives every block from its starting height, each exactly once.
-    let reader = chain.client(1).await;
+    let reader = chain.connect_rpc_client(1).await;
     let mut following = reader.follow(3).await.unwrap();
     for at in 3..=height {
         assert_eq!(following.next().await.unwrap().unwrap().height, at);
@@ -494,9 +500,9 @@ async fn validators_agree_across_restarts_and_moves() {
     chain.configs[3].raw.advertise = Some(moved.into());
     chain.start(3);
     chain
-        .wait(0, "it is reached again", |s| s.connected == 4)
+        .wait_for_status(0, "it is reached again", |s| s.connected == 4)
         .await;
-    chain.put(3, 50..53).await;
+    chain.submit_records(3, 50..53).await;
     for i in 0..4 {
         chain.stop(i).await;
     }
@@ -518,7 +524,7 @@ async fn validators_agree_across_restarts_and_moves() {
     }
 
     (0..4).for_each(|i| chain.start(i));
-    chain.put(1, 53..56).await;
+    chain.submit_records(1, 53..56).await;
 
     for i in 0..4 {
         chain.stop(i).await;
@@ -529,13 +535,13 @@ async fn validators_agree_across_restarts_and_moves() {
 /// the genesis, and then votes with the current one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_validator_joins_after_many_epochs() {
-    const EPOCHS: u64 = 12;
+    const EPOCH_COUNT: u64 = 12;
     // A short checkpoint interval makes epochs end sooner.
     let rule = ArchiveRuleEntry {
         snapshot_blocks: 20,
         ..ArchiveRuleEntry::default()
     };
-    let mut chain = Chain::with(4, |file| {
+    let mut chain = TestChain::with_genesis(4, |file| {
         file.parameters.checkpoint_interval = 2;
         file.archive = ArchiveEntry::Store(rule);
     });
@@ -549,10 +555,10 @@ async fn new_validator_joins_after_many_epochs() {
         .iter()
         .map(|validator| validator.key)
         .collect();
-    for epoch in 0..EPOCHS {
+    for epoch in 0..EPOCH_COUNT {
         keys.rotate_left(1);
         chain
-            .decide(
+            .submit_council_decision(
                 epoch,
                 council::Act::Membership {
                     keys: keys.clone(),
@@ -561,18 +567,18 @@ async fn new_validator_joins_after_many_epochs() {
             )
             .await;
         chain
-            .wait(0, "the next epoch", |s| s.epoch == epoch + 1)
+            .wait_for_status(0, "the next epoch", |s| s.epoch == epoch + 1)
             .await;
     }
 
     chain.start(added);
     let height = chain
-        .wait(0, "some blocks", |s| s.final_height > 0)
+        .wait_for_status(0, "some blocks", |s| s.final_height > 0)
         .await
         .final_height;
     chain
-        .wait(added, "it follows", |s| {
-            s.final_height >= height && s.epoch == EPOCHS
+        .wait_for_status(added, "it follows", |s| {
+            s.final_height >= height && s.epoch == EPOCH_COUNT
         })
         .await;
     let snapshots = std::fs::read_dir(chain.data_dir(added).join("snapshots"))
@@ -587,14 +593,14 @@ async fn new_validator_joins_after_many_epochs() {
     let address = chain.configs[added].raw.listen.to_string();
     let ready = council::Ready::sign(
         &chain.genesis.id(),
-        Epoch(EPOCHS),
+        Epoch(EPOCH_COUNT),
         address,
         (key.public(), &key.signer()),
     );
     keys[3] = key.public();
     chain
-        .decide(
-            EPOCHS,
+        .submit_council_decision(
+            EPOCH_COUNT,
             council::Act::Membership {
                 keys,
                 joining: vec![ready],
@@ -602,11 +608,11 @@ async fn new_validator_joins_after_many_epochs() {
         )
         .await;
     chain
-        .wait(added, "it votes", |s| {
-            s.epoch == EPOCHS + 1 && s.state == "active"
+        .wait_for_status(added, "it votes", |s| {
+            s.epoch == EPOCH_COUNT + 1 && s.state == "active"
         })
         .await;
-    chain.put(added, 0..3).await;
+    chain.submit_records(added, 0..3).await;
 
     for i in 0..=added {
         chain.stop(i).await;

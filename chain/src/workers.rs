@@ -1,6 +1,6 @@
 //! Thread pools for work that would block async tasks. Each kind of work has its own small pool and queue, so
 //! a flood of one kind does not delay the others. A peer or client that could fill a queue is limited by a
-//! [`WorkerShare`].
+//! [`WorkerQuota`].
 //!
 //! The fixed pool sizes also bound memory. The allocator retains several MiB for each thread that has handled
 //! batches, and Tokio keeps a blocking thread alive as long as it gets occasional work (docs/adr/0049).
@@ -28,15 +28,15 @@ async fn acquire_permit(semaphore: &Arc<Semaphore>) -> Option<OwnedSemaphorePerm
 }
 
 tokio::task_local! {
-    static SHARE: WorkerShare;
+    static SHARE: WorkerQuota;
 }
 
 /// Limits how many jobs one peer or client may have queued or running in the pools. Its further jobs wait
 /// outside the queues, so they cannot delay anyone else's.
 #[derive(Debug, Clone)]
-pub(crate) struct WorkerShare(Arc<Semaphore>);
+pub(crate) struct WorkerQuota(Arc<Semaphore>);
 
-impl WorkerShare {
+impl WorkerQuota {
     /// Creates the job limit for one peer, which may have one job at a time in the worker pools.
     pub(crate) fn new_for_peer() -> Self {
         Self(Arc::new(Semaphore::new(1)))
@@ -49,7 +49,7 @@ impl WorkerShare {
     }
 
     /// Runs `future`, and counts every job that it submits to a pool against this share.
-    pub(crate) async fn scope<T>(&self, future: impl Future<Output = T>) -> T {
+    pub(crate) async fn run_within_quota<T>(&self, future: impl Future<Output = T>) -> T {
         SHARE.scope(self.clone(), future).await
     }
 }
@@ -81,8 +81,8 @@ impl WorkerPool {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, JoinError> {
-        let share_permit = match SHARE.try_with(WorkerShare::clone) {
-            Ok(WorkerShare(places)) => acquire_permit(&places).await,
+        let share_permit = match SHARE.try_with(WorkerQuota::clone) {
+            Ok(WorkerQuota(places)) => acquire_permit(&places).await,
             Err(_) => None,
         };
         let thread_permit = acquire_permit(&self.thread_permits).await;
@@ -111,7 +111,7 @@ impl Drop for WorkerPool {
 }
 
 /// The validator's thread pools. Unless noted, each has one thread per processor.
-pub(crate) struct Workers {
+pub(crate) struct WorkerPools {
     /// Verifies proposals, certificates and other small messages from validators.
     pub(crate) votes: WorkerPool,
     /// Verifies large messages from validators: view changes and recovery (`Pqc`) messages.
@@ -128,7 +128,7 @@ pub(crate) struct Workers {
     pub(crate) slow_queries: WorkerPool,
 }
 
-impl Default for Workers {
+impl Default for WorkerPools {
     fn default() -> Self {
         let threads = *PROCESSOR_COUNT;
         let [votes, views, batches, reads, followers] =
@@ -178,7 +178,7 @@ mod tests {
     #[tokio::test]
     async fn cancelled_jobs_still_count_against_their_share() {
         let pool = WorkerPool::new("test", 2);
-        let greedy = WorkerShare::new_for_peer();
+        let greedy = WorkerQuota::new_for_peer();
         let mut ends = Vec::new();
 
         for _ in 0..5 {
@@ -186,7 +186,7 @@ mod tests {
             ends.push(end);
             tokio::select! {
                 biased;
-                _ = greedy.scope(pool.run(move || ended.recv())) => unreachable!("its work has no end"),
+                _ = greedy.run_within_quota(pool.run(move || ended.recv())) => unreachable!("its work has no end"),
                 () = std::future::ready(()) => {}
             }
         }

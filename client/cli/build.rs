@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-fn git(args: &[&str]) -> Option<String> {
+fn run_git(args: &[&str]) -> Option<String> {
     let output = Command::new("git")
         .args(args)
         .output()
@@ -20,18 +20,18 @@ fn commit_of_checkout() -> Option<String> {
 
     // Give up unless Git tracks this file, because the sources may have been unpacked inside an
     // unrelated repository.
-    git(&["ls-files", "--error-unmatch", "build.rs"])?;
+    run_git(&["ls-files", "--error-unmatch", "build.rs"])?;
 
     // Rerun this script when `HEAD` or its reflog changes. The reflog changes with every commit and
     // checkout.
     let watched = ["HEAD", "logs/HEAD"]
         .into_iter()
-        .filter_map(|file| git(&["rev-parse", "--git-path", file]));
+        .filter_map(|file| run_git(&["rev-parse", "--git-path", file]));
     for path in watched.filter(|path| std::path::Path::new(path).exists()) {
         println!("cargo::rerun-if-changed={path}");
     }
 
-    git(&["rev-parse", "--short=12", "HEAD"])
+    run_git(&["rev-parse", "--short=12", "HEAD"])
 }
 
 fn main() {

@@ -38,7 +38,7 @@ pub(crate) struct CapacityInputs {
 ///
 /// Each file system keeps `kept` bytes free. Disks on the same file system share the rest equally, and a
 /// share that one disk cannot use goes to the others.
-pub(crate) fn capacities(disks: &[CapacityInputs], kept: u64) -> Vec<u64> {
+pub(crate) fn compute_disk_capacities(disks: &[CapacityInputs], kept: u64) -> Vec<u64> {
     let mut capacities: Vec<u64> = disks.iter().map(|d| d.max_bytes).collect();
     let wants = |i: usize| disks[i].max_bytes.saturating_sub(disks[i].used_bytes);
     let mut order: Vec<usize> = (0..disks.len())
@@ -75,7 +75,11 @@ fn device_id(disks: &[CapacityInputs], i: usize) -> Option<u64> {
 mod tests {
     use super::*;
 
-    fn disk(max_bytes: u64, has_bytes: u64, file_system: (u64, u64)) -> CapacityInputs {
+    fn disk_capacity_inputs(
+        max_bytes: u64,
+        has_bytes: u64,
+        file_system: (u64, u64),
+    ) -> CapacityInputs {
         CapacityInputs {
             max_bytes,
             used_bytes: has_bytes,
@@ -85,19 +89,28 @@ mod tests {
 
     #[test]
     fn capacity_is_limited_by_free_space_and_max_bytes() {
-        assert_eq!(capacities(&[disk(100, 20, (1, 500))], 10), [100]);
-        assert_eq!(capacities(&[disk(100, 20, (1, 30))], 10), [40]);
         assert_eq!(
-            capacities(&[disk(100, 20, (1, 5))], 10),
+            compute_disk_capacities(&[disk_capacity_inputs(100, 20, (1, 500))], 10),
+            [100]
+        );
+        assert_eq!(
+            compute_disk_capacities(&[disk_capacity_inputs(100, 20, (1, 30))], 10),
+            [40]
+        );
+        assert_eq!(
+            compute_disk_capacities(&[disk_capacity_inputs(100, 20, (1, 5))], 10),
             [20],
             "what it has stays"
         );
-        assert_eq!(capacities(&[disk(100, 120, (1, 5))], 10), [100]);
         assert_eq!(
-            capacities(
+            compute_disk_capacities(&[disk_capacity_inputs(100, 120, (1, 5))], 10),
+            [100]
+        );
+        assert_eq!(
+            compute_disk_capacities(
                 &[CapacityInputs {
                     file_system: None,
-                    ..disk(100, 20, (1, 0))
+                    ..disk_capacity_inputs(100, 20, (1, 0))
                 }],
                 10
             ),
@@ -108,17 +121,17 @@ mod tests {
     #[test]
     fn disks_on_one_file_system_share_free_space() {
         let three = [
-            disk(1000, 0, (7, 100)),
-            disk(10, 0, (7, 100)),
-            disk(1000, 50, (7, 100)),
+            disk_capacity_inputs(1000, 0, (7, 100)),
+            disk_capacity_inputs(10, 0, (7, 100)),
+            disk_capacity_inputs(1000, 50, (7, 100)),
         ];
-        assert_eq!(capacities(&three, 10), [40, 10, 90]);
+        assert_eq!(compute_disk_capacities(&three, 10), [40, 10, 90]);
 
         let mixed = [
-            disk(1000, 0, (7, 100)),
-            disk(1000, 0, (8, 50)),
-            disk(1000, 0, (7, 100)),
+            disk_capacity_inputs(1000, 0, (7, 100)),
+            disk_capacity_inputs(1000, 0, (8, 50)),
+            disk_capacity_inputs(1000, 0, (7, 100)),
         ];
-        assert_eq!(capacities(&mixed, 0), [50, 50, 50]);
+        assert_eq!(compute_disk_capacities(&mixed, 0), [50, 50, 50]);
     }
 }

@@ -37,7 +37,7 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
             known.as_ref().and_then(|known| known.last_seen(disk)),
         ) {
             (Err(FormatError::NotFormatted(_)), Some(before)) => {
-                return Err(FormatError::absent(disk, before).into());
+                return Err(FormatError::missing_disk(disk, before).into());
             }
             // If the node has had disks before and now finds none of them, treat that as a wrong
             // path, and not as new disks that need formatting.
@@ -70,7 +70,7 @@ pub fn is_format_1(disk: &Path) -> bool {
         .filter_map(version)
         .peekable();
     if versions.peek().is_none() {
-        return topology_file::is_format_1(disk);
+        return topology_file::is_first_release_map_file(disk);
     }
 
     // One damaged header must not make a current disk look old.

@@ -46,7 +46,7 @@ impl ForegroundLoad {
     }
 
     /// Records that backfill fetched a piece.
-    pub(crate) fn record_fetched(&self, now: Instant) {
+    pub(crate) fn record_backfill_fetch(&self, now: Instant) {
         self.last_fetch_ms
             .fetch_max(self.since_start(now), Ordering::Relaxed);
     }
@@ -55,23 +55,23 @@ impl ForegroundLoad {
         (now.saturating_duration_since(self.start).as_millis() as u64).max(1)
     }
 
-    fn is_within(&self, at: &AtomicU64, span: Duration, now: Instant) -> bool {
+    fn happened_within(&self, at: &AtomicU64, span: Duration, now: Instant) -> bool {
         let at = at.load(Ordering::Relaxed);
         at > 0 && now < self.start + Duration::from_millis(at) + span
     }
 
-    fn is_busy(&self, now: Instant) -> bool {
-        self.is_within(&self.last_request_ms, CLIENT_ACTIVE_WINDOW, now)
+    fn has_active_clients(&self, now: Instant) -> bool {
+        self.happened_within(&self.last_request_ms, CLIENT_ACTIVE_WINDOW, now)
     }
 
     /// True if a piece was fetched within the last 2 s. Missing pieces that can't be fetched don't count.
     pub(crate) fn is_backfilling(&self, now: Instant) -> bool {
-        self.is_within(&self.last_fetch_ms, BACKFILL_ACTIVE_WINDOW, now)
+        self.happened_within(&self.last_fetch_ms, BACKFILL_ACTIVE_WINDOW, now)
     }
 
     /// Returns how long to pause after background work of duration `took`. Zero while clients are idle.
     pub(crate) fn throttle_pause(&self, took: Duration, now: Instant) -> Duration {
-        if self.is_busy(now) {
+        if self.has_active_clients(now) {
             (took * (THROTTLE_SLOWDOWN_FACTOR - 1)).min(MAX_THROTTLE_PAUSE)
         } else {
             Duration::ZERO
@@ -81,17 +81,21 @@ impl ForegroundLoad {
     /// Returns how many pieces backfill may fetch concurrently: `most`, or one while clients are
     /// active. Pauses alone would not be enough, because several fetches could still run at the
     /// same moment and delay a client.
-    pub(crate) fn max_fetches(&self, most: usize, now: Instant) -> usize {
-        if self.is_busy(now) { 1 } else { most }
+    pub(crate) fn max_concurrent_fetches(&self, most: usize, now: Instant) -> usize {
+        if self.has_active_clients(now) {
+            1
+        } else {
+            most
+        }
     }
 
     /// Returns how many bytes of a piece to fetch per read.
     ///
     /// While clients are active, reads are small so that they delay clients little. They grow with the
     /// round-trip time, since most of a read from a distant peer is idle waiting.
-    pub(crate) fn read_size(&self, now: Instant, round_trip: Duration) -> u32 {
+    pub(crate) fn backfill_read_size(&self, now: Instant, round_trip: Duration) -> u32 {
         let far = (round_trip.as_millis() / DISTANT_PEER_RTT_MS) as u32;
-        if self.is_busy(now) {
+        if self.has_active_clients(now) {
             MIN_THROTTLED_READ_BYTES
                 .saturating_mul(far.saturating_add(1))
                 .min(MAX_THROTTLED_READ_BYTES)
@@ -122,13 +126,13 @@ mod tests {
         assert_eq!(traffic.throttle_pause(took, at(1200)), Duration::ZERO);
         assert_eq!(
             (
-                traffic.max_fetches(4, at(1100)),
-                traffic.max_fetches(4, at(1200))
+                traffic.max_concurrent_fetches(4, at(1100)),
+                traffic.max_concurrent_fetches(4, at(1200))
             ),
             (1, 4)
         );
 
-        let step = |ms, far| traffic.read_size(at(ms), Duration::from_micros(far));
+        let step = |ms, far| traffic.backfill_read_size(at(ms), Duration::from_micros(far));
         assert_eq!(
             [step(1100, 300), step(1100, 12_000), step(1100, 90_000)],
             [64 << 10, 256 << 10, 1 << 20]
@@ -136,7 +140,7 @@ mod tests {
         assert_eq!(step(1200, 300), u32::MAX);
 
         assert!(!traffic.is_backfilling(at(1100)), "clients fill nothing");
-        traffic.record_fetched(at(1000));
+        traffic.record_backfill_fetch(at(1000));
         assert_eq!(
             (
                 traffic.is_backfilling(at(2900)),

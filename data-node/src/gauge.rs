@@ -25,7 +25,7 @@ pub(crate) struct FileSystemGauge {
 
 impl FileSystemGauge {
     /// Returns the latest measurement, or the default value before the first.
-    pub(crate) fn latest(&self) -> FileSystemSample {
+    pub(crate) fn latest_measurement(&self) -> FileSystemSample {
         *self.latest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -45,7 +45,7 @@ impl FileSystemGauge {
         idle
     }
 
-    async fn wait(&mut self) {
+    async fn wait_for_measurement(&mut self) {
         if let Some(running) = &mut self.running {
             let _ = running.await;
             self.running = None;
@@ -54,7 +54,7 @@ impl FileSystemGauge {
 }
 
 /// Starts a measurement of each disk that has none running, and waits briefly for the results.
-pub(crate) async fn measure(gauges: &mut [FileSystemGauge], disks: &[Arc<DiskStore>]) {
+pub(crate) async fn measure_file_systems(gauges: &mut [FileSystemGauge], disks: &[Arc<DiskStore>]) {
     let mut begun = Vec::new();
     for (gauge, disk) in gauges.iter_mut().zip(disks) {
         let disk = disk.clone();
@@ -65,7 +65,7 @@ pub(crate) async fn measure(gauges: &mut [FileSystemGauge], disks: &[Arc<DiskSto
 
     let all = async {
         for gauge in begun {
-            gauge.wait().await;
+            gauge.wait_for_measurement().await;
         }
     };
     // A late result goes into the next heartbeat.
@@ -81,15 +81,15 @@ mod tests {
     #[tokio::test]
     async fn hung_disk_blocks_one_thread_and_keeps_last_value() {
         let mut gauge = FileSystemGauge::default();
-        assert_eq!(gauge.latest(), FileSystemSample::default());
+        assert_eq!(gauge.latest_measurement(), FileSystemSample::default());
 
         let first = FileSystemSample {
             ballast_bytes: 7,
             file_system: Some((1, 500)),
         };
         assert!(gauge.start_measurement(move || first));
-        gauge.wait().await;
-        assert_eq!(gauge.latest(), first);
+        gauge.wait_for_measurement().await;
+        assert_eq!(gauge.latest_measurement(), first);
 
         let (answer, hung) = mpsc::channel::<FileSystemSample>();
         assert!(gauge.start_measurement(move || hung.recv().unwrap_or_default()));
@@ -97,15 +97,15 @@ mod tests {
             !gauge.start_measurement(FileSystemSample::default),
             "one at a time"
         );
-        assert_eq!(gauge.latest(), first);
+        assert_eq!(gauge.latest_measurement(), first);
 
         let later = FileSystemSample {
             file_system: Some((1, 400)),
             ..first
         };
         answer.send(later).unwrap();
-        gauge.wait().await;
-        assert_eq!(gauge.latest(), later);
+        gauge.wait_for_measurement().await;
+        assert_eq!(gauge.latest_measurement(), later);
         assert!(gauge.start_measurement(move || later));
     }
 }

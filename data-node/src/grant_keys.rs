@@ -19,8 +19,8 @@ const ENFORCEMENT_MARKER_FILE: &str = "grants-enforced";
 /// still read after losing the permission.
 const KEY_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum interval between requests for the key, since any caller can trigger a request.
-const MIN_INTERVAL: Duration = Duration::from_millis(50);
-const TIMEOUT: Duration = Duration::from_millis(700);
+const MIN_KEY_REQUEST_INTERVAL: Duration = Duration::from_millis(50);
+const KEY_REQUEST_TIMEOUT: Duration = Duration::from_millis(700);
 
 #[derive(Clone)]
 enum GrantEnforcement {
@@ -77,7 +77,7 @@ impl GrantKeys {
 
     /// Returns the key if grants are enforced. `epoch` is the epoch of the caller's grant; an older
     /// key is refreshed first.
-    pub(crate) async fn get(&self, epoch: u64) -> Result<Option<GrantKey>, RpcError> {
+    pub(crate) async fn key_if_enforced(&self, epoch: u64) -> Result<Option<GrantKey>, RpcError> {
         match self.enforcement() {
             GrantEnforcement::Open => return Ok(None),
             GrantEnforcement::Enforced(Some(key)) if key.epoch >= epoch => return Ok(Some(key)),
@@ -101,7 +101,9 @@ impl GrantKeys {
         let mut last_request = self.last_request.lock().await;
         match *last_request {
             Some(at) if at >= needed_at => return,
-            Some(at) => tokio::time::sleep(MIN_INTERVAL.saturating_sub(at.elapsed())).await,
+            Some(at) => {
+                tokio::time::sleep(MIN_KEY_REQUEST_INTERVAL.saturating_sub(at.elapsed())).await
+            }
             None => {}
         }
         *last_request = Some(Instant::now());
@@ -113,7 +115,7 @@ impl GrantKeys {
             .write()
             .unwrap_or_else(PoisonError::into_inner) = next;
         if is_enforced != self.directory.join(ENFORCEMENT_MARKER_FILE).exists() {
-            self.update_marker(is_enforced).await;
+            self.update_enforcement_marker(is_enforced).await;
         }
     }
 
@@ -125,15 +127,15 @@ impl GrantKeys {
         // revokes the old grants, and a slow or broken route to the leader must not delay that.
         let meanwhile = async {
             loop {
-                tokio::time::sleep(TIMEOUT).await;
-                if let Some(key) = self.newer_key().await {
+                tokio::time::sleep(KEY_REQUEST_TIMEOUT).await;
+                if let Some(key) = self.fetch_newer_key().await {
                     return key;
                 }
             }
         };
 
         let response = tokio::select! {
-            reply = self.metadata.open(&request, TIMEOUT) => reply.map(|reply| reply.response),
+            reply = self.metadata.open(&request, KEY_REQUEST_TIMEOUT) => reply.map(|reply| reply.response),
             key = meanwhile => return GrantEnforcement::Enforced(Some(key)),
         };
         match response {
@@ -147,7 +149,7 @@ impl GrantKeys {
             _ => {}
         }
 
-        match (self.newer_key().await, self.enforcement()) {
+        match (self.fetch_newer_key().await, self.enforcement()) {
             (Some(key), _) => GrantEnforcement::Enforced(Some(key)),
             (None, GrantEnforcement::Nothing) => GrantEnforcement::Open,
             (None, known) => known,
@@ -156,7 +158,7 @@ impl GrantKeys {
 
     /// Returns a key that is newer than the cached key, if there is one. Asks a majority of the
     /// metadata nodes, because the nearest node may be cut off from the leader.
-    async fn newer_key(&self) -> Option<GrantKey> {
+    async fn fetch_newer_key(&self) -> Option<GrantKey> {
         let request = MetadataRequest::GrantKey {
             linearizable: false,
         }
@@ -164,7 +166,10 @@ impl GrantKeys {
         let members = self.metadata.targets();
         let mut calls = FuturesUnordered::new();
         for member in &members {
-            calls.push(self.metadata.open_at(&member.node, &request, TIMEOUT));
+            calls.push(
+                self.metadata
+                    .open_at(&member.node, &request, KEY_REQUEST_TIMEOUT),
+            );
         }
 
         let mut keys = Vec::new();
@@ -182,7 +187,7 @@ impl GrantKeys {
         )
     }
 
-    async fn update_marker(&self, is_enforced: bool) {
+    async fn update_enforcement_marker(&self, is_enforced: bool) {
         let directory = self.directory.clone();
         let write = move || match is_enforced {
             true => write_durably(&directory, ENFORCEMENT_MARKER_FILE, b"", 0o644),

@@ -35,9 +35,9 @@ use crate::{gauge, topology_file};
 /// Normal interval between heartbeats.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Heartbeat interval during backfill, so that new work arrives promptly. Used only if the cluster map has at
-/// most `MAX_ROWS_FOR_FAST_HEARTBEATS` replica sets, since the leader scans all of them for each heartbeat.
+/// most `MAX_REPLICA_SETS_FOR_FAST_HEARTBEATS` replica sets, since the leader scans all of them for each heartbeat.
 const BACKFILL_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
-const MAX_ROWS_FOR_FAST_HEARTBEATS: usize = 16_384;
+const MAX_REPLICA_SETS_FOR_FAST_HEARTBEATS: usize = 16_384;
 /// Delay before retrying a failed registration or heartbeat.
 const RETRY_DELAY: Duration = Duration::from_millis(300);
 /// Retry delay after a rejection that only an operator can resolve.
@@ -101,7 +101,7 @@ pub(crate) struct HeartbeatLoop {
 /// Feed items must not be applied twice, and a rebuilt index must not replay the whole feed, because a
 /// deleted chunk may have been stored again. If the disks' positions differ or one is missing, returns the
 /// `UNKNOWN_EPOCH` epoch, which triggers a full reconciliation scan.
-fn resume_position(positions: &[Option<(u64, u64)>]) -> (u64, u64) {
+fn feed_resume_position(positions: &[Option<(u64, u64)>]) -> (u64, u64) {
     let first = positions.first().copied().flatten();
     first
         .filter(|_| positions.iter().all(|p| *p == first))
@@ -142,7 +142,7 @@ impl HeartbeatLoop {
             .iter()
             .map(|d| d.feed_position_and_epoch().ok().flatten())
             .collect();
-        let (feed, feed_epoch) = resume_position(&positions);
+        let (feed, feed_epoch) = feed_resume_position(&positions);
         disks
             .iter()
             .for_each(|d| d.set_reconciling(feed_epoch == UNKNOWN_EPOCH));
@@ -250,7 +250,8 @@ impl HeartbeatLoop {
             .values()
             .map(|table| table.rows.len())
             .sum();
-        if self.load.is_backfilling(Instant::now()) && rows <= MAX_ROWS_FOR_FAST_HEARTBEATS {
+        if self.load.is_backfilling(Instant::now()) && rows <= MAX_REPLICA_SETS_FOR_FAST_HEARTBEATS
+        {
             BACKFILL_HEARTBEAT_INTERVAL
         } else {
             HEARTBEAT_INTERVAL
@@ -305,7 +306,7 @@ impl HeartbeatLoop {
     /// while more feed items or scan pages remain.
     async fn heartbeat(&mut self) -> Result<Duration, RpcError> {
         let usages: Vec<DiskUsage> = self.disks.iter().map(|d| d.usage()).collect();
-        let capacities = self.capacities(&usages).await;
+        let capacities = self.disk_capacities(&usages).await;
         let disk = |((d, usage), capacity_bytes): ((&Arc<DiskStore>, &DiskUsage), u64)| {
             Some(DiskHeartbeat {
                 disk: d.id()?,
@@ -364,7 +365,7 @@ impl HeartbeatLoop {
         } = reply;
 
         self.map.set_capacity_level(level);
-        self.map.set_time(topology.now_ms);
+        self.map.set_cluster_time(topology.now_ms);
         self.upload_grace_ms = upload_grace_ms;
 
         if self
@@ -451,11 +452,11 @@ impl HeartbeatLoop {
     }
 
     /// Returns each disk's capacity in bytes, based on the latest measurement of its file system.
-    async fn capacities(&mut self, usages: &[DiskUsage]) -> Vec<u64> {
-        gauge::measure(&mut self.gauges, &self.disks).await;
+    async fn disk_capacities(&mut self, usages: &[DiskUsage]) -> Vec<u64> {
+        gauge::measure_file_systems(&mut self.gauges, &self.disks).await;
         let inputs = |((disk, usage), gauge): ((&Arc<DiskStore>, &DiskUsage), &FileSystemGauge)| {
             gauge
-                .latest()
+                .latest_measurement()
                 .capacity_inputs(disk.config.max_bytes, usage.segment_bytes)
         };
         let measured: Vec<_> = self
@@ -465,7 +466,7 @@ impl HeartbeatLoop {
             .zip(&self.gauges)
             .map(inputs)
             .collect();
-        capacity::capacities(&measured, RESERVED_FREE_BYTES)
+        capacity::compute_disk_capacities(&measured, RESERVED_FREE_BYTES)
     }
 
     /// Saves the latest cluster map in each disk's directory, in the background since a disk may be slow.
@@ -539,7 +540,7 @@ impl HeartbeatLoop {
                 disk.mark_loss_reported();
             }
 
-            let corrupt = disk.take_corrupt(MAX_PIECES_PER_REPORT);
+            let corrupt = disk.take_corrupt_pieces(MAX_PIECES_PER_REPORT);
             let doubted = disk.take_pending_digest_checks(MAX_PIECES_PER_REPORT);
             let asked = disk.take_missing_pieces();
             if !(corrupt.is_empty() && asked.is_empty() && doubted.is_empty()) {
@@ -555,7 +556,7 @@ impl HeartbeatLoop {
                 };
                 let outcome = self.metadata.call(&report.into()).await;
                 // On failure, do not requeue the pieces that callers requested: the callers will retry.
-                outcome.inspect_err(|_| disk.report_later(corrupt, doubted))?;
+                outcome.inspect_err(|_| disk.requeue_unreported_problems(corrupt, doubted))?;
             }
         }
         Ok(())
@@ -578,15 +579,15 @@ mod tests {
 
     #[test]
     fn fence_is_capped_by_the_local_clock() {
-        const DAY: u64 = 86_400_000;
-        let now = 1000 * DAY;
-        assert_eq!(cap_upload_fence(999 * DAY, DAY, now), 999 * DAY);
+        const DAY_MS: u64 = 86_400_000;
+        let now = 1000 * DAY_MS;
+        assert_eq!(cap_upload_fence(999 * DAY_MS, DAY_MS, now), 999 * DAY_MS);
         assert_eq!(
-            cap_upload_fence(1400 * DAY, DAY, now),
-            999 * DAY + UPLOAD_SKEW_MS
+            cap_upload_fence(1400 * DAY_MS, DAY_MS, now),
+            999 * DAY_MS + UPLOAD_SKEW_MS
         );
         assert_eq!(
-            cap_upload_fence(7, DAY, 0),
+            cap_upload_fence(7, DAY_MS, 0),
             0,
             "without a clock nothing is fenced"
         );
@@ -594,17 +595,21 @@ mod tests {
 
     #[test]
     fn feed_resumes_only_if_all_disks_agree() {
-        assert_eq!(resume_position(&[Some((7, 3)), Some((7, 3))]), (7, 3));
+        assert_eq!(feed_resume_position(&[Some((7, 3)), Some((7, 3))]), (7, 3));
         for places in [
             vec![Some((7, 3)), Some((6, 3))],
             vec![Some((7, 3)), None],
             vec![None],
             vec![],
         ] {
-            assert_eq!(resume_position(&places), (0, UNKNOWN_EPOCH), "{places:?}");
+            assert_eq!(
+                feed_resume_position(&places),
+                (0, UNKNOWN_EPOCH),
+                "{places:?}"
+            );
         }
         assert_eq!(
-            resume_position(&[Some((7, 3)), Some((7, 4))]),
+            feed_resume_position(&[Some((7, 3)), Some((7, 4))]),
             (0, UNKNOWN_EPOCH),
             "another epoch of the metadata"
         );

@@ -57,7 +57,7 @@ pub fn init(config: &Config, replace_all: bool) -> Result<Vec<String>, InitError
         .filter(|disk| !Superblock::exists(&disk.path))
     {
         if let Some(before) = known.last_seen(disk).filter(|_| !replace_all) {
-            return Err(FormatError::absent(disk, before).into());
+            return Err(FormatError::missing_disk(disk, before).into());
         }
         format_and_record_disk(config, &mut known, disk)?;
         formatted.push(disk.name.to_string());

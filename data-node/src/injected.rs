@@ -35,13 +35,13 @@ pub fn inject(faults: InjectedFaults) {
     let _ = ACTIVE.set(faults);
 }
 
-pub(crate) fn active() -> InjectedFaults {
+pub(crate) fn active_faults() -> InjectedFaults {
     ACTIVE.get().copied().unwrap_or_default()
 }
 
 /// Applies the injected faults to outgoing disk heartbeats.
 pub(crate) fn falsify_heartbeats(mut disks: Vec<DiskHeartbeat>) -> Vec<DiskHeartbeat> {
-    if active().full {
+    if active_faults().full {
         disks.iter_mut().for_each(|heartbeat| {
             heartbeat.used_bytes = u64::MAX;
             heartbeat.dead_bytes = u64::MAX;
@@ -52,24 +52,24 @@ pub(crate) fn falsify_heartbeats(mut disks: Vec<DiskHeartbeat>) -> Vec<DiskHeart
 }
 
 /// Disk wrapper that delays syncs while the `slow` fault is active.
-pub(crate) struct InjectedDisk<D>(pub(crate) D);
+pub(crate) struct SyncDelayingDisk<D>(pub(crate) D);
 
-struct InjectedFile(Arc<dyn DiskFile>);
+struct SyncDelayingFile(Arc<dyn DiskFile>);
 
 fn sync_with_injected_delay(work: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-    if active().slow {
+    if active_faults().slow {
         std::thread::sleep(SLOW_SYNC_DELAY);
     }
     work()
 }
 
-impl<D: Disk> Disk for InjectedDisk<D> {
+impl<D: Disk> Disk for SyncDelayingDisk<D> {
     fn create(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(InjectedFile(self.0.create(name, size)?)))
+        Ok(Arc::new(SyncDelayingFile(self.0.create(name, size)?)))
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(InjectedFile(self.0.open(name)?)))
+        Ok(Arc::new(SyncDelayingFile(self.0.open(name)?)))
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
@@ -89,7 +89,7 @@ impl<D: Disk> Disk for InjectedDisk<D> {
     }
 }
 
-impl DiskFile for InjectedFile {
+impl DiskFile for SyncDelayingFile {
     fn write_at(&self, parts: &[Bytes], offset: u64) -> io::Result<()> {
         self.0.write_at(parts, offset)
     }

@@ -31,7 +31,7 @@ pub(crate) fn list_pieces(
         )
     };
     let keys = store
-        .pieces(after, PIECES_PER_PAGE)
+        .list_pieces(after, PIECES_PER_PAGE)
         .map_err(|e| failed(&e))?;
     let next = keys
         .last()
@@ -80,7 +80,9 @@ fn may_hold_manifest_block(store: &DiskStore, key: &PoolChunk, located: &PieceLo
             .is_ok_and(|bytes| begins_block(&bytes))
     };
     let short = (located.length as usize) < MANIFEST_PREFIX_BYTES;
-    let doubtful =
-        || located.shard.is_some() && (short || !matches!(store.check(key), Ok(PieceCheck::Good)));
+    let doubtful = || {
+        located.shard.is_some()
+            && (short || !matches!(store.check_piece(key), Ok(PieceCheck::Good)))
+    };
     begins() || doubtful()
 }

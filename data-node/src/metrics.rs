@@ -67,7 +67,7 @@ impl BackfillMetrics {
     }
 
     /// Counts a backfilled piece of `bytes` that has become durable.
-    pub(crate) fn record(&self, bytes: u64) {
+    pub(crate) fn record_backfilled_piece(&self, bytes: u64) {
         self.pieces.inc();
         self.bytes.inc_by(bytes);
     }

@@ -29,7 +29,7 @@ use crate::heartbeat::HeartbeatLoop;
 use crate::integrity::ranges::RangeComparer;
 use crate::integrity::scrub::Scrubber;
 use crate::metrics::{ActivityMetrics, BackfillMetrics, ScrubMetrics};
-use crate::ops::{DataOps, ROLE};
+use crate::ops::{DataNodeStatusSource, NODE_ROLE_NAME};
 use crate::put::PutHandler;
 use crate::service::{ReadLimits, Service};
 use crate::topology_cache::TopologyCache;
@@ -108,7 +108,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     };
     let renewal = wmall_tasks::spawn(renewal.run(endpoint.clone(), |_| {}));
 
-    let metrics = Metrics::of_process(ROLE)?;
+    let metrics = Metrics::of_process(NODE_ROLE_NAME)?;
     let backfiller = Backfiller {
         endpoint: endpoint.clone(),
         metadata: metadata.clone(),
@@ -125,7 +125,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let calls = metrics.calls(&Vec::from_iter(
         CallKind::EVERY.iter().map(|kind| kind.as_str()),
     ))?;
-    let ops = DataOps::new(disks.clone(), endpoint.clone(), ready, &metrics)?;
+    let ops = DataNodeStatusSource::new(disks.clone(), endpoint.clone(), ready, &metrics)?;
     let telemetry = Telemetry::new(ops, metrics);
 
     let grants = Arc::new(GrantKeys::new(
@@ -246,7 +246,7 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
                 let before = known.as_ref().and_then(|known| known.last_seen(disk));
                 let source = match (source, before) {
                     (DiskError::Format(FormatError::NotFormatted(_)), Some(before)) => {
-                        FormatError::absent(disk, before).into()
+                        FormatError::missing_disk(disk, before).into()
                     }
                     (source, _) => source,
                 };
@@ -284,13 +284,13 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
 /// count until they have been rechecked after a restart.
 async fn wait_until_all_disks_fail(disks: &[Arc<DiskStore>]) {
     const POLL_INTERVAL: Duration = Duration::from_millis(200);
-    const REPORT_GRACE: Duration = Duration::from_secs(4);
+    const FAILURE_REPORT_WAIT: Duration = Duration::from_secs(4);
 
     let mut ticks = tokio::time::interval(POLL_INTERVAL);
     loop {
         ticks.tick().await;
         if disks.iter().all(|disk| disk.usage().failed) {
-            tokio::time::sleep(REPORT_GRACE).await;
+            tokio::time::sleep(FAILURE_REPORT_WAIT).await;
             tracing::error!(name: "no_disk_of_this_node_is_left_stopping", "all disks of this node have failed; aborting");
             return;
         }

@@ -11,10 +11,10 @@ use wmall_transport::Endpoint;
 use crate::disk::{DiskStore, DiskUsage};
 
 /// Role name shown by `/version` and in the metrics.
-pub(crate) const ROLE: &str = "data-node";
+pub(crate) const NODE_ROLE_NAME: &str = "data-node";
 
 /// The data node's source of readiness and metrics for the operations endpoint.
-pub(crate) struct DataOps {
+pub(crate) struct DataNodeStatusSource {
     disks: Arc<Vec<Arc<DiskStore>>>,
     endpoint: Endpoint,
     ready: Arc<AtomicBool>,
@@ -28,7 +28,7 @@ pub(crate) struct DataOps {
     server: ServerMetrics,
 }
 
-impl DataOps {
+impl DataNodeStatusSource {
     pub(crate) fn new(
         disks: Arc<Vec<Arc<DiskStore>>>,
         endpoint: Endpoint,
@@ -64,14 +64,14 @@ impl DataOps {
         })
     }
 
-    fn usages(&self) -> Vec<DiskUsage> {
+    fn disk_usages(&self) -> Vec<DiskUsage> {
         self.disks.iter().map(|disk| disk.usage()).collect()
     }
 }
 
-impl Ops for DataOps {
+impl Ops for DataNodeStatusSource {
     fn role(&self) -> &'static str {
-        ROLE
+        NODE_ROLE_NAME
     }
 
     fn readiness(&self) -> Readiness {
@@ -81,7 +81,7 @@ impl Ops for DataOps {
             );
         }
 
-        let usages = self.usages();
+        let usages = self.disk_usages();
         let count = |is: fn(&DiskUsage) -> bool| usages.iter().filter(|usage| is(usage)).count();
         match (count(|u| u.failed), count(|u| u.full)) {
             (0, 0) => Readiness::Ready,
@@ -93,7 +93,7 @@ impl Ops for DataOps {
     }
 
     fn refresh(&self) -> Option<&Metrics> {
-        let usages = self.usages();
+        let usages = self.disk_usages();
         set(&self.pieces, usages.iter().map(|u| u.pieces).sum());
         set(&self.bytes, usages.iter().map(|u| u.bytes).sum());
         set(&self.segments, usages.iter().map(|u| u.segment_bytes).sum());

@@ -23,9 +23,9 @@ use wmall_traces::Frame;
 use wmall_transport::progress;
 use wmall_transport::{Body, Endpoint, Holder, Members, check_length};
 
-use crate::disk::{DiskStore, PieceHeader, PieceState, Verification};
-use crate::relay::Relays;
-use crate::room::{POLL_INTERVAL, PutBudget, PutReservation, RESERVATION_STEP};
+use crate::disk::{DiskStore, PieceHeader, PieceState, VerificationResult};
+use crate::relay::RelayTasks;
+use crate::room::{POLL_INTERVAL, PutMemoryBudget, PutReservation, RESERVATION_STEP_BYTES};
 use crate::topology_cache::{TopologyCache, TopologyView};
 
 /// A put fails if no further bytes of its chunk arrive for this long.
@@ -39,10 +39,10 @@ pub(crate) struct PutHandler {
     metadata: Arc<Members>,
     /// Held while the cluster map is fetched, so that concurrent puts do not all request it.
     map_fetch_lock: tokio::sync::Mutex<()>,
-    client_budget: Arc<PutBudget>,
+    client_budget: Arc<PutMemoryBudget>,
     /// Separate memory budget for relayed puts. A primary waits for its relays, so a relay that had to wait
     /// for a primary could deadlock.
-    relay_budget: Arc<PutBudget>,
+    relay_budget: Arc<PutMemoryBudget>,
 }
 
 impl PutHandler {
@@ -52,8 +52,8 @@ impl PutHandler {
         map: Arc<TopologyCache>,
         disks: Arc<Vec<Arc<DiskStore>>>,
     ) -> Self {
-        let client_budget = PutBudget::for_clients();
-        let relay_budget = PutBudget::for_relays();
+        let client_budget = PutMemoryBudget::for_clients();
+        let relay_budget = PutMemoryBudget::for_relays();
         let map_fetch_lock = tokio::sync::Mutex::new(());
         Self {
             endpoint,
@@ -82,7 +82,7 @@ impl PutHandler {
         check_chunk_or_shard(from, &request, scheme)?;
         let disk = self.writable_disk_for(row, &request)?;
 
-        let encodes = is_encoded_here(&request, scheme);
+        let encodes = needs_erasure_coding_here(&request, scheme);
         let memory = memory_needed(&request, scheme);
         let budget = if from == Role::Data {
             &self.relay_budget
@@ -91,7 +91,7 @@ impl PutHandler {
         };
         let reservation = budget.admit_put(holder, memory).await?;
 
-        let mut relays = Relays::new(self.endpoint.clone(), reservation.clone());
+        let mut relays = RelayTasks::new(self.endpoint.clone(), reservation.clone());
         let (shard, parts, crc) = if encodes {
             let chunk = receive_and_verify(&request, body, &relays, &reservation).await?;
             reservation.grow_to(memory).await;
@@ -120,16 +120,16 @@ impl PutHandler {
             (request.shard, parts, crc)
         };
         reservation.stop_growing();
-        relays.close();
+        relays.signal_end_of_data();
 
-        let header = header_of(&request, shard);
+        let header = piece_header_for_put(&request, shard);
         let cold = !scheme.is_asked_first(&request.chunk, request.slot);
         relays.spawn_local_write(request.slot, async move {
             store_or_reuse_piece(&disk, header, (parts, crc), cold, encodes).await
         });
 
         let (receipts, failures) = relays
-            .collect_receipts(receipts_wanted(&request, scheme))
+            .collect_receipts(required_receipt_count(&request, scheme))
             .await;
         fail_on_local_error(request.slot, PutOutcome { receipts, failures })
     }
@@ -151,7 +151,7 @@ impl PutHandler {
         }
 
         let disk = self.writable_disk_for(row, &request)?;
-        let header = header_of(&request, request.shard);
+        let header = piece_header_for_put(&request, request.shard);
         let missing = || {
             RpcError::not_found(format!(
                 "intact piece of chunk {} on this node",
@@ -174,7 +174,7 @@ impl PutHandler {
         row: &PgRow,
         request: &PutRequest,
     ) -> Result<Arc<DiskStore>, RpcError> {
-        let disk = self.disk_of(row, request.slot)?;
+        let disk = self.local_disk_for_slot(row, request.slot)?;
         check_upload_start_time(&disk, request, self.map.now_ms())?;
         disk.check_writable()?;
         Ok(disk)
@@ -212,7 +212,7 @@ impl PutHandler {
                 // A leader that was restored from a backup may lack certificate revocations that
                 // this node's map has. Keep the old map in that case, so that the leader can read
                 // them from it. A heartbeat brings the new map afterwards.
-                if !known.has_revocations_beyond(&reply) {
+                if !known.has_revocations_missing_from(&reply) {
                     self.map.update(reply)?;
                 }
             }
@@ -221,7 +221,7 @@ impl PutHandler {
         Ok(self.map.get())
     }
 
-    fn disk_of(&self, row: &PgRow, slot: u8) -> Result<Arc<DiskStore>, RpcError> {
+    fn local_disk_for_slot(&self, row: &PgRow, slot: u8) -> Result<Arc<DiskStore>, RpcError> {
         let id = row.slots.get(usize::from(slot)).copied();
         let disk = id.and_then(|id| self.disks.iter().find(|d| d.id() == Some(id)));
         let elsewhere = || {
@@ -272,7 +272,7 @@ fn replica_set_and_scheme<'a>(
     ))
 }
 
-fn header_of(request: &PutRequest, shard: Option<Shard>) -> PieceHeader {
+fn piece_header_for_put(request: &PutRequest, shard: Option<Shard>) -> PieceHeader {
     let &PutRequest {
         pool,
         chunk,
@@ -293,7 +293,7 @@ fn header_of(request: &PutRequest, shard: Option<Shard>) -> PieceHeader {
 
 /// Returns how many receipts a put waits for: a write quorum, or all of them with `Ack::All`. After
 /// that, the remaining slots get only a short grace period.
-fn receipts_wanted(request: &PutRequest, scheme: Scheme) -> usize {
+fn required_receipt_count(request: &PutRequest, scheme: Scheme) -> usize {
     if request.ack == Ack::All {
         usize::MAX
     } else {
@@ -311,7 +311,7 @@ fn fail_on_local_error(own: u8, outcome: PutOutcome) -> Result<PutOutcome, RpcEr
     }
 }
 
-fn hash_mismatch() -> RpcError {
+fn hash_mismatch_error() -> RpcError {
     RpcError::new(
         ErrorCode::HashMismatch,
         "the received data does not match its hash",
@@ -329,7 +329,7 @@ struct ReceivedPiece {
 async fn receive_and_verify(
     request: &PutRequest,
     body: &mut Body,
-    relays: &Relays,
+    relays: &RelayTasks,
     reservation: &PutReservation,
 ) -> Result<ReceivedPiece, RpcError> {
     let _frame = Frame::enter("receiving");
@@ -356,7 +356,7 @@ async fn receive_and_verify(
         .map_err(late)??;
 
     if hasher.finish() != expected_digest(request) {
-        return Err(hash_mismatch());
+        return Err(hash_mismatch_error());
     }
     held_back
         .iter()
@@ -377,7 +377,7 @@ async fn read_body(
     let mut reserved = 0;
     loop {
         if received == reserved && reserved < length {
-            reserved = length.min(reserved + RESERVATION_STEP);
+            reserved = length.min(reserved + RESERVATION_STEP_BYTES);
             reservation.grow_to(reserved as u64).await;
         }
 
@@ -424,14 +424,14 @@ fn encode_shards(scheme: Scheme, chunk: &[Bytes]) -> Result<(Vec<Bytes>, Vec<Sha
 }
 
 /// Returns whether this node has to erasure-code the request's bytes.
-fn is_encoded_here(request: &PutRequest, scheme: Scheme) -> bool {
+fn needs_erasure_coding_here(request: &PutRequest, scheme: Scheme) -> bool {
     scheme.is_striped() && request.shard.is_none()
 }
 
 /// Returns the memory for the request's bytes, and for the shards that this node encodes from them.
 fn memory_needed(request: &PutRequest, scheme: Scheme) -> u64 {
     let length = u64::from(request.length);
-    if is_encoded_here(request, scheme) {
+    if needs_erasure_coding_here(request, scheme) {
         length + scheme.stored_bytes(length)
     } else {
         length
@@ -505,7 +505,7 @@ async fn store_or_reuse_piece(
     cold: bool,
     certain: bool,
 ) -> Result<SignedReceipt, RpcError> {
-    let _writing = disk.shards_in_flight.begin(&header)?;
+    let _writing = disk.shards_in_flight.begin_write(&header)?;
     let Some(stored) = disk.locate(&header.key())? else {
         return disk.put(header, parts, crc, cold).await;
     };
@@ -525,8 +525,10 @@ async fn store_or_reuse_piece(
             disk = %disk.name, chunk = %header.chunk,
             "replacing a staged shard that does not match its chunk"
         );
-        disk.record_replaced(header.key());
-    } else if differs && let Verification::Good(_) = disk.verify_with_permit(header.key()).await? {
+        disk.record_replaced_shard(header.key());
+    } else if differs
+        && let VerificationResult::Good(_) = disk.verify_with_permit(header.key()).await?
+    {
         let reason = format!(
             "slot {} of chunk {} already holds a different shard",
             header.slot, header.chunk
@@ -548,9 +550,9 @@ mod tests {
     use wmall_proto::ids::ClusterId;
     use wmall_proto::{ChunkId, DiskId, PoolId, UploadId};
 
-    const CHUNK: ChunkId = ChunkId([7; 32]);
+    const TEST_CHUNK_ID: ChunkId = ChunkId([7; 32]);
 
-    fn shard(content: &[u8]) -> PieceHeader {
+    fn shard_header(content: &[u8]) -> PieceHeader {
         let shard = Shard {
             digest: *blake3::hash(content).as_bytes(),
             chunk_length: 64,
@@ -558,7 +560,7 @@ mod tests {
         let upload = UploadId::new(5, [1; 10]);
         PieceHeader {
             pool: PoolId(1),
-            chunk: CHUNK,
+            chunk: TEST_CHUNK_ID,
             slot: 2,
             upload,
             row_version: 1,
@@ -572,14 +574,15 @@ mod tests {
         certain: bool,
     ) -> Result<[u8; 32], ErrorCode> {
         let parts = (vec![Bytes::from_static(content)], crc32c::crc32c(content));
-        let written = store_or_reuse_piece(disk, shard(content), parts, false, certain).await;
+        let written =
+            store_or_reuse_piece(disk, shard_header(content), parts, false, certain).await;
         written
             .map(|signed| signed.receipt.digest)
             .map_err(|e| e.code)
     }
 
     fn stored_digest(disk: &DiskStore) -> [u8; 32] {
-        let key = shard(b"").key();
+        let key = shard_header(b"").key();
         disk.locate(&key).unwrap().unwrap().digest(&key)
     }
 
@@ -620,7 +623,7 @@ mod tests {
 
         // The commit may rely on the replaced shard's receipt, so the current shard is reported for
         // verification.
-        let chunk = shard(b"").key();
+        let chunk = shard_header(b"").key();
         disk.apply_feed(
             vec![FeedItem::Committed {
                 chunk,

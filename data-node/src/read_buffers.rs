@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 
 /// Bytes per read from the page cache. Copying this much takes about as long as waking a thread.
-pub(crate) const CACHED_READ_BYTES: usize = 256 << 10;
+pub(crate) const BYTES_PER_PAGE_CACHE_READ: usize = 256 << 10;
 /// Maximum number of idle buffers in the pool.
 const MAX_IDLE_BUFFERS: usize = 48;
 
-/// Pool of idle buffers, each of [`CACHED_READ_BYTES`] bytes.
+/// Pool of idle buffers, each of [`BYTES_PER_PAGE_CACHE_READ`] bytes.
 #[derive(Clone, Default)]
 pub(crate) struct ReadBuffers(Arc<Mutex<Vec<Vec<u8>>>>);
 
@@ -33,7 +33,7 @@ impl ReadBuffers {
         read: impl FnOnce(&mut [u8]) -> bool,
     ) -> Option<Bytes> {
         // Allocate short reads exactly: a pooled buffer would exceed the response's memory reservation.
-        if length != CACHED_READ_BYTES {
+        if length != BYTES_PER_PAGE_CACHE_READ {
             let mut bytes = vec![0; length];
             return read(&mut bytes).then(|| bytes.into());
         }
@@ -70,7 +70,7 @@ mod tests {
     fn released_buffers_are_reused_and_pool_is_bounded() {
         let buffers = ReadBuffers::default();
         let filled = |byte| {
-            buffers.fill(CACHED_READ_BYTES, |buffer| {
+            buffers.fill(BYTES_PER_PAGE_CACHE_READ, |buffer| {
                 buffer.fill(byte);
                 true
             })
@@ -80,7 +80,7 @@ mod tests {
         drop(filled(2));
         assert_eq!(unacknowledged, [1, 1][..]);
         assert_eq!(
-            buffers.fill(CACHED_READ_BYTES, |buffer| buffer[0] != 2),
+            buffers.fill(BYTES_PER_PAGE_CACHE_READ, |buffer| buffer[0] != 2),
             None,
             "it is the second one again"
         );

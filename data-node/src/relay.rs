@@ -36,7 +36,7 @@ pub(crate) fn local_write_timeout_error() -> RpcError {
 }
 
 /// The tasks that forward one put's data to the other disks of its replica set.
-pub(crate) struct Relays {
+pub(crate) struct RelayTasks {
     endpoint: Endpoint,
     /// The put's memory reservation, which every relay holds until it finishes.
     reservation: Arc<PutReservation>,
@@ -44,18 +44,18 @@ pub(crate) struct Relays {
     /// network delay to the most distant relay target.
     allowance: Duration,
     progress: Progress,
-    feeds: Vec<RelayFeed>,
+    feeds: Vec<RelayDataSender>,
     running: JoinSet<(u8, Result<SignedReceipt, RpcError>)>,
     failures: Vec<SlotFailure>,
 }
 
 /// Channel that feeds data to one relay. Dropping it signals the end of the data.
-struct RelayFeed {
+struct RelayDataSender {
     slot: u8,
     parts: mpsc::UnboundedSender<Bytes>,
 }
 
-impl Relays {
+impl RelayTasks {
     pub(crate) fn new(endpoint: Endpoint, reservation: Arc<PutReservation>) -> Self {
         Self {
             endpoint,
@@ -86,7 +86,10 @@ impl Relays {
                     format!("the replica set has no slot {slot}"),
                 )
             };
-            match disk.ok_or_else(unknown).and_then(|d| known.target(d)) {
+            match disk
+                .ok_or_else(unknown)
+                .and_then(|d| known.rpc_target_for_disk(d))
+            {
                 Ok(target) => {
                     let shard = shards.get(usize::from(slot)).copied();
                     let relayed = PutRequest {
@@ -114,13 +117,13 @@ impl Relays {
             (
                 slot,
                 reservation
-                    .track_relay(relay(&endpoint, &target, relayed, queue))
+                    .track_relay(relay_piece(&endpoint, &target, relayed, queue))
                     .await,
             )
         };
         self.running
             .spawn_boxed(progress::inherit(self.progress.track(relaying)).in_current_span());
-        self.feeds.push(RelayFeed { slot, parts });
+        self.feeds.push(RelayDataSender { slot, parts });
     }
 
     /// Writes the primary's own piece concurrently with the relays. A slow write continues in the background.
@@ -163,7 +166,7 @@ impl Relays {
     }
 
     /// Signals the end of the data to all relays.
-    pub(crate) fn close(&mut self) {
+    pub(crate) fn signal_end_of_data(&mut self) {
         self.feeds.clear();
     }
 
@@ -204,7 +207,7 @@ impl Relays {
     }
 }
 
-async fn relay(
+async fn relay_piece(
     endpoint: &Endpoint,
     target: &Target,
     relayed: PutRequest,

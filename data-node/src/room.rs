@@ -1,13 +1,13 @@
 //! Memory budget for incoming chunks, shared among their senders.
 //!
-//! A put is subject to two limits. Announced bytes count only against the sending principal ([`MAX_ANNOUNCED_BYTES`]),
+//! A put is subject to two limits. Announced bytes count only against the sending principal ([`MAX_ANNOUNCED_BYTES_PER_PRINCIPAL`]),
 //! so announcing a length and never sending it blocks no other principal. Received bytes count against a
-//! shared budget ([`RECEIVED_BUDGET`]), and are reserved one [`RESERVATION_STEP`] at a time before they are read.
+//! shared budget ([`RECEIVED_BYTES_BUDGET`]), and are reserved one [`RESERVATION_STEP_BYTES`] at a time before they are read.
 //!
 //! Partly received puts hold memory while waiting for more, so they could deadlock. These rules prevent that:
 //!
 //! - The oldest put that still needs memory may exceed the budget. Only one put at a time does so, and the
-//!   next waits until it has finished. Memory use is therefore at most [`RECEIVED_BUDGET`] plus one chunk and its
+//!   next waits until it has finished. Memory use is therefore at most [`RECEIVED_BYTES_BUDGET`] plus one chunk and its
 //!   shards.
 //! - A put whose sender is slower than [`MIN_BYTES_PER_SECOND`] while another principal waits is rejected, so the next put
 //!   becomes the oldest.
@@ -32,12 +32,12 @@ const MIB: u64 = 1 << 20;
 /// Limit on the total size that one principal's concurrent puts may declare in their requests,
 /// including the shards that this node will encode from them. There is no limit on the sum over all
 /// principals.
-const MAX_ANNOUNCED_BYTES: u64 = 40 * MIB;
-/// Maximum announced bytes for the relayed puts of one primary. Larger than `MAX_ANNOUNCED_BYTES`, so that one client
+const MAX_ANNOUNCED_BYTES_PER_PRINCIPAL: u64 = 40 * MIB;
+/// Maximum announced bytes for the relayed puts of one primary. Larger than `MAX_ANNOUNCED_BYTES_PER_PRINCIPAL`, so that one client
 /// cannot use up the primary's whole allowance.
-const MAX_RELAYED_BYTES: u64 = 4 * MAX_ANNOUNCED_BYTES;
+const MAX_RELAYED_BYTES_PER_PRIMARY: u64 = 4 * MAX_ANNOUNCED_BYTES_PER_PRINCIPAL;
 /// Shared budget for received bytes and the shards encoded from them.
-const RECEIVED_BUDGET: Bounds = Bounds {
+const RECEIVED_BYTES_BUDGET: Bounds = Bounds {
     room: 48 * MIB,
     most: 48 * MIB,
     kept: 8 * MIB,
@@ -45,7 +45,7 @@ const RECEIVED_BUDGET: Bounds = Bounds {
     reserve: 0,
 };
 /// Bytes of memory reserved at a time.
-pub(crate) const RESERVATION_STEP: usize = 256 << 10;
+pub(crate) const RESERVATION_STEP_BYTES: usize = 256 << 10;
 /// How long a new put waits when its principal has reached the limit on announced bytes. The put
 /// does not time out while relays make progress, since they will free memory.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -55,7 +55,7 @@ const MAX_ADMISSION_WAIT: Duration = Duration::from_secs(600);
 /// Minimum rate, in bytes per second, that a sender must sustain while other principals wait.
 const MIN_BYTES_PER_SECOND: u64 = 256 << 10;
 /// Grace period at the start of a put, during which its rate is not checked.
-const PACE_GRACE_PERIOD: Duration = Duration::from_secs(1);
+const RATE_CHECK_GRACE_PERIOD: Duration = Duration::from_secs(1);
 /// How often a put checks whether its sender is too slow, or whether it has become the oldest put
 /// that needs memory. The oldest put may exceed the budget.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -63,7 +63,7 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Returns whether a sender is too slow and must be rejected.
 fn is_too_slow(received: u64, elapsed: Duration, others_wait: bool) -> bool {
     others_wait
-        && elapsed > PACE_GRACE_PERIOD
+        && elapsed > RATE_CHECK_GRACE_PERIOD
         && u128::from(received) * 1000 < u128::from(MIN_BYTES_PER_SECOND) * elapsed.as_millis()
 }
 
@@ -78,7 +78,7 @@ struct PutQueue {
 }
 
 /// Memory budget for one kind of put: from clients, or relayed.
-pub(crate) struct PutBudget {
+pub(crate) struct PutMemoryBudget {
     announced: Room<Holder>,
     most_announced: u64,
     /// True if this is the budget for relayed puts. Their principal is the primary, which forwards
@@ -93,7 +93,7 @@ pub(crate) struct PutBudget {
 
 /// One put's reservation in the memory budget, released on drop.
 pub(crate) struct PutReservation {
-    budget: Arc<PutBudget>,
+    budget: Arc<PutMemoryBudget>,
     holder: Holder,
     number: u64,
     begun: Instant,
@@ -103,13 +103,13 @@ pub(crate) struct PutReservation {
     arrived: Reservation<Holder>,
 }
 
-impl PutBudget {
+impl PutMemoryBudget {
     pub(crate) fn for_clients() -> Arc<Self> {
-        Self::new(MAX_ANNOUNCED_BYTES, false)
+        Self::new(MAX_ANNOUNCED_BYTES_PER_PRINCIPAL, false)
     }
 
     pub(crate) fn for_relays() -> Arc<Self> {
-        Self::new(MAX_RELAYED_BYTES, true)
+        Self::new(MAX_RELAYED_BYTES_PER_PRIMARY, true)
     }
 
     fn new(most_announced: u64, relayed: bool) -> Arc<Self> {
@@ -121,7 +121,7 @@ impl PutBudget {
             reserve: 0,
         };
         let announced = Room::new(announced);
-        let arrived = Room::new(RECEIVED_BUDGET);
+        let arrived = Room::new(RECEIVED_BYTES_BUDGET);
 
         Arc::new(Self {
             announced,
@@ -133,12 +133,12 @@ impl PutBudget {
         })
     }
 
-    fn queue(&self) -> MutexGuard<'_, PutQueue> {
+    fn lock_queue(&self) -> MutexGuard<'_, PutQueue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn are_other_puts_waiting(&self, holder: &Holder) -> bool {
-        self.queue()
+        self.lock_queue()
             .waiting
             .keys()
             .any(|waiting| self.relayed || waiting != holder)
@@ -172,7 +172,7 @@ impl PutBudget {
         let _announced = announced.ok_or_else(busy)?;
 
         let arrived = self.arrived.place(holder.clone(), false);
-        let mut queue = self.queue();
+        let mut queue = self.lock_queue();
         let number = queue.next;
         queue.next += 1;
         queue.growing.insert(number, holder.clone());
@@ -257,13 +257,13 @@ impl PutReservation {
 
     /// Records that the put needs no more memory.
     pub(crate) fn stop_growing(&self) {
-        self.budget.queue().growing.remove(&self.number);
+        self.budget.lock_queue().growing.remove(&self.number);
     }
 
     /// Claims the right to exceed the budget. Succeeds only if this is the oldest put that needs memory and
     /// no other put holds that right.
     fn claim_right_to_exceed_budget(&self) -> bool {
-        let mut queue = self.budget.queue();
+        let mut queue = self.budget.lock_queue();
         let oldest = queue.growing.keys().next() == Some(&self.number);
         let may = oldest && queue.forced.is_none_or(|forced| forced == self.number);
         if may {
@@ -275,7 +275,7 @@ impl PutReservation {
 
 impl Drop for PutReservation {
     fn drop(&mut self) {
-        let mut queue = self.budget.queue();
+        let mut queue = self.budget.lock_queue();
         queue.growing.remove(&self.number);
         queue.forced.take_if(|forced| *forced == self.number);
     }
@@ -288,7 +288,7 @@ impl<'a> MemoryWaitGuard<'a> {
     fn new(reservation: &'a PutReservation) -> Self {
         *reservation
             .budget
-            .queue()
+            .lock_queue()
             .waiting
             .entry(reservation.holder.clone())
             .or_insert(0) += 1;
@@ -298,7 +298,7 @@ impl<'a> MemoryWaitGuard<'a> {
 
 impl Drop for MemoryWaitGuard<'_> {
     fn drop(&mut self) {
-        let mut queue = self.0.budget.queue();
+        let mut queue = self.0.budget.lock_queue();
         if let Some(waiting) = queue.waiting.get_mut(&self.0.holder) {
             *waiting -= 1;
             if *waiting == 0 {
@@ -314,7 +314,7 @@ mod tests {
     use wmall_proto::Role;
     use wmall_proto::identity::Actor;
 
-    fn holder(name: &str) -> Holder {
+    fn client_principal(name: &str) -> Holder {
         Arc::new(Actor {
             role: Role::Client,
             name: name.parse().unwrap(),
@@ -332,9 +332,9 @@ mod tests {
 
     #[tokio::test]
     async fn announced_bytes_do_not_block_other_principals() {
-        let room = PutBudget::for_clients();
-        let byzantine = holder("liar");
-        let other = holder("other");
+        let room = PutMemoryBudget::for_clients();
+        let byzantine = client_principal("liar");
+        let other = client_principal("other");
 
         let mut reservations = Vec::new();
         for _ in 0..2 {
@@ -348,20 +348,20 @@ mod tests {
         assert!(third.is_err(), "it waits for its own");
 
         for reservation in &reservations {
-            reservation.grow_to(RESERVATION_STEP as u64).await;
+            reservation.grow_to(RESERVATION_STEP_BYTES as u64).await;
         }
 
         let put = room.admit_put(&other, 39 * MIB).await.unwrap();
         put.grow_to(39 * MIB).await;
         assert_eq!(
             room.arrived.standing(&byzantine).room,
-            39 * MIB + 2 * RESERVATION_STEP as u64
+            39 * MIB + 2 * RESERVATION_STEP_BYTES as u64
         );
     }
 
     #[tokio::test]
     async fn puts_over_budget_do_not_deadlock() {
-        let room = PutBudget::for_clients();
+        let room = PutMemoryBudget::for_clients();
         let mut running = tokio::task::JoinSet::new();
         let all = 8;
         let barrier = Arc::new(tokio::sync::Barrier::new(8));
@@ -371,7 +371,7 @@ mod tests {
             let barrier = barrier.clone();
             running.spawn(async move {
                 let reservation = room
-                    .admit_put(&holder(&format!("user-{n}")), 16 * MIB)
+                    .admit_put(&client_principal(&format!("user-{n}")), 16 * MIB)
                     .await
                     .unwrap();
                 reservation.grow_to(5 * MIB).await;
@@ -379,31 +379,40 @@ mod tests {
                 barrier.wait().await;
                 reservation.grow_to(16 * MIB).await;
                 let taken = room.arrived.standing(&reservation.holder).room;
-                assert!(taken <= RECEIVED_BUDGET.room + 16 * MIB, "{taken}");
+                assert!(taken <= RECEIVED_BYTES_BUDGET.room + 16 * MIB, "{taken}");
                 reservation.stop_growing();
             });
         }
 
         let ended = tokio::time::timeout(Duration::from_secs(600), running.join_all()).await;
         assert_eq!(ended.unwrap().len(), all);
-        assert_eq!(room.arrived.standing(&holder("user-0")).room, 0);
-        assert!(room.queue().growing.is_empty() && room.queue().waiting.is_empty());
+        assert_eq!(room.arrived.standing(&client_principal("user-0")).room, 0);
+        assert!(room.lock_queue().growing.is_empty() && room.lock_queue().waiting.is_empty());
     }
 
     #[tokio::test]
     async fn slow_sender_is_rejected_when_another_waits() {
-        let room = PutBudget::for_clients();
-        let mut slow = room.admit_put(&holder("slow"), 40 * MIB).await.unwrap();
+        let room = PutMemoryBudget::for_clients();
+        let mut slow = room
+            .admit_put(&client_principal("slow"), 40 * MIB)
+            .await
+            .unwrap();
         slow.grow_to(40 * MIB).await;
-        let more = room.admit_put(&holder("more"), 16 * MIB).await.unwrap();
+        let more = room
+            .admit_put(&client_principal("more"), 16 * MIB)
+            .await
+            .unwrap();
         more.grow_to(8 * MIB).await;
-        let late = room.admit_put(&holder("late"), 4 * MIB).await.unwrap();
+        let late = room
+            .admit_put(&client_principal("late"), 4 * MIB)
+            .await
+            .unwrap();
         Arc::get_mut(&mut slow).unwrap().begun =
             Instant::now().checked_sub(Duration::from_secs(9)).unwrap();
         assert!(slow.check_sender_rate(0).is_ok(), "nobody waits");
 
         let waiting = tokio::spawn(async move { late.grow_to(4 * MIB).await });
-        while room.queue().waiting.is_empty() {
+        while room.lock_queue().waiting.is_empty() {
             tokio::task::yield_now().await;
         }
         assert_eq!(slow.check_sender_rate(1).unwrap_err().code, ErrorCode::Busy);
@@ -415,14 +424,18 @@ mod tests {
 
     #[tokio::test]
     async fn slow_relay_yields_to_relays_of_the_same_primary() {
-        let primary = holder("data-1");
+        let primary = client_principal("data-1");
         for (room, slow_for_its_own) in [
-            (PutBudget::for_clients(), false),
-            (PutBudget::for_relays(), true),
+            (PutMemoryBudget::for_clients(), false),
+            (PutMemoryBudget::for_relays(), true),
         ] {
-            *room.queue().waiting.entry(primary.clone()).or_insert(0) += 1;
+            *room
+                .lock_queue()
+                .waiting
+                .entry(primary.clone())
+                .or_insert(0) += 1;
             assert_eq!(room.are_other_puts_waiting(&primary), slow_for_its_own);
-            assert!(room.are_other_puts_waiting(&holder("data-2")));
+            assert!(room.are_other_puts_waiting(&client_principal("data-2")));
         }
     }
 }

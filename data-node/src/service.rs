@@ -156,14 +156,14 @@ impl Service {
         };
         let answer = match request {
             DataRequest::ReadPiece(read) => {
-                let sent = self.read(&holder, &read, &mut replier).await;
+                let sent = self.stream_piece(&holder, &read, &mut replier).await;
                 return replier.conclude(sent).await;
             }
             DataRequest::ReadBatch(reads) => {
                 let sent = self.read_batch(&holder, &reads, &mut replier).await;
                 return replier.conclude(sent).await;
             }
-            DataRequest::ReadLeaf(read) => self.read_leaf(&holder, read).await,
+            DataRequest::ReadLeaf(read) => self.read_merkle_leaf(&holder, read).await,
             DataRequest::PutBatch(puts) => replier
                 .reporting(self.puts.put_batch(&holder, puts, &mut body))
                 .await
@@ -188,7 +188,9 @@ impl Service {
                 chunk,
                 nonce,
             }) => self.attest(&peer.node, PoolChunk { pool, chunk }, disk, slot, nonce),
-            DataRequest::Challenge(challenge) => self.challenge(&holder, challenge).await,
+            DataRequest::Challenge(challenge) => {
+                self.respond_to_challenge(&holder, challenge).await
+            }
             DataRequest::ListPieces(ListRequest { disk, after }) => {
                 let disks = self.disks.clone();
                 let listing = move || inventory::list_pieces(&disks, disk, after.as_ref());
@@ -240,7 +242,7 @@ impl Service {
     /// Pretends that the piece is missing if a test has injected the `withhold` fault.
     fn withhold_if_injected(&self, key: &PoolChunk) -> Result<(), RpcError> {
         #[cfg(feature = "testing")]
-        if crate::injected::active().withhold {
+        if crate::injected::active_faults().withhold {
             return Err(RpcError::not_found(format!(
                 "piece of chunk {} on this node",
                 key.chunk
@@ -250,18 +252,22 @@ impl Service {
         Ok(())
     }
 
-    async fn challenge(&self, holder: &Holder, challenge: Challenge) -> Result<Response, RpcError> {
+    async fn respond_to_challenge(
+        &self,
+        holder: &Holder,
+        challenge: Challenge,
+    ) -> Result<Response, RpcError> {
         let key = PoolChunk {
             pool: challenge.pool,
             chunk: challenge.chunk,
         };
         self.withhold_if_injected(&key)?;
-        let disk = self.disk(challenge.disk)?.clone();
+        let disk = self.disk_by_id(challenge.disk)?.clone();
 
         let permit = acquire_permit(&self.limits.reads, holder).await?;
         let store = disk.clone();
         let answering = move || {
-            let answer = challenge::answer(&store, &challenge);
+            let answer = challenge::answer_challenge(&store, &challenge);
             drop(permit);
             answer
         };
@@ -275,7 +281,7 @@ impl Service {
 
         #[cfg(feature = "testing")]
         let answer = answer.map(|mut answer| {
-            if crate::injected::active().wrong_bytes
+            if crate::injected::active_faults().wrong_bytes
                 && let Some(byte) = answer.proof.bytes.first_mut()
             {
                 *byte ^= 1;
@@ -285,7 +291,7 @@ impl Service {
         answer.map(Response::Challenged)
     }
 
-    fn disk(&self, id: DiskId) -> Result<&Arc<DiskStore>, RpcError> {
+    fn disk_by_id(&self, id: DiskId) -> Result<&Arc<DiskStore>, RpcError> {
         let disk = self.disks.iter().find(|d| d.id() == Some(id));
         disk.ok_or_else(|| match self.disks.iter().all(|d| d.id().is_some()) {
             true => RpcError::not_found(id),
@@ -301,7 +307,7 @@ impl Service {
         slot: u8,
         nonce: [u8; 16],
     ) -> Result<Response, RpcError> {
-        let signed = self.disk(disk)?.attest(&key, slot, nonce)?;
+        let signed = self.disk_by_id(disk)?.attest(&key, slot, nonce)?;
         let missing = || {
             self.report_missing_if_assigned_here(by, key, Some(disk), Some(slot));
             RpcError::not_found(format!("piece of chunk {} on {disk}", key.chunk))
@@ -327,7 +333,7 @@ impl Service {
         let permit = acquire_permit(&self.limits.checks, holder).await?;
         let store = disk.clone();
         let checking = move || {
-            let checked = store.check(&key);
+            let checked = store.check_piece(&key);
             drop(permit);
             checked
         };
@@ -430,7 +436,7 @@ impl Handler for Service {
             self.load.record_client_request(started);
         }
 
-        let ok = match UnwrappedRequest::of(request) {
+        let ok = match UnwrappedRequest::from_request(request) {
             UnwrappedRequest::Data(request, proofs) => {
                 self.handle_data_request(&peer, request, proofs, body, replier)
                     .await

@@ -70,7 +70,7 @@ impl TopologyCache {
         time.map_or_else(wmall_runtime::clock::now_ms, extrapolate)
     }
 
-    pub(crate) fn set_time(&self, now_ms: u64) {
+    pub(crate) fn set_cluster_time(&self, now_ms: u64) {
         // A new cluster reports 0 until its clock is set.
         let received = (now_ms > 0).then(|| (now_ms, Instant::now()));
         *self.time.lock().unwrap_or_else(PoisonError::into_inner) = received;
@@ -152,7 +152,7 @@ impl TopologyCache {
 
 impl TopologyView {
     /// Returns whether this map has a revocation that the map in `reply` lacks.
-    pub(crate) fn has_revocations_beyond(&self, reply: &TopologyReply) -> bool {
+    pub(crate) fn has_revocations_missing_from(&self, reply: &TopologyReply) -> bool {
         let Some(newest) = self
             .topology
             .revoked
@@ -198,7 +198,7 @@ impl TopologyView {
     }
 
     /// Returns the RPC target of the node that has `disk`. Fails if that node is unresponsive.
-    pub(crate) fn target(&self, disk: DiskId) -> Result<Target, RpcError> {
+    pub(crate) fn rpc_target_for_disk(&self, disk: DiskId) -> Result<Target, RpcError> {
         let unknown = || RpcError::not_found(format!("{disk} in this node's cluster map"));
         let node: &NodeInfo = self.topology.node_of(disk).ok_or_else(unknown)?;
         if self.suspects.contains(&node.name) {

@@ -23,7 +23,7 @@ use wmall_transport::Replier;
 
 use crate::config::BackupConfig;
 
-pub(crate) use watch::BackupWatch;
+pub(crate) use watch::BackupStatusTracker;
 
 pub use self::restore::{RestoreError, restore, verify};
 use crate::leader::ClusterClock;
@@ -157,7 +157,7 @@ pub(crate) async fn run_backup_schedule(
     member: String,
     (state, snapshots): (Arc<State>, Arc<SnapshotFolder>),
     clock: Arc<ClusterClock>,
-    watch: Arc<BackupWatch>,
+    watch: Arc<BackupStatusTracker>,
 ) {
     let _frame = Frame::enter("backups");
     let every = Duration::from_millis(config.every_ms.max(1000));
@@ -191,7 +191,7 @@ pub(crate) async fn run_backup_schedule(
         }
 
         let since_try = (last_attempt.elapsed().as_millis() as u64, failed);
-        let is_due = watch::is_due(
+        let is_due = watch::is_backup_due(
             every_ms,
             clock.now_ms(),
             newest.unwrap_or_default(),
@@ -239,7 +239,7 @@ async fn verify_next_backup(
     member: &str,
     last: Option<PathBuf>,
     snapshots: &Arc<SnapshotFolder>,
-    watch: &BackupWatch,
+    watch: &BackupStatusTracker,
 ) -> Option<PathBuf> {
     let dir = dir.to_path_buf();
     let member = member.to_string();

@@ -16,11 +16,11 @@ use wmall_transport::Endpoint;
 
 use crate::born::MemberIdentity;
 use crate::config::Config;
-use crate::raft::{LogStore, NotAMember, hello_all};
+use crate::raft::{LogStore, NotAMember, send_hello_to_all};
 use crate::types::{Member, Raft};
 
 /// How long one attempt to contact the other initial metadata nodes waits for their responses.
-const ROUND_TIMEOUT: Duration = Duration::from_secs(1);
+const MEMBER_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_millis(150);
 /// Interval between log messages about members that have not responded.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -79,8 +79,8 @@ pub(crate) async fn ensure_cluster(
     let names: Vec<NodeName> = others.iter().map(|(name, _)| name.clone()).collect();
 
     let mut last_logged = Instant::now();
-    while log.is_pristine() {
-        let answers = hello_all(endpoint, born, &others, ROUND_TIMEOUT).await;
+    while log.has_no_vote_or_entries() {
+        let answers = send_hello_to_all(endpoint, born, &others, MEMBER_RESPONSE_TIMEOUT).await;
         match next_step(born, &names, answers)? {
             BootstrapStep::Begin(incarnations) => {
                 initialize_raft(config, born, &incarnations, raft).await;

@@ -13,7 +13,7 @@ use wmall_runtime::folder::write_durably;
 
 /// Name of the identity record's file in the data directory.
 const IDENTITY_RECORD_FILE: &str = "born.json";
-const VERSION: u32 = 2;
+const IDENTITY_RECORD_VERSION: u32 = 2;
 
 /// Identifies the member that a data directory belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,7 +78,7 @@ impl MemberIdentity {
         };
 
         let record: IdentityRecord = serde_json::from_slice(&bytes)?;
-        if record.version != VERSION || record.role != Role::Metadata {
+        if record.version != IDENTITY_RECORD_VERSION || record.role != Role::Metadata {
             let found = format!(
                 "{IDENTITY_RECORD_FILE} has unsupported version {} or role {}",
                 record.version, record.role
@@ -96,7 +96,7 @@ impl MemberIdentity {
     pub(crate) fn save(&self, data_dir: &Path) -> io::Result<()> {
         let Self { id, incarnation } = *self;
         let record = IdentityRecord {
-            version: VERSION,
+            version: IDENTITY_RECORD_VERSION,
             role: Role::Metadata,
             id,
             incarnation,

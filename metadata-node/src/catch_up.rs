@@ -37,7 +37,7 @@ pub(crate) async fn fetch_snapshot(
 
     let members = Members::new(endpoint.clone(), others);
     loop {
-        let fetched = fetch_once(&members, snapshots).await;
+        let fetched = try_download_snapshot(&members, snapshots).await;
         if fetched.is_ok()
             && snapshots
                 .watch_published_index()
@@ -64,7 +64,10 @@ pub(crate) async fn fetch_snapshot(
     }
 }
 
-async fn fetch_once(members: &Members, snapshots: &SnapshotFolder) -> Result<(), RpcError> {
+async fn try_download_snapshot(
+    members: &Members,
+    snapshots: &SnapshotFolder,
+) -> Result<(), RpcError> {
     let mut reply = members
         .open(
             &MetadataRequest::Snapshot { local: false }.into(),

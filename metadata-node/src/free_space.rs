@@ -14,14 +14,14 @@ use wmall_runtime::volume;
 
 use crate::backup::snapshot_files;
 use crate::config::{BackupConfig, VolumeConfig};
-use crate::leader::Volumes;
+use crate::leader::VolumeSpaceTracker;
 
 /// Interval between free-space checks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Sets up the ballast file in the data directory, or releases it if the volume is full. Call this before
 /// opening anything else in the directory.
-pub(crate) fn ballast(data_dir: &Path, config: &VolumeConfig) -> Ballast {
+pub(crate) fn set_up_ballast_file(data_dir: &Path, config: &VolumeConfig) -> Ballast {
     Ballast::new(
         data_dir.to_path_buf(),
         config.ballast_bytes,
@@ -34,7 +34,7 @@ pub(crate) async fn monitor_data_volume(
     folder: PathBuf,
     config: VolumeConfig,
     ballast: Ballast,
-    volumes: Arc<Volumes>,
+    volumes: Arc<VolumeSpaceTracker>,
 ) {
     let ballast = Arc::new(ballast);
     loop {
@@ -54,18 +54,18 @@ pub(crate) async fn monitor_data_volume(
         };
 
         let data = wmall_tasks::blocking(measure).await.unwrap_or_default();
-        volumes.update_own(|own| own.data = data);
+        volumes.update_own_measurements(|own| own.data = data);
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Measures free space on the backup volume periodically, until aborted.
-pub(crate) async fn watch_backups(config: BackupConfig, volumes: Arc<Volumes>) {
+pub(crate) async fn monitor_backup_volume(config: BackupConfig, volumes: Arc<VolumeSpaceTracker>) {
     loop {
         let config = config.clone();
         let measure = move || measure_volume(&config.dir, &config.dir, config.reserve_bytes);
         let backup = wmall_tasks::blocking(measure).await.unwrap_or_default();
-        volumes.update_own(|own| own.backup = backup);
+        volumes.update_own_measurements(|own| own.backup = backup);
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

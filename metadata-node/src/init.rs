@@ -12,7 +12,7 @@ use wmall_transport::{BindError, Endpoint, Identity, IdentityError, Target};
 
 use crate::born::MemberIdentity;
 use crate::config::Config;
-use crate::raft::hello_all;
+use crate::raft::send_hello_to_all;
 
 /// Timeout for asking the other members whether they already belong to a cluster.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
@@ -115,7 +115,7 @@ pub(crate) async fn check_no_conflicting_cluster(config: &Config) -> Result<(), 
     }
 
     let endpoint = Endpoint::client(&Identity::load(&config.raw.identity_dir)?)?;
-    let answers = hello_all(
+    let answers = send_hello_to_all(
         &endpoint,
         MemberIdentity::new(config.id),
         &others,

@@ -60,7 +60,7 @@ impl JoinHandler for Enrollment {
             reply => return reply,
         };
 
-        match self.forward(request).await {
+        match self.forward_to_leader(request).await {
             Some(Ok(Response::Renewed(issued))) => Ok(issued),
             Some(Err(rejection)) if !rejection.code.is_transient() => Err(rejection),
             Some(Err(error)) => Err(RpcError {
@@ -79,7 +79,7 @@ fn bad_token(why: String) -> RpcError {
 
 impl Enrollment {
     /// Returns the leader's response, or `None` if there is no leader that accepts forwarded requests.
-    async fn forward(&self, request: JoinRequest) -> Option<Result<Response, RpcError>> {
+    async fn forward_to_leader(&self, request: JoinRequest) -> Option<Result<Response, RpcError>> {
         if self.state.feature_level() < FORWARDED_JOINS_LEVEL {
             return None;
         }
@@ -133,11 +133,11 @@ impl Enrollment {
             "join token redeemed"
         );
 
-        self.issue(token.role, name, &csr, map_version)
+        self.issue_certificate(token.role, name, &csr, map_version)
     }
 
     /// Issues a new certificate to a caller that authenticated with its current one.
-    pub(crate) async fn renew(
+    pub(crate) async fn renew_certificate(
         &self,
         peer: &Peer,
         csr: &[u8],
@@ -155,12 +155,12 @@ impl Enrollment {
             ));
         }
 
-        self.issue(peer.role, peer.node.clone(), csr, topology.version)
+        self.issue_certificate(peer.role, peer.node.clone(), csr, topology.version)
     }
 
     /// Issues a certificate stamped with `map_version`, the version of the cluster map against which the
     /// principal was checked. A concurrent revocation therefore covers the new certificate too.
-    fn issue(
+    fn issue_certificate(
         &self,
         role: Role,
         node: NodeName,

@@ -14,7 +14,7 @@ use wmall_proto::{ErrorCode, Incarnation, MetadataAddress, RpcError};
 use wmall_state::State;
 use wmall_transport::progress;
 
-use crate::leader::not_leader;
+use crate::leader::not_leader_error;
 use crate::raft::{Peers, wait_for_learner};
 use crate::types::{Member, Raft, rpc_target};
 
@@ -31,13 +31,13 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Handle for changing the Raft membership.
 #[derive(Clone)]
-pub(crate) struct Members {
+pub(crate) struct MembershipManager {
     pub(crate) raft: Raft,
     pub(crate) peers: Arc<Peers>,
     pub(crate) state: Arc<State>,
 }
 
-impl Members {
+impl MembershipManager {
     pub(crate) async fn apply_membership_command(
         &self,
         command: MemberCommand,
@@ -117,7 +117,7 @@ impl Members {
     }
 
     /// Returns whether the membership already lists this member at this address.
-    pub(crate) fn is_known(&self, member: &MetadataAddress) -> bool {
+    pub(crate) fn has_member_at_address(&self, member: &MetadataAddress) -> bool {
         self.addresses().contains(member)
     }
 
@@ -276,7 +276,7 @@ impl Members {
 fn to_rpc_error(error: &RaftError<u64, ClientWriteError<u64, Member>>) -> RpcError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
-            not_leader(forward.leader_node.as_ref())
+            not_leader_error(forward.leader_node.as_ref())
         }
         RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => {
             let code = match error {

@@ -8,11 +8,11 @@ mod insight;
 use prometheus::{Gauge, GaugeVec, IntGauge, IntGaugeVec};
 use wmall_client_light::{CHAIN_CHECKS, finding_codes};
 use wmall_insight::diagnosis::diagnose;
-use wmall_insight::survey::Survey;
+use wmall_insight::survey::LeaderHealthReports;
 use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::grade::Grade;
 use wmall_proto::health::{
-    ACCESS_HELD, Finding, GATEWAY_CHECKS, MEMBER_SILENT_MS, Severity, TABLE, TOO_FEW_NODES,
+    ACCESS_HELD, Finding, GATEWAY_CHECKS, MEMBER_SILENT_MS, Severity, TABLE, TOO_FEW_NODES_CHECK,
     UPKEEP_CODES,
 };
 use wmall_proto::network::{CHAIN_NETWORK, STORE_NETWORK};
@@ -62,7 +62,7 @@ pub(crate) struct ClusterMetrics {
     alarm: Gauge,
 }
 
-fn register_thresholds(metrics: &Metrics) -> Result<(), MetricsError> {
+fn register_capacity_threshold_metrics(metrics: &Metrics) -> Result<(), MetricsError> {
     metrics.ratios(
         "wmall_completeness_threshold",
         "Completeness ratio at which each capacity level begins.",
@@ -80,7 +80,7 @@ impl ClusterMetrics {
     /// Registers all metrics with a value of zero.
     pub(crate) fn new() -> Result<Self, MetricsError> {
         let metrics = Metrics::default();
-        register_thresholds(&metrics)?;
+        register_capacity_threshold_metrics(&metrics)?;
         Ok(Self {
             chunks: metrics.gauges(
                 "wmall_chunks",
@@ -142,7 +142,7 @@ impl ClusterMetrics {
                 &["zone", "node", "disk", "kind"],
             )?,
             level: metrics.gauge("wmall_feature_level", "The cluster's feature level.")?,
-            health: health_gauges(&metrics)?,
+            health: register_health_gauges(&metrics)?,
             causes: metrics.named(
                 "wmall_health_cause",
                 "1 if the finding with this code is a consequence of the root cause in the label `cause`.",
@@ -261,8 +261,12 @@ impl ClusterMetrics {
 
     /// Updates the metrics for health findings and mutes. Chain findings have series only if this member
     /// polls the chain's validators.
-    pub(crate) fn update_health(&self, survey: &Survey, chain_findings: Option<&[Finding]>) {
-        let Survey { status, upkeep, .. } = survey;
+    pub(crate) fn update_health(
+        &self,
+        survey: &LeaderHealthReports,
+        chain_findings: Option<&[Finding]>,
+    ) {
+        let LeaderHealthReports { status, upkeep, .. } = survey;
         self.mirrors.reset();
         for mirror in &upkeep.mirrors {
             self.mirrors
@@ -293,12 +297,15 @@ impl ClusterMetrics {
             .map(|p| (p.code, p.severity))
             .chain(CHAIN_NETWORK.codes.map(|code| (code, Severity::Warning)))
             .chain(wmall_client_light::BACKLOG_CODES.map(|code| (code, Severity::Warning)))
-            .chain([(wmall_client_light::BACKING_UNREACHABLE, Severity::Warning)])
+            .chain([(
+                wmall_client_light::BACKING_UNREACHABLE_FINDING_CODE,
+                Severity::Warning,
+            )])
             .filter(|_| chain_findings.is_some());
 
         for (code, severity) in TABLE
             .iter()
-            .chain([&TOO_FEW_NODES])
+            .chain([&TOO_FEW_NODES_CHECK])
             .map(|p| (p.code, p.severity))
             .chain(other_store_checks)
             .chain(chain)
@@ -378,7 +385,7 @@ const fn severity_name(severity: Severity) -> &'static str {
 }
 
 /// Registers one gauge per health check, so that every series exists from the start.
-fn health_gauges(metrics: &Metrics) -> Result<IntGaugeVec, MetricsError> {
+fn register_health_gauges(metrics: &Metrics) -> Result<IntGaugeVec, MetricsError> {
     let labels: Vec<_> = TABLE
         .iter()
         .map(|promise| [promise.code, severity_name(promise.severity)])

@@ -22,9 +22,9 @@ use crate::config::Config;
 use crate::init::other_metadata_nodes;
 use crate::join::CertificateLifetimes;
 use crate::leader::challenge_outcomes;
-use crate::ops::ROLE;
-use crate::parts::{NodeComponents, Storage};
-use crate::raft::position::to_raft;
+use crate::ops::NODE_ROLE_NAME;
+use crate::parts::{NodeComponents, RaftStorageHandles};
+use crate::raft::position::log_id_to_openraft;
 use crate::raft::{LogStore, NotAMember, SnapshotFolder};
 use crate::run_error::RunError;
 use crate::types::{Member, Raft};
@@ -48,7 +48,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
 
     // The ballast file reserves disk space for emergencies. Handle it first, because on a full
     // volume nothing else can be opened until its space is released.
-    let ballast = free_space::ballast(&data_dir, &config.raw.volume);
+    let ballast = free_space::set_up_ballast_file(&data_dir, &config.raw.volume);
 
     let lifetimes = CertificateLifetimes {
         node: Duration::from_millis(config.raw.node_certificate_ms),
@@ -80,19 +80,19 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let Some(storage) = open_storage(&config, &endpoint, cluster, &shutdown).await? else {
         return Ok(());
     };
-    let Storage { log, state, .. } = storage.clone();
+    let RaftStorageHandles { log, state, .. } = storage.clone();
     check_feature_level(&config, &state)?;
 
-    let pristine = log.is_pristine();
+    let pristine = log.has_no_vote_or_entries();
     let own = (cluster, endpoint.clone());
     let parts = NodeComponents::start(&config, born, own, storage, issuer, lifetimes).await?;
 
-    let metrics = Metrics::of_process(ROLE)?;
+    let metrics = Metrics::of_process(NODE_ROLE_NAME)?;
     let mut tasks = parts.spawn_tasks(ballast, challenge_outcomes(&metrics)?);
     tasks.extend(start_tasks(&parts, &endpoint, renewal, join_port));
     wmall_runtime::files::show_limit(&metrics, open_files)?;
 
-    let service = Arc::new(parts.service(&endpoint, metrics)?);
+    let service = Arc::new(parts.build_rpc_service(&endpoint, metrics)?);
     service
         .telemetry
         .clone()
@@ -183,7 +183,7 @@ async fn open_storage(
     endpoint: &Endpoint,
     cluster: ClusterId,
     shutdown: &Shutdown,
-) -> Result<Option<Storage>, RunError> {
+) -> Result<Option<RaftStorageHandles>, RunError> {
     let data_dir = &config.raw.data_dir;
     let log = LogStore::open(
         &data_dir.join("raft"),
@@ -220,7 +220,7 @@ async fn open_storage(
                 .log_id
                 .filter(|applied| applied.index > log.last_index())
             {
-                log.purge(to_raft(&applied))
+                log.purge(log_id_to_openraft(&applied))
                     .await
                     .map_err(|e| RunError::Raft(e.to_string()))?;
             }
@@ -246,7 +246,7 @@ async fn open_storage(
         .into());
     }
 
-    Ok(Some(Storage {
+    Ok(Some(RaftStorageHandles {
         log,
         snapshots,
         state: Arc::new(state),
@@ -269,10 +269,10 @@ async fn load_identity(config: &Config, renewal: &Renewal) -> Result<Identity, R
 
 /// Feeds the watchdog for as long as the Raft core responds.
 async fn feed_watchdog(raft: Raft) {
-    const FEED_INTERVAL: Duration = Duration::from_secs(5);
+    const WATCHDOG_FEED_INTERVAL: Duration = Duration::from_secs(5);
     while raft.with_raft_state(|_| ()).await.is_ok() {
         supervisor::alive();
-        tokio::time::sleep(FEED_INTERVAL).await;
+        tokio::time::sleep(WATCHDOG_FEED_INTERVAL).await;
     }
 }
 

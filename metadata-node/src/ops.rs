@@ -12,7 +12,7 @@ use wmall_runtime::metrics::{Metrics, MetricsError, ServerMetrics, set};
 use wmall_runtime::ops::{Ops, Readiness};
 use wmall_transport::Endpoint;
 
-use crate::backup::BackupWatch;
+use crate::backup::BackupStatusTracker;
 use crate::dashboard::Dashboard;
 use crate::insight::InsightSource;
 use crate::leader::Proposer;
@@ -21,7 +21,7 @@ use crate::raft::is_leader_with_quorum;
 use crate::status::StatusSource;
 
 /// Role name reported in `/version` and in the metrics.
-pub(crate) const ROLE: &str = "metadata-node";
+pub(crate) const NODE_ROLE_NAME: &str = "metadata-node";
 
 /// Serves the operations endpoint's requests on a metadata node.
 pub(crate) struct MetadataOps {
@@ -35,7 +35,7 @@ pub(crate) struct MetadataOps {
     server: ServerMetrics,
     proposer: Proposer,
     cluster: ClusterMetrics,
-    backups: Arc<BackupWatch>,
+    backups: Arc<BackupStatusTracker>,
     backup_verified_age: Gauge,
     /// Source of the chain's health findings, if the dashboard is configured with a chain.
     dashboard: Option<Arc<Dashboard>>,
@@ -46,7 +46,7 @@ impl MetadataOps {
         insight: InsightSource,
         endpoint: Endpoint,
         proposer: Proposer,
-        backups: Arc<BackupWatch>,
+        backups: Arc<BackupStatusTracker>,
         dashboard: Option<Arc<Dashboard>>,
         metrics: &Metrics,
     ) -> Result<Self, MetricsError> {
@@ -77,7 +77,7 @@ impl MetadataOps {
 
 impl Ops for MetadataOps {
     fn role(&self) -> &'static str {
-        ROLE
+        NODE_ROLE_NAME
     }
 
     fn readiness(&self) -> Readiness {
@@ -107,8 +107,11 @@ impl Ops for MetadataOps {
             .map(|node| node.parse::<NodeName>().map_err(malformed));
         let view = names.collect::<Result<BTreeSet<_>, _>>();
         let view = view.and_then(|names| {
-            self.status
-                .preview_stopping_nodes(names, &self.status.links.latest(), Instant::now())
+            self.status.preview_stopping_nodes(
+                names,
+                &self.status.links.latest_measurement(),
+                Instant::now(),
+            )
         });
 
         Some(
@@ -153,14 +156,17 @@ impl Ops for MetadataOps {
         }
 
         // The error can be ignored here: an unreadable state database stops the process.
-        let (status, margins) = self.status.status_with_margins(Instant::now()).ok()?;
+        let (status, margins) = self
+            .status
+            .status_with_redundancy_margins(Instant::now())
+            .ok()?;
         self.cluster.update(&status, &margins);
 
         let chain_findings = self
             .dashboard
             .as_ref()
             .and_then(|dashboard| dashboard.chain_findings());
-        let survey = self.insight.survey(status, &margins).ok()?;
+        let survey = self.insight.collect_health_reports(status, &margins).ok()?;
         self.cluster
             .update_health(&survey, chain_findings.as_deref());
         self.cluster.insight.update(

@@ -12,7 +12,7 @@ use wmall_proto::rpc::{MemberCommand, MetadataRequest, Response};
 use wmall_transport::{Endpoint, Target};
 
 use crate::config::Config;
-use crate::members::Members;
+use crate::members::MembershipManager;
 
 /// Delay between checks and between attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -23,7 +23,11 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(15);
 /// until it is added.
 ///
 /// The request always goes to the leader, because the local log may end before the latest change of address.
-pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoint) {
+pub(crate) async fn announce_configured_address(
+    config: Config,
+    members: MembershipManager,
+    endpoint: Endpoint,
+) {
     let own = MetadataAddress {
         name: config.raw.name.clone(),
         address: config.address.clone(),
@@ -59,7 +63,7 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
             let command = MemberCommand::SetAddress(own.clone());
             let result = match leads {
                 true => members.apply_membership_command(command).await,
-                false => forward_change(&endpoint, &agreed, command).await,
+                false => send_membership_change_to_leader(&endpoint, &agreed, command).await,
             };
             match result {
                 Ok(_) => break,
@@ -78,7 +82,7 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
 }
 
 /// Sends a membership change to the leader, which is one of the members in `agreed`.
-async fn forward_change(
+async fn send_membership_change_to_leader(
     endpoint: &Endpoint,
     agreed: &[MetadataAddress],
     command: MemberCommand,

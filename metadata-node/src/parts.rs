@@ -20,7 +20,7 @@ use wmall_runtime::ops::Telemetry;
 use wmall_state::State;
 use wmall_transport::{Endpoint, Issuer, Target};
 
-use crate::backup::{self, BackupWatch, Backups};
+use crate::backup::{self, BackupStatusTracker, Backups};
 use crate::born::MemberIdentity;
 use crate::config::{Config, RepairConfig};
 use crate::dashboard::Dashboard;
@@ -30,12 +30,15 @@ use crate::join::{CertificateLifetimes, Enrollment};
 use crate::leader::mover::{Mover, MoverReports};
 use crate::leader::reencode::Reencoder;
 use crate::leader::{
-    ActivityLog, Challenger, ClusterClock, Collector, GatewayReports, GracePeriods, LinkMonitor,
-    Liveness, NodeProber, ProbeFailures, Proposer, ReadIndex, RepairRules, Repairer, Volumes,
+    ActivityLog, Challenger, ClusterClock, GarbageCollector, GatewayReports, GracePeriods,
+    LinkMonitor, Liveness, NodeProber, ProbeFailures, Proposer, ReadIndex, RepairRules, Repairer,
+    VolumeSpaceTracker,
 };
-use crate::members::Members;
+use crate::members::MembershipManager;
 use crate::ops::MetadataOps;
-use crate::raft::{LogStore, Network, Peers, SnapshotFolder, StateMachineAdapter, is_leader};
+use crate::raft::{
+    LogStore, Peers, RaftClientFactory, SnapshotFolder, StateMachineAdapter, is_leader,
+};
 use crate::rpc::{Service, SignatureCache};
 use crate::run_error::RunError;
 use crate::status::StatusSource;
@@ -44,9 +47,9 @@ use crate::{free_space, own_address};
 
 /// Raft heartbeat interval and election timeouts, in milliseconds. They are generous because ten processes
 /// may share two cores and an fsync can be slow.
-const HEARTBEAT_MS: u64 = 300;
-const ELECTION_MIN_MS: u64 = 1_200;
-const ELECTION_MAX_MS: u64 = 2_400;
+const RAFT_HEARTBEAT_INTERVAL_MS: u64 = 300;
+const MIN_ELECTION_TIMEOUT_MS: u64 = 1_200;
+const MAX_ELECTION_TIMEOUT_MS: u64 = 2_400;
 /// Maximum number of snapshot bytes per message.
 const SNAPSHOT_PART_BYTES: u64 = 2 << 20;
 /// Disk failures count as simultaneous if they fall within one time window. The window is the
@@ -59,7 +62,7 @@ const MIN_SIMULTANEOUS_FAILURE_WINDOW_MS: u64 = 2_500;
 
 /// A member's Raft log, snapshots and state machine.
 #[derive(Clone)]
-pub(crate) struct Storage {
+pub(crate) struct RaftStorageHandles {
     pub(crate) log: LogStore,
     pub(crate) snapshots: Arc<SnapshotFolder>,
     pub(crate) state: Arc<State>,
@@ -70,14 +73,14 @@ pub(crate) struct NodeComponents {
     config: Config,
     cluster: ClusterId,
     endpoint: Endpoint,
-    storage: Storage,
+    storage: RaftStorageHandles,
     pub(crate) peers: Arc<Peers>,
     pub(crate) raft: Raft,
     /// Notified of each new version of the cluster map.
     map_versions: watch::Receiver<u64>,
     clock: Arc<ClusterClock>,
-    volumes: Arc<Volumes>,
-    backups: Arc<BackupWatch>,
+    volumes: Arc<VolumeSpaceTracker>,
+    backups: Arc<BackupStatusTracker>,
     liveness: Arc<Liveness>,
     proposer: Proposer,
     reads: ReadIndex,
@@ -99,18 +102,18 @@ impl NodeComponents {
         config: &Config,
         born: MemberIdentity,
         (cluster, endpoint): (ClusterId, Endpoint),
-        storage: Storage,
+        storage: RaftStorageHandles,
         issuer: Arc<Issuer>,
         lifetimes: CertificateLifetimes,
     ) -> Result<Self, RunError> {
-        let Storage {
+        let RaftStorageHandles {
             log,
             snapshots,
             state,
         } = storage.clone();
         let clock = ClusterClock::new(config.raw.name.clone(), state.clone());
-        let volumes = Volumes::new(config.raw.name.clone());
-        let backups = Arc::new(BackupWatch::default());
+        let volumes = VolumeSpaceTracker::new(config.raw.name.clone());
+        let backups = Arc::new(BackupStatusTracker::default());
         let known = (clock.clone(), volumes.clone(), backups.clone());
         let peers = Peers::new(
             born,
@@ -121,14 +124,14 @@ impl NodeComponents {
             known.2,
         );
 
-        if !log.is_pristine() {
+        if !log.has_no_vote_or_entries() {
             peers
                 .check_own_state_with_peers(&other_members(config, &state))
                 .await?;
         }
 
         let machine = StateMachineAdapter::new(state.clone(), snapshots.clone());
-        let map_versions = machine.map_versions();
+        let map_versions = machine.subscribe_to_map_versions();
         let raft = start_raft(config, &peers, log, machine, snapshots).await?;
         peers.attach_raft(raft.clone());
         clock.attach_raft(raft.clone());
@@ -234,7 +237,7 @@ impl NodeComponents {
             status: self.status_source(),
             activity: self.activity.clone(),
             caches: self.caches.clone(),
-            graces: self.collector().graces,
+            graces: self.build_garbage_collector().graces,
             repair_delay_ms: self
                 .config
                 .raw
@@ -249,7 +252,7 @@ impl NodeComponents {
         ballast: Ballast,
         challenges: IntCounterVec,
     ) -> Vec<JoinHandle<()>> {
-        let Storage {
+        let RaftStorageHandles {
             log,
             snapshots,
             state,
@@ -270,10 +273,10 @@ impl NodeComponents {
                 self.peers.clone(),
                 snapshots.clone(),
             )),
-            wmall_tasks::spawn(self.collector().run()),
-            wmall_tasks::spawn(self.mover().run()),
+            wmall_tasks::spawn(self.build_garbage_collector().run()),
+            wmall_tasks::spawn(self.build_object_mover().run()),
             wmall_tasks::spawn(self.repairer.clone().run(self.proposer.clone())),
-            wmall_tasks::spawn(self.challenger(challenges).run()),
+            wmall_tasks::spawn(self.build_disk_challenger(challenges).run()),
             wmall_tasks::spawn(self.node_prober().run()),
             wmall_tasks::spawn(self.links.clone().run(Duration::from_millis(raw.reach_ms))),
             wmall_tasks::spawn(self.links.clone().keep_members_connected()),
@@ -305,18 +308,21 @@ impl NodeComponents {
                 clock,
                 watch,
             )));
-            tasks.push(wmall_tasks::spawn(free_space::watch_backups(
+            tasks.push(wmall_tasks::spawn(free_space::monitor_backup_volume(
                 backups, volumes,
             )));
         }
 
-        let announcing =
-            own_address::announce(self.config.clone(), self.members(), self.endpoint.clone());
+        let announcing = own_address::announce_configured_address(
+            self.config.clone(),
+            self.build_membership_manager(),
+            self.endpoint.clone(),
+        );
         tasks.push(wmall_tasks::spawn(announcing));
         tasks
     }
 
-    fn mover(&self) -> Mover {
+    fn build_object_mover(&self) -> Mover {
         let state = self.storage.state.clone();
         Mover {
             raft: self.raft.clone(),
@@ -334,9 +340,9 @@ impl NodeComponents {
         }
     }
 
-    fn collector(&self) -> Collector {
+    fn build_garbage_collector(&self) -> GarbageCollector {
         let raw = &self.config.raw;
-        Collector {
+        GarbageCollector {
             raft: self.raft.clone(),
             state: self.storage.state.clone(),
             proposer: self.proposer.clone(),
@@ -351,7 +357,7 @@ impl NodeComponents {
         }
     }
 
-    fn challenger(&self, outcomes: IntCounterVec) -> Challenger {
+    fn build_disk_challenger(&self, outcomes: IntCounterVec) -> Challenger {
         Challenger {
             outcomes,
             links: self.links.clone(),
@@ -378,9 +384,9 @@ impl NodeComponents {
         }
     }
 
-    fn members(&self) -> Members {
+    fn build_membership_manager(&self) -> MembershipManager {
         let state = self.storage.state.clone();
-        Members {
+        MembershipManager {
             raft: self.raft.clone(),
             peers: self.peers.clone(),
             state,
@@ -388,7 +394,7 @@ impl NodeComponents {
     }
 
     /// Builds the RPC service.
-    pub(crate) fn service(
+    pub(crate) fn build_rpc_service(
         &self,
         endpoint: &Endpoint,
         metrics: Metrics,
@@ -433,7 +439,7 @@ impl NodeComponents {
             peers: self.peers.clone(),
             clock: self.clock.clone(),
             upload_grace_ms: config.raw.upload_grace_ms,
-            members: self.members(),
+            members: self.build_membership_manager(),
             backups: Backups {
                 member: config.raw.name.to_string(),
                 snapshots: self.storage.snapshots.clone(),
@@ -520,9 +526,9 @@ async fn start_raft(
 ) -> Result<Raft, RunError> {
     let settings = openraft::Config {
         cluster_name: config.raw.name.to_string(),
-        heartbeat_interval: HEARTBEAT_MS,
-        election_timeout_min: ELECTION_MIN_MS,
-        election_timeout_max: ELECTION_MAX_MS,
+        heartbeat_interval: RAFT_HEARTBEAT_INTERVAL_MS,
+        election_timeout_min: MIN_ELECTION_TIMEOUT_MS,
+        election_timeout_max: MAX_ELECTION_TIMEOUT_MS,
         // `trigger_snapshots` decides on snapshots and purges.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
@@ -539,7 +545,7 @@ async fn start_raft(
             .map_err(|e| RunError::Raft(e.to_string()))?,
     );
 
-    let network = Network::new(peers.clone(), snapshots);
+    let network = RaftClientFactory::new(peers.clone(), snapshots);
     let raft = Raft::new(config.id, settings, network, log, machine).await;
     raft.map_err(|e| RunError::Raft(e.to_string()))
 }

@@ -28,8 +28,8 @@ use wmall_transport::{Endpoint, Identity};
 use crate::raft::{SnapshotError, SnapshotFolder};
 pub use agree::OtherMap;
 use agree::{AgreedMap, choose_map};
-use ask::{Addresses, fetch_maps, list_pieces, read_manifest_blocks, target_of};
-use inventory::Inventory;
+use ask::{AddressesByNode, fetch_maps, list_pieces, read_manifest_blocks, rpc_target_of_node};
+use inventory::PieceInventory;
 use wmall_state::State;
 use write::RecoveredFileWriter;
 
@@ -74,7 +74,7 @@ pub async fn rebuild_onto(
         .transpose()?;
 
     let endpoint = Endpoint::client(&identity)?;
-    let seeds: Addresses = seeds
+    let seeds: AddressesByNode = seeds
         .iter()
         .map(|s| (s.name.clone(), s.address.clone()))
         .collect();
@@ -110,7 +110,7 @@ pub async fn rebuild_onto(
         map.pools.entry(*id).or_insert_with(|| table.clone());
     }
 
-    let inventory = Inventory::create(&folder.path().join("pieces"))?;
+    let inventory = PieceInventory::create(&folder.path().join("pieces"))?;
     let mut report = Rebuilt {
         map_version: map.version,
         map_of,
@@ -123,7 +123,7 @@ pub async fn rebuild_onto(
         match list_pieces(
             &endpoint,
             &map,
-            &target_of(&map, &node.name, &seeds),
+            &rpc_target_of_node(&map, &node.name, &seeds),
             &inventory,
         )
         .await
@@ -187,7 +187,7 @@ fn write_snapshot(
     }: &ScratchState,
     out: &Path,
     map: &Topology,
-    found: Inventory,
+    found: PieceInventory,
     report: &mut Rebuilt,
 ) -> Result<(), RebuildError> {
     let failed = |source| RebuildError::Folder {
@@ -209,7 +209,9 @@ fn write_snapshot(
     };
 
     writer.add_manifests(report).map_err(|e| e.with_path(out))?;
-    writer.add_chunks(report).map_err(|e| e.with_path(out))?;
+    writer
+        .add_single_chunk_files(report)
+        .map_err(|e| e.with_path(out))?;
     writer.flush().map_err(|e| e.with_path(out))?;
     writer.list.flush().map_err(failed)?;
     found.check_for_database_error()?;

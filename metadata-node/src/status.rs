@@ -23,7 +23,7 @@ use wmall_state::{Counters, Margins, NO_EPOCH, State, UnavailableDisks, slots_an
 use crate::leader::mover::MoverReports;
 use crate::leader::{
     ClockSkewReport, ClusterClock, ClusterSpace, GatewayReports, LinkMonitor, Liveness,
-    ProbeFailures, Repairer, Volumes, pools_without_write_quorum,
+    ProbeFailures, Repairer, VolumeSpaceTracker, pools_without_write_quorum,
 };
 use crate::raft::Peers;
 use crate::summary::{describe_capacity_outlook, describe_data_safety};
@@ -38,7 +38,7 @@ pub(crate) struct StatusSource {
     pub(crate) liveness: Arc<Liveness>,
     pub(crate) repairer: Repairer,
     pub(crate) clock: Arc<ClusterClock>,
-    pub(crate) volumes: Arc<Volumes>,
+    pub(crate) volumes: Arc<VolumeSpaceTracker>,
     pub(crate) name: NodeName,
     pub(crate) peers: Arc<Peers>,
     pub(crate) failures: Arc<ProbeFailures>,
@@ -54,7 +54,7 @@ impl StatusSource {
 
     /// Returns the cluster status, and each pool's chunk counts by margin: the number of further pieces a
     /// chunk can lose.
-    pub(crate) fn status_with_margins(
+    pub(crate) fn status_with_redundancy_margins(
         &self,
         now: Instant,
     ) -> Result<(ClusterStatus, Margins), StoreError> {
@@ -64,7 +64,7 @@ impl StatusSource {
         Ok((self.status_from_grades(chunks, now), margins))
     }
 
-    pub(crate) fn gateways(&self) -> Result<Vec<GatewayStatus>, StoreError> {
+    pub(crate) fn gateway_statuses(&self) -> Result<Vec<GatewayStatus>, StoreError> {
         Ok(self.gateways.statuses(
             self.state.gateways()?,
             self.liveness
@@ -75,7 +75,7 @@ impl StatusSource {
 
     pub(crate) fn traffic(&self) -> Result<Vec<wmall_proto::health::GatewayTraffic>, StoreError> {
         Ok(self
-            .gateways()?
+            .gateway_statuses()?
             .into_iter()
             .map(|gateway| self.gateways.traffic(gateway))
             .collect())
@@ -90,7 +90,7 @@ impl StatusSource {
         let (index, counters) = self.state.counters();
         let nodes = self.node_statuses(&topology, &counters, now);
         let chunk_bytes = counters.pools.values().map(|p| p.bytes).sum();
-        let redundant_bytes = redundant_bytes(&topology, &counters);
+        let redundant_bytes = total_bytes_with_redundancy(&topology, &counters);
 
         let space = ClusterSpace::capture(&topology, &counters, &self.liveness, now);
         let ClockSkewReport {
@@ -100,7 +100,12 @@ impl StatusSource {
             all: clocks,
         } = self.clock.skew_report();
         let capacity = space.report();
-        let forecast = space.forecast(&self.state, &self.mover.savings(), &capacity, now_ms);
+        let forecast = space.forecast(
+            &self.state,
+            &self.mover.expected_lifecycle_savings(),
+            &capacity,
+            now_ms,
+        );
 
         let mut jobs = self.state.jobs();
         jobs.extend(
@@ -134,7 +139,7 @@ impl StatusSource {
             condemned_bytes: counters.condemned.bytes,
             deletion_held: counters.deletion_held,
             pools: topology.pools.values().map(|t| t.pool.clone()).collect(),
-            members: self.members(now),
+            members: self.metadata_node_statuses(now),
             writes: self.write_status(&topology, &counters, &nodes, now),
             nodes,
             now_ms,
@@ -143,13 +148,13 @@ impl StatusSource {
             clocks,
             clones: self.state.clones(now_ms),
             volumes: self.volumes.volume_statuses(),
-            metadata_full: self.volumes.full_reason(),
+            metadata_full: self.volumes.growth_rejection_reason(),
             index,
         }
     }
 
     /// Returns the jobs on disks, newest first.
-    pub(crate) fn jobs(&self, wanted: fn(&Job) -> bool) -> Vec<JobView> {
+    pub(crate) fn disk_job_views(&self, wanted: fn(&Job) -> bool) -> Vec<JobView> {
         let topology = self.state.topology();
         let stuck_on = self.repairer.last_plan().stuck_on;
         let view = |job: Job| {
@@ -189,7 +194,7 @@ impl StatusSource {
         let capacity = wmall_placement::capacity(&space.disks, &space.pools);
         let forecast = space.forecast(
             &self.state,
-            &self.mover.savings(),
+            &self.mover.expected_lifecycle_savings(),
             &capacity,
             self.clock.now_ms(),
         );
@@ -254,7 +259,7 @@ impl StatusSource {
     }
 
     /// Returns the status of the metadata nodes, as the leader sees them.
-    pub(crate) fn members(&self, now: Instant) -> Vec<MemberStatus> {
+    pub(crate) fn metadata_node_statuses(&self, now: Instant) -> Vec<MemberStatus> {
         // Clone the metrics to avoid a deadlock. The clock borrows them again below, and that borrow would
         // wait behind Raft's write, which waits for this one.
         let metrics = self.raft.metrics().borrow().clone();
@@ -268,7 +273,7 @@ impl StatusSource {
 
         // A member that is not the leader gets no responses, so it reports no member as unresponsive.
         let led = self.liveness.time_as_leader(now).unwrap_or_default();
-        self.peers.answers().retain(|name| {
+        self.peers.member_responses().retain(|name| {
             metrics
                 .membership_config
                 .nodes()
@@ -277,11 +282,11 @@ impl StatusSource {
 
         let member = |(id, node): (&u64, &crate::types::Member)| {
             let (silent, report) = match node.name == self.name.as_str() {
-                true => (Duration::ZERO, Some(self.peers.report())),
+                true => (Duration::ZERO, Some(self.peers.own_status_report())),
                 false => self
                     .peers
-                    .answers()
-                    .silence_and_report(&node.name, led, now),
+                    .member_responses()
+                    .unresponsive_time_and_last_report(&node.name, led, now),
             };
             let matched = matched(*id);
             MemberStatus {
@@ -425,7 +430,7 @@ fn slots_by_disk(topology: &Topology) -> HashMap<DiskId, SlotCounts> {
 }
 
 /// Returns the size of all pools' chunks, including their redundancy.
-fn redundant_bytes(topology: &Topology, counters: &Counters) -> u64 {
+fn total_bytes_with_redundancy(topology: &Topology, counters: &Counters) -> u64 {
     let of_pool = |(id, pool): (&wmall_proto::PoolId, &wmall_state::PoolCounters)| {
         topology
             .pools

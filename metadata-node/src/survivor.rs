@@ -26,7 +26,7 @@ use wmall_transport::{Identity, IdentityError};
 
 use crate::born::MemberIdentity;
 use crate::config::Config;
-use crate::raft::position::{members_to_raft, to_raft};
+use crate::raft::position::{log_id_to_openraft, membership_to_openraft};
 use crate::raft::{
     LogStore, LogStoreError, SnapshotError, SnapshotFolder, SnapshotSummary, StateMachineAdapter,
 };
@@ -129,11 +129,14 @@ impl Survivor {
     /// Opens the configured data directory. Fails if the node is running.
     pub async fn open(config: &Config) -> Result<Self, SurvivorError> {
         let cluster = Identity::load(&config.raw.identity_dir)?.cluster();
-        Self::open_as(config, cluster.0).await
+        Self::open_for_cluster(config, cluster.0).await
     }
 
     /// Opens the configured data directory as that of a member of `cluster`.
-    pub(crate) async fn open_as(config: &Config, cluster: [u8; 16]) -> Result<Self, SurvivorError> {
+    pub(crate) async fn open_for_cluster(
+        config: &Config,
+        cluster: [u8; 16],
+    ) -> Result<Self, SurvivorError> {
         let data_dir = &config.raw.data_dir;
         let io_error = |source| SurvivorError::Io {
             path: data_dir.display().to_string(),
@@ -157,7 +160,7 @@ impl Survivor {
             config.id,
             config.raw.name.as_str(),
         )?;
-        if log.is_pristine() {
+        if log.has_no_vote_or_entries() {
             return Err(SurvivorError::NeverTookPart(data_dir.display().to_string()));
         }
 
@@ -166,14 +169,14 @@ impl Survivor {
         let state = view::open(data_dir, &log, &snapshots)?;
 
         let applied = state.applied();
-        let last_applied = applied.log_id.as_ref().map(to_raft);
+        let last_applied = applied.log_id.as_ref().map(log_id_to_openraft);
         let last = log.get_log_state().await?.last_log_id.max(last_applied);
         let next_index = |id: Option<openraft::LogId<u64>>| id.map_or(0, |id| id.index + 1);
         let unapplied = next_index(last_applied)..next_index(last);
 
         let later = last_membership(&mut log, unapplied.clone()).await?;
         let membership = later.unwrap_or_else(|| {
-            members_to_raft(applied.membership.clone())
+            membership_to_openraft(applied.membership.clone())
                 .membership()
                 .clone()
         });
@@ -231,7 +234,7 @@ impl Survivor {
         let mut machine = StateMachineAdapter::new(state.clone(), snapshots.clone());
         let mut next = self.unapplied.start;
         while next < self.unapplied.end {
-            let entries = read_page(&mut self.log, next..self.unapplied.end).await?;
+            let entries = read_log_entry_page(&mut self.log, next..self.unapplied.end).await?;
             next += entries.len() as u64;
             machine.apply(entries).await?;
         }
@@ -244,21 +247,22 @@ impl Survivor {
     /// Writes the state up to the end of this member's log to a snapshot file for [`crate::restore`]. The
     /// file gets its final name only once it is complete, verified and durable.
     pub async fn save(mut self, out: &Path) -> Result<SnapshotSummary, SurvivorError> {
-        let building = ScratchFolder::beside(out).map_err(cannot_write(out))?;
-        let file = OutFile::create(out).map_err(cannot_write(out))?;
+        let building = ScratchFolder::beside(out).map_err(io_error_for_path(out))?;
+        let file = OutFile::create(out).map_err(io_error_for_path(out))?;
 
         let (snapshots, state) = self.replay_into(building.path()).await?;
         let staged = file.staged(&building);
         snapshots.write(&state, &staged)?;
         let summary = SnapshotFolder::summary(&staged)?;
 
-        file.publish_staged(&building).map_err(cannot_write(out))?;
+        file.publish_staged(&building)
+            .map_err(io_error_for_path(out))?;
         Ok(summary)
     }
 }
 
 /// Reads entries from the start of `range`, as many as fit in one message. Fails if an entry is missing.
-async fn read_page(
+async fn read_log_entry_page(
     log: &mut LogStore,
     range: std::ops::Range<u64>,
 ) -> Result<Vec<Entry>, SurvivorError> {
@@ -281,7 +285,7 @@ async fn last_membership(
 ) -> Result<Option<Membership<u64, Member>>, SurvivorError> {
     let mut last = None;
     while !range.is_empty() {
-        for entry in read_page(log, range.clone()).await? {
+        for entry in read_log_entry_page(log, range.clone()).await? {
             range.start = entry.log_id.index + 1;
             if let EntryPayload::Membership(membership) = entry.payload {
                 last = Some(membership);
@@ -318,7 +322,7 @@ pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
     File::open(parent)?.sync_all()
 }
 
-fn cannot_write(path: &Path) -> impl FnOnce(io::Error) -> SurvivorError + '_ {
+fn io_error_for_path(path: &Path) -> impl FnOnce(io::Error) -> SurvivorError + '_ {
     move |source| SurvivorError::Io {
         path: path.display().to_string(),
         source,

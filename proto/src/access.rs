@@ -241,7 +241,7 @@ mod tests {
     use super::*;
 
     /// The roles that may make each call, by initial letter (`w` for viewer). Every call needs an entry.
-    const TABLE: [(CallKind, &str); 46] = [
+    const EXPECTED_ROLES_BY_CALL: [(CallKind, &str); 46] = [
         (CallKind::Raft, "m"),
         (CallKind::GetTopology, "mdvcawg"),
         (CallKind::Read, "mvcaw"),
@@ -293,7 +293,7 @@ mod tests {
     #[test]
     fn permissions_match_the_table() {
         for &kind in CallKind::EVERY {
-            let (_, expected) = TABLE
+            let (_, expected) = EXPECTED_ROLES_BY_CALL
                 .iter()
                 .find(|(k, _)| *k == kind)
                 .expect("a row for every call");

@@ -152,9 +152,9 @@ impl CapacityReport {
     /// `released_bytes` is the size of the data that awaits deletion. Internal and unstable.
     #[doc(hidden)]
     pub fn max_fullness_ppm_for_moves(&self, saves_space: bool, released_bytes: u64) -> u64 {
-        const MARGIN_PPM: u64 = 10_000;
+        const FULLNESS_SAFETY_MARGIN_PPM: u64 = 10_000;
         if !saves_space {
-            return CapacityLevel::DANGER_PPM - MARGIN_PPM;
+            return CapacityLevel::DANGER_PPM - FULLNESS_SAFETY_MARGIN_PPM;
         }
 
         let live = self.share_ppm(
@@ -169,7 +169,8 @@ impl CapacityReport {
             .into_iter()
             .find(|stop| live < *stop)
             .unwrap_or(1_000_000);
-        (CapacityLevel::WARNING_PPM - MARGIN_PPM).max(live + stop.saturating_sub(live) / 4)
+        (CapacityLevel::WARNING_PPM - FULLNESS_SAFETY_MARGIN_PPM)
+            .max(live + stop.saturating_sub(live) / 4)
     }
 
     /// Returns the completeness ratio in everyday words, such as `1% full`.

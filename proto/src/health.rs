@@ -23,7 +23,7 @@ pub use gateways::{
 };
 pub use processes::heard;
 #[doc(hidden)]
-pub use space::TOO_FEW_NODES;
+pub use space::TOO_FEW_NODES_CHECK;
 pub use spans::span;
 pub use table::TABLE;
 pub use upkeep::{MirrorReport, MirrorStatus, UPKEEP_CODES, Upkeep};
@@ -160,7 +160,7 @@ pub fn health_with(status: &ClusterStatus, others: &[Finding]) -> Vec<Finding> {
 
     let mut findings: Vec<Finding> = TABLE
         .iter()
-        .chain([&TOO_FEW_NODES])
+        .chain([&TOO_FEW_NODES_CHECK])
         .filter_map(finding)
         .chain(others.to_vec())
         .collect();

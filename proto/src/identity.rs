@@ -286,7 +286,7 @@ impl AuditRecord {
 mod tests {
     use super::*;
 
-    fn scope(text: &str) -> Scope {
+    fn parse_scope(text: &str) -> Scope {
         text.parse().unwrap()
     }
 
@@ -294,7 +294,7 @@ mod tests {
     fn scope_allows_its_access_level_and_lower() {
         let blocks = BucketName::new("blocks").unwrap();
         let other = BucketName::new("other").unwrap();
-        let write = scope("blocks:write");
+        let write = parse_scope("blocks:write");
         assert!(
             write.allows(Some(&blocks), Access::Read) && write.allows(Some(&blocks), Access::Write)
         );
@@ -303,13 +303,13 @@ mod tests {
         assert!(!write.allows(None, Access::Read), "all buckets");
 
         assert!(
-            scope("*:read").allows(None, Access::Read)
-                && scope("*:read").allows(Some(&other), Access::Read)
+            parse_scope("*:read").allows(None, Access::Read)
+                && parse_scope("*:read").allows(Some(&other), Access::Read)
         );
-        assert!(!scope("*:read").allows(Some(&other), Access::Write));
+        assert!(!parse_scope("*:read").allows(Some(&other), Access::Write));
 
         for text in ["blocks:write", "*:admin"] {
-            assert_eq!(scope(text).to_string(), text);
+            assert_eq!(parse_scope(text).to_string(), text);
         }
         for bad in ["blocks", "blocks:delete", "Blocks:read", ":read", "**:read"] {
             assert!(bad.parse::<Scope>().is_err(), "{bad}");

@@ -212,7 +212,7 @@ pub enum Operation {
 mod tests {
     use super::*;
 
-    fn job(slots: u64) -> Job {
+    fn running_drain_job(slots: u64) -> Job {
         Job {
             number: 1,
             kind: JobKind::Drain,
@@ -232,9 +232,9 @@ mod tests {
     #[test]
     fn eta_is_based_on_running_time() {
         // The first 25 of 100 slots took 1.5 s to move, so the other 75 should take 4.5 s.
-        assert_eq!(JobView::eta(&job(100), 75, 2000), Some(4500));
+        assert_eq!(JobView::eta(&running_drain_job(100), 75, 2000), Some(4500));
         assert_eq!(
-            JobView::eta(&job(100), 100, 2000),
+            JobView::eta(&running_drain_job(100), 100, 2000),
             None,
             "nothing is done yet"
         );
@@ -242,7 +242,7 @@ mod tests {
             JobView::eta(
                 &Job {
                     running_since_ms: None,
-                    ..job(100)
+                    ..running_drain_job(100)
                 },
                 75,
                 2000
@@ -251,7 +251,7 @@ mod tests {
             "paused"
         );
         assert_eq!(
-            JobView::eta(&job(100), 130, 2000),
+            JobView::eta(&running_drain_job(100), 130, 2000),
             None,
             "more than there was"
         );
@@ -260,7 +260,7 @@ mod tests {
     #[test]
     fn progress_in_thousandths() {
         let view = |left, leaving| JobView {
-            job: job(100),
+            job: running_drain_job(100),
             slots_left: left,
             leaving,
             stuck: 0,

@@ -177,7 +177,7 @@ pub type JoinReply = Result<IssuedCertificate, RpcError>;
 mod tests {
     use super::*;
 
-    fn token() -> JoinToken {
+    fn sample_join_token() -> JoinToken {
         JoinToken {
             cluster: ClusterId([1; 16]),
             ca: [2; 32],
@@ -194,8 +194,8 @@ mod tests {
 
     #[test]
     fn token_round_trips_and_damage_is_detected() {
-        let text = token().to_string();
-        assert_eq!(format!(" {text}\n").parse(), Ok(token()));
+        let text = sample_join_token().to_string();
+        assert_eq!(format!(" {text}\n").parse(), Ok(sample_join_token()));
         assert_eq!("hello".parse::<JoinToken>(), Err(TokenError::Prefix));
 
         for cut in TOKEN_PREFIX.len()..text.len() {
@@ -229,7 +229,7 @@ mod tests {
             csr: Vec::new(),
         };
 
-        for text in [format!("{:?}", token()), format!("{request:?}")] {
+        for text in [format!("{:?}", sample_join_token()), format!("{request:?}")] {
             assert!(!text.contains("3333") && !text.contains("51, 51"), "{text}");
         }
     }

@@ -246,7 +246,7 @@ mod tests {
     /// Builds a network with a link from each of the space-separated `nodes` to every other, where
     /// the links in `broken` do not work. Nodes whose names start with the same letter share a
     /// site.
-    fn mesh(nodes: &str, broken: &[(&str, &str)]) -> NetworkStatus {
+    fn network_with_broken_links(nodes: &str, broken: &[(&str, &str)]) -> NetworkStatus {
         let pairs = nodes
             .split(' ')
             .flat_map(|from| nodes.split(' ').map(move |to| (from, to)));
@@ -268,16 +268,22 @@ mod tests {
         NetworkStatus::new(links.collect(), |site| site.len() > 1)
     }
 
-    fn set(nodes: &str) -> BTreeSet<String> {
+    fn node_name_set(nodes: &str) -> BTreeSet<String> {
         nodes.split_whitespace().map(Into::into).collect()
     }
 
     #[test]
     fn critical_sites_require_multiple_sites() {
-        assert_eq!(mesh("a1 a2 a3", &[]).findings(&STORE_NETWORK), []);
-        assert_eq!(mesh("a1 b1 c1", &[]).findings(&STORE_NETWORK), []);
+        assert_eq!(
+            network_with_broken_links("a1 a2 a3", &[]).findings(&STORE_NETWORK),
+            []
+        );
+        assert_eq!(
+            network_with_broken_links("a1 b1 c1", &[]).findings(&STORE_NETWORK),
+            []
+        );
 
-        let lopsided = mesh("a1 b1 a2", &[]);
+        let lopsided = network_with_broken_links("a1 b1 a2", &[]);
         assert_eq!(
             lopsided.findings(&STORE_NETWORK)[0].what,
             "losing the site of a1, a2 would stop the store"
@@ -287,14 +293,20 @@ mod tests {
 
     #[test]
     fn one_way_link_failure_shrinks_core() {
-        let network = mesh("a b c d", &[("b", "a")]);
+        let network = network_with_broken_links("a b c d", &[("b", "a")]);
         assert_eq!(
             network.findings(&CHAIN_NETWORK)[0].what,
             "no connection between a and b"
         );
 
-        assert_eq!(network.core(set("a b c d"), 3), set("a b c d"));
-        assert_eq!(network.core(set("b c d"), 3), set("b c d"));
-        assert_eq!(network.core(set("a b c"), 3), set(""));
+        assert_eq!(
+            network.core(node_name_set("a b c d"), 3),
+            node_name_set("a b c d")
+        );
+        assert_eq!(
+            network.core(node_name_set("b c d"), 3),
+            node_name_set("b c d")
+        );
+        assert_eq!(network.core(node_name_set("a b c"), 3), node_name_set(""));
     }
 }

@@ -160,7 +160,7 @@ mod tests {
     use crate::codec;
     use crate::scheme::{MAX_COPIES, MAX_WIDTH};
 
-    fn sample() -> (ClusterId, Receipt) {
+    fn sample_cluster_and_receipt() -> (ClusterId, Receipt) {
         let receipt = Receipt {
             disk: DiskId(3),
             incarnation: Incarnation([1; 16]),
@@ -175,41 +175,42 @@ mod tests {
         (ClusterId([9; 16]), receipt)
     }
 
-    fn key() -> SigningKey {
+    fn test_signing_key() -> SigningKey {
         SigningKey::from([7u8; 32])
     }
 
     /// The expected values come from `tests/vectors/receipts.py`, which follows `docs/formats.md`.
     #[test]
     fn bytes_and_signatures_are_pinned() {
-        let (cluster, receipt) = sample();
+        let (cluster, receipt) = sample_cluster_and_receipt();
         let hash = |bytes: &[u8]| crate::ids::to_hex(blake3::hash(bytes).as_bytes());
-        assert_eq!(hash(&receipt.leaf_bytes()), LEAF_HASH);
+        assert_eq!(hash(&receipt.leaf_bytes()), EXPECTED_LEAF_HASH);
 
         let batch: Vec<Receipt> = (0..5).map(|slot| Receipt { slot, ..receipt }).collect();
-        let signed = sign_together(&batch, &cluster, &key());
+        let signed = sign_together(&batch, &cluster, &test_signing_key());
         assert_eq!(
             crate::ids::to_hex(&signed[0].signature.signature),
-            SIGNATURE
+            EXPECTED_RECEIPT_SIGNATURE
         );
 
         let bytes: Vec<u8> = signed
             .iter()
             .flat_map(|s| codec::encode(&s.signature))
             .collect();
-        assert_eq!(hash(&bytes), SIGNATURES_HASH);
+        assert_eq!(hash(&bytes), EXPECTED_SIGNATURES_HASH);
     }
 
-    const LEAF_HASH: &str = "1331b6cb6f81dea03ebde0caea96417dde64dcc928187e973392c9a7ea77a4ea";
-    const SIGNATURE: &str = "2b3a5857269d53f1a5320eb83239b959722d6e1d99016f107224824c96c142b9\
+    const EXPECTED_LEAF_HASH: &str =
+        "1331b6cb6f81dea03ebde0caea96417dde64dcc928187e973392c9a7ea77a4ea";
+    const EXPECTED_RECEIPT_SIGNATURE: &str = "2b3a5857269d53f1a5320eb83239b959722d6e1d99016f107224824c96c142b9\
                              aee7a7415fb13bf0cbeb4d245fd5abcf5f48bcfdca973d3c1af3e67e551d2504";
-    const SIGNATURES_HASH: &str =
+    const EXPECTED_SIGNATURES_HASH: &str =
         "8d6adbd59787513cce5322ac3baac0a0dfe313f3ac0a2b6f90a408a7f490f241";
 
     #[test]
     fn signature_covers_every_field() {
-        let (cluster, receipt) = sample();
-        let public = VerificationKey::from(&key());
+        let (cluster, receipt) = sample_cluster_and_receipt();
+        let public = VerificationKey::from(&test_signing_key());
         let changes: [fn(&mut Receipt); 9] = [
             |r| r.disk.0 += 1,
             |r| r.incarnation.0[0] += 1,
@@ -226,7 +227,7 @@ mod tests {
             let batch: Vec<Receipt> = (0..count as u32)
                 .map(|length| Receipt { length, ..receipt })
                 .collect();
-            let signed = sign_together(&batch, &cluster, &key());
+            let signed = sign_together(&batch, &cluster, &test_signing_key());
 
             for (one, receipt) in signed.iter().zip(&batch) {
                 assert_eq!(
@@ -246,17 +247,17 @@ mod tests {
         }
 
         assert_eq!(
-            receipt.sign(&cluster, &key()),
-            sign_together(&[receipt], &cluster, &key())[0]
+            receipt.sign(&cluster, &test_signing_key()),
+            sign_together(&[receipt], &cluster, &test_signing_key())[0]
         );
     }
 
     #[test]
     fn forged_merkle_path_is_rejected() {
-        let (cluster, receipt) = sample();
-        let public = VerificationKey::from(&key());
+        let (cluster, receipt) = sample_cluster_and_receipt();
+        let public = VerificationKey::from(&test_signing_key());
         let batch: Vec<Receipt> = (0..6).map(|slot| Receipt { slot, ..receipt }).collect();
-        let signed = sign_together(&batch, &cluster, &key());
+        let signed = sign_together(&batch, &cluster, &test_signing_key());
 
         for (number, one) in signed.iter().enumerate() {
             for depth in 0..one.signature.path.len() {
@@ -290,10 +291,10 @@ mod tests {
     /// A signature is bound to the disk's id and incarnation.
     #[test]
     fn signature_is_bound_to_disk_and_incarnation() {
-        let (cluster, receipt) = sample();
-        let public = VerificationKey::from(&key());
+        let (cluster, receipt) = sample_cluster_and_receipt();
+        let public = VerificationKey::from(&test_signing_key());
         let batch: Vec<Receipt> = (0..2).map(|slot| Receipt { slot, ..receipt }).collect();
-        let own = sign_together(&batch, &cluster, &key());
+        let own = sign_together(&batch, &cluster, &test_signing_key());
 
         // A receipt that names another disk or incarnation must be rejected even if that disk has
         // the same signing key, as it would if its identity were copied.
@@ -318,9 +319,9 @@ mod tests {
     /// Uses the maximum number of chunks per commit, each with the maximum number of pieces.
     #[test]
     fn largest_commit_fits_in_a_message() {
-        let (cluster, receipt) = sample();
-        let alone = receipt.sign(&cluster, &key()).into_proof();
-        let together = sign_together(&[receipt; MAX_BATCH], &cluster, &key())[0]
+        let (cluster, receipt) = sample_cluster_and_receipt();
+        let alone = receipt.sign(&cluster, &test_signing_key()).into_proof();
+        let together = sign_together(&[receipt; MAX_BATCH], &cluster, &test_signing_key())[0]
             .clone()
             .into_proof();
 

@@ -145,7 +145,7 @@ impl<K: Ord + Clone> Ledger<K> {
     ///
     /// # Errors
     ///
-    /// Fails, and allocates nothing, if [`Bounds::admit`] rejects the request.
+    /// Fails, and allocates nothing, if [`Bounds::admit_given_usage`] rejects the request.
     pub fn take(&mut self, who: &K, privileged: bool, amount: u64) -> Result<Taken, Refusal> {
         let taken = match self.bounds.admit(self.standing(who), privileged, amount)? {
             ShareKind::Room => Taken {
@@ -200,7 +200,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    const BOUNDS: Bounds = Bounds {
+    const TEST_RESOURCE_LIMITS: Bounds = Bounds {
         room: 100,
         most: 60,
         kept: 30,
@@ -208,45 +208,52 @@ mod tests {
         reserve: 20,
     };
 
-    fn admit(
+    fn admit_given_usage(
         own: u64,
         room: u64,
         reserve: u64,
         privileged: bool,
         amount: u64,
     ) -> Result<ShareKind, Refusal> {
-        BOUNDS.admit(Standing { own, room, reserve }, privileged, amount)
+        TEST_RESOURCE_LIMITS.admit(Standing { own, room, reserve }, privileged, amount)
     }
 
     #[test]
     fn admission_respects_exact_limits() {
-        assert_eq!(admit(0, 0, 0, false, 60), Ok(ShareKind::Room));
-        assert_eq!(admit(0, 0, 0, false, 61), Err(Refusal::Own));
+        assert_eq!(admit_given_usage(0, 0, 0, false, 60), Ok(ShareKind::Room));
+        assert_eq!(admit_given_usage(0, 0, 0, false, 61), Err(Refusal::Own));
         assert_eq!(
-            admit(50, 70, 0, false, 10),
+            admit_given_usage(50, 70, 0, false, 10),
             Err(Refusal::All),
             "what is kept is for those who begin"
         );
 
-        assert_eq!(admit(50, 60, 0, false, 10), Ok(ShareKind::Room));
+        assert_eq!(admit_given_usage(50, 60, 0, false, 10), Ok(ShareKind::Room));
         assert_eq!(
-            admit(0, 70, 0, false, 10),
+            admit_given_usage(0, 70, 0, false, 10),
             Ok(ShareKind::Room),
             "the first ten are free"
         );
-        assert_eq!(admit(0, 70, 0, false, 11), Err(Refusal::All));
+        assert_eq!(admit_given_usage(0, 70, 0, false, 11), Err(Refusal::All));
 
-        assert_eq!(admit(5, 96, 0, false, 5), Err(Refusal::All));
-        assert_eq!(admit(5, 96, 0, true, 5), Ok(ShareKind::Reserve));
+        assert_eq!(admit_given_usage(5, 96, 0, false, 5), Err(Refusal::All));
+        assert_eq!(admit_given_usage(5, 96, 0, true, 5), Ok(ShareKind::Reserve));
         assert_eq!(
-            admit(5, 95, 0, true, 5),
+            admit_given_usage(5, 95, 0, true, 5),
             Ok(ShareKind::Room),
             "the reserve comes last"
         );
-        assert_eq!(admit(0, 100, 16, true, 5), Err(Refusal::All));
+        assert_eq!(admit_given_usage(0, 100, 16, true, 5), Err(Refusal::All));
 
-        assert_eq!(admit(58, 0, 0, true, 5), Err(Refusal::Own), "for everybody");
-        assert_eq!(admit(u64::MAX, 0, 0, true, u64::MAX), Err(Refusal::Own));
+        assert_eq!(
+            admit_given_usage(58, 0, 0, true, 5),
+            Err(Refusal::Own),
+            "for everybody"
+        );
+        assert_eq!(
+            admit_given_usage(u64::MAX, 0, 0, true, u64::MAX),
+            Err(Refusal::Own)
+        );
     }
 
     proptest! {
@@ -257,7 +264,7 @@ mod tests {
         fn heavy_users_cannot_starve_others(
             acts in proptest::collection::vec((0u8..2, 1u64..70, any::<bool>()), 1..200),
         ) {
-            let mut ledger = Ledger::new(BOUNDS);
+            let mut ledger = Ledger::new(TEST_RESOURCE_LIMITS);
             let mut taken: Vec<(u8, Taken)> = Vec::new();
 
             for (who, amount, gives) in acts {
@@ -271,11 +278,11 @@ mod tests {
                 let sum = |of: u8| taken.iter().filter(|(w, _)| *w == of).map(|(_, t)| t.total()).sum::<u64>();
                 for who in 0..2 {
                     prop_assert_eq!(ledger.standing(&who).own, sum(who));
-                    prop_assert!(sum(who) <= BOUNDS.most);
+                    prop_assert!(sum(who) <= TEST_RESOURCE_LIMITS.most);
                 }
                 prop_assert_eq!(ledger.standing(&9).reserve, 0);
-                prop_assert!(BOUNDS.admit(ledger.standing(&9), false, BOUNDS.first).is_ok());
-                prop_assert!(BOUNDS.admit(ledger.standing(&9), true, BOUNDS.reserve).is_ok());
+                prop_assert!(TEST_RESOURCE_LIMITS.admit(ledger.standing(&9), false, TEST_RESOURCE_LIMITS.first).is_ok());
+                prop_assert!(TEST_RESOURCE_LIMITS.admit(ledger.standing(&9), true, TEST_RESOURCE_LIMITS.reserve).is_ok());
             }
 
             for (who, back) in taken {

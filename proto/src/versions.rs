@@ -193,13 +193,13 @@ impl Versioning {
 
     /// Returns whether a bucket protects every new object from deletion. It does if its rules set a
     /// retention period, or if it uses Object Lock with a default retention.
-    pub fn protects(self, rules: &BucketRules) -> bool {
+    pub fn locks_new_objects(self, rules: &BucketRules) -> bool {
         rules.retention_ms > 0 || matches!(self, Self::Locking(Some(_)))
     }
 
     /// Returns whether a bucket keeps an object that a user tries to delete, at least for a while.
-    pub fn keeps_deleted(self, rules: &BucketRules) -> bool {
-        self.protects(rules) || self != Self::Off || rules.undelete_ms > 0
+    pub fn keeps_deleted_objects(self, rules: &BucketRules) -> bool {
+        self.locks_new_objects(rules) || self != Self::Off || rules.undelete_ms > 0
     }
 }
 

@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 
-use crate::repository;
+use crate::repository_root;
 
 /// A process that is killed on drop.
 pub struct KillOnDrop(pub Child);
@@ -16,7 +16,8 @@ impl Drop for KillOnDrop {
 
 /// Starts anvil, and returns its URL. It mines a block for each transaction, and a block is final 16 blocks later.
 pub fn start() -> (KillOnDrop, String) {
-    let mut anvil = Command::new(repository().join("client/contracts/node_modules/.bin/anvil"));
+    let mut anvil =
+        Command::new(repository_root().join("client/contracts/node_modules/.bin/anvil"));
     anvil
         .args([
             "--host",

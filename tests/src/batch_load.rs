@@ -10,7 +10,7 @@ use wmall_client::{Client, ClientConfig, PutOptions, Source};
 use wmall_proto::rpc::Condition;
 use wmall_proto::{BucketName, ErrorCode, ObjectName};
 
-use crate::{Cluster, bytes};
+use crate::{Cluster, seeded_bytes};
 
 /// Number of files that one `BatchLoad` uploads. They are sent in bursts, over about a second.
 const FILES_PER_LOAD: u64 = 400;
@@ -34,7 +34,7 @@ impl BatchLoad {
             (
                 bucket.parse().unwrap(),
                 format!("{n}").parse().unwrap(),
-                bytes(n + 1, 2000),
+                seeded_bytes(n + 1, 2000),
             )
         };
         let files: Vec<(BucketName, ObjectName, _)> = (round * FILES_PER_LOAD
@@ -49,7 +49,7 @@ impl BatchLoad {
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
                 // Require that the object does not exist yet. If a retried upload were committed
-                // twice, the second commit would then fail, and `check` would notice.
+                // twice, the second commit would then fail, and `finish_and_verify_files` would notice.
                 let options = PutOptions {
                     object: Some((bucket, name)),
                     condition: Condition::Absent,
@@ -74,7 +74,7 @@ impl BatchLoad {
 
     /// Waits for the uploads. Asserts that every acknowledged file is intact, and that every other one is intact
     /// or absent. Returns the number of acknowledged files.
-    pub fn check(self) -> u64 {
+    pub fn finish_and_verify_files(self) -> u64 {
         self.runtime.block_on(async {
             let results = self.results.await.unwrap();
             let client = Client::connect(&self.config).await.unwrap();

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use crate::{binary, wmall};
+use crate::{wmall, wmall_binary_path};
 
 /// Time limit for a validator to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(180);
@@ -54,7 +54,7 @@ impl ExtraNode {
     /// Starts a validator from this configuration. Its log is written next to the configuration.
     pub fn run(config: &Path) -> Self {
         Self::spawn(
-            Command::new(binary())
+            Command::new(wmall_binary_path())
                 .args(["validator", "run", "--config"])
                 .arg(config),
             config,
@@ -62,9 +62,9 @@ impl ExtraNode {
     }
 
     /// Like [`Self::run`], for a gateway.
-    pub fn gateway(config: &Path) -> Self {
+    pub fn start_gateway(config: &Path) -> Self {
         Self::spawn(
-            Command::new(binary())
+            Command::new(wmall_binary_path())
                 .args(["gateway", "run", "--config"])
                 .arg(config),
             config,
@@ -72,7 +72,7 @@ impl ExtraNode {
     }
 
     /// Starts a validator with an injected fault.
-    pub fn faulty(config: &Path, fault: &[&str]) -> Self {
+    pub fn start_with_fault(config: &Path, fault: &[&str]) -> Self {
         Self::spawn(&mut crate::faulty_node::command(config, fault), config)
     }
 

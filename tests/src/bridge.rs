@@ -14,7 +14,7 @@ pub struct Bridge {
 }
 
 /// Runs a command line, split at whitespace. The error includes the command's stderr.
-pub(crate) fn run(command: &str) -> Result<(), String> {
+pub(crate) fn run_command_line(command: &str) -> Result<(), String> {
     let mut words = command.split_whitespace();
     let output = Command::new(words.next().unwrap_or_default())
         .args(words)
@@ -32,7 +32,7 @@ pub(crate) fn run(command: &str) -> Result<(), String> {
 }
 
 pub(crate) fn run_or_panic(command: &str) {
-    run(command).unwrap_or_else(|e| panic!("{e}"));
+    run_command_line(command).unwrap_or_else(|e| panic!("{e}"));
 }
 
 impl Bridge {
@@ -80,20 +80,23 @@ impl Bridge {
     }
 
     /// Returns the IPv4 address for a host number.
-    pub fn v4(&self, host: usize) -> String {
+    pub fn ipv4_address(&self, host: usize) -> String {
         format!("10.{}.{}.{host}", 64 + self.id % 64, self.id / 64 % 250)
     }
 
     /// Returns the IPv6 address for a host number.
-    pub fn v6(&self, host: usize) -> String {
+    pub fn ipv6_address(&self, host: usize) -> String {
         format!("fd77:{:x}::{host}", self.id % 65_536)
     }
 
     fn add_addresses(&self, ip: &str, device: &str, host: usize) {
-        run_or_panic(&format!("{ip} addr add {}/24 dev {device}", self.v4(host)));
+        run_or_panic(&format!(
+            "{ip} addr add {}/24 dev {device}",
+            self.ipv4_address(host)
+        ));
         run_or_panic(&format!(
             "{ip} addr add {}/64 dev {device} nodad",
-            self.v6(host)
+            self.ipv6_address(host)
         ));
     }
 
@@ -120,15 +123,15 @@ impl Bridge {
     }
 
     /// Drops all packets from machine `from` to the initial IPv4 address of machine `to`.
-    pub fn block(&self, from: usize, to: usize) {
+    pub fn drop_packets(&self, from: usize, to: usize) {
         run_or_panic(&format!(
             "ip -n {} route add blackhole {}/32",
             self.namespace(from),
-            self.v4(10 + to)
+            self.ipv4_address(10 + to)
         ));
     }
 
-    /// Undoes every `unplug` and `block`.
+    /// Undoes every `unplug` and `drop_packets`.
     pub fn heal(&self) {
         for machine in 1..=self.machines {
             run_or_panic(&format!("ip link set {} up", self.veth(machine)));
@@ -143,8 +146,8 @@ impl Bridge {
 impl Drop for Bridge {
     fn drop(&mut self) {
         for machine in 1..=self.machines {
-            let _ = run(&format!("ip netns del {}", self.namespace(machine)));
+            let _ = run_command_line(&format!("ip netns del {}", self.namespace(machine)));
         }
-        let _ = run(&format!("ip link del {}", self.name()));
+        let _ = run_command_line(&format!("ip link del {}", self.name()));
     }
 }

@@ -86,7 +86,7 @@ impl Browser {
     }
 
     /// Returns the body of a page, which must exist.
-    pub fn file(&self, path: &str) -> Vec<u8> {
+    pub fn get_body(&self, path: &str) -> Vec<u8> {
         let (head, body) = self.request(&format!("GET {path}"), "");
         assert!(
             head.contains(" 200 "),
@@ -97,7 +97,7 @@ impl Browser {
     }
 
     /// Returns a page as JSON.
-    pub fn json(&self, path: &str) -> Value {
-        serde_json::from_slice(&self.file(path)).unwrap()
+    pub fn get_json(&self, path: &str) -> Value {
+        serde_json::from_slice(&self.get_body(path)).unwrap()
     }
 }

@@ -25,7 +25,7 @@ use wmall_proto::{
     RpcError, UploadId,
 };
 
-fn release() -> Release {
+fn sample_release() -> Release {
     Release {
         version: "0.1.0".into(),
         oldest_level: 1,
@@ -102,7 +102,7 @@ pub fn sample_requests(now_ms: u64) -> Vec<Request> {
             zone,
             address,
             process: [0; 16],
-            release: release(),
+            release: sample_release(),
             disks: vec![],
         }),
         MetadataRequest::Heartbeat(heartbeat),
@@ -269,7 +269,7 @@ pub fn sample_responses() -> Vec<Response> {
     };
     let report = MemberReport {
         backup: None,
-        release: release(),
+        release: sample_release(),
         facts: ProcessFacts::default(),
     };
 

@@ -7,7 +7,7 @@ use crate::{Cluster, http_get};
 
 /// Returns the files that match a Perl pattern of bytes, relative to the devnet. The search covers the nodes' directories
 /// and logs, their metrics, and a backup of the metadata.
-pub fn files_with(cluster: &Cluster, pattern: &str) -> Vec<String> {
+pub fn find_files_containing(cluster: &Cluster, pattern: &str) -> Vec<String> {
     let reports = cluster.devnet_dir().join("reports");
     let _ = std::fs::remove_dir_all(&reports);
     std::fs::create_dir(&reports).unwrap();

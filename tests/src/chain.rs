@@ -61,7 +61,7 @@ impl<'a> ChainUsers<'a> {
             sample_body(),
         );
         self.cluster
-            .observe(|observer| observer.watch_transaction(unsigned.id().into()));
+            .with_observer(|observer| observer.watch_transaction(unsigned.id().into()));
 
         let bytes = Bytes(encode(&key.sign(unsigned)));
         self.runtime.block_on(async {
@@ -93,7 +93,9 @@ impl<'a> ChainUsers<'a> {
         let mut last = Value::Null;
         wait_until("the chain waits", TIMEOUT, || {
             self.submit();
-            last = self.cluster.json_any(&["chain", "status"]);
+            last = self
+                .cluster
+                .run_json_ignoring_exit_code(&["chain", "status"]);
             let all = last["validators"].as_array().unwrap();
             all.iter()
                 .all(|v| v["state"] == "waiting" && v["archive_error"].is_string())

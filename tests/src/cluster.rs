@@ -12,7 +12,10 @@ use tempfile::TempDir;
 use super::http::http_get;
 use super::observer::Observer;
 use super::wait::{poll, wait_until};
-use crate::{FailedCommand, Files, binary, bytes, role_of, schemas, section, wmall, wmall_fails};
+use crate::{
+    FailedCommand, StoredFiles, config_section_mut, role_of, schemas, seeded_bytes, wmall,
+    wmall_binary_path, wmall_fails,
+};
 
 /// A devnet of child processes. It is torn down when the test ends, even on failure.
 pub struct Cluster {
@@ -23,7 +26,7 @@ pub struct Cluster {
 impl Cluster {
     /// Creates a user with this role and these scopes, using a join token. Returns the path of its
     /// configuration.
-    pub fn user(&self, role: &str, name: &str, scopes: &[&str]) -> String {
+    pub fn create_user(&self, role: &str, name: &str, scopes: &[&str]) -> String {
         let mut create = vec!["node", "token", "create", "--role", role, "--name", name];
         scopes
             .iter()
@@ -82,7 +85,7 @@ impl Cluster {
 
     /// Like `up_with_env`, but adds no default options.
     pub fn up_without_defaults(environment: &[(&str, &str)], options: &[&str]) -> Self {
-        Self::up_with_binary(&binary(), environment, options)
+        Self::up_with_binary(&wmall_binary_path(), environment, options)
     }
 
     /// Like `up_without_defaults`, but starts the cluster with the `wmall` binary at `program`. A
@@ -177,7 +180,7 @@ impl Cluster {
 
     /// Waits until a get by CID returns `not_found`. Any metadata node may serve that read, even a lagging
     /// one.
-    pub fn wait_gone(&self, cid: &str) {
+    pub fn wait_until_file_not_found(&self, cid: &str) {
         wait_until("the file is gone", Duration::from_secs(60), || {
             let got = wmall(&self.args_with_config(&self.config(), &["get", cid, "-O", "-"]));
             String::from_utf8_lossy(&got.stderr).contains("error[not_found]")
@@ -185,27 +188,27 @@ impl Cluster {
     }
 
     /// Runs a command and parses the JSON on its stdout.
-    pub fn json(&self, args: &[&str]) -> Value {
+    pub fn run_json(&self, args: &[&str]) -> Value {
         let text = self.run(&[&["-o", "json"], args].concat());
         let answer =
             serde_json::from_str(&text).unwrap_or_else(|e| panic!("{args:?}: {e}: {text}"));
-        schemas::check(args, &answer);
+        schemas::assert_output_matches_schema(args, &answer);
         answer
     }
 
-    /// Like `json`, but ignores the exit code, which may signal a finding. Returns null if there is no JSON.
-    pub fn json_any(&self, args: &[&str]) -> Value {
+    /// Like `run_json`, but ignores the exit code, which may signal a finding. Returns null if there is no JSON.
+    pub fn run_json_ignoring_exit_code(&self, args: &[&str]) -> Value {
         let config = self.config();
         let output = wmall(&self.args_with_config(&config, &[&["-o", "json"], args].concat()));
         let answer = serde_json::from_slice(&output.stdout).unwrap_or(Value::Null);
         if !answer.is_null() {
-            schemas::check(args, &answer);
+            schemas::assert_output_matches_schema(args, &answer);
         }
         answer
     }
 
     /// Runs a command that must fail.
-    pub fn fails(&self, args: &[&str]) -> FailedCommand {
+    pub fn run_expecting_failure(&self, args: &[&str]) -> FailedCommand {
         let config = self.signer_config(args);
         let failed = wmall_fails(&self.args_with_config(&config, args));
 
@@ -217,7 +220,7 @@ impl Cluster {
                 .split_whitespace()
                 .filter_map(|word| word.parse().ok())
             {
-                self.observe(|observer| observer.watch_transaction(id));
+                self.with_observer(|observer| observer.watch_transaction(id));
             }
         }
         failed
@@ -225,7 +228,7 @@ impl Cluster {
 
     /// Runs a command in a pseudo-terminal and types `answer` at its prompt. Returns its exit code and
     /// output.
-    pub fn at_a_terminal(&self, args: &[&str], answer: &str) -> (i32, String) {
+    pub fn run_in_terminal(&self, args: &[&str], answer: &str) -> (i32, String) {
         let config = self.signer_config(args);
         let line: Vec<String> = self
             .args_with_config(&config, args)
@@ -237,7 +240,11 @@ impl Cluster {
         let size = "stty rows 50 cols 160";
         command.args([
             "-qec",
-            &format!("{size}; '{}' {}", binary().display(), line.join(" ")),
+            &format!(
+                "{size}; '{}' {}",
+                wmall_binary_path().display(),
+                line.join(" ")
+            ),
             "/dev/null",
         ]);
         command
@@ -260,7 +267,7 @@ impl Cluster {
     /// Starts a command without waiting for it.
     pub fn spawn(&self, args: &[&str]) -> std::process::Child {
         let config = self.signer_config(args);
-        let mut command = Command::new(binary());
+        let mut command = Command::new(wmall_binary_path());
         command
             .args(self.args_with_config(&config, args))
             .stdin(Stdio::null());
@@ -279,9 +286,9 @@ impl Cluster {
 
     /// Stores one pseudo-random file for each seed, with `--ack all`. A file is
     /// `length + 1000 * seed` bytes long.
-    pub fn put_files(&self, seeds: Range<u64>, length: usize, options: &[&str]) -> Files {
+    pub fn put_files(&self, seeds: Range<u64>, length: usize, options: &[&str]) -> StoredFiles {
         let put = |seed: u64| {
-            let content = bytes(seed, length + 1000 * seed as usize);
+            let content = seeded_bytes(seed, length + 1000 * seed as usize);
             let path = self.write(&format!("in-{seed}"), &content);
             let cid = self.put(&path, &[&["--ack", "all"], options].concat());
             std::fs::remove_file(path).unwrap();
@@ -306,7 +313,7 @@ impl Cluster {
     /// Asserts that a command fails with these codes and leaves the operator-controlled state unchanged.
     pub fn assert_refused(&self, args: &[&str], exit: i32, code: &str) -> FailedCommand {
         let before = self.operator_state();
-        let failed = self.fails(args);
+        let failed = self.run_expecting_failure(args);
         failed.expect(exit, code);
 
         assert_eq!(
@@ -329,11 +336,11 @@ impl Cluster {
                 .collect::<Value>()
         };
 
-        let status = self.json(&["status"]);
+        let status = self.run_json(&["status"]);
         let nodes = status["nodes"].as_array().unwrap().iter();
         let disks =
             nodes.map(|n| each(&n["disks"], &["name", "weight", "draining", "quarantined"]));
-        let layout = self.json(&["layout", "show"]);
+        let layout = self.run_json(&["layout", "show"]);
 
         vec![
             each(&status["nodes"], &["name", "maintenance_until_ms"]),
@@ -341,16 +348,16 @@ impl Cluster {
             fields(&status, &["pools", "mutes"]),
             fields(&layout, &["version"]),
             each(&layout["disks"], &["disk", "draft_weight"]),
-            each(&self.json(&["job", "ls"]), &["number", "kind", "state"]),
+            each(&self.run_json(&["job", "ls"]), &["number", "kind", "state"]),
         ]
     }
 
     /// Asserts that each file reads back unchanged, and that `verify --deep` finds every piece intact on the
     /// disk that its replica set specifies.
-    pub fn assert_files_pass_deep_verify(&self, files: &Files) {
+    pub fn assert_files_pass_deep_verify(&self, files: &StoredFiles) {
         for (cid, content) in files {
             self.assert_content(cid, content);
-            let deep = self.json(&["verify", cid, "--deep"]);
+            let deep = self.run_json(&["verify", cid, "--deep"]);
             assert!(
                 [
                     "pieces_bad",
@@ -361,14 +368,14 @@ impl Cluster {
                 .iter()
                 .all(|n| deep[n] == 0),
                 "{deep}; {}",
-                self.json(&["events"])
+                self.run_json(&["events"])
             );
         }
     }
 
     /// Calls `change` with the observer of the cluster's chain. Starts the observer if it is not
     /// running.
-    pub fn observe(&self, change: impl FnOnce(&Observer)) {
+    pub fn with_observer(&self, change: impl FnOnce(&Observer)) {
         let mut observer = self.observer.lock().unwrap();
         change(observer.get_or_insert_with(|| Observer::start(Path::new(&self.config()))));
     }
@@ -387,9 +394,9 @@ impl Cluster {
     }
 
     /// Runs `wmall devnet VERB NODE`.
-    pub fn devnet(&self, verb: &str, node: &str, options: &[&str]) {
+    pub fn control_node(&self, verb: &str, node: &str, options: &[&str]) {
         if role_of(node) == "validator" {
-            self.observe(|_| {});
+            self.with_observer(|_| {});
         }
 
         let net = self.devnet_dir_arg();
@@ -413,16 +420,16 @@ impl Cluster {
         let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
         change(&mut config);
 
-        self.devnet("stop", node, &[]);
+        self.control_node("stop", node, &[]);
         std::fs::write(&path, config.to_string()).unwrap();
-        self.devnet("start", node, &[]);
+        self.control_node("start", node, &[]);
     }
 
     /// Reconfigures the metadata node `member` so that, as the leader, it moves at most `slots`
     /// placement group slots to one disk at a time.
-    pub fn limit_moves(&self, member: &str, slots: i64) {
+    pub fn limit_concurrent_slot_moves(&self, member: &str, slots: i64) {
         self.reconfigure(member, |config| {
-            section(config, "repair").insert("slots_to_disk".into(), slots.into());
+            config_section_mut(config, "repair").insert("slots_to_disk".into(), slots.into());
         });
     }
 
@@ -437,7 +444,7 @@ impl Cluster {
         disk.insert("weight".into(), 100.into());
         config["disks"].as_array_mut().unwrap().push(disk.into());
 
-        self.devnet("stop", node, &[]);
+        self.control_node("stop", node, &[]);
         std::fs::write(&path, config.to_string()).unwrap();
         let made = wmall(&["--config", &path.display().to_string(), "data-node", "init"]);
         assert!(
@@ -446,7 +453,7 @@ impl Cluster {
             String::from_utf8_lossy(&made.stderr)
         );
 
-        self.devnet("start", node, &[]);
+        self.control_node("start", node, &[]);
         self.wait_status("the new disk is there", Duration::from_secs(30), |s| {
             let nodes = s["nodes"].as_array().unwrap();
             let disks = nodes.iter().find(|n| n["name"] == node).unwrap()["disks"]
@@ -459,13 +466,13 @@ impl Cluster {
     }
 
     /// Returns the directory of a data node's first disk.
-    pub fn disk(&self, node: &str) -> PathBuf {
+    pub fn first_disk_dir(&self, node: &str) -> PathBuf {
         self.devnet_dir().join("nodes").join(node).join("disk-1")
     }
 
     /// Reads a metric from a node's operations endpoint. `name` includes any labels, in braces.
     pub fn metric(&self, node: &str, name: &str) -> u64 {
-        let text = http_get(&self.ops(node), "/metrics").unwrap();
+        let text = http_get(&self.ops_address(node), "/metrics").unwrap();
         let line = text
             .lines()
             .find_map(|l| l.strip_prefix(name)?.strip_prefix(' '));
@@ -486,7 +493,7 @@ impl Cluster {
 
     /// Returns the name of the metadata leader.
     pub fn leader(&self) -> String {
-        let status = self.json(&["status"]);
+        let status = self.run_json(&["status"]);
         let members = status["members"].as_array().unwrap();
         let leader = members
             .iter()
@@ -497,16 +504,16 @@ impl Cluster {
 
     /// Kills a data node, wipes its disk and restarts it. Waits until the status shows the disk's new
     /// incarnation, since it describes the old disk until the node has registered.
-    pub fn wipe(&self, node: &str) {
+    pub fn wipe_data_node(&self, node: &str) {
         let disk = |status: &Value| {
             let nodes = status["nodes"].as_array().unwrap();
             nodes.iter().find(|n| n["name"] == node).unwrap()["disks"][0]["incarnation"].clone()
         };
-        let before = disk(&self.json(&["status"]));
+        let before = disk(&self.run_json(&["status"]));
         assert!(!before.is_null(), "the status names the lives of disks");
 
-        self.devnet("kill", node, &[]);
-        self.devnet("start", node, &["--wipe"]);
+        self.control_node("kill", node, &[]);
+        self.control_node("start", node, &["--wipe"]);
         self.wait_status("the wiped disk is known", Duration::from_secs(30), |s| {
             disk(s) != before
         });
@@ -521,7 +528,7 @@ impl Cluster {
                 Duration::from_secs(60),
                 || {
                     let waited_ms = since.elapsed().as_millis() as u64;
-                    let status = self.json(&["status"]);
+                    let status = self.run_json(&["status"]);
                     let mut nodes = status["nodes"]
                         .as_array()
                         .unwrap()
@@ -548,7 +555,7 @@ impl Cluster {
     ) {
         let mut answer = Value::Null;
         let holds = poll(limit, &mut || {
-            answer = self.json_any(args);
+            answer = self.run_json_ignoring_exit_code(args);
             !answer.is_null() && condition(&answer)
         });
 

@@ -5,7 +5,7 @@ use std::process::{Command, Output, Stdio};
 
 /// Returns the path of the binary under test: the one that Cargo has just built, unless `WMALL_BIN`
 /// names another.
-pub fn binary() -> PathBuf {
+pub fn wmall_binary_path() -> PathBuf {
     let path = ["WMALL_BIN", "CARGO_BIN_EXE_wmall"]
         .into_iter()
         .find_map(std::env::var_os);
@@ -15,7 +15,7 @@ pub fn binary() -> PathBuf {
 
 /// Runs `wmall` to completion.
 pub fn wmall(args: &[&str]) -> Output {
-    Command::new(binary())
+    Command::new(wmall_binary_path())
         .args(args)
         .stdin(Stdio::null())
         .output()

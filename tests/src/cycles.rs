@@ -6,7 +6,7 @@ use std::process::{Child, Output};
 use std::time::Duration;
 
 use crate::batch_load::BatchLoad;
-use crate::{Cluster, bytes, wmall};
+use crate::{Cluster, seeded_bytes, wmall};
 
 /// Number of object names. Small, so that each is overwritten many times.
 const OBJECT_NAME_COUNT: u64 = 12;
@@ -56,11 +56,11 @@ struct RunningCommand {
 }
 
 fn content_for_seed(seed: u64) -> Vec<u8> {
-    bytes(seed + 1, 50_000 + (seed as usize * 131_071) % 4_000_000)
+    seeded_bytes(seed + 1, 50_000 + (seed as usize * 131_071) % 4_000_000)
 }
 
 /// Runs at least `rounds` kill cycles and checks all invariants.
-pub fn run(rounds: u64, seed: u64) -> OutcomeCounts {
+pub fn run_kill_cycles(rounds: u64, seed: u64) -> OutcomeCounts {
     let options = [
         "--disk-bytes",
         "512M",
@@ -93,11 +93,11 @@ pub fn run(rounds: u64, seed: u64) -> OutcomeCounts {
         cluster
             .nodes()
             .iter()
-            .for_each(|node| cluster.devnet("kill", node, &[]));
+            .for_each(|node| cluster.control_node("kill", node, &[]));
         cluster
             .nodes()
             .iter()
-            .for_each(|node| cluster.devnet("start", node, &[]));
+            .for_each(|node| cluster.control_node("start", node, &[]));
 
         // Some commands retry across the restart and succeed, which counts like any other success.
         for RunningCommand {
@@ -121,7 +121,7 @@ pub fn run(rounds: u64, seed: u64) -> OutcomeCounts {
                 .iter()
                 .all(|n| n["state"] == "up" && n["silent_ms"].is_number())
         });
-        tally.batched += batches.check();
+        tally.batched += batches.finish_and_verify_files();
         for (name, possible) in &mut model {
             *possible = vec![read_and_check_object(&cluster, *name, possible)];
         }
@@ -314,7 +314,7 @@ fn check_final_state(cluster: &Cluster, model: &BTreeMap<u64, PossibleValues>) {
         .map(|(n, _)| *n)
         .collect();
     assert_eq!(
-        cluster.json(&["bucket", "show", "b"])[0]["objects"],
+        cluster.run_json(&["bucket", "show", "b"])[0]["objects"],
         existing.len()
     );
     for name in existing {
@@ -322,7 +322,7 @@ fn check_final_state(cluster: &Cluster, model: &BTreeMap<u64, PossibleValues>) {
     }
 
     let snapshot = cluster.path("end.snap");
-    let audit = cluster.json(&["meta", "snapshot", "save", &snapshot]);
+    let audit = cluster.run_json(&["meta", "snapshot", "save", &snapshot]);
     assert_eq!(
         audit["troubles"],
         serde_json::json!([]),

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
-use crate::{Cluster, binary};
+use crate::{Cluster, wmall_binary_path};
 
 /// The offset of a correct clock.
 pub const NO_OFFSET: &str = "+0";
@@ -32,8 +32,8 @@ pub fn is_installed() -> bool {
 }
 
 /// Builds a `wmall` command with a fake clock, which its child processes inherit.
-fn command(args: &[&str]) -> Command {
-    let mut command = Command::new(binary());
+fn command_with_fake_clock(args: &[&str]) -> Command {
+    let mut command = Command::new(wmall_binary_path());
     command.args(args).stdin(Stdio::null());
     command.env("LD_PRELOAD", find_libfaketime().expect("libfaketime"));
 
@@ -48,16 +48,16 @@ fn command(args: &[&str]) -> Command {
 
 /// Runs `wmall` to completion with a clock offset such as `-150m`.
 pub fn wmall_with_clock_offset(offset: &str, args: &[&str]) -> Output {
-    command(args)
+    command_with_fake_clock(args)
         .env("FAKETIME", offset)
         .output()
         .expect("wmall does not start")
 }
 
 /// Controls the wall clocks of a cluster's nodes.
-pub struct Clocks<'a>(&'a Cluster);
+pub struct FakeNodeClocks<'a>(&'a Cluster);
 
-impl<'a> Clocks<'a> {
+impl<'a> FakeNodeClocks<'a> {
     /// Restarts these nodes with adjustable clocks, initially correct.
     pub fn of(cluster: &'a Cluster, nodes: &[&str]) -> Self {
         let clocks = Self(cluster);
@@ -84,14 +84,14 @@ impl<'a> Clocks<'a> {
 
     /// Restarts a node, keeping its clock offset.
     pub fn restart(&self, node: &str) {
-        self.0.devnet("stop", node, &[]);
+        self.0.control_node("stop", node, &[]);
         self.start(node);
     }
 
     /// Starts a stopped node with its adjustable clock.
     pub fn start(&self, node: &str) {
         let net = self.0.devnet_dir().display().to_string();
-        let mut starting = command(&["devnet", "start", node, "--dir", &net]);
+        let mut starting = command_with_fake_clock(&["devnet", "start", node, "--dir", &net]);
         let output = starting
             .env("FAKETIME_TIMESTAMP_FILE", self.offset_file_path(node))
             .output()

@@ -42,7 +42,7 @@ pub fn main() {
 }
 
 async fn run(path: &Path) -> Result<(), Box<dyn Error>> {
-    inject(path, &env::var(FAULTS_VAR)?)?;
+    inject_faults(path, &env::var(FAULTS_VAR)?)?;
     let shutdown = Shutdown::new();
     shutdown.on_signals()?;
 
@@ -58,7 +58,7 @@ async fn run(path: &Path) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn inject(path: &Path, faults: &str) -> Result<(), Box<dyn Error>> {
+fn inject_faults(path: &Path, faults: &str) -> Result<(), Box<dyn Error>> {
     let mut data_node_faults = InjectedFaults::default();
     let mut words = faults.split_whitespace();
     while let Some(fault) = words.next() {
@@ -69,7 +69,9 @@ fn inject(path: &Path, faults: &str) -> Result<(), Box<dyn Error>> {
             "withhold" => data_node_faults.withhold = true,
             "full" => data_node_faults.full = true,
             "slow" => data_node_faults.slow = true,
-            "lies" => wmall_chain::begin_lying(&wmall_chain::Config::load(path)?.raw.data_dir),
+            "lies" => wmall_chain::start_corrupting_responses(
+                &wmall_chain::Config::load(path)?.raw.data_dir,
+            ),
             "equivocates" => wmall_chain::begin_equivocating(),
             "abort-at" => wmall_chain::abort_at(words.next().ok_or("abort-at needs a point")?),
             other => return Err(format!("unknown fault {other}").into()),

@@ -7,18 +7,18 @@ use std::time::Duration;
 
 use wmall_transport::{Identity, Issuer, create_authority};
 
-use crate::{Cluster, repository};
+use crate::{Cluster, repository_root};
 
 /// This constant and the next three are the Git commits from which earlier releases are built.
-pub const FORMAT_1: &str = "2de30fd";
-pub const FORMAT_2: &str = "11ddd0a";
-pub const V0_2_0: &str = "929e7272";
-pub const V0_3_0: &str = "90a1761a";
+pub const FORMAT_1_COMMIT: &str = "2de30fd";
+pub const FORMAT_2_COMMIT: &str = "11ddd0a";
+pub const V0_2_0_COMMIT: &str = "929e7272";
+pub const V0_3_0_COMMIT: &str = "90a1761a";
 
 /// Builds a release with `tests/older.sh` if necessary, and returns its directory. Reports the test as skipped if the
 /// checkout has no history.
 pub fn built_release(commit: &str) -> Option<PathBuf> {
-    let output = Command::new(repository().join("tests/older.sh"))
+    let output = Command::new(repository_root().join("tests/older.sh"))
         .arg(commit)
         .output()
         .unwrap();
@@ -41,7 +41,7 @@ pub fn cached_release(commit: &str) -> Option<PathBuf> {
 
 /// Returns the path of a file in `tests/releases/`.
 pub fn release_file(name: &str) -> PathBuf {
-    repository().join("tests/releases").join(name)
+    repository_root().join("tests/releases").join(name)
 }
 
 /// Unpacks the stopped cluster of a release, such as `format_2`, into a directory.
@@ -145,7 +145,7 @@ impl RestoredCluster {
         cluster
             .nodes()
             .iter()
-            .for_each(|node| cluster.devnet("start", node, &[]));
+            .for_each(|node| cluster.control_node("start", node, &[]));
         Self { cluster, _ports }
     }
 }

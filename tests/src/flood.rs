@@ -13,7 +13,7 @@ use wmall_proto::rpc::MetadataRequest;
 use wmall_proto::{NodeName, Role};
 use wmall_transport::{Endpoint, Identity, Target};
 
-use crate::bytes;
+use crate::seeded_bytes;
 
 /// Datagrams per second, across all ports.
 pub const DATAGRAMS_PER_SECOND: u64 = 10_000;
@@ -54,7 +54,7 @@ impl Flood {
     }
 
     /// Returns the number of datagrams sent so far.
-    pub fn sent(&self) -> u64 {
+    pub fn sent_datagram_count(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
     }
 }
@@ -91,7 +91,7 @@ fn send_datagrams(ports: &[SocketAddr], stop: &AtomicBool, sent: &AtomicU64) {
 
 /// Builds the `n`th datagram.
 fn malformed_datagram(n: u64) -> Vec<u8> {
-    let mut datagram = bytes(n, [1200, 40, 1400, 1][n as usize % 4]);
+    let mut datagram = seeded_bytes(n, [1200, 40, 1400, 1][n as usize % 4]);
     match n % 3 {
         0 => {}
         // The long header of an Initial packet (RFC 9000 section 17.2.2) with unknown connection IDs, and
@@ -177,7 +177,7 @@ fn hold_connections(ports: &[SocketAddr], stop: &AtomicBool) {
             // Send a partial request, random bytes, or nothing.
             let _ = match n % 3 {
                 0 => stream.write_all(b"GET /metrics HTTP/1.1\r\nX: "),
-                1 => stream.write_all(&bytes(n, 3000)),
+                1 => stream.write_all(&seeded_bytes(n, 3000)),
                 _ => Ok(()),
             };
             held.push(stream);

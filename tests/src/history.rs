@@ -120,7 +120,12 @@ pub fn is_linearizable(operations: &[Operation]) -> bool {
 mod tests {
     use super::*;
 
-    fn op(request: RegisterRequest, response: RegisterResponse, from: u64, to: u64) -> Operation {
+    fn timed_operation(
+        request: RegisterRequest,
+        response: RegisterResponse,
+        from: u64,
+        to: u64,
+    ) -> Operation {
         Operation {
             request,
             response,
@@ -134,39 +139,39 @@ mod tests {
         use RegisterRequest::{Get, Put, PutIfAbsent, PutIfMatch, Remove};
         use RegisterResponse::{Done, Refused, Unknown, Value};
 
-        let put = op(Put(1), Done, 0, 10);
+        let put = timed_operation(Put(1), Done, 0, 10);
 
         // A read concurrent with a write may see either value; a later read must see the write.
         assert!(is_linearizable(&[
             put,
-            op(Get, Value(None), 5, 6),
-            op(Get, Value(Some(1)), 7, 8)
+            timed_operation(Get, Value(None), 5, 6),
+            timed_operation(Get, Value(Some(1)), 7, 8)
         ]));
         assert!(!is_linearizable(&[
             put,
-            op(Get, Value(Some(1)), 5, 6),
-            op(Get, Value(None), 7, 8)
+            timed_operation(Get, Value(Some(1)), 5, 6),
+            timed_operation(Get, Value(None), 7, 8)
         ]));
         assert!(
-            !is_linearizable(&[put, op(Get, Value(None), 11, 12)]),
+            !is_linearizable(&[put, timed_operation(Get, Value(None), 11, 12)]),
             "a stale read"
         );
 
         // Two conditional creates cannot both succeed.
-        let absent = |v, from| op(PutIfAbsent(v), Done, from, from + 10);
+        let absent = |v, from| timed_operation(PutIfAbsent(v), Done, from, from + 10);
         assert!(!is_linearizable(&[absent(1, 0), absent(2, 5)]));
         assert!(is_linearizable(&[
             absent(1, 0),
-            op(PutIfAbsent(2), Refused, 5, 9)
+            timed_operation(PutIfAbsent(2), Refused, 5, 9)
         ]));
 
         // A lost update.
-        let swap = |new, from| op(PutIfMatch(1, new), Done, from, from + 10);
+        let swap = |new, from| timed_operation(PutIfMatch(1, new), Done, from, from + 10);
         assert!(!is_linearizable(&[put, swap(2, 20), swap(3, 25)]));
 
         // An unacknowledged write may appear late or never, but cannot appear and then disappear.
-        let lost = op(Put(2), Unknown, 12, 13);
-        let read = |v, from| op(Get, Value(Some(v)), from, from + 1);
+        let lost = timed_operation(Put(2), Unknown, 12, 13);
+        let read = |v, from| timed_operation(Get, Value(Some(v)), from, from + 1);
         assert!(is_linearizable(&[put, lost, read(1, 50), read(2, 90)]));
         assert!(is_linearizable(&[put, lost, read(1, 50), read(1, 90)]));
         assert!(!is_linearizable(&[
@@ -180,18 +185,18 @@ mod tests {
         // An acknowledged removal is permanent, and a second removal finds nothing.
         assert!(!is_linearizable(&[
             put,
-            op(Remove, Done, 20, 21),
+            timed_operation(Remove, Done, 20, 21),
             read(1, 30)
         ]));
         assert!(!is_linearizable(&[
             put,
-            op(Remove, Done, 20, 21),
-            op(Remove, Done, 30, 31)
+            timed_operation(Remove, Done, 20, 21),
+            timed_operation(Remove, Done, 30, 31)
         ]));
         assert!(is_linearizable(&[
             put,
-            op(Remove, Done, 20, 21),
-            op(Remove, Refused, 30, 31)
+            timed_operation(Remove, Done, 20, 21),
+            timed_operation(Remove, Refused, 30, 31)
         ]));
     }
 
@@ -209,7 +214,7 @@ mod tests {
             };
             let (response, next) = apply_to_register(state, request);
             state = next;
-            operations.push(op(
+            operations.push(timed_operation(
                 request,
                 response,
                 (i * 10).saturating_sub(25),

@@ -33,7 +33,7 @@ pub struct HeldResources {
 }
 
 impl HeldResources {
-    fn of(endpoints: Vec<Endpoint>) -> Self {
+    fn from_endpoints(endpoints: Vec<Endpoint>) -> Self {
         let tasks = JoinSet::new();
         let connections = Vec::new();
         let answered = Arc::new([AtomicU64::new(0), AtomicU64::new(0)]);
@@ -91,13 +91,13 @@ impl HostileUser {
 
         endpoints.extend(dialling.join_all().await.into_iter().flatten());
         let connected = endpoints.len();
-        (HeldResources::of(endpoints), connected)
+        (HeldResources::from_endpoints(endpoints), connected)
     }
 
     /// Opens up to `streams` streams, announces an 8 MiB header on each, and sends only its first bytes.
     pub async fn send_unfinished_headers(&self, target: &Target, streams: usize) -> HeldResources {
         let endpoint = self.endpoint();
-        let mut held = HeldResources::of(Vec::new());
+        let mut held = HeldResources::from_endpoints(Vec::new());
         if let Ok(connection) = endpoint.connection(target).await {
             for _ in 0..streams {
                 let Ok((mut send, receive)) = connection.open_bi().await else {
@@ -115,7 +115,7 @@ impl HostileUser {
     }
 
     /// Starts puts of maximum-size chunks across a pool's placement groups, and sends none of their data.
-    pub async fn announce_chunks(
+    pub async fn start_stalled_chunk_puts(
         &self,
         topology: &Topology,
         pool: PoolId,
@@ -125,8 +125,8 @@ impl HostileUser {
             .await
     }
 
-    /// Like `announce_chunks`, with batches of the maximum size.
-    pub async fn announce_batches(
+    /// Like `start_stalled_chunk_puts`, with batches of the maximum size.
+    pub async fn start_stalled_batch_puts(
         &self,
         topology: &Topology,
         pool: PoolId,
@@ -153,7 +153,7 @@ impl HostileUser {
         request: impl Fn(PutRequest) -> DataRequest,
     ) -> HeldResources {
         let endpoint = self.endpoint();
-        let mut held = HeldResources::of(vec![endpoint.clone()]);
+        let mut held = HeldResources::from_endpoints(vec![endpoint.clone()]);
         for n in 0..chunks {
             let chunk = ChunkId::of(&n.to_le_bytes());
             let Some((_, row)) = topology.row_of(pool, &chunk) else {
@@ -192,7 +192,7 @@ impl HostileUser {
         connections: usize,
         calls: usize,
     ) -> HeldResources {
-        let mut held = HeldResources::of(Vec::new());
+        let mut held = HeldResources::from_endpoints(Vec::new());
         for _ in 0..connections {
             let endpoint = self.endpoint();
             for _ in 0..calls {
@@ -239,7 +239,7 @@ impl HostileUser {
 
     /// Sends calls as fast as they are served, until the result is dropped.
     pub fn flood(&self, targets: &[Target], request: &Request, tasks: usize) -> HeldResources {
-        let mut held = HeldResources::of(vec![self.endpoint()]);
+        let mut held = HeldResources::from_endpoints(vec![self.endpoint()]);
         for n in 0..tasks {
             let endpoint = held._endpoints[0].clone();
             let target = targets[n % targets.len()].clone();

@@ -14,7 +14,7 @@ pub type Graph = BTreeMap<String, BTreeSet<String>>;
 type ReferencedPaths = Vec<(bool, Vec<String>)>;
 
 /// Returns the import graph of the crate whose sources are in `dir`.
-pub fn graph(dir: &Path) -> Graph {
+pub fn build_import_graph(dir: &Path) -> Graph {
     let mut sources = BTreeMap::new();
     read_sources(dir, &mut Vec::new(), &mut sources);
     let modules: BTreeSet<String> = sources.keys().cloned().collect();
@@ -269,10 +269,10 @@ mod tests {
         );
         write("b.rs", "use std::fmt;\npub struct B;\n");
         write("c.rs", "pub struct C;\n");
-        assert_eq!(import_cycles(&graph(dir.path())), []);
+        assert_eq!(import_cycles(&build_import_graph(dir.path())), []);
 
         write("b.rs", "pub struct B(Option<super::a::A>);\n");
         let expected = BTreeSet::from(["a".to_string(), "b".to_string()]);
-        assert_eq!(import_cycles(&graph(dir.path())), [expected]);
+        assert_eq!(import_cycles(&build_import_graph(dir.path())), [expected]);
     }
 }

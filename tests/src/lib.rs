@@ -42,7 +42,7 @@ pub mod wan;
 use std::path::Path;
 
 pub use self::cluster::Cluster;
-pub use self::command::{FailedCommand, binary, wmall, wmall_fails};
+pub use self::command::{FailedCommand, wmall, wmall_binary_path, wmall_fails};
 pub use self::http::{http_get, http_get_raw};
 use self::wait::poll;
 pub use self::wait::wait_until;
@@ -58,10 +58,10 @@ pub fn role_of(node: &str) -> &'static str {
 }
 
 /// Stored files, each as its CID and its content.
-pub type Files = Vec<(String, Vec<u8>)>;
+pub type StoredFiles = Vec<(String, Vec<u8>)>;
 
 /// Returns a section of a configuration, creating it if needed: generated files omit default settings.
-pub fn section<'a>(config: &'a mut toml::Table, name: &str) -> &'a mut toml::Table {
+pub fn config_section_mut<'a>(config: &'a mut toml::Table, name: &str) -> &'a mut toml::Table {
     config
         .entry(name)
         .or_insert_with(|| toml::Table::new().into())
@@ -90,7 +90,7 @@ pub fn restore_member(config: &str, snapshot: &str, incarnation: Option<&str>) -
 }
 
 /// Returns deterministic, incompressible pseudo-random bytes.
-pub fn bytes(seed: u64, length: usize) -> Vec<u8> {
+pub fn seeded_bytes(seed: u64, length: usize) -> Vec<u8> {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut words = vec![[0; 8]; length.div_ceil(8)];
     for word in &mut words {
@@ -106,13 +106,13 @@ pub fn bytes(seed: u64, length: usize) -> Vec<u8> {
 }
 
 /// Returns the output of `seq LAST`.
-pub fn numbers(last: u32) -> Vec<u8> {
+pub fn numbered_lines(last: u32) -> Vec<u8> {
     (1..=last)
         .flat_map(|number| format!("{number}\n").into_bytes())
         .collect()
 }
 
 /// Returns the root directory of the repository.
-pub fn repository() -> &'static Path {
+pub fn repository_root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }

@@ -12,11 +12,11 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::bridge::Bridge;
-use crate::{binary, role_of, wait_until, wmall};
+use crate::{role_of, wait_until, wmall, wmall_binary_path};
 
 /// Number of metadata nodes.
 pub const METADATA_NODE_COUNT: usize = 3;
-const DATA_NODES: usize = 3;
+const DATA_NODE_COUNT: usize = 3;
 
 /// The cluster. Its processes and network are removed on drop.
 pub struct NamespacedCluster {
@@ -61,7 +61,7 @@ impl NamespacedCluster {
             || {
                 cluster.status().is_some_and(|status| {
                     let nodes = status["nodes"].as_array().map_or(&[][..], Vec::as_slice);
-                    nodes.iter().filter(|n| n["silent_ms"].is_number()).count() == DATA_NODES
+                    nodes.iter().filter(|n| n["silent_ms"].is_number()).count() == DATA_NODE_COUNT
                 })
             },
         );
@@ -78,14 +78,18 @@ impl NamespacedCluster {
         for i in 1..=METADATA_NODE_COUNT {
             args.extend([
                 "--metadata".into(),
-                format!("metadata-{i}={}:7400", self.bridge.v4(10 + i)),
+                format!("metadata-{i}={}:7400", self.bridge.ipv4_address(10 + i)),
             ]);
             self.nodes.push((format!("metadata-{i}"), None));
         }
-        for i in 1..=DATA_NODES {
+        for i in 1..=DATA_NODE_COUNT {
             args.extend([
                 "--data".into(),
-                format!("data-{i}={}:{}@zone-{i}", self.bridge.v4(1), 7500 + i),
+                format!(
+                    "data-{i}={}:{}@zone-{i}",
+                    self.bridge.ipv4_address(1),
+                    7500 + i
+                ),
             ]);
             self.nodes.push((format!("data-{i}"), None));
         }
@@ -176,8 +180,8 @@ impl NamespacedCluster {
             .unwrap();
 
         let mut command = match member_number(name) {
-            Some(i) => self.bridge.command(i, binary()),
-            None => Command::new(binary()),
+            Some(i) => self.bridge.command(i, wmall_binary_path()),
+            None => Command::new(wmall_binary_path()),
         };
         command
             .args(["--config", &config, role_of(name), "run"])
@@ -266,8 +270,8 @@ impl NamespacedCluster {
             Partition::Alone => self.bridge.unplug(own),
             Partition::FromMembers => {
                 for other in (1..=METADATA_NODE_COUNT).filter(|i| *i != own) {
-                    self.bridge.block(own, other);
-                    self.bridge.block(other, own);
+                    self.bridge.drop_packets(own, other);
+                    self.bridge.drop_packets(other, own);
                 }
             }
         }

@@ -15,7 +15,7 @@ use wmall_chain_api::{ChainApiClient, Hex, StatusView, TransactionState};
 use wmall_client::{ChainClient, ChainConfig, ChainError, ClientConfig};
 use wmall_proto::Address;
 
-use crate::fixture::{V0_3_0, cached_release};
+use crate::fixture::{V0_3_0_COMMIT, cached_release};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -87,7 +87,7 @@ impl Observer {
         };
 
         let thread = std::thread::spawn(move || {
-            let runtime = runtime();
+            let runtime = current_thread_runtime();
             loop {
                 match received.recv_timeout(CHECK_INTERVAL) {
                     Ok(ObserverCommand::Node(address)) => findings.followers.push(address),
@@ -132,7 +132,7 @@ impl Observer {
 
         // The test may have an async runtime on this thread.
         let check = move || {
-            runtime().block_on(async {
+            current_thread_runtime().block_on(async {
                 findings.wait_for_watched_transactions().await;
                 findings.verify_proofs().await;
                 findings.check_invariants_and_old_client().await;
@@ -143,7 +143,7 @@ impl Observer {
     }
 }
 
-fn runtime() -> tokio::runtime::Runtime {
+fn current_thread_runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -282,7 +282,7 @@ impl Findings {
             }
         }
 
-        let Some(release) = cached_release(V0_3_0).filter(|_| !nodes.is_empty()) else {
+        let Some(release) = cached_release(V0_3_0_COMMIT).filter(|_| !nodes.is_empty()) else {
             return;
         };
         for command in READ_COMMANDS {

@@ -17,7 +17,7 @@ pub fn is_root() -> bool {
     )
 }
 
-fn run(program: &str, args: &[&str]) {
+fn run_program_or_panic(program: &str, args: &[&str]) {
     let output = Command::new(program)
         .args(args)
         .output()
@@ -64,7 +64,7 @@ impl LoopDisk {
 
         if let Some(really) = really {
             let size = format!("size={really}m");
-            run(
+            run_program_or_panic(
                 "mount",
                 &["-t", "tmpfs", "-o", &size, "tmpfs", &disk.backing_dir()],
             );
@@ -75,7 +75,7 @@ impl LoopDisk {
             .set_len(mib << 20)
             .unwrap();
         // Disable lazy initialisation, so that the kernel writes nothing in the background.
-        run(
+        run_program_or_panic(
             "mkfs.ext4",
             &[
                 "-q",
@@ -105,7 +105,7 @@ impl LoopDisk {
     }
 
     fn mount(&self) {
-        run(
+        run_program_or_panic(
             "mount",
             &[
                 "-o",
@@ -145,7 +145,7 @@ impl LoopDisk {
 
     /// Resizes the backing storage of a thin-provisioned file system to `mib` MiB.
     pub fn resize_backing(&self, mib: u64) {
-        run(
+        run_program_or_panic(
             "mount",
             &["-o", &format!("remount,size={mib}m"), &self.backing_dir()],
         );

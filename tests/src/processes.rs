@@ -58,7 +58,7 @@ impl Cluster {
     }
 
     /// Returns the address of a node's operations endpoint.
-    pub fn ops(&self, node: &str) -> String {
+    pub fn ops_address(&self, node: &str) -> String {
         self.process(node)["ops"].as_str().unwrap().to_string()
     }
 

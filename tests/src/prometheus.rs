@@ -52,7 +52,7 @@ impl Prometheus {
         let targets: Vec<String> = cluster
             .nodes()
             .iter()
-            .map(|node| cluster.ops(node))
+            .map(|node| cluster.ops_address(node))
             .collect();
         let alerts = wmall_runtime::ports::free().unwrap().to_string();
         let config = format!(
@@ -95,7 +95,7 @@ impl Prometheus {
             alertmanager: alerts,
         };
         wait_until("Prometheus scrapes all", TIMEOUT, || {
-            prometheus.value("sum(up)") == Some(cluster.nodes().len() as f64)
+            prometheus.query_value("sum(up)") == Some(cluster.nodes().len() as f64)
         });
         prometheus
     }
@@ -107,7 +107,7 @@ impl Prometheus {
     }
 
     /// Evaluates an expression that yields at most one series, and returns its value.
-    pub fn value(&self, expression: &str) -> Option<f64> {
+    pub fn query_value(&self, expression: &str) -> Option<f64> {
         let encoded: String = expression
             .bytes()
             .map(|byte| format!("%{byte:02x}"))
@@ -119,7 +119,7 @@ impl Prometheus {
     }
 
     /// Returns the series of an expression over the last `seconds` seconds, or at this instant if that is 0.
-    pub fn series(&self, expression: &str, seconds: u64) -> Vec<Value> {
+    pub fn query_series(&self, expression: &str, seconds: u64) -> Vec<Value> {
         let encoded: String = expression
             .bytes()
             .map(|byte| format!("%{byte:02x}"))
@@ -135,7 +135,7 @@ impl Prometheus {
     }
 
     /// Returns the names of the firing alerts, and the `code` labels of those based on health findings.
-    pub fn firing(&self) -> BTreeSet<String> {
+    pub fn firing_alerts(&self) -> BTreeSet<String> {
         let alerts = self.get("/api/v1/alerts")["alerts"].clone();
         alert_names_and_codes(
             alerts

@@ -14,7 +14,7 @@ use crate::Cluster;
 pub type Headers<'a> = &'a [(&'a str, &'a str)];
 
 /// Returns the variables of the devnet's `gateway.env`.
-pub fn environment(cluster: &Cluster) -> BTreeMap<String, String> {
+pub fn gateway_env_vars(cluster: &Cluster) -> BTreeMap<String, String> {
     let text = std::fs::read_to_string(cluster.devnet_dir().join("gateway.env")).unwrap();
     text.lines()
         .map(|line| line.split_once('=').unwrap())
@@ -29,7 +29,7 @@ pub fn sha256(bytes: &[u8]) -> String {
 
 /// A caller of one gateway.
 #[derive(Clone)]
-pub struct S3 {
+pub struct S3Client {
     /// Address of the gateway.
     pub address: String,
     /// Id and secret of an access key, or `None` for an anonymous caller.
@@ -79,7 +79,7 @@ impl Reply {
     }
 
     /// Returns the content of every XML element with this name.
-    pub fn all(&self, element: &str) -> Vec<String> {
+    pub fn xml_values(&self, element: &str) -> Vec<String> {
         let open = format!("<{element}>");
         let close = format!("</{element}>");
         self.text()
@@ -91,24 +91,24 @@ impl Reply {
 
     /// Asserts the status code.
     #[track_caller]
-    pub fn is(self, status: u16) -> Self {
+    pub fn assert_status(self, status: u16) -> Self {
         assert_eq!(self.status, status, "{:.600}", self.text());
         self
     }
 
     /// Asserts the status code and the S3 error code.
     #[track_caller]
-    pub fn fails(self, status: u16, code: &str) {
-        let reply = self.is(status);
-        assert_eq!(reply.all("Code"), [code], "{}", reply.text());
-        assert_eq!(reply.all("Message").len(), 1, "{}", reply.text());
+    pub fn assert_error(self, status: u16, code: &str) {
+        let reply = self.assert_status(status);
+        assert_eq!(reply.xml_values("Code"), [code], "{}", reply.text());
+        assert_eq!(reply.xml_values("Message").len(), 1, "{}", reply.text());
     }
 }
 
-impl S3 {
+impl S3Client {
     /// Returns a caller with the devnet's key, which has all scopes.
-    pub fn of(cluster: &Cluster, gateway: &str) -> Self {
-        let env = environment(cluster);
+    pub fn with_devnet_key(cluster: &Cluster, gateway: &str) -> Self {
+        let env = gateway_env_vars(cluster);
         let key = Some((
             env["AWS_ACCESS_KEY_ID"].clone(),
             env["AWS_SECRET_ACCESS_KEY"].clone(),
@@ -122,7 +122,7 @@ impl S3 {
 
     /// Returns a caller with a new key. `options` are those of `wmall key create`.
     pub fn with_new_key(&self, cluster: &Cluster, options: &[&str]) -> Self {
-        let key = cluster.json(&[&["key", "create"], options].concat());
+        let key = cluster.run_json(&[&["key", "create"], options].concat());
         let field = |name: &str| key[name].as_str().unwrap().to_string();
         Self {
             key: Some((field("id"), field("secret"))),
@@ -139,7 +139,7 @@ impl S3 {
     }
 
     /// Connects, and sends the head of a request such as `PUT /bucket/name?a=b`, whose target is already encoded.
-    pub fn begin(&self, request: &str, headers: Headers<'_>, length: u64) -> TcpStream {
+    pub fn send_request_head(&self, request: &str, headers: Headers<'_>, length: u64) -> TcpStream {
         let mut all = BTreeMap::from([
             ("host", self.address.clone()),
             ("content-length", length.to_string()),
@@ -239,7 +239,7 @@ impl S3 {
 
     /// Sends a whole request, and reads the response.
     pub fn send(&self, request: &str, headers: Headers<'_>, body: &[u8]) -> Reply {
-        let mut stream = self.begin(request, headers, body.len() as u64);
+        let mut stream = self.send_request_head(request, headers, body.len() as u64);
         let _ = stream.write_all(body);
         Reply::read(&stream)
     }
@@ -252,7 +252,8 @@ impl S3 {
     /// Stores an object, which must succeed.
     #[track_caller]
     pub fn put(&self, path: &str, body: &[u8]) -> Reply {
-        self.send(&format!("PUT {path}"), &[], body).is(200)
+        self.send(&format!("PUT {path}"), &[], body)
+            .assert_status(200)
     }
 
     /// Starts a multipart upload, and returns the target of its further requests.
@@ -260,13 +261,13 @@ impl S3 {
         format!(
             "{path}?uploadId={}",
             self.call(&format!("POST {path}?uploads"))
-                .is(200)
-                .all("UploadId")[0]
+                .assert_status(200)
+                .xml_values("UploadId")[0]
         )
     }
 
     /// Completes a multipart upload from the parts with these ETags, numbered from 1.
-    pub fn complete(&self, upload: &str, etags: &[String]) -> Reply {
+    pub fn complete_multipart(&self, upload: &str, etags: &[String]) -> Reply {
         let part =
             |(etag, n)| format!("<Part><PartNumber>{n}</PartNumber><ETag>{etag}</ETag></Part>");
         let parts: String = etags.iter().zip(1..).map(part).collect();

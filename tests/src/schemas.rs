@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 const SCHEMA_RESOURCE_NAME: &str = "schemas.json";
 
 static DOCUMENT: LazyLock<Value> = LazyLock::new(|| {
-    let text = std::fs::read_to_string(crate::repository().join("docs/schemas.json")).unwrap();
+    let text = std::fs::read_to_string(crate::repository_root().join("docs/schemas.json")).unwrap();
     serde_json::from_str(&text).unwrap()
 });
 static COMPILED_SCHEMAS_BY_COMMAND: Mutex<BTreeMap<&str, (Schemas, SchemaIndex)>> =
@@ -18,7 +18,7 @@ static COMPILED_SCHEMAS_BY_COMMAND: Mutex<BTreeMap<&str, (Schemas, SchemaIndex)>
 
 /// Compiles one command's schema with the definitions that it uses. Compiling the whole document
 /// would take seconds in each test.
-fn compile(command: &str) -> (Schemas, SchemaIndex) {
+fn compile_command_schema(command: &str) -> (Schemas, SchemaIndex) {
     let schema = &DOCUMENT["properties"][command];
     let mut used = Map::new();
     let mut pending = vec![schema];
@@ -49,7 +49,7 @@ fn compile(command: &str) -> (Schemas, SchemaIndex) {
 }
 
 /// Panics if a command's JSON output does not match its schema.
-pub fn check(args: &[&str], output: &Value) {
+pub fn assert_output_matches_schema(args: &[&str], output: &Value) {
     let line = args.join(" ");
     let is_in = |command: &&String| format!(" {line} ").contains(&format!(" {command} "));
     let commands = DOCUMENT["properties"].as_object().unwrap().keys();
@@ -61,7 +61,9 @@ pub fn check(args: &[&str], output: &Value) {
     let mut compiled = COMPILED_SCHEMAS_BY_COMMAND
         .lock()
         .unwrap_or_else(PoisonError::into_inner);
-    let (schemas, index) = compiled.entry(command).or_insert_with(|| compile(command));
+    let (schemas, index) = compiled
+        .entry(command)
+        .or_insert_with(|| compile_command_schema(command));
     if let Err(error) = schemas.validate(output, *index) {
         panic!("docs/schemas.json has another answer of {line}: {error:#}");
     }
@@ -74,7 +76,7 @@ mod tests {
     #[test]
     fn every_schema_compiles_alone_and_rejects_a_wrong_type() {
         for command in DOCUMENT["properties"].as_object().unwrap().keys() {
-            let (schemas, index) = compile(command);
+            let (schemas, index) = compile_command_schema(command);
             assert!(schemas.validate(&json!(0.5), index).is_err(), "{command}");
         }
     }

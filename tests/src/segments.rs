@@ -10,12 +10,12 @@ const PIECE_RECORD_KIND: u8 = 1;
 const COPY_RECORD_KIND: u8 = 4;
 const TOMBSTONE_RECORD_KIND: u8 = 3;
 /// Size in bytes of a segment header, and of the record header that precedes a record's metadata.
-const SEGMENT_HEADER: usize = 64;
-const RECORD_HEADER: usize = 32;
+const SEGMENT_HEADER_BYTES: usize = 64;
+const RECORD_HEADER_BYTES: usize = 32;
 static ZEROS: [u8; 4096] = [0; 4096];
 
 /// A pool ID and a chunk ID.
-pub type Key = (u16, [u8; 32]);
+pub type PieceKey = (u16, [u8; 32]);
 
 /// A piece stored on a disk.
 #[derive(Debug, Clone)]
@@ -48,7 +48,7 @@ impl Piece {
 
 /// Returns the live pieces on a disk: for each pool and chunk, the latest record, unless a tombstone covers
 /// it.
-pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
+pub fn read_live_pieces(disk: &Path) -> BTreeMap<PieceKey, Piece> {
     let mut files: Vec<PathBuf> = std::fs::read_dir(disk.join("segments"))
         .unwrap()
         .map(|entry| entry.unwrap().path())
@@ -56,13 +56,13 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
         .collect();
     files.sort();
 
-    let mut pieces: BTreeMap<Key, ((u64, u64), Piece)> = BTreeMap::new();
-    let mut tombstones: BTreeMap<Key, (u64, u64)> = BTreeMap::new();
+    let mut pieces: BTreeMap<PieceKey, ((u64, u64), Piece)> = BTreeMap::new();
+    let mut tombstones: BTreeMap<PieceKey, (u64, u64)> = BTreeMap::new();
     for file in files {
         let number: u64 = file.file_stem().unwrap().to_str().unwrap().parse().unwrap();
         let content = std::fs::read(&file).unwrap();
-        let mut at = SEGMENT_HEADER;
-        while at + RECORD_HEADER <= content.len() {
+        let mut at = SEGMENT_HEADER_BYTES;
+        while at + RECORD_HEADER_BYTES <= content.len() {
             let Some((kind, meta, payload)) = parse_record_header(&content, at, number) else {
                 // Most of a segment is preallocated space.
                 at += if content[at..].starts_with(&ZEROS) {
@@ -73,12 +73,12 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
                 continue;
             };
 
-            let body = at + RECORD_HEADER + meta + 4;
+            let body = at + RECORD_HEADER_BYTES + meta + 4;
             if body + payload > content.len() {
                 break;
             }
 
-            let fields = &content[at + RECORD_HEADER..at + RECORD_HEADER + meta];
+            let fields = &content[at + RECORD_HEADER_BYTES..at + RECORD_HEADER_BYTES + meta];
             let key = || {
                 (
                     u16::from_le_bytes([fields[0], fields[1]]),
@@ -109,7 +109,7 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
         }
     }
 
-    let ends = |key: &Key| tombstones.get(key).copied().unwrap_or_default();
+    let ends = |key: &PieceKey| tombstones.get(key).copied().unwrap_or_default();
     let held = pieces
         .into_iter()
         .filter(|(key, (position, _))| *position > ends(key));
@@ -118,7 +118,7 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
 
 /// Returns the kind, metadata length and payload length of the record at offset `at`, if one starts there.
 fn parse_record_header(content: &[u8], at: usize, segment: u64) -> Option<(u8, usize, usize)> {
-    let head = content.get(at..at + RECORD_HEADER)?;
+    let head = content.get(at..at + RECORD_HEADER_BYTES)?;
     let word = |i: usize| u32::from_le_bytes(head[i..i + 4].try_into().unwrap());
     let recorded_offset = u64::from_le_bytes(head[16..24].try_into().unwrap());
     let is_record =

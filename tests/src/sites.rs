@@ -11,17 +11,17 @@ use std::time::Duration;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::s3::S3;
-use crate::wan::{LinkQuality, SITES, Wan, at, ip};
-use crate::{binary, http_get, wait_until};
+use crate::s3::S3Client;
+use crate::wan::{LinkQuality, SITE_NUMBERS, Wan, run_at_site, site_ip};
+use crate::{http_get, wait_until, wmall_binary_path};
 
 /// Number of the site that has only a validator, and no metadata node or data node.
-pub const OFFICE: usize = 4;
+pub const OFFICE_SITE: usize = 4;
 /// Time limit for the cluster to reach a state.
-pub const LIMIT: Duration = Duration::from_secs(180);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The consortium. Its processes are killed on drop.
-pub struct Sites {
+pub struct MultiSiteCluster {
     /// The network.
     pub wan: Wan,
     directory: TempDir,
@@ -36,7 +36,7 @@ fn for_each_site_in_parallel(sites: &[usize], work: impl Fn(usize) + Sync) {
     });
 }
 
-impl Sites {
+impl MultiSiteCluster {
     /// Starts the store, with the bucket `files`.
     pub fn up(quality: LinkQuality) -> Self {
         let this = Self {
@@ -48,11 +48,11 @@ impl Sites {
         let nodes = [1, 2, 3].map(|n| {
             format!(
                 "--metadata metadata-{n}={0}:7400 --data data-{n}={0}:7500@city-{n}",
-                ip(n)
+                site_ip(n)
             )
         });
         this.run(
-            OFFICE,
+            OFFICE_SITE,
             &format!("cluster init --dir net --disk-bytes 4G {}", nodes.join(" ")),
         );
 
@@ -75,7 +75,7 @@ impl Sites {
             this.start(&format!("data-{site}"));
         }
 
-        wait_until("a pool is created", LIMIT, || {
+        wait_until("a pool is created", WAIT_TIMEOUT, || {
             this.try_run(1, "pool create 3x --scheme 3x --pgs 32")
                 .status
                 .success()
@@ -91,14 +91,14 @@ impl Sites {
 
     /// Writes a file of random bytes, and returns them.
     pub fn random_file(&self, name: &str, length: usize) -> Vec<u8> {
-        let bytes = crate::bytes(u64::from_le_bytes(wmall_runtime::random::bytes()), length);
+        let bytes = crate::seeded_bytes(u64::from_le_bytes(wmall_runtime::random::bytes()), length);
         fs::write(self.path(name), &bytes).unwrap();
         bytes
     }
 
     /// Builds a command of `wmall`, with the operator's configuration.
     pub fn command(&self, arguments: &str) -> Command {
-        let mut command = Command::new(binary());
+        let mut command = Command::new(wmall_binary_path());
         command
             .current_dir(&self.directory)
             .env("WMALL_CONFIG", "net/client.toml")
@@ -109,7 +109,7 @@ impl Sites {
 
     /// Runs a command at a site.
     pub fn try_run(&self, site: usize, arguments: &str) -> Output {
-        at(site, || self.command(arguments).output().unwrap())
+        run_at_site(site, || self.command(arguments).output().unwrap())
     }
 
     /// Runs a command that must succeed, and returns its output.
@@ -125,7 +125,7 @@ impl Sites {
     }
 
     /// Returns a command's JSON, whatever its exit code.
-    pub fn json(&self, site: usize, arguments: &str) -> Value {
+    pub fn run_json(&self, site: usize, arguments: &str) -> Value {
         serde_json::from_slice(
             &self
                 .try_run(site, &format!("-q -o json {arguments}"))
@@ -158,7 +158,7 @@ impl Sites {
         let mut command = self.command(arguments);
         command.stdout(log.try_clone().unwrap()).stderr(log);
 
-        let child = at(site, || command.spawn()).unwrap();
+        let child = run_at_site(site, || command.spawn()).unwrap();
         self.processes.lock().unwrap().insert(node.into(), child);
     }
 
@@ -171,7 +171,7 @@ impl Sites {
 
     /// Returns the sites of the metadata leader and of its two followers.
     pub fn leader_and_followers(&self) -> [usize; 3] {
-        let members = self.json(OFFICE, "status")["members"].clone();
+        let members = self.run_json(OFFICE_SITE, "status")["members"].clone();
         let leader = members
             .as_array()
             .unwrap()
@@ -183,17 +183,20 @@ impl Sites {
 
     /// Waits until every chunk has all its pieces.
     pub fn wait_repaired(&self, site: usize) {
-        wait_until("all chunks are stable", LIMIT, || {
-            let status = self.json(site, "status");
+        wait_until("all chunks are stable", WAIT_TIMEOUT, || {
+            let status = self.run_json(site, "status");
             status["tickets"] == 0
-                && crate::status::chunks(&status, &["warning", "danger", "unavailable"]) == 0
+                && crate::status::count_chunks_with_grades(
+                    &status,
+                    &["warning", "danger", "unavailable"],
+                ) == 0
         });
     }
 
     /// Creates a token, and runs the command that joins with it.
     pub fn join(&self, site: usize, token_options: &str, init: &str) {
         let token = self.run(site, &format!("-q node token create {token_options}"));
-        let output = at(site, || {
+        let output = run_at_site(site, || {
             self.command(init)
                 .env("WMALL_TOKEN", token.lines().last().unwrap())
                 .output()
@@ -203,7 +206,7 @@ impl Sites {
     }
 
     /// Starts a gateway, and returns a caller that may write to `files` from that site.
-    pub fn start_gateway(&self, site: usize) -> S3 {
+    pub fn start_gateway(&self, site: usize) -> S3Client {
         let init = format!(
             "gateway init --dir net/nodes/gateway-{site} --listen 127.0.0.1:9000 --ops 127.0.0.1:9001"
         );
@@ -215,15 +218,15 @@ impl Sites {
         self.start(&format!("gateway-{site}"));
 
         self.run(site, "user set app files:write");
-        let key = self.json(site, "key create --user app");
-        at(site, || {
-            wait_until("the gateway listens", LIMIT, || {
+        let key = self.run_json(site, "key create --user app");
+        run_at_site(site, || {
+            wait_until("the gateway listens", WAIT_TIMEOUT, || {
                 http_get("127.0.0.1:9000", "/").is_ok()
             })
         });
 
         let key = ["id", "secret"].map(|field| key[field].as_str().unwrap().to_string());
-        S3 {
+        S3Client {
             address: "127.0.0.1:9000".into(),
             key: Some(key.into()),
             region: "us-east-1",
@@ -251,8 +254,8 @@ impl Sites {
 
         let run = "--config explorer/client.toml explorer run --mailbox-bucket mailbox --listen 127.0.0.1:7800";
         self.spawn("explorer", site, run);
-        at(site, || {
-            wait_until("the explorer listens", LIMIT, || {
+        run_at_site(site, || {
+            wait_until("the explorer listens", WAIT_TIMEOUT, || {
                 http_get("127.0.0.1:7800", "/healthz").is_ok()
             })
         });
@@ -271,7 +274,7 @@ impl Sites {
         let home = format!("net/nodes/validator-{site}");
         fs::create_dir(self.path(&home)).unwrap();
 
-        let tls = rcgen::generate_simple_self_signed([ip(site)]).unwrap();
+        let tls = rcgen::generate_simple_self_signed([site_ip(site)]).unwrap();
         self.append_to_file("validators.pem", &tls.cert.pem());
         self.append_to_file(&format!("{home}/rpc.pem"), &tls.cert.pem());
         self.append_to_file(&format!("{home}/rpc.key"), &tls.signing_key.serialize_pem());
@@ -290,13 +293,13 @@ impl Sites {
 
     /// Starts a chain that is archived in the store, with TLS and a token. `payer.key` holds its only asset.
     pub fn start_chain(&self) {
-        self.append_to_file("token", &self.run(OFFICE, "chain token tokens shop"));
-        let payer = self.json(OFFICE, "chain key new payer.key");
-        self.run(OFFICE, "chain key new payee.key");
+        self.append_to_file("token", &self.run(OFFICE_SITE, "chain token tokens shop"));
+        let payer = self.run_json(OFFICE_SITE, "chain key new payer.key");
+        self.run(OFFICE_SITE, "chain key new payee.key");
 
-        let council = wmall_chain_api::Hex(self.key("payer").public());
+        let council = wmall_chain_api::Hex(self.load_account_key("payer").public());
         self.run(
-            OFFICE,
+            OFFICE_SITE,
             &format!("chain genesis new --dir genesis --archive --council {council}"),
         );
 
@@ -313,14 +316,14 @@ impl Sites {
         )
         .unwrap();
 
-        for site in SITES {
+        for site in SITE_NUMBERS {
             self.init_validator(site);
             let key = format!("net/nodes/validator-{site}/validator.key");
             self.run(
                 site,
                 &format!(
                     "chain genesis add --dir genesis --key {key} --address {}:7600",
-                    ip(site)
+                    site_ip(site)
                 ),
             );
         }
@@ -333,7 +336,7 @@ impl Sites {
         self.run(1, &format!("bucket create {bucket} --retain forever"));
         self.run(1, &format!("bucket create {bucket}-short"));
 
-        for_each_site_in_parallel(&SITES, |site| {
+        for_each_site_in_parallel(&SITE_NUMBERS, |site| {
             let token = format!(
                 "--role validator --name validator-{site} --scope {bucket}:write --scope {bucket}-short:write"
             );
@@ -345,7 +348,7 @@ impl Sites {
             self.start(&format!("validator-{site}"));
         });
 
-        let validators = SITES.map(|site| format!("{}:8600", ip(site)));
+        let validators = SITE_NUMBERS.map(|site| format!("{}:8600", site_ip(site)));
         let access = "access = { authorities = '../validators.pem', token = '../token' }";
         self.append_to_file(
             "net/client.toml",
@@ -359,9 +362,9 @@ impl Sites {
 
     /// Waits until the status of each validator has met a condition.
     pub fn wait_validators(&self, what: &str, holds: impl Fn(&Value) -> bool) {
-        let mut left = Vec::from_iter(0..SITES.len());
-        wait_until(what, LIMIT, || {
-            let status = self.json(OFFICE, "chain status");
+        let mut left = Vec::from_iter(0..SITE_NUMBERS.len());
+        wait_until(what, WAIT_TIMEOUT, || {
+            let status = self.run_json(OFFICE_SITE, "chain status");
             left.retain(|&index| {
                 status["validators"][index]["height"].is_null()
                     || !holds(&status["validators"][index])
@@ -371,13 +374,13 @@ impl Sites {
     }
 
     /// Loads the key of `payer` or `payee`.
-    pub fn key(&self, name: &str) -> wmall_chain_api::KeyFile {
+    pub fn load_account_key(&self, name: &str) -> wmall_chain_api::KeyFile {
         wmall_chain_api::KeyFile::load(&self.path(&format!("{name}.key"))).unwrap()
     }
 
     /// Makes a transfer, and returns the height at which it is final.
     pub fn pay(&self, site: usize) -> u64 {
-        let payee = self.key("payee").account().address();
+        let payee = self.load_account_key("payee").account().address();
         let sent = self.run(
             site,
             &format!("-o json chain transfer --key payer.key {payee} 1"),
@@ -388,7 +391,7 @@ impl Sites {
     }
 }
 
-impl Drop for Sites {
+impl Drop for MultiSiteCluster {
     fn drop(&mut self) {
         for (node, mut child) in std::mem::take(
             self.processes

@@ -18,7 +18,7 @@ pub fn unless(can_run: bool, reason: &str) -> bool {
 
 /// Returns the path of a test's real data from an environment variable, or reports the test as
 /// skipped.
-pub fn real_data(variable: &str) -> Option<String> {
+pub fn real_data_path_or_skip(variable: &str) -> Option<String> {
     let path = std::env::var(variable).unwrap_or_default();
     unless(
         !path.is_empty(),

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// Returns the data node with this name.
-pub fn node<'a>(status: &'a Value, name: &str) -> &'a Value {
+pub fn find_data_node<'a>(status: &'a Value, name: &str) -> &'a Value {
     let nodes = status["nodes"].as_array().expect("nodes");
     nodes
         .iter()
@@ -13,7 +13,9 @@ pub fn node<'a>(status: &'a Value, name: &str) -> &'a Value {
 
 /// Returns the disks of a data node.
 pub fn disks<'a>(status: &'a Value, name: &str) -> &'a Vec<Value> {
-    node(status, name)["disks"].as_array().expect("disks")
+    find_data_node(status, name)["disks"]
+        .as_array()
+        .expect("disks")
 }
 
 /// Returns one disk of a data node.
@@ -25,12 +27,12 @@ pub fn disk<'a>(status: &'a Value, node: &str, name: &str) -> &'a Value {
 }
 
 /// Returns the number of slots assigned to a data node.
-pub fn slots(status: &Value, name: &str) -> u64 {
+pub fn slot_count(status: &Value, name: &str) -> u64 {
     sum_disk_field(disks(status, name), "slots")
 }
 
 /// Returns the number of pieces on a data node, as of its last heartbeat.
-pub fn pieces(status: &Value, name: &str) -> u64 {
+pub fn piece_count(status: &Value, name: &str) -> u64 {
     sum_disk_field(disks(status, name), "pieces")
 }
 
@@ -42,7 +44,7 @@ fn sum_disk_field(disks: &[Value], field: &str) -> u64 {
 }
 
 /// Returns the number of chunks with any of these redundancy grades.
-pub fn chunks(status: &Value, grades: &[&str]) -> u64 {
+pub fn count_chunks_with_grades(status: &Value, grades: &[&str]) -> u64 {
     grades
         .iter()
         .map(|g| status["chunks"][g].as_u64().expect("a number"))
@@ -51,12 +53,12 @@ pub fn chunks(status: &Value, grades: &[&str]) -> u64 {
 
 /// Returns whether the cluster has at least one chunk, all chunks are stable, and no repair is pending.
 pub fn all_stable(status: &Value) -> bool {
-    status["chunks"]["stable"] != 0 && is_at_rest(status)
+    status["chunks"]["stable"] != 0 && is_redundant_and_idle(status)
 }
 
 /// Returns whether every chunk is fully redundant, with no running or queued moves and no repair tickets.
-pub fn is_at_rest(status: &Value) -> bool {
-    chunks(status, &["warning", "danger", "unavailable", "lost"]) == 0
+pub fn is_redundant_and_idle(status: &Value) -> bool {
+    count_chunks_with_grades(status, &["warning", "danger", "unavailable", "lost"]) == 0
         && ["moving", "waiting"]
             .iter()
             .all(|what| status["repair"][what] == 0)

@@ -164,7 +164,7 @@ fn add_rpc_methods(cluster: &Cluster, lines: &mut InterfaceLines) {
 }
 
 /// Lists the interface of the binary under test. The cluster must run that binary.
-pub fn surface(cluster: &Cluster) -> InterfaceLines {
+pub fn list_public_interface(cluster: &Cluster) -> InterfaceLines {
     let mut lines = InterfaceLines::new();
     add_command(&[], &InterfaceLines::new(), &mut lines);
 
@@ -183,7 +183,7 @@ pub fn surface(cluster: &Cluster) -> InterfaceLines {
     add_rpc_methods(cluster, &mut lines);
 
     for node in cluster.nodes() {
-        let metrics = http_get(&cluster.ops(&node), "/metrics").unwrap();
+        let metrics = http_get(&cluster.ops_address(&node), "/metrics").unwrap();
         let types = metrics
             .lines()
             .filter_map(|line| line.strip_prefix("# TYPE wmall_"));

@@ -1,5 +1,5 @@
 //! Simulates a wide-area network. Each site is a network namespace with a TUN device, and this process carries the
-//! packets between them, so the kernel needs no netem. Requires root and `ip` (iproute2).
+//! packets between them, so the kernel needs no netem. Requires root and `site_ip` (iproute2).
 
 use std::fs::File;
 use std::os::fd::AsFd;
@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tun_tap::{Iface, Mode};
 
-use crate::bridge::{run, run_or_panic};
+use crate::bridge::{run_command_line, run_or_panic};
 
 /// The numbers of the sites.
-pub const SITES: [usize; 4] = [1, 2, 3, 4];
+pub const SITE_NUMBERS: [usize; 4] = [1, 2, 3, 4];
 /// Maximum time that a packet may queue for a site's link. A packet that would wait longer is
 /// dropped.
 const MAX_QUEUE_DELAY: Duration = Duration::from_millis(100);
@@ -40,13 +40,13 @@ impl LinkQuality {
         mtu: 1500,
     };
     /// A good connection between cities.
-    pub const CITIES: Self = Self {
+    pub const BETWEEN_CITIES: Self = Self {
         mbit: 100.0,
         round_trip_ms: 60,
         ..Self::IDEAL
     };
     /// The worst network that is supported, through a WireGuard tunnel.
-    pub const WORST: Self = Self {
+    pub const WORST_SUPPORTED: Self = Self {
         mbit: 5.0,
         round_trip_ms: 300,
         loss: 0.02,
@@ -59,7 +59,7 @@ struct SimulatedLinks {
     /// The pairs of sites that cannot reach each other.
     cut: Vec<[usize; 2]>,
     /// When each site's outgoing and incoming link becomes free.
-    free_at: [[Instant; 2]; SITES.len()],
+    free_at: [[Instant; 2]; SITE_NUMBERS.len()],
     sent_bytes: u64,
 }
 
@@ -103,7 +103,7 @@ impl SimulatedLinks {
 pub struct Wan(Arc<Mutex<SimulatedLinks>>);
 
 /// Returns the IP address of a site.
-pub fn ip(site: usize) -> String {
+pub fn site_ip(site: usize) -> String {
     format!("10.88.0.{site}")
 }
 
@@ -112,15 +112,15 @@ fn namespace(site: usize) -> String {
 }
 
 /// Moves this thread to a site. The sockets, threads and processes that it creates from now on are there too.
-pub fn enter(site: usize) {
+pub fn move_thread_to_site(site: usize) {
     let namespace = File::open(format!("/run/netns/{}", namespace(site))).unwrap();
     move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
 }
 
 /// Runs `work` at a site.
-pub fn at<T: Send>(site: usize, work: impl FnOnce() -> T + Send) -> T {
+pub fn run_at_site<T: Send>(site: usize, work: impl FnOnce() -> T + Send) -> T {
     let there = || {
-        enter(site);
+        move_thread_to_site(site);
         work()
     };
     std::thread::scope(|scope| scope.spawn(there).join())
@@ -143,7 +143,7 @@ fn route_outgoing_packets(
         // site's number.
         let to = usize::from(packet[19]);
         if packet[0] >> 4 == 4
-            && SITES.contains(&to)
+            && SITE_NUMBERS.contains(&to)
             && let Some(due) = links.lock().unwrap().transmit(from, to, length)
         {
             let _ = routes[to - 1].send((due, packet[..length].to_vec()));
@@ -165,7 +165,7 @@ fn deliver_packets_when_due(packets: Receiver<Packet>, device: &Iface) {
 impl Wan {
     /// Creates the sites.
     pub fn up(quality: LinkQuality) -> Self {
-        let free_at = [[Instant::now(); 2]; SITES.len()];
+        let free_at = [[Instant::now(); 2]; SITE_NUMBERS.len()];
         let wan = Self(Arc::new(Mutex::new(SimulatedLinks {
             quality,
             cut: Vec::new(),
@@ -173,18 +173,18 @@ impl Wan {
             sent_bytes: 0,
         })));
 
-        let devices = SITES.map(|site| {
+        let devices = SITE_NUMBERS.map(|site| {
             run_or_panic(&format!("ip netns add {}", namespace(site)));
-            at(site, || {
+            run_at_site(site, || {
                 let device = Iface::without_packet_info("wan", Mode::Tun).unwrap();
-                run_or_panic(&format!("ip addr add {}/24 dev wan", ip(site)));
+                run_or_panic(&format!("ip addr add {}/24 dev wan", site_ip(site)));
                 run_or_panic("ip link set wan txqueuelen 20000 up");
                 run_or_panic("ip link set lo up");
                 Arc::new(device)
             })
         });
 
-        for (from, device) in SITES.into_iter().zip(devices.clone()) {
+        for (from, device) in SITE_NUMBERS.into_iter().zip(devices.clone()) {
             let routes = devices.clone().map(|to| {
                 let (route, packets) = channel();
                 std::thread::spawn(move || deliver_packets_when_due(packets, &to));
@@ -199,12 +199,12 @@ impl Wan {
 
     /// Changes the network's quality. Open connections remember their shortest round trip, so set
     /// the round trip before nodes start.
-    pub fn set(&self, quality: LinkQuality) {
+    pub fn set_link_quality(&self, quality: LinkQuality) {
         self.0.lock().unwrap().quality = quality;
     }
 
     /// Drops all packets between these pairs of sites, and restores the other links.
-    pub fn cut(&self, pairs: &[[usize; 2]]) {
+    pub fn set_broken_links(&self, pairs: &[[usize; 2]]) {
         self.0.lock().unwrap().cut = pairs.to_vec();
     }
 
@@ -216,9 +216,9 @@ impl Wan {
 
 impl Drop for Wan {
     fn drop(&mut self) {
-        for namespace in SITES.map(namespace) {
-            let _ = run(&format!("ip -n {namespace} link del wan"));
-            let _ = run(&format!("ip netns del {namespace}"));
+        for namespace in SITE_NUMBERS.map(namespace) {
+            let _ = run_command_line(&format!("ip -n {namespace} link del wan"));
+            let _ = run_command_line(&format!("ip netns del {namespace}"));
         }
     }
 }

@@ -6,14 +6,14 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use wmall_tests::{binary, repository};
+use wmall_tests::{repository_root, wmall_binary_path};
 
 /// Replaces line breaks inside a command, so that each command takes one line of the `commands`
 /// file that the journey scripts read.
-const LINE_BREAK: char = '\x0b';
+const LINE_BREAK_PLACEHOLDER: char = '\x0b';
 
 /// The journey scripts that have a dedicated test, each with the guides that it covers.
-const OWN_JOURNEYS: [(&str, &[&str]); 6] = [
+const GUIDES_BY_JOURNEY_SCRIPT: [(&str, &[&str]); 6] = [
     ("equity", &["equity", "association"]),
     (
         "mall",
@@ -50,7 +50,7 @@ fn parse_shell_commands(text: &str) -> Vec<(String, String)> {
                     .take_while(|line| *line != "EOF")
                     .chain(["EOF"])
                 {
-                    command.push(LINE_BREAK);
+                    command.push(LINE_BREAK_PLACEHOLDER);
                     command.push_str(line);
                 }
             }
@@ -64,15 +64,15 @@ fn parse_shell_commands(text: &str) -> Vec<(String, String)> {
 }
 
 /// Returns the commands of all documents, each with its `DOCUMENT: HEADING`.
-fn commands() -> Vec<(String, String)> {
+fn all_documented_commands() -> Vec<(String, String)> {
     let files_in = |name| {
-        fs::read_dir(repository().join(name))
+        fs::read_dir(repository_root().join(name))
             .unwrap()
             .map(|entry| entry.unwrap().path())
     };
     let files = files_in("docs")
         .chain(files_in("docs/guides"))
-        .chain([repository().join("README.md")]);
+        .chain([repository_root().join("README.md")]);
 
     let commands_in = |path: PathBuf| {
         let name = path.file_stem().unwrap().display().to_string();
@@ -98,10 +98,10 @@ fn run_journey(journey: &str, commands: &[(String, String)]) -> String {
     let mut shell = Command::new("timeout");
     shell
         .args(["600", "bash"])
-        .arg(repository().join(format!("tests/journeys/{journey}.sh")));
+        .arg(repository_root().join(format!("tests/journeys/{journey}.sh")));
     let output = shell
         .current_dir(directory.path())
-        .env("WMALL_BIN", binary())
+        .env("WMALL_BIN", wmall_binary_path())
         .output()
         .unwrap();
 
@@ -113,13 +113,13 @@ fn run_journey(journey: &str, commands: &[(String, String)]) -> String {
     fs::read_to_string(directory.path().join("typed")).unwrap()
 }
 
-/// Returns the commands in the guides of a journey in [`OWN_JOURNEYS`]. With `None`, returns the
+/// Returns the commands in the guides of a journey in [`GUIDES_BY_JOURNEY_SCRIPT`]. With `None`, returns the
 /// commands in all other documents.
-fn commands_for(journey: Option<&str>) -> Vec<(String, String)> {
-    let mut all = commands();
+fn commands_for_journey(journey: Option<&str>) -> Vec<(String, String)> {
+    let mut all = all_documented_commands();
     all.retain(|(place, _)| {
         let (document, _) = place.split_once(':').unwrap();
-        let owner = OWN_JOURNEYS
+        let owner = GUIDES_BY_JOURNEY_SCRIPT
             .iter()
             .find(|(_, guides)| guides.contains(&document));
         owner.map(|(name, _)| *name) == journey
@@ -142,8 +142,8 @@ fn assert_all_commands_ran(commands: &[(String, String)], typed: &str) {
     );
 }
 
-fn follow_guides_of(journey: &str) {
-    let commands = commands_for(Some(journey));
+fn assert_journey_covers_its_guides(journey: &str) {
+    let commands = commands_for_journey(Some(journey));
     assert_all_commands_ran(&commands, &run_journey(journey, &commands));
 }
 
@@ -160,7 +160,7 @@ fn here_document_belongs_to_its_command() {
 #[test]
 #[ignore = "test-all: needs the programs that the guides use"]
 fn documented_commands_work_in_order() {
-    let commands = commands_for(None);
+    let commands = commands_for_journey(None);
     let typed = std::thread::scope(|scope| {
         let operator = scope.spawn(|| run_journey("node-operator", &commands));
         run_journey("devnet", &commands)
@@ -174,35 +174,35 @@ fn documented_commands_work_in_order() {
 #[test]
 #[ignore = "test-all: follows whole guides"]
 fn equity_guides_work() {
-    follow_guides_of("equity");
+    assert_journey_covers_its_guides("equity");
 }
 
 #[test]
 #[ignore = "test-all: follows whole guides"]
 fn mall_guides_work() {
-    follow_guides_of("mall");
+    assert_journey_covers_its_guides("mall");
 }
 
 #[test]
 #[ignore = "test-all: follows whole guides"]
 fn move_and_mirror_guides_work() {
-    follow_guides_of("old-data");
+    assert_journey_covers_its_guides("old-data");
 }
 
 #[test]
 #[ignore = "test-all: follows whole guides"]
 fn privacy_guide_works() {
-    follow_guides_of("privacy");
+    assert_journey_covers_its_guides("privacy");
 }
 
 #[test]
 #[ignore = "test-all: follows whole guides"]
 fn evm_and_contract_guides_work() {
-    follow_guides_of("extensions");
+    assert_journey_covers_its_guides("extensions");
 }
 
 #[test]
 #[ignore = "test-all: follows whole guides"]
 fn web_guides_work() {
-    follow_guides_of("web");
+    assert_journey_covers_its_guides("web");
 }

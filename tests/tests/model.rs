@@ -2,21 +2,21 @@
 
 use std::process::Command;
 
-use wmall_tests::fixture::{V0_3_0, built_release};
-use wmall_tests::{binary, repository};
+use wmall_tests::fixture::{V0_3_0_COMMIT, built_release};
+use wmall_tests::{repository_root, wmall_binary_path};
 
 fn run_model(options: &str) {
-    let Some(release) = built_release(V0_3_0) else {
+    let Some(release) = built_release(V0_3_0_COMMIT) else {
         return;
     };
 
-    let minio = repository().join("target/tools/minio/bin");
+    let minio = repository_root().join("target/tools/minio/bin");
     let path = format!("{}:{}", minio.display(), std::env::var("PATH").unwrap());
 
     let status = Command::new("python3")
         .arg("-B")
-        .arg(repository().join("tests/model/run.py"))
-        .arg(binary())
+        .arg(repository_root().join("tests/model/run.py"))
+        .arg(wmall_binary_path())
         .arg("--older")
         .arg(release.join("wmall"))
         .args(options.split_whitespace())

@@ -13,19 +13,19 @@ use wmall_devnet::Devnet;
 use wmall_rbft::ChainId;
 
 use super::{
-    ACCOUNTS, CALLS_PER_VALIDATOR, CPU_CATEGORIES, LOAD_TIMEOUT, RECORD_BYTES, connect, record,
-    validators,
+    ACCOUNTS, CALLS_PER_VALIDATOR, CPU_CATEGORIES, LOAD_TIMEOUT, RECORD_BYTES, connect,
+    signed_record_transaction, validator_pids_and_addresses,
 };
 use crate::processor::cpu_seconds_of;
 use crate::report::Report;
-use crate::{RUNS, median};
+use crate::{RUNS_PER_MEASUREMENT, median};
 
 /// Maximum transactions per RPC call.
-const MAX_PER_CALL: usize = 100;
+const MAX_TRANSACTIONS_PER_CALL: usize = 100;
 
 /// A workload of transactions to submit.
 #[derive(Clone, Copy)]
-pub(crate) struct Load {
+pub(crate) struct TransactionWorkload {
     pub(crate) accounts: usize,
     pub(crate) count: usize,
     /// Payload size of each transaction, in bytes.
@@ -77,7 +77,7 @@ fn cpu_seconds_by_category(
 
 /// Submits all calls in order. Transactions rejected because the mempool is full are retried after a short
 /// delay.
-pub(crate) async fn submit(client: &WsClient, calls: Vec<Vec<Bytes>>) -> Result<()> {
+pub(crate) async fn submit_with_retries(client: &WsClient, calls: Vec<Vec<Bytes>>) -> Result<()> {
     for mut call in calls {
         while !call.is_empty() {
             let answers = client.submit(call.clone()).await?;
@@ -101,7 +101,7 @@ pub(crate) async fn submit(client: &WsClient, calls: Vec<Vec<Bytes>>) -> Result<
 
 /// State of the probe transactions, which measure latency under load and do not count towards throughput.
 #[derive(Default)]
-struct Probes {
+struct LatencyProbeState {
     ordered: AtomicUsize,
     stop: AtomicBool,
 }
@@ -111,13 +111,18 @@ struct Probes {
 async fn probe_latency(
     address: std::net::SocketAddr,
     chain: ChainId,
-    probes: Arc<Probes>,
+    probes: Arc<LatencyProbeState>,
 ) -> Result<Vec<f64>> {
     let client = connect(address).await?;
     let key = KeyFile::generate()?;
     let mut all = Vec::new();
     while !probes.stop.load(Ordering::Relaxed) {
-        let transaction = Bytes(record(&chain, &key, all.len() as u64, RECORD_BYTES));
+        let transaction = Bytes(signed_record_transaction(
+            &chain,
+            &key,
+            all.len() as u64,
+            RECORD_BYTES,
+        ));
         let started = Instant::now();
 
         // Retry while the mempool is full. That wait counts as latency.
@@ -150,27 +155,27 @@ async fn probe_latency(
 }
 
 /// Submits records from new accounts.
-pub(crate) async fn load(
+pub(crate) async fn run_record_workload(
     devnet: &Devnet,
     chain: &ChainId,
-    Load {
+    TransactionWorkload {
         accounts,
         count,
         bytes,
-    }: Load,
+    }: TransactionWorkload,
 ) -> Result<LoadResults> {
     let keys = (0..accounts)
         .map(|_| KeyFile::generate())
         .collect::<Result<Vec<_>, _>>()?;
-    load_from(devnet, chain, &keys, count, bytes, |key, nonce| {
-        record(chain, key, nonce, bytes)
+    run_workload_from_keys(devnet, chain, &keys, count, bytes, |key, nonce| {
+        signed_record_transaction(chain, key, nonce, bytes)
     })
     .await
 }
 
 /// Submits `count` transactions of about `bytes` bytes from unused `keys`. `make` signs a
 /// transaction for a key and a nonce.
-pub(crate) async fn load_from(
+pub(crate) async fn run_workload_from_keys(
     devnet: &Devnet,
     chain: &ChainId,
     keys: &[KeyFile],
@@ -178,9 +183,9 @@ pub(crate) async fn load_from(
     bytes: usize,
     make: impl Fn(&KeyFile, u64) -> Vec<u8>,
 ) -> Result<LoadResults> {
-    let callers = Callers {
+    let callers = SubmissionSettings {
         per_validator: CALLS_PER_VALIDATOR,
-        transactions_per_call: MAX_PER_CALL.min((4 << 20) / bytes),
+        transactions_per_call: MAX_TRANSACTIONS_PER_CALL.min((4 << 20) / bytes),
     };
     load_with_callers(devnet, chain, keys, count, callers, make).await
 }
@@ -188,45 +193,46 @@ pub(crate) async fn load_from(
 /// How a workload is submitted: the number of connections to each validator, and of transactions in
 /// each RPC call. Each connection makes one call at a time.
 #[derive(Clone, Copy)]
-struct Callers {
+struct SubmissionSettings {
     per_validator: usize,
     transactions_per_call: usize,
 }
 
 /// Measures the rate of records from many tills, each of which submits one transaction per call.
 /// The runs alternate with baseline runs of 100 transactions per call.
-pub(super) async fn single_calls(
+pub(super) async fn measure_single_transaction_calls(
     devnet: &Devnet,
     chain: &ChainId,
     count: usize,
     report: &mut Report,
 ) -> Result<()> {
-    let tills = Callers {
+    let tills = SubmissionSettings {
         per_validator: 32,
         transactions_per_call: 1,
     };
-    let full = Load {
+    let full = TransactionWorkload {
         accounts: ACCOUNTS,
         count,
         bytes: RECORD_BYTES,
     };
 
     let mut rates = [Vec::new(), Vec::new()];
-    for _ in 0..RUNS {
+    for _ in 0..RUNS_PER_MEASUREMENT {
         let keys = (0..ACCOUNTS)
             .map(|_| KeyFile::generate())
             .collect::<Result<Vec<_>, _>>()?;
-        let make = |key: &KeyFile, nonce| record(chain, key, nonce, RECORD_BYTES);
+        let make =
+            |key: &KeyFile, nonce| signed_record_transaction(chain, key, nonce, RECORD_BYTES);
         rates[0].push(
             load_with_callers(devnet, chain, &keys, count, tills, make)
                 .await?
                 .rate,
         );
-        rates[1].push(load(devnet, chain, full).await?.rate);
+        rates[1].push(run_record_workload(devnet, chain, full).await?.rate);
     }
 
     let [single, batched] = rates.map(median);
-    report.share(
+    report.add_comparison_row(
         "one record per call",
         format!("{single:.0}/s"),
         format!("100 per call: {batched:.0}/s"),
@@ -241,10 +247,10 @@ async fn load_with_callers(
     chain: &ChainId,
     keys: &[KeyFile],
     count: usize,
-    callers: Callers,
+    callers: SubmissionSettings,
     make: impl Fn(&KeyFile, u64) -> Vec<u8>,
 ) -> Result<LoadResults> {
-    let all = validators(devnet);
+    let all = validator_pids_and_addresses(devnet);
     let lanes = all.len() * callers.per_validator;
     let mut calls: Vec<Vec<Vec<Bytes>>> = Vec::new();
 
@@ -274,11 +280,11 @@ async fn load_with_callers(
 
     let started = Instant::now();
     let mut writers = JoinSet::new();
-    let probes = Arc::new(Probes::default());
+    let probes = Arc::new(LatencyProbeState::default());
     let probe_task = tokio::spawn(probe_latency(all[0].1, *chain, probes.clone()));
     for ((_, address), calls) in all.iter().cycle().zip(calls) {
         let address = *address;
-        writers.spawn(async move { submit(&connect(address).await?, calls).await });
+        writers.spawn(async move { submit_with_retries(&connect(address).await?, calls).await });
     }
 
     let mut executed = 0;
@@ -290,7 +296,9 @@ async fn load_with_callers(
         );
         writers.try_join_next().transpose()?.transpose()?;
 
-        let blocks = reader.blocks(next, MAX_PER_CALL as u32).await?;
+        let blocks = reader
+            .blocks(next, MAX_TRANSACTIONS_PER_CALL as u32)
+            .await?;
         executed += blocks
             .iter()
             .map(|block| block.transactions.len())

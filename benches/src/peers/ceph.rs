@@ -5,20 +5,25 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use super::https::{Https, KEY};
+use super::https::{ACCESS_KEY, TlsCertificateFiles};
 use super::{Processes, free_ports, run_to_end};
 use crate::machine;
 
-const FSID: &str = "00000000-0000-4000-8000-0000000000ff";
-const OSDS: usize = 3;
+const CEPH_CLUSTER_ID: &str = "00000000-0000-4000-8000-0000000000ff";
+const OSD_COUNT: usize = 3;
 
-fn configuration(directory: &Path, https: &Https, monitor: &str, s3_port: u16) -> String {
-    let ip = machine::address();
+fn configuration(
+    directory: &Path,
+    https: &TlsCertificateFiles,
+    monitor: &str,
+    s3_port: u16,
+) -> String {
+    let ip = machine::benchmark_ip_address();
     let [home, certificate, key] = [directory, &https.certificate, &https.key].map(Path::display);
 
     format!(
         "[global]
-fsid = {FSID}
+fsid = {CEPH_CLUSTER_ID}
 mon_host = {monitor}
 keyring = {home}/keyring
 run_dir = {home}
@@ -45,9 +50,12 @@ cluster_addr = {ip}
 }
 
 /// Returns the processes, and the S3 port.
-pub(super) fn up(directory: &Path, https: &Https) -> Result<(Processes, u16)> {
+pub(super) fn start_cluster(
+    directory: &Path,
+    https: &TlsCertificateFiles,
+) -> Result<(Processes, u16)> {
     let [monitor_port, s3_port] = free_ports()?;
-    let monitor = format!("[v2:{}:{monitor_port}]", machine::address());
+    let monitor = format!("[v2:{}:{monitor_port}]", machine::benchmark_ip_address());
     let file = directory.join("ceph.conf");
     std::fs::write(&file, configuration(directory, https, &monitor, s3_port))?;
 
@@ -70,12 +78,12 @@ pub(super) fn up(directory: &Path, https: &Https) -> Result<(Processes, u16)> {
         ))?;
     }
     run(&format!(
-        "monmaptool --create --addv a '{monitor}' --fsid {FSID} monmap"
+        "monmaptool --create --addv a '{monitor}' --fsid {CEPH_CLUSTER_ID} monmap"
     ))?;
     run("ceph-mon --mkfs -i a --monmap monmap")?;
     start("ceph-mon -f -i a")?;
 
-    for number in 0..OSDS {
+    for number in 0..OSD_COUNT {
         let uuid = format!("00000000-0000-4000-8000-{:012}", number + 1);
         std::fs::create_dir(directory.join(format!("osd.{number}")))?;
         run(&format!("ceph osd new {uuid}"))?;
@@ -85,7 +93,7 @@ pub(super) fn up(directory: &Path, https: &Https) -> Result<(Processes, u16)> {
 
     run(&format!(
         "radosgw-admin user create --uid bench --display-name bench --access-key {} --secret {}",
-        KEY.0, KEY.1
+        ACCESS_KEY.0, ACCESS_KEY.1
     ))?;
     start("radosgw -f -n client.admin")?;
     Ok((processes, s3_port))

@@ -18,7 +18,7 @@ pub(super) struct Node {
 
 impl Node {
     fn run<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
-        wmall_tests::wan::at(self.site, work)
+        wmall_tests::wan::run_at_site(self.site, work)
     }
 }
 
@@ -107,7 +107,7 @@ pub(super) async fn start(
 
 /// Returns Garage's version. The conda-forge build reports only a commit, so the version in its
 /// package record takes precedence.
-pub(super) fn release(garage: &Path) -> Result<String> {
+pub(super) fn installed_version(garage: &Path) -> Result<String> {
     let records = garage
         .parent()
         .into_iter()

@@ -14,16 +14,16 @@ use wmall_proto::Scheme;
 use wmall_proto::pool::BucketRules;
 
 use super::chart::{self, Bar};
-use super::https::{Https, KEY};
+use super::https::{ACCESS_KEY, TlsCertificateFiles};
 use super::{Processes, ceph, minio, retry_until_ok, s3};
 use crate::processor::cpu_seconds_of;
 use crate::report::Report;
-use crate::small::{self, CLIENTS};
-use crate::{RUNS, env_or, machine, median, memory, mib};
+use crate::small::{self, CLIENT_COUNT};
+use crate::{RUNS_PER_MEASUREMENT, bytes_to_mib, env_or, machine, median, memory};
 
-const FILES: usize = 2000;
-const LARGE: u64 = 512 << 20;
-const GATEWAY: &str = "gateway-1";
+const SMALL_FILE_COUNT: usize = 2000;
+const LARGE_FILE_BYTES: u64 = 512 << 20;
+const GATEWAY_NAME: &str = "gateway-1";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Workload {
@@ -55,29 +55,40 @@ impl Workload {
 
     async fn run(self, clients: &s3::Clients) -> Result<()> {
         match self {
-            Self::LargePut => s3::put_in_parts(&clients[0], "aligned", LARGE, 8 << 20).await,
-            Self::LargeGet => s3::get_whole(&clients[0], "aligned", LARGE).await,
-            Self::UnalignedPut => s3::put_in_parts(&clients[0], "unaligned", LARGE, 5 << 20).await,
-            Self::SmallPut => small::time_calls(clients, "file", FILES, FILES, s3::put)
-                .await
-                .map(drop),
-            Self::SmallGet => small::time_calls(clients, "file", FILES, FILES, s3::get)
-                .await
-                .map(drop),
+            Self::LargePut => {
+                s3::put_in_parts(&clients[0], "aligned", LARGE_FILE_BYTES, 8 << 20).await
+            }
+            Self::LargeGet => s3::get_whole(&clients[0], "aligned", LARGE_FILE_BYTES).await,
+            Self::UnalignedPut => {
+                s3::put_in_parts(&clients[0], "unaligned", LARGE_FILE_BYTES, 5 << 20).await
+            }
+            Self::SmallPut => {
+                small::time_calls(clients, "file", SMALL_FILE_COUNT, SMALL_FILE_COUNT, s3::put)
+                    .await
+                    .map(drop)
+            }
+            Self::SmallGet => {
+                small::time_calls(clients, "file", SMALL_FILE_COUNT, SMALL_FILE_COUNT, s3::get)
+                    .await
+                    .map(drop)
+            }
         }
     }
 
-    fn bytes_and_rate(self, cost: Cost) -> (u64, String) {
+    fn bytes_and_rate(self, cost: WorkloadCost) -> (u64, String) {
         match self {
             Self::SmallPut | Self::SmallGet => (
-                (FILES * small::SIZE) as u64,
-                format!("{:.0}/s", FILES as f64 / cost.seconds),
+                (SMALL_FILE_COUNT * small::FILE_BYTES) as u64,
+                format!("{:.0}/s", SMALL_FILE_COUNT as f64 / cost.seconds),
             ),
-            _ => (LARGE, format!("{:.0} MiB/s", mib(LARGE) / cost.seconds)),
+            _ => (
+                LARGE_FILE_BYTES,
+                format!("{:.0} MiB/s", bytes_to_mib(LARGE_FILE_BYTES) / cost.seconds),
+            ),
         }
     }
 
-    fn bar(self, store: &str, cost: Cost) -> Bar {
+    fn chart_bar(self, store: &str, cost: WorkloadCost) -> Bar {
         let (_, rate) = self.bytes_and_rate(cost);
         Bar {
             label: format!("{store}: {rate}"),
@@ -85,7 +96,7 @@ impl Workload {
         }
     }
 
-    fn describe(self, cost: Cost) -> String {
+    fn describe(self, cost: WorkloadCost) -> String {
         let (bytes, rate) = self.bytes_and_rate(cost);
         format!(
             "{rate}, {:.1} CPU s, {:.1} bytes written per byte",
@@ -98,14 +109,14 @@ impl Workload {
 /// The wall time of a workload, with the servers' CPU time and written bytes as counted by the
 /// kernel.
 #[derive(Clone, Copy)]
-struct Cost {
+struct WorkloadCost {
     seconds: f64,
     cpu_seconds: f64,
     written_bytes: f64,
 }
 
 /// Returns the CPU seconds and the written bytes of these processes so far.
-fn totals(servers: &[u32]) -> Result<[f64; 2]> {
+fn cpu_seconds_and_written_bytes(servers: &[u32]) -> Result<[f64; 2]> {
     servers
         .iter()
         .try_fold([0.0; 2], |[cpu_seconds, written], pid| {
@@ -123,24 +134,27 @@ fn totals(servers: &[u32]) -> Result<[f64; 2]> {
 /// The results of one store, from all rounds.
 #[derive(Default)]
 struct StoreResults {
-    costs: BTreeMap<Workload, Vec<Cost>>,
+    costs: BTreeMap<Workload, Vec<WorkloadCost>>,
     peak_memory: u64,
 }
 
 impl StoreResults {
     async fn measure(&mut self, clients: &s3::Clients, servers: &[u32]) -> Result<()> {
-        retry_until_ok(|| small::time_calls(clients, "warm", 4 * CLIENTS, FILES, s3::put)).await?;
-        s3::put_in_parts(&clients[0], "warm", LARGE / 8, 8 << 20).await?;
+        retry_until_ok(|| {
+            small::time_calls(clients, "warm", 4 * CLIENT_COUNT, SMALL_FILE_COUNT, s3::put)
+        })
+        .await?;
+        s3::put_in_parts(&clients[0], "warm", LARGE_FILE_BYTES / 8, 8 << 20).await?;
 
         for work in Workload::ALL {
             machine::empty_page_cache()?;
-            let before = totals(servers)?;
+            let before = cpu_seconds_and_written_bytes(servers)?;
             let started = Instant::now();
             work.run(clients).await?;
             let seconds = started.elapsed().as_secs_f64();
-            let after = totals(servers)?;
+            let after = cpu_seconds_and_written_bytes(servers)?;
 
-            let cost = Cost {
+            let cost = WorkloadCost {
                 seconds,
                 cpu_seconds: after[0] - before[0],
                 written_bytes: after[1] - before[1],
@@ -150,7 +164,7 @@ impl StoreResults {
         }
 
         for pid in servers {
-            self.peak_memory = self.peak_memory.max(memory::peak(*pid)?);
+            self.peak_memory = self.peak_memory.max(memory::peak_resident_bytes(*pid)?);
         }
         Ok(())
     }
@@ -158,24 +172,29 @@ impl StoreResults {
     async fn measure_peer(
         &mut self,
         (processes, port): (Processes, u16),
-        https: &Https,
+        https: &TlsCertificateFiles,
     ) -> Result<()> {
         https.create_bucket(port).await?;
         let servers = Vec::from_iter(processes.0.iter().map(std::process::Child::id));
-        self.measure(&https.clients(port, KEY)?, &servers).await
+        self.measure(&https.clients(port, ACCESS_KEY)?, &servers)
+            .await
     }
 
-    async fn measure_own(&mut self, mut devnet: Devnet, https: &Https) -> Result<()> {
+    async fn measure_wmall_store(
+        &mut self,
+        mut devnet: Devnet,
+        https: &TlsCertificateFiles,
+    ) -> Result<()> {
         let config = devnet
             .layout()
-            .config(&GATEWAY.parse()?, &NodeKind::Gateway);
+            .config(&GATEWAY_NAME.parse()?, &NodeKind::Gateway);
         let tls = format!(
             "\n[tls]\ncertificate = {:?}\nkey = {:?}\n",
             https.certificate, https.key
         );
         std::fs::write(&config, std::fs::read_to_string(&config)? + &tls)?;
-        devnet.stop(GATEWAY)?;
-        devnet.start(GATEWAY, false).await?;
+        devnet.stop(GATEWAY_NAME)?;
+        devnet.start(GATEWAY_NAME, false).await?;
 
         let (port, id, secret) = new_key(&devnet).await?;
         let servers = Vec::from_iter(devnet.nodes().iter().map(|node| node.entry.pid));
@@ -186,9 +205,10 @@ impl StoreResults {
         measured
     }
 
-    fn median(&self, work: Workload) -> Cost {
-        let of = |field: fn(&Cost) -> f64| median(self.costs[&work].iter().map(field).collect());
-        Cost {
+    fn median(&self, work: Workload) -> WorkloadCost {
+        let of =
+            |field: fn(&WorkloadCost) -> f64| median(self.costs[&work].iter().map(field).collect());
+        WorkloadCost {
             seconds: of(|cost| cost.seconds),
             cpu_seconds: of(|cost| cost.cpu_seconds),
             written_bytes: of(|cost| cost.written_bytes),
@@ -197,12 +217,16 @@ impl StoreResults {
 }
 
 /// Starts a cluster with a bucket and a gateway.
-pub(super) async fn up(directory: &Path, binary: &Path, scheme: Scheme) -> Result<Devnet> {
+pub(super) async fn start_cluster_with_gateway(
+    directory: &Path,
+    binary: &Path,
+    scheme: Scheme,
+) -> Result<Devnet> {
     let options = UpOptions {
         data: scheme.width() as u32,
         schemes: vec![scheme],
         gateways: 1,
-        ip: machine::address(),
+        ip: machine::benchmark_ip_address(),
         detach: false,
         ..UpOptions::default()
     };
@@ -226,7 +250,7 @@ pub(super) async fn new_key(devnet: &Devnet) -> Result<(u16, String, String)> {
     let gateway = devnet
         .nodes()
         .into_iter()
-        .find(|node| node.entry.name.as_str() == GATEWAY)
+        .find(|node| node.entry.name.as_str() == GATEWAY_NAME)
         .context("no gateway")?;
     Ok((
         gateway.entry.address.port(),
@@ -236,30 +260,37 @@ pub(super) async fn new_key(devnet: &Devnet) -> Result<(u16, String, String)> {
 }
 
 pub(crate) async fn compare(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
-    let https = Https::create(&directory.join("tls"))?;
+    let https = TlsCertificateFiles::create(&directory.join("tls"))?;
     let stores = std::env::var("WMALL_STORES").unwrap_or("rs:4+2,MinIO,3x,Ceph".into());
 
     // The stores take turns, so that a change in the machine's speed affects all of them.
     let mut all: BTreeMap<&str, StoreResults> = BTreeMap::new();
-    for store in (0..env_or("WMALL_RUNS", RUNS as u64)).flat_map(|_| stores.split(',')) {
+    for store in
+        (0..env_or("WMALL_RUNS", RUNS_PER_MEASUREMENT as u64)).flat_map(|_| stores.split(','))
+    {
         eprintln!("{store}");
         let home = tempfile::tempdir_in(directory.canonicalize()?)?;
         let results = all.entry(store).or_default();
         match store {
             "MinIO" => {
                 results
-                    .measure_peer(minio::up(home.path(), &https)?, &https)
+                    .measure_peer(minio::start_cluster(home.path(), &https)?, &https)
                     .await?
             }
             "Ceph" => {
                 results
-                    .measure_peer(ceph::up(home.path(), &https)?, &https)
+                    .measure_peer(ceph::start_cluster(home.path(), &https)?, &https)
                     .await?
             }
             scheme => {
                 results
-                    .measure_own(
-                        up(&home.path().join("net"), binary, scheme.parse()?).await?,
+                    .measure_wmall_store(
+                        start_cluster_with_gateway(
+                            &home.path().join("net"),
+                            binary,
+                            scheme.parse()?,
+                        )
+                        .await?,
                         &https,
                     )
                     .await?
@@ -286,37 +317,37 @@ pub(crate) async fn compare(directory: &Path, binary: &Path, report: &mut Report
             rows.push((
                 work.name(),
                 [
-                    work.bar(&format!("Wmall {scheme}"), ours),
-                    work.bar(peer, theirs),
+                    work.chart_bar(&format!("Wmall {scheme}"), ours),
+                    work.chart_bar(peer, theirs),
                 ],
             ));
 
             let what = format!("{scheme}: {}", work.name());
             let reference = format!("{peer}: {}", work.describe(theirs));
             match target {
-                Some(target) => report.share(
+                Some(target) => report.add_comparison_row(
                     &what,
                     work.describe(ours),
                     reference,
                     theirs.seconds / ours.seconds,
                     target,
                 ),
-                None => report.plain(&what, &work.describe(ours), &reference),
+                None => report.add_row_without_target(&what, &work.describe(ours), &reference),
             }
         }
 
         let ratio =
             own.median(Workload::LargePut).seconds / own.median(Workload::UnalignedPut).seconds;
-        report.share(
+        report.add_comparison_row(
             scheme,
             "parts of 5 MiB".into(),
             "of 8 MiB".into(),
             ratio,
             0.8,
         );
-        report.at_most(
+        report.add_row_with_maximum(
             &format!("{scheme}: peak memory of a process, with the gateway's cache"),
-            mib(own.peak_memory),
+            bytes_to_mib(own.peak_memory),
             768.0,
             "MiB",
         );

@@ -10,27 +10,28 @@ use object_store::{Certificate, ClientOptions};
 
 use super::{retry_until_ok, run_to_end, s3};
 use crate::machine;
-use crate::small::CLIENTS;
+use crate::small::CLIENT_COUNT;
 
 /// The access key of the other stores.
-pub(super) const KEY: (&str, &str) = ("bench", "bench-secret");
+pub(super) const ACCESS_KEY: (&str, &str) = ("bench", "bench-secret");
 const REGION: &str = "us-east-1";
 
 /// The paths of a self-signed certificate and its key. The files have the names that MinIO expects.
-pub(super) struct Https {
+pub(super) struct TlsCertificateFiles {
     pub(super) directory: PathBuf,
     pub(super) certificate: PathBuf,
     pub(super) key: PathBuf,
 }
 
-impl Https {
+impl TlsCertificateFiles {
     pub(super) fn create(directory: &Path) -> Result<Self> {
         std::fs::create_dir_all(directory)?;
         let directory = directory.canonicalize()?;
         let certificate = directory.join("public.crt");
         let key = directory.join("private.key");
 
-        let certified = rcgen::generate_simple_self_signed([machine::address().to_string()])?;
+        let certified =
+            rcgen::generate_simple_self_signed([machine::benchmark_ip_address().to_string()])?;
         std::fs::write(&certificate, certified.cert.pem())?;
         std::fs::write(&key, certified.signing_key.serialize_pem())?;
         Ok(Self {
@@ -45,11 +46,11 @@ impl Https {
             .with_root_certificate(Certificate::from_pem(&std::fs::read(&self.certificate)?)?)
             .with_no_system_certificates(true)
             .with_timeout_disabled();
-        let builder = s3::builder(REGION, key)
+        let builder = s3::s3_client_builder(REGION, key)
             .with_client_options(options)
             .with_endpoint(url(port));
 
-        (0..CLIENTS)
+        (0..CLIENT_COUNT)
             .map(|_| Ok(Arc::new(builder.clone().build()?)))
             .collect()
     }
@@ -66,7 +67,7 @@ impl Https {
                 "x-amz-content-sha256: UNSIGNED-PAYLOAD",
             ])
             .args(["--aws-sigv4", &format!("aws:amz:{REGION}:s3")])
-            .args(["--user", &format!("{}:{}", KEY.0, KEY.1)])
+            .args(["--user", &format!("{}:{}", ACCESS_KEY.0, ACCESS_KEY.1)])
             .arg("--cacert")
             .arg(&self.certificate);
             run_to_end(curl.arg(format!("{}/{}", url(port), s3::BUCKET)))
@@ -76,5 +77,8 @@ impl Https {
 }
 
 pub(super) fn url(port: u16) -> String {
-    format!("https://{}", SocketAddr::new(machine::address(), port))
+    format!(
+        "https://{}",
+        SocketAddr::new(machine::benchmark_ip_address(), port)
+    )
 }

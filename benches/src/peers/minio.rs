@@ -5,11 +5,14 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use super::https::{Https, KEY, url};
+use super::https::{ACCESS_KEY, TlsCertificateFiles, url};
 use super::{Processes, free_ports};
 
 /// Returns the processes, and the S3 port of the first.
-pub(super) fn up(directory: &Path, https: &Https) -> Result<(Processes, u16)> {
+pub(super) fn start_cluster(
+    directory: &Path,
+    https: &TlsCertificateFiles,
+) -> Result<(Processes, u16)> {
     let ports: [u16; 6] = free_ports()?;
     let drives = ports.map(|port| format!("{}{}/drive-{port}", url(port), directory.display()));
 
@@ -25,8 +28,8 @@ pub(super) fn up(directory: &Path, https: &Https) -> Result<(Processes, u16)> {
             ("MINIO_BROWSER", "off"),
             ("MINIO_CI_CD", "1"),
             ("MINIO_STORAGE_CLASS_STANDARD", "EC:2"),
-            ("MINIO_ROOT_USER", KEY.0),
-            ("MINIO_ROOT_PASSWORD", KEY.1),
+            ("MINIO_ROOT_USER", ACCESS_KEY.0),
+            ("MINIO_ROOT_PASSWORD", ACCESS_KEY.1),
         ]);
         processes.start(&mut command, &directory.join(format!("{port}.log")))?;
     }

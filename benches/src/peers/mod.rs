@@ -25,9 +25,9 @@ use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open}
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the puts and gets per second of SeaweedFS's native HTTP API with fsync, for `files` small files.
-pub(crate) async fn seaweed_native(directory: &Path, files: usize) -> Result<[f64; 2]> {
+pub(crate) async fn measure_seaweed_native_api(directory: &Path, files: usize) -> Result<[f64; 2]> {
     let weed = find_program("weed").context("SeaweedFS is not installed; run `make peers`")?;
-    let rates = seaweed::native(&weed, directory, files).await?;
+    let rates = seaweed::measure_native_api(&weed, directory, files).await?;
     std::fs::remove_dir_all(directory)?;
     Ok(rates)
 }

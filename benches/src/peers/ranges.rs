@@ -15,28 +15,28 @@ use wmall_devnet::Devnet;
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::rpc::Reference;
 
-use super::gateway::{new_key, up};
+use super::gateway::{new_key, start_cluster_with_gateway};
 use super::s3;
 use crate::report::Report;
 use crate::{env_or, machine, median};
 
 pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
-    let devnet = up(&directory.join("net"), binary, "3x".parse()?).await?;
+    let devnet = start_cluster_with_gateway(&directory.join("net"), binary, "3x".parse()?).await?;
     let (port, id, secret) = new_key(&devnet).await?;
     let client = s3::client_at(
-        (machine::address(), port).into(),
+        (machine::benchmark_ip_address(), port).into(),
         "us-east-1",
         (&id, &secret),
     )?;
 
-    ranges(&client, report).await?;
-    beside_slow_transfers(&devnet, &client, report).await?;
-    listings(&devnet.connect().await?, &client, report).await?;
+    measure_range_reads(&client, report).await?;
+    measure_during_slow_transfers(&devnet, &client, report).await?;
+    measure_listings(&devnet.connect().await?, &client, report).await?;
     Ok(devnet.down()?)
 }
 
 /// Times a small put and get while another key has 500 uploads at 4 KiB/s and 500 downloads that it does not read.
-async fn beside_slow_transfers(
+async fn measure_during_slow_transfers(
     devnet: &Devnet,
     client: &Arc<AmazonS3>,
     report: &mut Report,
@@ -47,7 +47,7 @@ async fn beside_slow_transfers(
         for number in 0..300 {
             let name = format!("{round}-{number}");
             times.push(
-                timed(async {
+                time_call_ms(async {
                     s3::put(client.clone(), name.clone()).await?;
                     s3::get(client.clone(), name).await
                 })
@@ -58,20 +58,23 @@ async fn beside_slow_transfers(
     };
 
     client
-        .put(&"slow".into(), wmall_tests::bytes(1, 64 << 20).into())
+        .put(
+            &"slow".into(),
+            wmall_tests::seeded_bytes(1, 64 << 20).into(),
+        )
         .await?;
     let usual = small("usual").await?;
 
     let (port, id, secret) = new_key(devnet).await?;
-    let other = wmall_tests::s3::S3 {
-        address: format!("{}:{port}", machine::address()),
+    let other = wmall_tests::s3::S3Client {
+        address: format!("{}:{port}", machine::benchmark_ip_address()),
         key: Some((id, secret)),
         region: "us-east-1",
     };
     let open = |method, length| {
-        Vec::from_iter(
-            (0..500).map(|_| other.begin(&format!("{method} /{}/slow", s3::BUCKET), &[], length)),
-        )
+        Vec::from_iter((0..500).map(|_| {
+            other.send_request_head(&format!("{method} /{}/slow", s3::BUCKET), &[], length)
+        }))
     };
 
     let uploads = open("PUT", 16 << 20);
@@ -91,7 +94,7 @@ async fn beside_slow_transfers(
     ensure!(!sending.is_finished(), "a slow upload was cut off");
     sending.abort();
 
-    report.at_most(
+    report.add_row_with_maximum(
         &format!(
             "small put and get beside 1,000 slow transfers: {loaded:.1} against {usual:.1} ms"
         ),
@@ -103,15 +106,15 @@ async fn beside_slow_transfers(
 }
 
 /// Returns the milliseconds that `call` takes.
-async fn timed(call: impl Future<Output = Result<()>>) -> Result<f64> {
+async fn time_call_ms(call: impl Future<Output = Result<()>>) -> Result<f64> {
     let started = Instant::now();
     call.await?;
     Ok(started.elapsed().as_secs_f64() * 1e3)
 }
 
-async fn ranges(store: &AmazonS3, report: &mut Report) -> Result<()> {
-    const CHUNK: u64 = DEFAULT_CHUNK_SIZE as u64;
-    const SHORT: u64 = 16 << 10;
+async fn measure_range_reads(store: &AmazonS3, report: &mut Report) -> Result<()> {
+    const CHUNK_BYTES: u64 = DEFAULT_CHUNK_SIZE as u64;
+    const SHORT_RANGE_BYTES: u64 = 16 << 10;
 
     s3::put_large(store).await?;
     let read = async |start: u64, length: u64| {
@@ -126,31 +129,34 @@ async fn ranges(store: &AmazonS3, report: &mut Report) -> Result<()> {
     };
 
     let mut times: [Vec<f64>; 4] = Default::default();
-    for chunk in (0..s3::LARGE).step_by(CHUNK as usize) {
-        let somewhere =
-            || chunk + u64::from_le_bytes(wmall_runtime::random::bytes()) % (CHUNK - SHORT);
+    for chunk in (0..s3::LARGE_FILE_BYTES).step_by(CHUNK_BYTES as usize) {
+        let somewhere = || {
+            chunk
+                + u64::from_le_bytes(wmall_runtime::random::bytes())
+                    % (CHUNK_BYTES - SHORT_RANGE_BYTES)
+        };
         let reads = [
-            (somewhere(), SHORT),
-            (chunk, CHUNK),
-            (somewhere(), SHORT),
-            (chunk, CHUNK),
+            (somewhere(), SHORT_RANGE_BYTES),
+            (chunk, CHUNK_BYTES),
+            (somewhere(), SHORT_RANGE_BYTES),
+            (chunk, CHUNK_BYTES),
         ];
         for (times, (start, length)) in times.iter_mut().zip(reads) {
-            times.push(timed(read(start, length)).await?);
+            times.push(time_call_ms(read(start, length)).await?);
         }
     }
 
     let [cold, whole, warm, whole_warm] = times.map(median);
     let fetch =
         format!("fetching the 4 MiB chunk: {whole:.2} ms; from the cache: {whole_warm:.2} ms");
-    report.share(
+    report.add_comparison_row(
         "random 16 KiB of a recently read chunk",
         format!("{warm:.2} ms"),
         fetch,
         whole / warm,
         10.0,
     );
-    report.plain(
+    report.add_row_without_target(
         "random 16 KiB of a chunk that is not cached",
         &format!("{cold:.2} ms"),
         "",
@@ -160,10 +166,10 @@ async fn ranges(store: &AmazonS3, report: &mut Report) -> Result<()> {
 
 /// Times a listing of 1,000 common prefixes, first with 10,000 keys under them and then with a
 /// million.
-async fn listings(store: &Client, s3: &AmazonS3, report: &mut Report) -> Result<()> {
-    const PREFIXES: u64 = 1000;
+async fn measure_listings(store: &Client, s3: &AmazonS3, report: &mut Report) -> Result<()> {
+    const PREFIX_COUNT: u64 = 1000;
     /// Time for the metadata nodes to finish the compactions that the import has started.
-    const SETTLE: Duration = Duration::from_secs(20);
+    const COMPACTION_WAIT: Duration = Duration::from_secs(20);
 
     let file = store
         .put(&mut &b"block"[..], &PutOptions::default())
@@ -176,7 +182,7 @@ async fn listings(store: &Client, s3: &AmazonS3, report: &mut Report) -> Result<
             .list_with_delimiter(Some(&keys.to_string().into()))
             .await?;
         ensure!(
-            page.common_prefixes.len() as u64 == PREFIXES,
+            page.common_prefixes.len() as u64 == PREFIX_COUNT,
             "the listing is incomplete"
         );
         Ok(())
@@ -184,7 +190,7 @@ async fn listings(store: &Client, s3: &AmazonS3, report: &mut Report) -> Result<
     let measure = async |keys| {
         anyhow::Ok(median(
             stream::iter(0..21)
-                .then(|_| timed(list(keys)))
+                .then(|_| time_call_ms(list(keys)))
                 .try_collect()
                 .await?,
         ))
@@ -193,7 +199,7 @@ async fn listings(store: &Client, s3: &AmazonS3, report: &mut Report) -> Result<
     let mut took = Vec::new();
     for keys in [10_000, many] {
         let name = async |n: u64| {
-            let name = format!("{keys}/{:06}/{n:08}", n % PREFIXES).parse()?;
+            let name = format!("{keys}/{:06}/{n:08}", n % PREFIX_COUNT).parse()?;
             let reference = Reference::Object {
                 bucket: s3::BUCKET.parse()?,
                 name,
@@ -206,7 +212,7 @@ async fn listings(store: &Client, s3: &AmazonS3, report: &mut Report) -> Result<
             .buffer_unordered(1024)
             .try_collect::<()>()
             .await?;
-        tokio::time::sleep(SETTLE).await;
+        tokio::time::sleep(COMPACTION_WAIT).await;
         took.push(measure(keys).await?);
     }
 
@@ -214,8 +220,8 @@ async fn listings(store: &Client, s3: &AmazonS3, report: &mut Report) -> Result<
         "first page of a delimiter listing, {many} keys ({:.1} ms) to 10,000 ({:.1} ms)",
         took[1], took[0]
     );
-    report.at_most(&what, took[1] / took[0], 2.0, "×");
-    report.plain(
+    report.add_row_with_maximum(&what, took[1] / took[0], 2.0, "×");
+    report.add_row_without_target(
         "the 10,000 keys again, next to the others",
         &format!("{:.1} ms", measure(10_000).await?),
         "",

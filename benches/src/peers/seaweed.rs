@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use reqwest::Client;
 
 use super::{Processes, free_ports, retry_until_ok};
-use crate::small::{self, CLIENTS, SIZE};
+use crate::small::{self, CLIENT_COUNT, FILE_BYTES};
 
 /// Replication setting: copies on two more servers in the same rack, three in total.
 const REPLICATION: &str = "002";
@@ -58,7 +58,7 @@ impl<'a> Seaweed<'a> {
             client: Client::new(),
             files: Arc::default(),
         };
-        retry_until_ok(|| client.assign())
+        retry_until_ok(|| client.request_upload_url())
             .await
             .context("no volume server has joined")?;
         Ok((cluster, client))
@@ -81,12 +81,24 @@ impl<'a> Seaweed<'a> {
 }
 
 /// Returns the puts and gets per second of the native API with fsync, after a warm-up.
-pub(super) async fn native(weed: &Path, directory: &Path, files: usize) -> Result<[f64; 2]> {
+pub(super) async fn measure_native_api(
+    weed: &Path,
+    directory: &Path,
+    files: usize,
+) -> Result<[f64; 2]> {
     let (_cluster, client) = Seaweed::up(weed, directory).await?;
-    let clients = vec![client; CLIENTS];
+    let clients = vec![client; CLIENT_COUNT];
     // A new master rejects some requests while it creates its volumes.
-    retry_until_ok(|| small::time_calls(&clients, "warm", 32 * CLIENTS, files, NativeClient::put))
-        .await?;
+    retry_until_ok(|| {
+        small::time_calls(
+            &clients,
+            "warm",
+            32 * CLIENT_COUNT,
+            files,
+            NativeClient::put,
+        )
+    })
+    .await?;
 
     let puts = small::time_calls(&clients, "file", files, files, NativeClient::put).await?;
     let gets = small::time_calls(&clients, "file", files, files, NativeClient::get).await?;
@@ -103,7 +115,7 @@ pub(super) struct NativeClient {
 }
 
 impl NativeClient {
-    async fn assign(&self) -> Result<String> {
+    async fn request_upload_url(&self) -> Result<String> {
         let url = format!("http://127.0.0.1:{}/dir/assign", self.master);
         let answer = self.client.get(url).send().await?.bytes().await?;
         let answer: serde_json::Value = serde_json::from_slice(&answer)?;
@@ -117,14 +129,14 @@ impl NativeClient {
     }
 
     async fn put(self, name: String) -> Result<()> {
-        let place = self.assign().await?;
+        let place = self.request_upload_url().await?;
         let url = format!("{place}?fsync=true");
         let content_type = "application/octet-stream";
         let put = self
             .client
             .put(url)
             .header("content-type", content_type)
-            .body(small::content(&name));
+            .body(small::generate_file_content(&name));
 
         let answer = put.send().await?;
         ensure!(
@@ -152,7 +164,7 @@ impl NativeClient {
             .send()
             .await?;
         ensure!(
-            answer.bytes().await?.len() == SIZE,
+            answer.bytes().await?.len() == FILE_BYTES,
             "the downloaded file has the wrong length"
         );
         Ok(())

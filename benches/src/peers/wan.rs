@@ -8,19 +8,19 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use tokio::runtime::Runtime;
 use wmall_client::{ChainClient, ClientConfig};
-use wmall_tests::bytes;
-use wmall_tests::s3::S3;
-use wmall_tests::sites::{OFFICE, Sites};
-use wmall_tests::wan::{LinkQuality, SITES, Wan, at, ip};
+use wmall_tests::s3::S3Client;
+use wmall_tests::seeded_bytes;
+use wmall_tests::sites::{MultiSiteCluster, OFFICE_SITE};
+use wmall_tests::wan::{LinkQuality, SITE_NUMBERS, Wan, run_at_site, site_ip};
 
 use super::garage::{self, Node};
 use crate::report::Report;
 
-const LARGE: usize = 32 << 20;
-const SMALL: usize = 4096;
+const LARGE_FILE_BYTES: usize = 32 << 20;
+const SMALL_FILE_BYTES: usize = 4096;
 /// The packet loss rates to simulate. Each is paired with the download throughput to reach at that
 /// loss rate, as a fraction of plain TCP's throughput.
-const LOSSES: [(f64, f64); 3] = [(0.0, 0.85), (0.001, 0.8), (0.01, 0.7)];
+const LOSS_RATES_AND_TARGETS: [(f64, f64); 3] = [(0.0, 0.85), (0.001, 0.8), (0.01, 0.7)];
 const SAMPLES: u64 = 7;
 
 fn median_seconds(samples: u64, mut work: impl FnMut(u64)) -> f64 {
@@ -34,16 +34,16 @@ fn median_seconds(samples: u64, mut work: impl FnMut(u64)) -> f64 {
 }
 
 fn mbit_per_second(length: usize, mut transfer: impl FnMut()) -> f64 {
-    length as f64 * 8e-6 / median_seconds(crate::RUNS as u64, |_| transfer())
+    length as f64 * 8e-6 / median_seconds(crate::RUNS_PER_MEASUREMENT as u64, |_| transfer())
 }
 
 /// Estimates the round trips that `work` needs, from its median times at two link delays. CPU and
 /// disk time cancel out in the difference.
-fn round_trips(wan: &Wan, mut work: impl FnMut(u64)) -> f64 {
+fn estimate_round_trips(wan: &Wan, mut work: impl FnMut(u64)) -> f64 {
     let [far, near] = [120, 60].map(|round_trip_ms| {
-        wan.set(LinkQuality {
+        wan.set_link_quality(LinkQuality {
             round_trip_ms,
-            ..LinkQuality::CITIES
+            ..LinkQuality::BETWEEN_CITIES
         });
         median_seconds(SAMPLES, |sample| work(round_trip_ms + sample))
     });
@@ -52,11 +52,11 @@ fn round_trips(wan: &Wan, mut work: impl FnMut(u64)) -> f64 {
 
 /// Returns the traffic between sites that `work` causes, as a multiple of the large file's size.
 /// Counts until the links are quiet again.
-fn traffic_multiple(wan: &Wan, work: impl FnOnce()) -> f64 {
+fn measure_traffic_amplification(wan: &Wan, work: impl FnOnce()) -> f64 {
     let before = wan.sent_bytes();
     work();
     while kilobytes_per_second(wan, 1) > 200.0 {}
-    (wan.sent_bytes() - before) as f64 / LARGE as f64
+    (wan.sent_bytes() - before) as f64 / LARGE_FILE_BYTES as f64
 }
 
 fn kilobytes_per_second(wan: &Wan, seconds: u64) -> f64 {
@@ -66,11 +66,11 @@ fn kilobytes_per_second(wan: &Wan, seconds: u64) -> f64 {
 }
 
 fn download_with_bbr(content: &[u8]) {
-    let listener = at(1, || TcpListener::bind((ip(1), 0))).unwrap();
+    let listener = run_at_site(1, || TcpListener::bind((site_ip(1), 0))).unwrap();
     rustix::net::sockopt::set_tcp_congestion(&listener, "bbr").expect("the kernel has no BBR");
     std::thread::scope(|scope| {
         scope.spawn(|| listener.accept().unwrap().0.write_all(content).unwrap());
-        at(OFFICE, || {
+        run_at_site(OFFICE_SITE, || {
             TcpStream::connect(listener.local_addr()?)?.read_to_end(&mut Vec::new())
         })
         .unwrap();
@@ -78,33 +78,36 @@ fn download_with_bbr(content: &[u8]) {
 }
 
 /// Returns the round trips of a small PUT, and of the first GET.
-fn s3_round_trips(wan: &Wan, site: usize, s3: &S3, bucket: &str) -> [f64; 2] {
-    at(site, || {
+fn s3_round_trips(wan: &Wan, site: usize, s3: &S3Client, bucket: &str) -> [f64; 2] {
+    run_at_site(site, || {
         [
-            round_trips(wan, |n| {
-                drop(s3.put(&format!("/{bucket}/s3-{n}"), &bytes(n, SMALL)))
+            estimate_round_trips(wan, |n| {
+                drop(s3.put(
+                    &format!("/{bucket}/s3-{n}"),
+                    &seeded_bytes(n, SMALL_FILE_BYTES),
+                ))
             }),
-            round_trips(wan, |n| {
-                drop(s3.call(&format!("GET /{bucket}/s3-{n}")).is(200))
+            estimate_round_trips(wan, |n| {
+                drop(s3.call(&format!("GET /{bucket}/s3-{n}")).assert_status(200))
             }),
         ]
     })
 }
 
 pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
-    let sites = Sites::up(LinkQuality::CITIES);
+    let sites = MultiSiteCluster::up(LinkQuality::BETWEEN_CITIES);
     sites.start_chain();
 
     // The clients are not at the leader's site.
     let [_, site, other] = sites.leader_and_followers();
-    latency(&sites, site, report)?;
+    measure_latency(&sites, site, report)?;
 
-    let content = sites.random_file("large", LARGE);
+    let content = sites.random_file("large", LARGE_FILE_BYTES);
     let get = |site| drop(sites.run(site, "get files/large -O /dev/null"));
     let mut traffic = |what: &str, wanted: f64, work: &dyn Fn()| {
-        report.at_most(
+        report.add_row_with_maximum(
             &format!("traffic of {what}"),
-            100.0 * traffic_multiple(&sites.wan, work),
+            100.0 * measure_traffic_amplification(&sites.wan, work),
             wanted,
             "% of the file",
         );
@@ -113,10 +116,10 @@ pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
         drop(sites.run(site, "put large files/large"))
     });
     traffic("a get beside a copy", 2.0, &|| get(site));
-    traffic("a get without a copy", 115.0, &|| get(OFFICE));
+    traffic("a get without a copy", 115.0, &|| get(OFFICE_SITE));
 
     sites.kill(&format!("data-{other}"));
-    sites.random_file("missed", LARGE);
+    sites.random_file("missed", LARGE_FILE_BYTES);
     sites.run(site, "put missed files/missed");
     std::thread::sleep(Duration::from_secs(10));
     traffic("a repair", 115.0, &|| {
@@ -124,15 +127,15 @@ pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
         sites.wait_repaired(site);
     });
 
-    for (loss, wanted) in LOSSES {
-        sites.wan.set(LinkQuality {
+    for (loss, wanted) in LOSS_RATES_AND_TARGETS {
+        sites.wan.set_link_quality(LinkQuality {
             loss,
-            ..LinkQuality::CITIES
+            ..LinkQuality::BETWEEN_CITIES
         });
-        let tcp = mbit_per_second(LARGE, || download_with_bbr(&content));
-        let own = mbit_per_second(LARGE, || get(OFFICE));
+        let tcp = mbit_per_second(LARGE_FILE_BYTES, || download_with_bbr(&content));
+        let own = mbit_per_second(LARGE_FILE_BYTES, || get(OFFICE_SITE));
         let what = format!("get of 32 MiB at {}% loss", 100.0 * loss);
-        report.share(
+        report.add_comparison_row(
             &what,
             format!("{own:.0} Mbit/s"),
             format!("TCP with BBR: {tcp:.0} Mbit/s"),
@@ -141,8 +144,8 @@ pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
         );
     }
 
-    sites.wan.set(LinkQuality::CITIES);
-    report.at_most(
+    sites.wan.set_link_quality(LinkQuality::BETWEEN_CITIES);
+    report.add_row_with_maximum(
         "idle traffic of store, gateway and chain",
         kilobytes_per_second(&sites.wan, 30),
         10.0,
@@ -151,26 +154,26 @@ pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
 
     drop(sites);
     if let Err(error) = compare_with_garage(directory, &content, report) {
-        report.plain("Garage", &format!("{error:#}"), "");
+        report.add_row_without_target("Garage", &format!("{error:#}"), "");
     }
     Ok(())
 }
 
-fn latency(sites: &Sites, site: usize, report: &mut Report) -> Result<()> {
+fn measure_latency(sites: &MultiSiteCluster, site: usize, report: &mut Report) -> Result<()> {
     let wan = &sites.wan;
     let [s3_put, s3_get] = s3_round_trips(wan, site, &sites.start_gateway(site), "files");
-    let put = round_trips(wan, |n| {
-        sites.random_file("small", SMALL);
+    let put = estimate_round_trips(wan, |n| {
+        sites.random_file("small", SMALL_FILE_BYTES);
         sites.run(site, &format!("put small files/{n}"));
     });
-    let get = round_trips(wan, |n| {
+    let get = estimate_round_trips(wan, |n| {
         drop(sites.run(site, &format!("get files/{n} -O /dev/null")))
     });
 
     // The payer is not at the site of its account's home validator.
-    let payer = sites.key("payer");
-    let away = (usize::from(payer.account().0[0]) + 1) % SITES.len() + 1;
-    let by_cli = round_trips(wan, |_| _ = sites.pay(away));
+    let payer = sites.load_account_key("payer");
+    let away = (usize::from(payer.account().0[0]) + 1) % SITE_NUMBERS.len() + 1;
+    let by_cli = estimate_round_trips(wan, |_| _ = sites.pay(away));
 
     let config = ClientConfig::load(&sites.path("net/client.toml"))?
         .chain
@@ -178,12 +181,12 @@ fn latency(sites: &Sites, site: usize, report: &mut Report) -> Result<()> {
     let chain = ChainClient::new(&config, Duration::from_secs(60))?;
     let transfer = wmall_chain_runtime::assets::Act::Transfer {
         asset: wmall_ledger::AssetId(0),
-        outputs: vec![(sites.key("payee").account(), 1)],
+        outputs: vec![(sites.load_account_key("payee").account(), 1)],
     }
     .body();
-    let by_sdk = at(away, || {
+    let by_sdk = run_at_site(away, || {
         let runtime = Runtime::new().unwrap();
-        round_trips(wan, |_| {
+        estimate_round_trips(wan, |_| {
             assert_eq!(
                 runtime
                     .block_on(chain.act(&payer, transfer.clone()))
@@ -203,7 +206,7 @@ fn latency(sites: &Sites, site: usize, report: &mut Report) -> Result<()> {
         ("transfer to final, command line", by_cli, 12.0),
         ("transfer to final, SDK", by_sdk, 7.0),
     ] {
-        report.at_most(what, figure, wanted, "round trips");
+        report.add_row_with_maximum(what, figure, wanted, "round trips");
     }
     Ok(())
 }
@@ -212,27 +215,31 @@ fn latency(sites: &Sites, site: usize, report: &mut Report) -> Result<()> {
 /// Garage uses the host's TCP settings.
 fn compare_with_garage(directory: &Path, content: &[u8], report: &mut Report) -> Result<()> {
     let program = super::find_program("garage").context("not installed; run `make peers`")?;
-    let wan = Wan::up(LinkQuality::CITIES);
-    let nodes = SITES.map(|site| Node {
+    let wan = Wan::up(LinkQuality::BETWEEN_CITIES);
+    let nodes = SITE_NUMBERS.map(|site| Node {
         site,
-        rpc: format!("{}:3901", ip(site)),
+        rpc: format!("{}:3901", site_ip(site)),
         s3: 3900,
     });
     let (_processes, key) = Runtime::new()?.block_on(garage::start(&program, directory, &nodes))?;
     // Give Garage time to measure its latencies, so that it prefers nearby nodes.
     std::thread::sleep(Duration::from_secs(20));
 
-    let s3 = S3 {
+    let s3 = S3Client {
         address: "127.0.0.1:3900".into(),
         key: Some(key),
         region: "garage",
     };
-    let tcp = at(1, || {
+    let tcp = run_at_site(1, || {
         std::fs::read_to_string("/proc/sys/net/ipv4/tcp_congestion_control")
     })?;
-    let name = format!("Garage {} over {}", garage::release(&program)?, tcp.trim());
+    let name = format!(
+        "Garage {} over {}",
+        garage::installed_version(&program)?,
+        tcp.trim()
+    );
     let mut add = |what: &str, figure: f64, unit: &str| {
-        report.plain(
+        report.add_row_without_target(
             &format!("{name}: {what}"),
             &format!("{figure:.1} {unit}"),
             "",
@@ -244,34 +251,41 @@ fn compare_with_garage(directory: &Path, content: &[u8], report: &mut Report) ->
     add("S3 GET", get, "round trips");
     add("S3 PUT", put, "round trips");
 
-    let get = |site, name: &str| drop(at(site, || s3.call(&format!("GET /bench/{name}")).is(200)));
-    let put =
-        |name: &str, content: &[u8]| drop(at(2, || s3.put(&format!("/bench/{name}"), content)));
+    let get = |site, name: &str| {
+        drop(run_at_site(site, || {
+            s3.call(&format!("GET /bench/{name}")).assert_status(200)
+        }))
+    };
+    let put = |name: &str, content: &[u8]| {
+        drop(run_at_site(2, || {
+            s3.put(&format!("/bench/{name}"), content)
+        }))
+    };
     add(
         "traffic of a put",
-        100.0 * traffic_multiple(&wan, || put("large", content)),
+        100.0 * measure_traffic_amplification(&wan, || put("large", content)),
         "% of the file",
     );
     add(
         "traffic of a get beside a copy",
-        100.0 * traffic_multiple(&wan, || get(2, "large")),
+        100.0 * measure_traffic_amplification(&wan, || get(2, "large")),
         "% of the file",
     );
     add(
         "traffic of a get without a copy",
-        100.0 * traffic_multiple(&wan, || get(OFFICE, "large")),
+        100.0 * measure_traffic_amplification(&wan, || get(OFFICE_SITE, "large")),
         "% of the file",
     );
 
-    for (loss, _) in LOSSES {
-        wan.set(LinkQuality {
+    for (loss, _) in LOSS_RATES_AND_TARGETS {
+        wan.set_link_quality(LinkQuality {
             loss,
-            ..LinkQuality::CITIES
+            ..LinkQuality::BETWEEN_CITIES
         });
-        let seconds = median_seconds(1, |_| get(OFFICE, "large"));
+        let seconds = median_seconds(1, |_| get(OFFICE_SITE, "large"));
         add(
             &format!("get of 32 MiB at {}% loss", 100.0 * loss),
-            LARGE as f64 * 8e-6 / seconds,
+            LARGE_FILE_BYTES as f64 * 8e-6 / seconds,
             "Mbit/s",
         );
     }

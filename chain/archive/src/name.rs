@@ -105,12 +105,12 @@ impl fmt::Display for ArchiveName {
 /// The error for a string that is not a valid archive name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a valid archive name")]
-pub struct NoName(String);
+pub struct InvalidArchiveName(String);
 
 impl FromStr for ArchiveName {
-    type Err = NoName;
+    type Err = InvalidArchiveName;
 
-    fn from_str(text: &str) -> Result<Self, NoName> {
+    fn from_str(text: &str) -> Result<Self, InvalidArchiveName> {
         let parse = || {
             let (kind, rest) = Kind::ALL
                 .into_iter()
@@ -132,7 +132,7 @@ impl FromStr for ArchiveName {
             })
         };
 
-        parse().ok_or_else(|| NoName(text.into()))
+        parse().ok_or_else(|| InvalidArchiveName(text.into()))
     }
 }
 

@@ -189,7 +189,7 @@ impl SnapshotIndex {
     ///
     /// Internal and unstable.
     #[doc(hidden)]
-    pub fn parts_with(&self, keys: &std::ops::RangeInclusive<Key>) -> Vec<usize> {
+    pub fn parts_overlapping(&self, keys: &std::ops::RangeInclusive<Key>) -> Vec<usize> {
         let bits = part_bits(self.leaves());
         let overlaps = |number: &usize| {
             let range = self.key_range_of_part(*number, bits);

@@ -22,7 +22,7 @@ struct TestChain {
 }
 
 /// Executes the golden chain, inserting an idle block after each of its blocks.
-fn golden() -> TestChain {
+fn execute_golden_chain() -> TestChain {
     let (genesis, blocks): (Genesis, Vec<Vec<Transaction>>) =
         decode(include_bytes!("../../runtime/golden/chain.bin")).unwrap();
     let id = genesis.id();
@@ -123,7 +123,7 @@ fn checkpoint_of(chain: &TestChain, height: usize, state: &BTreeMap<Key, Vec<u8>
 }
 
 /// Encodes a segment with the blocks from `start` through `last`.
-fn segment(chain: &TestChain, start: SegmentStart, last: u64) -> Vec<u8> {
+fn encode_segment(chain: &TestChain, start: SegmentStart, last: u64) -> Vec<u8> {
     let first = start.first.0;
     let (mut writer, mut bytes) = SegmentWriter::begin(&chain.id, start);
     for block in &chain.blocks[first as usize - 1..last as usize] {
@@ -135,7 +135,7 @@ fn segment(chain: &TestChain, start: SegmentStart, last: u64) -> Vec<u8> {
     bytes
 }
 
-fn read(chain: &TestChain, bytes: &[u8]) -> Result<(Vec<StoredBlock>, Digest), BadSegment> {
+fn read_segment(chain: &TestChain, bytes: &[u8]) -> Result<(Vec<StoredBlock>, Digest), BadSegment> {
     let mut reader = SegmentReader::open(bytes, &chain.id)?;
     let mut blocks = Vec::new();
     while let Some(block) = reader.next_block()? {
@@ -146,18 +146,18 @@ fn read(chain: &TestChain, bytes: &[u8]) -> Result<(Vec<StoredBlock>, Digest), B
 }
 
 /// Returns the end offset of the last block. Four zero bytes, the table and its length follow.
-fn blocks_end(segment: &[u8]) -> usize {
+fn last_block_end_offset(segment: &[u8]) -> usize {
     let (rest, length) = segment.split_last_chunk().unwrap();
     rest.len() - u64::from_le_bytes(*length) as usize - 4
 }
 
 #[test]
 fn table_locates_blocks_by_height() {
-    let chain = golden();
-    let mut bytes = segment(&chain, SegmentStart::genesis(&chain.id, chain.time), 30);
+    let chain = execute_golden_chain();
+    let mut bytes = encode_segment(&chain, SegmentStart::genesis(&chain.id, chain.time), 30);
     assert_eq!(
         SegmentTable::read(&bytes[bytes.len() - 9..]).unwrap(),
-        Err((bytes.len() - blocks_end(&bytes) - 4) as u64)
+        Err((bytes.len() - last_block_end_offset(&bytes) - 4) as u64)
     );
 
     let table = SegmentTable::read(&bytes).unwrap().unwrap();
@@ -212,7 +212,7 @@ fn snapshot_is_verified_part_by_part() {
             )
         })
         .collect();
-    let chain = golden();
+    let chain = execute_golden_chain();
     let hashes = chain
         .blocks
         .iter()
@@ -278,7 +278,7 @@ fn snapshot_is_verified_part_by_part() {
 
 #[test]
 fn segment_round_trips_and_matches_checkpoint() {
-    let chain = golden();
+    let chain = execute_golden_chain();
     let skipped = |block: &StoredBlock| {
         let all = block
             .batches
@@ -295,8 +295,8 @@ fn segment_round_trips_and_matches_checkpoint() {
 
     let mut start = SegmentStart::genesis(&chain.id, chain.time);
     for cut in [[1, 90], [91, 400]] {
-        let bytes = segment(&chain, start.clone(), cut[1]);
-        let (blocks, root) = read(&chain, &bytes).unwrap();
+        let bytes = encode_segment(&chain, start.clone(), cut[1]);
+        let (blocks, root) = read_segment(&chain, &bytes).unwrap();
         assert_eq!(blocks, chain.blocks[cut[0] as usize - 1..cut[1] as usize]);
         assert_eq!(root, chain.roots[cut[1] as usize - 1]);
         blocks.iter().for_each(|block| start.advance(block));
@@ -306,15 +306,15 @@ fn segment_round_trips_and_matches_checkpoint() {
 
 #[test]
 fn longer_segment_shares_prefix_with_shorter() {
-    let chain = golden();
+    let chain = execute_golden_chain();
     let start = || SegmentStart::genesis(&chain.id, chain.time);
-    let short = segment(&chain, start(), 60);
-    let long = segment(&chain, start(), 61);
-    let end = blocks_end(&short);
+    let short = encode_segment(&chain, start(), 60);
+    let long = encode_segment(&chain, start(), 61);
+    let end = last_block_end_offset(&short);
     assert_eq!(short[..end], long[..end]);
 
     // The 61st block has transactions; the 62nd is idle.
-    let longer = segment(&chain, start(), 62);
+    let longer = encode_segment(&chain, start(), 62);
     assert!(
         longer.len() - long.len() <= 24,
         "an idle block takes {} bytes",
@@ -325,23 +325,23 @@ fn longer_segment_shares_prefix_with_shorter() {
 /// Validators of different releases must write identical files.
 #[test]
 fn segment_encoding_is_stable() {
-    let chain = golden();
-    let bytes = segment(&chain, SegmentStart::genesis(&chain.id, chain.time), 100);
+    let chain = execute_golden_chain();
+    let bytes = encode_segment(&chain, SegmentStart::genesis(&chain.id, chain.time), 100);
     let known = "bafkr4ig7x6gktqyni54solr4upnytykiu45ud6lvgyqnxnxait7kvuyjlu";
     assert_eq!(wmall_proto::ChunkId::of(&bytes).to_string(), known);
 }
 
 #[test]
 fn segment_corruption_is_detected() {
-    let chain = golden();
-    let bytes = segment(&chain, SegmentStart::genesis(&chain.id, chain.time), 12);
-    let (blocks, root) = read(&chain, &bytes).unwrap();
-    let end = blocks_end(&bytes) + 4;
+    let chain = execute_golden_chain();
+    let bytes = encode_segment(&chain, SegmentStart::genesis(&chain.id, chain.time), 12);
+    let (blocks, root) = read_segment(&chain, &bytes).unwrap();
+    let end = last_block_end_offset(&bytes) + 4;
 
     for at in 0..end {
         let mut changed = bytes.clone();
         changed[at] ^= 1;
-        let found = read(&chain, &changed);
+        let found = read_segment(&chain, &changed);
         // Some integers have an alternative, longer encoding, which decodes to the same blocks.
         let is_same = found.as_ref().is_ok_and(|(found, _)| *found == blocks);
         assert!(
@@ -351,7 +351,7 @@ fn segment_corruption_is_detected() {
     }
 
     for cut in 0..end {
-        assert!(read(&chain, &bytes[..cut]).is_err(), "{cut} bytes");
+        assert!(read_segment(&chain, &bytes[..cut]).is_err(), "{cut} bytes");
     }
 
     let other = ChainId(Digest([1; 32]));

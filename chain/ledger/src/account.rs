@@ -17,7 +17,7 @@ pub const MAX_LANES: usize = 16;
 /// For each key that was removed from an account, the time in milliseconds from which the key is no
 /// longer valid for that account. Needs protocol 5. Internal and unstable.
 #[doc(hidden)]
-pub const RETIRED_KEYS: Table<(AccountId, PublicKey), u64> = Table::new(0, "retired-keys");
+pub const KEY_RETIREMENT_TIMES: Table<(AccountId, PublicKey), u64> = Table::new(0, "retired-keys");
 
 /// An account: the keys authorized to sign for it, and its next nonces.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

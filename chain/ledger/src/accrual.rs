@@ -21,7 +21,7 @@ pub const STREAM: Table<(), Stream> = Table::new(0, "stream");
 pub const SHARES: Table<[u8; 16], Share> = Table::new(0, "shares");
 
 /// The number of fractional bits in the fixed-point values `Stream::index` and `Share::accrued`.
-const FRACTION_BITS: u32 = 64;
+const FIXED_POINT_FRACTION_BITS: u32 = 64;
 
 /// Income, such as dividends, that is released evenly over time to the holders of an asset, in
 /// proportion to their balances.
@@ -71,7 +71,8 @@ impl Stream {
             .checked_div(self.until_ms.saturating_sub(self.from_ms).into())
             .unwrap_or(0);
 
-        if let Some(step) = (released << FRACTION_BITS).checked_div(self.earning.into()) {
+        if let Some(step) = (released << FIXED_POINT_FRACTION_BITS).checked_div(self.earning.into())
+        {
             self.index = self.index.wrapping_add(step);
             self.pending = self.pending.saturating_sub(released as u64);
         }
@@ -101,7 +102,7 @@ impl Stream {
     pub(crate) fn current_share_of(&self, state: &Overlay<'_>, account: &AccountId) -> Share {
         self.with_accrued_income(
             state.get(&SHARES, &account.prefix()),
-            money::holding(state, account, self.asset).balance,
+            money::load_holding(state, account, self.asset).balance,
         )
     }
 }
@@ -110,7 +111,7 @@ impl Share {
     /// Subtracts the integer part of the holder's unclaimed income and returns it. The fraction
     /// remains for a later claim.
     pub(crate) fn take_whole_units(&mut self) -> u64 {
-        let units = (self.accrued >> FRACTION_BITS) as u64;
+        let units = (self.accrued >> FIXED_POINT_FRACTION_BITS) as u64;
         self.accrued &= u128::from(u64::MAX);
         units
     }
@@ -168,7 +169,7 @@ pub(crate) fn exclude_from_income(
     let is_earning = state
         .get(&STREAM, &())
         .is_some_and(|stream| stream.asset == asset);
-    if is_earning && let Some(mut stream) = stop_earning(state, now, account) {
+    if is_earning && let Some(mut stream) = forfeit_accrued_income(state, now, account) {
         stream.idle.push(account.prefix());
         state.put(&STREAM, &(), &stream);
     }
@@ -178,7 +179,7 @@ pub(crate) fn exclude_from_income(
 /// for the other holders to earn. The caller must then exclude the account from earning income.
 ///
 /// Returns the updated stream, or `None` if there is no stream or the account is already excluded.
-pub(crate) fn stop_earning(
+pub(crate) fn forfeit_accrued_income(
     state: &mut Overlay<'_>,
     now: Time,
     account: &AccountId,
@@ -186,7 +187,7 @@ pub(crate) fn stop_earning(
     let mut stream = state
         .get(&STREAM, &())
         .filter(|stream| !stream.is_excluded_from_income(state, account))?;
-    let balance = money::holding(state, account, stream.asset).balance;
+    let balance = money::load_holding(state, account, stream.asset).balance;
 
     stream.release_income_until(now);
     stream.pending = stream

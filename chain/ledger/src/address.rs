@@ -9,8 +9,8 @@ use wmall_rbft::PublicKey;
 
 use crate::ids::AccountId;
 
-const ACCOUNT_PREFIX: Hrp = Hrp::parse_unchecked("wmall");
-const KEY_PREFIX: Hrp = Hrp::parse_unchecked("wmallpk");
+const ACCOUNT_ADDRESS_PREFIX: Hrp = Hrp::parse_unchecked("wmall");
+const PUBLIC_KEY_TEXT_PREFIX: Hrp = Hrp::parse_unchecked("wmallpk");
 
 /// Why a text is not the account or the public key that was expected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -39,7 +39,7 @@ fn encode_bech32m(prefix: Hrp, bytes: &[u8; 32]) -> String {
 fn parse_bech32m_or_hex(text: &str) -> Result<(Option<Hrp>, [u8; 32]), BadAddress> {
     let trimmed = text.trim();
     let lower = text.trim().to_ascii_lowercase();
-    if !lower.starts_with(ACCOUNT_PREFIX.as_str()) {
+    if !lower.starts_with(ACCOUNT_ADDRESS_PREFIX.as_str()) {
         let bytes =
             HEXLOWER_PERMISSIVE.decode(lower.strip_prefix("0x").unwrap_or(&lower).as_bytes());
         let bytes = bytes.ok().and_then(|bytes| bytes.try_into().ok());
@@ -59,7 +59,8 @@ fn parse_bech32m_or_hex(text: &str) -> Result<(Option<Hrp>, [u8; 32]), BadAddres
     // Accept only the canonical form: encode the decoded bytes again and compare with the input.
     // This also rejects text whose padding bits are not zero.
     let found = found.filter(|(prefix, bytes)| {
-        [ACCOUNT_PREFIX, KEY_PREFIX].contains(prefix) && encode_bech32m(*prefix, bytes) == lower
+        [ACCOUNT_ADDRESS_PREFIX, PUBLIC_KEY_TEXT_PREFIX].contains(prefix)
+            && encode_bech32m(*prefix, bytes) == lower
     });
     found
         .map(|(prefix, bytes)| (Some(prefix), bytes))
@@ -69,7 +70,7 @@ fn parse_bech32m_or_hex(text: &str) -> Result<(Option<Hrp>, [u8; 32]), BadAddres
 impl AccountId {
     /// Returns the account's address, `wmall1…`.
     pub fn address(&self) -> String {
-        encode_bech32m(ACCOUNT_PREFIX, &self.0)
+        encode_bech32m(ACCOUNT_ADDRESS_PREFIX, &self.0)
     }
 }
 
@@ -79,7 +80,7 @@ impl FromStr for AccountId {
 
     fn from_str(text: &str) -> Result<Self, BadAddress> {
         match parse_bech32m_or_hex(text)? {
-            (Some(prefix), key) if prefix == KEY_PREFIX => {
+            (Some(prefix), key) if prefix == PUBLIC_KEY_TEXT_PREFIX => {
                 Err(BadAddress::KeyAsAccount(Self::of(&key)))
             }
             (_, id) => Ok(Self(id)),
@@ -89,7 +90,7 @@ impl FromStr for AccountId {
 
 /// Returns the checksummed form of a public key, `wmallpk1…`.
 pub fn show_key(key: &PublicKey) -> String {
-    encode_bech32m(KEY_PREFIX, key)
+    encode_bech32m(PUBLIC_KEY_TEXT_PREFIX, key)
 }
 
 /// Parses a public key in its checksummed form or as 64 hexadecimal digits.
@@ -99,7 +100,7 @@ pub fn show_key(key: &PublicKey) -> String {
 /// Returns [`BadAddress`] if the text is mistyped, or is an account's address.
 pub fn parse_key(text: &str) -> Result<PublicKey, BadAddress> {
     match parse_bech32m_or_hex(text)? {
-        (Some(prefix), _) if prefix == ACCOUNT_PREFIX => Err(BadAddress::AccountAsKey),
+        (Some(prefix), _) if prefix == ACCOUNT_ADDRESS_PREFIX => Err(BadAddress::AccountAsKey),
         (_, key) => Ok(key),
     }
 }

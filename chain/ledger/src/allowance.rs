@@ -42,7 +42,7 @@ pub const ALLOWANCE: ModuleParameter = ModuleParameter {
     since: 4,
 };
 
-const ALLOWANCES: Table<[u8; 16], Allowance> = Table::new(0, "allowances");
+const ALLOWANCE_BY_ACCOUNT: Table<[u8; 16], Allowance> = Table::new(0, "allowances");
 
 /// Whether an action may run after its sender's allowance is used up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,7 +77,7 @@ impl Allowance {
             ..Self::default()
         };
         state
-            .get(&ALLOWANCES, &account.prefix())
+            .get(&ALLOWANCE_BY_ACCOUNT, &account.prefix())
             .or_else(|| state.account_existed_before_transaction(account).then(full))
     }
 
@@ -112,12 +112,12 @@ impl Allowance {
         }
     }
 
-    pub(crate) fn emptied(self) -> Self {
+    pub(crate) fn with_no_units_left(self) -> Self {
         Self { left: 0, ..self }
     }
 
     pub(crate) fn save(self, state: &mut Overlay<'_>, account: &AccountId) {
-        state.put(&ALLOWANCES, &account.prefix(), &self);
+        state.put(&ALLOWANCE_BY_ACCOUNT, &account.prefix(), &self);
     }
 
     /// Gives part of this allowance to each account that the current transaction adds to the state
@@ -171,7 +171,7 @@ pub(crate) fn refill_recipient_allowances(
     };
     let mut payees =
         BTreeSet::from_iter(events.iter().filter_map(LedgerEvent::of).filter_map(payee));
-    payees.retain(|payee| state.get(&ALLOWANCES, &payee.prefix()).is_some());
+    payees.retain(|payee| state.get(&ALLOWANCE_BY_ACCOUNT, &payee.prefix()).is_some());
 
     for account in payees.iter().chain(appointed) {
         raise_allowance_to(state, account, ALLOWANCE.current_value(state));

@@ -97,7 +97,7 @@ impl<'a> TransactionBill<'a> {
         });
 
         let funds = if work_fee > 0 {
-            money::holding(state, &payer, rules.fees.asset).balance
+            money::load_holding(state, &payer, rules.fees.asset).balance
         } else {
             0
         };
@@ -139,7 +139,7 @@ impl<'a> TransactionBill<'a> {
         let pays_proof = self.proof_units > 0
             && self
                 .allowance
-                .is_some_and(|own| self.allowance_after(own, self.proof_units).is_ok());
+                .is_some_and(|own| self.allowance_after_charge(own, self.proof_units).is_ok());
 
         self.lacks_permit
             && (is_new && !may_add_sender
@@ -147,7 +147,7 @@ impl<'a> TransactionBill<'a> {
     }
 
     /// Returns `allowance` after charging `units`, applying the action's exemption if it has one.
-    fn allowance_after(&self, allowance: Allowance, units: u64) -> Result<Allowance, Fault> {
+    fn allowance_after_charge(&self, allowance: Allowance, units: u64) -> Result<Allowance, Fault> {
         if units == 0 {
             return Ok(allowance);
         }
@@ -168,12 +168,12 @@ impl<'a> TransactionBill<'a> {
     /// charges fees only for new state keys, work is free, so the payer's allowance sets the limit.
     pub(crate) fn max_affordable_work(&self) -> u64 {
         let limited = self.allowance.filter(|own| {
-            self.allowance_after(*own, TRANSACTION_WORK / WORK_UNIT)
+            self.allowance_after_charge(*own, TRANSACTION_WORK / WORK_UNIT)
                 .is_err()
         });
         let units = limited.map_or(self.affordable_work_units, |own| {
             own.left.max(
-                self.allowance_after(own, allowance::MAX_UNITS_PER_EXEMPTION)
+                self.allowance_after_charge(own, allowance::MAX_UNITS_PER_EXEMPTION)
                     .map_or(0, |_| allowance::MAX_UNITS_PER_EXEMPTION),
             )
         });
@@ -243,7 +243,7 @@ impl<'a> TransactionBill<'a> {
             }
             Some(before) => {
                 let after = self
-                    .allowance_after(
+                    .allowance_after_charge(
                         before,
                         leaves.saturating_add(work).saturating_add(self.proof_units),
                     )
@@ -269,8 +269,8 @@ impl<'a> TransactionBill<'a> {
                 .saturating_add(self.proof_units);
             self.share_and_save_allowance(
                 state,
-                self.allowance_after(before, units)
-                    .unwrap_or(before.emptied()),
+                self.allowance_after_charge(before, units)
+                    .unwrap_or(before.with_no_units_left()),
                 &[],
             );
         }

@@ -27,9 +27,9 @@ pub const DUE_AT_ONCE: usize = 256;
 const MAX_SCHEDULE_TIME_MS: u64 = 1 << 48;
 
 /// Scheduled actions by time and serial number.
-const USER_SCHEDULE: Table<Position, DueAction> = Table::new(0, "schedule");
-const SYSTEM_SCHEDULE: Table<Position, DueAction> = Table::new(0, "system-schedule");
-/// The users' actions that wait for the end of a freeze, at their positions in [`USER_SCHEDULE`].
+const USER_SCHEDULED_ACTIONS: Table<Position, DueAction> = Table::new(0, "schedule");
+const SYSTEM_SCHEDULED_ACTIONS: Table<Position, DueAction> = Table::new(0, "system-schedule");
+/// The users' actions that wait for the end of a freeze, at their positions in [`USER_SCHEDULED_ACTIONS`].
 const POSTPONED_ACTIONS: Table<Position, DueAction> = Table::new(0, "postponed");
 const LAST_SERIAL_NUMBER: Table<(), u64> = Table::new(0, "last-scheduled");
 /// The latest scheduled actions that failed, oldest first. Needs protocol 4.
@@ -88,9 +88,9 @@ pub enum Priority {
 impl Priority {
     fn schedule_table(self) -> Table<Position, DueAction> {
         if self == Self::System {
-            SYSTEM_SCHEDULE
+            SYSTEM_SCHEDULED_ACTIONS
         } else {
-            USER_SCHEDULE
+            USER_SCHEDULED_ACTIONS
         }
     }
 }
@@ -121,7 +121,7 @@ pub(crate) struct DueAction {
 
 /// The length of the heap, and the next serial number. Removed from the state while the heap is empty.
 #[derive(Debug, Clone, Copy, Default, Encode, Decode)]
-struct HeapHeader {
+struct ScheduleHeapHeader {
     length: u64,
     next: u64,
 }
@@ -144,7 +144,7 @@ impl DueAction {
         }
     }
 
-    pub(crate) fn chain(&self) -> ChainId {
+    pub(crate) fn chain_id(&self) -> ChainId {
         ChainId(wmall_rbft::Digest(self.chain))
     }
 
@@ -153,7 +153,7 @@ impl DueAction {
     }
 }
 
-impl HeapHeader {
+impl ScheduleHeapHeader {
     fn load(state: &Overlay<'_>) -> Self {
         state
             .read(&keys::schedule_heap_header_key())
@@ -175,7 +175,7 @@ fn schedule_position(at: u64, number: u64) -> Position {
 /// Returns the schedule key of an action that is identified by a name. An ordinary key is a time
 /// and a serial number. Here the name's hash replaces the serial number, with its top bit set so
 /// that it cannot equal a real serial number.
-pub(crate) fn named_position(module: u16, at: Time, name: &impl Encode) -> Position {
+pub(crate) fn position_of_named_action(module: u16, at: Time, name: &impl Encode) -> Position {
     let hash = keys::hash_entry(&encode(&(module, name)));
     schedule_position(
         at.0,
@@ -202,7 +202,7 @@ impl ScheduleCursor {
         } else {
             Rule::SystemSchedule
         };
-        if !rule.is_active(protocol::version(state)) {
+        if !rule.is_active(protocol::current_protocol_version(state)) {
             return heap_head;
         }
 
@@ -256,16 +256,16 @@ pub(crate) fn next_due_time(state: &Overlay<'_>) -> Option<Time> {
 
 /// Adds an action to its priority's table: at `place` if given, or else with the next serial
 /// number.
-pub(crate) fn insert(
+pub(crate) fn schedule_action(
     state: &mut Overlay<'_>,
     priority: Priority,
     place: Option<Position>,
     due: DueAction,
 ) -> Position {
-    insert_into(state, &priority.schedule_table(), place, due)
+    insert_action_into_table(state, &priority.schedule_table(), place, due)
 }
 
-fn insert_into(
+fn insert_action_into_table(
     state: &mut Overlay<'_>,
     table: &Table<Position, DueAction>,
     place: Option<Position>,
@@ -285,7 +285,7 @@ fn insert_into(
 }
 
 /// Removes a scheduled or postponed action of `module`, and returns its payload.
-pub(crate) fn cancel(
+pub(crate) fn cancel_action(
     state: &mut Overlay<'_>,
     priority: Priority,
     module: u16,
@@ -306,8 +306,12 @@ pub(crate) fn cancel(
 
 /// Sets aside a user's scheduled action that cannot run because an account is frozen. The action
 /// returns to the schedule when a freeze is lifted.
-pub(crate) fn postpone(state: &mut Overlay<'_>, place: Option<Position>, due: DueAction) {
-    insert_into(state, &POSTPONED_ACTIONS, place, due);
+pub(crate) fn postpone_until_unfrozen(
+    state: &mut Overlay<'_>,
+    place: Option<Position>,
+    due: DueAction,
+) {
+    insert_action_into_table(state, &POSTPONED_ACTIONS, place, due);
 }
 
 /// Moves up to `DUE_AT_ONCE` actions that a frozen account had blocked back into the schedule,
@@ -317,7 +321,7 @@ pub(crate) fn reschedule_postponed(state: &mut Overlay<'_>, from: u128) -> Optio
     let page = state.scan(&POSTPONED_ACTIONS, from..=u128::MAX, DUE_AT_ONCE);
     for (at, due) in &page {
         state.remove(POSTPONED_ACTIONS.key(at));
-        state.put(&USER_SCHEDULE, at, due);
+        state.put(&USER_SCHEDULED_ACTIONS, at, due);
     }
 
     let (last, _) = page.last().filter(|_| page.len() == DUE_AT_ONCE)?;
@@ -326,7 +330,7 @@ pub(crate) fn reschedule_postponed(state: &mut Overlay<'_>, from: u128) -> Optio
 
 /// Lists users' actions: up to `max` postponed actions, then up to `max` scheduled actions.
 pub(crate) fn list_user_actions(state: &Overlay<'_>, max: usize) -> Vec<ScheduledAction> {
-    let all = [POSTPONED_ACTIONS, USER_SCHEDULE]
+    let all = [POSTPONED_ACTIONS, USER_SCHEDULED_ACTIONS]
         .into_iter()
         .flat_map(|table| state.scan(&table, 0..=u128::MAX, max));
     all.map(|(_, due)| ScheduledAction {
@@ -345,7 +349,7 @@ pub(crate) fn push_to_heap(
     (chain, sender, by): (&ChainId, AccountId, TransactionId),
     body: Body,
 ) {
-    let HeapHeader { length, next } = HeapHeader::load(state);
+    let ScheduleHeapHeader { length, next } = ScheduleHeapHeader::load(state);
     let due = DueAction {
         at,
         number: next,
@@ -369,7 +373,7 @@ pub(crate) fn push_to_heap(
     }
     state.write(keys::schedule_heap_entry_key(place), &due);
 
-    HeapHeader {
+    ScheduleHeapHeader {
         length: length.saturating_add(1),
         next: next.saturating_add(1),
     }
@@ -377,7 +381,7 @@ pub(crate) fn push_to_heap(
 }
 
 fn remove_heap_root(state: &mut Overlay<'_>) {
-    let HeapHeader { length, next } = HeapHeader::load(state);
+    let ScheduleHeapHeader { length, next } = ScheduleHeapHeader::load(state);
     let end = length.saturating_sub(1);
     let last: Option<DueAction> = state.read(&keys::schedule_heap_entry_key(end));
     state.remove(keys::schedule_heap_entry_key(end));
@@ -385,7 +389,7 @@ fn remove_heap_root(state: &mut Overlay<'_>) {
     if let Some(last) = last.filter(|_| end > 0) {
         sift_down(state, last, end);
     }
-    HeapHeader { length: end, next }.save(state);
+    ScheduleHeapHeader { length: end, next }.save(state);
 }
 
 /// Sifts `due` down from the vacant root of a heap of `length` entries.

@@ -17,7 +17,8 @@ use crate::bill::{FEE_TOO_LOW, TransactionBill, TransactionPrice};
 use crate::block::{Block, Event, Header, Outcome, Receipt, ReceiptRoots, Skipped};
 use crate::codec::encoded_len;
 use crate::context::{
-    Authority, BLOCK_WORK, Context, GOV_MODULE, ModuleCall, ModuleOutcome, authorized_account,
+    Authority, BLOCK_WORK, Context, GOVERNANCE_MODULE_ID, ModuleCall, ModuleOutcome,
+    authorized_account,
 };
 use crate::due;
 use crate::events::LedgerEvent;
@@ -143,7 +144,7 @@ pub fn execute_with_ids(
         details: None,
     };
 
-    let scheduled = execution.run_due(&mut state);
+    let scheduled = execution.run_due_actions(&mut state);
     let mut outcomes = Vec::with_capacity(block.transactions.len());
     let mut fees = 0u64;
     for (transaction, &id) in block.transactions.iter().zip(ids) {
@@ -335,7 +336,9 @@ impl BlockExecution<'_> {
         // Free system transactions are exempt from the block's work limit, so that nobody can lock
         // out the council by filling every block.
         let weight = proof_weight_of((runtime, self.rules.protocol), &unsigned.body);
-        if self.work >= BLOCK_WORK && free_counter.is_none() || !self.proofs.has_room(weight) {
+        if self.work >= BLOCK_WORK && free_counter.is_none()
+            || !self.proofs.has_budget_for_proof(weight)
+        {
             return Err(Skipped::BlockFull);
         }
 
@@ -477,7 +480,7 @@ fn next_free_transaction_count(
     }
 
     let (key, quota) = match body.module {
-        GOV_MODULE if body.payload.len() <= MAX_FREE_GOV_PAYLOAD_BYTES => {
+        GOVERNANCE_MODULE_ID if body.payload.len() <= MAX_FREE_GOV_PAYLOAD_BYTES => {
             (FREE_GOV_TRANSACTION_COUNTS.key(sender), FREE_GOV_ACTS)
         }
         _ => (keys::free_transaction_count_key(sender), FREE_ACTS),

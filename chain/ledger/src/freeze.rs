@@ -57,7 +57,7 @@ pub(crate) fn is_locked_out(state: &Overlay<'_>, account: &AccountId) -> bool {
 }
 
 /// Whether a freeze keeps an asset from leaving an account.
-pub(crate) fn blocks_debit(state: &Overlay<'_>, account: &AccountId, asset: AssetId) -> bool {
+pub(crate) fn is_debit_blocked(state: &Overlay<'_>, account: &AccountId, asset: AssetId) -> bool {
     let frozen = frozen_accounts(state);
     frozen.contains(account)
         || !frozen.is_empty() && state.get(&ASSETS_OF_FROZEN_ISSUERS, &asset).is_some()

@@ -17,8 +17,8 @@ use crate::keys::{self, Key};
 use crate::money;
 use crate::parameters::{BadParameters, Parameters};
 use crate::protocol::{
-    self, NEWEST_PROTOCOL, NEXT_MODULE_PARAMETERS, NEXT_PROTOCOL, PREDECESSORS, PROTOCOL,
-    PROTOCOL_BEFORE_UPGRADE,
+    self, CURRENT_PROTOCOL_VERSION_TABLE, NEWEST_PROTOCOL, NEXT_MODULE_PARAMETERS,
+    NEXT_PROTOCOL_VERSION_TABLE, PREDECESSORS, PROTOCOL_BEFORE_UPGRADE,
 };
 use crate::rules::Rule;
 use crate::seats::{REMEMBERED, Seats, is_address};
@@ -273,13 +273,13 @@ impl Genesis {
         ValidatorSet::new(Epoch(0), validators.clone())?;
 
         let mut state = Overlay::new(before);
-        let inherited = protocol::version(&state);
+        let inherited = protocol::current_protocol_version(&state);
         if inherited > protocol {
             return Err(BadGenesis::Downgrade(inherited));
         }
 
         if Rule::StoredProtocol.is_active(protocol) {
-            state.put(&PROTOCOL, &(), &protocol);
+            state.put(&CURRENT_PROTOCOL_VERSION_TABLE, &(), &protocol);
         }
 
         if let Some(predecessor) = self
@@ -296,16 +296,16 @@ impl Genesis {
         }
 
         // A successor does not inherit pending changes, former validator sets or the block history.
-        state.remove(NEXT_PROTOCOL.key(&()));
+        state.remove(NEXT_PROTOCOL_VERSION_TABLE.key(&()));
         state.remove(NEXT_MODULE_PARAMETERS.key(&()));
         let last = Seats::load(&state).epoch.0;
         (last.saturating_sub(REMEMBERED)..=last)
-            .for_each(|epoch| state.remove(keys::former_seats_key(Epoch(epoch))));
+            .for_each(|epoch| state.remove(keys::past_validator_set_key(Epoch(epoch))));
         state.remove(keys::block_history_key());
         state.remove(keys::next_parameters_key());
 
         state.write(
-            keys::seats_key(),
+            keys::validator_set_key(),
             &Seats {
                 epoch: Epoch(0),
                 keys: validators,
@@ -349,7 +349,7 @@ impl Genesis {
             for (account, units) in &first.balances {
                 let is_reserved =
                     Rule::ReservedAccounts.is_active(self.protocol()) && keys::is_reserved(account);
-                let is_invalid = is_reserved || money::holding(state, account, id).entries > 0;
+                let is_invalid = is_reserved || money::load_holding(state, account, id).entries > 0;
                 supply = supply
                     .checked_add(*units)
                     .filter(|_| !is_invalid)

@@ -59,7 +59,7 @@ pub struct Frontier {
 
 impl Frontier {
     /// Builds the frontier of the first `count` hashes from the roots of stored subtrees.
-    pub(crate) fn from_peaks<E>(
+    pub(crate) fn from_subtree_roots<E>(
         count: u64,
         peak: impl Fn((u8, u64)) -> Result<Digest, E>,
     ) -> Result<Self, E> {

@@ -96,8 +96,8 @@ mod functions {
 
         pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<[u8; 32]>, D::Error> {
             #[derive(Deserialize)]
-            struct Item(#[serde(with = "Hexadecimal")] [u8; 32]);
-            Ok(Vec::<Item>::deserialize(from)?
+            struct HexadecimalItem(#[serde(with = "Hexadecimal")] [u8; 32]);
+            Ok(Vec::<HexadecimalItem>::deserialize(from)?
                 .into_iter()
                 .map(|item| item.0)
                 .collect())

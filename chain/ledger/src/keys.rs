@@ -130,12 +130,12 @@ pub(crate) fn block_history_key() -> Key {
 }
 
 /// Returns the key of the validators, a [`crate::Seats`].
-pub(crate) fn seats_key() -> Key {
+pub(crate) fn validator_set_key() -> Key {
     legacy_entry_key(0, "seats", &[])
 }
 
 /// Returns the key of a past epoch's validators.
-pub(crate) fn former_seats_key(epoch: Epoch) -> Key {
+pub(crate) fn past_validator_set_key(epoch: Epoch) -> Key {
     legacy_entry_key(0, "former-seats", &epoch.0.to_le_bytes())
 }
 
@@ -200,12 +200,12 @@ mod tests {
             asset(AssetId(1)),
             schedule_heap_entry_key(1),
             schedule_heap_header_key(),
-            former_seats_key(Epoch(1)),
+            past_validator_set_key(Epoch(1)),
             free_transaction_count_key(&id),
             block_history_key(),
             next_parameters_key(),
             parameters_key(),
-            seats_key(),
+            validator_set_key(),
             table_entry_key(77, "new", &[0; 16]),
         ];
 

@@ -69,7 +69,7 @@ mod table;
 mod transaction;
 mod trie;
 
-pub use account::{Account, BadKeys, Holding, MAX_KEYS, MAX_LANES, RETIRED_KEYS};
+pub use account::{Account, BadKeys, Holding, KEY_RETIREMENT_TIMES, MAX_KEYS, MAX_LANES};
 pub use accrual::{SHARES, STREAM, Share, Stream};
 pub use address::{BadAddress, parse_key, show_key};
 pub use allowance::{ALLOWANCE, Exemption, MAX_EXEMPTIONS, WORK_UNIT};

@@ -46,7 +46,7 @@ pub fn fee_pot() -> AccountId {
 }
 
 /// Returns an account's holding of an asset, with a zero balance if it never held any.
-pub(crate) fn holding(state: &Overlay<'_>, account: &AccountId, asset: AssetId) -> Holding {
+pub(crate) fn load_holding(state: &Overlay<'_>, account: &AccountId, asset: AssetId) -> Holding {
     state
         .read(&keys::holding(account, asset))
         .unwrap_or(Holding::new(asset))
@@ -60,7 +60,7 @@ fn update_balance(
     by: Option<&TransactionId>,
     balance: impl FnOnce(u64) -> Result<u64, MoneyError>,
 ) -> Result<(), MoneyError> {
-    let mut holding = holding(state, account, asset);
+    let mut holding = load_holding(state, account, asset);
     holding.changed(balance(holding.balance)?, by, other);
     state.write(keys::holding(account, asset), &holding);
     Ok(())

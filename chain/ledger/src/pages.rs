@@ -21,7 +21,10 @@ use wmall_rbft::Digest;
 
 use self::nodes::{NodeBuilder, UpdatedLeaf};
 pub use self::page::is_inner;
-use self::page::{ChildSummary, FANOUT, Leaf, Page, Shortcut, encode_inner_page, encode_leaf_page};
+use self::page::{
+    CHILDREN_PER_INNER_PAGE, CachedSubtreeHash, ChildSummary, Leaf, Page, encode_inner_page,
+    encode_leaf_page,
+};
 pub use self::paged::PagedState;
 use crate::codec::Malformed;
 use crate::keys::Key;
@@ -351,7 +354,7 @@ impl PageUpdater<'_> {
         &mut self,
         id: PageId,
         leaves: &[UpdatedLeaf<'_>],
-        known: &[Shortcut<'_>],
+        known: &[CachedSubtreeHash<'_>],
     ) -> ChildSummary {
         let count = leaves.len() as u64;
         if leaves.len() <= MAX_LEAVES_PER_PAGE {
@@ -366,7 +369,7 @@ impl PageUpdater<'_> {
             };
         }
 
-        let mut children = [ChildSummary::EMPTY; FANOUT];
+        let mut children = [ChildSummary::EMPTY; CHILDREN_PER_INNER_PAGE];
         for part in leaves.chunk_by(|a, b| id.next_nibble(a.leaf.0) == id.next_nibble(b.leaf.0)) {
             let Some(UpdatedLeaf { leaf: (key, _), .. }) = part.first() else {
                 continue;

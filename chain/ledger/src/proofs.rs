@@ -78,7 +78,7 @@ impl BlockProofs {
         }
     }
 
-    pub(crate) fn has_room(&self, weight: u32) -> bool {
+    pub(crate) fn has_budget_for_proof(&self, weight: u32) -> bool {
         self.admitted_weight.saturating_add(weight) <= BLOCK_PROOF_WEIGHT
     }
 

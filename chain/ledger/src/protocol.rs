@@ -25,8 +25,8 @@ pub fn has_extra_checkpoint(protocol: u16, transactions: usize, since_parent_ms:
 }
 
 /// The version in force. It is absent under protocol 1.
-pub(crate) const PROTOCOL: Table<(), u16> = Table::new(0, "protocol");
-pub(crate) const NEXT_PROTOCOL: Table<(), u16> = Table::new(0, "next-protocol");
+pub(crate) const CURRENT_PROTOCOL_VERSION_TABLE: Table<(), u16> = Table::new(0, "protocol");
+pub(crate) const NEXT_PROTOCOL_VERSION_TABLE: Table<(), u16> = Table::new(0, "next-protocol");
 /// The module parameters that have been set, by name.
 pub(crate) const MODULE_PARAMETERS: Table<(), ParameterValues> = Table::new(0, "module-parameters");
 /// The changes that take effect with the next epoch.
@@ -98,8 +98,8 @@ impl ModuleParameter {
     }
 }
 
-pub(crate) fn version(state: &Overlay<'_>) -> u16 {
-    state.get(&PROTOCOL, &()).unwrap_or(1)
+pub(crate) fn current_protocol_version(state: &Overlay<'_>) -> u16 {
+    state.get(&CURRENT_PROTOCOL_VERSION_TABLE, &()).unwrap_or(1)
 }
 
 /// Merges `changes` into the values in `table`.
@@ -115,12 +115,16 @@ pub(crate) fn merge_parameter_values(
 
 /// Activates the version and the module parameters that were decided during the previous epoch, if any.
 pub(crate) fn begin_epoch(state: &mut Overlay<'_>) {
-    if let Some(next) = state.get(&NEXT_PROTOCOL, &()) {
+    if let Some(next) = state.get(&NEXT_PROTOCOL_VERSION_TABLE, &()) {
         if Rule::Migrations.is_active(next) {
-            state.put(&PROTOCOL_BEFORE_UPGRADE, &(), &version(state));
+            state.put(
+                &PROTOCOL_BEFORE_UPGRADE,
+                &(),
+                &current_protocol_version(state),
+            );
         }
-        state.put(&PROTOCOL, &(), &next);
-        state.remove(NEXT_PROTOCOL.key(&()));
+        state.put(&CURRENT_PROTOCOL_VERSION_TABLE, &(), &next);
+        state.remove(NEXT_PROTOCOL_VERSION_TABLE.key(&()));
     }
 
     if let Some(next) = state.get(&NEXT_MODULE_PARAMETERS, &()) {
@@ -140,7 +144,7 @@ pub(crate) struct BlockRules {
 impl BlockRules {
     /// Reads the rules. Fails if they belong to a later release, because executing a block would then diverge.
     pub(crate) fn load(state: &Overlay<'_>) -> Result<Self, StateError> {
-        let protocol = version(state);
+        let protocol = current_protocol_version(state);
         if protocol > NEWEST_PROTOCOL {
             return Err(StateError(format!(
                 "the chain has moved to protocol {protocol}, but this release supports only up to \

@@ -14,7 +14,7 @@ use crate::history::Frontier;
 use crate::ids::{AccountId, AssetId};
 use crate::keys::{self, Key};
 use crate::parameters::Parameters;
-use crate::protocol::{self, ModuleParameter, NEXT_MODULE_PARAMETERS, NEXT_PROTOCOL};
+use crate::protocol::{self, ModuleParameter, NEXT_MODULE_PARAMETERS, NEXT_PROTOCOL_VERSION_TABLE};
 use crate::seats::Seats;
 use crate::state::{Overlay, State, StateError, WithWrites, Writes};
 use crate::table::{Position, Table, TableKey};
@@ -107,7 +107,12 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if an entry is unreadable or corrupt.
     pub fn protocol(&self) -> Result<(u16, Option<u16>), StateError> {
-        self.with_overlay(|state| (protocol::version(state), state.get(&NEXT_PROTOCOL, &())))
+        self.with_overlay(|state| {
+            (
+                protocol::current_protocol_version(state),
+                state.get(&NEXT_PROTOCOL_VERSION_TABLE, &()),
+            )
+        })
     }
 
     /// Returns the value of a module parameter, and its value in the next epoch if the council has set one.

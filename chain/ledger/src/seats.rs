@@ -67,7 +67,7 @@ impl Seats {
             next: None,
             rejoined: None,
         };
-        state.read(&keys::seats_key()).unwrap_or(none)
+        state.read(&keys::validator_set_key()).unwrap_or(none)
     }
 
     /// Switches the state to `epoch`, and applies the pending change. Returns false if it is already in that
@@ -78,7 +78,7 @@ impl Seats {
             return false;
         }
 
-        state.write(keys::former_seats_key(this.epoch), &this.keys);
+        state.write(keys::past_validator_set_key(this.epoch), &this.keys);
         // Consensus ends an epoch only after the state has requested a change.
         if let Some(next) = this.next.take() {
             this.keys = next.keys;
@@ -88,7 +88,7 @@ impl Seats {
             .epoch
             .0
             .checked_sub(REMEMBERED)
-            .map(|old| keys::former_seats_key(Epoch(old)))
+            .map(|old| keys::past_validator_set_key(Epoch(old)))
         {
             let former: Vec<PublicKey> = state.read(&expired_key).unwrap_or_default();
             state.remove(expired_key);
@@ -97,7 +97,7 @@ impl Seats {
         }
 
         this.epoch = epoch;
-        state.write(keys::seats_key(), &this);
+        state.write(keys::validator_set_key(), &this);
         true
     }
 
@@ -110,7 +110,7 @@ impl Seats {
     pub(crate) fn validator_set(&self, state: &Overlay<'_>, epoch: Epoch) -> Option<ValidatorSet> {
         let keys = match epoch == self.epoch {
             true => self.keys.clone(),
-            false => state.read(&keys::former_seats_key(epoch))?,
+            false => state.read(&keys::past_validator_set_key(epoch))?,
         };
         ValidatorSet::new(epoch, keys).ok()
     }

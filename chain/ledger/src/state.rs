@@ -336,7 +336,7 @@ mod tests {
     use super::*;
     use crate::ids::{AccountId, AssetId};
 
-    const TABLE: Table<Position, u8> = Table::new(9, "numbers");
+    const TEST_TABLE: Table<Position, u8> = Table::new(9, "numbers");
 
     proptest! {
         #[test]
@@ -345,8 +345,8 @@ mod tests {
             layers in [btree_map(0u128..40, any::<Option<u8>>(), 0..30), btree_map(0u128..40, any::<Option<u8>>(), 0..30)],
             (first, last, max) in (0u128..40, 0u128..40, 0usize..12),
         ) {
-            let mut below: BTreeMap<_, _> = stored.iter().map(|(at, value)| (TABLE.key(&Position(*at)), vec![*value])).collect();
-            let intruder = keys::holding(&AccountId(TABLE.key(&Position(0))), AssetId(0));
+            let mut below: BTreeMap<_, _> = stored.iter().map(|(at, value)| (TEST_TABLE.key(&Position(*at)), vec![*value])).collect();
+            let intruder = keys::holding(&AccountId(TEST_TABLE.key(&Position(0))), AssetId(0));
             below.insert(intruder, encode(&Holding::new(AssetId(0))));
 
             let mut state = Overlay::new(&below);
@@ -355,8 +355,8 @@ mod tests {
                 state.commit();
                 for (at, value) in layer {
                     match value {
-                        Some(value) => state.put(&TABLE, &Position(at), &value),
-                        None => state.remove(TABLE.key(&Position(at))),
+                        Some(value) => state.put(&TEST_TABLE, &Position(at), &value),
+                        None => state.remove(TEST_TABLE.key(&Position(at))),
                     }
                     model.remove(&at);
                     model.extend(value.map(|value| (at, value)));
@@ -366,7 +366,7 @@ mod tests {
             for range in [first..=last, first..=u128::MAX] {
                 let wanted = model.iter().filter(|(at, _)| range.contains(at)).take(max);
                 let wanted: Vec<_> = wanted.map(|(at, value)| (Position(*at), *value)).collect();
-                prop_assert_eq!(state.scan(&TABLE, range, max), wanted);
+                prop_assert_eq!(state.scan(&TEST_TABLE, range, max), wanted);
             }
             prop_assert!(state.finish().is_ok());
         }

@@ -82,7 +82,7 @@ impl TreeBuilder {
 ///
 /// Returns [`StateError`] if a stored subtree is missing or cannot be read.
 pub fn frontier_at(subtrees: &dyn Subtrees, count: u64) -> Result<Frontier, StateError> {
-    Frontier::from_peaks(count, |id| subtrees.subtree(id))
+    Frontier::from_subtree_roots(count, |id| subtrees.subtree(id))
 }
 
 /// Returns the largest power of two less than `count`, which must be at least 2.

@@ -33,7 +33,7 @@ const MAX_PROOFS_PER_BATCH: usize = 256;
 /// A compressed Ristretto point.
 pub type Commitment = [u8; 32];
 
-fn generators() -> &'static PedersenGens<RistrettoPoint> {
+fn pedersen_generators() -> &'static PedersenGens<RistrettoPoint> {
     static GENERATORS: OnceLock<PedersenGens<RistrettoPoint>> = OnceLock::new();
     GENERATORS.get_or_init(|| {
         create_pedersen_gens_with_extension_degree(ExtensionDegree::DefaultPedersen)
@@ -48,13 +48,17 @@ fn range_proof_parameters(count: usize) -> Option<&'static RangeParameters<Ristr
         .contains(&count)
         .then(|| count.next_power_of_two())?;
     ALL.get(width.ilog2() as usize)?
-        .get_or_init(|| RangeParameters::init(AMOUNT_BITS, width, generators().clone()).ok())
+        .get_or_init(|| {
+            RangeParameters::init(AMOUNT_BITS, width, pedersen_generators().clone()).ok()
+        })
         .as_ref()
 }
 
 fn pedersen_commitment(units: Scalar, blinding: Scalar) -> RistrettoPoint {
     // Cannot fail: the generators expect exactly one blinding factor.
-    generators().commit(&units, &[blinding]).unwrap_or_default()
+    pedersen_generators()
+        .commit(&units, &[blinding])
+        .unwrap_or_default()
 }
 
 /// Decompresses a commitment. Rejects invalid encodings and the identity.
@@ -136,7 +140,7 @@ pub fn proof_length(count: usize) -> usize {
     }
 }
 
-fn transcript(binding: &Binding) -> Transcript {
+fn range_proof_transcript(binding: &Binding) -> Transcript {
     let mut transcript = Transcript::new(b"wmall 2026 range proof v1");
     transcript.append_message(b"binding", binding);
     transcript
@@ -184,7 +188,7 @@ pub fn prove(
 
     let mut random = ChaCha20Rng::from_seed(entropy);
     let proof = RistrettoRangeProof::prove_with_rng(
-        &mut transcript(binding),
+        &mut range_proof_transcript(binding),
         &statement,
         &witness,
         &mut random,
@@ -254,7 +258,7 @@ fn verify_batch(
 ) -> bool {
     let mut transcripts: Vec<_> = places
         .iter()
-        .map(|(binding, _)| transcript(binding))
+        .map(|(binding, _)| range_proof_transcript(binding))
         .collect();
     let holds = RistrettoRangeProof::verify_batch(
         &mut transcripts,
@@ -284,7 +288,7 @@ pub fn baseline_batch_verifier(claims: &[RangeClaim]) -> impl Fn() -> bool {
     move || {
         let mut transcripts: Vec<_> = claims
             .iter()
-            .map(|claim| transcript(&claim.binding))
+            .map(|claim| range_proof_transcript(&claim.binding))
             .collect();
         RistrettoRangeProof::verify_batch(
             &mut transcripts,
@@ -300,18 +304,18 @@ pub fn baseline_batch_verifier(claims: &[RangeClaim]) -> impl Fn() -> bool {
 mod tests {
     use super::*;
 
-    fn opening(units: u64, seed: u8) -> Opening {
+    fn opening_for_amount(units: u64, seed: u8) -> Opening {
         Opening {
             units,
             seed: [seed; 32],
         }
     }
 
-    fn claim(binding: u8, amounts: &[u64]) -> RangeClaim {
+    fn proven_range_claim(binding: u8, amounts: &[u64]) -> RangeClaim {
         let openings: Vec<_> = amounts
             .iter()
             .zip(binding..)
-            .map(|(units, seed)| opening(*units, seed))
+            .map(|(units, seed)| opening_for_amount(*units, seed))
             .collect();
         let proof = prove(&[binding; 32], &openings, [9; 32]).unwrap();
         RangeClaim {
@@ -324,11 +328,11 @@ mod tests {
     #[test]
     fn forged_proofs_do_not_affect_their_batch() {
         let good = [
-            claim(1, &[0]),
-            claim(2, &[u64::MAX, 5]),
-            claim(3, &[1, 2]),
-            claim(4, &[1, 2, 3]),
-            claim(5, &[7; 4]),
+            proven_range_claim(1, &[0]),
+            proven_range_claim(2, &[u64::MAX, 5]),
+            proven_range_claim(3, &[1, 2]),
+            proven_range_claim(4, &[1, 2, 3]),
+            proven_range_claim(5, &[7; 4]),
         ];
         let [_, one, other, three, _] = &good;
         let with = |proof: Vec<u8>| RangeClaim {
@@ -388,8 +392,8 @@ mod tests {
 
     #[test]
     fn only_equal_sums_balance() {
-        let inputs = [opening(7, 1), opening(3, 2)];
-        let outputs = [opening(6, 3), opening(1, 4)];
+        let inputs = [opening_for_amount(7, 1), opening_for_amount(3, 2)];
+        let outputs = [opening_for_amount(6, 3), opening_for_amount(1, 4)];
         let [from, to] = [inputs, outputs].map(|all| all.map(|opening| opening.commitment()));
         let offset = offset(&inputs, &outputs);
 
@@ -408,8 +412,8 @@ mod tests {
     /// range proof.
     #[test]
     fn sums_do_not_wrap() {
-        let input = opening(1, 1);
-        let outputs = [opening(u64::MAX, 2), opening(2, 3)];
+        let input = opening_for_amount(1, 1);
+        let outputs = [opening_for_amount(u64::MAX, 2), opening_for_amount(2, 3)];
         let from = [input.commitment()];
         let offset = offset(&[input], &outputs);
         assert!(!balances(

@@ -5,7 +5,7 @@
 #[cfg(feature = "testing")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(missing_docs)] // The variant names are self-explanatory.
-pub enum Bug {
+pub enum InjectableBug {
     SmallQuorum,
     PreparedWithoutData,
     ForgottenPrepared,
@@ -27,7 +27,7 @@ pub enum Bug {
 }
 
 #[cfg(feature = "testing")]
-impl Bug {
+impl InjectableBug {
     /// Every injectable bug.
     pub const ALL: [Self; 18] = [
         Self::SmallQuorum,

@@ -132,28 +132,32 @@ mod tests {
     use super::*;
     use crate::ids::{Epoch, View};
     use crate::signature::Zip215;
-    use crate::validators::tests::{set, signer};
+    use crate::validators::tests::{test_signer, test_validator_set};
     use crate::vote::VoteKind;
-    use crate::vote::tests::{CHAIN, vote};
+    use crate::vote::tests::{TEST_CHAIN_ID, sample_vote};
     use proptest::prelude::*;
 
-    fn votes(kind: VoteKind, seats: &[u16]) -> Vec<SignedVote> {
+    fn signed_votes_from(kind: VoteKind, seats: &[u16]) -> Vec<SignedVote> {
         seats
             .iter()
-            .map(|&seat| vote(kind).sign(&CHAIN, Seat(seat), &signer(seat)))
+            .map(|&seat| sample_vote(kind).sign(&TEST_CHAIN_ID, Seat(seat), &test_signer(seat)))
             .collect()
     }
 
     #[test]
     fn certificate_needs_quorum_of_distinct_votes() {
         for (size, quorum) in [(4u16, 3usize), (5, 4), (7, 5), (21, 14)] {
-            let set = set(size);
+            let set = test_validator_set(size);
             let all: Vec<u16> = (0..size).rev().collect();
-            let cast = votes(VoteKind::Commit, &all);
-            let certificate =
-                Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Commit), &cast)
-                    .unwrap();
-            assert_eq!(certificate.verify(&CHAIN, &set, &Zip215), Ok(()));
+            let cast = signed_votes_from(VoteKind::Commit, &all);
+            let certificate = Certificate::gather(
+                set.quorum(),
+                set.size(),
+                sample_vote(VoteKind::Commit),
+                &cast,
+            )
+            .unwrap();
+            assert_eq!(certificate.verify(&TEST_CHAIN_ID, &set, &Zip215), Ok(()));
             assert_eq!(
                 certificate
                     .seats()
@@ -164,19 +168,29 @@ mod tests {
 
             let few = &cast[..quorum - 1];
             assert_eq!(
-                Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Commit), few),
+                Certificate::gather(set.quorum(), set.size(), sample_vote(VoteKind::Commit), few),
                 None
             );
 
             // Repeated votes from one validator count once.
             let same = vec![cast[0]; usize::from(size)];
             assert_eq!(
-                Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Commit), &same),
+                Certificate::gather(
+                    set.quorum(),
+                    set.size(),
+                    sample_vote(VoteKind::Commit),
+                    &same
+                ),
                 None
             );
 
             assert_eq!(
-                Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Prepare), &cast),
+                Certificate::gather(
+                    set.quorum(),
+                    set.size(),
+                    sample_vote(VoteKind::Prepare),
+                    &cast
+                ),
                 None,
                 "votes for something else"
             );
@@ -185,14 +199,19 @@ mod tests {
 
     #[test]
     fn tampered_certificate_is_rejected() {
-        let set = set(7);
-        let cast = votes(VoteKind::Checkpoint, &[0, 1, 3, 4, 6]);
-        let good = Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Checkpoint), &cast)
-            .unwrap();
+        let set = test_validator_set(7);
+        let cast = signed_votes_from(VoteKind::Checkpoint, &[0, 1, 3, 4, 6]);
+        let good = Certificate::gather(
+            set.quorum(),
+            set.size(),
+            sample_vote(VoteKind::Checkpoint),
+            &cast,
+        )
+        .unwrap();
         assert_eq!(good.signers, [0b0101_1011]);
 
-        type Change = fn(&mut Certificate);
-        let changes: [(Change, BadCertificate); 9] = [
+        type CertificateMutation = fn(&mut Certificate);
+        let changes: [(CertificateMutation, BadCertificate); 9] = [
             (
                 |c| c.vote.epoch = Epoch(4),
                 BadCertificate::Vote(BadVote::Epoch {
@@ -227,14 +246,14 @@ mod tests {
         for (change, wanted) in changes {
             let mut tampered = good.clone();
             change(&mut tampered);
-            assert_eq!(tampered.verify(&CHAIN, &set, &Zip215), Err(wanted));
+            assert_eq!(tampered.verify(&TEST_CHAIN_ID, &set, &Zip215), Err(wanted));
         }
 
         let mut few = good.clone();
         few.signatures.pop();
         few.signers[0] &= !(1 << 6);
         assert_eq!(
-            few.verify(&CHAIN, &set, &Zip215),
+            few.verify(&TEST_CHAIN_ID, &set, &Zip215),
             Err(BadCertificate::TooFew {
                 found: 4,
                 wanted: 5
@@ -250,11 +269,11 @@ mod tests {
             count in 0usize..300,
         ) {
             let certificate = Certificate {
-                vote: vote(VoteKind::Commit),
+                vote: sample_vote(VoteKind::Commit),
                 signers,
                 signatures: vec![[0; 64]; count],
             };
-            prop_assert!(certificate.verify(&CHAIN, &set(4), &Zip215).is_err());
+            prop_assert!(certificate.verify(&TEST_CHAIN_ID, &test_validator_set(4), &Zip215).is_err());
         }
     }
 }

@@ -171,7 +171,7 @@ mod tests {
     use crate::message::{Message, NewView, Prepared, ViewChange};
     use crate::proposal::Proposal;
     use crate::vote::VoteKind;
-    use crate::vote::tests::vote;
+    use crate::vote::tests::sample_vote;
 
     #[test]
     fn invalid_config_is_rejected() {
@@ -217,7 +217,7 @@ mod tests {
         };
         let quorum = Quorum::new(MAX_VALIDATORS as u32).unwrap().quorum() as usize;
         let certificate = |kind| Certificate {
-            vote: vote(kind),
+            vote: sample_vote(kind),
             signers: vec![0; MAX_VALIDATORS / 8],
             signatures: vec![[0; 64]; quorum],
         };

@@ -13,11 +13,11 @@ use crate::vote::SignedVote;
 impl Rbft {
     /// Describes the log and the water marks, to help debug a simulation that stalled.
     pub fn describe(&self) -> String {
-        let slot = |(sequence, slot): (Sequence, &crate::state::log::Slot)| {
+        let slot = |(sequence, slot): (Sequence, &crate::state::log::ProposalAndVotes)| {
             let missing = slot
                 .proposal
                 .as_ref()
-                .map(|(_, p)| !self.batches.has_all(p));
+                .map(|(_, p)| !self.batches.has_all_batches_stored(p));
             let prepares = slot.prepares.len();
             let commits = slot.commits.len();
             format!(
@@ -27,17 +27,17 @@ impl Rbft {
         };
         let slots: Vec<String> = self.log.iter().map(slot).collect();
 
-        let waiting = self.batches.awaiting_commit().count();
+        let waiting = self.batches.batches_awaiting_commit().count();
         let pending = self.epoch_end();
         let next = self.proposer.next();
-        let high = self.voting_ceiling();
-        let base = self.member.durable().base;
+        let high = self.highest_votable_sequence();
+        let base = self.member.durable_state().base;
         format!("{slots:?} next {next} high {high} base {base} end {pending:?} waiting {waiting}")
     }
 
     /// Checks that the incrementally maintained indexes match a full recomputation, and that no possible vote
     /// was missed.
-    pub fn recount(&self) -> Result<(), String> {
+    pub fn check_index_consistency(&self) -> Result<(), String> {
         self.batches
             .check_indexes(|digest| self.log.proposals().any(|p| p.batches.contains(digest)))?;
 
@@ -46,7 +46,7 @@ impl Rbft {
             prepared,
             committed,
             ..
-        } = self.member.durable();
+        } = self.member.durable_state();
         let listed = [
             self.log.is_index_consistent(),
             accepted.is_index_consistent(),
@@ -68,8 +68,9 @@ impl Rbft {
             batches,
             context: self.vote_context(),
         };
-        let is_missed =
-            |sequence: &Sequence| !log.is_touched(*sequence) && rules.may_advance(*sequence);
+        let is_missed = |sequence: &Sequence| {
+            !log.is_sequence_marked_changed(*sequence) && rules.can_advance_voting_phase(*sequence)
+        };
         match self
             .log
             .iter()
@@ -85,9 +86,9 @@ impl Rbft {
 
     /// Counts the entries held because of one peer, to check the per-peer memory bound. Returns the numbers
     /// of votes (including view-change entries), batches and batch reports.
-    pub fn held_for(&self, key: &PublicKey) -> [usize; 3] {
+    pub fn entry_counts_for_peer(&self, key: &PublicKey) -> [usize; 3] {
         let batches = self.batches.count_charged_to_peer(key);
-        let Some(seat) = self.member.durable().set.seat_of(key) else {
+        let Some(seat) = self.member.durable_state().set.seat_of(key) else {
             return [0, batches, 0];
         };
 
@@ -100,14 +101,14 @@ impl Rbft {
         let checkpoints: usize = self.checkpoints.votes().map(own).sum();
         let change = self
             .present
-            .changes()
+            .latest_view_changes()
             .get(seat)
             .map_or(0, |change| 1 + change.prepared.len());
 
         [
             votes + checkpoints + change,
             batches,
-            self.batches.reported_by(seat),
+            self.batches.count_batches_reported_by(seat),
         ]
     }
 }

@@ -81,18 +81,19 @@ mod tests {
     use super::*;
     use crate::ids::View;
     use crate::signature::Zip215;
-    use crate::validators::tests::{set, signer};
+    use crate::validators::tests::{test_signer, test_validator_set};
     use crate::vote::VoteKind;
-    use crate::vote::tests::{CHAIN, vote};
+    use crate::vote::tests::{TEST_CHAIN_ID, sample_vote};
 
     #[test]
     fn conflicting_votes_convict_only_their_signer() {
-        let first = vote(VoteKind::Prepare);
+        let first = sample_vote(VoteKind::Prepare);
         let second = Vote {
             digest: Digest([1; 32]),
             ..first
         };
-        let cast = |vote: Vote, seat: u16| vote.sign(&CHAIN, Seat(seat), &signer(seat));
+        let cast =
+            |vote: Vote, seat: u16| vote.sign(&TEST_CHAIN_ID, Seat(seat), &test_signer(seat));
         let check = |seat, first, second| {
             let evidence = Evidence {
                 seat: Seat(seat),
@@ -100,7 +101,7 @@ mod tests {
                 second,
             };
             assert_eq!(Evidence::decode(&evidence.encode()), Ok(evidence));
-            evidence.verify(&CHAIN, &set(4), &Zip215)
+            evidence.verify(&TEST_CHAIN_ID, &test_validator_set(4), &Zip215)
         };
 
         assert_eq!(check(1, cast(first, 1), cast(second, 1)), Ok(()));

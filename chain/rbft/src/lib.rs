@@ -51,7 +51,7 @@ mod tests;
 mod vectors;
 
 #[cfg(feature = "testing")]
-pub use bug::Bug;
+pub use bug::InjectableBug;
 pub use certificate::{BadCertificate, Certificate};
 pub use codec::{CodecError, MAX_MESSAGE, describe_decode_error};
 pub use config::{Config, ConfigError};

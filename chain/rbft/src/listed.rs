@@ -26,7 +26,10 @@ impl BatchIndex {
     }
 
     /// Returns the sequences that list a batch, in ascending order.
-    pub(crate) fn sequences_of(&self, digest: &Digest) -> impl Iterator<Item = Sequence> + '_ {
+    pub(crate) fn sequences_listing_batch(
+        &self,
+        digest: &Digest,
+    ) -> impl Iterator<Item = Sequence> + '_ {
         let digest = *digest;
         let from = self.0.range((digest, Sequence(0))..);
         from.take_while(move |(listed, _)| *listed == digest)
@@ -34,7 +37,7 @@ impl BatchIndex {
     }
 
     pub(crate) fn contains_batch(&self, digest: &Digest) -> bool {
-        self.sequences_of(digest).next().is_some()
+        self.sequences_listing_batch(digest).next().is_some()
     }
 }
 
@@ -166,7 +169,7 @@ mod tests {
     use super::*;
     use crate::ids::{Epoch, Seat};
     use crate::vote::VoteKind;
-    use crate::vote::tests::vote;
+    use crate::vote::tests::sample_vote;
     use proptest::prelude::*;
 
     proptest! {
@@ -174,7 +177,7 @@ mod tests {
         fn batch_index_matches_a_full_scan(
             steps in prop::collection::vec((0u8..6, prop::collection::vec(0u8..6, 0..5), any::<bool>()), 1..40)
         ) {
-            let signed = SignedVote { vote: vote(VoteKind::Prepare), seat: Seat(0), signature: [0; 64] };
+            let signed = SignedVote { vote: sample_vote(VoteKind::Prepare), seat: Seat(0), signature: [0; 64] };
             let mut places = SequenceMap::default();
             for (sequence, batches, forgets) in steps {
                 let sequence = Sequence(u64::from(sequence));

@@ -92,20 +92,20 @@ mod tests {
     use crate::ids::{Digest, Seat};
     use crate::vote::{Vote, VoteKind};
 
-    const EPOCH: Epoch = Epoch(3);
+    const TEST_EPOCH: Epoch = Epoch(3);
 
-    fn proposal(sequence: u64, time_ms: u64) -> Proposal {
+    fn empty_proposal(sequence: u64, time_ms: u64) -> Proposal {
         Proposal {
-            epoch: EPOCH,
+            epoch: TEST_EPOCH,
             sequence: Sequence(sequence),
             time_ms,
             batches: Vec::new(),
         }
     }
 
-    fn certificate(kind: VoteKind, view: u64, sequence: u64) -> Certificate {
+    fn unsigned_certificate(kind: VoteKind, view: u64, sequence: u64) -> Certificate {
         let vote = Vote {
-            epoch: EPOCH,
+            epoch: TEST_EPOCH,
             kind,
             view: View(view),
             sequence: Sequence(sequence),
@@ -118,15 +118,19 @@ mod tests {
         }
     }
 
-    fn view_change(seat: u16, stable: Option<u64>, prepared: &[(u64, u64, u64)]) -> ViewChange {
+    fn unsigned_view_change(
+        seat: u16,
+        stable: Option<u64>,
+        prepared: &[(u64, u64, u64)],
+    ) -> ViewChange {
         let prepared = prepared.iter().map(|&(view, sequence, time)| Prepared {
-            proposal: proposal(sequence, time),
-            certificate: certificate(VoteKind::Prepare, view, sequence),
+            proposal: empty_proposal(sequence, time),
+            certificate: unsigned_certificate(VoteKind::Prepare, view, sequence),
         });
-        let stable = stable.map(|sequence| certificate(VoteKind::Checkpoint, 0, sequence));
+        let stable = stable.map(|sequence| unsigned_certificate(VoteKind::Checkpoint, 0, sequence));
         let prepared = prepared.collect();
         ViewChange {
-            epoch: EPOCH,
+            epoch: TEST_EPOCH,
             view: View(9),
             stable,
             prepared,
@@ -141,21 +145,21 @@ mod tests {
     #[test]
     fn new_view_repeats_possibly_committed_proposals() {
         let changes = [
-            view_change(0, Some(10), &[(4, 11, 1), (2, 12, 2), (5, 15, 3)]),
-            view_change(1, None, &[(1, 9, 4), (3, 12, 5)]),
-            view_change(2, Some(5), &[(6, 7, 6), (1, 11, 7)]),
+            unsigned_view_change(0, Some(10), &[(4, 11, 1), (2, 12, 2), (5, 15, 3)]),
+            unsigned_view_change(1, None, &[(1, 9, 4), (3, 12, 5)]),
+            unsigned_view_change(2, Some(5), &[(6, 7, 6), (1, 11, 7)]),
         ];
 
-        let outcome = NewViewPlan::of(EPOCH, Sequence(0), &changes);
+        let outcome = NewViewPlan::of(TEST_EPOCH, Sequence(0), &changes);
         assert_eq!(outcome.stable, changes[0].stable);
         assert_eq!(outcome.from, Sequence(10));
-        let null = |n| Proposal::null(EPOCH, Sequence(n));
+        let null = |n| Proposal::null(TEST_EPOCH, Sequence(n));
         let wanted = [
-            proposal(11, 1),
-            proposal(12, 5),
+            empty_proposal(11, 1),
+            empty_proposal(12, 5),
             null(13),
             null(14),
-            proposal(15, 3),
+            empty_proposal(15, 3),
         ];
         assert_eq!(outcome.proposals.into_values().collect::<Vec<_>>(), wanted);
     }
@@ -163,11 +167,11 @@ mod tests {
     #[test]
     fn view_without_checkpoint_starts_at_epoch_base() {
         let changes = [
-            view_change(0, None, &[]),
-            view_change(1, None, &[]),
-            view_change(3, None, &[]),
+            unsigned_view_change(0, None, &[]),
+            unsigned_view_change(1, None, &[]),
+            unsigned_view_change(3, None, &[]),
         ];
-        let outcome = NewViewPlan::of(EPOCH, Sequence(40), &changes);
+        let outcome = NewViewPlan::of(TEST_EPOCH, Sequence(40), &changes);
         assert_eq!(
             (outcome.stable, outcome.from, outcome.proposals.len()),
             (None, Sequence(40), 0)

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::*;
 use crate::handle::batch::OverdueBatchOutcome;
-use crate::validators::tests::{set, signer};
-use crate::vote::tests::CHAIN;
+use crate::validators::tests::{test_signer, test_validator_set};
+use crate::vote::tests::TEST_CHAIN_ID;
 
 struct Cluster {
     replicas: Vec<Rbft>,
@@ -46,7 +46,7 @@ fn output_name(output: &Output) -> &'static str {
 
 impl Cluster {
     fn new() -> Self {
-        let set = set(4);
+        let set = test_validator_set(4);
         let config = Config {
             checkpoint_interval: 1,
             ..Config::default()
@@ -54,8 +54,11 @@ impl Cluster {
         let keys: Vec<PublicKey> = (0..4).map(|n| *set.key(Seat(n)).unwrap()).collect();
 
         let replica = |n: u16| {
-            let own = (keys[usize::from(n)], Box::new(signer(n)) as Box<dyn Signer>);
-            Rbft::new(CHAIN, config, own, Durable::new(set.clone())).unwrap()
+            let own = (
+                keys[usize::from(n)],
+                Box::new(test_signer(n)) as Box<dyn Signer>,
+            );
+            Rbft::new(TEST_CHAIN_ID, config, own, Durable::new(set.clone())).unwrap()
         };
         let replicas = (0..4).map(replica).collect();
         let sets = ValidatorSets::of(set.clone());
@@ -82,8 +85,8 @@ impl Cluster {
     fn start(&mut self) {
         for (n, disk) in (0u16..).zip(&self.disks) {
             let at = usize::from(n);
-            let own = (self.keys[at], Box::new(signer(n)) as Box<dyn Signer>);
-            self.replicas[at] = Rbft::new(CHAIN, self.config, own, disk.clone()).unwrap();
+            let own = (self.keys[at], Box::new(test_signer(n)) as Box<dyn Signer>);
+            self.replicas[at] = Rbft::new(TEST_CHAIN_ID, self.config, own, disk.clone()).unwrap();
         }
 
         let known = |(digest, batch): (&Digest, &Batch)| KnownBatch {
@@ -111,13 +114,13 @@ impl Cluster {
         while let Some((at, input)) = queue.pop_front() {
             for output in self.replicas[at].step(Time(self.now), input) {
                 self.output_names[at].push(output_name(&output));
-                self.perform(at, output, &mut queue);
+                self.perform_output(at, output, &mut queue);
             }
         }
     }
 
     /// Carries out an output of replica `at`, and queues the inputs that result from it.
-    fn perform(&mut self, at: usize, output: Output, queue: &mut VecDeque<(usize, Input)>) {
+    fn perform_output(&mut self, at: usize, output: Output, queue: &mut VecDeque<(usize, Input)>) {
         let from = self.keys[at];
         let (to, message) = match output {
             Output::Send {
@@ -140,7 +143,7 @@ impl Cluster {
             }
             Output::Execute(block) => {
                 let sequence = block.proposal.sequence;
-                let state = block.proposal.digest(&CHAIN);
+                let state = block.proposal.digest(&TEST_CHAIN_ID);
                 self.executed[at].push(state);
                 return queue.push_back((
                     at,
@@ -160,7 +163,7 @@ impl Cluster {
             To::All => (0..4).filter(|n| *n != at).collect(),
         };
         let rules = Rules {
-            chain: &CHAIN,
+            chain: &TEST_CHAIN_ID,
             sets: &self.sets,
             checker: &Zip215,
             max_batches: self.config.max_batches,
@@ -189,7 +192,12 @@ fn requested_checkpoint_avoids_empty_blocks() {
                 .for_each(|sequence| replica.request_checkpoint(sequence));
         }
 
-        let batch = Batch::sign(&CHAIN, cluster.keys[2], b"a request".to_vec(), &signer(2));
+        let batch = Batch::sign(
+            &TEST_CHAIN_ID,
+            cluster.keys[2],
+            b"a request".to_vec(),
+            &test_signer(2),
+        );
         cluster.run([(2, Input::Submit(batch))]);
 
         for _ in 0..2 {
@@ -222,7 +230,12 @@ fn each_phase_persists_its_vote_before_sending() {
     );
     cluster.output_names.iter_mut().for_each(Vec::clear);
 
-    let batch = Batch::sign(&CHAIN, cluster.keys[2], b"a request".to_vec(), &signer(2));
+    let batch = Batch::sign(
+        &TEST_CHAIN_ID,
+        cluster.keys[2],
+        b"a request".to_vec(),
+        &test_signer(2),
+    );
     cluster.run([(2, Input::Submit(batch))]);
     assert!(
         cluster
@@ -323,7 +336,7 @@ fn full_window_becomes_stable_after_restart() {
     cluster.start();
     cluster.drops_checkpoint_votes = true;
     for n in 0..4u8 {
-        let batch = Batch::sign(&CHAIN, cluster.keys[2], vec![n], &signer(2));
+        let batch = Batch::sign(&TEST_CHAIN_ID, cluster.keys[2], vec![n], &test_signer(2));
         cluster.run([(2, Input::Submit(batch))]);
     }
 
@@ -355,9 +368,9 @@ fn isolated_replica(interval: u64, durable: Durable, change: Option<SetChange>) 
     };
     let own = (
         *durable.set.key(Seat(3)).unwrap(),
-        Box::new(signer(3)) as Box<dyn Signer>,
+        Box::new(test_signer(3)) as Box<dyn Signer>,
     );
-    let mut replica = Rbft::new(CHAIN, config, own, durable).unwrap();
+    let mut replica = Rbft::new(TEST_CHAIN_ID, config, own, durable).unwrap();
 
     replica.step(
         Time(1000),
@@ -371,8 +384,8 @@ fn isolated_replica(interval: u64, durable: Durable, change: Option<SetChange>) 
 }
 
 /// Returns a checkpoint certificate for `sequence`, signed by validators 0 to 2.
-fn checkpoint(sequence: u64) -> Certificate {
-    let epoch = set(4).epoch();
+fn checkpoint_certificate(sequence: u64) -> Certificate {
+    let epoch = test_validator_set(4).epoch();
     let view = View(0);
     let digest = Digest([7; 32]);
     let vote = Vote {
@@ -383,7 +396,7 @@ fn checkpoint(sequence: u64) -> Certificate {
         digest,
     };
     let votes: Vec<SignedVote> = (0..3)
-        .map(|n| vote.sign(&CHAIN, Seat(n), &signer(n)))
+        .map(|n| vote.sign(&TEST_CHAIN_ID, Seat(n), &test_signer(n)))
         .collect();
     Certificate::gather(3, 4, vote, &votes).unwrap()
 }
@@ -392,13 +405,13 @@ fn checkpoint(sequence: u64) -> Certificate {
 /// yet. A vote there could complete a quorum for a conflicting proposal.
 #[test]
 fn no_votes_at_or_below_a_certified_checkpoint() {
-    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
+    let mut replica = isolated_replica(2, Durable::new(test_validator_set(4)), None);
     replica.recovery.end();
-    replica.on_checkpoint_certified(checkpoint(4));
+    replica.on_checkpoint_certified(checkpoint_certificate(4));
 
     let mut proposed = |sequence: u64| {
-        let proposal = Proposal::null(set(4).epoch(), Sequence(sequence));
-        let digest = proposal.digest(&CHAIN);
+        let proposal = Proposal::null(test_validator_set(4).epoch(), Sequence(sequence));
+        let digest = proposal.digest(&TEST_CHAIN_ID);
         let vote = Vote {
             epoch: proposal.epoch,
             kind: VoteKind::Prepare,
@@ -406,7 +419,7 @@ fn no_votes_at_or_below_a_certified_checkpoint() {
             sequence: proposal.sequence,
             digest,
         };
-        let vote = vote.sign(&CHAIN, Seat(0), &signer(0));
+        let vote = vote.sign(&TEST_CHAIN_ID, Seat(0), &test_signer(0));
         replica.propose_handler().on_pre_prepare(proposal, vote);
         replica.vote_handler().advance_voting_at(Sequence(sequence));
         std::mem::take(replica.member.outputs())
@@ -423,8 +436,10 @@ fn no_votes_at_or_below_a_certified_checkpoint() {
 /// The peers may have advanced and pruned the state that this replica is waiting for.
 #[test]
 fn replica_polls_for_later_checkpoints_during_state_transfer() {
-    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
-    let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
+    let mut replica = isolated_replica(2, Durable::new(test_validator_set(4)), None);
+    let keys: Vec<PublicKey> = (0..4)
+        .map(|n| *test_validator_set(4).key(Seat(n)).unwrap())
+        .collect();
     replica.recovery.end();
 
     let located = |replica: &mut Rbft, now: u64, at: u64| -> Vec<u64> {
@@ -440,7 +455,9 @@ fn replica_polls_for_later_checkpoints_during_state_transfer() {
                     _ => None,
                 });
         let nonce = asked.unwrap_or_else(|| panic!("it asks nobody at {now}"));
-        (0..2).for_each(|n| replica.on_recovery(keys[n], nonce, Some(checkpoint(at))));
+        (0..2).for_each(|n| {
+            replica.on_recovery_response(keys[n], nonce, Some(checkpoint_certificate(at)))
+        });
 
         let wanted = |output| {
             if let Output::SyncState(c) = output {
@@ -465,12 +482,12 @@ fn replica_polls_for_later_checkpoints_during_state_transfer() {
 /// unrequested.
 #[test]
 fn checkpoint_beyond_the_window_starts_state_transfer() {
-    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
+    let mut replica = isolated_replica(2, Durable::new(test_validator_set(4)), None);
     replica.recovery.end();
     replica.member.outputs().clear();
 
     let certified = |replica: &mut Rbft, sequence: u64| {
-        replica.on_checkpoint_certified(checkpoint(sequence));
+        replica.on_checkpoint_certified(checkpoint_certificate(sequence));
         std::mem::take(replica.member.outputs())
             .iter()
             .map(output_name)
@@ -486,7 +503,7 @@ fn checkpoint_beyond_the_window_starts_state_transfer() {
     assert_eq!(certified(&mut replica, 20), [""; 0], "one after the other");
 
     let synced = Input::StateSynced {
-        certificate: checkpoint(10),
+        certificate: checkpoint_certificate(10),
         change: None,
         done: Vec::new(),
     };
@@ -512,9 +529,15 @@ fn checkpoint_beyond_the_window_starts_state_transfer() {
 /// No signature covers the archived height, so each replica may report only its own.
 #[test]
 fn relayed_archive_height_is_ignored() {
-    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
-    let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
-    let vote = |seat: u16| checkpoint(2).vote.sign(&CHAIN, Seat(seat), &signer(seat));
+    let mut replica = isolated_replica(2, Durable::new(test_validator_set(4)), None);
+    let keys: Vec<PublicKey> = (0..4)
+        .map(|n| *test_validator_set(4).key(Seat(n)).unwrap())
+        .collect();
+    let vote = |seat: u16| {
+        checkpoint_certificate(2)
+            .vote
+            .sign(&TEST_CHAIN_ID, Seat(seat), &test_signer(seat))
+    };
 
     for seat in 0..3 {
         replica.on_checkpoint(&keys[2], vote(seat), Sequence(u64::MAX));
@@ -532,14 +555,16 @@ fn relayed_archive_height_is_ignored() {
 /// An epoch change writes two records, and a crash may come between them.
 #[test]
 fn interrupted_epoch_change_completes_at_startup() {
-    let mut durable = Durable::new(set(4));
-    durable.apply(&Record::Stable(checkpoint(4)));
-    let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
+    let mut durable = Durable::new(test_validator_set(4));
+    durable.apply(&Record::Stable(checkpoint_certificate(4)));
+    let keys: Vec<PublicKey> = (0..4)
+        .map(|n| *test_validator_set(4).key(Seat(n)).unwrap())
+        .collect();
     let change = SetChange::new(Sequence(0), keys, Vec::new()).unwrap();
 
     let replica = isolated_replica(1, durable, Some(change));
     assert_eq!(
-        (replica.epoch(), replica.member.durable().base),
+        (replica.epoch(), replica.member.durable_state().base),
         (Epoch(4), Sequence(4))
     );
 }
@@ -547,14 +572,14 @@ fn interrupted_epoch_change_completes_at_startup() {
 /// The primary skips a sequence. No request timer covers it, and no later block can be executed.
 #[test]
 fn gap_before_a_committed_block_triggers_view_change() {
-    let mut replica = isolated_replica(10, Durable::new(set(4)), None);
+    let mut replica = isolated_replica(10, Durable::new(test_validator_set(4)), None);
     replica.recovery.end();
 
     let committed = |sequence: u64| {
-        let proposal = Proposal::null(set(4).epoch(), Sequence(sequence));
+        let proposal = Proposal::null(test_validator_set(4).epoch(), Sequence(sequence));
         Committed {
             proposal,
-            certificate: checkpoint(sequence),
+            certificate: checkpoint_certificate(sequence),
         }
     };
     let ticks = |replica: &mut Rbft, from: u64| -> Vec<&'static str> {
@@ -572,15 +597,15 @@ fn gap_before_a_committed_block_triggers_view_change() {
 
     replica.vote_handler().commit_block(committed(3));
     assert!(ticks(&mut replica, 20_000).contains(&"view_change"));
-    assert_eq!(replica.execution.dispatched(), Sequence(0));
+    assert_eq!(replica.execution.last_dispatched_sequence(), Sequence(0));
 }
 
 #[test]
 fn conflicting_checkpoint_votes_produce_evidence() {
-    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
+    let mut replica = isolated_replica(2, Durable::new(test_validator_set(4)), None);
     replica.member.outputs().clear();
-    let key = *set(4).key(Seat(1)).unwrap();
-    let vote = checkpoint(2).vote;
+    let key = *test_validator_set(4).key(Seat(1)).unwrap();
+    let vote = checkpoint_certificate(2).vote;
 
     for digest in [Digest([7; 32]), Digest([7; 32]), Digest([8; 32])] {
         assert!(
@@ -589,7 +614,7 @@ fn conflicting_checkpoint_votes_produce_evidence() {
         );
         replica.on_checkpoint(
             &key,
-            Vote { digest, ..vote }.sign(&CHAIN, Seat(1), &signer(1)),
+            Vote { digest, ..vote }.sign(&TEST_CHAIN_ID, Seat(1), &test_signer(1)),
             Sequence(0),
         );
     }
@@ -606,24 +631,28 @@ fn conflicting_checkpoint_votes_produce_evidence() {
 /// reported it.
 #[test]
 fn overdue_batch_is_forwarded_to_peers_that_lack_it() {
-    let mut replica = isolated_replica(10, Durable::new(set(4)), None);
-    let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
+    let mut replica = isolated_replica(10, Durable::new(test_validator_set(4)), None);
+    let keys: Vec<PublicKey> = (0..4)
+        .map(|n| *test_validator_set(4).key(Seat(n)).unwrap())
+        .collect();
     replica.recovery.end();
 
-    let batch = Batch::sign(&CHAIN, keys[1], b"it".to_vec(), &signer(1));
+    let batch = Batch::sign(&TEST_CHAIN_ID, keys[1], b"it".to_vec(), &test_signer(1));
     let digest = batch.digest();
     replica
         .batch_handler()
         .on_batch(keys[1], batch.digest(), batch);
-    replica.batch_handler().on_stored(digest, false);
+    replica.batch_handler().on_batch_stored(digest, false);
     replica.batches.record_stored_by_peer(Seat(1), &[digest], 9);
 
     let mut now = 1000;
     let mut tick = |replica: &mut Rbft| {
         now += 2_000;
         replica.member.outputs().clear();
-        replica.member.advance_to(Time(now));
-        if replica.batch_handler().forward_overdue(Time(now + 2_000))
+        replica.member.advance_clock_to(Time(now));
+        if replica
+            .batch_handler()
+            .forward_overdue_batches(Time(now + 2_000))
             == OverdueBatchOutcome::PassedOver
         {
             replica.change_view(replica.view().next(), ViewCause::Standstill);
@@ -664,8 +693,8 @@ fn overdue_batch_is_forwarded_to_peers_that_lack_it() {
 /// checkpoint is certified meanwhile.
 #[test]
 fn starting_replica_does_not_vote_until_a_quorum_responds() {
-    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
-    replica.on_checkpoint_certified(checkpoint(4));
+    let mut replica = isolated_replica(2, Durable::new(test_validator_set(4)), None);
+    replica.on_checkpoint_certified(checkpoint_certificate(4));
 
     for now in (2_000..60_000).step_by(500) {
         let out = replica.step(Time(now), Input::Tick);
@@ -685,7 +714,7 @@ fn starting_replica_does_not_vote_until_a_quorum_responds() {
 /// validator, but trust the state of a `locating` one.
 #[test]
 fn locating_reports_negotiating_only_at_startup() {
-    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
+    let mut replica = isolated_replica(2, Durable::new(test_validator_set(4)), None);
     for (first, word) in [(true, "negotiating"), (false, "locating")] {
         replica.recovery_handler().query_peer_checkpoints(first);
         assert_eq!(replica.doing(), word);
@@ -695,8 +724,10 @@ fn locating_reports_negotiating_only_at_startup() {
 /// A replica that missed a whole view change learns of the new view when it asks for its peers' checkpoints.
 #[test]
 fn replica_that_missed_a_new_view_receives_it() {
-    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
-    let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
+    let mut replica = isolated_replica(2, Durable::new(test_validator_set(4)), None);
+    let keys: Vec<PublicKey> = (0..4)
+        .map(|n| *test_validator_set(4).key(Seat(n)).unwrap())
+        .collect();
     replica.recovery.end();
 
     let out = replica.step(Time(60_000), Input::Tick);
@@ -710,7 +741,7 @@ fn replica_that_missed_a_new_view_receives_it() {
     let (nonce, view) = asked.expect("it asks");
     assert_eq!(view, View(1), "what it is in it knows");
 
-    let epoch = set(4).epoch();
+    let epoch = test_validator_set(4).epoch();
     let view = View(2);
     let signature = [0; 64];
     let new_view = NewView {
@@ -720,10 +751,12 @@ fn replica_that_missed_a_new_view_receives_it() {
         signature,
     };
     let mut answered = |nonce| {
-        let newest =
-            replica
-                .recovery_handler()
-                .on_negotiated(keys[0], nonce, epoch, Some(new_view.clone()));
+        let newest = replica.recovery_handler().on_current_view_response(
+            keys[0],
+            nonce,
+            epoch,
+            Some(new_view.clone()),
+        );
         newest
             .into_iter()
             .for_each(|newest| replica.on_new_view(newest));
@@ -741,7 +774,7 @@ fn replica_that_missed_a_new_view_receives_it() {
     replica.member.outputs().clear();
     for (view, expects_new_view) in [(2, true), (3, false)] {
         replica
-            .answer_handler(keys[1])
+            .peer_request_handler(keys[1])
             .on_negotiate(Nonce(7), epoch, View(view));
         let wanted = expects_new_view.then(|| new_view.clone());
         let answer = Message::Negotiated {
@@ -762,9 +795,9 @@ fn replica_that_missed_a_new_view_receives_it() {
 /// A state transfer may already include the batch, in which case no proposal will ever list it.
 #[test]
 fn already_executed_batch_is_dropped_on_arrival() {
-    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
-    let key = *set(4).key(Seat(1)).unwrap();
-    let batch = |n: u8| Batch::sign(&CHAIN, key, vec![n], &signer(1));
+    let mut replica = isolated_replica(2, Durable::new(test_validator_set(4)), None);
+    let key = *test_validator_set(4).key(Seat(1)).unwrap();
+    let batch = |n: u8| Batch::sign(&TEST_CHAIN_ID, key, vec![n], &test_signer(1));
     let digests = [batch(0).digest(), batch(1).digest()];
 
     for (n, done) in [(0, true), (1, false)] {
@@ -773,13 +806,13 @@ fn already_executed_batch_is_dropped_on_arrival() {
             .on_batch(key, batch(n).digest(), batch(n));
         replica
             .batch_handler()
-            .on_stored(digests[usize::from(n)], done);
+            .on_batch_stored(digests[usize::from(n)], done);
     }
 
     assert_eq!(
         replica
             .batches
-            .awaiting_commit()
+            .batches_awaiting_commit()
             .copied()
             .collect::<Vec<_>>(),
         [digests[1]]
@@ -795,7 +828,9 @@ fn already_executed_batch_is_dropped_on_arrival() {
 
     // A batch that was removed while it was being written is dropped too.
     replica.member.outputs().clear();
-    replica.batch_handler().on_stored(Digest([9; 32]), false);
+    replica
+        .batch_handler()
+        .on_batch_stored(Digest([9; 32]), false);
     assert_eq!(
         replica
             .member
@@ -810,7 +845,7 @@ fn already_executed_batch_is_dropped_on_arrival() {
 /// Keys are free to generate, so a peer outside the validator set must not be able to consume memory.
 #[test]
 fn batches_from_non_validators_use_no_memory() {
-    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
+    let mut replica = isolated_replica(2, Durable::new(test_validator_set(4)), None);
     let before = replica.size();
 
     for n in 0..50u8 {
@@ -831,21 +866,23 @@ fn batches_from_non_validators_use_no_memory() {
 /// Validators that have left could sign anything for a past epoch.
 #[test]
 fn checkpoint_from_a_past_epoch_is_ignored() {
-    let mut durable = Durable::new(set(4));
-    durable.apply(&Record::Stable(checkpoint(4)));
-    let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
+    let mut durable = Durable::new(test_validator_set(4));
+    durable.apply(&Record::Stable(checkpoint_certificate(4)));
+    let keys: Vec<PublicKey> = (0..4)
+        .map(|n| *test_validator_set(4).key(Seat(n)).unwrap())
+        .collect();
     let key = keys[0];
     let change = SetChange::new(Sequence(0), keys, Vec::new()).unwrap();
     let mut replica = isolated_replica(1, durable, Some(change));
 
-    replica.on_checkpoint_certified(checkpoint(400));
+    replica.on_checkpoint_certified(checkpoint_certificate(400));
     assert_eq!(replica.checkpoints.certificate_ahead_of_execution(), None);
 
     let view = View(1);
     let prepared = Vec::new();
     let signature = [0; 64];
     let change = |sequence: u64| {
-        let stable = Some(checkpoint(sequence));
+        let stable = Some(checkpoint_certificate(sequence));
         let prepared = prepared.clone();
         ViewChange {
             epoch: Epoch(4),
@@ -858,8 +895,12 @@ fn checkpoint_from_a_past_epoch_is_ignored() {
     };
 
     replica.on_view_change(&key, change(400));
-    assert_eq!(replica.present.changes().len(), 0);
+    assert_eq!(replica.present.latest_view_changes().len(), 0);
 
     replica.on_view_change(&key, change(4));
-    assert_eq!(replica.present.changes().len(), 1, "where the epoch began");
+    assert_eq!(
+        replica.present.latest_view_changes().len(),
+        1,
+        "where the epoch began"
+    );
 }

@@ -158,23 +158,23 @@ pub(crate) mod tests {
         SigningKey::from(seed)
     }
 
-    pub(crate) fn signer(seat: u16) -> Ed25519Signer {
+    pub(crate) fn test_signer(seat: u16) -> Ed25519Signer {
         Ed25519Signer(signing_key(seat))
     }
 
-    pub(crate) fn keys(count: u16) -> Vec<PublicKey> {
+    pub(crate) fn test_public_keys(count: u16) -> Vec<PublicKey> {
         (0..count)
             .map(|seat| VerificationKey::from(&signing_key(seat)).into())
             .collect()
     }
 
-    pub(crate) fn set(count: u16) -> ValidatorSet {
-        ValidatorSet::new(Epoch(3), keys(count)).unwrap()
+    pub(crate) fn test_validator_set(count: u16) -> ValidatorSet {
+        ValidatorSet::new(Epoch(3), test_public_keys(count)).unwrap()
     }
 
     #[test]
     fn primary_rotates_and_set_digests_differ() {
-        let four = set(4);
+        let four = test_validator_set(4);
         assert_eq!(
             (0..6).map(|v| four.primary(View(v)).0).collect::<Vec<_>>(),
             [0, 1, 2, 3, 0, 1]
@@ -182,8 +182,8 @@ pub(crate) mod tests {
         assert_eq!(four.primary(View(u64::MAX)), Seat(3));
         assert_eq!(four.seat_of(four.key(Seat(2)).unwrap()), Some(Seat(2)));
 
-        let other = ValidatorSet::new(Epoch(4), keys(4)).unwrap();
-        let mut turned = keys(4);
+        let other = ValidatorSet::new(Epoch(4), test_public_keys(4)).unwrap();
+        let mut turned = test_public_keys(4);
         turned.swap(0, 1);
         let turned = ValidatorSet::new(Epoch(3), turned).unwrap();
         assert_eq!(
@@ -191,7 +191,7 @@ pub(crate) mod tests {
                 four.digest(),
                 other.digest(),
                 turned.digest(),
-                set(5).digest()
+                test_validator_set(5).digest()
             ])
             .len(),
             4
@@ -201,11 +201,11 @@ pub(crate) mod tests {
     #[test]
     fn invalid_validator_set_is_rejected() {
         assert_eq!(
-            ValidatorSet::new(Epoch(0), keys(3)),
+            ValidatorSet::new(Epoch(0), test_public_keys(3)),
             Err(ValidatorSetError::Quorum(QuorumError(3)))
         );
 
-        let mut twice = keys(4);
+        let mut twice = test_public_keys(4);
         twice[3] = twice[0];
         assert_eq!(
             ValidatorSet::new(Epoch(0), twice),

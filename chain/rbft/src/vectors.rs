@@ -8,7 +8,7 @@ use crate::ids::{Digest, Epoch, Nonce, Seat, Sequence, View};
 use crate::message::{Committed, NewView, Prepared, ViewChange};
 use crate::proposal::{Batch, Proposal};
 use crate::validators::ValidatorSet;
-use crate::vote::tests::{CHAIN, vote};
+use crate::vote::tests::{TEST_CHAIN_ID, sample_vote};
 use crate::vote::{SignedVote, Vote, VoteKind};
 
 const FORMATS_DOCUMENT: &str = include_str!("../../../docs/formats.md");
@@ -22,7 +22,7 @@ fn test_vector(row: &str) -> &'static str {
     line.rsplit('`').nth(1).unwrap_or_default()
 }
 
-fn hash(bytes: &[u8]) -> String {
+fn blake3_hex(bytes: &[u8]) -> String {
     Digest(*blake3::hash(bytes).as_bytes()).to_string()
 }
 
@@ -36,7 +36,11 @@ fn dummy_certificate(vote: Vote) -> Certificate {
     }
 }
 
-fn view_change(seat: u16, stable: Option<Certificate>, prepared: Vec<Prepared>) -> ViewChange {
+fn unsigned_view_change(
+    seat: u16,
+    stable: Option<Certificate>,
+    prepared: Vec<Prepared>,
+) -> ViewChange {
     let epoch = Epoch(3);
     let view = View(6);
     ViewChange {
@@ -56,7 +60,10 @@ fn vote_bytes_match_vectors() {
         (VoteKind::Commit, "signed bytes of a commit vote"),
         (VoteKind::Checkpoint, "signed bytes of a checkpoint vote"),
     ] {
-        assert_eq!(hash(&vote(kind).signing_bytes(&CHAIN)), test_vector(row));
+        assert_eq!(
+            blake3_hex(&sample_vote(kind).signing_bytes(&TEST_CHAIN_ID)),
+            test_vector(row)
+        );
     }
 }
 
@@ -70,7 +77,7 @@ fn proposal_batch_and_set_digests_match_vectors() {
         batches,
     };
     assert_eq!(
-        proposal.digest(&CHAIN).to_string(),
+        proposal.digest(&TEST_CHAIN_ID).to_string(),
         test_vector("proposal: epoch 3")
     );
 
@@ -81,7 +88,7 @@ fn proposal_batch_and_set_digests_match_vectors() {
     };
     assert_eq!(batch.digest().to_string(), test_vector("batch: origin"));
     assert_eq!(
-        hash(&Batch::signing_bytes(&CHAIN, &batch.digest())),
+        blake3_hex(&Batch::signing_bytes(&TEST_CHAIN_ID, &batch.digest())),
         test_vector("signed bytes of that batch")
     );
 
@@ -94,9 +101,9 @@ fn proposal_batch_and_set_digests_match_vectors() {
 
 #[test]
 fn view_change_bytes_match_vectors() {
-    let nothing = view_change(2, None, Vec::new());
+    let nothing = unsigned_view_change(2, None, Vec::new());
     assert_eq!(
-        hash(&nothing.signing_bytes(&CHAIN)),
+        blake3_hex(&nothing.signing_bytes(&TEST_CHAIN_ID)),
         test_vector("signed bytes of a view change that has nothing")
     );
 
@@ -106,22 +113,22 @@ fn view_change_bytes_match_vectors() {
         proposal: Proposal::null(epoch, sequence),
         certificate: dummy_certificate(Vote {
             sequence,
-            ..vote(VoteKind::Prepare)
+            ..sample_vote(VoteKind::Prepare)
         }),
     };
-    let full = view_change(
+    let full = unsigned_view_change(
         2,
-        Some(dummy_certificate(vote(VoteKind::Checkpoint))),
+        Some(dummy_certificate(sample_vote(VoteKind::Checkpoint))),
         vec![prepared],
     );
     assert_eq!(
-        hash(&full.signing_bytes(&CHAIN)),
+        blake3_hex(&full.signing_bytes(&TEST_CHAIN_ID)),
         test_vector("signed bytes of a view change with")
     );
 
     let changes = vec![
-        view_change(0, None, Vec::new()),
-        view_change(1, None, Vec::new()),
+        unsigned_view_change(0, None, Vec::new()),
+        unsigned_view_change(1, None, Vec::new()),
         full,
     ];
     let new_view = NewView {
@@ -131,7 +138,7 @@ fn view_change_bytes_match_vectors() {
         signature: [0; 64],
     };
     assert_eq!(
-        hash(&new_view.signing_bytes(&CHAIN)),
+        blake3_hex(&new_view.signing_bytes(&TEST_CHAIN_ID)),
         test_vector("signed bytes of a new view")
     );
 }
@@ -142,7 +149,7 @@ fn record_and_evidence_bytes_match_vectors() {
     let view = View(6);
     let sequence = Sequence(70);
     let signature = [0; 64];
-    let [prepare, commit, checkpoint] = VoteKind::ALL.map(vote);
+    let [prepare, commit, checkpoint] = VoteKind::ALL.map(sample_vote);
     let cast = |vote| SignedVote {
         vote,
         seat: Seat(2),
@@ -158,7 +165,7 @@ fn record_and_evidence_bytes_match_vectors() {
         proposal: proposal.clone(),
         certificate: dummy_certificate(prepare),
     };
-    let changes = vec![view_change(
+    let changes = vec![unsigned_view_change(
         2,
         Some(dummy_certificate(checkpoint)),
         vec![prepared.clone()],
@@ -196,7 +203,7 @@ fn record_and_evidence_bytes_match_vectors() {
         Record::Archived(sequence),
     ];
     assert_eq!(
-        hash(&records.map(|record| record.encode()).concat()),
+        blake3_hex(&records.map(|record| record.encode()).concat()),
         test_vector("a record of each kind")
     );
 
@@ -205,5 +212,8 @@ fn record_and_evidence_bytes_match_vectors() {
         first: cast(prepare),
         second: cast(commit),
     };
-    assert_eq!(hash(&evidence.encode()), test_vector("evidence: seat 2"));
+    assert_eq!(
+        blake3_hex(&evidence.encode()),
+        test_vector("evidence: seat 2")
+    );
 }

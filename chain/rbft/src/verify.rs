@@ -122,7 +122,7 @@ pub fn verify(rules: Rules<'_>, from: PublicKey, message: Message) -> Result<Ver
         }
         Message::Pqc(entries) => entries
             .iter()
-            .try_for_each(|entry| rules.verify_pqc_entry(entry))?,
+            .try_for_each(|entry| rules.verify_fetched_proposal_and_votes(entry))?,
         Message::Archived { epoch, .. } => {
             rules.validator_set(*epoch)?;
         }
@@ -296,7 +296,7 @@ impl Rules<'_> {
         Ok(())
     }
 
-    fn verify_pqc_entry(&self, entry: &PqcEntry) -> Result<(), Rejected> {
+    fn verify_fetched_proposal_and_votes(&self, entry: &PqcEntry) -> Result<(), Rejected> {
         if entry.votes.len() > 2 {
             return Err(Rejected::Malformed(
                 "a recovery entry has more than two votes",

@@ -148,11 +148,11 @@ impl SignedVote {
 pub(crate) mod tests {
     use super::*;
     use crate::signature::Zip215;
-    use crate::validators::tests::{set, signer};
+    use crate::validators::tests::{test_signer, test_validator_set};
 
-    pub(crate) const CHAIN: ChainId = ChainId(Digest([9; 32]));
+    pub(crate) const TEST_CHAIN_ID: ChainId = ChainId(Digest([9; 32]));
 
-    pub(crate) fn vote(kind: VoteKind) -> Vote {
+    pub(crate) fn sample_vote(kind: VoteKind) -> Vote {
         let view = if kind == VoteKind::Checkpoint {
             View(0)
         } else {
@@ -169,11 +169,11 @@ pub(crate) mod tests {
 
     #[test]
     fn signature_covers_every_field() {
-        let set = set(4);
+        let set = test_validator_set(4);
         for kind in VoteKind::ALL {
-            let signed = vote(kind).sign(&CHAIN, Seat(2), &signer(2));
+            let signed = sample_vote(kind).sign(&TEST_CHAIN_ID, Seat(2), &test_signer(2));
             let verify = |signed: &SignedVote, chain| signed.verify(&chain, &set, &Zip215);
-            assert_eq!(verify(&signed, CHAIN), Ok(()));
+            assert_eq!(verify(&signed, TEST_CHAIN_ID), Ok(()));
             assert_eq!(
                 verify(&signed, ChainId(Digest([1; 32]))),
                 Err(BadVote::Signature(Seat(2)))
@@ -196,7 +196,7 @@ pub(crate) mod tests {
                 let mut forged = signed;
                 change(&mut forged);
                 assert!(
-                    matches!(verify(&forged, CHAIN), Err(BadVote::Signature(_))),
+                    matches!(verify(&forged, TEST_CHAIN_ID), Err(BadVote::Signature(_))),
                     "{forged:?}"
                 );
             }
@@ -208,28 +208,28 @@ pub(crate) mod tests {
             } else {
                 BadVote::Signature(Seat(2))
             };
-            assert_eq!(verify(&wrong_view, CHAIN), Err(wanted));
+            assert_eq!(verify(&wrong_view, TEST_CHAIN_ID), Err(wanted));
         }
     }
 
     #[test]
     fn unknown_seat_or_wrong_epoch_is_rejected() {
-        let set = set(4);
-        let signed = vote(VoteKind::Commit).sign(&CHAIN, Seat(4), &signer(4));
+        let set = test_validator_set(4);
+        let signed = sample_vote(VoteKind::Commit).sign(&TEST_CHAIN_ID, Seat(4), &test_signer(4));
         assert_eq!(
-            signed.verify(&CHAIN, &set, &Zip215),
+            signed.verify(&TEST_CHAIN_ID, &set, &Zip215),
             Err(BadVote::Seat(Seat(4)))
         );
 
         let late = Vote {
             epoch: Epoch(4),
-            ..vote(VoteKind::Commit)
+            ..sample_vote(VoteKind::Commit)
         }
-        .sign(&CHAIN, Seat(1), &signer(1));
+        .sign(&TEST_CHAIN_ID, Seat(1), &test_signer(1));
         let wanted = BadVote::Epoch {
             found: Epoch(4),
             wanted: Epoch(3),
         };
-        assert_eq!(late.verify(&CHAIN, &set, &Zip215), Err(wanted));
+        assert_eq!(late.verify(&TEST_CHAIN_ID, &set, &Zip215), Err(wanted));
     }
 }

@@ -91,12 +91,12 @@ macro_rules! queries {
 }
 
 queries! {
-    issuers::Issuers;
+    issuers::IssuersModule;
     Assets = Assets { from: u32 } -> Value;
 }
 
 queries! {
-    members::Members;
+    members::MembersModule;
     Member = Member(account: AccountId) -> Option<members::Member> as Member;
     Members = Members { from: u32 } -> Vec<members::Member> as Members;
     Staff = Staff(merchant: AccountId) -> Vec<members::Staff> as Staff;
@@ -111,7 +111,7 @@ queries! {
 }
 
 queries! {
-    payments::Payments;
+    payments::PaymentsModule;
     PaymentReference = Reference { sender: AccountId, reference: String }
         -> Option<payments::Referenced> as Reference;
     Holds = Holds { from: u64 } -> Value;
@@ -119,7 +119,7 @@ queries! {
 }
 
 queries! {
-    recovery::Recovery;
+    recovery::RecoveryModule;
     Protection = Protection(account: AccountId) -> recovery::Protection as Protection;
     GuardedProtection = Guarded { account: AccountId, guardian: Option<AccountId> }
         -> Option<recovery::Protection> as Protection;
@@ -172,7 +172,7 @@ queries! {
 }
 
 queries! {
-    equity::Equity;
+    equity::EquityModule;
     EquityOverview = Overview -> Option<equity::Overview> as Overview;
     Dividends = Dividends { account: AccountId, at_ms: u64 } -> DecimalText;
 }

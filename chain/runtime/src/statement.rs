@@ -15,7 +15,7 @@ use wmall_ledger::{
 };
 use wmall_rbft::Time;
 
-use crate::assets::{Act, Assets, scheduled_account};
+use crate::assets::{Act, AssetsModule, scheduled_transfers_account};
 use crate::framework::module::Module;
 
 /// A receipt from an account's history.
@@ -104,10 +104,10 @@ impl Statement {
 
         let unsigned = &transaction.unsigned;
         let by = transaction.unsigned.id();
-        if code == 0 && unsigned.body.module == Assets::NUMBER {
+        if code == 0 && unsigned.body.module == AssetsModule::NUMBER {
             let act =
                 decode::<Act>(&unsigned.body.payload).map_err(|_| BadStatement::Balance(by))?;
-            self.add_act((by, time), unsigned.sender, act)?;
+            self.add_asset_action((by, time), unsigned.sender, act)?;
         }
 
         let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
@@ -155,7 +155,7 @@ impl Statement {
                     // own receipt id. The balance's hash chain names the transaction that scheduled
                     // the action, but another account may have sent that transaction, and this
                     // account could not look it up.
-                    if crate::framework::access::is_scheduled_batch(&receipt) {
+                    if crate::framework::access::is_scheduled_payout_to_many(&receipt) {
                         self.changes
                             .iter_mut()
                             .skip(first)
@@ -204,7 +204,7 @@ impl Statement {
         id.prefix() == self.account.prefix()
     }
 
-    fn add_act(
+    fn add_asset_action(
         &mut self,
         at: (TransactionId, Time),
         sender: AccountId,
@@ -241,7 +241,9 @@ impl Statement {
                     self.scheduled_count = self.scheduled_count.saturating_add(1);
                 }
                 if self.is_statement_account(&sender) {
-                    self.record_change(at, scheduled_account(), |has| has.checked_sub(units))
+                    self.record_change(at, scheduled_transfers_account(), |has| {
+                        has.checked_sub(units)
+                    })
                 } else {
                     Ok(())
                 }
@@ -258,7 +260,7 @@ impl Statement {
             .filter(|first| first.key().0 <= now)
         {
             let ((time, _), (by, units)) = first.remove_entry();
-            self.record_change((by, time), scheduled_account(), |has| {
+            self.record_change((by, time), scheduled_transfers_account(), |has| {
                 has.checked_add(units)
             })?;
         }

@@ -32,8 +32,8 @@ mod vectors;
 
 use replay::recorder;
 
-const POINTS: AssetId = AssetId(0);
-const NOW: u64 = 1_000_000;
+const POINTS_ASSET_ID: AssetId = AssetId(0);
+const START_TIME_MS: u64 = 1_000_000;
 
 fn key(who: u8) -> SigningKey {
     // The keys are cached, because deriving them on every use would take half of the model tests'
@@ -42,15 +42,15 @@ fn key(who: u8) -> SigningKey {
     *KEYS[usize::from(who)].get_or_init(|| SigningKey::from([who + 1; 32]))
 }
 
-fn public(who: u8) -> [u8; 32] {
+fn test_public_key(who: u8) -> [u8; 32] {
     ed25519_zebra::VerificationKey::from(&key(who)).into()
 }
 
 fn account(who: u8) -> AccountId {
-    AccountId::of(&public(who))
+    AccountId::of(&test_public_key(who))
 }
 
-fn signed(unsigned: Unsigned, by: &[u8]) -> Transaction {
+fn sign_transaction(unsigned: Unsigned, by: &[u8]) -> Transaction {
     let unsigned = Unsigned {
         signatures: by.len() as u8,
         ..unsigned
@@ -58,7 +58,7 @@ fn signed(unsigned: Unsigned, by: &[u8]) -> Transaction {
 
     let id = unsigned.id();
     let sign = |who: &u8| Signed {
-        key: public(*who),
+        key: test_public_key(*who),
         signature: key(*who).sign(&id.0).to_bytes(),
     };
     let mut signatures: Vec<Signed> = by.iter().map(sign).collect();
@@ -70,14 +70,14 @@ fn signed(unsigned: Unsigned, by: &[u8]) -> Transaction {
 }
 
 fn sorted_keys(who: std::ops::Range<u8>) -> Vec<[u8; 32]> {
-    let mut keys: Vec<_> = who.map(public).collect();
+    let mut keys: Vec<_> = who.map(test_public_key).collect();
     keys.sort_unstable();
     keys
 }
 
 fn first_validator(who: u8) -> FirstValidator {
     FirstValidator {
-        key: public(who),
+        key: test_public_key(who),
         address: format!("validator-{who}:7500"),
     }
 }
@@ -97,7 +97,7 @@ fn genesis(fees: FeeRule) -> Genesis {
             fees,
             ..Parameters::default()
         },
-        time: Time(NOW),
+        time: Time(START_TIME_MS),
         validators: (20..24).map(first_validator).collect(),
         council: Council {
             keys: sorted_keys(30..33),
@@ -125,15 +125,16 @@ pub(crate) struct Chain {
 
 impl Chain {
     fn new(fees: FeeRule) -> Self {
-        Self::of(&genesis(fees))
+        Self::from_genesis(&genesis(fees))
     }
 
-    fn of(genesis: &Genesis) -> Self {
-        Self::launched(genesis, &Sections::new())
+    fn from_genesis(genesis: &Genesis) -> Self {
+        Self::from_genesis_and_sections(genesis, &Sections::new())
     }
 
-    fn launched(genesis: &Genesis, sections: &Sections) -> Self {
-        let version = recorder::protocol().map_or(genesis.version, Genesis::version_for);
+    fn from_genesis_and_sections(genesis: &Genesis, sections: &Sections) -> Self {
+        let version =
+            recorder::protocol_being_recorded().map_or(genesis.version, Genesis::version_for);
         let genesis = &Genesis {
             version,
             ..genesis.clone()
@@ -152,7 +153,7 @@ impl Chain {
             state,
             sequence: 0,
             epoch: Epoch(0),
-            now: NOW,
+            now: START_TIME_MS,
             parent: id.0,
             blocks: vec![id.0],
             recorder,
@@ -160,29 +161,29 @@ impl Chain {
     }
 
     /// Returns a chain without fees.
-    fn free() -> Self {
+    fn without_fees() -> Self {
         Self::new(FeeRule::FREE)
     }
 
-    fn act(&self, who: u8, nonce: u64, body: Body) -> Unsigned {
+    fn unsigned_transaction(&self, who: u8, nonce: u64, body: Body) -> Unsigned {
         Unsigned::new(&self.id, account(who), nonce, self.now + 1000, body)
     }
 
-    fn run(&mut self, transactions: Vec<Transaction>) -> Executed {
-        self.run_with(&Modules, transactions)
+    fn execute_block(&mut self, transactions: Vec<Transaction>) -> Executed {
+        self.execute_block_with_runtime(&Modules, transactions)
     }
 
-    fn run_with(
+    fn execute_block_with_runtime(
         &mut self,
         runtime: &dyn wmall_ledger::Runtime,
         transactions: Vec<Transaction>,
     ) -> Executed {
-        let done = self.run_unchecked(runtime, transactions);
-        self.check();
+        let done = self.execute_block_unchecked(runtime, transactions);
+        self.assert_supply_and_invariants();
         done
     }
 
-    fn run_unchecked(
+    fn execute_block_unchecked(
         &mut self,
         runtime: &dyn wmall_ledger::Runtime,
         transactions: Vec<Transaction>,
@@ -212,8 +213,8 @@ impl Chain {
     }
 
     /// Runs one transaction in its own block. Returns its code and fee, or why it was skipped.
-    fn one(&mut self, transaction: Transaction) -> Result<(u16, u64), Skipped> {
-        match self.run(vec![transaction]).outcomes.remove(0) {
+    fn run_single_transaction(&mut self, transaction: Transaction) -> Result<(u16, u64), Skipped> {
+        match self.execute_block(vec![transaction]).outcomes.remove(0) {
             Outcome::Done(receipt) => Ok((receipt.code, receipt.fee)),
             Outcome::Skipped(_, why) => Err(why),
         }
@@ -221,13 +222,13 @@ impl Chain {
 
     fn balance(&self, of: &AccountId) -> u64 {
         wmall_ledger::Reader(&self.state)
-            .holding(of, POINTS)
+            .holding(of, POINTS_ASSET_ID)
             .unwrap()
             .map_or(0, |held| held.balance)
     }
 
     /// Asserts that the supply equals the sum of all balances.
-    fn check(&self) {
+    fn assert_supply_and_invariants(&self) {
         let everybody =
             (0..12)
                 .map(account)
@@ -245,7 +246,7 @@ impl Chain {
 
     /// Continues the chain as a successor with these validators. The successor keeps the protocol,
     /// or starts at protocol 4 if that is later.
-    fn succeed(&mut self, validators: std::ops::Range<u8>) {
+    fn continue_as_successor_chain(&mut self, validators: std::ops::Range<u8>) {
         let state = wmall_ledger::Reader(&self.state);
         let genesis = Genesis {
             version: Genesis::version_for(state.protocol().unwrap().0.max(4)),
@@ -274,7 +275,7 @@ impl Chain {
 
 fn transfer(to: u8, units: u64) -> Body {
     Act::Transfer {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         outputs: vec![(account(to), units)],
     }
     .body()
@@ -286,6 +287,6 @@ fn transfer(to: u8, units: u64) -> Body {
     clippy::disallowed_methods,
     reason = "how often is no input of the ledger"
 )]
-fn histories() -> u32 {
+fn random_history_count() -> u32 {
     std::env::var("WMALL_LEDGERS").map_or(200, |n| n.parse().unwrap())
 }

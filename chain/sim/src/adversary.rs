@@ -6,7 +6,7 @@ use wmall_rbft::{
     ValidatorSet, View, ViewChange, VoteKind,
 };
 
-use crate::compose::Composer;
+use crate::compose::ByzantineMessageComposer;
 use crate::report::Count;
 use crate::rng::Rng;
 
@@ -18,7 +18,7 @@ pub struct Adversary {
     chain: wmall_rbft::ChainId,
     signer: Box<dyn Signer>,
     recorded: Vec<Message>,
-    composer: Composer,
+    composer: ByzantineMessageComposer,
     /// This field and the next four: each misbehaviour happens with probability 1 in n, or never if n is 0.
     omits: u64,
     equivocates: u64,
@@ -56,13 +56,19 @@ pub struct ValidatorPosition<'a> {
 impl Adversary {
     /// Creates an adversary with random behaviour settings.
     pub fn new(chain: wmall_rbft::ChainId, signer: Box<dyn Signer>, rng: &mut Rng) -> Self {
-        let mut draw_odds = |most: u64| if rng.one_in(3) { 0 } else { 2 + rng.roll(most) };
+        let mut draw_odds = |most: u64| {
+            if rng.one_in(3) {
+                0
+            } else {
+                2 + rng.random_below(most)
+            }
+        };
         let omits = draw_odds(6);
         let equivocates = draw_odds(4);
         let mutates = draw_odds(10);
         let replays = draw_odds(20);
         let composes = draw_odds(30);
-        let composer = Composer::default();
+        let composer = ByzantineMessageComposer::default();
         let heard = Vec::new();
         let hides = rng.one_in(3);
 
@@ -81,12 +87,12 @@ impl Adversary {
     }
 
     /// Records a message for later replay or reuse.
-    pub fn record(&mut self, message: &Message, rng: &mut Rng) {
-        self.composer.record(message);
+    pub fn record_message(&mut self, message: &Message, rng: &mut Rng) {
+        self.composer.record_message_parts(message);
         if self.recorded.len() < MAX_RECORDED_MESSAGES {
             self.recorded.push(message.clone());
         } else if rng.one_in(4) {
-            let at = rng.roll(MAX_RECORDED_MESSAGES as u64) as usize;
+            let at = rng.random_below(MAX_RECORDED_MESSAGES as u64) as usize;
             self.recorded[at] = message.clone();
         }
     }
@@ -101,7 +107,7 @@ impl Adversary {
     ) -> AdversaryOutput {
         let mut output = AdversaryOutput::default();
         if rng.one_in(self.replays) && !self.recorded.is_empty() {
-            let old = self.recorded[rng.roll(self.recorded.len() as u64) as usize].clone();
+            let old = self.recorded[rng.random_below(self.recorded.len() as u64) as usize].clone();
             output.misbehaviours.push(Count::Replayed);
             if epoch_and_view(&old).is_some_and(|then| then < (at.set.epoch(), at.view)) {
                 output.misbehaviours.push(Count::ReplayedLater);
@@ -117,7 +123,9 @@ impl Adversary {
         }
 
         if rng.one_in(self.composes)
-            && let Some(composed) = self.composer.compose(&self.chain, &*self.signer, at, rng)
+            && let Some(composed) =
+                self.composer
+                    .compose_random_message(&self.chain, &*self.signer, at, rng)
         {
             output.misbehaviours.push(Count::Composed);
             output.messages.push(composed);
@@ -153,7 +161,7 @@ impl Adversary {
         let (message, act) = if to.is_multiple_of(2) && rng.one_in(self.equivocates) {
             self.equivocate(message)
         } else if rng.one_in(self.mutates) {
-            self.mutate(message, rng)
+            self.mutate_message(message, rng)
         } else {
             (message, None)
         };
@@ -215,8 +223,8 @@ impl Adversary {
 
     /// Corrupts randomly chosen fields of the message. Also returns the kind of misbehaviour, or
     /// `None` for a message type that is left unchanged.
-    fn mutate(&self, message: Message, rng: &mut Rng) -> (Message, Option<Count>) {
-        let random = rng.any();
+    fn mutate_message(&self, message: Message, rng: &mut Rng) -> (Message, Option<Count>) {
+        let random = rng.next_u64();
         let (message, act) = match message {
             Message::PrePrepare {
                 mut proposal,

@@ -40,9 +40,9 @@ pub fn fake_state_digest(sequence: Sequence) -> Digest {
 }
 
 impl MessageGenerator<'_> {
-    fn sequence(&mut self) -> Sequence {
-        match self.rng.roll(300) {
-            0 => Sequence(self.rng.any()),
+    fn random_sequence(&mut self) -> Sequence {
+        match self.rng.random_below(300) {
+            0 => Sequence(self.rng.next_u64()),
             1 => Sequence(u64::MAX),
             2 => Sequence(0),
             _ => Sequence(
@@ -56,39 +56,41 @@ impl MessageGenerator<'_> {
     /// Usually returns `value`, sometimes an adjacent number, and rarely a random number or
     /// `u64::MAX`.
     fn random_near(&mut self, value: u64) -> u64 {
-        match self.rng.roll(400) {
+        match self.rng.random_below(400) {
             0 => u64::MAX,
-            1 => self.rng.any(),
+            1 => self.rng.next_u64(),
             2..10 => value.saturating_sub(1),
             10..18 => value.saturating_add(1),
             _ => value,
         }
     }
 
-    fn digest(&mut self) -> Digest {
-        Digest([self.rng.roll(3) as u8; 32])
+    fn random_digest(&mut self) -> Digest {
+        Digest([self.rng.random_below(3) as u8; 32])
     }
 
-    fn seat(&mut self) -> Seat {
+    fn random_validator_index(&mut self) -> Seat {
         Seat(if self.rng.one_in(20) {
             u16::MAX
         } else {
-            self.rng.roll(self.size) as u16
+            self.rng.random_below(self.size) as u16
         })
     }
 
-    fn proposal(&mut self, sequence: Sequence) -> Proposal {
+    fn random_proposal(&mut self, sequence: Sequence) -> Proposal {
         let epoch = Epoch(self.random_near(self.epoch));
         // Usually return the same proposal, so that votes sometimes form a quorum.
         if !self.rng.one_in(5) {
             return Proposal::null(epoch, sequence);
         }
 
-        let batches = (0..self.rng.roll(3)).map(|_| self.digest()).collect();
+        let batches = (0..self.rng.random_below(3))
+            .map(|_| self.random_digest())
+            .collect();
         let time_ms = if self.rng.one_in(5) {
             u64::MAX
         } else {
-            self.rng.roll(4)
+            self.rng.random_below(4)
         };
 
         Proposal {
@@ -99,13 +101,13 @@ impl MessageGenerator<'_> {
         }
     }
 
-    fn vote(&mut self, kind: VoteKind, proposal: &Proposal) -> Vote {
+    fn random_vote(&mut self, kind: VoteKind, proposal: &Proposal) -> Vote {
         let usual = match kind {
             VoteKind::Checkpoint => fake_state_digest(proposal.sequence),
             _ => proposal.digest(self.chain),
         };
         let digest = if self.rng.one_in(30) {
-            self.digest()
+            self.random_digest()
         } else {
             usual
         };
@@ -125,20 +127,20 @@ impl MessageGenerator<'_> {
     }
 
     fn signed_vote(&mut self, kind: VoteKind, proposal: &Proposal) -> SignedVote {
-        let vote = self.vote(kind, proposal);
+        let vote = self.random_vote(kind, proposal);
         SignedVote {
             vote,
-            seat: self.seat(),
+            seat: self.random_validator_index(),
             signature: [0; 64],
         }
     }
 
-    fn certificate(&mut self, kind: VoteKind, proposal: &Proposal) -> Certificate {
-        let vote = self.vote(kind, proposal);
+    fn random_certificate(&mut self, kind: VoteKind, proposal: &Proposal) -> Certificate {
+        let vote = self.random_vote(kind, proposal);
         let mut signers = vec![0u8; self.size.div_ceil(8) as usize];
         (0..self.size as usize).for_each(|seat| signers[seat / 8] |= 1 << (seat % 8));
         let count = if self.rng.one_in(10) {
-            self.rng.roll(200)
+            self.rng.random_below(200)
         } else {
             self.size
         };
@@ -150,30 +152,30 @@ impl MessageGenerator<'_> {
         }
     }
 
-    fn prepared(&mut self, sequence: Sequence) -> Prepared {
-        let proposal = self.proposal(sequence);
-        let certificate = self.certificate(VoteKind::Prepare, &proposal);
+    fn random_prepared_proposal(&mut self, sequence: Sequence) -> Prepared {
+        let proposal = self.random_proposal(sequence);
+        let certificate = self.random_certificate(VoteKind::Prepare, &proposal);
         Prepared {
             proposal,
             certificate,
         }
     }
 
-    fn view_change(&mut self, view: View, seat: Seat) -> ViewChange {
+    fn random_view_change(&mut self, view: View, seat: Seat) -> ViewChange {
         let stable = (!self.rng.one_in(3)).then(|| {
-            let sequence = self.sequence();
-            let proposal = self.proposal(sequence);
-            self.certificate(VoteKind::Checkpoint, &proposal)
+            let sequence = self.random_sequence();
+            let proposal = self.random_proposal(sequence);
+            self.random_certificate(VoteKind::Checkpoint, &proposal)
         });
 
         let mut sequence = stable
             .as_ref()
             .map_or(Sequence(self.around), |c| c.vote.sequence);
-        let count = self.rng.roll(4);
+        let count = self.rng.random_below(4);
         let prepared = (0..count)
             .map(|_| {
-                sequence = Sequence(sequence.0.saturating_add(1 + self.rng.roll(2)));
-                self.prepared(sequence)
+                sequence = Sequence(sequence.0.saturating_add(1 + self.rng.random_below(2)));
+                self.random_prepared_proposal(sequence)
             })
             .collect();
 
@@ -187,12 +189,12 @@ impl MessageGenerator<'_> {
         }
     }
 
-    fn new_view(&mut self) -> NewView {
+    fn random_new_view(&mut self) -> NewView {
         let epoch = Epoch(self.epoch);
         let view = View(self.random_near(self.view));
         let changes = (0..self.size - (self.size - 1) / 3)
             .map(|seat| {
-                let change = self.view_change(view, Seat(seat as u16));
+                let change = self.random_view_change(view, Seat(seat as u16));
                 ViewChange { epoch, ..change }
             })
             .collect();
@@ -205,18 +207,18 @@ impl MessageGenerator<'_> {
         }
     }
 
-    fn pqc_entry(&mut self) -> PqcEntry {
-        let sequence = self.sequence();
-        let proposal = self.proposal(sequence);
+    fn random_pqc_entry(&mut self) -> PqcEntry {
+        let sequence = self.random_sequence();
+        let proposal = self.random_proposal(sequence);
         let committed = self
             .rng
             .one_in(2)
-            .then(|| self.certificate(VoteKind::Commit, &proposal));
+            .then(|| self.random_certificate(VoteKind::Commit, &proposal));
         let proposed = self
             .rng
             .one_in(2)
             .then(|| self.signed_vote(VoteKind::Prepare, &proposal));
-        let votes = (0..self.rng.roll(4))
+        let votes = (0..self.rng.random_below(4))
             .map(|_| self.signed_vote(VoteKind::Commit, &proposal))
             .collect();
 
@@ -229,18 +231,18 @@ impl MessageGenerator<'_> {
     }
 
     /// Generates one message. `origin` is used if it is a batch.
-    pub fn message(&mut self, origin: PublicKey) -> Message {
-        let sequence = self.sequence();
-        let proposal = self.proposal(sequence);
+    pub fn random_message(&mut self, origin: PublicKey) -> Message {
+        let sequence = self.random_sequence();
+        let proposal = self.random_proposal(sequence);
         let nonce = if self.rng.one_in(3) {
-            Nonce(self.rng.any())
+            Nonce(self.rng.next_u64())
         } else {
             self.request_nonce
         };
         let epoch = Epoch(self.random_near(self.epoch));
 
         // Favour votes and responses, as in real traffic. Keep view changes rare, or no view would last.
-        let which = match self.rng.roll(80) {
+        let which = match self.rng.random_below(80) {
             kind @ 0..16 => kind,
             16..26 => 3,
             26..38 => 4,
@@ -257,11 +259,19 @@ impl MessageGenerator<'_> {
         match which {
             0 => Message::Batch(Batch {
                 origin,
-                payload: vec![self.rng.roll(9) as u8],
+                payload: vec![self.rng.random_below(9) as u8],
                 signature: [0; 64],
             }),
-            1 => Message::Stored((0..self.rng.roll(300)).map(|_| self.digest()).collect()),
-            2 => Message::FetchBatches((0..self.rng.roll(300)).map(|_| self.digest()).collect()),
+            1 => Message::Stored(
+                (0..self.rng.random_below(300))
+                    .map(|_| self.random_digest())
+                    .collect(),
+            ),
+            2 => Message::FetchBatches(
+                (0..self.rng.random_below(300))
+                    .map(|_| self.random_digest())
+                    .collect(),
+            ),
             3 => {
                 let mut vote = self.signed_vote(VoteKind::Prepare, &proposal);
                 if !self.rng.one_in(4) {
@@ -273,7 +283,7 @@ impl MessageGenerator<'_> {
             5 => Message::Commit(self.signed_vote(VoteKind::Commit, &proposal)),
             6 => Message::Checkpoint {
                 vote: self.signed_vote(VoteKind::Checkpoint, &proposal),
-                persisted: self.sequence(),
+                persisted: self.random_sequence(),
             },
             7 => Message::Archived {
                 epoch,
@@ -281,17 +291,17 @@ impl MessageGenerator<'_> {
             },
             8 => {
                 let view = View(self.random_near(self.view.saturating_add(1)));
-                let seat = self.seat();
-                Message::ViewChange(self.view_change(view, seat))
+                let seat = self.random_validator_index();
+                Message::ViewChange(self.random_view_change(view, seat))
             }
-            9 => Message::NewView(self.new_view()),
+            9 => Message::NewView(self.random_new_view()),
             10 => Message::Negotiate {
                 nonce,
                 epoch,
                 view: View(self.random_near(self.view)),
             },
             11 => {
-                let new_view = self.rng.one_in(4).then(|| self.new_view());
+                let new_view = self.rng.one_in(4).then(|| self.random_new_view());
                 Message::Negotiated {
                     nonce,
                     epoch,
@@ -303,7 +313,7 @@ impl MessageGenerator<'_> {
                 let stable = self
                     .rng
                     .one_in(8)
-                    .then(|| self.certificate(VoteKind::Checkpoint, &proposal));
+                    .then(|| self.random_certificate(VoteKind::Checkpoint, &proposal));
                 Message::Recovery {
                     nonce,
                     stable,
@@ -312,11 +322,11 @@ impl MessageGenerator<'_> {
             }
             14 => Message::FetchPqc {
                 from: sequence,
-                to: self.sequence(),
+                to: self.random_sequence(),
             },
             _ => Message::Pqc(
                 (0..self.rng.pick(&[1u64, 2, 5, 70]))
-                    .map(|_| self.pqc_entry())
+                    .map(|_| self.random_pqc_entry())
                     .collect(),
             ),
         }

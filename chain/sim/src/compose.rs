@@ -11,20 +11,20 @@ use wmall_rbft::{
 };
 
 use crate::adversary::ValidatorPosition;
-use crate::ledger::{Request, encode};
+use crate::ledger::{Request, encode_requests};
 use crate::rng::Rng;
 
 /// Number of items of each kind kept for reuse.
 const MAX_RECORDED_ITEMS: usize = 48;
 /// Request numbers from this value up are made up by adversaries.
-const FIRST_FORGED_REQUEST: u64 = 1 << 48;
+const FIRST_FORGED_REQUEST_NUMBER: u64 = 1 << 48;
 /// An adversary forges at most this many batches divided by the number of validators. Larger sets
 /// get fewer, because each batch makes every validator send messages to all others.
 const MAX_FORGED_BATCHES: usize = 200;
 
 /// Parts of received messages that an adversary can reuse.
 #[derive(Default)]
-pub(super) struct Composer {
+pub(super) struct ByzantineMessageComposer {
     proposals: VecDeque<Proposal>,
     checkpoints: VecDeque<Certificate>,
     prepared: VecDeque<Prepared>,
@@ -47,7 +47,7 @@ fn push_bounded<T>(all: &mut VecDeque<T>, one: T) {
 }
 
 fn pick_random<'a, T>(all: &'a VecDeque<T>, rng: &mut Rng) -> Option<&'a T> {
-    all.get(rng.roll(all.len() as u64) as usize)
+    all.get(rng.random_below(all.len() as u64) as usize)
 }
 
 /// The adversary's validator: its signer, index and position.
@@ -80,8 +80,8 @@ impl ByzantineAuthor<'_> {
     }
 }
 
-impl Composer {
-    pub(super) fn record(&mut self, message: &Message) {
+impl ByzantineMessageComposer {
+    pub(super) fn record_message_parts(&mut self, message: &Message) {
         match message {
             Message::PrePrepare { proposal, vote } => {
                 push_bounded(&mut self.proposals, proposal.clone());
@@ -139,7 +139,10 @@ impl Composer {
 
     /// Returns the prepared certificates that the adversary can form from the received votes plus
     /// its own.
-    fn provable_prepared(&self, by: &ByzantineAuthor<'_>) -> impl Iterator<Item = Prepared> {
+    fn provable_prepared_certificates(
+        &self,
+        by: &ByzantineAuthor<'_>,
+    ) -> impl Iterator<Item = Prepared> {
         let size = by.position.set.size();
         let quorum = by.position.set.quorum();
         self.proposals.iter().flat_map(move |proposal| {
@@ -187,7 +190,7 @@ impl Composer {
     }
 
     /// Builds a random message, or returns `None` if the parts for it have not been received yet.
-    pub(super) fn compose(
+    pub(super) fn compose_random_message(
         &mut self,
         chain: &ChainId,
         signer: &dyn Signer,
@@ -202,30 +205,32 @@ impl Composer {
             seat,
         };
 
-        match rng.roll(9) {
+        match rng.random_below(9) {
             0 => self.forge_pre_prepare(&by, rng),
-            1 => self.vote(&by, rng),
+            1 => self.forge_vote(&by, rng),
             2 => Some(self.forge_checkpoint_vote(&by, rng)),
             3 => {
-                let view = View(at.view.0 + rng.roll(3));
+                let view = View(at.view.0 + rng.random_below(3));
                 let stable = pick_random(&self.checkpoints, rng).cloned();
                 Some(Message::ViewChange(
-                    self.view_change(&by, view, stable, 3, rng),
+                    self.forge_view_change(&by, view, stable, 3, rng),
                 ))
             }
-            4 => self.new_view(&by, rng),
+            4 => self.forge_new_view(&by, rng),
             5 => self.forge_pqc_response(&by, rng),
-            6 => self.recovery_response(rng),
+            6 => self.stale_recovery_response(rng),
             // Forge a new batch for this peer alone. Each peer then holds different batches, so
             // that together they hold more than a single replica accepts from one validator.
             7 if self.forged_batches < MAX_FORGED_BATCHES / at.set.size() => {
                 self.forged_batches += 1;
-                let payload = encode(&[Request::Plain(FIRST_FORGED_REQUEST | rng.any() >> 20)]);
+                let payload = encode_requests(&[Request::Plain(
+                    FIRST_FORGED_REQUEST_NUMBER | rng.next_u64() >> 20,
+                )]);
                 Some(Message::Batch(Batch::sign(chain, at.key, payload, signer)))
             }
             _ => Some(Message::Archived {
                 epoch: at.set.epoch(),
-                persisted: Sequence(rng.any()),
+                persisted: Sequence(rng.next_u64()),
             }),
         }
     }
@@ -246,8 +251,8 @@ impl Composer {
             position: at,
             seat: original.seat,
         };
-        let left_out = rng.roll(2);
-        Message::ViewChange(self.view_change(
+        let left_out = rng.random_below(2);
+        Message::ViewChange(self.forge_view_change(
             &by,
             original.view,
             original.stable.clone(),
@@ -259,8 +264,9 @@ impl Composer {
     /// Builds a pre-prepare at a random sequence in or just outside the window, with batches from another
     /// proposal.
     fn forge_pre_prepare(&self, by: &ByzantineAuthor<'_>, rng: &mut Rng) -> Option<Message> {
-        let sequence =
-            Sequence((by.position.stable.0 + rng.roll(by.position.window + 3)).saturating_sub(1));
+        let sequence = Sequence(
+            (by.position.stable.0 + rng.random_below(by.position.window + 3)).saturating_sub(1),
+        );
         let known = pick_random(&self.proposals, rng)?;
         let batches = known
             .batches
@@ -284,9 +290,9 @@ impl Composer {
     }
 
     /// Builds a vote for a received proposal, in the current or an adjacent view.
-    fn vote(&self, by: &ByzantineAuthor<'_>, rng: &mut Rng) -> Option<Message> {
+    fn forge_vote(&self, by: &ByzantineAuthor<'_>, rng: &mut Rng) -> Option<Message> {
         let proposal = pick_random(&self.proposals, rng)?;
-        let view = View((by.position.view.0 + rng.roll(3)).saturating_sub(1));
+        let view = View((by.position.view.0 + rng.random_below(3)).saturating_sub(1));
         if rng.one_in(2) {
             return Some(Message::Prepare(by.vote(VoteKind::Prepare, view, proposal)));
         }
@@ -295,9 +301,9 @@ impl Composer {
 
     /// Builds a vote for a made-up checkpoint.
     fn forge_checkpoint_vote(&self, by: &ByzantineAuthor<'_>, rng: &mut Rng) -> Message {
-        let sequence = Sequence(by.position.stable.0 + rng.roll(2 * by.position.window));
+        let sequence = Sequence(by.position.stable.0 + rng.random_below(2 * by.position.window));
         let digest = pick_random(&self.checkpoints, rng)
-            .map_or(Digest([rng.roll(3) as u8; 32]), |c| c.vote.digest);
+            .map_or(Digest([rng.random_below(3) as u8; 32]), |c| c.vote.digest);
         let kind = VoteKind::Checkpoint;
         let vote = Vote {
             epoch: by.position.set.epoch(),
@@ -310,13 +316,13 @@ impl Composer {
         let vote = vote.sign(by.chain, by.seat, by.signer);
         Message::Checkpoint {
             vote,
-            persisted: Sequence(rng.any()),
+            persisted: Sequence(rng.next_u64()),
         }
     }
 
     /// Builds a `ViewChange` on the checkpoint `stable`. Omits each prepared proposal with probability 1 in
     /// `left_out`: 1 omits all, and 0 omits none.
-    fn view_change(
+    fn forge_view_change(
         &self,
         by: &ByzantineAuthor<'_>,
         view: View,
@@ -333,7 +339,7 @@ impl Composer {
             .prepared
             .iter()
             .cloned()
-            .chain(self.provable_prepared(by))
+            .chain(self.provable_prepared_certificates(by))
         {
             let vote = prepared.certificate.vote;
             let fits = vote.epoch == epoch
@@ -363,7 +369,7 @@ impl Composer {
 
     /// Builds a `NewView` for a view that the adversary leads. The quorum is drawn at random from
     /// the received `ViewChange` messages and one that the adversary makes up.
-    fn new_view(&self, by: &ByzantineAuthor<'_>, rng: &mut Rng) -> Option<Message> {
+    fn forge_new_view(&self, by: &ByzantineAuthor<'_>, rng: &mut Rng) -> Option<Message> {
         let epoch = by.position.set.epoch();
         let near = by.position.view.0..=by.position.view.0 + by.position.set.size() as u64;
         let ours =
@@ -379,7 +385,7 @@ impl Composer {
             .cloned()
             .collect();
         changes.retain(|c| c.seat != by.seat);
-        changes.push(self.view_change(
+        changes.push(self.forge_view_change(
             by,
             view,
             pick_random(&self.checkpoints, rng).cloned(),
@@ -387,7 +393,7 @@ impl Composer {
             rng,
         ));
         while changes.len() > by.position.set.quorum() {
-            changes.remove(rng.roll(changes.len() as u64) as usize);
+            changes.remove(rng.random_below(changes.len() as u64) as usize);
         }
         changes.sort_by_key(|c| c.seat);
 
@@ -438,7 +444,7 @@ impl Composer {
     }
 
     /// Builds a stale recovery response, with an old `NewView` or an old checkpoint.
-    fn recovery_response(&self, rng: &mut Rng) -> Option<Message> {
+    fn stale_recovery_response(&self, rng: &mut Rng) -> Option<Message> {
         let nonce = *pick_random(&self.nonces, rng)?;
         if rng.one_in(2) {
             let new_view = pick_random(&self.new_views, rng).cloned();
@@ -454,7 +460,7 @@ impl Composer {
         Some(Message::Recovery {
             nonce,
             stable,
-            executed: Sequence(rng.any()),
+            executed: Sequence(rng.next_u64()),
         })
     }
 }

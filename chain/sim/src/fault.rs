@@ -86,7 +86,7 @@ impl Fault {
 
 /// Decides which faults of a run are injected, and optionally records them.
 #[derive(Debug, Clone, Default)]
-pub struct Faults {
+pub struct FaultSelector {
     /// If set, only these faults are injected.
     only: Option<BTreeSet<Fault>>,
     counts: BTreeMap<(FaultKind, u32), u32>,
@@ -94,14 +94,14 @@ pub struct Faults {
     injected: Option<Vec<Fault>>,
 }
 
-impl Faults {
+impl FaultSelector {
     /// Injects every fault that the seed generates.
-    pub fn all() -> Self {
+    pub fn inject_all() -> Self {
         Self::default()
     }
 
     /// Injects every fault, and records them.
-    pub fn recording() -> Self {
+    pub fn inject_and_record_all() -> Self {
         Self {
             injected: Some(Vec::new()),
             ..Self::default()
@@ -109,10 +109,10 @@ impl Faults {
     }
 
     /// Injects only these faults, and records them.
-    pub fn only(these: BTreeSet<Fault>) -> Self {
+    pub fn inject_only(these: BTreeSet<Fault>) -> Self {
         Self {
             only: Some(these),
-            ..Self::recording()
+            ..Self::inject_and_record_all()
         }
     }
 

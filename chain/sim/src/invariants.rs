@@ -43,7 +43,7 @@ impl InvariantChecker {
     }
 
     /// Records a violation, unless one is already recorded.
-    pub fn fail(&mut self, what: String) {
+    pub fn record_violation(&mut self, what: String) {
         if self.violation.is_none() {
             self.violation = Some(what);
         }
@@ -51,8 +51,8 @@ impl InvariantChecker {
 
     /// Checks a message from a correct validator: it must not equivocate, and may propose only batches that
     /// it has stored.
-    pub fn check_sent(&mut self, node: &Node, message: &Message) {
-        self.check_persisted(node, message);
+    pub fn check_sent_message(&mut self, node: &Node, message: &Message) {
+        self.check_persisted_before_sending(node, message);
         match message {
             Message::PrePrepare { vote, .. } | Message::Prepare(vote) | Message::Commit(vote) => {
                 self.check_no_equivocation(node, vote);
@@ -73,7 +73,7 @@ impl InvariantChecker {
                 .find(|digest| !node.batches.contains_key(*digest))
         {
             let sequence = proposal.sequence;
-            self.fail(format!(
+            self.record_violation(format!(
                 "node {} proposed sequence {sequence} without storing batch {missing:?}",
                 node.index
             ));
@@ -81,7 +81,7 @@ impl InvariantChecker {
     }
 
     /// Checks that a vote or view is on disk before it is sent.
-    fn check_persisted(&mut self, node: &Node, message: &Message) {
+    fn check_persisted_before_sending(&mut self, node: &Node, message: &Message) {
         let disk = &node.disk;
         let is_persisted = |vote: &wmall_rbft::Vote, found: Option<&SignedVote>| {
             let past = vote.epoch < disk.set.epoch() || vote.sequence <= disk.stable_sequence();
@@ -95,7 +95,7 @@ impl InvariantChecker {
                 let known = disk.accepted.get(&vote.vote.sequence);
                 if known.is_some_and(|(proposal, v)| v == vote && proposal.epoch != vote.vote.epoch)
                 {
-                    self.fail(format!(
+                    self.record_violation(format!(
                         "node {} voted for a proposal from another epoch",
                         node.index
                     ));
@@ -126,7 +126,7 @@ impl InvariantChecker {
         };
 
         if !on_disk {
-            self.fail(format!(
+            self.record_violation(format!(
                 "node {} sent a message before persisting it: {}",
                 node.index,
                 message.kind()
@@ -139,7 +139,7 @@ impl InvariantChecker {
         let slot = (node.key, v.epoch.0, v.kind, v.view.0, v.sequence.0);
         let first = *self.votes.entry(slot).or_insert(v.digest);
         if first != v.digest {
-            self.fail(format!(
+            self.record_violation(format!(
                 "node {} cast conflicting {:?} votes at {:?}",
                 node.index, v.kind, slot
             ));
@@ -150,7 +150,7 @@ impl InvariantChecker {
     /// archived height. False heights that adversaries report must not raise this limit.
     pub fn check_archive_bound(&mut self, node: usize, sequence: Sequence, bound: u64) {
         if sequence.0 > bound {
-            self.fail(format!(
+            self.record_violation(format!(
                 "node {node} executed block {sequence}, beyond the archive bound at {bound}"
             ));
         }
@@ -170,7 +170,7 @@ impl InvariantChecker {
         let digest = proposal.digest(chain);
         let first = *self.blocks.entry(proposal.sequence).or_insert(digest);
         if first != digest {
-            self.fail(format!(
+            self.record_violation(format!(
                 "node {} executed a conflicting block at sequence {}",
                 node.index, proposal.sequence
             ));
@@ -178,12 +178,12 @@ impl InvariantChecker {
 
         for digest in &proposal.batches {
             match batches.get(digest) {
-                None => self.fail(format!(
+                None => self.record_violation(format!(
                     "node {} executed block {} without its batches",
                     node.index, proposal.sequence
                 )),
                 Some(batch) if batch.digest() != *digest => {
-                    self.fail("a batch is stored under the wrong digest".into())
+                    self.record_violation("a batch is stored under the wrong digest".into())
                 }
                 Some(_) => {}
             }
@@ -192,20 +192,20 @@ impl InvariantChecker {
         let vote = certificate.vote;
         let about = (vote.kind, vote.sequence, vote.digest, vote.epoch);
         if about != (VoteKind::Commit, proposal.sequence, digest, proposal.epoch) {
-            self.fail(format!(
+            self.record_violation(format!(
                 "node {} executed a block whose certificate does not match it",
                 node.index
             ));
         }
 
         match node.sets.get(vote.epoch) {
-            None => self.fail(format!(
+            None => self.record_violation(format!(
                 "node {} executed a block certified by an unknown validator set",
                 node.index
             )),
             Some(set) => {
                 if let Err(error) = certificate.verify(chain, set, self.checker) {
-                    self.fail(format!(
+                    self.record_violation(format!(
                         "node {} executed block {} with an invalid certificate: {error}",
                         node.index, proposal.sequence
                     ));
@@ -218,7 +218,7 @@ impl InvariantChecker {
     pub fn check_state(&mut self, node: usize, sequence: Sequence, state: Digest) {
         let first = *self.states.entry(sequence).or_insert(state);
         if first != state {
-            self.fail(format!(
+            self.record_violation(format!(
                 "node {node} has a different state at sequence {sequence}"
             ));
         }
@@ -228,7 +228,7 @@ impl InvariantChecker {
     pub fn check_new_epoch(&mut self, node: usize, set: &ValidatorSet) {
         let first = *self.epochs.entry(set.epoch().0).or_insert(set.digest());
         if first != set.digest() {
-            self.fail(format!(
+            self.record_violation(format!(
                 "node {node} has a different validator set in epoch {}",
                 set.epoch()
             ));
@@ -241,7 +241,7 @@ impl InvariantChecker {
         let Some(replica) = &node.replica else { return };
         let place = (replica.epoch().0, replica.view().0);
         if place < node.highest_view {
-            self.fail(format!(
+            self.record_violation(format!(
                 "node {} went back from (epoch, view) {:?} to {place:?}",
                 node.index, node.highest_view
             ));
@@ -249,7 +249,7 @@ impl InvariantChecker {
         node.highest_view = place;
 
         if replica.executed().0 > replica.stable().0 + window {
-            self.fail(format!(
+            self.record_violation(format!(
                 "node {} executed beyond the high water mark",
                 node.index
             ));
@@ -259,14 +259,14 @@ impl InvariantChecker {
         // sequences, and one checkpoint beyond the window from each validator.
         let max_log_size = 2 * window as usize + 4 + replica.set().size();
         if replica.log_size() > max_log_size {
-            self.fail(format!(
+            self.record_violation(format!(
                 "node {} holds votes for {} sequences, above the memory bound",
                 node.index,
                 replica.log_size()
             ));
         }
         if replica.size() > bound {
-            self.fail(format!(
+            self.record_violation(format!(
                 "node {} holds {} entries, above the memory bound",
                 node.index,
                 replica.size()
@@ -275,7 +275,7 @@ impl InvariantChecker {
     }
 
     /// Returns the highest sequence that a correct validator has executed.
-    pub fn height(&self) -> Sequence {
+    pub fn highest_executed_sequence(&self) -> Sequence {
         self.blocks.keys().next_back().copied().unwrap_or_default()
     }
 }

@@ -23,7 +23,7 @@ fn signing_key_of_node(n: usize) -> SigningKey {
 
 impl SignatureScheme {
     /// Returns the public key of node `n`.
-    pub fn key(self, n: usize) -> PublicKey {
+    pub fn public_key_of_node(self, n: usize) -> PublicKey {
         match self {
             Self::Stub => {
                 let mut key = [0u8; 32];
@@ -38,7 +38,7 @@ impl SignatureScheme {
     /// Returns the signer of node `n`.
     pub fn signer(self, n: usize) -> Box<dyn Signer> {
         match self {
-            Self::Stub => Box::new(StubSigner(self.key(n))),
+            Self::Stub => Box::new(StubSigner(self.public_key_of_node(n))),
             Self::Real => Box::new(Ed25519Signer(signing_key_of_node(n))),
         }
     }

@@ -17,7 +17,7 @@ pub enum Request {
 }
 
 /// Encodes requests as a batch payload.
-pub fn encode(requests: &[Request]) -> Vec<u8> {
+pub fn encode_requests(requests: &[Request]) -> Vec<u8> {
     let mut out = Vec::new();
     for request in requests {
         match request {
@@ -41,23 +41,27 @@ pub fn encode(requests: &[Request]) -> Vec<u8> {
 }
 
 /// Decodes a batch payload, stopping at the first malformed request.
-pub fn decode(mut bytes: &[u8]) -> Vec<Request> {
-    fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+pub fn decode_requests(mut bytes: &[u8]) -> Vec<Request> {
+    fn take_bytes<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
         let (head, rest) = bytes.split_first_chunk::<N>()?;
         *bytes = rest;
         Some(*head)
     }
 
     let mut requests = Vec::new();
-    while let Some(tag) = take::<1>(&mut bytes) {
+    while let Some(tag) = take_bytes::<1>(&mut bytes) {
         let request = match tag[0] {
-            0 => take(&mut bytes).map(|n| Request::Plain(u64::from_le_bytes(n))),
-            1 => take(&mut bytes)
-                .and_then(|seat| Some(Request::Swap(u16::from_le_bytes(seat), take(&mut bytes)?))),
-            2 => take(&mut bytes).and_then(|key| {
+            0 => take_bytes(&mut bytes).map(|n| Request::Plain(u64::from_le_bytes(n))),
+            1 => take_bytes(&mut bytes).and_then(|seat| {
+                Some(Request::Swap(
+                    u16::from_le_bytes(seat),
+                    take_bytes(&mut bytes)?,
+                ))
+            }),
+            2 => take_bytes(&mut bytes).and_then(|key| {
                 Some(Request::Rejoin(
                     key,
-                    Nonce(u64::from_le_bytes(take(&mut bytes)?)),
+                    Nonce(u64::from_le_bytes(take_bytes(&mut bytes)?)),
                 ))
             }),
             _ => None,
@@ -115,7 +119,7 @@ impl Ledger {
                 true
             }
         };
-        decode(&batch.payload).into_iter().all(done)
+        decode_requests(&batch.payload).into_iter().all(done)
     }
 
     /// Executes the next block. `batches` must contain all its batches.
@@ -143,7 +147,7 @@ impl Ledger {
         hasher.update(&self.digest.0);
         hasher.update(&digest.0);
         for batch in &block.proposal.batches {
-            for request in decode(&batches[batch].payload) {
+            for request in decode_requests(&batches[batch].payload) {
                 self.apply_request(sequence, request);
             }
         }

@@ -49,22 +49,42 @@ pub struct FaultMix {
 
 impl FaultMix {
     /// Draws the settings for a world of `size` validators.
-    pub fn draw(size: usize, rng: &mut Rng) -> Self {
+    pub fn choose_randomly(size: usize, rng: &mut Rng) -> Self {
         Self {
-            loss: if rng.one_in(3) { 0 } else { 5 + rng.roll(60) },
+            loss: if rng.one_in(3) {
+                0
+            } else {
+                5 + rng.random_below(60)
+            },
             dropped_kinds: if rng.one_in(2) {
                 rng.pick(&DROPPABLE_MESSAGE_GROUPS)
             } else {
                 &[]
             },
-            repeat: if rng.one_in(2) { 0 } else { 5 + rng.roll(60) },
+            repeat: if rng.one_in(2) {
+                0
+            } else {
+                5 + rng.random_below(60)
+            },
             delay_ms: rng.pick(&[2, 10, 60, 250]),
             sync_ms: rng.pick(&[0, 1, 5, 40]),
             execute_ms: rng.pick(&[0, 0, 3, 40]),
-            cuts: if rng.one_in(3) { 1 + rng.roll(8) } else { 0 },
+            cuts: if rng.one_in(3) {
+                1 + rng.random_below(8)
+            } else {
+                0
+            },
             pause_ms: rng.pick(&[if size > 10 { 400 } else { 100 }, 400, 400, 1_200]),
-            crashes: if rng.one_in(4) { 0 } else { 1 + rng.roll(4) },
-            partitions: if rng.one_in(2) { 0 } else { 1 + rng.roll(3) },
+            crashes: if rng.one_in(4) {
+                0
+            } else {
+                1 + rng.random_below(4)
+            },
+            partitions: if rng.one_in(2) {
+                0
+            } else {
+                1 + rng.random_below(3)
+            },
             changes: rng.one_in(3),
             amnesia: rng.one_in(4),
             archive: if rng.one_in(2) {

@@ -8,7 +8,7 @@ use wmall_rbft::{
 };
 
 use crate::keys::SignatureScheme;
-use crate::ledger::{Ledger, Request, decode};
+use crate::ledger::{Ledger, Request, decode_requests};
 
 /// One simulated node.
 pub struct Node {
@@ -77,7 +77,7 @@ impl Node {
     ) -> Self {
         Self {
             index,
-            key: keys.key(number),
+            key: keys.public_key_of_node(number),
             key_source: (keys, number),
             byzantine: false,
             replica: None,
@@ -151,8 +151,11 @@ impl Node {
                 None
             }
         };
-        self.accepted_requests
-            .extend(decode(&batch.payload).into_iter().filter_map(plain));
+        self.accepted_requests.extend(
+            decode_requests(&batch.payload)
+                .into_iter()
+                .filter_map(plain),
+        );
     }
 
     /// Returns a signer for this node's key.

@@ -152,7 +152,7 @@ impl IndexMut<Count> for Report {
 
 impl Report {
     /// Creates an empty report for `size` validators.
-    pub fn of(size: usize) -> Self {
+    pub fn for_validator_count(size: usize) -> Self {
         Self {
             size,
             ..Self::default()

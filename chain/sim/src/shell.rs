@@ -5,10 +5,10 @@ use wmall_rbft::{Batch, Certificate, Committed, Digest, Input, Message, Output, 
 
 use crate::adversary::ValidatorPosition;
 use crate::fault::FaultKind;
-use crate::ledger::{Ledger, Request, encode};
+use crate::ledger::{Ledger, Request, encode_requests};
 use crate::node::Node;
 use crate::report::Count;
-use crate::streams::Stream;
+use crate::streams::RngStreamId;
 use crate::world::{Event, World};
 
 impl World {
@@ -32,9 +32,9 @@ impl World {
 
         let prepared = matches!(record, Record::Prepared { .. });
         if prepared && !self.healed && self.now >= self.isolated.1 {
-            let mut rng = self.streams.fork(Stream::Node(index));
+            let mut rng = self.streams.fork(RngStreamId::Node(index));
             if rng.one_in(self.mix.cuts) && self.faults.should_inject(FaultKind::Cut, index) {
-                self.isolated = (index, self.now + 200 + rng.roll(4_000));
+                self.isolated = (index, self.now + 200 + rng.random_below(4_000));
                 self.report[Count::Cuts] += 1;
             }
         }
@@ -54,16 +54,16 @@ impl World {
         let life = node.incarnation;
         let doomed = std::mem::take(&mut node.crashes_in_next_sync);
 
-        let mut rng = self.streams.fork(Stream::Node(index));
+        let mut rng = self.streams.fork(RngStreamId::Node(index));
         let ms = if self.mix.sync_ms == 0 {
             0
         } else {
-            rng.roll(self.mix.sync_ms + 1)
+            rng.random_below(self.mix.sync_ms + 1)
         };
         self.report[Count::SlowSyncs] += u64::from(ms > self.mix.delay_ms);
 
         if doomed {
-            let crash_after_ms = rng.roll(ms + 1);
+            let crash_after_ms = rng.random_below(ms + 1);
             self.schedule_after(crash_after_ms, Event::Crash { node: index, life });
         }
         self.schedule_after(ms, Event::Synced { node: index, life });
@@ -99,12 +99,12 @@ impl World {
             return;
         }
         while let Some(output) = self.nodes[index].outbox.pop() {
-            self.perform_one(index, output);
+            self.perform_output(index, output);
         }
         self.nodes[index].draining = false;
     }
 
-    fn perform_one(&mut self, index: usize, output: Output) {
+    fn perform_output(&mut self, index: usize, output: Output) {
         match output {
             Output::Persist(_) => {}
             Output::Send { to, message } => self.send(index, to, message),
@@ -116,8 +116,8 @@ impl World {
             Output::StoreBatch(_, batch) => {
                 let ms = self
                     .streams
-                    .rng_of(Stream::Node(index))
-                    .roll(self.mix.sync_ms + 2);
+                    .rng_of(RngStreamId::Node(index))
+                    .random_below(self.mix.sync_ms + 2);
                 let life = self.nodes[index].incarnation;
                 self.schedule_after(
                     ms,
@@ -133,7 +133,7 @@ impl World {
                 self.trace(|| format!("{index} drops {digest:?}"));
                 self.nodes[index].batches.remove(&digest);
             }
-            Output::Execute(block) => self.execute(index, &block),
+            Output::Execute(block) => self.execute_block(index, &block),
             Output::SyncState(certificate) => {
                 let node = &mut self.nodes[index];
                 // If the node is already fetching this checkpoint's state, do not start a second
@@ -147,7 +147,7 @@ impl World {
             Output::Rejoin(nonce) => {
                 let key = self.nodes[index].key;
                 self.next_request += 1;
-                self.submit(
+                self.submit_batch(
                     index,
                     &[
                         Request::Rejoin(key, nonce),
@@ -165,14 +165,14 @@ impl World {
                     .and_then(|key| self.by_key.get(&key))
                     .is_some_and(|n| self.nodes[*n].byzantine);
                 if !guilty && !self.nodes[index].byzantine {
-                    self.invariants.fail(format!(
+                    self.invariants.record_violation(format!(
                         "node {index} accused a correct validator: {evidence:?}"
                     ));
                 }
             }
             Output::Diverged { sequence, .. } => {
                 if !self.nodes[index].byzantine {
-                    self.invariants.fail(format!(
+                    self.invariants.record_violation(format!(
                         "node {index} diverged from the quorum's state at sequence {sequence}"
                     ));
                 }
@@ -195,7 +195,7 @@ impl World {
 
     /// Executes a block on a node's ledger, checks the invariants, and reports the result to the
     /// replica.
-    pub(super) fn execute(&mut self, index: usize, block: &Committed) {
+    pub(super) fn execute_block(&mut self, index: usize, block: &Committed) {
         self.trace(|| {
             format!(
                 "{index} executes {} {:?}",
@@ -210,7 +210,7 @@ impl World {
         }
         if block.proposal.sequence != node.ledger.sequence.next() {
             if !node.byzantine {
-                self.invariants.fail(format!(
+                self.invariants.record_violation(format!(
                     "node {index} executed block {} out of order",
                     block.proposal.sequence
                 ));
@@ -220,7 +220,7 @@ impl World {
 
         let correct = !node.byzantine;
         if let Some(batch) = self.find_forged_batch(index, block).filter(|_| correct) {
-            self.invariants.fail(format!(
+            self.invariants.record_violation(format!(
                 "node {index} executed a batch that its origin never created: {batch:?}"
             ));
         }
@@ -286,13 +286,13 @@ impl World {
             done,
         };
         if self.mix.execute_ms == 0 {
-            return self.step(index, input);
+            return self.step_replica(index, input);
         }
 
         let ms = self
             .streams
-            .rng_of(Stream::Node(index))
-            .roll(self.mix.execute_ms + 1);
+            .rng_of(RngStreamId::Node(index))
+            .random_below(self.mix.execute_ms + 1);
         let node = &mut self.nodes[index];
         node.executed_at = node.executed_at.max(self.now) + ms;
         let at = node.executed_at;
@@ -329,7 +329,10 @@ impl World {
 
     /// Schedules an attempt to fetch the state of a checkpoint, after a random delay.
     fn schedule_state_transfer(&mut self, index: usize, certificate: Certificate) {
-        let ms = 5 + self.streams.rng_of(Stream::Node(index)).roll(200);
+        let ms = 5 + self
+            .streams
+            .rng_of(RngStreamId::Node(index))
+            .random_below(200);
         let life = self.nodes[index].incarnation;
         self.schedule_after(
             ms,
@@ -368,7 +371,7 @@ impl World {
             return None;
         }
 
-        let Some(peer) = self.streams.rng_of(Stream::Node(index)).pick(&sources) else {
+        let Some(peer) = self.streams.rng_of(RngStreamId::Node(index)).pick(&sources) else {
             return self.states.get(&wanted).cloned();
         };
 
@@ -406,7 +409,7 @@ impl World {
 
         let change = state.change;
         let done = node.executed_batches();
-        self.step(
+        self.step_replica(
             index,
             Input::StateSynced {
                 certificate: certificate.clone(),
@@ -423,7 +426,7 @@ impl World {
 
         let node = &self.nodes[from];
         if !node.byzantine {
-            self.invariants.check_sent(node, &message);
+            self.invariants.check_sent_message(node, &message);
             if let Some(spec) = &mut self.spec {
                 spec.on_sent(from, &message);
             }
@@ -459,7 +462,7 @@ impl World {
         if let Some(adversary) = self.adversaries.get_mut(&from)
             && let Some(replica) = &node.replica
         {
-            let mut rng = self.streams.fork(Stream::Lie(from));
+            let mut rng = self.streams.fork(RngStreamId::Lie(from));
             let view = replica.view();
             let stable = replica.stable();
             let window = self.config.window();
@@ -495,7 +498,7 @@ impl World {
             .is_some_and(|halves| halves[from] != halves[to]);
         let loss = if self.healed { 0 } else { self.mix.loss };
         let link = from << 8 | to;
-        let mut rng = self.streams.fork(Stream::Link(from, to));
+        let mut rng = self.streams.fork(RngStreamId::Link(from, to));
         let is_dropped_kind =
             !self.healed && self.mix.dropped_kinds.contains(&message.kind()) && !rng.one_in(3);
         let cut = self.now < self.isolated.1
@@ -522,7 +525,7 @@ impl World {
             } else {
                 self.mix.delay_ms
             };
-            let ms = 1 + rng.roll(max_delay_ms);
+            let ms = 1 + rng.random_below(max_delay_ms);
             let before = self.links.entry((from, to)).or_default();
             self.report[Count::Overtaken] += u64::from(*before > self.now + ms);
             *before = self.now + ms;
@@ -537,9 +540,14 @@ impl World {
         }
     }
 
-    pub(super) fn submit(&mut self, index: usize, requests: &[Request]) {
+    pub(super) fn submit_batch(&mut self, index: usize, requests: &[Request]) {
         let node = &self.nodes[index];
-        let batch = Batch::sign(&self.chain, node.key, encode(requests), &*node.signer());
+        let batch = Batch::sign(
+            &self.chain,
+            node.key,
+            encode_requests(requests),
+            &*node.signer(),
+        );
         let is_validator = node
             .replica
             .as_ref()
@@ -551,6 +559,6 @@ impl World {
         if !node.byzantine {
             self.created_batches.insert(batch.digest());
         }
-        self.step(index, Input::Submit(batch));
+        self.step_replica(index, Input::Submit(batch));
     }
 }

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use wmall_rbft::Bug;
+use wmall_rbft::InjectableBug;
 
 use crate::fault::Fault;
-use crate::world::{Run, run_with};
+use crate::world::{RunParameters, run_with};
 
 /// How many message orderings the shrinker tries before it concludes that some faults are needed
 /// for the failure: first when it removes all faults of one kind, then when it removes a chunk of
@@ -18,7 +18,7 @@ const MESSAGE_ORDERS_TO_TRY: [u64; 2] = [12, 3];
 #[derive(Debug, Clone)]
 pub struct ShrunkFailure {
     /// The remaining faults and the message order that reproduce the failure.
-    pub run: Run,
+    pub run: RunParameters,
     /// Number of faults before shrinking.
     pub original_faults: usize,
     /// Number of runs that shrinking took.
@@ -43,7 +43,7 @@ impl ShrunkFailure {
             }
 
             self.runs += 1;
-            let run = Run {
+            let run = RunParameters {
                 order,
                 only: Some(rest.clone()),
                 ..self.run
@@ -51,7 +51,7 @@ impl ShrunkFailure {
             let (report, injected) = run_with(&run);
             if let Some(violation) = report.violation {
                 // Also drop the faults that no longer occurred.
-                self.run = Run {
+                self.run = RunParameters {
                     only: Some(injected.into_iter().collect()),
                     ..run
                 };
@@ -65,11 +65,15 @@ impl ShrunkFailure {
 
 /// Removes faults from a seed's run while it still fails, using at most `most` runs. Returns `None` if the
 /// seed does not fail.
-pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<ShrunkFailure> {
-    let run = Run {
+pub fn shrink_failing_run(
+    seed: u64,
+    bug: Option<InjectableBug>,
+    most: usize,
+) -> Option<ShrunkFailure> {
+    let run = RunParameters {
         seed,
         bug,
-        ..Run::default()
+        ..RunParameters::default()
     };
     let (report, injected) = run_with(&run);
     let violation = report.violation?;
@@ -78,7 +82,7 @@ pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<ShrunkFailure>
     let of = kept.len();
     let mut size = kept.len().div_ceil(2);
     let mut shrunk = ShrunkFailure {
-        run: Run {
+        run: RunParameters {
             only: Some(kept),
             ..run
         },

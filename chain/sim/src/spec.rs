@@ -13,7 +13,7 @@ use wmall_rbft::{
 };
 
 /// Returns the primary of a view: validators take turns in index order.
-fn primary(set: &ValidatorSet, view: View) -> Seat {
+fn primary_of_view(set: &ValidatorSet, view: View) -> Seat {
     Seat((view.0 % set.size() as u64) as u16)
 }
 
@@ -46,7 +46,7 @@ struct ValidatorHistory {
 }
 
 /// Checks the actions of correct validators against the specification.
-pub struct Spec {
+pub struct ProtocolSpecChecker {
     chain: ChainId,
     checker: &'static dyn Checker,
     interval: u64,
@@ -66,7 +66,7 @@ pub struct Spec {
     pub checked_actions: u64,
 }
 
-impl Spec {
+impl ProtocolSpecChecker {
     /// Creates a checker for a chain with this genesis set. `correct` maps the keys of the correct validators
     /// to node indexes.
     pub fn new(
@@ -93,7 +93,7 @@ impl Spec {
         }
     }
 
-    fn fail(&mut self, node: usize, what: impl std::fmt::Display) {
+    fn record_violation(&mut self, node: usize, what: impl std::fmt::Display) {
         if self.violation.is_none() {
             self.violation = Some(format!("specification violated by node {node}: {what}"));
         }
@@ -128,7 +128,7 @@ impl Spec {
             .changes
             .iter()
             .for_each(|change| self.learn_view_change(change));
-        if let Some(beginning) = self.view_start(new_view) {
+        if let Some(beginning) = self.compute_view_start(new_view) {
             let place = (new_view.epoch.0, new_view.view.0);
             self.history_mut(node)
                 .view_starts
@@ -191,7 +191,7 @@ impl Spec {
 
     /// PBFT section 4.4: min-s is the highest stable checkpoint, and max-s the highest prepared sequence.
     /// Each sequence between them gets the proposal prepared in the highest view, or a null proposal.
-    fn view_start(&self, new_view: &NewView) -> Option<ViewStart> {
+    fn compute_view_start(&self, new_view: &NewView) -> Option<ViewStart> {
         let epoch = new_view.epoch.0;
         let base = *self.bases.get(&epoch)?;
         let stable = new_view
@@ -239,7 +239,7 @@ impl Spec {
             .map(|(seat, _)| seat)
             .collect();
         if signed.len() < self.quorum(certificate.vote.epoch.0) {
-            self.fail(
+            self.record_violation(
                 node,
                 format_args!(
                     "accepted a certificate with only {} valid signatures",
@@ -257,7 +257,7 @@ impl Spec {
                 .get(&who)
                 .is_some_and(|h| h.own_votes.contains(&certificate.vote))
             {
-                self.fail(
+                self.record_violation(
                     node,
                     format_args!(
                         "accepted a certificate signed by node {who}, which never cast {:?}",
@@ -298,7 +298,7 @@ impl Spec {
             Record::Accepted { proposal, vote } => {
                 self.learn_proposal(proposal);
                 let set = self.sets.get(&vote.vote.epoch.0);
-                if set.is_some_and(|set| primary(set, vote.vote.view) == vote.seat) {
+                if set.is_some_and(|set| primary_of_view(set, vote.vote.view) == vote.seat) {
                     // This is the primary's own pre-prepare, which it sends once it is on disk.
                     self.history_mut(node).proposed.insert(vote.vote);
                 }
@@ -324,7 +324,7 @@ impl Spec {
                     sequence, digest, ..
                 } = certificate.vote;
                 if *self.stable.entry(sequence).or_insert(digest) != digest {
-                    self.fail(
+                    self.record_violation(
                         node,
                         format_args!("a conflicting stable checkpoint at sequence {sequence}"),
                     );
@@ -340,7 +340,7 @@ impl Spec {
     fn check_epoch_start(&mut self, node: usize, set: &ValidatorSet, base: u64) {
         let epoch = set.epoch().0;
         if *self.bases.entry(epoch).or_insert(base) != base {
-            self.fail(
+            self.record_violation(
                 node,
                 format_args!("started epoch {epoch} at a different sequence than other nodes"),
             );
@@ -353,7 +353,7 @@ impl Spec {
             .iter()
             .find_map(|(who, h)| Some((*who, *h.own_votes.iter().find(late)?)));
         if let Some((who, vote)) = late {
-            self.fail(
+            self.record_violation(
                 who,
                 format_args!("cast {vote:?} after the end of its epoch at sequence {base}"),
             );
@@ -384,7 +384,7 @@ impl Spec {
             history.votes.iter().any(seen) || history.proven.contains(&(sequence, digest));
 
         if !committed {
-            self.fail(
+            self.record_violation(
                 node,
                 format_args!("executed block {sequence} without a quorum of commits"),
             );
@@ -419,8 +419,8 @@ impl Spec {
             ..
         } = vote.vote;
         let set = self.sets.get(&epoch.0);
-        if set.is_none_or(|set| primary(set, view) != vote.seat) {
-            self.fail(
+        if set.is_none_or(|set| primary_of_view(set, view) != vote.seat) {
+            self.record_violation(
                 node,
                 format_args!(
                     "proposed sequence {sequence} in view {view} without being its primary"
@@ -435,7 +435,7 @@ impl Spec {
             .find(|b| !history.stored.contains(b))
         {
             let missing = *missing;
-            self.fail(
+            self.record_violation(
                 node,
                 format_args!("proposed sequence {sequence} without storing batch {missing}"),
             );
@@ -465,7 +465,10 @@ impl Spec {
                     .get(&prepare)
                     .map_or(0, |s| s.count_ones() as usize);
                 if seats < quorum {
-                    self.fail(node, format_args!("cast {v:?} with only {seats} prepares"));
+                    self.record_violation(
+                        node,
+                        format_args!("cast {v:?} with only {seats} prepares"),
+                    );
                 }
             }
             VoteKind::Checkpoint => {
@@ -474,7 +477,7 @@ impl Spec {
                     || !(v.sequence.0.is_multiple_of(self.interval)
                         || self.extra_checkpoints.contains(&v.sequence))
                 {
-                    self.fail(
+                    self.record_violation(
                         node,
                         format_args!(
                             "voted for an invalid checkpoint at {}, having executed up to {executed}",
@@ -493,7 +496,7 @@ impl Spec {
             .unwrap_or(0);
         history.own_votes.insert(v);
         if v.kind != VoteKind::Checkpoint && v.view.0 < asked {
-            self.fail(
+            self.record_violation(
                 node,
                 format_args!("cast {v:?} after requesting view {asked}"),
             );
@@ -501,7 +504,7 @@ impl Spec {
 
         let end = self.bases.get(&(v.epoch.0 + 1)).copied();
         if end.is_some_and(|end| v.sequence.0 > end) {
-            self.fail(node, format_args!("cast {v:?} after the end of its epoch"));
+            self.record_violation(node, format_args!("cast {v:?} after the end of its epoch"));
         }
     }
 
@@ -537,16 +540,16 @@ impl Spec {
             && (view.0 == 0 || begun.iter().any(|b| sequence.0 > b.max_sequence));
 
         if proposal.is_none() && !null {
-            self.fail(node, format_args!("cast {vote:?} for an unknown proposal"));
+            self.record_violation(node, format_args!("cast {vote:?} for an unknown proposal"));
         }
         if let Some(missing) = missing {
-            self.fail(
+            self.record_violation(
                 node,
                 format_args!("cast {vote:?} without storing batch {missing}"),
             );
         }
         if !is_reproposed && !fresh {
-            self.fail(
+            self.record_violation(
                 node,
                 format_args!("cast {vote:?} without a pre-prepare for it in that view"),
             );
@@ -584,7 +587,7 @@ impl Spec {
             .find(|v| v.sequence.0 > low && !has_certificate(v))
             .copied();
         if let Some(vote) = hidden {
-            self.fail(
+            self.record_violation(
                 node,
                 format_args!(
                     "requested view {view} without a prepared certificate for its {vote:?}"
@@ -606,18 +609,18 @@ impl Spec {
             .iter()
             .all(|c| (c.epoch, c.view) == (new_view.epoch, new_view.view));
         if seats.len() < set.quorum() || !all_for_it {
-            self.fail(
+            self.record_violation(
                 node,
                 format_args!("started view {} without a quorum", new_view.view),
             );
         }
 
         let primary = set
-            .key(primary(&set, new_view.view))
+            .key(primary_of_view(&set, new_view.view))
             .and_then(|key| self.correct.get(key));
         let place = (new_view.epoch.0, new_view.view.0);
         if primary != Some(&node) && !self.history_mut(node).view_starts.contains_key(&place) {
-            self.fail(
+            self.record_violation(
                 node,
                 format_args!(
                     "relayed a NewView for view {} that it never received",

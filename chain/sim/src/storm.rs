@@ -82,11 +82,11 @@ impl FuzzedReplica {
     /// Delivers one arbitrary message and a tick. Returns the message type, and whether it passed
     /// verification.
     pub fn deliver_random_message(&mut self) -> (&'static str, bool) {
-        self.now += self.rng.roll(100);
+        self.now += self.rng.random_below(100);
         let around = self.replica.executed().0;
         let epoch = self.replica.epoch().0;
         let view = self.replica.view().0;
-        let from = self.keys[self.rng.roll(self.keys.len() as u64) as usize];
+        let from = self.keys[self.rng.random_below(self.keys.len() as u64) as usize];
         let size = self.keys.len() as u64;
         let asked = self.request_nonce;
         let rng = &mut self.rng;
@@ -99,7 +99,7 @@ impl FuzzedReplica {
             request_nonce: asked,
             rng,
         }
-        .message(from);
+        .random_message(from);
         let kind = message.kind();
 
         let window = self.config.window();
@@ -119,7 +119,7 @@ impl FuzzedReplica {
         self.inputs.push_back(Input::Tick);
         while let Some(input) = self.inputs.pop_front() {
             for output in self.replica.step(Time(self.now), input) {
-                self.perform(output);
+                self.perform_output(output);
             }
         }
 
@@ -132,7 +132,7 @@ impl FuzzedReplica {
         (kind, is_valid)
     }
 
-    fn perform(&mut self, output: Output) {
+    fn perform_output(&mut self, output: Output) {
         let what = match output {
             Output::Persist(record) => {
                 self.disk.apply(&record);

@@ -7,7 +7,7 @@ use crate::rng::Rng;
 
 /// A source of random decisions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Stream {
+pub(super) enum RngStreamId {
     /// Loss, duplication and delay on the link between two nodes.
     Link(usize, usize),
     /// A node's disk and execution latency, its nonce seed, and when it is isolated.
@@ -27,7 +27,7 @@ pub(super) enum Stream {
 pub(super) struct RngStreams {
     seed: u64,
     order: u64,
-    rng: BTreeMap<Stream, Rng>,
+    rng: BTreeMap<RngStreamId, Rng>,
 }
 
 impl RngStreams {
@@ -42,8 +42,8 @@ impl RngStreams {
     }
 
     /// Returns the generator of a stream.
-    pub(super) fn rng_of(&mut self, stream: Stream) -> &mut Rng {
-        let other = if matches!(stream, Stream::Link(..) | Stream::Node(_)) {
+    pub(super) fn rng_of(&mut self, stream: RngStreamId) -> &mut Rng {
+        let other = if matches!(stream, RngStreamId::Link(..) | RngStreamId::Node(_)) {
             self.order
         } else {
             0
@@ -52,21 +52,21 @@ impl RngStreams {
 
         self.rng.entry(stream).or_insert_with(|| {
             let [kind, a, b] = match stream {
-                Stream::Link(from, to) => [1, from, to],
-                Stream::Node(node) => [2, node, 0],
-                Stream::Lie(node) => [3, node, 0],
-                Stream::Client => [4, 0, 0],
-                Stream::Fault => [5, 0, 0],
-                Stream::Archive => [6, 0, 0],
+                RngStreamId::Link(from, to) => [1, from, to],
+                RngStreamId::Node(node) => [2, node, 0],
+                RngStreamId::Lie(node) => [3, node, 0],
+                RngStreamId::Client => [4, 0, 0],
+                RngStreamId::Fault => [5, 0, 0],
+                RngStreamId::Archive => [6, 0, 0],
             };
             let name = (kind << 32 | a << 16 | b) as u64;
-            Rng::new(Rng::new(seed ^ name.rotate_left(20)).any() ^ name)
+            Rng::new(Rng::new(seed ^ name.rotate_left(20)).next_u64() ^ name)
         })
     }
 
     /// Returns a new generator for one event, seeded from `stream`. The stream then advances by
     /// exactly one draw, no matter how many random numbers the event uses.
-    pub(super) fn fork(&mut self, stream: Stream) -> Rng {
-        Rng::new(self.rng_of(stream).any())
+    pub(super) fn fork(&mut self, stream: RngStreamId) -> Rng {
+        Rng::new(self.rng_of(stream).next_u64())
     }
 }

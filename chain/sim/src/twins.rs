@@ -21,7 +21,7 @@ pub(super) struct Twins {
 
 impl World {
     /// Replaces each adversary with a pair of twins, and splits the other nodes randomly between them.
-    pub(super) fn make_twins(&mut self, rng: &mut Rng) {
+    pub(super) fn replace_adversaries_with_twins(&mut self, rng: &mut Rng) {
         let seats: Vec<usize> = std::mem::take(&mut self.adversaries).into_keys().collect();
         if seats.is_empty() {
             return;

@@ -6,12 +6,12 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use wmall_rbft::{
-    Batch, Bug, ChainId, Config, Digest, Epoch, Input, Message, PublicKey, Rejected, Rules,
-    Sequence, Time, ValidatorSet, verify,
+    Batch, ChainId, Config, Digest, Epoch, InjectableBug, Input, Message, PublicKey, Rejected,
+    Rules, Sequence, Time, ValidatorSet, verify,
 };
 
 use crate::adversary::Adversary;
-use crate::fault::{Fault, Faults};
+use crate::fault::{Fault, FaultSelector};
 use crate::invariants::InvariantChecker;
 use crate::keys::SignatureScheme;
 use crate::ledger::Ledger;
@@ -19,12 +19,12 @@ use crate::mix::FaultMix;
 use crate::node::Node;
 use crate::report::{Count, Report};
 use crate::rng::Rng;
-use crate::spec::Spec;
-use crate::streams::{RngStreams, Stream};
+use crate::spec::ProtocolSpecChecker;
+use crate::streams::{RngStreamId, RngStreams};
 use crate::twins::Twins;
 
 /// Validator counts that seeds choose from.
-pub const SIZES: [usize; 6] = [4, 5, 6, 7, 10, 21];
+pub const VALIDATOR_SET_SIZES: [usize; 6] = [4, 5, 6, 7, 10, 21];
 /// Returns the duration of the fault phase in virtual milliseconds. It is shorter for large sets, where a
 /// block takes a thousand messages.
 pub(super) fn fault_phase_ms(size: usize) -> u64 {
@@ -114,16 +114,16 @@ pub struct World {
     pub(super) keys: SignatureScheme,
     pub(super) adversaries: BTreeMap<usize, Adversary>,
     pub(super) twins: Twins,
-    pub(super) faults: Faults,
+    pub(super) faults: FaultSelector,
     /// The specification checker, which only some worlds use.
-    pub(super) spec: Option<Spec>,
+    pub(super) spec: Option<ProtocolSpecChecker>,
     /// Each node's side of the network partition, if there is one.
     pub(super) partition: Option<Vec<bool>>,
     /// The isolated node, and the time until which it is isolated.
     pub(super) isolated: (usize, u64),
     pub(super) invariants: InvariantChecker,
     pub(super) report: Report,
-    pub(super) bug: Option<Bug>,
+    pub(super) bug: Option<InjectableBug>,
     pub(super) genesis: (ValidatorSet, Ledger),
     /// Checkpoint states that correct nodes reached, by sequence and digest. The archive serves these.
     pub(super) states: BTreeMap<(Sequence, Digest), Ledger>,
@@ -149,7 +149,7 @@ fn trace_range_from_env() -> std::ops::Range<u64> {
 }
 
 /// Summarizes a message for the trace.
-fn summarize(message: &Message) -> String {
+fn summarize_message(message: &Message) -> String {
     match message {
         Message::PrePrepare { vote, .. } => format!("pre-prepare {:?}", vote.vote),
         Message::Prepare(vote) | Message::Commit(vote) | Message::Checkpoint { vote, .. } => {
@@ -163,14 +163,14 @@ fn summarize(message: &Message) -> String {
 }
 
 /// Runs a seed and returns its report.
-pub fn run(seed: u64, bug: Option<Bug>) -> Report {
+pub fn run(seed: u64, bug: Option<InjectableBug>) -> Report {
     let mut world = World::new(
-        &Run {
+        &RunParameters {
             seed,
             bug,
-            ..Run::default()
+            ..RunParameters::default()
         },
-        Faults::all(),
+        FaultSelector::inject_all(),
     );
     world.run_events();
     world.finish().0
@@ -178,11 +178,11 @@ pub fn run(seed: u64, bug: Option<Bug>) -> Report {
 
 /// Parameters of a run, for variations on a seed.
 #[derive(Debug, Clone, Default)]
-pub struct Run {
+pub struct RunParameters {
     /// The seed that defines the world.
     pub seed: u64,
     /// The bug to inject into the correct replicas, if any.
-    pub bug: Option<Bug>,
+    pub bug: Option<InjectableBug>,
     /// Selects another message order for the same faults. 0 is the seed's default.
     pub order: u64,
     /// If set, only these faults are injected.
@@ -190,11 +190,11 @@ pub struct Run {
 }
 
 /// Performs a run, and returns its report and the faults that were injected.
-pub fn run_with(run: &Run) -> (Report, Vec<Fault>) {
-    let faults = run
-        .only
-        .clone()
-        .map_or_else(Faults::recording, Faults::only);
+pub fn run_with(run: &RunParameters) -> (Report, Vec<Fault>) {
+    let faults = run.only.clone().map_or_else(
+        FaultSelector::inject_and_record_all,
+        FaultSelector::inject_only,
+    );
     let mut world = World::new(run, faults);
     world.run_events();
     world.finish()
@@ -202,13 +202,13 @@ pub fn run_with(run: &Run) -> (Report, Vec<Fault>) {
 
 impl World {
     fn new(
-        &Run {
+        &RunParameters {
             seed, bug, order, ..
-        }: &Run,
-        faults: Faults,
+        }: &RunParameters,
+        faults: FaultSelector,
     ) -> Self {
         let mut rng = Rng::new(seed);
-        let size = SIZES[(seed % SIZES.len() as u64) as usize];
+        let size = VALIDATOR_SET_SIZES[(seed % VALIDATOR_SET_SIZES.len() as u64) as usize];
         let config = Config {
             checkpoint_interval: rng.pick(&[1, 2, 5, 10]),
             archive_bound: 1000,
@@ -220,9 +220,9 @@ impl World {
             batches_per_seat: rng.pick(&[4, 32, 32]),
             idle_ms: 100,
             // A long pipeline fills the window, which stresses view changes and checkpoints.
-            pipeline: [1, 2, 1000, 1000][(seed / SIZES.len() as u64 % 4) as usize],
+            pipeline: [1, 2, 1000, 1000][(seed / VALIDATOR_SET_SIZES.len() as u64 % 4) as usize],
         };
-        let mix = FaultMix::draw(size, &mut rng);
+        let mix = FaultMix::choose_randomly(size, &mut rng);
         let config = Config {
             archive_bound: if mix.archive > 0 {
                 4 * config.window()
@@ -239,7 +239,7 @@ impl World {
         } else {
             SignatureScheme::Stub
         };
-        let seats: Vec<PublicKey> = (0..size).map(|n| keys.key(n)).collect();
+        let seats: Vec<PublicKey> = (0..size).map(|n| keys.public_key_of_node(n)).collect();
         let set =
             ValidatorSet::new(Epoch(0), seats.clone()).expect("the keys should form a valid set");
         let ledger = Ledger::new(seats, config);
@@ -249,7 +249,7 @@ impl World {
             .collect();
         let by_key = nodes.iter().map(|n| (n.key, n.index)).collect();
 
-        let mut report = Report::of(size);
+        let mut report = Report::for_validator_count(size);
         report[Count::Sealed] = u64::from(keys == SignatureScheme::Real);
         let mut world = Self {
             chain,
@@ -284,21 +284,21 @@ impl World {
             streams: RngStreams::new(seed, order),
         };
 
-        let faulty = rng.roll(set.faulty() as u64 + 1) as usize;
+        let faulty = rng.random_below(set.faulty() as u64 + 1) as usize;
         for _ in 0..faulty {
-            let index = rng.roll(size as u64) as usize;
+            let index = rng.random_below(size as u64) as usize;
             let adversary = Adversary::new(chain, keys.signer(index), &mut rng);
             world.nodes[index].byzantine = true;
             world.adversaries.insert(index, adversary);
         }
         if seed / 6 % 3 == 2 {
-            world.make_twins(&mut Rng::new(!seed));
+            world.replace_adversaries_with_twins(&mut Rng::new(!seed));
         }
 
         if seed / 6 % 3 == 1 || keys == SignatureScheme::Real {
             let correct = world.correct_nodes().map(|n| (n.key, n.index)).collect();
             let interval = config.checkpoint_interval;
-            world.spec = Some(Spec::new(
+            world.spec = Some(ProtocolSpecChecker::new(
                 chain,
                 keys.checker(),
                 interval,
@@ -310,8 +310,8 @@ impl World {
         if world.mix.skew_ms > 0 {
             let mut rng = Rng::new(seed.rotate_left(17));
             for node in &mut world.nodes {
-                node.ahead_ms = rng.roll(world.mix.skew_ms);
-                node.clock_rate = 999 + rng.roll(3);
+                node.ahead_ms = rng.random_below(world.mix.skew_ms);
+                node.clock_rate = 999 + rng.random_below(3);
                 world.report[Count::Skewed] += 1;
             }
         }
@@ -322,7 +322,7 @@ impl World {
 
         let faults = world.mix.crashes + world.mix.partitions;
         for _ in 0..faults * 2 {
-            let at = rng.roll(fault_phase_ms(size));
+            let at = rng.random_below(fault_phase_ms(size));
             world.schedule_at(at, Event::Fault);
         }
         world.schedule_at(0, Event::Client);
@@ -346,7 +346,7 @@ impl World {
         while let Some(Reverse(ScheduledEvent(time, _, event))) = self.queue.pop() {
             if time > fault_phase_ms(self.report.size) + LIVENESS_TIMEOUT_MS {
                 let what = self.describe_stall();
-                self.invariants.fail(format!(
+                self.invariants.record_violation(format!(
                     "no liveness: the run did not finish long after healing: {what}"
                 ));
             }
@@ -364,11 +364,11 @@ impl World {
 
             self.now = time;
             self.report[Count::Events] += 1;
-            self.handle(event);
+            self.handle_event(event);
         }
 
         self.invariants
-            .fail("the event queue ran empty before the run finished".into());
+            .record_violation("the event queue ran empty before the run finished".into());
     }
 
     fn finish(mut self) -> (Report, Vec<Fault>) {
@@ -376,7 +376,7 @@ impl World {
             self.report[Count::Reviewed] = spec.checked_actions;
             self.invariants.violation = self.invariants.violation.or(spec.violation);
         }
-        self.report[Count::Blocks] = self.invariants.height().0;
+        self.report[Count::Blocks] = self.invariants.highest_executed_sequence().0;
         self.report.violation = self.invariants.violation;
         (self.report, self.faults.into_injected())
     }
@@ -419,7 +419,7 @@ impl World {
     }
 
     /// Returns a node's possibly skewed clock reading.
-    fn clock(&self, index: usize) -> Time {
+    fn node_clock_time(&self, index: usize) -> Time {
         let node = &self.nodes[index];
         Time(self.now * node.clock_rate / 1000 + node.ahead_ms)
     }
@@ -498,10 +498,10 @@ impl World {
     }
 
     pub(super) fn start_node(&mut self, index: usize) {
-        let secret = self.streams.rng_of(Stream::Node(index)).any();
+        let secret = self.streams.rng_of(RngStreamId::Node(index)).next_u64();
         let chain = self.chain;
         let config = self.config;
-        let now = self.clock(index);
+        let now = self.node_clock_time(index);
         let node = &mut self.nodes[index];
         let (mut replica, outputs) = node.start_replica(chain, config, secret, now);
         replica.plant(if node.byzantine { None } else { self.bug });
@@ -517,7 +517,7 @@ impl World {
         self.after_step(index);
     }
 
-    fn handle(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         match event {
             Event::Deliver { to, from, message } => self.deliver(to, from, *message),
             Event::Tick { node, life } => {
@@ -525,7 +525,7 @@ impl World {
                     && self.nodes[node].tick_at.is_some_and(|at| at.0 <= self.now)
                 {
                     self.nodes[node].tick_at = None;
-                    self.step(node, Input::Tick);
+                    self.step_replica(node, Input::Tick);
                 }
             }
             Event::Synced { node, life } if self.is_current_incarnation(node, life) => {
@@ -542,7 +542,7 @@ impl World {
 
                 let done = self.nodes[node].ledger.has_executed_batch(&batch);
                 self.nodes[node].batches.insert(digest, *batch);
-                self.step(node, Input::BatchStored { digest, done });
+                self.step_replica(node, Input::BatchStored { digest, done });
             }
             Event::Update {
                 node,
@@ -552,7 +552,7 @@ impl World {
                 self.try_state_transfer(node, &certificate)
             }
             Event::Executed { node, life, input } if self.is_current_incarnation(node, life) => {
-                self.step(node, *input)
+                self.step_replica(node, *input)
             }
             Event::Executed { .. }
             | Event::Synced { .. }
@@ -564,16 +564,16 @@ impl World {
                 if !self.is_current_incarnation(node, life) {
                     return;
                 }
-                let mut rng = self.streams.fork(Stream::Fault);
-                self.crash(node, &mut rng);
+                let mut rng = self.streams.fork(RngStreamId::Fault);
+                self.crash_node(node, &mut rng);
             }
             Event::Restart { node } => {
                 if self.nodes[node].replica.is_none() {
                     self.start_node(node);
                 }
             }
-            Event::Archive => self.archive(),
-            Event::Heal => self.heal(),
+            Event::Archive => self.archive_stable_blocks(),
+            Event::Heal => self.heal_network_and_restart_nodes(),
         }
     }
 
@@ -588,13 +588,19 @@ impl World {
     }
 
     fn deliver(&mut self, to: usize, from: PublicKey, message: Message) {
-        self.trace(|| format!("{} -> {to}: {}", self.by_key[&from], summarize(&message)));
+        self.trace(|| {
+            format!(
+                "{} -> {to}: {}",
+                self.by_key[&from],
+                summarize_message(&message)
+            )
+        });
         if self.nodes[to].replica.is_none() {
             return;
         }
 
         if let Some(adversary) = self.adversaries.get_mut(&to) {
-            adversary.record(&message, self.streams.rng_of(Stream::Lie(to)));
+            adversary.record_message(&message, self.streams.rng_of(RngStreamId::Lie(to)));
         }
 
         let rules = Rules {
@@ -623,11 +629,11 @@ impl World {
                 if let Some(spec) = self.spec.as_mut().filter(|_| !self.nodes[to].byzantine) {
                     spec.on_received(to, verified.message());
                 }
-                self.step(to, Input::Message(verified));
+                self.step_replica(to, Input::Message(verified));
                 self.check_peer_limits(to, &from);
 
                 if stale && !self.nodes[to].byzantine && doing(self) != before {
-                    self.invariants.fail(format!(
+                    self.invariants.record_violation(format!(
                         "node {to} acted on a recovery response with a stale nonce"
                     ));
                 }
@@ -635,13 +641,13 @@ impl World {
             Err(Rejected::UnknownEpoch(epoch)) => {
                 let own = self.nodes[to].replica.as_ref().map(wmall_rbft::Rbft::epoch);
                 if own.is_some_and(|own| epoch > own) {
-                    self.step(to, Input::FutureEpoch(from));
+                    self.step_replica(to, Input::FutureEpoch(from));
                 }
             }
             Err(why) => {
                 let sender = self.by_key.get(&from).map(|n| &self.nodes[*n]);
                 if sender.is_some_and(|sender| !sender.byzantine) {
-                    self.invariants.fail(format!(
+                    self.invariants.record_violation(format!(
                         "node {to} rejected a message from a correct node: {why}"
                     ));
                 }
@@ -649,8 +655,8 @@ impl World {
         }
     }
 
-    pub(super) fn step(&mut self, index: usize, input: Input) {
-        let now = self.clock(index);
+    pub(super) fn step_replica(&mut self, index: usize, input: Input) {
+        let now = self.node_clock_time(index);
         let Some(replica) = &mut self.nodes[index].replica else {
             return;
         };
@@ -689,14 +695,14 @@ impl World {
         let held = node
             .replica
             .as_ref()
-            .map_or([0; 3], |replica| replica.held_for(peer));
+            .map_or([0; 3], |replica| replica.entry_counts_for_peer(peer));
         if held
             .iter()
             .zip(self.per_peer_limits())
             .any(|(held, most)| *held > most)
         {
             let peer = self.by_key[peer];
-            self.invariants.fail(format!(
+            self.invariants.record_violation(format!(
                 "node {index} holds {held:?} entries for node {peer}, above the per-peer bound"
             ));
         }
@@ -723,9 +729,13 @@ impl World {
             self.invariants.check_step(node, window, bound);
             // Periodically compare the replica's indexes with a full recomputation.
             if self.report[Count::Events].is_multiple_of(64)
-                && let Some(Err(why)) = node.replica.as_ref().map(wmall_rbft::Rbft::recount)
+                && let Some(Err(why)) = node
+                    .replica
+                    .as_ref()
+                    .map(wmall_rbft::Rbft::check_index_consistency)
             {
-                self.invariants.fail(format!("node {index}: {why}"));
+                self.invariants
+                    .record_violation(format!("node {index}: {why}"));
             }
         }
 

@@ -6,17 +6,20 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
-use wmall_rbft::Bug;
-use wmall_rbft_sim::{Count, Fault, FuzzedReplica, Report, Run, SIZES, run, run_with, shrink};
+use wmall_rbft::InjectableBug;
+use wmall_rbft_sim::{
+    Count, Fault, FuzzedReplica, Report, RunParameters, VALIDATOR_SET_SIZES, run, run_with,
+    shrink_failing_run,
+};
 
 /// Number of seeds that `make test` runs. `WMALL_SEEDS` and `WMALL_FROM` select others.
-const SEEDS: u64 = 100;
+const DEFAULT_SEED_COUNT: u64 = 100;
 /// A run of at least this many seeds must also reach the minimum count of every kind of fault.
-const FULL_RUN_SEEDS: u64 = 5_000;
+const MIN_SEEDS_FOR_FAULT_COVERAGE: u64 = 5_000;
 /// Maximum number of runs spent on shrinking a failure.
 const MAX_SHRINK_RUNS: usize = 400;
 /// Number of seeds within which each injected bug must be found.
-const BUG_SEARCH_SEEDS: u64 = FULL_RUN_SEEDS;
+const MAX_SEEDS_TO_FIND_PLANTED_BUG: u64 = MIN_SEEDS_FOR_FAULT_COVERAGE;
 
 fn env_number(name: &str, default: u64) -> u64 {
     std::env::var(name)
@@ -26,11 +29,11 @@ fn env_number(name: &str, default: u64) -> u64 {
 }
 
 /// Number of seeds between progress lines, so that an interrupted run still shows results.
-const PROGRESS_INTERVAL: u64 = 1_000;
+const SEEDS_PER_PROGRESS_LINE: u64 = 1_000;
 
 /// Runs seeds on all CPU cores. Stops at the first failure, and reports it shrunk to as few faults as
 /// possible.
-fn run_all(from: u64, seeds: u64) -> (BTreeMap<usize, Report>, Vec<String>) {
+fn run_seeds_in_parallel(from: u64, seeds: u64) -> (BTreeMap<usize, Report>, Vec<String>) {
     let next = AtomicU64::new(from);
     let done = AtomicU64::new(0);
     let events = AtomicU64::new(0);
@@ -45,17 +48,20 @@ fn run_all(from: u64, seeds: u64) -> (BTreeMap<usize, Report>, Vec<String>) {
                 return sums;
             }
 
-            let report = run_one(seed);
+            let report = run_single_seed(seed);
             if let Some(violation) = &report.violation {
                 // Move past the last seed, so that all workers stop.
                 next.store(u64::MAX / 2, Ordering::Relaxed);
-                found.lock().unwrap().push(explain(seed, violation));
+                found
+                    .lock()
+                    .unwrap()
+                    .push(shrink_and_describe_failure(seed, violation));
             }
 
             let all =
                 events.fetch_add(report[Count::Events], Ordering::Relaxed) + report[Count::Events];
             let ended = done.fetch_add(1, Ordering::Relaxed) + 1;
-            if ended.is_multiple_of(PROGRESS_INTERVAL) {
+            if ended.is_multiple_of(SEEDS_PER_PROGRESS_LINE) {
                 let found = found.lock().unwrap().len();
                 println!(
                     "{ended} seeds of {seeds} from {from}: some {all} events, {found} violations"
@@ -81,9 +87,9 @@ fn run_all(from: u64, seeds: u64) -> (BTreeMap<usize, Report>, Vec<String>) {
 }
 
 /// Shrinks a failure, and describes how to reproduce it.
-fn explain(seed: u64, violation: &str) -> String {
+fn shrink_and_describe_failure(seed: u64, violation: &str) -> String {
     let again = format!("WMALL_FROM={seed} WMALL_SEEDS=1");
-    let Some(shrunk) = shrink(seed, None, MAX_SHRINK_RUNS) else {
+    let Some(shrunk) = shrink_failing_run(seed, None, MAX_SHRINK_RUNS) else {
         return format!(
             "seed {seed} ({again} shows it again), and only if nobody counts: {violation}"
         );
@@ -102,12 +108,12 @@ fn explain(seed: u64, violation: &str) -> String {
 }
 
 /// Runs a seed, with only the faults in `WMALL_ONLY` if that is set.
-fn run_one(seed: u64) -> Report {
+fn run_single_seed(seed: u64) -> Report {
     match std::env::var("WMALL_ONLY") {
         Ok(list) => {
             let order = env_number("WMALL_ORDER", 0);
             let only = Some(Fault::parse_list(&list));
-            run_with(&Run {
+            run_with(&RunParameters {
                 seed,
                 bug: None,
                 order,
@@ -121,10 +127,10 @@ fn run_one(seed: u64) -> Report {
 
 #[test]
 fn no_seed_violates_an_invariant() {
-    let seeds = env_number("WMALL_SEEDS", SEEDS);
+    let seeds = env_number("WMALL_SEEDS", DEFAULT_SEED_COUNT);
     let from = env_number("WMALL_FROM", 0);
     let started = Instant::now();
-    let (sums, found) = run_all(from, seeds);
+    let (sums, found) = run_seeds_in_parallel(from, seeds);
 
     let mut all = Report::default();
     for (size, report) in &sums {
@@ -143,7 +149,7 @@ fn no_seed_violates_an_invariant() {
     }
 
     assert!(found.is_empty(), "{}", found.join("\n\n"));
-    if seeds < FULL_RUN_SEEDS {
+    if seeds < MIN_SEEDS_FOR_FAULT_COVERAGE {
         return;
     }
 
@@ -152,7 +158,7 @@ fn no_seed_violates_an_invariant() {
         let below = sum.counters_below_minimum();
         assert!(below.is_empty(), "N = {size}: {below:?}");
     }
-    assert_eq!(sums.len(), SIZES.len());
+    assert_eq!(sums.len(), VALIDATOR_SET_SIZES.len());
     assert!(
         all[Count::Events] >= 50_000_000,
         "only {} events",
@@ -220,10 +226,10 @@ fn replica_survives_arbitrary_messages() {
 #[test]
 #[ignore = "soak: tests the simulator"]
 fn soak_every_planted_bug_is_found() {
-    let seeds = env_number("WMALL_HUNT", BUG_SEARCH_SEEDS);
+    let seeds = env_number("WMALL_HUNT", MAX_SEEDS_TO_FIND_PLANTED_BUG);
     let from = env_number("WMALL_FROM", 0);
     let only = std::env::var("WMALL_BUG").unwrap_or_default();
-    let bugs: Vec<Bug> = Bug::ALL
+    let bugs: Vec<InjectableBug> = InjectableBug::ALL
         .into_iter()
         .filter(|bug| format!("{bug:?}").contains(&only))
         .collect();
@@ -249,7 +255,7 @@ fn soak_every_planted_bug_is_found() {
     };
 
     let workers = std::thread::available_parallelism().map_or(1, usize::from);
-    let missed: Vec<Bug> = std::thread::scope(|scope| {
+    let missed: Vec<InjectableBug> = std::thread::scope(|scope| {
         let running: Vec<_> = (0..workers).map(|_| scope.spawn(hunt)).collect();
         running
             .into_iter()
@@ -262,12 +268,12 @@ fn soak_every_planted_bug_is_found() {
 /// A shrunk failure keeps only the faults that it needs, and reproduces the same violation.
 #[test]
 fn shrunk_failure_reproduces() {
-    let bug = Some(Bug::CheckpointByFew);
-    let seed = (0..BUG_SEARCH_SEEDS)
+    let bug = Some(InjectableBug::CheckpointByFew);
+    let seed = (0..MAX_SEEDS_TO_FIND_PLANTED_BUG)
         .find(|seed| run(*seed, bug).violation.is_some())
         .expect("a seed that finds it");
 
-    let shrunk = shrink(seed, bug, MAX_SHRINK_RUNS).expect("it fails");
+    let shrunk = shrink_failing_run(seed, bug, MAX_SHRINK_RUNS).expect("it fails");
     let list = Fault::format_list(shrunk.remaining_faults());
     println!(
         "seed {seed}: {} of {} in {} runs: {list}",
@@ -292,7 +298,7 @@ fn shrunk_failure_reproduces() {
         "all that is kept happens"
     );
 
-    let without_bug = Run {
+    let without_bug = RunParameters {
         bug: None,
         ..shrunk.run
     };

@@ -25,10 +25,10 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName};
 use wmall_rbft::{ChainId, Epoch, Sequence};
 
 use super::calls::{with_progress_timeout, with_store_timeout};
-use super::candidates::{CandidateListing, LIST_PAGE_SIZE, ReportedNames, StoredFile};
+use super::candidates::{CandidateListing, LIST_PAGE_SIZE, LoggedInvalidObjects, StoredFile};
 use super::error::ArchiveError;
 use super::keys::ChannelKeys;
-use super::pipe::Pipe;
+use super::pipe::BlockingPipeReader;
 use crate::fault_point::FaultPoint;
 use crate::storage::file_id::file_id;
 use crate::storage::key_records::KeyRecords;
@@ -37,19 +37,19 @@ use crate::storage::ledger::Ledger;
 /// Minimum retention period of the long-term bucket, in milliseconds.
 const MIN_BUCKET_RETENTION_MS: u64 = 365 * 86_400_000;
 /// Number of chunks of a file that are read back before it counts as archived.
-const SAMPLE_CHUNKS: usize = 2;
+const CHUNKS_TO_READ_BACK: usize = 2;
 /// Maximum number of names to try when storing one file.
 const MAX_NAME_ATTEMPTS: usize = 3;
 /// Size of the prefix of a segment that is read to get its header.
 const HEADER_READ_BYTES: u64 = 8 << 10;
 /// How many bytes at the end of a segment are read in the first attempt to get its table of block
 /// offsets.
-const TABLE_READ_BYTES: u64 = 64 << 10;
+const INITIAL_SEGMENT_TABLE_READ_BYTES: u64 = 64 << 10;
 /// Size of the largest segment table that is read.
 const MAX_TABLE_BYTES: u64 = 16 << 20;
 /// Maximum number of bytes downloaded to read one block. A segment's table has the offsets of only
 /// some blocks, so the download spans all blocks between two such offsets.
-const MAX_BLOCK_RUN_BYTES: u64 = 256 << 20;
+const MAX_DOWNLOAD_BYTES_PER_BLOCK_READ: u64 = 256 << 20;
 
 /// How the store currently protects archived segments against loss. A validator checks this before
 /// it prunes its own copies of the blocks.
@@ -68,19 +68,19 @@ pub(crate) struct ArchiveBuckets {
     store: Client,
     long_term: BucketName,
     short_term: BucketName,
-    /// Whether `check_rules` has succeeded.
+    /// Whether `check_buckets_and_retention` has succeeded.
     is_checked: AtomicBool,
-    reported: ReportedNames,
+    reported: LoggedInvalidObjects,
     key_records: Option<Arc<KeyRecords>>,
 }
 
 impl ArchiveBuckets {
     /// Creates the client. Does not connect to the store yet.
     pub(crate) async fn open(config: &ClientConfig, ledger: &Ledger) -> Result<Self, ArchiveError> {
-        Self::open_for(config, &ledger.chain, ledger.key_records.clone()).await
+        Self::open_for_chain(config, &ledger.chain, ledger.key_records.clone()).await
     }
 
-    pub(super) async fn open_for(
+    pub(super) async fn open_for_chain(
         config: &ClientConfig,
         chain: &ChainId,
         key_records: Option<Arc<KeyRecords>>,
@@ -92,12 +92,12 @@ impl ArchiveBuckets {
             long_term: long,
             short_term: short,
             is_checked: AtomicBool::new(false),
-            reported: ReportedNames::default(),
+            reported: LoggedInvalidObjects::default(),
             key_records,
         })
     }
 
-    fn keys(&self) -> Option<ChannelKeys<'_>> {
+    fn channel_keys(&self) -> Option<ChannelKeys<'_>> {
         Some(ChannelKeys {
             store: &self.store,
             bucket: &self.long_term,
@@ -106,20 +106,20 @@ impl ArchiveBuckets {
     }
 
     /// Returns the key that encrypts a channel's files that end at `height`, or `None` for any other chain.
-    pub(super) async fn sealing_key(
+    pub(super) async fn encryption_key_at_height(
         &self,
         ledger: &Ledger,
         height: Sequence,
     ) -> Result<Option<SealKeys>, ArchiveError> {
-        let Some(keys) = self.keys() else {
+        let Some(keys) = self.channel_keys() else {
             return Ok(None);
         };
-        keys.sealing_key(ledger, height).await.map(Some)
+        keys.ensure_encryption_key(ledger, height).await.map(Some)
     }
 
     /// Checks that both buckets exist and that the long-term one has enough retention. Without retention, any
     /// validator could delete the chain.
-    pub(crate) async fn check_rules(&self) -> Result<(), ArchiveError> {
+    pub(crate) async fn check_buckets_and_retention(&self) -> Result<(), ArchiveError> {
         if self.is_checked.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -136,7 +136,10 @@ impl ArchiveBuckets {
 
     /// Returns the interval of a periodic check of the archive. The interval is longer if the store
     /// is at another site, because traffic between sites costs money.
-    pub(super) fn check_interval(&self, within_site: std::time::Duration) -> std::time::Duration {
+    pub(super) fn periodic_check_interval(
+        &self,
+        within_site: std::time::Duration,
+    ) -> std::time::Duration {
         if self.store.is_wide_area() {
             10 * within_site
         } else {
@@ -145,7 +148,7 @@ impl ArchiveBuckets {
     }
 
     /// Reads how the store protects sealed segments at this moment.
-    pub(crate) async fn protection(&self) -> Result<StoreProtection, ArchiveError> {
+    pub(crate) async fn read_store_protection(&self) -> Result<StoreProtection, ArchiveError> {
         let bucket = with_store_timeout(self.store.bucket(self.long_term.clone())).await?;
         let map = with_store_timeout(self.store.current_topology()).await?;
         let scheme = map.pools.get(&bucket.pool).map(|table| table.pool.scheme);
@@ -164,7 +167,7 @@ impl ArchiveBuckets {
         }
     }
 
-    fn candidates<'a>(
+    fn list_candidate_files<'a>(
         &'a self,
         buckets: impl IntoIterator<Item = &'a BucketName>,
         prefix: String,
@@ -177,7 +180,7 @@ impl ArchiveBuckets {
     ///
     /// There can be any number of bogus names beyond the end of the chain, so `until` should be a height that
     /// the caller knows to exist, if it has one.
-    pub(crate) fn list_between(
+    pub(crate) fn list_files_ending_between(
         &self,
         kind: Kind,
         from: Sequence,
@@ -188,7 +191,7 @@ impl ArchiveBuckets {
             Some(ArchiveName::before(kind, from)?),
             Some(ArchiveName::before(kind, end)?),
         );
-        Ok(self.candidates([self.bucket_of(kind)], kind.prefix().into(), range))
+        Ok(self.list_candidate_files([self.bucket_of(kind)], kind.prefix().into(), range))
     }
 
     /// Lists the certificates of both buckets for files that end after `height`.
@@ -197,7 +200,7 @@ impl ArchiveBuckets {
         height: Sequence,
     ) -> Result<CandidateListing<'_>, ArchiveError> {
         let from = ArchiveName::before(Kind::Checkpoint, height.next())?;
-        Ok(self.candidates(
+        Ok(self.list_candidate_files(
             [&self.long_term, &self.short_term],
             Kind::Checkpoint.prefix().into(),
             (Some(from), None),
@@ -205,13 +208,13 @@ impl ArchiveBuckets {
     }
 
     /// Whether a file of `kind` ends at block `from` or later.
-    pub(crate) async fn has_file_reaching(
+    pub(crate) async fn has_file_ending_at_or_after(
         &self,
         kind: Kind,
         from: Sequence,
     ) -> Result<bool, ArchiveError> {
         Ok(self
-            .list_between(kind, from, Sequence(u64::MAX))?
+            .list_files_ending_between(kind, from, Sequence(u64::MAX))?
             .next()
             .await?
             .is_some())
@@ -220,7 +223,7 @@ impl ArchiveBuckets {
     /// Lists the files of `kind` whose last block is `height`. Certificates are listed from both
     /// buckets, because the certificate of a tail (a copy of the still unsealed segment) is kept in
     /// the short-term bucket.
-    pub(crate) fn list_at(
+    pub(crate) fn list_files_ending_at(
         &self,
         kind: Kind,
         height: Sequence,
@@ -230,12 +233,12 @@ impl ArchiveBuckets {
         let buckets = buckets
             .into_iter()
             .filter(|bucket| kind == Kind::Checkpoint || *bucket == self.bucket_of(kind));
-        Ok(self.candidates(buckets, prefix, (None, None)))
+        Ok(self.list_candidate_files(buckets, prefix, (None, None)))
     }
 
     /// Logs a file that failed verification, once per name.
     pub(crate) fn report_invalid(&self, stored: StoredFile) {
-        self.reported.report(stored.object);
+        self.reported.log_once(stored.object);
     }
 
     /// Looks up a file by its archive name, with or without a random suffix.
@@ -243,15 +246,15 @@ impl ArchiveBuckets {
         &self,
         name: &ArchiveName,
     ) -> Result<Option<StoredFile>, ArchiveError> {
-        self.find_in(self.bucket_of(name.kind), name).await
+        self.find_in_bucket(self.bucket_of(name.kind), name).await
     }
 
-    async fn find_in(
+    async fn find_in_bucket(
         &self,
         bucket: &BucketName,
         name: &ArchiveName,
     ) -> Result<Option<StoredFile>, ArchiveError> {
-        self.candidates([bucket], name.to_string(), (None, None))
+        self.list_candidate_files([bucket], name.to_string(), (None, None))
             .next()
             .await
     }
@@ -262,7 +265,7 @@ impl ArchiveBuckets {
         name: &ArchiveName,
         path: &Path,
     ) -> Result<StoredFile, ArchiveError> {
-        self.put_in(
+        self.put_in_bucket(
             self.bucket_of(name.kind),
             name,
             &mut File::open(path).await?,
@@ -291,7 +294,7 @@ impl ArchiveBuckets {
         } else {
             &self.short_term
         };
-        self.put_in(bucket, &name, &mut Cursor::new(bytes))
+        self.put_in_bucket(bucket, &name, &mut Cursor::new(bytes))
             .await
             .map(|_| ())
     }
@@ -311,13 +314,13 @@ impl ArchiveBuckets {
         };
 
         if self.find(&name).await?.is_none() {
-            self.put_in(&self.long_term, &name, &mut Cursor::new(bytes))
+            self.put_in_bucket(&self.long_term, &name, &mut Cursor::new(bytes))
                 .await?;
         }
         Ok(())
     }
 
-    async fn put_in<R: AsyncRead + AsyncSeek + Unpin>(
+    async fn put_in_bucket<R: AsyncRead + AsyncSeek + Unpin>(
         &self,
         bucket: &BucketName,
         name: &ArchiveName,
@@ -356,7 +359,7 @@ impl ArchiveBuckets {
             }
 
             // The name is taken, either by the same file from a faster validator or by an invalid object.
-            if let Some(stored) = self.find_in(bucket, name).await? {
+            if let Some(stored) = self.find_in_bucket(bucket, name).await? {
                 return Ok(stored);
             }
 
@@ -383,7 +386,11 @@ impl ArchiveBuckets {
             )));
         }
 
-        with_store_timeout(self.store.check(name.file, Ack::Quorum, SAMPLE_CHUNKS)).await?;
+        with_store_timeout(
+            self.store
+                .check(name.file, Ack::Quorum, CHUNKS_TO_READ_BACK),
+        )
+        .await?;
         Ok(manifest)
     }
 
@@ -397,7 +404,7 @@ impl ArchiveBuckets {
     }
 
     /// Reads a file directly from the data nodes into `path`, for when the metadata nodes no longer know it.
-    pub(crate) async fn salvage(
+    pub(crate) async fn download_from_data_nodes(
         &self,
         manifest: &Manifest,
         path: &Path,
@@ -414,7 +421,7 @@ impl ArchiveBuckets {
         chain: &ChainId,
     ) -> Result<SegmentStart, ArchiveError> {
         let bytes = read_to_end(
-            self.get(name, Some(0..HEADER_READ_BYTES), HEADER_READ_BYTES)
+            self.start_download(name, Some(0..HEADER_READ_BYTES), HEADER_READ_BYTES)
                 .await?,
         )
         .await?;
@@ -429,10 +436,10 @@ impl ArchiveBuckets {
         chain: &ChainId,
     ) -> Result<StoredBlock, ArchiveError> {
         let missing = || ArchiveError::NotProven(format!("{name} does not contain block {height}"));
-        let whole = self.get(name, None, u64::MAX).await?;
+        let whole = self.start_download(name, None, u64::MAX).await?;
         let size = whole.size();
 
-        let mut wanted = TABLE_READ_BYTES;
+        let mut wanted = INITIAL_SEGMENT_TABLE_READ_BYTES;
         let table = loop {
             let end = size.saturating_sub(wanted)..size;
             let bytes = read_to_end(whole.range(end)?).await?;
@@ -445,8 +452,12 @@ impl ArchiveBuckets {
 
         let place = table.place(height).ok_or_else(missing)?;
         let bytes = read_to_end(
-            self.get(name, Some(place.bytes.clone()), MAX_BLOCK_RUN_BYTES)
-                .await?,
+            self.start_download(
+                name,
+                Some(place.bytes.clone()),
+                MAX_DOWNLOAD_BYTES_PER_BLOCK_READ,
+            )
+            .await?,
         )
         .await?;
 
@@ -460,33 +471,34 @@ impl ArchiveBuckets {
     }
 
     /// Downloads a file to `path`. `bounds` is the maximum valid size and the available disk space, in bytes.
-    pub(crate) async fn fetch(
+    pub(crate) async fn download_to_file(
         &self,
         name: &ArchiveName,
         path: &Path,
         bounds: (u64, u64),
     ) -> Result<(), ArchiveError> {
-        self.fetch_and_read(name, path, bounds, |_| Ok(())).await
+        self.download_and_stream(name, path, bounds, |_| Ok(()))
+            .await
     }
 
-    /// Like [`Self::fetch`], and also streams the bytes to `read` on a blocking thread.
+    /// Like [`Self::download_to_file`], and also streams the bytes to `read` on a blocking thread.
     ///
     /// A store or disk error takes precedence over the reader's error, since the reader only sees a truncated
     /// file.
-    pub(crate) async fn fetch_and_read<T: Send + 'static>(
+    pub(crate) async fn download_and_stream<T: Send + 'static>(
         &self,
         name: &ArchiveName,
         path: &Path,
         (max, free_bytes): (u64, u64),
-        read: impl FnOnce(Pipe) -> Result<T, ArchiveError> + Send + 'static,
+        read: impl FnOnce(BlockingPipeReader) -> Result<T, ArchiveError> + Send + 'static,
     ) -> Result<T, ArchiveError> {
-        let mut download = self.get(name, None, max).await?;
+        let mut download = self.start_download(name, None, max).await?;
         if download.length() > free_bytes {
             return Err(ArchiveError::Io(std::io::ErrorKind::StorageFull.into()));
         }
 
         let mut file = File::create(path).await?;
-        let (parts, pipe) = Pipe::new();
+        let (parts, pipe) = BlockingPipeReader::new();
         let reading = wmall_tasks::blocking(move || read(pipe));
         while let Some(part) = with_store_timeout(download.next()).await? {
             file.write_all(&part).await?;
@@ -500,12 +512,16 @@ impl ArchiveBuckets {
     }
 
     /// Downloads a small file of at most `max` bytes into memory.
-    pub(crate) async fn read(&self, name: &ArchiveName, max: u64) -> Result<Vec<u8>, ArchiveError> {
-        read_to_end(self.get(name, None, max).await?).await
+    pub(crate) async fn download_to_memory(
+        &self,
+        name: &ArchiveName,
+        max: u64,
+    ) -> Result<Vec<u8>, ArchiveError> {
+        read_to_end(self.start_download(name, None, max).await?).await
     }
 
     /// Starts downloading a file or a range of it. Fails if that is longer than `max` bytes.
-    async fn get(
+    async fn start_download(
         &self,
         name: &ArchiveName,
         range: Option<Range<u64>>,
@@ -513,10 +529,10 @@ impl ArchiveBuckets {
     ) -> Result<Download, ArchiveError> {
         // Certificates and epoch records are not encrypted, so that a validator without keys can detect a fork.
         let download = match self
-            .keys()
+            .channel_keys()
             .filter(|_| !matches!(name.kind, Kind::Checkpoint | Kind::Epoch))
         {
-            Some(keys) => keys.get(name.file, range).await?,
+            Some(keys) => keys.download_and_decrypt(name.file, range).await?,
             None => with_store_timeout(self.store.get(&Source::File(name.file), range)).await?,
         };
 
@@ -550,7 +566,7 @@ impl ArchiveBuckets {
                 let is_last = !has_more || after.as_ref().is_none_or(|last| *last >= until);
 
                 for entry in entries.into_iter().filter(|entry| entry.name < until) {
-                    self.remove_one(entry).await?;
+                    self.remove_object(entry).await?;
                 }
                 if is_last {
                     break;
@@ -560,7 +576,7 @@ impl ArchiveBuckets {
         Ok(())
     }
 
-    async fn remove_one(&self, entry: ObjectEntry) -> Result<(), ArchiveError> {
+    async fn remove_object(&self, entry: ObjectEntry) -> Result<(), ArchiveError> {
         let if_unchanged = Condition::Match(entry.record.file);
         match with_store_timeout(self.store.remove(
             self.short_term.clone(),

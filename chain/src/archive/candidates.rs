@@ -52,7 +52,7 @@ impl NameSet {
     }
 
     /// Remembers `name` as invalid if `error` is permanent. Returns any other error to the caller.
-    pub(crate) fn skip_if_invalid(
+    pub(crate) fn remember_if_error_is_permanent(
         &mut self,
         name: &ArchiveName,
         error: ArchiveError,
@@ -82,10 +82,10 @@ pub(crate) struct StoredFile {
 
 /// The invalid objects that have been logged, so that each is logged only once.
 #[derive(Default)]
-pub(crate) struct ReportedNames(Mutex<BTreeSet<ObjectName>>);
+pub(crate) struct LoggedInvalidObjects(Mutex<BTreeSet<ObjectName>>);
 
-impl ReportedNames {
-    pub(crate) fn report(&self, name: ObjectName) {
+impl LoggedInvalidObjects {
+    pub(crate) fn log_once(&self, name: ObjectName) {
         let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if names.len() < MAX_REMEMBERED_NAMES && !names.contains(&name) {
             tracing::warn!(name: "junk_in_the_archive", %name, "ignoring an invalid file in the archive");
@@ -98,7 +98,7 @@ impl ReportedNames {
 /// id in their name.
 pub(crate) struct CandidateListing<'a> {
     store: &'a Client,
-    reported: &'a ReportedNames,
+    reported: &'a LoggedInvalidObjects,
     /// The buckets that remain to be listed, the current one first.
     buckets: VecDeque<&'a BucketName>,
     prefix: String,
@@ -113,7 +113,7 @@ pub(crate) struct CandidateListing<'a> {
 impl<'a> CandidateListing<'a> {
     pub(crate) fn new(
         store: &'a Client,
-        reported: &'a ReportedNames,
+        reported: &'a LoggedInvalidObjects,
         buckets: impl IntoIterator<Item = &'a BucketName>,
         prefix: String,
         (from, until): (Option<ObjectName>, Option<ObjectName>),
@@ -166,7 +166,7 @@ impl<'a> CandidateListing<'a> {
                             written_ms: entry.record.modified_ms,
                         });
                     }
-                    _ => self.reported.report(entry.name),
+                    _ => self.reported.log_once(entry.name),
                 }
             }
         }
@@ -227,7 +227,7 @@ impl<'a> CandidateListing<'a> {
     }
 
     /// Collects the newest files that satisfy `fits`, at most [`MAX_CANDIDATES`], oldest first.
-    pub(crate) async fn newest(
+    pub(crate) async fn collect_newest(
         self,
         fits: impl Fn(&ArchiveName) -> bool,
     ) -> Result<Vec<StoredFile>, ArchiveError> {

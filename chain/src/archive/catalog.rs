@@ -29,7 +29,7 @@ fn file_name(name: &ArchiveName) -> String {
 }
 
 /// Returns a range bound that sorts before every segment that ends at `last`.
-fn lowest_ending_at(last: Sequence) -> ArchiveName {
+fn lower_bound_for_last_block(last: Sequence) -> ArchiveName {
     ArchiveName {
         kind: Kind::Segment,
         last,
@@ -96,9 +96,9 @@ impl SegmentCatalog {
     }
 
     /// Returns the first segment that ends at or after `height`.
-    pub(super) fn first_segment_reaching(&self, height: Sequence) -> Option<ArchiveName> {
+    pub(super) fn first_segment_ending_at_or_after(&self, height: Sequence) -> Option<ArchiveName> {
         self.names()
-            .range(lowest_ending_at(height)..)
+            .range(lower_bound_for_last_block(height)..)
             .next()
             .copied()
     }
@@ -108,7 +108,7 @@ impl SegmentCatalog {
         // Segments can overlap, because a hostile validator can split valid blocks at different
         // boundaries.
         self.names()
-            .range(lowest_ending_at(height)..)
+            .range(lower_bound_for_last_block(height)..)
             .find(|name| name.first <= height)
             .copied()
     }

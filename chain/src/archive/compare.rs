@@ -18,11 +18,11 @@ use super::candidates::{MAX_CANDIDATES, NameSet};
 use super::context::ArchiveContext;
 use super::error::ArchiveError;
 use super::proofs::{follow_epochs, light_client_for_epoch, read_proof};
-use super::{ArchiveEvent, Notifier};
+use super::{ArchiveEvent, ArchiveEventCallback};
 
 const COMPARE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a starting validator retries an unreachable store before it votes without the archive.
-const UNREACHABLE_AFTER: Duration = Duration::from_secs(8);
+const STARTUP_STORE_TIMEOUT: Duration = Duration::from_secs(8);
 /// The timeout of one comparison. The store may answer slowly, or hold any number of invalid files.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for reading one certificate.
@@ -59,7 +59,7 @@ pub(super) async fn run_comparison_loop(
     buckets: &ArchiveBuckets,
     archived: Sequence,
     first: oneshot::Sender<Vec<CertifiedCheckpoint>>,
-    notify: &Notifier,
+    notify: &ArchiveEventCallback,
 ) {
     let agreed = archived.min(Sequence(context.ledger.heights().stable));
     let (seen, newer, clients, has_listed, has_read) = Default::default();
@@ -78,7 +78,7 @@ pub(super) async fn run_comparison_loop(
     let started = Instant::now();
     let mut has_succeeded = false;
     let mut failing_since = started;
-    while context.ledger.fork().is_none() {
+    while context.ledger.fork_description().is_none() {
         let outcome = timeout(COMPARE_TIMEOUT, comparison.run())
             .await
             .unwrap_or(Err(ArchiveError::Late(COMPARE_TIMEOUT)));
@@ -97,14 +97,16 @@ pub(super) async fn run_comparison_loop(
 
         let is_progressing =
             comparison.has_read && matches!(outcome, Err(ArchiveError::Late(COMPARE_TIMEOUT)));
-        let is_unreachable = !is_progressing && started.elapsed() >= UNREACHABLE_AFTER;
+        let is_unreachable = !is_progressing && started.elapsed() >= STARTUP_STORE_TIMEOUT;
         let newer = comparison.newer.clone();
 
         match &outcome {
             Ok(()) => context
                 .status
                 .record_comparison(newer.last().map(|c| c.checkpoint.sequence)),
-            Err(error) if !has_succeeded => context.status.record_outcome(Some(error.to_string())),
+            Err(error) if !has_succeeded => context
+                .status
+                .record_archiving_outcome(Some(error.to_string())),
             Err(error) => {
                 tracing::debug!(%error, "cannot compare the archive with the local history")
             }
@@ -121,7 +123,7 @@ pub(super) async fn run_comparison_loop(
         }
 
         tokio::time::sleep(if has_succeeded {
-            buckets.check_interval(COMPARE_INTERVAL)
+            buckets.periodic_check_interval(COMPARE_INTERVAL)
         } else {
             RETRY_DELAY
         })
@@ -137,7 +139,7 @@ impl ArchiveComparison<'_> {
 
         let mut failure = None;
         loop {
-            let stable = self.stable();
+            let stable = self.stable_checkpoint_height();
             let newest = self.newer.last().map(|c| c.checkpoint.sequence);
             // Of the certificates above the local stable checkpoint, only the newest matters for
             // catching up, so skip those older than the newest one found so far.
@@ -146,7 +148,7 @@ impl ArchiveComparison<'_> {
             let found = self
                 .buckets
                 .certificates_after(self.agreed)?
-                .newest(is_new)
+                .collect_newest(is_new)
                 .await?;
             self.has_listed = true;
 
@@ -181,14 +183,14 @@ impl ArchiveComparison<'_> {
         Ok(())
     }
 
-    fn stable(&self) -> Sequence {
+    fn stable_checkpoint_height(&self) -> Sequence {
         Sequence(self.context.ledger.heights().stable)
     }
 
     /// Compares local blocks with the archive's certificates that were ahead of this validator when
     /// it read them, and whose heights it has since reached.
     fn check_reached_certificates(&mut self) -> Result<(), ArchiveError> {
-        let stable = self.stable();
+        let stable = self.stable_checkpoint_height();
         self.newer
             .sort_by_key(|certified| certified.checkpoint.sequence);
         for reached in self
@@ -215,14 +217,19 @@ impl ArchiveComparison<'_> {
         let certified = read_proof(name, self.buckets).await?.checkpoint;
         let height = certified.checkpoint.sequence;
         let hash = certified.checkpoint.block;
-        let is_final = height <= self.stable();
+        let is_final = height <= self.stable_checkpoint_height();
         if height <= self.agreed
-            || (is_final && self.context.ledger.blocks.is_hash_of(height, &hash)?)
+            || (is_final
+                && self
+                    .context
+                    .ledger
+                    .blocks
+                    .block_hash_matches(height, &hash)?)
         {
             return Ok(());
         }
 
-        self.verify(&certified).await?;
+        self.verify_certificate(&certified).await?;
         if is_final {
             return self
                 .context
@@ -238,7 +245,10 @@ impl ArchiveComparison<'_> {
     ///
     /// Rejects certificates from an epoch that ended at or below `self.agreed`. Otherwise the keys
     /// of former validators could fake a fork, and so stop the chain.
-    async fn verify(&mut self, certified: &CertifiedCheckpoint) -> Result<(), ArchiveError> {
+    async fn verify_certificate(
+        &mut self,
+        certified: &CertifiedCheckpoint,
+    ) -> Result<(), ArchiveError> {
         let ends = self.context.ledger.state().epoch_end_checkpoints()?;
         let ended = ends
             .iter()

@@ -32,7 +32,7 @@ impl ArchiveContext {
             return None;
         }
 
-        let report = consensus.report();
+        let report = consensus.latest_report();
         let delay_ms = turn_delay_ms(
             first,
             report.seat?,

@@ -19,7 +19,7 @@ use crate::storage::block_log::BlockLog;
 use crate::storage::file_id::file_id;
 
 /// The file that records where the draft starts.
-const START_FILE: &str = "start";
+const DRAFT_START_FILE_NAME: &str = "start";
 
 /// The state of a draft after it has been extended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl SegmentDraft {
         blocks: &BlockLog,
     ) -> Result<Self, ArchiveError> {
         fs::create_dir_all(directory)?;
-        let known: Option<SegmentStart> = match fs::read(directory.join(START_FILE)) {
+        let known: Option<SegmentStart> = match fs::read(directory.join(DRAFT_START_FILE_NAME)) {
             Ok(bytes) => decode(&bytes).ok(),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
             Err(error) => return Err(error.into()),
@@ -62,7 +62,7 @@ impl SegmentDraft {
             // Trust the stored start position only if its parent hash matches the block log. The
             // two may have been copied from different data directories.
             if blocks
-                .is_hash_of(Sequence(known.first.0.saturating_sub(1)), &known.parent)
+                .block_hash_matches(Sequence(known.first.0.saturating_sub(1)), &known.parent)
                 .unwrap_or(false)
             {
                 start = known;
@@ -75,19 +75,24 @@ impl SegmentDraft {
             }
         }
 
-        Self::begin(directory, chain, start)
+        Self::begin_empty_draft(directory, chain, start)
     }
 
     /// Restarts the draft at a later segment boundary, and records that durably. All earlier blocks must be
     /// in sealed segments.
-    pub(super) fn begin_at(&mut self, start: SegmentStart) -> Result<(), ArchiveError> {
-        write_durably(&self.directory, START_FILE, &encode(&start), 0o644)?;
-        *self = Self::begin(&self.directory, &self.chain, start)?;
+    pub(super) fn restart_durably_at(&mut self, start: SegmentStart) -> Result<(), ArchiveError> {
+        write_durably(
+            &self.directory,
+            DRAFT_START_FILE_NAME,
+            &encode(&start),
+            0o644,
+        )?;
+        *self = Self::begin_empty_draft(&self.directory, &self.chain, start)?;
         Ok(())
     }
 
     /// Starts an empty draft at `start`, without recording that position durably.
-    pub(super) fn begin(
+    pub(super) fn begin_empty_draft(
         directory: &Path,
         chain: &ChainId,
         start: SegmentStart,
@@ -106,22 +111,22 @@ impl SegmentDraft {
     }
 
     /// Returns the position in the chain at which the draft starts.
-    pub(super) fn start(&self) -> &SegmentStart {
+    pub(super) fn start_position(&self) -> &SegmentStart {
         self.writer.start()
     }
 
     /// Returns the height at which the draft starts.
-    pub(super) fn first(&self) -> Sequence {
+    pub(super) fn first_height(&self) -> Sequence {
         self.writer.start().first
     }
 
     /// Returns the time of a block in the draft.
-    pub(super) fn time_of(&self, block: Sequence) -> Option<Time> {
-        let at = block.0.checked_sub(self.first().0)?;
+    pub(super) fn block_time(&self, block: Sequence) -> Option<Time> {
+        let at = block.0.checked_sub(self.first_height().0)?;
         self.times.get(at as usize).copied()
     }
 
-    fn last(&self) -> Sequence {
+    fn last_height(&self) -> Sequence {
         Sequence(self.writer.end().first.0.saturating_sub(1))
     }
 
@@ -137,33 +142,33 @@ impl SegmentDraft {
             blocks: self.writer.count(),
             since,
         };
-        self.last().0.is_multiple_of(interval) && open.is_full(rule, self.writer.end().time)
+        self.last_height().0.is_multiple_of(interval) && open.is_full(rule, self.writer.end().time)
     }
 
-    fn add(&mut self, block: StoredBlock) -> Result<(), ArchiveError> {
+    fn add_block(&mut self, block: StoredBlock) -> Result<(), ArchiveError> {
         self.times.push(block.header.time);
         Ok(self.file.write_all(&self.writer.add(block)?)?)
     }
 
     /// Adds final blocks up to `last`, which must be at a checkpoint. Stops early at the first checkpoint
     /// where the draft is full.
-    pub(super) fn extend(
+    pub(super) fn append_final_blocks(
         &mut self,
         blocks: &BlockLog,
         last: Sequence,
         rule: (&ArchiveRule, u64),
     ) -> Result<DraftStatus, ArchiveError> {
         while !self.is_full(rule) {
-            let next = self.last().next();
+            let next = self.last_height().next();
             if next < blocks.first_retained_height() {
                 return Ok(DraftStatus::Lacks(next));
             }
             if next > last {
                 return Ok(DraftStatus::Open);
             }
-            self.add(blocks.read(next)?.ok_or(ArchiveError::Block(next))?)?;
+            self.add_block(blocks.read(next)?.ok_or(ArchiveError::Block(next))?)?;
         }
-        Ok(DraftStatus::Full(self.last()))
+        Ok(DraftStatus::Full(self.last_height()))
     }
 
     /// Adds blocks that precede the block log, for as long as they match the log's history tree. Returns
@@ -174,18 +179,18 @@ impl SegmentDraft {
         blocks: &BlockLog,
         rule: (&ArchiveRule, u64),
     ) -> Result<bool, ArchiveError> {
-        let before = self.last();
+        let before = self.last_height();
         for block in offered.skip_while(|block| block.header.sequence <= before) {
-            let next = self.last().next();
+            let next = self.last_height().next();
             if self.is_full(rule)
                 || next >= blocks.first_retained_height()
-                || !blocks.is_hash_of(next, &block.header.hash())?
+                || !blocks.block_hash_matches(next, &block.header.hash())?
             {
                 break;
             }
-            self.add(block)?;
+            self.add_block(block)?;
         }
-        Ok(self.last() > before)
+        Ok(self.last_height() > before)
     }
 
     /// Writes the draft's blocks up to `last` to a separate file as a complete segment, encrypted
@@ -220,6 +225,6 @@ impl SegmentDraft {
 
     /// Starts a new draft after this one's last block. Call this once the archive has the sealed segment.
     pub(super) fn start_next_segment(&mut self) -> Result<(), ArchiveError> {
-        self.begin_at(self.writer.end().clone())
+        self.restart_durably_at(self.writer.end().clone())
     }
 }

@@ -52,10 +52,11 @@ impl Archiver {
                 .context
                 .ledger
                 .blocks
-                .is_hash_of(before, &start.parent)
+                .block_hash_matches(before, &start.parent)
                 .unwrap_or(false);
             if is_known {
-                self.with_draft(|draft, _| draft.begin_at(start)).await?;
+                self.with_draft(|draft, _| draft.restart_durably_at(start))
+                    .await?;
             }
             return Ok(is_known);
         }
@@ -67,8 +68,8 @@ impl Archiver {
         // A snapshot from a peer may be ahead of the archive.
         let Some(name) = found else { return Ok(false) };
 
-        if let Err(error) = self.fill_from(&name).await {
-            self.invalid.skip_if_invalid(&name, error)?;
+        if let Err(error) = self.fill_draft_from_archive_file(&name).await {
+            self.invalid.remember_if_error_is_permanent(&name, error)?;
         }
         Ok(true)
     }
@@ -77,8 +78,8 @@ impl Archiver {
     async fn segment_start_from_peers(&self) -> Option<SegmentStart> {
         let faulty = self
             .peers
-            .rules()
-            .sets()
+            .message_rules()
+            .validator_sets()
             .iter()
             .last()
             .map(ValidatorSet::faulty)?;
@@ -88,7 +89,7 @@ impl Archiver {
         for peer in self.peers.connected_validators() {
             let peers = self.peers.clone();
             asking.spawn(timeout(SEGMENT_QUERY_TIMEOUT, async move {
-                peers.ask(&peer, &Request::Segment).await
+                peers.send_request(&peer, &Request::Segment).await
             }));
         }
 
@@ -104,14 +105,17 @@ impl Archiver {
     }
 
     /// Downloads a segment or tail, and adds the blocks that the draft lacks.
-    async fn fill_from(&mut self, name: &ArchiveName) -> Result<(), ArchiveError> {
+    async fn fill_draft_from_archive_file(
+        &mut self,
+        name: &ArchiveName,
+    ) -> Result<(), ArchiveError> {
         let directory = self.context.ledger.directory.join("archive");
         let path = directory.join("joined");
         let room = wmall_runtime::volume::free_bytes(&directory)? / 2;
         let rule = self.rule;
         let interval = self.context.ledger.config.checkpoint_interval;
         self.buckets
-            .fetch(name, &path, (max_segment_bytes(&rule, interval), room))
+            .download_to_file(name, &path, (max_segment_bytes(&rule, interval), room))
             .await?;
 
         let filling = self.with_draft(move |draft, ledger| {

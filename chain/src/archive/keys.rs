@@ -28,18 +28,18 @@ const MAX_KEYS_PER_EPOCH: usize = 4;
 
 /// Identifies a key record by its epoch and by its slot, which is its number among that epoch's
 /// records.
-type RecordSlot = (Epoch, u32);
+type KeyRecordSlot = (Epoch, u32);
 type KeysByEpoch = BTreeMap<Epoch, Vec<[u8; 32]>>;
 
 /// The key records that one listing found in the store.
 #[derive(Default)]
-struct RecordListing {
-    files: BTreeMap<RecordSlot, FileId>,
+struct KeyRecordListing {
+    files: BTreeMap<KeyRecordSlot, FileId>,
     /// The records that could not be downloaded during this listing.
-    unread: BTreeSet<RecordSlot>,
+    unread: BTreeSet<KeyRecordSlot>,
 }
 
-fn slots_of(epoch: Epoch) -> RangeInclusive<RecordSlot> {
+fn slot_range_of_epoch(epoch: Epoch) -> RangeInclusive<KeyRecordSlot> {
     (epoch, 0)..=(epoch, u32::MAX)
 }
 
@@ -56,11 +56,11 @@ fn needs_key_record(epoch: Epoch, passed: &KeysByEpoch, known: &KeysByEpoch) -> 
     !known.contains_key(&epoch) || known.range(..epoch).any(lacks)
 }
 
-fn object_name((epoch, slot): RecordSlot) -> String {
+fn object_name((epoch, slot): KeyRecordSlot) -> String {
     format!("{KEY_RECORD_PREFIX}{:020}-{slot:010}", epoch.0)
 }
 
-fn parse_object_name(name: &str) -> Option<RecordSlot> {
+fn parse_object_name(name: &str) -> Option<KeyRecordSlot> {
     let (epoch, slot) = name.strip_prefix(KEY_RECORD_PREFIX)?.split_once('-')?;
     Some((Epoch(epoch.parse().ok()?), slot.parse().ok()?))
         .filter(|place| object_name(*place) == name)
@@ -111,8 +111,8 @@ pub(super) struct ChannelKeys<'a> {
 impl ChannelKeys<'_> {
     /// Lists the key records in the store, and downloads those that this validator has not seen
     /// before.
-    async fn list(&self) -> Result<RecordListing, ArchiveError> {
-        let mut listed = RecordListing::default();
+    async fn list_key_records(&self) -> Result<KeyRecordListing, ArchiveError> {
+        let mut listed = KeyRecordListing::default();
         let mut after = None;
         loop {
             let (page, more) = with_store_timeout(self.store.list(
@@ -130,7 +130,7 @@ impl ChannelKeys<'_> {
                 else {
                     continue;
                 };
-                if entry.record.size <= MAX_RECORD_BYTES && !self.records.has_seen(&file) {
+                if entry.record.size <= MAX_RECORD_BYTES && !self.records.has_seen_file(&file) {
                     match with_store_timeout(self.store.read(&Source::File(file), MAX_RECORD_BYTES))
                         .await
                     {
@@ -151,9 +151,9 @@ impl ChannelKeys<'_> {
     }
 
     /// Stores a record in its epoch's first free slot, unless another validator takes that slot first.
-    async fn put(
+    async fn put_key_record(
         &self,
-        listed: &RecordListing,
+        listed: &KeyRecordListing,
         epoch: Epoch,
         bytes: &[u8],
     ) -> Result<(), ArchiveError> {
@@ -180,12 +180,12 @@ impl ChannelKeys<'_> {
     }
 
     /// Starts to download and decrypt a file.
-    pub(super) async fn get(
+    pub(super) async fn download_and_decrypt(
         &self,
         file: FileId,
         range: Option<Range<u64>>,
     ) -> Result<Download, ArchiveError> {
-        let listed = self.list().await?;
+        let listed = self.list_key_records().await?;
         let keys = Some(self.records.all_keys()).filter(|keys| keys.count() > 0);
         let download = with_store_timeout(self.store.get_sealed(
             file,
@@ -212,7 +212,7 @@ impl ChannelKeys<'_> {
     /// epoch has signed. Within each epoch, the preferred key comes first.
     fn trusted_keys<'l>(
         &self,
-        listed: impl IntoIterator<Item = (&'l RecordSlot, &'l FileId)>,
+        listed: impl IntoIterator<Item = (&'l KeyRecordSlot, &'l FileId)>,
         epochs: &EpochMembership,
     ) -> KeysByEpoch {
         let mut trusted = KeysByEpoch::new();
@@ -241,22 +241,22 @@ impl ChannelKeys<'_> {
 
     /// Returns the key that encrypts a file whose last block is `height`. First writes any key
     /// records that the store lacks.
-    pub(super) async fn sealing_key(
+    pub(super) async fn ensure_encryption_key(
         &self,
         ledger: &Ledger,
         height: Sequence,
     ) -> Result<SealKeys, ArchiveError> {
         let epochs = EpochMembership::of(ledger)?;
-        let mut listed = self.list().await?;
+        let mut listed = self.list_key_records().await?;
 
         // Upload the local copies of key records that the store no longer lists. A restore of its
         // metadata can lose records, which are still needed to decrypt files recovered from the
         // data nodes.
         for (file, epoch) in self.records.list_local_copies() {
             if !listed.files.values().any(|stored| *stored == file) {
-                self.put(&listed, epoch, &self.records.read_copy(&file)?)
+                self.put_key_record(&listed, epoch, &self.records.read_local_copy(&file)?)
                     .await?;
-                listed = self.list().await?;
+                listed = self.list_key_records().await?;
             }
         }
 
@@ -269,8 +269,12 @@ impl ChannelKeys<'_> {
         {
             // An epoch may need a second key record. Its first one may come from a new channel
             // member, which did not have the keys of earlier epochs to include.
-            let passed = self.trusted_keys(listed.files.range(slots_of(epoch)), &epochs);
-            if listed.unread.range(slots_of(epoch)).next().is_none()
+            let passed = self.trusted_keys(listed.files.range(slot_range_of_epoch(epoch)), &epochs);
+            if listed
+                .unread
+                .range(slot_range_of_epoch(epoch))
+                .next()
+                .is_none()
                 && needs_key_record(epoch, &passed, &known)
             {
                 known
@@ -279,22 +283,24 @@ impl ChannelKeys<'_> {
                 let secrets = known
                     .range(..=epoch)
                     .flat_map(|(of, keys)| keys.iter().map(|key| (*of, *key)));
-                self.put(
+                self.put_key_record(
                     &listed,
                     epoch,
-                    &self
-                        .records
-                        .create(epoch, epochs.members(epoch), &secrets.collect())?,
+                    &self.records.create_encoded_record(
+                        epoch,
+                        epochs.members(epoch),
+                        &secrets.collect(),
+                    )?,
                 )
                 .await?;
-                listed = self.list().await?;
+                listed = self.list_key_records().await?;
                 known = self.trusted_keys(&listed.files, &epochs);
             }
         }
 
         // The other validators may use the key of a record that this validator could not read, so
         // ignore the records after it.
-        if let Some(unread) = listed.unread.range(slots_of(wanted)).next() {
+        if let Some(unread) = listed.unread.range(slot_range_of_epoch(wanted)).next() {
             known = self.trusted_keys(listed.files.range(..unread), &epochs);
         }
         let secret = known.get(&wanted).and_then(|keys| keys.first());

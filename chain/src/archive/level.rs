@@ -16,7 +16,7 @@ pub(crate) async fn wait_for_unsupported_level(
     name: &NodeName,
 ) -> RpcError {
     while let Some(store) = &store {
-        match level_of(store).await {
+        match fetch_store_feature_level(store).await {
             // Retry without logging, because the archiver task already reports an unreachable
             // store.
             Ok(0) | Err(_) => tokio::time::sleep(RETRY_DELAY).await,
@@ -30,7 +30,7 @@ pub(crate) async fn wait_for_unsupported_level(
 }
 
 /// Queries the store's feature level. Returns 0 if no metadata leader has reported one.
-async fn level_of(config: &ClientConfig) -> Result<u32, ClientError> {
+async fn fetch_store_feature_level(config: &ClientConfig) -> Result<u32, ClientError> {
     let store = Client::open(config).await?;
     let status = store.status().await;
     store.close().await;

@@ -50,7 +50,7 @@ use wmall_rbft::{Epoch, Sequence, Time};
 use wmall_traces::Frame;
 
 use crate::clock::Clock;
-use crate::index::Index;
+use crate::index::TransactionIndex;
 use crate::network::Peers;
 use crate::storage::ledger::Ledger;
 use crate::storage::reader::BlockReader;
@@ -97,7 +97,7 @@ struct PendingFile {
 pub(crate) struct Archiver {
     context: ArchiveContext,
     clock: Arc<Clock>,
-    notify: Notifier,
+    notify: ArchiveEventCallback,
     rule: ArchiveRule,
     buckets: Arc<ArchiveBuckets>,
     catalog: Arc<SegmentCatalog>,
@@ -134,7 +134,7 @@ pub(crate) enum ArchiveEvent {
     NewerCertificates(Vec<CertifiedCheckpoint>),
 }
 
-pub(crate) type Notifier = Arc<dyn Fn(ArchiveEvent) + Send + Sync>;
+pub(crate) type ArchiveEventCallback = Arc<dyn Fn(ArchiveEvent) + Send + Sync>;
 
 /// The archiver's settings from the genesis and the validator's configuration, and the handles that it needs.
 pub(crate) struct ArchiveSettings {
@@ -146,7 +146,7 @@ pub(crate) struct ArchiveSettings {
     pub(crate) clock: Arc<Clock>,
     pub(crate) reader: BlockReader,
     /// The transaction index, if it is enabled. A block is not pruned until it has been indexed.
-    pub(crate) index: Option<Arc<Index>>,
+    pub(crate) index: Option<Arc<TransactionIndex>>,
     /// The highest block that this validator had seen archived before it started.
     pub(crate) archived: Sequence,
     pub(crate) catalog: Arc<SegmentCatalog>,
@@ -159,7 +159,7 @@ pub(crate) struct ArchiveSettings {
 /// archive with the local history, and upkeep (scanning for gaps, repairing them and pruning).
 pub(crate) async fn run_archive_tasks(
     context: ArchiveContext,
-    notify: Notifier,
+    notify: ArchiveEventCallback,
     settings: ArchiveSettings,
 ) {
     let ArchiveSettings {
@@ -178,7 +178,9 @@ pub(crate) async fn run_archive_tasks(
     let buckets = loop {
         match ArchiveBuckets::open(&store, &context.ledger).await {
             Ok(buckets) => break Arc::new(buckets),
-            Err(error) => context.status.record_outcome(Some(error.to_string())),
+            Err(error) => context
+                .status
+                .record_archiving_outcome(Some(error.to_string())),
         }
         // Closing the channel lets consensus start without the archive.
         newer_certificates = oneshot::channel().0;
@@ -249,8 +251,8 @@ pub(crate) async fn run_archive_tasks(
 impl Archiver {
     async fn run(&mut self) {
         let _frame = Frame::enter("archive");
-        let mut heights = self.context.ledger.subscribe();
-        while self.context.ledger.fork().is_none() {
+        let mut heights = self.context.ledger.subscribe_to_heights();
+        while self.context.ledger.fork_description().is_none() {
             let outcome = self
                 .run_round()
                 .instrument(wmall_traces::task("archive", None, None))
@@ -258,10 +260,10 @@ impl Archiver {
 
             // Nothing is archived until the archive has been compared with the local history. Until
             // then, a successful round must not clear the comparison's error from the status.
-            if outcome.is_err() || self.context.status.has_compared() {
+            if outcome.is_err() || self.context.status.is_compared_with_local_history() {
                 self.context
                     .status
-                    .record_outcome(outcome.as_ref().err().map(ToString::to_string));
+                    .record_archiving_outcome(outcome.as_ref().err().map(ToString::to_string));
             }
 
             let pause = match outcome {
@@ -288,7 +290,7 @@ impl Archiver {
         let sealed = self
             .draft
             .as_ref()
-            .map_or(0, |draft| draft.first().0.saturating_sub(1));
+            .map_or(0, |draft| draft.first_height().0.saturating_sub(1));
         self.tail.map_or(Sequence(sealed), |tail| tail.last)
     }
 
@@ -323,7 +325,7 @@ impl Archiver {
     /// Runs one round of archiving. Returns true if the next round should start immediately.
     async fn run_round(&mut self) -> Result<bool, ArchiveError> {
         let _frame = Frame::enter("round");
-        self.buckets.check_rules().await?;
+        self.buckets.check_buckets_and_retention().await?;
 
         // On timeout, the next round continues the removal. A failure must not hold up archiving.
         if let Ok(Err(error)) =
@@ -341,7 +343,7 @@ impl Archiver {
         // A channel's new members need the next epoch's keys even if it has no block yet.
         if self.context.write_delay(stable).is_some() {
             self.buckets
-                .sealing_key(&self.context.ledger, stable.next())
+                .encryption_key_at_height(&self.context.ledger, stable.next())
                 .await?;
         }
 
@@ -349,7 +351,7 @@ impl Archiver {
         let interval = self.context.ledger.config.checkpoint_interval;
         let extent = self
             .with_draft(move |draft, ledger| {
-                draft.extend(&ledger.blocks, stable, (&rule, interval))
+                draft.append_final_blocks(&ledger.blocks, stable, (&rule, interval))
             })
             .await?;
         if let DraftStatus::Lacks(block) = extent {
@@ -359,7 +361,11 @@ impl Archiver {
             return self.resume_draft(block).await;
         }
 
-        let Some(start) = self.draft.as_ref().map(|draft| draft.start().clone()) else {
+        let Some(start) = self
+            .draft
+            .as_ref()
+            .map(|draft| draft.start_position().clone())
+        else {
             return Ok(false);
         };
         let first = start.first;
@@ -382,7 +388,7 @@ impl Archiver {
         let oldest = self
             .draft
             .as_ref()
-            .and_then(|draft| draft.time_of(self.verified_height().next()));
+            .and_then(|draft| draft.block_time(self.verified_height().next()));
         // Block times can be ahead of the clock if the clocks were set back.
         let age = oldest.map_or(0, |time| self.clock.now().0.abs_diff(time.0));
         if age >= WRITE_TAIL_AFTER_MS {
@@ -402,14 +408,17 @@ impl Archiver {
         kind: Kind,
         last: Sequence,
     ) -> Result<(ArchiveName, PathBuf), ArchiveError> {
-        let key = self.buckets.sealing_key(&self.context.ledger, last).await?;
+        let key = self
+            .buckets
+            .encryption_key_at_height(&self.context.ledger, last)
+            .await?;
         self.with_draft(move |draft, _| {
             let (path, file) = draft.write_segment_file(last, key)?;
             Ok((
                 ArchiveName {
                     kind,
                     last,
-                    first: draft.first(),
+                    first: draft.first_height(),
                     file,
                 },
                 path,
@@ -426,7 +435,7 @@ impl Archiver {
             .as_ref()
             .is_none_or(|due| (due.name.kind, due.name.last) != (kind, last))
         {
-            let certified = self.context.ledger.state().stable().cloned();
+            let certified = self.context.ledger.state().stable_checkpoint().cloned();
             let certified = certified.filter(|certified| certified.checkpoint.sequence == last);
             let (name, path) = self.build_segment_file(kind, last).await?;
             self.pending = Some(PendingFile {
@@ -459,7 +468,7 @@ impl Archiver {
         if found.is_none() || kind == Kind::Segment {
             // Write the epoch records and the certificate first, so that they exist whenever the file does.
             // Every validator writes them for a sealed segment, so a writer that omits them does no harm.
-            self.put_epochs().await?;
+            self.put_missing_epoch_records().await?;
             put_proof(&self.context.ledger, &self.buckets, (kind, last), certified).await?;
         }
 
@@ -490,8 +499,14 @@ impl Archiver {
 
         // After a restore of the store, the longer file may be gone, leaving these tails as the only copy.
         let last = Sequence(before.0.saturating_sub(1));
-        let has_longer_file = self.buckets.has_file_reaching(Kind::Tail, before).await?
-            || self.buckets.has_file_reaching(Kind::Segment, last).await?;
+        let has_longer_file = self
+            .buckets
+            .has_file_ending_at_or_after(Kind::Tail, before)
+            .await?
+            || self
+                .buckets
+                .has_file_ending_at_or_after(Kind::Segment, last)
+                .await?;
         if has_longer_file {
             self.buckets
                 .remove_files_before(&[Kind::Tail, Kind::Checkpoint], before)
@@ -505,9 +520,9 @@ impl Archiver {
     /// Looks for another validator's tail that extends beyond the verified height. Returns true if one was
     /// verified and accepted.
     async fn accept_peer_tail(&mut self, stable: Sequence) -> Result<bool, ArchiveError> {
-        let first = self.draft.as_ref().map(SegmentDraft::first);
+        let first = self.draft.as_ref().map(SegmentDraft::first_height);
         let interval = self.context.ledger.config.checkpoint_interval;
-        let recent = self.context.ledger.state().recent_checkpoints();
+        let recent = self.context.ledger.state().recent_checkpoint_heights();
         let fits = |name: &ArchiveName| {
             let is_at_checkpoint =
                 name.last.0.is_multiple_of(interval) || recent.contains(&name.last);
@@ -516,8 +531,8 @@ impl Archiver {
 
         let found = self
             .buckets
-            .list_between(Kind::Tail, self.verified_height().next(), stable)?
-            .newest(fits);
+            .list_files_ending_between(Kind::Tail, self.verified_height().next(), stable)?
+            .collect_newest(fits);
         // The store may hold any number of invalid tail files. Limit the search time, so that they
         // cannot keep this validator from writing its own tail.
         let mut found = tokio::time::timeout(PAGE_TIMEOUT, found)
@@ -585,7 +600,7 @@ impl Archiver {
 
     /// Writes the missing epoch records: the checkpoints that end epochs. A client follows them from the
     /// genesis to the current validator set.
-    async fn put_epochs(&mut self) -> Result<(), ArchiveError> {
+    async fn put_missing_epoch_records(&mut self) -> Result<(), ArchiveError> {
         while self.epoch < self.context.ledger.state().head().epoch {
             let ended = self
                 .context

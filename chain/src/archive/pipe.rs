@@ -6,17 +6,17 @@ use bytes::{Buf, Bytes};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 /// Capacity of the pipe, in buffers of at most one chunk each.
-const CAPACITY: usize = 4;
+const MAX_BUFFERS_IN_PIPE: usize = 4;
 
 /// The reading end of the pipe. It reaches end of file when the sender is dropped.
-pub(crate) struct Pipe {
+pub(crate) struct BlockingPipeReader {
     parts: Receiver<Bytes>,
     part: Bytes,
 }
 
-impl Pipe {
+impl BlockingPipeReader {
     pub(crate) fn new() -> (Sender<Bytes>, Self) {
-        let (sender, parts) = channel(CAPACITY);
+        let (sender, parts) = channel(MAX_BUFFERS_IN_PIPE);
         (
             sender,
             Self {
@@ -27,7 +27,7 @@ impl Pipe {
     }
 }
 
-impl Read for Pipe {
+impl Read for BlockingPipeReader {
     fn read(&mut self, into: &mut [u8]) -> Result<usize> {
         while self.part.is_empty() {
             let Some(next) = self.parts.blocking_recv() else {

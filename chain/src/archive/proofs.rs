@@ -25,7 +25,7 @@ pub(crate) async fn follow_epochs(
         let why = format!("the archive has no valid record of the end of epoch {before}");
         let mut failed = ArchiveError::NotProven(why);
 
-        let mut candidates = buckets.list_at(Kind::Epoch, at)?;
+        let mut candidates = buckets.list_files_ending_at(Kind::Epoch, at)?;
         while let Some(stored) = candidates.next().await? {
             match follow_epoch_record(&stored.name, buckets, client).await {
                 Ok(end) => {
@@ -51,7 +51,7 @@ async fn follow_epoch_record(
     buckets: &ArchiveBuckets,
     client: &mut LightClient,
 ) -> Result<CertifiedCheckpoint, ArchiveError> {
-    let bytes = buckets.read(name, MAX_PROOF_BYTES).await?;
+    let bytes = buckets.download_to_memory(name, MAX_PROOF_BYTES).await?;
     let before = client.newest();
     let end = decode::<CertifiedCheckpoint>(&bytes).ok().filter(|end| {
         end.is_last_of_its_epoch()
@@ -69,7 +69,7 @@ pub(crate) async fn read_proof(
     name: &ArchiveName,
     buckets: &ArchiveBuckets,
 ) -> Result<SegmentProof, ArchiveError> {
-    decode(&buckets.read(name, MAX_PROOF_BYTES).await?)
+    decode(&buckets.download_to_memory(name, MAX_PROOF_BYTES).await?)
         .map_err(|why| ArchiveError::NotProven(why.to_string()))
 }
 
@@ -99,14 +99,14 @@ pub(crate) async fn put_proof(
     (kind, last): (Kind, Sequence),
     certified: Option<CertifiedCheckpoint>,
 ) -> Result<(), ArchiveError> {
-    let stable = certified.or_else(|| ledger.state().stable().cloned());
+    let stable = certified.or_else(|| ledger.state().stable_checkpoint().cloned());
     let Some(checkpoint) = stable.filter(|stable| stable.checkpoint.sequence >= last) else {
         return Ok(());
     };
 
     let path = ledger
         .blocks
-        .prove(last.0, checkpoint.checkpoint.sequence)?;
+        .prove_block_inclusion(last.0, checkpoint.checkpoint.sequence)?;
     let bytes = encode(&SegmentProof { checkpoint, path });
     buckets
         .put_bytes(Kind::Checkpoint, last, bytes, kind != Kind::Tail)

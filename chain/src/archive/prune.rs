@@ -12,7 +12,7 @@ use super::scan::SealedArchive;
 
 /// A segment's local blocks are pruned only if the store will retain the segment for at least this
 /// much longer.
-const MIN_RETENTION_LEFT: Duration = Duration::from_secs(90 * 86_400);
+const MIN_RETENTION_LEFT_TO_PRUNE: Duration = Duration::from_secs(90 * 86_400);
 /// Maximum number of segments that are verified and pruned together, which keeps the verification recent.
 const MAX_SEGMENTS_PER_PRUNE: usize = 16;
 
@@ -36,7 +36,7 @@ pub(super) fn reason_not_to_prune(
         Some(format!(
             "the pool of bucket {bucket} does not survive the loss of a node"
         ))
-    } else if u128::from(left_ms) < MIN_RETENTION_LEFT.as_millis() {
+    } else if u128::from(left_ms) < MIN_RETENTION_LEFT_TO_PRUNE.as_millis() {
         let days = left_ms / 86_400_000;
         Some(format!(
             "the retention of a segment in bucket {bucket} ends in {days} days"
@@ -129,8 +129,8 @@ impl SealedArchive<'_> {
 
         for stored in self
             .buckets
-            .list_between(Kind::Checkpoint, last, last)?
-            .newest(|_| true)
+            .list_files_ending_between(Kind::Checkpoint, last, last)?
+            .collect_newest(|_| true)
             .await?
         {
             let Ok(SegmentProof { checkpoint, path }) =

@@ -56,7 +56,7 @@ impl ArchiveReader {
     async fn buckets(&self) -> Result<&ArchiveBuckets, ArchiveError> {
         self.buckets
             .get_or_try_init(|| {
-                ArchiveBuckets::open_for(&self.store, &self.chain, self.key_records.clone())
+                ArchiveBuckets::open_for_chain(&self.store, &self.chain, self.key_records.clone())
             })
             .await
     }
@@ -79,7 +79,7 @@ impl ArchiveReader {
         let buckets = self.buckets().await?;
         let space_limit = wmall_runtime::volume::free_bytes(path.parent().unwrap_or(path))? / 2;
         buckets
-            .fetch(&name, path, (space_limit, space_limit))
+            .download_to_file(&name, path, (space_limit, space_limit))
             .await?;
 
         let file = File::open(path)?;
@@ -107,7 +107,9 @@ impl ArchiveReader {
 
         if let Some(name) = self.catalog.segment_containing(height) {
             match buckets.read_block(&name, height, &self.chain).await {
-                Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => return Ok(block),
+                Ok(block) if blocks.block_hash_matches(height, &block.header.hash())? => {
+                    return Ok(block);
+                }
                 Err(error) if !error.is_permanent() => return Err(error),
                 // After a restore of the store, another file may contain the block.
                 _ => {}
@@ -117,13 +119,13 @@ impl ArchiveReader {
         // Search tails too: a validator that started from a snapshot lacks blocks that are not in a sealed
         // segment yet.
         for kind in [Kind::Segment, Kind::Tail] {
-            let mut candidates = buckets.list_between(kind, height, stable)?;
+            let mut candidates = buckets.list_files_ending_between(kind, height, stable)?;
             let fits =
                 |name: &ArchiveName| name.first <= height && !self.lock_invalid_names().has(name);
             while let Some(stored) = candidates.find(fits).await? {
                 let read = buckets.read_block(&stored.name, height, &self.chain).await;
                 let why = match read {
-                    Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => {
+                    Ok(block) if blocks.block_hash_matches(height, &block.header.hash())? => {
                         return Ok(block);
                     }
                     Ok(_) => ArchiveError::NotProven(format!(
@@ -132,7 +134,7 @@ impl ArchiveReader {
                     Err(error) => error,
                 };
                 self.lock_invalid_names()
-                    .skip_if_invalid(&stored.name, why)?;
+                    .remember_if_error_is_permanent(&stored.name, why)?;
             }
         }
 

@@ -11,18 +11,18 @@ use wmall_rbft::{Sequence, Time};
 use super::draft::{DraftStatus, SegmentDraft};
 use super::error::ArchiveError;
 use super::proofs::put_proof;
-use super::scan::{MissingItem, SealedArchive};
+use super::scan::{MissingArchiveItem, SealedArchive};
 
 impl SealedArchive<'_> {
     /// Writes missing blocks, a missing certificate or a missing epoch record back to the archive.
     /// `genesis_time` is the chain's time before block 1.
     pub(super) async fn repair(
         &self,
-        missing: MissingItem,
+        missing: MissingArchiveItem,
         genesis_time: Time,
     ) -> Result<(), ArchiveError> {
         match missing {
-            MissingItem::Certificate(segment) => {
+            MissingArchiveItem::Certificate(segment) => {
                 put_proof(
                     &self.context.ledger,
                     self.buckets,
@@ -31,7 +31,7 @@ impl SealedArchive<'_> {
                 )
                 .await
             }
-            MissingItem::EpochRecord(epoch, end) => {
+            MissingArchiveItem::EpochRecord(epoch, end) => {
                 let record = self
                     .context
                     .ledger
@@ -40,7 +40,7 @@ impl SealedArchive<'_> {
                     .ok_or(ArchiveError::Block(end))?;
                 self.buckets.put_epoch_end(epoch, record).await
             }
-            MissingItem::Blocks { first, last, known } => {
+            MissingArchiveItem::Blocks { first, last, known } => {
                 let directory = self.context.ledger.directory.join("archive/repair");
                 tokio::fs::create_dir_all(&directory).await?;
                 let repaired = self
@@ -68,7 +68,7 @@ impl SealedArchive<'_> {
             if first < self.context.ledger.blocks.first_retained_height() {
                 let path = directory.join("salvaged");
                 self.buckets
-                    .salvage(&self.catalog.manifest(&name)?, &path)
+                    .download_from_data_nodes(&self.catalog.manifest(&name)?, &path)
                     .await?;
                 return self.upload_segment(&name, &path).await;
             }
@@ -115,7 +115,7 @@ impl SealedArchive<'_> {
             .await?
             .ok_or(ArchiveError::Block(before))?
             .header;
-        let history = self.context.ledger.blocks.frontier_before(before)?;
+        let history = self.context.ledger.blocks.history_frontier_before(before)?;
         Ok(SegmentStart {
             first,
             parent: header.hash(),
@@ -136,8 +136,8 @@ impl SealedArchive<'_> {
         let rule = self.rule;
         let directory = directory.to_path_buf();
         let rebuilt = wmall_tasks::blocking(move || {
-            let mut draft = SegmentDraft::begin(&directory, &ledger.chain, start)?;
-            let last = match draft.extend(
+            let mut draft = SegmentDraft::begin_empty_draft(&directory, &ledger.chain, start)?;
+            let last = match draft.append_final_blocks(
                 &ledger.blocks,
                 last,
                 (&rule, ledger.config.checkpoint_interval),
@@ -150,8 +150,11 @@ impl SealedArchive<'_> {
         });
         let (mut draft, last) = rebuilt.await.map_err(|_| ArchiveError::Ended)??;
 
-        let first = draft.first();
-        let key = self.buckets.sealing_key(&self.context.ledger, last).await?;
+        let first = draft.first_height();
+        let key = self
+            .buckets
+            .encryption_key_at_height(&self.context.ledger, last)
+            .await?;
         let (path, file) = wmall_tasks::blocking(move || draft.write_segment_file(last, key))
             .await
             .map_err(|_| ArchiveError::Ended)??;

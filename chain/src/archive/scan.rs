@@ -16,13 +16,13 @@ use super::candidates::NameSet;
 use super::catalog::SegmentCatalog;
 use super::context::ArchiveContext;
 use super::error::ArchiveError;
-use super::segments::{last_header, max_segment_bytes};
-use crate::index::Index;
+use super::segments::{max_segment_bytes, read_last_block_header};
+use crate::index::TransactionIndex;
 use crate::storage::reader::BlockReader;
 
 /// Something that should be in the archive and is not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum MissingItem {
+pub(super) enum MissingArchiveItem {
     /// The blocks `first..=last`. `known` is the segment that had them, if the catalog lists it.
     Blocks {
         first: Sequence,
@@ -35,7 +35,7 @@ pub(super) enum MissingItem {
     EpochRecord(Epoch, Sequence),
 }
 
-impl MissingItem {
+impl MissingArchiveItem {
     /// Returns the first block that cannot be read or proven without the missing item.
     pub(super) fn first_block(&self) -> Sequence {
         match *self {
@@ -46,7 +46,7 @@ impl MissingItem {
     }
 }
 
-impl fmt::Display for MissingItem {
+impl fmt::Display for MissingArchiveItem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Blocks { first, last, .. } => write!(f, "blocks {first} to {last}"),
@@ -62,7 +62,7 @@ impl fmt::Display for MissingItem {
 pub(super) struct SealedArchive<'a> {
     pub(super) context: &'a ArchiveContext,
     pub(super) reader: &'a BlockReader,
-    pub(super) index: &'a Option<Arc<Index>>,
+    pub(super) index: &'a Option<Arc<TransactionIndex>>,
     pub(super) buckets: &'a ArchiveBuckets,
     pub(super) catalog: &'a SegmentCatalog,
     pub(super) rule: ArchiveRule,
@@ -71,7 +71,7 @@ pub(super) struct SealedArchive<'a> {
 /// The result of a scan.
 pub(super) struct ScanResult {
     /// Blocks and certificates in the order of their heights, then epoch records.
-    pub(super) missing: Vec<MissingItem>,
+    pub(super) missing: Vec<MissingArchiveItem>,
     /// When the oldest segment was written, in Unix milliseconds.
     pub(super) oldest_written_ms: Option<u64>,
 }
@@ -89,7 +89,7 @@ impl SealedArchive<'_> {
         let mut oldest_written_ms = None::<u64>;
         let segments = self
             .buckets
-            .list_between(Kind::Segment, Sequence(1), end)?
+            .list_files_ending_between(Kind::Segment, Sequence(1), end)?
             .for_each(|stored| {
                 if self.catalog.contains(&stored.name) {
                     listed.insert(stored.name);
@@ -104,13 +104,13 @@ impl SealedArchive<'_> {
         let mut next = Sequence(1);
         while let Some(name) = self
             .catalog
-            .first_segment_reaching(next)
+            .first_segment_ending_at_or_after(next)
             .filter(|name| name.last <= end)
         {
             // The listing is cut short if the store has been flooded with files. Look the segment
             // up by name before reporting it as missing.
             if !listed.contains(&name) && self.buckets.find(&name).await?.is_none() {
-                missing.push(MissingItem::Blocks {
+                missing.push(MissingArchiveItem::Blocks {
                     first: name.first,
                     last: name.last,
                     known: Some(name),
@@ -119,12 +119,12 @@ impl SealedArchive<'_> {
             if !certified.contains(&name.last)
                 && !self.has_file_at(Kind::Checkpoint, name.last).await?
             {
-                missing.push(MissingItem::Certificate(name));
+                missing.push(MissingArchiveItem::Certificate(name));
             }
             next = name.last.next();
         }
 
-        missing.sort_by_key(MissingItem::first_block);
+        missing.sort_by_key(MissingArchiveItem::first_block);
         missing.extend(self.missing_epoch_records().await?);
         Ok(ScanResult {
             missing,
@@ -134,7 +134,7 @@ impl SealedArchive<'_> {
 
     /// Finds the missing epoch records. A record is expected once a later block is persisted, because it is
     /// written before the first file that has such a block.
-    async fn missing_epoch_records(&self) -> Result<Vec<MissingItem>, ArchiveError> {
+    async fn missing_epoch_records(&self) -> Result<Vec<MissingArchiveItem>, ArchiveError> {
         let ends = self.context.ledger.state().epoch_end_checkpoints()?;
         let persisted = self.context.consensus.archived_height();
         let recorded = self
@@ -148,7 +148,7 @@ impl SealedArchive<'_> {
         {
             let number = Sequence(end.checkpoint.epoch.0);
             if !recorded.contains(&number) && !self.has_file_at(Kind::Epoch, number).await? {
-                missing.push(MissingItem::EpochRecord(
+                missing.push(MissingArchiveItem::EpochRecord(
                     end.checkpoint.epoch,
                     end.checkpoint.sequence,
                 ));
@@ -164,7 +164,7 @@ impl SealedArchive<'_> {
     ) -> Result<BTreeSet<Sequence>, ArchiveError> {
         let mut heights = BTreeSet::new();
         self.buckets
-            .list_between(kind, Sequence(0), end)?
+            .list_files_ending_between(kind, Sequence(0), end)?
             .for_each(|stored| _ = heights.insert(stored.name.last))
             .await?;
         Ok(heights)
@@ -173,7 +173,7 @@ impl SealedArchive<'_> {
     async fn has_file_at(&self, kind: Kind, height: Sequence) -> Result<bool, ArchiveError> {
         Ok(self
             .buckets
-            .list_between(kind, height, height)?
+            .list_files_ending_between(kind, height, height)?
             .find(|_| true)
             .await?
             .is_some())
@@ -185,7 +185,7 @@ impl SealedArchive<'_> {
         &self,
         end: Sequence,
         invalid: &mut NameSet,
-    ) -> Result<Vec<MissingItem>, ArchiveError> {
+    ) -> Result<Vec<MissingArchiveItem>, ArchiveError> {
         let mut next = Sequence(1);
         let mut missing = Vec::new();
         while next <= end {
@@ -200,12 +200,12 @@ impl SealedArchive<'_> {
             let is_later = |name: &ArchiveName| name.first > next && !invalid.has(name);
             let listed = self
                 .buckets
-                .list_between(Kind::Segment, next, end)?
+                .list_files_ending_between(Kind::Segment, next, end)?
                 .find(is_later)
                 .await?;
             let later = [
                 listed.map(|stored| stored.name),
-                self.catalog.first_segment_reaching(next),
+                self.catalog.first_segment_ending_at_or_after(next),
             ];
             let resumes = later
                 .into_iter()
@@ -217,10 +217,10 @@ impl SealedArchive<'_> {
             match missing.last_mut() {
                 // Extend the previous gap if this one follows it directly. The segment that seemed
                 // to end that gap has turned out to be invalid.
-                Some(MissingItem::Blocks { last: before, .. }) if before.next() == next => {
+                Some(MissingArchiveItem::Blocks { last: before, .. }) if before.next() == next => {
                     *before = last
                 }
-                _ => missing.push(MissingItem::Blocks {
+                _ => missing.push(MissingArchiveItem::Blocks {
                     first: next,
                     last,
                     known: None,
@@ -246,8 +246,8 @@ impl SealedArchive<'_> {
         let fits = |name: &ArchiveName| name.first <= next && !invalid.has(name);
         let found = self
             .buckets
-            .list_between(Kind::Segment, next, until)?
-            .newest(fits)
+            .list_files_ending_between(Kind::Segment, next, until)?
+            .collect_newest(fits)
             .await?;
 
         for name in found.iter().rev().map(|stored| &stored.name) {
@@ -256,7 +256,7 @@ impl SealedArchive<'_> {
             let must_read =
                 found.len() > 1 || name.last >= self.context.ledger.blocks.first_retained_height();
             match if must_read {
-                self.verify(name).await
+                self.verify_segment(name).await
             } else {
                 Ok(())
             } {
@@ -273,7 +273,7 @@ impl SealedArchive<'_> {
     }
 
     /// Reads a whole segment, and checks that its blocks are those of the local history.
-    async fn verify(&self, name: &ArchiveName) -> Result<(), ArchiveError> {
+    async fn verify_segment(&self, name: &ArchiveName) -> Result<(), ArchiveError> {
         let chain = self.context.ledger.chain;
         let blocks = &self.context.ledger.blocks;
         let wrong =
@@ -284,13 +284,13 @@ impl SealedArchive<'_> {
 
         let max_bytes =
             max_segment_bytes(&self.rule, self.context.ledger.config.checkpoint_interval);
-        let read = move |from| last_header(from, &chain);
+        let read = move |from| read_last_block_header(from, &chain);
         let last = self
             .buckets
-            .fetch_and_read(name, "/dev/null".as_ref(), (max_bytes, max_bytes), read)
+            .download_and_stream(name, "/dev/null".as_ref(), (max_bytes, max_bytes), read)
             .await?;
 
-        if last.sequence == name.last && blocks.is_hash_of(name.last, &last.hash())? {
+        if last.sequence == name.last && blocks.block_hash_matches(name.last, &last.hash())? {
             Ok(())
         } else {
             Err(wrong())

@@ -29,7 +29,11 @@ pub(crate) async fn find_file_containing(
     let end = Sequence(wanted.0.saturating_add(rule.blocks.saturating_mul(2)));
     let fits = |name: &ArchiveName| name.first <= next && !invalid.has(name);
     for kind in [Kind::Segment, Kind::Tail] {
-        if let Some(stored) = buckets.list_between(kind, next, end)?.find(fits).await? {
+        if let Some(stored) = buckets
+            .list_files_ending_between(kind, next, end)?
+            .find(fits)
+            .await?
+        {
             return Ok(Some(stored.name));
         }
     }
@@ -37,7 +41,10 @@ pub(crate) async fn find_file_containing(
 }
 
 /// Reads a whole segment, and returns the header of its last block.
-pub(crate) fn last_header(from: impl Read, chain: &ChainId) -> Result<Header, ArchiveError> {
+pub(crate) fn read_last_block_header(
+    from: impl Read,
+    chain: &ChainId,
+) -> Result<Header, ArchiveError> {
     let mut reader = SegmentReader::open(from, chain)?;
     let mut last = None;
     while let Some(block) = reader.next_block()? {

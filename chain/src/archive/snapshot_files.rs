@@ -44,7 +44,7 @@ impl SnapshotFiles {
         snapshot: &LocalSnapshot,
         key: Option<SealKeys>,
     ) -> Result<Self, ArchiveError> {
-        let mut files = Vec::from_iter(snapshot.files());
+        let mut files = Vec::from_iter(snapshot.file_ids());
         let mut index = snapshot.index.to_bytes(&ledger.chain);
         if let Some(key) = key {
             let snapshots = ledger.snapshots.clone();
@@ -52,7 +52,7 @@ impl SnapshotFiles {
                 let pair = |file: &FileId| {
                     Ok((
                         *file,
-                        file_id(key.reader(File::open(snapshots.path(file))?)?)?,
+                        file_id(key.reader(File::open(snapshots.file_path(file))?)?)?,
                     ))
                 };
                 let table: Vec<(FileId, FileId)> =
@@ -128,9 +128,12 @@ pub(crate) async fn read_index(
     name: &ArchiveName,
 ) -> Result<(SnapshotIndex, BTreeMap<FileId, FileId>), ArchiveError> {
     let (index, table): (Vec<u8>, Vec<(FileId, FileId)>) = match ledger.key_records {
-        Some(_) => decode(&buckets.read(name, 2 * MAX_INDEX).await?)
+        Some(_) => decode(&buckets.download_to_memory(name, 2 * MAX_INDEX).await?)
             .map_err(|why| ArchiveError::NotProven(why.to_string()))?,
-        None => (buckets.read(name, MAX_INDEX).await?, Vec::new()),
+        None => (
+            buckets.download_to_memory(name, MAX_INDEX).await?,
+            Vec::new(),
+        ),
     };
     Ok((
         SnapshotIndex::read(&index, &ledger.chain)?,

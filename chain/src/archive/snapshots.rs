@@ -25,15 +25,15 @@ use crate::storage::snapshots::{LocalSnapshot, Snapshots};
 /// validator may have added any number of files to the archive.
 const SNAPSHOT_REMOVAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between checks that the newest snapshot is still in the store.
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const SNAPSHOT_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Archives each new snapshot until the process stops. This is a separate task, so that segments do not wait
 /// for an upload of gigabytes.
 pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConfig) {
     let snapshots = context.ledger.snapshots.clone();
-    let mut heights = context.ledger.subscribe();
+    let mut heights = context.ledger.subscribe_to_heights();
     let mut done = Sequence(0);
-    let mut check_at = Instant::now() + CHECK_INTERVAL;
+    let mut check_at = Instant::now() + SNAPSHOT_CHECK_INTERVAL;
     let mut archived = Vec::new();
 
     let buckets = loop {
@@ -76,7 +76,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
             continue;
         }
 
-        if snapshots.at(done).is_some()
+        if snapshots.snapshot_at_height(done).is_some()
             && context.write_delay(done).is_some()
             && is_snapshot_incomplete(&buckets, done, &archived)
                 .await
@@ -93,7 +93,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
             done = Sequence(0);
         }
 
-        check_at = Instant::now() + buckets.check_interval(CHECK_INTERVAL);
+        check_at = Instant::now() + buckets.periodic_check_interval(SNAPSHOT_CHECK_INTERVAL);
     }
 }
 
@@ -106,14 +106,14 @@ async fn is_snapshot_incomplete(
     let mut missing = BTreeSet::from_iter(names.iter().copied());
     for kind in [Kind::Part, Kind::History, Kind::Snapshot] {
         buckets
-            .list_at(kind, height)?
+            .list_files_ending_at(kind, height)?
             .for_each(|stored| _ = missing.remove(&stored.name))
             .await?;
     }
 
     Ok(!missing.is_empty()
         || buckets
-            .list_between(Kind::Checkpoint, height, height)?
+            .list_files_ending_between(Kind::Checkpoint, height, height)?
             .find(|_| true)
             .await?
             .is_none())
@@ -129,7 +129,9 @@ async fn ensure_archived(
 ) -> Result<Vec<ArchiveName>, ArchiveError> {
     let _frame = Frame::enter("archiving a snapshot");
     let sequence = snapshot.index.sequence;
-    let key = buckets.sealing_key(&context.ledger, sequence).await?;
+    let key = buckets
+        .encryption_key_at_height(&context.ledger, sequence)
+        .await?;
     let SnapshotFiles { names: all, index } =
         SnapshotFiles::of(&context.ledger, snapshot, key.clone()).await?;
 
@@ -137,13 +139,13 @@ async fn ensure_archived(
         return Ok(all);
     };
 
-    for (part, local) in all.iter().zip(snapshot.files()).skip(present) {
+    for (part, local) in all.iter().zip(snapshot.file_ids()).skip(present) {
         if buckets.find(part).await?.is_none() {
             put_file(
                 &context.ledger,
                 buckets,
                 part,
-                snapshots.path(&local),
+                snapshots.file_path(&local),
                 key.clone(),
             )
             .await?;
@@ -166,7 +168,7 @@ async fn ensure_archived(
     }
 
     // Decide what is old from the local snapshots, because names in the archive may be forged.
-    let Some(oldest) = snapshots.oldest() else {
+    let Some(oldest) = snapshots.oldest_snapshot_height() else {
         return Ok(all);
     };
     // Keep this snapshot even if newer local ones have replaced it, since none of those is archived yet.

@@ -66,7 +66,7 @@ impl ArchiveStatus {
 
     /// Returns the height up to which the archive has no known gap. This is `persisted`, the height
     /// counted as archived, or the height just before the first missing block if that is lower.
-    pub(crate) fn cap_at_first_gap(&self, persisted: u64) -> u64 {
+    pub(crate) fn cap_height_at_first_gap(&self, persisted: u64) -> u64 {
         let archive = self.lock();
         let firsts = archive.gaps.values().filter_map(|gap| gap.first_block);
         firsts
@@ -97,7 +97,7 @@ impl ArchiveStatus {
     }
 
     /// Whether the archive has been compared with the local history.
-    pub(crate) fn has_compared(&self) -> bool {
+    pub(crate) fn is_compared_with_local_history(&self) -> bool {
         self.lock().newer_certificate.is_some()
     }
 
@@ -122,7 +122,7 @@ impl ArchiveStatus {
     }
 
     /// Records the outcome of the last attempt to archive, and logs it if it has changed.
-    pub(crate) fn record_outcome(&self, error: Option<String>) {
+    pub(crate) fn record_archiving_outcome(&self, error: Option<String>) {
         let known = &mut self.lock().error;
         match (&*known, &error) {
             (known, Some(error)) if known.as_ref() != Some(error) => {
@@ -178,13 +178,13 @@ mod tests {
         };
 
         status.set_gap(ArchivePart::Snapshot, gap(None));
-        assert_eq!(status.cap_at_first_gap(70), 70);
+        assert_eq!(status.cap_height_at_first_gap(70), 70);
 
         status.set_gap(ArchivePart::Tail, gap(Some(61)));
         status.set_gap(ArchivePart::Sealed, gap(Some(21)));
-        assert_eq!(status.cap_at_first_gap(70), 20);
+        assert_eq!(status.cap_height_at_first_gap(70), 20);
 
         status.set_gap(ArchivePart::Sealed, None);
-        assert_eq!(status.cap_at_first_gap(70), 60);
+        assert_eq!(status.cap_height_at_first_gap(70), 60);
     }
 }

@@ -22,7 +22,7 @@ impl Archiver {
         if let Some(tail) = self.tail {
             let has_proof = self
                 .buckets
-                .list_at(Kind::Checkpoint, tail.last)?
+                .list_files_ending_at(Kind::Checkpoint, tail.last)?
                 .find(|_| true)
                 .await?
                 .is_some();
@@ -49,7 +49,8 @@ impl Archiver {
         });
         self.context.status.set_gap(ArchivePart::Tail, gap);
 
-        self.check_tail_at = Instant::now() + self.buckets.check_interval(TAIL_CHECK_INTERVAL);
+        self.check_tail_at =
+            Instant::now() + self.buckets.periodic_check_interval(TAIL_CHECK_INTERVAL);
         Ok(())
     }
 
@@ -60,7 +61,7 @@ impl Archiver {
             let covers = |name: &ArchiveName| name.first <= first && !self.invalid.has(name);
             if self
                 .buckets
-                .list_between(kind, from, Sequence(u64::MAX))?
+                .list_files_ending_between(kind, from, Sequence(u64::MAX))?
                 .find(covers)
                 .await?
                 .is_some()

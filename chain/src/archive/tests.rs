@@ -8,19 +8,19 @@ use wmall_ledger::{decode, join_batch};
 use wmall_rbft::{Batch, To};
 
 use super::*;
-use crate::network::queues;
+use crate::network::create_inbox_queues;
 use crate::node::parts::ValidatorParts;
-use crate::tests::{Chain, wait_until};
+use crate::tests::{TestChain, wait_until};
 
-fn archived_chain() -> Chain {
-    Chain::with(4, |file| {
+fn chain_with_archive() -> TestChain {
+    TestChain::with_genesis(4, |file| {
         file.archive = ArchiveEntry::Store(ArchiveRuleEntry::default())
     })
 }
 
 /// Signs a batch of the last validator again with a chosen nonce, which gives a different valid signature
 /// (RFC 8032, section 5.1.6).
-fn sign_again(chain: &Chain, batch: &Batch, nonce: u64) -> Batch {
+fn sign_batch_with_nonce(chain: &TestChain, batch: &Batch, nonce: u64) -> Batch {
     let file = std::fs::read_to_string(&chain.configs[3].raw.key).unwrap();
     let seed: Hex = file.lines().last().unwrap().parse().unwrap();
     let secret = Scalar::from_bytes_mod_order(clamp_integer(
@@ -38,7 +38,7 @@ fn sign_again(chain: &Chain, batch: &Batch, nonce: u64) -> Batch {
 }
 
 /// Returns the segment of blocks 1 to `last`, as this validator derives it.
-fn segment(chain: &Chain, parts: &ValidatorParts, last: Sequence) -> Vec<u8> {
+fn build_segment_bytes(chain: &TestChain, parts: &ValidatorParts, last: Sequence) -> Vec<u8> {
     let directory = tempfile::tempdir().unwrap();
     let mut draft = SegmentDraft::open(
         directory.path(),
@@ -49,7 +49,7 @@ fn segment(chain: &Chain, parts: &ValidatorParts, last: Sequence) -> Vec<u8> {
     .unwrap();
 
     draft
-        .extend(
+        .append_final_blocks(
             &parts.ledger.blocks,
             last,
             (
@@ -63,11 +63,11 @@ fn segment(chain: &Chain, parts: &ValidatorParts, last: Sequence) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn segments_ignore_differing_batch_signatures() {
-    let mut chain = archived_chain();
-    let key_of = |chain: &Chain, i: usize| KeyFile::load(&chain.configs[i].raw.key).unwrap();
+    let mut chain = chain_with_archive();
+    let key_of = |chain: &TestChain, i: usize| KeyFile::load(&chain.configs[i].raw.key).unwrap();
     let key = key_of(&chain, 3);
-    let inbound = queues().0;
-    let own = chain.parts_of(3);
+    let inbound = create_inbox_queues().0;
+    let own = chain.open_stopped_validator(3);
     let stored =
         |parts: &ValidatorParts, digest| parts.batches.get(&digest).map(|held| held.batch.clone());
     let origin = Peers::bind(
@@ -79,10 +79,10 @@ async fn segments_ignore_differing_batch_signatures() {
     )
     .unwrap();
 
-    let payload = join_batch(&[decode(&chain.record(0).0).unwrap()]);
+    let payload = join_batch(&[decode(&chain.signed_record_transaction(0).0).unwrap()]);
     let batch = Batch::sign(&chain.genesis.id(), key.public(), payload, &key.signer());
     // Each validator runs alone while it receives its copy, so it cannot get another validator's copy.
-    let copies = [1, 2, 3].map(|nonce| sign_again(&chain, &batch, nonce));
+    let copies = [1, 2, 3].map(|nonce| sign_batch_with_nonce(&chain, &batch, nonce));
     for (i, copy) in copies.iter().enumerate() {
         let parts = chain.start_with_parts(i).await;
         let to = key_of(&chain, i).public();
@@ -95,7 +95,7 @@ async fn segments_ignore_differing_batch_signatures() {
         .await;
         wait_until("it has its copy", || {
             origin.send_batch(To::One(to), batch.digest());
-            parts.batches.has(&batch.digest())
+            parts.batches.has_batch(&batch.digest())
         })
         .await;
 
@@ -115,7 +115,7 @@ async fn segments_ignore_differing_batch_signatures() {
     );
 
     // Start at nonce 1, because the batch sent above has used nonce 0.
-    chain.put(0, 1..2).await;
+    chain.submit_records(0, 1..2).await;
     let last = all[0].ledger.heights().stable;
     wait_until("all have the blocks", || {
         all.iter()
@@ -123,7 +123,7 @@ async fn segments_ignore_differing_batch_signatures() {
     })
     .await;
 
-    let segments = all.map(|parts| segment(&chain, &parts, Sequence(last)));
+    let segments = all.map(|parts| build_segment_bytes(&chain, &parts, Sequence(last)));
     assert!(
         segments[0]
             .windows(batch.payload.len())
@@ -138,12 +138,12 @@ async fn segments_ignore_differing_batch_signatures() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn diverged_validator_stops_serving_and_archiving() {
-    let mut chain = archived_chain();
+    let mut chain = chain_with_archive();
     let parts = chain.start_with_parts(3).await;
-    parts.ledger.state_mut().corrupt();
+    parts.ledger.state_mut().corrupt_for_test();
     (0..3).for_each(|i| chain.start(i));
     chain
-        .wait(3, "it takes part", |s| {
+        .wait_for_status(3, "it takes part", |s| {
             s.state == "active" && s.connected == 4
         })
         .await;
@@ -157,17 +157,22 @@ async fn diverged_validator_stops_serving_and_archiving() {
     parts.archive.record_comparison(None);
     assert!(parts.archive_context().write_delay(Sequence(1)).is_some());
 
-    chain.put(0, 0..1).await;
-    chain.wait(3, "it knows", |s| s.state == "diverged").await;
+    chain.submit_records(0, 0..1).await;
+    chain
+        .wait_for_status(3, "it knows", |s| s.state == "diverged")
+        .await;
     assert_eq!(parts.archive_context().write_delay(Sequence(1)), None);
 
-    let client = chain.client(3).await;
+    let client = chain.connect_rpc_client(3).await;
     let anybody = Hex([1; 32]);
     for refused in [
         client.account(anybody, None).await.unwrap_err(),
         client.account_proof(anybody).await.unwrap_err(),
         client.block(Some(1)).await.unwrap_err(),
-        client.estimate(chain.record(1)).await.unwrap_err(),
+        client
+            .estimate(chain.signed_record_transaction(1))
+            .await
+            .unwrap_err(),
         client.transaction(anybody).await.unwrap_err(),
         client.validators().await.unwrap_err(),
     ] {
@@ -180,11 +185,15 @@ async fn diverged_validator_stops_serving_and_archiving() {
     }
 
     assert_eq!(
-        client.submit(vec![chain.record(1)]).await.unwrap()[0].code,
+        client
+            .submit(vec![chain.signed_record_transaction(1)])
+            .await
+            .unwrap()[0]
+            .code,
         Some(RefusalCode::Unavailable)
     );
 
-    chain.put(0, 1..2).await;
+    chain.submit_records(0, 1..2).await;
     for i in 0..4 {
         chain.stop(i).await;
     }

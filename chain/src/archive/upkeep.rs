@@ -10,14 +10,14 @@ use wmall_rbft::{Sequence, Time};
 use super::candidates::NameSet;
 use super::error::ArchiveError;
 use super::prune::reason_not_to_prune;
-use super::scan::{MissingItem, SealedArchive};
+use super::scan::{MissingArchiveItem, SealedArchive};
 use super::status::{ArchiveGap, ArchivePart};
 
 /// The interval between checks for a restore and for blocks to prune.
 const TICK_INTERVAL: Duration = Duration::from_secs(3);
 const SCAN_INTERVAL: Duration = Duration::from_secs(600);
 /// Maximum number of missing items that the status lists by name. The rest are only counted.
-const MAX_NAMED_GAPS: usize = 3;
+const MAX_GAPS_LISTED_IN_STATUS: usize = 3;
 
 struct ArchiveUpkeep<'a> {
     sealed: SealedArchive<'a>,
@@ -50,24 +50,24 @@ pub(super) async fn run_upkeep(sealed: SealedArchive<'_>, genesis_time: Time) {
         prune_error,
     };
 
-    while sealed.context.ledger.fork().is_none() {
+    while sealed.context.ledger.fork_description().is_none() {
         if let Err(error) = upkeep.tick().await {
             // Log only at debug level, because the archiver task already reports an unreachable
             // store.
             tracing::debug!(%error, "cannot check the archive");
         }
-        tokio::time::sleep(sealed.buckets.check_interval(TICK_INTERVAL)).await;
+        tokio::time::sleep(sealed.buckets.periodic_check_interval(TICK_INTERVAL)).await;
     }
 }
 
-fn summarize_missing(missing: &[MissingItem]) -> Option<ArchiveGap> {
-    let first_block = missing.iter().map(MissingItem::first_block).min()?;
+fn summarize_missing_items(missing: &[MissingArchiveItem]) -> Option<ArchiveGap> {
+    let first_block = missing.iter().map(MissingArchiveItem::first_block).min()?;
     let named: Vec<String> = missing
         .iter()
-        .take(MAX_NAMED_GAPS)
+        .take(MAX_GAPS_LISTED_IN_STATUS)
         .map(ToString::to_string)
         .collect();
-    let more = missing.len().saturating_sub(MAX_NAMED_GAPS);
+    let more = missing.len().saturating_sub(MAX_GAPS_LISTED_IN_STATUS);
     let more = if more > 0 {
         format!(" and {more} more files")
     } else {
@@ -98,7 +98,7 @@ impl ArchiveUpkeep<'_> {
             return Ok(());
         };
 
-        let protection = buckets.protection().await?;
+        let protection = buckets.read_store_protection().await?;
         let is_restored = !context
             .status
             .archive_view()
@@ -127,7 +127,7 @@ impl ArchiveUpkeep<'_> {
             .status
             .set_reason_not_to_prune(weak.clone().or_else(|| self.prune_error.clone()));
 
-        if weak.is_none() && context.ledger.fork().is_none() {
+        if weak.is_none() && context.ledger.fork_description().is_none() {
             let pruned = self.sealed.prune(&protection).await;
             self.prune_error = pruned
                 .as_ref()
@@ -141,12 +141,12 @@ impl ArchiveUpkeep<'_> {
     }
 
     /// Scans, publishes the result, and schedules the next scan.
-    async fn scan(&mut self, end: Sequence) -> Result<Vec<MissingItem>, ArchiveError> {
+    async fn scan(&mut self, end: Sequence) -> Result<Vec<MissingArchiveItem>, ArchiveError> {
         let scanned = self.sealed.scan(end, &mut self.invalid).await?;
-        self.sealed
-            .context
-            .status
-            .set_gap(ArchivePart::Sealed, summarize_missing(&scanned.missing));
+        self.sealed.context.status.set_gap(
+            ArchivePart::Sealed,
+            summarize_missing_items(&scanned.missing),
+        );
         self.oldest_written_ms = scanned.oldest_written_ms;
         self.scanned_to = end;
 
@@ -161,7 +161,11 @@ impl ArchiveUpkeep<'_> {
     }
 
     /// Waits for this validator's turn, tries to repair each missing item, then scans again.
-    async fn repair(&mut self, end: Sequence, missing: &[MissingItem]) -> Result<(), ArchiveError> {
+    async fn repair(
+        &mut self,
+        end: Sequence,
+        missing: &[MissingArchiveItem],
+    ) -> Result<(), ArchiveError> {
         let Some(delay) = missing
             .first()
             .and_then(|first| self.sealed.context.write_delay(first.first_block()))

@@ -25,7 +25,7 @@ const ARCHIVE_POLL_INTERVAL: Duration = Duration::from_secs(10);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Sends keep-alives to the supervisor and never returns.
-async fn keep_alive() {
+async fn send_supervisor_keep_alives() {
     loop {
         wmall_runtime::supervisor::alive();
         tokio::time::sleep(KEEP_ALIVE_INTERVAL).await;
@@ -40,13 +40,13 @@ impl Engine {
         events: &mut EventChannels,
         shutdown: &Shutdown,
     ) -> Result<Option<Vec<CertifiedCheckpoint>>, RunError> {
-        self.update_links()?;
+        self.update_validator_links()?;
         self.publish_status();
 
         let newer = tokio::select! {
             newer = &mut events.newer_certificates => Some(newer.unwrap_or_default()),
             () = shutdown.requested() => None,
-            () = keep_alive() => None,
+            () = send_supervisor_keep_alives() => None,
         };
         self.is_starting = false;
         Ok(newer)
@@ -74,13 +74,13 @@ impl Engine {
 
     /// Handles certificates that were found after consensus started, for example after a store outage.
     pub(super) fn adopt_late_certificates(&mut self, newer: &[CertifiedCheckpoint]) {
-        if self.parts.votes.durable().amnesia.is_none() && self.is_log_stale(newer) {
+        if self.parts.votes.logged_state().amnesia.is_none() && self.is_log_stale(newer) {
             self.adopt_archive_certificates(newer);
         }
     }
 
     fn is_log_stale(&self, newer: &[CertifiedCheckpoint]) -> bool {
-        let durable = self.parts.votes.durable();
+        let durable = self.parts.votes.logged_state();
         let key = self.parts.key.public();
         newer
             .iter()
@@ -111,7 +111,7 @@ impl Engine {
 
     /// Whether `message` must be dropped because it can carry a vote, and this validator is still
     /// catching up to the archive. Dropping is safe, because consensus tolerates lost messages.
-    pub(super) fn must_withhold(&self, message: &Message) -> bool {
+    pub(super) fn must_withhold_message(&self, message: &Message) -> bool {
         use Message::{Checkpoint, Commit, NewView, Pqc, PrePrepare, Prepare, ViewChange};
         matches!(
             message,
@@ -127,7 +127,7 @@ impl Engine {
 
     /// Stops consensus until shutdown. The process keeps running so that its status reports the fork.
     pub(super) async fn halt_for_fork(&mut self, shutdown: &Shutdown) {
-        let fork = self.parts.ledger.fork();
+        let fork = self.parts.ledger.fork_description();
         tracing::error!(
             fork,
             "the chain has forked; this validator has stopped (docs/runbook.md, CHAIN_FORKED)"
@@ -137,7 +137,7 @@ impl Engine {
         self.publish_status();
         tokio::select! {
             () = shutdown.requested() => {}
-            () = keep_alive() => {}
+            () = send_supervisor_keep_alives() => {}
         }
     }
 
@@ -164,12 +164,12 @@ impl Engine {
             let ledger = &syncer.ledger;
             let status = &syncer.consensus;
             let is_new = || ledger.state().head().sequence.0 == 0;
-            let mut heights = ledger.subscribe();
+            let mut heights = ledger.subscribe_to_heights();
             let mut is_due = is_new() || status.height_required_to_vote().is_some();
 
             loop {
                 if is_due && is_new() {
-                    match recovery.bootstrap(&syncer).await {
+                    match recovery.bootstrap_from_snapshot(&syncer).await {
                         Ok(true) => drop(own.send(LocalEvent::Restored)),
                         // A new chain has no snapshot yet.
                         Ok(false) => {}
@@ -213,14 +213,14 @@ pub(crate) fn adopt_stable_checkpoint(
     state: &LedgerState,
 ) -> Result<(), RunError> {
     let Some(stable) = state
-        .stable()
-        .filter(|s| s.checkpoint.sequence > votes.durable().low())
+        .stable_checkpoint()
+        .filter(|s| s.checkpoint.sequence > votes.logged_state().low())
     else {
         return Ok(());
     };
 
     let mut records = Vec::new();
-    let mut last = votes.durable().set.epoch();
+    let mut last = votes.logged_state().set.epoch();
     for end in state.epoch_end_checkpoints()? {
         let Some((base, keys)) = end.checkpoint.next else {
             continue;

@@ -55,7 +55,7 @@ impl BatchBounds {
 
     /// Whether a limit that was replaced at block `since` still applies, given a grace period of `windows`
     /// windows.
-    fn still_applies(&self, since: Sequence, windows: u64, stable: Sequence) -> bool {
+    fn is_within_grace_period(&self, since: Sequence, windows: u64, stable: Sequence) -> bool {
         since.0 + windows * self.window > stable.0
     }
 
@@ -64,7 +64,7 @@ impl BatchBounds {
         let former = self
             .previous
             .iter()
-            .filter(move |(since, _)| self.still_applies(*since, windows, stable));
+            .filter(move |(since, _)| self.is_within_grace_period(*since, windows, stable));
         former.map(|(_, max)| *max).chain([self.current])
     }
 
@@ -89,10 +89,10 @@ impl BatchBounds {
 
     /// Returns the maximum size in bytes of this validator's batches, chosen so that slightly lagging
     /// validators accept them too.
-    pub(super) fn own_batch_bytes(&self, stable: Sequence) -> usize {
+    pub(super) fn max_own_batch_bytes(&self, stable: Sequence) -> usize {
         if self
             .unobserved_epoch_base
-            .is_some_and(|since| self.still_applies(since, 2, stable))
+            .is_some_and(|since| self.is_within_grace_period(since, 2, stable))
         {
             return MAX_TRANSACTION;
         }
@@ -107,11 +107,11 @@ mod tests {
     /// Returns four limits: the batch count and batch size accepted from peers, then the count and
     /// size that this validator uses itself. Each size is expressed as the number of such batches
     /// that fit in a block.
-    fn limits_at(bounds: &BatchBounds, stable: u64) -> [usize; 4] {
+    fn batch_limits_at_checkpoint(bounds: &BatchBounds, stable: u64) -> [usize; 4] {
         let at = Sequence(stable);
         let [accepted, made] = [
             bounds.max_accepted_batch_bytes(at),
-            bounds.own_batch_bytes(at),
+            bounds.max_own_batch_bytes(at),
         ]
         .map(|bytes| MAX_BLOCK_BYTES / bytes);
         [
@@ -126,24 +126,27 @@ mod tests {
     fn batch_size_grows_only_after_the_old_count_limit_expires() {
         let mut bounds = BatchBounds::with_epoch_base(64, 40, None);
         bounds.set_max_batches(Sequence(101), 8);
-        assert_eq!(limits_at(&bounds, 140), [64, 64, 8, 64]);
-        assert_eq!(limits_at(&bounds, 141), [8, 8, 8, 64]);
-        assert_eq!(limits_at(&bounds, 181), [8; 4]);
+        assert_eq!(batch_limits_at_checkpoint(&bounds, 140), [64, 64, 8, 64]);
+        assert_eq!(batch_limits_at_checkpoint(&bounds, 141), [8, 8, 8, 64]);
+        assert_eq!(batch_limits_at_checkpoint(&bounds, 181), [8; 4]);
     }
 
     #[test]
     fn batch_count_grows_only_after_the_old_size_limit_expires() {
         let mut bounds = BatchBounds::with_epoch_base(8, 40, None);
         bounds.set_max_batches(Sequence(101), 64);
-        assert_eq!(limits_at(&bounds, 140), [64, 8, 8, 64]);
-        assert_eq!(limits_at(&bounds, 141), [64, 64, 8, 64]);
-        assert_eq!(limits_at(&bounds, 181), [64; 4]);
+        assert_eq!(batch_limits_at_checkpoint(&bounds, 140), [64, 8, 8, 64]);
+        assert_eq!(batch_limits_at_checkpoint(&bounds, 141), [64, 64, 8, 64]);
+        assert_eq!(batch_limits_at_checkpoint(&bounds, 181), [64; 4]);
     }
 
     #[test]
     fn batches_stay_small_while_the_previous_limits_are_unknown() {
         let bounds = BatchBounds::with_epoch_base(8, 40, Some(Sequence(100)));
-        assert_eq!(bounds.own_batch_bytes(Sequence(179)), MAX_TRANSACTION);
-        assert_eq!(bounds.own_batch_bytes(Sequence(180)), MAX_BLOCK_BYTES / 8);
+        assert_eq!(bounds.max_own_batch_bytes(Sequence(179)), MAX_TRANSACTION);
+        assert_eq!(
+            bounds.max_own_batch_bytes(Sequence(180)),
+            MAX_BLOCK_BYTES / 8
+        );
     }
 }

@@ -18,13 +18,13 @@ use super::{BUSY_BACKOFF, Engine, EngineParts};
 use crate::error::RunError;
 use crate::network::OutgoingMessage;
 use crate::status::ConsensusReport;
-use crate::sync::MinimumLag;
+use crate::sync::MinimumLagToUseArchive;
 
 impl Engine {
     pub(super) fn perform_output(&mut self, output: Output) -> Result<(), RunError> {
         match output {
             Output::Persist(_) => {}
-            Output::Send { message, .. } if self.must_withhold(&message) => {}
+            Output::Send { message, .. } if self.must_withhold_message(&message) => {}
             Output::Send { to, message } => self.send(to, &message),
             Output::SendBatch { to, digest } => self.send_batch(to, digest),
             Output::StoreBatch(digest, batch) => self.store_batch(digest, batch),
@@ -33,16 +33,18 @@ impl Engine {
                 self.in_flight.remove(&digest);
                 self.parts
                     .mempool
-                    .put_back(self.submitted.remove(&digest).into_iter().flatten());
-                self.parts.mempool.wake();
+                    .requeue_transactions(self.submitted.remove(&digest).into_iter().flatten());
+                self.parts.mempool.wake_batch_builder();
             }
             Output::DropBatch(digest) => {
-                self.pending.remove(&digest);
+                self.pending.remove_batch(&digest);
                 self.in_flight.remove(&digest);
                 self.parts.batches.remove(&[digest]);
             }
             Output::Execute(committed) => self.execute(committed),
-            Output::SyncState(certificate) => self.start_catch_up(certificate, MinimumLag::Far),
+            Output::SyncState(certificate) => {
+                self.start_catch_up(certificate, MinimumLagToUseArchive::Far)
+            }
             // While catching up, the state is stale and the rejoin transaction would get the wrong nonce.
             Output::Rejoin(_) if self.parts.status.height_required_to_vote().is_some() => {}
             Output::Rejoin(nonce) => {
@@ -70,11 +72,11 @@ impl Engine {
                     "started a new epoch"
                 );
 
-                self.parts.metrics.register_seats(set.size());
-                let mut sets = (*self.parts.peers.rules().sets()).clone();
+                self.parts.metrics.register_validator_counters(set.size());
+                let mut sets = (*self.parts.peers.message_rules().validator_sets()).clone();
                 sets.insert(set);
-                self.parts.peers.rules().set_validator_sets(sets);
-                self.update_links()?;
+                self.parts.peers.message_rules().set_validator_sets(sets);
+                self.update_validator_links()?;
                 self.requeue_own_batches();
             }
         }
@@ -109,8 +111,9 @@ impl Engine {
 
         let seat = self.replica.set().seat_of(&key);
         let now = Instant::now();
-        if self.quotas.allows(seat, now) {
-            let bytes = peers.send_batch(to, digest) * batches.length(&digest).unwrap_or(0);
+        if self.quotas.may_send_batch(seat, now) {
+            let bytes =
+                peers.send_batch(to, digest) * batches.batch_size_on_disk(&digest).unwrap_or(0);
             self.quotas.charge(seat, bytes, now);
         }
     }
@@ -137,7 +140,11 @@ impl Engine {
     /// Starts catching up to a checkpoint by fetching blocks from peers. The archive is used too if
     /// this validator lags the checkpoint by `least` or more. If a catch-up is already running, the
     /// checkpoint is queued.
-    pub(super) fn start_catch_up(&mut self, certificate: Certificate, least: MinimumLag) {
+    pub(super) fn start_catch_up(
+        &mut self,
+        certificate: Certificate,
+        least: MinimumLagToUseArchive,
+    ) {
         let wanted = certificate.vote.sequence;
         if self.syncing.is_some() {
             self.next_sync_target = Some(certificate);
@@ -146,7 +153,7 @@ impl Engine {
 
         self.syncing = Some(wanted);
         let least = if self.has_catch_up_failed {
-            MinimumLag::Any
+            MinimumLagToUseArchive::Any
         } else {
             least
         };
@@ -182,7 +189,7 @@ impl Engine {
             ..
         } = &mut self.parts;
         if ledger.restored_snapshot_height() <= self.replica.executed()
-            || !ledger.state().is_certified()
+            || !ledger.state().is_at_certified_checkpoint()
         {
             return Ok(());
         }
@@ -193,8 +200,10 @@ impl Engine {
             (Reader(&*state).parameters()?, state.head().epoch)
         };
 
-        let durable = votes.durable().clone();
-        peers.rules().set_validator_sets(durable.sets.clone());
+        let durable = votes.logged_state().clone();
+        peers
+            .message_rules()
+            .set_validator_sets(durable.sets.clone());
         self.bounds = BatchBounds::new(
             parameters.max_batches as usize,
             ledger.config.window(),
@@ -224,19 +233,19 @@ impl Engine {
         // transactions.
         self.parts
             .mempool
-            .put_back(std::mem::take(&mut self.submitted).into_values().flatten());
+            .requeue_transactions(std::mem::take(&mut self.submitted).into_values().flatten());
 
         self.forget_nonces();
         self.apply_batch_limits()?;
         self.start()?;
         self.requeue_own_batches();
-        self.parts.mempool.wake();
+        self.parts.mempool.wake_batch_builder();
         Ok(())
     }
 
     /// Updates the links to the validators of the current epoch. Each is dialled at its address in the state,
     /// then at any address that `moved` in the configuration gives for it.
-    pub(super) fn update_links(&self) -> Result<(), RunError> {
+    pub(super) fn update_validator_links(&self) -> Result<(), RunError> {
         let state = self.parts.ledger.state();
         let mut members = Vec::new();
         for key in self.replica.set().keys() {
@@ -255,7 +264,7 @@ impl Engine {
         let replica = &self.replica;
         let set = self.replica.set();
         let doing = match replica.doing() {
-            _ if self.parts.ledger.fork().is_some() => "forked",
+            _ if self.parts.ledger.fork_description().is_some() => "forked",
             _ if self.is_starting => "negotiating",
             "active" | "changing" | "locating"
                 if self.parts.status.height_required_to_vote().is_some() =>
@@ -273,7 +282,7 @@ impl Engine {
             validator_count: set.size(),
             persisted: replica.agreed_archived().0,
             state: doing,
-            has_lost_votes: self.parts.votes.durable().amnesia.is_some(),
+            has_lost_votes: self.parts.votes.logged_state().amnesia.is_some(),
             open_batches: self.in_flight.len(),
             ahead_ms: self.drift.ahead_ms(),
         });

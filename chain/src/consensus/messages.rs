@@ -7,7 +7,7 @@ use wmall_rbft::{Input, Message, PublicKey, Time};
 use super::Engine;
 use super::guard::find_unlogged_vote;
 use crate::error::RunError;
-use crate::network::{Inbound, PeerEvent};
+use crate::network::{PeerEvent, PeerEventWithPermit};
 
 /// Time after which a peer's latest report of a duplicate process expires.
 const DUPLICATE_KEY_REPORT_EXPIRY: Duration = Duration::from_secs(10);
@@ -16,7 +16,10 @@ const DUPLICATE_KEY_REPORT_EXPIRY: Duration = Duration::from_secs(10);
 const DUPLICATE_KEY_REPORT_MIN_DURATION: Duration = Duration::from_secs(7);
 
 impl Engine {
-    pub(super) fn handle_peer_event(&mut self, (event, _share): Inbound) -> Result<(), RunError> {
+    pub(super) fn handle_peer_event(
+        &mut self,
+        (event, _share): PeerEventWithPermit,
+    ) -> Result<(), RunError> {
         match event {
             PeerEvent::Message(verified) => {
                 // Sample only current proposals. Those queued while this validator was offline would skew the
@@ -42,7 +45,7 @@ impl Engine {
 
                 let key = self.parts.key.public();
                 if let Some(promise) =
-                    find_unlogged_vote(self.parts.votes.durable(), &key, verified.message())
+                    find_unlogged_vote(self.parts.votes.logged_state(), &key, verified.message())
                 {
                     return Err(RunError::TwoVoices(format!(
                         "{promise}, but its vote log has no record of that: the log was restored from an \

@@ -9,11 +9,11 @@ use wmall_rbft::{Seat, Sequence, ViewCause};
 use wmall_runtime::metrics::{Metrics, MetricsError};
 
 /// Phase from submitting one of this validator's batches to consensus until its block is committed.
-const ORDER_PHASE: &str = "order";
+const ORDER_PHASE_LABEL: &str = "order";
 /// Phase from a block's commit until it is executed and durable.
-const EXECUTE_PHASE: &str = "execute";
+const EXECUTE_PHASE_LABEL: &str = "execute";
 /// Phase from a block's execution until a stable checkpoint covers it.
-const FINALIZE_PHASE: &str = "finalize";
+const FINALIZE_PHASE_LABEL: &str = "finalize";
 
 /// The engine's metrics, and the start times of the block phases in progress.
 pub(crate) struct EngineMetrics {
@@ -63,7 +63,7 @@ impl EngineMetrics {
                 "wmall_chain_phase_seconds",
                 "Time that a block spends in each phase: order, execute and finalize.",
                 "phase",
-                &[ORDER_PHASE, EXECUTE_PHASE, FINALIZE_PHASE],
+                &[ORDER_PHASE_LABEL, EXECUTE_PHASE_LABEL, FINALIZE_PHASE_LABEL],
             )?,
             last_view_change: None,
             committed: BTreeMap::new(),
@@ -80,7 +80,7 @@ impl EngineMetrics {
     }
 
     /// Creates the per-validator counters for a validator set of this size.
-    pub(crate) fn register_seats(&self, size: usize) {
+    pub(crate) fn register_validator_counters(&self, size: usize) {
         for counters in [&self.commits, &self.refused, &self.skipped] {
             (0..size).for_each(|seat| drop(counters.with_label_values(&[&seat.to_string()])));
         }
@@ -110,14 +110,14 @@ impl EngineMetrics {
     ) {
         handed_over
             .into_iter()
-            .for_each(|at| self.observe(ORDER_PHASE, at));
+            .for_each(|at| self.observe_phase_duration(ORDER_PHASE_LABEL, at));
         self.committed.insert(block, Instant::now());
     }
 
     /// Records that a block was executed.
     pub(crate) fn record_executed(&mut self, block: Sequence) {
         if let Some(at) = self.committed.remove(&block) {
-            self.observe(EXECUTE_PHASE, at);
+            self.observe_phase_duration(EXECUTE_PHASE_LABEL, at);
             self.executed.insert(block, Instant::now());
         }
     }
@@ -127,12 +127,12 @@ impl EngineMetrics {
         let later = self.executed.split_off(&last.next());
         let done = std::mem::replace(&mut self.executed, later);
         done.into_values()
-            .for_each(|at| self.observe(FINALIZE_PHASE, at));
+            .for_each(|at| self.observe_phase_duration(FINALIZE_PHASE_LABEL, at));
         // Forget the blocks that a state transfer skipped.
         self.committed = self.committed.split_off(&last.next());
     }
 
-    fn observe(&self, phase: &str, since: Instant) {
+    fn observe_phase_duration(&self, phase: &str, since: Instant) {
         self.phases
             .with_label_values(&[phase])
             .observe(since.elapsed().as_secs_f64());
@@ -161,7 +161,7 @@ mod tests {
                 .get_sample_count()
         };
         assert_eq!(
-            [ORDER_PHASE, EXECUTE_PHASE, FINALIZE_PHASE].map(count),
+            [ORDER_PHASE_LABEL, EXECUTE_PHASE_LABEL, FINALIZE_PHASE_LABEL].map(count),
             [2, 2, 1]
         );
 

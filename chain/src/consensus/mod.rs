@@ -52,12 +52,12 @@ use crate::config::MovedValidator;
 use crate::error::RunError;
 use crate::execution::{ExecutedBlock, Executor};
 use crate::mempool::Mempool;
-use crate::network::{Inbound, Peers, Queues};
+use crate::network::{InboxQueues, PeerEventWithPermit, Peers};
 use crate::status::ConsensusStatus;
 use crate::storage::batch_log::{BatchLog, LoadedBatch};
-use crate::storage::ledger::{Lane, Ledger};
+use crate::storage::ledger::{Ledger, NonceLane};
 use crate::storage::vote_log::VoteLog;
-use crate::sync::{ArchiveRecovery, MinimumLag, Syncer};
+use crate::sync::{ArchiveRecovery, MinimumLagToUseArchive, Syncer};
 use batch_bounds::BatchBounds;
 use drift::ClockDrift;
 use pending::PendingTransactions;
@@ -67,9 +67,9 @@ use quotas::SendQuotas;
 const MAX_EVENTS_PER_SYNC: usize = 512;
 /// Limit on the bytes of batches that are being written to disk. At the limit, batches from peers stay
 /// queued.
-const MAX_STORING_BYTES: usize = 16 << 20;
+const MAX_UNSYNCED_BATCH_BYTES: usize = 16 << 20;
 /// Interval between sweeps for expired transactions, in milliseconds.
-const EXPIRE_EVERY_MS: u64 = 10_000;
+const EXPIRY_SWEEP_INTERVAL_MS: u64 = 10_000;
 /// Maximum number of this validator's batches that are not in an executed block yet. Under load, further
 /// transactions wait in the mempool, which can tell clients that it is full, and then form larger batches.
 const MAX_BATCHES_IN_FLIGHT: usize = 8;
@@ -81,7 +81,7 @@ const BUSY_BACKOFF: Duration = Duration::from_millis(100);
 /// The channels that deliver events to the engine.
 pub(crate) struct EventChannels {
     pub(crate) local: UnboundedReceiver<LocalEvent>,
-    pub(crate) inbound: Queues<Receiver<Inbound>>,
+    pub(crate) inbound: InboxQueues<Receiver<PeerEventWithPermit>>,
     /// Delivers the archive's certificates above the local checkpoint, once, at start. It is closed instead if
     /// the chain has no archive or the store is unreachable.
     pub(crate) newer_certificates: oneshot::Receiver<Vec<CertifiedCheckpoint>>,
@@ -177,9 +177,9 @@ impl Engine {
         let parameters_of = parts.ledger.state().head().epoch;
         let window = parts.ledger.config.window();
         let bounds = BatchBounds::new(
-            parts.peers.rules().max_batches(),
+            parts.peers.message_rules().max_batches(),
             window,
-            parts.votes.durable(),
+            parts.votes.logged_state(),
         );
         Self {
             parameters_epoch: parameters_of,
@@ -227,7 +227,7 @@ impl Engine {
             return Ok(());
         };
 
-        if self.parts.ledger.fork().is_none() {
+        if self.parts.ledger.fork_description().is_none() {
             self.start()?;
             self.adopt_archive_certificates(&newer);
             self.spawn_archive_follower();
@@ -235,7 +235,7 @@ impl Engine {
 
         loop {
             wmall_runtime::supervisor::alive();
-            if self.parts.ledger.fork().is_some() {
+            if self.parts.ledger.fork_description().is_some() {
                 self.halt_for_fork(&shutdown).await;
                 return Ok(());
             }
@@ -248,7 +248,7 @@ impl Engine {
             let mempool = self.parts.mempool.clone();
             let wait = self.time_until_next_tick();
             let gather_from = self.next_batch_at;
-            let has_ready = mempool.has_ready();
+            let has_ready = mempool.has_ready_transactions();
             let is_full = self.in_flight.len() >= MAX_BATCHES_IN_FLIGHT;
             let gather = async {
                 if is_full {
@@ -256,7 +256,7 @@ impl Engine {
                 } else if has_ready {
                     tokio::time::sleep_until(gather_from.into()).await;
                 } else {
-                    mempool.ready().await;
+                    mempool.wait_for_ready_transactions().await;
                 }
             };
 
@@ -271,7 +271,7 @@ impl Engine {
                     // Give more transactions time to join the first one.
                     false => self.next_batch_at = gather_from.max(Instant::now() + BATCH_DELAY),
                 },
-                Some(event) = events.inbound.batches.recv(), if self.storing_bytes < MAX_STORING_BYTES => self.handle_peer_event(event)?,
+                Some(event) = events.inbound.batches.recv(), if self.storing_bytes < MAX_UNSYNCED_BATCH_BYTES => self.handle_peer_event(event)?,
                 Some(event) = events.inbound.followers.recv() => self.handle_peer_event(event)?,
                 else => return Err(RunError::Ended("a component of the validator")),
             }
@@ -286,18 +286,18 @@ impl Engine {
                     break;
                 }
             }
-            self.service_lower_priorities(&mut events)?;
+            self.handle_low_priority_events(&mut events)?;
         }
     }
 
     /// Services timers, incoming and own batches, and followers, so that a flood of votes cannot starve them.
-    fn service_lower_priorities(&mut self, events: &mut EventChannels) -> Result<(), RunError> {
+    fn handle_low_priority_events(&mut self, events: &mut EventChannels) -> Result<(), RunError> {
         let now = self.parts.clock.now();
         if self.replica.next_deadline().is_some_and(|at| at <= now) {
             self.step(Input::Tick);
         }
 
-        if self.storing_bytes < MAX_STORING_BYTES
+        if self.storing_bytes < MAX_UNSYNCED_BATCH_BYTES
             && let Ok(event) = events.inbound.batches.try_recv()
         {
             self.handle_peer_event(event)?;
@@ -306,22 +306,23 @@ impl Engine {
             self.handle_peer_event(event)?;
         }
 
-        let may_gather =
-            self.in_flight.len() < MAX_BATCHES_IN_FLIGHT && self.parts.mempool.has_ready();
+        let may_gather = self.in_flight.len() < MAX_BATCHES_IN_FLIGHT
+            && self.parts.mempool.has_ready_transactions();
         if may_gather && Instant::now() >= self.next_batch_at + BATCH_DELAY {
             self.submit_batch();
         }
 
         if now >= self.maintenance_at {
-            self.maintenance_at = now.plus(EXPIRE_EVERY_MS);
-            self.parts.mempool.retry_relayed();
+            self.maintenance_at = now.plus(EXPIRY_SWEEP_INTERVAL_MS);
+            self.parts.mempool.requeue_overdue_relayed_transactions();
             // Leave a margin, because a block's time may lag slightly behind the local clock.
-            self.parts
-                .mempool
-                .expire(Time(now.0.saturating_sub(EXPIRE_EVERY_MS)), now);
+            self.parts.mempool.drop_expired_transactions(
+                Time(now.0.saturating_sub(EXPIRY_SWEEP_INTERVAL_MS)),
+                now,
+            );
             self.submit_evidence()?;
             // Validators may have changed their addresses.
-            self.update_links()?;
+            self.update_validator_links()?;
             self.publish_address()?;
         }
 
@@ -336,7 +337,7 @@ impl Engine {
         let (now, change) = self.read_pending_change()?;
         let mut batches = Vec::new();
         let log = self.parts.batches.clone();
-        for digest in log.all() {
+        for digest in log.all_digests() {
             // Keep the supervisor informed: there may be many gigabytes of batches to read.
             wmall_runtime::supervisor::alive();
             // Drop an unreadable batch. It will be fetched from peers again.
@@ -356,8 +357,10 @@ impl Engine {
             }
         }
 
-        self.update_links()?;
-        self.parts.metrics.register_seats(self.replica.set().size());
+        self.update_validator_links()?;
+        self.parts
+            .metrics
+            .register_validator_counters(self.replica.set().size());
         let secret = Nonce(u64::from_le_bytes(wmall_runtime::random::bytes()));
         self.step(Input::Start {
             secret,
@@ -372,7 +375,7 @@ impl Engine {
         let Self { parts, pending, .. } = self;
         // If the nonce cannot be read, assume that none is used. The error needs no handling here,
         // because an unreadable state also stops the executor.
-        let next = |lane: &Lane| parts.ledger.next_nonce(lane).unwrap_or(0);
+        let next = |lane: &NonceLane| parts.ledger.next_nonce(lane).unwrap_or(0);
         let transactions = held.transactions.iter().map(|(transaction, _)| transaction);
         pending.insert(digest, transactions, now, next)
     }
@@ -471,7 +474,7 @@ impl Engine {
                     epoch, sequence, ..
                 } = certificate.vote;
                 if epoch == self.replica.epoch() && sequence > self.replica.executed() {
-                    self.start_catch_up(*certificate, MinimumLag::Any);
+                    self.start_catch_up(*certificate, MinimumLagToUseArchive::Any);
                 }
             }
             LocalEvent::Archive(ArchiveEvent::NewerCertificates(newer)) => {
@@ -490,7 +493,7 @@ impl Engine {
                     } else {
                         BUSY_BACKOFF
                     };
-                self.parts.mempool.put_back(back);
+                self.parts.mempool.requeue_transactions(back);
             }
         }
         Ok(())
@@ -501,7 +504,7 @@ impl Engine {
             return;
         };
         if self.submitted.remove(&digest).is_some() {
-            self.parts.mempool.record_stored(&held.transactions);
+            self.parts.mempool.record_batch_stored(&held.transactions);
         }
 
         let now = self.parts.ledger.state().head().time;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use wmall_ledger::Transaction;
 use wmall_rbft::{Digest, Time};
 
-use crate::storage::ledger::Lane;
+use crate::storage::ledger::NonceLane;
 
 /// A transaction, identified by its batch and its index in that batch.
 type TransactionRef = (Digest, usize);
@@ -16,13 +16,13 @@ type TransactionRef = (Digest, usize);
 pub(crate) struct PendingTransactions {
     /// Lane, nonce and expiry time of each transaction, by batch and index. These are its keys in `by_lane` and
     /// `by_expiry`.
-    by_batch: HashMap<Digest, BTreeMap<usize, (Lane, u64, u64)>>,
+    by_batch: HashMap<Digest, BTreeMap<usize, (NonceLane, u64, u64)>>,
     /// The same transactions by lane and nonce.
-    by_lane: HashMap<Lane, BTreeSet<(u64, TransactionRef)>>,
+    by_lane: HashMap<NonceLane, BTreeSet<(u64, TransactionRef)>>,
     /// The same transactions by expiry time, the last block time at which they are valid.
     by_expiry: BTreeSet<(u64, TransactionRef)>,
     /// Cache of each lane's next nonce, kept up to date as blocks execute. Reading it from the state is slow.
-    nonces: HashMap<Lane, u64>,
+    nonces: HashMap<NonceLane, u64>,
 }
 
 /// Number of lanes above which the nonce cache is cleared.
@@ -36,7 +36,7 @@ impl PendingTransactions {
         digest: Digest,
         transactions: impl IntoIterator<Item = &'a Transaction>,
         now: Time,
-        next: impl Fn(&Lane) -> u64,
+        next: impl Fn(&NonceLane) -> u64,
     ) -> bool {
         let mut open = BTreeMap::new();
         for (number, transaction) in transactions.into_iter().enumerate() {
@@ -69,7 +69,7 @@ impl PendingTransactions {
     }
 
     /// Advances a lane to nonce `next`. Returns the batches that this leaves without executable transactions.
-    pub(crate) fn advance_lane(&mut self, lane: &Lane, next: u64) -> Vec<Digest> {
+    pub(crate) fn advance_lane(&mut self, lane: &NonceLane, next: u64) -> Vec<Digest> {
         if let Some(known) = self.nonces.get_mut(lane) {
             *known = next.max(*known);
         }
@@ -121,7 +121,7 @@ impl PendingTransactions {
     }
 
     /// Stops tracking a batch.
-    pub(crate) fn remove(&mut self, digest: &Digest) {
+    pub(crate) fn remove_batch(&mut self, digest: &Digest) {
         let numbers: Vec<usize> = self
             .by_batch
             .get(digest)
@@ -143,7 +143,7 @@ mod tests {
 
     use super::*;
 
-    fn transaction(sender: u8, nonce: u64, end: u64) -> Transaction {
+    fn unsigned_test_transaction(sender: u8, nonce: u64, end: u64) -> Transaction {
         let chain = ChainId(Digest([9; 32]));
         let body = Body {
             module: 2,
@@ -162,25 +162,34 @@ mod tests {
         let other = Digest([2; 32]);
         let third = Digest([3; 32]);
         let lane = |sender: u8| (AccountId([sender; 32]), 0);
-        let next = |lane: &Lane| if lane.0.0[0] == 1 { 5 } else { 0 };
+        let next = |lane: &NonceLane| if lane.0.0[0] == 1 { 5 } else { 0 };
         let mut pending = PendingTransactions::default();
         let now = Time(100);
 
         assert!(pending.insert(
             third,
-            &[transaction(1, 4, 200), transaction(2, 0, 99)],
+            &[
+                unsigned_test_transaction(1, 4, 200),
+                unsigned_test_transaction(2, 0, 99)
+            ],
             now,
             next
         ));
         assert!(!pending.insert(
             one,
-            &[transaction(1, 5, 200), transaction(2, 0, 150)],
+            &[
+                unsigned_test_transaction(1, 5, 200),
+                unsigned_test_transaction(2, 0, 150)
+            ],
             now,
             next
         ));
         assert!(!pending.insert(
             other,
-            &[transaction(1, 5, 200), transaction(1, 6, 300)],
+            &[
+                unsigned_test_transaction(1, 5, 200),
+                unsigned_test_transaction(1, 6, 300)
+            ],
             now,
             next
         ));
@@ -200,11 +209,14 @@ mod tests {
 
         pending.insert(
             one,
-            &[transaction(1, 5, 200), transaction(2, 0, 150)],
+            &[
+                unsigned_test_transaction(1, 5, 200),
+                unsigned_test_transaction(2, 0, 150),
+            ],
             now,
             next,
         );
-        pending.remove(&one);
+        pending.remove_batch(&one);
         assert!(pending.by_batch.is_empty() && pending.by_expiry.is_empty());
     }
 }

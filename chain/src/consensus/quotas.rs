@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use wmall_rbft::Seat;
 
 /// Rate limit for each validator.
-const VALIDATOR_BYTES_PER_SECOND: f64 = (32 << 20) as f64;
+const MAX_BYTES_PER_SECOND_TO_VALIDATOR: f64 = (32 << 20) as f64;
 /// Rate limit that all followers share, because anyone can generate more keys.
-const FOLLOWERS_BYTES_PER_SECOND: f64 = (8 << 20) as f64;
+const MAX_BYTES_PER_SECOND_TO_FOLLOWERS: f64 = (8 << 20) as f64;
 /// How far sending may run ahead of a peer's rate limit. The bytes that the limit allows over this
 /// duration may be sent in one burst.
-const BURST: Duration = Duration::from_secs(1);
+const RATE_LIMIT_BURST_DURATION: Duration = Duration::from_secs(1);
 
 /// Rate-limits the batches sent to each peer. Each entry is the time at which the bytes already
 /// sent to a validator would be used up at its permitted rate. All followers share the key `None`.
@@ -21,16 +21,18 @@ pub(super) struct SendQuotas(BTreeMap<Option<Seat>, Instant>);
 
 impl SendQuotas {
     /// Whether a peer may be sent another batch, whatever its size.
-    pub(super) fn allows(&self, seat: Option<Seat>, now: Instant) -> bool {
-        self.0.get(&seat).is_none_or(|used| *used < now + BURST)
+    pub(super) fn may_send_batch(&self, seat: Option<Seat>, now: Instant) -> bool {
+        self.0
+            .get(&seat)
+            .is_none_or(|used| *used < now + RATE_LIMIT_BURST_DURATION)
     }
 
     /// Charges bytes sent to a peer against its quota.
     pub(super) fn charge(&mut self, seat: Option<Seat>, bytes: usize, now: Instant) {
         let rate = if seat.is_some() {
-            VALIDATOR_BYTES_PER_SECOND
+            MAX_BYTES_PER_SECOND_TO_VALIDATOR
         } else {
-            FOLLOWERS_BYTES_PER_SECOND
+            MAX_BYTES_PER_SECOND_TO_FOLLOWERS
         };
         let used = self.0.entry(seat).or_insert(now);
         *used = now.max(*used) + Duration::from_secs_f64(bytes as f64 / rate);
@@ -48,7 +50,7 @@ mod tests {
         let mut mebibytes = |seat, after_ms| {
             let now = start + Duration::from_millis(after_ms);
             let mut sent = 0;
-            while quotas.allows(seat, now) {
+            while quotas.may_send_batch(seat, now) {
                 quotas.charge(seat, 1 << 20, now);
                 sent += 1;
             }

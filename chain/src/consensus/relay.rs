@@ -15,11 +15,14 @@ use crate::network::{Peers, Request, Response};
 pub(crate) const RELAY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Sends transactions to the first validator that accepts any of them. Returns those that must be retried.
-pub(crate) async fn relay(peers: Arc<Peers>, transactions: Vec<Transaction>) -> Vec<Transaction> {
+pub(crate) async fn relay_transactions(
+    peers: Arc<Peers>,
+    transactions: Vec<Transaction>,
+) -> Vec<Transaction> {
     let request = Request::Submit(transactions.iter().map(encode).collect());
     let asked = async {
         for peer in peers.connected_validators() {
-            match peers.ask(&peer, &request).await {
+            match peers.send_request(&peer, &request).await {
                 Ok(Response::Submitted(again)) if again.iter().all(|waits| *waits) => {
                     tracing::debug!(
                         name: "a_validator_has_no_room_for_transactions",

@@ -9,7 +9,7 @@ use wmall_rbft::{Certificate, Digest, Input, Sequence, SetChange, Time};
 use super::Engine;
 use crate::error::RunError;
 use crate::execution::ExecutedBlock;
-use crate::sync::MinimumLag;
+use crate::sync::MinimumLagToUseArchive;
 
 impl Engine {
     /// Passes stable checkpoints to the executor once the vote log has them durably, so that their state may
@@ -21,7 +21,7 @@ impl Engine {
         {
             let sequence = certificate.vote.sequence;
             self.parts.metrics.record_finalized(sequence);
-            self.parts.executor.make_stable(certificate);
+            self.parts.executor.queue_stable_checkpoint(certificate);
             self.apply_batch_limits()?;
             if self.parts.recovery.is_none() {
                 self.step(Input::Archived(sequence));
@@ -51,7 +51,7 @@ impl Engine {
         let ledger = &self.parts.ledger;
         let peers = &self.parts.peers;
         let stable = Sequence(ledger.heights().stable);
-        peers.rules().set_batch_limits(
+        peers.message_rules().set_batch_limits(
             self.bounds.max_accepted_batches(stable),
             self.bounds.max_accepted_batch_bytes(stable),
         );
@@ -75,17 +75,17 @@ impl Engine {
         // then be this validator's own completed rejoin, which would look like another process
         // using its key.
         if seats.epoch >= self.replica.epoch() {
-            self.check_no_foreign_rejoin(change.as_ref())?;
+            self.check_no_rejoin_by_other_process(change.as_ref())?;
         }
         Ok((state.head().time, change))
     }
 
     /// Fails if the pending validator set change has a rejoin request for this validator, although
     /// it has not lost its vote log. Another process with the same key must have sent that request.
-    fn check_no_foreign_rejoin(&self, change: Option<&SetChange>) -> Result<(), RunError> {
+    fn check_no_rejoin_by_other_process(&self, change: Option<&SetChange>) -> Result<(), RunError> {
         let own = self.parts.key.public();
         if change.is_some_and(|change| change.rejoins(&own))
-            && self.parts.votes.durable().amnesia.is_none()
+            && self.parts.votes.logged_state().amnesia.is_none()
         {
             let why = "another process with this validator's key has lost its vote log and rejoins the chain";
             return Err(RunError::TwoVoices(why.into()));
@@ -99,13 +99,13 @@ impl Engine {
             let held = block
                 .batches
                 .iter()
-                .filter(|batch| self.parts.batches.has(batch));
+                .filter(|batch| self.parts.batches.has_batch(batch));
             self.fetched.extend(held);
             self.release_transactions(block);
             return Ok(());
         }
 
-        self.check_no_foreign_rejoin(block.change.as_ref())?;
+        self.check_no_rejoin_by_other_process(block.change.as_ref())?;
         self.deferred_blocks.insert(block.sequence, block);
         self.report_executed_blocks();
         Ok(())
@@ -162,7 +162,7 @@ impl Engine {
             .take()
             .filter(|next| next.vote.sequence > certificate.vote.sequence)
         {
-            self.start_catch_up(next, MinimumLag::Far);
+            self.start_catch_up(next, MinimumLagToUseArchive::Far);
         }
 
         if let Err(why) = outcome {
@@ -184,9 +184,9 @@ impl Engine {
         let fetched = std::mem::take(&mut self.fetched);
         let mut open = BTreeSet::new();
         // List all batches first, so that one stored during the loop below is not mistaken for done.
-        let all = self.parts.batches.all();
-        for digest in self.parts.batches.open_digests() {
-            self.pending.remove(&digest);
+        let all = self.parts.batches.all_digests();
+        for digest in self.parts.batches.digests_of_open_batches() {
+            self.pending.remove_batch(&digest);
             if !fetched.contains(&digest)
                 && let Some(held) = self.parts.batches.get(&digest)
                 && !self.track_batch(digest, &held, now)

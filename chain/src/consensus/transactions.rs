@@ -43,7 +43,7 @@ impl Engine {
             .map_or(0, |p| p.max_batch_bytes as usize);
         let stable = Sequence(ledger.heights().stable);
         // Peers reject larger batches.
-        let max = max.min(self.bounds.own_batch_bytes(stable));
+        let max = max.min(self.bounds.max_own_batch_bytes(stable));
         let transactions = mempool.take_batch(if has_seat {
             max
         } else {
@@ -54,7 +54,7 @@ impl Engine {
             return;
         }
         if !has_seat {
-            return self.relay(transactions);
+            return self.spawn_transaction_relay(transactions);
         }
 
         let batch = Batch::sign(
@@ -135,7 +135,7 @@ impl Engine {
         let now = self.parts.ledger.state().head().time;
         let batches = &self.parts.batches;
         let open = batches
-            .open_digests()
+            .digests_of_open_batches()
             .into_iter()
             .filter_map(|digest| batches.get(&digest));
         let stored = open
@@ -155,22 +155,24 @@ impl Engine {
                 .next_nonce(&lane)
                 .is_ok_and(|next| unsigned.nonce < next);
             if !is_used && unsigned.valid_until_ms >= now.0 {
-                self.parts.mempool.put_back([transaction]);
+                self.parts.mempool.requeue_transactions([transaction]);
             }
         }
 
         self.in_flight.clear();
-        self.parts.mempool.wake();
+        self.parts.mempool.wake_batch_builder();
     }
 
     /// Relays transactions to a validator in the background. No further batch is built until that finishes.
-    pub(super) fn relay(&mut self, transactions: Vec<Transaction>) {
+    pub(super) fn spawn_transaction_relay(&mut self, transactions: Vec<Transaction>) {
         self.parts.mempool.record_relayed(&transactions);
         self.next_batch_at = Instant::now() + 2 * relay::RELAY_TIMEOUT;
         let peers = self.parts.peers.clone();
         let own = self.parts.local_events.clone();
         self.tasks.spawn_boxed(async move {
-            let _ = own.send(LocalEvent::Relayed(relay::relay(peers, transactions).await));
+            let _ = own.send(LocalEvent::Relayed(
+                relay::relay_transactions(peers, transactions).await,
+            ));
         });
     }
 }

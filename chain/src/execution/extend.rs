@@ -20,7 +20,7 @@ use crate::mempool::{Mempool, SkippedTransaction};
 use crate::signatures::TransactionWithId;
 use crate::storage::block_log::PendingAppend;
 use crate::storage::decoded_batches::decode_batch;
-use crate::storage::ledger::{Lane, Ledger};
+use crate::storage::ledger::{Ledger, NonceLane};
 
 /// The result of executing a block, as reported to the engine.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub(crate) struct ExecutedBlock {
     pub(crate) time: Time,
     pub(crate) batches: Vec<Digest>,
     /// Lanes whose nonce advanced, each with its next nonce.
-    pub(crate) lanes: Vec<(Lane, u64)>,
+    pub(crate) lanes: Vec<(NonceLane, u64)>,
     /// Whether the block was replayed instead of committed by local consensus. Consensus is then told only of
     /// the checkpoint at the end of the catch-up.
     pub(crate) is_fetched: bool,
@@ -79,7 +79,7 @@ impl ChainExtender {
     /// memory.
     pub(crate) fn must_flush_state(&self) -> bool {
         let state = self.ledger.state();
-        state.unflushed_checkpoints() >= MAX_UNFLUSHED_CHECKPOINTS
+        state.unflushed_checkpoint_count() >= MAX_UNFLUSHED_CHECKPOINTS
             || state.bytes_in_older_layers() >= MAX_UNFLUSHED_BYTES
     }
 
@@ -182,7 +182,7 @@ impl ChainExtender {
                 below,
                 &block,
                 &ids,
-                &crate::proofs::verify_in_parallel,
+                &crate::proofs::verify_proofs_in_parallel,
             )?;
             (block, executed)
         };

@@ -81,28 +81,29 @@ impl Executor {
     }
 
     /// Queues a checkpoint that has become stable.
-    pub(crate) fn make_stable(&self, certificate: Certificate) {
+    pub(crate) fn queue_stable_checkpoint(&self, certificate: Certificate) {
         let _ = self.0.send(ExecutorTask::Stable(certificate));
     }
 
     /// Takes a snapshot of the stable state, and returns its height.
     pub(crate) async fn snapshot(&self) -> Result<Sequence, String> {
-        self.call(|done| ExecutorTask::Snapshot { done }).await
+        self.run_task_and_wait(|done| ExecutorTask::Snapshot { done })
+            .await
     }
 
     /// Replaces the state with that of a verified snapshot.
     pub(crate) async fn restore(&self, snapshot: Arc<LocalSnapshot>) -> Result<(), String> {
-        self.call(|done| ExecutorTask::Restore { snapshot, done })
+        self.run_task_and_wait(|done| ExecutorTask::Restore { snapshot, done })
             .await
     }
 
     /// Executes verified blocks, and waits until they and all earlier blocks are durable.
     pub(crate) async fn replay(&self, blocks: Vec<StoredBlock>) -> Result<(), String> {
-        self.call(|done| ExecutorTask::Replay { blocks, done })
+        self.run_task_and_wait(|done| ExecutorTask::Replay { blocks, done })
             .await
     }
 
-    async fn call<T>(
+    async fn run_task_and_wait<T>(
         &self,
         task: impl FnOnce(oneshot::Sender<Result<T, String>>) -> ExecutorTask,
     ) -> Result<T, String> {
@@ -127,7 +128,7 @@ impl ExecutorThread {
     fn run(mut self, tasks: &Receiver<ExecutorTask>) {
         loop {
             let done = match self.next_task(tasks) {
-                Ok(Some(task)) => self.perform(task),
+                Ok(Some(task)) => self.perform_task(task),
                 Ok(None) => return,
                 Err(error) => Err(error),
             };
@@ -175,7 +176,7 @@ impl ExecutorThread {
         Ok(true)
     }
 
-    fn perform(&mut self, task: ExecutorTask) -> Result<(), RunError> {
+    fn perform_task(&mut self, task: ExecutorTask) -> Result<(), RunError> {
         // All other tasks need every executed block to be durable first.
         if !matches!(task, ExecutorTask::Execute(_)) {
             while self.report_next_block()? {}
@@ -184,7 +185,10 @@ impl ExecutorThread {
         match task {
             ExecutorTask::Execute(committed) => self.execute(committed)?,
             ExecutorTask::Stable(certificate) => {
-                self.extender.ledger.state_mut().make_stable(&certificate)?;
+                self.extender
+                    .ledger
+                    .state_mut()
+                    .write_stable_checkpoint(&certificate)?;
                 let stable = certificate.vote.sequence.0;
                 self.extender.recent.forget_committed(stable);
                 self.extender
@@ -267,12 +271,12 @@ impl ExecutorThread {
     ) -> Result<(), RunError> {
         let ledger = self.extender.ledger.clone();
         let snapshots = self.extender.ledger.snapshots.clone();
-        if snapshots.is_taking() {
+        if snapshots.is_taking_snapshot() {
             done(Err("a snapshot is already in progress".into()));
             return Ok(());
         }
 
-        let Some(frozen) = ledger.state().freeze()? else {
+        let Some(frozen) = ledger.state().freeze_stable_state()? else {
             done(Err(
                 "the chain has no certified checkpoint yet, or this validator is catching up"
                     .into(),
@@ -281,7 +285,7 @@ impl ExecutorThread {
         };
 
         let height = frozen.checkpoint.checkpoint.sequence;
-        if snapshots.at(height).is_some() {
+        if snapshots.snapshot_at_height(height).is_some() {
             done(Ok(height));
             return Ok(());
         }
@@ -346,7 +350,7 @@ fn restore_snapshot(
     }
 
     // A snapshot in progress reads the state that is about to be replaced.
-    snapshots.interrupt();
+    snapshots.abort_snapshot_in_progress();
     let new = ledger.state().begin_replacement_state()?;
     snapshots.add_parts_to_state(snapshot, &new)?;
     FaultPoint::StateBuilt.reach();
@@ -361,8 +365,8 @@ fn restore_snapshot(
     FaultPoint::LogBegun.reach();
 
     ledger.state().delete_replaced_state();
-    ledger.record_restored(height);
-    mempool.skip_blocks();
+    ledger.record_snapshot_restored(height);
+    mempool.record_snapshot_installed();
     ledger.update_heights(|heights| {
         heights.executed = height.0;
         heights.stable = height.0;

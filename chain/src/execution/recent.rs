@@ -34,7 +34,7 @@ impl RecentBlocks {
     }
 
     /// Returns how many transactions from a validator's batches were skipped since startup.
-    pub(crate) fn skipped_count(&self, origin: &PublicKey) -> u64 {
+    pub(crate) fn skipped_transaction_count(&self, origin: &PublicKey) -> u64 {
         lock(&self.skipped).get(origin).copied().unwrap_or(0)
     }
 

@@ -10,8 +10,8 @@ use wmall_chain_api::{
 use wmall_ledger::{AccountId, AssetId, Reader, StateError, encode};
 use wmall_rbft::Sequence;
 
-use super::feeds::{AFTER_SCHEDULED_BIT, BalanceDeltas};
-use super::store::{Index, executed_transactions};
+use super::feeds::{BalanceDeltas, SORT_AFTER_SCHEDULED_ACTIONS_BIT};
+use super::store::{TransactionIndex, executed_transactions};
 use crate::storage::reader::BlockReader;
 
 /// Maximum number of entries that the filter examines for one page.
@@ -24,7 +24,7 @@ const INDEX_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 type FeedPage = Vec<(PlaceView, BalanceDeltas)>;
 
-fn matches(filter: &ActivityFilter, deltas: &BalanceDeltas) -> bool {
+fn deltas_match_filter(filter: &ActivityFilter, deltas: &BalanceDeltas) -> bool {
     let fits = |(asset, units): (&AssetId, &i128)| {
         filter.asset.is_none_or(|wanted| wanted == asset.0)
             && filter
@@ -45,7 +45,7 @@ fn state_error(error: impl ToString) -> StateError {
     StateError(error.to_string())
 }
 
-impl Index {
+impl TransactionIndex {
     /// Returns at most `max` feed entries that match `filter`, newest first, ignoring blocks above
     /// `stable`. Also returns the cursor to pass as `filter.before` for the next page.
     fn select_feed_page(
@@ -59,7 +59,7 @@ impl Index {
         let mut page = FeedPage::new();
         let mut last = filter.before.map_or(newest, |before| before.min(newest));
 
-        for (examined, entry) in self.feed(feed, last).enumerate() {
+        for (examined, entry) in self.feed_entries_before(feed, last).enumerate() {
             let (rank, deltas) = entry?;
             if rank.height < filter.from_height {
                 break;
@@ -69,7 +69,7 @@ impl Index {
             }
 
             last = rank;
-            if matches(&filter, &deltas) {
+            if deltas_match_filter(&filter, &deltas) {
                 page.push((rank, deltas));
             }
         }
@@ -78,19 +78,19 @@ impl Index {
 
     /// Returns the balance changes of each entry in `page`, with the balances that resulted. These
     /// are computed backwards from `balances`, the balances after block `head`.
-    fn with_balances(
+    fn compute_running_balances(
         &self,
         feed: Feed,
         page: &FeedPage,
         (head, mut balances): (u64, BalanceDeltas),
     ) -> Result<Vec<Vec<ChangeView>>, StateError> {
-        let mut newer =
-            self.feed(feed, position_after_block(head))
-                .take(if self.next_block() > head {
-                    MAX_ENTRIES_SUMMED_PER_PAGE
-                } else {
-                    0
-                });
+        let mut newer = self
+            .feed_entries_before(feed, position_after_block(head))
+            .take(if self.next_block() > head {
+                MAX_ENTRIES_SUMMED_PER_PAGE
+            } else {
+                0
+            });
 
         let mut all = Vec::new();
         for (rank, deltas) in page {
@@ -126,7 +126,7 @@ impl Index {
     }
 
     /// Returns up to `max` final entries of a feed, newest first.
-    pub(crate) async fn activity(
+    pub(crate) async fn read_activity_page(
         self: Arc<Self>,
         reader: &BlockReader,
         feed: Feed,
@@ -135,7 +135,7 @@ impl Index {
     ) -> Result<ActivityView, StateError> {
         let ledger = reader.ledger.clone();
         let index = self.clone();
-        let mut indexed = self.subscribe_to_range();
+        let mut indexed = self.subscribe_to_indexed_range();
         let stable = ledger.heights().stable;
         drop(
             tokio::time::timeout(
@@ -179,7 +179,7 @@ impl Index {
         let changes = reader
             .workers
             .users
-            .run(move || self.with_balances(feed, &page, current));
+            .run(move || self.compute_running_balances(feed, &page, current));
         let mut changes = changes.await.map_err(state_error)??.into_iter();
 
         let mut entries = Vec::new();
@@ -195,7 +195,7 @@ impl Index {
 
             for at in ranks
                 .iter()
-                .map(|rank| (rank.index & !AFTER_SCHEDULED_BIT) as usize)
+                .map(|rank| (rank.index & !SORT_AFTER_SCHEDULED_ACTIONS_BIT) as usize)
             {
                 entries.push(ActivityEntry {
                     height,

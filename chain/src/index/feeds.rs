@@ -11,7 +11,7 @@ use wmall_ledger::{AccountId, AssetId, LedgerEvent, Receipt, encode, fee_pot};
 
 /// A bit in a transaction's position that sorts the transaction after its block's scheduled
 /// actions. A block executes the scheduled actions first, but lists their receipts last.
-pub(super) const AFTER_SCHEDULED_BIT: u32 = 1 << 31;
+pub(super) const SORT_AFTER_SCHEDULED_ACTIONS_BIT: u32 = 1 << 31;
 
 /// Net changes by asset, negative for a debit.
 pub(super) type BalanceDeltas = BTreeMap<AssetId, i128>;
@@ -29,7 +29,7 @@ pub(crate) fn asset_of_basket_transfer(event: &LedgerEvent) -> Option<AssetId> {
     [from, to].contains(&BASKET).then_some(asset)
 }
 
-pub(super) fn key_prefix(feed: Feed) -> Vec<u8> {
+pub(super) fn feed_key_prefix(feed: Feed) -> Vec<u8> {
     match feed {
         Feed::Account(id) => [&b"M"[..], &AccountId(id.0).prefix()].concat(),
         Feed::Supply(asset) => [&b"S"[..], &asset.to_be_bytes()].concat(),
@@ -39,7 +39,7 @@ pub(super) fn key_prefix(feed: Feed) -> Vec<u8> {
 }
 
 /// Returns the key of a feed entry. The position is inverted, so that newer entries sort first.
-pub(super) fn key(prefix: &[u8], rank: PlaceView) -> Vec<u8> {
+pub(super) fn feed_entry_key(prefix: &[u8], rank: PlaceView) -> Vec<u8> {
     [
         prefix,
         &(!rank.height).to_be_bytes(),
@@ -50,19 +50,20 @@ pub(super) fn key(prefix: &[u8], rank: PlaceView) -> Vec<u8> {
 
 /// Returns the feed entries of a receipt, as keys and values. `accounts` are the accounts that the
 /// receipt concerns.
-pub(super) fn entries<'a>(
+pub(super) fn feed_entries_for_receipt<'a>(
     receipt: &Receipt,
     accounts: impl Iterator<Item = &'a AccountId>,
     rank: PlaceView,
 ) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     let feed_of = |account: AccountId| Feed::Account(account.into());
     let mut all: BTreeMap<_, _> = accounts
-        .map(|account| (key_prefix(feed_of(*account)), BalanceDeltas::new()))
+        .map(|account| (feed_key_prefix(feed_of(*account)), BalanceDeltas::new()))
         .collect();
 
     for event in receipt.ledger_events() {
         if let Some(asset) = asset_of_basket_transfer(&event) {
-            all.entry(key_prefix(Feed::Supply(asset.0))).or_default();
+            all.entry(feed_key_prefix(Feed::Supply(asset.0)))
+                .or_default();
         }
 
         let (asset, units, sides) = match event {
@@ -87,7 +88,7 @@ pub(super) fn entries<'a>(
         };
 
         for (feed, sign) in sides {
-            *all.entry(key_prefix(feed))
+            *all.entry(feed_key_prefix(feed))
                 .or_default()
                 .entry(asset)
                 .or_default() += sign * i128::from(units);
@@ -96,12 +97,13 @@ pub(super) fn entries<'a>(
 
     for event in exchange::Event::of(receipt) {
         if let exchange::Event::Rate { asset, .. } = event {
-            all.entry(key_prefix(Feed::Rates(asset.0))).or_default();
+            all.entry(feed_key_prefix(Feed::Rates(asset.0)))
+                .or_default();
         }
     }
 
     all.into_iter().map(move |(prefix, mut deltas)| {
         deltas.retain(|_, units| *units != 0);
-        (key(&prefix, rank), encode(&deltas))
+        (feed_entry_key(&prefix, rank), encode(&deltas))
     })
 }

@@ -8,16 +8,16 @@ use wmall_ledger::{StateError, encode};
 use wmall_rbft::Sequence;
 use wmall_traces::Frame;
 
-use super::store::{Index, executed_transactions};
+use super::store::{TransactionIndex, executed_transactions};
 use crate::storage::reader::BlockReader;
 
 /// Delay before retrying after an index update has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Indexes new blocks and drops old ones from the index, until the process stops.
-pub(crate) async fn update_index(index: Arc<Index>, reader: BlockReader) {
+pub(crate) async fn update_index(index: Arc<TransactionIndex>, reader: BlockReader) {
     let _frame = Frame::enter("index");
-    let mut heights = reader.ledger.subscribe();
+    let mut heights = reader.ledger.subscribe_to_heights();
     loop {
         // Read the height on every pass, because restoring a snapshot skips blocks.
         let executed = heights.borrow_and_update().executed;
@@ -40,7 +40,7 @@ pub(crate) async fn update_index(index: Arc<Index>, reader: BlockReader) {
 
         let index = index.clone();
         let ledger = reader.ledger.clone();
-        let advance = move || index.advance(&ledger.blocks, executed, &leaving);
+        let advance = move || index.index_next_blocks(&ledger.blocks, executed, &leaving);
         if let Ok(Err(error)) = wmall_tasks::blocking(advance).await {
             tracing::error!(name: "new_transactions_are_not_found_by_account_and_topic_it_is_tried_again", %error, "cannot update the transaction index, so account and topic histories lack new \
                  transactions; retrying");
@@ -49,9 +49,9 @@ pub(crate) async fn update_index(index: Arc<Index>, reader: BlockReader) {
     }
 }
 
-impl Index {
+impl TransactionIndex {
     /// Returns up to `max` final transactions of an account or topic, starting at position `from`.
-    pub(crate) async fn history(
+    pub(crate) async fn read_history_page(
         self: Arc<Self>,
         reader: &BlockReader,
         subject: Subject,
@@ -63,7 +63,7 @@ impl Index {
         let found = reader
             .workers
             .users
-            .run(move || self.positions(&subject, from, stable, max))
+            .run(move || self.transaction_positions(&subject, from, stable, max))
             .await;
         let (places, next) = found.map_err(|e| StateError(e.to_string()))??;
 

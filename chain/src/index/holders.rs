@@ -3,21 +3,21 @@
 use wmall_chain_api::{Hex, HolderView, HoldersView};
 use wmall_ledger::{AccountId, AssetId, Reader, StateError};
 
-use super::store::Index;
+use super::store::TransactionIndex;
 use crate::storage::ledger::Ledger;
 
 /// Maximum number of accounts that are examined for one page of an asset's holders. The candidates
 /// are the accounts that have received the asset in the past.
 const MAX_RECIPIENTS_PER_PAGE: usize = 1000;
 
-impl Index {
-    pub(crate) fn holders(
+impl TransactionIndex {
+    pub(crate) fn list_asset_holders(
         &self,
         ledger: &Ledger,
         asset: AssetId,
         after: Option<Hex>,
     ) -> Result<HoldersView, StateError> {
-        let mut accounts = self.recipients(
+        let mut accounts = self.list_asset_recipients(
             asset,
             after.map(|id| AccountId(id.0)),
             MAX_RECIPIENTS_PER_PAGE,

@@ -11,4 +11,4 @@ mod store;
 pub(crate) use self::history::update_index;
 pub(crate) use self::refill::refill_index;
 pub(crate) use self::search::ProductIndex;
-pub(crate) use self::store::{Index, ReceiptPosition, executed_transactions};
+pub(crate) use self::store::{ReceiptPosition, TransactionIndex, executed_transactions};

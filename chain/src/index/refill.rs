@@ -11,25 +11,25 @@ use wmall_archive::StoredBlock;
 use wmall_ledger::StateError;
 use wmall_rbft::Sequence;
 
-use super::store::Index;
+use super::store::TransactionIndex;
 use crate::storage::reader::BlockReader;
 
 /// Delay between checks while the index is complete.
-const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Keeps adding older blocks to the index until it covers `rpc.index_blocks` blocks. Runs until the
 /// validator stops.
-pub(crate) async fn refill_index(index: Arc<Index>, blocks: BlockReader) {
+pub(crate) async fn refill_index(index: Arc<TransactionIndex>, blocks: BlockReader) {
     let mut is_failing = false;
     loop {
         let lacking = index.missing_blocks(blocks.ledger.heights().executed);
         if lacking.is_empty() {
-            tokio::time::sleep(IDLE_INTERVAL).await;
+            tokio::time::sleep(IDLE_CHECK_INTERVAL).await;
             continue;
         }
 
-        let refilled = refill(&index, &blocks, lacking).await;
+        let refilled = index_newest_missing_blocks(&index, &blocks, lacking).await;
         if let Err(error) = &refilled {
             if !is_failing {
                 tracing::warn!(%error, first = index.first_block(), "cannot refill the index; retrying");
@@ -41,14 +41,14 @@ pub(crate) async fn refill_index(index: Arc<Index>, blocks: BlockReader) {
 }
 
 /// Indexes the newest of the missing blocks: a whole segment if possible, otherwise one block.
-async fn refill(
-    index: &Arc<Index>,
+async fn index_newest_missing_blocks(
+    index: &Arc<TransactionIndex>,
     blocks: &BlockReader,
     lacking: Range<u64>,
 ) -> Result<(), StateError> {
     let newest = Sequence(lacking.end - 1);
     if newest < blocks.ledger.blocks.first_retained_height() {
-        match refill_segment(index, blocks, lacking.clone()).await {
+        match index_blocks_from_segment(index, blocks, lacking.clone()).await {
             Ok(true) => return Ok(()),
             Ok(false) => {}
             Err(error) => tracing::debug!(%error, "cannot index a whole segment"),
@@ -61,8 +61,8 @@ async fn refill(
 
 /// Indexes the missing blocks from the archived segment that contains the newest of them. Returns false if
 /// the catalog has no such segment.
-async fn refill_segment(
-    index: &Arc<Index>,
+async fn index_blocks_from_segment(
+    index: &Arc<TransactionIndex>,
     blocks: &BlockReader,
     lacking: Range<u64>,
 ) -> Result<bool, StateError> {
@@ -88,7 +88,9 @@ async fn refill_segment(
 
     let verify = move |block: StoredBlock| {
         let height = block.header.sequence;
-        let is_final = ledger.blocks.is_hash_of(height, &block.header.hash())?;
+        let is_final = ledger
+            .blocks
+            .block_hash_matches(height, &block.header.hash())?;
         is_final.then_some(block).ok_or_else(|| {
             StateError(format!(
                 "block {height} in the archive does not match the local history"
@@ -110,11 +112,12 @@ async fn refill_segment(
 }
 
 async fn prepend_blocks(
-    index: &Arc<Index>,
+    index: &Arc<TransactionIndex>,
     heights: Range<u64>,
     blocks: impl Iterator<Item = Result<StoredBlock, StateError>> + Send + 'static,
 ) -> Result<(), StateError> {
     let index = index.clone();
-    let prepended = wmall_tasks::blocking(move || index.prepend(heights, blocks)).await;
+    let prepended =
+        wmall_tasks::blocking(move || index.prepend_older_blocks(heights, blocks)).await;
     prepended.map_err(|error| StateError(error.to_string()))?
 }

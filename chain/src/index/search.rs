@@ -16,10 +16,10 @@ use crate::storage::ledger::Ledger;
 
 /// How long a search may spend bringing the product index up to date. If that takes longer, the
 /// search fails.
-const MAX_UPDATE_TIME: Duration = Duration::from_secs(3);
+const MAX_INDEXING_TIME_PER_SEARCH: Duration = Duration::from_secs(3);
 /// Number of products that are indexed in one step.
-const PRODUCTS_PER_STEP: usize = 512;
-const SCHEMA: &str = "PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA locking_mode = EXCLUSIVE;
+const PRODUCTS_PER_INDEXING_STEP: usize = 512;
+const SEARCH_SCHEMA_SQL: &str = "PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA locking_mode = EXCLUSIVE;
     PRAGMA cache_size = -16000;
     CREATE TABLE ranks (product INTEGER PRIMARY KEY, place INTEGER);
     CREATE VIRTUAL TABLE products USING fts5(terms, content = '', contentless_delete = 1, detail = none, tokenize = ascii);";
@@ -41,7 +41,9 @@ impl SearchDatabase {
     fn create(path: &Path) -> Result<Self, StateError> {
         std::fs::File::create(path).map_err(index_error)?;
         let connection = Connection::open(path).map_err(index_error)?;
-        connection.execute_batch(SCHEMA).map_err(index_error)?;
+        connection
+            .execute_batch(SEARCH_SCHEMA_SQL)
+            .map_err(index_error)?;
         Ok(Self {
             connection,
             unread: Some(0),
@@ -49,7 +51,7 @@ impl SearchDatabase {
         })
     }
 
-    fn put(&self, products: &[Product]) -> rusqlite::Result<()> {
+    fn index_products(&self, products: &[Product]) -> rusqlite::Result<()> {
         let batch = self.connection.unchecked_transaction()?;
         let prepare = |statement| self.connection.prepare(statement);
         let mut remove = prepare(
@@ -78,16 +80,20 @@ impl SearchDatabase {
     }
 
     /// Returns the next products to index, or none once the index is current.
-    fn next_products(&mut self, state: Reader<'_>) -> Result<Vec<Product>, StateError> {
+    fn next_products_to_index(&mut self, state: Reader<'_>) -> Result<Vec<Product>, StateError> {
         if let Some(from) = self.unread {
-            let page = state.scan(&PRODUCTS, from..=u32::MAX.into(), PRODUCTS_PER_STEP)?;
+            let page = state.scan(
+                &PRODUCTS,
+                from..=u32::MAX.into(),
+                PRODUCTS_PER_INDEXING_STEP,
+            )?;
             self.unread = page.last().map(|(last, _)| last.0 + 1);
             if !page.is_empty() {
                 return Ok(page.into_iter().map(|(_, product)| product).collect());
             }
         }
 
-        let ids = std::iter::from_fn(|| self.changed.pop_first()).take(PRODUCTS_PER_STEP);
+        let ids = std::iter::from_fn(|| self.changed.pop_first()).take(PRODUCTS_PER_INDEXING_STEP);
         ids.filter_map(|id| state.get(&PRODUCTS, &Position(id.into())).transpose())
             .collect()
     }
@@ -134,13 +140,13 @@ impl ProductIndex {
         database.changed.extend(changed.unwrap_or_default());
 
         let results = loop {
-            let products = database.next_products(Reader(&ledger.view()))?;
+            let products = database.next_products_to_index(Reader(&ledger.view()))?;
             if products.is_empty() {
                 break Ok(search.run(Reader(&ledger.view()), &database)?);
             }
 
-            database.put(&products).map_err(index_error)?;
-            if started.elapsed() > MAX_UPDATE_TIME {
+            database.index_products(&products).map_err(index_error)?;
+            if started.elapsed() > MAX_INDEXING_TIME_PER_SEARCH {
                 break Err(StateError(
                     "this validator is building its search index; try again".into(),
                 ));
@@ -190,7 +196,7 @@ mod tests {
         };
 
         database
-            .put(&[
+            .index_products(&[
                 product(1, "绿茶 \"OR\"", 3),
                 product(2, "绿色茶几", 4),
                 product(3, "绿茶", 5),
@@ -202,7 +208,7 @@ mod tests {
         );
 
         database
-            .put(&[
+            .index_products(&[
                 product(3, "红茶", 1),
                 Product {
                     skus: vec![],

@@ -25,11 +25,11 @@ use wmall_rbft::Sequence;
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
 use self::keys::{
-    BLOCK_RANGE_KEY, RECIPIENTS_FROM_KEY, RECIPIENTS_PREFIX, position_from_key, position_key,
-    recipients_key, subject_key, transaction_key,
+    BLOCK_RANGE_KEY, RECIPIENTS_FIRST_BLOCK_KEY, RECIPIENTS_PREFIX, account_or_topic_key_prefix,
+    position_from_key, position_key, recipients_key, transaction_key,
 };
-use self::migrate::migrate;
-use super::feeds::{self, AFTER_SCHEDULED_BIT, BalanceDeltas};
+use self::migrate::migrate_legacy_account_keys;
+use super::feeds::{self, BalanceDeltas, SORT_AFTER_SCHEDULED_ACTIONS_BIT};
 use crate::storage::block_log::BlockLog;
 
 /// The position of a transaction's receipt in the chain, with its result code and fee.
@@ -43,10 +43,10 @@ pub(crate) struct ReceiptPosition {
 }
 
 /// Maximum number of blocks that are indexed in one write.
-const BLOCKS_PER_WRITE: u64 = 32;
+const MAX_BLOCKS_PER_INDEX_WRITE: u64 = 32;
 
 /// The transaction index.
-pub(crate) struct Index {
+pub(crate) struct TransactionIndex {
     store: Box<dyn Store>,
     /// Maximum number of blocks that the index covers.
     max_blocks: u64,
@@ -90,9 +90,9 @@ pub(crate) fn executed_transactions(block: &StoredBlock) -> Result<Vec<Transacti
 }
 
 /// A key with its value.
-type Entry = (Vec<u8>, Vec<u8>);
+type IndexKeyValue = (Vec<u8>, Vec<u8>);
 
-fn recipient_entry(event: LedgerEvent) -> Option<Entry> {
+fn recipient_entry(event: LedgerEvent) -> Option<IndexKeyValue> {
     let (LedgerEvent::Transfer { asset, to, .. } | LedgerEvent::Issue { asset, to, .. }) = event
     else {
         return None;
@@ -101,7 +101,7 @@ fn recipient_entry(event: LedgerEvent) -> Option<Entry> {
 }
 
 /// Returns the index entries for a block.
-fn block_index_entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
+fn block_index_entries(block: &StoredBlock) -> Result<Vec<IndexKeyValue>, StateError> {
     let height = block.header.sequence.0;
     let mut all = Vec::new();
     let mut transactions = executed_transactions(block)?.into_iter();
@@ -125,7 +125,7 @@ fn block_index_entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
         let rank = PlaceView {
             height,
             index: if named.is_some() {
-                index | AFTER_SCHEDULED_BIT
+                index | SORT_AFTER_SCHEDULED_ACTIONS_BIT
             } else {
                 index
             },
@@ -133,7 +133,11 @@ fn block_index_entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
 
         let mut accounts = named.unwrap_or_default();
         accounts.extend(receipt.ledger_events().flat_map(|event| event.accounts()));
-        all.extend(feeds::entries(receipt, accounts.iter(), rank));
+        all.extend(feeds::feed_entries_for_receipt(
+            receipt,
+            accounts.iter(),
+            rank,
+        ));
         all.extend(receipt.ledger_events().filter_map(recipient_entry));
 
         let accounts = accounts.into_iter().map(|account| subject(account.into()));
@@ -150,13 +154,13 @@ fn block_index_entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
     Ok(all)
 }
 
-impl Index {
+impl TransactionIndex {
     /// Opens the index, or creates an empty one if it is missing or cannot be trusted.
     pub(crate) fn open(directory: &Path, max: u64) -> Result<Self, StateError> {
         let path = directory.join("transactions");
         let store = LsmStore::open_trusted(&path).map_or_else(|| LsmStore::create_anew(&path), Ok);
         let store = Buffered::new(store.map_err(|e| index_error(&e))?);
-        migrate(&store).map_err(|e| index_error(&e))?;
+        migrate_legacy_account_keys(&store).map_err(|e| index_error(&e))?;
 
         let known = store.get(BLOCK_RANGE_KEY).map_err(|e| index_error(&e))?;
         let blocks = known
@@ -164,7 +168,7 @@ impl Index {
             .filter(|(first, next)| first <= next);
         let blocks = blocks.unwrap_or((1, 1));
         let recipients_from = store
-            .get(RECIPIENTS_FROM_KEY)
+            .get(RECIPIENTS_FIRST_BLOCK_KEY)
             .map_err(|e| index_error(&e))?
             .and_then(|bytes| decode(&bytes).ok());
 
@@ -188,18 +192,22 @@ impl Index {
     }
 
     /// Returns the next blocks to drop from the index because they are too old. The caller must read them and
-    /// pass them to [`Self::advance`], which derives their keys from them.
+    /// pass them to [`Self::index_next_blocks`], which derives their keys from them.
     pub(crate) fn expiring_blocks(&self, executed: u64) -> Range<u64> {
         let (first, next) = *self.range.borrow();
         let oldest = (executed + 1).saturating_sub(self.max_blocks);
-        first..oldest.clamp(first, next.min(first.saturating_add(2 * BLOCKS_PER_WRITE)))
+        first
+            ..oldest.clamp(
+                first,
+                next.min(first.saturating_add(2 * MAX_BLOCKS_PER_INDEX_WRITE)),
+            )
     }
 
     /// Indexes the next blocks, and removes the entries of the `leaving` blocks.
     ///
     /// The published range shrinks before entries are removed, and grows only after entries are written. A
     /// reader therefore never misses an entry without getting an error.
-    pub(crate) fn advance(
+    pub(crate) fn index_next_blocks(
         &self,
         blocks: &BlockLog,
         executed: u64,
@@ -239,7 +247,7 @@ impl Index {
 
         // After a snapshot restore, `next` can be ahead of the caller's `executed`.
         let end = (executed + 1)
-            .min(next.saturating_add(BLOCKS_PER_WRITE))
+            .min(next.saturating_add(MAX_BLOCKS_PER_INDEX_WRITE))
             .max(next);
         for height in next..end {
             let block = blocks.read(Sequence(height))?;
@@ -254,7 +262,7 @@ impl Index {
 
         changes.insert(BLOCK_RANGE_KEY.to_vec(), Some(encode(&(first, end))));
         changes.insert(
-            RECIPIENTS_FROM_KEY.to_vec(),
+            RECIPIENTS_FIRST_BLOCK_KEY.to_vec(),
             Some(encode(&self.recipients_from.load(Relaxed))),
         );
 
@@ -276,7 +284,7 @@ impl Index {
 
     /// Indexes the consecutive blocks of `heights`, which end where [`Self::missing_blocks`] does. Readers see
     /// none of them until all are indexed.
-    pub(crate) fn prepend(
+    pub(crate) fn prepend_older_blocks(
         &self,
         heights: Range<u64>,
         mut blocks: impl Iterator<Item = Result<StoredBlock, StateError>>,
@@ -304,7 +312,10 @@ impl Index {
         let first = first.min(heights.start);
         let range = Changes::from([
             (BLOCK_RANGE_KEY.to_vec(), Some(encode(&(first, next)))),
-            (RECIPIENTS_FROM_KEY.to_vec(), Some(encode(&heights.start))),
+            (
+                RECIPIENTS_FIRST_BLOCK_KEY.to_vec(),
+                Some(encode(&heights.start)),
+            ),
         ]);
         self.store.apply(&range).map_err(|e| index_error(&e))?;
 
@@ -322,7 +333,7 @@ impl Index {
     /// Finds up to `max` transactions of an account or topic, from position `from` through block
     /// `up_to`. Returns the position (block height and receipt index) of each, and the position at
     /// which the next page starts.
-    pub(crate) fn positions(
+    pub(crate) fn transaction_positions(
         &self,
         subject: &Subject,
         from: PlaceView,
@@ -330,7 +341,7 @@ impl Index {
         max: usize,
     ) -> Result<(Vec<PlaceView>, PlaceView), StateError> {
         let up_to = up_to.min(self.next_block().saturating_sub(1));
-        let prefix = subject_key(subject);
+        let prefix = account_or_topic_key_prefix(subject);
 
         // The scan's start is exclusive, so use the position just before `from`.
         let before = match (from.height, from.index) {
@@ -378,7 +389,7 @@ impl Index {
     }
 
     /// Returns up to `max` accounts that have received an asset, in the order of their ids.
-    pub(super) fn recipients(
+    pub(super) fn list_asset_recipients(
         &self,
         asset: AssetId,
         after: Option<AccountId>,
@@ -396,14 +407,14 @@ impl Index {
     }
 
     /// Iterates over the entries of a feed that precede `before`, newest first.
-    pub(super) fn feed(
+    pub(super) fn feed_entries_before(
         &self,
         of: Feed,
         before: PlaceView,
     ) -> impl Iterator<Item = Result<(PlaceView, BalanceDeltas), StateError>> {
         const SCAN_PAGE_SIZE: usize = 128;
-        let prefix = feeds::key_prefix(of);
-        let mut after = feeds::key(&prefix, before);
+        let prefix = feeds::feed_key_prefix(of);
+        let mut after = feeds::feed_entry_key(&prefix, before);
         let mut page = Vec::new().into_iter();
 
         let entries = std::iter::from_fn(move || {
@@ -437,7 +448,7 @@ impl Index {
     }
 
     /// Returns a receiver that wakes when the indexed range changes.
-    pub(crate) fn subscribe_to_range(&self) -> watch::Receiver<(u64, u64)> {
+    pub(crate) fn subscribe_to_indexed_range(&self) -> watch::Receiver<(u64, u64)> {
         self.range.subscribe()
     }
 
@@ -461,7 +472,7 @@ mod tests {
     use super::*;
 
     /// Builds a block with one record. The sender rotates through `keys`, and the topic is `even` or `odd`.
-    fn block(chain: &ChainId, keys: &[KeyFile], height: u64) -> StoredBlock {
+    fn block_with_one_record(chain: &ChainId, keys: &[KeyFile], height: u64) -> StoredBlock {
         let key = &keys[height as usize % keys.len()];
         let topic = if height.is_multiple_of(2) {
             "even"
@@ -536,16 +547,16 @@ mod tests {
         store.flush();
         drop(store);
 
-        let index = Index::open(directory.path(), 100).unwrap();
+        let index = TransactionIndex::open(directory.path(), 100).unwrap();
         let (places, _) = index
-            .positions(&Subject::Account(Hex(id)), PlaceView::default(), 9, 10)
+            .transaction_positions(&Subject::Account(Hex(id)), PlaceView::default(), 9, 10)
             .unwrap();
         assert_eq!(
             places.iter().map(|place| place.height).collect::<Vec<_>>(),
             [3, 7]
         );
 
-        let feed = index.feed(
+        let feed = index.feed_entries_before(
             Feed::Account(Hex(id)),
             PlaceView {
                 height: 10,
@@ -577,28 +588,28 @@ mod tests {
         })
         .unwrap();
         let all: Vec<StoredBlock> = (1..=300)
-            .map(|height| block(&chain, &keys, height))
+            .map(|height| block_with_one_record(&chain, &keys, height))
             .collect();
 
-        let catch_up = |index: &Index, to: u64| {
+        let catch_up = |index: &TransactionIndex, to: u64| {
             while index.range.borrow().1 <= to {
                 let leaving = index
                     .expiring_blocks(to)
                     .map(|height| blocks.read(Sequence(height)).unwrap().unwrap());
                 index
-                    .advance(&blocks, to, &leaving.collect::<Vec<_>>())
+                    .index_next_blocks(&blocks, to, &leaving.collect::<Vec<_>>())
                     .unwrap();
             }
         };
 
-        let heights = |index: &Index, subject: &Subject, from: u64| -> Vec<u64> {
+        let heights = |index: &TransactionIndex, subject: &Subject, from: u64| -> Vec<u64> {
             let mut found = Vec::new();
             let mut next = PlaceView {
                 height: from,
                 index: 0,
             };
             while next.height <= 290 {
-                let (places, after) = index.positions(subject, next, 290, 7).unwrap();
+                let (places, after) = index.transaction_positions(subject, next, 290, 7).unwrap();
                 assert!(after > next, "it goes on");
                 found.extend(places.iter().map(|place| place.height));
                 next = after;
@@ -617,13 +628,13 @@ mod tests {
 
         for steps in [vec![50, 60, 180, 300], vec![300]] {
             let _ = std::fs::remove_dir_all(directory.path().join("transactions"));
-            let index = Index::open(directory.path(), 100).unwrap();
+            let index = TransactionIndex::open(directory.path(), 100).unwrap();
             steps.iter().for_each(|to| catch_up(&index, *to));
             assert_eq!(heights(&index, &Subject::Topic("even".into()), 201), even);
             assert_eq!(heights(&index, &account, 201), mine);
             assert!(
                 index
-                    .positions(&account, PlaceView::default(), 290, 7)
+                    .transaction_positions(&account, PlaceView::default(), 290, 7)
                     .is_err(),
                 "the first are gone"
             );
@@ -648,7 +659,7 @@ mod tests {
             // The range of readable blocks does not shrink meanwhile.
             index.recipients_from.store(301, Relaxed);
             index
-                .prepend(291..301, all[290..].iter().cloned().map(Ok))
+                .prepend_older_blocks(291..301, all[290..].iter().cloned().map(Ok))
                 .unwrap();
             assert_eq!(
                 (index.missing_blocks(300), index.first_block()),
@@ -659,10 +670,10 @@ mod tests {
         // Simulate a snapshot restore while the index lags: the log starts far beyond the height that the
         // indexing task last saw.
         std::fs::remove_dir_all(directory.path().join("transactions")).unwrap();
-        let index = Index::open(directory.path(), 100).unwrap();
+        let index = TransactionIndex::open(directory.path(), 100).unwrap();
         catch_up(&index, 50);
         blocks.prune(Sequence(250)).unwrap();
-        index.advance(&blocks, 60, &[]).unwrap();
+        index.index_next_blocks(&blocks, 60, &[]).unwrap();
         assert!(index.expiring_blocks(60).is_empty());
 
         catch_up(&index, 300);
@@ -673,10 +684,10 @@ mod tests {
 
         // The index is cleared and then fails before it has indexed a block. A reader must get an error for
         // the dropped blocks.
-        index.advance(&blocks, 1000, &[]).unwrap_err();
+        index.index_next_blocks(&blocks, 1000, &[]).unwrap_err();
         assert!(
             index
-                .positions(
+                .transaction_positions(
                     &account,
                     PlaceView {
                         height: 260,

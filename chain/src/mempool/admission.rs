@@ -9,7 +9,7 @@ use wmall_ledger::{
 
 use super::Mempool;
 use super::pool::{PoolRejection, TransactionSource};
-use super::reservations::balance_claims_of;
+use super::reservations::balance_reservations_for;
 use super::tracker::DropReason;
 use crate::index::ReceiptPosition;
 use crate::signatures::{TransactionWithId, decode_and_verify_transactions};
@@ -20,11 +20,11 @@ use crate::storage::view::NextRules;
 pub(crate) const RESERVED_DISK_BYTES: u64 = 384 << 20;
 /// How long a transaction that pays a fee must still be valid to be admitted, in milliseconds. If
 /// it expired on its way into a block, it would take up space in that block without paying the fee.
-const MIN_VALID_MS: u64 = 5_000;
+const MIN_REMAINING_VALIDITY_MS: u64 = 5_000;
 /// Retry delay suggested to clients after a temporary rejection, in milliseconds.
 const RETRY_AFTER_MS: u64 = 500;
 
-fn refused(id: Option<Hex>, code: RefusalCode, why: impl ToString) -> Submitted {
+fn rejected_submission(id: Option<Hex>, code: RefusalCode, why: impl ToString) -> Submitted {
     let retry = matches!(code, RefusalCode::PoolFull | RefusalCode::Unavailable);
     let retry_after_ms = retry.then_some(RETRY_AFTER_MS);
     Submitted {
@@ -35,7 +35,7 @@ fn refused(id: Option<Hex>, code: RefusalCode, why: impl ToString) -> Submitted 
     }
 }
 
-fn accepted(id: Hex) -> Submitted {
+fn accepted_submission(id: Hex) -> Submitted {
     Submitted {
         id: Some(id),
         refused: None,
@@ -60,17 +60,18 @@ impl Mempool {
         transactions: &[B],
         source: &TransactionSource,
     ) -> Vec<Submitted> {
-        self.submit_from(transactions, std::iter::repeat(source))
+        self.submit_with_sources(transactions, std::iter::repeat(source))
     }
 
     /// Like [`Self::submit`], with a source for each transaction.
-    pub(crate) fn submit_from<'a, B: AsRef<[u8]>>(
+    pub(crate) fn submit_with_sources<'a, B: AsRef<[u8]>>(
         &self,
         transactions: &[B],
         sources: impl IntoIterator<Item = &'a TransactionSource>,
     ) -> Vec<Submitted> {
-        let unavailable =
-            |why| vec![refused(None, RefusalCode::Unavailable, why); transactions.len()];
+        let unavailable = |why| {
+            vec![rejected_submission(None, RefusalCode::Unavailable, why); transactions.len()]
+        };
         if self.consensus.is_diverged(&self.ledger) {
             return unavailable("this validator's state has diverged from the other validators'");
         }
@@ -88,14 +89,14 @@ impl Mempool {
         let checked = decode_and_verify_transactions(&self.ledger.chain, transactions).into_iter();
         checked
             .zip(sources)
-            .map(|(checked, source)| self.admit(checked, source, &parameters.fees))
+            .map(|(checked, source)| self.admit_transaction(checked, source, &parameters.fees))
             .collect()
     }
 
     /// Admits one transaction to the mempool, given the result of the checks that need no ledger
     /// state. Resubmitting a known transaction succeeds, unless another transaction has used its
     /// nonce.
-    fn admit(
+    fn admit_transaction(
         &self,
         checked: Result<TransactionWithId, Rejected>,
         source: &TransactionSource,
@@ -103,39 +104,39 @@ impl Mempool {
     ) -> Submitted {
         let (transaction, id) = match checked {
             Ok(identified) => identified,
-            Err(why) => return refused(None, RefusalCode::Invalid, why),
+            Err(why) => return rejected_submission(None, RefusalCode::Invalid, why),
         };
         let lane = (transaction.unsigned.sender, transaction.unsigned.lane);
 
         // A known transaction is a retry by a client that missed the response.
         match self.find_transaction(&id) {
             None => {}
-            Some((_, Some(_))) => return accepted(id.into()),
+            Some((_, Some(_))) => return accepted_submission(id.into()),
             Some(_)
-                if self.is_replaced(
+                if self.is_nonce_used_by_other(
                     &(transaction.unsigned.sender, transaction.unsigned.lane),
                     transaction.unsigned.nonce,
                     &id,
                 ) == Ok(true) =>
             {
-                self.tracker().drop_pending(&id, DropReason::Replaced)
+                self.lock_tracker().drop_pending(&id, DropReason::Replaced)
             }
             Some(_) => {
-                if !self.consensus.has_seat()
+                if !self.consensus.is_in_validator_set()
                     && !self
-                        .pool()
+                        .lock_pool()
                         .has_waiting_transaction(&lane, transaction.unsigned.nonce)
                 {
                     // The transaction was relayed to a validator, which may have lost it. Relay it
                     // again.
-                    self.pool().put_back(transaction);
+                    self.lock_pool().requeue_transaction(transaction);
                     self.ready.notify_one();
                 }
-                return accepted(id.into());
+                return accepted_submission(id.into());
             }
         }
 
-        let answer = self.admit_new(transaction, id, source, fees);
+        let answer = self.admit_new_transaction(transaction, id, source, fees);
         // A refusal for a used nonce or missing funds may be caused by this very transaction, if it
         // executed in a block that the lookup above could not see yet. Report it as accepted in
         // that case.
@@ -143,15 +144,15 @@ impl Mempool {
             answer.code,
             Some(RefusalCode::NonceUsed | RefusalCode::CannotPay)
         );
-        if may_be_used && self.tracker().is_executed(&id) {
-            accepted(id.into())
+        if may_be_used && self.lock_tracker().is_executed(&id) {
+            accepted_submission(id.into())
         } else {
             answer
         }
     }
 
     /// Whether a different transaction has used this transaction's nonce.
-    pub(super) fn is_replaced(
+    pub(super) fn is_nonce_used_by_other(
         &self,
         lane: &(AccountId, u8),
         nonce: u64,
@@ -159,11 +160,11 @@ impl Mempool {
     ) -> Result<bool, StateError> {
         // Read the nonce first. The tracker learns of a block before the state does, so if this
         // transaction used the nonce, the tracker already knows.
-        Ok(self.ledger.next_nonce(lane)? > nonce && !self.tracker().is_executed(id))
+        Ok(self.ledger.next_nonce(lane)? > nonce && !self.lock_tracker().is_executed(id))
     }
 
     /// Checks a transaction that is not in a durable block against the state, and adds it to the pool.
-    fn admit_new(
+    fn admit_new_transaction(
         &self,
         transaction: Transaction,
         id: TransactionId,
@@ -182,12 +183,12 @@ impl Mempool {
                  from that time; check the clocks and `wmall health`",
                 (i128::from(valid_until_ms) - i128::from(next_block)) / 1000
             );
-            return refused(hex_id, RefusalCode::NotValidNow, why);
+            return rejected_submission(hex_id, RefusalCode::NotValidNow, why);
         }
 
         let next = match self.ledger.next_nonce(&lane) {
             Ok(next) => next,
-            Err(why) => return refused(hex_id, RefusalCode::Unavailable, why),
+            Err(why) => return rejected_submission(hex_id, RefusalCode::Unavailable, why),
         };
         let checked = self.ledger.state().with_next_rules(|state| {
             if let Err(why) =
@@ -200,56 +201,58 @@ impl Mempool {
                     Err((RefusalCode::CannotPay, why.to_string()))
                 }
                 Some(why) => Err((RefusalCode::NotAllowed, why.to_string())),
-                None => Ok(balance_claims_of(state, fees, &transaction)?),
+                None => Ok(balance_reservations_for(state, fees, &transaction)?),
             })
         });
         let claims = match checked {
             Ok(Ok(claims)) => claims,
-            Ok(Err((code, why))) => return refused(hex_id, code, why),
-            Err(why) => return refused(hex_id, RefusalCode::Unavailable, why),
+            Ok(Err((code, why))) => return rejected_submission(hex_id, code, why),
+            Err(why) => return rejected_submission(hex_id, RefusalCode::Unavailable, why),
         };
 
-        if !claims.is_empty() && valid_until_ms < next_block + MIN_VALID_MS {
+        if !claims.is_empty() && valid_until_ms < next_block + MIN_REMAINING_VALIDITY_MS {
             let why = "a transaction that pays a fee must remain valid for at least 5 s";
-            return refused(hex_id, RefusalCode::NotValidNow, why);
+            return rejected_submission(hex_id, RefusalCode::NotValidNow, why);
         }
 
         // Track the transaction before adding it to the pool, where it could be evicted
         // immediately.
-        let admitted = self.tracker().admit(&transaction.unsigned, &id, claims);
+        let admitted =
+            self.lock_tracker()
+                .track_and_reserve_funds(&transaction.unsigned, &id, claims);
         match admitted {
             Ok(true) => {}
             // A concurrent call has admitted the same transaction.
-            Ok(false) => return accepted(id.into()),
+            Ok(false) => return accepted_submission(id.into()),
             // Tell the client to retry: the funds are reserved for other pending transactions, and
             // may be released.
             Err(why) => {
                 return Submitted {
                     retry_after_ms: Some(RETRY_AFTER_MS),
-                    ..refused(hex_id, RefusalCode::CannotPay, why)
+                    ..rejected_submission(hex_id, RefusalCode::CannotPay, why)
                 };
             }
         }
 
-        let added = self.pool().add(transaction, next, source);
+        let added = self.lock_pool().add(transaction, next, source);
         match added {
             // Clients may submit the evicted transactions again.
             Ok(evicted) => evicted
                 .iter()
-                .for_each(|id| self.tracker().drop_pending(id, DropReason::Evicted)),
+                .for_each(|id| self.lock_tracker().drop_pending(id, DropReason::Evicted)),
             Err(why) => {
-                self.tracker().forget(&id);
+                self.lock_tracker().forget_pending_transaction(&id);
                 let code = match why {
                     PoolRejection::Full | PoolRejection::TooMany => RefusalCode::PoolFull,
                     PoolRejection::Used { .. } => RefusalCode::NonceUsed,
                     PoolRejection::TooFarAhead { .. } => RefusalCode::NonceTooHigh,
                 };
-                return refused(hex_id, code, why);
+                return rejected_submission(hex_id, code, why);
             }
         }
 
         self.ready.notify_one();
-        accepted(id.into())
+        accepted_submission(id.into())
     }
 
     /// Returns a transaction's status and, if it is in a block, its position. Returns `None` if it is
@@ -259,8 +262,8 @@ impl Mempool {
         id: &TransactionId,
     ) -> Option<(TransactionView, Option<ReceiptPosition>)> {
         let (place, own) = {
-            let tracker = self.tracker();
-            (tracker.position(id), tracker.pending_stage(id))
+            let tracker = self.lock_tracker();
+            (tracker.receipt_position(id), tracker.pending_stage(id))
         };
         let place = place.or_else(|| self.index.as_ref()?.receipt_position(id));
         let stage = match place {
@@ -289,20 +292,20 @@ mod tests {
     use wmall_ledger::decode;
 
     use super::*;
-    use crate::tests::Chain;
+    use crate::tests::TestChain;
 
     #[test]
     fn concurrent_submissions_of_one_transaction_both_succeed() {
-        let chain = Chain::new(4);
-        let mempool = chain.parts_of(0).mempool.clone();
-        let transaction = decode::<Transaction>(&chain.record(0).0).unwrap();
+        let chain = TestChain::new(4);
+        let mempool = chain.open_stopped_validator(0).mempool.clone();
+        let transaction = decode::<Transaction>(&chain.signed_record_transaction(0).0).unwrap();
         let id = transaction.unsigned.id();
 
         // Simulates two calls that both looked the transaction up before either recorded it.
         for _ in 0..2 {
             assert_eq!(
                 mempool
-                    .admit_new(
+                    .admit_new_transaction(
                         transaction.clone(),
                         id,
                         &TransactionSource::default(),
@@ -317,6 +320,6 @@ mod tests {
             mempool.find_transaction(&id).map(|(view, _)| view.stage),
             Some(Stage::Pending)
         );
-        assert_eq!(mempool.pool().len(), 1);
+        assert_eq!(mempool.lock_pool().len(), 1);
     }
 }

@@ -8,7 +8,7 @@ use wmall_ledger::{AccountId, Receipt, Skipped, Transaction, TransactionId, Unsi
 use wmall_rbft::{PublicKey, Sequence, Time};
 
 use super::Mempool;
-use crate::storage::ledger::Lane;
+use crate::storage::ledger::NonceLane;
 use crate::storage::view::NextRules;
 
 /// Time after which a relayed transaction is relayed again, if it is still pending.
@@ -34,7 +34,7 @@ impl SkippedTransaction {
 impl Mempool {
     /// Records the transactions of a block. Call it before the state shows their nonces as used.
     pub(crate) fn begin_block(&self, height: Sequence, receipts: &[Receipt]) {
-        self.tracker().begin_block(
+        self.lock_tracker().begin_block(
             height.0,
             receipts.iter().map(|receipt| receipt.id).collect(),
         );
@@ -42,13 +42,13 @@ impl Mempool {
 
     /// Records the receipts of a block that is durable.
     pub(crate) fn record_block(&self, height: Sequence, time: Time, receipts: &[Receipt]) {
-        self.tracker()
+        self.lock_tracker()
             .record_durable_block(height.0, time, receipts);
     }
 
     /// Records that a snapshot has replaced the state, so that the receipts of some blocks are unknown.
-    pub(crate) fn skip_blocks(&self) {
-        self.tracker().record_snapshot_installed();
+    pub(crate) fn record_snapshot_installed(&self) {
+        self.lock_tracker().record_snapshot_installed();
     }
 
     /// Removes the transactions whose nonces a block has used, and requeues this validator's
@@ -58,7 +58,7 @@ impl Mempool {
         &self,
         own: &PublicKey,
         time: Time,
-        lanes: &[(Lane, u64)],
+        lanes: &[(NonceLane, u64)],
         skipped: Vec<SkippedTransaction>,
     ) {
         self.record_dropped(own, &skipped);
@@ -76,9 +76,9 @@ impl Mempool {
             next.filter(|next| *next <= unsigned.nonce)
                 .map(|next| (lane, unsigned.nonce, next))
         };
-        let free: Vec<(Lane, u64, u64)> = own_skipped.iter().filter_map(free).collect();
+        let free: Vec<(NonceLane, u64, u64)> = own_skipped.iter().filter_map(free).collect();
 
-        let mut pool = self.pool();
+        let mut pool = self.lock_pool();
         pool.resume_deferred_lanes();
         lanes
             .iter()
@@ -90,15 +90,15 @@ impl Mempool {
             .filter(|entry| entry.can_execute_later())
         {
             if transaction.unsigned.valid_until_ms > time.0 {
-                pool.put_back(transaction);
+                pool.requeue_transaction(transaction);
             }
         }
-        if pool.has_ready() {
-            self.wake();
+        if pool.has_ready_transactions() {
+            self.wake_batch_builder();
         }
         drop(pool);
 
-        let mut tracker = self.tracker();
+        let mut tracker = self.lock_tracker();
         lanes
             .iter()
             .for_each(|(lane, next)| tracker.drop_replaced(*lane, *next));
@@ -111,7 +111,8 @@ impl Mempool {
     fn record_dropped(&self, own: &PublicKey, skipped: &[SkippedTransaction]) {
         for passed in skipped.iter().filter(|passed| !passed.can_execute_later()) {
             if passed.origin == *own {
-                self.tracker().drop_pending(&passed.id, passed.why.into());
+                self.lock_tracker()
+                    .drop_pending(&passed.id, passed.why.into());
             }
 
             let unsigned = &passed.transaction.unsigned;
@@ -122,7 +123,7 @@ impl Mempool {
                 .next_nonce(&(unsigned.sender, unsigned.lane))
                 .is_ok_and(|next| next <= unsigned.nonce)
             {
-                self.tracker().record_dropped(
+                self.lock_tracker().record_dropped(
                     passed.id,
                     passed.why.into(),
                     unsigned.valid_until_ms,
@@ -135,13 +136,13 @@ impl Mempool {
     /// their funds or changed their keys. Drops those that a block would now skip.
     fn recheck_accounts(&self, senders: impl Iterator<Item = AccountId>, now: Time) {
         // Release each lock before taking the next.
-        let pool = self.pool();
+        let pool = self.lock_pool();
         let waiting: BTreeSet<AccountId> = senders
-            .filter(|sender| pool.lane_heads(*sender).next().is_some())
+            .filter(|sender| pool.first_transaction_per_lane(*sender).next().is_some())
             .collect();
         let heads: Vec<Transaction> = waiting
             .into_iter()
-            .flat_map(|sender| pool.lane_heads(sender))
+            .flat_map(|sender| pool.first_transaction_per_lane(sender))
             .cloned()
             .collect();
         drop(pool);
@@ -158,16 +159,16 @@ impl Mempool {
         drop(state);
 
         for (unsigned, why) in unexecutable {
-            self.pool()
+            self.lock_pool()
                 .remove(&(unsigned.sender, unsigned.lane), unsigned.nonce);
-            self.tracker().drop_pending(&unsigned.id(), why.into());
+            self.lock_tracker().drop_pending(&unsigned.id(), why.into());
         }
     }
 
     /// Requeues the relayed transactions that no block has included in time, and drops those that cannot execute
     /// any more.
-    pub(crate) fn retry_relayed(&self) {
-        let overdue = self.tracker().take_overdue_relayed(RELAY_RETRY_DELAY);
+    pub(crate) fn requeue_overdue_relayed_transactions(&self) {
+        let overdue = self.lock_tracker().take_overdue_relayed(RELAY_RETRY_DELAY);
         if overdue.is_empty() {
             return;
         }
@@ -177,21 +178,21 @@ impl Mempool {
                 .iter()
                 .map(|transaction| transaction.unsigned.sender),
         );
-        self.put_back(overdue);
+        self.requeue_transactions(overdue);
         self.reload_nonces();
 
         let now = self.ledger.state().head().time;
         self.recheck_accounts(senders.into_iter(), now);
-        self.wake();
+        self.wake_batch_builder();
     }
 
     /// Reads the nonce of every lane again, after a snapshot has replaced the state.
     pub(crate) fn reload_nonces(&self) {
-        let lanes = self.pool().lanes();
+        let lanes = self.lock_pool().lanes();
         // Read errors are ignored here: an unreadable state stops the executor.
-        let next = |lane: Lane| Some((lane, self.ledger.next_nonce(&lane).ok()?));
-        let used: Vec<(Lane, u64)> = lanes.into_iter().filter_map(next).collect();
-        let mut pool = self.pool();
+        let next = |lane: NonceLane| Some((lane, self.ledger.next_nonce(&lane).ok()?));
+        let used: Vec<(NonceLane, u64)> = lanes.into_iter().filter_map(next).collect();
+        let mut pool = self.lock_pool();
         used.iter()
             .for_each(|(lane, next)| pool.advance_lane(lane, *next));
     }

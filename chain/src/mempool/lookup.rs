@@ -17,17 +17,17 @@ fn lookup_view(state: TransactionState, valid_until_ms: Option<u64>) -> LookupVi
 impl Mempool {
     /// Returns the state of a transaction. May read batches from disk.
     pub(crate) fn lookup(&self, id: &TransactionId) -> Result<LookupView, StateError> {
-        let pending = self.tracker().pending_lane_nonce_and_expiry(id);
+        let pending = self.lock_tracker().pending_lane_nonce_and_expiry(id);
         if let Some((lane, nonce, _)) = pending
-            && self.is_replaced(&lane, nonce, id)?
+            && self.is_nonce_used_by_other(&lane, nonce, id)?
         {
-            self.tracker().drop_pending(id, DropReason::Replaced);
+            self.lock_tracker().drop_pending(id, DropReason::Replaced);
         }
 
         // Read the pending state before the position, so that a transaction that enters a block
         // meanwhile is not missed.
         let (pending, dropped, is_executed) = {
-            let tracker = self.tracker();
+            let tracker = self.lock_tracker();
             (
                 tracker.pending_lane_nonce_and_expiry(id),
                 tracker.drop_reason_and_expiry(id),
@@ -69,7 +69,7 @@ impl Mempool {
         let is_nonce_used =
             self.ledger.next_nonce(&(unsigned.sender, unsigned.lane))? > unsigned.nonce;
         let state = match is_nonce_used {
-            true if self.tracker().is_executed(id) => TransactionState::Pending,
+            true if self.lock_tracker().is_executed(id) => TransactionState::Pending,
             // The transaction itself may have used the nonce, in a block that is no longer tracked.
             true => TransactionState::Unknown,
             false if unsigned.valid_until_ms < time.0 => TransactionState::Expired,

@@ -14,7 +14,7 @@ use wmall_chain_runtime::Modules;
 use wmall_ledger::{AccountId, BLOCK_PROOF_WEIGHT, Runtime, Transaction, TransactionId, encode};
 use wmall_rbft::Time;
 
-use crate::storage::ledger::Lane;
+use crate::storage::ledger::NonceLane;
 
 /// Who submitted a transaction: the name of an access token, or one shared name for all followers. `None` for
 /// local clients, which have no quota.
@@ -39,7 +39,7 @@ const MAX_BATCHED_PROOF_WEIGHT_PER_BLOCK: u32 = BLOCK_PROOF_WEIGHT / 4;
 /// A block has one budget for verifying proofs and another for the computation ("work") that
 /// transactions declare. Declared work is added as the proof weight that would use the same
 /// fraction of its budget.
-fn proof_and_work_weight(body: &wmall_ledger::Body) -> u32 {
+fn execution_cost_as_proof_weight(body: &wmall_ledger::Body) -> u32 {
     let work =
         Modules.declared_work(body) * u64::from(BLOCK_PROOF_WEIGHT) / wmall_ledger::BLOCK_WORK;
     Modules.proof_weight(body) + work as u32
@@ -100,18 +100,18 @@ struct LaneQueue {
 
 /// The transactions that wait for a batch, grouped by nonce lane.
 #[derive(Debug)]
-pub(crate) struct Pool {
+pub(crate) struct TransactionPool {
     capacity: usize,
     count: usize,
     bytes: usize,
     /// Number and total bytes of the waiting transactions from each source.
     sources: BTreeMap<TransactionSource, (usize, usize)>,
-    lanes: BTreeMap<Lane, LaneQueue>,
+    lanes: BTreeMap<NonceLane, LaneQueue>,
     /// Lanes that have a transaction ready for a batch. Each lane appears at most once.
-    queue: VecDeque<Lane>,
+    queue: VecDeque<NonceLane>,
     /// Lanes with a nonce gap: later transactions wait for one that is neither in the pool nor in flight.
-    gapped: BTreeSet<Lane>,
-    /// Transactions that were removed because they expired or their nonce was used. The next [`Self::expire`]
+    gapped: BTreeSet<NonceLane>,
+    /// Transactions that were removed because they expired or their nonce was used. The next [`Self::remove_expired_transactions`]
     /// returns them.
     discarded: Vec<TransactionId>,
     /// Total proof weight of the transactions taken for batches since the last block.
@@ -119,10 +119,10 @@ pub(crate) struct Pool {
     /// Lanes that wait for the next block, because their next transaction has proof weight and
     /// `MAX_BATCHED_PROOF_WEIGHT_PER_BLOCK` is used up. Their `queued` flag stays set, although they are not in
     /// `queue`.
-    deferred: Vec<Lane>,
+    deferred: Vec<NonceLane>,
 }
 
-impl Pool {
+impl TransactionPool {
     /// Creates an empty pool for at most `max` transactions.
     pub(crate) fn new(max: usize) -> Self {
         let sources = BTreeMap::new();
@@ -156,7 +156,7 @@ impl Pool {
 
     /// Inserts an entry into its lane and updates the totals. Replaces any entry with the same
     /// nonce.
-    fn insert_entry(&mut self, lane: Lane, entry: WaitingTransaction) {
+    fn insert_entry(&mut self, lane: NonceLane, entry: WaitingTransaction) {
         self.count += 1;
         self.bytes += entry.bytes;
         let (count, bytes) = self.sources.entry(entry.source.clone()).or_default();
@@ -259,12 +259,15 @@ impl Pool {
         if self.add(transaction.clone(), next, &TransactionSource::default())
             == Err(PoolRejection::Full)
         {
-            self.put_back(transaction);
+            self.requeue_transaction(transaction);
         }
     }
 
     /// Returns the first waiting transaction in each lane of an account.
-    pub(crate) fn lane_heads(&self, sender: AccountId) -> impl Iterator<Item = &Transaction> {
+    pub(crate) fn first_transaction_per_lane(
+        &self,
+        sender: AccountId,
+    ) -> impl Iterator<Item = &Transaction> {
         let lanes = self.lanes.range((sender, 0)..=(sender, u8::MAX));
         lanes
             .filter_map(|(_, waiting)| Some(&waiting.transactions.first_key_value()?.1.transaction))
@@ -272,7 +275,7 @@ impl Pool {
 
     /// Removes a transaction that can no longer execute. Later ones in its lane wait until the nonce is
     /// filled.
-    pub(crate) fn remove(&mut self, lane: &Lane, nonce: u64) {
+    pub(crate) fn remove(&mut self, lane: &NonceLane, nonce: u64) {
         if let Some(entry) = self
             .lanes
             .get_mut(lane)
@@ -284,7 +287,7 @@ impl Pool {
     }
 
     /// Evicts the last transaction of a lane that has a nonce gap, if there is such a lane.
-    fn evict_from_gapped_lane(&mut self) -> Option<(Lane, WaitingTransaction)> {
+    fn evict_from_gapped_lane(&mut self) -> Option<(NonceLane, WaitingTransaction)> {
         let lane = *self.gapped.first()?;
         let (_, entry) = self.lanes.get_mut(&lane)?.transactions.pop_last()?;
         self.subtract_from_totals(&entry);
@@ -294,7 +297,7 @@ impl Pool {
 
     /// Adds a lane to `queue` if it has a ready transaction, or to `gapped` if it has a nonce gap. Must be
     /// called after every change to a lane.
-    fn update_lane_readiness(&mut self, lane: Lane) {
+    fn update_lane_readiness(&mut self, lane: NonceLane) {
         self.gapped.remove(&lane);
         let Some(waiting) = self.lanes.get_mut(&lane) else {
             return;
@@ -314,7 +317,7 @@ impl Pool {
 
     /// Requeues a transaction that a block skipped for a missing nonce, or whose batch was not accepted.
     /// Ignores the capacity limits.
-    pub(crate) fn put_back(&mut self, transaction: Transaction) {
+    pub(crate) fn requeue_transaction(&mut self, transaction: Transaction) {
         let unsigned = &transaction.unsigned;
         let lane = (unsigned.sender, unsigned.lane);
         let nonce = unsigned.nonce;
@@ -347,7 +350,7 @@ impl Pool {
 
     /// Rewinds a lane to `next`, its next nonce in the state, after a block skipped the transaction with
     /// `nonce`.
-    pub(crate) fn rewind_lane(&mut self, lane: &Lane, nonce: u64, next: u64) {
+    pub(crate) fn rewind_lane(&mut self, lane: &NonceLane, nonce: u64, next: u64) {
         let waiting = self.lanes.entry(*lane).or_default();
         waiting.in_flight.remove(&nonce);
         waiting.next = next;
@@ -357,7 +360,7 @@ impl Pool {
 
     /// Stops counting a relayed transaction as in flight. The validator that receives it does not report its
     /// outcome.
-    pub(crate) fn forget_relayed_nonce(&mut self, lane: &Lane, nonce: u64) {
+    pub(crate) fn forget_relayed_nonce(&mut self, lane: &NonceLane, nonce: u64) {
         if self
             .lanes
             .get_mut(lane)
@@ -368,14 +371,14 @@ impl Pool {
     }
 
     /// Whether a transaction with this lane and nonce is waiting in the pool.
-    pub(crate) fn has_waiting_transaction(&self, lane: &Lane, nonce: u64) -> bool {
+    pub(crate) fn has_waiting_transaction(&self, lane: &NonceLane, nonce: u64) -> bool {
         self.lanes
             .get(lane)
             .is_some_and(|waiting| waiting.transactions.contains_key(&nonce))
     }
 
     /// Advances a lane to `next`, its next nonce in the state, and drops the transactions with lower nonces.
-    pub(crate) fn advance_lane(&mut self, lane: &Lane, next: u64) {
+    pub(crate) fn advance_lane(&mut self, lane: &NonceLane, next: u64) {
         let Some(waiting) = self.lanes.get_mut(lane) else {
             return;
         };
@@ -403,7 +406,7 @@ impl Pool {
     }
 
     /// Returns all lanes that the pool tracks.
-    pub(crate) fn lanes(&self) -> Vec<Lane> {
+    pub(crate) fn lanes(&self) -> Vec<NonceLane> {
         self.lanes.keys().copied().collect()
     }
 
@@ -435,7 +438,7 @@ impl Pool {
                     break;
                 }
 
-                let weight = proof_and_work_weight(&entry.transaction.unsigned.body);
+                let weight = execution_cost_as_proof_weight(&entry.transaction.unsigned.body);
                 if weight > 0 && self.proof_weight >= MAX_BATCHED_PROOF_WEIGHT_PER_BLOCK {
                     waiting.transactions.insert(waiting.next, entry);
                     waiting.queued = true;
@@ -489,7 +492,7 @@ impl Pool {
     /// Removes expired transactions, and rewinds a lane to the state's nonce if all its in-flight
     /// transactions have expired. Returns every transaction that expired or lost its nonce since
     /// the last call.
-    pub(crate) fn expire(&mut self, now: Time) -> Vec<TransactionId> {
+    pub(crate) fn remove_expired_transactions(&mut self, now: Time) -> Vec<TransactionId> {
         // If the last batch was lost, there may be no next block to resume the deferred lanes.
         self.resume_deferred_lanes();
 
@@ -517,7 +520,7 @@ impl Pool {
             .for_each(|entry| self.subtract_from_totals(entry));
 
         self.gapped.retain(|lane| self.lanes.contains_key(lane));
-        let lanes: Vec<Lane> = self.lanes.keys().copied().collect();
+        let lanes: Vec<NonceLane> = self.lanes.keys().copied().collect();
         lanes
             .into_iter()
             .for_each(|lane| self.update_lane_readiness(lane));
@@ -528,7 +531,7 @@ impl Pool {
     }
 
     /// Whether any transaction is ready for a batch.
-    pub(crate) fn has_ready(&self) -> bool {
+    pub(crate) fn has_ready_transactions(&self) -> bool {
         !self.queue.is_empty()
     }
 }

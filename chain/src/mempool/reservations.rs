@@ -11,7 +11,7 @@ use wmall_ledger::{AccountId, FeeRule, Reader, State, StateError, Transaction, e
 
 /// The amount of the fee asset that one transaction can take from one account.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct BalanceClaim {
+pub(crate) struct BalanceReservation {
     account: AccountId,
     units: u64,
     /// The account's balance when the transaction arrived.
@@ -24,7 +24,7 @@ pub(crate) struct BalanceClaim {
     "account {account} has {balance} units for fees, and its pending transactions have reserved {reserved} of \
      them; retry when those transactions are final"
 )]
-pub(crate) struct Overdrawn {
+pub(crate) struct OverdrawnError {
     account: AccountId,
     balance: u64,
     reserved: u64,
@@ -32,11 +32,11 @@ pub(crate) struct Overdrawn {
 
 /// Returns the amounts to reserve for a transaction. Assumes that a block would not skip the
 /// transaction if nothing else were pending.
-pub(crate) fn balance_claims_of(
+pub(crate) fn balance_reservations_for(
     state: &dyn State,
     rule: &FeeRule,
     transaction: &Transaction,
-) -> Result<Vec<BalanceClaim>, StateError> {
+) -> Result<Vec<BalanceReservation>, StateError> {
     let unsigned = &transaction.unsigned;
     if (rule.base, rule.per_byte, rule.per_leaf) == (0, 0, 0) {
         return Ok(Vec::new());
@@ -46,7 +46,7 @@ pub(crate) fn balance_claims_of(
         let balance = Reader(state)
             .holding(&account, rule.asset)?
             .map_or(0, |held| held.balance);
-        Ok::<_, StateError>(BalanceClaim {
+        Ok::<_, StateError>(BalanceReservation {
             account,
             units,
             balance,
@@ -72,7 +72,7 @@ pub(crate) fn balance_claims_of(
     Ok(match outgoing {
         0 => vec![fee],
         _ if fee.account == unsigned.sender => {
-            vec![BalanceClaim {
+            vec![BalanceReservation {
                 units: fee.units.saturating_add(outgoing),
                 ..fee
             }]
@@ -84,15 +84,15 @@ pub(crate) fn balance_claims_of(
 /// The amount of the fee asset that pending transactions have reserved, by account. An account has
 /// an entry only while it has pending transactions.
 #[derive(Debug, Default)]
-pub(crate) struct Reservations(HashMap<AccountId, u128>);
+pub(crate) struct ReservedBalances(HashMap<AccountId, u128>);
 
-impl Reservations {
+impl ReservedBalances {
     /// Reserves the amounts in `claims`, or none of them if an account's balance is too low.
     ///
     /// An account with nothing reserved yet is never rejected. A single transfer that exceeds the
     /// balance still pays its fee, and fails with a receipt.
-    pub(crate) fn reserve(&mut self, claims: &[BalanceClaim]) -> Result<(), Overdrawn> {
-        for &BalanceClaim {
+    pub(crate) fn reserve(&mut self, claims: &[BalanceReservation]) -> Result<(), OverdrawnError> {
+        for &BalanceReservation {
             account,
             units,
             balance,
@@ -100,7 +100,7 @@ impl Reservations {
         {
             let reserved = self.0.get(&account).copied().unwrap_or(0);
             if reserved > 0 && reserved + u128::from(units) > u128::from(balance) {
-                return Err(Overdrawn {
+                return Err(OverdrawnError {
                     account,
                     balance,
                     reserved: reserved.min(balance.into()) as u64,
@@ -115,7 +115,7 @@ impl Reservations {
     }
 
     /// Releases claims that were reserved.
-    pub(crate) fn release(&mut self, claims: &[BalanceClaim]) {
+    pub(crate) fn release(&mut self, claims: &[BalanceReservation]) {
         for claim in claims {
             let left = self
                 .0
@@ -133,8 +133,8 @@ impl Reservations {
 mod tests {
     use super::*;
 
-    fn claim(account: u8, units: u64) -> BalanceClaim {
-        BalanceClaim {
+    fn test_reservation(account: u8, units: u64) -> BalanceReservation {
+        BalanceReservation {
             account: AccountId([account; 32]),
             units,
             balance: 100,
@@ -143,18 +143,28 @@ mod tests {
 
     #[test]
     fn combined_claims_cannot_exceed_balance() {
-        let mut reservations = Reservations::default();
-        assert!(reservations.reserve(&[claim(1, 60)]).is_ok());
-        assert!(reservations.reserve(&[claim(2, 10), claim(1, 41)]).is_err());
+        let mut reservations = ReservedBalances::default();
+        assert!(reservations.reserve(&[test_reservation(1, 60)]).is_ok());
         assert!(
-            reservations.reserve(&[claim(2, u64::MAX)]).is_ok(),
+            reservations
+                .reserve(&[test_reservation(2, 10), test_reservation(1, 41)])
+                .is_err()
+        );
+        assert!(
+            reservations
+                .reserve(&[test_reservation(2, u64::MAX)])
+                .is_ok(),
             "the failed call reserved nothing"
         );
 
-        assert!(reservations.reserve(&[claim(2, 1)]).is_err());
-        assert!(reservations.reserve(&[claim(1, 40)]).is_ok());
+        assert!(reservations.reserve(&[test_reservation(2, 1)]).is_err());
+        assert!(reservations.reserve(&[test_reservation(1, 40)]).is_ok());
 
-        reservations.release(&[claim(1, 60), claim(1, 40), claim(2, u64::MAX)]);
+        reservations.release(&[
+            test_reservation(1, 60),
+            test_reservation(1, 40),
+            test_reservation(2, u64::MAX),
+        ]);
         assert!(reservations.0.is_empty());
     }
 }

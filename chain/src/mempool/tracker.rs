@@ -8,15 +8,15 @@ use wmall_chain_api::Stage;
 use wmall_ledger::{Receipt, Skipped, Transaction, TransactionId, Unsigned};
 use wmall_rbft::Time;
 
-use super::reservations::{BalanceClaim, Overdrawn, Reservations};
+use super::reservations::{BalanceReservation, OverdrawnError, ReservedBalances};
 use crate::index::ReceiptPosition;
-use crate::storage::ledger::Lane;
+use crate::storage::ledger::NonceLane;
 
 /// Maximum number of executed transactions that are remembered. Older ones can be found only through the
 /// index or their block.
-const MAX_EXECUTED: usize = 200_000;
+const MAX_TRACKED_EXECUTED_TRANSACTIONS: usize = 200_000;
 /// Maximum number of dropped transactions that are remembered.
-const MAX_DROPPED: usize = 50_000;
+const MAX_TRACKED_DROPPED_TRANSACTIONS: usize = 50_000;
 
 /// Why a transaction will not execute unless it is submitted again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -47,9 +47,9 @@ struct PendingTransaction {
     /// [`Stage::Pending`] or [`Stage::Stored`].
     stage: Stage,
     valid_until_ms: u64,
-    lane: Lane,
+    lane: NonceLane,
     nonce: u64,
-    claims: Vec<BalanceClaim>,
+    claims: Vec<BalanceReservation>,
     /// Whether this node has installed a snapshot since it admitted the transaction. If so, the
     /// transaction may have executed in a block that this node never saw.
     has_missed_blocks: bool,
@@ -64,9 +64,9 @@ pub(crate) struct TransactionTracker {
     pending: HashMap<TransactionId, PendingTransaction>,
     /// The transactions in `pending`, ordered by expiry time.
     by_expiry: BTreeSet<(u64, TransactionId)>,
-    reservations: Reservations,
+    reservations: ReservedBalances,
     /// The pending transactions that have reserved funds, ordered by lane and nonce.
-    claimants: BTreeSet<(Lane, u64, TransactionId)>,
+    claimants: BTreeSet<(NonceLane, u64, TransactionId)>,
     /// The reason and the expiry time of each dropped transaction.
     dropped: HashMap<TransactionId, (DropReason, u64)>,
     /// Keys of `dropped`, oldest first.
@@ -80,7 +80,7 @@ pub(crate) struct TransactionTracker {
 
 impl TransactionTracker {
     /// Records that a transaction is in one of this validator's batches on disk.
-    pub(crate) fn record_stored(&mut self, transaction: &Unsigned, id: TransactionId) {
+    pub(crate) fn record_stored_in_batch(&mut self, transaction: &Unsigned, id: TransactionId) {
         if !self.pending.contains_key(&id) && !self.is_executed(&id) {
             self.insert_pending(id, transaction, Vec::new());
         }
@@ -93,7 +93,7 @@ impl TransactionTracker {
         &mut self,
         id: TransactionId,
         transaction: &Unsigned,
-        claims: Vec<BalanceClaim>,
+        claims: Vec<BalanceReservation>,
     ) {
         let &Unsigned {
             sender,
@@ -124,12 +124,12 @@ impl TransactionTracker {
     }
 
     /// Records a new transaction as pending and reserves its claims. Returns false if it is pending already.
-    pub(crate) fn admit(
+    pub(crate) fn track_and_reserve_funds(
         &mut self,
         transaction: &Unsigned,
         id: &TransactionId,
-        claims: Vec<BalanceClaim>,
-    ) -> Result<bool, Overdrawn> {
+        claims: Vec<BalanceReservation>,
+    ) -> Result<bool, OverdrawnError> {
         if self.pending.contains_key(id) {
             return Ok(false);
         }
@@ -167,7 +167,7 @@ impl TransactionTracker {
     }
 
     /// Forgets a pending transaction without recording a reason.
-    pub(crate) fn forget(&mut self, id: &TransactionId) {
+    pub(crate) fn forget_pending_transaction(&mut self, id: &TransactionId) {
         self.remove(id);
     }
 
@@ -196,7 +196,7 @@ impl TransactionTracker {
 
     /// Drops a lane's transactions whose nonces other transactions have used, and releases their claims. This
     /// cannot wait for a block to skip them, because their batches may never be proposed.
-    pub(crate) fn drop_replaced(&mut self, lane: Lane, next_nonce: u64) {
+    pub(crate) fn drop_replaced(&mut self, lane: NonceLane, next_nonce: u64) {
         let lowest = TransactionId([0; 32]);
         let passed = self
             .claimants
@@ -221,7 +221,7 @@ impl TransactionTracker {
             self.drop_order.push_back(id);
         }
 
-        if self.drop_order.len() > MAX_DROPPED
+        if self.drop_order.len() > MAX_TRACKED_DROPPED_TRANSACTIONS
             && let Some(oldest) = self.drop_order.pop_front()
         {
             self.dropped.remove(&oldest);
@@ -244,7 +244,7 @@ impl TransactionTracker {
     pub(crate) fn pending_lane_nonce_and_expiry(
         &self,
         id: &TransactionId,
-    ) -> Option<(Lane, u64, u64)> {
+    ) -> Option<(NonceLane, u64, u64)> {
         self.pending
             .get(id)
             .map(|waiting| (waiting.lane, waiting.nonce, waiting.valid_until_ms))
@@ -276,7 +276,7 @@ impl TransactionTracker {
         }
 
         for (index, receipt) in (0..).zip(receipts) {
-            self.forget(&receipt.id);
+            self.forget_pending_transaction(&receipt.id);
             self.dropped.remove(&receipt.id);
             let place = ReceiptPosition {
                 height,
@@ -289,7 +289,7 @@ impl TransactionTracker {
             }
         }
 
-        while self.execution_order.len() > MAX_EXECUTED {
+        while self.execution_order.len() > MAX_TRACKED_EXECUTED_TRANSACTIONS {
             if let Some(oldest) = self.execution_order.pop_front() {
                 self.executed.remove(&oldest);
             }
@@ -297,7 +297,7 @@ impl TransactionTracker {
     }
 
     /// Returns a transaction's position in the chain, if it is in a recent durable block.
-    pub(crate) fn position(&self, id: &TransactionId) -> Option<ReceiptPosition> {
+    pub(crate) fn receipt_position(&self, id: &TransactionId) -> Option<ReceiptPosition> {
         self.executed.get(id).copied()
     }
 

@@ -16,10 +16,10 @@ use wmall_tasks::SpawnBoxed;
 
 use super::hello::LocalIdentity;
 use super::socket::Socket;
-use super::wire::{Request, StreamClass, ask, write_frame};
+use super::wire::{Request, StreamClass, send_request, write_frame};
 
 /// Attacks `victims` as the first-epoch validator with this key, until the future is dropped.
-pub async fn attack(
+pub async fn run_byzantine_validator(
     genesis: &Genesis,
     key: &KeyFile,
     victims: &[SocketAddr],
@@ -48,7 +48,7 @@ pub async fn attack(
         .step_by(10)
         .flat_map(|at| [vote(at, 1), vote(at, 2)])
         .collect();
-    let view = largest_new_view(seat);
+    let view = max_size_new_view_message(seat);
 
     let socket = Socket::bind(([127, 0, 0, 1], 0).into())?;
     let mut attacks = JoinSet::new();
@@ -58,7 +58,7 @@ pub async fn attack(
             key: key.clone(),
             process: [9; 16],
         };
-        attacks.spawn_boxed(attack_one(
+        attacks.spawn_boxed(attack_one_validator(
             socket.clone(),
             own,
             *victim,
@@ -72,7 +72,7 @@ pub async fn attack(
 }
 
 /// Builds a `NewView` of the maximum message size. It decodes, but fails verification.
-fn largest_new_view(seat: Seat) -> Bytes {
+fn max_size_new_view_message(seat: Seat) -> Bytes {
     let epoch = Epoch(0);
     let view = View(1);
     let signature = [0; 64];
@@ -96,7 +96,10 @@ fn largest_new_view(seat: Seat) -> Bytes {
 }
 
 /// Builds a well-formed batch whose transaction expired long ago.
-fn stale_batch(LocalIdentity { chain, key, .. }: &LocalIdentity, nonce: u64) -> Vec<u8> {
+fn batch_with_expired_transaction(
+    LocalIdentity { chain, key, .. }: &LocalIdentity,
+    nonce: u64,
+) -> Vec<u8> {
     let body = Body {
         module: u16::MAX,
         payload: vec![7; 60 << 10],
@@ -131,7 +134,7 @@ pub async fn occupy_follower_slots(
 async fn stay_connected(socket: Socket, own: LocalIdentity, victim: SocketAddr) {
     while let Ok(connecting) = socket.connect(victim) {
         if let Ok(connection) = connecting.await
-            && own.dial(&connection).await.is_ok()
+            && own.handshake_as_dialler(&connection).await.is_ok()
         {
             connection.closed().await;
         }
@@ -141,7 +144,7 @@ async fn stay_connected(socket: Socket, own: LocalIdentity, victim: SocketAddr) 
 
 /// Reconnects to one victim in a loop. Each connection sends the conflicting votes, then one of
 /// five attacks.
-async fn attack_one(
+async fn attack_one_validator(
     socket: Socket,
     own: LocalIdentity,
     victim: SocketAddr,
@@ -155,7 +158,7 @@ async fn attack_one(
         let Ok(connection) = connecting.await else {
             continue;
         };
-        if own.dial(&connection).await.is_err() {
+        if own.handshake_as_dialler(&connection).await.is_err() {
             continue;
         }
 
@@ -189,7 +192,11 @@ async fn attack_one(
                     continue;
                 };
                 for nonce in 0..200 {
-                    let _ = write_frame(&mut stream, stale_batch(&own, round << 8 | nonce)).await;
+                    let _ = write_frame(
+                        &mut stream,
+                        batch_with_expired_transaction(&own, round << 8 | nonce),
+                    )
+                    .await;
                 }
             }
             // Request all blocks repeatedly.
@@ -202,7 +209,7 @@ async fn attack_one(
                     let Ok(stream) = connection.open_bi().await else {
                         break;
                     };
-                    let _ = ask(stream, &request).await;
+                    let _ = send_request(stream, &request).await;
                 }
             }
         }

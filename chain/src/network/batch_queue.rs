@@ -43,7 +43,7 @@ impl BatchQueue {
         };
 
         if self.known.len() >= MAX_TRACKED_BATCHES {
-            self.forget_sent();
+            self.forget_in_flight_batches();
         }
         self.known.insert(
             digest,
@@ -78,7 +78,7 @@ impl BatchQueue {
     }
 
     /// Forgets which batches are in flight, because they may have been lost with the previous connection.
-    pub(super) fn forget_sent(&mut self) {
+    pub(super) fn forget_in_flight_batches(&mut self) {
         self.known.retain(|_, entry| entry.held_until.is_none());
     }
 }
@@ -87,7 +87,7 @@ impl BatchQueue {
 mod tests {
     use super::*;
 
-    fn digest(n: usize) -> Digest {
+    fn digest_of_number(n: usize) -> Digest {
         Digest(*blake3::hash(&n.to_le_bytes()).as_bytes())
     }
 
@@ -97,7 +97,7 @@ mod tests {
         let start = Instant::now();
         let is_sent = |second: &u64| {
             let now = start + Duration::from_secs(*second);
-            (0..3).for_each(|_| _ = queue.push(digest(0), now));
+            (0..3).for_each(|_| _ = queue.push(digest_of_number(0), now));
             std::iter::from_fn(|| queue.pop(now)).count() == 1
         };
         assert_eq!(
@@ -105,9 +105,9 @@ mod tests {
             [0, 1, 3, 7, 15, 31, 47]
         );
 
-        queue.forget_sent();
+        queue.forget_in_flight_batches();
         assert!(
-            queue.push(digest(0), start),
+            queue.push(digest_of_number(0), start),
             "a new connection has brought nothing yet"
         );
     }
@@ -116,15 +116,15 @@ mod tests {
     fn batch_stored_by_peer_is_not_sent() {
         let mut queue = BatchQueue::default();
         let now = Instant::now();
-        assert!((0..4).all(|n| queue.push(digest(n), now)));
-        assert_eq!(queue.pop(now), Some(digest(0)));
+        assert!((0..4).all(|n| queue.push(digest_of_number(n), now)));
+        assert_eq!(queue.pop(now), Some(digest_of_number(0)));
 
-        queue.remove_stored_by_peer(&[0, 2, 9].map(digest));
+        queue.remove_stored_by_peer(&[0, 2, 9].map(digest_of_number));
         assert!(
-            queue.push(digest(0), now),
+            queue.push(digest_of_number(0), now),
             "it may have dropped the batch since"
         );
-        assert!(std::iter::from_fn(|| queue.pop(now)).eq([1, 3, 0].map(digest)));
+        assert!(std::iter::from_fn(|| queue.pop(now)).eq([1, 3, 0].map(digest_of_number)));
     }
 
     #[test]
@@ -133,13 +133,13 @@ mod tests {
         let now = Instant::now();
         assert_eq!(
             (0..2 * MAX_TRACKED_BATCHES)
-                .filter(|n| queue.push(digest(*n), now))
+                .filter(|n| queue.push(digest_of_number(*n), now))
                 .count(),
             MAX_TRACKED_BATCHES
         );
 
         for n in 2 * MAX_TRACKED_BATCHES..4 * MAX_TRACKED_BATCHES {
-            assert!(queue.pop(now).is_some() && queue.push(digest(n), now));
+            assert!(queue.pop(now).is_some() && queue.push(digest_of_number(n), now));
             assert!(queue.known.len() <= MAX_TRACKED_BATCHES);
         }
     }

@@ -12,9 +12,9 @@ use quinn::VarInt;
 use tokio_util::sync::CancellationToken;
 use wmall_rbft::PublicKey;
 
-use super::hello::Peer;
+use super::hello::PeerIdentity;
 use super::wire::{CLOSE_CODE_DUPLICATE_KEY, CLOSE_CODE_REFUSED};
-use crate::workers::WorkerShare;
+use crate::workers::WorkerQuota;
 
 /// Maximum number of connected followers.
 const MAX_FOLLOWERS: usize = 16;
@@ -24,28 +24,28 @@ const MAX_CONNECTIONS_PER_PEER: usize = 4;
 /// A peer with incoming connections. Each connection holds a reference, and closes when the peer is
 /// evicted.
 #[derive(Debug)]
-pub(super) struct Caller {
+pub(super) struct InboundPeer {
     process: [u8; 16],
     source: IpAddr,
     pub(super) evicted: CancellationToken,
     /// The peer's share of worker threads for verifying large messages, across all its connections.
-    pub(super) share: WorkerShare,
+    pub(super) share: WorkerQuota,
 }
 
 /// All peers with incoming connections, by key.
 #[derive(Debug, Default)]
-pub(super) struct Callers(BTreeMap<PublicKey, Arc<Caller>>);
+pub(super) struct InboundPeers(BTreeMap<PublicKey, Arc<InboundPeer>>);
 
-impl Callers {
+impl InboundPeers {
     /// Admits a connection, which counts against the limits while the result is held. The error is the code
     /// to close the connection with.
-    pub(super) fn admit(
+    pub(super) fn admit_connection(
         &mut self,
-        Peer { key, process }: Peer,
+        PeerIdentity { key, process }: PeerIdentity,
         source: IpAddr,
         is_exempt: impl Fn(&PublicKey) -> bool,
-    ) -> Result<Arc<Caller>, VarInt> {
-        let connections = |caller: &Arc<Caller>| Arc::strong_count(caller) - 1;
+    ) -> Result<Arc<InboundPeer>, VarInt> {
+        let connections = |caller: &Arc<InboundPeer>| Arc::strong_count(caller) - 1;
         self.0.retain(|_, caller| connections(caller) > 0);
 
         match self.0.get(&key) {
@@ -55,12 +55,12 @@ impl Callers {
             }
             Some(known) => return Ok(known.clone()),
             None if is_exempt(&key) => {}
-            None => self.make_room(source, is_exempt)?,
+            None => self.ensure_follower_slot(source, is_exempt)?,
         }
 
         let evicted = CancellationToken::new();
-        let share = WorkerShare::new_for_peer();
-        let caller = Arc::new(Caller {
+        let share = WorkerQuota::new_for_peer();
+        let caller = Arc::new(InboundPeer {
             process,
             source,
             evicted,
@@ -72,7 +72,7 @@ impl Callers {
 
     /// Ensures that there is a slot for a follower from this address, evicting another follower if that is
     /// fair.
-    fn make_room(
+    fn ensure_follower_slot(
         &mut self,
         source: IpAddr,
         is_exempt: impl Fn(&PublicKey) -> bool,
@@ -104,26 +104,32 @@ impl Callers {
 mod tests {
     use super::*;
 
-    const VALIDATOR: u8 = 200;
+    const VALIDATOR_KEY_BYTE: u8 = 200;
 
-    fn admit(callers: &mut Callers, key: u8, host: u8) -> Result<Arc<Caller>, VarInt> {
-        let peer = Peer {
+    fn admit_test_peer(
+        callers: &mut InboundPeers,
+        key: u8,
+        host: u8,
+    ) -> Result<Arc<InboundPeer>, VarInt> {
+        let peer = PeerIdentity {
             key: [key; 32],
             process: [host; 16],
         };
-        callers.admit(peer, [10, 0, 0, host].into(), |key| key[0] == VALIDATOR)
+        callers.admit_connection(peer, [10, 0, 0, host].into(), |key| {
+            key[0] == VALIDATOR_KEY_BYTE
+        })
     }
 
     #[test]
     fn one_address_cannot_take_all_follower_slots() {
-        let mut callers = Callers::default();
+        let mut callers = InboundPeers::default();
         let first: Vec<_> = (0..40)
-            .filter_map(|key| admit(&mut callers, key, 1).ok())
+            .filter_map(|key| admit_test_peer(&mut callers, key, 1).ok())
             .collect();
         assert_eq!(first.len(), MAX_FOLLOWERS);
 
         let second: Vec<_> = (40..80)
-            .filter_map(|key| admit(&mut callers, key, 2).ok())
+            .filter_map(|key| admit_test_peer(&mut callers, key, 2).ok())
             .collect();
         let evicted = first
             .iter()
@@ -134,28 +140,34 @@ mod tests {
             (MAX_FOLLOWERS / 2, MAX_FOLLOWERS / 2)
         );
 
-        assert_eq!(admit(&mut callers, 80, 1).err(), Some(CLOSE_CODE_REFUSED));
-        assert!(admit(&mut callers, VALIDATOR, 1).is_ok());
+        assert_eq!(
+            admit_test_peer(&mut callers, 80, 1).err(),
+            Some(CLOSE_CODE_REFUSED)
+        );
+        assert!(admit_test_peer(&mut callers, VALIDATOR_KEY_BYTE, 1).is_ok());
 
         drop(second);
         assert!(
-            admit(&mut callers, 80, 1).is_ok(),
+            admit_test_peer(&mut callers, 80, 1).is_ok(),
             "places are free once their connections have ended"
         );
     }
 
     #[test]
     fn key_is_limited_to_one_process_and_few_connections() {
-        let mut callers = Callers::default();
+        let mut callers = InboundPeers::default();
         let all: Vec<_> = (0..9)
-            .filter_map(|_| admit(&mut callers, VALIDATOR, 1).ok())
+            .filter_map(|_| admit_test_peer(&mut callers, VALIDATOR_KEY_BYTE, 1).ok())
             .collect();
         assert_eq!(
-            (all.len(), admit(&mut callers, VALIDATOR, 2).err()),
+            (
+                all.len(),
+                admit_test_peer(&mut callers, VALIDATOR_KEY_BYTE, 2).err()
+            ),
             (MAX_CONNECTIONS_PER_PEER, Some(CLOSE_CODE_DUPLICATE_KEY))
         );
 
         drop(all);
-        assert!(admit(&mut callers, VALIDATOR, 2).is_ok());
+        assert!(admit_test_peer(&mut callers, VALIDATOR_KEY_BYTE, 2).is_ok());
     }
 }

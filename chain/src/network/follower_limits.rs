@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 use wmall_proto::share::Bounds;
 use wmall_transport::Room;
 
-use crate::workers::WorkerShare;
+use crate::workers::WorkerQuota;
 
 /// Maximum number of followers' `Submit` requests that are processed concurrently.
 const MAX_CONCURRENT_SUBMITS: usize = 2;
@@ -34,7 +34,7 @@ pub(super) struct FollowerLimits {
     next_response_at: Mutex<Instant>,
     /// Limits followers' reads to one thread, even if a follower disconnects during a read and sends a new
     /// request.
-    reading: WorkerShare,
+    reading: WorkerQuota,
 }
 
 impl FollowerLimits {
@@ -43,7 +43,7 @@ impl FollowerLimits {
             submit_permits: Semaphore::new(MAX_CONCURRENT_SUBMITS),
             read_queue: Room::new(READ_QUEUE_LIMITS),
             next_response_at: Instant::now().into(),
-            reading: WorkerShare::new_for_peer(),
+            reading: WorkerQuota::new_for_peer(),
         }
     }
 
@@ -67,7 +67,7 @@ impl FollowerLimits {
         let _place = self.read_queue.take(source, false, 1, limit).await.ok()?;
         let mut next = self.next_response_at.lock().await;
         sleep_until(*next).await;
-        let bytes = self.reading.scope(response).await?;
+        let bytes = self.reading.run_within_quota(response).await?;
         *next = Instant::now() + Duration::from_secs_f64(bytes.len() as f64 / MAX_BYTES_PER_SECOND);
         Some(bytes)
     }

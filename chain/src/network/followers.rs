@@ -11,7 +11,7 @@ use crate::config::FollowersConfig;
 
 /// The access level of a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Access {
+pub(super) enum PeerAccessLevel {
     None,
     Read,
     ReadAndRelay,
@@ -19,14 +19,14 @@ pub(super) enum Access {
 
 /// The current `[followers]` settings. The default allows no follower.
 #[derive(Debug, Default)]
-pub(crate) struct Followers {
+pub(crate) struct FollowerPolicy {
     config: Mutex<FollowersConfig>,
     /// Whether RPC clients need access tokens, which relaying through a follower would bypass.
     has_rpc_tokens: bool,
     is_channel: bool,
 }
 
-impl Followers {
+impl FollowerPolicy {
     /// Creates the policy, and registers it for live updates through SIGHUP and `wmall node set`.
     /// A channel admits only listed followers, whatever `open` says.
     pub(crate) fn with_live_updates(
@@ -58,7 +58,7 @@ impl Followers {
     }
 
     /// Whether unlisted peers may read.
-    pub(crate) fn is_open(&self) -> bool {
+    pub(crate) fn allows_unlisted_peers(&self) -> bool {
         self.config
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -67,7 +67,11 @@ impl Followers {
     }
 
     /// Returns what the peer with this key may do now.
-    pub(super) fn access(&self, key: &PublicKey, handles: &NetworkHandles) -> Access {
+    pub(super) fn access_level_of(
+        &self,
+        key: &PublicKey,
+        handles: &NetworkHandles,
+    ) -> PeerAccessLevel {
         let is_listed = self
             .config
             .lock()
@@ -75,12 +79,16 @@ impl Followers {
             .allow
             .contains(&Hex(*key));
 
-        match self.is_open() {
-            _ if is_listed || is_validator(key, handles, self.is_channel) => Access::ReadAndRelay,
-            _ if !self.is_channel && is_registered_by_member(key, handles) => Access::ReadAndRelay,
-            true if self.has_rpc_tokens => Access::Read,
-            true => Access::ReadAndRelay,
-            false => Access::None,
+        match self.allows_unlisted_peers() {
+            _ if is_listed || is_validator(key, handles, self.is_channel) => {
+                PeerAccessLevel::ReadAndRelay
+            }
+            _ if !self.is_channel && is_registered_by_member(key, handles) => {
+                PeerAccessLevel::ReadAndRelay
+            }
+            true if self.has_rpc_tokens => PeerAccessLevel::Read,
+            true => PeerAccessLevel::ReadAndRelay,
+            false => PeerAccessLevel::None,
         }
     }
 }
@@ -120,7 +128,7 @@ fn is_registered_by_member(key: &PublicKey, handles: &NetworkHandles) -> bool {
 /// sequence numbers) past the end of its epoch. It can thus learn of its removal and relay its
 /// pending transactions. In a channel it counts only until its epoch has ended.
 fn is_validator(key: &PublicKey, handles: &NetworkHandles, is_channel: bool) -> bool {
-    let sets = handles.rules.sets();
+    let sets = handles.rules.validator_sets();
     let mut newest = sets.iter().collect::<Vec<_>>().into_iter().rev();
     if newest.next().is_some_and(|set| set.seat_of(key).is_some()) {
         return true;
@@ -155,37 +163,37 @@ fn is_validator(key: &PublicKey, handles: &NetworkHandles, is_channel: bool) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::Chain;
+    use crate::tests::TestChain;
 
     #[test]
     fn unlisted_peer_never_relays_past_rpc_tokens() {
-        let chain = Chain::new(4);
-        let handles = chain.parts_of(0).network_handles();
+        let chain = TestChain::new(4);
+        let handles = chain.open_stopped_validator(0).network_handles();
         let validator = chain.genesis.validators[1].key;
         let access = |open, has_rpc_tokens| {
             let config = Mutex::new(FollowersConfig {
                 allow: vec![Hex([1; 32])],
                 open,
             });
-            let followers = Followers {
+            let followers = FollowerPolicy {
                 config,
                 has_rpc_tokens,
                 is_channel: false,
             };
             assert_eq!(
-                [validator, [1; 32]].map(|key| followers.access(&key, &handles)),
-                [Access::ReadAndRelay; 2]
+                [validator, [1; 32]].map(|key| followers.access_level_of(&key, &handles)),
+                [PeerAccessLevel::ReadAndRelay; 2]
             );
-            followers.access(&[2; 32], &handles)
+            followers.access_level_of(&[2; 32], &handles)
         };
 
         assert_eq!(
             [access(false, false), access(false, true)],
-            [Access::None; 2]
+            [PeerAccessLevel::None; 2]
         );
         assert_eq!(
             [access(true, false), access(true, true)],
-            [Access::ReadAndRelay, Access::Read]
+            [PeerAccessLevel::ReadAndRelay, PeerAccessLevel::Read]
         );
     }
 }

@@ -27,7 +27,7 @@ pub(super) struct LocalIdentity {
 
 /// The authenticated identity of a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Peer {
+pub(super) struct PeerIdentity {
     pub(super) key: PublicKey,
     pub(super) process: [u8; 16],
 }
@@ -101,7 +101,7 @@ impl LocalIdentity {
         connection: &Connection,
         end: HandshakeRole,
         stream: &mut RecvStream,
-    ) -> Result<Peer, String> {
+    ) -> Result<PeerIdentity, String> {
         let bytes = read_frame(stream, MAX_HELLO_BYTES)
             .await
             .map_err(|e| e.to_string())?;
@@ -118,14 +118,17 @@ impl LocalIdentity {
             return Err("the peer's handshake signature does not match its key".into());
         }
 
-        Ok(Peer {
+        Ok(PeerIdentity {
             key: hello.key,
             process: hello.process,
         })
     }
 
     /// Performs the handshake as the dialling end, and returns the peer's identity.
-    pub(super) async fn dial(&self, connection: &Connection) -> Result<Peer, String> {
+    pub(super) async fn handshake_as_dialler(
+        &self,
+        connection: &Connection,
+    ) -> Result<PeerIdentity, String> {
         let handshake = async {
             let (mut send, mut receive) = connection.open_bi().await.map_err(|e| e.to_string())?;
             self.send_hello(connection, HandshakeRole::Dialer, &mut send)
@@ -140,7 +143,10 @@ impl LocalIdentity {
     }
 
     /// Performs the handshake as the accepting end, and returns the peer's identity.
-    pub(super) async fn accept(&self, connection: &Connection) -> Result<Peer, String> {
+    pub(super) async fn handshake_as_acceptor(
+        &self,
+        connection: &Connection,
+    ) -> Result<PeerIdentity, String> {
         let handshake = async {
             let (mut send, mut receive) =
                 connection.accept_bi().await.map_err(|e| e.to_string())?;

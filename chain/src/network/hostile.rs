@@ -7,14 +7,14 @@ use std::time::Duration;
 use wmall_chain_api::{ChainApiClient, KeyFile, PlaceView, Subject};
 
 use super::Peers;
-use super::attack::attack;
+use super::attack::run_byzantine_validator;
 use super::hello::LocalIdentity;
-use super::inbox::{PeerEvent, queues};
-use crate::tests::{Chain, TEST_TIMEOUT};
+use super::inbox::{PeerEvent, create_inbox_queues};
+use crate::tests::{TEST_TIMEOUT, TestChain};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hostile_validator_is_tolerated_and_recorded() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     (0..3).for_each(|i| chain.start(i));
 
     let key = KeyFile::load(&chain.configs[3].raw.key).unwrap();
@@ -23,14 +23,18 @@ async fn hostile_validator_is_tolerated_and_recorded() {
         .map(|config| config.raw.listen)
         .collect();
     let genesis = chain.genesis.clone();
-    let attack = wmall_tasks::spawn(async move { attack(&genesis, &key, &victims).await.unwrap() });
+    let attack = wmall_tasks::spawn(async move {
+        run_byzantine_validator(&genesis, &key, &victims)
+            .await
+            .unwrap()
+    });
     for round in 0..5 {
         chain
-            .put(round as usize % 3, round * 10..round * 10 + 10)
+            .submit_records(round as usize % 3, round * 10..round * 10 + 10)
             .await;
     }
 
-    let client = chain.client(0).await;
+    let client = chain.connect_rpc_client(0).await;
     let topic = Subject::Topic("equivocation".into());
     let recorded = async {
         while client
@@ -56,14 +60,14 @@ async fn hostile_validator_is_tolerated_and_recorded() {
 /// Any validator can make another one dial itself, by publishing the victim's address as its own.
 #[tokio::test]
 async fn dialling_oneself_is_not_a_duplicate_key() {
-    let chain = Chain::new(4);
+    let chain = TestChain::new(4);
     let raw = &chain.configs[0].raw;
-    let (to_engine, mut inbox) = queues();
+    let (to_engine, mut inbox) = create_inbox_queues();
     let key = KeyFile::load(&raw.key).unwrap();
     let peers = Peers::bind(
         raw.listen,
         key,
-        chain.parts_of(0).network_handles(),
+        chain.open_stopped_validator(0).network_handles(),
         to_engine,
         Arc::default(),
     )
@@ -77,7 +81,7 @@ async fn dialling_oneself_is_not_a_duplicate_key() {
             process,
             ..peers.own.clone()
         }
-        .dial(&connection)
+        .handshake_as_dialler(&connection)
         .await;
         connection.closed().await;
         assert_eq!(

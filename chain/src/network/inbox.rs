@@ -13,7 +13,7 @@ const FOLLOWER_INBOX_CAPACITY: usize = 64;
 
 /// The queues that carry peers' messages to the consensus engine, highest priority first. `T` is
 /// either the sending or the receiving end.
-pub(crate) struct Queues<T> {
+pub(crate) struct InboxQueues<T> {
     pub(crate) votes: T,
     pub(crate) batches: T,
     /// All messages from followers.
@@ -21,21 +21,24 @@ pub(crate) struct Queues<T> {
 }
 
 /// Creates the queues, and returns their sending and receiving ends.
-pub(crate) fn queues() -> (Queues<Sender<Inbound>>, Queues<Receiver<Inbound>>) {
+pub(crate) fn create_inbox_queues() -> (
+    InboxQueues<Sender<PeerEventWithPermit>>,
+    InboxQueues<Receiver<PeerEventWithPermit>>,
+) {
     let [votes, batches, followers] = [
         VOTE_INBOX_CAPACITY,
         BATCH_INBOX_CAPACITY,
         FOLLOWER_INBOX_CAPACITY,
     ]
     .map(channel);
-    let senders = Queues {
+    let senders = InboxQueues {
         votes: votes.0,
         batches: batches.0,
         followers: followers.0,
     };
     (
         senders,
-        Queues {
+        InboxQueues {
             votes: votes.1,
             batches: batches.1,
             followers: followers.1,
@@ -45,7 +48,7 @@ pub(crate) fn queues() -> (Queues<Sender<Inbound>>, Queues<Receiver<Inbound>>) {
 
 /// An event from a peer, with the permit for the memory that it occupies. The engine releases the permit by
 /// dropping it.
-pub(crate) type Inbound = (PeerEvent, Option<OwnedSemaphorePermit>);
+pub(crate) type PeerEventWithPermit = (PeerEvent, Option<OwnedSemaphorePermit>);
 
 /// An event that the network reports to the engine.
 #[derive(Debug)]

@@ -11,23 +11,23 @@ use wmall_rbft::{Message, PublicKey, Rejected, Rules, verify};
 use wmall_tasks::SpawnBoxed;
 use wmall_transport::source;
 
-use super::followers::Access;
+use super::followers::PeerAccessLevel;
 use super::followers::candidate_and_next_validator_keys;
-use super::hello::Peer;
+use super::hello::PeerIdentity;
 use super::inbox::PeerEvent;
 use super::link::MAX_FOLLOWER_QUEUE_BYTES;
-use super::vote_queue::MAX_SMALL_MESSAGE;
+use super::vote_queue::MAX_SMALL_MESSAGE_BYTES;
 use super::wire::{CLOSE_CODE_NOT_ALLOWED, FrameError, StreamClass, read_message};
 use super::{NetworkHandles, PeerLink, Peers, lock};
 use crate::signatures::decode_and_verify_transactions;
-use crate::workers::WorkerShare;
+use crate::workers::WorkerQuota;
 
 /// Delay before each message from a follower is handled. Its messages are requests, which cost more to serve
 /// than to send.
 const FOLLOWER_MESSAGE_DELAY: Duration = Duration::from_millis(20);
 /// Maximum size in bytes of a message that is verified inline. Its few signatures cost less than a hand-off
 /// to a worker thread.
-const MAX_INLINE_CHECK_BYTES: usize = 256;
+const MAX_INLINE_VERIFIED_MESSAGE_BYTES: usize = 256;
 /// Number of invalid messages tolerated on one stream before the peer is disconnected.
 const MAX_INVALID_MESSAGES: u32 = 64;
 /// The interval between checks that a connected peer is still allowed.
@@ -35,8 +35,12 @@ const ACCESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Peers {
     /// Serves an authenticated incoming connection until it closes.
-    pub(super) async fn serve_connection(self: &Arc<Self>, connection: &Connection, peer: Peer) {
-        let Peer { key, process } = peer;
+    pub(super) async fn serve_connection(
+        self: &Arc<Self>,
+        connection: &Connection,
+        peer: PeerIdentity,
+    ) {
+        let PeerIdentity { key, process } = peer;
         if key == self.own.key.public() {
             // A validator dials itself if another validator publishes its address, by mistake or
             // maliciously. Only a different process id means that the key is in use twice.
@@ -51,7 +55,7 @@ impl Peers {
             return;
         }
 
-        if self.followers.access(&key, &self.handles) == Access::None {
+        if self.followers.access_level_of(&key, &self.handles) == PeerAccessLevel::None {
             tracing::warn!(key = %Hex(key), "rejected a peer that is neither a validator nor in `followers.allow`");
             return connection.close(CLOSE_CODE_NOT_ALLOWED, b"");
         }
@@ -60,7 +64,7 @@ impl Peers {
         let contenders = candidate_and_next_validator_keys(&self.handles);
         let is_exempt =
             |key: &PublicKey| self.is_validator_in_known_epoch(key) || contenders.contains(key);
-        let admitted = lock(&self.callers).admit(peer, from, is_exempt);
+        let admitted = lock(&self.callers).admit_connection(peer, from, is_exempt);
         let caller = match admitted {
             Ok(caller) => caller,
             Err(reason) => return connection.close(reason, b""),
@@ -88,7 +92,7 @@ impl Peers {
 
         let answering = async {
             match &follower_link {
-                Some(link) => link.send_on(connection).await,
+                Some(link) => link.send_until_connection_closes(connection).await,
                 None => drop(connection.closed().await),
             }
         };
@@ -114,7 +118,7 @@ impl Peers {
 
     /// Returns once a peer is no longer a validator or an allowed follower.
     async fn wait_for_loss_of_access(&self, key: &PublicKey) {
-        while self.followers.access(key, &self.handles) != Access::None {
+        while self.followers.access_level_of(key, &self.handles) != PeerAccessLevel::None {
             tokio::time::sleep(ACCESS_CHECK_INTERVAL).await;
         }
     }
@@ -125,7 +129,7 @@ impl Peers {
         self: &Arc<Self>,
         connection: &Connection,
         from: PublicKey,
-        share: &WorkerShare,
+        share: &WorkerQuota,
     ) {
         let mut tasks = tokio::task::JoinSet::new();
         let turn = Arc::new(tokio::sync::Mutex::new(()));
@@ -167,7 +171,7 @@ impl Peers {
         &self,
         mut stream: RecvStream,
         from: PublicKey,
-        share: WorkerShare,
+        share: WorkerQuota,
     ) -> Result<(), String> {
         let mut class = [0u8; 1];
         if stream.read_exact(&mut class).await.is_err() {
@@ -176,7 +180,7 @@ impl Peers {
         let class = StreamClass::from_byte(class[0]).ok_or("unknown stream class")?;
 
         // Limit the bytes from this stream that wait for the engine. A single message may exceed the limit.
-        let window = self.socket.window() as usize;
+        let window = self.socket.flow_control_window() as usize;
         let mut rejected = 0;
         let room = Arc::new(Semaphore::new(window));
 
@@ -236,7 +240,7 @@ impl Peers {
         &self,
         from: PublicKey,
         class: StreamClass,
-        share: &WorkerShare,
+        share: &WorkerQuota,
         bytes: Vec<u8>,
     ) -> Result<PeerEvent, String> {
         let handles = self.handles.clone();
@@ -245,13 +249,15 @@ impl Peers {
         let work = move || verify_message(&handles, from, class, &bytes);
 
         let checked = match class {
-            _ if length <= MAX_INLINE_CHECK_BYTES => return work(),
+            _ if length <= MAX_INLINE_VERIFIED_MESSAGE_BYTES => return work(),
             _ if !self.is_validator_in_known_epoch(&from) => {
-                share.scope(workers.followers.run(work)).await
+                share.run_within_quota(workers.followers.run(work)).await
             }
             StreamClass::Batches => workers.batches.run(work).await,
-            StreamClass::Votes if length <= MAX_SMALL_MESSAGE => workers.votes.run(work).await,
-            StreamClass::Votes => share.scope(workers.views.run(work)).await,
+            StreamClass::Votes if length <= MAX_SMALL_MESSAGE_BYTES => {
+                workers.votes.run(work).await
+            }
+            StreamClass::Votes => share.run_within_quota(workers.views.run(work)).await,
         };
         checked.map_err(|e| e.to_string())?
     }
@@ -272,7 +278,7 @@ fn verify_message(
         return Err("the message was sent on a stream of another class".into());
     }
 
-    let sets = handles.rules.sets();
+    let sets = handles.rules.validator_sets();
     let rules = Rules {
         chain: &handles.ledger.chain,
         sets: &sets,
@@ -299,7 +305,7 @@ fn verify_message(
 
         // A batch may arrive from several peers. If it is already stored, its transactions were verified
         // before.
-        if !handles.batches.has(&digest) {
+        if !handles.batches.has_batch(&digest) {
             let transactions = split_batch(&batch.payload).map_err(|e| e.to_string())?;
             let checked = Result::from_iter(decode_and_verify_transactions(
                 &handles.ledger.chain,
@@ -323,11 +329,11 @@ mod tests {
     use wmall_rbft::Batch;
 
     use super::*;
-    use crate::tests::Chain;
+    use crate::tests::TestChain;
 
     /// The low 16 bytes of the Ed25519 group order. Lax verifiers still accept a signature after the order is
     /// added to its scalar.
-    const ORDER: [u8; 16] = [
+    const ED25519_GROUP_ORDER_LOW_BYTES: [u8; 16] = [
         0xed, 0xd3, 0xf5, 0x5c, 0x1a, 0x63, 0x12, 0x58, 0xd6, 0x9c, 0xf7, 0xa2, 0xde, 0xf9, 0xde,
         0x14,
     ];
@@ -335,8 +341,8 @@ mod tests {
     /// Block execution does not verify signatures, so a bad one must be rejected here.
     #[test]
     fn batch_with_one_bad_transaction_is_rejected() {
-        let chain = Chain::new(4);
-        let handles = chain.parts_of(0).network_handles();
+        let chain = TestChain::new(4);
+        let handles = chain.open_stopped_validator(0).network_handles();
         let id = chain.genesis.id();
         let peer = KeyFile::load(&chain.configs[1].raw.key).unwrap();
         let user = KeyFile::generate().unwrap();
@@ -370,7 +376,7 @@ mod tests {
             let mut carry = 0;
             let second = &mut t.signatures[0].signature[32..];
             for (at, byte) in second.iter_mut().enumerate() {
-                let order = ORDER
+                let order = ED25519_GROUP_ORDER_LOW_BYTES
                     .get(at)
                     .copied()
                     .unwrap_or(if at == 31 { 0x10 } else { 0 });

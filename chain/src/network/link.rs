@@ -19,7 +19,7 @@ use super::socket::Socket;
 use super::vote_queue::{OutgoingMessage, VoteQueue};
 use super::wire::{CLOSE_CODE_DUPLICATE_KEY, CLOSE_CODE_NOT_ALLOWED, StreamClass, write_frame};
 use crate::storage::batch_log::BatchLog;
-use crate::workers::Workers;
+use crate::workers::WorkerPools;
 
 /// Maximum bytes of messages queued for a follower, which could send requests and never read the responses.
 pub(super) const MAX_FOLLOWER_QUEUE_BYTES: usize = 8 << 20;
@@ -29,11 +29,11 @@ const MAX_BACKOFF: Duration = Duration::from_secs(2);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The send queues and the current connection for one peer.
-pub(super) struct Link {
+pub(super) struct OutgoingLink {
     pub(super) key: PublicKey,
     pub(super) created: Instant,
     batch_log: Arc<BatchLog>,
-    workers: Arc<Workers>,
+    workers: Arc<WorkerPools>,
     votes: Mutex<VoteQueue>,
     batches: Mutex<BatchQueue>,
     /// Notified when a message is queued, indexed by `StreamClass`.
@@ -44,11 +44,11 @@ pub(super) struct Link {
     pub(super) refused_as_twin: Notify,
 }
 
-impl Link {
+impl OutgoingLink {
     pub(super) fn new(
         key: PublicKey,
         batch_log: Arc<BatchLog>,
-        workers: Arc<Workers>,
+        workers: Arc<WorkerPools>,
         max_bytes: usize,
     ) -> Self {
         let (batches, added, refused_as_twin) = Default::default();
@@ -68,30 +68,30 @@ impl Link {
         }
     }
 
-    fn votes(&self) -> MutexGuard<'_, VoteQueue> {
+    fn lock_vote_queue(&self) -> MutexGuard<'_, VoteQueue> {
         self.votes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn batches(&self) -> MutexGuard<'_, BatchQueue> {
+    fn lock_batch_queue(&self) -> MutexGuard<'_, BatchQueue> {
         self.batches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Queues a message other than a batch. Delivery is best effort.
-    pub(super) fn push(&self, message: OutgoingMessage) {
-        self.votes().push(message, Instant::now());
+    pub(super) fn push_message(&self, message: OutgoingMessage) {
+        self.lock_vote_queue().push(message, Instant::now());
         self.added[StreamClass::Votes as usize].notify_one();
     }
 
     /// Queues a stored batch. Returns false if it is already queued or in flight, or if the queue is full.
     pub(super) fn push_batch(&self, digest: Digest) -> bool {
-        let is_added = self.batches().push(digest, Instant::now());
+        let is_added = self.lock_batch_queue().push(digest, Instant::now());
         self.added[StreamClass::Batches as usize].notify_one();
         is_added
     }
 
     /// Removes the batches that the peer has reported as stored from the queue.
     pub(super) fn cancel_stored_batches(&self, stored: &[Digest]) {
-        self.batches().remove_stored_by_peer(stored);
+        self.lock_batch_queue().remove_stored_by_peer(stored);
     }
 
     /// Returns the current connection, if any.
@@ -124,7 +124,7 @@ impl Link {
                 };
 
                 let begun = Instant::now();
-                self.send_on(&connection).await;
+                self.send_until_connection_closes(&connection).await;
                 self.report_rejection(&connection);
                 if begun.elapsed() > MAX_BACKOFF {
                     pause = INITIAL_BACKOFF;
@@ -179,7 +179,7 @@ impl Link {
             let connected = match tokio::time::timeout(DIAL_TIMEOUT, connecting).await {
                 Ok(Ok(connection)) => {
                     let peer = own
-                        .dial(&connection)
+                        .handshake_as_dialler(&connection)
                         .await
                         .inspect_err(|_| self.report_rejection(&connection));
                     peer.map(|peer| (connection, peer))
@@ -201,10 +201,10 @@ impl Link {
     }
 
     /// Sends the peer's queued votes and batches on this connection until it closes.
-    pub(super) async fn send_on(&self, connection: &Connection) {
+    pub(super) async fn send_until_connection_closes(&self, connection: &Connection) {
         self.connection.send_replace(Some(connection.clone()));
-        self.votes().forget_sent();
-        self.batches().forget_sent();
+        self.lock_vote_queue().forget_in_flight_messages();
+        self.lock_batch_queue().forget_in_flight_batches();
 
         let [votes, batches] =
             StreamClass::ALL.map(|class| self.send_queued_messages(class, connection));
@@ -231,7 +231,7 @@ impl Link {
 
         loop {
             let next = match class {
-                StreamClass::Votes => self.votes().pop(Instant::now()),
+                StreamClass::Votes => self.lock_vote_queue().pop(Instant::now()),
                 StreamClass::Batches => self.next_batch().await,
             };
             let Some(message) = next else {
@@ -247,13 +247,16 @@ impl Link {
     /// Returns the next queued batch that is still stored, encoded as a message.
     async fn next_batch(&self) -> Option<Bytes> {
         loop {
-            let digest = self.batches().pop(Instant::now())?;
-            if let Some(message) = self.batch_log.message_in_memory(&digest) {
+            let digest = self.lock_batch_queue().pop(Instant::now())?;
+            if let Some(message) = self.batch_log.cached_batch_as_peer_message(&digest) {
                 return Some(message);
             }
 
             let log = self.batch_log.clone();
-            let reading = self.workers.reads.run(move || log.message(&digest));
+            let reading = self
+                .workers
+                .reads
+                .run(move || log.batch_as_peer_message(&digest));
             if let Ok(Some(message)) = reading.await {
                 return Some(message);
             }

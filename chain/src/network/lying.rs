@@ -13,13 +13,13 @@ static CORRUPTED_KINDS_BY_DATA_DIR: Mutex<BTreeMap<PathBuf, BTreeSet<&str>>> =
     Mutex::new(BTreeMap::new());
 
 /// Makes the validator with this data directory corrupt its next response of each kind.
-pub fn begin_lying(directory: &Path) {
+pub fn start_corrupting_responses(directory: &Path) {
     lock(&CORRUPTED_KINDS_BY_DATA_DIR).insert(directory.to_path_buf(), BTreeSet::new());
 }
 
 /// Stops the corruption, and returns the kinds of response that were corrupted.
 #[cfg(test)]
-pub(crate) fn end_lying(directory: &Path) -> BTreeSet<&'static str> {
+pub(crate) fn stop_corrupting_responses(directory: &Path) -> BTreeSet<&'static str> {
     lock(&CORRUPTED_KINDS_BY_DATA_DIR)
         .remove(directory)
         .unwrap()

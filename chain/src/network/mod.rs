@@ -45,18 +45,18 @@ use wmall_transport::{Room, admit};
 use crate::mempool::TransactionSource;
 use crate::storage::batch_log::BatchLog;
 use crate::storage::ledger::Ledger;
-use crate::workers::{WorkerShare, Workers};
-use callers::Callers;
+use crate::workers::{WorkerPools, WorkerQuota};
+use callers::InboundPeers;
 use follower_limits::FollowerLimits;
 use hello::LocalIdentity;
-use link::Link;
+use link::OutgoingLink;
 use socket::Socket;
-use wire::{CLOSE_CODE_REFUSED, ask};
+use wire::{CLOSE_CODE_REFUSED, send_request};
 
-pub(crate) use self::followers::Followers;
+pub(crate) use self::followers::FollowerPolicy;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) use self::hello::Hello;
-pub(crate) use self::inbox::{Inbound, PeerEvent, Queues, queues};
+pub(crate) use self::inbox::{InboxQueues, PeerEvent, PeerEventWithPermit, create_inbox_queues};
 pub(crate) use self::rules::MessageRules;
 pub(crate) use self::vote_queue::OutgoingMessage;
 pub(crate) use self::wire::{MAX_SUBMIT_REQUEST_BYTES, Request, Response};
@@ -74,7 +74,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A link, and the task that keeps it connected.
 struct PeerLink {
-    link: Arc<Link>,
+    link: Arc<OutgoingLink>,
     /// Addresses at which the peer is dialled. `None` for a follower, which connects by itself.
     addresses: Option<Vec<String>>,
     task: Option<JoinHandle<()>>,
@@ -88,16 +88,17 @@ impl Drop for PeerLink {
 
 /// Responds to a peer's request, on a worker thread. Relayed transactions count against the mempool
 /// quota of the given `TransactionSource`.
-pub(crate) type Responder = Arc<dyn Fn(Request, &TransactionSource) -> Response + Send + Sync>;
+pub(crate) type PeerRequestHandler =
+    Arc<dyn Fn(Request, &TransactionSource) -> Response + Send + Sync>;
 
 /// Handles to the other components that the network needs.
 #[derive(Clone)]
 pub(crate) struct NetworkHandles {
     pub(crate) rules: Arc<MessageRules>,
-    pub(crate) respond: Responder,
+    pub(crate) respond: PeerRequestHandler,
     pub(crate) batches: Arc<BatchLog>,
     pub(crate) ledger: Arc<Ledger>,
-    pub(crate) workers: Arc<Workers>,
+    pub(crate) workers: Arc<WorkerPools>,
 }
 
 /// The connections to the other validators and to followers.
@@ -108,11 +109,11 @@ pub(crate) struct Peers {
     links: Mutex<BTreeMap<PublicKey, PeerLink>>,
     /// Incremented whenever the set of dialled validators is updated.
     changed: watch::Sender<u64>,
-    callers: Mutex<Callers>,
+    callers: Mutex<InboundPeers>,
     handshake_slots: Room<IpAddr>,
     follower_limits: FollowerLimits,
-    pub(crate) followers: Arc<Followers>,
-    to_engine: Queues<Sender<Inbound>>,
+    pub(crate) followers: Arc<FollowerPolicy>,
+    to_engine: InboxQueues<Sender<PeerEventWithPermit>>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -125,17 +126,17 @@ impl Peers {
         address: SocketAddr,
         key: KeyFile,
         handles: NetworkHandles,
-        to_engine: Queues<Sender<Inbound>>,
-        followers: Arc<Followers>,
+        to_engine: InboxQueues<Sender<PeerEventWithPermit>>,
+        followers: Arc<FollowerPolicy>,
     ) -> Result<Arc<Self>, String> {
         let socket = Socket::bind(address)?;
         let peers = handles
             .rules
-            .sets()
+            .validator_sets()
             .iter()
             .last()
             .map_or(0, |set| set.keys().len().saturating_sub(1));
-        socket.set_window(budget::stream_window_bytes(peers));
+        socket.set_flow_control_window(budget::stream_window_bytes(peers));
 
         let own = LocalIdentity {
             chain: handles.ledger.chain,
@@ -162,7 +163,8 @@ impl Peers {
     pub(crate) fn set_validators(self: &Arc<Self>, members: &[(PublicKey, Vec<String>)]) {
         let own = self.own.key.public();
         let peers = members.iter().filter(|(key, _)| *key != own).count();
-        self.socket.set_window(budget::stream_window_bytes(peers));
+        self.socket
+            .set_flow_control_window(budget::stream_window_bytes(peers));
 
         let mut links = lock(&self.links);
         links.retain(|key, peer| {
@@ -184,7 +186,7 @@ impl Peers {
                 let task = wmall_tasks::spawn(async move {
                     tokio::join!(
                         dialing.run(socket, &at, own),
-                        this.report_twin_rejections(&dialing),
+                        this.report_duplicate_key_rejections(&dialing),
                         this.read_outgoing_connection(&dialing)
                     );
                 });
@@ -203,7 +205,7 @@ impl Peers {
 
     /// Notifies the engine whenever this peer reports that it is connected to another process with this
     /// validator's key.
-    async fn report_twin_rejections(&self, link: &Link) {
+    async fn report_duplicate_key_rejections(&self, link: &OutgoingLink) {
         loop {
             link.refused_as_twin.notified().await;
             // A send fails only if the engine has stopped.
@@ -217,9 +219,9 @@ impl Peers {
 
     /// Reads what a peer sends back on the connection that this node opened. That is how a follower receives
     /// messages.
-    async fn read_outgoing_connection(self: &Arc<Self>, link: &Link) {
+    async fn read_outgoing_connection(self: &Arc<Self>, link: &OutgoingLink) {
         let mut connections = link.watch_connection();
-        let share = WorkerShare::new_for_peer();
+        let share = WorkerQuota::new_for_peer();
         loop {
             let connection = connections.borrow_and_update().clone();
             if let Some(connection) = connection {
@@ -231,7 +233,7 @@ impl Peers {
         }
     }
 
-    pub(crate) fn rules(&self) -> &MessageRules {
+    pub(crate) fn message_rules(&self) -> &MessageRules {
         &self.handles.rules
     }
 
@@ -242,7 +244,7 @@ impl Peers {
 
     /// Returns the name, length and capacity of each queue to the engine.
     pub(crate) fn engine_queue_usage(&self) -> [(&'static str, u64, u64); 3] {
-        let Queues {
+        let InboxQueues {
             votes,
             batches,
             followers,
@@ -269,7 +271,7 @@ impl Peers {
 
     /// Returns the age of the link to each validator and, if the link is connected, the statistics
     /// of its network path.
-    pub(crate) fn links(&self) -> Vec<LinkView> {
+    pub(crate) fn validator_link_stats(&self) -> Vec<LinkView> {
         let view = |peer: &PeerLink| LinkView {
             key: Hex(peer.link.key),
             age_ms: peer.link.created.elapsed().as_millis() as u64,
@@ -296,8 +298,8 @@ impl Peers {
             .collect()
     }
 
-    fn new_link(&self, key: PublicKey, queue_bytes: usize) -> Link {
-        Link::new(
+    fn new_link(&self, key: PublicKey, queue_bytes: usize) -> OutgoingLink {
+        OutgoingLink::new(
             key,
             self.handles.batches.clone(),
             self.handles.workers.clone(),
@@ -306,7 +308,7 @@ impl Peers {
     }
 
     /// Visits the link of each recipient. `To::All` means all validators, without followers.
-    fn each_link(&self, to: To, mut with: impl FnMut(&Link)) {
+    fn for_each_recipient_link(&self, to: To, mut with: impl FnMut(&OutgoingLink)) {
         let links = lock(&self.links);
         match to {
             To::One(key) => links.get(&key).iter().for_each(|peer| with(&peer.link)),
@@ -319,31 +321,31 @@ impl Peers {
 
     /// Sends a message other than a batch. Delivery is best effort.
     pub(crate) fn send(&self, to: To, message: &OutgoingMessage) {
-        self.each_link(to, |link| link.push(message.clone()));
+        self.for_each_recipient_link(to, |link| link.push_message(message.clone()));
     }
 
     /// Sends a message to all connected followers.
     pub(crate) fn send_to_followers(&self, message: &OutgoingMessage) {
         let links = lock(&self.links);
         let followers = links.values().filter(|peer| peer.addresses.is_none());
-        followers.for_each(|peer| peer.link.push(message.clone()));
+        followers.for_each(|peer| peer.link.push_message(message.clone()));
     }
 
     /// Queues a stored batch for sending, and returns for how many peers it was queued. A peer for which it
     /// is already queued or in flight gets no second copy.
     pub(crate) fn send_batch(&self, to: To, digest: Digest) -> usize {
         let mut copies = 0;
-        self.each_link(to, |link| copies += usize::from(link.push_batch(digest)));
+        self.for_each_recipient_link(to, |link| copies += usize::from(link.push_batch(digest)));
         copies
     }
 
     /// Cancels sending these batches to a peer that has reported them as stored.
     pub(crate) fn cancel_stored_batches(&self, peer: &PublicKey, stored: &[Digest]) {
-        self.each_link(To::One(*peer), |link| link.cancel_stored_batches(stored));
+        self.for_each_recipient_link(To::One(*peer), |link| link.cancel_stored_batches(stored));
     }
 
     /// Sends a request to a connected peer and waits for the response.
-    pub(crate) async fn ask(
+    pub(crate) async fn send_request(
         &self,
         peer: &PublicKey,
         request: &Request,
@@ -355,7 +357,9 @@ impl Peers {
 
         let asked = async {
             let stream = connection.open_bi().await.map_err(|e| e.to_string())?;
-            ask(stream, request).await.map_err(|e| e.to_string())
+            send_request(stream, request)
+                .await
+                .map_err(|e| e.to_string())
         };
         progress::timeout(REQUEST_TIMEOUT, asked)
             .await
@@ -378,7 +382,7 @@ impl Peers {
                     return;
                 };
 
-                let handshake = this.own.accept(&connection).await;
+                let handshake = this.own.handshake_as_acceptor(&connection).await;
                 drop(handshake_slot);
                 match handshake {
                     Ok(peer) => this.serve_connection(&connection, peer).await,
@@ -419,7 +423,7 @@ impl Peers {
     fn is_validator_in_known_epoch(&self, key: &PublicKey) -> bool {
         self.handles
             .rules
-            .sets()
+            .validator_sets()
             .iter()
             .any(|set| set.seat_of(key).is_some())
     }

@@ -9,7 +9,7 @@ use wmall_chain_api::Hex;
 use wmall_ledger::encode;
 use wmall_rbft::PublicKey;
 
-use super::followers::Access;
+use super::followers::PeerAccessLevel;
 use super::followers::candidate_and_next_validator_keys;
 use super::wire::{MIN_BYTES_PER_REQUEST_TIMEOUT, Request, StreamClass, read_request, write_frame};
 use super::{Peers, REQUEST_TIMEOUT};
@@ -32,7 +32,8 @@ impl Peers {
         let making = async {
             let request = read_request(&mut receive).await.ok()?;
             if matches!(request, Request::Submit(_))
-                && self.followers.access(from, &self.handles) < Access::ReadAndRelay
+                && self.followers.access_level_of(from, &self.handles)
+                    < PeerAccessLevel::ReadAndRelay
             {
                 tracing::warn!(key = %Hex(*from), "rejected transactions from a peer that is not in `followers.allow`");
                 return None;

@@ -6,7 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use wmall_ledger::MAX_BLOCK_BYTES;
 use wmall_rbft::ValidatorSets;
 
-use crate::signatures::KnownSignatures;
+use crate::signatures::VerifiedSignatureCache;
 
 pub(crate) struct MessageRules {
     sets: RwLock<Arc<ValidatorSets>>,
@@ -14,7 +14,7 @@ pub(crate) struct MessageRules {
     max_batches: AtomicUsize,
     max_batch_bytes: AtomicUsize,
     /// A cache of the signatures that have been verified.
-    pub(super) signatures: KnownSignatures,
+    pub(super) signatures: VerifiedSignatureCache,
 }
 
 impl MessageRules {
@@ -23,12 +23,12 @@ impl MessageRules {
             sets: RwLock::new(Arc::new(sets)),
             max_batches: AtomicUsize::new(max_batches),
             max_batch_bytes: AtomicUsize::new(MAX_BLOCK_BYTES / max_batches.max(1)),
-            signatures: KnownSignatures::default(),
+            signatures: VerifiedSignatureCache::default(),
         }
     }
 
     /// Returns the validator sets of the known epochs.
-    pub(crate) fn sets(&self) -> Arc<ValidatorSets> {
+    pub(crate) fn validator_sets(&self) -> Arc<ValidatorSets> {
         self.sets
             .read()
             .unwrap_or_else(PoisonError::into_inner)

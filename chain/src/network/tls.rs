@@ -11,7 +11,7 @@ use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 use rustls::{DigitallySignedStruct, SignatureScheme};
 
-use super::budget::MAX_WINDOW;
+use super::budget::MAX_STREAM_WINDOW_BYTES;
 use super::wire::StreamClass;
 
 /// Name and version of the protocol between validators.
@@ -19,7 +19,7 @@ const ALPN: &[u8] = b"wmall-chain/1";
 pub(super) const SERVER_NAME: &str = "validator";
 /// Idle timeout, after which a connection counts as dead.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
-const KEEP_ALIVE: Duration = Duration::from_secs(1);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of concurrent request streams that a peer may open on one connection.
 const MAX_REQUEST_STREAMS: u32 = 16;
 
@@ -75,7 +75,7 @@ pub(super) fn transport_config(send: u32, receive: u32) -> TransportConfig {
         .send_window(u64::from(send))
         .stream_receive_window(VarInt::from_u32(receive))
         .datagram_receive_buffer_size(None)
-        .keep_alive_interval(Some(KEEP_ALIVE))
+        .keep_alive_interval(Some(KEEP_ALIVE_INTERVAL))
         .max_idle_timeout(IdleTimeout::try_from(IDLE_TIMEOUT).ok());
     config
 }
@@ -85,7 +85,7 @@ fn error_to_string(error: impl ToString) -> String {
 }
 
 /// Returns the server and client configurations, without the tuning for a particular peer.
-pub(super) fn configs() -> Result<(ServerConfig, ClientConfig), String> {
+pub(super) fn server_and_client_configs() -> Result<(ServerConfig, ClientConfig), String> {
     let own =
         rcgen::generate_simple_self_signed(vec![SERVER_NAME.into()]).map_err(error_to_string)?;
     let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
@@ -115,7 +115,10 @@ pub(super) fn configs() -> Result<(ServerConfig, ClientConfig), String> {
     let mut server = ServerConfig::with_crypto(Arc::new(
         QuicServerConfig::try_from(server).map_err(error_to_string)?,
     ));
-    server.transport_config(Arc::new(transport_config(MAX_WINDOW, MAX_WINDOW)));
+    server.transport_config(Arc::new(transport_config(
+        MAX_STREAM_WINDOW_BYTES,
+        MAX_STREAM_WINDOW_BYTES,
+    )));
     let client = QuicClientConfig::try_from(client).map_err(error_to_string)?;
     Ok((server, ClientConfig::new(Arc::new(client))))
 }

@@ -13,7 +13,7 @@ use wmall_rbft::Message;
 
 /// Size in bytes above which a message counts as large. Proposals, certificates and digest lists stay within
 /// it.
-pub(super) const MAX_SMALL_MESSAGE: usize = 16 << 10;
+pub(super) const MAX_SMALL_MESSAGE_BYTES: usize = 16 << 10;
 /// How long identical copies of a large message are dropped after the message was sent. The delay
 /// starts at `INITIAL_RETRANSMIT_DELAY` and doubles with each retransmission, up to `MAX_RETRANSMIT_DELAY`. That maximum
 /// is half of a new view's first timeout, so a replica that missed the `NewView` can still request
@@ -23,7 +23,7 @@ const MAX_RETRANSMIT_DELAY: Duration = Duration::from_secs(2);
 
 /// Kinds of message for which a peer needs only the newest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum ReplaceableKind {
+enum ReplaceableMessageKind {
     ViewChange,
     NewView,
     Negotiated,
@@ -34,14 +34,14 @@ enum ReplaceableKind {
 #[derive(Debug, Clone)]
 pub(crate) struct OutgoingMessage {
     bytes: Bytes,
-    /// Kind and hash, used for deduplication. Set only for a large message that has a `ReplaceableKind`.
-    dedup_key: Option<(ReplaceableKind, blake3::Hash)>,
+    /// Kind and hash, used for deduplication. Set only for a large message that has a `ReplaceableMessageKind`.
+    dedup_key: Option<(ReplaceableMessageKind, blake3::Hash)>,
 }
 
 impl OutgoingMessage {
-    fn new(bytes: Vec<u8>, kind: Option<ReplaceableKind>) -> Self {
+    fn new(bytes: Vec<u8>, kind: Option<ReplaceableMessageKind>) -> Self {
         let name = kind
-            .filter(|_| bytes.len() > MAX_SMALL_MESSAGE)
+            .filter(|_| bytes.len() > MAX_SMALL_MESSAGE_BYTES)
             .map(|kind| (kind, blake3::hash(&bytes)));
         Self {
             bytes: bytes.into(),
@@ -49,7 +49,7 @@ impl OutgoingMessage {
         }
     }
 
-    fn kind(&self) -> Option<ReplaceableKind> {
+    fn kind(&self) -> Option<ReplaceableMessageKind> {
         self.dedup_key.map(|(kind, _)| kind)
     }
 }
@@ -57,10 +57,10 @@ impl OutgoingMessage {
 impl From<&Message> for OutgoingMessage {
     fn from(message: &Message) -> Self {
         let kind = match message {
-            Message::ViewChange(_) => Some(ReplaceableKind::ViewChange),
-            Message::NewView(_) => Some(ReplaceableKind::NewView),
-            Message::Negotiated { .. } => Some(ReplaceableKind::Negotiated),
-            Message::Pqc(_) => Some(ReplaceableKind::Pqc),
+            Message::ViewChange(_) => Some(ReplaceableMessageKind::ViewChange),
+            Message::NewView(_) => Some(ReplaceableMessageKind::NewView),
+            Message::Negotiated { .. } => Some(ReplaceableMessageKind::Negotiated),
+            Message::Pqc(_) => Some(ReplaceableMessageKind::Pqc),
             _ => None,
         };
         Self::new(message.encode(), kind)
@@ -80,7 +80,7 @@ pub(super) struct VoteQueue {
     bytes: usize,
     /// Maximum total size of the queued messages, in bytes. A single message may exceed it.
     max_bytes: usize,
-    sent: BTreeMap<ReplaceableKind, SentMessage>,
+    sent: BTreeMap<ReplaceableMessageKind, SentMessage>,
 }
 
 impl VoteQueue {
@@ -96,7 +96,7 @@ impl VoteQueue {
     /// Queues a message, unless it is large and an identical one is in flight.
     pub(super) fn push(&mut self, message: OutgoingMessage, now: Instant) {
         if self
-            .sent_before(&message)
+            .find_identical_sent_message(&message)
             .is_some_and(|sent| now < sent.at + sent.hold)
         {
             return;
@@ -124,7 +124,7 @@ impl VoteQueue {
         let message = self.take_oldest()?;
         if let Some((kind, hash)) = message.dedup_key {
             let hold = self
-                .sent_before(&message)
+                .find_identical_sent_message(&message)
                 .map_or(INITIAL_RETRANSMIT_DELAY, |sent| {
                     MAX_RETRANSMIT_DELAY.min(2 * sent.hold)
                 });
@@ -142,11 +142,11 @@ impl VoteQueue {
     }
 
     /// Forgets which messages are in flight, because they may have been lost with the previous connection.
-    pub(super) fn forget_sent(&mut self) {
+    pub(super) fn forget_in_flight_messages(&mut self) {
         self.sent.clear();
     }
 
-    fn sent_before(&self, message: &OutgoingMessage) -> Option<&SentMessage> {
+    fn find_identical_sent_message(&self, message: &OutgoingMessage) -> Option<&SentMessage> {
         let (kind, hash) = message.dedup_key?;
         self.sent.get(&kind).filter(|sent| sent.hash == hash)
     }
@@ -162,14 +162,14 @@ impl VoteQueue {
 mod tests {
     use super::*;
 
-    fn long(byte: u8, kind: ReplaceableKind) -> OutgoingMessage {
+    fn large_replaceable_message(byte: u8, kind: ReplaceableMessageKind) -> OutgoingMessage {
         OutgoingMessage::new(
-            vec![byte; MAX_SMALL_MESSAGE + usize::from(byte)],
+            vec![byte; MAX_SMALL_MESSAGE_BYTES + usize::from(byte)],
             Some(kind),
         )
     }
 
-    fn plain(byte: u8, length: usize) -> OutgoingMessage {
+    fn non_replaceable_message(byte: u8, length: usize) -> OutgoingMessage {
         OutgoingMessage::new(vec![byte; length], None)
     }
 
@@ -191,18 +191,18 @@ mod tests {
 
     #[test]
     fn large_message_replaces_queued_one_of_its_kind() {
-        let pqc = |byte| long(byte, ReplaceableKind::Pqc);
+        let pqc = |byte| large_replaceable_message(byte, ReplaceableMessageKind::Pqc);
         let messages = [
-            plain(1, 5),
+            non_replaceable_message(1, 5),
             pqc(2),
-            plain(3, 5),
-            long(4, ReplaceableKind::NewView),
+            non_replaceable_message(3, 5),
+            large_replaceable_message(4, ReplaceableMessageKind::NewView),
             pqc(5),
             pqc(6),
         ];
         assert_eq!(
             push_and_drain(
-                &mut VoteQueue::new(3 * MAX_SMALL_MESSAGE),
+                &mut VoteQueue::new(3 * MAX_SMALL_MESSAGE_BYTES),
                 &messages,
                 Instant::now()
             ),
@@ -212,17 +212,22 @@ mod tests {
 
     #[test]
     fn only_identical_large_messages_are_delayed() {
-        let mut queue = VoteQueue::new(3 * MAX_SMALL_MESSAGE);
+        let mut queue = VoteQueue::new(3 * MAX_SMALL_MESSAGE_BYTES);
         let start = Instant::now();
         let at = |second| start + Duration::from_secs(second);
-        let view_change = |byte| [long(byte, ReplaceableKind::ViewChange)];
+        let view_change = |byte| {
+            [large_replaceable_message(
+                byte,
+                ReplaceableMessageKind::ViewChange,
+            )]
+        };
 
         let is_sent =
             |second: &u64| push_and_drain(&mut queue, &view_change(1), at(*second)) == [1];
         assert_eq!((0..8).filter(is_sent).collect::<Vec<_>>(), [0, 1, 3, 5, 7]);
         assert_eq!(push_and_drain(&mut queue, &view_change(2), at(7)), [2]);
 
-        queue.forget_sent();
+        queue.forget_in_flight_messages();
         assert_eq!(
             push_and_drain(&mut queue, &view_change(2), at(7)),
             [2],
@@ -230,8 +235,8 @@ mod tests {
         );
 
         let short = OutgoingMessage::new(
-            vec![3; MAX_SMALL_MESSAGE],
-            Some(ReplaceableKind::ViewChange),
+            vec![3; MAX_SMALL_MESSAGE_BYTES],
+            Some(ReplaceableMessageKind::ViewChange),
         );
         assert_eq!(
             push_and_drain(&mut queue, &[short.clone(), short], at(7)),
@@ -244,11 +249,26 @@ mod tests {
         let mut queue = VoteQueue::new(10);
         let now = Instant::now();
         assert_eq!(
-            push_and_drain(&mut queue, &[plain(1, 5), plain(2, 5), plain(3, 5)], now),
+            push_and_drain(
+                &mut queue,
+                &[
+                    non_replaceable_message(1, 5),
+                    non_replaceable_message(2, 5),
+                    non_replaceable_message(3, 5)
+                ],
+                now
+            ),
             [2, 3]
         );
         assert_eq!(
-            push_and_drain(&mut queue, &[plain(1, 5), plain(2, 99)], now),
+            push_and_drain(
+                &mut queue,
+                &[
+                    non_replaceable_message(1, 5),
+                    non_replaceable_message(2, 99)
+                ],
+                now
+            ),
             [2]
         );
     }

@@ -14,13 +14,13 @@ use crate::storage::snapshots::LocalSnapshot;
 /// Maximum bytes of transactions in one `Submit` request.
 pub(crate) const MAX_SUBMIT_REQUEST_BYTES: usize = 256 << 10;
 /// Maximum size of a request, in bytes.
-const MAX_REQUEST: usize = MAX_SUBMIT_REQUEST_BYTES + (16 << 10);
+const MAX_REQUEST_BYTES: usize = MAX_SUBMIT_REQUEST_BYTES + (16 << 10);
 /// Maximum size of a message from a follower, in bytes.
-const MAX_FOLLOWER_MESSAGE: usize = 64 << 10;
+const MAX_FOLLOWER_MESSAGE_BYTES: usize = 64 << 10;
 /// Maximum size of a batch message in bytes: the payload, plus space for its origin and signature.
-const MAX_BATCH_MESSAGE: usize = MAX_BATCH_BYTES + 256;
+const MAX_BATCH_MESSAGE_BYTES: usize = MAX_BATCH_BYTES + 256;
 /// Maximum size of a response in bytes, enough for the largest block.
-const MAX_RESPONSE: usize = 320 << 20;
+const MAX_RESPONSE_BYTES: usize = 320 << 20;
 /// Bytes of a frame that must arrive within each request timeout, so that a faulty peer cannot
 /// stall a catch-up by trickling data.
 pub(super) const MIN_BYTES_PER_REQUEST_TIMEOUT: usize = 1 << 20;
@@ -165,25 +165,25 @@ pub(super) async fn read_message(
     has_seat: bool,
 ) -> Result<Vec<u8>, FrameError> {
     let max = match class {
-        _ if !has_seat => MAX_FOLLOWER_MESSAGE,
+        _ if !has_seat => MAX_FOLLOWER_MESSAGE_BYTES,
         StreamClass::Votes => MAX_MESSAGE,
-        StreamClass::Batches => MAX_BATCH_MESSAGE,
+        StreamClass::Batches => MAX_BATCH_MESSAGE_BYTES,
     };
     read_frame(stream, max).await
 }
 
 pub(super) async fn read_request(stream: &mut RecvStream) -> Result<Request, FrameError> {
-    let bytes = read_frame(stream, MAX_REQUEST).await?;
+    let bytes = read_frame(stream, MAX_REQUEST_BYTES).await?;
     decode(&bytes).map_err(|e| FrameError::Malformed(e.to_string()))
 }
 
 /// Sends a request on a new stream and reads the response.
-pub(super) async fn ask(
+pub(super) async fn send_request(
     (mut send, mut receive): (SendStream, RecvStream),
     request: &Request,
 ) -> Result<Response, FrameError> {
     write_frame(&mut send, encode(request)).await?;
     let _ = send.finish();
-    let bytes = read_frame(&mut receive, MAX_RESPONSE).await?;
+    let bytes = read_frame(&mut receive, MAX_RESPONSE_BYTES).await?;
     decode(&bytes).map_err(|e| FrameError::Malformed(e.to_string()))
 }

@@ -9,7 +9,7 @@ use wmall_transport::Identity;
 use super::init::InitRecord;
 use crate::config::Config;
 use crate::error::RunError;
-use crate::rpc::Access;
+use crate::rpc::RemoteAccess;
 
 /// Checks the files and addresses that the configuration names. Returns whether the validator is initialised.
 ///
@@ -24,7 +24,7 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
 
     raw.ops.iter().try_for_each(|ops| ops.check_files())?;
     if let Some(access) = raw.rpc.as_ref().and_then(|rpc| rpc.access.as_ref()) {
-        Access::load(access).map_err(RunError::Access)?;
+        RemoteAccess::load(access).map_err(RunError::Access)?;
     }
 
     let genesis = GenesisFiles::new(&raw.genesis).load()?;

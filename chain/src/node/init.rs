@@ -15,7 +15,7 @@ use wmall_runtime::folder::write_durably;
 
 use crate::config::Config;
 use crate::error::RunError;
-use crate::storage::vote_log::DIRECTORY;
+use crate::storage::vote_log::VOTE_LOG_DIRECTORY;
 
 const INIT_RECORD_FILE: &str = "born.json";
 
@@ -109,7 +109,7 @@ pub fn init(config: &Config, options: InitOptions) -> Result<Hex, InitError> {
 
 /// Moves the vote log to `votes.former` for later inspection, replacing any log that is already there.
 pub(crate) fn move_vote_log_aside(directory: &Path) -> std::io::Result<()> {
-    let votes = directory.join(DIRECTORY);
+    let votes = directory.join(VOTE_LOG_DIRECTORY);
     let aside = directory.join("votes.former");
     if !votes.exists() {
         return Ok(());
@@ -170,7 +170,7 @@ impl InitRecord {
     /// A validator with a new key creates its log just before it records its first start, so the
     /// log may always exist. A validator with an existing key writes its log only after that start
     /// is recorded in `chain`.
-    pub(crate) fn may_have_votes(&self) -> bool {
+    pub(crate) fn may_have_vote_log(&self) -> bool {
         self.fresh || self.chain.is_some()
     }
 

@@ -13,10 +13,10 @@ const STATUS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const CHECKS_BEFORE_LOGGING_HALT: u32 = 5;
 
 /// A monitored problem: its fixed log message, and `Some(details)` if the problem is present now.
-type Problem = (&'static str, Option<String>);
+type MonitoredProblem = (&'static str, Option<String>);
 
 /// Checks the status once a second until the validator stops.
-pub(crate) async fn monitor(api: Api) {
+pub(crate) async fn monitor_validator_status(api: Api) {
     let mut height = 0;
     let mut halted_checks = 0u32;
     let mut active = BTreeSet::new();
@@ -26,7 +26,7 @@ pub(crate) async fn monitor(api: Api) {
         let status = api.status_view();
 
         let is_full = status.disk.is_some_and(|disk| disk.full);
-        let is_waiting = api.wants_block() && !is_full && status.seat.is_some();
+        let is_waiting = api.has_transactions_awaiting_block() && !is_full && status.seat.is_some();
         api.set_stalled(is_waiting && status.height == height);
         height = status.height;
 
@@ -36,7 +36,9 @@ pub(crate) async fn monitor(api: Api) {
             0
         };
 
-        for (problem, details) in problems(&status, halted_checks > CHECKS_BEFORE_LOGGING_HALT) {
+        for (problem, details) in
+            list_monitored_problems(&status, halted_checks > CHECKS_BEFORE_LOGGING_HALT)
+        {
             match details {
                 Some(details) if active.insert(problem) => tracing::warn!(details, "{problem}"),
                 None if active.remove(problem) => tracing::info!("resolved: {problem}"),
@@ -64,7 +66,7 @@ fn halt_cause(
 
 /// Lists every monitored problem, with details for the active ones. `is_lasting` means that a halt
 /// has outlasted `CHECKS_BEFORE_LOGGING_HALT`.
-fn problems(status: &StatusView, is_lasting: bool) -> [Problem; 7] {
+fn list_monitored_problems(status: &StatusView, is_lasting: bool) -> [MonitoredProblem; 7] {
     let stall = || {
         status
             .is_stalled()

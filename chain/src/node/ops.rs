@@ -9,13 +9,13 @@ use wmall_runtime::{Ops, Readiness};
 use crate::rpc::Api;
 
 /// Role name that `/version` and the metrics report.
-pub(crate) const ROLE: &str = "validator";
+pub(crate) const NODE_ROLE_NAME: &str = "validator";
 
 /// Computes a gauge's value from the validator's status.
 type GaugeValueFn = fn(&StatusView) -> u64;
 
 /// Gauges derived from the validator's status: name, help text and value.
-const GAUGES: [(&str, &str, GaugeValueFn); 23] = [
+const STATUS_GAUGES: [(&str, &str, GaugeValueFn); 23] = [
     (
         "wmall_chain_height",
         "Height of the last executed block.",
@@ -155,7 +155,7 @@ impl ValidatorOps {
         metrics: &Metrics,
         store: Option<&ClientConfig>,
     ) -> Result<Self, MetricsError> {
-        let gauges = GAUGES
+        let gauges = STATUS_GAUGES
             .iter()
             .map(|(name, help, value)| Ok((metrics.gauge(name, help)?, *value)));
         Ok(Self {
@@ -182,7 +182,7 @@ impl ValidatorOps {
 
 impl Ops for ValidatorOps {
     fn role(&self) -> &'static str {
-        ROLE
+        NODE_ROLE_NAME
     }
 
     fn readiness(&self) -> Readiness {
@@ -221,7 +221,8 @@ impl Ops for ValidatorOps {
             set(gauge, value(&status));
         }
 
-        self.block_wanted.set(self.api.wants_block().into());
+        self.block_wanted
+            .set(self.api.has_transactions_awaiting_block().into());
         self.ahead_of_primary
             .set(status.clock_ahead_ms as f64 / 1e3);
         self.clock_offset

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::archive::{ArchiveContext, ArchiveStatus};
 use crate::clock::Clock;
 use crate::execution::{ChainExtender, Executor, RecentBlocks};
-use crate::index::Index;
+use crate::index::TransactionIndex;
 use crate::mempool::Mempool;
 use crate::network::{MessageRules, NetworkHandles, Peers};
 use crate::rpc::RpcHandles;
@@ -13,15 +13,15 @@ use crate::status::ConsensusStatus;
 use crate::storage::batch_log::BatchLog;
 use crate::storage::ledger::Ledger;
 use crate::storage::reader::{BlockReader, PrunedBlocks};
-use crate::storage::snapshots::OpeningState;
+use crate::storage::snapshots::SuccessorOpeningState;
 use crate::sync::{PeerRequestHandler, SyncStatus, Syncer};
-use crate::workers::Workers;
+use crate::workers::WorkerPools;
 
 /// The components that exist once the data directory is open. Only start-up code and tests see all of them.
 pub(crate) struct ValidatorParts {
     pub(crate) mempool: Arc<Mempool>,
     /// `None` if `rpc.index_blocks` is 0.
-    pub(crate) index: Option<Arc<Index>>,
+    pub(crate) index: Option<Arc<TransactionIndex>>,
     pub(crate) batches: Arc<BatchLog>,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) rules: Arc<MessageRules>,
@@ -30,9 +30,9 @@ pub(crate) struct ValidatorParts {
     pub(crate) archive: Arc<ArchiveStatus>,
     pub(crate) sync: Arc<SyncStatus>,
     pub(crate) clock: Arc<Clock>,
-    pub(crate) workers: Arc<Workers>,
+    pub(crate) workers: Arc<WorkerPools>,
     /// The state inherited from the predecessor chain. `None` unless this chain is a successor.
-    pub(crate) inherited: Option<Arc<OpeningState>>,
+    pub(crate) inherited: Option<Arc<SuccessorOpeningState>>,
 }
 
 impl ValidatorParts {
@@ -60,7 +60,7 @@ impl ValidatorParts {
         }
     }
 
-    pub(crate) fn reader(&self, pruned: Option<Arc<dyn PrunedBlocks>>) -> BlockReader {
+    pub(crate) fn block_reader(&self, pruned: Option<Arc<dyn PrunedBlocks>>) -> BlockReader {
         BlockReader {
             ledger: self.ledger.clone(),
             workers: self.workers.clone(),

@@ -11,7 +11,7 @@ use wmall_chain_api::{GenesisFiles, KeyFile};
 use wmall_ledger::Reader;
 use wmall_runtime::FolderLock;
 
-use super::start::{OpenedDataDir, open_data_dir, real_disks};
+use super::start::{OpenedDataDir, open_data_dir, real_disk_opener};
 use crate::config::Config;
 use crate::error::RunError;
 
@@ -28,12 +28,12 @@ pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
     let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
     let OpenedDataDir {
         parts, mut votes, ..
-    } = open_data_dir(config, &real_disks(directory), &key, &genesis)?;
+    } = open_data_dir(config, &real_disk_opener(directory), &key, &genesis)?;
 
-    if let Some(fork) = parts.ledger.fork() {
+    if let Some(fork) = parts.ledger.fork_description() {
         return Err(RunError::Resume(format!("the chain has forked: {fork}")));
     }
-    let last = votes.durable().low().0;
+    let last = votes.logged_state().low().0;
     if last != height {
         return Err(RunError::Resume(format!(
             "this validator's last final block is {last}, not {height}"
@@ -43,7 +43,7 @@ pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
     let seats = Reader(&*parts.ledger.state()).seats()?;
     let accepted = seats
         .next
-        .filter(|_| seats.epoch == votes.durable().set.epoch());
+        .filter(|_| seats.epoch == votes.logged_state().set.epoch());
     let own_rejoin = accepted.and_then(|next| {
         next.rejoined
             .into_iter()

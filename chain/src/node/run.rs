@@ -13,11 +13,11 @@ use wmall_runtime::{FolderLock, Running, Shutdown, supervisor};
 use wmall_tasks::SpawnBoxed;
 
 use super::check::load_archive_store_config;
-use super::monitor::monitor;
-use super::ops::{ROLE, ValidatorOps};
+use super::monitor::monitor_validator_status;
+use super::ops::{NODE_ROLE_NAME, ValidatorOps};
 use super::parts::ValidatorParts;
-use super::snapshot::control_handler;
-use super::start::{LogDiskOpener, OpenedDataDir, open_data_dir, real_disks};
+use super::snapshot::control_socket_handler;
+use super::start::{LogDiskOpener, OpenedDataDir, open_data_dir, real_disk_opener};
 use crate::archive::{
     ArchiveReader, ArchiveSettings, SegmentCatalog, archive_snapshots, run_archive_tasks,
     wait_for_unsupported_level,
@@ -27,7 +27,7 @@ use crate::consensus::{Engine, EngineMetrics, EngineParts, EventChannels, LocalE
 use crate::error::RunError;
 use crate::execution::Executor;
 use crate::index::{refill_index, update_index};
-use crate::network::{Followers, Peers, queues};
+use crate::network::{FollowerPolicy, Peers, create_inbox_queues};
 use crate::rpc;
 use crate::storage::reader::BlockReader;
 use crate::sync::ArchiveRecovery;
@@ -36,7 +36,7 @@ use crate::sync::ArchiveRecovery;
 ///
 /// The future is boxed so that it is compiled once here, instead of in every program that runs a validator.
 pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
-    let disks = real_disks(&config.raw.data_dir);
+    let disks = real_disk_opener(&config.raw.data_dir);
     Box::pin(run_on_disks(config, disks, shutdown, oneshot::channel().0))
 }
 
@@ -71,7 +71,7 @@ pub(crate) async fn run_on_disks(
     let _ = parts_sender.send(Arc::downgrade(&parts));
 
     let (own, own_events) = mpsc::unbounded_channel();
-    let (to_engine, inbox) = queues();
+    let (to_engine, inbox) = create_inbox_queues();
     let address = config.raw.listen;
     let chain = parts.ledger.chain;
     let followers = follower_policy(&config, is_closed, &parts);
@@ -90,7 +90,7 @@ pub(crate) async fn run_on_disks(
     let executor = Executor::start(parts.chain_extender(), parts.batches.clone(), report);
     let executor = executor.map_err(|_| RunError::Ended("the executor"))?;
 
-    let durable = votes.durable().clone();
+    let durable = votes.logged_state().clone();
     let archived = durable.archived;
     let replica = Rbft::new(
         chain,
@@ -98,9 +98,9 @@ pub(crate) async fn run_on_disks(
         (key.public(), Box::new(key.signer()) as Box<_>),
         durable,
     )?;
-    let (reader, catalog) = open_reader(&parts, rule.and(store.as_ref()))?;
+    let (reader, catalog) = open_block_reader(&parts, rule.and(store.as_ref()))?;
 
-    let metrics = Metrics::of_process(ROLE)?;
+    let metrics = Metrics::of_process(NODE_ROLE_NAME)?;
     let name = config.raw.name.clone();
     let api = rpc::Api::new(
         &config.raw,
@@ -125,7 +125,7 @@ pub(crate) async fn run_on_disks(
 
     let serving = wmall_tasks::spawn(peers.clone().serve());
     let mut tasks = tokio::task::JoinSet::new();
-    tasks.spawn_boxed(control.serve(control_handler(executor.clone())));
+    tasks.spawn_boxed(control.serve(control_socket_handler(executor.clone())));
     let outgrown = wait_for_unsupported_level(store.clone(), &name);
 
     // Consensus waits on this channel before it starts. If the chain has no archive, the closure
@@ -182,7 +182,7 @@ pub(crate) async fn run_on_disks(
         tasks.spawn_boxed(update_index(index.clone(), reader.clone()));
         tasks.spawn_boxed(refill_index(index.clone(), reader));
     }
-    tasks.spawn_boxed(monitor(api));
+    tasks.spawn_boxed(monitor_validator_status(api));
 
     let outcome = tokio::select! {
         outcome = Engine::new(engine, replica).run(events, shutdown.clone()) => outcome,
@@ -202,7 +202,11 @@ pub(crate) async fn run_on_disks(
 /// Returns the policy that decides which followers may connect. If the configuration has no
 /// `[followers]` section, unlisted followers are rejected if `is_closed` is set, and accepted
 /// otherwise.
-fn follower_policy(config: &Config, is_closed: bool, parts: &ValidatorParts) -> Arc<Followers> {
+fn follower_policy(
+    config: &Config,
+    is_closed: bool,
+    parts: &ValidatorParts,
+) -> Arc<FollowerPolicy> {
     let unset = FollowersConfig {
         allow: Vec::new(),
         open: !is_closed,
@@ -212,7 +216,7 @@ fn follower_policy(config: &Config, is_closed: bool, parts: &ValidatorParts) -> 
         .rpc
         .as_ref()
         .is_some_and(|rpc| rpc.access.is_some());
-    Followers::with_live_updates(
+    FollowerPolicy::with_live_updates(
         config.raw.followers.as_ref().unwrap_or(&unset),
         has_rpc_tokens,
         parts.ledger.key_records.is_some(),
@@ -220,12 +224,12 @@ fn follower_policy(config: &Config, is_closed: bool, parts: &ValidatorParts) -> 
 }
 
 /// Returns the reader of executed blocks and, if the chain is archived in `store`, the catalog of its segments.
-fn open_reader(
+fn open_block_reader(
     parts: &ValidatorParts,
     store: Option<&ClientConfig>,
 ) -> Result<(BlockReader, Option<Arc<SegmentCatalog>>), RunError> {
     let Some(store) = store else {
-        return Ok((parts.reader(None), None));
+        return Ok((parts.block_reader(None), None));
     };
 
     let catalog = SegmentCatalog::open(&parts.ledger.directory);
@@ -233,7 +237,7 @@ fn open_reader(
         catalog.map_err(|e| RunError::Folders(format!("cannot open the segment catalog: {e}")))?,
     );
     let pruned = ArchiveReader::new(store.clone(), &parts.ledger, catalog.clone());
-    Ok((parts.reader(Some(Arc::new(pruned))), Some(catalog)))
+    Ok((parts.block_reader(Some(Arc::new(pruned))), Some(catalog)))
 }
 
 /// Starts the tasks that write and maintain the archive, and returns the handle for catching up from it.

@@ -8,7 +8,7 @@ use wmall_rbft::Sequence;
 use wmall_runtime::FolderLock;
 use wmall_runtime::control::{Answering, ControlError, command};
 
-use super::start::{open_data_dir, real_disks};
+use super::start::{open_data_dir, real_disk_opener};
 use crate::config::Config;
 use crate::error::RunError;
 use crate::execution::Executor;
@@ -38,20 +38,25 @@ fn snapshot_stopped_validator(config: &Config) -> Result<Sequence, RunError> {
     let _lock = FolderLock::acquire(&config.raw.data_dir)?;
     let key = KeyFile::load(&config.raw.key)?;
     let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
-    let ledger = open_data_dir(config, &real_disks(&config.raw.data_dir), &key, &genesis)?
-        .parts
-        .ledger
-        .clone();
+    let ledger = open_data_dir(
+        config,
+        &real_disk_opener(&config.raw.data_dir),
+        &key,
+        &genesis,
+    )?
+    .parts
+    .ledger
+    .clone();
 
     let none = || {
         RunError::Snapshot(
             "the chain has no certified checkpoint yet, or this validator was catching up".into(),
         )
     };
-    let frozen = ledger.state().freeze()?.ok_or_else(none)?;
+    let frozen = ledger.state().freeze_stable_state()?.ok_or_else(none)?;
     let height = frozen.checkpoint.checkpoint.sequence;
 
-    if ledger.snapshots.at(height).is_none() {
+    if ledger.snapshots.snapshot_at_height(height).is_none() {
         let taken = take(&ledger.snapshots, frozen, &ledger.blocks);
         taken.map_err(|error| RunError::Snapshot(error.to_string()))?;
     }
@@ -59,7 +64,7 @@ fn snapshot_stopped_validator(config: &Config) -> Result<Sequence, RunError> {
 }
 
 /// Returns the handler for operators' commands on the control socket.
-pub(crate) fn control_handler(
+pub(crate) fn control_socket_handler(
     executor: Executor,
 ) -> impl Fn(String) -> Answering + Send + Sync + 'static {
     move |line| {

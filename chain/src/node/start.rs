@@ -20,7 +20,7 @@ use crate::config::Config;
 use crate::consensus::adopt_stable_checkpoint;
 use crate::error::RunError;
 use crate::execution::ChainExtender;
-use crate::index::Index;
+use crate::index::TransactionIndex;
 use crate::mempool::Mempool;
 use crate::network::MessageRules;
 use crate::status::ConsensusStatus;
@@ -28,16 +28,16 @@ use crate::storage::batch_log::BatchLog;
 use crate::storage::block_log::{BlockLog, log_error};
 use crate::storage::key_records::KeyRecords;
 use crate::storage::ledger::Ledger;
-use crate::storage::snapshots::OpeningState;
+use crate::storage::snapshots::SuccessorOpeningState;
 use crate::storage::snapshots::{InheritedSnapshot, Snapshots};
-use crate::storage::stable::Head;
+use crate::storage::stable::StateHead;
 use crate::storage::state::LedgerState;
-use crate::storage::vote_log::{self, LogContents, VoteLog};
+use crate::storage::vote_log::{self, VoteLog, VoteLogOwnership};
 
 /// Limits on the recent blocks, by count and by bytes, that are read at startup so that their transactions
 /// can be looked up.
-const MAX_RECENT_BLOCKS: usize = 1000;
-const MAX_RECENT_BYTES: usize = 64 << 20;
+const MAX_RECENT_BLOCKS_READ_AT_START: usize = 1000;
+const MAX_RECENT_BYTES_READ_AT_START: usize = 64 << 20;
 
 /// The result of opening a validator's data directory.
 pub(crate) struct OpenedDataDir {
@@ -57,10 +57,10 @@ pub(crate) type LogDiskOpener =
 ///
 /// The batch and block logs leave space free for the vote log. When the disk fills up, one of those
 /// two therefore fails first, and the validator can still restart.
-pub(crate) fn real_disks(directory: &Path) -> LogDiskOpener {
+pub(crate) fn real_disk_opener(directory: &Path) -> LogDiskOpener {
     let directory = directory.to_path_buf();
     Arc::new(move |log| {
-        let reserve = if log == vote_log::DIRECTORY {
+        let reserve = if log == vote_log::VOTE_LOG_DIRECTORY {
             0
         } else {
             vote_log::DISK_BYTES_RESERVED_FOR_VOTES
@@ -91,7 +91,7 @@ pub(crate) fn open_data_dir(
         .collect();
     let first = ValidatorSet::new(Epoch(0), keys).map_err(wmall_ledger::BadGenesis::from);
     let first = first.map_err(wmall_chain_api::GenesisError::from)?;
-    let (mut votes, is_empty) = open_votes(directory, &disk, &chain, &init_record, &first)?;
+    let (mut votes, is_empty) = open_vote_log(directory, &disk, &chain, &init_record, &first)?;
     if is_empty && init_record.has_new_key() {
         // Write a first record. Otherwise a restart before the first vote would find an empty log
         // and treat it as lost.
@@ -111,7 +111,7 @@ pub(crate) fn open_data_dir(
     let every = genesis.archive.unwrap_or_default().snapshot_blocks;
     let snapshots = Snapshots::open(&directory.join("snapshots"), every);
     let snapshots = Arc::new(snapshots.map_err(|e| RunError::Folders(e.to_string()))?);
-    let history = || snapshots.newest_history();
+    let history = || snapshots.newest_verified_history_leaves();
     let blocks = BlockLog::open(directory, disk("blocks")?, &chain, history)?;
     let batches = Arc::new(BatchLog::open(disk("batches")?, &chain)?);
 
@@ -126,7 +126,7 @@ pub(crate) fn open_data_dir(
         directory,
         (genesis, &sections),
         inherited.as_ref(),
-        votes.durable(),
+        votes.logged_state(),
         &snapshots,
         &blocks,
     )?;
@@ -134,19 +134,19 @@ pub(crate) fn open_data_dir(
 
     let head = state.head();
     // After a crash during a restore, the state may be at a snapshot that the block log does not reach yet.
-    if let Some(snapshot) = snapshots.at(head.sequence)
-        && !blocks.reaches(head.sequence)?
+    if let Some(snapshot) = snapshots.snapshot_at_height(head.sequence)
+        && !blocks.extends_to_height(head.sequence)?
     {
         snapshots
             .restart_block_log_after(&snapshot, &blocks)
             .map_err(|e| RunError::Folders(e.to_string()))?;
     }
 
-    let durable = votes.durable();
+    let durable = votes.logged_state();
     let parameters = Reader(&state).parameters()?;
     let max = config.raw.rpc.as_ref().map_or(0, |rpc| rpc.index_blocks);
     let index = if max > 0 {
-        Some(Arc::new(Index::open(directory, max)?))
+        Some(Arc::new(TransactionIndex::open(directory, max)?))
     } else {
         None
     };
@@ -210,8 +210,13 @@ pub(crate) fn open_data_dir(
         sync,
         clock,
         workers,
-        inherited: inherited
-            .map(|inherited| Arc::new(OpeningState::new(inherited, genesis.clone(), sections))),
+        inherited: inherited.map(|inherited| {
+            Arc::new(SuccessorOpeningState::new(
+                inherited,
+                genesis.clone(),
+                sections,
+            ))
+        }),
     };
 
     Ok(OpenedDataDir {
@@ -242,14 +247,21 @@ fn open_channel_key_records(
 
 /// Opens the vote log, and returns it and whether it is empty. A log that is damaged or was copied here is
 /// moved aside and treated as lost.
-fn open_votes(
+fn open_vote_log(
     directory: &Path,
     disk: &dyn Fn(&'static str) -> Result<Arc<dyn Disk>, RunError>,
     chain: &ChainId,
     init_record: &InitRecord,
     first: &ValidatorSet,
 ) -> Result<(VoteLog, bool), RunError> {
-    let open = || VoteLog::open(disk(vote_log::DIRECTORY)?, chain, init_record.key(), first);
+    let open = || {
+        VoteLog::open(
+            disk(vote_log::VOTE_LOG_DIRECTORY)?,
+            chain,
+            init_record.key(),
+            first,
+        )
+    };
     match open() {
         Err(RunError::Log {
             source: wmall_journal::OpenError::Corrupt { position, why },
@@ -257,17 +269,17 @@ fn open_votes(
         }) => {
             tracing::error!(name: "the_log_of_votes_is_damaged", ?position, why, "the vote log is corrupt");
         }
-        Ok((_, LogContents::Foreign)) => tracing::error!(
+        Ok((_, VoteLogOwnership::Foreign)) => tracing::error!(
             name: "the_log_of_votes_is_another_validator_s",
             "the vote log belongs to another validator"
         ),
-        Ok((_, LogContents::Own)) if !init_record.may_have_votes() => {
+        Ok((_, VoteLogOwnership::Own)) if !init_record.may_have_vote_log() => {
             tracing::error!(
                 name: "the_log_of_votes_is_older_than_its_folder_and_may_lack_the_last_ones",
                 "the vote log is older than the data directory, and may lack the latest votes"
             );
         }
-        opened => return opened.map(|(log, held)| (log, held == LogContents::Nothing)),
+        opened => return opened.map(|(log, held)| (log, held == VoteLogOwnership::Nothing)),
     }
 
     move_vote_log_aside(directory)
@@ -277,14 +289,14 @@ fn open_votes(
 
 /// Whether the state's last block is in this data directory's block log or snapshots. A state that
 /// was copied from another validator may be ahead of the block log, or belong to another chain.
-fn is_head_in_log_or_snapshots(head: &Head, snapshots: &Snapshots, blocks: &BlockLog) -> bool {
+fn is_head_in_log_or_snapshots(head: &StateHead, snapshots: &Snapshots, blocks: &BlockLog) -> bool {
     let is_restored = snapshots
-        .at(head.sequence)
+        .snapshot_at_height(head.sequence)
         .is_some_and(|snapshot| snapshot.checkpoint.checkpoint.block == head.hash);
     let is_logged = || {
-        blocks.reaches(head.sequence).unwrap_or(false)
+        blocks.extends_to_height(head.sequence).unwrap_or(false)
             && blocks
-                .is_hash_of(head.sequence, &head.hash)
+                .block_hash_matches(head.sequence, &head.hash)
                 .unwrap_or(false)
     };
     is_restored || is_logged()
@@ -304,7 +316,8 @@ fn open_state(
     blocks: &BlockLog,
 ) -> Result<LedgerState, RunError> {
     let path = directory.join("state");
-    let inherit = |state: &_| inherited.map_or(Ok(()), |inherited| inherited.build(state));
+    let inherit =
+        |state: &_| inherited.map_or(Ok(()), |inherited| inherited.load_into_state(state));
 
     if let Some(store) = LsmStore::open_trusted(&path) {
         match LedgerState::open(Box::new(Buffered::write_back(store)), genesis, inherit) {
@@ -324,7 +337,9 @@ fn open_state(
             Ok(state) if !is_head_in_log_or_snapshots(state.head(), snapshots, blocks) => {
                 tracing::warn!("the state database does not match the block log; rebuilding it")
             }
-            Ok(state) if state.head().sequence <= durable.low() || state.is_certified() => {
+            Ok(state)
+                if state.head().sequence <= durable.low() || state.is_at_certified_checkpoint() =>
+            {
                 return Ok(state);
             }
             Ok(_) => tracing::info!(
@@ -342,7 +357,7 @@ fn open_state(
     let store = Box::new(Buffered::write_back(LsmStore::create_anew(&path)?));
     let mut state = LedgerState::open(store, genesis, inherit)?;
     for snapshot in snapshots.all().into_iter().rev() {
-        match snapshots.load(&snapshot, &mut state) {
+        match snapshots.restore_into_state(&snapshot, &mut state) {
             Ok(()) => break,
             Err(error) => {
                 let height = snapshot.index.sequence;
@@ -355,7 +370,7 @@ fn open_state(
                     ))
                 })?;
                 snapshots
-                    .forget(height)
+                    .discard_snapshot(height)
                     .map_err(|e| RunError::Folders(e.to_string()))?;
             }
         }
@@ -371,7 +386,10 @@ fn load_recent_receipts(ledger: &Ledger, mempool: &Mempool) {
     let mut bytes = 0;
     let mut height = ledger.state().head().sequence;
 
-    while height > Sequence(0) && recalled.len() < MAX_RECENT_BLOCKS && bytes < MAX_RECENT_BYTES {
+    while height > Sequence(0)
+        && recalled.len() < MAX_RECENT_BLOCKS_READ_AT_START
+        && bytes < MAX_RECENT_BYTES_READ_AT_START
+    {
         // This is only a convenience for clients, so an unreadable block does not prevent startup.
         let Ok(Some(block)) = ledger.blocks.read(height) else {
             break;
@@ -419,12 +437,12 @@ fn replay_to_stable_checkpoint(
             .values()
             .find(|ended| ended.vote.sequence == next)
         {
-            ledger.state_mut().make_stable(ended)?;
+            ledger.state_mut().write_stable_checkpoint(ended)?;
         }
     }
 
     if let Some(stable) = &durable.stable {
-        ledger.state_mut().make_stable(stable)?;
+        ledger.state_mut().write_stable_checkpoint(stable)?;
     }
 
     let executed = low.0;

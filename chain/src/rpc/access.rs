@@ -19,15 +19,15 @@ use crate::mempool::TransactionSource;
 
 /// A request extension that marks the caller as an operator.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Operator;
+pub(super) struct OperatorMarker;
 
 /// The TLS configuration and the path of the token file.
-pub(crate) struct Access {
+pub(crate) struct RemoteAccess {
     tls: Mutex<Tls>,
     tokens: PathBuf,
 }
 
-impl Access {
+impl RemoteAccess {
     /// Loads the certificate and key, and checks that the token file exists. The error is a message for the
     /// operator.
     pub(crate) fn load(config: &AccessConfig) -> Result<Self, String> {
@@ -47,7 +47,7 @@ impl Access {
     }
 
     /// Returns the TLS acceptor for a new connection.
-    pub(super) fn tls(&self) -> TlsAcceptor {
+    pub(super) fn tls_acceptor(&self) -> TlsAcceptor {
         self.tls
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

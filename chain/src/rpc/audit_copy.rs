@@ -10,7 +10,7 @@ use wmall_ledger::{Key, State, StateError};
 use wmall_runtime::view::{LsmStore, OnDisk};
 use wmall_runtime::volume::free_bytes;
 
-const DIRECTORY: &str = "audit";
+const AUDIT_COPY_DIRECTORY: &str = "audit";
 /// Prefix that separates the copied keys from the database's own keys.
 const COPIED_KEY_PREFIX: &[u8] = b"s";
 /// Memory overhead of one entry in bytes, excluding its value.
@@ -20,7 +20,8 @@ const WRITE_BATCH_BYTES: usize = 32 << 20;
 const MAX_READ_BYTES: usize = 256 << 20;
 const ENTRIES_PER_SCAN: usize = 256;
 /// Free disk space below which copying fails, so that enough remains for a snapshot.
-const MIN_FREE_BYTES: u64 = crate::storage::snapshots::DISK_BYTES_RESERVED_FOR_LOGS + (1 << 30);
+const MIN_FREE_DISK_BYTES: u64 =
+    crate::storage::snapshots::DISK_BYTES_RESERVED_FOR_LOGS + (1 << 30);
 
 fn audit_error(why: impl std::fmt::Display) -> StateError {
     StateError(format!("cannot audit the state: {why}"))
@@ -47,15 +48,15 @@ pub(super) struct AuditCopy {
 
 impl AuditCopy {
     /// Deletes the copy left behind by a crash during an audit.
-    pub(super) fn remove_stale(data_dir: &Path) {
-        drop(ScratchDirectory(data_dir.join(DIRECTORY)));
+    pub(super) fn remove_stale_copy(data_dir: &Path) {
+        drop(ScratchDirectory(data_dir.join(AUDIT_COPY_DIRECTORY)));
     }
 
     pub(super) fn write(
         data_dir: &Path,
         pages: impl Iterator<Item = Result<Vec<Leaf>, StateError>>,
     ) -> Result<Self, StateError> {
-        let directory = ScratchDirectory(data_dir.join(DIRECTORY));
+        let directory = ScratchDirectory(data_dir.join(AUDIT_COPY_DIRECTORY));
         std::fs::create_dir_all(&directory.0).map_err(audit_error)?;
         let store = LsmStore::create_anew(&directory.0.join("tables")).map_err(audit_error)?;
 
@@ -68,7 +69,7 @@ impl AuditCopy {
             }
 
             if bytes >= WRITE_BATCH_BYTES {
-                if free_bytes(data_dir).map_err(audit_error)? < MIN_FREE_BYTES {
+                if free_bytes(data_dir).map_err(audit_error)? < MIN_FREE_DISK_BYTES {
                     return Err(audit_error(
                         "the validator's disk has no room for a copy; free some space",
                     ));

@@ -9,7 +9,7 @@ use wmall_ledger::DAY_MS;
 use wmall_ledger::{FAILED_ACTIONS, Reader, StateError};
 
 use super::audit_copy::AuditCopy;
-use super::{error, state_unavailable_error};
+use super::{rpc_error, state_unavailable_error};
 use crate::storage::ledger::Ledger;
 
 /// Reports what is overdue or stuck on the ledger:
@@ -18,7 +18,7 @@ use crate::storage::ledger::Ledger;
 /// - how many disputes are late;
 /// - problems of the EVM bridge;
 /// - the gateways at which money that backs the reserve cannot be reached.
-pub(super) fn backlog(ledger: &Ledger) -> Result<BacklogView, StateError> {
+pub(super) fn report_overdue_work(ledger: &Ledger) -> Result<BacklogView, StateError> {
     let state = ledger.view();
     let block_ms = state.head.time.0;
     let now_ms = block_ms.max(wmall_runtime::clock::now_ms());
@@ -38,10 +38,11 @@ pub(super) fn backlog(ledger: &Ledger) -> Result<BacklogView, StateError> {
         .collect();
     view.late_disputes = late_disputes(&state, now_ms)? as u64;
     view.evm = wmall_chain_runtime::evm::problems(Reader(&state), now_ms)?;
-    view.unreachable_backing = wmall_chain_runtime::reserve::unreachable_money(Reader(&state))?
-        .iter()
-        .map(|gateway| gateway.account.address())
-        .collect();
+    view.unreachable_backing =
+        wmall_chain_runtime::reserve::gateways_unable_to_pay_out(Reader(&state))?
+            .iter()
+            .map(|gateway| gateway.account.address())
+            .collect();
     Ok(view)
 }
 
@@ -50,7 +51,7 @@ pub(super) fn backlog(ledger: &Ledger) -> Result<BacklogView, StateError> {
 pub(super) async fn find_broken_invariant(ledger: Arc<Ledger>) -> RpcResult<Option<String>> {
     static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
     let turn = TURN.try_lock().map_err(|_| {
-        error(
+        rpc_error(
             ApiCode::Unavailable,
             "another audit is running; try again later",
         )
@@ -59,8 +60,12 @@ pub(super) async fn find_broken_invariant(ledger: Arc<Ledger>) -> RpcResult<Opti
     let check = move || {
         let _turn = turn;
         // `freeze` flushes the state database to disk, so it must also run on this blocking thread.
-        let Some(frozen) = ledger.state().freeze().map_err(state_unavailable_error)? else {
-            return Err(error(
+        let Some(frozen) = ledger
+            .state()
+            .freeze_stable_state()
+            .map_err(state_unavailable_error)?
+        else {
+            return Err(rpc_error(
                 ApiCode::Unavailable,
                 "no block is final yet, or this validator is catching up",
             ));
@@ -82,5 +87,5 @@ pub(super) async fn find_broken_invariant(ledger: Arc<Ledger>) -> RpcResult<Opti
     };
     wmall_tasks::blocking(check)
         .await
-        .map_err(|why| error(ApiCode::Unavailable, why.to_string()))?
+        .map_err(|why| rpc_error(ApiCode::Unavailable, why.to_string()))?
 }

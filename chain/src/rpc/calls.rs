@@ -22,10 +22,10 @@ use wmall_ledger::{
 use wmall_proto::status::ProcessReport;
 use wmall_rbft::Epoch;
 
-use super::access::Operator;
+use super::access::OperatorMarker;
 use super::{
-    Api, MAX_ENTRIES_PER_PROOF_PAGE, MAX_ITEMS_PER_CALL, MAX_PROVEN_HOLDINGS, books, error,
-    state_unavailable_error,
+    Api, MAX_ENTRIES_PER_PROOF_PAGE, MAX_HOLDINGS_PER_ACCOUNT_PROOF, MAX_ITEMS_PER_CALL, books,
+    rpc_error, state_unavailable_error,
 };
 use crate::index::ReceiptPosition;
 use crate::mempool::TransactionSource;
@@ -37,14 +37,14 @@ use crate::storage::view::NextRules;
 const PRODUCT_INDEX_LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-fn check_operator(caller: &Extensions) -> RpcResult<()> {
+fn require_operator_role(caller: &Extensions) -> RpcResult<()> {
     let denied = || {
-        error(
+        rpc_error(
             ApiCode::Denied,
             "this call requires an operator token; create one with `wmall chain token --operator`",
         )
     };
-    caller.get::<Operator>().map(drop).ok_or_else(denied)
+    caller.get::<OperatorMarker>().map(drop).ok_or_else(denied)
 }
 
 fn calls_contract(transaction: &Bytes) -> bool {
@@ -62,7 +62,7 @@ impl Api {
             let why = format!(
                 "transaction {id} is unknown to this validator; look up older transactions by their block"
             );
-            error(ApiCode::NotFound, why)
+            rpc_error(ApiCode::NotFound, why)
         };
         self.check_not_forked_or_diverged()
             .map_err(state_unavailable_error)?;
@@ -89,7 +89,12 @@ impl Api {
     }
 
     /// Returns an error whose `data` field contains the transaction's state.
-    async fn error_with_state(&self, id: Hex, code: ApiCode, why: String) -> ErrorObjectOwned {
+    async fn error_with_transaction_state(
+        &self,
+        id: Hex,
+        code: ApiCode,
+        why: String,
+    ) -> ErrorObjectOwned {
         let data = self
             .lookup(id)
             .await
@@ -111,7 +116,7 @@ impl ChainApiServer for Api {
         transactions: Vec<Bytes>,
     ) -> RpcResult<Vec<Submitted>> {
         if transactions.len() > MAX_ITEMS_PER_CALL {
-            return Err(error(
+            return Err(rpc_error(
                 ApiCode::OutOfBounds,
                 format!("a call can submit {MAX_ITEMS_PER_CALL} transactions at most"),
             ));
@@ -124,7 +129,7 @@ impl ChainApiServer for Api {
         let transactions = transactions.into_iter().map(|bytes| bytes.0).collect();
 
         let results = self.submissions.submit(transactions, source).await;
-        results.ok_or_else(|| error(ApiCode::Unavailable, "the submission failed; try again"))
+        results.ok_or_else(|| rpc_error(ApiCode::Unavailable, "the submission failed; try again"))
     }
 
     async fn wait(&self, id: Hex, until: Stage, timeout_ms: u64) -> RpcResult<TransactionView> {
@@ -133,7 +138,7 @@ impl ChainApiServer for Api {
 
         let id = TransactionId(id.0);
         let limit = Duration::from_millis(timeout_ms).min(MAX_WAIT_TIMEOUT);
-        let mut heights = self.node.ledger.subscribe();
+        let mut heights = self.node.ledger.subscribe_to_heights();
         let reached = async {
             loop {
                 let stored = self.node.mempool.wait_for_stored_batch();
@@ -154,7 +159,7 @@ impl ChainApiServer for Api {
 
         match tokio::time::timeout(limit, reached).await {
             Ok(Some(_)) => Ok(self.transaction_view_and_position(Hex(id.0)).await?.0),
-            Ok(None) => Err(error(
+            Ok(None) => Err(rpc_error(
                 ApiCode::Unavailable,
                 "the validator is shutting down",
             )),
@@ -168,7 +173,7 @@ impl ChainApiServer for Api {
                     });
                 let why = format!("the wait timed out; transaction {id} is {now}");
                 Err(self
-                    .error_with_state(id.into(), ApiCode::Timeout, why)
+                    .error_with_transaction_state(id.into(), ApiCode::Timeout, why)
                     .await)
             }
         }
@@ -226,7 +231,7 @@ impl ChainApiServer for Api {
 
     async fn order_proof(&self, id: Hex) -> RpcResult<Bytes> {
         let prove = move |this: Self| {
-            this.prove_order(&TransactionId(id.0))
+            this.prove_transaction_ordered(&TransactionId(id.0))
                 .map_err(state_unavailable_error)
         };
         let found = self.run_blocking(prove).await?;
@@ -236,14 +241,16 @@ impl ChainApiServer for Api {
                 "this validator has no order proof for transaction {id}; one exists only while the \
                  transaction is ordered but not yet final"
             );
-            return Err(self.error_with_state(id, ApiCode::NotFound, why).await);
+            return Err(self
+                .error_with_transaction_state(id, ApiCode::NotFound, why)
+                .await);
         };
         Ok(proof)
     }
 
     async fn estimate(&self, transaction: Bytes) -> RpcResult<EstimateView> {
         self.run_query(calls_contract(&transaction), move |this| {
-            this.estimate_of(&transaction.0)
+            this.estimate_fee(&transaction.0)
         })
         .await
     }
@@ -254,7 +261,7 @@ impl ChainApiServer for Api {
 
     async fn preview(&self, transaction: Bytes) -> RpcResult<PreviewView> {
         self.run_query(calls_contract(&transaction), move |this| {
-            this.preview_of(&transaction.0)
+            this.preview_transaction(&transaction.0)
         })
         .await
     }
@@ -266,7 +273,7 @@ impl ChainApiServer for Api {
             .await
             .map_err(state_unavailable_error)?;
         found.ok_or_else(|| {
-            error(
+            rpc_error(
                 ApiCode::NotFound,
                 format!("block {height} does not exist yet"),
             )
@@ -279,7 +286,7 @@ impl ChainApiServer for Api {
             .await
             .map_err(state_unavailable_error)?;
         found.ok_or_else(|| {
-            error(
+            rpc_error(
                 ApiCode::NotFound,
                 format!("block {height} is not final yet"),
             )
@@ -314,15 +321,15 @@ impl ChainApiServer for Api {
         let id = AccountId(id.0);
         self.run_blocking(move |this| {
             this.prove_with_checkpoint(|state| {
-                if state.holdings(&id, None, MAX_PROVEN_HOLDINGS + 1).map_err(state_unavailable_error)?.len() > MAX_PROVEN_HOLDINGS {
+                if state.holdings(&id, None, MAX_HOLDINGS_PER_ACCOUNT_PROOF + 1).map_err(state_unavailable_error)?.len() > MAX_HOLDINGS_PER_ACCOUNT_PROOF {
                     let why = format!(
-                        "the account holds more than {MAX_PROVEN_HOLDINGS} assets; use `chain_accountPage` to \
+                        "the account holds more than {MAX_HOLDINGS_PER_ACCOUNT_PROOF} assets; use `chain_accountPage` to \
                          prove them in pages"
                     );
-                    return Err(error(ApiCode::OutOfBounds, why));
+                    return Err(rpc_error(ApiCode::OutOfBounds, why));
                 }
 
-                state.prove(&id).map(|proof| encode(&proof)).map_err(state_unavailable_error)
+                state.prove_account(&id).map(|proof| encode(&proof)).map_err(state_unavailable_error)
             })
         })
         .await
@@ -330,7 +337,7 @@ impl ChainApiServer for Api {
 
     async fn account_page(&self, id: Hex, from: Option<Hex>) -> RpcResult<ProofView> {
         let prove = move |state: &LedgerState| {
-            let proof = state.prove_page(
+            let proof = state.prove_account_page(
                 &AccountId(id.0),
                 from.as_ref().map(|from| &from.0),
                 MAX_ENTRIES_PER_PROOF_PAGE,
@@ -353,16 +360,16 @@ impl ChainApiServer for Api {
                 .holdings(
                     &AccountId(id.0),
                     asset.map(AssetId),
-                    MAX_PROVEN_HOLDINGS + 1,
+                    MAX_HOLDINGS_PER_ACCOUNT_PROOF + 1,
                 )
                 .map_err(state_unavailable_error)
         };
         let holdings = self.run_blocking(read).await?;
-        if holdings.len() > MAX_PROVEN_HOLDINGS {
-            return Err(error(
+        if holdings.len() > MAX_HOLDINGS_PER_ACCOUNT_PROOF {
+            return Err(rpc_error(
                 ApiCode::OutOfBounds,
                 format!(
-                    "the account has inherited more than {MAX_PROVEN_HOLDINGS} assets; name one"
+                    "the account has inherited more than {MAX_HOLDINGS_PER_ACCOUNT_PROOF} assets; name one"
                 ),
             ));
         }
@@ -377,14 +384,16 @@ impl ChainApiServer for Api {
 
         let from = from.map_or([0; 32], |key| key.0);
         self.run_query(true, move |_| {
-            inherited.balances(from).map_err(state_unavailable_error)
+            inherited
+                .balances_page(from)
+                .map_err(state_unavailable_error)
         })
         .await
     }
 
     async fn inherited_checkpoint(&self) -> RpcResult<Option<Bytes>> {
         let inherited = self.node.inherited.as_ref();
-        Ok(inherited.map(|state| Bytes(encode(state.checkpoint()))))
+        Ok(inherited.map(|state| Bytes(encode(state.predecessor_checkpoint()))))
     }
 
     async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView> {
@@ -415,7 +424,7 @@ impl ChainApiServer for Api {
             && let Ok(mall::Query::Search(search)) = serde::Deserialize::deserialize(&query)
         {
             let busy = |_| {
-                error(
+                rpc_error(
                     ApiCode::Unavailable,
                     "too many searches are waiting; try again",
                 )
@@ -441,7 +450,7 @@ impl ChainApiServer for Api {
         self.run_query(is_slow, move |this| {
             wmall_chain_runtime::query(&module, query, &this.node.ledger.view()).map_err(|why| {
                 match why {
-                    QueryError::Invalid(_) => error(ApiCode::OutOfBounds, why.to_string()),
+                    QueryError::Invalid(_) => rpc_error(ApiCode::OutOfBounds, why.to_string()),
                     QueryError::State(why) => state_unavailable_error(why),
                 }
             })
@@ -480,11 +489,11 @@ impl ChainApiServer for Api {
             Some(epoch) => state
                 .encoded_epoch_end_checkpoint(Epoch(epoch))
                 .map_err(state_unavailable_error)?,
-            None => state.stable().map(encode),
+            None => state.stable_checkpoint().map(encode),
         };
 
         found.map(Bytes).ok_or_else(|| {
-            error(
+            rpc_error(
                 ApiCode::NotFound,
                 "the requested checkpoint does not exist yet",
             )
@@ -492,8 +501,10 @@ impl ChainApiServer for Api {
     }
 
     async fn backlog(&self) -> RpcResult<BacklogView> {
-        self.run_blocking(|this| books::backlog(&this.node.ledger).map_err(state_unavailable_error))
-            .await
+        self.run_blocking(|this| {
+            books::report_overdue_work(&this.node.ledger).map_err(state_unavailable_error)
+        })
+        .await
     }
 
     async fn invariants(&self) -> RpcResult<Option<String>> {
@@ -501,7 +512,7 @@ impl ChainApiServer for Api {
     }
 
     async fn links(&self) -> RpcResult<Vec<LinkView>> {
-        Ok(self.node.peers.links())
+        Ok(self.node.peers.validator_link_stats())
     }
 
     async fn validators(&self) -> RpcResult<ValidatorsView> {
@@ -518,7 +529,7 @@ impl ChainApiServer for Api {
         for (seat, key) in (0..).zip(&seats.keys) {
             let connected = *key == self.key || connected.contains(key);
             let address = reader.address(key).map_err(state_unavailable_error)?;
-            let skipped = self.node.recent.skipped_count(key);
+            let skipped = self.node.recent.skipped_transaction_count(key);
             views.push(SeatView {
                 seat,
                 key: Hex(*key),
@@ -554,8 +565,8 @@ impl ChainApiServer for Api {
         self.check_not_forked_or_diverged()
             .map_err(state_unavailable_error)?;
         let max = (limit as usize).clamp(1, MAX_ITEMS_PER_CALL);
-        self.index()?
-            .history(&self.node.reader, of, from, max)
+        self.require_transaction_index()?
+            .read_history_page(&self.node.reader, of, from, max)
             .await
             .map_err(state_unavailable_error)
     }
@@ -569,8 +580,8 @@ impl ChainApiServer for Api {
         self.check_not_forked_or_diverged()
             .map_err(state_unavailable_error)?;
         let max = (limit as usize).clamp(1, MAX_ITEMS_PER_CALL);
-        self.index()?
-            .activity(&self.node.reader, of, filter, max)
+        self.require_transaction_index()?
+            .read_activity_page(&self.node.reader, of, filter, max)
             .await
             .map_err(state_unavailable_error)
     }
@@ -579,8 +590,8 @@ impl ChainApiServer for Api {
         self.check_not_forked_or_diverged()
             .map_err(state_unavailable_error)?;
         self.run_blocking(move |this| {
-            this.index()?
-                .holders(&this.node.ledger, AssetId(asset), after)
+            this.require_transaction_index()?
+                .list_asset_holders(&this.node.ledger, AssetId(asset), after)
                 .map_err(state_unavailable_error)
         })
         .await
@@ -591,11 +602,11 @@ impl ChainApiServer for Api {
     }
 
     async fn report(&self, caller: &Extensions) -> RpcResult<ReportView> {
-        check_operator(caller)?;
+        require_operator_role(caller)?;
         self.run_blocking(|this| {
             let telemetry = this.telemetry.get().and_then(Weak::upgrade);
             let telemetry = telemetry.ok_or_else(|| {
-                error(
+                rpc_error(
                     ApiCode::Unavailable,
                     "the validator is starting or shutting down",
                 )
@@ -621,7 +632,7 @@ impl ChainApiServer for Api {
         key: String,
         value: String,
     ) -> RpcResult<()> {
-        check_operator(caller)?;
+        require_operator_role(caller)?;
 
         let by = caller
             .get::<TransactionSource>()
@@ -633,7 +644,7 @@ impl ChainApiServer for Api {
             } else {
                 format!("; {}", refused.hint)
             };
-            error(ApiCode::OutOfBounds, refused.reason + &hint)
+            rpc_error(ApiCode::OutOfBounds, refused.reason + &hint)
         })
     }
 

@@ -22,12 +22,12 @@ use wmall_chain_api::ApiCode;
 use wmall_transport::Reservation;
 
 use super::pace::CallLimiter;
-use super::unread::{Client, UnreadResponses};
-use super::{MAX_ITEMS_PER_CALL, error};
+use super::unread::{ResponseBudgetOwner, UnreadResponses};
+use super::{MAX_ITEMS_PER_CALL, rpc_error};
 
 /// Maximum size of a request in bytes: enough for 100 transactions of the maximum size, in base64.
-pub(super) const MAX_REQUEST: usize = 10 << 20;
-const MAX_RESPONSE: usize = 64 << 20;
+pub(super) const MAX_REQUEST_BYTES: usize = 10 << 20;
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
 const MAX_SUBSCRIPTIONS: u32 = 16;
 /// Time limit of a batch. Calls that have not started by then are rejected.
 const BATCH_TIME_LIMIT: Duration = Duration::from_secs(30);
@@ -57,7 +57,7 @@ static PARAMETER_NAMES_BY_METHOD: LazyLock<BTreeMap<String, Vec<String>>> = Lazy
 });
 
 #[derive(Deserialize)]
-struct Envelope<'a> {
+struct RequestEnvelope<'a> {
     jsonrpc: Option<String>,
     /// `None` for a notification. An id can also be null.
     #[serde(default, borrow, deserialize_with = "present")]
@@ -115,7 +115,7 @@ fn check_parameter_names(
 }
 
 /// The methods and limits of one connection.
-pub(super) struct Dispatcher {
+pub(super) struct RpcDispatcher {
     methods: Methods,
     pace: CallLimiter,
     unread: Arc<UnreadResponses>,
@@ -125,15 +125,15 @@ pub(super) struct Dispatcher {
 /// The response to one call, with a reservation for the memory that it occupies. The reservation is
 /// held until the complete response, which may cover a batch of calls, is charged to the client's
 /// budget for unread responses.
-struct Reply {
+struct ResponseWithReservation {
     text: String,
-    _memory: Option<Reservation<Client>>,
+    _memory: Option<Reservation<ResponseBudgetOwner>>,
 }
 
 /// The notifications of a new subscription, which must be sent after the response.
-pub(super) type Notifications = mpsc::Receiver<Box<RawValue>>;
+pub(super) type SubscriptionNotifications = mpsc::Receiver<Box<RawValue>>;
 
-impl Dispatcher {
+impl RpcDispatcher {
     pub(super) fn new(methods: Methods, pace: CallLimiter, unread: Arc<UnreadResponses>) -> Self {
         Self {
             methods,
@@ -145,7 +145,7 @@ impl Dispatcher {
 
     /// Charges a response to the client's budget for unread responses, and returns it for sending.
     pub(super) fn charge_to_response_budget(&self, text: String) -> String {
-        self.unread.charge(text.len());
+        self.unread.force_charge_to_budget(text.len());
         text
     }
 
@@ -154,15 +154,15 @@ impl Dispatcher {
     ///
     /// `stream` is an output, passed only by a transport that supports subscriptions. If the
     /// message starts a subscription, `stream` receives the channel of its notifications.
-    pub(super) async fn handle(
+    pub(super) async fn handle_message(
         &self,
         message: &[u8],
         caller: &Extensions,
-        stream: Option<&mut Option<Notifications>>,
+        stream: Option<&mut Option<SubscriptionNotifications>>,
     ) -> Option<String> {
         let memory = self.pace.reserve_request_memory(message.len());
         let busy = memory.is_none().then(|| {
-            error(
+            rpc_error(
                 ApiCode::Unavailable,
                 "too many calls are in progress; retry when some have completed",
             )
@@ -174,7 +174,7 @@ impl Dispatcher {
             );
         };
         let Ok(batch) = serde_json::from_str::<Vec<&RawValue>>(message.get()) else {
-            let reply = self.reply(message, caller, busy, stream).await?;
+            let reply = self.respond_to_call(message, caller, busy, stream).await?;
             return Some(self.charge_to_response_budget(reply.text));
         };
 
@@ -187,18 +187,22 @@ impl Dispatcher {
             return Some(self.charge_to_response_budget(error_response("null", why)));
         }
 
-        let mut replies = Vec::<Reply>::new();
+        let mut replies = Vec::<ResponseWithReservation>::new();
         let started = Instant::now();
         for call in batch {
             let is_over = started.elapsed() > BATCH_TIME_LIMIT
-                || replies.iter().map(|reply| reply.text.len()).sum::<usize>() > MAX_RESPONSE / 2;
+                || replies.iter().map(|reply| reply.text.len()).sum::<usize>()
+                    > MAX_RESPONSE_BYTES / 2;
             let over = is_over.then(|| {
-                error(
+                rpc_error(
                     ApiCode::Unavailable,
                     "the batch is too slow or too large; this call was not run",
                 )
             });
-            replies.extend(self.reply(call, caller, busy.clone().or(over), None).await);
+            replies.extend(
+                self.respond_to_call(call, caller, busy.clone().or(over), None)
+                    .await,
+            );
         }
 
         let texts: Vec<&str> = replies.iter().map(|reply| reply.text.as_str()).collect();
@@ -209,14 +213,14 @@ impl Dispatcher {
     /// Runs one call and returns its response. If `rejection` is set, responds with that error
     /// without running the call. Returns `None` for a JSON-RPC notification, which gets no
     /// response.
-    async fn reply(
+    async fn respond_to_call(
         &self,
         call: &RawValue,
         caller: &Extensions,
         rejection: Option<ErrorObjectOwned>,
-        stream: Option<&mut Option<Notifications>>,
-    ) -> Option<Reply> {
-        let failed = |id, why: ErrorObjectOwned| Reply {
+        stream: Option<&mut Option<SubscriptionNotifications>>,
+    ) -> Option<ResponseWithReservation> {
+        let failed = |id, why: ErrorObjectOwned| ResponseWithReservation {
             text: error_response(id, why),
             _memory: None,
         };
@@ -225,8 +229,8 @@ impl Dispatcher {
         let is_id = |id: &RawValue| {
             id.get().len() <= MAX_REQUEST_ID_BYTES && !id.get().starts_with(['[', '{', 't', 'f'])
         };
-        let envelope = serde_json::from_str::<Envelope>(call.get()).ok();
-        let Some(Envelope {
+        let envelope = serde_json::from_str::<RequestEnvelope>(call.get()).ok();
+        let Some(RequestEnvelope {
             jsonrpc,
             id,
             method,
@@ -253,12 +257,12 @@ impl Dispatcher {
         let call = async {
             let mut caller = caller.clone();
             if let Some(account) = account {
-                match super::restricted::methods_on_behalf_of(&caller, account).await {
+                match super::restricted::method_table_for_delegated_call(&caller, account).await {
                     Ok(methods) => caller.insert(methods),
                     Err(why) => return MethodResponse::error(Id::Null, why),
                 };
             }
-            self.call(
+            self.call_method(
                 method,
                 Params::new(params.map(RawValue::get)),
                 caller,
@@ -267,21 +271,21 @@ impl Dispatcher {
             .await
         };
 
-        Some(match self.pace.run(method, call).await {
-            Ok((response, memory)) => Reply {
+        Some(match self.pace.run_within_limits(method, call).await {
+            Ok((response, memory)) => ResponseWithReservation {
                 text: response_with_id(response.as_json(), id?),
                 _memory: memory,
             },
-            Err(why) => failed(id?, error(ApiCode::Unavailable, why)),
+            Err(why) => failed(id?, rpc_error(ApiCode::Unavailable, why)),
         })
     }
 
-    async fn call(
+    async fn call_method(
         &self,
         method: &str,
         parameters: Params<'_>,
         caller: Extensions,
-        stream: Option<&mut Option<Notifications>>,
+        stream: Option<&mut Option<SubscriptionNotifications>>,
     ) -> MethodResponse {
         // `jsonrpsee` uses the connection id to tell apart connections that share a method table.
         // Here each connection has its own table, so the id can be constant.
@@ -291,16 +295,25 @@ impl Dispatcher {
         let methods = caller.get::<Methods>().unwrap_or(&self.methods).clone();
         match (methods.method(method), stream) {
             (None, _) => MethodResponse::error(id, ErrorCode::MethodNotFound),
-            (Some(MethodCallback::Sync(call)), _) => call(id, parameters, MAX_RESPONSE, caller),
+            (Some(MethodCallback::Sync(call)), _) => {
+                call(id, parameters, MAX_RESPONSE_BYTES, caller)
+            }
             (Some(MethodCallback::Async(call)), _) => {
-                call(id, parameters.into_owned(), conn_id, MAX_RESPONSE, caller).await
+                call(
+                    id,
+                    parameters.into_owned(),
+                    conn_id,
+                    MAX_RESPONSE_BYTES,
+                    caller,
+                )
+                .await
             }
             (Some(MethodCallback::Unsubscription(call)), _) => {
-                call(id, parameters, conn_id, MAX_RESPONSE, caller)
+                call(id, parameters, conn_id, MAX_RESPONSE_BYTES, caller)
             }
             (Some(MethodCallback::Subscription(_)), None) => MethodResponse::error(
                 id,
-                error(
+                rpc_error(
                     ApiCode::OutOfBounds,
                     "a subscription needs a WebSocket, and cannot be part of a batch",
                 ),

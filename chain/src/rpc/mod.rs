@@ -38,17 +38,17 @@ use crate::archive::ArchiveStatus;
 use crate::clock::Clock;
 use crate::config::RawConfig;
 use crate::execution::RecentBlocks;
-use crate::index::{Index, ProductIndex, ReceiptPosition, executed_transactions};
+use crate::index::{ProductIndex, ReceiptPosition, TransactionIndex, executed_transactions};
 use crate::mempool::Mempool;
 use crate::network::Peers;
 use crate::status::ConsensusStatus;
 use crate::storage::ledger::Ledger;
 use crate::storage::reader::BlockReader;
-use crate::storage::snapshots::OpeningState;
+use crate::storage::snapshots::SuccessorOpeningState;
 use crate::sync::SyncStatus;
-use crate::workers::{WorkerShare, Workers};
+use crate::workers::{WorkerPools, WorkerQuota};
 
-pub(crate) use access::Access;
+pub(crate) use access::RemoteAccess;
 #[cfg(test)]
 pub(crate) use serve::MAX_CONNECTIONS;
 pub(crate) use serve::serve;
@@ -58,14 +58,14 @@ const MAX_ITEMS_PER_CALL: usize = 100;
 /// Maximum number of holdings in one response.
 const MAX_HOLDINGS_PER_PAGE: usize = 1000;
 /// Maximum number of holdings in a proof of a whole account.
-const MAX_PROVEN_HOLDINGS: usize = 10_000;
+const MAX_HOLDINGS_PER_ACCOUNT_PROOF: usize = 10_000;
 /// Maximum number of account entries in one page of a paged proof.
 const MAX_ENTRIES_PER_PROOF_PAGE: usize = 4096;
 
 /// The parts of the validator that the RPC server uses. It modifies only the mempool.
 pub(crate) struct RpcHandles {
     pub(crate) mempool: Arc<Mempool>,
-    pub(crate) index: Option<Arc<Index>>,
+    pub(crate) index: Option<Arc<TransactionIndex>>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) reader: BlockReader,
     pub(crate) ledger: Arc<Ledger>,
@@ -74,8 +74,8 @@ pub(crate) struct RpcHandles {
     pub(crate) archive: Arc<ArchiveStatus>,
     pub(crate) sync: Arc<SyncStatus>,
     pub(crate) clock: Arc<Clock>,
-    pub(crate) workers: Arc<Workers>,
-    pub(crate) inherited: Option<Arc<OpeningState>>,
+    pub(crate) workers: Arc<WorkerPools>,
+    pub(crate) inherited: Option<Arc<SuccessorOpeningState>>,
 }
 
 /// The implementation of the RPC API. Each connection has its own clone.
@@ -91,7 +91,7 @@ pub(crate) struct Api {
     stalled_since: Arc<Mutex<Option<Instant>>>,
     /// Limits how many worker threads all subscriptions use together. Subscriptions run in their
     /// own tasks, so the per-connection limit on calls does not apply to them.
-    subscribers: WorkerShare,
+    subscribers: WorkerQuota,
     /// Set after construction, because the telemetry itself reads from this API.
     telemetry: Arc<OnceLock<Weak<Telemetry>>>,
     /// The unread responses of the connection that this clone serves.
@@ -99,21 +99,21 @@ pub(crate) struct Api {
     products: Arc<tokio::sync::Mutex<ProductIndex>>,
 }
 
-fn error(code: ApiCode, why: impl Into<String>) -> ErrorObjectOwned {
+fn rpc_error(code: ApiCode, why: impl Into<String>) -> ErrorObjectOwned {
     ErrorObjectOwned::owned(code as i32, why, None::<()>)
 }
 
 fn out_of_bounds_error(why: impl ToString) -> ErrorObjectOwned {
-    error(ApiCode::OutOfBounds, why.to_string())
+    rpc_error(ApiCode::OutOfBounds, why.to_string())
 }
 
 fn state_unavailable_error(why: StateError) -> ErrorObjectOwned {
-    error(ApiCode::Unavailable, why.to_string())
+    rpc_error(ApiCode::Unavailable, why.to_string())
 }
 
 impl Api {
     pub(crate) fn new(config: &RawConfig, key: &KeyFile, handles: RpcHandles) -> Self {
-        audit_copy::AuditCopy::remove_stale(&handles.ledger.directory);
+        audit_copy::AuditCopy::remove_stale_copy(&handles.ledger.directory);
 
         let support = Support::sign(
             &handles.ledger.chain,
@@ -121,7 +121,7 @@ impl Api {
             (key.public(), &key.signer()),
         );
         let name = config.name.to_string();
-        let subscribers = WorkerShare::new_for_client();
+        let subscribers = WorkerQuota::new_for_client();
         let products = Arc::new(ProductIndex::new(&handles.ledger.directory).into());
         let submissions =
             submissions::SubmissionCombiner::new(handles.mempool.clone(), handles.workers.clone());
@@ -154,8 +154,9 @@ impl Api {
 
     /// Whether executable transactions are waiting for a block. Transactions that wait for a missing nonce do
     /// not count.
-    pub(crate) fn wants_block(&self) -> bool {
-        self.node.consensus.report().open_batches > 0 || self.node.mempool.has_ready()
+    pub(crate) fn has_transactions_awaiting_block(&self) -> bool {
+        self.node.consensus.latest_report().open_batches > 0
+            || self.node.mempool.has_ready_transactions()
     }
 
     /// Returns the size of the peer socket's smaller buffer, in bytes, as granted by the operating system.
@@ -165,7 +166,7 @@ impl Api {
 
     /// Returns the name, current length and capacity of each of the validator's queues.
     pub(crate) fn queue_usage(&self) -> impl Iterator<Item = (&'static str, u64, u64)> {
-        let pool = self.node.mempool.usage();
+        let pool = self.node.mempool.count_and_capacity();
         self.node
             .peers
             .engine_queue_usage()
@@ -173,9 +174,9 @@ impl Api {
             .chain([("transactions", pool.0, pool.1)])
     }
 
-    fn index(&self) -> RpcResult<Arc<Index>> {
+    fn require_transaction_index(&self) -> RpcResult<Arc<TransactionIndex>> {
         let none = || {
-            error(
+            rpc_error(
                 ApiCode::Unavailable,
                 "this validator has no transaction index, because `rpc.index_blocks` is 0",
             )
@@ -222,7 +223,7 @@ impl Api {
     /// Fails if the chain has forked or this validator has diverged from the quorum, since its responses
     /// would then be wrong.
     fn check_not_forked_or_diverged(&self) -> Result<(), StateError> {
-        if let Some(fork) = self.node.ledger.fork() {
+        if let Some(fork) = self.node.ledger.fork_description() {
             return Err(StateError(format!("the chain has forked: {fork}")));
         }
 
@@ -282,7 +283,7 @@ impl Api {
 
         let this = self.clone();
         let done = pool.run(move || work(this)).await;
-        done.map_err(|e| error(ApiCode::Unavailable, e.to_string()))?
+        done.map_err(|e| rpc_error(ApiCode::Unavailable, e.to_string()))?
     }
 
     fn account_view(
@@ -336,7 +337,7 @@ impl Api {
             holdings: views,
             next,
             height: state
-                .stable()
+                .stable_checkpoint()
                 .map_or(0, |stable| stable.checkpoint.sequence.0),
         })
     }

@@ -1,10 +1,10 @@
-//! Decides which `Origin` headers the RPC server accepts. Any page open in a browser could otherwise make calls.
+//! Decides which `RequestOrigin` headers the RPC server accepts. Any page open in a browser could otherwise make calls.
 
 use std::net::IpAddr;
 
 /// Where a request comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Origin {
+pub(super) enum RequestOrigin {
     /// A program. Some WebSocket libraries send the server's own address as the origin.
     Program,
     /// A page that `rpc.allowed_origins` lists.
@@ -13,8 +13,8 @@ pub(super) enum Origin {
     Foreign,
 }
 
-impl Origin {
-    /// Classifies a request by its `Origin` and `Host` headers.
+impl RequestOrigin {
+    /// Classifies a request by its `RequestOrigin` and `Host` headers.
     ///
     /// A request whose origin equals its host counts as coming from a program. If the server
     /// requires no token, that host must also be a loopback address, because a foreign page can
@@ -59,7 +59,7 @@ fn is_loopback(host: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::Origin::{self, Allowed, Foreign, Program};
+    use super::RequestOrigin::{self, Allowed, Foreign, Program};
 
     #[test]
     fn only_own_host_and_listed_origins_are_accepted() {
@@ -84,7 +84,7 @@ mod tests {
             ),
         ] {
             let found = [false, true].map(|token| {
-                Origin::classify(Some(origin), host, &["https://shop.example".into()], token)
+                RequestOrigin::classify(Some(origin), host, &["https://shop.example".into()], token)
             });
             assert_eq!(found, [without_token, with_token], "{origin}");
         }

@@ -10,8 +10,8 @@ use tokio::time::Instant;
 use wmall_transport::Reservation;
 
 use super::counted::RpcCallMetrics;
-use super::unread::{Client, OVER_BUDGET_MESSAGE, UnreadResponses};
-use crate::workers::WorkerShare;
+use super::unread::{OVER_BUDGET_MESSAGE, ResponseBudgetOwner, UnreadResponses};
+use crate::workers::WorkerQuota;
 
 /// Rate limit of one connection: the sustained rate in calls per second, and the burst size in calls.
 const MAX_CALLS_PER_SECOND: u32 = 2_000;
@@ -42,7 +42,7 @@ const SUBMIT_METHOD: &str = "chain_submit";
 const MAX_CONCURRENT_SUBMITS: usize = 16;
 /// Responses up to this many bytes are sent even if the memory budget for unread responses is
 /// exhausted.
-const SHORT_RESPONSE_BYTES: usize = 1 << 10;
+const MAX_ALWAYS_SENT_RESPONSE_BYTES: usize = 1 << 10;
 
 /// The memory budget for requests in flight, shared by all connections.
 #[derive(Clone)]
@@ -62,7 +62,7 @@ pub(super) struct CallLimiter {
     busy_until: Mutex<Instant>,
     connection_budget: Arc<Semaphore>,
     global_budget: RequestBudget,
-    share: WorkerShare,
+    share: WorkerQuota,
     calls: Arc<RpcCallMetrics>,
     unread: Arc<UnreadResponses>,
     submitting: Arc<Semaphore>,
@@ -75,7 +75,7 @@ impl CallLimiter {
         unread: Arc<UnreadResponses>,
     ) -> Self {
         let busy_until = Mutex::new(Instant::now());
-        let share = WorkerShare::new_for_client();
+        let share = WorkerQuota::new_for_client();
         let [own, submitting] = [CONNECTION_BUDGET_KIB, MAX_CONCURRENT_SUBMITS]
             .map(|permits| Arc::new(Semaphore::new(permits)));
         Self {
@@ -113,11 +113,11 @@ impl CallLimiter {
 
     /// Runs one call within the limits. Returns the response with its memory reservation, or the
     /// reason for rejecting the call.
-    pub(super) async fn run(
+    pub(super) async fn run_within_limits(
         &self,
         method: &str,
         call: impl Future<Output = MethodResponse>,
-    ) -> Result<(MethodResponse, Option<Reservation<Client>>), &'static str> {
+    ) -> Result<(MethodResponse, Option<Reservation<ResponseBudgetOwner>>), &'static str> {
         let Self {
             calls,
             share,
@@ -149,17 +149,17 @@ impl CallLimiter {
                 // Reject the call before it does any work if the budget for unread responses has no
                 // room even for a short response.
                 unread
-                    .reserve(SHORT_RESPONSE_BYTES)
+                    .reserve_bytes(MAX_ALWAYS_SENT_RESPONSE_BYTES)
                     .ok_or(OVER_BUDGET_MESSAGE)?;
             }
 
-            let response = share.scope(call).await;
+            let response = share.run_within_quota(call).await;
             let length = response.as_json().get().len();
-            let may_reject = !is_submit && length > SHORT_RESPONSE_BYTES;
+            let may_reject = !is_submit && length > MAX_ALWAYS_SENT_RESPONSE_BYTES;
             Ok((
                 response,
                 may_reject
-                    .then(|| unread.reserve(length).ok_or(OVER_BUDGET_MESSAGE))
+                    .then(|| unread.reserve_bytes(length).ok_or(OVER_BUDGET_MESSAGE))
                     .transpose()?,
             ))
         };

@@ -9,7 +9,7 @@ use wmall_ledger::{
 };
 use wmall_rbft::Sequence;
 
-use super::{Api, error, state_unavailable_error};
+use super::{Api, rpc_error, state_unavailable_error};
 use crate::index::ReceiptPosition;
 use crate::storage::state::LedgerState;
 
@@ -27,7 +27,7 @@ impl Api {
             .node
             .ledger
             .state()
-            .stable()
+            .stable_checkpoint()
             .cloned()
             .ok_or_else(missing)?;
         let block = self
@@ -47,7 +47,7 @@ impl Api {
             .node
             .ledger
             .blocks
-            .prove(place.height, stable.checkpoint.sequence)?;
+            .prove_block_inclusion(place.height, stable.checkpoint.sequence)?;
 
         let StoredBlock {
             header,
@@ -71,7 +71,10 @@ impl Api {
     ///
     /// Returns `None` once a stable checkpoint covers the block, since that gives a stronger proof, and if
     /// the block was obtained by catching up.
-    pub(super) fn prove_order(&self, id: &TransactionId) -> Result<Option<Bytes>, StateError> {
+    pub(super) fn prove_transaction_ordered(
+        &self,
+        id: &TransactionId,
+    ) -> Result<Option<Bytes>, StateError> {
         let place = self
             .node
             .mempool
@@ -105,7 +108,7 @@ impl Api {
 
     /// Returns a block with its proof of finality, or `None` if it is above the stable checkpoint.
     pub(super) async fn prove_block(&self, height: u64) -> Result<Option<Bytes>, StateError> {
-        let stable = self.node.ledger.state().stable().cloned();
+        let stable = self.node.ledger.state().stable_checkpoint().cloned();
         let Some(checkpoint) =
             stable.filter(|stable| (1..=stable.checkpoint.sequence.0).contains(&height))
         else {
@@ -119,7 +122,7 @@ impl Api {
             .node
             .ledger
             .blocks
-            .prove(height, checkpoint.checkpoint.sequence)?;
+            .prove_block_inclusion(height, checkpoint.checkpoint.sequence)?;
         Ok(Some(Bytes(encode(&FinalBlock {
             block,
             path,
@@ -135,14 +138,14 @@ impl Api {
         self.check_not_forked_or_diverged()
             .map_err(state_unavailable_error)?;
         let state = self.node.ledger.state();
-        if state.is_past_stable() {
+        if state.is_database_past_stable_checkpoint() {
             let why = "this validator is catching up; use another validator";
-            return Err(error(ApiCode::Unavailable, why));
+            return Err(rpc_error(ApiCode::Unavailable, why));
         }
 
         let stable = state
-            .stable()
-            .ok_or_else(|| error(ApiCode::NotFound, "no checkpoint is stable yet"))?;
+            .stable_checkpoint()
+            .ok_or_else(|| rpc_error(ApiCode::NotFound, "no checkpoint is stable yet"))?;
         Ok(ProofView {
             proof: Bytes(prove(&state)?),
             checkpoint: Bytes(encode(stable)),

@@ -23,7 +23,7 @@ use wmall_ledger::{
 };
 use wmall_rbft::Sequence;
 
-use super::{Api, error, out_of_bounds_error, state_unavailable_error};
+use super::{Api, out_of_bounds_error, rpc_error, state_unavailable_error};
 use crate::index::executed_transactions;
 
 /// The RPC API as seen by one caller with a restricted role.
@@ -36,7 +36,7 @@ pub(super) struct RestrictedApi {
 }
 
 fn role_denied_error() -> ErrorObjectOwned {
-    error(
+    rpc_error(
         ApiCode::Denied,
         "this token's role may not see that; ask the validator's operator for another token",
     )
@@ -51,7 +51,7 @@ fn deny_unless(is_allowed: bool) -> RpcResult<()> {
 /// A caller with an auditor's or operator's token uses this form to make a call on someone else's
 /// behalf. The call gets only the rights that a staff token of `ACCOUNT` would have, or a visitor's
 /// rights if `ACCOUNT` is empty.
-pub(super) async fn methods_on_behalf_of(
+pub(super) async fn method_table_for_delegated_call(
     caller: &Extensions,
     account: &str,
 ) -> RpcResult<jsonrpsee::Methods> {
@@ -170,11 +170,11 @@ impl RestrictedApi {
 
     /// Fails unless a visitor may submit this transaction. It must be an enrolment, payment or
     /// vote, and its sender must be the account of the caller's session.
-    fn check_session_action(&self, transaction: &Bytes) -> RpcResult<()> {
+    fn check_visitor_may_submit(&self, transaction: &Bytes) -> RpcResult<()> {
         let Transaction { unsigned, .. } = decode(&transaction.0).map_err(out_of_bounds_error)?;
         deny_unless(
             self.viewer.accounts.contains(&unsigned.sender)
-                && credentials::is_of_session(&unsigned.body),
+                && credentials::is_pseudonymous_action(&unsigned.body),
         )
     }
 
@@ -197,7 +197,7 @@ impl RestrictedApi {
             .and_then(|(_, place)| place)
             .ok_or_else(role_denied_error)?;
 
-        let mut heights = self.api.node.ledger.subscribe();
+        let mut heights = self.api.node.ledger.subscribe_to_heights();
         drop(
             heights
                 .wait_for(|_| self.api.is_receipt_block_readable(&place))
@@ -228,7 +228,10 @@ impl RestrictedApi {
 
     /// Returns the transaction status `view` unchanged if the caller may see it. Once the
     /// transaction is in a block, the caller needs the right to see the whole transaction.
-    async fn authorize_view(&self, view: TransactionView) -> RpcResult<TransactionView> {
+    async fn authorize_transaction_view(
+        &self,
+        view: TransactionView,
+    ) -> RpcResult<TransactionView> {
         if view.height.is_some() {
             self.check_may_see_transaction(view.id).await?;
         }
@@ -260,7 +263,7 @@ impl RestrictedApi {
         (sight != Sight::Whole).then(|| self.viewer.own_part(&receipt))
     }
 
-    fn redact(&self, entry: EntryView) -> EntryView {
+    fn redact_history_entry(&self, entry: EntryView) -> EntryView {
         let Some(part) = self.redacted_receipt(Some(&entry.transaction), entry.receipt.as_ref())
         else {
             return entry;
@@ -294,19 +297,20 @@ impl ChainApiServer for RestrictedApi {
         if self.is_visitor {
             transactions
                 .iter()
-                .try_for_each(|transaction| self.check_session_action(transaction))?;
+                .try_for_each(|transaction| self.check_visitor_may_submit(transaction))?;
         }
 
         self.api.submit(caller, transactions).await
     }
 
     async fn wait(&self, id: Hex, until: Stage, timeout_ms: u64) -> RpcResult<TransactionView> {
-        self.authorize_view(self.api.wait(id, until, timeout_ms).await?)
+        self.authorize_transaction_view(self.api.wait(id, until, timeout_ms).await?)
             .await
     }
 
     async fn transaction(&self, id: Hex) -> RpcResult<TransactionView> {
-        self.authorize_view(self.api.transaction(id).await?).await
+        self.authorize_transaction_view(self.api.transaction(id).await?)
+            .await
     }
 
     async fn receipt(&self, id: Hex) -> RpcResult<DecodedView> {
@@ -444,7 +448,7 @@ impl ChainApiServer for RestrictedApi {
         Ok(HistoryView {
             entries: entries
                 .into_iter()
-                .map(|entry| self.redact(entry))
+                .map(|entry| self.redact_history_entry(entry))
                 .collect(),
             next,
         })
@@ -528,7 +532,7 @@ impl ChainApiServer for RestrictedApi {
         }
 
         self.api
-            .stream_history(pending, of, from, |entry| self.redact(entry))
+            .stream_history(pending, of, from, |entry| self.redact_history_entry(entry))
             .await
     }
 

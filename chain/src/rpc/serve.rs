@@ -1,7 +1,7 @@
 //! The RPC listener. It serves plaintext to local clients, or TLS with tokens if remote access is configured.
 //!
 //! Limits: [`MAX_CONNECTIONS`] connections, [`TLS_HANDSHAKE_TIMEOUT`] for TLS, 30 s for the first request (set by `jsonrpsee`),
-//! [`HTTP_LIFETIME`] for a connection that is not a WebSocket, and those in `dispatch.rs`, `pace.rs` and `unread.rs`.
+//! [`HTTP_CONNECTION_LIFETIME`] for a connection that is not a WebSocket, and those in `dispatch.rs`, `pace.rs` and `unread.rs`.
 
 use hyper::header::HeaderName;
 use std::sync::Arc;
@@ -27,10 +27,10 @@ use wmall_chain_api::{ChainApiServer, TokenRole};
 use wmall_runtime::Shutdown;
 use wmall_runtime::metrics::Metrics;
 
-use super::access::{Access, Operator};
+use super::access::{OperatorMarker, RemoteAccess};
 use super::counted::RpcCallMetrics;
-use super::dispatch::{Dispatcher, MAX_REQUEST};
-use super::origin::Origin;
+use super::dispatch::{MAX_REQUEST_BYTES, RpcDispatcher};
+use super::origin::RequestOrigin;
 use super::pace::{CallLimiter, RequestBudget};
 use super::restricted::RestrictedApi;
 use super::unread::{MeteredStream, ResponseBudget, UnreadResponses};
@@ -44,16 +44,16 @@ const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Lifetime of a plain HTTP connection. Responses in the second half of the lifetime ask the client
 /// to close the connection, so a busy client never sends on a closed one. A call in progress at the
 /// end has one more lifetime to finish.
-const HTTP_LIFETIME: Duration = Duration::from_secs(120);
+const HTTP_CONNECTION_LIFETIME: Duration = Duration::from_secs(120);
 /// How long a rejected client has to read the error before its connection is closed.
-const REJECTION_GRACE: Duration = Duration::from_secs(1);
+const REJECTED_CONNECTION_CLOSE_DELAY: Duration = Duration::from_secs(1);
 /// Delay after a failed accept. The process may have run out of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The shared state that each connection needs.
 #[derive(Clone)]
-struct Endpoint {
-    access: Option<Arc<Access>>,
+struct RpcServerState {
+    access: Option<Arc<RemoteAccess>>,
     api: Api,
     budget: Arc<ResponseBudget>,
     shutdown: Shutdown,
@@ -73,7 +73,7 @@ pub(crate) async fn serve(
     let access = config
         .access
         .as_ref()
-        .map(Access::load)
+        .map(RemoteAccess::load)
         .transpose()
         .map_err(RunError::Access)?;
 
@@ -92,7 +92,7 @@ pub(crate) async fn serve(
     let budget = Arc::new(ResponseBudget::new());
     let access = access.map(Arc::new);
     let allowed_origins = config.allowed_origins.clone().into();
-    let endpoint = Endpoint {
+    let endpoint = RpcServerState {
         access,
         api,
         budget,
@@ -102,11 +102,16 @@ pub(crate) async fn serve(
         calls,
     };
 
-    wmall_tasks::spawn(async move { endpoint.shutdown.or(accept(&listener, &endpoint)).await });
+    wmall_tasks::spawn(async move {
+        endpoint
+            .shutdown
+            .or(accept_connections(&listener, &endpoint))
+            .await
+    });
     Ok(())
 }
 
-async fn accept(listener: &TcpListener, endpoint: &Endpoint) {
+async fn accept_connections(listener: &TcpListener, endpoint: &RpcServerState) {
     let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
         // At the limit, new connections wait in the kernel's accept queue.
@@ -129,7 +134,7 @@ async fn accept(listener: &TcpListener, endpoint: &Endpoint) {
     }
 }
 
-impl Endpoint {
+impl RpcServerState {
     async fn handshake_and_serve(self, stream: TcpStream, slot: OwnedSemaphorePermit) {
         // Ignore a failure to set `TCP_NODELAY`, which only makes short responses slower.
         let _ = stream.set_nodelay(true);
@@ -137,7 +142,9 @@ impl Endpoint {
         let Some(access) = self.access.clone() else {
             return self.serve_connection(stream, slot).await;
         };
-        match tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, access.tls().accept(stream)).await {
+        match tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, access.tls_acceptor().accept(stream))
+            .await
+        {
             Ok(Ok(stream)) => self.serve_connection(stream, slot).await,
             Ok(Err(why)) => tracing::debug!(
                 name: "a_user_speaks_no_tls",
@@ -166,7 +173,7 @@ impl Endpoint {
         .into_rpc()
         .into();
         let pace = CallLimiter::new(&self.request_budget, self.calls.clone(), unread.clone());
-        let dispatcher = Arc::new(Dispatcher::new(methods, pace, unread.clone()));
+        let dispatcher = Arc::new(RpcDispatcher::new(methods, pace, unread.clone()));
 
         let shutdown = self.shutdown.clone();
         let connection = Arc::new(Connection {
@@ -180,16 +187,17 @@ impl Endpoint {
 
         let own = connection.clone();
         let service = tower::service_fn(move |request| own.clone().respond(request));
-        let expired =
-            async move { drop(tokio::time::timeout(HTTP_LIFETIME, shutdown.requested()).await) };
+        let expired = async move {
+            drop(tokio::time::timeout(HTTP_CONNECTION_LIFETIME, shutdown.requested()).await)
+        };
         // Errors can be ignored: they close the connection, which the client notices.
         let mut serving =
             wmall_tasks::spawn(serve_with_graceful_shutdown(stream, service, expired));
 
         tokio::select! {
             _ = &mut serving => {}
-            () = tokio::time::sleep(2 * HTTP_LIFETIME) => {}
-            () = async { connection.refusal.notified().await; tokio::time::sleep(REJECTION_GRACE).await } => {}
+            () = tokio::time::sleep(2 * HTTP_CONNECTION_LIFETIME) => {}
+            () = async { connection.refusal.notified().await; tokio::time::sleep(REJECTED_CONNECTION_CLOSE_DELAY).await } => {}
         }
         serving.abort();
     }
@@ -197,8 +205,8 @@ impl Endpoint {
 
 /// One HTTP connection, which may be upgraded to a WebSocket.
 struct Connection {
-    endpoint: Endpoint,
-    dispatcher: Arc<Dispatcher>,
+    endpoint: RpcServerState,
+    dispatcher: Arc<RpcDispatcher>,
     unread: Arc<UnreadResponses>,
     opened: Instant,
     /// Notified when the client has been rejected.
@@ -218,12 +226,12 @@ impl Connection {
                 .get(name)
                 .map(|value: &HeaderValue| value.to_str().unwrap_or_default())
         };
-        let Endpoint {
+        let RpcServerState {
             allowed_origins,
             access,
             ..
         } = &self.endpoint;
-        let origin = Origin::classify(
+        let origin = RequestOrigin::classify(
             text(header::ORIGIN),
             text(header::HOST).unwrap_or_default(),
             allowed_origins,
@@ -232,11 +240,11 @@ impl Connection {
         let cors_origin = request
             .headers()
             .get(header::ORIGIN)
-            .filter(|_| origin == Origin::Allowed)
+            .filter(|_| origin == RequestOrigin::Allowed)
             .cloned();
 
         let mut response = if cors_origin.is_some() && request.method() == Method::OPTIONS {
-            no_content()
+            no_content_response()
         } else {
             match self
                 .authenticate(
@@ -247,7 +255,7 @@ impl Connection {
                 .await
             {
                 Ok(caller) if is_upgrade_request(&request) => {
-                    return Ok(self.upgrade(request, caller));
+                    return Ok(self.upgrade_to_websocket(request, caller));
                 }
                 Ok(caller) => self.handle_post(request, &caller).await,
                 Err((status, why)) => {
@@ -265,7 +273,7 @@ impl Connection {
                 HeaderValue::from_static("authorization, content-type, wmall-session"),
             );
         }
-        if self.opened.elapsed() > HTTP_LIFETIME / 2 {
+        if self.opened.elapsed() > HTTP_CONNECTION_LIFETIME / 2 {
             headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
 
@@ -276,11 +284,11 @@ impl Connection {
     /// rights.
     async fn authenticate(
         &self,
-        origin: Origin,
+        origin: RequestOrigin,
         authorization: Option<&str>,
         session: Option<&str>,
     ) -> Result<Extensions, (StatusCode, &'static str)> {
-        if origin == Origin::Foreign {
+        if origin == RequestOrigin::Foreign {
             return Err((
                 StatusCode::FORBIDDEN,
                 "requests from web pages are allowed only for `rpc.allowed_origins`",
@@ -295,7 +303,7 @@ impl Connection {
             }
             // Without tokens the server accepts only local clients. A local program gets operator
             // rights, because it could obtain the same information by other means.
-            None if origin == Origin::Program => {
+            None if origin == RequestOrigin::Program => {
                 Some((TransactionSource::default(), TokenRole::Operator))
             }
             None => Some((TransactionSource::default(), TokenRole::Auditor)),
@@ -314,7 +322,7 @@ impl Connection {
             ..self.endpoint.api.clone()
         };
         if role == TokenRole::Operator {
-            caller.insert(Operator);
+            caller.insert(OperatorMarker);
         }
         match role {
             TokenRole::Operator | TokenRole::Auditor => drop(caller.insert(api)),
@@ -350,15 +358,15 @@ impl Connection {
         }
 
         let (head, body) = request.into_parts();
-        let text = match read_body(&head.headers, body, MAX_REQUEST as u32).await {
-            Ok((message, _)) => self.dispatcher.handle(&message, caller, None).await,
-            Err(HttpError::TooLarge) => return response::too_large(MAX_REQUEST as u32),
+        let text = match read_body(&head.headers, body, MAX_REQUEST_BYTES as u32).await {
+            Ok((message, _)) => self.dispatcher.handle_message(&message, caller, None).await,
+            Err(HttpError::TooLarge) => return response::too_large(MAX_REQUEST_BYTES as u32),
             Err(_) => return response::malformed(),
         };
-        text.map_or_else(no_content, response::ok_response)
+        text.map_or_else(no_content_response, response::ok_response)
     }
 
-    fn upgrade(
+    fn upgrade_to_websocket(
         self: Arc<Self>,
         request: HttpRequest<Incoming>,
         caller: Extensions,
@@ -379,7 +387,7 @@ impl Connection {
             if let Ok(upgraded) = hyper::upgrade::on(request).await {
                 self.endpoint
                     .shutdown
-                    .or(websocket::serve(
+                    .or(websocket::serve_websocket(
                         handshake,
                         upgraded,
                         self.dispatcher.clone(),
@@ -393,7 +401,7 @@ impl Connection {
     }
 }
 
-fn no_content() -> HttpResponse {
+fn no_content_response() -> HttpResponse {
     let mut response = HttpResponse::new(HttpBody::empty());
     *response.status_mut() = StatusCode::NO_CONTENT;
     response

@@ -10,9 +10,9 @@ use super::{Api, out_of_bounds_error, state_unavailable_error};
 use crate::storage::view::NextRules;
 
 /// A checker that accepts any signature, so that simulation works on unsigned transactions.
-struct AnySignature;
+struct AcceptAnySignature;
 
-impl Checker for AnySignature {
+impl Checker for AcceptAnySignature {
     fn check(&self, _: &PublicKey, _: &[u8], _: &Signature) -> bool {
         true
     }
@@ -20,7 +20,7 @@ impl Checker for AnySignature {
 
 impl Api {
     fn run_simulation(&self, transaction: &[u8]) -> RpcResult<Simulated> {
-        let checked = Transaction::check(transaction, &self.node.ledger.chain, &AnySignature);
+        let checked = Transaction::check(transaction, &self.node.ledger.chain, &AcceptAnySignature);
         let transaction = checked.map_err(out_of_bounds_error)?;
 
         self.check_not_forked_or_diverged()
@@ -46,7 +46,7 @@ impl Api {
         state.with_next_rules(run).map_err(state_unavailable_error)
     }
 
-    pub(super) fn estimate_of(&self, transaction: &[u8]) -> RpcResult<EstimateView> {
+    pub(super) fn estimate_fee(&self, transaction: &[u8]) -> RpcResult<EstimateView> {
         let receipt = self
             .run_simulation(transaction)?
             .outcome
@@ -58,7 +58,7 @@ impl Api {
         })
     }
 
-    pub(super) fn preview_of(&self, transaction: &[u8]) -> RpcResult<PreviewView> {
+    pub(super) fn preview_transaction(&self, transaction: &[u8]) -> RpcResult<PreviewView> {
         let simulated = self.run_simulation(transaction)?;
         let details = wmall_chain_runtime::details_of(&simulated);
         let Simulated {

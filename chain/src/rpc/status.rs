@@ -19,7 +19,7 @@ impl Api {
     /// Returns the validator's status, on which RPC, metrics and readiness are all based.
     pub(crate) fn status_view(&self) -> StatusView {
         let heights = self.node.ledger.heights();
-        let consensus = self.node.consensus.report();
+        let consensus = self.node.consensus.latest_report();
         let connected = self.node.peers.connected_validators().len() as u64
             + u64::from(consensus.seat.is_some());
         let stalled_ms = self
@@ -36,7 +36,7 @@ impl Api {
             .underbacked_assets_and_overdue_merchants(
                 block_time_ms.max(wmall_runtime::clock::now_ms()),
             );
-        let (seated_offenders, storage_unattested) = self.seated_offenders_and_storage_unattested();
+        let (seated_offenders, storage_unattested) = self.offenders_and_missing_storage_reports();
         let pool = self.node.mempool.len() as u64;
         let Release {
             version,
@@ -51,7 +51,10 @@ impl Api {
             seat: consensus.seat,
             height: heights.executed,
             final_height: heights.stable,
-            persisted_height: self.node.archive.cap_at_first_gap(consensus.persisted),
+            persisted_height: self
+                .node
+                .archive
+                .cap_height_at_first_gap(consensus.persisted),
             view: consensus.view,
             epoch: consensus.epoch,
             validators: consensus.validator_count as u64,
@@ -76,18 +79,18 @@ impl Api {
             clock_ahead_ms: consensus.ahead_ms,
             chain_time_ahead_ms: block_time_ms.saturating_sub(wmall_runtime::clock::now_ms()),
             stalled_ms,
-            disk: self.disk_view(),
+            disk: self.disk_status(),
             rejoin: (consensus.has_lost_votes && consensus.seat.is_some())
-                .then(|| self.rejoin_view()),
+                .then(|| self.rejoin_status()),
             adopting_height: self.node.consensus.height_required_to_vote(),
-            fork: self.node.ledger.fork().map(str::to_string),
+            fork: self.node.ledger.fork_description().map(str::to_string),
             archive: self
                 .node
                 .reader
                 .pruned
                 .as_ref()
                 .map(|_| self.node.archive.archive_view()),
-            height_from_archive: self.node.sync.height_from_archive(),
+            height_from_archive: self.node.sync.highest_block_from_archive(),
             followers: self
                 .node
                 .peers
@@ -95,7 +98,7 @@ impl Api {
                 .into_iter()
                 .map(Hex)
                 .collect(),
-            followers_open: self.node.peers.followers.is_open(),
+            followers_open: self.node.peers.followers.allows_unlisted_peers(),
             underbacked_assets,
             overdue_merchants,
             seated_offenders,
@@ -130,7 +133,7 @@ impl Api {
 
     /// Returns the keys of the current validators that `gov::OFFENDERS` lists for misbehaviour.
     /// Also returns whether the reports on which storage rewards are based are missing.
-    fn seated_offenders_and_storage_unattested(&self) -> (Vec<Hex>, bool) {
+    fn offenders_and_missing_storage_reports(&self) -> (Vec<Hex>, bool) {
         let state = self.node.ledger.state();
         let state = Reader(&*state);
         let keys = state.seats().into_iter().flat_map(|seats| seats.keys);
@@ -157,7 +160,7 @@ impl Api {
         *since = is_stalled.then(|| since.unwrap_or_else(Instant::now));
     }
 
-    fn disk_view(&self) -> Option<DiskView> {
+    fn disk_status(&self) -> Option<DiskView> {
         let free_bytes = wmall_runtime::volume::free_bytes(&self.node.ledger.directory).ok()?;
         Some(DiskView {
             free_bytes,
@@ -166,7 +169,7 @@ impl Api {
         })
     }
 
-    fn rejoin_view(&self) -> RejoinView {
+    fn rejoin_status(&self) -> RejoinView {
         let state = self.node.ledger.state();
         let now = self.node.clock.now().max(state.head().time);
         // Each accepted rejoin request starts a waiting period before the next validator may

@@ -11,13 +11,13 @@ use tokio::sync::oneshot;
 use wmall_chain_api::Submitted;
 
 use crate::mempool::{Mempool, TransactionSource};
-use crate::workers::{PROCESSOR_COUNT, Workers};
+use crate::workers::{PROCESSOR_COUNT, WorkerPools};
 
 /// The largest submit call that is combined with other calls for signature verification, in
 /// transactions and in bytes. A larger call would delay the others, so it runs alone, within its
 /// connection's share of the worker threads.
-const MAX_COMBINED_TRANSACTIONS: usize = 8;
-const MAX_COMBINED_BYTES: usize = 4 << 10;
+const MAX_TRANSACTIONS_PER_COMBINABLE_CALL: usize = 8;
+const MAX_BYTES_PER_COMBINABLE_CALL: usize = 4 << 10;
 /// Maximum number of submit calls whose signatures are verified together as one group.
 const MAX_CALLS_PER_GROUP: usize = 64;
 /// Queueing time after which another worker is started, because the running workers may be blocked
@@ -32,14 +32,14 @@ struct QueuedCall {
 }
 
 #[derive(Default)]
-struct Queue {
+struct SubmissionQueue {
     calls: VecDeque<QueuedCall>,
     /// Number of running `drain` tasks.
     workers: usize,
 }
 
-impl Queue {
-    fn is_behind(&self) -> bool {
+impl SubmissionQueue {
+    fn has_backlog(&self) -> bool {
         self.calls.len() >= MAX_CALLS_PER_GROUP
             || self
                 .calls
@@ -50,12 +50,12 @@ impl Queue {
 
 pub(super) struct SubmissionCombiner {
     mempool: Arc<Mempool>,
-    workers: Arc<Workers>,
-    queue: Mutex<Queue>,
+    workers: Arc<WorkerPools>,
+    queue: Mutex<SubmissionQueue>,
 }
 
 impl SubmissionCombiner {
-    pub(super) fn new(mempool: Arc<Mempool>, workers: Arc<Workers>) -> Arc<Self> {
+    pub(super) fn new(mempool: Arc<Mempool>, workers: Arc<WorkerPools>) -> Arc<Self> {
         Arc::new(Self {
             mempool,
             workers,
@@ -63,7 +63,7 @@ impl SubmissionCombiner {
         })
     }
 
-    fn queue(&self) -> MutexGuard<'_, Queue> {
+    fn lock_queue(&self) -> MutexGuard<'_, SubmissionQueue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -74,7 +74,9 @@ impl SubmissionCombiner {
         source: TransactionSource,
     ) -> Option<Vec<Submitted>> {
         let bytes: usize = transactions.iter().map(Vec::len).sum();
-        if transactions.len() > MAX_COMBINED_TRANSACTIONS || bytes > MAX_COMBINED_BYTES {
+        if transactions.len() > MAX_TRANSACTIONS_PER_COMBINABLE_CALL
+            || bytes > MAX_BYTES_PER_COMBINABLE_CALL
+        {
             let mempool = self.mempool.clone();
             return self
                 .workers
@@ -95,7 +97,7 @@ impl SubmissionCombiner {
     }
 
     fn enqueue(self: &Arc<Self>, call: QueuedCall) {
-        let mut queue = self.queue();
+        let mut queue = self.lock_queue();
         queue.calls.push_back(call);
 
         if queue.calls.len().is_multiple_of(MAX_CALLS_PER_GROUP) {
@@ -103,30 +105,34 @@ impl SubmissionCombiner {
             // no longer counts them, so they could otherwise grow the queue without bound.
             queue.calls.retain(|call| !call.results.is_closed());
         }
-        if queue.workers == 0 || queue.is_behind() && queue.workers < *PROCESSOR_COUNT {
+        if queue.workers == 0 || queue.has_backlog() && queue.workers < *PROCESSOR_COUNT {
             queue.workers += 1;
-            wmall_tasks::spawn(self.clone().drain());
+            wmall_tasks::spawn(self.clone().drain_queue());
         }
     }
 
     /// Passes queued calls to the mempool, one group at a time. Stops when the queue is empty, or
     /// when other workers are running and the queue has no backlog.
-    async fn drain(self: Arc<Self>) {
+    async fn drain_queue(self: Arc<Self>) {
         loop {
             let this = self.clone();
             // A panic drops the group, whose callers then get an error.
-            let _ = self.workers.users.run(move || this.admit_group()).await;
+            let _ = self
+                .workers
+                .users
+                .run(move || this.submit_group_to_mempool())
+                .await;
 
-            let mut queue = self.queue();
-            if queue.calls.is_empty() || queue.workers > 1 && !queue.is_behind() {
+            let mut queue = self.lock_queue();
+            if queue.calls.is_empty() || queue.workers > 1 && !queue.has_backlog() {
                 queue.workers -= 1;
                 return;
             }
         }
     }
 
-    fn admit_group(&self) {
-        let mut queue = self.queue();
+    fn submit_group_to_mempool(&self) {
+        let mut queue = self.lock_queue();
         let count = queue.calls.len().min(MAX_CALLS_PER_GROUP);
         let group = Vec::from_iter(queue.calls.drain(..count));
         drop(queue);
@@ -138,7 +144,10 @@ impl SubmissionCombiner {
             .iter()
             .flat_map(|call| call.transactions.iter().map(|bytes| (bytes, &call.source)))
             .unzip();
-        let mut results = self.mempool.submit_from(&transactions, sources).into_iter();
+        let mut results = self
+            .mempool
+            .submit_with_sources(&transactions, sources)
+            .into_iter();
 
         for call in group {
             let own = results.by_ref().take(call.transactions.len());

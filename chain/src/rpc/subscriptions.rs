@@ -26,7 +26,7 @@ fn slow_subscriber_message(height: u64) -> String {
 impl Api {
     /// Sends one notification to a subscriber. If the subscriber does not accept it in time, fails
     /// with an error that names `height` as the block from which to resume.
-    async fn notify(
+    async fn notify_subscriber(
         &self,
         sink: &SubscriptionSink,
         item: &(impl Serialize + Sync),
@@ -43,7 +43,7 @@ impl Api {
             while self
                 .unread
                 .as_ref()
-                .is_some_and(|unread| !unread.try_charge(length))
+                .is_some_and(|unread| !unread.try_charge_to_budget(length))
             {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
@@ -63,7 +63,7 @@ impl Api {
         from: PlaceView,
         redact: impl Fn(EntryView) -> EntryView + Send + Sync,
     ) -> SubscriptionResult {
-        let index = match self.index() {
+        let index = match self.require_transaction_index() {
             Ok(index) => index,
             Err(error) => {
                 pending.reject(error).await;
@@ -72,8 +72,8 @@ impl Api {
         };
 
         let sink = pending.accept().await?;
-        let mut heights = self.node.ledger.subscribe();
-        let mut indexed = index.subscribe_to_range();
+        let mut heights = self.node.ledger.subscribe_to_heights();
+        let mut indexed = index.subscribe_to_indexed_range();
         let mut next = from;
 
         loop {
@@ -88,11 +88,13 @@ impl Api {
                     Some(unread) => Some(unread.acquire_large_response_permits().await),
                     None => None,
                 };
-                let page =
-                    index
-                        .clone()
-                        .history(&self.node.reader, of.clone(), next, MAX_ITEMS_PER_CALL);
-                let page = self.subscribers.scope(page).await?;
+                let page = index.clone().read_history_page(
+                    &self.node.reader,
+                    of.clone(),
+                    next,
+                    MAX_ITEMS_PER_CALL,
+                );
+                let page = self.subscribers.run_within_quota(page).await?;
                 drop(building);
 
                 // Charge the page to the client's memory budget until its last entry is sent. Each
@@ -104,7 +106,7 @@ impl Api {
                     .sum();
                 let reserve = |unread: &UnreadResponses| {
                     unread
-                        .reserve(bytes)
+                        .reserve_bytes(bytes)
                         .ok_or_else(|| slow_subscriber_message(next.height))
                 };
                 let _held = self
@@ -116,7 +118,8 @@ impl Api {
 
                 let is_last = page.entries.len() < MAX_ITEMS_PER_CALL;
                 for entry in page.entries.into_iter().map(&redact) {
-                    self.notify(&sink, &entry, entry.place.height).await?;
+                    self.notify_subscriber(&sink, &entry, entry.place.height)
+                        .await?;
                 }
 
                 next = page.next;
@@ -139,16 +142,20 @@ impl Api {
         from: u64,
     ) -> SubscriptionResult {
         let sink = pending.accept().await?;
-        let mut heights = self.node.ledger.subscribe();
+        let mut heights = self.node.ledger.subscribe_to_heights();
         let mut next = from.max(1);
 
         loop {
             let stable = heights.borrow_and_update().stable;
             while next <= stable {
-                let Some(block) = self.subscribers.scope(self.block_at(next)).await? else {
+                let Some(block) = self
+                    .subscribers
+                    .run_within_quota(self.block_at(next))
+                    .await?
+                else {
                     break;
                 };
-                self.notify(&sink, &block, next).await?;
+                self.notify_subscriber(&sink, &block, next).await?;
                 next += 1;
             }
 

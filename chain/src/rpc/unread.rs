@@ -41,14 +41,14 @@ pub(super) const OVER_BUDGET_MESSAGE: &str = "too many responses are unread; rea
 
 /// The party that unread responses are charged to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Client {
+pub(super) enum ResponseBudgetOwner {
     Token(Arc<str>),
     Connection(u64),
 }
 
 /// The memory budget for responses that clients have not read yet, shared by all connections.
 pub(super) struct ResponseBudget {
-    bytes: Room<Client>,
+    bytes: Room<ResponseBudgetOwner>,
     building: Arc<Semaphore>,
     connections: AtomicU64,
 }
@@ -65,7 +65,9 @@ impl ResponseBudget {
     /// Starts tracking the unread responses of a new connection. Needs a tokio runtime.
     pub(super) fn register_connection(&self) -> Arc<UnreadResponses> {
         let queue = ResponseQueue {
-            client: Client::Connection(self.connections.fetch_add(1, Ordering::Relaxed)),
+            client: ResponseBudgetOwner::Connection(
+                self.connections.fetch_add(1, Ordering::Relaxed),
+            ),
             responses: VecDeque::new(),
             bytes: 0,
             progress: Instant::now(),
@@ -89,16 +91,16 @@ impl ResponseBudget {
 
 /// The unread responses of one connection.
 pub(super) struct UnreadResponses {
-    budget: Room<Client>,
+    budget: Room<ResponseBudgetOwner>,
     /// Permits for building large responses: this connection's, and the global ones.
     building: [Arc<Semaphore>; 2],
     queue: Mutex<ResponseQueue>,
 }
 
 struct ResponseQueue {
-    client: Client,
+    client: ResponseBudgetOwner,
     /// The unwritten bytes of each response, oldest first.
-    responses: VecDeque<(usize, Reservation<Client>)>,
+    responses: VecDeque<(usize, Reservation<ResponseBudgetOwner>)>,
     bytes: usize,
     /// When the socket last accepted bytes, or the queue stopped being empty.
     progress: Instant,
@@ -133,7 +135,7 @@ async fn close_when_stalled(unread: Weak<UnreadResponses>) {
             return;
         };
 
-        let mut queue = unread.queue();
+        let mut queue = unread.lock_queue();
         if queue.bytes > 0 && queue.progress.elapsed() >= STALL_TIMEOUT {
             tracing::info!(
                 unread_bytes = queue.bytes,
@@ -145,18 +147,18 @@ async fn close_when_stalled(unread: Weak<UnreadResponses>) {
 }
 
 impl UnreadResponses {
-    fn queue(&self) -> MutexGuard<'_, ResponseQueue> {
+    fn lock_queue(&self) -> MutexGuard<'_, ResponseQueue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes this connection's unread responses count against the memory budget of an access token.
     pub(super) fn set_token(&self, name: Arc<str>) {
-        self.queue().client = Client::Token(name);
+        self.lock_queue().client = ResponseBudgetOwner::Token(name);
     }
 
     /// Reserves `bytes` until the result is dropped. Returns `None` if a budget is exhausted.
-    pub(super) fn reserve(&self, bytes: usize) -> Option<Reservation<Client>> {
-        let queue = self.queue();
+    pub(super) fn reserve_bytes(&self, bytes: usize) -> Option<Reservation<ResponseBudgetOwner>> {
+        let queue = self.lock_queue();
         self.budget
             .try_take(queue.client.clone(), false, bytes as u64)
             .ok()
@@ -174,21 +176,21 @@ impl UnreadResponses {
 
     /// Counts a message that is about to be sent against the memory budget. Returns false, and
     /// counts nothing, if the message would exceed the budget.
-    pub(super) fn try_charge(&self, length: usize) -> bool {
-        self.reserve(length)
+    pub(super) fn try_charge_to_budget(&self, length: usize) -> bool {
+        self.reserve_bytes(length)
             .map(|reservation| self.push(length, reservation))
             .is_some()
     }
 
     /// Counts a message against the memory budget, even if the budget is exhausted. Use this for
     /// messages that must be sent.
-    pub(super) fn charge(&self, length: usize) {
-        let reservation = self.budget.place(self.queue().client.clone(), false);
+    pub(super) fn force_charge_to_budget(&self, length: usize) {
+        let reservation = self.budget.place(self.lock_queue().client.clone(), false);
         reservation.force(length as u64);
         self.push(length, reservation);
     }
 
-    fn push(&self, length: usize, reservation: Reservation<Client>) {
+    fn push(&self, length: usize, reservation: Reservation<ResponseBudgetOwner>) {
         // Count the WebSocket frame header too, because `record_written` subtracts all bytes
         // written to the socket. HTTP headers are longer, so an HTTP response is never overcounted.
         let framed = length
@@ -198,7 +200,7 @@ impl UnreadResponses {
                 _ => 10,
             };
 
-        let mut queue = self.queue();
+        let mut queue = self.lock_queue();
         if queue.is_closed {
             return;
         }
@@ -211,7 +213,7 @@ impl UnreadResponses {
     }
 
     fn record_written(&self, mut written: usize) {
-        let mut queue = self.queue();
+        let mut queue = self.lock_queue();
         queue.progress = Instant::now();
         queue.bytes = queue.bytes.saturating_sub(written);
 
@@ -231,14 +233,14 @@ impl UnreadResponses {
     }
 
     /// Polls `io`, or fails if the connection was closed. A pending task is woken when that happens.
-    fn poll<T>(
+    fn poll_unless_closed<T>(
         &self,
         task: usize,
         context: &mut Context<'_>,
         io: impl FnOnce(&mut Context<'_>) -> Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
         let must_wait = {
-            let mut queue = self.queue();
+            let mut queue = self.lock_queue();
             if queue.is_closed {
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
             }
@@ -266,7 +268,7 @@ pub(super) struct MeteredStream<S> {
 
 impl<S> Drop for MeteredStream<S> {
     fn drop(&mut self) {
-        self.unread.queue().close();
+        self.unread.lock_queue().close();
     }
 }
 
@@ -277,7 +279,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for MeteredStream<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let Self { stream, unread } = self.get_mut();
-        unread.poll(READ_WAKER_INDEX, context, |context| {
+        unread.poll_unless_closed(READ_WAKER_INDEX, context, |context| {
             Pin::new(stream).poll_read(context, buffer)
         })
     }
@@ -290,23 +292,25 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for MeteredStream<S> {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let Self { stream, unread } = self.get_mut();
-        let written = ready!(unread.poll(WRITE_WAKER_INDEX, context, |context| {
-            Pin::new(stream).poll_write(context, bytes)
-        }))?;
+        let written = ready!(
+            unread.poll_unless_closed(WRITE_WAKER_INDEX, context, |context| {
+                Pin::new(stream).poll_write(context, bytes)
+            })
+        )?;
         unread.record_written(written);
         Poll::Ready(Ok(written))
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Self { stream, unread } = self.get_mut();
-        unread.poll(WRITE_WAKER_INDEX, context, |context| {
+        unread.poll_unless_closed(WRITE_WAKER_INDEX, context, |context| {
             Pin::new(stream).poll_flush(context)
         })
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Self { stream, unread } = self.get_mut();
-        unread.poll(WRITE_WAKER_INDEX, context, |context| {
+        unread.poll_unless_closed(WRITE_WAKER_INDEX, context, |context| {
             Pin::new(stream).poll_shutdown(context)
         })
     }
@@ -319,10 +323,12 @@ mod tests {
 
     use super::*;
 
-    const LARGE: usize = 10 << 20;
+    const LARGE_RESPONSE_BYTES: usize = 10 << 20;
 
-    fn fill(unread: &UnreadResponses) -> usize {
-        (0..100).take_while(|_| unread.try_charge(LARGE)).count()
+    fn count_responses_until_budget_full(unread: &UnreadResponses) -> usize {
+        (0..100)
+            .take_while(|_| unread.try_charge_to_budget(LARGE_RESPONSE_BYTES))
+            .count()
     }
 
     #[tokio::test]
@@ -336,40 +342,49 @@ mod tests {
         assert_eq!(
             connections[..5]
                 .iter()
-                .map(|unread| fill(unread))
+                .map(|unread| count_responses_until_budget_full(unread))
                 .collect::<Vec<_>>(),
             [8, 0, 8, 3, 0]
         );
-        assert!(connections[5].try_charge(100_000));
+        assert!(connections[5].try_charge_to_budget(100_000));
 
-        connections[0].record_written(LARGE + 9);
+        connections[0].record_written(LARGE_RESPONSE_BYTES + 9);
         assert_eq!(
-            fill(&connections[1]),
+            count_responses_until_budget_full(&connections[1]),
             0,
             "one byte of the response is unwritten"
         );
 
         connections[0].record_written(1);
-        assert_eq!(fill(&connections[1]), 1);
+        assert_eq!(count_responses_until_budget_full(&connections[1]), 1);
 
-        connections[0].queue().close();
-        assert_eq!((fill(&connections[0]), fill(&connections[1])), (0, 7));
+        connections[0].lock_queue().close();
+        assert_eq!(
+            (
+                count_responses_until_budget_full(&connections[0]),
+                count_responses_until_budget_full(&connections[1])
+            ),
+            (0, 7)
+        );
     }
 
     #[tokio::test]
     async fn response_backlog_pauses_reading() {
         let unread = ResponseBudget::new().register_connection();
-        let (stream, mut client) = tokio::io::duplex(2 * LARGE);
+        let (stream, mut client) = tokio::io::duplex(2 * LARGE_RESPONSE_BYTES);
         let mut server = MeteredStream {
             stream,
             unread: unread.clone(),
         };
         client.write_all(b"x").await.unwrap();
 
-        assert!(unread.try_charge(LARGE));
+        assert!(unread.try_charge_to_budget(LARGE_RESPONSE_BYTES));
         assert!(server.read_u8().now_or_never().is_none());
 
-        server.write_all(&vec![0; LARGE]).await.unwrap();
+        server
+            .write_all(&vec![0; LARGE_RESPONSE_BYTES])
+            .await
+            .unwrap();
         assert_eq!(server.read_u8().await.unwrap(), b'x');
     }
 }

@@ -19,9 +19,9 @@ use tokio_util::io::{InspectReader, InspectWriter};
 use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress;
 
-use super::dispatch::{Dispatcher, MAX_REQUEST, error_response};
+use super::dispatch::{MAX_REQUEST_BYTES, RpcDispatcher, error_response};
 
-const PING_EVERY: Duration = Duration::from_secs(30);
+const PING_INTERVAL: Duration = Duration::from_secs(30);
 /// A socket is closed if it carries nothing but the server's pings for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(70);
 /// The size of a frame without payload.
@@ -30,10 +30,10 @@ const PING_BYTES: usize = 2;
 const SEND_QUEUE_CAPACITY: usize = 1024;
 
 /// Runs until the socket is closed or fails.
-pub(super) async fn serve(
+pub(super) async fn serve_websocket(
     handshake: Server,
     upgraded: Upgraded,
-    dispatcher: Arc<Dispatcher>,
+    dispatcher: Arc<RpcDispatcher>,
     caller: Extensions,
 ) {
     let observe = |bytes: &[u8]| {
@@ -43,25 +43,25 @@ pub(super) async fn serve(
     };
     let socket = InspectReader::new(InspectWriter::new(TokioIo::new(upgraded), observe), observe);
     let mut builder = handshake.into_builder(BufStream::new(socket).compat());
-    builder.set_max_message_size(MAX_REQUEST);
+    builder.set_max_message_size(MAX_REQUEST_BYTES);
     let (sender, receiver) = builder.finish();
 
     let (outgoing, queue) = mpsc::channel(SEND_QUEUE_CAPACITY);
     let serving = async {
         tokio::select! {
-            _ = write(sender, queue) => {}
-            () = read(receiver, &outgoing, &dispatcher, &caller) => {}
+            _ = run_write_loop(sender, queue) => {}
+            () = run_read_loop(receiver, &outgoing, &dispatcher, &caller) => {}
         }
     };
     // An error only ends the connection, which the client notices.
     let _ = progress::timeout(IDLE_TIMEOUT, serving).await;
 }
 
-async fn write(
+async fn run_write_loop(
     mut sender: Sender<Compat<impl AsyncRead + AsyncWrite + Unpin>>,
     mut queue: mpsc::Receiver<String>,
 ) -> Result<(), Error> {
-    let mut ping = tokio::time::interval_at(Instant::now() + PING_EVERY, PING_EVERY);
+    let mut ping = tokio::time::interval_at(Instant::now() + PING_INTERVAL, PING_INTERVAL);
     loop {
         tokio::select! {
             Some(message) = queue.recv() => sender.send_text_owned(message).await?,
@@ -74,10 +74,10 @@ async fn write(
     }
 }
 
-async fn read(
+async fn run_read_loop(
     mut receiver: Receiver<Compat<impl AsyncRead + AsyncWrite + Unpin>>,
     outgoing: &mpsc::Sender<String>,
-    dispatcher: &Arc<Dispatcher>,
+    dispatcher: &Arc<RpcDispatcher>,
     caller: &Extensions,
 ) {
     let mut calls = JoinSet::new();
@@ -95,7 +95,8 @@ async fn read(
             ))),
             Ok(Incoming::Pong(_)) => {}
             Err(Error::MessageTooLarge { .. }) => {
-                let response = error_response("null", reject_too_big_request(MAX_REQUEST as u32));
+                let response =
+                    error_response("null", reject_too_big_request(MAX_REQUEST_BYTES as u32));
                 let _ = outgoing
                     .send(dispatcher.charge_to_response_budget(response))
                     .await;
@@ -109,12 +110,12 @@ async fn read(
 async fn respond(
     message: Vec<u8>,
     outgoing: mpsc::Sender<String>,
-    dispatcher: Arc<Dispatcher>,
+    dispatcher: Arc<RpcDispatcher>,
     caller: Extensions,
 ) -> Option<()> {
     let mut subscription = None;
     let response = dispatcher
-        .handle(&message, &caller, Some(&mut subscription))
+        .handle_message(&message, &caller, Some(&mut subscription))
         .await?;
     drop(message);
     outgoing.send(response).await.ok()?;

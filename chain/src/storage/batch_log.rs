@@ -25,7 +25,7 @@ use crate::signatures::TransactionWithId;
 
 /// Journal record kind of a batch. The record's metadata is the batch digest.
 const BATCH_RECORD_KIND: u8 = 1;
-const SEGMENT_BYTES: u64 = 64 << 20;
+const JOURNAL_SEGMENT_BYTES: u64 = 64 << 20;
 const MAX_WRITE_QUEUE_BYTES: usize = 256 << 20;
 /// Maximum encoded size of the open batches cached in memory. Their decoded transactions double the memory
 /// used.
@@ -173,7 +173,12 @@ impl BatchLog {
     /// Opens the log and indexes its batches, without loading their contents.
     pub(crate) fn open(disk: Arc<dyn Disk>, chain: &ChainId) -> Result<Self, RunError> {
         let mut table = BatchIndex::default();
-        let options = journal_options(chain, "batches", SEGMENT_BYTES, MAX_WRITE_QUEUE_BYTES);
+        let options = journal_options(
+            chain,
+            "batches",
+            JOURNAL_SEGMENT_BYTES,
+            MAX_WRITE_QUEUE_BYTES,
+        );
         let journal = Journal::open(disk, options, |found| {
             let digest = Digest(
                 found
@@ -261,7 +266,7 @@ impl BatchLog {
     }
 
     /// Whether a batch is on disk.
-    pub(crate) fn has(&self, digest: &Digest) -> bool {
+    pub(crate) fn has_batch(&self, digest: &Digest) -> bool {
         lock(&self.table).stored.contains_key(digest)
     }
 
@@ -277,26 +282,29 @@ impl BatchLog {
     }
 
     /// Returns a stored batch, encoded as a message for a peer. May read from disk.
-    pub(crate) fn message(&self, digest: &Digest) -> Option<Bytes> {
+    pub(crate) fn batch_as_peer_message(&self, digest: &Digest) -> Option<Bytes> {
         let from_disk = || {
-            Some(self.encode_shared(digest, &self.read(digest, self.index_entry(digest)?.place)?))
+            Some(self.encode_shared_message(
+                digest,
+                &self.read(digest, self.index_entry(digest)?.place)?,
+            ))
         };
-        self.message_in_memory(digest).or_else(from_disk)
+        self.cached_batch_as_peer_message(digest).or_else(from_disk)
     }
 
-    /// Like [`Self::message`], but returns `None` instead of reading from disk.
-    pub(crate) fn message_in_memory(&self, digest: &Digest) -> Option<Bytes> {
+    /// Like [`Self::batch_as_peer_message`], but returns `None` instead of reading from disk.
+    pub(crate) fn cached_batch_as_peer_message(&self, digest: &Digest) -> Option<Bytes> {
         let BatchEntry {
             content, message, ..
         } = self.index_entry(digest)?;
         message
             .upgrade()
             .map(SharedMessage::bytes)
-            .or_else(|| Some(self.encode_shared(digest, &content?.batch)))
+            .or_else(|| Some(self.encode_shared_message(digest, &content?.batch)))
     }
 
     /// Encodes a batch as a message. All peers share the one copy for as long as a send is in flight.
-    fn encode_shared(&self, digest: &Digest, batch: &Batch) -> Bytes {
+    fn encode_shared_message(&self, digest: &Digest, batch: &Batch) -> Bytes {
         let message = Arc::new(Message::encode_batch(batch));
         if let Some(stored) = lock(&self.table).stored.get_mut(digest) {
             stored.message = Arc::downgrade(&message);
@@ -305,7 +313,7 @@ impl BatchLog {
     }
 
     /// Returns the size of a batch on disk, in bytes.
-    pub(crate) fn length(&self, digest: &Digest) -> Option<usize> {
+    pub(crate) fn batch_size_on_disk(&self, digest: &Digest) -> Option<usize> {
         Some(self.index_entry(digest)?.place.length)
     }
 
@@ -344,12 +352,12 @@ impl BatchLog {
     }
 
     /// Returns the digests of all batches on disk.
-    pub(crate) fn all(&self) -> Vec<Digest> {
+    pub(crate) fn all_digests(&self) -> Vec<Digest> {
         lock(&self.table).stored.keys().copied().collect()
     }
 
     /// Returns the digests of the open batches: those with a transaction that may still take effect.
-    pub(crate) fn open_digests(&self) -> Vec<Digest> {
+    pub(crate) fn digests_of_open_batches(&self) -> Vec<Digest> {
         lock(&self.table)
             .stored
             .iter()
@@ -366,28 +374,30 @@ impl BatchLog {
                 .map_or(0, |bytes| u64::from_le_bytes(*bytes))
         };
 
-        self.open_digests().into_iter().find_map(|digest| {
-            let prefixes = self.index_entry(&digest)?.id_prefixes.or_else(|| {
-                let held = self.get(&digest)?;
-                let prefixes: Arc<[u64]> =
-                    held.transactions.iter().map(|(_, id)| prefix(id)).collect();
-                let mut table = lock(&self.table);
-                table
-                    .stored
-                    .get_mut(&digest)
-                    .filter(|stored| stored.is_open)?
-                    .id_prefixes = Some(prefixes.clone());
-                Some(prefixes)
-            })?;
+        self.digests_of_open_batches()
+            .into_iter()
+            .find_map(|digest| {
+                let prefixes = self.index_entry(&digest)?.id_prefixes.or_else(|| {
+                    let held = self.get(&digest)?;
+                    let prefixes: Arc<[u64]> =
+                        held.transactions.iter().map(|(_, id)| prefix(id)).collect();
+                    let mut table = lock(&self.table);
+                    table
+                        .stored
+                        .get_mut(&digest)
+                        .filter(|stored| stored.is_open)?
+                        .id_prefixes = Some(prefixes.clone());
+                    Some(prefixes)
+                })?;
 
-            let held = prefixes
-                .contains(&prefix(id))
-                .then(|| self.get(&digest))??;
-            held.transactions
-                .iter()
-                .find(|(_, found)| found == id)
-                .map(|(transaction, _)| transaction.unsigned.clone())
-        })
+                let held = prefixes
+                    .contains(&prefix(id))
+                    .then(|| self.get(&digest))??;
+                held.transactions
+                    .iter()
+                    .find(|(_, found)| found == id)
+                    .map(|(transaction, _)| transaction.unsigned.clone())
+            })
     }
 
     /// Marks a batch as open, meaning that one of its transactions may still take effect. Caches
@@ -465,11 +475,11 @@ mod tests {
             log.mark_open_and_cache(&digest, log.get(&digest).unwrap());
             digest
         };
-        let is_in_memory = |digest| log.message_in_memory(&digest).is_some();
+        let is_in_memory = |digest| log.cached_batch_as_peer_message(&digest).is_some();
 
         let all = [0, 1, 2, 3, 4].map(add);
         assert_eq!(
-            (all.map(is_in_memory), log.open_digests().len()),
+            (all.map(is_in_memory), log.digests_of_open_batches().len()),
             ([true, true, true, true, false], 5)
         );
         assert_eq!(
@@ -477,8 +487,8 @@ mod tests {
             4
         );
 
-        let first = log.message(&all[4]).unwrap();
-        let second = log.message_in_memory(&all[4]).unwrap();
+        let first = log.batch_as_peer_message(&all[4]).unwrap();
+        let second = log.cached_batch_as_peer_message(&all[4]).unwrap();
         assert_eq!(first.as_ptr(), second.as_ptr(), "two peers share one copy");
         drop((first, second));
         assert!(!is_in_memory(all[4]), "the copy goes with the last of them");
@@ -509,29 +519,32 @@ mod tests {
             sender.send(written.is_ok()).unwrap()
         });
         assert!(stored.recv().unwrap());
-        assert_eq!(log.open_digests().len(), 1);
+        assert_eq!(log.digests_of_open_batches().len(), 1);
 
         log.mark_closed_and_evict(&[digest]);
-        assert!(log.open_digests().is_empty());
+        assert!(log.digests_of_open_batches().is_empty());
         let is_whole = |log: &BatchLog| {
             let held = log.get(&digest).unwrap();
             held.batch == batch
                 && held.transactions == [(transaction.clone(), transaction.unsigned.id())]
         };
         assert!(
-            is_whole(&log) && log.open_digests().is_empty(),
+            is_whole(&log) && log.digests_of_open_batches().is_empty(),
             "whoever reads it keeps nothing in memory"
         );
 
         drop(log);
         let log = BatchLog::open(Arc::new(disk), &chain).unwrap();
-        assert_eq!((log.all(), log.open_digests().len()), (vec![digest], 0));
+        assert_eq!(
+            (log.all_digests(), log.digests_of_open_batches().len()),
+            (vec![digest], 0)
+        );
         assert!(is_whole(&log));
 
         log.mark_open_and_cache(&digest, log.get(&digest).unwrap());
-        assert_eq!(log.open_digests().len(), 1);
+        assert_eq!(log.digests_of_open_batches().len(), 1);
 
         log.remove(&[digest]);
-        assert!(!log.has(&digest) && log.get(&digest).is_none());
+        assert!(!log.has_batch(&digest) && log.get(&digest).is_none());
     }
 }

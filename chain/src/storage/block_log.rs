@@ -26,8 +26,8 @@ use crate::error::RunError;
 
 /// Journal record kind of a block. The record's metadata is the block's height and hash.
 const BLOCK_RECORD_KIND: u8 = 1;
-const META_BYTES: usize = 8 + 32;
-const SEGMENT_BYTES: u64 = 128 << 20;
+const RECORD_METADATA_BYTES: usize = 8 + 32;
+const JOURNAL_SEGMENT_BYTES: u64 = 128 << 20;
 const MAX_WRITE_QUEUE_BYTES: usize = 256 << 20;
 /// Key prefix of the index entries that map a block's height to its position in the journal.
 const POSITION_KEY_PREFIX: u8 = b'b';
@@ -94,13 +94,13 @@ fn position_key(height: u64) -> Vec<u8> {
     [&[POSITION_KEY_PREFIX][..], &height.to_be_bytes()].concat()
 }
 
-fn height_of(place_key: &[u8]) -> Option<Sequence> {
+fn height_from_position_key(place_key: &[u8]) -> Option<Sequence> {
     let (_, height) = place_key.split_last_chunk()?;
     Some(Sequence(u64::from_be_bytes(*height)))
 }
 
 /// Builds the history tree over `leaves`, starting at leaf 0, and writes its complete subtrees to the index.
-fn index_history(
+fn write_history_tree_to_index(
     index: &dyn Store,
     leaves: impl Iterator<Item = Digest>,
 ) -> Result<(), StoreError> {
@@ -205,7 +205,9 @@ impl BlockLog {
 
         if index.get(HISTORY_LOADED_KEY)?.is_none() {
             index.clear()?;
-            history().map_or(Ok(()), |leaves| index_history(&*index, leaves))?;
+            history().map_or(Ok(()), |leaves| {
+                write_history_tree_to_index(&*index, leaves)
+            })?;
             index.apply(&Changes::from([(
                 HISTORY_LOADED_KEY.to_vec(),
                 Some(Vec::new()),
@@ -234,12 +236,18 @@ impl BlockLog {
             .and_then(|bytes| decode(&bytes).ok());
         let options = Options {
             replay_from: from.map(|(segment, offset)| Position { segment, offset }),
-            ..journal_options(chain, "blocks", SEGMENT_BYTES, MAX_WRITE_QUEUE_BYTES)
+            ..journal_options(
+                chain,
+                "blocks",
+                JOURNAL_SEGMENT_BYTES,
+                MAX_WRITE_QUEUE_BYTES,
+            )
         };
         let mut has_replayed = false;
         let journal = Journal::open(disk.clone(), options, |found| {
             has_replayed = true;
-            let (height, place) = position_of(&found).ok_or("record is not a block")?;
+            let (height, place) =
+                block_position_of_record(&found).ok_or("record is not a block")?;
 
             // If the previous block is missing, its write failed for lack of space while this
             // block's write succeeded. Skip this block: both will be appended again, in order.
@@ -275,12 +283,12 @@ impl BlockLog {
     /// that block.
     ///
     /// Drops all older blocks, because the log must not have gaps.
-    pub(crate) fn restart_after(
+    pub(crate) fn restart_after_block(
         &self,
         last: Sequence,
         leaves: impl Iterator<Item = Digest>,
     ) -> Result<(), RunError> {
-        index_history(&*self.index, leaves)?;
+        write_history_tree_to_index(&*self.index, leaves)?;
         // The next block builds on these subtrees. They must be durable before it is, or replay after a crash
         // would not find them.
         self.index.flush();
@@ -306,7 +314,9 @@ impl BlockLog {
                 .scan(&[POSITION_KEY_PREFIX], None, KEYS_PER_BATCH)?
                 .into_iter()
                 .map(|(key, _)| key);
-            let gone = page.take_while(|key| height_of(key).is_some_and(|height| height < first));
+            let gone = page.take_while(|key| {
+                height_from_position_key(key).is_some_and(|height| height < first)
+            });
             let gone: Changes = gone.map(|key| (key, None)).collect();
             if gone.is_empty() {
                 return Ok(());
@@ -316,7 +326,7 @@ impl BlockLog {
     }
 
     /// Passes the leaves of the history tree to `take`, in order: the chain id, then blocks 1 to `last`.
-    pub(crate) fn each_leaf(
+    pub(crate) fn for_each_history_leaf(
         &self,
         last: Sequence,
         mut take: impl FnMut(Digest) -> std::io::Result<()>,
@@ -349,12 +359,16 @@ impl BlockLog {
     }
 
     /// Whether `hash` is the hash of the block at `height`. Also works for pruned blocks.
-    pub(crate) fn is_hash_of(&self, height: Sequence, hash: &Digest) -> Result<bool, StateError> {
-        Ok(self.leaf(height)? == leaf(hash))
+    pub(crate) fn block_hash_matches(
+        &self,
+        height: Sequence,
+        hash: &Digest,
+    ) -> Result<bool, StateError> {
+        Ok(self.history_leaf_at(height)? == leaf(hash))
     }
 
     /// Returns a block's leaf in the history tree, even if the block has been pruned.
-    pub(crate) fn leaf(&self, height: Sequence) -> Result<Digest, StateError> {
+    pub(crate) fn history_leaf_at(&self, height: Sequence) -> Result<Digest, StateError> {
         IndexSubtrees {
             index: &*self.index,
             changes: &Changes::new(),
@@ -368,13 +382,13 @@ impl BlockLog {
     }
 
     /// Whether the log extends to `height`: it either has that block or starts after it.
-    pub(crate) fn reaches(&self, height: Sequence) -> Result<bool, StoreError> {
-        Ok(height < self.first_retained_height() || self.position(height.0)?.is_some())
+    pub(crate) fn extends_to_height(&self, height: Sequence) -> Result<bool, StoreError> {
+        Ok(height < self.first_retained_height() || self.journal_position_at(height.0)?.is_some())
     }
 
     /// Prunes the blocks below `before`. Their leaves stay in the history tree, so they can still be proven.
     pub(crate) fn prune(&self, before: Sequence) -> Result<(), RunError> {
-        let Some(place) = self.position(before.0)? else {
+        let Some(place) = self.journal_position_at(before.0)? else {
             return Ok(());
         };
 
@@ -389,7 +403,7 @@ impl BlockLog {
         })
     }
 
-    fn position(&self, height: u64) -> Result<Option<BlockPosition>, StoreError> {
+    fn journal_position_at(&self, height: u64) -> Result<Option<BlockPosition>, StoreError> {
         if height < self.first_retained_height().0 {
             return Ok(None);
         }
@@ -400,8 +414,8 @@ impl BlockLog {
     }
 
     /// Returns the hash of the block at `height`, or `None` if the log does not have that block.
-    pub(crate) fn hash(&self, height: u64) -> Result<Option<Digest>, StoreError> {
-        Ok(self.position(height)?.map(|place| place.hash))
+    pub(crate) fn block_hash_at(&self, height: u64) -> Result<Option<Digest>, StoreError> {
+        Ok(self.journal_position_at(height)?.map(|place| place.hash))
     }
 
     /// Starts appending the next block, which becomes part of the log with [`Self::finish_append`]. Writes nothing
@@ -409,7 +423,7 @@ impl BlockLog {
     pub(crate) fn begin_append(&self, block: &StoredBlock) -> Result<PendingAppend, RunError> {
         let height = block.header.sequence.0;
         let hash = block.header.hash();
-        if self.hash(height)? == Some(hash) {
+        if self.block_hash_at(height)? == Some(hash) {
             return Ok(PendingAppend {
                 height,
                 hash,
@@ -460,7 +474,7 @@ impl BlockLog {
             return Ok(());
         };
 
-        let payload = Journal::payload_offset(position, META_BYTES);
+        let payload = Journal::payload_offset(position, RECORD_METADATA_BYTES);
         let place = BlockPosition {
             segment: position.segment,
             payload,
@@ -474,7 +488,7 @@ impl BlockLog {
     pub(crate) fn read(&self, height: Sequence) -> Result<Option<StoredBlock>, StateError> {
         let failed =
             |e: &dyn std::fmt::Display| StateError(format!("cannot read block {height}: {e}"));
-        let Some(place) = self.position(height.0).map_err(|e| failed(&e))? else {
+        let Some(place) = self.journal_position_at(height.0).map_err(|e| failed(&e))? else {
             return Ok(None);
         };
 
@@ -490,7 +504,7 @@ impl BlockLog {
     }
 
     /// Returns the right edge of the history tree over the chain's id and all blocks before `height`.
-    pub(crate) fn frontier_before(&self, height: Sequence) -> Result<Frontier, StateError> {
+    pub(crate) fn history_frontier_before(&self, height: Sequence) -> Result<Frontier, StateError> {
         frontier_at(
             &IndexSubtrees {
                 index: &*self.index,
@@ -501,7 +515,7 @@ impl BlockLog {
     }
 
     /// Returns the Merkle path from the block at `height` to the history root of `checkpoint`.
-    pub(crate) fn prove(
+    pub(crate) fn prove_block_inclusion(
         &self,
         height: u64,
         checkpoint: Sequence,
@@ -520,7 +534,7 @@ impl BlockLog {
 }
 
 /// Returns the height and position of a replayed record, or `None` if it is not a block.
-fn position_of(found: &Found<'_>) -> Option<(u64, BlockPosition)> {
+fn block_position_of_record(found: &Found<'_>) -> Option<(u64, BlockPosition)> {
     let (height, hash) = found.meta.split_first_chunk::<8>()?;
     let hash = Digest(hash.try_into().ok()?);
     let segment = found.position.segment;
@@ -584,7 +598,7 @@ mod tests {
 
     use super::*;
 
-    fn block(height: u64) -> StoredBlock {
+    fn empty_block(height: u64) -> StoredBlock {
         let none = Digest([0; 32]);
         let header = Header {
             sequence: Sequence(height),
@@ -617,7 +631,7 @@ mod tests {
             .unwrap()
         };
         let write = |log: &BlockLog, height| {
-            log.finish_append(log.begin_append(&block(height)).unwrap())
+            log.finish_append(log.begin_append(&empty_block(height)).unwrap())
                 .unwrap()
         };
 
@@ -626,18 +640,18 @@ mod tests {
 
         // Simulate a failed write of block 3: the process stops when it sees the error, with later blocks
         // already on disk.
-        (4..=7).for_each(|height| drop(blocks.begin_append(&block(height)).unwrap()));
+        (4..=7).for_each(|height| drop(blocks.begin_append(&empty_block(height)).unwrap()));
         drop(blocks);
 
         let blocks = open();
         assert_eq!(
-            [2, 3, 4].map(|height| blocks.hash(height).unwrap().is_some()),
+            [2, 3, 4].map(|height| blocks.block_hash_at(height).unwrap().is_some()),
             [true, false, false]
         );
 
         (3..=8).for_each(|height| write(&blocks, height));
         drop(blocks);
-        assert_eq!(open().read(Sequence(8)).unwrap(), Some(block(8)));
+        assert_eq!(open().read(Sequence(8)).unwrap(), Some(empty_block(8)));
     }
 
     #[test]
@@ -655,7 +669,7 @@ mod tests {
             let disk = SimDisk::new();
             let log = open(directory.path(), &disk);
             (1..=last).for_each(|height| {
-                log.finish_append(log.begin_append(&block(height)).unwrap())
+                log.finish_append(log.begin_append(&empty_block(height)).unwrap())
                     .unwrap()
             });
             (directory, disk)
@@ -664,7 +678,7 @@ mod tests {
         let log = open(long_index.path(), &short_journal);
         assert_eq!(
             [2, 3].map(|height| log.read(Sequence(height)).unwrap()),
-            [Some(block(2)), None]
+            [Some(empty_block(2)), None]
         );
     }
 }

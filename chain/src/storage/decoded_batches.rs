@@ -11,8 +11,8 @@ use crate::signatures::TransactionWithId;
 
 /// Limits above which the oldest entries are evicted. Eviction is needed because consensus does not
 /// store every batch.
-const MAX_BATCHES: usize = 128;
-const MAX_PAYLOAD_BYTES: usize = 8 << 20;
+const MAX_CACHED_BATCHES: usize = 128;
+const MAX_CACHED_PAYLOAD_BYTES: usize = 8 << 20;
 
 /// Decodes the payload of a batch whose transactions were verified earlier.
 pub(crate) fn decode_batch(payload: &[u8]) -> Result<Vec<TransactionWithId>, Malformed> {
@@ -22,17 +22,17 @@ pub(crate) fn decode_batch(payload: &[u8]) -> Result<Vec<TransactionWithId>, Mal
         .collect()
 }
 
-struct Entry {
+struct CachedBatch {
     digest: Digest,
     payload_bytes: usize,
     transactions: Vec<TransactionWithId>,
 }
 
 #[derive(Default)]
-pub(crate) struct DecodedBatches(Mutex<VecDeque<Entry>>);
+pub(crate) struct DecodedBatches(Mutex<VecDeque<CachedBatch>>);
 
 impl DecodedBatches {
-    fn entries(&self) -> MutexGuard<'_, VecDeque<Entry>> {
+    fn lock_entries(&self) -> MutexGuard<'_, VecDeque<CachedBatch>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -42,26 +42,26 @@ impl DecodedBatches {
         payload_bytes: usize,
         transactions: Vec<TransactionWithId>,
     ) {
-        let mut entries = self.entries();
-        entries.push_back(Entry {
+        let mut entries = self.lock_entries();
+        entries.push_back(CachedBatch {
             digest,
             payload_bytes,
             transactions,
         });
 
-        while entries.len() > MAX_BATCHES
+        while entries.len() > MAX_CACHED_BATCHES
             || entries
                 .iter()
                 .map(|entry| entry.payload_bytes)
                 .sum::<usize>()
-                > MAX_PAYLOAD_BYTES
+                > MAX_CACHED_PAYLOAD_BYTES
         {
             entries.pop_front();
         }
     }
 
     pub(super) fn remove(&self, digest: &Digest) -> Option<Vec<TransactionWithId>> {
-        let mut entries = self.entries();
+        let mut entries = self.lock_entries();
         let at = entries.iter().position(|entry| entry.digest == *digest)?;
         entries.remove(at).map(|entry| entry.transactions)
     }

@@ -86,7 +86,7 @@ impl KeyRecords {
         self.key.public()
     }
 
-    pub(crate) fn has_seen(&self, file: &FileId) -> bool {
+    pub(crate) fn has_seen_file(&self, file: &FileId) -> bool {
         self.lock_known_records().contains_key(file)
     }
 
@@ -126,7 +126,7 @@ impl KeyRecords {
             .collect()
     }
 
-    pub(crate) fn read_copy(&self, file: &FileId) -> io::Result<Vec<u8>> {
+    pub(crate) fn read_local_copy(&self, file: &FileId) -> io::Result<Vec<u8>> {
         std::fs::read(self.directory.join(file.to_string()))
     }
 
@@ -154,7 +154,7 @@ impl KeyRecords {
     }
 
     /// Returns a new encoded record for `epoch`, which gives `secrets` to `members`.
-    pub(crate) fn create(
+    pub(crate) fn create_encoded_record(
         &self,
         epoch: Epoch,
         members: &[PublicKey],

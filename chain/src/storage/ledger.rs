@@ -1,7 +1,7 @@
 //! The validator's copy of the chain: the state, the block log and the snapshots.
 //!
 //! Only the executor and start-up change the state. Every other part reads it, and waits for progress with
-//! [`Ledger::subscribe`]. Do not wait for another lock while holding the state's, and use [`Ledger::view`] for
+//! [`Ledger::subscribe_to_heights`]. Do not wait for another lock while holding the state's, and use [`Ledger::view`] for
 //! a read that may take long.
 
 use std::path::{Path, PathBuf};
@@ -23,11 +23,11 @@ use super::view::StateView;
 const FORK_FILE: &str = "fork";
 
 /// A nonce lane of an account.
-pub(crate) type Lane = (AccountId, u8);
+pub(crate) type NonceLane = (AccountId, u8);
 
 /// The last executed block, and the last block under a stable checkpoint.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Heights {
+pub(crate) struct LedgerHeights {
     pub(crate) executed: u64,
     pub(crate) stable: u64,
 }
@@ -48,7 +48,7 @@ pub(crate) struct Ledger {
     pub(crate) snapshots: Arc<Snapshots>,
     /// Set if the chain is a channel, whose archive is encrypted.
     pub(crate) key_records: Option<Arc<KeyRecords>>,
-    heights: watch::Sender<Heights>,
+    heights: watch::Sender<LedgerHeights>,
     /// The height of the last snapshot that this process restored, or 0.
     restored: AtomicU64,
     fork: OnceLock<String>,
@@ -71,7 +71,7 @@ impl Ledger {
         };
 
         let stable = state
-            .stable()
+            .stable_checkpoint()
             .map_or(0, |stable| stable.checkpoint.sequence.0);
         Ok(Self {
             directory: directory.into(),
@@ -79,7 +79,7 @@ impl Ledger {
             genesis,
             config,
             client,
-            heights: watch::Sender::new(Heights {
+            heights: watch::Sender::new(LedgerHeights {
                 executed: state.head().sequence.0,
                 stable,
             }),
@@ -106,19 +106,19 @@ impl Ledger {
     }
 
     /// Returns the next nonce of a lane after the last executed block.
-    pub(crate) fn next_nonce(&self, (account, lane): &Lane) -> Result<u64, StateError> {
+    pub(crate) fn next_nonce(&self, (account, lane): &NonceLane) -> Result<u64, StateError> {
         let account = Reader(&*self.state()).account(account)?;
         Ok(account
             .and_then(|account| account.nonce(*lane))
             .unwrap_or(0))
     }
 
-    pub(crate) fn heights(&self) -> Heights {
+    pub(crate) fn heights(&self) -> LedgerHeights {
         *self.heights.borrow()
     }
 
     /// Returns a receiver that wakes when a height changes or a snapshot is complete.
-    pub(crate) fn subscribe(&self) -> watch::Receiver<Heights> {
+    pub(crate) fn subscribe_to_heights(&self) -> watch::Receiver<LedgerHeights> {
         self.heights.subscribe()
     }
 
@@ -128,7 +128,7 @@ impl Ledger {
     }
 
     /// Changes the heights and wakes the subscribers.
-    pub(crate) fn update_heights(&self, change: impl FnOnce(&mut Heights)) {
+    pub(crate) fn update_heights(&self, change: impl FnOnce(&mut LedgerHeights)) {
         self.heights.send_modify(change);
     }
 
@@ -137,7 +137,7 @@ impl Ledger {
         Sequence(self.restored.load(Ordering::Relaxed))
     }
 
-    pub(crate) fn record_restored(&self, height: Sequence) {
+    pub(crate) fn record_snapshot_restored(&self, height: Sequence) {
         self.restored.store(height.0, Ordering::Relaxed);
     }
 
@@ -148,7 +148,7 @@ impl Ledger {
         if is_final
             && self
                 .blocks
-                .is_hash_of(height, hash)
+                .block_hash_matches(height, hash)
                 .is_ok_and(|is_same| !is_same)
         {
             return Err(self.record_fork(height).into());
@@ -157,7 +157,7 @@ impl Ledger {
     }
 
     /// Returns the description of the fork, if one was found.
-    pub(crate) fn fork(&self) -> Option<&str> {
+    pub(crate) fn fork_description(&self) -> Option<&str> {
         self.fork.get().map(String::as_str)
     }
 
@@ -179,7 +179,7 @@ impl Ledger {
     pub(crate) async fn flush(&self) {
         // A snapshot thread that still reads the state would block the next start.
         let snapshots = self.snapshots.clone();
-        let _ = wmall_tasks::blocking(move || snapshots.interrupt()).await;
+        let _ = wmall_tasks::blocking(move || snapshots.abort_snapshot_in_progress()).await;
         self.state().flush();
         self.blocks.flush();
     }

@@ -13,7 +13,7 @@ use wmall_rbft::Sequence;
 use wmall_transport::progress;
 
 use super::ledger::Ledger;
-use crate::workers::{WorkerPool, Workers};
+use crate::workers::{WorkerPool, WorkerPools};
 
 /// Timeout for reading one block from the archive.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -36,7 +36,7 @@ pub(crate) trait PrunedBlocks: Send + Sync {
 #[derive(Clone)]
 pub(crate) struct BlockReader {
     pub(crate) ledger: Arc<Ledger>,
-    pub(crate) workers: Arc<Workers>,
+    pub(crate) workers: Arc<WorkerPools>,
     /// `None` if the chain has no archive, and so never prunes.
     pub(crate) pruned: Option<Arc<dyn PrunedBlocks>>,
 }
@@ -47,7 +47,7 @@ impl BlockReader {
         &self,
         height: Sequence,
     ) -> Result<Option<StoredBlock>, StateError> {
-        self.read_on(&self.workers.users, height).await
+        self.read_block_on_pool(&self.workers.users, height).await
     }
 
     /// Like [`Self::read_block`], on the threads for background reads.
@@ -55,10 +55,10 @@ impl BlockReader {
         &self,
         height: Sequence,
     ) -> Result<Option<StoredBlock>, StateError> {
-        self.read_on(&self.workers.reads, height).await
+        self.read_block_on_pool(&self.workers.reads, height).await
     }
 
-    async fn read_on(
+    async fn read_block_on_pool(
         &self,
         pool: &WorkerPool,
         height: Sequence,

@@ -11,7 +11,7 @@ pub(super) const PAGE_KEY_PREFIX: u8 = b'p';
 
 /// The last block applied to a state.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Head {
+pub(crate) struct StateHead {
     pub(crate) sequence: Sequence,
     pub(crate) hash: Digest,
     pub(crate) time: Time,

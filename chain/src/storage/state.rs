@@ -19,9 +19,9 @@ use wmall_ledger::{
 };
 use wmall_rbft::{Certificate, Digest, Epoch, Sequence};
 
-use super::stable::{Head, PAGE_KEY_PREFIX, StablePages, page_key};
-use super::upper_pages::UpperPages;
-use super::view::{Generation, NextRules, PageSet, StateView};
+use super::stable::{PAGE_KEY_PREFIX, StablePages, StateHead, page_key};
+use super::upper_pages::UpperTriePageCache;
+use super::view::{DatabaseGeneration, NextRules, PageSet, StateView};
 use crate::error::RunError;
 
 /// Database key of the last block that was applied to the stored trie pages.
@@ -39,7 +39,7 @@ const PREVIOUS_CHECKPOINTS_KEPT: usize = 640;
 
 /// The pages that changed between the previous checkpoint and one that is not stable yet.
 struct CheckpointLayer {
-    head: Head,
+    head: StateHead,
     checkpoint: Checkpoint,
     pages: Arc<PageSet>,
     page_bytes: usize,
@@ -48,13 +48,13 @@ struct CheckpointLayer {
 /// The state after the last executed block.
 pub(crate) struct LedgerState {
     store: Arc<dyn Freeze>,
-    upper: Arc<UpperPages>,
-    generation: Arc<Generation>,
+    upper: Arc<UpperTriePageCache>,
+    generation: Arc<DatabaseGeneration>,
     /// One layer for each checkpoint that is not stable yet, oldest first.
     layers: VecDeque<CheckpointLayer>,
     /// Writes since the newest checkpoint.
     recent: Arc<Writes>,
-    head: Head,
+    head: StateHead,
     /// The last block in the database. After [`Self::write_older_layers_to_database`], it is ahead of the stable checkpoint.
     stored_height: Sequence,
     stable: Option<CertifiedCheckpoint>,
@@ -69,18 +69,18 @@ fn to_state_error(error: StoreError) -> StateError {
     StateError(error.to_string())
 }
 
-fn to_changes(pages: PageSet) -> Changes {
+fn pages_to_database_changes(pages: PageSet) -> Changes {
     pages
         .into_iter()
         .map(|(id, page)| (page_key(&id), page))
         .collect()
 }
 
-fn epoch_key(epoch: Epoch) -> Vec<u8> {
+fn epoch_end_checkpoint_key(epoch: Epoch) -> Vec<u8> {
     [&[EPOCH_END_KEY_PREFIX][..], &epoch.0.to_be_bytes()].concat()
 }
 
-fn set_head(changes: &mut Changes, head: &Head) {
+fn set_head(changes: &mut Changes, head: &StateHead) {
     changes.insert(HEAD_KEY.to_vec(), Some(encode(head)));
     changes.insert(LEGACY_HEAD_KEY.to_vec(), None);
 }
@@ -95,18 +95,18 @@ pub(crate) struct FrozenState {
 }
 
 /// A replacement state that is being built from leaves, next to the current one.
-pub(crate) struct NewState(Box<dyn Store>);
+pub(crate) struct ReplacementState(Box<dyn Store>);
 
-impl NewState {
+impl ReplacementState {
     /// Inserts leaves whose keys are not present yet.
-    pub(crate) fn add(&self, leaves: Vec<Leaf>) -> Result<(), StateError> {
+    pub(crate) fn add_leaves(&self, leaves: Vec<Leaf>) -> Result<(), StateError> {
         let writes: Writes = leaves
             .into_iter()
             .map(|(key, value)| (key, Some(value)))
             .collect();
         let pages = update(&StablePages(&*self.0), &writes)?.pages;
         self.0
-            .apply_owned(to_changes(pages))
+            .apply_owned(pages_to_database_changes(pages))
             .map_err(to_state_error)
     }
 }
@@ -150,7 +150,7 @@ impl LedgerState {
     pub(crate) fn open(
         store: Box<dyn Freeze>,
         (genesis, sections): (&Genesis, &Sections),
-        inherit: impl FnOnce(&NewState) -> Result<(), StateError>,
+        inherit: impl FnOnce(&ReplacementState) -> Result<(), StateError>,
     ) -> Result<Self, RunError> {
         let read = |key: &[u8]| store.get(key);
         let damaged = |e: wmall_ledger::Malformed| StateError(e.to_string());
@@ -165,7 +165,7 @@ impl LedgerState {
             return Ok(Self::new(store, head, stable));
         }
 
-        let new = NewState(store.beside()?);
+        let new = ReplacementState(store.beside()?);
         inherit(&new)?;
         let before = StablePages(&*new.0);
         let writes = launch(genesis, sections, &PagedState(&before))
@@ -173,13 +173,13 @@ impl LedgerState {
         let pages = update(&before, &writes)?.pages;
 
         let chain = genesis.id().0;
-        let head = Head {
+        let head = StateHead {
             sequence: Sequence(0),
             hash: chain,
             time: genesis.time,
             epoch: Epoch(0),
         };
-        let mut changes = to_changes(pages);
+        let mut changes = pages_to_database_changes(pages);
         set_head(&mut changes, &head);
         new.0.apply_owned(changes)?;
 
@@ -189,7 +189,7 @@ impl LedgerState {
         Ok(Self::new(store, head, None))
     }
 
-    fn new(store: Box<dyn Freeze>, head: Head, stable: Option<CertifiedCheckpoint>) -> Self {
+    fn new(store: Box<dyn Freeze>, head: StateHead, stable: Option<CertifiedCheckpoint>) -> Self {
         let layers = VecDeque::new();
         let former = VecDeque::new();
         Self {
@@ -207,27 +207,27 @@ impl LedgerState {
     }
 
     /// Returns the last block applied to the state.
-    pub(crate) fn head(&self) -> &Head {
+    pub(crate) fn head(&self) -> &StateHead {
         &self.head
     }
 
     /// Returns the newest stable checkpoint.
-    pub(crate) fn stable(&self) -> Option<&CertifiedCheckpoint> {
+    pub(crate) fn stable_checkpoint(&self) -> Option<&CertifiedCheckpoint> {
         self.stable.as_ref()
     }
 
     /// Whether the state database holds changes from blocks after the stable checkpoint, as happens
     /// while catching up. That checkpoint's state can then be neither proven nor copied, and
     /// callers must wait for the next certificate.
-    pub(crate) fn is_past_stable(&self) -> bool {
+    pub(crate) fn is_database_past_stable_checkpoint(&self) -> bool {
         let stable = self
-            .stable()
+            .stable_checkpoint()
             .map_or(0, |stable| stable.checkpoint.sequence.0);
         self.stored_height.0 > stable
     }
 
     /// Whether the state is exactly at a certified checkpoint, with no later block applied.
-    pub(crate) fn is_certified(&self) -> bool {
+    pub(crate) fn is_at_certified_checkpoint(&self) -> bool {
         self.stable
             .as_ref()
             .is_some_and(|stable| stable.checkpoint.sequence == self.head.sequence)
@@ -235,9 +235,9 @@ impl LedgerState {
 
     /// Returns the epoch of the next block.
     pub(crate) fn next_block_epoch(&self) -> Epoch {
-        let has_ended = self.is_certified()
+        let has_ended = self.is_at_certified_checkpoint()
             && self
-                .stable()
+                .stable_checkpoint()
                 .is_some_and(CertifiedCheckpoint::is_last_of_its_epoch);
         Epoch(self.head.epoch.0 + u64::from(has_ended))
     }
@@ -265,7 +265,9 @@ impl LedgerState {
         &self,
         epoch: Epoch,
     ) -> Result<Option<Vec<u8>>, StateError> {
-        self.store.get(&epoch_key(epoch)).map_err(to_state_error)
+        self.store
+            .get(&epoch_end_checkpoint_key(epoch))
+            .map_err(to_state_error)
     }
 
     /// Returns, for each epoch, the newest certified checkpoint that names the next epoch's validators.
@@ -282,8 +284,12 @@ impl LedgerState {
 
     /// Returns a point-in-time copy of the stable checkpoint's state, or `None` if there is no such checkpoint
     /// or the database [is past it](Self::is_past_stable).
-    pub(crate) fn freeze(&self) -> Result<Option<FrozenState>, StateError> {
-        let Some(checkpoint) = self.stable.clone().filter(|_| !self.is_past_stable()) else {
+    pub(crate) fn freeze_stable_state(&self) -> Result<Option<FrozenState>, StateError> {
+        let Some(checkpoint) = self
+            .stable
+            .clone()
+            .filter(|_| !self.is_database_past_stable_checkpoint())
+        else {
             return Ok(None);
         };
 
@@ -307,14 +313,17 @@ impl LedgerState {
     }
 
     /// Creates an empty state next to this one, to be filled and passed to [`Self::replace`].
-    pub(crate) fn begin_replacement_state(&self) -> Result<NewState, StateError> {
-        self.store.beside().map(NewState).map_err(to_state_error)
+    pub(crate) fn begin_replacement_state(&self) -> Result<ReplacementState, StateError> {
+        self.store
+            .beside()
+            .map(ReplacementState)
+            .map_err(to_state_error)
     }
 
     /// Replaces this state with `new`, after checking that its root matches the certified checkpoint.
     pub(crate) fn replace(
         &mut self,
-        new: NewState,
+        new: ReplacementState,
         certified: &CertifiedCheckpoint,
         ends: &[CertifiedCheckpoint],
     ) -> Result<(), StateError> {
@@ -328,7 +337,7 @@ impl LedgerState {
 
         let sequence = checkpoint.sequence;
         let hash = checkpoint.block;
-        let head = Head {
+        let head = StateHead {
             sequence,
             hash,
             time: checkpoint.time,
@@ -337,10 +346,18 @@ impl LedgerState {
 
         let mut changes: Changes = ends
             .iter()
-            .map(|end| (epoch_key(end.checkpoint.epoch), Some(encode(end))))
+            .map(|end| {
+                (
+                    epoch_end_checkpoint_key(end.checkpoint.epoch),
+                    Some(encode(end)),
+                )
+            })
             .collect();
         if checkpoint.next.is_some() {
-            changes.insert(epoch_key(checkpoint.epoch), Some(encode(certified)));
+            changes.insert(
+                epoch_end_checkpoint_key(checkpoint.epoch),
+                Some(encode(certified)),
+            );
         }
         set_head(&mut changes, &head);
         changes.insert(STABLE_CHECKPOINT_KEY.to_vec(), Some(encode(certified)));
@@ -374,7 +391,10 @@ impl LedgerState {
     }
 
     /// Returns the checkpoint at `sequence` if it is not stable yet, was stable recently, or ends an epoch.
-    pub(crate) fn checkpoint(&self, sequence: Sequence) -> Result<Option<Checkpoint>, StateError> {
+    pub(crate) fn checkpoint_at(
+        &self,
+        sequence: Sequence,
+    ) -> Result<Option<Checkpoint>, StateError> {
         let above = self.layers.iter().map(|layer| &layer.checkpoint);
         let stable = self.stable.iter().map(|stable| &stable.checkpoint);
         if let Some(found) = above
@@ -393,7 +413,7 @@ impl LedgerState {
     }
 
     /// Returns the heights of the stable checkpoint and of those shortly before it.
-    pub(crate) fn recent_checkpoints(&self) -> Vec<Sequence> {
+    pub(crate) fn recent_checkpoint_heights(&self) -> Vec<Sequence> {
         let stable = self.stable.iter().map(|stable| &stable.checkpoint);
         self.previous_checkpoints
             .iter()
@@ -417,7 +437,7 @@ impl LedgerState {
             ..
         } = *header;
         let hash = header.hash();
-        self.head = Head {
+        self.head = StateHead {
             sequence,
             hash,
             time,
@@ -456,7 +476,10 @@ impl LedgerState {
     }
 
     /// Atomically writes the pages of a checkpoint that has become stable to the state database.
-    pub(crate) fn make_stable(&mut self, certificate: &Certificate) -> Result<(), StoreError> {
+    pub(crate) fn write_stable_checkpoint(
+        &mut self,
+        certificate: &Certificate,
+    ) -> Result<(), StoreError> {
         let sequence = certificate.vote.sequence;
         let Some(last) = self
             .layers
@@ -467,7 +490,7 @@ impl LedgerState {
         };
 
         let checkpoint = self.layers[last].checkpoint.clone();
-        let mut changes = self.take_layers(last + 1);
+        let mut changes = self.take_oldest_layers(last + 1);
 
         let certified = CertifiedCheckpoint {
             checkpoint,
@@ -475,7 +498,10 @@ impl LedgerState {
         };
         let bytes = encode(&certified);
         if certified.checkpoint.next.is_some() {
-            changes.insert(epoch_key(certified.checkpoint.epoch), Some(bytes.clone()));
+            changes.insert(
+                epoch_end_checkpoint_key(certified.checkpoint.epoch),
+                Some(bytes.clone()),
+            );
         }
         changes.insert(STABLE_CHECKPOINT_KEY.to_vec(), Some(bytes));
         self.store.apply_owned(changes)?;
@@ -499,13 +525,13 @@ impl LedgerState {
     /// certificates arrive for the intermediate checkpoints.
     pub(crate) fn write_older_layers_to_database(&mut self) -> Result<(), StoreError> {
         // Keep the newest layer, because its certificate may be about to arrive.
-        let changes = self.take_layers(self.layers.len().saturating_sub(1));
+        let changes = self.take_oldest_layers(self.layers.len().saturating_sub(1));
         self.store.apply_owned(changes)
     }
 
     /// Removes the oldest `count` layers, and returns the changes that must now be written to the database. The
     /// process exits if that write fails.
-    fn take_layers(&mut self, count: usize) -> Changes {
+    fn take_oldest_layers(&mut self, count: usize) -> Changes {
         let stored = StablePages(&*self.store);
         let ids = self
             .layers
@@ -517,7 +543,7 @@ impl LedgerState {
         let mut changes = Changes::new();
         for CheckpointLayer { head, pages, .. } in self.layers.drain(..count) {
             self.upper.update_cached_pages(&pages);
-            changes.append(&mut to_changes(Arc::unwrap_or_clone(pages)));
+            changes.append(&mut pages_to_database_changes(Arc::unwrap_or_clone(pages)));
             set_head(&mut changes, &head);
             self.stored_height = head.sequence;
         }
@@ -526,7 +552,7 @@ impl LedgerState {
     }
 
     /// Returns the number of checkpoints whose changes are only in memory.
-    pub(crate) fn unflushed_checkpoints(&self) -> usize {
+    pub(crate) fn unflushed_checkpoint_count(&self) -> usize {
         self.layers.len()
     }
 
@@ -552,12 +578,12 @@ impl LedgerState {
     }
 
     /// Proves all entries of an account in the stable checkpoint's state.
-    pub(crate) fn prove(&self, account: &AccountId) -> Result<AccountProof, StateError> {
+    pub(crate) fn prove_account(&self, account: &AccountId) -> Result<AccountProof, StateError> {
         PagedState(&StablePages(&*self.store)).prove(account)
     }
 
     /// Proves a page of at most `max` entries of an account under the stable checkpoint.
-    pub(crate) fn prove_page(
+    pub(crate) fn prove_account_page(
         &self,
         account: &AccountId,
         from: Option<&Key>,
@@ -573,7 +599,7 @@ impl LedgerState {
 
     /// Adds a leaf that no block wrote, to simulate memory corruption.
     #[cfg(test)]
-    pub(crate) fn corrupt(&mut self) {
+    pub(crate) fn corrupt_for_test(&mut self) {
         Arc::make_mut(&mut self.recent).insert([7; 32], Some(vec![7]));
     }
 

@@ -13,21 +13,21 @@ const ALWAYS_CACHED_TRIE_LEVELS: u8 = 5;
 ///
 /// Such deep pages are worth caching because all keys of a module's table have a common prefix that
 /// spans 32 trie levels. Every read of the table passes through the pages on that path.
-const MAX_PAGES: usize = 100_000;
+const MAX_CACHED_PAGES: usize = 100_000;
 
 /// A cache of the inner pages near the root of the on-disk state trie, filled as pages are read or written.
 #[derive(Default)]
-pub struct UpperPages(RwLock<HashMap<PageId, Vec<u8>>>);
+pub struct UpperTriePageCache(RwLock<HashMap<PageId, Vec<u8>>>);
 
-impl UpperPages {
+impl UpperTriePageCache {
     /// Returns a page from the cache, or reads it from `all`.
     pub fn page(&self, id: &PageId, all: &dyn Pages) -> Result<Option<Vec<u8>>, StateError> {
-        self.shared_page(id, all, || true)
+        self.page_for_concurrent_reader(id, all, || true)
     }
 
     /// Like [`Self::page`], for a reader that runs concurrently with a writer. The page is cached
     /// only if `is_current` confirms that no write has begun since the read.
-    pub(crate) fn shared_page(
+    pub(crate) fn page_for_concurrent_reader(
         &self,
         id: &PageId,
         all: &dyn Pages,
@@ -45,7 +45,7 @@ impl UpperPages {
         let page = all.page(id)?;
         if let Some(page) = page.as_ref().filter(|page| is_inner(page)) {
             let mut cached = self.0.write().unwrap_or_else(PoisonError::into_inner);
-            if cached.len() >= MAX_PAGES {
+            if cached.len() >= MAX_CACHED_PAGES {
                 cached.retain(|id, _| id.depth() < ALWAYS_CACHED_TRIE_LEVELS);
             }
             if is_current() {

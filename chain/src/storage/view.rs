@@ -14,8 +14,8 @@ use wmall_ledger::{
 };
 use wmall_rbft::Epoch;
 
-use super::stable::{Head, StablePages};
-use super::upper_pages::UpperPages;
+use super::stable::{StablePages, StateHead};
+use super::upper_pages::UpperTriePageCache;
 
 /// Pages of the state trie. `None` is a page that does not exist.
 pub(super) type PageSet = BTreeMap<PageId, Option<Vec<u8>>>;
@@ -23,17 +23,17 @@ pub(super) type PageSet = BTreeMap<PageId, Option<Vec<u8>>>;
 /// Identifies one version of the state database, which lasts until the next write. If a view still
 /// uses this version then, the write stores the old content of the overwritten pages here.
 #[derive(Default)]
-pub(super) struct Generation(OnceLock<NextGenerationLink>);
+pub(super) struct DatabaseGeneration(OnceLock<NextGenerationLink>);
 
 /// Links an outdated version (generation) of the state database to the version that the next write
 /// created.
 struct NextGenerationLink {
     /// The earlier content of the pages that were overwritten, or `None` if it is not known.
     overwritten: Option<PageSet>,
-    next: Arc<Generation>,
+    next: Arc<DatabaseGeneration>,
 }
 
-impl Generation {
+impl DatabaseGeneration {
     /// Starts the next generation. Call this before the database changes. `save` returns the pages that will be
     /// overwritten, and is called only if a view is open.
     pub(super) fn advance(self: &mut Arc<Self>, save: impl FnOnce() -> Option<PageSet>) {
@@ -47,7 +47,7 @@ impl Generation {
     }
 
     /// Returns this generation's content of a page, if a later generation has overwritten the page.
-    fn overwritten(&self, id: &PageId) -> Result<Option<&Option<Vec<u8>>>, StateError> {
+    fn page_before_overwrite(&self, id: &PageId) -> Result<Option<&Option<Vec<u8>>>, StateError> {
         let replaced = || StateError("the state was replaced during the query; try again".into());
         let mut generation = self;
         while let Some(NextGenerationLink { overwritten, next }) = generation.0.get() {
@@ -63,15 +63,15 @@ impl Generation {
 
 /// The state after one block.
 pub(crate) struct StateView {
-    pub(crate) head: Head,
+    pub(crate) head: StateHead,
     /// The epoch of the next block, if the view's block ends an epoch.
     pub(super) next_epoch: Option<Epoch>,
     pub(super) recent: Arc<Writes>,
     /// The pages that are not in the database yet, oldest layer first.
     pub(super) layers: Vec<Arc<PageSet>>,
     pub(super) store: Arc<dyn Freeze>,
-    pub(super) upper: Arc<UpperPages>,
-    pub(super) generation: Arc<Generation>,
+    pub(super) upper: Arc<UpperTriePageCache>,
+    pub(super) generation: Arc<DatabaseGeneration>,
 }
 
 /// A state that can be read under the rules that will apply to the next block.
@@ -108,10 +108,13 @@ impl Pages for StateView {
         // writer saves a page before overwriting it, so if the read saw the new content, the old
         // content is already saved.
         let is_current = || self.generation.0.get().is_none();
-        let stored = self
-            .upper
-            .shared_page(id, &StablePages(&*self.store), is_current);
-        self.generation.overwritten(id)?.cloned().map_or(stored, Ok)
+        let stored =
+            self.upper
+                .page_for_concurrent_reader(id, &StablePages(&*self.store), is_current);
+        self.generation
+            .page_before_overwrite(id)?
+            .cloned()
+            .map_or(stored, Ok)
     }
 }
 

@@ -17,17 +17,17 @@ use super::block_log::{journal_options, log_error, write_error};
 use crate::error::RunError;
 
 /// Subdirectory of the data directory that holds the vote log.
-pub(crate) const DIRECTORY: &str = "votes";
+pub(crate) const VOTE_LOG_DIRECTORY: &str = "votes";
 /// Journal record kinds: an ordinary record (`VOTE_RECORD_KIND`), a record written by compaction (`COMPACTED_RECORD_KIND`), and the
 /// marker that completes a compaction (`COMPACTION_END_RECORD_KIND`).
 const VOTE_RECORD_KIND: u8 = 1;
 const COMPACTED_RECORD_KIND: u8 = 2;
 const COMPACTION_END_RECORD_KIND: u8 = 3;
 
-const SEGMENT_BYTES: u64 = 64 << 20;
+const JOURNAL_SEGMENT_BYTES: u64 = 64 << 20;
 /// Free space, in bytes, that the other logs leave on the volume: the vote log's next segment, plus some for
 /// the state database and the indexes.
-pub(crate) const DISK_BYTES_RESERVED_FOR_VOTES: u64 = SEGMENT_BYTES + (16 << 20);
+pub(crate) const DISK_BYTES_RESERVED_FOR_VOTES: u64 = JOURNAL_SEGMENT_BYTES + (16 << 20);
 const MAX_WRITE_QUEUE_BYTES: usize = 256 << 20;
 /// Bytes of records written after which the log is compacted.
 const COMPACT_AFTER_BYTES: u64 = 128 << 20;
@@ -43,7 +43,7 @@ pub(crate) struct VoteLog {
 
 /// Whose votes a log contained when it was opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LogContents {
+pub(crate) enum VoteLogOwnership {
     /// The log is empty.
     Nothing,
     /// All records belong to this validator's key.
@@ -53,7 +53,7 @@ pub(crate) enum LogContents {
 }
 
 /// Rebuilds the durable consensus state from the log's records.
-struct Replay {
+struct VoteLogReplay {
     /// The genesis validator set, from which every replay starts.
     genesis_set: ValidatorSet,
     durable: Durable,
@@ -61,7 +61,7 @@ struct Replay {
     compacted: Option<Durable>,
 }
 
-impl Replay {
+impl VoteLogReplay {
     fn add(&mut self, kind: u8, payload: &[u8]) -> Result<(), String> {
         if kind == COMPACTION_END_RECORD_KIND {
             if let Some(compacted) = self.compacted.take() {
@@ -95,15 +95,15 @@ impl VoteLog {
         chain: &ChainId,
         owner: PublicKey,
         first: &ValidatorSet,
-    ) -> Result<(Self, LogContents), RunError> {
-        let options = journal_options(chain, "votes", SEGMENT_BYTES, MAX_WRITE_QUEUE_BYTES);
-        let mut replay = Replay {
+    ) -> Result<(Self, VoteLogOwnership), RunError> {
+        let options = journal_options(chain, "votes", JOURNAL_SEGMENT_BYTES, MAX_WRITE_QUEUE_BYTES);
+        let mut replay = VoteLogReplay {
             genesis_set: first.clone(),
             durable: Durable::new(first.clone()),
             compacted: None,
         };
         let mut written = 0;
-        let mut held = LogContents::Nothing;
+        let mut held = VoteLogOwnership::Nothing;
         let reader = disk.clone();
 
         let journal = Journal::open(disk, options, |found| {
@@ -111,10 +111,10 @@ impl VoteLog {
             written += u64::from(found.payload_length);
             // Records written by older releases carry no key.
             let is_own = found.meta.is_empty() || found.meta == owner;
-            held = if is_own && held != LogContents::Foreign {
-                LogContents::Own
+            held = if is_own && held != VoteLogOwnership::Foreign {
+                VoteLogOwnership::Own
             } else {
-                LogContents::Foreign
+                VoteLogOwnership::Foreign
             };
             replay.add(found.kind, &payload)
         });
@@ -132,7 +132,7 @@ impl VoteLog {
     }
 
     /// Returns the state that results from all appended records, including those that are not durable yet.
-    pub(crate) fn durable(&self) -> &Durable {
+    pub(crate) fn logged_state(&self) -> &Durable {
         &self.durable
     }
 
@@ -145,7 +145,7 @@ impl VoteLog {
         records.iter().for_each(|record| self.durable.apply(record));
         let entries: Vec<Entry> = records
             .iter()
-            .map(|record| self.entry(VOTE_RECORD_KIND, record.encode()))
+            .map(|record| self.journal_entry(VOTE_RECORD_KIND, record.encode()))
             .collect();
         self.written += entries
             .iter()
@@ -165,7 +165,7 @@ impl VoteLog {
         records.iter().for_each(|record| self.durable.apply(record));
         let entries = records
             .iter()
-            .map(|record| self.entry(VOTE_RECORD_KIND, record.encode()))
+            .map(|record| self.journal_entry(VOTE_RECORD_KIND, record.encode()))
             .collect();
         let written = self.journal.append_and_wait(entries);
         written.map(|_| ()).map_err(|e| write_error("votes", &e))
@@ -201,9 +201,9 @@ impl VoteLog {
         let records = self.durable.records();
         let entries = records
             .iter()
-            .map(|record| self.entry(COMPACTED_RECORD_KIND, record.encode()));
+            .map(|record| self.journal_entry(COMPACTED_RECORD_KIND, record.encode()));
         entries
-            .chain([self.entry(COMPACTION_END_RECORD_KIND, Vec::new())])
+            .chain([self.journal_entry(COMPACTION_END_RECORD_KIND, Vec::new())])
             .collect()
     }
 
@@ -237,7 +237,7 @@ impl VoteLog {
         });
     }
 
-    fn entry(&self, kind: u8, payload: Vec<u8>) -> Entry {
+    fn journal_entry(&self, kind: u8, payload: Vec<u8>) -> Entry {
         Entry {
             kind,
             meta: self.owner.to_vec(),
@@ -255,7 +255,7 @@ mod tests {
 
     use super::*;
 
-    const CHAIN: ChainId = ChainId(Digest([1; 32]));
+    const TEST_CHAIN_ID: ChainId = ChainId(Digest([1; 32]));
 
     /// A compacted log replays to the same state, even if the power fails during or after compaction.
     #[test]
@@ -268,8 +268,8 @@ mod tests {
 
         for round in 0..8 {
             let (mut log, _) =
-                VoteLog::open(Arc::new(disk.clone()), &CHAIN, [1; 32], &set).unwrap();
-            assert_eq!(log.durable().view, View(round));
+                VoteLog::open(Arc::new(disk.clone()), &TEST_CHAIN_ID, [1; 32], &set).unwrap();
+            assert_eq!(log.logged_state().view, View(round));
 
             // Force a compaction on the next append.
             log.written = COMPACT_AFTER_BYTES;
@@ -284,13 +284,14 @@ mod tests {
             log.append_and_wait(&[Record::Archived(Sequence(round + 2))])
                 .unwrap();
 
-            let before = log.durable().records();
+            let before = log.logged_state().records();
             drop(log);
             disk = disk.crash(Crash::Tear, round);
 
-            let (log, held) = VoteLog::open(Arc::new(disk.clone()), &CHAIN, [1; 32], &set).unwrap();
-            assert_eq!(log.durable().records(), before);
-            assert_eq!(held, LogContents::Own);
+            let (log, held) =
+                VoteLog::open(Arc::new(disk.clone()), &TEST_CHAIN_ID, [1; 32], &set).unwrap();
+            assert_eq!(log.logged_state().records(), before);
+            assert_eq!(held, VoteLogOwnership::Own);
         }
     }
 }

@@ -19,19 +19,19 @@ use wmall_rbft::{Certificate, Epoch, Sequence};
 use wmall_traces::Frame;
 
 use super::Syncer;
-use super::peers::fetch_from_any;
-use super::progress::Progress;
+use super::peers::fetch_snapshot_file_from_any_peer;
+use super::progress::SyncStepProgress;
 use super::verifier::{ProvenBlock, TrustedCheckpoint};
 use crate::archive::buckets::ArchiveBuckets;
 use crate::archive::candidates::{MAX_CANDIDATES, NameSet, StoredFile};
 use crate::archive::error::ArchiveError;
 use crate::archive::proofs::{follow_epochs, read_proof};
 use crate::storage::ledger::Ledger;
-use crate::storage::snapshots::{LocalSnapshot, NextFile, SnapshotDownload};
+use crate::storage::snapshots::{LocalSnapshot, NextSnapshotFile, SnapshotDownload};
 
 /// How many blocks a validator must be behind before it catches up from the archive. A peer can
 /// deliver fewer blocks in about one response.
-const MIN_ARCHIVE_LAG: u64 = 256;
+const MIN_BLOCKS_BEHIND_TO_USE_ARCHIVE: u64 = 256;
 /// How long the archive is not used for catch-up after a failure.
 const ARCHIVE_BACKOFF: Duration = Duration::from_secs(60);
 /// Time limit for finding the certificate of one checkpoint. A hostile validator may have added any
@@ -42,7 +42,7 @@ const CANDIDATE_SEARCH_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How far ahead a checkpoint must be for blocks to be fetched from the archive.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum MinimumLag {
+pub(crate) enum MinimumLagToUseArchive {
     /// Use the archive only for a large gap. Peers deliver a small one.
     Far,
     /// Use the archive for any gap, because no peer may have the blocks.
@@ -95,7 +95,7 @@ impl ArchiveRecovery {
     pub(crate) async fn catch_up_to(
         &self,
         wanted: Sequence,
-        least: MinimumLag,
+        least: MinimumLagToUseArchive,
         syncer: &Syncer,
     ) -> Result<(), ArchiveError> {
         let head = || syncer.ledger.state().head().sequence;
@@ -103,7 +103,9 @@ impl ArchiveRecovery {
         // execute them before it votes. It then uses the archive however few blocks are missing.
         let is_adopting = syncer.consensus.height_required_to_vote().is_some();
         let least = match least {
-            MinimumLag::Far if !is_adopting => self.rule.blocks.min(MIN_ARCHIVE_LAG),
+            MinimumLagToUseArchive::Far if !is_adopting => {
+                self.rule.blocks.min(MIN_BLOCKS_BEHIND_TO_USE_ARCHIVE)
+            }
             _ => 1,
         };
         if wanted.0.saturating_sub(head().0) < least {
@@ -148,7 +150,10 @@ impl ArchiveRecovery {
 
     /// Initialises an empty data directory from the archive's newest snapshot. Returns true if a snapshot was
     /// restored.
-    pub(crate) async fn bootstrap(&self, syncer: &Syncer) -> Result<bool, ArchiveError> {
+    pub(crate) async fn bootstrap_from_snapshot(
+        &self,
+        syncer: &Syncer,
+    ) -> Result<bool, ArchiveError> {
         let mut known = self.known.lock().await;
         let buckets = ArchiveBuckets::open(&self.store, &syncer.ledger).await?;
         // There is no upper bound, because the chain's height is learnt from peers only later.
@@ -176,7 +181,7 @@ impl ArchiveRecovery {
 
         let buckets = ArchiveBuckets::open(&self.store, ledger).await?;
         let found = self
-            .newest_certificate_in(epoch, next, &buckets, &known.invalid)
+            .newest_certificate_in_epoch(epoch, next, &buckets, &known.invalid)
             .await;
         buckets.close().await;
         found
@@ -184,7 +189,7 @@ impl ArchiveRecovery {
 
     /// Returns the certificate of the archive's newest checkpoint in `epoch`, at height `next` or
     /// above.
-    async fn newest_certificate_in(
+    async fn newest_certificate_in_epoch(
         &self,
         epoch: Epoch,
         next: Sequence,
@@ -209,7 +214,7 @@ impl ArchiveRecovery {
 
         let mut heights = BTreeSet::new();
         for kind in [Kind::Segment, Kind::Tail] {
-            let files = buckets.list_between(kind, next, Sequence(u64::MAX))?;
+            let files = buckets.list_files_ending_between(kind, next, Sequence(u64::MAX))?;
             let note = |StoredFile { name, .. }: StoredFile| {
                 if !invalid.has(&name) {
                     heights.insert(name.last);
@@ -248,18 +253,18 @@ impl ArchiveRecovery {
         let least = syncer
             .ledger
             .snapshots
-            .min_useful_height(syncer.ledger.state().head().sequence);
+            .min_height_worth_restoring(syncer.ledger.state().head().sequence);
         let until = Instant::now() + CANDIDATE_SEARCH_TIMEOUT;
 
         loop {
             let known_invalid = known.invalid.len();
             let fits = |name: &ArchiveName| !known.invalid.has(name);
             let found = buckets
-                .list_between(Kind::Snapshot, least, wanted)?
-                .newest(fits)
+                .list_files_ending_between(Kind::Snapshot, least, wanted)?
+                .collect_newest(fits)
                 .await?;
             if self
-                .restore_one_of(&found, until, buckets, known, syncer)
+                .restore_first_valid_snapshot(&found, until, buckets, known, syncer)
                 .await
             {
                 return Ok(true);
@@ -277,7 +282,7 @@ impl ArchiveRecovery {
 
     /// Tries the snapshots in `found`, newest first, until one is restored. Returns false if all fail or the
     /// deadline `until` passes.
-    async fn restore_one_of(
+    async fn restore_first_valid_snapshot(
         &self,
         found: &[StoredFile],
         until: Instant,
@@ -291,14 +296,17 @@ impl ArchiveRecovery {
                 break;
             }
 
-            match self.restore_from(name, buckets, syncer).await {
+            match self
+                .download_and_restore_snapshot(name, buckets, syncer)
+                .await
+            {
                 Ok(client) => {
                     tracing::info!(
                         name: "the_state_came_from_the_archive",
                         height = %name.last,
                         "restored the state from a snapshot in the archive"
                     );
-                    syncer.status.record_from_archive(name.last);
+                    syncer.status.record_height_from_archive(name.last);
                     known.client = client;
                     return true;
                 }
@@ -321,7 +329,7 @@ impl ArchiveRecovery {
 
     /// Downloads, verifies and restores one snapshot. Returns a light client that knows the
     /// validators of its epoch.
-    async fn restore_from(
+    async fn download_and_restore_snapshot(
         &self,
         name: &ArchiveName,
         buckets: &ArchiveBuckets,
@@ -348,7 +356,7 @@ impl ArchiveRecovery {
         )
         .await;
         let mut fetching = fetching.map_err(classify_error)?;
-        while let Some(next) = fetching.next() {
+        while let Some(next) = fetching.next_missing_file() {
             syncer
                 .status
                 .record_snapshot_download_progress(fetching.progress());
@@ -357,7 +365,8 @@ impl ArchiveRecovery {
             {
                 syncer.ledger.snapshots.check_can_write()?;
                 // Fetch a lost file from a peer instead of abandoning the whole snapshot.
-                let other = fetch_from_any(&syncer.peers, &next, &mut fetching).await;
+                let other =
+                    fetch_snapshot_file_from_any_peer(&syncer.peers, &next, &mut fetching).await;
                 other.map_err(|_| error)?;
                 tracing::warn!(
                     name: "a_file_of_a_snapshot_is_not_in_the_archive_another_validator_had_it",
@@ -368,7 +377,7 @@ impl ArchiveRecovery {
         }
 
         let snapshot = fetching.finish().await.map_err(classify_error)?;
-        syncer.status.record_progress(Some(Progress {
+        syncer.status.record_progress(Some(SyncStepProgress {
             step: "building the state",
             done: 0,
             total: 1,
@@ -403,7 +412,7 @@ impl ArchiveRecovery {
         let why = format!("the archive has no valid certificate for checkpoint {height}");
         let mut failed = ArchiveError::NotProven(why);
 
-        let mut candidates = buckets.list_at(Kind::Checkpoint, height)?;
+        let mut candidates = buckets.list_files_ending_at(Kind::Checkpoint, height)?;
         while let Some(candidate) = candidates.next().await? {
             match self
                 .read_verified_checkpoint(&candidate.name, buckets)
@@ -441,7 +450,7 @@ impl ArchiveRecovery {
     }
 
     /// Proves that a block is part of the chain, using a certificate from the archive.
-    pub(super) async fn prove(
+    pub(super) async fn prove_block(
         &self,
         header: &Header,
         buckets: &ArchiveBuckets,
@@ -451,7 +460,7 @@ impl ArchiveRecovery {
             ArchiveError::NotProven("the archive has no certificate for the segment".into());
         let mut transient_error = None;
 
-        let mut candidates = buckets.list_at(Kind::Checkpoint, header.sequence)?;
+        let mut candidates = buckets.list_files_ending_at(Kind::Checkpoint, header.sequence)?;
         while let Some(candidate) = candidates.next().await? {
             // Advance only a clone of the client: the proof may be forged, or may use a much later
             // checkpoint.
@@ -477,7 +486,10 @@ impl ArchiveRecovery {
     ) -> Result<ProvenBlock, ArchiveError> {
         let SegmentProof { checkpoint, path } = read_proof(name, buckets).await?;
         follow_epochs(checkpoint.checkpoint.epoch, buckets, client).await?;
-        Ok(TrustedCheckpoint::verify_signatures(&checkpoint, client)?.prove(header, &path)?)
+        Ok(
+            TrustedCheckpoint::verify_signatures(&checkpoint, client)?
+                .prove_block(header, &path)?,
+        )
     }
 }
 
@@ -486,7 +498,7 @@ async fn fetch_next_snapshot_file(
     name: &ArchiveName,
     stored_ids: &BTreeMap<wmall_proto::FileId, wmall_proto::FileId>,
     buckets: &ArchiveBuckets,
-    next: &NextFile,
+    next: &NextSnapshotFile,
     fetching: &mut SnapshotDownload,
 ) -> Result<(), ArchiveError> {
     let file = ArchiveName {
@@ -495,7 +507,7 @@ async fn fetch_next_snapshot_file(
         ..*name
     };
     buckets
-        .fetch(&file, &next.path, (next.max_bytes, next.max_bytes))
+        .download_to_file(&file, &next.path, (next.max_bytes, next.max_bytes))
         .await?;
     fetching
         .accept_file()

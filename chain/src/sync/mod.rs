@@ -19,7 +19,7 @@ use crate::network::Peers;
 use crate::status::ConsensusStatus;
 use crate::storage::ledger::Ledger;
 
-pub(crate) use self::archive::{ArchiveRecovery, MinimumLag};
+pub(crate) use self::archive::{ArchiveRecovery, MinimumLagToUseArchive};
 pub(crate) use self::progress::SyncStatus;
 pub(crate) use self::serve::PeerRequestHandler;
 
@@ -43,7 +43,7 @@ impl Syncer {
         &self,
         certificate: &Certificate,
         archive: Option<&ArchiveRecovery>,
-        least: MinimumLag,
+        least: MinimumLagToUseArchive,
     ) -> Result<(), String> {
         if let Some(archive) = archive
             && let Err(error) = archive
@@ -57,7 +57,7 @@ impl Syncer {
             );
         }
 
-        peers::sync_to(certificate, self).await?;
+        peers::sync_to_checkpoint(certificate, self).await?;
         // An empty replay waits until the earlier blocks are durable. They must be, because
         // consensus may discard its votes for them once this returns.
         self.executor.replay(Vec::new()).await

@@ -13,21 +13,21 @@ use wmall_rbft::{Certificate, PublicKey, Sequence};
 use wmall_traces::Frame;
 
 use super::Syncer;
-use super::progress::Progress;
-use super::verifier::{Rejection, TrustedCheckpoint};
+use super::progress::SyncStepProgress;
+use super::verifier::{BlockRejection, TrustedCheckpoint};
 use crate::network::{Peers, Request, Response};
-use crate::storage::snapshots::{NextFile, SnapshotDownload};
+use crate::storage::snapshots::{NextSnapshotFile, SnapshotDownload};
 
 /// Number of passes over all peers before catch-up fails. Consensus then requests it again.
 const MAX_PASSES_OVER_PEERS: usize = 20;
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How long to wait for the first peer to connect. Peers reject a restarted validator while the connections
 /// of its previous process linger.
-const FIRST_PEER_TIMEOUT: Duration = Duration::from_secs(10);
+const FIRST_PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Minimum transfer rate of a peer, in bytes per second. A slower peer is abandoned once it has been waited
-/// on for `SLOW_PEER_GRACE`.
+/// on for `SLOW_PEER_GRACE_PERIOD`.
 const MIN_BYTES_PER_SECOND: u64 = 32 << 10;
-const SLOW_PEER_GRACE: Duration = Duration::from_secs(30);
+const SLOW_PEER_GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 /// Measures a peer's transfer rate: the bytes received and the time spent waiting for them.
 #[derive(Default)]
@@ -43,13 +43,17 @@ impl TransferRate {
     }
 
     fn is_slow(&self) -> bool {
-        self.waited > SLOW_PEER_GRACE && self.bytes / MIN_BYTES_PER_SECOND < self.waited.as_secs()
+        self.waited > SLOW_PEER_GRACE_PERIOD
+            && self.bytes / MIN_BYTES_PER_SECOND < self.waited.as_secs()
     }
 }
 
 /// Fetches and executes all blocks up to the checkpoint of `certificate`, starting from a peer's snapshot if
 /// that is worthwhile.
-pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Result<(), String> {
+pub(crate) async fn sync_to_checkpoint(
+    certificate: &Certificate,
+    syncer: &Syncer,
+) -> Result<(), String> {
     let _frame = Frame::enter("fetching from peers");
     let Syncer { ledger, peers, .. } = syncer;
     let wanted = certificate.vote.sequence;
@@ -65,7 +69,7 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
         // Try the peers with the fewest failures first.
         connected.sort_by_key(|peer| failures.get(peer).copied());
         for peer in connected {
-            if let Err(why) = restore_from(&peer, syncer).await {
+            if let Err(why) = restore_snapshot_from_peer(&peer, syncer).await {
                 tracing::warn!(
                     name: "failed_to_fetch_a_snapshot_from_another_validator",
                     peer = %Hex(peer), why,
@@ -77,7 +81,7 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
                 return Ok(());
             }
 
-            match sync_from(&peer, certificate, syncer).await {
+            match sync_blocks_from_peer(&peer, certificate, syncer).await {
                 Ok(()) if ledger.state().head().sequence >= wanted => return Ok(()),
                 Ok(()) => {}
                 Err(why) => {
@@ -102,7 +106,7 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
 async fn fetch_file(
     peer: &PublicKey,
     peers: &Peers,
-    next: &NextFile,
+    next: &NextSnapshotFile,
     pace: &mut TransferRate,
 ) -> Result<(), String> {
     let mut out = tokio::fs::File::create(&next.path)
@@ -113,7 +117,7 @@ async fn fetch_file(
     loop {
         let asked = Instant::now();
         let Response::File(bytes) = peers
-            .ask(
+            .send_request(
                 peer,
                 &Request::File {
                     file: next.file,
@@ -145,7 +149,7 @@ async fn fetch_file(
 async fn fetch_next_snapshot_file(
     peer: &PublicKey,
     peers: &Peers,
-    next: &NextFile,
+    next: &NextSnapshotFile,
     fetching: &mut SnapshotDownload,
     pace: &mut TransferRate,
 ) -> Result<(), String> {
@@ -156,15 +160,15 @@ async fn fetch_next_snapshot_file(
     fetching.accept_file().await
 }
 
-/// Downloads the next file of a snapshot from the first peer that has it. Waits up to [`FIRST_PEER_TIMEOUT`] if no
+/// Downloads the next file of a snapshot from the first peer that has it. Waits up to [`FIRST_PEER_CONNECT_TIMEOUT`] if no
 /// peer is connected yet.
-pub(crate) async fn fetch_from_any(
+pub(crate) async fn fetch_snapshot_file_from_any_peer(
     peers: &Peers,
-    next: &NextFile,
+    next: &NextSnapshotFile,
     fetching: &mut SnapshotDownload,
 ) -> Result<(), String> {
     let begun = Instant::now();
-    while peers.connected_validators().is_empty() && begun.elapsed() < FIRST_PEER_TIMEOUT {
+    while peers.connected_validators().is_empty() && begun.elapsed() < FIRST_PEER_CONNECT_TIMEOUT {
         tokio::time::sleep(RETRY_DELAY).await;
     }
 
@@ -192,7 +196,7 @@ pub(crate) async fn fetch_from_any(
 }
 
 /// Fetches and restores a peer's newest snapshot, if that is far enough ahead to be worthwhile.
-async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
+async fn restore_snapshot_from_peer(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
     let Syncer {
         ledger,
         peers,
@@ -200,24 +204,25 @@ async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
         ..
     } = syncer;
     // If a restore from the archive holds the lock for too long, go on to fetch blocks from this peer.
-    let Ok(_restoring) = tokio::time::timeout(SLOW_PEER_GRACE, syncer.restoring.lock()).await
+    let Ok(_restoring) =
+        tokio::time::timeout(SLOW_PEER_GRACE_PERIOD, syncer.restoring.lock()).await
     else {
         return Ok(());
     };
 
     let snapshots = ledger.snapshots.clone();
-    let Response::Snapshot(offered) = peers.ask(peer, &Request::Snapshot).await? else {
+    let Response::Snapshot(offered) = peers.send_request(peer, &Request::Snapshot).await? else {
         return Ok(());
     };
     let sequence = offered.index.sequence;
-    if sequence < snapshots.min_useful_height(ledger.state().head().sequence) {
+    if sequence < snapshots.min_height_worth_restoring(ledger.state().head().sequence) {
         return Ok(());
     }
 
     let mut fetching =
         SnapshotDownload::begin(snapshots.clone(), *offered, ledger.client.clone()).await?;
     let mut pace = TransferRate::default();
-    while let Some(next) = fetching.next() {
+    while let Some(next) = fetching.next_missing_file() {
         syncer
             .status
             .record_snapshot_download_progress(fetching.progress());
@@ -234,7 +239,7 @@ async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
 }
 
 /// Fetches, verifies and executes one peer's blocks up to the checkpoint of `certificate`.
-async fn sync_from(
+async fn sync_blocks_from_peer(
     peer: &PublicKey,
     certificate: &Certificate,
     syncer: &Syncer,
@@ -246,7 +251,10 @@ async fn sync_from(
         ..
     } = syncer;
     let vote = &certificate.vote;
-    let checkpoint = match peers.ask(peer, &Request::Checkpoint(vote.sequence)).await? {
+    let checkpoint = match peers
+        .send_request(peer, &Request::Checkpoint(vote.sequence))
+        .await?
+    {
         Response::Checkpoint(checkpoint) => checkpoint,
         Response::Nothing => return Err("the peer does not have the requested checkpoint".into()),
         _ => return Err("the peer sent an unexpected response to a checkpoint request".into()),
@@ -259,7 +267,7 @@ async fn sync_from(
             checkpoint: vote.sequence,
         };
         let asked = Instant::now();
-        match peers.ask(peer, &request).await? {
+        match peers.send_request(peer, &request).await? {
             Response::Blocks(blocks, path) => Ok((blocks, path, asked.elapsed())),
             _ => Err(String::from("the peer does not have the requested blocks")),
         }
@@ -288,23 +296,23 @@ async fn sync_from(
 
         let checked = trusted
             .prove_consecutive_blocks(&ledger.chain, next, &blocks, &path)?
-            .check_extends(&blocks, ledger);
-        if let Err(Rejection::Detached(_)) = checked {
+            .check_extends_local_chain(&blocks, ledger);
+        if let Err(BlockRejection::Detached(_)) = checked {
             // The certified blocks do not continue from the local head. Fetch again from just after
-            // the last final block, so that `check_extends` records a fork if that final block
+            // the last final block, so that `check_extends_local_chain` records a fork if that final block
             // differs too.
             let first = Sequence(ledger.heights().stable).next();
             let (blocks, path, _) = ask(first.0).await?;
             trusted
                 .prove_consecutive_blocks(&ledger.chain, first, &blocks, &path)?
-                .check_extends(&blocks, ledger)?;
+                .check_extends_local_chain(&blocks, ledger)?;
         }
         checked?;
 
         let step = "executing blocks";
         let done = next.0 - 1;
         let of = vote.sequence.0;
-        syncer.status.record_progress(Some(Progress {
+        syncer.status.record_progress(Some(SyncStepProgress {
             step,
             done,
             total: of,

@@ -19,14 +19,14 @@ impl SyncStatus {
         *self.step.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn record_progress(&self, now: Option<Progress>) {
+    pub(crate) fn record_progress(&self, now: Option<SyncStepProgress>) {
         let mut known = self.step.lock().unwrap_or_else(PoisonError::into_inner);
         *known = now.map(|now| TimedStep::continue_or_restart(*known, now));
     }
 
     /// Records how many files of a snapshot have arrived.
     pub(super) fn record_snapshot_download_progress(&self, (done, of): (u64, u64)) {
-        self.record_progress(Some(Progress {
+        self.record_progress(Some(SyncStepProgress {
             step: "fetching the state",
             done,
             total: of,
@@ -34,12 +34,12 @@ impl SyncStatus {
     }
 
     /// Returns the highest block that this process took from the archive.
-    pub(crate) fn height_from_archive(&self) -> u64 {
+    pub(crate) fn highest_block_from_archive(&self) -> u64 {
         self.height_from_archive.load(Ordering::Relaxed)
     }
 
     /// Records that blocks or a snapshot up to this height came from the archive.
-    pub(crate) fn record_from_archive(&self, height: Sequence) {
+    pub(crate) fn record_height_from_archive(&self, height: Sequence) {
         self.height_from_archive
             .fetch_max(height.0, Ordering::Relaxed);
     }
@@ -47,7 +47,7 @@ impl SyncStatus {
 
 /// The progress of one long-running step of catching up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Progress {
+pub(crate) struct SyncStepProgress {
     pub(crate) step: &'static str,
     /// Number of snapshot files or blocks completed, out of `total`.
     pub(crate) done: u64,
@@ -57,7 +57,7 @@ pub(crate) struct Progress {
 /// The current step, with what is needed to estimate its remaining time.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TimedStep {
-    pub(crate) now: Progress,
+    pub(crate) now: SyncStepProgress,
     begun: Instant,
     /// The value of `done` when the step was first reported.
     first: u64,
@@ -66,7 +66,7 @@ pub(crate) struct TimedStep {
 impl TimedStep {
     /// Updates `before` with new progress. Restarts the estimate if the step has changed or progress has gone
     /// backwards.
-    pub(crate) fn continue_or_restart(before: Option<Self>, now: Progress) -> Self {
+    pub(crate) fn continue_or_restart(before: Option<Self>, now: SyncStepProgress) -> Self {
         match before.filter(|before| before.now.step == now.step && before.now.done <= now.done) {
             Some(before) => Self { now, ..before },
             None => Self {

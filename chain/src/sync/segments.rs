@@ -14,13 +14,13 @@ use wmall_traces::Frame;
 
 use super::Syncer;
 use super::archive::{ArchiveCatchUpState, ArchiveRecovery};
-use super::progress::Progress;
+use super::progress::SyncStepProgress;
 use super::verifier::ProvenBlock;
 use crate::archive::buckets::ArchiveBuckets;
 use crate::archive::candidates::NameSet;
 use crate::archive::error::ArchiveError;
 use crate::archive::proofs::follow_epochs;
-use crate::archive::segments::{find_file_containing, last_header, max_segment_bytes};
+use crate::archive::segments::{find_file_containing, max_segment_bytes, read_last_block_header};
 use crate::fault_point::FaultPoint;
 use crate::storage::ledger::Ledger;
 
@@ -31,7 +31,7 @@ const SEGMENT_TIMEOUT: Duration = Duration::from_secs(600);
 /// Number of invalid segments after which catch-up falls back to peers.
 const MAX_INVALID_SEGMENTS: usize = 3;
 /// File extension of downloaded segments that await execution.
-const FETCHED_EXTENSION: &str = "fetched";
+const FETCHED_SEGMENT_EXTENSION: &str = "fetched";
 
 /// A downloaded segment that is internally consistent, but not yet proven to be part of the chain.
 struct FetchedSegment {
@@ -73,7 +73,10 @@ impl ArchiveRecovery {
                     )
                     .await?
                     {
-                        Some(name) => (name, self.fetch(&name, buckets, &syncer.ledger).await),
+                        Some(name) => (
+                            name,
+                            self.fetch_segment(&name, buckets, &syncer.ledger).await,
+                        ),
                         None => return Ok(()),
                     }
                 }
@@ -81,10 +84,15 @@ impl ArchiveRecovery {
 
             let outcome = match fetched {
                 Ok(fetched) => {
-                    let executing = self.execute(fetched, wanted, buckets, client, syncer);
+                    let executing =
+                        self.prove_and_execute_segment(fetched, wanted, buckets, client, syncer);
                     let executing = tokio::time::timeout(SEGMENT_TIMEOUT, executing);
-                    let fetching =
-                        self.prefetch(buckets, invalid, (name.last.next(), wanted), &syncer.ledger);
+                    let fetching = self.prefetch_segment(
+                        buckets,
+                        invalid,
+                        (name.last.next(), wanted),
+                        &syncer.ledger,
+                    );
                     tokio::pin!(executing, fetching);
 
                     // If execution fails, do not wait for the prefetch.
@@ -102,7 +110,7 @@ impl ArchiveRecovery {
             };
 
             let height = syncer.ledger.state().head().sequence;
-            syncer.status.record_progress(Some(Progress {
+            syncer.status.record_progress(Some(SyncStepProgress {
                 step: "executing blocks",
                 done: height.0,
                 total: wanted.0,
@@ -119,7 +127,7 @@ impl ArchiveRecovery {
                 Err(error) => {
                     // The prefetched segment may no longer start at the right block.
                     prefetched = None;
-                    invalid.skip_if_invalid(&name, error)?;
+                    invalid.remember_if_error_is_permanent(&name, error)?;
                     failures += 1;
                 }
             }
@@ -129,7 +137,7 @@ impl ArchiveRecovery {
     /// Downloads and proves the blocks up to `wanted` without executing them, for benchmarks. Returns the
     /// bytes downloaded.
     #[cfg(feature = "testing")]
-    pub(crate) async fn prove_all(
+    pub(crate) async fn download_and_prove_segments(
         &self,
         wanted: Sequence,
         ledger: &Ledger,
@@ -142,9 +150,9 @@ impl ArchiveRecovery {
         while next <= wanted {
             let name = find_file_containing(&buckets, &invalid, &self.rule, (next, wanted)).await?;
             let FetchedSegment { path, last, .. } = self
-                .fetch(&name.ok_or(ArchiveError::Block(next))?, &buckets, ledger)
+                .fetch_segment(&name.ok_or(ArchiveError::Block(next))?, &buckets, ledger)
                 .await?;
-            self.prove(&last, &buckets, &ledger.client).await?;
+            self.prove_block(&last, &buckets, &ledger.client).await?;
             (next, bytes) = (last.sequence.next(), bytes + std::fs::metadata(path)?.len());
             self.remove_fetched_segments();
         }
@@ -155,7 +163,7 @@ impl ArchiveRecovery {
 
     /// Prefetches the next segment. Errors are ignored: the segment is fetched again when it is needed, and
     /// they are handled then.
-    async fn prefetch(
+    async fn prefetch_segment(
         &self,
         buckets: &ArchiveBuckets,
         invalid: &NameSet,
@@ -168,7 +176,7 @@ impl ArchiveRecovery {
         let name = find_file_containing(buckets, invalid, &self.rule, range)
             .await
             .ok()??;
-        self.fetch(&name, buckets, ledger).await.ok()
+        self.fetch_segment(&name, buckets, ledger).await.ok()
     }
 
     /// Deletes downloaded segments that were not executed. They can take hundreds of megabytes.
@@ -177,14 +185,15 @@ impl ArchiveRecovery {
             .into_iter()
             .flatten()
             .flatten();
-        let fetched = entries
-            .map(|entry| entry.path())
-            .filter(|path| path.extension().is_some_and(|e| e == FETCHED_EXTENSION));
+        let fetched = entries.map(|entry| entry.path()).filter(|path| {
+            path.extension()
+                .is_some_and(|e| e == FETCHED_SEGMENT_EXTENSION)
+        });
         fetched.for_each(|path| drop(std::fs::remove_file(path)));
     }
 
     /// Downloads a segment, and checks that it is well formed and covers the range in its name.
-    async fn fetch(
+    async fn fetch_segment(
         &self,
         name: &ArchiveName,
         buckets: &ArchiveBuckets,
@@ -212,7 +221,7 @@ impl ArchiveRecovery {
         } = name;
         let path = self
             .directory
-            .join(format!("{first}-{last}-{file}.{FETCHED_EXTENSION}"));
+            .join(format!("{first}-{last}-{file}.{FETCHED_SEGMENT_EXTENSION}"));
         let max = max_segment_bytes(&self.rule, ledger.config.checkpoint_interval);
         tokio::fs::create_dir_all(&self.directory).await?;
 
@@ -227,8 +236,8 @@ impl ArchiveRecovery {
         let room = wmall_runtime::volume::free_bytes(&self.directory)? / 2;
         let chain = ledger.chain;
         let last = buckets
-            .fetch_and_read(name, &path, (max, room), move |from| {
-                last_header(from, &chain)
+            .download_and_stream(name, &path, (max, room), move |from| {
+                read_last_block_header(from, &chain)
             })
             .await?;
         if last.sequence != name.last {
@@ -247,7 +256,7 @@ impl ArchiveRecovery {
 
     /// Proves a segment, then executes its blocks up to `wanted`. It must not go further, because an epoch
     /// can end inside a segment and consensus resumes from there.
-    async fn execute(
+    async fn prove_and_execute_segment(
         &self,
         FetchedSegment { path, last, .. }: FetchedSegment,
         wanted: Sequence,
@@ -257,7 +266,7 @@ impl ArchiveRecovery {
     ) -> Result<(), ArchiveError> {
         let _frame = Frame::enter("executing a segment");
         FaultPoint::SegmentFetched.reach();
-        let proven = self.prove(&last, buckets, client).await?;
+        let proven = self.prove_block(&last, buckets, client).await?;
         // Advance the light client only to the epoch in which this segment ends. The segment's
         // proof may come from a later epoch, but the client must still verify the next segments'
         // proofs, which may come from the epochs in between.
@@ -269,7 +278,7 @@ impl ArchiveRecovery {
             let from = syncer.ledger.state().head().sequence.next();
             let ledger = syncer.ledger.clone();
             let blocks = wmall_tasks::blocking(move || {
-                let blocks = next_blocks(&mut reader, proven, from..=wanted, &ledger);
+                let blocks = read_next_segment_blocks(&mut reader, proven, from..=wanted, &ledger);
                 (reader, blocks)
             });
             let (read_on, blocks) = blocks.await.map_err(|_| ArchiveError::Ended)?;
@@ -281,7 +290,9 @@ impl ArchiveRecovery {
                 return Ok(());
             };
 
-            syncer.status.record_from_archive(last.header.sequence);
+            syncer
+                .status
+                .record_height_from_archive(last.header.sequence);
             syncer
                 .executor
                 .replay(blocks)
@@ -292,7 +303,7 @@ impl ArchiveRecovery {
 }
 
 /// Reads the next wanted blocks of a proven segment, and checks the segment against the local final blocks.
-fn next_blocks<R: Read>(
+fn read_next_segment_blocks<R: Read>(
     reader: &mut SegmentReader<R>,
     proven: ProvenBlock,
     wanted: RangeInclusive<Sequence>,
@@ -307,10 +318,10 @@ fn next_blocks<R: Read>(
             bytes += 1000 + block.payload_bytes();
             blocks.push(block);
         } else {
-            proven.check_history(&block.header, ledger)?;
+            proven.check_parent_against_local_chain(&block.header, ledger)?;
         }
     }
 
-    proven.check_extends(&blocks, ledger)?;
+    proven.check_extends_local_chain(&blocks, ledger)?;
     Ok(blocks)
 }

@@ -32,7 +32,7 @@ impl PeerRequestHandler {
             // A validator that has diverged from the quorum must not serve its state.
             _ if self.consensus.is_diverged(&self.ledger) => Response::Nothing,
             Request::Checkpoint(sequence) => {
-                let found = self.ledger.state().checkpoint(sequence).ok().flatten();
+                let found = self.ledger.state().checkpoint_at(sequence).ok().flatten();
                 found.map_or(Response::Nothing, |checkpoint| {
                     Response::Checkpoint(Box::new(checkpoint))
                 })
@@ -69,16 +69,17 @@ impl PeerRequestHandler {
             }
             Request::File { file, offset } => {
                 let snapshots =
-                    Some(&self.ledger.snapshots).filter(|snapshots| snapshots.has(&file));
-                let read =
-                    snapshots.and_then(|snapshots| read_part(&snapshots.path(&file), offset).ok());
+                    Some(&self.ledger.snapshots).filter(|snapshots| snapshots.has_file(&file));
+                let read = snapshots.and_then(|snapshots| {
+                    read_file_from_offset(&snapshots.file_path(&file), offset).ok()
+                });
                 read.map_or(Response::Nothing, Response::File)
             }
         }
     }
 }
 
-fn read_part(path: &Path, offset: u64) -> std::io::Result<Vec<u8>> {
+fn read_file_from_offset(path: &Path, offset: u64) -> std::io::Result<Vec<u8>> {
     let mut file = File::open(path)?;
     let mut bytes = Vec::new();
     file.seek(SeekFrom::Start(offset))?;
@@ -113,6 +114,8 @@ fn blocks_response(
     let Some(last) = found.last() else {
         return Ok(Response::Nothing);
     };
-    let path = ledger.blocks.prove(last.header.sequence.0, checkpoint)?;
+    let path = ledger
+        .blocks
+        .prove_block_inclusion(last.header.sequence.0, checkpoint)?;
     Ok(Response::Blocks(found, path))
 }

@@ -3,7 +3,7 @@
 //! 1. A quorum's signatures make a checkpoint a [`TrustedCheckpoint`].
 //! 2. A Merkle path to that checkpoint's history root makes the last block of a run a [`ProvenBlock`]. Parent
 //!    hashes extend the proof to the earlier blocks of the run.
-//! 3. [`ProvenBlock::check_extends`] compares the run with the local chain.
+//! 3. [`ProvenBlock::check_extends_local_chain`] compares the run with the local chain.
 //!
 //! The order matters: only a proven run may be compared, or a lying source could make the validator record a fork.
 
@@ -16,7 +16,7 @@ use crate::storage::ledger::Ledger;
 
 /// Why fetched blocks must not be executed.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Rejection {
+pub(super) enum BlockRejection {
     /// The source sent something that is not part of the chain.
     #[error("{0}")]
     NotProven(String),
@@ -28,16 +28,16 @@ pub(super) enum Rejection {
     Detached(Sequence),
 }
 
-impl From<Rejection> for String {
-    fn from(rejection: Rejection) -> Self {
+impl From<BlockRejection> for String {
+    fn from(rejection: BlockRejection) -> Self {
         rejection.to_string()
     }
 }
 
-impl From<Rejection> for ArchiveError {
-    fn from(rejection: Rejection) -> Self {
+impl From<BlockRejection> for ArchiveError {
+    fn from(rejection: BlockRejection) -> Self {
         match rejection {
-            Rejection::NotProven(why) => Self::NotProven(why),
+            BlockRejection::NotProven(why) => Self::NotProven(why),
             conflict => Self::Conflict(conflict.to_string()),
         }
     }
@@ -51,9 +51,9 @@ impl<'a> TrustedCheckpoint<'a> {
     pub(super) fn from_verified_certificate(
         checkpoint: &'a Checkpoint,
         verified: &Certificate,
-    ) -> Result<Self, Rejection> {
+    ) -> Result<Self, BlockRejection> {
         if checkpoint.digest() != verified.vote.digest {
-            return Err(Rejection::NotProven(
+            return Err(BlockRejection::NotProven(
                 "the checkpoint does not match its certificate".into(),
             ));
         }
@@ -64,19 +64,23 @@ impl<'a> TrustedCheckpoint<'a> {
     pub(super) fn verify_signatures(
         certified: &'a CertifiedCheckpoint,
         client: &LightClient,
-    ) -> Result<Self, Rejection> {
+    ) -> Result<Self, BlockRejection> {
         client
             .check(certified, &Zip215)
-            .map_err(|why| Rejection::NotProven(why.to_string()))?;
+            .map_err(|why| BlockRejection::NotProven(why.to_string()))?;
         Ok(Self(&certified.checkpoint))
     }
 
     /// Proves the block with this header by its Merkle path in the checkpoint's history.
-    pub(super) fn prove(&self, header: &Header, path: &[Digest]) -> Result<ProvenBlock, Rejection> {
+    pub(super) fn prove_block(
+        &self,
+        header: &Header,
+        path: &[Digest],
+    ) -> Result<ProvenBlock, BlockRejection> {
         // Leaf 0 of the history is the chain id, so block N is leaf N.
         let place = (header.sequence.0, self.0.sequence.0.saturating_add(1));
         if !verify_inclusion(&self.0.history, place, &header.hash(), path) {
-            return Err(Rejection::NotProven(format!(
+            return Err(BlockRejection::NotProven(format!(
                 "block {} is not part of the chain",
                 header.sequence
             )));
@@ -86,7 +90,7 @@ impl<'a> TrustedCheckpoint<'a> {
 
     /// Proves a run of blocks that starts at height `first`, by the Merkle path of its last block.
     ///
-    /// A segment needs only [`Self::prove`], because its reader derives each header from the block's content and
+    /// A segment needs only [`Self::prove_block`], because its reader derives each header from the block's content and
     /// from the previous header.
     pub(super) fn prove_consecutive_blocks(
         &self,
@@ -94,8 +98,8 @@ impl<'a> TrustedCheckpoint<'a> {
         first: Sequence,
         blocks: &[StoredBlock],
         path: &[Digest],
-    ) -> Result<ProvenBlock, Rejection> {
-        let reject = |why| Err(Rejection::NotProven(why));
+    ) -> Result<ProvenBlock, BlockRejection> {
+        let reject = |why| Err(BlockRejection::NotProven(why));
         let Some(last) = blocks.last() else {
             return reject("no blocks were sent".into());
         };
@@ -116,7 +120,7 @@ impl<'a> TrustedCheckpoint<'a> {
             parent = Some(header.hash());
         }
 
-        self.prove(&last.header, path)
+        self.prove_block(&last.header, path)
     }
 }
 
@@ -128,9 +132,13 @@ pub(super) struct ProvenBlock(Sequence);
 impl ProvenBlock {
     /// Checks one of the proven blocks against the local chain. Records a fork if the preceding
     /// block is final here and its hash differs from the header's parent hash.
-    pub(super) fn check_history(self, header: &Header, ledger: &Ledger) -> Result<(), Rejection> {
+    pub(super) fn check_parent_against_local_chain(
+        self,
+        header: &Header,
+        ledger: &Ledger,
+    ) -> Result<(), BlockRejection> {
         if header.sequence > self.0 {
-            return Err(Rejection::NotProven(format!(
+            return Err(BlockRejection::NotProven(format!(
                 "block {} is after the proven block",
                 header.sequence
             )));
@@ -138,25 +146,25 @@ impl ProvenBlock {
         let before = Sequence(header.sequence.0.saturating_sub(1));
         ledger
             .check_for_fork_at(before, &header.parent)
-            .map_err(Rejection::Fork)
+            .map_err(BlockRejection::Fork)
     }
 
     /// Checks that the fetched blocks agree with this validator's final blocks, and continue from
     /// the last block that it has executed.
-    pub(super) fn check_extends(
+    pub(super) fn check_extends_local_chain(
         self,
         blocks: &[StoredBlock],
         ledger: &Ledger,
-    ) -> Result<(), Rejection> {
+    ) -> Result<(), BlockRejection> {
         let (next, head) = {
             let state = ledger.state();
             (state.head().sequence.next(), state.head().hash)
         };
 
         for StoredBlock { header, .. } in blocks {
-            self.check_history(header, ledger)?;
+            self.check_parent_against_local_chain(header, ledger)?;
             if header.sequence == next && header.parent != head {
-                return Err(Rejection::Detached(next));
+                return Err(BlockRejection::Detached(next));
             }
         }
         Ok(())
@@ -166,39 +174,39 @@ impl ProvenBlock {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::Chain;
+    use crate::tests::TestChain;
 
     /// Runs a chain for a few blocks, and returns its stopped first validator's ledger.
-    async fn ledger_with_blocks(chain: &mut Chain) -> std::sync::Arc<Ledger> {
+    async fn ledger_with_blocks(chain: &mut TestChain) -> std::sync::Arc<Ledger> {
         (0..4).for_each(|i| chain.start(i));
-        chain.grow(0..10).await;
+        chain.add_blocks(0..10).await;
         for i in 0..4 {
             chain.stop(i).await;
         }
-        chain.parts_of(0).ledger.clone()
+        chain.open_stopped_validator(0).ledger.clone()
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn forged_run_is_rejected_and_conflict_is_a_fork() {
-        let mut chain = Chain::new(4);
-        let mut other = Chain::new(4);
+        let mut chain = TestChain::new(4);
+        let mut other = TestChain::new(4);
         let ledger = ledger_with_blocks(&mut chain).await;
 
-        let certified = ledger.state().stable().cloned().unwrap();
+        let certified = ledger.state().stable_checkpoint().cloned().unwrap();
         let trusted = TrustedCheckpoint::verify_signatures(&certified, &ledger.client).unwrap();
         let blocks: Vec<_> = (1..=3)
             .map(|n| ledger.blocks.read(Sequence(n)).unwrap().unwrap())
             .collect();
         let path = ledger
             .blocks
-            .prove(3, certified.checkpoint.sequence)
+            .prove_block_inclusion(3, certified.checkpoint.sequence)
             .unwrap();
         let prove = |blocks: &[StoredBlock]| {
             trusted.prove_consecutive_blocks(&ledger.chain, Sequence(1), blocks, &path)
         };
 
         let proven = prove(&blocks).unwrap();
-        assert_eq!(proven.check_extends(&blocks, &ledger), Ok(()));
+        assert_eq!(proven.check_extends_local_chain(&blocks, &ledger), Ok(()));
 
         let forgeries: [fn(&mut Vec<StoredBlock>); 5] = [
             |blocks| blocks.clear(),
@@ -211,7 +219,7 @@ mod tests {
             let mut forged = blocks.clone();
             forge(&mut forged);
             assert!(
-                matches!(prove(&forged), Err(Rejection::NotProven(_))),
+                matches!(prove(&forged), Err(BlockRejection::NotProven(_))),
                 "forgery {number}"
             );
         }
@@ -221,12 +229,19 @@ mod tests {
         let foreign = ledger_with_blocks(&mut other).await;
         assert!(TrustedCheckpoint::verify_signatures(&certified, &foreign.client).is_err());
         assert!(matches!(
-            proven.check_extends(&blocks[1..], &foreign),
-            Err(Rejection::Fork(_))
+            proven.check_extends_local_chain(&blocks[1..], &foreign),
+            Err(BlockRejection::Fork(_))
         ));
 
         drop(foreign);
-        assert!(other.parts_of(0).ledger.fork().unwrap().contains("block 1"));
-        assert_eq!(ledger.fork(), None);
+        assert!(
+            other
+                .open_stopped_validator(0)
+                .ledger
+                .fork_description()
+                .unwrap()
+                .contains("block 1")
+        );
+        assert_eq!(ledger.fork_description(), None);
     }
 }

@@ -7,7 +7,7 @@ use wmall_archive::StoredBlock;
 use wmall_chain_runtime::{Modules, Sections, launch};
 use wmall_ledger::{Block, Genesis, Key, Writes, execute, read_batch, split_batch};
 
-use super::Outcome;
+use super::HarnessResult;
 use crate::signatures::decode_and_verify_transactions;
 
 /// Executes blocks from block 1 on an in-memory state, and checks that each reproduces its header. Returns
@@ -19,7 +19,7 @@ pub fn execute_blocks(
     sections: &Sections,
     blocks: &[StoredBlock],
     verify_signatures: bool,
-) -> Outcome<(u64, Duration)> {
+) -> HarnessResult<(u64, Duration)> {
     let chain = genesis.id();
     let mut state = BTreeMap::<Key, Vec<u8>>::new();
     let apply = |state: &mut BTreeMap<Key, Vec<u8>>, writes: Writes| {

@@ -13,17 +13,17 @@ use wmall_chain_runtime::records::Record;
 use wmall_ledger::{TransactionId, Unsigned, encode};
 use wmall_runtime::Shutdown;
 
-use super::Outcome;
+use super::HarnessResult;
 use crate::Config;
 use crate::mempool::TransactionSource;
 use crate::node::parts::ValidatorParts;
 use crate::node::run::run_on_disks;
-use crate::node::start::real_disks;
+use crate::node::start::real_disk_opener;
 
 /// Number of dummy ("opaque") benchmark transactions that are packed into one real transaction,
 /// called an envelope.
 pub const OPAQUE_TRANSACTIONS_PER_ENVELOPE: usize = 126;
-const OPAQUE_BYTES: usize = 512;
+const BYTES_PER_OPAQUE_TRANSACTION: usize = 512;
 /// Number of envelopes (real transactions that each carry many opaque ones) that fill one batch.
 /// They are submitted together.
 const ENVELOPES_PER_BATCH: usize = 4;
@@ -36,9 +36,9 @@ pub async fn run_with_opaque_load(
     config: Config,
     max_in_flight: usize,
     ordered: fn(Duration),
-) -> Outcome<()> {
+) -> HarnessResult<()> {
     let (parts_sender, parts) = oneshot::channel();
-    let disks = real_disks(&config.raw.data_dir);
+    let disks = real_disk_opener(&config.raw.data_dir);
     let running = run_on_disks(config, disks, Shutdown::new(), parts_sender);
     let loading = wmall_tasks::spawn(async move {
         let parts = parts.await?.upgrade().ok_or("the validator has stopped")?;
@@ -55,15 +55,15 @@ async fn generate_load(
     parts: &ValidatorParts,
     max_in_flight: usize,
     ordered: fn(Duration),
-) -> Outcome<()> {
-    let mut heights = parts.ledger.subscribe();
+) -> HarnessResult<()> {
+    let mut heights = parts.ledger.subscribe_to_heights();
     let mut in_flight = VecDeque::new();
     loop {
         while in_flight.len() + ENVELOPES_PER_BATCH <= max_in_flight {
             let since = Instant::now();
             let envelopes = (0..ENVELOPES_PER_BATCH)
-                .map(|_| envelope(parts))
-                .collect::<Outcome<Vec<_>>>()?;
+                .map(|_| build_envelope_transaction(parts))
+                .collect::<HarnessResult<Vec<_>>>()?;
             for answer in parts
                 .mempool
                 .submit(&envelopes, &TransactionSource::default())
@@ -85,10 +85,10 @@ async fn generate_load(
 }
 
 /// Builds an envelope. Each has its own sender, so that none waits for another's nonce.
-fn envelope(parts: &ValidatorParts) -> Outcome<Vec<u8>> {
+fn build_envelope_transaction(parts: &ValidatorParts) -> HarnessResult<Vec<u8>> {
     let body = Record {
         topic: "opaque".into(),
-        data: vec![7; OPAQUE_TRANSACTIONS_PER_ENVELOPE * OPAQUE_BYTES],
+        data: vec![7; OPAQUE_TRANSACTIONS_PER_ENVELOPE * BYTES_PER_OPAQUE_TRANSACTION],
     }
     .body();
     let key = KeyFile::generate()?;

@@ -11,7 +11,7 @@ use wmall_proto::FileId;
 use wmall_rbft::{Certificate, Digest, View, Vote, VoteKind};
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
-use super::Outcome;
+use super::HarnessResult;
 use crate::storage::block_log::BlockLog;
 use crate::storage::snapshots::{Snapshots, take};
 use crate::storage::state::LedgerState;
@@ -20,21 +20,21 @@ use crate::storage::state::LedgerState;
 const LEAVES_PER_WRITE: usize = 100_000;
 
 /// The state of a chain with a single block, for taking and restoring a snapshot.
-pub struct SnapshotTrial {
+pub struct SnapshotBenchmark {
     genesis: Genesis,
     state: LedgerState,
     blocks: BlockLog,
     snapshots: Arc<Snapshots>,
 }
 
-impl SnapshotTrial {
+impl SnapshotBenchmark {
     /// Builds a state from `leaves` and the genesis in an empty directory. This is fastest if the leaves are
     /// sorted by key.
     pub fn new(
         directory: &Path,
         genesis: Genesis,
         leaves: impl Iterator<Item = Leaf>,
-    ) -> Outcome<Self> {
+    ) -> HarnessResult<Self> {
         let snapshots = Arc::new(Snapshots::open(&directory.join("snapshots"), 1)?);
         let disk = Arc::new(RealDisk::open(directory.join("blocks"))?);
         let blocks = BlockLog::open(directory, disk, &genesis.id(), || None::<Empty<Digest>>)?;
@@ -45,7 +45,7 @@ impl SnapshotTrial {
         let mut leaves = leaves.peekable();
         let mut state = LedgerState::open(store, (&genesis, &Default::default()), |new| {
             while leaves.peek().is_some() {
-                new.add(leaves.by_ref().take(LEAVES_PER_WRITE).collect())?;
+                new.add_leaves(leaves.by_ref().take(LEAVES_PER_WRITE).collect())?;
             }
             Ok(())
         })?;
@@ -74,12 +74,12 @@ impl SnapshotTrial {
             sequence,
             digest,
         };
-        state.make_stable(&Certificate {
+        state.write_stable_checkpoint(&Certificate {
             vote,
             signers: Vec::new(),
             signatures: Vec::new(),
         })?;
-        blocks.restart_after(sequence, [before.hash, header.hash()].iter().map(leaf))?;
+        blocks.restart_after_block(sequence, [before.hash, header.hash()].iter().map(leaf))?;
 
         Ok(Self {
             genesis,
@@ -90,11 +90,11 @@ impl SnapshotTrial {
     }
 
     /// Takes the snapshot, and returns the ids and paths of its files.
-    pub fn take(&self) -> Outcome<Vec<(FileId, PathBuf)>> {
+    pub fn take_snapshot(&self) -> HarnessResult<Vec<(FileId, PathBuf)>> {
         take(
             &self.snapshots,
             self.state
-                .freeze()?
+                .freeze_stable_state()?
                 .ok_or("the state has no stable checkpoint")?,
             &self.blocks,
         )?;
@@ -104,14 +104,14 @@ impl SnapshotTrial {
             .newest()
             .ok_or("no snapshot has been taken")?;
         Ok(snapshot
-            .files()
-            .map(|file| (file, self.snapshots.path(&file)))
+            .file_ids()
+            .map(|file| (file, self.snapshots.file_path(&file)))
             .collect())
     }
 
     /// Rebuilds the state from the snapshot into a new state database in `directory`. Every part is
     /// verified.
-    pub fn restore(&self, directory: &Path) -> Outcome<()> {
+    pub fn restore(&self, directory: &Path) -> HarnessResult<()> {
         let store = Box::new(Buffered::new(LsmStore::create_anew(directory)?));
         let mut state = LedgerState::open(store, (&self.genesis, &Default::default()), |_| Ok(()))?;
 
@@ -119,7 +119,7 @@ impl SnapshotTrial {
             .snapshots
             .newest()
             .ok_or("no snapshot has been taken")?;
-        self.snapshots.load(&snapshot, &mut state)?;
+        self.snapshots.restore_into_state(&snapshot, &mut state)?;
         state.flush();
         Ok(())
     }

@@ -10,9 +10,9 @@ use super::*;
 /// void.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wiped_validator_rejoins() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     (0..4).for_each(|i| chain.start(i));
-    chain.put(0, 0..10).await;
+    chain.submit_records(0, 0..10).await;
 
     chain.stop(2).await;
     std::fs::remove_dir_all(chain.data_dir(2)).unwrap();
@@ -20,10 +20,12 @@ async fn wiped_validator_rejoins() {
     chain.start(2);
 
     let rejoined = |s: &StatusView| s.state == "active" && s.epoch == 1;
-    chain.wait(2, "it votes again", rejoined).await;
-    chain.put(2, 10..15).await;
+    chain.wait_for_status(2, "it votes again", rejoined).await;
+    chain.submit_records(2, 10..15).await;
     for i in 0..4 {
-        chain.wait(i, "all are in the new epoch", rejoined).await;
+        chain
+            .wait_for_status(i, "all are in the new epoch", rejoined)
+            .await;
     }
 
     for i in 0..4 {
@@ -36,8 +38,8 @@ async fn wiped_validator_rejoins() {
     }
 
     (0..4).for_each(|i| chain.start(i));
-    chain.put(1, 15..18).await;
-    let client = chain.client(3).await;
+    chain.submit_records(1, 15..18).await;
+    let client = chain.connect_rpc_client(3).await;
     let user = Subject::Account(chain.user.account().into());
     let mut history = client
         .follow_history(user, PlaceView::default())
@@ -67,9 +69,9 @@ async fn wiped_validator_rejoins() {
 /// A vote log with a corrupt byte is treated as lost, so the validator rejoins.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn validator_with_corrupt_vote_log_rejoins() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     (0..4).for_each(|i| chain.start(i));
-    chain.put(0, 0..10).await;
+    chain.submit_records(0, 0..10).await;
 
     chain.stop(2).await;
     let segment = chain.data_dir(2).join("votes/0000000000.seg");
@@ -79,13 +81,13 @@ async fn validator_with_corrupt_vote_log_rejoins() {
 
     chain.start(2);
     chain
-        .wait(2, "it votes again", |s| s.state == "active" && s.epoch == 1)
+        .wait_for_status(2, "it votes again", |s| s.state == "active" && s.epoch == 1)
         .await;
     assert!(
         chain.data_dir(2).join("votes.former").exists(),
         "the damaged log is kept for inquiry"
     );
-    chain.put(2, 10..12).await;
+    chain.submit_records(2, 10..12).await;
 
     for i in 0..4 {
         chain.stop(i).await;
@@ -94,17 +96,17 @@ async fn validator_with_corrupt_vote_log_rejoins() {
 
 #[test]
 fn foreign_or_copied_vote_log_is_treated_as_lost() {
-    let chain = Chain::new(4);
+    let chain = TestChain::new(4);
     let has_forgotten = |i: usize| {
         let key = KeyFile::load(&chain.configs[i].raw.key).unwrap();
         let opened = open_data_dir(
             &chain.configs[i],
-            &real_disks(&chain.data_dir(i)),
+            &real_disk_opener(&chain.data_dir(i)),
             &key,
             &chain.genesis,
         )
         .unwrap();
-        opened.votes.durable().amnesia.is_some()
+        opened.votes.logged_state().amnesia.is_some()
     };
 
     assert_eq!([0, 1, 2, 0, 1, 2].map(has_forgotten), [false; 6]);
@@ -126,9 +128,9 @@ fn foreign_or_copied_vote_log_is_treated_as_lost() {
 /// uses the key.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn validator_stops_if_its_key_rejoins_elsewhere() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     (0..4).for_each(|i| chain.start(i));
-    chain.put(0, 0..1).await;
+    chain.submit_records(0, 0..1).await;
 
     let key = KeyFile::load(&chain.configs[2].raw.key).unwrap();
     let until = wmall_runtime::clock::now_ms() + 60_000;
@@ -141,7 +143,7 @@ async fn validator_stops_if_its_key_rejoins_elsewhere() {
         act.body(),
     ));
     chain
-        .client(0)
+        .connect_rpc_client(0)
         .await
         .submit(vec![Bytes(encode(&rejoin))])
         .await

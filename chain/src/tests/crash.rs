@@ -49,10 +49,10 @@ impl Disk for SimDirectory {
     }
 }
 
-impl Chain {
+impl TestChain {
     /// Waits until validator `i` votes or exits. Returns true if it votes.
-    async fn becomes_active(&self, i: usize) -> bool {
-        let url = format!("ws://{}", self.rpc(i));
+    async fn wait_until_voting_or_exited(&self, i: usize) -> bool {
+        let url = format!("ws://{}", self.rpc_address(i));
         let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
         while !self.running[i].as_ref().unwrap().task.is_finished() {
             // A validator that exits meanwhile may never respond, so use a short timeout.
@@ -86,14 +86,16 @@ pub(super) fn simulated_disks(disk: &SimDisk) -> LogDiskOpener {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn validator_recovers_from_disk_failures() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     let mut disk = SimDisk::new();
     chain.disks[3] = Some(disk.clone());
     (0..4).for_each(|i| chain.start(i));
-    chain.put(0, 0..3).await;
+    chain.submit_records(0, 0..3).await;
     // The others can make progress without validator 3, so wait for it. Another test covers disk failures
     // while the logs are opened.
-    chain.wait(3, "it has begun", |s| s.state == "active").await;
+    chain
+        .wait_for_status(3, "it has begun", |s| s.state == "active")
+        .await;
 
     let kinds = [
         (Fault::PowerCut, Crash::Tear),
@@ -111,7 +113,9 @@ async fn validator_recovers_from_disk_failures() {
             // validator. A failed write of the journal's sync marker goes unnoticed, since the
             // marker is written again with the next batch.
             disk.fail_at(disk.operations() + 1 + nonce % 17, fault);
-            chain.put(round as usize % 3, nonce..nonce + 2).await;
+            chain
+                .submit_records(round as usize % 3, nonce..nonce + 2)
+                .await;
             nonce += 2;
         }
 
@@ -127,12 +131,12 @@ async fn validator_recovers_from_disk_failures() {
         }
 
         let height = chain
-            .wait(0, "the others go on", |_| true)
+            .wait_for_status(0, "the others go on", |_| true)
             .await
             .final_height;
         chain.start(3);
         chain
-            .wait(3, "it is back", |s| {
+            .wait_for_status(3, "it is back", |s| {
                 s.state == "active" && s.final_height >= height
             })
             .await;
@@ -140,9 +144,9 @@ async fn validator_recovers_from_disk_failures() {
 
     // No failure lost votes. Otherwise the validator would have had to rejoin in a new epoch.
     chain
-        .wait(3, "it is in the first epoch", |s| s.epoch == 0)
+        .wait_for_status(3, "it is in the first epoch", |s| s.epoch == 0)
         .await;
-    chain.put(3, nonce..nonce + 3).await;
+    chain.submit_records(3, nonce..nonce + 3).await;
 
     for i in 0..4 {
         chain.stop(i).await;
@@ -153,19 +157,24 @@ async fn validator_recovers_from_disk_failures() {
 /// correctly. The power fails at a later operation in each round, until the validator votes again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn catch_up_resumes_after_power_cuts() {
-    const SNAPSHOT: u64 = 50;
+    const SNAPSHOT_INTERVAL_BLOCKS: u64 = 50;
     let rule = ArchiveRuleEntry {
-        snapshot_blocks: SNAPSHOT,
+        snapshot_blocks: SNAPSHOT_INTERVAL_BLOCKS,
         ..ArchiveRuleEntry::default()
     };
-    let mut chain = Chain::with(4, |file| file.archive = ArchiveEntry::Store(rule));
+    let mut chain = TestChain::with_genesis(4, |file| file.archive = ArchiveEntry::Store(rule));
     (0..4).for_each(|i| chain.start(i));
-    chain.put(0, 0..5).await;
+    chain.submit_records(0, 0..5).await;
     chain.stop(3).await;
 
     let mut nonce = 5;
-    while chain.wait(0, "some blocks", |_| true).await.final_height < SNAPSHOT {
-        chain.put(0, nonce..nonce + 3).await;
+    while chain
+        .wait_for_status(0, "some blocks", |_| true)
+        .await
+        .final_height
+        < SNAPSHOT_INTERVAL_BLOCKS
+    {
+        chain.submit_records(0, nonce..nonce + 3).await;
         nonce += 3;
     }
 
@@ -177,16 +186,21 @@ async fn catch_up_resumes_after_power_cuts() {
                 .unwrap()
                 .flatten()
         };
-        chain.wait(i, "a snapshot", |_| files().any(is_index)).await;
+        chain
+            .wait_for_status(i, "a snapshot", |_| files().any(is_index))
+            .await;
     }
 
-    chain.put(0, nonce..nonce + 3).await;
+    chain.submit_records(0, nonce..nonce + 3).await;
     nonce += 3;
-    let height = chain.wait(0, "some blocks", |_| true).await.final_height;
+    let height = chain
+        .wait_for_status(0, "some blocks", |_| true)
+        .await
+        .final_height;
 
     std::fs::remove_dir_all(chain.data_dir(3)).unwrap();
     init(&chain.configs[3], InitOptions::default()).unwrap();
-    (0..3).for_each(|i| lying::begin_lying(&chain.data_dir(i)));
+    (0..3).for_each(|i| lying::start_corrupting_responses(&chain.data_dir(i)));
 
     let mut disk = SimDisk::new();
     let mut round = 0;
@@ -195,7 +209,7 @@ async fn catch_up_resumes_after_power_cuts() {
         disk.fail_at(cut, Fault::PowerCut);
         chain.disks[3] = Some(disk.clone());
         chain.start(3);
-        if chain.becomes_active(3).await {
+        if chain.wait_until_voting_or_exited(3).await {
             disk.fail_at(u64::MAX, Fault::PowerCut);
             if disk.operations() < cut {
                 break;
@@ -224,48 +238,54 @@ async fn catch_up_resumes_after_power_cuts() {
         "it was back before the power failed for the {round}th time"
     );
     chain
-        .wait(3, "it has all blocks", |s| s.final_height >= height)
+        .wait_for_status(3, "it has all blocks", |s| s.final_height >= height)
         .await;
     let parts = std::fs::read_dir(chain.data_dir(3).join("snapshots"))
         .unwrap()
         .count();
     assert!(parts > 0, "it did not begin with a snapshot");
-    let lies = end_lying(&chain);
+    let lies = stop_corrupting_responses(&chain);
     assert!(lies.is_superset(&["file", "snapshot"].into()), "{lies:?}");
 
-    chain.put(3, nonce..nonce + 2).await;
+    chain.submit_records(3, nonce..nonce + 2).await;
     chain.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn blocks_are_fetched_despite_lying_peers() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     (0..4).for_each(|i| chain.start(i));
-    chain.put(3, 0..1).await;
+    chain.submit_records(3, 0..1).await;
     chain.stop(3).await;
-    chain.grow(1..13).await;
-    let height = chain.wait(0, "some blocks", |_| true).await.final_height;
+    chain.add_blocks(1..13).await;
+    let height = chain
+        .wait_for_status(0, "some blocks", |_| true)
+        .await
+        .final_height;
 
     // Peers queue their votes for an absent validator, and keep the batches that are not archived.
     // Consensus could then catch up before a block is fetched. So this chain has no archive, and a
     // restart empties the queues.
     chain.stop_all().await;
-    (0..3).for_each(|i| lying::begin_lying(&chain.data_dir(i)));
+    (0..3).for_each(|i| lying::start_corrupting_responses(&chain.data_dir(i)));
     (0..4).for_each(|i| chain.start(i));
     chain
-        .wait(3, "it has caught up", |s| {
+        .wait_for_status(3, "it has caught up", |s| {
             s.state == "active" && s.final_height >= height
         })
         .await;
 
-    assert_eq!(end_lying(&chain), ["blocks", "checkpoint"].into());
-    chain.put(3, 13..15).await;
+    assert_eq!(
+        stop_corrupting_responses(&chain),
+        ["blocks", "checkpoint"].into()
+    );
+    chain.submit_records(3, 13..15).await;
     chain.stop_all().await;
 }
 
 /// Returns the kinds of response that the first three validators have forged.
-fn end_lying(chain: &Chain) -> BTreeSet<&'static str> {
+fn stop_corrupting_responses(chain: &TestChain) -> BTreeSet<&'static str> {
     (0..3)
-        .flat_map(|i| lying::end_lying(&chain.data_dir(i)))
+        .flat_map(|i| lying::stop_corrupting_responses(&chain.data_dir(i)))
         .collect()
 }

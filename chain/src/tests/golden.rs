@@ -16,7 +16,8 @@ use crate::node::start::OpenedDataDir;
 use crate::storage::decoded_batches::decode_batch;
 
 /// Digest of the checkpoint at block 200. It covers the hash of every block.
-const LAST_CHECKPOINT: &str = "8e1e9e399a043be0c4186c14cd7d44df340322c03b8714e953b4b451c508b561";
+const LAST_CHECKPOINT_DIGEST: &str =
+    "8e1e9e399a043be0c4186c14cd7d44df340322c03b8714e953b4b451c508b561";
 
 /// A fixed reference ("golden") chain of blocks, with a data directory in which to execute it.
 struct GoldenChain {
@@ -33,7 +34,7 @@ impl GoldenChain {
         Self {
             genesis,
             blocks,
-            config: configure(root.path(), 0),
+            config: configure_validator(root.path(), 0),
             _root: root,
         }
     }
@@ -55,7 +56,7 @@ impl GoldenChain {
     }
 
     /// Executes blocks up to `last`, and appends the state digest after each completed block to `executed`.
-    fn run(
+    fn execute_blocks_up_to(
         &self,
         opened: &mut OpenedDataDir,
         last: u64,
@@ -63,10 +64,10 @@ impl GoldenChain {
     ) -> Result<(), RunError> {
         let first = opened.parts.ledger.state().head().sequence.next();
         for height in first.0..=last {
-            let state = self.execute(opened, Sequence(height))?;
+            let state = self.execute_block(opened, Sequence(height))?;
             executed.push(state);
             if height.is_multiple_of(opened.config.checkpoint_interval) {
-                make_stable(opened, Sequence(height), state)?;
+                make_checkpoint_stable(opened, Sequence(height), state)?;
             }
         }
         Ok(())
@@ -74,7 +75,11 @@ impl GoldenChain {
 
     /// Executes a block, split into two batches. Every seventh proposal has no time, like a null proposal
     /// that fills a gap.
-    fn execute(&self, opened: &OpenedDataDir, sequence: Sequence) -> Result<Digest, RunError> {
+    fn execute_block(
+        &self,
+        opened: &OpenedDataDir,
+        sequence: Sequence,
+    ) -> Result<Digest, RunError> {
         let (first, second) = self.blocks[sequence.0 as usize - 1].split_at(2);
         let batches = [([1; 32], first.to_vec()), ([2; 32], second.to_vec())];
         let store = |(origin, part): &(_, Vec<_>)| StoredBatch {
@@ -84,7 +89,7 @@ impl GoldenChain {
         let stored: Vec<StoredBatch> = batches.iter().map(store).collect();
 
         let proposal = Proposal {
-            epoch: opened.votes.durable().set.epoch(),
+            epoch: opened.votes.logged_state().set.epoch(),
             sequence,
             time_ms: if sequence.0.is_multiple_of(7) {
                 0
@@ -109,12 +114,12 @@ impl GoldenChain {
 
 /// Does what the consensus engine does when a checkpoint becomes stable. The signatures are blank, because
 /// they are verified before this point.
-fn make_stable(
+fn make_checkpoint_stable(
     opened: &mut OpenedDataDir,
     sequence: Sequence,
     digest: Digest,
 ) -> Result<(), RunError> {
-    let epoch = opened.votes.durable().set.epoch();
+    let epoch = opened.votes.logged_state().set.epoch();
     let vote = Vote {
         epoch,
         kind: VoteKind::Checkpoint,
@@ -133,7 +138,7 @@ fn make_stable(
         .parts
         .ledger
         .state()
-        .checkpoint(sequence)?
+        .checkpoint_at(sequence)?
         .unwrap()
         .next;
     if let Some((base, keys)) = next.filter(|(base, _)| *base == sequence) {
@@ -147,7 +152,11 @@ fn make_stable(
     }
 
     opened.votes.append_and_wait(&records)?;
-    Ok(opened.parts.ledger.state_mut().make_stable(&certificate)?)
+    Ok(opened
+        .parts
+        .ledger
+        .state_mut()
+        .write_stable_checkpoint(&certificate)?)
 }
 
 #[test]
@@ -157,9 +166,11 @@ fn golden_checkpoint_survives_database_rebuild() {
     let mut executed = Vec::new();
 
     let mut opened = golden.open(&disk).unwrap();
-    golden.run(&mut opened, 200, &mut executed).unwrap();
-    assert_eq!(Hex::from(executed[199]).to_string(), LAST_CHECKPOINT);
-    assert_eq!(opened.votes.durable().set.epoch(), Epoch(2));
+    golden
+        .execute_blocks_up_to(&mut opened, 200, &mut executed)
+        .unwrap();
+    assert_eq!(Hex::from(executed[199]).to_string(), LAST_CHECKPOINT_DIGEST);
+    assert_eq!(opened.votes.logged_state().set.epoch(), Epoch(2));
 
     drop(opened);
     golden.delete_databases();
@@ -169,7 +180,7 @@ fn golden_checkpoint_survives_database_rebuild() {
             .parts
             .ledger
             .state()
-            .stable()
+            .stable_checkpoint()
             .unwrap()
             .checkpoint
             .digest(),
@@ -179,7 +190,7 @@ fn golden_checkpoint_survives_database_rebuild() {
 
 /// Cuts the power at one disk operation, restarts the validator, and checks that it reaches the state digests
 /// in `wanted`.
-fn cut_power_at(operation: u64, wanted: &[Digest]) {
+fn cut_power_at_operation(operation: u64, wanted: &[Digest]) {
     let golden = GoldenChain::new();
     let disk = SimDisk::new();
     let mut executed = Vec::new();
@@ -190,7 +201,7 @@ fn cut_power_at(operation: u64, wanted: &[Digest]) {
     // operation that failed.
     let _ = golden
         .open(&disk)
-        .and_then(|mut opened| golden.run(&mut opened, last, &mut executed));
+        .and_then(|mut opened| golden.execute_blocks_up_to(&mut opened, last, &mut executed));
 
     let how = [Crash::Drop, Crash::Tear, Crash::Reorder][operation as usize % 3];
     if operation % 4 < 2 {
@@ -199,11 +210,11 @@ fn cut_power_at(operation: u64, wanted: &[Digest]) {
     let place = format!("after a cut at operation {operation}");
     let mut opened = golden.open(&disk.crash(how, operation)).expect(&place);
 
-    let low = opened.votes.durable().low();
+    let low = opened.votes.logged_state().low();
     assert_eq!(
         (
             opened.parts.ledger.state().head().sequence,
-            opened.votes.durable().amnesia
+            opened.votes.logged_state().amnesia
         ),
         (low, None),
         "{place}"
@@ -216,47 +227,53 @@ fn cut_power_at(operation: u64, wanted: &[Digest]) {
     }
 
     executed.truncate(low.0 as usize);
-    golden.run(&mut opened, last, &mut executed).expect(&place);
+    golden
+        .execute_blocks_up_to(&mut opened, last, &mut executed)
+        .expect(&place);
     assert_eq!(executed, wanted, "{place}");
 }
 
 /// Cuts the power at each disk operation of these blocks in turn. Block 0 stands for the first start.
-fn cut_power_in(blocks: RangeInclusive<u64>) {
+fn cut_power_during_blocks(blocks: RangeInclusive<u64>) {
     let golden = GoldenChain::new();
     let disk = SimDisk::new();
     let mut wanted = Vec::new();
     let mut opened = golden.open(&disk).unwrap();
 
     let before = blocks.start().checked_sub(1).map_or(0, |before| {
-        golden.run(&mut opened, before, &mut wanted).unwrap();
+        golden
+            .execute_blocks_up_to(&mut opened, before, &mut wanted)
+            .unwrap();
         disk.operations()
     });
-    golden.run(&mut opened, *blocks.end(), &mut wanted).unwrap();
+    golden
+        .execute_blocks_up_to(&mut opened, *blocks.end(), &mut wanted)
+        .unwrap();
     let operations = before + 1..=disk.operations();
     golden
-        .run(&mut opened, blocks.end().next_multiple_of(10), &mut wanted)
+        .execute_blocks_up_to(&mut opened, blocks.end().next_multiple_of(10), &mut wanted)
         .unwrap();
 
     println!("blocks {blocks:?}: the power fails at operations {operations:?}");
-    operations.for_each(|operation| cut_power_at(operation, &wanted));
+    operations.for_each(|operation| cut_power_at_operation(operation, &wanted));
 }
 
 #[test]
 fn state_survives_power_cuts_around_checkpoint() {
-    cut_power_in(10..=11);
+    cut_power_during_blocks(10..=11);
 }
 
 #[test]
 #[ignore = "soak: takes minutes"]
 fn soak_state_survives_every_power_cut_into_the_second_epoch() {
-    cut_power_in(0..=81);
+    cut_power_during_blocks(0..=81);
 }
 
 #[test]
 fn replay_flushes_a_few_large_checkpoints() {
     let golden = GoldenChain::new();
     let opened = golden.open(&SimDisk::new()).unwrap();
-    golden.execute(&opened, Sequence(1)).unwrap();
+    golden.execute_block(&opened, Sequence(1)).unwrap();
     let ledger = &opened.parts.ledger;
     let header = ledger.blocks.read(Sequence(1)).unwrap().unwrap().header;
 

@@ -11,14 +11,14 @@ use crate::rpc::Api;
 /// A WebSocket holds its connection slot until it closes. Further clients wait for a free slot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rpc_connections_are_bounded() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     chain.start(0);
     let mut all = Vec::new();
     for _ in 0..crate::rpc::MAX_CONNECTIONS {
-        all.push(chain.client(0).await);
+        all.push(chain.connect_rpc_client(0).await);
     }
 
-    let mut late = Box::pin(chain.client(0));
+    let mut late = Box::pin(chain.connect_rpc_client(0));
     let waited = tokio::time::timeout(Duration::from_secs(1), &mut late).await;
     assert!(
         waited.is_err(),
@@ -34,7 +34,7 @@ async fn rpc_connections_are_bounded() {
 
 /// Sends a call over plain HTTP and returns the response's status code. `length` overrides the
 /// `content-length` header.
-async fn status_of(address: SocketAddr, headers: &str, length: Option<usize>) -> String {
+async fn http_status_of_call(address: SocketAddr, headers: &str, length: Option<usize>) -> String {
     let body = r#"{"jsonrpc": "2.0", "id": 1, "method": "chain_status"}"#;
     let length = length.unwrap_or(body.len());
     let head =
@@ -55,14 +55,14 @@ async fn status_of(address: SocketAddr, headers: &str, length: Option<usize>) ->
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn oversized_and_cross_origin_calls_are_rejected() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     chain.start(0);
-    let client = chain.client(0).await;
+    let client = chain.connect_rpc_client(0).await;
     let rpc = chain.configs[0].raw.rpc.clone().unwrap();
 
     assert_eq!(
         client
-            .submit(vec![chain.record(0); 100])
+            .submit(vec![chain.signed_record_transaction(0); 100])
             .await
             .unwrap()
             .len(),
@@ -70,16 +70,19 @@ async fn oversized_and_cross_origin_calls_are_rejected() {
     );
 
     let refused = client
-        .submit(vec![chain.record(0); 101])
+        .submit(vec![chain.signed_record_transaction(0); 101])
         .await
         .unwrap_err()
         .to_string();
     assert!(refused.contains("100 transactions at most"), "{refused}");
 
-    assert_eq!(status_of(rpc.listen, "", None).await, "200");
-    assert_eq!(status_of(rpc.listen, "", Some((10 << 20) + 1)).await, "413");
+    assert_eq!(http_status_of_call(rpc.listen, "", None).await, "200");
     assert_eq!(
-        status_of(rpc.listen, "origin: https://shop.example\r\n", None).await,
+        http_status_of_call(rpc.listen, "", Some((10 << 20) + 1)).await,
+        "413"
+    );
+    assert_eq!(
+        http_status_of_call(rpc.listen, "origin: https://shop.example\r\n", None).await,
         "403"
     );
 
@@ -100,12 +103,15 @@ async fn oversized_and_cross_origin_calls_are_rejected() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn isolated_validator_stores_until_pool_is_full() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     chain.configs[0].raw.pool_transactions = 2;
     chain.start(0);
-    let client = chain.client(0).await;
+    let client = chain.connect_rpc_client(0).await;
 
-    let id = client.submit(vec![chain.record(0)]).await.unwrap()[0]
+    let id = client
+        .submit(vec![chain.signed_record_transaction(0)])
+        .await
+        .unwrap()[0]
         .id
         .unwrap();
     assert_eq!(
@@ -114,7 +120,11 @@ async fn isolated_validator_stores_until_pool_is_full() {
     );
 
     let answers = client
-        .submit((5..8).map(|nonce| chain.record(nonce)).collect())
+        .submit(
+            (5..8)
+                .map(|nonce| chain.signed_record_transaction(nonce))
+                .collect(),
+        )
         .await
         .unwrap();
     let answers: Vec<_> = answers
@@ -135,9 +145,9 @@ async fn isolated_validator_stores_until_pool_is_full() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn used_nonce_or_replaced_key_clears_pool() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     (0..4).for_each(|i| chain.start(i));
-    let client = chain.client(0).await;
+    let client = chain.connect_rpc_client(0).await;
 
     let replaced = chain.sign_as_user(
         1,
@@ -155,13 +165,16 @@ async fn used_nonce_or_replaced_key_clears_pool() {
     // Another validator puts both nonces in one batch, so the transaction above never becomes executable
     // here.
     chain
-        .client(1)
+        .connect_rpc_client(1)
         .await
-        .submit(vec![chain.record(1), chain.record(0)])
+        .submit(vec![
+            chain.signed_record_transaction(1),
+            chain.signed_record_transaction(0),
+        ])
         .await
         .unwrap();
     chain
-        .wait(0, "the nonce is used", |s| {
+        .wait_for_status(0, "the nonce is used", |s| {
             s.pool == 0 && s.final_height > 0
         })
         .await;
@@ -170,7 +183,10 @@ async fn used_nonce_or_replaced_key_clears_pool() {
         Some(RefusalCode::NonceUsed)
     );
 
-    client.submit(vec![chain.record(5)]).await.unwrap();
+    client
+        .submit(vec![chain.signed_record_transaction(5)])
+        .await
+        .unwrap();
     assert_eq!(client.status().await.unwrap().pool, 1);
     let keys = SetKeys {
         keys: vec![KeyFile::generate().unwrap().public()],
@@ -180,7 +196,9 @@ async fn used_nonce_or_replaced_key_clears_pool() {
         .submit(vec![chain.sign_as_user(2, keys.body())])
         .await
         .unwrap();
-    chain.wait(0, "the pool is empty", |s| s.pool == 0).await;
+    chain
+        .wait_for_status(0, "the pool is empty", |s| s.pool == 0)
+        .await;
 
     for i in 0..4 {
         chain.stop(i).await;
@@ -189,10 +207,10 @@ async fn used_nonce_or_replaced_key_clears_pool() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_subscriber_is_dropped_with_resume_height() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     let parts = chain.start_with_parts(0).await;
     (1..4).for_each(|i| chain.start(i));
-    chain.grow(0..10).await;
+    chain.add_blocks(0..10).await;
     for i in 0..4 {
         chain.stop(i).await;
     }
@@ -206,14 +224,14 @@ async fn slow_subscriber_is_dropped_with_resume_height() {
         free_addresses(1)[0],
         chain.user.clone(),
         parts.network_handles(),
-        crate::network::queues().0,
+        crate::network::create_inbox_queues().0,
         Arc::default(),
     )
     .unwrap();
     let methods = Api::new(
         &chain.configs[0].raw,
         &chain.user,
-        parts.rpc_handles(peers, parts.reader(None)),
+        parts.rpc_handles(peers, parts.block_reader(None)),
     )
     .into_rpc();
 

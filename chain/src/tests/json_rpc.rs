@@ -11,7 +11,7 @@ use wmall_ledger::{AccountId, AssetId, Body};
 use super::*;
 
 /// Sends an HTTP POST, and returns the response's head and JSON body.
-async fn post(address: SocketAddr, headers: &str, body: &Value) -> (String, Value) {
+async fn http_post(address: SocketAddr, headers: &str, body: &Value) -> (String, Value) {
     let body = body.to_string();
     let mut response = String::new();
     let head = format!(
@@ -37,18 +37,18 @@ async fn post(address: SocketAddr, headers: &str, body: &Value) -> (String, Valu
     )
 }
 
-fn call(id: i64, method: &str, params: Value) -> Value {
+fn json_rpc_request(id: i64, method: &str, params: Value) -> Value {
     json!({ "jsonrpc": "2.0", "id": id, "method": format!("chain_{method}"), "params": params })
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raw_calls_follow_openrpc_document() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     chain.configs[0].raw.rpc.as_mut().unwrap().allowed_origins =
         vec!["https://shop.example".into()];
     (0..4).for_each(|i| chain.start(i));
-    let client = chain.client(0).await;
-    let address = chain.rpc(0);
+    let client = chain.connect_rpc_client(0).await;
+    let address = chain.rpc_address(0);
 
     let payee = AccountId([7; 32]);
     let issue = Act::Issue {
@@ -66,7 +66,11 @@ async fn raw_calls_follow_openrpc_document() {
     );
 
     let sent = client
-        .submit(vec![chain.sign_as_user(0, issue), chain.record(5), unknown])
+        .submit(vec![
+            chain.sign_as_user(0, issue),
+            chain.signed_record_transaction(5),
+            unknown,
+        ])
         .await
         .unwrap();
     assert_eq!(sent[2].code, Some(wmall_chain_api::RefusalCode::Invalid));
@@ -77,20 +81,20 @@ async fn raw_calls_follow_openrpc_document() {
 
     let notification = json!({ "jsonrpc": "2.0", "method": "chain_status" });
     let batch = json!([
-        call(-1, "receipt", json!([sent[0].id])),
+        json_rpc_request(-1, "receipt", json!([sent[0].id])),
         notification,
-        call(2, "receipt", json!({ "id": sent[1].id })),
-        call(3, "receipt", json!([Hex([1; 32])])),
-        call(4, "block", json!({ "heigth": 1 })),
-        call(5, "account", json!([payee.address()])),
-        call(
+        json_rpc_request(2, "receipt", json!({ "id": sent[1].id })),
+        json_rpc_request(3, "receipt", json!([Hex([1; 32])])),
+        json_rpc_request(4, "block", json!({ "heigth": 1 })),
+        json_rpc_request(5, "account", json!([payee.address()])),
+        json_rpc_request(
             6,
             "wait",
             json!({ "id": sent[1].id, "until": "final", "timeoutMs": 1 })
         ),
         7,
     ]);
-    let (_, all) = post(address, "", &batch).await;
+    let (_, all) = http_post(address, "", &batch).await;
 
     let each = |pointer: &str| {
         Value::from_iter(
@@ -121,7 +125,7 @@ async fn raw_calls_follow_openrpc_document() {
 
     for only_notifications in [json!([notification]), notification.clone()] {
         assert!(
-            post(address, "", &only_notifications)
+            http_post(address, "", &only_notifications)
                 .await
                 .0
                 .contains(" 204 ")
@@ -129,14 +133,16 @@ async fn raw_calls_follow_openrpc_document() {
     }
 
     assert_eq!(
-        post(address, "", &json!(vec![notification; 101])).await.1["error"]["code"],
+        http_post(address, "", &json!(vec![notification; 101]))
+            .await
+            .1["error"]["code"],
         -32010
     );
 
-    let (head, report) = post(
+    let (head, report) = http_post(
         address,
         "origin: https://shop.example\r\n",
-        &call(1, "report", json!([])),
+        &json_rpc_request(1, "report", json!([])),
     )
     .await;
     assert!(
@@ -157,10 +163,10 @@ async fn raw_calls_follow_openrpc_document() {
         let named = Value::from_iter(
             example.map(|one| (one["name"].as_str().unwrap(), one["value"].clone())),
         );
-        let (_, response) = post(
+        let (_, response) = http_post(
             address,
             "",
-            &call(1, &method["name"].as_str().unwrap()[6..], named),
+            &json_rpc_request(1, &method["name"].as_str().unwrap()[6..], named),
         )
         .await;
 
@@ -197,7 +203,7 @@ async fn raw_calls_follow_openrpc_document() {
 
     let (mut sender, mut receiver) = handshake.into_builder().finish();
     sender
-        .send_text(call(-7, "subscribeBlocks", json!([1])).to_string())
+        .send_text(json_rpc_request(-7, "subscribeBlocks", json!([1])).to_string())
         .await
         .unwrap();
     for (pointer, wanted) in [("/id", -7), ("/params/result/height", 1)] {

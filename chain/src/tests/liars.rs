@@ -9,15 +9,15 @@ use wmall_chain_runtime::assets::Act;
 use wmall_client::ChainError;
 use wmall_ledger::{AccountId, AssetId};
 
-use super::sdk::serve;
+use super::sdk::start_mock_rpc_server;
 use super::*;
 
-type Response = Result<Value, ErrorObjectOwned>;
+type JsonRpcResult = Result<Value, ErrorObjectOwned>;
 
 /// Forwards every request to a validator, and lets `edit` replace the response.
-async fn liar(
+async fn start_lying_proxy(
     validator: SocketAddr,
-    edit: impl Fn(&str, Response) -> Response + Send + Sync + 'static,
+    edit: impl Fn(&str, JsonRpcResult) -> JsonRpcResult + Send + Sync + 'static,
 ) -> (SocketAddr, ServerHandle) {
     let client = WsClientBuilder::default()
         .build(format!("ws://{validator}"))
@@ -41,17 +41,17 @@ async fn liar(
         registered.unwrap();
     }
 
-    serve(calls).await
+    start_mock_rpc_server(calls).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn liar_cannot_hide_or_duplicate_payment() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     (0..4).for_each(|i| chain.start(i));
-    chain.put(0, 0..1).await;
+    chain.submit_records(0, 0..1).await;
 
     // The liar forwards each transaction, claims that its nonce is already used, and later denies knowing it.
-    let (lying, _server) = liar(chain.rpc(0), |name, response| match name {
+    let (lying, _server) = start_lying_proxy(chain.rpc_address(0), |name, response| match name {
         "chain_submit" => Ok(json!([{ "refused": "nonce 0 is used", "code": "nonce_used" }])),
         "chain_lookup" => Ok(json!({ "state": "unknown" })),
         "chain_accountProof" | "chain_block" => {
@@ -70,13 +70,13 @@ async fn liar_cannot_hide_or_duplicate_payment() {
         }
         .body()
     };
-    let mut validators = [lying, chain.rpc(1), chain.rpc(2)];
-    let reader = chain.sdk(&validators, TEST_TIMEOUT);
-    let alone = chain.sdk(&[lying], Duration::from_secs(3));
+    let mut validators = [lying, chain.rpc_address(1), chain.rpc_address(2)];
+    let reader = chain.sdk_client(&validators, TEST_TIMEOUT);
+    let alone = chain.sdk_client(&[lying], Duration::from_secs(3));
     validators.rotate_right(home);
 
     let paid = chain
-        .sdk(&validators, TEST_TIMEOUT)
+        .sdk_client(&validators, TEST_TIMEOUT)
         .act(&chain.user, pay())
         .await
         .unwrap();
@@ -89,7 +89,7 @@ async fn liar_cannot_hide_or_duplicate_payment() {
     let (second, _) = doubt.expect("the liar's word does not settle it");
     for i in 0..3 {
         chain
-            .client(i)
+            .connect_rpc_client(i)
             .await
             .wait(second, Stage::Final, 60_000)
             .await
@@ -117,10 +117,10 @@ async fn liar_cannot_hide_or_duplicate_payment() {
         Err(ChainError::NotFound(_))
     ));
 
-    let other_chain = Chain::new(4);
+    let other_chain = TestChain::new(4);
     assert!(
         other_chain
-            .sdk(&[chain.rpc(1)], TEST_TIMEOUT)
+            .sdk_client(&[chain.rpc_address(1)], TEST_TIMEOUT)
             .holdings(&payee)
             .await
             .unwrap_err()
@@ -132,14 +132,14 @@ async fn liar_cannot_hide_or_duplicate_payment() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ended_epoch_proof_is_rejected_across_clients() {
-    let mut chain = Chain::with(4, |file| file.parameters.checkpoint_interval = 2);
+    let mut chain = TestChain::with_genesis(4, |file| file.parameters.checkpoint_interval = 2);
     (0..4).for_each(|i| chain.start(i));
-    chain.put(0, 0..1).await;
+    chain.submit_records(0, 0..1).await;
 
     let account = chain.user.account();
     let old = json!(
         chain
-            .client(0)
+            .connect_rpc_client(0)
             .await
             .account_proof(account.into())
             .await
@@ -152,11 +152,14 @@ async fn ended_epoch_proof_is_rejected_across_clients() {
             response
         }
     };
-    let (retired, _server) = liar(chain.rpc(0), replay).await;
+    let (retired, _server) = start_lying_proxy(chain.rpc_address(0), replay).await;
 
     let file = chain.root.path().join("epochs");
-    let client =
-        |validators: &[SocketAddr]| chain.sdk(validators, TEST_TIMEOUT).with_epoch_file(&file);
+    let client = |validators: &[SocketAddr]| {
+        chain
+            .sdk_client(validators, TEST_TIMEOUT)
+            .with_epoch_file(&file)
+    };
     let (_, before) = client(&[retired]).holdings(&account).await.unwrap();
 
     let mut keys: Vec<_> = chain
@@ -167,7 +170,7 @@ async fn ended_epoch_proof_is_rejected_across_clients() {
         .collect();
     keys.rotate_left(1);
     chain
-        .decide(
+        .submit_council_decision(
             0,
             council::Act::Membership {
                 keys,
@@ -175,10 +178,15 @@ async fn ended_epoch_proof_is_rejected_across_clients() {
             },
         )
         .await;
-    chain.wait(0, "the next epoch", |s| s.epoch == 1).await;
-    chain.put(0, 1..2).await;
+    chain
+        .wait_for_status(0, "the next epoch", |s| s.epoch == 1)
+        .await;
+    chain.submit_records(0, 1..2).await;
 
-    client(&[chain.rpc(0)]).holdings(&account).await.unwrap();
+    client(&[chain.rpc_address(0)])
+        .holdings(&account)
+        .await
+        .unwrap();
     let rejected = client(&[retired]).holdings(&account).await.unwrap_err();
     assert!(
         rejected
@@ -187,7 +195,7 @@ async fn ended_epoch_proof_is_rejected_across_clients() {
         "{rejected}"
     );
     assert!(
-        client(&[retired, chain.rpc(0)])
+        client(&[retired, chain.rpc_address(0)])
             .holdings(&account)
             .await
             .unwrap()
@@ -196,7 +204,10 @@ async fn ended_epoch_proof_is_rejected_across_clients() {
     );
 
     std::fs::write(&file, b"damaged").unwrap();
-    client(&[chain.rpc(0)]).holdings(&account).await.unwrap();
+    client(&[chain.rpc_address(0)])
+        .holdings(&account)
+        .await
+        .unwrap();
 
     chain.stop_all().await;
 }

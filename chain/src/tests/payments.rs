@@ -6,7 +6,7 @@ use wmall_ledger::{AccountId, AssetId, Body, FeeRule};
 
 use super::*;
 
-fn transfer(to: AccountId, units: u64) -> Body {
+fn transfer_body(to: AccountId, units: u64) -> Body {
     Act::Transfer {
         asset: AssetId(0),
         outputs: vec![(to, units)],
@@ -16,7 +16,7 @@ fn transfer(to: AccountId, units: u64) -> Body {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fees_start_with_their_epoch_and_are_reserved() {
-    let mut chain = Chain::with(4, |file| file.parameters.checkpoint_interval = 2);
+    let mut chain = TestChain::with_genesis(4, |file| file.parameters.checkpoint_interval = 2);
     (0..4).for_each(|i| chain.start(i));
 
     let fees = FeeRule {
@@ -28,7 +28,9 @@ async fn fees_start_with_their_epoch_and_are_reserved() {
         fees,
         ..Parameters::default()
     };
-    chain.decide(0, council::Act::Parameters(parameters)).await;
+    chain
+        .submit_council_decision(0, council::Act::Parameters(parameters))
+        .await;
 
     let keys = chain
         .genesis
@@ -37,7 +39,7 @@ async fn fees_start_with_their_epoch_and_are_reserved() {
         .map(|validator| validator.key)
         .collect();
     chain
-        .decide(
+        .submit_council_decision(
             1,
             council::Act::Membership {
                 keys,
@@ -46,18 +48,20 @@ async fn fees_start_with_their_epoch_and_are_reserved() {
         )
         .await;
     for i in 0..4 {
-        chain.wait(i, "the next epoch", |s| s.epoch == 1).await;
+        chain
+            .wait_for_status(i, "the next epoch", |s| s.epoch == 1)
+            .await;
     }
 
-    let sdk = chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), TEST_TIMEOUT);
+    let sdk = chain.sdk_client(&[0, 1, 2, 3].map(|i| chain.rpc_address(i)), TEST_TIMEOUT);
     let poor = KeyFile::generate().unwrap();
     let funded = sdk
-        .act(&chain.user, transfer(poor.account(), 50))
+        .act(&chain.user, transfer_body(poor.account(), 50))
         .await
         .unwrap();
     assert_eq!(funded.receipt.fee, 10);
     chain
-        .wait(0, "it has the funds", |s| {
+        .wait_for_status(0, "it has the funds", |s| {
             s.height >= funded.header.sequence.0
         })
         .await;
@@ -70,7 +74,7 @@ async fn fees_start_with_their_epoch_and_are_reserved() {
             poor.account(),
             nonce,
             until,
-            transfer(AccountId([7; 32]), 15),
+            transfer_body(AccountId([7; 32]), 15),
         );
         Bytes(encode(&poor.sign(Unsigned {
             max_fee: 10,
@@ -79,7 +83,7 @@ async fn fees_start_with_their_epoch_and_are_reserved() {
     };
 
     let responses = chain
-        .client(0)
+        .connect_rpc_client(0)
         .await
         .submit((1..4).map(pending).collect())
         .await
@@ -93,11 +97,11 @@ async fn fees_start_with_their_epoch_and_are_reserved() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_reports_pending_dropped_and_expired() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     (0..4).for_each(|i| chain.start(i));
-    chain.put(3, 0..1).await;
-    let sdk = chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), TEST_TIMEOUT);
-    let holder = chain.client(3).await;
+    chain.submit_records(3, 0..1).await;
+    let sdk = chain.sdk_client(&[0, 1, 2, 3].map(|i| chain.rpc_address(i)), TEST_TIMEOUT);
+    let holder = chain.connect_rpc_client(3).await;
 
     let now = wmall_runtime::clock::now_ms();
     let mut ids = Vec::new();
@@ -108,7 +112,7 @@ async fn status_reports_pending_dropped_and_expired() {
             chain.user.account(),
             nonce,
             until,
-            transfer(AccountId([7; 32]), 1),
+            transfer_body(AccountId([7; 32]), 1),
         );
         ids.push(
             holder
@@ -126,7 +130,7 @@ async fn status_reports_pending_dropped_and_expired() {
         (TransactionState::Pending, Some(now + 600_000))
     );
 
-    chain.put(0, 1..3).await;
+    chain.submit_records(0, 1..3).await;
     let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
     for (id, state) in ids
         .into_iter()
@@ -152,16 +156,20 @@ async fn status_reports_pending_dropped_and_expired() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mistyped_transfer_appears_in_recipient_statement() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     (0..4).for_each(|i| chain.start(i));
     let owner = AccountId([7; 32]);
     let mut mistyped = AccountId([7; 32]);
     mistyped.0[31] = 8;
-    let sdk = chain.sdk(&[chain.rpc(0)], TEST_TIMEOUT);
-    chain.wait(0, "it votes", |s| s.state == "active").await;
+    let sdk = chain.sdk_client(&[chain.rpc_address(0)], TEST_TIMEOUT);
+    chain
+        .wait_for_status(0, "it votes", |s| s.state == "active")
+        .await;
 
     for (to, units) in [(owner, 5), (mistyped, 3)] {
-        sdk.act(&chain.user, transfer(to, units)).await.unwrap();
+        sdk.act(&chain.user, transfer_body(to, units))
+            .await
+            .unwrap();
     }
 
     assert_eq!(sdk.holdings(&owner).await.unwrap().0[0].balance, 8);
@@ -177,16 +185,16 @@ async fn mistyped_transfer_appears_in_recipient_statement() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_submissions_get_their_own_results() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     chain.start(0);
-    let client = chain.client(0).await;
+    let client = chain.connect_rpc_client(0).await;
 
     // Calls have zero to two transactions, and every fifth signature is wrong.
     let call = async |number: u64| {
         let mut transactions = Vec::new();
         let mut expected = Vec::new();
         for nonce in (2 * number..).take(number as usize % 3) {
-            let mut bytes = chain.record(nonce);
+            let mut bytes = chain.signed_record_transaction(nonce);
             let (_, id) = wmall_ledger::Transaction::read(&bytes.0).unwrap();
             let is_valid = nonce % 5 > 0;
             *bytes.0.last_mut().unwrap() ^= u8::from(!is_valid);

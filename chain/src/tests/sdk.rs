@@ -10,8 +10,8 @@ use wmall_ledger::Transaction;
 
 use super::*;
 
-impl Chain {
-    pub(super) fn sdk(&self, validators: &[SocketAddr], timeout: Duration) -> ChainClient {
+impl TestChain {
+    pub(super) fn sdk_client(&self, validators: &[SocketAddr], timeout: Duration) -> ChainClient {
         let validators = validators
             .iter()
             .map(|address| address.to_string().parse().unwrap())
@@ -25,7 +25,7 @@ impl Chain {
     }
 }
 
-pub(super) async fn serve<C: Send + Sync + 'static>(
+pub(super) async fn start_mock_rpc_server<C: Send + Sync + 'static>(
     calls: RpcModule<C>,
 ) -> (SocketAddr, ServerHandle) {
     let server = Server::builder().build("127.0.0.1:0").await.unwrap();
@@ -43,7 +43,7 @@ async fn stalled_validator(status: &StatusView, after: Duration) -> (SocketAddr,
         Value::clone(&status)
     };
     calls.register_async_method("chain_status", late).unwrap();
-    serve(calls).await
+    start_mock_rpc_server(calls).await
 }
 
 /// Starts a proxy for a validator that simulates a lagging index: the first `empty_responses` history
@@ -82,14 +82,16 @@ async fn lagging_proxy(validator: SocketAddr, empty_responses: u32) -> (SocketAd
         registered.unwrap();
     }
 
-    serve(calls).await
+    start_mock_rpc_server(calls).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn send_skips_stalled_validators_or_times_out() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     (0..4).for_each(|i| chain.start(i));
-    let status = chain.wait(0, "it votes", |s| s.state == "active").await;
+    let status = chain
+        .wait_for_status(0, "it votes", |s| s.state == "active")
+        .await;
 
     let (silent, _first) = stalled_validator(&status, Duration::MAX).await;
     let (taking, _second) = stalled_validator(&status, Duration::ZERO).await;
@@ -97,12 +99,12 @@ async fn send_skips_stalled_validators_or_times_out() {
     // last.
     let (slow, _third) = stalled_validator(&status, Duration::from_secs(6)).await;
 
-    let transaction: Transaction = decode(&chain.record(0).0).unwrap();
-    let mut validators = [silent, taking, chain.rpc(0)];
+    let transaction: Transaction = decode(&chain.signed_record_transaction(0).0).unwrap();
+    let mut validators = [silent, taking, chain.rpc_address(0)];
     validators.rotate_right(usize::from(chain.user.account().0[0]) % 3);
-    let patient = chain.sdk(&validators, TEST_TIMEOUT);
-    let alone = chain.sdk(&[taking], Duration::from_secs(1));
-    let last = chain.sdk(&[slow], Duration::from_secs(11));
+    let patient = chain.sdk_client(&validators, TEST_TIMEOUT);
+    let alone = chain.sdk_client(&[taking], Duration::from_secs(1));
+    let last = chain.sdk_client(&[slow], Duration::from_secs(11));
 
     let (proven, open, late, connected) = tokio::join!(
         patient.send(&transaction),
@@ -127,27 +129,32 @@ async fn send_skips_stalled_validators_or_times_out() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn history_and_ingest_cope_with_short_indexes() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     for (config, blocks) in chain.configs.iter_mut().zip([0, 25]) {
         config.raw.rpc.as_mut().unwrap().index_blocks = blocks;
     }
     (0..4).for_each(|i| chain.start(i));
 
     let mut nonce = 0;
-    while chain.wait(1, "it answers", |_| true).await.first_indexed == Some(1) {
-        chain.put(2, nonce..nonce + 1).await;
+    while chain
+        .wait_for_status(1, "it answers", |_| true)
+        .await
+        .first_indexed
+        == Some(1)
+    {
+        chain.submit_records(2, nonce..nonce + 1).await;
         nonce += 1;
     }
 
-    let all = chain.sdk(&[0, 1, 2].map(|i| chain.rpc(i)), TEST_TIMEOUT);
+    let all = chain.sdk_client(&[0, 1, 2].map(|i| chain.rpc_address(i)), TEST_TIMEOUT);
     let history = all
         .history(Subject::Topic("t".into()), PlaceView::default(), 1)
         .await
         .unwrap();
     assert_eq!(history.entries.len(), 1);
 
-    let (lagging, _relay) = lagging_proxy(chain.rpc(1), 4).await;
-    let short = chain.sdk(&[chain.rpc(0), lagging], TEST_TIMEOUT);
+    let (lagging, _relay) = lagging_proxy(chain.rpc_address(1), 4).await;
+    let short = chain.sdk_client(&[chain.rpc_address(0), lagging], TEST_TIMEOUT);
     let file = chain.root.path().join("file");
     std::fs::write(&file, b"a file").unwrap();
     let progress: wmall_client::Progress = Arc::new(|_| {});
@@ -163,10 +170,12 @@ async fn history_and_ingest_cope_with_short_indexes() {
     // The first validator has no index, and has not finalised the blocks that the second one's index reports.
     let earlier = StatusView {
         final_height: 1,
-        ..chain.wait(0, "it votes", |s| s.state == "active").await
+        ..chain
+            .wait_for_status(0, "it votes", |s| s.state == "active")
+            .await
     };
     let (unproving, _server) = stalled_validator(&earlier, Duration::ZERO).await;
-    let reader = chain.sdk(&[unproving, chain.rpc(1)], TEST_TIMEOUT);
+    let reader = chain.sdk_client(&[unproving, chain.rpc_address(1)], TEST_TIMEOUT);
     let checked = reader.check_ingested(&file).await.unwrap();
     assert_eq!(checked.parts, 1);
 
@@ -216,10 +225,10 @@ async fn throttled_proxy(validator: SocketAddr) -> SocketAddr {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_block_export_outlasts_timeout() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     (0..4).for_each(|i| chain.start(i));
 
-    let client = chain.client(0).await;
+    let client = chain.connect_rpc_client(0).await;
     let record = chain.sign_as_user(
         0,
         Record {
@@ -236,9 +245,9 @@ async fn slow_block_export_outlasts_timeout() {
         .height
         .unwrap();
 
-    let slow = throttled_proxy(chain.rpc(0)).await;
+    let slow = throttled_proxy(chain.rpc_address(0)).await;
     let (found, _) = chain
-        .sdk(&[slow], Duration::from_millis(100))
+        .sdk_client(&[slow], Duration::from_millis(100))
         .export(height)
         .await
         .unwrap();

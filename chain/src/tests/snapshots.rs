@@ -19,11 +19,11 @@ use crate::take_snapshot;
 /// from its last state.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn successor_chain_inherits_last_state() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     (0..4).for_each(|i| chain.start(i));
-    chain.put(0, 0..15).await;
+    chain.submit_records(0, 0..15).await;
     chain
-        .wait(1, "it has a state that a quorum has signed", |s| {
+        .wait_for_status(1, "it has a state that a quorum has signed", |s| {
             s.final_height > 0
         })
         .await;
@@ -38,7 +38,14 @@ async fn successor_chain_inherits_last_state() {
     for i in 0..4 {
         chain.stop(i).await;
     }
-    assert!(chain.parts_of(1).ledger.snapshots.at(running).is_some());
+    assert!(
+        chain
+            .open_stopped_validator(1)
+            .ledger
+            .snapshots
+            .snapshot_at_height(running)
+            .is_some()
+    );
 
     // Simulate a power failure after a snapshot was fetched and before its state was built.
     let data = chain.data_dir(1);
@@ -47,12 +54,12 @@ async fn successor_chain_inherits_last_state() {
         "index",
         "blocks",
         "batches",
-        crate::storage::vote_log::DIRECTORY,
+        crate::storage::vote_log::VOTE_LOG_DIRECTORY,
     ] {
         std::fs::remove_dir_all(data.join(lost)).unwrap();
     }
 
-    let reopened = chain.parts_of(1);
+    let reopened = chain.open_stopped_validator(1);
     assert_eq!(
         (
             reopened.ledger.state().head().sequence,
@@ -63,7 +70,7 @@ async fn successor_chain_inherits_last_state() {
     drop(reopened);
 
     let holdings = {
-        let parts = chain.parts_of(0);
+        let parts = chain.open_stopped_validator(0);
         parts
             .ledger
             .state()
@@ -137,15 +144,18 @@ async fn successor_chain_inherits_last_state() {
 
     (0..4).for_each(|i| chain.start(i));
     // The account's nonces carry over to the successor.
-    chain.put(1, 15..20).await;
-    let height = chain.wait(1, "it answers", |_| true).await.final_height;
+    chain.submit_records(1, 15..20).await;
+    let height = chain
+        .wait_for_status(1, "it answers", |_| true)
+        .await
+        .final_height;
     chain
-        .wait(2, "another one has come as far", |s| {
+        .wait_for_status(2, "another one has come as far", |s| {
             s.final_height >= height
         })
         .await;
     let account = chain
-        .client(2)
+        .connect_rpc_client(2)
         .await
         .account(chain.user.account().into(), None)
         .await
@@ -162,35 +172,35 @@ async fn successor_chain_inherits_last_state() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_restores_state_and_proves_old_blocks() {
-    take_fetch_and_load(None).await;
+    check_snapshot_round_trip(None).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn split_snapshot_restores_state() {
     // Choose a part size that forces splits but still holds the largest table. The snapshot index
     // of such a small state allows only a few splits.
-    take_fetch_and_load(Some(1400)).await;
+    check_snapshot_round_trip(Some(1400)).await;
 }
 
-async fn take_fetch_and_load(part_bytes: Option<usize>) {
-    let mut chain = Chain::new(4);
+async fn check_snapshot_round_trip(part_bytes: Option<usize>) {
+    let mut chain = TestChain::new(4);
     (0..4).for_each(|i| chain.start(i));
-    chain.put(0, 0..20).await;
-    chain.grow(20..30).await;
+    chain.submit_records(0, 0..20).await;
+    chain.add_blocks(20..30).await;
     for i in 0..4 {
         chain.stop(i).await;
     }
 
-    let parts = chain.parts_of(0);
+    let parts = chain.open_stopped_validator(0);
     let directory = tempfile::tempdir().unwrap();
     let mut snapshots = Snapshots::open(directory.path(), 10).unwrap();
     snapshots.part_bytes = part_bytes.unwrap_or(snapshots.part_bytes);
     let snapshots = Arc::new(snapshots);
 
-    let stable = parts.ledger.state().stable().cloned().unwrap();
+    let stable = parts.ledger.state().stable_checkpoint().cloned().unwrap();
     let sequence = stable.checkpoint.sequence;
     assert!(snapshots.is_due(sequence) && sequence.0 >= 10);
-    let frozen = parts.ledger.state().freeze().unwrap().unwrap();
+    let frozen = parts.ledger.state().freeze_stable_state().unwrap().unwrap();
     take(&snapshots, frozen, &parts.ledger.blocks).unwrap();
     assert!(!snapshots.is_due(sequence));
 
@@ -212,17 +222,17 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
         SnapshotDownload::begin(peer_snapshots.clone(), offered, parts.ledger.client.clone())
             .await
             .unwrap();
-    let first = fetching.next().unwrap();
+    let first = fetching.next_missing_file().unwrap();
     std::fs::write(&first.path, b"something else").unwrap();
     assert!(fetching.accept_file().await.is_err());
     assert_eq!(
-        fetching.next().unwrap().file,
+        fetching.next_missing_file().unwrap().file,
         first.file,
         "it is still to come"
     );
 
-    while let Some(next) = fetching.next() {
-        std::fs::copy(snapshots.path(&next.file), next.path).unwrap();
+    while let Some(next) = fetching.next_missing_file() {
+        std::fs::copy(snapshots.file_path(&next.file), next.path).unwrap();
         fetching.accept_file().await.unwrap();
     }
     let snapshot = fetching.finish().await.unwrap();
@@ -235,8 +245,10 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
         SnapshotDownload::begin(peer_snapshots.clone(), forged, parts.ledger.client.clone())
             .await
             .unwrap();
-    let next = fetching.next().expect("its files do not count as fetched");
-    std::fs::copy(snapshots.path(&next.file), next.path).unwrap();
+    let next = fetching
+        .next_missing_file()
+        .expect("its files do not count as fetched");
+    std::fs::copy(snapshots.file_path(&next.file), next.path).unwrap();
     assert!(fetching.accept_file().await.is_err());
 
     let mut state = LedgerState::open(
@@ -245,9 +257,11 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
         |_| Ok(()),
     )
     .unwrap();
-    peer_snapshots.load(&snapshot, &mut state).unwrap();
+    peer_snapshots
+        .restore_into_state(&snapshot, &mut state)
+        .unwrap();
     assert_eq!(
-        (state.head(), state.is_certified()),
+        (state.head(), state.is_at_certified_checkpoint()),
         (parts.ledger.state().head(), true)
     );
     let user = chain.user.account();
@@ -267,7 +281,7 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
         .unwrap();
     std::fs::remove_dir_all(log.path().join("index")).unwrap();
     let blocks = BlockLog::open(log.path(), disk, &chain.genesis.id(), || {
-        peer_snapshots.newest_history()
+        peer_snapshots.newest_verified_history_leaves()
     })
     .unwrap();
 
@@ -280,8 +294,8 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
             .unwrap()
             .header
             .hash();
-        assert!(blocks.is_hash_of(Sequence(height), &hash).unwrap());
-        let path = blocks.prove(height, sequence).unwrap();
+        assert!(blocks.block_hash_matches(Sequence(height), &hash).unwrap());
+        let path = blocks.prove_block_inclusion(height, sequence).unwrap();
         assert!(verify_inclusion(
             &stable.checkpoint.history,
             (height, sequence.0 + 1),
@@ -310,7 +324,11 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
         ),
         (Sequence(5), None)
     );
-    let path = parts.ledger.blocks.prove(3, sequence).unwrap();
+    let path = parts
+        .ledger
+        .blocks
+        .prove_block_inclusion(3, sequence)
+        .unwrap();
     assert!(verify_inclusion(
         &stable.checkpoint.history,
         (3, sequence.0 + 1),
@@ -321,7 +339,7 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn view_keeps_its_state_while_blocks_become_final() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     (1..4).for_each(|i| chain.start(i));
     let ledger = chain.start_with_parts(0).await.ledger.clone();
     let user = chain.user.account();
@@ -333,7 +351,7 @@ async fn view_keeps_its_state_while_blocks_become_final() {
     let mut views = Vec::new();
     for round in 0..6 {
         views.push(ledger.view());
-        chain.put(0, round..round + 1).await;
+        chain.submit_records(0, round..round + 1).await;
         assert_eq!(
             Vec::from_iter(views.iter().map(nonce)),
             Vec::from_iter(0..=round)
@@ -349,15 +367,15 @@ async fn view_keeps_its_state_while_blocks_become_final() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn state_past_stable_is_neither_proven_nor_copied() {
-    let mut chain = Chain::new(4);
+    let mut chain = TestChain::new(4);
     (1..4).for_each(|i| chain.start(i));
     let ledger = chain.start_with_parts(0).await.ledger.clone();
-    chain.put(0, 0..1).await;
+    chain.submit_records(0, 0..1).await;
     for i in 1..4 {
         chain.stop(i).await;
     }
 
-    let client = chain.client(0).await;
+    let client = chain.connect_rpc_client(0).await;
     let user = chain.user.account().into();
     assert!(client.account_proof(user).await.is_ok());
 
@@ -380,7 +398,7 @@ async fn state_past_stable_is_neither_proven_nor_copied() {
 
     let rejected = client.account_proof(user).await.unwrap_err();
     assert!(rejected.to_string().contains("catching up"), "{rejected}");
-    assert!(ledger.state().freeze().unwrap().is_none());
+    assert!(ledger.state().freeze_stable_state().unwrap().is_none());
     drop(ledger);
     chain.stop(0).await;
 }

@@ -9,7 +9,7 @@ use wasm_encoder::{BlockType, Encode, InstructionSink};
 use wasmparser::{FuncValidator, FunctionBody, Operator, ValidatorResources};
 
 use crate::limits::{
-    FRAME_OVERHEAD, InvalidCode, MAX_STACK, STEPS_PER_MEMORY_PAGE, check_count_limit,
+    FRAME_OVERHEAD, InvalidCode, MAX_STACK_SLOTS, STEPS_PER_MEMORY_PAGE, check_count_limit,
 };
 
 /// Steps charged for the injected metering code itself: once on entry to a function, and once in
@@ -19,7 +19,7 @@ const LOOP_ITERATION_STEP_COST: u64 = 8;
 
 /// The indexes of the injected globals, and the module's memory limit.
 #[derive(Clone, Copy)]
-pub(crate) struct Counters {
+pub(crate) struct MeteringCounters {
     /// The global that holds the remaining steps.
     pub(crate) steps: u32,
     /// The global that holds the total size of the active stack frames.
@@ -30,7 +30,7 @@ pub(crate) struct Counters {
 }
 
 /// Instructions to insert at an offset.
-enum Injection {
+enum MeteringInjection {
     /// Charges the steps of the code region with this index. A region is the body of the function
     /// or of one loop, without the loops nested in it.
     Charge(usize),
@@ -82,15 +82,15 @@ fn step_cost_of(operator: &Operator<'_>) -> Result<u64, InvalidCode> {
     })
 }
 
-fn trap_if(code: &mut InstructionSink<'_>) {
+fn emit_conditional_trap(code: &mut InstructionSink<'_>) {
     code.if_(BlockType::Empty).unreachable().end();
 }
 
-impl Counters {
+impl MeteringCounters {
     /// Emits code that pops a cost and the remaining steps, stores their difference in the step
     /// counter, and traps if it is negative.
     fn emit_step_deduction(self, code: &mut InstructionSink<'_>) {
-        trap_if(
+        emit_conditional_trap(
             code.i64_sub()
                 .global_set(self.steps)
                 .global_get(self.steps)
@@ -99,7 +99,7 @@ impl Counters {
         );
     }
 
-    fn charge(self, code: &mut InstructionSink<'_>, steps: u64) {
+    fn emit_step_charge(self, code: &mut InstructionSink<'_>, steps: u64) {
         self.emit_step_deduction(code.global_get(self.steps).i64_const(steps as i64));
     }
 
@@ -112,7 +112,7 @@ impl Counters {
 
     /// Emits code that charges one step per 8 bytes of the length operand, and leaves the operand
     /// on the stack.
-    fn charge_length(self, code: &mut InstructionSink<'_>) {
+    fn emit_charge_by_byte_length(self, code: &mut InstructionSink<'_>) {
         code.global_set(self.operand).global_get(self.operand);
         self.emit_step_deduction(
             code.global_get(self.steps)
@@ -125,9 +125,9 @@ impl Counters {
 
     /// Emits code that charges for the pages of a `memory.grow`. The code traps above the memory
     /// limit, so that a contract never sees an allocation fail.
-    fn charge_pages(self, code: &mut InstructionSink<'_>) {
+    fn emit_memory_grow_charge(self, code: &mut InstructionSink<'_>) {
         code.global_set(self.operand).global_get(self.operand);
-        trap_if(
+        emit_conditional_trap(
             code.global_get(self.operand)
                 .i32_const(self.max_pages as i32)
                 .memory_size(0)
@@ -142,7 +142,7 @@ impl Counters {
     }
 
     /// Validates a function of `module`, and appends it to `out` with its counters. Returns the size of its frame.
-    pub(crate) fn inject(
+    pub(crate) fn instrument_function(
         self,
         module: &[u8],
         body: &FunctionBody<'_>,
@@ -187,31 +187,34 @@ impl Counters {
             match operator {
                 Operator::Block { .. } | Operator::If { .. } => open.push(region),
                 Operator::Loop { .. } => {
-                    edits.push((reader.original_position(), Injection::Charge(regions.len())));
+                    edits.push((
+                        reader.original_position(),
+                        MeteringInjection::Charge(regions.len()),
+                    ));
                     open.push(regions.len());
                     regions.push(LOOP_ITERATION_STEP_COST);
                 }
                 Operator::End => drop(open.pop()),
-                Operator::Return => edits.push((offset, Injection::Leave)),
+                Operator::Return => edits.push((offset, MeteringInjection::Leave)),
                 Operator::MemoryCopy { .. } | Operator::MemoryFill { .. } => {
-                    edits.push((offset, Injection::Bulk))
+                    edits.push((offset, MeteringInjection::Bulk))
                 }
-                Operator::MemoryGrow { .. } => edits.push((offset, Injection::Grow)),
+                Operator::MemoryGrow { .. } => edits.push((offset, MeteringInjection::Grow)),
                 _ => {}
             }
         }
 
         validator.finish(reader.original_position())?;
-        edits.push((body.range().end, Injection::Leave));
+        edits.push((body.range().end, MeteringInjection::Leave));
 
         let frame = FRAME_OVERHEAD + validator.len_locals() + height;
         let mut bytes = module[body.range().start..copied].to_vec();
         let code = &mut InstructionSink::new(&mut bytes);
-        self.charge(code, regions[0]);
+        self.emit_step_charge(code, regions[0]);
         self.emit_stack_counter_change(code, frame as i32);
-        trap_if(
+        emit_conditional_trap(
             code.global_get(self.stack)
-                .i32_const(MAX_STACK as i32)
+                .i32_const(MAX_STACK_SLOTS as i32)
                 .i32_gt_u(),
         );
         // Wrap the body in a block, which the function's original `end` closes. A branch out of the
@@ -223,10 +226,10 @@ impl Counters {
             copied = offset;
             let code = &mut InstructionSink::new(&mut bytes);
             match edit {
-                Injection::Charge(region) => self.charge(code, regions[region]),
-                Injection::Bulk => self.charge_length(code),
-                Injection::Grow => self.charge_pages(code),
-                Injection::Leave => self.emit_stack_counter_change(code, -(frame as i32)),
+                MeteringInjection::Charge(region) => self.emit_step_charge(code, regions[region]),
+                MeteringInjection::Bulk => self.emit_charge_by_byte_length(code),
+                MeteringInjection::Grow => self.emit_memory_grow_charge(code),
+                MeteringInjection::Leave => self.emit_stack_counter_change(code, -(frame as i32)),
             }
         }
 

@@ -13,19 +13,19 @@ use wasmparser::{
     Validator, WasmFeatures,
 };
 
-use crate::counters::Counters;
+use crate::counters::MeteringCounters;
 use crate::host::Function;
 use crate::limits::{
-    InvalidCode, MAX_CODE, MAX_PAGES, STEPS_PER_MEMORY_PAGE, STEPS_PER_WORK, check_count_limit,
-    is_method,
+    InvalidCode, MAX_CODE, MAX_MEMORY_PAGES, STEPS_PER_MEMORY_PAGE, STEPS_PER_WORK_UNIT,
+    check_count_limit, is_method,
 };
 
 /// The exports that instrumenting adds. No method can have these names.
-pub(crate) const STEPS_EXPORT: &str = "host.steps";
-pub(crate) const MEMORY_EXPORT: &str = "host.memory";
-pub(crate) const START_EXPORT: &str = "host.start";
+pub(crate) const STEP_COUNTER_EXPORT_NAME: &str = "host.steps";
+pub(crate) const MEMORY_EXPORT_NAME: &str = "host.memory";
+pub(crate) const START_FUNCTION_EXPORT_NAME: &str = "host.start";
 
-const FEATURES: WasmFeatures = WasmFeatures::MUTABLE_GLOBAL
+const ALLOWED_WASM_FEATURES: WasmFeatures = WasmFeatures::MUTABLE_GLOBAL
     .union(WasmFeatures::SIGN_EXTENSION)
     .union(WasmFeatures::BULK_MEMORY);
 const MAX_INSTRUMENTED_CODE_BYTES: u64 = 96 << 10;
@@ -60,18 +60,18 @@ struct SectionItems {
 
 impl SectionItems {
     /// Counts one more item, and returns the buffer to encode it into.
-    fn push(&mut self) -> &mut Vec<u8> {
+    fn begin_item(&mut self) -> &mut Vec<u8> {
         self.count += 1;
         &mut self.bytes
     }
 
-    fn export(&mut self, name: &str, kind: ExportKind, index: u32) {
-        name.encode(self.push());
+    fn push_export(&mut self, name: &str, kind: ExportKind, index: u32) {
+        name.encode(self.begin_item());
         kind.encode(&mut self.bytes);
         index.encode(&mut self.bytes);
     }
 
-    fn section(self) -> Vec<u8> {
+    fn into_section_bytes(self) -> Vec<u8> {
         let mut all = Vec::new();
         self.count.encode(&mut all);
         [all, self.bytes].concat()
@@ -79,7 +79,7 @@ impl SectionItems {
 }
 
 #[derive(Default)]
-struct Rewriter {
+struct ModuleRewriter {
     output: Instrumented,
     types: Vec<FuncType>,
     /// The index of each function's type.
@@ -90,7 +90,7 @@ struct Rewriter {
     bodies: SectionItems,
 }
 
-impl Rewriter {
+impl ModuleRewriter {
     /// Rejects a section that declares too many items, before the validator spends time on them.
     /// Also adds the items to the module's loading cost.
     fn check_item_count(&mut self, payload: &Payload<'_>) -> Result<(), InvalidCode> {
@@ -118,7 +118,7 @@ impl Rewriter {
     }
 
     /// Reads a section that has passed validation.
-    fn read(&mut self, code: &[u8], payload: Payload<'_>) -> Result<(), InvalidCode> {
+    fn read_section(&mut self, code: &[u8], payload: Payload<'_>) -> Result<(), InvalidCode> {
         match payload {
             Payload::ImportSection(all) => {
                 let expected = FuncType::new([ValType::I32; 2], [ValType::I32]);
@@ -159,10 +159,15 @@ impl Rewriter {
             }
             Payload::MemorySection(all) => {
                 for memory in all.into_iter().flatten() {
-                    check_count_limit(memory.initial, MAX_PAGES, "pages of memory")?;
-                    self.max_pages = Some(memory.maximum.unwrap_or(MAX_PAGES).min(MAX_PAGES));
+                    check_count_limit(memory.initial, MAX_MEMORY_PAGES, "pages of memory")?;
+                    self.max_pages = Some(
+                        memory
+                            .maximum
+                            .unwrap_or(MAX_MEMORY_PAGES)
+                            .min(MAX_MEMORY_PAGES),
+                    );
                     self.output.load_work +=
-                        memory.initial * STEPS_PER_MEMORY_PAGE / STEPS_PER_WORK;
+                        memory.initial * STEPS_PER_MEMORY_PAGE / STEPS_PER_WORK_UNIT;
                 }
             }
             Payload::GlobalSection(all) => {
@@ -183,14 +188,15 @@ impl Rewriter {
                     }
 
                     self.exports
-                        .export(export.name, ExportKind::Func, export.index);
+                        .push_export(export.name, ExportKind::Func, export.index);
                     self.output.methods.push(export.name.into());
                 }
             }
             // Export the start function, so that the host can call it after setting the step
             // counter.
             Payload::StartSection { func, .. } => {
-                self.exports.export(START_EXPORT, ExportKind::Func, func)
+                self.exports
+                    .push_export(START_FUNCTION_EXPORT_NAME, ExportKind::Func, func)
             }
             _ => {}
         }
@@ -198,10 +204,10 @@ impl Rewriter {
         Ok(())
     }
 
-    fn counters(&self) -> Result<Counters, InvalidCode> {
+    fn metering_counters(&self) -> Result<MeteringCounters, InvalidCode> {
         let first = self.globals.count;
         let max_pages = self.max_pages.ok_or(InvalidCode::NoMemory)?;
-        Ok(Counters {
+        Ok(MeteringCounters {
             steps: first,
             stack: first + 1,
             operand: first + 2,
@@ -211,9 +217,13 @@ impl Rewriter {
 
     fn finish(mut self, mut sections: BTreeMap<u8, Vec<u8>>) -> Result<Instrumented, InvalidCode> {
         use wasm_encoder::ValType::{I32, I64};
+        self.exports.push_export(
+            STEP_COUNTER_EXPORT_NAME,
+            ExportKind::Global,
+            self.metering_counters()?.steps,
+        );
         self.exports
-            .export(STEPS_EXPORT, ExportKind::Global, self.counters()?.steps);
-        self.exports.export(MEMORY_EXPORT, ExportKind::Memory, 0);
+            .push_export(MEMORY_EXPORT_NAME, ExportKind::Memory, 0);
 
         for val_type in [I64, I32, I32] {
             let zero = if val_type == I64 {
@@ -226,18 +236,18 @@ impl Rewriter {
                 mutable: true,
                 shared: false,
             }
-            .encode(self.globals.push());
+            .encode(self.globals.begin_item());
             zero.encode(&mut self.globals.bytes);
         }
 
         for id in [SectionId::Custom, SectionId::Start, SectionId::DataCount] {
             sections.remove(&id.into());
         }
-        sections.insert(SectionId::Global.into(), self.globals.section());
-        sections.insert(SectionId::Export.into(), self.exports.section());
+        sections.insert(SectionId::Global.into(), self.globals.into_section_bytes());
+        sections.insert(SectionId::Export.into(), self.exports.into_section_bytes());
         self.output.load_work +=
             BASE_LOAD_WORK + LOAD_WORK_PER_CODE_BYTE * self.bodies.bytes.len() as u64;
-        sections.insert(SectionId::Code.into(), self.bodies.section());
+        sections.insert(SectionId::Code.into(), self.bodies.into_section_bytes());
 
         let mut module = Module::new();
         for (id, data) in &sections {
@@ -261,10 +271,10 @@ pub fn instrument(code: &[u8]) -> Result<Instrumented, InvalidCode> {
         return Err(InvalidCode::NotWasm);
     }
 
-    let mut validator = Validator::new_with_features(FEATURES);
+    let mut validator = Validator::new_with_features(ALLOWED_WASM_FEATURES);
     let mut parser = Parser::new(0);
-    parser.set_features(FEATURES);
-    let mut rewriter = Rewriter::default();
+    parser.set_features(ALLOWED_WASM_FEATURES);
+    let mut rewriter = ModuleRewriter::default();
     let mut sections = BTreeMap::new();
 
     for payload in parser.parse_all(code) {
@@ -277,12 +287,12 @@ pub fn instrument(code: &[u8]) -> Result<Instrumented, InvalidCode> {
                 _ => BlockType::Result(wasm_encoder::ValType::I64),
             };
             let function = function.into_validator(Default::default());
-            let frame = rewriter.counters()?.inject(
+            let frame = rewriter.metering_counters()?.instrument_function(
                 code,
                 &body,
                 function,
                 result,
-                rewriter.bodies.push(),
+                rewriter.bodies.begin_item(),
             )?;
             rewriter.output.load_work += u64::from(frame);
             check_count_limit(
@@ -297,7 +307,7 @@ pub fn instrument(code: &[u8]) -> Result<Instrumented, InvalidCode> {
                 .as_section()
                 .and_then(|(id, range)| Some((id, code.get(range)?.to_vec()))),
         );
-        rewriter.read(code, payload)?;
+        rewriter.read_section(code, payload)?;
     }
 
     rewriter.finish(sections)

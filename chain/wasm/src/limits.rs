@@ -3,14 +3,14 @@
 /// Maximum size of a module in bytes.
 pub const MAX_CODE: usize = 48 << 10;
 /// Maximum memory, in pages of 64 KiB.
-pub(crate) const MAX_PAGES: u64 = 64;
+pub(crate) const MAX_MEMORY_PAGES: u64 = 64;
 /// Maximum total size of the active stack frames. A frame's size is its number of locals, plus its
 /// deepest operand stack, plus [`FRAME_OVERHEAD`].
-pub(crate) const MAX_STACK: u32 = 16 << 10;
+pub(crate) const MAX_STACK_SLOTS: u32 = 16 << 10;
 pub(crate) const FRAME_OVERHEAD: u32 = 16;
 /// Number of metered steps that cost one unit of work, the ledger's measure of computation. A
 /// simple instruction takes one step.
-pub(crate) const STEPS_PER_WORK: u64 = 8;
+pub(crate) const STEPS_PER_WORK_UNIT: u64 = 8;
 /// Steps charged for each new page of memory.
 pub(crate) const STEPS_PER_MEMORY_PAGE: u64 = 16 << 10;
 

@@ -12,8 +12,11 @@ use wasmi::{
 use wasmi_core::LimiterError;
 
 use crate::host::{Function, Host, Stop};
-use crate::instrument::{Instrumented, MEMORY_EXPORT, START_EXPORT, STEPS_EXPORT, instrument};
-use crate::limits::{FRAME_OVERHEAD, InvalidCode, MAX_STACK, STEPS_PER_WORK};
+use crate::instrument::{
+    Instrumented, MEMORY_EXPORT_NAME, START_FUNCTION_EXPORT_NAME, STEP_COUNTER_EXPORT_NAME,
+    instrument,
+};
+use crate::limits::{FRAME_OVERHEAD, InvalidCode, MAX_STACK_SLOTS, STEPS_PER_WORK_UNIT};
 
 /// Base work charged for calling a host function. Each byte of its request and response costs one
 /// more unit.
@@ -41,7 +44,7 @@ pub struct Run {
 
 /// Aborts the process, as any failed allocation does. Failing only the call would make this
 /// validator diverge from the others.
-fn out_of_memory() -> ! {
+fn abort_out_of_memory() -> ! {
     std::alloc::handle_alloc_error(std::alloc::Layout::new::<[u8; 1 << 16]>())
 }
 
@@ -69,7 +72,7 @@ impl ResourceLimiter for AllocationObserver {
 
     fn memory_grow_failed(&mut self, error: &MemoryError) -> Result<(), LimiterError> {
         if matches!(error, MemoryError::OutOfSystemMemory) {
-            out_of_memory()
+            abort_out_of_memory()
         } else {
             Ok(())
         }
@@ -77,7 +80,7 @@ impl ResourceLimiter for AllocationObserver {
 
     fn table_grow_failed(&mut self, error: &TableError) -> Result<(), LimiterError> {
         if matches!(error, TableError::OutOfSystemMemory) {
-            out_of_memory()
+            abort_out_of_memory()
         } else {
             Ok(())
         }
@@ -123,9 +126,9 @@ fn charge_and_refill_step_counter<'a>(
 
     let granted = session
         .host
-        .charge(steps.div_ceil(STEPS_PER_WORK) + work)?
+        .charge(steps.div_ceil(STEPS_PER_WORK_UNIT) + work)?
         .min(u32::MAX.into())
-        * STEPS_PER_WORK;
+        * STEPS_PER_WORK_UNIT;
     session.granted = granted as i64;
     counter
         .set(store, Val::I64(granted as i64))
@@ -232,8 +235,8 @@ impl Program {
         // Set the interpreter's own stack limits so high that the injected stack counter always
         // traps first.
         config
-            .set_max_recursion_depth(2 * (MAX_STACK / FRAME_OVERHEAD) as usize)
-            .set_max_stack_height(256 * MAX_STACK as usize);
+            .set_max_recursion_depth(2 * (MAX_STACK_SLOTS / FRAME_OVERHEAD) as usize)
+            .set_max_stack_height(256 * MAX_STACK_SLOTS as usize);
 
         // Give each module its own interpreter engine, because an engine never frees the code that
         // it has compiled.
@@ -261,7 +264,7 @@ impl Program {
         store.limiter(|session| &mut session.allocations);
 
         let result = self
-            .run_in(&mut store, method)
+            .instantiate_and_run(&mut store, method)
             .and(charge_and_refill_step_counter(&mut store, 0));
         Run {
             result,
@@ -269,13 +272,13 @@ impl Program {
         }
     }
 
-    fn run_in(
+    fn instantiate_and_run(
         &self,
         store: &mut Store<ContractCallState<'_>>,
         method: Option<&str>,
     ) -> Result<(), Stop> {
         let stopped = |error: Error| match error.as_trap_code() {
-            Some(TrapCode::OutOfSystemMemory) => out_of_memory(),
+            Some(TrapCode::OutOfSystemMemory) => abort_out_of_memory(),
             _ => Stop,
         };
 
@@ -285,15 +288,15 @@ impl Program {
         let imports = Vec::from_iter(self.instrumented.imports.iter().map(wrap));
         let instance = Instance::new(&mut *store, &self.module, &imports).map_err(stopped)?;
         store.data_mut().exports = instance
-            .get_global(&*store, STEPS_EXPORT)
-            .zip(instance.get_memory(&*store, MEMORY_EXPORT));
+            .get_global(&*store, STEP_COUNTER_EXPORT_NAME)
+            .zip(instance.get_memory(&*store, MEMORY_EXPORT_NAME));
         charge_and_refill_step_counter(&mut *store, 0)?;
 
         let method = method
             .map(|name| instance.get_func(&*store, name).ok_or(Stop))
             .transpose()?;
         for function in instance
-            .get_func(&*store, START_EXPORT)
+            .get_func(&*store, START_FUNCTION_EXPORT_NAME)
             .into_iter()
             .chain(method)
         {

@@ -9,29 +9,30 @@ use wasm_encoder::{self as wasm, BlockType, MemArg, ValType};
 
 use super::*;
 
-const LIMIT: u64 = 20_000;
-const INTEGER: BlockType = BlockType::Result(ValType::I32);
-const WORD: MemArg = MemArg {
+const WORK_LIMIT: u64 = 20_000;
+const I32_BLOCK_TYPE: BlockType = BlockType::Result(ValType::I32);
+const WORD_MEM_ARG: MemArg = MemArg {
     offset: 0,
     align: 0,
     memory_index: 0,
 };
-const VOTE: &[u8] = include_bytes!("../../../client/contracts/build/ranked-choice.wasm");
-const BALLOTS: &str = concat!("3\0", "4 1,2\0", "3 2\0", "2 3,2");
+const VOTE_CONTRACT_CODE: &[u8] =
+    include_bytes!("../../../client/contracts/build/ranked-choice.wasm");
+const SAMPLE_BALLOTS_INPUT: &str = concat!("3\0", "4 1,2\0", "3 2\0", "2 3,2");
 
-type Code = Vec<Instruction<'static>>;
+type InstructionList = Vec<Instruction<'static>>;
 
-struct Budget(u64);
+struct WorkLimitedHost(u64);
 
-impl Host for Budget {
+impl Host for WorkLimitedHost {
     fn charge(&mut self, work: u64) -> Result<u64, Stop> {
         self.0 += work;
-        LIMIT.checked_sub(self.0).ok_or(Stop)
+        WORK_LIMIT.checked_sub(self.0).ok_or(Stop)
     }
 
     fn call(&mut self, function: Function, _: &[&str]) -> Result<String, Stop> {
         Ok(if function == Function::Input {
-            BALLOTS
+            SAMPLE_BALLOTS_INPUT
         } else {
             ""
         }
@@ -40,14 +41,14 @@ impl Host for Budget {
 }
 
 /// Returns a module whose method `tally` stores the result of the first of these functions at address 0.
-fn module(functions: &[Code]) -> Vec<u8> {
+fn build_wasm_module(functions: &[InstructionList]) -> Vec<u8> {
     let mut types = wasm::TypeSection::new();
     types.ty().function([], [ValType::I32]);
     types.ty().function([], []);
 
     let mut declared = wasm::FunctionSection::new();
     let mut bodies = wasm::CodeSection::new();
-    let main = vec![I32Const(0), Call(0), I32Store(WORD)];
+    let main = vec![I32Const(0), Call(0), I32Store(WORD_MEM_ARG)];
     for (index, code) in functions.iter().chain([&main]).enumerate() {
         let mut body = wasm::Function::new([(1, ValType::I32)]);
         code.iter()
@@ -78,15 +79,15 @@ fn module(functions: &[Code]) -> Vec<u8> {
     module.finish()
 }
 
-fn run(code: &[u8]) -> Run {
+fn run_tally_method(code: &[u8]) -> Run {
     Program::load(code)
         .unwrap()
-        .run(Some("tally"), &mut Budget(0))
+        .run(Some("tally"), &mut WorkLimitedHost(0))
 }
 
 /// Generates code that leaves one integer on the stack. Each branch supplies the operands that its
 /// label needs, so the code is always valid.
-fn expression() -> impl Strategy<Value = Code> {
+fn arbitrary_i32_expression() -> impl Strategy<Value = InstructionList> {
     let leaf = prop_oneof![8 => (0..5).prop_map(I32Const), 1 => any::<i32>().prop_map(I32Const), 3 => Just(LocalGet(0)),
         1 => (0..3u32).prop_map(Call), 1 => Just(MemorySize(0))];
     leaf.prop_map(|one| vec![one])
@@ -95,9 +96,16 @@ fn expression() -> impl Strategy<Value = Code> {
                 let parts: &[&[Instruction]] = match kind {
                     0 => &[&a, &b, &[I32Add, LocalTee(0)]],
                     1 => &[&a, &b, &[I32DivU]],
-                    2 => &[&a, &[If(INTEGER)], &b, &[Else], &c, &[End]],
-                    3 => &[&[Loop(INTEGER)], &a, &b, &[I32Eq, BrIf(0)], &c, &[End]],
-                    4 => &[&[Block(INTEGER)], &a, &b, &[BrIf(1), End]],
+                    2 => &[&a, &[If(I32_BLOCK_TYPE)], &b, &[Else], &c, &[End]],
+                    3 => &[
+                        &[Loop(I32_BLOCK_TYPE)],
+                        &a,
+                        &b,
+                        &[I32Eq, BrIf(0)],
+                        &c,
+                        &[End],
+                    ],
+                    4 => &[&[Block(I32_BLOCK_TYPE)], &a, &b, &[BrIf(1), End]],
                     5 => &[&a, &[Return]],
                     6 => &[&a, &[MemoryGrow(0)]],
                     7 => &[&a, &b, &c, &[MemoryFill(0), LocalGet(0)]],
@@ -113,8 +121,8 @@ fn expression() -> impl Strategy<Value = Code> {
                             LocalGet(0),
                         ],
                     ],
-                    9 => &[&a, &[I32Load8U(WORD)]],
-                    10 => &[&a, &b, &[I32Store(WORD)], &c],
+                    9 => &[&a, &[I32Load8U(WORD_MEM_ARG)]],
+                    10 => &[&a, &b, &[I32Store(WORD_MEM_ARG)], &c],
                     11 => &[&a, &b, &[BrTable(vec![0].into(), 0)]],
                     12 => &[&a, &b, &c, &[Select]],
                     _ => &[&a, &b, &[I32Sub]],
@@ -124,14 +132,19 @@ fn expression() -> impl Strategy<Value = Code> {
         })
 }
 
-fn program() -> impl Strategy<Value = Vec<u8>> {
-    [expression(), expression(), expression()].prop_map(|functions| module(&functions))
+fn arbitrary_wasm_module() -> impl Strategy<Value = Vec<u8>> {
+    [
+        arbitrary_i32_expression(),
+        arbitrary_i32_expression(),
+        arbitrary_i32_expression(),
+    ]
+    .prop_map(|functions| build_wasm_module(&functions))
 }
 
 #[test]
 fn loops_recursion_and_memory_stop_at_exact_counts() {
-    let stopped = |code: Code| {
-        Some(run(&module(&[code])))
+    let stopped = |code: InstructionList| {
+        Some(run_tally_method(&build_wasm_module(&[code])))
             .filter(|run| run.result.is_err())
             .map(|run| run.steps)
     };
@@ -139,7 +152,7 @@ fn loops_recursion_and_memory_stop_at_exact_counts() {
     // The method costs 37 steps and has a frame of size 19. Entering a function costs 33 steps,
     // plus its instructions.
     assert_eq!(
-        stopped(vec![Loop(INTEGER), Br(0), End]),
+        stopped(vec![Loop(I32_BLOCK_TYPE), Br(0), End]),
         Some(37 + 35 + 15_993 * 10)
     );
     assert_eq!(
@@ -169,7 +182,7 @@ fn loops_recursion_and_memory_stop_at_exact_counts() {
 #[test]
 fn every_exit_of_a_function_releases_its_frame() {
     let repeat = vec![
-        Loop(INTEGER),
+        Loop(I32_BLOCK_TYPE),
         Call(1),
         LocalGet(0),
         I32Add,
@@ -188,7 +201,7 @@ fn every_exit_of_a_function_releases_its_frame() {
         vec![I32Const(0), BrTable(vec![].into(), 0)],
     ] {
         assert_eq!(
-            run(&module(&[
+            run_tally_method(&build_wasm_module(&[
                 repeat.clone(),
                 [vec![I32Const(1)], exit].concat()
             ]))
@@ -205,7 +218,7 @@ fn unsupported_code_and_counter_access_are_rejected() {
         vec![Unreachable, I32TruncF64S],
         vec![I32Const(0), I32x4Splat, I32x4ExtractLane(0)],
         vec![ReturnCall(0)],
-        vec![I32Const(0), I32AtomicLoad8U(WORD)],
+        vec![I32Const(0), I32AtomicLoad8U(WORD_MEM_ARG)],
         vec![RefNull(wasm::HeapType::FUNC), RefIsNull],
         vec![I64Const(1 << 40), GlobalSet(0), I32Const(0)],
         vec![I32Const(0), Br(1)],
@@ -214,7 +227,7 @@ fn unsupported_code_and_counter_access_are_rejected() {
         [vec![Nop; MAX_CODE], vec![I32Const(0)]].concat(),
     ] {
         assert!(
-            instrument(&module(std::slice::from_ref(&code))).is_err(),
+            instrument(&build_wasm_module(std::slice::from_ref(&code))).is_err(),
             "{:?}",
             &code[..1]
         );
@@ -226,13 +239,13 @@ proptest! {
 
     #[test]
     fn a_mutated_module_is_rejected_or_runs_alike_cached_and_compiled(
-        mut code in prop_oneof![3 => program(), 1 => Just(VOTE.to_vec())],
+        mut code in prop_oneof![3 => arbitrary_wasm_module(), 1 => Just(VOTE_CONTRACT_CODE.to_vec())],
         changes in prop::collection::vec(any::<(prop::sample::Index, u8)>(), 0..3),
     ) {
         changes.iter().for_each(|(at, byte)| *at.get_mut(&mut code) = *byte);
         if changes.is_empty() || instrument(&code).is_ok() {
-            let compiled = Program::compile(&code).unwrap().run(Some("tally"), &mut Budget(0));
-            prop_assert_eq!([run(&code), run(&code)], [compiled; 2]);
+            let compiled = Program::compile(&code).unwrap().run(Some("tally"), &mut WorkLimitedHost(0));
+            prop_assert_eq!([run_tally_method(&code), run_tally_method(&code)], [compiled; 2]);
         }
     }
 }
@@ -241,9 +254,13 @@ proptest! {
 #[ignore = "test-all: needs Node.js"]
 fn node_counts_the_same_steps_and_the_counters_change_no_result() {
     let mut runner = TestRunner::deterministic();
-    let mut all =
-        Vec::from_iter((0..1500).map(|_| program().new_tree(&mut runner).unwrap().current()));
-    all.push(VOTE.into());
+    let mut all = Vec::from_iter((0..1500).map(|_| {
+        arbitrary_wasm_module()
+            .new_tree(&mut runner)
+            .unwrap()
+            .current()
+    }));
+    all.push(VOTE_CONTRACT_CODE.into());
     let modules = Vec::from_iter(
         all.iter()
             .map(|code| [code.clone(), instrument(code).unwrap().code]),
@@ -259,7 +276,8 @@ fn node_counts_the_same_steps_and_the_counters_change_no_result() {
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    let request = json!({ "limit": LIMIT * 8, "input": BALLOTS, "modules": modules });
+    let request =
+        json!({ "limit": WORK_LIMIT * 8, "input": SAMPLE_BALLOTS_INPUT, "modules": modules });
     serde_json::to_writer(
         std::io::BufWriter::new(node.stdin.take().unwrap()),
         &request,
@@ -267,7 +285,7 @@ fn node_counts_the_same_steps_and_the_counters_change_no_result() {
     .unwrap();
     let counted: Value = serde_json::from_slice(&node.wait_with_output().unwrap().stdout).unwrap();
 
-    let own = Vec::from_iter(all.iter().map(|code| run(code)));
+    let own = Vec::from_iter(all.iter().map(|code| run_tally_method(code)));
     for (index, run) in own.iter().enumerate() {
         assert_eq!(
             counted[index],
@@ -277,5 +295,5 @@ fn node_counts_the_same_steps_and_the_counters_change_no_result() {
         );
     }
     assert!(own.iter().filter(|run| run.result.is_ok()).count() > 100 && own[1500].result.is_ok());
-    assert!(own.iter().filter(|run| run.steps > LIMIT * 8).count() > 20);
+    assert!(own.iter().filter(|run| run.steps > WORK_LIMIT * 8).count() > 20);
 }

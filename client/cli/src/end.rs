@@ -11,7 +11,7 @@ use std::os::fd::AsFd;
 use rustix::event::{PollFd, PollFlags, poll};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::args::{Command, Lazy};
+use crate::args::{Command, LazySubcommands};
 use crate::cmd::cluster::meta::{MetaCommand, SnapshotCommand};
 use crate::cmd::loyalty::program::PointsCommand;
 use crate::cmd::nodes::devnet::DevnetCommand;
@@ -30,22 +30,26 @@ impl ExitTriggers {
     fn for_command(command: &Command) -> Self {
         let handles_own_signals = matches!(
             command,
-            Command::MetadataNode(Lazy(RoleCommand::Run { .. }))
-                | Command::Gateway(Lazy(RoleCommand::Run { .. }))
-                | Command::DataNode(Lazy(RoleCommand::Run { .. }))
-                | Command::Validator(Lazy(ValidatorCommand::Role(RoleCommand::Run { .. })))
-                | Command::Devnet(Lazy(DevnetCommand::Up { .. } | DevnetCommand::Demo { .. }))
+            Command::MetadataNode(LazySubcommands(RoleCommand::Run { .. }))
+                | Command::Gateway(LazySubcommands(RoleCommand::Run { .. }))
+                | Command::DataNode(LazySubcommands(RoleCommand::Run { .. }))
+                | Command::Validator(LazySubcommands(ValidatorCommand::Role(
+                    RoleCommand::Run { .. }
+                )))
+                | Command::Devnet(LazySubcommands(
+                    DevnetCommand::Up { .. } | DevnetCommand::Demo { .. }
+                ))
         );
         let modifies_directories = matches!(
             command,
-            Command::Points(Lazy(PointsCommand::Connector(_)))
+            Command::Points(LazySubcommands(PointsCommand::Connector(_)))
                 | Command::MetadataNode(_)
                 | Command::Gateway(_)
                 | Command::DataNode(_)
                 | Command::Validator(_)
                 | Command::Devnet(_)
                 | Command::Cluster(_)
-                | Command::Meta(Lazy(
+                | Command::Meta(LazySubcommands(
                     MetaCommand::Recover(_)
                         | MetaCommand::Snapshot(SnapshotCommand::Restore { .. })
                 ))
@@ -140,7 +144,7 @@ mod tests {
 
     use super::*;
 
-    fn triggers_for(line: &str) -> ExitTriggers {
+    fn exit_triggers_for_command_line(line: &str) -> ExitTriggers {
         ExitTriggers::for_command(&crate::args::Args::parse_from(line.split(' ')).command)
     }
 
@@ -153,7 +157,7 @@ mod tests {
             "wmall meta snapshot save f",
         ] {
             assert_eq!(
-                triggers_for(line),
+                exit_triggers_for_command_line(line),
                 ExitTriggers {
                     signals: true,
                     stdout: true
@@ -169,7 +173,7 @@ mod tests {
             "wmall meta recover",
         ] {
             assert_eq!(
-                triggers_for(line),
+                exit_triggers_for_command_line(line),
                 ExitTriggers {
                     signals: true,
                     stdout: false
@@ -185,7 +189,7 @@ mod tests {
             "wmall devnet up --dir d",
         ] {
             assert_eq!(
-                triggers_for(line),
+                exit_triggers_for_command_line(line),
                 ExitTriggers {
                     signals: false,
                     stdout: false

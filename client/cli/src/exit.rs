@@ -29,7 +29,7 @@ use wmall_proto::release::MIGRATE_HINT;
 use wmall_proto::{ErrorCode, RpcError};
 use wmall_runtime::{ConfigError, FolderError};
 use wmall_traces::RequestTag;
-use wmall_transfer::{TransferCode, TransferError, with_causes};
+use wmall_transfer::{TransferCode, TransferError, format_error_chain};
 use wmall_transport::JoinError;
 
 use crate::format::Format;
@@ -92,7 +92,7 @@ impl Failure {
     pub(crate) fn local(what: impl Display, why: &dyn std::error::Error) -> Self {
         Self::new(
             "local",
-            format!("{what}: {}", with_causes(why)),
+            format!("{what}: {}", format_error_chain(why)),
             EXIT_FAILED,
         )
     }
@@ -116,13 +116,13 @@ impl Failure {
     pub(crate) fn bad_config(file: &Path, why: &dyn std::error::Error) -> Self {
         Self::new(
             "bad_config",
-            format!("{}: {}", file.display(), with_causes(why)),
+            format!("{}: {}", file.display(), format_error_chain(why)),
             EXIT_BAD_CONFIG,
         )
     }
 
     /// Creates an error for a directory or file that was written by the first release.
-    pub(crate) fn old_format(path: &Path) -> Self {
+    pub(crate) fn obsolete_data_format(path: &Path) -> Self {
         let reason = format!(
             "{} contains data from the first release (format 1); nothing was changed",
             path.display()
@@ -180,7 +180,7 @@ impl Failure {
     }
 
     /// Creates a general failure (exit code 1) with the given error code.
-    pub(crate) fn check(code: &str, why: impl Into<String>) -> Self {
+    pub(crate) fn with_error_code(code: &str, why: impl Into<String>) -> Self {
         Self::new(code, why, EXIT_FAILED)
     }
 
@@ -204,7 +204,7 @@ impl Failure {
     pub(crate) fn node_stopped(role: &str, why: &dyn std::error::Error) -> Self {
         Self::new(
             "node_stopped",
-            format!("{role}: {}", with_causes(why)),
+            format!("{role}: {}", format_error_chain(why)),
             EXIT_FAILED,
         )
     }
@@ -345,7 +345,7 @@ impl From<TransferError> for Failure {
 
 impl From<ChainError> for Failure {
     fn from(error: ChainError) -> Self {
-        let why = with_causes(&error);
+        let why = format_error_chain(&error);
         match error {
             ChainError::NotProven(why) if error.is_unconfirmed() => Self::new(
                 "unconfirmed",
@@ -420,7 +420,7 @@ impl From<PlanError> for Failure {
                 "another transaction has used this draft's nonce; create and sign a new draft",
             ),
             PlanError::Send(failed) => failed.into(),
-            _ => Self::check("refused", error.to_string()),
+            _ => Self::with_error_code("refused", error.to_string()),
         }
     }
 }
@@ -444,9 +444,11 @@ impl From<InvalidDraft> for Failure {
     fn from(error: InvalidDraft) -> Self {
         let failure = match error {
             InvalidDraft::NotOnCouncil | InvalidDraft::CouncilUnknown => {
-                Self::check("not_on_council", error.to_string())
+                Self::with_error_code("not_on_council", error.to_string())
             }
-            InvalidDraft::UnreadableAmounts => Self::check("bad_proof", error.to_string()),
+            InvalidDraft::UnreadableAmounts => {
+                Self::with_error_code("bad_proof", error.to_string())
+            }
             _ => Self::usage(error),
         };
 
@@ -484,14 +486,14 @@ impl From<JoinError> for Failure {
             .hint(
                 "if the identity in that directory is no longer needed, remove the directory first",
             ),
-            other => Self::new("local", with_causes(&other), EXIT_FAILED),
+            other => Self::new("local", format_error_chain(&other), EXIT_FAILED),
         }
     }
 }
 
 impl From<ConfigError> for Failure {
     fn from(error: ConfigError) -> Self {
-        Self::new("bad_config", with_causes(&error), EXIT_BAD_CONFIG).hint(
+        Self::new("bad_config", format_error_chain(&error), EXIT_BAD_CONFIG).hint(
             "check the file that --config or WMALL_CONFIG names; docs/configuration.md lists its settings",
         )
     }
@@ -501,14 +503,14 @@ impl From<DevnetError> for Failure {
     fn from(error: DevnetError) -> Self {
         match error {
             DevnetError::Client(error) => error.into(),
-            other => Self::new("devnet", with_causes(&other), EXIT_FAILED),
+            other => Self::new("devnet", format_error_chain(&other), EXIT_FAILED),
         }
     }
 }
 
 impl From<SurvivorError> for Failure {
     fn from(error: SurvivorError) -> Self {
-        let why = with_causes(&error);
+        let why = format_error_chain(&error);
         match error {
             SurvivorError::Folder(FolderError::Locked(_)) => Self::refused_as_unsafe(why).hint(
                 "stop the metadata node first; to snapshot a running node, use `save --local --from \
@@ -529,7 +531,7 @@ impl From<SurvivorError> for Failure {
 
 impl From<RecoverError> for Failure {
     fn from(error: RecoverError) -> Self {
-        let why = with_causes(&error);
+        let why = format_error_chain(&error);
         match error {
             RecoverError::Survivor(error) => error.into(),
             RecoverError::NotAMember { .. } => Self::refused_as_unsafe(why).hint(

@@ -54,7 +54,10 @@ pub(crate) fn line(text: &str) -> Result<(), Failure> {
 }
 
 /// Formats rows as a borderless table with upper-case column headers.
-pub(crate) fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
+pub(crate) fn format_table(
+    columns: &[&str],
+    rows: impl IntoIterator<Item = Vec<String>>,
+) -> String {
     let mut table = Table::new();
     table
         .load_preset(presets::NOTHING)
@@ -62,10 +65,10 @@ pub(crate) fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>
     for row in rows {
         table.add_row(row);
     }
-    render_trimmed(&table)
+    render_table_without_trailing_spaces(&table)
 }
 
-fn render_trimmed(table: &Table) -> String {
+fn render_table_without_trailing_spaces(table: &Table) -> String {
     table
         .lines()
         .map(|l| l.trim_end().to_string())
@@ -197,7 +200,7 @@ impl PagedListing {
                 .map(usize::from)
                 .collect(),
         );
-        render_trimmed(&table) + "\n"
+        render_table_without_trailing_spaces(&table) + "\n"
     }
 
     fn end_text(&mut self) -> String {
@@ -214,7 +217,7 @@ impl PagedListing {
 
 /// Replaces control characters, including the bidirectional ones that reorder text, so that
 /// untrusted text cannot control the terminal.
-pub(crate) fn printable(text: &str) -> String {
+pub(crate) fn sanitize_for_terminal(text: &str) -> String {
     let is_bidi_control =
         |letter| matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     text.replace(
@@ -229,7 +232,7 @@ pub(crate) fn format_bytes(n: u64) -> String {
 }
 
 /// Formats milliseconds since the Unix epoch as an RFC 3339 time in UTC.
-pub(crate) fn time(ms: u64) -> String {
+pub(crate) fn format_timestamp(ms: u64) -> String {
     let format = &time::format_description::well_known::Rfc3339;
     let seconds = i64::try_from(ms / 1000).unwrap_or(0);
     time::OffsetDateTime::from_unix_timestamp(seconds)
@@ -243,7 +246,7 @@ pub(crate) fn format_forecast_date(at_ms: Option<u64>, now_ms: u64) -> String {
     let Some(at) = at_ms else {
         return "not within 100 years".into();
     };
-    let date = time(at);
+    let date = format_timestamp(at);
     let days = at.saturating_sub(now_ms) / 86_400_000;
     format!(
         "{} (in {days} days)",
@@ -264,7 +267,7 @@ pub(crate) fn format_capacity_ratio(ppm: u64) -> String {
 mod tests {
     use super::*;
 
-    fn row(item: &[&str; 2]) -> Vec<String> {
+    fn to_table_row(item: &[&str; 2]) -> Vec<String> {
         item.iter().map(ToString::to_string).collect()
     }
 
@@ -272,7 +275,7 @@ mod tests {
         let mut listing = PagedListing::new(format, &["one", "two"]);
         let pages: String = pages
             .iter()
-            .map(|p| listing.page_text(p, row).unwrap())
+            .map(|p| listing.page_text(p, to_table_row).unwrap())
             .collect();
         pages + &listing.end_text()
     }
@@ -280,7 +283,7 @@ mod tests {
     #[test]
     fn paged_output_equals_unpaged_output() {
         let all = [["a]", "b"], ["longer", "[c"], ["d", "e"]];
-        let columns = table(&["one", "two"], all.iter().map(row)) + "\n";
+        let columns = format_table(&["one", "two"], all.iter().map(to_table_row)) + "\n";
         let json = serde_json::to_string_pretty(&all).unwrap() + "\n";
         let yaml = serde_yaml_ng::to_string(&all).unwrap();
         let lines = json_lines(&all).unwrap() + "\n";
@@ -291,7 +294,7 @@ mod tests {
             assert_eq!(render_pages(format, &[&all[..2], &[], &all[2..]]), whole);
         }
 
-        let header = table(&["one", "two"], []) + "\n";
+        let header = format_table(&["one", "two"], []) + "\n";
         for (format, empty) in [
             (Format::Table, header.as_str()),
             (Format::Json, "[]\n"),

@@ -10,7 +10,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use wmall_client::Progress;
 
 /// Interval between progress lines when stderr is not a terminal.
-const LINE_INTERVAL: Duration = Duration::from_secs(30);
+const PROGRESS_LINE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A progress display. Its bar is hidden when stderr is not a terminal.
 pub(crate) struct ProgressDisplay(Arc<ProgressState>);
@@ -99,7 +99,7 @@ impl ProgressDisplay {
 impl ProgressState {
     fn print_line_if_due(&self) {
         if let Some(Ok(mut last)) = self.last_line.as_ref().map(Mutex::lock)
-            && last.elapsed() >= LINE_INTERVAL
+            && last.elapsed() >= PROGRESS_LINE_INTERVAL
         {
             *last = Instant::now();
             eprintln!(

@@ -22,13 +22,13 @@ struct GroupPause {
 
 /// Backoff state of one disk's placement groups.
 #[derive(Default)]
-pub(crate) struct Backoff {
+pub(crate) struct PlacementGroupBackoff {
     // Bounded by `MAX_PAUSED_GROUPS`.
     pauses: BTreeMap<PgKey, GroupPause>,
     suspects: Arc<HashSet<NodeName>>,
 }
 
-impl Backoff {
+impl PlacementGroupBackoff {
     /// Starts or doubles the backoff of `group`. Returns false if too many groups are in backoff already; the
     /// caller should then pause.
     pub(crate) fn record_failure(&mut self, group: PgKey, now: Instant) -> bool {
@@ -55,12 +55,12 @@ impl Backoff {
     }
 
     /// Resets the backoff of `group`.
-    pub(crate) fn remove(&mut self, group: &PgKey) {
+    pub(crate) fn reset_group(&mut self, group: &PgKey) {
         self.pauses.remove(group);
     }
 
     /// Returns the placement groups that are in backoff at `now`.
-    pub(crate) fn paused_at(&self, now: Instant) -> Vec<PgKey> {
+    pub(crate) fn paused_groups_at(&self, now: Instant) -> Vec<PgKey> {
         self.pauses
             .iter()
             .filter(|(_, pause)| now < pause.until)
@@ -69,7 +69,7 @@ impl Backoff {
     }
 
     /// Updates the set of unresponsive nodes. If it has changed, resets all backoffs.
-    pub(crate) fn set_unresponsive(&mut self, suspects: &Arc<HashSet<NodeName>>) {
+    pub(crate) fn set_unresponsive_nodes(&mut self, suspects: &Arc<HashSet<NodeName>>) {
         if self.suspects != *suspects {
             self.suspects = suspects.clone();
             self.pauses.clear();
@@ -83,41 +83,49 @@ mod tests {
 
     use super::*;
 
-    const GROUP: PgKey = (PoolId(1), PgId(7));
+    const TEST_PLACEMENT_GROUP: PgKey = (PoolId(1), PgId(7));
 
     #[test]
     fn backoff_doubles_and_resets_on_success_or_liveness_change() {
-        let mut backoff = Backoff::default();
+        let mut backoff = PlacementGroupBackoff::default();
         let start = Instant::now();
         let mut at = start;
         let mut lengths = Vec::new();
 
         for _ in 0..8 {
-            assert!(backoff.record_failure(GROUP, at));
+            assert!(backoff.record_failure(TEST_PLACEMENT_GROUP, at));
             let begun = at;
-            while backoff.paused_at(at) == [GROUP] {
+            while backoff.paused_groups_at(at) == [TEST_PLACEMENT_GROUP] {
                 at += Duration::from_secs(1);
             }
             lengths.push((at - begun).as_secs());
         }
         assert_eq!(lengths, [2, 4, 8, 16, 32, 60, 60, 60]);
 
-        backoff.remove(&GROUP);
+        backoff.reset_group(&TEST_PLACEMENT_GROUP);
         assert!(
-            backoff.record_failure(GROUP, at)
-                && backoff.paused_at(at + Duration::from_secs(2)).is_empty()
+            backoff.record_failure(TEST_PLACEMENT_GROUP, at)
+                && backoff
+                    .paused_groups_at(at + Duration::from_secs(2))
+                    .is_empty()
         );
 
-        assert!(backoff.record_failure(GROUP, at) && backoff.record_failure(GROUP, at));
-        assert_eq!(backoff.paused_at(at + Duration::from_secs(7)), [GROUP]);
+        assert!(
+            backoff.record_failure(TEST_PLACEMENT_GROUP, at)
+                && backoff.record_failure(TEST_PLACEMENT_GROUP, at)
+        );
+        assert_eq!(
+            backoff.paused_groups_at(at + Duration::from_secs(7)),
+            [TEST_PLACEMENT_GROUP]
+        );
 
-        backoff.set_unresponsive(&Arc::new(HashSet::from(["data-3".parse().unwrap()])));
-        assert!(backoff.paused_at(at).is_empty());
+        backoff.set_unresponsive_nodes(&Arc::new(HashSet::from(["data-3".parse().unwrap()])));
+        assert!(backoff.paused_groups_at(at).is_empty());
     }
 
     #[test]
     fn backoff_table_is_bounded_and_evicts_expired_groups() {
-        let mut backoff = Backoff::default();
+        let mut backoff = PlacementGroupBackoff::default();
         let start = Instant::now();
         for n in 0..MAX_PAUSED_GROUPS as u32 {
             assert!(backoff.record_failure((PoolId(1), PgId(n)), start));
@@ -131,6 +139,6 @@ mod tests {
 
         let later = start + INITIAL_GROUP_BACKOFF + MAX_GROUP_BACKOFF;
         assert!(backoff.record_failure((PoolId(2), PgId(0)), later));
-        assert_eq!(backoff.paused_at(later), [(PoolId(2), PgId(0))]);
+        assert_eq!(backoff.paused_groups_at(later), [(PoolId(2), PgId(0))]);
     }
 }

@@ -27,7 +27,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
 const BACKFILL_UPLOAD_ID: UploadId = UploadId([0; 16]);
 
 /// The shards of a chunk, by slot.
-type Shards = Vec<Option<Vec<u8>>>;
+type ShardsBySlot = Vec<Option<Vec<u8>>>;
 /// A shard, its CRC and its digest.
 type RebuildResult = Result<(Bytes, u32, PieceDigest), RpcError>;
 
@@ -36,7 +36,7 @@ impl Backfiller {
     ///
     /// Uses the local piece if it is intact. Otherwise copies a replica from another slot, or reconstructs
     /// the shard.
-    pub(crate) async fn fetch(
+    pub(crate) async fn fetch_piece(
         &self,
         disk: &Arc<DiskStore>,
         piece: &MissingPiece,
@@ -88,7 +88,7 @@ impl Backfiller {
         let bytes = parts.iter().map(Bytes::len).sum::<usize>() as u64;
         let receipt = disk.put(header, parts, crc, true).await?;
 
-        self.metrics.record(bytes);
+        self.metrics.record_backfilled_piece(bytes);
         self.throttle(begun).await;
         Ok((receipt, true))
     }
@@ -124,7 +124,10 @@ impl Backfiller {
 
         while at < length {
             let begun = Instant::now();
-            let step = self.load.read_size(begun, round_trip).min(length - at);
+            let step = self
+                .load
+                .backfill_read_size(begun, round_trip)
+                .min(length - at);
             let read = ReadRequest {
                 pool,
                 chunk,
@@ -184,7 +187,8 @@ impl Backfiller {
         let known = self.map.get();
         let row = known.replica_set(piece.pool, &piece.chunk, piece.row_version)?;
 
-        let target = |(slot, disk): (u8, DiskId)| Some((slot, disk, known.target(disk).ok()?));
+        let target =
+            |(slot, disk): (u8, DiskId)| Some((slot, disk, known.rpc_target_for_disk(disk).ok()?));
         let own = row
             .sources
             .get(usize::from(piece.slot))
@@ -242,7 +246,7 @@ impl Backfiller {
         let mut others = self.piece_sources(piece).await?;
         others.sort_by_key(|(slot, ..)| (*slot != piece.slot, !has_known_digest(*slot)));
         let mut waiting = others.into_iter().peekable();
-        let mut shards: Shards = vec![None; scheme.width()];
+        let mut shards: ShardsBySlot = vec![None; scheme.width()];
 
         // The slot's previous disk may still hold this shard, which saves reconstructing it.
         while let Some((slot, disk, target)) = waiting.next_if(|(slot, ..)| *slot == piece.slot) {
@@ -323,7 +327,7 @@ impl Backfiller {
         &self,
         scheme: Scheme,
         piece: &MissingPiece,
-    ) -> Result<Shards, RpcError> {
+    ) -> Result<ShardsBySlot, RpcError> {
         let mut shards = vec![None; scheme.width()];
         for (slot, disk, target) in self.piece_sources(piece).await? {
             let reading = self.read_remote_piece(
@@ -345,8 +349,8 @@ impl Backfiller {
         &self,
         scheme: Scheme,
         piece: &MissingPiece,
-        shards: Shards,
-        method: fn(Scheme, &MissingPiece, Shards) -> RebuildResult,
+        shards: ShardsBySlot,
+        method: fn(Scheme, &MissingPiece, ShardsBySlot) -> RebuildResult,
     ) -> RebuildResult {
         let piece = piece.clone();
         let begun = Instant::now();
@@ -362,7 +366,7 @@ impl Backfiller {
 fn reconstruct_despite_wrong_shard(
     scheme: Scheme,
     piece: &MissingPiece,
-    mut shards: Shards,
+    mut shards: ShardsBySlot,
 ) -> RebuildResult {
     let stripe = Stripe::new(scheme).map_err(RpcError::internal)?;
     if let Some(chunk) = stripe.join_verified(&shards, piece.chunk, piece.length) {
@@ -375,7 +379,7 @@ fn reconstruct_despite_wrong_shard(
 
 /// Computes the missing shard from `shards` and verifies it. If the digest of the missing shard or
 /// of an input is unknown, verifies the whole chunk against its id.
-fn reconstruct_shard(scheme: Scheme, piece: &MissingPiece, shards: Shards) -> RebuildResult {
+fn reconstruct_shard(scheme: Scheme, piece: &MissingPiece, shards: ShardsBySlot) -> RebuildResult {
     let wanted = piece.digests[usize::from(piece.slot)];
     let is_unverified = |(slot, shard): (usize, &Option<Vec<u8>>)| {
         shard.is_some() && piece.digests.get(slot) == Some(&UNKNOWN_DIGEST)

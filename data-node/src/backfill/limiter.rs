@@ -80,7 +80,7 @@ impl FetchLimiter {
         // While clients are active only one fetch runs. Check every [`CLIENT_ACTIVE_WINDOW`] whether they have gone idle,
         // in which case this fetch can start too. It keeps its position in the queue between checks.
         let mut alone = std::pin::pin!(self.exclusive.clone().lock_owned());
-        while load.max_fetches(FETCH_PERMITS_PER_NODE, Instant::now()) == 1 {
+        while load.max_concurrent_fetches(FETCH_PERMITS_PER_NODE, Instant::now()) == 1 {
             if let Ok(alone) = tokio::time::timeout(CLIENT_ACTIVE_WINDOW, alone.as_mut()).await {
                 return Some(FetchPermit {
                     held: Some((room, Some(alone))),

@@ -30,7 +30,7 @@ use wmall_tasks::SpawnBoxed;
 use wmall_traces::Frame;
 use wmall_transport::{Endpoint, Members};
 
-use self::backoff::Backoff;
+use self::backoff::PlacementGroupBackoff;
 use self::limiter::{FetchLimiter, permits_for};
 use crate::disk::DiskStore;
 use crate::foreground::{CLIENT_ACTIVE_WINDOW, ForegroundLoad};
@@ -41,10 +41,10 @@ use crate::topology_cache::TopologyCache;
 const FETCH_PERMITS_PER_DISK: usize = 4;
 /// Maximum number of failed fetches in a placement group that are turned into repair tickets. More failures
 /// than this suggest that peers are temporarily unreachable.
-const MAX_TICKETED_FAILURES: usize = 8;
+const MAX_FAILED_FETCH_TICKETS_PER_GROUP: usize = 8;
 /// How long to wait for the commit feed, which arrives with heartbeats, to catch up with a listing of missing
 /// pieces.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+const FEED_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Polling interval while waiting for the commit feed.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Initial delay after a failed pass, for example when there is no metadata leader. Doubles up to
@@ -105,7 +105,7 @@ impl Backfiller {
     ) {
         let _frame = Frame::enter("backfill");
         let mut pause = INITIAL_RETRY_DELAY;
-        let mut backoff = Backoff::default();
+        let mut backoff = PlacementGroupBackoff::default();
 
         while !shutdown.is_requested() {
             let is_due = disk
@@ -142,20 +142,20 @@ impl Backfiller {
     async fn backfill_pass(
         &self,
         disk: &Arc<DiskStore>,
-        backoff: &mut Backoff,
+        backoff: &mut PlacementGroupBackoff,
     ) -> Result<(), RpcError> {
         let _frame = Frame::enter("filling a disk");
         let Some(id) = disk.id() else { return Ok(()) };
         let mut seen = BTreeSet::new();
 
         loop {
-            backoff.set_unresponsive(&self.map.get().suspects);
+            backoff.set_unresponsive_nodes(&self.map.get().suspects);
             let BatchOutcome {
                 groups,
                 missed,
                 progressed: got,
             } = self
-                .backfill_batch(disk, id, backoff.paused_at(Instant::now()))
+                .backfill_batch(disk, id, backoff.paused_groups_at(Instant::now()))
                 .await?;
             if groups.is_empty() {
                 return Ok(());
@@ -167,7 +167,7 @@ impl Backfiller {
                 let is_new = seen.insert(group);
                 if got.contains(&group) || !missed.contains(&group) {
                     // The group made progress, so reset its backoff.
-                    backoff.remove(&group);
+                    backoff.reset_group(&group);
                 }
                 // Back off from a group if a fetch failed. Also back off if this pass has already
                 // handled the group and it is listed again, so that the pass does not loop on it.
@@ -235,7 +235,7 @@ impl Backfiller {
                 // Wait until the disk has applied the commit feed up to this listing. Otherwise an
                 // older deletion in the feed could remove a piece after it has been fetched and its
                 // receipt signed.
-                if !self.wait_caught_up(disk, as_of.1).await {
+                if !self.wait_for_commit_feed(disk, as_of.1).await {
                     return Err(RpcError::new(
                         ErrorCode::Timeout,
                         "the commit feed has not caught up with the list of missing pieces",
@@ -249,7 +249,7 @@ impl Backfiller {
                     let unknown =
                         || RpcError::internal("the list of missing pieces names an unknown pool");
                     let group = self
-                        .group_of(piece.pool, &piece.chunk)
+                        .placement_group_of(piece.pool, &piece.chunk)
                         .ok_or_else(unknown)?;
                     filled.missed.insert(group);
                     let failed = failed.entry(group).or_default();
@@ -264,7 +264,8 @@ impl Backfiller {
                 .await?;
             done.retain(|group| !failed.contains_key(group));
             if !done.is_empty() {
-                self.close_tickets(id, Vec::new(), done, *begun).await?;
+                self.close_repair_tickets(id, Vec::new(), done, *begun)
+                    .await?;
             }
 
             if after.is_none() {
@@ -294,7 +295,7 @@ impl Backfiller {
             .filter(|(_, is_new)| *is_new)
             .map(|(r, _)| &r.receipt);
         let got = new
-            .filter_map(|r| self.group_of(r.pool, &r.chunk))
+            .filter_map(|r| self.placement_group_of(r.pool, &r.chunk))
             .collect();
 
         let receipts: Vec<SignedReceipt> =
@@ -313,7 +314,8 @@ impl Backfiller {
         // Only committed chunks are listed as missing, so mark the pieces live. Do so before closing the
         // tickets, or a range comparison in between would report them missing.
         disk.apply_feed(committed, None);
-        self.close_tickets(id, receipts, Vec::new(), as_of).await?;
+        self.close_repair_tickets(id, receipts, Vec::new(), as_of)
+            .await?;
         Ok((got, missed))
     }
 
@@ -330,7 +332,7 @@ impl Backfiller {
     ) -> Result<(), RpcError> {
         for group in done {
             let few = |failed: &&FailedFetches| {
-                failed.pieces.len() <= MAX_TICKETED_FAILURES && !failed.moved
+                failed.pieces.len() <= MAX_FAILED_FETCH_TICKETS_PER_GROUP && !failed.moved
             };
             let Some(FailedFetches { pieces, .. }) = failed.get(group).filter(few) else {
                 continue;
@@ -376,9 +378,9 @@ impl Backfiller {
     }
 
     /// Waits until the disk has applied the commit feed up to `index`. Returns false on timeout.
-    async fn wait_caught_up(&self, disk: &DiskStore, index: u64) -> bool {
+    async fn wait_for_commit_feed(&self, disk: &DiskStore, index: u64) -> bool {
         let _frame = Frame::enter("waiting for the feed");
-        let deadline = tokio::time::Instant::now() + CATCH_UP_TIMEOUT;
+        let deadline = tokio::time::Instant::now() + FEED_CATCH_UP_TIMEOUT;
         while !disk.is_caught_up_to(index) {
             if tokio::time::Instant::now() >= deadline {
                 return false;
@@ -389,9 +391,9 @@ impl Backfiller {
     }
 
     /// Creates the tracing span for fetching a piece.
-    fn fetch_span(&self, disk: &DiskStore, piece: &MissingPiece) -> Span {
+    fn tracing_span_for_fetch(&self, disk: &DiskStore, piece: &MissingPiece) -> Span {
         let group = self
-            .group_of(piece.pool, &piece.chunk)
+            .placement_group_of(piece.pool, &piece.chunk)
             .map(|(pool, pg)| format!("{}/{}", pool.0, pg.0));
         wmall_traces::task(
             "backfill",
@@ -400,7 +402,7 @@ impl Backfiller {
         )
     }
 
-    fn group_of(&self, pool: PoolId, chunk: &ChunkId) -> Option<PgKey> {
+    fn placement_group_of(&self, pool: PoolId, chunk: &ChunkId) -> Option<PgKey> {
         self.map
             .get()
             .topology
@@ -410,7 +412,7 @@ impl Backfiller {
 
     /// Closes the repair tickets that `receipts` cover, and clears the dirty marks of the groups in
     /// `clean`.
-    async fn close_tickets(
+    async fn close_repair_tickets(
         &self,
         disk: DiskId,
         receipts: Vec<SignedReceipt>,
@@ -445,7 +447,7 @@ impl Backfiller {
             while running.len()
                 < self
                     .load
-                    .max_fetches(FETCH_PERMITS_PER_DISK, Instant::now())
+                    .max_concurrent_fetches(FETCH_PERMITS_PER_DISK, Instant::now())
                 && let Some(piece) = waiting.next_if(|next| {
                     permits_in_use == 0
                         || permits_in_use + permits_for(next.length) <= FETCH_PERMITS_PER_DISK
@@ -462,16 +464,16 @@ impl Backfiller {
                     };
 
                     let fetching = async {
-                        let fetched = backfiller.fetch(&disk, &piece).await;
+                        let fetched = backfiller.fetch_piece(&disk, &piece).await;
                         fetched.inspect_err(
                             |error| tracing::warn!(%error, chunk = %piece.chunk, "failed to fetch piece"),
                         )
                     };
 
-                    let task = backfiller.fetch_span(&disk, &piece);
+                    let task = backfiller.tracing_span_for_fetch(&disk, &piece);
                     let fetched = permit.run(fetching.instrument(task)).await;
                     if fetched.is_ok() {
-                        backfiller.load.record_fetched(Instant::now());
+                        backfiller.load.record_backfill_fetch(Instant::now());
                     }
                     let fetched = fetched.map_err(|error| (piece, error.code == ErrorCode::StaleRow));
                     (permits, fetched)

@@ -10,7 +10,7 @@ use super::stats::DiskStats;
 /// The piece could be the last one left, and an unreadable sector may be readable on a later attempt. A
 /// rebuilt index knows of no commits until all its pieces have been reconciled with the metadata nodes, so
 /// until then every piece is kept.
-pub(super) fn must_keep(
+pub(super) fn must_keep_bad_piece(
     located: &PieceLocation,
     reader: &IndexReader,
     stats: &DiskStats,

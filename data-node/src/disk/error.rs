@@ -43,7 +43,7 @@ impl DiskError {
 }
 
 /// Builds the `Busy` error for a process that has run out of resources. The disk is not at fault.
-pub(crate) fn out_of_resources(error: &std::io::Error) -> RpcError {
+pub(crate) fn out_of_resources_error(error: &std::io::Error) -> RpcError {
     RpcError::new(
         ErrorCode::Busy,
         format!("the node has run out of file descriptors or memory: {error}"),
@@ -51,7 +51,7 @@ pub(crate) fn out_of_resources(error: &std::io::Error) -> RpcError {
     .hint("raise the open file limit, or add memory")
 }
 
-pub(super) fn append_failed(name: &str, error: &AppendError) -> RpcError {
+pub(super) fn append_error_to_rpc_error(name: &str, error: &AppendError) -> RpcError {
     match error {
         AppendError::Fenced(why) => disk_failed_error(name, why),
         AppendError::Full => disk_full_error(name),

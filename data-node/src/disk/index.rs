@@ -34,9 +34,10 @@ use super::piece::{JournalEntry, PieceHeader};
 pub(crate) use batch::IndexBatch;
 pub(crate) use entry::{IndexEntry, PieceLocation, PieceState};
 use layout::{
-    COUNTS_KEY, FEED_KEY, FENCE_KEY, PIECE_PREFIX, POSITION_KEY, SEGMENT_PREFIX, STAGED_PREFIX,
-    TRASH_PREFIX, UNREPORTED_LOSS_KEY, decode_entry, decode_pair, encode_entry, encode_pair,
-    parse_key, piece_key, prefixed_key, segment_key,
+    FEED_POSITION_KEY, INDEXED_POSITION_KEY, PIECE_COUNTS_KEY, PIECE_PREFIX,
+    SEGMENT_LIVE_BYTES_PREFIX, STAGED_PREFIX, TRASH_PREFIX, UNREPORTED_LOSS_KEY, UPLOAD_FENCE_KEY,
+    decode_entry, decode_u64_pair, encode_entry, encode_u64_pair, parse_key, piece_key,
+    prefixed_key, segment_key,
 };
 pub(crate) use reader::IndexReader;
 
@@ -82,20 +83,22 @@ impl Index {
     }
 
     pub(crate) fn load(store: Arc<dyn Store>) -> Result<(Self, Option<Position>), StoreError> {
-        let pair = |key: &[u8]| Ok::<_, StoreError>(store.get(key)?.and_then(|b| decode_pair(&b)));
-        let position = pair(POSITION_KEY)?.map(|(segment, offset)| Position { segment, offset });
-        let counts = pair(COUNTS_KEY)?
+        let pair =
+            |key: &[u8]| Ok::<_, StoreError>(store.get(key)?.and_then(|b| decode_u64_pair(&b)));
+        let position =
+            pair(INDEXED_POSITION_KEY)?.map(|(segment, offset)| Position { segment, offset });
+        let counts = pair(PIECE_COUNTS_KEY)?
             .map(|(pieces, bytes)| PieceCounts { pieces, bytes })
             .unwrap_or_default();
-        let fenced_before_ms = pair(FENCE_KEY)?.map_or(0, |p| p.0);
+        let fenced_before_ms = pair(UPLOAD_FENCE_KEY)?.map_or(0, |p| p.0);
 
         let mut live_bytes = BTreeMap::new();
-        for (key, value) in store.scan(&[SEGMENT_PREFIX], None, usize::MAX)? {
+        for (key, value) in store.scan(&[SEGMENT_LIVE_BYTES_PREFIX], None, usize::MAX)? {
             let segment = key
                 .get(1..)
                 .and_then(|k| k.try_into().ok())
                 .map(u64::from_be_bytes);
-            live_bytes.extend(segment.zip(decode_pair(&value).map(|p| p.0)));
+            live_bytes.extend(segment.zip(decode_u64_pair(&value).map(|p| p.0)));
         }
 
         let reader = IndexReader(store);
@@ -123,7 +126,7 @@ impl Index {
 
         let mut batch = IndexBatch::default();
         self.set_unreported_loss(&mut batch, true);
-        self.apply(batch)
+        self.write_batch(batch)
     }
 
     /// Ends replay mode once the whole journal has been replayed.
@@ -136,7 +139,7 @@ impl Index {
     }
 
     /// Returns the pieces of `pool` in an inclusive chunk id range that `batch` modifies.
-    pub(crate) fn changed_between(
+    pub(crate) fn changed_pieces_in_range(
         &self,
         batch: &IndexBatch,
         pool: PoolId,
@@ -181,16 +184,16 @@ impl Index {
             }
         }
 
-        self.advance_to(batch, position);
+        self.advance_indexed_position(batch, position);
         Ok(())
     }
 
     /// Records that the index covers the journal up to `position`.
-    fn advance_to(&mut self, batch: &mut IndexBatch, position: Position) {
+    fn advance_indexed_position(&mut self, batch: &mut IndexBatch, position: Position) {
         self.end = (position.segment, position.offset);
         batch.0.insert(
-            POSITION_KEY.to_vec(),
-            Some(encode_pair(position.segment, position.offset)),
+            INDEXED_POSITION_KEY.to_vec(),
+            Some(encode_u64_pair(position.segment, position.offset)),
         );
     }
 
@@ -204,7 +207,7 @@ impl Index {
         length: u32,
     ) -> Result<bool, StoreError> {
         let entered = self.insert(batch, header, position, length)?;
-        self.advance_to(batch, position);
+        self.advance_indexed_position(batch, position);
         Ok(entered)
     }
 
@@ -252,7 +255,7 @@ impl Index {
         };
 
         self.add_to_counts(&located);
-        self.put(
+        self.put_entry(
             batch,
             &key,
             IndexEntry {
@@ -278,7 +281,7 @@ impl Index {
             Some(mut held) if held.location.state != PieceState::Trash => {
                 if retention_ms > held.held_until_ms {
                     held.held_until_ms = retention_ms;
-                    self.put(batch, &key, held);
+                    self.put_entry(batch, &key, held);
                 }
                 Ok(true)
             }
@@ -327,7 +330,7 @@ impl Index {
             self.add_to_counts(&held.location);
         }
 
-        self.put(batch, key, held);
+        self.put_entry(batch, key, held);
         Ok(())
     }
 
@@ -344,7 +347,7 @@ impl Index {
 
         if held.location.state != PieceState::Live {
             held.location.state = PieceState::Live;
-            self.put(batch, key, held);
+            self.put_entry(batch, key, held);
         }
         Ok(true)
     }
@@ -365,18 +368,18 @@ impl Index {
         match held.location.state {
             PieceState::Trash => return Ok(None),
             _ if held.held_until_ms < self.fenced_before_ms => {
-                return self.discard(batch, key, held).map(Some);
+                return self.mark_as_trash(batch, key, held).map(Some);
             }
             PieceState::Staged => return Ok(None),
             PieceState::Live => held.location.state = PieceState::Staged,
         }
 
-        self.put(batch, key, held);
+        self.put_entry(batch, key, held);
         Ok(None)
     }
 
     /// Marks a piece as trash, regardless of its state and retention timestamp. Returns its position.
-    pub(crate) fn discard(
+    pub(crate) fn mark_as_trash(
         &mut self,
         batch: &mut IndexBatch,
         key: &PoolChunk,
@@ -385,7 +388,7 @@ impl Index {
         self.subtract_from_counts(&held.location);
         held.location.state = PieceState::Trash;
         let position = held.location.position;
-        self.put(batch, key, held);
+        self.put_entry(batch, key, held);
         Ok(position)
     }
 
@@ -421,18 +424,19 @@ impl Index {
     }
 
     pub(crate) fn set_feed_position(&self, batch: &mut IndexBatch, position: u64, epoch: u64) {
-        batch
-            .0
-            .insert(FEED_KEY.to_vec(), Some(encode_pair(position, epoch)));
+        batch.0.insert(
+            FEED_POSITION_KEY.to_vec(),
+            Some(encode_u64_pair(position, epoch)),
+        );
     }
 
     /// Advances the upload fence: uploads that started before `before_ms` can never commit. The fence never
     /// moves back.
-    pub(crate) fn set_fence(&mut self, batch: &mut IndexBatch, before_ms: u64) {
+    pub(crate) fn advance_upload_fence(&mut self, batch: &mut IndexBatch, before_ms: u64) {
         self.fenced_before_ms = self.fenced_before_ms.max(before_ms);
         batch.0.insert(
-            FENCE_KEY.to_vec(),
-            Some(encode_pair(self.fenced_before_ms, 0)),
+            UPLOAD_FENCE_KEY.to_vec(),
+            Some(encode_u64_pair(self.fenced_before_ms, 0)),
         );
     }
 
@@ -452,23 +456,29 @@ impl Index {
     }
 
     /// Writes `batch` atomically, together with the updated counts and live bytes.
-    pub(crate) fn apply(&mut self, batch: IndexBatch) -> Result<(), StoreError> {
+    pub(crate) fn write_batch(&mut self, batch: IndexBatch) -> Result<(), StoreError> {
         let IndexBatch(mut changes) = batch;
         if changes.is_empty() {
             return Ok(());
         }
 
         let PieceCounts { pieces, bytes } = self.counts;
-        changes.insert(COUNTS_KEY.to_vec(), Some(encode_pair(pieces, bytes)));
+        changes.insert(
+            PIECE_COUNTS_KEY.to_vec(),
+            Some(encode_u64_pair(pieces, bytes)),
+        );
         for segment in std::mem::take(&mut self.touched) {
-            let live_bytes = self.live_bytes.get(&segment).map(|&n| encode_pair(n, 0));
+            let live_bytes = self
+                .live_bytes
+                .get(&segment)
+                .map(|&n| encode_u64_pair(n, 0));
             changes.insert(segment_key(segment), live_bytes);
         }
 
         self.reader.0.apply(&changes)
     }
 
-    fn put(&self, batch: &mut IndexBatch, key: &PoolChunk, held: IndexEntry) {
+    fn put_entry(&self, batch: &mut IndexBatch, key: &PoolChunk, held: IndexEntry) {
         let state = held.location.state;
         batch.0.insert(
             prefixed_key(STAGED_PREFIX, key),

@@ -37,7 +37,7 @@ impl IndexFlusher {
         let stats = self.stats.clone();
         let flush = move || {
             index.flush();
-            let _ = reply.send(!stats.failed() && !index.has_failed());
+            let _ = reply.send(!stats.has_failed() && !index.has_failed());
         };
 
         self.running.retain(|thread| !thread.is_finished());
@@ -70,9 +70,9 @@ mod tests {
     use crate::disk::index::Index;
 
     /// An empty store in which each flush waits for a message.
-    struct SlowStore(Mutex<mpsc::Receiver<()>>);
+    struct BlockingFlushStore(Mutex<mpsc::Receiver<()>>);
 
-    impl Store for SlowStore {
+    impl Store for BlockingFlushStore {
         fn flush(&self) {
             self.0
                 .lock()
@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn only_the_reply_waits_for_a_flush() {
         let (sync, awaited) = mpsc::channel();
-        let (index, _) = Index::load(Arc::new(SlowStore(awaited.into()))).unwrap();
+        let (index, _) = Index::load(Arc::new(BlockingFlushStore(awaited.into()))).unwrap();
         let mut flusher = IndexFlusher::new(index.reader(), Arc::default());
 
         let (reply, is_durable) = mpsc::channel();

@@ -25,11 +25,11 @@ use super::stats::DiskStats;
 /// Maximum number of operations in one index batch.
 const MAX_BATCH_SIZE: usize = 512;
 /// Interval between index flushes, which bounds how much of the journal the next start must replay.
-const FLUSH_EVERY: Duration = Duration::from_secs(5);
+const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
 /// Once the index has this many pieces, it is no longer flushed periodically, and the database
 /// engine decides when to flush. At this size, every few flushes make the engine rewrite up to 64
 /// MiB.
-const LARGE_INDEX_PIECES: u64 = 100_000;
+const PERIODIC_FLUSH_PIECE_LIMIT: u64 = 100_000;
 
 /// A piece's relocation by compaction.
 #[derive(Debug, Clone, Copy)]
@@ -95,7 +95,7 @@ pub(super) struct IndexWriter {
 
 /// Replies to send once the current batch has been applied.
 #[derive(Default)]
-struct Replies {
+struct PendingReplies {
     receipts: Vec<PendingReceipt>,
     moves: Vec<mpsc::Sender<()>>,
 }
@@ -104,7 +104,7 @@ struct Replies {
 /// fault.
 pub(crate) fn reports_missing_pieces() -> bool {
     #[cfg(feature = "testing")]
-    let honest = !crate::injected::active().false_receipts;
+    let honest = !crate::injected::active_faults().false_receipts;
     #[cfg(not(feature = "testing"))]
     let honest = true;
     honest
@@ -144,7 +144,7 @@ impl IndexWriter {
             ops.extend(queue.try_iter().take(MAX_BATCH_SIZE - 1));
             let stop = ops.iter().any(|w| matches!(w, IndexOp::Stop));
 
-            let mut replies = Replies::default();
+            let mut replies = PendingReplies::default();
             let outcome = self.process_batch_or_fail_disk(ops, &mut replies);
             self.send_replies(replies, &outcome);
             self.write_tombstones();
@@ -153,8 +153,8 @@ impl IndexWriter {
             }
 
             // No timer is needed: the commit feed wakes this thread every second.
-            if flushed.elapsed() >= FLUSH_EVERY {
-                if self.index.counts.pieces < LARGE_INDEX_PIECES {
+            if flushed.elapsed() >= FLUSH_INTERVAL {
+                if self.index.counts.pieces < PERIODIC_FLUSH_PIECE_LIMIT {
                     self.flusher.flush_soon();
                 }
                 flushed = Instant::now();
@@ -164,7 +164,7 @@ impl IndexWriter {
         }
     }
 
-    fn send_replies(&self, replies: Replies, outcome: &Result<(), StoreError>) {
+    fn send_replies(&self, replies: PendingReplies, outcome: &Result<(), StoreError>) {
         match outcome {
             Ok(()) => self.signer.sign_and_send(replies.receipts),
             Err(error) => {
@@ -187,9 +187,9 @@ impl IndexWriter {
     fn process_batch_or_fail_disk(
         &mut self,
         ops: Vec<IndexOp>,
-        replies: &mut Replies,
+        replies: &mut PendingReplies,
     ) -> Result<(), StoreError> {
-        if self.stats.failed() {
+        if self.stats.has_failed() {
             return Err(StoreError(
                 "the index is unusable after an earlier failure".into(),
             ));
@@ -204,8 +204,8 @@ impl IndexWriter {
                 %error,
                 "the index failed; it will be rebuilt at the next start"
             );
-            self.stats.fail();
-            self.index.reader().distrust();
+            self.stats.mark_failed();
+            self.index.reader().mark_for_rebuild();
             self.tombstones.clear();
         }
 
@@ -215,7 +215,7 @@ impl IndexWriter {
     fn process_batch(
         &mut self,
         ops: Vec<IndexOp>,
-        replies: &mut Replies,
+        replies: &mut PendingReplies,
     ) -> Result<(), StoreError> {
         for op in ops {
             self.process_op(op, replies)?;
@@ -224,12 +224,12 @@ impl IndexWriter {
     }
 
     fn apply(&mut self) -> Result<(), StoreError> {
-        self.index.apply(std::mem::take(&mut self.batch))?;
+        self.index.write_batch(std::mem::take(&mut self.batch))?;
         self.stats.update_from(&self.index);
         Ok(())
     }
 
-    fn process_op(&mut self, op: IndexOp, replies: &mut Replies) -> Result<(), StoreError> {
+    fn process_op(&mut self, op: IndexOp, replies: &mut PendingReplies) -> Result<(), StoreError> {
         let Self { index, batch, .. } = self;
         match op {
             IndexOp::Pieces(pieces) => {
@@ -261,7 +261,7 @@ impl IndexWriter {
                         .set_feed_position(&mut self.batch, position, epoch);
                 }
             }
-            IndexOp::Known(asked, known) => self.reconcile(&asked, &known)?,
+            IndexOp::Known(asked, known) => self.apply_commit_statuses(&asked, &known)?,
             IndexOp::Tombstoned(tombstone) => {
                 index.apply_tombstone(batch, &tombstone.key, tombstone.up_to)?
             }
@@ -301,20 +301,20 @@ impl IndexWriter {
                         chunk = %chunk.chunk,
                         "a committed piece is missing from the disk that signed its receipt"
                     );
-                    self.stats.add_corrupt(*chunk);
+                    self.stats.queue_corrupt_piece(*chunk);
                 }
 
-                if is_present && self.stats.take_replaced(chunk) {
-                    self.report_replaced(chunk)?;
+                if is_present && self.stats.take_shard_replaced_flag(chunk) {
+                    self.queue_check_of_replaced_shard(chunk)?;
                 }
                 Ok(())
             }
             FeedItem::Deleted(chunk) => self.release_piece(chunk),
             FeedItem::Released {
                 pool, pg, pg_bits, ..
-            } => self.release_group(*pool, *pg, *pg_bits),
+            } => self.release_placement_group(*pool, *pg, *pg_bits),
             FeedItem::Fenced { before_ms } => {
-                self.index.set_fence(&mut self.batch, *before_ms);
+                self.index.advance_upload_fence(&mut self.batch, *before_ms);
                 Ok(())
             }
         }
@@ -322,7 +322,7 @@ impl IndexWriter {
 
     /// Queues a shard that replaced another for verification by the metadata nodes. The commit may rely on a
     /// receipt for the replaced shard, and only they know which digest was committed.
-    fn report_replaced(&self, key: &PoolChunk) -> Result<(), StoreError> {
+    fn queue_check_of_replaced_shard(&self, key: &PoolChunk) -> Result<(), StoreError> {
         if let Some(held) = self.index.entry(&self.batch, key)? {
             let slot = held.location.slot;
             let digest = held.location.digest(key);
@@ -337,9 +337,13 @@ impl IndexWriter {
 
     /// Marks the committed pieces among `asked` as live. Releases the others, unless deletion is on
     /// hold.
-    fn reconcile(&mut self, asked: &[PoolChunk], known: &PiecesKnown) -> Result<(), StoreError> {
+    fn apply_commit_statuses(
+        &mut self,
+        asked: &[PoolChunk],
+        known: &PiecesKnown,
+    ) -> Result<(), StoreError> {
         self.index
-            .set_fence(&mut self.batch, known.fenced_before_ms);
+            .advance_upload_fence(&mut self.batch, known.fenced_before_ms);
 
         let committed: std::collections::HashSet<&PoolChunk> = known.committed.iter().collect();
         for key in asked {
@@ -361,16 +365,21 @@ impl IndexWriter {
 
     /// Releases all pieces of a placement group that has moved off this disk. Pieces with an unexpired
     /// retention timestamp are kept.
-    fn release_group(&mut self, pool: PoolId, pg: PgId, bits: u8) -> Result<(), StoreError> {
+    fn release_placement_group(
+        &mut self,
+        pool: PoolId,
+        pg: PgId,
+        bits: u8,
+    ) -> Result<(), StoreError> {
         let (low, high) = pg.range(bits);
         let mut keys: BTreeSet<PoolChunk> = self
             .index
-            .changed_between(&self.batch, pool, low, high)
+            .changed_pieces_in_range(&self.batch, pool, low, high)
             .collect();
 
         let mut after = None;
         loop {
-            let page = self.index.reader().pieces_between(
+            let page = self.index.reader().list_piece_keys_in_range(
                 pool,
                 (low, high),
                 after.as_ref(),
@@ -400,11 +409,11 @@ impl IndexWriter {
         if let Some(held) = held
             .filter(|h| h.location.position == position && h.location.state != PieceState::Trash)
         {
-            let up_to = self.index.discard(&mut self.batch, key, held)?;
+            let up_to = self.index.mark_as_trash(&mut self.batch, key, held)?;
             self.queue_tombstone(*key, up_to);
             // Report the piece even though it was judged uncommitted. Its chunk may have been
             // committed since, and that commit saw the piece as present, so it reported nothing.
-            self.stats.add_corrupt(*key);
+            self.stats.queue_corrupt_piece(*key);
         }
         Ok(())
     }

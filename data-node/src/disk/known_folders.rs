@@ -14,8 +14,8 @@ use wmall_runtime::folder::write_durably;
 
 use crate::config::DiskConfig;
 
-const FILE: &str = "disks.json";
-const VERSION: u32 = 1;
+const KNOWN_DISKS_FILE_NAME: &str = "disks.json";
+const FILE_FORMAT_VERSION: u32 = 1;
 
 /// The disk that was last seen in a directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,7 +29,7 @@ pub(crate) struct KnownDisk {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct DisksFile {
+struct KnownDisksFile {
     version: u32,
     disks: BTreeMap<PathBuf, KnownDisk>,
 }
@@ -45,7 +45,7 @@ impl KnownDisks {
     /// Loads the record from the identity directory. A missing file gives an empty record.
     pub(crate) fn load(identity: &Path) -> io::Result<Self> {
         let directory = identity.to_path_buf();
-        let bytes = match std::fs::read(directory.join(FILE)) {
+        let bytes = match std::fs::read(directory.join(KNOWN_DISKS_FILE_NAME)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return Ok(Self {
                     directory,
@@ -55,9 +55,9 @@ impl KnownDisks {
             read => read?,
         };
 
-        let DisksFile { version, disks } = serde_json::from_slice(&bytes)?;
-        if version != VERSION {
-            let found = format!("{FILE} has unsupported format version {version}");
+        let KnownDisksFile { version, disks } = serde_json::from_slice(&bytes)?;
+        if version != FILE_FORMAT_VERSION {
+            let found = format!("{KNOWN_DISKS_FILE_NAME} has unsupported format version {version}");
             return Err(io::Error::new(io::ErrorKind::InvalidData, found));
         }
         Ok(Self { directory, disks })
@@ -84,13 +84,13 @@ impl KnownDisks {
         }
 
         self.disks.insert(disk.path.clone(), known);
-        let on_disk = DisksFile {
-            version: VERSION,
+        let on_disk = KnownDisksFile {
+            version: FILE_FORMAT_VERSION,
             disks: self.disks.clone(),
         };
         let mut text = serde_json::to_vec_pretty(&on_disk)?;
         text.push(b'\n');
-        write_durably(&self.directory, FILE, &text, 0o600)
+        write_durably(&self.directory, KNOWN_DISKS_FILE_NAME, &text, 0o600)
     }
 }
 
@@ -104,7 +104,7 @@ impl std::fmt::Display for KnownDisk {
 mod tests {
     use super::*;
 
-    fn disk(path: &Path) -> DiskConfig {
+    fn disk_config(path: &Path) -> DiskConfig {
         let name = "d1".parse().unwrap();
         DiskConfig {
             name,
@@ -117,8 +117,8 @@ mod tests {
     #[test]
     fn known_disks_persist_and_damaged_file_is_an_error() {
         let directory = tempfile::tempdir().unwrap();
-        let here = disk(Path::new("/a"));
-        let there = disk(Path::new("/b"));
+        let here = disk_config(Path::new("/a"));
+        let there = disk_config(Path::new("/b"));
         let mut known = KnownDisks::load(directory.path()).unwrap();
         assert_eq!(known.last_seen(&here), None);
 
@@ -131,7 +131,7 @@ mod tests {
         );
         assert_eq!(again.last_seen(&there), None);
 
-        std::fs::write(directory.path().join(FILE), "{").unwrap();
+        std::fs::write(directory.path().join(KNOWN_DISKS_FILE_NAME), "{").unwrap();
         assert!(KnownDisks::load(directory.path()).is_err());
     }
 }

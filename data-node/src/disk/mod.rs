@@ -18,15 +18,15 @@ mod superblock;
 #[cfg(feature = "testing")]
 mod testing;
 
-pub(crate) use error::{DiskError, out_of_resources};
+pub(crate) use error::{DiskError, out_of_resources_error};
 pub(crate) use index::{PieceLocation, PieceState};
 pub(crate) use index_writer::reports_missing_pieces;
 pub(crate) use known_folders::KnownDisks;
 pub(crate) use piece::PieceHeader;
-pub(crate) use sign::ShardSignature;
+pub(crate) use sign::ShardSigningMode;
 pub(crate) use store::{
-    DiskStore, DiskUsage, MAX_RELOCATION_RETRIES, NewPiece, RESERVED_FREE_BYTES, Verification,
-    max_open_files,
+    DiskStore, DiskUsage, MAX_RELOCATION_RETRIES, NewPiece, RESERVED_FREE_BYTES,
+    VerificationResult, max_open_files,
 };
 pub use superblock::{FormatError, Superblock};
 #[cfg(feature = "testing")]

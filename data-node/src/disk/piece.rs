@@ -10,22 +10,22 @@ use wmall_proto::{ChunkId, PoolId, UploadId};
 pub(crate) const KIND_PIECE: u8 = 1;
 /// The record kind of a stamp. A stamp is written when another upload puts a piece that is already
 /// stored, and keeps the piece until that upload can no longer commit. It has no payload.
-pub(crate) const KIND_STAMP: u8 = 2;
+pub(crate) const KIND_RETENTION_STAMP: u8 = 2;
 /// Tombstone record: deletes a piece and all its records up to a journal position.
 pub(crate) const KIND_TOMBSTONE: u8 = 3;
 /// Record of a piece that compaction has copied. If the piece is already indexed, it keeps its state.
-pub(crate) const KIND_COPY: u8 = 4;
+pub(crate) const KIND_COMPACTION_COPY: u8 = 4;
 
 /// Size of a replica's header, in bytes.
 const REPLICA_HEADER_BYTES: usize = 2 + 32 + 1 + 16 + 8;
 /// Additional header bytes of a shard.
-const SHARD_EXTRA_BYTES: usize = 32 + 4;
+const SHARD_EXTRA_HEADER_BYTES: usize = 32 + 4;
 
 /// Returns the size of a piece's header, in bytes.
 pub(crate) fn header_length(shard: Option<&Shard>) -> usize {
     REPLICA_HEADER_BYTES
         + if shard.is_some() {
-            SHARD_EXTRA_BYTES
+            SHARD_EXTRA_HEADER_BYTES
         } else {
             0
         }
@@ -152,8 +152,8 @@ impl JournalEntry {
     pub(crate) fn decode(kind: u8, meta: &[u8]) -> Option<Self> {
         match kind {
             KIND_PIECE => PieceHeader::decode(meta).map(Self::Piece),
-            KIND_STAMP => PieceHeader::decode(meta).map(Self::Stamp),
-            KIND_COPY => PieceHeader::decode(meta).map(Self::Copy),
+            KIND_RETENTION_STAMP => PieceHeader::decode(meta).map(Self::Stamp),
+            KIND_COMPACTION_COPY => PieceHeader::decode(meta).map(Self::Copy),
             KIND_TOMBSTONE => Tombstone::decode(meta).map(Self::Tombstone),
             _ => None,
         }
@@ -197,7 +197,7 @@ mod tests {
         assert_eq!(PieceHeader::decode(&long), Some(striped));
         assert_eq!(long[..REPLICA_HEADER_BYTES], bytes);
         assert_eq!(
-            JournalEntry::decode(KIND_STAMP, &bytes),
+            JournalEntry::decode(KIND_RETENTION_STAMP, &bytes),
             Some(JournalEntry::Stamp(header))
         );
 
@@ -217,7 +217,7 @@ mod tests {
 
         for (kind, bytes) in [
             (KIND_PIECE, bytes),
-            (KIND_COPY, long),
+            (KIND_COMPACTION_COPY, long),
             (KIND_TOMBSTONE, end),
         ] {
             assert_eq!(JournalEntry::decode(kind, &bytes[1..]), None);

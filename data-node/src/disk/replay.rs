@@ -13,7 +13,7 @@ use super::stats::DiskStats;
 const RECORDS_PER_REPLAY_BATCH: usize = 512;
 
 /// Returns whether the record at journal position `at` lies in the damaged part of the journal.
-fn affects(damage: &Damage<'_>, at: Position) -> bool {
+fn damage_covers_record(damage: &Damage<'_>, at: Position) -> bool {
     match *damage {
         Damage::Payload(ref found) => found.position == at,
         Damage::Gap { segment, from, to } => {
@@ -55,7 +55,7 @@ pub(super) fn replay(
             ?damage,
             "found a damaged region in the disk's journal"
         );
-        is_covered_damaged |= covered.is_some_and(|at| affects(&damage, at));
+        is_covered_damaged |= covered.is_some_and(|at| damage_covers_record(&damage, at));
         match damage {
             Damage::Payload(found) => match JournalEntry::decode(found.kind, found.meta) {
                 Some(JournalEntry::Piece(header) | JournalEntry::Copy(header)) => {
@@ -83,7 +83,7 @@ pub(super) fn replay(
         if batched >= RECORDS_PER_REPLAY_BATCH && covered.is_none() {
             batched = 0;
             index
-                .apply(std::mem::take(&mut batch))
+                .write_batch(std::mem::take(&mut batch))
                 .map_err(|e| e.to_string())?;
         }
         Ok(())
@@ -109,13 +109,13 @@ pub(super) fn replay(
     }
 
     for (key, position) in corrupt {
-        stats.add_corrupt(key);
+        stats.queue_corrupt_piece(key);
         // The piece becomes trash; the index writer appends its tombstone at startup.
         if let Some(held) = index
             .entry(&batch, &key)?
             .filter(|h| h.location.position == position)
         {
-            index.discard(&mut batch, &key, held)?;
+            index.mark_as_trash(&mut batch, &key, held)?;
         }
     }
     if lost {
@@ -132,7 +132,7 @@ pub(super) fn replay(
     gone.into_iter()
         .for_each(|segment| index.forget_segment(&mut batch, segment));
 
-    index.apply(batch)?;
+    index.write_batch(batch)?;
     index.finish_replay();
     if covered.is_none() {
         index.reader().set_trusted(true);

@@ -24,20 +24,23 @@ pub(crate) struct ShardWrite<'a> {
 }
 
 impl ShardsInFlight {
-    fn writes(&self) -> MutexGuard<'_, ShardWritesBySlot> {
+    fn lock_writes(&self) -> MutexGuard<'_, ShardWritesBySlot> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Registers the write of a shard, or fails if the slot is receiving a different shard. Returns
     /// `None` for a replica, which needs no guard. Call this before looking the piece up in the
     /// index.
-    pub(crate) fn begin(&self, header: &PieceHeader) -> Result<Option<ShardWrite<'_>>, RpcError> {
+    pub(crate) fn begin_write(
+        &self,
+        header: &PieceHeader,
+    ) -> Result<Option<ShardWrite<'_>>, RpcError> {
         let Some(shard) = header.shard else {
             return Ok(None);
         };
         let key = (header.key(), header.slot);
 
-        let mut writes = self.writes();
+        let mut writes = self.lock_writes();
         let (digest, writers) = writes.entry(key).or_insert((shard.digest, 0));
         if *digest != shard.digest {
             let reason = format!(
@@ -54,7 +57,7 @@ impl ShardsInFlight {
 
 impl Drop for ShardWrite<'_> {
     fn drop(&mut self) {
-        if let Entry::Occupied(mut write) = self.all.writes().entry(self.key) {
+        if let Entry::Occupied(mut write) = self.all.lock_writes().entry(self.key) {
             write.get_mut().1 -= 1;
             if write.get().1 == 0 {
                 write.remove();

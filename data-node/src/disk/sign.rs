@@ -14,14 +14,14 @@ use super::piece::PieceHeader;
 use super::superblock::Superblock;
 
 /// Sentinel for a disk that has no id yet. Real ids fit in 32 bits.
-const NO_ID: u64 = u64::MAX;
+const UNREGISTERED_DISK_ID: u64 = u64::MAX;
 
 /// Channel that delivers a receipt, or `None` if the piece is gone or was superseded.
 pub(super) type ReceiptSender = oneshot::Sender<Result<Option<SignedReceipt>, RpcError>>;
 
 /// Whether the receipt for a shard may share its signature with others, which makes the receipt longer.
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum ShardSignature {
+pub(crate) enum ShardSigningMode {
     /// One signature per receipt. The commit of a large file may carry sixteen receipts for each
     /// chunk, and has no room for longer receipts.
     Single,
@@ -33,7 +33,7 @@ pub(crate) enum ShardSignature {
 pub(super) struct PendingReceipt {
     pub(super) header: PieceHeader,
     pub(super) length: u32,
-    pub(super) shard_signature: ShardSignature,
+    pub(super) shard_signature: ShardSigningMode,
     pub(super) sender: ReceiptSender,
 }
 
@@ -42,7 +42,7 @@ pub(super) struct DiskSigner {
     cluster: ClusterId,
     incarnation: Incarnation,
     key: SigningKey,
-    /// Disk id assigned by the metadata nodes, or `NO_ID` before registration.
+    /// Disk id assigned by the metadata nodes, or `UNREGISTERED_DISK_ID` before registration.
     id: AtomicU64,
 }
 
@@ -54,7 +54,7 @@ impl DiskSigner {
             cluster,
             incarnation,
             key,
-            id: AtomicU64::new(NO_ID),
+            id: AtomicU64::new(UNREGISTERED_DISK_ID),
         }
     }
 
@@ -69,7 +69,7 @@ impl DiskSigner {
         self.id.store(u64::from(id.0), Ordering::Release);
     }
 
-    fn receipt(&self, header: &PieceHeader, length: u32) -> Result<Receipt, RpcError> {
+    fn unsigned_receipt(&self, header: &PieceHeader, length: u32) -> Result<Receipt, RpcError> {
         let unregistered = || RpcError::new(ErrorCode::Busy, "the disk is not registered yet");
         Ok(Receipt {
             disk: self.id().ok_or_else(unregistered)?,
@@ -90,7 +90,9 @@ impl DiskSigner {
         header: &PieceHeader,
         length: u32,
     ) -> Result<SignedReceipt, RpcError> {
-        Ok(self.receipt(header, length)?.sign(&self.cluster, &self.key))
+        Ok(self
+            .unsigned_receipt(header, length)?
+            .sign(&self.cluster, &self.key))
     }
 
     /// Signs and delivers a batch of receipts. Receipts for replicas always share signatures.
@@ -98,7 +100,7 @@ impl DiskSigner {
         let mut batches: Vec<Vec<PendingReceipt>> = Vec::new();
         for one in due {
             let may_share = |due: &PendingReceipt| {
-                due.header.shard.is_none() || due.shard_signature == ShardSignature::Shared
+                due.header.shard.is_none() || due.shard_signature == ShardSigningMode::Shared
             };
             match batches.last_mut() {
                 Some(batch)
@@ -115,7 +117,7 @@ impl DiskSigner {
         for batch in batches {
             let receipts: Result<Vec<Receipt>, RpcError> = batch
                 .iter()
-                .map(|due| self.receipt(&due.header, due.length))
+                .map(|due| self.unsigned_receipt(&due.header, due.length))
                 .collect();
             match receipts {
                 // Ignore send errors: the caller has stopped waiting.

@@ -12,7 +12,7 @@ use wmall_runtime::folder::write_durably;
 const START_COUNTER_FILE: &str = "starts";
 
 /// Durably increments the start counter and returns it. A missing file counts as zero.
-pub(super) fn increment(directory: &Path) -> io::Result<u64> {
+pub(super) fn increment_start_counter(directory: &Path) -> io::Result<u64> {
     let before: u64 = match fs::read_to_string(directory.join(START_COUNTER_FILE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
         // Treat an unreadable counter as zero. The metadata nodes supply the correct value at registration.
@@ -26,12 +26,12 @@ pub(super) fn increment(directory: &Path) -> io::Result<u64> {
     };
 
     let now = before.saturating_add(1);
-    set(directory, now)?;
+    set_start_counter(directory, now)?;
     Ok(now)
 }
 
 /// Durably sets the start counter.
-pub(super) fn set(directory: &Path, starts: u64) -> io::Result<()> {
+pub(super) fn set_start_counter(directory: &Path, starts: u64) -> io::Result<()> {
     write_durably(
         directory,
         START_COUNTER_FILE,
@@ -49,18 +49,18 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         assert_eq!(
             (
-                increment(directory.path()).unwrap(),
-                increment(directory.path()).unwrap()
+                increment_start_counter(directory.path()).unwrap(),
+                increment_start_counter(directory.path()).unwrap()
             ),
             (1, 2)
         );
 
-        set(directory.path(), 70).unwrap();
-        assert_eq!(increment(directory.path()).unwrap(), 71);
+        set_start_counter(directory.path(), 70).unwrap();
+        assert_eq!(increment_start_counter(directory.path()).unwrap(), 71);
 
         for junk in [&b"junk"[..], b"\xff\xfe"] {
             fs::write(directory.path().join(START_COUNTER_FILE), junk).unwrap();
-            assert_eq!(increment(directory.path()).unwrap(), 1);
+            assert_eq!(increment_start_counter(directory.path()).unwrap(), 1);
         }
     }
 }

@@ -56,7 +56,7 @@ pub(super) struct DiskStats {
     requested: Mutex<BTreeMap<PoolChunk, NodeName>>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -64,10 +64,10 @@ impl DiskStats {
     pub(super) fn update_from(&self, index: &Index) {
         self.pieces.store(index.counts.pieces, Ordering::Relaxed);
         self.bytes.store(index.counts.bytes, Ordering::Relaxed);
-        *lock(&self.end) = index.end;
+        *lock_ignoring_poison(&self.end) = index.end;
         self.fenced_before_ms
             .store(index.fenced_before_ms, Ordering::Relaxed);
-        lock(&self.live_bytes).clone_from(&index.live_bytes);
+        lock_ignoring_poison(&self.live_bytes).clone_from(&index.live_bytes);
     }
 
     pub(super) fn counts(&self) -> PieceCounts {
@@ -79,7 +79,7 @@ impl DiskStats {
     }
 
     pub(super) fn last_indexed_position(&self) -> (u64, u64) {
-        *lock(&self.end)
+        *lock_ignoring_poison(&self.end)
     }
 
     pub(super) fn upload_fence_ms(&self) -> u64 {
@@ -87,14 +87,14 @@ impl DiskStats {
     }
 
     pub(super) fn live_bytes(&self) -> BTreeMap<u64, u64> {
-        lock(&self.live_bytes).clone()
+        lock_ignoring_poison(&self.live_bytes).clone()
     }
 
-    pub(super) fn fail(&self) {
+    pub(super) fn mark_failed(&self) {
         self.failed.store(true, Ordering::Release);
     }
 
-    pub(super) fn failed(&self) -> bool {
+    pub(super) fn has_failed(&self) -> bool {
         self.failed.load(Ordering::Acquire)
     }
 
@@ -118,12 +118,12 @@ impl DiskStats {
         self.lost.load(Ordering::Acquire)
     }
 
-    pub(super) fn full(&self) -> bool {
+    pub(super) fn is_full(&self) -> bool {
         self.full.load(Ordering::Acquire)
     }
 
-    pub(super) fn add_corrupt(&self, key: PoolChunk) {
-        let mut corrupt = lock(&self.corrupt);
+    pub(super) fn queue_corrupt_piece(&self, key: PoolChunk) {
+        let mut corrupt = lock_ignoring_poison(&self.corrupt);
         if corrupt.len() < MAX_QUEUED_CORRUPT_PIECES {
             corrupt.push(key);
         } else {
@@ -131,27 +131,27 @@ impl DiskStats {
         }
     }
 
-    pub(super) fn record_replaced(&self, key: PoolChunk) {
-        let mut replaced = lock(&self.replaced);
+    pub(super) fn record_replaced_shard(&self, key: PoolChunk) {
+        let mut replaced = lock_ignoring_poison(&self.replaced);
         if replaced.len() >= MAX_SUSPECT_SHARDS {
             replaced.pop_first();
         }
         replaced.insert(key);
     }
 
-    pub(super) fn take_replaced(&self, key: &PoolChunk) -> bool {
-        lock(&self.replaced).remove(key)
+    pub(super) fn take_shard_replaced_flag(&self, key: &PoolChunk) -> bool {
+        lock_ignoring_poison(&self.replaced).remove(key)
     }
 
     pub(super) fn queue_digest_check(&self, piece: DoubtedPiece) {
-        let mut doubted = lock(&self.doubted);
+        let mut doubted = lock_ignoring_poison(&self.doubted);
         if doubted.len() < MAX_SUSPECT_SHARDS {
             doubted.push(piece);
         }
     }
 
     pub(super) fn take_pending_digest_checks(&self, limit: usize) -> Vec<DoubtedPiece> {
-        let mut doubted = lock(&self.doubted);
+        let mut doubted = lock_ignoring_poison(&self.doubted);
         let n = doubted.len().min(limit);
         doubted.drain(..n).collect()
     }
@@ -159,7 +159,7 @@ impl DiskStats {
     /// Queues a report that caller `by` requested a piece which the cluster map assigns to this disk, but
     /// which is missing.
     pub(super) fn queue_missing_piece(&self, key: PoolChunk, by: &NodeName) {
-        let mut asked = lock(&self.requested);
+        let mut asked = lock_ignoring_poison(&self.requested);
         let has_room = asked.len() < MAX_MISSING_REPORTS
             && asked.values().filter(|caller| *caller == by).count()
                 < MAX_MISSING_REPORTS_PER_CALLER;
@@ -168,15 +168,15 @@ impl DiskStats {
         }
     }
 
-    pub(super) fn take_corrupt(&self, limit: usize) -> Vec<PoolChunk> {
-        let mut corrupt = lock(&self.corrupt);
+    pub(super) fn take_corrupt_pieces(&self, limit: usize) -> Vec<PoolChunk> {
+        let mut corrupt = lock_ignoring_poison(&self.corrupt);
         let n = corrupt.len().min(limit);
         corrupt.drain(..n).collect()
     }
 
     /// Removes and returns the missing pieces that callers requested, without duplicates.
     pub(super) fn take_missing_pieces(&self) -> Vec<PoolChunk> {
-        std::mem::take(&mut *lock(&self.requested))
+        std::mem::take(&mut *lock_ignoring_poison(&self.requested))
             .into_keys()
             .collect()
     }
@@ -187,7 +187,7 @@ mod tests {
     use super::*;
     use wmall_proto::{ChunkId, PoolId};
 
-    fn key(n: u32) -> PoolChunk {
+    fn numbered_chunk_key(n: u32) -> PoolChunk {
         PoolChunk {
             pool: PoolId(1),
             chunk: ChunkId::of(&n.to_le_bytes()),
@@ -199,8 +199,8 @@ mod tests {
         let stats = DiskStats::default();
         let name = |n: u32| NodeName::new(format!("user-{n}")).unwrap();
 
-        (0..1000).for_each(|n| stats.queue_missing_piece(key(n), &name(0)));
-        stats.queue_missing_piece(key(5000), &name(1));
+        (0..1000).for_each(|n| stats.queue_missing_piece(numbered_chunk_key(n), &name(0)));
+        stats.queue_missing_piece(numbered_chunk_key(5000), &name(1));
         assert_eq!(
             stats.take_missing_pieces().len(),
             MAX_MISSING_REPORTS_PER_CALLER + 1,
@@ -208,7 +208,9 @@ mod tests {
         );
 
         for caller in 0..100 {
-            (0..100).for_each(|n| stats.queue_missing_piece(key(caller * 100 + n), &name(caller)));
+            (0..100).for_each(|n| {
+                stats.queue_missing_piece(numbered_chunk_key(caller * 100 + n), &name(caller))
+            });
         }
         assert_eq!(stats.take_missing_pieces().len(), MAX_MISSING_REPORTS);
         assert!(
@@ -216,25 +218,26 @@ mod tests {
             "no groups are looked through for it"
         );
 
-        stats.queue_missing_piece(key(7), &name(1));
-        stats.queue_missing_piece(key(7), &name(2));
+        stats.queue_missing_piece(numbered_chunk_key(7), &name(1));
+        stats.queue_missing_piece(numbered_chunk_key(7), &name(2));
         assert_eq!(
-            (stats.take_missing_pieces(), stats.take_corrupt(9)),
-            (vec![key(7)], vec![])
+            (stats.take_missing_pieces(), stats.take_corrupt_pieces(9)),
+            (vec![numbered_chunk_key(7)], vec![])
         );
     }
 
     #[test]
     fn corrupt_queue_overflow_flags_data_loss() {
         let stats = DiskStats::default();
-        (0..MAX_QUEUED_CORRUPT_PIECES as u32).for_each(|n| stats.add_corrupt(key(n)));
+        (0..MAX_QUEUED_CORRUPT_PIECES as u32)
+            .for_each(|n| stats.queue_corrupt_piece(numbered_chunk_key(n)));
         assert!(!stats.has_unreported_loss());
 
-        stats.add_corrupt(key(1 << 30));
+        stats.queue_corrupt_piece(numbered_chunk_key(1 << 30));
         assert!(stats.has_unreported_loss());
-        assert_eq!(stats.take_corrupt(1000).len(), 1000);
+        assert_eq!(stats.take_corrupt_pieces(1000).len(), 1000);
         assert_eq!(
-            stats.take_corrupt(usize::MAX).len(),
+            stats.take_corrupt_pieces(usize::MAX).len(),
             MAX_QUEUED_CORRUPT_PIECES - 1000
         );
     }

@@ -23,7 +23,7 @@ use wmall_runtime::ballast::{self, Ballast};
 use wmall_runtime::{FolderLock, TimedDisk, volume};
 
 use super::compaction::Compactor;
-use super::compaction::policy::UnprofitableSegments;
+use super::compaction::policy::LowGarbageSegments;
 use super::error::DiskError;
 use super::index::{Index, IndexReader, PieceCounts, PieceLocation};
 use super::index_writer::{IndexOp, IndexWriter};
@@ -43,7 +43,7 @@ mod write;
 
 pub(crate) use write::NewPiece;
 
-pub(crate) use verify::{MAX_RELOCATION_RETRIES, Verification};
+pub(crate) use verify::{MAX_RELOCATION_RETRIES, VerificationResult};
 
 /// Minimum segment size, which must fit the largest piece. Large disks use segments of up to `MAX_SEGMENT_BYTES` to
 /// limit the number of files.
@@ -102,7 +102,7 @@ pub(crate) struct DiskStore {
 }
 
 /// The components from which a `DiskStore` is assembled. Tests supply simulated ones.
-struct DiskParts {
+struct DiskStoreComponents {
     superblock: Superblock,
     cluster: ClusterId,
     disk: Arc<dyn Disk>,
@@ -122,7 +122,7 @@ fn segment_size(config: &DiskConfig) -> u64 {
 /// Returns the maximum number of files that a disk may have open: as many segments as can fit, plus a margin
 /// for the index and for segments being created or compacted.
 pub(crate) fn max_open_files(config: &DiskConfig) -> u64 {
-    const EXTRA_FILES: u64 = 32;
+    const OPEN_FILES_MARGIN: u64 = 32;
     const MAX_OPEN_TABLES: u64 = 256;
 
     let file_system_bytes = volume::size(&config.path).unwrap_or(u64::MAX);
@@ -130,7 +130,7 @@ pub(crate) fn max_open_files(config: &DiskConfig) -> u64 {
         .max_bytes
         .min(file_system_bytes)
         .div_ceil(segment_size(config));
-    segments + segments.min(MAX_OPEN_TABLES) + EXTRA_FILES
+    segments + segments.min(MAX_OPEN_TABLES) + OPEN_FILES_MARGIN
 }
 
 impl DiskStore {
@@ -146,12 +146,12 @@ impl DiskStore {
         let disk = RealDisk::open(config.path.join("segments"))?
             .keeping_free(RESERVED_FREE_BYTES + index_reserve);
         #[cfg(feature = "testing")]
-        let disk = crate::injected::InjectedDisk(disk);
+        let disk = crate::injected::SyncDelayingDisk(disk);
         let disk = Arc::new(TimedDisk::new(disk, config.name.as_str()));
 
         let segment_bytes = segment_size(config);
         let nonce = |_| wmall_runtime::random::bytes();
-        let parts = DiskParts {
+        let parts = DiskStoreComponents {
             superblock,
             cluster,
             disk,
@@ -160,9 +160,9 @@ impl DiskStore {
             segment_bytes,
             nonce,
         };
-        let mut store = Self::assemble(config, parts)?;
+        let mut store = Self::from_components(config, parts)?;
         store._lock = Some(lock);
-        store.starts = AtomicU64::new(starts::increment(&config.path)?);
+        store.starts = AtomicU64::new(starts::increment_start_counter(&config.path)?);
 
         store.start_compactor(Ballast::new(
             config.path.clone(),
@@ -173,8 +173,8 @@ impl DiskStore {
     }
 
     /// Replays the journal and starts the index writer, but not the compactor.
-    fn assemble(config: &DiskConfig, parts: DiskParts) -> Result<Self, DiskError> {
-        let DiskParts {
+    fn from_components(config: &DiskConfig, parts: DiskStoreComponents) -> Result<Self, DiskError> {
+        let DiskStoreComponents {
             superblock,
             cluster,
             disk,
@@ -246,7 +246,7 @@ impl DiskStore {
                 .config
                 .max_bytes
                 .saturating_sub(segment_size(&self.config)),
-            unprofitable: UnprofitableSegments::default(),
+            unprofitable: LowGarbageSegments::default(),
             postponed: Vec::new(),
             forced_next: None,
         }
@@ -275,7 +275,7 @@ impl DiskStore {
     /// Durably raises the start counter to `starts`, a value that no clone of the disk has used. Blocking.
     pub(crate) fn raise_start_count(&self, starts: u64) -> std::io::Result<()> {
         if starts > self.start_count() {
-            starts::set(&self.config.path, starts)?;
+            starts::set_start_counter(&self.config.path, starts)?;
             self.starts.store(starts, Ordering::Release);
         }
         Ok(())
@@ -299,7 +299,7 @@ impl DiskStore {
         let dead_bytes = full.iter().map(dead).sum();
 
         let reserved_bytes = segment_size(&self.config);
-        let failed = self.journal.fenced().is_some() || self.stats.failed();
+        let failed = self.journal.fenced().is_some() || self.stats.has_failed();
         DiskUsage {
             pieces,
             bytes,
@@ -308,7 +308,7 @@ impl DiskStore {
             reserved_bytes,
             end: self.stats.last_indexed_position(),
             failed,
-            full: self.stats.full(),
+            full: self.stats.is_full(),
             delay: self.journal.delay(),
             lasting_delay: self.journal.lasting_delay(),
         }
@@ -333,8 +333,8 @@ impl DiskStore {
                 %error, disk = %self.name,
                 "cannot read the index; restart the node to rebuild it"
             );
-            self.reader.distrust();
-            self.stats.fail();
+            self.reader.mark_for_rebuild();
+            self.stats.mark_failed();
         })
     }
 
@@ -354,7 +354,7 @@ impl DiskStore {
 
     /// Queues the commit status that the metadata nodes reported for the pieces in `asked`. It is applied
     /// asynchronously, in order.
-    pub(crate) fn reconcile(&self, asked: Vec<PoolChunk>, known: PiecesKnown) {
+    pub(crate) fn queue_commit_statuses(&self, asked: Vec<PoolChunk>, known: PiecesKnown) {
         let _ = self.index_ops.send(IndexOp::Known(asked, known));
     }
 

@@ -16,10 +16,10 @@ use super::known_folders::KnownDisk;
 use crate::config::DiskConfig;
 use crate::topology_file;
 
-const FILE: &str = "disk.json";
+const SUPERBLOCK_FILE_NAME: &str = "disk.json";
 /// Temporary file that an interrupted format leaves behind.
 const TEMPORARY_FILE: &str = "disk.json.new";
-const VERSION: u32 = 1;
+const SUPERBLOCK_FORMAT_VERSION: u32 = 1;
 
 /// Error from formatting a disk or loading its superblock.
 #[derive(Debug, thiserror::Error)]
@@ -66,7 +66,7 @@ pub enum FormatError {
 
 impl FormatError {
     /// Builds the error for a directory whose disk has disappeared.
-    pub(crate) fn absent(disk: &DiskConfig, before: &KnownDisk) -> Self {
+    pub(crate) fn missing_disk(disk: &DiskConfig, before: &KnownDisk) -> Self {
         let name = disk.name.clone();
         let path = disk.path.display().to_string();
         Self::Absent {
@@ -110,7 +110,7 @@ impl SuperblockFile {
 impl Superblock {
     /// Returns whether the directory contains a superblock.
     pub fn exists(directory: &Path) -> bool {
-        directory.join(FILE).exists()
+        directory.join(SUPERBLOCK_FILE_NAME).exists()
     }
 
     /// Formats an empty directory, durably. The directory may contain `lost+found`, a copy of the cluster
@@ -124,7 +124,7 @@ impl Superblock {
 
         let ours = |e: &fs::DirEntry| {
             let named = e.file_name() == TEMPORARY_FILE
-                || topology_file::FILES
+                || topology_file::MAP_AND_TEMPORARY_FILE_NAMES
                     .iter()
                     .any(|file| e.file_name() == *file);
             named && e.file_type().is_ok_and(|t| t.is_file())
@@ -141,7 +141,7 @@ impl Superblock {
         let seed: [u8; 32] = wmall_runtime::random::bytes();
         let check = SuperblockFile::checksum(&incarnation, &seed);
         let on_disk = SuperblockFile {
-            version: VERSION,
+            version: SUPERBLOCK_FORMAT_VERSION,
             incarnation,
             signing_key: to_hex(&seed),
             check,
@@ -149,7 +149,7 @@ impl Superblock {
 
         let mut text = serde_json::to_vec_pretty(&on_disk).map_err(|e| failed(e.into()))?;
         text.push(b'\n');
-        write_durably(directory, FILE, &text, 0o600).map_err(failed)?;
+        write_durably(directory, SUPERBLOCK_FILE_NAME, &text, 0o600).map_err(failed)?;
         Ok(Self {
             incarnation,
             key: SigningKey::from(seed),
@@ -158,7 +158,7 @@ impl Superblock {
 
     /// Reads and validates the superblock in a directory.
     pub fn load(directory: &Path) -> Result<Self, FormatError> {
-        let path = directory.join(FILE);
+        let path = directory.join(SUPERBLOCK_FILE_NAME);
         let shown = path.display().to_string();
         let text = match fs::read(&path) {
             Ok(text) => text,
@@ -179,15 +179,15 @@ impl Superblock {
         };
         let on_disk: SuperblockFile =
             serde_json::from_slice(&text).map_err(|e| damaged(e.to_string()))?;
-        if on_disk.version > VERSION {
+        if on_disk.version > SUPERBLOCK_FORMAT_VERSION {
             let found = on_disk.version;
             return Err(damaged(format!(
                 "a newer release wrote it in format version {found}; this release ({}) supports version \
-                 {VERSION}",
+                 {SUPERBLOCK_FORMAT_VERSION}",
                 env!("CARGO_PKG_VERSION")
             )));
         }
-        if on_disk.version < VERSION {
+        if on_disk.version < SUPERBLOCK_FORMAT_VERSION {
             return Err(damaged(format!(
                 "format version {} is no longer supported",
                 on_disk.version
@@ -230,7 +230,7 @@ mod tests {
                 Superblock::format(directory.path()),
                 Err(FormatError::NotEmpty(_))
             ));
-            fs::remove_file(directory.path().join(FILE)).unwrap();
+            fs::remove_file(directory.path().join(SUPERBLOCK_FILE_NAME)).unwrap();
         }
 
         fs::write(directory.path().join(TEMPORARY_FILE), "").unwrap();
@@ -242,7 +242,7 @@ mod tests {
 
         // A leftover copy of the cluster map in an empty mount point does not prevent formatting.
         let mount_point = tempfile::tempdir().unwrap();
-        for file in topology_file::FILES {
+        for file in topology_file::MAP_AND_TEMPORARY_FILE_NAMES {
             fs::write(mount_point.path().join(file), "any").unwrap();
         }
         Superblock::format(mount_point.path()).unwrap();

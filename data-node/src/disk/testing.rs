@@ -9,13 +9,15 @@ use wmall_kv::MemoryStore;
 use wmall_proto::{ChunkId, PoolId, UploadId};
 
 use super::index::Index;
-use super::piece::{KIND_COPY, KIND_PIECE, KIND_STAMP, KIND_TOMBSTONE, PieceHeader, Tombstone};
+use super::piece::{
+    KIND_COMPACTION_COPY, KIND_PIECE, KIND_RETENTION_STAMP, KIND_TOMBSTONE, PieceHeader, Tombstone,
+};
 use super::replay::replay;
 use super::stats::DiskStats;
 
 const SEGMENT_BYTES: u64 = 8192;
 
-fn options() -> Options {
+fn journal_options() -> Options {
     Options {
         identity: [5; 16],
         nonce: |number| [number as u8; 16],
@@ -28,7 +30,7 @@ fn options() -> Options {
     }
 }
 
-fn header(n: u8, upload: u64) -> PieceHeader {
+fn replica_header(n: u8, upload: u64) -> PieceHeader {
     let pool = PoolId(1);
     let chunk = ChunkId::of(&[n; 200]);
     PieceHeader {
@@ -41,7 +43,7 @@ fn header(n: u8, upload: u64) -> PieceHeader {
     }
 }
 
-fn record(kind: u8, meta: Vec<u8>, payload: Vec<u8>) -> Record {
+fn journal_record(kind: u8, meta: Vec<u8>, payload: Vec<u8>) -> Record {
     Record {
         kind,
         meta,
@@ -53,24 +55,36 @@ fn record(kind: u8, meta: Vec<u8>, payload: Vec<u8>) -> Record {
 /// Returns a simulated disk with some pieces, a stamp, a compaction copy and a tombstone.
 fn populated_disk() -> Arc<SimDisk> {
     let disk = Arc::new(SimDisk::new());
-    let Ok(journal) = Journal::open(disk.clone(), options(), |_| Ok(())) else {
+    let Ok(journal) = Journal::open(disk.clone(), journal_options(), |_| Ok(())) else {
         return disk;
     };
 
     let mut records: Vec<Record> = (0..8)
-        .map(|n| record(KIND_PIECE, header(n, 1).encode(), vec![n; 200]))
+        .map(|n| journal_record(KIND_PIECE, replica_header(n, 1).encode(), vec![n; 200]))
         .collect();
-    records.push(record(KIND_STAMP, header(2, 2).encode(), Vec::new()));
-    records.push(record(KIND_COPY, header(3, 1).encode(), vec![3; 200]));
+    records.push(journal_record(
+        KIND_RETENTION_STAMP,
+        replica_header(2, 2).encode(),
+        Vec::new(),
+    ));
+    records.push(journal_record(
+        KIND_COMPACTION_COPY,
+        replica_header(3, 1).encode(),
+        vec![3; 200],
+    ));
     let up_to = wmall_journal::Position {
         segment: 0,
         offset: 600,
     };
     let tombstone = Tombstone {
-        key: header(1, 1).key(),
+        key: replica_header(1, 1).key(),
         up_to,
     };
-    records.push(record(KIND_TOMBSTONE, tombstone.encode(), Vec::new()));
+    records.push(journal_record(
+        KIND_TOMBSTONE,
+        tombstone.encode(),
+        Vec::new(),
+    ));
 
     for record in records {
         let _ = journal.append_and_wait(vec![record]);
@@ -81,11 +95,18 @@ fn populated_disk() -> Arc<SimDisk> {
 /// Replays the journal into a new index. Returns the indexed pieces, or `None` if the journal is rejected.
 fn replayed_pieces(disk: Arc<SimDisk>) -> Option<Vec<String>> {
     let (mut index, covered) = Index::load(Arc::new(MemoryStore::default())).ok()?;
-    let journal = replay(disk, options(), &mut index, covered, &DiskStats::default()).ok()?;
+    let journal = replay(
+        disk,
+        journal_options(),
+        &mut index,
+        covered,
+        &DiskStats::default(),
+    )
+    .ok()?;
     drop(journal);
 
     let reader = index.reader();
-    let pieces = reader.pieces(None, usize::MAX).unwrap_or_default();
+    let pieces = reader.list_piece_keys(None, usize::MAX).unwrap_or_default();
     let shown = pieces
         .iter()
         .map(|key| format!("{key:?} {:?}", reader.entry(key).ok().flatten()));
@@ -116,10 +137,10 @@ pub fn scan_any_segment(at: u16, junk: &[u8]) {
         );
     } else if let Some(pieces) = first {
         // The first piece ends before this offset, so later damage must not affect it.
-        const FIRST_PIECE_ENDS: u64 = 400;
-        let key = format!("{:?}", header(0, 1).key());
+        const OFFSET_PAST_FIRST_PIECE: u64 = 400;
+        let key = format!("{:?}", replica_header(0, 1).key());
         assert!(
-            at < FIRST_PIECE_ENDS || pieces.iter().any(|p| p.starts_with(&key)),
+            at < OFFSET_PAST_FIRST_PIECE || pieces.iter().any(|p| p.starts_with(&key)),
             "an undamaged piece was lost"
         );
     }

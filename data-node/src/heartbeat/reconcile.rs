@@ -36,7 +36,7 @@ impl HeartbeatLoop {
         let store = disk.clone();
         let scanning = wmall_tasks::blocking(move || match all {
             true => store
-                .pieces(after.as_ref(), PIECES_PER_COMMIT_CHECK)
+                .list_pieces(after.as_ref(), PIECES_PER_COMMIT_CHECK)
                 .map(|page| (page.clone(), page.last().copied())),
             false => store.list_staged(after, PIECES_PER_COMMIT_CHECK),
         });
@@ -62,7 +62,7 @@ impl HeartbeatLoop {
 
             known.fenced_before_ms =
                 cap_upload_fence(known.fenced_before_ms, self.upload_grace_ms, now_ms());
-            disk.reconcile(page, known);
+            disk.queue_commit_statuses(page, known);
         }
 
         // Advance only now, so that a page whose request failed is retried.

@@ -10,10 +10,10 @@ use wmall_proto::challenge::{Challenge, ChallengeAnswer};
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ErrorCode, RpcError};
 
-use crate::disk::{DiskStore, MAX_RELOCATION_RETRIES, out_of_resources};
+use crate::disk::{DiskStore, MAX_RELOCATION_RETRIES, out_of_resources_error};
 
 /// Builds the response to a challenge. Blocking.
-pub(crate) fn answer(
+pub(crate) fn answer_challenge(
     disk: &Arc<DiskStore>,
     challenge: &Challenge,
 ) -> Result<ChallengeAnswer, RpcError> {
@@ -40,7 +40,7 @@ pub(crate) fn answer(
         if let Err(error) = &piece
             && IoFault::of(error) == IoFault::Process
         {
-            return Err(out_of_resources(error));
+            return Err(out_of_resources_error(error));
         }
 
         let good = piece

@@ -32,14 +32,14 @@ use crate::topology_cache::TopologyCache;
 /// usually few differ.
 const MAX_RANGE_REQUESTS: usize = 512;
 /// In the startup pass, the pause after a placement group is this multiple of the time it took, and at least
-/// `MIN_PAUSE`. A thousand groups then take a few minutes, without overloading the metadata nodes.
+/// `MIN_PAUSE_BETWEEN_GROUPS`. A thousand groups then take a few minutes, without overloading the metadata nodes.
 const STARTUP_PAUSE_FACTOR: u32 = 4;
-const MIN_PAUSE: Duration = Duration::from_millis(50);
+const MIN_PAUSE_BETWEEN_GROUPS: Duration = Duration::from_millis(50);
 /// Retry delay while the disk catches up with the commit feed, or while a placement group is changing.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Maximum number of attempts per placement group in the startup pass. A group that keeps changing is left to
 /// the periodic comparison.
-const MAX_TRIES: u32 = 5;
+const MAX_ATTEMPTS_PER_GROUP: u32 = 5;
 
 /// Background service that compares each disk's placement groups with the metadata.
 pub(crate) struct RangeComparer {
@@ -62,34 +62,35 @@ enum ComparisonOutcome {
 }
 
 /// A placement group's chunk id range, and the disk's slot in that group.
-type GroupSlot = (Range, u8);
+type GroupRangeAndSlot = (Range, u8);
 
 /// Queue of the startup pass: the placement groups still to compare, each with its number of attempts.
 #[derive(Debug)]
-struct StartupPass(VecDeque<(GroupSlot, u32)>);
+struct StartupComparisonQueue(VecDeque<(GroupRangeAndSlot, u32)>);
 
-impl StartupPass {
+impl StartupComparisonQueue {
     /// Queues the disk's placement groups, most recently changed replica sets first.
     fn new(topology: &Topology, disk: DiskId) -> Self {
-        let mut groups: Vec<(u64, GroupSlot)> = clean_groups_of(topology, disk).collect();
+        let mut groups: Vec<(u64, GroupRangeAndSlot)> =
+            groups_with_clean_slot(topology, disk).collect();
         groups.sort_by_key(|(version, _)| std::cmp::Reverse(*version));
         Self(groups.into_iter().map(|(_, group)| (group, 0)).collect())
     }
 
     /// Returns the next group to compare, or `None` when the pass is complete.
-    fn next(&self) -> Option<&GroupSlot> {
+    fn next(&self) -> Option<&GroupRangeAndSlot> {
         self.0.front().map(|(group, _)| group)
     }
 
     /// Records the outcome for the current group. A group that changed moves to the back of the queue.
-    fn record(&mut self, compared: ComparisonOutcome) {
+    fn record_outcome(&mut self, compared: ComparisonOutcome) {
         if compared == ComparisonOutcome::Unready {
             return;
         }
         let Some((group, tries)) = self.0.pop_front() else {
             return;
         };
-        if compared == ComparisonOutcome::NotNow && tries + 1 < MAX_TRIES {
+        if compared == ComparisonOutcome::NotNow && tries + 1 < MAX_ATTEMPTS_PER_GROUP {
             self.0.push_back((group, tries + 1));
         }
     }
@@ -157,7 +158,7 @@ impl RangeComparer {
             }
         };
 
-        let mut pass = StartupPass::new(&self.map.get().topology, id);
+        let mut pass = StartupComparisonQueue::new(&self.map.get().topology, id);
         let begun = Instant::now();
         let groups = pass.0.len();
         while let Some((range, slot)) = pass.next().cloned().filter(|_| !disk.usage().failed) {
@@ -174,10 +175,10 @@ impl RangeComparer {
                     ComparisonOutcome::Unready
                 });
 
-            pass.record(compared);
+            pass.record_outcome(compared);
             let pause = match compared {
                 ComparisonOutcome::Checked => {
-                    (started.elapsed() * STARTUP_PAUSE_FACTOR).max(MIN_PAUSE)
+                    (started.elapsed() * STARTUP_PAUSE_FACTOR).max(MIN_PAUSE_BETWEEN_GROUPS)
                 }
                 ComparisonOutcome::NotNow | ComparisonOutcome::Unready => RETRY_DELAY,
             };
@@ -294,7 +295,7 @@ impl RangeComparer {
                     // Ignore the upload fence in this response. Only the heartbeat loop may advance
                     // the fence, because it first checks the value against this node's clock.
                     known.fenced_before_ms = 0;
-                    disk.reconcile(surplus, known);
+                    disk.queue_commit_statuses(surplus, known);
                 }
                 _ => {
                     return Err(RpcError::internal(
@@ -347,7 +348,10 @@ async fn fingerprint_range(
 
 /// Returns the placement groups in which `disk` has a clean (not dirty) slot, each with its replica set
 /// version.
-fn clean_groups_of(topology: &Topology, disk: DiskId) -> impl Iterator<Item = (u64, GroupSlot)> {
+fn groups_with_clean_slot(
+    topology: &Topology,
+    disk: DiskId,
+) -> impl Iterator<Item = (u64, GroupRangeAndSlot)> {
     topology.pools.iter().flat_map(move |(&pool, table)| {
         let bits = table.pool.pg_bits;
         table
@@ -363,9 +367,13 @@ fn clean_groups_of(topology: &Topology, disk: DiskId) -> impl Iterator<Item = (u
 }
 
 /// Returns the disk's next placement group after `after`, wrapping around at the end.
-fn next_group(topology: &Topology, disk: DiskId, after: Option<&Range>) -> Option<GroupSlot> {
+fn next_group(
+    topology: &Topology,
+    disk: DiskId,
+    after: Option<&Range>,
+) -> Option<GroupRangeAndSlot> {
     let mut first = None;
-    for (_, group) in clean_groups_of(topology, disk) {
+    for (_, group) in groups_with_clean_slot(topology, disk) {
         if after.is_none_or(|a| (group.0.pool, group.0.low) > (a.pool, a.low)) {
             return Some(group);
         }
@@ -383,7 +391,7 @@ mod tests {
 
     /// Returns a map with four placement groups of two replicas. Disk 1 has a slot in three, one of them
     /// dirty.
-    fn topology() -> Topology {
+    fn four_group_topology() -> Topology {
         let row = |version, slots: [u32; 2], dirty| {
             let slots = slots.map(DiskId).to_vec();
             let dirty_at = vec![dirty, None];
@@ -416,37 +424,37 @@ mod tests {
     }
 
     /// Returns a placement group's number.
-    fn number(group: &GroupSlot) -> u8 {
+    fn placement_group_number(group: &GroupRangeAndSlot) -> u8 {
         group.0.low.0[0] >> 6
     }
 
     #[test]
     fn startup_pass_compares_newest_replica_sets_first() {
-        let mut pass = StartupPass::new(&topology(), DiskId(1));
+        let mut pass = StartupComparisonQueue::new(&four_group_topology(), DiskId(1));
         let mut seen = Vec::new();
         while let Some(group) = pass.next() {
-            seen.push(number(group));
-            pass.record(ComparisonOutcome::Checked);
+            seen.push(placement_group_number(group));
+            pass.record_outcome(ComparisonOutcome::Checked);
         }
         assert_eq!(seen, [2, 0]);
 
-        let third: Vec<u8> = StartupPass::new(&topology(), DiskId(3))
+        let third: Vec<u8> = StartupComparisonQueue::new(&four_group_topology(), DiskId(3))
             .0
             .iter()
-            .map(|(g, _)| number(g))
+            .map(|(g, _)| placement_group_number(g))
             .collect();
         assert_eq!(third, [1, 2]);
     }
 
     #[test]
     fn changing_group_is_retried_up_to_a_limit() {
-        let mut pass = StartupPass::new(&topology(), DiskId(1));
+        let mut pass = StartupComparisonQueue::new(&four_group_topology(), DiskId(1));
         let mut seen = Vec::new();
-        pass.record(ComparisonOutcome::Unready);
+        pass.record_outcome(ComparisonOutcome::Unready);
         while let Some(group) = pass.next() {
-            let number = number(group);
+            let number = placement_group_number(group);
             seen.push(number);
-            pass.record(if number == 2 {
+            pass.record_outcome(if number == 2 {
                 ComparisonOutcome::NotNow
             } else {
                 ComparisonOutcome::Checked
@@ -461,10 +469,16 @@ mod tests {
 
     #[test]
     fn periodic_comparison_wraps_around() {
-        let next = |after| next_group(&topology(), DiskId(1), after);
+        let next = |after| next_group(&four_group_topology(), DiskId(1), after);
         let first = next(None).unwrap();
         let second = next(Some(&first.0)).unwrap();
-        assert_eq!((number(&first), number(&second)), (0, 2));
+        assert_eq!(
+            (
+                placement_group_number(&first),
+                placement_group_number(&second)
+            ),
+            (0, 2)
+        );
         assert_eq!(next(Some(&second.0)), Some(first));
     }
 }

@@ -21,14 +21,14 @@ use wmall_runtime::clock::now_ms;
 use wmall_tasks::SpawnBoxed;
 use wmall_traces::Frame;
 
-use crate::disk::{DiskStore, Verification};
+use crate::disk::{DiskStore, VerificationResult};
 use crate::foreground::ForegroundLoad;
 use crate::metrics::ScrubMetrics;
 
 /// Number of pieces scrubbed between saves of the cursor.
 const PIECES_PER_PAGE: usize = 256;
 /// Maximum pause between two pieces, and before retrying after an error.
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+const MAX_SCRUB_PAUSE: Duration = Duration::from_secs(60);
 /// A scrub pass counts as overdue only when it has run for at least this long, and also for twice
 /// its target duration.
 const MIN_OVERDUE_AGE: Duration = Duration::from_secs(86_400);
@@ -71,7 +71,7 @@ impl Scrubber {
     async fn scrub(&self, disk: &Arc<DiskStore>, shutdown: &Shutdown) {
         let _frame = Frame::enter("scrub");
         let path = cursor_path(&disk.config.path);
-        let mut cursor = load(&path);
+        let mut cursor = load_cursor(&path);
 
         while !shutdown.is_requested() {
             self.metrics
@@ -84,7 +84,7 @@ impl Scrubber {
                 .await;
             let wait = match has_more {
                 Some(true) => {
-                    save(&path, &cursor);
+                    save_cursor(&path, &cursor);
                     Duration::ZERO
                 }
                 Some(false) => {
@@ -100,10 +100,12 @@ impl Scrubber {
                         begun_ms: now_ms() + left.as_millis() as u64,
                         after: None,
                     };
-                    save(&path, &cursor);
+                    save_cursor(&path, &cursor);
                     left
                 }
-                None => LONGEST_PAUSE.min(self.pass_duration).max(MIN_PASS_DURATION),
+                None => MAX_SCRUB_PAUSE
+                    .min(self.pass_duration)
+                    .max(MIN_PASS_DURATION),
             };
 
             disk.scrub_late_ms
@@ -132,18 +134,18 @@ impl Scrubber {
             pool: PoolId(pool),
             chunk,
         });
-        let keys = disk.pieces(after.as_ref(), PIECES_PER_PAGE).ok()?;
+        let keys = disk.list_pieces(after.as_ref(), PIECES_PER_PAGE).ok()?;
 
         // Spread the pieces evenly over the target duration of the pass.
         let all = disk.usage().pieces.max(1);
-        let time_per_piece = self.pass_duration.div_f64(all as f64).min(LONGEST_PAUSE);
+        let time_per_piece = self.pass_duration.div_f64(all as f64).min(MAX_SCRUB_PAUSE);
         for key in &keys {
             let store = disk.clone();
             let key = *key;
             let begun = Instant::now();
             let outcome = wmall_tasks::blocking(move || store.verify_uncached(&key)).await;
             match outcome {
-                Ok(Ok(Verification::Bad(at))) => {
+                Ok(Ok(VerificationResult::Bad(at))) => {
                     tracing::error!(
                         name: "a_scrub_found_a_rotten_piece",
                         disk = %disk.name, chunk = %key.chunk,
@@ -184,7 +186,7 @@ fn cursor_path(directory: &Path) -> PathBuf {
 }
 
 /// Loads the scrub cursor. If the file is missing or invalid, starts a new pass.
-fn load(path: &Path) -> ScrubCursor {
+fn load_cursor(path: &Path) -> ScrubCursor {
     let read = std::fs::read(path)
         .ok()
         .and_then(|bytes| serde_json::from_slice::<ScrubCursor>(&bytes).ok());
@@ -198,7 +200,7 @@ fn load(path: &Path) -> ScrubCursor {
 }
 
 /// Saves the scrub cursor without syncing it; losing it only repeats work.
-fn save(path: &Path, cursor: &ScrubCursor) {
+fn save_cursor(path: &Path, cursor: &ScrubCursor) {
     let temporary = path.with_extension("new");
     let written = serde_json::to_vec(cursor).map_err(std::io::Error::other);
     let written = written.and_then(|bytes| std::fs::write(&temporary, bytes));
@@ -224,8 +226,8 @@ mod tests {
             begun_ms: 77,
             after: Some((3, ChunkId::of(b"x"))),
         };
-        save(&path, &cursor);
-        assert_eq!(load(&path), cursor);
+        save_cursor(&path, &cursor);
+        assert_eq!(load_cursor(&path), cursor);
 
         for bad in [
             &b"{"[..],
@@ -233,7 +235,7 @@ mod tests {
             b"",
         ] {
             std::fs::write(&path, bad).unwrap();
-            let fresh = load(&path);
+            let fresh = load_cursor(&path);
             assert!(fresh.after.is_none() && fresh.begun_ms > 77);
         }
     }

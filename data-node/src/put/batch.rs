@@ -20,10 +20,11 @@ use wmall_transport::{Body, Endpoint, Holder, Target};
 
 use super::{
     PutHandler, RECEIVE_TIMEOUT, check_chunk_or_shard, check_length_and_relays, encode_shards,
-    expected_digest, fail_on_local_error, hash_mismatch, header_of, is_encoded_here, memory_needed,
-    read_body, receipts_wanted, replica_set_and_scheme, store_or_reuse_piece,
+    expected_digest, fail_on_local_error, hash_mismatch_error, memory_needed,
+    needs_erasure_coding_here, piece_header_for_put, read_body, replica_set_and_scheme,
+    required_receipt_count, store_or_reuse_piece,
 };
-use crate::disk::{DiskStore, NewPiece, ShardSignature};
+use crate::disk::{DiskStore, NewPiece, ShardSigningMode};
 use crate::relay::{RELAY_TIMEOUT, local_write_timeout_error};
 use crate::topology_cache::TopologyView;
 
@@ -33,13 +34,13 @@ type PieceId = (usize, u8);
 /// node.
 type PieceResults = Vec<(PieceId, Result<SignedReceipt, RpcError>)>;
 /// The pieces of a batch that go to the same local disk or the same remote node.
-type Pieces<T> = Vec<(PieceId, T)>;
+type PiecesForDestination<T> = Vec<(PieceId, T)>;
 
 /// The pieces of a batch, grouped by where they are stored.
 #[derive(Default)]
 struct BatchPlan {
-    local: BTreeMap<Option<DiskId>, (Arc<DiskStore>, Pieces<NewPiece>)>,
-    relays: BTreeMap<NodeName, (Target, Pieces<(PutRequest, Bytes)>)>,
+    local: BTreeMap<Option<DiskId>, (Arc<DiskStore>, PiecesForDestination<NewPiece>)>,
+    relays: BTreeMap<NodeName, (Target, PiecesForDestination<(PutRequest, Bytes)>)>,
 }
 
 /// The progress of one accepted chunk.
@@ -110,7 +111,7 @@ impl PutHandler {
             let reservation = reservation.clone();
             let relaying = async move {
                 reservation
-                    .track_relay(relay(&endpoint, &target, pieces))
+                    .track_relay(relay_batch(&endpoint, &target, pieces))
                     .await
             };
             running.spawn_boxed(progress::inherit(relayed.track(relaying)).in_current_span());
@@ -121,8 +122,9 @@ impl PutHandler {
             let writing = async move {
                 let _reservation = reservation;
                 let ids: Vec<PieceId> = pieces.iter().map(|(id, _)| *id).collect();
-                let written = tokio::time::timeout(RELAY_TIMEOUT, write_all(&disk, pieces)).await;
-                written.unwrap_or_else(|_| all_failed(ids, &local_write_timeout_error()))
+                let written =
+                    tokio::time::timeout(RELAY_TIMEOUT, write_pieces_to_disk(&disk, pieces)).await;
+                written.unwrap_or_else(|_| fail_all_pieces(ids, &local_write_timeout_error()))
             };
             running.spawn_boxed(
                 writing
@@ -154,10 +156,10 @@ impl PutHandler {
         check_chunk_or_shard(from, request, scheme)?;
         let disk = self.writable_disk_for(row, request)?;
         if ChunkId::of(&bytes).0 != expected_digest(request) {
-            return Err(hash_mismatch());
+            return Err(hash_mismatch_error());
         }
 
-        let encodes = is_encoded_here(request, scheme);
+        let encodes = needs_erasure_coding_here(request, scheme);
         let (encoded, shards) = match encodes {
             true => encode_shards(scheme, std::slice::from_ref(&bytes))?,
             false => Default::default(),
@@ -171,7 +173,7 @@ impl PutHandler {
         let is_relayed =
             |(slot, _): &(u8, &DiskId)| *slot != request.slot && request.relay.contains(slot);
         for (slot, disk) in (0..).zip(&row.slots).filter(is_relayed) {
-            match known.target(*disk) {
+            match known.rpc_target_for_disk(*disk) {
                 Ok(target) => {
                     let (bytes, shard) = piece_of(slot);
                     let relayed = PutRequest {
@@ -193,7 +195,7 @@ impl PutHandler {
 
         let (bytes, shard) = piece_of(request.slot);
         let piece = NewPiece {
-            header: header_of(request, shard),
+            header: piece_header_for_put(request, shard),
             crc: crc32c::crc32c(&bytes),
             parts: vec![bytes],
             cold: !scheme.is_asked_first(&request.chunk, request.slot),
@@ -210,7 +212,7 @@ impl PutHandler {
         };
         Ok(ChunkProgress {
             own_slot: request.slot,
-            receipts_wanted: receipts_wanted(request, scheme),
+            receipts_wanted: required_receipt_count(request, scheme),
             outcome,
         })
     }
@@ -218,12 +220,15 @@ impl PutHandler {
 
 /// Writes all pieces that are new to the disk with one journal append. A piece that the disk
 /// already stores is passed to `write`, as in a single put.
-async fn write_all(disk: &Arc<DiskStore>, pieces: Pieces<NewPiece>) -> PieceResults {
+async fn write_pieces_to_disk(
+    disk: &Arc<DiskStore>,
+    pieces: PiecesForDestination<NewPiece>,
+) -> PieceResults {
     let mut write_guards = Vec::new();
     let is_new = |(_, piece): &(PieceId, NewPiece)| {
         let begun = disk
             .shards_in_flight
-            .begin(&piece.header)
+            .begin_write(&piece.header)
             .map(|guard| write_guards.push(guard));
         begun.is_ok() && matches!(disk.locate(&piece.header.key()), Ok(None))
     };
@@ -234,7 +239,7 @@ async fn write_all(disk: &Arc<DiskStore>, pieces: Pieces<NewPiece>) -> PieceResu
         if new.is_empty() {
             Vec::new()
         } else {
-            disk.put_many(new, ShardSignature::Shared).await
+            disk.put_many(new, ShardSigningMode::Shared).await
         }
     };
     let stamping = stored.into_iter().map(
@@ -260,10 +265,10 @@ async fn write_all(disk: &Arc<DiskStore>, pieces: Pieces<NewPiece>) -> PieceResu
 
 /// Forwards to another data node the pieces that it must store. They are sent as one batch, which
 /// that node does not relay further.
-async fn relay(
+async fn relay_batch(
     endpoint: &Endpoint,
     target: &Target,
-    pieces: Pieces<(PutRequest, Bytes)>,
+    pieces: PiecesForDestination<(PutRequest, Bytes)>,
 ) -> PieceResults {
     let (ids, (requests, bodies)): (Vec<_>, (Vec<_>, Vec<_>)) = pieces.into_iter().unzip();
     let calling = async {
@@ -300,11 +305,11 @@ async fn relay(
             .into_iter()
             .zip(results.into_iter().map(receipt))
             .collect(),
-        Err(error) => all_failed(ids, &error),
+        Err(error) => fail_all_pieces(ids, &error),
     }
 }
 
-fn all_failed(ids: Vec<PieceId>, error: &RpcError) -> PieceResults {
+fn fail_all_pieces(ids: Vec<PieceId>, error: &RpcError) -> PieceResults {
     ids.into_iter().map(|id| (id, Err(error.clone()))).collect()
 }
 

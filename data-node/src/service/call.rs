@@ -20,7 +20,7 @@ pub(super) enum UnwrappedRequest {
 }
 
 impl UnwrappedRequest {
-    pub(super) fn of(request: Request) -> Self {
+    pub(super) fn from_request(request: Request) -> Self {
         match request {
             Request::Data(request) => Self::Data(request, AccessProofs::default()),
             Request::Granted(passes, request) => Self::Data(

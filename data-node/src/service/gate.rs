@@ -49,7 +49,7 @@ impl Service {
             .map(|pass| pass.epoch)
             .max()
             .unwrap_or(0);
-        let Some(key) = self.grants.get(epoch).await? else {
+        let Some(key) = self.grants.key_if_enforced(epoch).await? else {
             return Ok(());
         };
 
@@ -77,7 +77,7 @@ impl Service {
         claim: &PutRequest,
         proof: Option<[u8; 32]>,
     ) -> Result<(), RpcError> {
-        if self.grants.get(0).await?.is_none() {
+        if self.grants.key_if_enforced(0).await?.is_none() {
             return Ok(());
         }
 

@@ -14,11 +14,11 @@ use wmall_proto::{ErrorCode, RpcError};
 use wmall_transport::{Answers, Holder, Replier, Reservation};
 
 use super::{Service, acquire_permit};
-use crate::disk::{DiskStore, PieceLocation, out_of_resources};
-use crate::read_buffers::CACHED_READ_BYTES;
+use crate::disk::{DiskStore, PieceLocation, out_of_resources_error};
+use crate::read_buffers::BYTES_PER_PAGE_CACHE_READ;
 
 /// Bytes per disk read when streaming a piece.
-const DISK_READ_BYTES: usize = 1 << 20;
+const BYTES_PER_DISK_READ: usize = 1 << 20;
 /// Number of pieces of one batch that are read concurrently.
 const CONCURRENT_READS_PER_BATCH: usize = 4;
 
@@ -70,7 +70,7 @@ impl Service {
     }
 
     /// Streams one piece.
-    pub(super) async fn read(
+    pub(super) async fn stream_piece(
         &self,
         holder: &Holder,
         request: &ReadRequest,
@@ -152,7 +152,7 @@ impl Service {
 
     /// Returns the Merkle leaf of a piece that contains the requested offset, with the leaf's
     /// proof. The Merkle tree is not stored, so the whole piece is read to compute it.
-    pub(super) async fn read_leaf(
+    pub(super) async fn read_merkle_leaf(
         &self,
         holder: &Holder,
         request: ReadRequest,
@@ -202,12 +202,12 @@ impl Service {
         }
 
         let room = answers
-            .room(DISK_READ_BYTES.min((found.end - at) as usize))
+            .room(BYTES_PER_DISK_READ.min((found.end - at) as usize))
             .await?;
         self.read_bytes(holder, found, at, room).await.map(Some)
     }
 
-    /// Reads from offset `at`: at least [`CACHED_READ_BYTES`] bytes, or the rest of the range. `room` is the memory
+    /// Reads from offset `at`: at least [`BYTES_PER_PAGE_CACHE_READ`] bytes, or the rest of the range. `room` is the memory
     /// reservation for them. The read permit is held only during the read, however slowly the caller consumes
     /// the data. An unreadable piece is reported as corrupt.
     async fn read_bytes<R: Send + 'static>(
@@ -224,8 +224,8 @@ impl Service {
             end,
             ..
         } = found;
-        let [cached, length] =
-            [CACHED_READ_BYTES, DISK_READ_BYTES].map(|part| part.min((end - at) as usize));
+        let [cached, length] = [BYTES_PER_PAGE_CACHE_READ, BYTES_PER_DISK_READ]
+            .map(|part| part.min((end - at) as usize));
 
         // A page cache read needs a permit too, because a miss triggers kernel readahead.
         let permit = acquire_permit(&self.limits.reads, holder).await?;
@@ -261,7 +261,7 @@ impl Service {
         let read = reading.await.map_err(|e| failed(e.to_string()))?;
         read.map_err(|error| {
             if IoFault::of(&error) == IoFault::Process {
-                return out_of_resources(&error);
+                return out_of_resources_error(&error);
             }
 
             tracing::error!(
@@ -278,7 +278,7 @@ impl Service {
 /// Returns `bytes` unchanged, unless a test has injected the `wrong_bytes` fault.
 fn corrupt_if_injected(bytes: Bytes) -> Bytes {
     #[cfg(feature = "testing")]
-    if crate::injected::active().wrong_bytes
+    if crate::injected::active_faults().wrong_bytes
         && let Some((first, rest)) = bytes.split_first()
     {
         return [&[first ^ 1], rest].concat().into();

@@ -12,7 +12,7 @@ pub fn write_file(out: &mut impl Write, seed: u64, size: u64) -> io::Result<u64>
     let mut written = 0;
     let mut number = 0u64;
     while written < size {
-        let block = block(seed, number, (size - written).min(1 << 20) as usize);
+        let block = generate_block(seed, number, (size - written).min(1 << 20) as usize);
         out.write_all(&block)?;
         written += block.len() as u64;
         number += 1;
@@ -22,7 +22,7 @@ pub fn write_file(out: &mut impl Write, seed: u64, size: u64) -> io::Result<u64>
 
 /// Generates a block of about `room` bytes: magic number, length, header with a mock parent hash, then
 /// transactions.
-fn block(seed: u64, number: u64, room: usize) -> Vec<u8> {
+fn generate_block(seed: u64, number: u64, room: usize) -> Vec<u8> {
     let mut random = blake3::Hasher::new()
         .update(b"wmall.demo.block")
         .update(&seed.to_le_bytes())

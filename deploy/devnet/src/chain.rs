@@ -16,7 +16,7 @@ use wmall_proto::identity::User;
 use wmall_proto::{MetadataAddress, NodeName};
 use wmall_runtime::ops::OpsConfig;
 
-use crate::error::{DevnetError, failed, io_error_at};
+use crate::error::{DevnetError, io_error_at, node_error};
 use crate::founding::{make_buckets, write_validator};
 use crate::layout::{Layout, NodeKind, NodePlan, write_config_file};
 use crate::settings::Settings;
@@ -62,7 +62,7 @@ impl DevnetChain {
     }
 
     /// Returns the prefix of the names of this chain's validators.
-    pub(crate) fn validator_prefix(&self) -> String {
+    pub(crate) fn validator_name_prefix(&self) -> String {
         self.0
             .as_ref()
             .map_or("validator".into(), |name| format!("{name}-validator"))
@@ -72,7 +72,7 @@ impl DevnetChain {
         self.0
             .as_ref()
             .map_or(!node.as_str().starts_with("channel-"), |_| {
-                node.as_str().starts_with(&self.validator_prefix())
+                node.as_str().starts_with(&self.validator_name_prefix())
             })
     }
 
@@ -104,7 +104,7 @@ impl DevnetChain {
     /// Builds a client's `[chain]` section, or returns `None` if the chain has no validators.
     /// `root` is the path from the configuration file to the devnet, and `token` is `operator` or
     /// `auditor`.
-    fn config(
+    fn client_chain_config(
         &self,
         layout: &Layout,
         nodes: &[NodePlan],
@@ -126,32 +126,33 @@ impl DevnetChain {
 
 /// Returns the `[chain]` section of a dashboard or an explorer.
 pub(crate) fn chain_config(layout: &Layout, nodes: &[NodePlan]) -> Option<ChainConfig> {
-    DevnetChain(None).config(layout, nodes, "../../", "auditor")
+    DevnetChain(None).client_chain_config(layout, nodes, "../../", "auditor")
 }
 
 /// Creates each chain's genesis, and the key, directories and configuration of each validator. Returns the client's
 /// chain configuration, or `None` if there are no validators.
-pub(crate) fn write_chain(
+pub(crate) fn create_all_chains(
     layout: &Layout,
     nodes: &[NodePlan],
     settings: &Settings,
     metadata: &[MetadataAddress],
 ) -> Result<Option<ChainConfig>, DevnetError> {
-    let Some(chain_config) = DevnetChain(None).config(layout, nodes, "", "operator") else {
+    let Some(chain_config) = DevnetChain(None).client_chain_config(layout, nodes, "", "operator")
+    else {
         return Ok(None);
     };
 
     let accounts = layout.key("operator").with_file_name("");
     fs::create_dir_all(&accounts).map_err(io_error_at(&accounts))?;
-    let key = KeyFile::generate().map_err(failed)?;
-    key.save(&layout.key("operator")).map_err(failed)?;
+    let key = KeyFile::generate().map_err(node_error)?;
+    key.save(&layout.key("operator")).map_err(node_error)?;
 
     for chain in DevnetChain::all(settings) {
-        write_validators(layout, &chain, &key, nodes, settings, metadata)?;
+        create_chain_files(layout, &chain, &key, nodes, settings, metadata)?;
         if chain.0.is_some() {
             let client = ClientConfig::new("../identities/admin".into(), metadata.to_vec());
             let client = ClientConfig {
-                chain: chain.config(layout, nodes, "../", "operator"),
+                chain: chain.client_chain_config(layout, nodes, "../", "operator"),
                 ..client
             };
             write_config_file(&chain.client_config_path(layout), client.to_text())?;
@@ -162,7 +163,7 @@ pub(crate) fn write_chain(
 }
 
 /// Creates one chain, whose council and first asset belong to `key`.
-fn write_validators(
+fn create_chain_files(
     layout: &Layout,
     devnet_chain: &DevnetChain,
     key: &KeyFile,
@@ -226,7 +227,7 @@ fn write_validators(
             .insert("restricted".into(), 1.into());
     }
 
-    files.create_with(&chain, &sections).map_err(failed)?;
+    files.create_with(&chain, &sections).map_err(node_error)?;
 
     for (node, rpc) in devnet_chain.validators(nodes) {
         let path = layout.config(&node.name, &node.kind);
@@ -260,7 +261,7 @@ fn write_validators(
 }
 
 /// Creates the buckets of each chain's archive, and restricts the validators' write access to them.
-pub(crate) async fn make_archive(
+pub(crate) async fn create_archive_buckets(
     store: &Client,
     layout: &Layout,
     settings: &Settings,
@@ -269,7 +270,7 @@ pub(crate) async fn make_archive(
     for chain in DevnetChain::all(settings) {
         let id = GenesisFiles::new(&layout.root().join(chain.genesis_path()))
             .load()
-            .map_err(failed)?
+            .map_err(node_error)?
             .id();
         let scopes = make_buckets(store, &id).await?;
 
@@ -323,8 +324,8 @@ pub(crate) fn wipe_validator(
 ) -> Result<(), DevnetError> {
     let data = layout.node(name).join("data");
     fs::remove_dir_all(&data).map_err(io_error_at(&data))?;
-    let config = Config::load(config).map_err(failed)?;
+    let config = Config::load(config).map_err(node_error)?;
     init(&config, InitOptions::default())
         .map(|_| ())
-        .map_err(failed)
+        .map_err(node_error)
 }

@@ -12,11 +12,11 @@ use serde::Serialize;
 use wmall_client::{Client, ClientConfig};
 use wmall_proto::{PoolName, Scheme};
 
-use crate::chain::{DevnetChain, make_archive, wait_until_active};
+use crate::chain::{DevnetChain, create_archive_buckets, wait_until_active};
 use crate::error::{DevnetError, io_error_at};
 use crate::files::{write_cluster, write_rejoin_config};
 use crate::layout::{Layout, NodeKind, NodePlan};
-use crate::plan::{UpOptions, plan};
+use crate::plan::{UpOptions, plan_nodes};
 use crate::process::{LaunchSpec, is_running, signal, wait_for_exit};
 use crate::prometheus;
 use crate::ready::wait_for_nodes;
@@ -86,7 +86,7 @@ impl Devnet {
         options: &UpOptions,
         is_production: bool,
     ) -> Result<Self, DevnetError> {
-        let plans = plan(options, is_production)?;
+        let plans = plan_nodes(options, is_production)?;
 
         fs::create_dir_all(directory).map_err(io_error_at(directory))?;
         let lock = StateLock::take(directory)?;
@@ -103,12 +103,12 @@ impl Devnet {
             crate::production::add_party(
                 &layout,
                 "operator",
-                crate::merchants::key_of(&layout, "operator")?.account(),
+                crate::merchants::load_party_key(&layout, "operator")?.account(),
                 true,
             )?;
         }
 
-        prometheus::write(&layout, &plans)?;
+        prometheus::write_config_and_rules(&layout, &plans)?;
         for plan in &plans {
             init_node(&layout, plan)?;
         }
@@ -130,7 +130,8 @@ impl Devnet {
             children: Vec::new(),
             detach: options.detach,
         };
-        let launched = (0..devnet.state.nodes.len()).try_for_each(|i| devnet.launch(&lock, i));
+        let launched =
+            (0..devnet.state.nodes.len()).try_for_each(|i| devnet.spawn_node_process(&lock, i));
         drop(lock);
 
         if let Err(error) = launched {
@@ -143,7 +144,7 @@ impl Devnet {
             return Err(error);
         }
 
-        crate::cleanup::record_accounts(directory).map(|()| devnet)
+        crate::cleanup::record_generated_accounts(directory).map(|()| devnet)
     }
 
     /// Opens the existing devnet in `folder`.
@@ -220,7 +221,7 @@ impl Devnet {
             wait_for_exit(node.pid, &config, STOP_TIMEOUT);
         }
 
-        self.reap();
+        self.reap_exited_children();
         Ok(())
     }
 
@@ -256,7 +257,7 @@ impl Devnet {
             wmall_data_node::init(&loaded, true).map_err(|e| DevnetError::Node(e.to_string()))?;
         }
 
-        self.launch(&lock, i)?;
+        self.spawn_node_process(&lock, i)?;
         drop(lock);
         self.wait_started(i)
     }
@@ -305,7 +306,7 @@ impl Devnet {
         init_node(&self.layout, &plan)?;
 
         let lock = StateLock::take(self.layout.root())?;
-        self.launch(&lock, i)?;
+        self.spawn_node_process(&lock, i)?;
         drop(lock);
         self.wait_started(i)?;
 
@@ -335,7 +336,7 @@ impl Devnet {
                 std::thread::sleep(POLL_INTERVAL);
                 continue;
             };
-            return Err(self.not_ready(what));
+            return Err(self.not_ready_error(what));
         }
     }
 
@@ -383,18 +384,18 @@ impl Devnet {
                 wait_for_exit(node.pid, &config, STOP_TIMEOUT);
             }
         }
-        self.reap();
+        self.reap_exited_children();
     }
 
     /// Reaps child processes that have exited.
-    fn reap(&mut self) {
+    fn reap_exited_children(&mut self) {
         self.children
             .retain_mut(|child| !matches!(child.try_wait(), Ok(Some(_))));
     }
 
     /// Starts a node's process and records its pid in the state file. Kills the process if the pid cannot be
     /// recorded, since later commands could not find it.
-    fn launch(&mut self, lock: &StateLock, i: usize) -> Result<(), DevnetError> {
+    fn spawn_node_process(&mut self, lock: &StateLock, i: usize) -> Result<(), DevnetError> {
         let mut node = self.state.nodes[i].clone();
         let launch = LaunchSpec {
             binary: &self.binary,
@@ -441,14 +442,15 @@ impl Devnet {
         };
         wait_for_nodes(&store, data, deadline)
             .await
-            .map_err(|what| self.not_ready(what))?;
+            .map_err(|what| self.not_ready_error(what))?;
 
-        make_pools(&store, options).await?;
+        create_initial_pools(&store, options).await?;
         if self.layout.is_production() {
             crate::production::grant_parties_store_access(&store).await?;
         }
         if options.validators > 0 && options.settings.segment_blocks > 0 {
-            make_archive(&store, &self.layout, &options.settings, &self.state.nodes).await?;
+            create_archive_buckets(&store, &self.layout, &options.settings, &self.state.nodes)
+                .await?;
         }
 
         for i in 0..self.state.nodes.len() {
@@ -470,15 +472,15 @@ impl Devnet {
         for chain in DevnetChain::all(&options.settings) {
             wait_until_active(&chain.client_config_path(&self.layout), deadline)
                 .await
-                .map_err(|what| self.not_ready(what))?;
+                .map_err(|what| self.not_ready_error(what))?;
         }
 
         let Settings {
             merchants, equity, ..
         } = options.settings;
-        crate::merchants::set_up(&self.layout, merchants).await?;
+        crate::merchants::set_up_merchants(&self.layout, merchants).await?;
         if equity {
-            crate::equity::set_up(&self.layout, merchants).await
+            crate::equity::create_and_list_wmall(&self.layout, merchants).await
         } else {
             Ok(())
         }
@@ -492,13 +494,13 @@ impl Devnet {
                     "the cluster failed to start: process {} exited with {status}",
                     child.id()
                 );
-                return Err(self.not_ready(what));
+                return Err(self.not_ready_error(what));
             }
         }
         Ok(())
     }
 
-    fn not_ready(&self, what: String) -> DevnetError {
+    fn not_ready_error(&self, what: String) -> DevnetError {
         let logs = self.layout.root().join("logs").display().to_string();
         DevnetError::NotReady {
             what,
@@ -510,7 +512,10 @@ impl Devnet {
 
 /// Creates the initial pools, unless the cluster already has one. Uses the requested schemes, or else each
 /// default scheme for which there are enough data nodes.
-pub(crate) async fn make_pools(store: &Client, options: &UpOptions) -> Result<(), DevnetError> {
+pub(crate) async fn create_initial_pools(
+    store: &Client,
+    options: &UpOptions,
+) -> Result<(), DevnetError> {
     let status = store.status().await?;
     if !status.pools.is_empty() {
         return Ok(());

@@ -43,7 +43,7 @@ pub async fn run(
     say: Say<'_>,
 ) -> Result<(), DevnetError> {
     let started = Instant::now();
-    let is_own = crate::layout::require_unused([folder.into()]).is_ok();
+    let is_own = crate::layout::require_paths_unused([folder.into()]).is_ok();
     fs::create_dir_all(folder).map_err(io_error_at(folder))?;
     let files = if files.is_empty() {
         generate_sample_files(folder)?
@@ -61,7 +61,7 @@ pub async fn run(
         detach: false,
         ..UpOptions::default()
     };
-    options.settings.segment_blocks = demo_chain::SEGMENT_BLOCKS;
+    options.settings.segment_blocks = demo_chain::BLOCKS_PER_ARCHIVE_SEGMENT;
     options.settings.merchants = 2;
     let up = Devnet::up_production(folder, binary, &options).await;
     let mut devnet = up.inspect_err(|_| {
@@ -127,7 +127,7 @@ async fn run_steps(
 
     let mut stored = Vec::new();
     for path in files {
-        stored.push(put(&store, &bucket, path, say).await?);
+        stored.push(upload_file(&store, &bucket, path, say).await?);
     }
 
     say(
@@ -143,7 +143,7 @@ async fn run_steps(
 
     say("5. Downloading every file while that node is down, and comparing it with the original:");
     for file in &stored {
-        read_back(&store, file, say).await?;
+        download_and_compare(&store, file, say).await?;
     }
 
     say(
@@ -172,7 +172,7 @@ async fn run_steps(
     crate::demo_points::run_steps(devnet.layout(), say).await
 }
 
-async fn put(
+async fn upload_file(
     store: &Client,
     bucket: &BucketName,
     path: &Path,
@@ -245,7 +245,11 @@ async fn pick_node_to_kill(store: &Client, stored: &[UploadedFile]) -> Result<St
     Ok("data-1".into())
 }
 
-async fn read_back(store: &Client, file: &UploadedFile, say: Say<'_>) -> Result<(), DevnetError> {
+async fn download_and_compare(
+    store: &Client,
+    file: &UploadedFile,
+    say: Say<'_>,
+) -> Result<(), DevnetError> {
     let started = Instant::now();
     let mut download = store.get(&Source::File(file.id), None).await?;
     let mut hasher = blake3::Hasher::new();

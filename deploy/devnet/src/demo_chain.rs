@@ -12,13 +12,13 @@ use wmall_ledger::{CertifiedCheckpoint, LightClient};
 use wmall_rbft::Zip215;
 
 use crate::cluster::Devnet;
-use crate::error::{DevnetError, failed};
+use crate::error::{DevnetError, node_error};
 
 /// Callback that receives each line of the demo's output.
 pub type Say<'a> = &'a mut dyn FnMut(&str);
 
 /// Blocks per archive segment. A validator that lags by this many blocks fetches them from the archive.
-pub(crate) const SEGMENT_BLOCKS: u64 = 20;
+pub(crate) const BLOCKS_PER_ARCHIVE_SEGMENT: u64 = 20;
 /// Timeout for each step of the demo.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -44,7 +44,7 @@ async fn wait_for(
         }
 
         if Instant::now() >= deadline {
-            return Err(failed(format!(
+            return Err(node_error(format!(
                 "timed out after {} s waiting for {what}",
                 STEP_TIMEOUT.as_secs()
             )));
@@ -61,13 +61,13 @@ pub(crate) async fn run_steps(
     say: Say<'_>,
 ) -> Result<(), DevnetError> {
     let chain = crate::merchants::connect(devnet.layout())?;
-    let key = KeyFile::load(&devnet.layout().key("operator")).map_err(failed)?;
+    let key = KeyFile::load(&devnet.layout().key("operator")).map_err(node_error)?;
 
     say(
         "9. Writing the files to the ledger. Four validators agree on blocks and archive them in the \
          cluster:",
     );
-    let last = ingest(&chain, &key, files, say).await?;
+    let last = write_files_to_chain(&chain, &key, files, say).await?;
     let status = wait_for(&chain, "the blocks to be archived", |s| {
         s.persisted_height >= last
     })
@@ -102,7 +102,7 @@ pub(crate) async fn run_steps(
     let height = chain
         .act(&key, body)
         .await
-        .map_err(failed)?
+        .map_err(node_error)?
         .header
         .sequence
         .0;
@@ -131,8 +131,9 @@ pub(crate) async fn run_steps(
     // A starting validator first fetches missing blocks from the archive, and only then asks its
     // peers.
     let archived = Some(restarted.height_from_archive).filter(|height| *height > 0);
-    let archived = archived
-        .ok_or_else(|| failed("the restarted validator recovered no blocks from the archive"))?;
+    let archived = archived.ok_or_else(|| {
+        node_error("the restarted validator recovered no blocks from the archive")
+    })?;
     say(&format!(
         "   {name} caught up to block {height} in {ms} ms; blocks up to {archived} came from the archive"
     ));
@@ -141,11 +142,11 @@ pub(crate) async fn run_steps(
         "12. Verifying a block as a light client, trusting only the ledger's genesis (its initial \
          configuration):",
     );
-    let (block, ends) = chain.export(height).await.map_err(failed)?;
-    let mut light = LightClient::new(chain.genesis()).map_err(failed)?;
+    let (block, ends) = chain.export(height).await.map_err(node_error)?;
+    let mut light = LightClient::new(chain.genesis()).map_err(node_error)?;
     let follow = |end: &CertifiedCheckpoint| light.follow(end, &Zip215);
-    ends.iter().try_for_each(follow).map_err(failed)?;
-    block.check(&light, &Zip215).map_err(failed)?;
+    ends.iter().try_for_each(follow).map_err(node_error)?;
+    block.check(&light, &Zip215).map_err(node_error)?;
 
     let signers = block.checkpoint.certificate.signatures.len();
     say(&format!(
@@ -157,7 +158,7 @@ pub(crate) async fn run_steps(
 
 /// Writes files to the chain as records. Returns the height of the last block that holds such a
 /// record.
-async fn ingest(
+async fn write_files_to_chain(
     chain: &ChainClient,
     key: &KeyFile,
     files: &[PathBuf],
@@ -170,7 +171,7 @@ async fn ingest(
         if total + bytes > MAX_INGEST_BYTES {
             say(&format!(
                 "   {}: skipped to keep the demo short",
-                name_of(path)
+                file_name_of(path)
             ));
             continue;
         }
@@ -180,21 +181,21 @@ async fn ingest(
         let ingested = chain
             .ingest(key, path, &(Arc::new(|_| {}) as _))
             .await
-            .map_err(failed)?;
+            .map_err(node_error)?;
         let (first, end) = ingested.blocks.unwrap_or_default();
         last = last.max(end);
 
         let ms = begun.elapsed().as_millis();
         say(&format!(
             "   {}: {} record(s) in blocks {first} to {end} ({ms} ms)",
-            name_of(path),
+            file_name_of(path),
             ingested.parts
         ));
     }
     Ok(last)
 }
 
-fn name_of(path: &Path) -> String {
+fn file_name_of(path: &Path) -> String {
     path.file_name()
         .unwrap_or_default()
         .to_string_lossy()

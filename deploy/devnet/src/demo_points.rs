@@ -4,9 +4,9 @@
 use wmall_chain_runtime::{exchange, points};
 
 use crate::demo_chain::Say;
-use crate::error::{DevnetError, failed};
+use crate::error::{DevnetError, node_error};
 use crate::layout::Layout;
-use crate::merchants::{connect_as, execute_action, key_of};
+use crate::merchants::{connect_as, execute_action, load_party_key};
 
 const POINTS_EARNED: u64 = 500;
 const POINTS_SPENT: u64 = 100;
@@ -14,9 +14,9 @@ const POINTS_SPENT: u64 = 100;
 pub(crate) async fn run_steps(layout: &Layout, say: Say<'_>) -> Result<(), DevnetError> {
     let customer = crate::production::new_party(layout, "customer", false)?;
     let chain = connect_as(layout, "customer")?;
-    let shop = key_of(layout, "merchant-1")?;
+    let shop = load_party_key(layout, "merchant-1")?;
     let tea = shop.account();
-    let noodles = key_of(layout, "merchant-2")?.account();
+    let noodles = load_party_key(layout, "merchant-2")?.account();
 
     say(
         "13. A customer earns loyalty points at one merchant, converts them, and spends them at another:",
@@ -46,7 +46,7 @@ pub(crate) async fn run_steps(layout: &Layout, say: Say<'_>) -> Result<(), Devne
     let limit = chain
         .quote(Some(tea), Some(noodles), POINTS_EARNED)
         .await
-        .map_err(failed)?;
+        .map_err(node_error)?;
     let convert = exchange::Act::Convert {
         from: tea,
         to: noodles,

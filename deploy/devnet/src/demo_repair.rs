@@ -19,7 +19,7 @@ use crate::plan::UpOptions;
 const DISK_BYTES: u64 = 256 << 20;
 /// Size of the uploaded file. Its three replicas fill 54% of the four disks. Once a node is lost,
 /// they fill 72% of the remaining three, which raises the capacity alarm.
-const CONTENT_BYTES: usize = 161 << 20;
+const UPLOADED_FILE_BYTES: usize = 161 << 20;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(crate) async fn run(directory: &Path, binary: &Path, say: Say<'_>) -> Result<(), DevnetError> {
@@ -43,7 +43,7 @@ pub(crate) async fn run(directory: &Path, binary: &Path, say: Say<'_>) -> Result
 
 async fn run_steps(devnet: &mut Devnet, say: Say<'_>) -> Result<(), DevnetError> {
     let store = devnet.connect().await?;
-    let mut content = vec![0; CONTENT_BYTES];
+    let mut content = vec![0; UPLOADED_FILE_BYTES];
     blake3::Hasher::new().finalize_xof().fill(&mut content);
     let options = PutOptions {
         ack: Ack::All,

@@ -4,7 +4,7 @@ use wmall_chain_runtime::equity::{Act, Beneficiaries, Committee};
 use wmall_chain_runtime::wmall::ONE_WMALL;
 use wmall_chain_runtime::{Sections, assets};
 
-use crate::error::{DevnetError, failed};
+use crate::error::{DevnetError, node_error};
 use crate::layout::Layout;
 use crate::merchants::{connect, execute_action, execute_council_decision};
 
@@ -38,8 +38,11 @@ pub(crate) fn add_parameters(sections: &mut Sections) {
 
 /// Creates and lists WMALL. The operator gets every allocation and the foundation's only key, and
 /// transfers some WMALL to each merchant.
-pub(crate) async fn set_up(layout: &Layout, merchants: u8) -> Result<(), DevnetError> {
-    let load = |name: &str| crate::merchants::key_of(layout, name);
+pub(crate) async fn create_and_list_wmall(
+    layout: &Layout,
+    merchants: u8,
+) -> Result<(), DevnetError> {
+    let load = |name: &str| crate::merchants::load_party_key(layout, name);
     let chain = connect(layout)?;
     let operator = load("operator")?;
 
@@ -76,7 +79,7 @@ pub(crate) async fn set_up(layout: &Layout, merchants: u8) -> Result<(), DevnetE
             WMALL_PER_MERCHANT,
         ))
     });
-    let asset = chain.asset_by_symbol("WMALL").await.map_err(failed)?.id;
+    let asset = chain.asset_by_symbol("WMALL").await.map_err(node_error)?.id;
     let outputs = outputs.collect::<Result<_, DevnetError>>()?;
     execute_action(
         &chain,

@@ -64,6 +64,6 @@ pub(crate) fn io_error_at(path: &Path) -> impl FnOnce(io::Error) -> DevnetError 
 }
 
 /// Converts any error into `DevnetError::Node`.
-pub(crate) fn failed(error: impl ToString) -> DevnetError {
+pub(crate) fn node_error(error: impl ToString) -> DevnetError {
     DevnetError::Node(error.to_string())
 }

@@ -6,7 +6,7 @@ use wmall_proto::lifecycle::{Action, LifecycleRule, RuleFilter, Selection};
 use wmall_proto::pool::BucketRules;
 use wmall_proto::{BucketName, ErrorCode};
 
-use crate::error::{DevnetError, failed, io_error_at};
+use crate::error::{DevnetError, io_error_at, node_error};
 use crate::layout::{Layout, NodeKind};
 use crate::state::NodeEntry;
 
@@ -41,7 +41,7 @@ pub(crate) fn write_url(layout: &Layout, nodes: &[NodeEntry]) -> Result<(), Devn
 
 /// Creates the mailbox's bucket, unless it exists.
 pub(crate) async fn make_mailbox(store: &wmall_client::Client) -> Result<(), DevnetError> {
-    let bucket: BucketName = MAILBOX_BUCKET.parse().map_err(failed)?;
+    let bucket: BucketName = MAILBOX_BUCKET.parse().map_err(node_error)?;
     match store
         .create_bucket(
             bucket.clone(),

@@ -10,13 +10,13 @@ use wmall_proto::{Address, MetadataAddress, NodeName, Role, ZoneName};
 use wmall_runtime::ops::OpsConfig;
 use wmall_transport::{Issuer, create_authority};
 
-use crate::chain::{chain_config, write_chain};
+use crate::chain::{chain_config, create_all_chains};
 use crate::error::{DevnetError, io_error_at};
 use crate::layout::{Layout, NodeKind, NodePlan, write_config_file};
-use crate::settings::{NODE_LIFETIME, Settings};
+use crate::settings::{NODE_CERTIFICATE_VALIDITY, Settings};
 
 /// Validity period of the initial user certificates.
-const USER_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
+const USER_CERTIFICATE_VALIDITY: Duration = Duration::from_secs(365 * 86_400);
 
 /// Creates the cluster CA and all identities and configuration files under `root`.
 pub fn write_cluster(
@@ -32,7 +32,7 @@ pub fn write_cluster(
     // Do not overwrite an existing cluster. `create_authority` detects one by its CA key, but that
     // key may have been moved offline, so also look for node and identity directories.
     if !root.join("ca/ca.key").exists() {
-        crate::layout::require_unused(
+        crate::layout::require_paths_unused(
             nodes
                 .iter()
                 .map(|node| layout.node(&node.name))
@@ -48,7 +48,7 @@ pub fn write_cluster(
     for node in nodes {
         let identity = layout.node(&node.name).join("identity");
         let config = layout.config(&node.name, &node.kind);
-        let issue = |role| issuer.issue(&identity, role, &node.name, NODE_LIFETIME);
+        let issue = |role| issuer.issue(&identity, role, &node.name, NODE_CERTIFICATE_VALIDITY);
         match &node.kind {
             // A validator uses this identity to archive blocks in the store.
             NodeKind::Validator { .. } => issue(Role::Validator)?,
@@ -57,7 +57,7 @@ pub fn write_cluster(
                 let mut raw = wmall_gateway::Config::new(
                     node.name.clone(),
                     node.address.to_bind(),
-                    addresses(&metadata),
+                    metadata_node_addresses(&metadata),
                 );
                 raw.ops = node.ops.map(OpsConfig::at);
                 raw.allow_plain_http = !raw.listen.ip().is_loopback();
@@ -67,7 +67,7 @@ pub fn write_cluster(
                 fs::create_dir_all(layout.node(&node.name)).map_err(io_error_at(&config))?;
                 let client = wmall_client::ClientConfig::new(
                     "../../identities/admin".into(),
-                    addresses(&metadata),
+                    metadata_node_addresses(&metadata),
                 );
                 write_config_file(
                     &config,
@@ -111,14 +111,21 @@ pub fn write_cluster(
             &root.join("identities").join(role.as_str()),
             role,
             &name,
-            USER_LIFETIME,
+            USER_CERTIFICATE_VALIDITY,
         )?;
     }
 
     // Use relative paths, so that the directory still works after it is copied.
-    let mut client =
-        wmall_client::ClientConfig::new("identities/admin".into(), addresses(&metadata));
-    client.chain = write_chain(&layout, nodes, settings, &addresses(&metadata))?;
+    let mut client = wmall_client::ClientConfig::new(
+        "identities/admin".into(),
+        metadata_node_addresses(&metadata),
+    );
+    client.chain = create_all_chains(
+        &layout,
+        nodes,
+        settings,
+        &metadata_node_addresses(&metadata),
+    )?;
     write_config_file(&layout.client(), client.to_text())?;
     Ok(layout)
 }
@@ -155,7 +162,7 @@ fn metadata_config(
     let defaults =
         wmall_metadata_node::RawConfig::new(node.name.clone(), node.address.to_bind(), members);
     // User certificates keep their longer default validity, unless a custom validity period was requested.
-    let user_ms = if settings.certificate_life == NODE_LIFETIME {
+    let user_ms = if settings.certificate_life == NODE_CERTIFICATE_VALIDITY {
         defaults.user_certificate_ms
     } else {
         life_ms
@@ -175,7 +182,7 @@ fn metadata_config(
     }
 }
 
-fn addresses(metadata: &[&NodePlan]) -> Vec<MetadataAddress> {
+fn metadata_node_addresses(metadata: &[&NodePlan]) -> Vec<MetadataAddress> {
     metadata
         .iter()
         .map(|n| MetadataAddress {
@@ -208,7 +215,7 @@ fn data_config(
             node.name.clone(),
             zone.clone(),
             listen,
-            addresses(metadata),
+            metadata_node_addresses(metadata),
             disks,
         )
     }
@@ -243,7 +250,7 @@ mod tests {
 
     use super::*;
 
-    fn plans() -> Vec<NodePlan> {
+    fn sample_node_plans() -> Vec<NodePlan> {
         let plan = |name: &str, address: &str, kind| NodePlan {
             name: NodeName::new(name).unwrap(),
             kind,
@@ -269,7 +276,7 @@ mod tests {
     #[test]
     fn new_configs_are_short_and_use_relative_paths() {
         let directory = tempfile::tempdir().unwrap();
-        let plans = plans();
+        let plans = sample_node_plans();
         let layout = write_cluster(directory.path(), &plans, &Settings::default()).unwrap();
 
         let here = directory.path().display().to_string();
@@ -348,7 +355,7 @@ mod tests {
 
     #[test]
     fn every_key_is_documented() {
-        let plans = plans();
+        let plans = sample_node_plans();
         let metadata = [&plans[0]];
         let settings = Settings::default();
         let address = || Some(plans[0].address.clone());
@@ -372,7 +379,7 @@ mod tests {
         metadata_node.advertise = address();
         metadata_node.join_advertise = address();
         metadata_node.ops = ops();
-        metadata_node.seeds = addresses(&metadata);
+        metadata_node.seeds = metadata_node_addresses(&metadata);
         metadata_node.first_feature_level = Some(1);
         let chain = || toml::from_str("validators = []\ngenesis = 'x'").ok();
         metadata_node.dashboard = Some(DashboardConfig {
@@ -388,7 +395,8 @@ mod tests {
         data_node.advertise = address();
         data_node.ops = ops();
 
-        let client = wmall_client::ClientConfig::new("x".into(), addresses(&metadata));
+        let client =
+            wmall_client::ClientConfig::new("x".into(), metadata_node_addresses(&metadata));
         let client = wmall_client::ClientConfig {
             chain: chain(),
             ..client

@@ -11,7 +11,7 @@ use wmall_proto::pool::{BucketRules, RETAIN_FOREVER_MS};
 use wmall_proto::{Address, ErrorCode};
 use wmall_rbft::ChainId;
 
-use crate::error::{DevnetError, failed};
+use crate::error::{DevnetError, node_error};
 use crate::layout::write_config_file;
 
 /// Writes a validator's configuration, creates its key and directories, and adds it to the genesis.
@@ -21,26 +21,28 @@ pub fn write_validator(
     (genesis, address): (&GenesisFiles, &Address),
 ) -> Result<(), DevnetError> {
     write_config_file(file, config.to_text())?;
-    let config = Config::load(file).map_err(failed)?;
-    init(&config, InitOptions::default()).map_err(failed)?;
-    let key = KeyFile::load(&config.raw.key).map_err(failed)?;
-    genesis.add(&key, &address.to_string()).map_err(failed)?;
+    let config = Config::load(file).map_err(node_error)?;
+    init(&config, InitOptions::default()).map_err(node_error)?;
+    let key = KeyFile::load(&config.raw.key).map_err(node_error)?;
+    genesis
+        .add(&key, &address.to_string())
+        .map_err(node_error)?;
     Ok(())
 }
 
 /// Creates the buckets of a chain's archive if they do not exist. Returns the access scopes that the chain's
 /// validators need.
 pub async fn make_buckets(store: &Client, chain: &ChainId) -> Result<Vec<Scope>, DevnetError> {
-    const UNDELETE_MS: u64 = 600_000;
+    const UNDELETE_PERIOD_MS: u64 = 600_000;
 
-    let long = long_bucket(chain).map_err(failed)?;
-    let short = short_bucket(chain).map_err(failed)?;
+    let long = long_bucket(chain).map_err(node_error)?;
+    let short = short_bucket(chain).map_err(node_error)?;
     let long_term_rules = BucketRules {
         retention_ms: RETAIN_FOREVER_MS,
         ..BucketRules::default()
     };
     let short_term_rules = BucketRules {
-        undelete_ms: UNDELETE_MS,
+        undelete_ms: UNDELETE_PERIOD_MS,
         ..BucketRules::default()
     };
 

@@ -8,11 +8,11 @@ use tokio::task::JoinSet;
 use wmall_client::{Client, ClientConfig};
 use wmall_runtime::Shutdown;
 
-use crate::cluster::{init_node, make_pools};
+use crate::cluster::{create_initial_pools, init_node};
 use crate::error::DevnetError;
 use crate::files::write_cluster;
 use crate::layout::{Layout, NodeKind, NodePlan};
-use crate::plan::{UpOptions, plan};
+use crate::plan::{UpOptions, plan_nodes};
 use crate::ready::wait_for_nodes;
 
 /// Timeout for the cluster to start.
@@ -28,7 +28,7 @@ pub struct InProcess {
 impl InProcess {
     /// Creates a cluster in `folder`, starts it, and waits until its data nodes are up and its pools exist.
     pub async fn up(folder: &Path, options: &UpOptions) -> Result<Self, DevnetError> {
-        let plans = plan(options, false)?;
+        let plans = plan_nodes(options, false)?;
         let layout = write_cluster(folder, &plans, &options.settings)?;
 
         let shutdown = Shutdown::new();
@@ -69,7 +69,7 @@ impl InProcess {
         wait_for_nodes(&store, options.data as usize, deadline)
             .await
             .map_err(DevnetError::Node)?;
-        make_pools(&store, options).await?;
+        create_initial_pools(&store, options).await?;
         store.close().await;
         Ok(())
     }

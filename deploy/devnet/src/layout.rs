@@ -146,7 +146,9 @@ pub(crate) fn write_config_file(
 }
 
 /// Fails if any of the paths is a file or a non-empty directory.
-pub(crate) fn require_unused(paths: impl IntoIterator<Item = PathBuf>) -> Result<(), DevnetError> {
+pub(crate) fn require_paths_unused(
+    paths: impl IntoIterator<Item = PathBuf>,
+) -> Result<(), DevnetError> {
     let is_used = |path: &PathBuf| {
         path.is_file() || std::fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some())
     };

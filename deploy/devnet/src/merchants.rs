@@ -8,12 +8,12 @@ use wmall_chain_runtime::{Sections, exchange, explain, members, points, reserve,
 use wmall_client::{ChainClient, ClientConfig};
 use wmall_ledger::{Body, FinalReceipt, MAX_LANES};
 
-use crate::error::{DevnetError, failed};
+use crate::error::{DevnetError, node_error};
 use crate::layout::Layout;
 use crate::settings::Settings;
 
 /// The name, symbol and price of each merchant's points. A price of 1,000,000 is 0.01 POINT.
-const SHOPS: [(&str, &str, u64); 8] = [
+const SAMPLE_MERCHANTS: [(&str, &str, u64); 8] = [
     ("Tea House", "TEA", 1_000_000),
     ("Noodle Bar", "NOODLE", 4_000_000),
     ("Bookshop", "BOOK", 2_000_000),
@@ -24,10 +24,10 @@ const SHOPS: [(&str, &str, u64); 8] = [
     ("Taxi Rank", "TAXI", 3_000_000),
 ];
 /// Maximum number of merchants of a devnet.
-pub const MAX_MERCHANTS: u8 = SHOPS.len() as u8;
+pub const MAX_MERCHANTS: u8 = SAMPLE_MERCHANTS.len() as u8;
 /// Each merchant's deposit, 10,000 POINT. The merchant keeps the same amount in its account.
 const MERCHANT_DEPOSIT: u64 = 100_000_000;
-const RATE_VALID_MS: u64 = 90 * 86_400_000;
+const EXCHANGE_RATE_VALIDITY_MS: u64 = 90 * 86_400_000;
 
 /// Returns the modules' sections of the devnet's genesis.
 pub(crate) fn genesis_sections(settings: &Settings) -> Sections {
@@ -60,25 +60,28 @@ pub(crate) fn connect_as(layout: &Layout, party: &str) -> Result<ChainClient, De
     }
 }
 
-pub(crate) fn key_of(layout: &Layout, party: &str) -> Result<KeyFile, DevnetError> {
-    KeyFile::load(&layout.key(party)).map_err(failed)
+pub(crate) fn load_party_key(layout: &Layout, party: &str) -> Result<KeyFile, DevnetError> {
+    KeyFile::load(&layout.key(party)).map_err(node_error)
 }
 
 fn connect_with_config(file: &std::path::Path) -> Result<ChainClient, DevnetError> {
-    let config = ClientConfig::load(file).map_err(failed)?;
+    let config = ClientConfig::load(file).map_err(node_error)?;
     ChainClient::new(
         &config
             .chain
-            .ok_or_else(|| failed("the devnet has no chain"))?,
+            .ok_or_else(|| node_error("the devnet has no chain"))?,
         Duration::from_secs(60),
     )
-    .map_err(failed)
+    .map_err(node_error)
 }
 
 fn require_success(proven: FinalReceipt) -> Result<(), DevnetError> {
     match proven.receipt.code {
         0 => Ok(()),
-        code => Err(failed(format!("a transaction failed: {}", explain(code)))),
+        code => Err(node_error(format!(
+            "a transaction failed: {}",
+            explain(code)
+        ))),
     }
 }
 
@@ -88,7 +91,7 @@ pub(crate) async fn execute_action(
     key: &KeyFile,
     body: Body,
 ) -> Result<(), DevnetError> {
-    require_success(chain.act(key, body).await.map_err(failed)?)
+    require_success(chain.act(key, body).await.map_err(node_error)?)
 }
 
 /// Signs `body` with the council's only key, and sends the transaction in the nonce lane `lane`.
@@ -99,19 +102,19 @@ pub(crate) async fn execute_council_decision(
     body: Body,
     lane: u8,
 ) -> Result<(), DevnetError> {
-    let mut decision = chain.draft_in_lane(body, lane).await.map_err(failed)?;
+    let mut decision = chain.draft_in_lane(body, lane).await.map_err(node_error)?;
     council.add_to(&mut decision);
-    require_success(chain.send(&decision).await.map_err(failed)?)
+    require_success(chain.send(&decision).await.map_err(node_error)?)
 }
 
 /// Creates POINT, a payment gateway, an arbiter and `count` merchants, and saves their keys.
-pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError> {
+pub(crate) async fn set_up_merchants(layout: &Layout, count: u8) -> Result<(), DevnetError> {
     if count == 0 {
         return Ok(());
     }
 
     let chain = connect(layout)?;
-    let council = key_of(layout, "operator")?;
+    let council = load_party_key(layout, "operator")?;
     let new_key = |name: &str| crate::production::new_party(layout, name, name == "arbiter");
     let admit = |key: &KeyFile, name: &str, role: Role| {
         let deposit = if role == Role::Merchant {
@@ -130,7 +133,7 @@ pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError
 
     let gateway = new_key("gateway")?;
     let shops = (1..=count)
-        .zip(SHOPS)
+        .zip(SAMPLE_MERCHANTS)
         .map(|(number, shop)| Ok((new_key(&format!("merchant-{number}"))?, shop)));
     let shops = shops.collect::<Result<Vec<_>, DevnetError>>()?;
 
@@ -181,7 +184,7 @@ pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError
             exchange::Act::SetRate {
                 merchant,
                 price,
-                valid_for_ms: RATE_VALID_MS,
+                valid_for_ms: EXCHANGE_RATE_VALIDITY_MS,
             }
             .body(),
         ] {

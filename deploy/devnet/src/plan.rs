@@ -61,7 +61,10 @@ impl Default for UpOptions {
 }
 
 /// Validates `options`, and assigns names, zones and free ports to the nodes.
-pub(crate) fn plan(options: &UpOptions, is_production: bool) -> Result<Vec<NodePlan>, DevnetError> {
+pub(crate) fn plan_nodes(
+    options: &UpOptions,
+    is_production: bool,
+) -> Result<Vec<NodePlan>, DevnetError> {
     let zones = options.zones.unwrap_or(options.data);
     validate(options, zones)?;
 
@@ -122,7 +125,7 @@ pub(crate) fn plan(options: &UpOptions, is_production: bool) -> Result<Vec<NodeP
             }
 
             plans.push(NodePlan {
-                name: name(&chain.validator_prefix(), i)?,
+                name: name(&chain.validator_name_prefix(), i)?,
                 kind: NodeKind::Validator { rpc },
                 address: address.into(),
                 ops: Some(ops),

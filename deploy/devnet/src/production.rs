@@ -10,10 +10,10 @@ use wmall_client::{ChainAccess, ClientConfig};
 use wmall_ledger::AccountId;
 use wmall_proto::identity::{Access, Scope, User};
 
-use crate::error::{DevnetError, failed, io_error_at};
+use crate::error::{DevnetError, io_error_at, node_error};
 use crate::layout::{Layout, NodeKind, NodePlan, write_config_file};
 
-fn write_private(path: &Path, text: &str) -> Result<(), DevnetError> {
+fn write_owner_only_file(path: &Path, text: &str) -> Result<(), DevnetError> {
     let file = fs::File::options()
         .write(true)
         .create_new(true)
@@ -24,11 +24,11 @@ fn write_private(path: &Path, text: &str) -> Result<(), DevnetError> {
 }
 
 fn add_token(root: &Path, name: &str, role: TokenRole, file: &Path) -> Result<(), DevnetError> {
-    write_private(
+    write_owner_only_file(
         file,
         &format!(
             "{}\n",
-            Token::add_with_role(&root.join("rpc/tokens"), name, role).map_err(failed)?
+            Token::add_with_role(&root.join("rpc/tokens"), name, role).map_err(node_error)?
         ),
     )
 }
@@ -37,7 +37,7 @@ fn add_token(root: &Path, name: &str, role: TokenRole, file: &Path) -> Result<()
 /// recognises a production devnet by the presence of these tokens.
 pub(crate) fn write_rpc_credentials(root: &Path, nodes: &[NodePlan]) -> Result<(), DevnetError> {
     let directory = root.join("rpc");
-    crate::layout::require_unused([directory.clone(), root.join("parties")])?;
+    crate::layout::require_paths_unused([directory.clone(), root.join("parties")])?;
     fs::create_dir_all(&directory).map_err(io_error_at(&directory))?;
 
     let host = |node: &NodePlan| {
@@ -49,9 +49,9 @@ pub(crate) fn write_rpc_credentials(root: &Path, nodes: &[NodePlan]) -> Result<(
     };
     let certified =
         rcgen::generate_simple_self_signed(Vec::from_iter(nodes.iter().filter_map(host)))
-            .map_err(failed)?;
-    write_private(&directory.join("rpc.pem"), &certified.cert.pem())?;
-    write_private(
+            .map_err(node_error)?;
+    write_owner_only_file(&directory.join("rpc.pem"), &certified.cert.pem())?;
+    write_owner_only_file(
         &directory.join("rpc.key"),
         &certified.signing_key.serialize_pem(),
     )?;
@@ -91,7 +91,7 @@ pub fn add_party(
     wmall_proto::NodeName::new(name).map_err(|why| DevnetError::Plan(why.to_string()))?;
 
     let directory = layout.party(name);
-    crate::layout::require_unused([directory.join("rpc.token")])?;
+    crate::layout::require_paths_unused([directory.join("rpc.token")])?;
     fs::create_dir_all(&directory).map_err(io_error_at(&directory))?;
 
     let role = if is_staff {
@@ -110,7 +110,7 @@ pub fn add_party(
             mut chain,
             ..
         } = ClientConfig::load(&source.canonicalize().map_err(io_error_at(&source))?)
-            .map_err(failed)?;
+            .map_err(node_error)?;
         if let Some(chain) = &mut chain {
             chain.access = Some(ChainAccess {
                 authorities: "../../rpc/rpc.pem".into(),
@@ -137,11 +137,13 @@ pub fn add_party(
 ///
 /// Fails if the name is invalid or taken.
 pub fn new_party(layout: &Layout, name: &str, is_staff: bool) -> Result<KeyFile, DevnetError> {
-    let key = KeyFile::generate().map_err(failed)?;
+    let key = KeyFile::generate().map_err(node_error)?;
     if layout.is_production() {
         add_party(layout, name, key.account(), is_staff)?;
     }
-    key.save(&layout.key(name)).map_err(failed).map(|()| key)
+    key.save(&layout.key(name))
+        .map_err(node_error)
+        .map(|()| key)
 }
 
 /// Grants read and write access to the store identity that the parties share. That identity cannot
@@ -155,7 +157,7 @@ pub(crate) async fn grant_parties_store_access(
     }];
     Ok(store
         .set_scopes(User {
-            name: "client".parse().map_err(failed)?,
+            name: "client".parse().map_err(node_error)?,
             scopes,
         })
         .await?)

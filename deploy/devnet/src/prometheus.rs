@@ -6,12 +6,15 @@ use crate::error::{DevnetError, io_error_at};
 use crate::layout::{self, Layout, NodePlan};
 
 /// Subdirectory of the devnet that holds the Prometheus files.
-pub(crate) const DIRECTORY: &str = "prometheus";
+pub(crate) const PROMETHEUS_DIRECTORY: &str = "prometheus";
 
-const RULES: &str = include_str!("../../prometheus/wmall.rules.yml");
+const PROMETHEUS_RULES_YAML: &str = include_str!("../../prometheus/wmall.rules.yml");
 
 /// Writes the Prometheus configuration and rules.
-pub(crate) fn write(layout: &Layout, nodes: &[NodePlan]) -> Result<(), DevnetError> {
+pub(crate) fn write_config_and_rules(
+    layout: &Layout,
+    nodes: &[NodePlan],
+) -> Result<(), DevnetError> {
     let targets = nodes
         .iter()
         .filter_map(|node| node.ops)
@@ -25,8 +28,11 @@ pub(crate) fn write(layout: &Layout, nodes: &[NodePlan]) -> Result<(), DevnetErr
         targets.collect::<Vec<_>>().join(", ")
     );
 
-    let directory = layout.root().join(DIRECTORY);
+    let directory = layout.root().join(PROMETHEUS_DIRECTORY);
     fs::create_dir_all(&directory).map_err(io_error_at(&directory))?;
     layout::write_config_file(&directory.join("prometheus.yml"), Ok(config))?;
-    layout::write_config_file(&directory.join("wmall.rules.yml"), Ok(RULES.into()))
+    layout::write_config_file(
+        &directory.join("wmall.rules.yml"),
+        Ok(PROMETHEUS_RULES_YAML.into()),
+    )
 }

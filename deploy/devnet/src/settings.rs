@@ -5,7 +5,7 @@ use std::time::Duration;
 use wmall_ledger::Parameters;
 
 /// Validity period of the initial node certificates. Running nodes renew theirs automatically.
-pub(crate) const NODE_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
+pub(crate) const NODE_CERTIFICATE_VALIDITY: Duration = Duration::from_secs(30 * 86_400);
 
 /// Settings that the nodes of a cluster share.
 #[derive(Debug, Clone, Copy)]
@@ -55,7 +55,7 @@ impl Default for Settings {
             upload_grace: Duration::from_secs(86_400),
             down_grace: Duration::from_secs(600),
             scrub_pass: Duration::from_secs(14 * 86_400),
-            certificate_life: NODE_LIFETIME,
+            certificate_life: NODE_CERTIFICATE_VALIDITY,
             first_feature_level: None,
             segment_blocks: 10_000,
             snapshot_blocks: 50_000,

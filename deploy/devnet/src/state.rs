@@ -155,7 +155,7 @@ impl StateLock {
 mod tests {
     use super::*;
 
-    fn entry(name: &str, pid: u32) -> NodeEntry {
+    fn data_node_entry(name: &str, pid: u32) -> NodeEntry {
         let ops: SocketAddr = "127.0.0.1:1".parse().unwrap();
         let zone = "z".parse().unwrap();
         let name = NodeName::new(name).unwrap();
@@ -172,7 +172,7 @@ mod tests {
     fn concurrent_commands_lose_no_pid() {
         let folder = tempfile::tempdir().unwrap();
         let names: Vec<String> = (1..=8).map(|i| format!("data-{i}")).collect();
-        let state = State::new(names.iter().map(|n| entry(n, 0)).collect());
+        let state = State::new(names.iter().map(|n| data_node_entry(n, 0)).collect());
         StateLock::take(folder.path())
             .unwrap()
             .write(&state)
@@ -183,7 +183,8 @@ mod tests {
                 let folder = folder.path();
                 scope.spawn(move || {
                     let lock = StateLock::take(folder).unwrap();
-                    lock.update_node(&entry(name, 100 + i as u32)).unwrap();
+                    lock.update_node(&data_node_entry(name, 100 + i as u32))
+                        .unwrap();
                 });
             }
         });
@@ -201,14 +202,15 @@ mod tests {
     fn waiting_command_finds_no_devnet_after_down() {
         let folder = tempfile::tempdir().unwrap();
         let lock = StateLock::take(folder.path()).unwrap();
-        lock.write(&State::new(vec![entry("data-1", 1)])).unwrap();
+        lock.write(&State::new(vec![data_node_entry("data-1", 1)]))
+            .unwrap();
 
         let waiting = std::thread::spawn({
             let folder = folder.path().to_path_buf();
             move || {
                 StateLock::take(&folder)
                     .unwrap()
-                    .update_node(&entry("data-1", 2))
+                    .update_node(&data_node_entry("data-1", 2))
                     .map(|_| ())
             }
         });

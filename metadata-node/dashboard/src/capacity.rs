@@ -12,7 +12,7 @@ use crate::{Head, render, tr, word, words};
 
 #[derive(Template)]
 #[template(path = "cards.html")]
-struct Page<'a> {
+struct CardsPageTemplate<'a> {
     title: &'a str,
     head: Head<'a>,
     cards: String,
@@ -48,17 +48,20 @@ fn pools_section(parts: &Parts) -> String {
     section(
         "pools",
         word("Pools"),
-        &(table(&tables::pools(parts), None) + &paragraph(note)),
+        &(table(&tables::pool_usage_table(parts), None) + &paragraph(note)),
     )
 }
 
-fn zones_and_disks(parts: &Parts) -> String {
-    section("zones", word("Zones"), &table(&tables::zones(parts), None))
-        + &section(
-            "disks",
-            word("Disks, the fullest first"),
-            &table(&tables::disks(parts, usize::MAX), None),
-        )
+fn render_zone_and_disk_sections(parts: &Parts) -> String {
+    section(
+        "zones",
+        word("Zones"),
+        &table(&tables::zone_usage_table(parts), None),
+    ) + &section(
+        "disks",
+        word("Disks, the fullest first"),
+        &table(&tables::disk_usage_table(parts, usize::MAX), None),
+    )
 }
 
 fn history_chart(records: &[UsageRecord], head: Head<'_>) -> String {
@@ -107,7 +110,7 @@ fn history_chart(records: &[UsageRecord], head: Head<'_>) -> String {
 pub fn capacity_page(head: Head<'_>, usage: &Usage, history: &[UsageRecord]) -> String {
     let accounts = match usage.accounts.is_empty() {
         true => paragraph(word("The leader has not counted them yet.")),
-        false => table(&tables::accounts(&usage.accounts), None),
+        false => table(&tables::space_breakdown_table(&usage.accounts), None),
     };
 
     let cards = pools_section(&usage.parts)
@@ -117,8 +120,8 @@ pub fn capacity_page(head: Head<'_>, usage: &Usage, history: &[UsageRecord]) -> 
             &(history_chart(history, head) + &render_nodes_to_add(&usage.parts)),
         )
         + &section("accounts", word("Where the bytes are"), &accounts)
-        + &zones_and_disks(&usage.parts);
-    render(&Page {
+        + &render_zone_and_disk_sections(&usage.parts);
+    render(&CardsPageTemplate {
         title: word("Capacity"),
         head,
         cards,
@@ -152,7 +155,7 @@ fn form_inputs<'a>(head: Head<'_>, fields: &'a [(String, String)]) -> Vec<FormIn
         (
             "until",
             word("Stay below 0.70 until"),
-            words::day(head.status.now_ms + 365 * 86_400_000),
+            words::format_date(head.status.now_ms + 365 * 86_400_000),
         ),
         ("node-size", word("Size of new nodes"), "16T".into()),
     ];
@@ -186,7 +189,7 @@ pub fn plan_page(
     };
     let mut cards = section("scenario", word("What if"), &render(&form));
 
-    let present = words::ratio(head.status.capacity.ratio_ppm);
+    let present = words::format_ratio(head.status.capacity.ratio_ppm);
     match outcome {
         Err(_) => {}
         Ok(None) => {
@@ -212,7 +215,7 @@ pub fn plan_page(
             let title = tr!(
                 "Completeness ratio: {} now; with these changes: {}",
                 present,
-                words::ratio(whole.capacity.ratio_ppm)
+                words::format_ratio(whole.capacity.ratio_ppm)
             );
 
             cards += &section(
@@ -220,11 +223,11 @@ pub fn plan_page(
                 &title,
                 &(String::from_iter(harms.chain(effects)) + &render_nodes_to_add(parts)),
             );
-            cards += &(pools_section(parts) + &zones_and_disks(parts));
+            cards += &(pools_section(parts) + &render_zone_and_disk_sections(parts));
         }
     }
 
-    render(&Page {
+    render(&CardsPageTemplate {
         title: word("Planning"),
         head,
         cards,

@@ -129,7 +129,7 @@ fn validator_row(validator: &Validator) -> ValidatorRow {
 
 #[derive(Template)]
 #[template(path = "block.html")]
-struct Page<'a> {
+struct BlockPageTemplate<'a> {
     title: String,
     head: Head<'a>,
     block: &'a BlockFacts,
@@ -138,7 +138,7 @@ struct Page<'a> {
 
 /// Renders the page of a block.
 pub fn block_page(head: Head<'_>, block: &BlockFacts) -> String {
-    render(&Page {
+    render(&BlockPageTemplate {
         title: tr!("Block {}", block.height),
         head,
         block,

@@ -7,8 +7,8 @@ use crate::{render, tr, words};
 
 const DAY_MS: u64 = 86_400_000;
 /// The longest period of history, and of forecast, that the chart shows.
-const MAX_SPAN_MS: u64 = 90 * DAY_MS;
-const MIN_SPAN_MS: u64 = 300_000;
+const MAX_CHART_PERIOD_MS: u64 = 90 * DAY_MS;
+const MIN_CHART_PERIOD_MS: u64 = 300_000;
 
 /// Coordinates are percentages of the chart's size. The SVG clips what lies outside.
 #[derive(Template)]
@@ -40,7 +40,7 @@ pub(crate) fn render_ratio_chart(history: &[(u64, u64)], status: &ClusterStatus)
     let past_ms = history
         .first()
         .map_or(0, |(at_ms, _)| now_ms.saturating_sub(*at_ms))
-        .clamp(MIN_SPAN_MS, MAX_SPAN_MS);
+        .clamp(MIN_CHART_PERIOD_MS, MAX_CHART_PERIOD_MS);
     let past = history.iter().filter_map(|(at_ms, ppm)| {
         let age_ms = now_ms
             .checked_sub(*at_ms)
@@ -62,7 +62,7 @@ pub(crate) fn render_ratio_chart(history: &[(u64, u64)], status: &ClusterStatus)
             .find_map(|crossing| Some((crossing.p50_ms?, crossing.ratio_ppm)));
         next.map_or(present, |(at_ms, ppm)| {
             present
-                + (ppm as f64 - present) * MAX_SPAN_MS as f64
+                + (ppm as f64 - present) * MAX_CHART_PERIOD_MS as f64
                     / at_ms.saturating_sub(*now_ms).max(DAY_MS / 24) as f64
         })
     });

@@ -5,12 +5,12 @@ use wmall_proto::chunk::{ChunkView, PieceState};
 use wmall_proto::file::FilePage;
 use wmall_proto::ids::to_hex;
 
-use crate::overview::icon;
+use crate::overview::redundancy_grade_icon;
 use crate::{Head, render, words};
 
 /// Maximum number of leaves in the diagram. A longer file shows only its first chunks.
-const MAX_LEAVES: usize = 16;
-const WIDTH: f64 = 720.0;
+const MAX_DIAGRAM_LEAVES: usize = 16;
+const DIAGRAM_WIDTH: f64 = 720.0;
 const LEVEL_HEIGHT: f64 = 36.0;
 const TOP_MARGIN: f64 = 16.0;
 
@@ -49,7 +49,7 @@ struct ChunkRow {
 
 #[derive(Template)]
 #[template(path = "file.html")]
-struct Page<'a> {
+struct FilePageTemplate<'a> {
     title: String,
     head: Head<'a>,
     size: String,
@@ -84,13 +84,15 @@ pub fn file_page(head: Head<'_>, facts: &FileFacts<'_>) -> String {
             .as_ref()
             .map_or_else(String::new, |v| words::bytes(u64::from(v.record.length))),
         grade: view.as_ref().map_or("unknown", |v| v.grade.as_str()),
-        icon: view.as_ref().map_or("?", |v| icon(v.grade)),
+        icon: view
+            .as_ref()
+            .map_or("?", |v| redundancy_grade_icon(v.grade)),
         holders: view
             .as_ref()
             .map_or_else(String::new, describe_piece_locations),
     };
 
-    render(&Page {
+    render(&FilePageTemplate {
         title: facts.file.id.to_string(),
         head,
         size: words::bytes(record.size),
@@ -124,14 +126,14 @@ fn lay_out_tree(
     facts: &FileFacts<'_>,
     count: u64,
 ) -> (Vec<MerkleDiagramNode>, Vec<MerkleDiagramEdge>, f64) {
-    let leaves = facts.chunks.len().min(MAX_LEAVES);
+    let leaves = facts.chunks.len().min(MAX_DIAGRAM_LEAVES);
     let mut nodes = Vec::new();
     let mut edges = Vec::new();
     if leaves == 0 || facts.file.first > 0 {
         return (nodes, edges, 0.0);
     }
 
-    let step = WIDTH / leaves as f64;
+    let step = DIAGRAM_WIDTH / leaves as f64;
     let depth = leaves.next_power_of_two().trailing_zeros() as f64;
     let height = TOP_MARGIN + LEVEL_HEIGHT * depth;
 

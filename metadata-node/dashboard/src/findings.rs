@@ -1,7 +1,7 @@
 //! Renders the one-sentence health verdict, and the findings grouped by root cause.
 
 use askama::Template;
-use wmall_insight::diagnosis::{Diagnosed, Tree};
+use wmall_insight::diagnosis::{Diagnosed, RootCauseTree};
 use wmall_insight::language::translation;
 use wmall_proto::grade::Grade;
 use wmall_proto::health::{Finding, Severity, chain_halt};
@@ -24,7 +24,7 @@ fn severity_style(severity: Option<Severity>) -> StatusStyle {
 }
 
 /// Says in one sentence whether the data is safe, and whether anything needs attention.
-pub(crate) fn verdict(worst: Grade, findings: &[Finding]) -> (StatusStyle, String) {
+pub(crate) fn health_verdict(worst: Grade, findings: &[Finding]) -> (StatusStyle, String) {
     let severity = wmall_proto::health::worst(findings);
     match (worst, severity) {
         (Grade::Lost, _) => (DANGER_STYLE, tr!("Data is lost")),
@@ -53,7 +53,7 @@ pub(crate) fn verdict(worst: Grade, findings: &[Finding]) -> (StatusStyle, Strin
 #[derive(Template)]
 #[template(path = "findings.html")]
 struct Findings<'a> {
-    trees: &'a [Tree],
+    trees: &'a [RootCauseTree],
 }
 
 impl Findings<'_> {
@@ -66,11 +66,11 @@ impl Findings<'_> {
         } else {
             &[]
         };
-        Some(format!("{title} {}", words::list(subjects)))
+        Some(format!("{title} {}", words::format_name_list(subjects)))
     }
 
-    fn mark_of_tree(tree: &Tree) -> StatusStyle {
-        severity_style(tree.impact())
+    fn mark_of_tree(tree: &RootCauseTree) -> StatusStyle {
+        severity_style(tree.worst_unmuted_severity())
     }
 
     fn mark_of(diagnosed: &Diagnosed) -> StatusStyle {
@@ -78,6 +78,6 @@ impl Findings<'_> {
     }
 }
 
-pub(crate) fn render_findings(trees: &[Tree]) -> String {
+pub(crate) fn render_findings(trees: &[RootCauseTree]) -> String {
     render(&Findings { trees })
 }

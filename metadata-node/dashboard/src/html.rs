@@ -28,12 +28,12 @@ struct Prose<'a> {
 }
 
 /// Renders a text in which backticks mark code.
-pub(crate) fn prose(text: &str) -> String {
+pub(crate) fn render_text_with_code_spans(text: &str) -> String {
     render(&Prose { text })
 }
 
 pub(crate) fn paragraph(text: &str) -> String {
-    format!("<p>{}</p>", prose(text))
+    format!("<p>{}</p>", render_text_with_code_spans(text))
 }
 
 #[derive(Template)]

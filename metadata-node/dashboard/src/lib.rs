@@ -40,7 +40,7 @@ pub use node::node_page;
 pub use objects::bucket_usage_page;
 pub use objects::{bucket_page, buckets_page};
 #[doc(hidden)]
-pub use overview::FirstPage;
+pub use overview::OverviewPageInput;
 pub use overview::{
     Overview, overview_page, overview_page_with, overview_sections, overview_sections_with,
 };
@@ -74,12 +74,12 @@ pub struct Head<'a> {
 }
 
 /// Age of the status, in milliseconds, above which pages show a warning banner.
-const STALE_STATUS_MS: u64 = 5_000;
+const STALE_STATUS_THRESHOLD_MS: u64 = 5_000;
 
 impl Head<'_> {
     fn banner(&self) -> Option<String> {
         let old = words::span(self.age_ms);
-        (self.age_ms > STALE_STATUS_MS).then(|| {
+        (self.age_ms > STALE_STATUS_THRESHOLD_MS).then(|| {
             tr!(
                 "This node cannot reach a leader. The status below is {} old.",
                 old

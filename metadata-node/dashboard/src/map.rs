@@ -11,12 +11,12 @@ use crate::node::{NodeRow, disk_state, node_row};
 use crate::{render, word};
 
 /// With more nodes or zones than this, their names appear only as tooltips.
-const MAX_LABELS: usize = 14;
+const MAX_VISIBLE_NAME_LABELS: usize = 14;
 /// The width of a disk's bar in pixels. Bars are narrower on a map with many disks.
 const BAR_WIDTH: usize = 14;
 /// The width in pixels that the bars of all disks share. With many disks, each bar is narrowed to
 /// fit, down to 2 pixels.
-const DENSE_WIDTH: usize = 2400;
+const TOTAL_BAR_WIDTH_PIXELS: usize = 2400;
 
 struct DiskBar {
     class: &'static str,
@@ -32,7 +32,7 @@ struct NodeTile {
 
 #[derive(Template)]
 #[template(path = "map.html")]
-struct Map<'a> {
+struct ClusterMapTemplate<'a> {
     zones: BTreeMap<&'a str, Vec<NodeTile>>,
     is_dense: bool,
     names_zones: bool,
@@ -95,10 +95,10 @@ pub(crate) fn render_cluster_map(status: &ClusterStatus, usage: &[DiskUsage]) ->
     }
 
     let disks: usize = status.nodes.iter().map(|node| node.disks.len()).sum();
-    render(&Map {
-        is_dense: status.nodes.len() > MAX_LABELS,
-        names_zones: zones.len() <= MAX_LABELS,
-        bar_width: (DENSE_WIDTH / disks.max(1)).clamp(2, BAR_WIDTH),
+    render(&ClusterMapTemplate {
+        is_dense: status.nodes.len() > MAX_VISIBLE_NAME_LABELS,
+        names_zones: zones.len() <= MAX_VISIBLE_NAME_LABELS,
+        bar_width: (TOTAL_BAR_WIDTH_PIXELS / disks.max(1)).clamp(2, BAR_WIDTH),
         zones,
     })
 }

@@ -6,7 +6,7 @@ use crate::render;
 
 #[derive(Template)]
 #[template(path = "message.html")]
-struct Page<'a> {
+struct MessagePageTemplate<'a> {
     title: &'a str,
     text: &'a str,
     command: &'a str,
@@ -14,7 +14,7 @@ struct Page<'a> {
 
 /// Renders a message page. `command` is a suggested command and may be empty.
 pub fn message_page(title: &str, text: &str, command: &str) -> String {
-    render(&Page {
+    render(&MessagePageTemplate {
         title,
         text,
         command,

@@ -7,7 +7,7 @@ use crate::{Head, render};
 
 #[derive(Template)]
 #[template(path = "network.html")]
-struct Network<'a> {
+struct NetworkPageTemplate<'a> {
     title: &'static str,
     head: Head<'a>,
     links: &'a [&'a Link],
@@ -15,7 +15,7 @@ struct Network<'a> {
 
 /// Renders the round trip, loss and MTU of each link.
 pub fn network_page(head: Head<'_>, links: &[&Link]) -> String {
-    render(&Network {
+    render(&NetworkPageTemplate {
         title: crate::word("Network"),
         head,
         links,

@@ -32,7 +32,7 @@ struct DiskRow {
 
 #[derive(Template)]
 #[template(path = "node.html")]
-struct Page<'a> {
+struct NodePageTemplate<'a> {
     title: String,
     head: Head<'a>,
     node: NodeRow,
@@ -43,7 +43,7 @@ struct Page<'a> {
 }
 
 /// Returns the bytes of a disk's segment files that hold no live piece.
-fn preallocated(disk: &DiskStatus) -> u64 {
+fn unused_segment_bytes(disk: &DiskStatus) -> u64 {
     disk.segment_bytes.saturating_sub(disk.used_bytes)
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn node_row(node: &NodeStatus) -> NodeRow {
             words::bytes(node.sum(|disk| disk.used_bytes)),
             words::bytes(node.sum(|disk| disk.capacity_bytes))
         ),
-        preallocated: words::bytes(node.sum(preallocated)),
+        preallocated: words::bytes(node.sum(unused_segment_bytes)),
         missing: node.sum(|disk| disk.tickets),
     }
 }
@@ -129,7 +129,7 @@ fn disk_row(disk: &DiskStatus) -> DiskRow {
             words::bytes(disk.used_bytes),
             words::bytes(disk.capacity_bytes)
         ),
-        preallocated: words::bytes(preallocated(disk)),
+        preallocated: words::bytes(unused_segment_bytes(disk)),
         slots: disk.slots,
         pieces: disk.pieces,
         missing: disk.tickets,
@@ -148,7 +148,7 @@ pub fn node_page(head: Head<'_>, name: &str) -> Option<String> {
         .silent_ms
         .map_or_else(|| tr!("not yet"), |ms| tr!("{} ago", words::span(ms)));
 
-    Some(render(&Page {
+    Some(render(&NodePageTemplate {
         title: node.name.to_string(),
         head,
         node: node_row(node),

@@ -11,7 +11,7 @@ use crate::{Head, html, render, word, words};
 
 #[derive(Template)]
 #[template(path = "buckets.html")]
-struct Buckets<'a> {
+struct BucketListTemplate<'a> {
     title: &'static str,
     head: Head<'a>,
     table: String,
@@ -27,7 +27,7 @@ struct ObjectRow {
 
 #[derive(Template)]
 #[template(path = "bucket.html")]
-struct Objects<'a> {
+struct ObjectListTemplate<'a> {
     title: String,
     head: Head<'a>,
     objects: Vec<ObjectRow>,
@@ -50,10 +50,10 @@ pub fn buckets_page(head: Head<'_>, buckets: &[Bucket], more: bool) -> String {
 
 /// Like [`buckets_page`], with rules, growth and mirrors. Internal and unstable.
 pub fn bucket_usage_page(head: Head<'_>, buckets: &[BucketUsage], more: bool) -> String {
-    render(&Buckets {
+    render(&BucketListTemplate {
         title: word("Buckets"),
         head,
-        table: html::table(&tables::buckets(buckets), Some("/buckets/")),
+        table: html::table(&tables::bucket_usage_table(buckets), Some("/buckets/")),
         next: buckets.last().filter(|_| more).map(|last| &last.name),
     })
 }
@@ -76,7 +76,7 @@ pub fn bucket_page(
         .filter(|_| more)
         .map(|entry| entry.name.to_string());
 
-    render(&Objects {
+    render(&ObjectListTemplate {
         title: bucket.to_string(),
         head,
         objects: objects.iter().map(row).collect(),

@@ -2,8 +2,8 @@
 
 use askama::Template;
 use wmall_insight::diagnosis::diagnose;
-use wmall_insight::progress::{JobProgress, MirrorLag, Recovery};
-use wmall_insight::survey::Survey;
+use wmall_insight::progress::{JobProgress, MirrorLag, RedundancyRecovery};
+use wmall_insight::survey::LeaderHealthReports;
 use wmall_insight::tables;
 use wmall_insight::usage::Usage;
 use wmall_proto::capacity::CapacityLevel;
@@ -14,9 +14,11 @@ use wmall_proto::job::JobView;
 use wmall_proto::status::ClusterStatus;
 
 use crate::chain::{ChainSection, Validator};
-use crate::findings::{StatusStyle, verdict};
+use crate::findings::{StatusStyle, health_verdict};
 use crate::html::{paragraph, section, table};
-use crate::traffic::{Traffic, activity_charts, intervals, throughput_and_latency_charts};
+use crate::traffic::{
+    Traffic, activity_between_readings, activity_charts, throughput_and_latency_charts,
+};
 use crate::{Head, Sample, chart, findings, map, node, render, services, tr, word, words};
 
 /// Input of the overview page.
@@ -40,9 +42,9 @@ pub struct Overview<'a> {
 
 /// Input of the overview page, with the leader's reports. Internal and unstable.
 #[expect(missing_docs, reason = "the fields are those of `Overview`")]
-pub struct FirstPage<'a> {
+pub struct OverviewPageInput<'a> {
     pub head: Head<'a>,
-    pub survey: &'a Survey,
+    pub survey: &'a LeaderHealthReports,
     pub usage: &'a Usage,
     /// The history of the completeness ratio: pairs of a Unix time in milliseconds and a ratio in millionths.
     pub ratios: &'a [(u64, u64)],
@@ -54,7 +56,7 @@ pub struct FirstPage<'a> {
 
 #[derive(Template)]
 #[template(path = "sections.html")]
-struct Sections<'a> {
+struct OverviewSectionsTemplate<'a> {
     head: Head<'a>,
     verdict: (StatusStyle, String),
     recovery: String,
@@ -65,9 +67,9 @@ struct Sections<'a> {
     events: &'a [Event],
 }
 
-impl Sections<'_> {
+impl OverviewSectionsTemplate<'_> {
     fn describe(&self, event: &Event) -> String {
-        words::event(&event.what, |id| {
+        words::describe_event(&event.what, |id| {
             self.head.status.nodes.iter().find_map(|node| {
                 let disk = node.disks.iter().find(|disk| disk.id == id)?;
                 Some(format!("{}/{}", node.name, disk.name))
@@ -78,14 +80,14 @@ impl Sections<'_> {
 
 #[derive(Template)]
 #[template(path = "overview.html")]
-struct Page<'a> {
+struct OverviewPageTemplate<'a> {
     title: &'static str,
     head: Head<'a>,
     sections: String,
 }
 
 /// Returns the icon of a grade. Each has a distinct shape, so that colour is not needed to tell them apart.
-pub(crate) fn icon(grade: Grade) -> &'static str {
+pub(crate) fn redundancy_grade_icon(grade: Grade) -> &'static str {
     match grade {
         Grade::Stable => "●",
         Grade::Warning => "▲",
@@ -118,16 +120,16 @@ pub fn overview_sections_with(overview: &Overview<'_>, gateways: &[GatewayTraffi
 fn render_overview(
     overview: &Overview<'_>,
     gateways: &[GatewayTraffic],
-    show: fn(&FirstPage<'_>) -> String,
+    show: fn(&OverviewPageInput<'_>) -> String,
 ) -> String {
-    let mut survey = Survey {
+    let mut survey = LeaderHealthReports {
         status: overview.head.status.clone(),
-        ..Survey::default()
+        ..LeaderHealthReports::default()
     };
     survey.work.jobs = overview.jobs.to_vec();
-    survey.work.activity = intervals(overview.traffic);
+    survey.work.activity = activity_between_readings(overview.traffic);
 
-    show(&FirstPage {
+    show(&OverviewPageInput {
         head: overview.head,
         survey: &survey,
         usage: &Usage::default(),
@@ -157,20 +159,21 @@ fn capacity_outlook(status: &ClusterStatus) -> String {
         .forecast
         .as_ref()
         .and_then(|forecast| forecast.crossings.first());
-    let forecast =
-        match alarm.map(|alarm| [alarm.p50_ms, alarm.p90_ms].map(|at_ms| at_ms.map(words::day))) {
-            _ if capacity.level > CapacityLevel::Safe => {
-                tr!("The alarm is raised; writes stop at 0.90.")
-            }
-            None => tr!("A forecast needs a few hours of samples."),
-            Some([Some(expected), Some(early)]) => tr!(
-                "The alarm is expected on {}, and on {} at the earliest.",
-                expected,
-                early
-            ),
-            Some([None, Some(early)]) => tr!("The alarm may come on {} at the earliest.", early),
-            Some(_) => tr!("The alarm is not in sight."),
-        };
+    let forecast = match alarm
+        .map(|alarm| [alarm.p50_ms, alarm.p90_ms].map(|at_ms| at_ms.map(words::format_date)))
+    {
+        _ if capacity.level > CapacityLevel::Safe => {
+            tr!("The alarm is raised; writes stop at 0.90.")
+        }
+        None => tr!("A forecast needs a few hours of samples."),
+        Some([Some(expected), Some(early)]) => tr!(
+            "The alarm is expected on {}, and on {} at the earliest.",
+            expected,
+            early
+        ),
+        Some([None, Some(early)]) => tr!("The alarm may come on {} at the earliest.", early),
+        Some(_) => tr!("The alarm is not in sight."),
+    };
 
     tr!(
         "{} needed of {} usable. {}",
@@ -180,10 +183,10 @@ fn capacity_outlook(status: &ClusterStatus) -> String {
     )
 }
 
-impl FirstPage<'_> {
+impl OverviewPageInput<'_> {
     /// Renders the whole page.
     pub fn html(&self) -> String {
-        render(&Page {
+        render(&OverviewPageTemplate {
             title: word("Cluster"),
             head: self.head,
             sections: self.sections(),
@@ -206,7 +209,7 @@ impl FirstPage<'_> {
             "capacity",
             &tr!(
                 "Completeness ratio: {}",
-                words::ratio(status.capacity.ratio_ppm)
+                words::format_ratio(status.capacity.ratio_ppm)
             ),
             &html,
         )
@@ -220,13 +223,17 @@ impl FirstPage<'_> {
             repair.waiting,
             repair.stuck
         );
-        paragraph(&slots) + &table(&tables::jobs(&JobProgress::all(self.survey)), None)
+        paragraph(&slots)
+            + &table(
+                &tables::job_progress_table(&JobProgress::all(self.survey)),
+                None,
+            )
     }
 
     /// Renders the sections that are updated live. The first five sections are the ones that a user
     /// sees without scrolling.
     pub fn sections(&self) -> String {
-        let Survey { status, work, .. } = self.survey;
+        let LeaderHealthReports { status, work, .. } = self.survey;
         let found = self.survey.findings(self.other_findings);
         let chain = self.validators.map(ChainSection::of);
         let [clients, upkeep] = activity_charts(&work.activity, status.now_ms);
@@ -247,12 +254,12 @@ impl FirstPage<'_> {
             section(
                 "services",
                 word("Services"),
-                &services::summary(self.survey, self.gateways, chain.as_ref()),
+                &services::render_health_summary(self.survey, self.gateways, chain.as_ref()),
             ),
             section(
                 "endangered",
                 word("Data at risk"),
-                &table(&tables::endangered(&work.endangered), None),
+                &table(&tables::endangered_buckets_table(&work.endangered), None),
             ),
             section(
                 "jobs",
@@ -264,7 +271,7 @@ impl FirstPage<'_> {
             section(
                 "pools",
                 word("Pools"),
-                &table(&tables::pools(&self.usage.parts), None),
+                &table(&tables::pool_usage_table(&self.usage.parts), None),
             ),
             section("throughput", word("Throughput"), &load[..2].concat()),
             section("latency", word("Latency"), &load[2..].concat()),
@@ -286,7 +293,10 @@ impl FirstPage<'_> {
             section(
                 "mirrors",
                 word("Mirrors"),
-                &table(&tables::mirrors(&MirrorLag::all(self.survey)), None),
+                &table(
+                    &tables::mirror_lag_table(&MirrorLag::all(self.survey)),
+                    None,
+                ),
             ),
         ];
 
@@ -299,12 +309,18 @@ impl FirstPage<'_> {
             status.objects,
             words::bytes(status.chunk_bytes)
         );
-        render(&Sections {
+        render(&OverviewSectionsTemplate {
             head: self.head,
-            verdict: verdict(status.chunks.worst(), &found),
-            recovery: format!("{} {size}", Recovery::of(self.survey).describe()),
+            verdict: health_verdict(status.chunks.worst(), &found),
+            recovery: format!("{} {size}", RedundancyRecovery::of(self.survey).describe()),
             grades: shown
-                .map(|grade| (grade.as_str(), icon(grade), status.chunks.get(grade)))
+                .map(|grade| {
+                    (
+                        grade.as_str(),
+                        redundancy_grade_icon(grade),
+                        status.chunks.get(grade),
+                    )
+                })
                 .collect(),
             cards: cards.join("\n"),
             chain,

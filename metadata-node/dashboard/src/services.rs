@@ -3,7 +3,7 @@
 
 use askama::Template;
 use wmall_insight::progress::MirrorLag;
-use wmall_insight::survey::Survey;
+use wmall_insight::survey::LeaderHealthReports;
 use wmall_insight::tables::Table;
 use wmall_proto::health::{GatewayTraffic, MEMBER_SILENT_MS};
 use wmall_proto::status::MemberStatus;
@@ -12,7 +12,7 @@ use crate::chain::ChainSection;
 use crate::findings::{DANGER_STYLE, HEALTHY_STYLE, StatusStyle, WARNING_STYLE};
 use crate::{render, tr, word, words};
 
-struct Service {
+struct ServiceHealthRow {
     /// The id of the section that has the details.
     section: &'static str,
     name: String,
@@ -22,8 +22,8 @@ struct Service {
 
 #[derive(Template)]
 #[template(path = "services.html")]
-struct Services {
-    all: Vec<Service>,
+struct ServicesTemplate {
+    all: Vec<ServiceHealthRow>,
     archive_lag: Option<String>,
 }
 
@@ -33,7 +33,7 @@ fn count_healthy_processes(
     section: &'static str,
     name: String,
     health: impl Iterator<Item = bool>,
-) -> Option<Service> {
+) -> Option<ServiceHealthRow> {
     let all = Vec::from_iter(health);
     let well = all.iter().filter(|is_well| **is_well).count();
     let mark = match well {
@@ -42,7 +42,7 @@ fn count_healthy_processes(
         _ => HEALTHY_STYLE,
     };
 
-    (!all.is_empty()).then(|| Service {
+    (!all.is_empty()).then(|| ServiceHealthRow {
         section,
         name,
         mark,
@@ -50,8 +50,8 @@ fn count_healthy_processes(
     })
 }
 
-pub(crate) fn summary(
-    survey: &Survey,
+pub(crate) fn render_health_summary(
+    survey: &LeaderHealthReports,
     gateways: &[GatewayTraffic],
     chain: Option<&ChainSection>,
 ) -> String {
@@ -93,7 +93,7 @@ pub(crate) fn summary(
         ),
     ];
 
-    render(&Services {
+    render(&ServicesTemplate {
         all: all.into_iter().flatten().collect(),
         archive_lag: chain.filter(|chain| chain.height > 0).map(|chain| {
             tr!(

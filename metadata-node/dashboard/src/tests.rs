@@ -6,9 +6,9 @@ use wmall_proto::status::{ClusterStatus, RepairStatus};
 
 use crate::*;
 
-const NOW: u64 = 1_766_500_000_000;
+const NOW_MS: u64 = 1_766_500_000_000;
 
-fn status() -> ClusterStatus {
+fn sample_cluster_status() -> ClusterStatus {
     ClusterStatus {
         cluster: "c1".into(),
         feature_level: 2,
@@ -29,12 +29,12 @@ fn status() -> ClusterStatus {
             total_bytes: 1000,
             ..CapacityReport::default()
         },
-        now_ms: NOW,
+        now_ms: NOW_MS,
         ..ClusterStatus::default()
     }
 }
 
-fn page(status: &ClusterStatus, samples: &[Sample], age_ms: u64) -> String {
+fn render_test_overview(status: &ClusterStatus, samples: &[Sample], age_ms: u64) -> String {
     let head = Head {
         member: "metadata-1",
         user: "admin eve",
@@ -54,7 +54,7 @@ fn page(status: &ClusterStatus, samples: &[Sample], age_ms: u64) -> String {
 
 #[test]
 fn overview_shows_status_and_is_self_contained() {
-    let text = page(&status(), &[], 0);
+    let text = render_test_overview(&sample_cluster_status(), &[], 0);
     for wanted in [
         "▲</span> Data is safe, with reduced redundancy",
         "Safe: &#60;all&#62; is well",
@@ -74,7 +74,10 @@ fn overview_shows_status_and_is_self_contained() {
     }
 
     assert!(!text.contains("role=\"alert\""));
-    assert!(page(&status(), &[], 61_000).contains("The status below is 61 s old"));
+    assert!(
+        render_test_overview(&sample_cluster_status(), &[], 61_000)
+            .contains("The status below is 61 s old")
+    );
 }
 
 #[test]
@@ -83,10 +86,10 @@ fn chart_leads_from_the_history_to_the_alarm() {
     let alarm = Crossing {
         ratio_ppm: 700_000,
         reached: false,
-        p50_ms: Some(NOW + 45 * DAY_MS),
-        p90_ms: Some(NOW + 10 * DAY_MS),
+        p50_ms: Some(NOW_MS + 45 * DAY_MS),
+        p90_ms: Some(NOW_MS + 10 * DAY_MS),
     };
-    let mut status = status();
+    let mut status = sample_cluster_status();
     status.forecast = Some(Forecast {
         samples: 9,
         span_ms: 1,
@@ -100,12 +103,12 @@ fn chart_leads_from_the_history_to_the_alarm() {
         },
     });
     let earlier = Sample {
-        at_ms: NOW - 30 * DAY_MS,
+        at_ms: NOW_MS - 30 * DAY_MS,
         ratio_ppm: 500_000,
         slots: 0,
     };
 
-    let text = page(&status, &[earlier], 0);
+    let text = render_test_overview(&status, &[earlier], 0);
     for wanted in [
         "0.0,50.0 50,40.0",
         "50,40.0 100,20.0",
@@ -117,7 +120,7 @@ fn chart_leads_from_the_history_to_the_alarm() {
 
 #[test]
 fn overview_lists_active_and_silent_validators() {
-    let status = status();
+    let status = sample_cluster_status();
     let head = Head {
         member: "metadata-1",
         user: "admin eve",
@@ -171,14 +174,14 @@ fn overview_lists_active_and_silent_validators() {
 #[test]
 fn throughput_and_latency_follow_from_two_readings() {
     let first = wmall_insight::work::LoadReading {
-        at_ms: NOW - 10_000,
+        at_ms: NOW_MS - 10_000,
         stored_bytes: 0,
         slowest_disk_ms: 0,
         requests: 5,
         request_micros: 9,
     };
     let second = wmall_insight::work::LoadReading {
-        at_ms: NOW,
+        at_ms: NOW_MS,
         stored_bytes: 25 << 20,
         slowest_disk_ms: 7,
         requests: 45,
@@ -186,7 +189,10 @@ fn throughput_and_latency_follow_from_two_readings() {
     };
     let readings = [first, second].map(|reading| Traffic { reading });
 
-    let charts = traffic::throughput_and_latency_charts(&traffic::intervals(&readings), NOW);
+    let charts = traffic::throughput_and_latency_charts(
+        &traffic::activity_between_readings(&readings),
+        NOW_MS,
+    );
     for (chart, value) in charts
         .iter()
         .zip(["2.5 MiB/s", "4 per second", "3 ms", "7 ms"])

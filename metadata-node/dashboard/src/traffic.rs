@@ -7,7 +7,7 @@ use wmall_proto::status::ClusterStatus;
 use crate::word;
 
 /// The shortest time that the charts cover, in milliseconds.
-const MIN_SPAN_MS: u64 = 300_000;
+const MIN_CHART_PERIOD_MS: u64 = 300_000;
 /// The time that the charts of throughput and latency cover, in milliseconds.
 pub const TRAFFIC_SPAN_MS: u64 = 3_600_000;
 
@@ -44,7 +44,7 @@ impl Traffic {
 }
 
 /// Computes the throughput and latency between each pair of consecutive counter readings.
-pub(crate) fn intervals(readings: &[Traffic]) -> Vec<Activity> {
+pub(crate) fn activity_between_readings(readings: &[Traffic]) -> Vec<Activity> {
     readings
         .windows(2)
         .map(|pair| Activity::default().with_load_between(&pair[0].reading, &pair[1].reading))
@@ -53,7 +53,10 @@ pub(crate) fn intervals(readings: &[Traffic]) -> Vec<Activity> {
 
 fn chart_time_range_ms(rounds: &[Activity], now_ms: u64) -> (u64, u64) {
     let first = rounds.first().map_or(now_ms, |first| first.at_ms);
-    (first.min(now_ms.saturating_sub(MIN_SPAN_MS)), now_ms)
+    (
+        first.min(now_ms.saturating_sub(MIN_CHART_PERIOD_MS)),
+        now_ms,
+    )
 }
 
 /// Renders the charts of new data, requests, request latency and disk latency.

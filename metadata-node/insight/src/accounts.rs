@@ -76,7 +76,7 @@ pub struct DiskSpaceFigures<'a> {
 
 impl DiskSpaceFigures<'_> {
     /// Sums the disk space of the chunks that are kept for `reason`, across all pools.
-    fn kept_chunks_account(&self, kind: ByteKind, reason: ChunkKeepReason) -> ByteAccount {
+    fn space_of_kept_chunks(&self, kind: ByteKind, reason: ChunkKeepReason) -> ByteAccount {
         let mut account = ByteAccount {
             kind,
             bytes: 0,
@@ -98,7 +98,7 @@ impl DiskSpaceFigures<'_> {
     }
 
     /// Returns one account per `ByteKind`. The accounts add up to `piece_bytes` plus `dead_bytes`.
-    pub fn accounts(&self) -> Vec<ByteAccount> {
+    pub fn breakdown_by_kind(&self) -> Vec<ByteAccount> {
         let plain = |kind, bytes| ByteAccount {
             kind,
             bytes,
@@ -119,10 +119,10 @@ impl DiskSpaceFigures<'_> {
         let mut all = vec![
             plain(ByteKind::Live, live),
             plain(ByteKind::Redundancy, redundancy),
-            self.kept_chunks_account(ByteKind::OldVersions, ChunkKeepReason::OldVersion),
-            self.kept_chunks_account(ByteKind::Removed, ChunkKeepReason::Undelete),
-            self.kept_chunks_account(ByteKind::Staged, ChunkKeepReason::Upload),
-            self.kept_chunks_account(ByteKind::AwaitingDeletion, ChunkKeepReason::Deletion),
+            self.space_of_kept_chunks(ByteKind::OldVersions, ChunkKeepReason::OldVersion),
+            self.space_of_kept_chunks(ByteKind::Removed, ChunkKeepReason::Undelete),
+            self.space_of_kept_chunks(ByteKind::Staged, ChunkKeepReason::Upload),
+            self.space_of_kept_chunks(ByteKind::AwaitingDeletion, ChunkKeepReason::Deletion),
         ];
 
         let [pieces, dead] = [self.piece_bytes, self.dead_bytes]

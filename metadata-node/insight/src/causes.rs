@@ -33,7 +33,7 @@ const VALIDATOR_FINDINGS: FindingCodes = &[
 
 /// Pairs of consequences and their possible causes. The first cause that applies is used.
 /// `CHUNKS_LOST` has no cause, so that data loss always pages the operator.
-pub(crate) const CAUSES: &[(FindingCodes, FindingCodes)] = &[
+pub(crate) const POSSIBLE_CAUSES_BY_FINDING: &[(FindingCodes, FindingCodes)] = &[
     (CHUNK_FINDINGS, HARDWARE_FINDINGS),
     (CHUNK_FINDINGS, &["DELETION_HELD", "CHUNKS_LOST"]),
     (&["CHUNKS_IN_DANGER"], &["CHUNKS_UNAVAILABLE"]),
@@ -82,17 +82,18 @@ pub(crate) const CAUSES: &[(FindingCodes, FindingCodes)] = &[
 
 /// Returns the findings that could explain `code` in this state, the most likely first.
 pub(crate) fn possible_causes(code: &str, status: &ClusterStatus) -> Vec<&'static str> {
-    if CAPACITY_FINDINGS.contains(&code) && is_as_full_with_all_disks(status) {
+    if CAPACITY_FINDINGS.contains(&code) && capacity_level_persists_if_disks_return(status) {
         return Vec::new();
     }
 
-    let rows = CAUSES
+    let rows = POSSIBLE_CAUSES_BY_FINDING
         .iter()
         .filter(|(consequences, _)| consequences.contains(&code));
     let causes = rows.flat_map(|(_, causes)| causes.iter().copied());
     causes
         .filter(|cause| {
-            !HARDWARE_FINDINGS.contains(cause) || hardware_explains(cause, code, status)
+            !HARDWARE_FINDINGS.contains(cause)
+                || hardware_failure_explains_finding(cause, code, status)
         })
         .collect()
 }
@@ -102,7 +103,7 @@ pub(crate) fn possible_causes(code: &str, status: &ClusterStatus) -> Vec<&'stati
 fn unavailable_slots(cause: &str, status: &ClusterStatus) -> Option<u64> {
     let is_away =
         |node: &NodeStatus| cause != "NODES_IN_MAINTENANCE" || node.state != NodeState::Up;
-    let away = disks(status)
+    let away = all_disks_with_nodes(status)
         .filter(|(node, disk)| finding_applies_to_disk(cause, node, disk) && is_away(node));
     away.map(|(_, disk)| disk.slots).reduce(u64::saturating_add)
 }
@@ -112,7 +113,7 @@ fn unavailable_slots(cause: &str, status: &ClusterStatus) -> Option<u64> {
 /// A failed disk that holds no slots still reduces capacity, so it can explain a capacity finding.
 /// It explains a finding about chunks only if repair is still moving slots, and no other kind of
 /// hardware failure is present.
-fn hardware_explains(cause: &str, code: &str, status: &ClusterStatus) -> bool {
+fn hardware_failure_explains_finding(cause: &str, code: &str, status: &ClusterStatus) -> bool {
     let failures = || {
         HARDWARE_FINDINGS
             .iter()
@@ -127,12 +128,12 @@ fn hardware_explains(cause: &str, code: &str, status: &ClusterStatus) -> bool {
 }
 
 /// Whether the capacity level would be as high even with the unavailable disks back in service.
-fn is_as_full_with_all_disks(status: &ClusterStatus) -> bool {
+fn capacity_level_persists_if_disks_return(status: &ClusterStatus) -> bool {
     let capacity = &status.capacity;
     let is_missing = |(node, disk): &(&NodeStatus, &DiskStatus)| {
         !disk.draining && (node.state == NodeState::Down || disk.failed || disk.quarantined)
     };
-    let missing: f64 = disks(status)
+    let missing: f64 = all_disks_with_nodes(status)
         .filter(is_missing)
         .map(|(_, disk)| disk.capacity_bytes as f64)
         .sum();
@@ -142,7 +143,9 @@ fn is_as_full_with_all_disks(status: &ClusterStatus) -> bool {
         || CapacityLevel::of((capacity.ratio_ppm as f64 * share) as u64) >= capacity.level
 }
 
-pub(crate) fn disks(status: &ClusterStatus) -> impl Iterator<Item = (&NodeStatus, &DiskStatus)> {
+pub(crate) fn all_disks_with_nodes(
+    status: &ClusterStatus,
+) -> impl Iterator<Item = (&NodeStatus, &DiskStatus)> {
     status
         .nodes
         .iter()
@@ -169,7 +172,8 @@ fn finding_applies_to_disk(code: &str, node: &NodeStatus, disk: &DiskStatus) -> 
 
 /// Returns the nodes, or the disks as `NODE/DISK`, that a finding of the store concerns.
 pub(crate) fn affected_nodes_and_disks(code: &str, status: &ClusterStatus) -> Vec<String> {
-    let concerned = disks(status).filter(|(node, disk)| finding_applies_to_disk(code, node, disk));
+    let concerned = all_disks_with_nodes(status)
+        .filter(|(node, disk)| finding_applies_to_disk(code, node, disk));
     let mut names: Vec<String> = match code {
         "MEMBERS_SILENT" => {
             let silent = status

@@ -9,7 +9,7 @@ use wmall_proto::health::{Finding, Severity};
 use crate::causes;
 pub use crate::remedies::Remedy;
 use crate::remedies::remedies;
-use crate::survey::Survey;
+use crate::survey::LeaderHealthReports;
 
 /// A failed health check, together with its cause, the components that it affects, and its
 /// remedies.
@@ -29,18 +29,18 @@ pub struct Diagnosed {
 
 /// A root cause, followed by its consequences in depth-first order.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Tree {
+pub struct RootCauseTree {
     pub root: Diagnosed,
     pub consequences: Vec<Diagnosed>,
 }
 
-impl Tree {
+impl RootCauseTree {
     pub fn all(&self) -> impl Iterator<Item = &Diagnosed> {
         [&self.root].into_iter().chain(&self.consequences)
     }
 
     /// Returns the worst severity among the tree's findings, or `None` if they are all muted.
-    pub fn impact(&self) -> Option<Severity> {
+    pub fn worst_unmuted_severity(&self) -> Option<Severity> {
         self.all()
             .filter(|one| !one.finding.muted)
             .map(|one| one.finding.severity)
@@ -48,7 +48,7 @@ impl Tree {
     }
 }
 
-fn subjects(code: &str, survey: &Survey) -> Vec<String> {
+fn affected_component_names(code: &str, survey: &LeaderHealthReports) -> Vec<String> {
     let down = survey.gateways.iter().filter(|gateway| gateway.is_down());
     match code {
         "GATEWAYS_DOWN" => down.map(|gateway| gateway.name.to_string()).collect(),
@@ -71,7 +71,7 @@ fn descendants(all: &[Diagnosed], code: &str, depth: usize) -> Vec<Diagnosed> {
 
 /// Groups findings into trees by root cause, the most harmful tree first. A muted finding forms a
 /// tree of its own, so that it cannot hide other findings.
-pub fn diagnose(survey: &Survey, findings: &[Finding]) -> Vec<Tree> {
+pub fn diagnose(survey: &LeaderHealthReports, findings: &[Finding]) -> Vec<RootCauseTree> {
     let is_active = |code: &&str| {
         findings
             .iter()
@@ -84,7 +84,7 @@ pub fn diagnose(survey: &Survey, findings: &[Finding]) -> Vec<Tree> {
         Diagnosed {
             finding: finding.clone(),
             cause: cause.filter(|_| !finding.muted),
-            subjects: subjects(finding.code, survey),
+            subjects: affected_component_names(finding.code, survey),
             remedies: Vec::new(),
             depth: 0,
         }
@@ -95,7 +95,7 @@ pub fn diagnose(survey: &Survey, findings: &[Finding]) -> Vec<Tree> {
         let consequences = descendants(&all, root.finding.code, 1);
         let effects = Vec::from_iter(consequences.iter().map(|one| &one.finding));
         let remedies = remedies(survey, &root.finding, &root.subjects, &effects);
-        trees.push(Tree {
+        trees.push(RootCauseTree {
             root: Diagnosed {
                 remedies,
                 ..root.clone()
@@ -108,7 +108,7 @@ pub fn diagnose(survey: &Survey, findings: &[Finding]) -> Vec<Tree> {
     trees.sort_by_key(|tree| {
         let is_loss = tree.root.finding.code == "CHUNKS_LOST";
         Reverse((
-            tree.impact(),
+            tree.worst_unmuted_severity(),
             is_loss,
             !tree.root.subjects.is_empty(),
             !tree.consequences.is_empty(),

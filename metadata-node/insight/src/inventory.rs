@@ -26,7 +26,7 @@ pub struct PoolFacts {
 }
 
 impl PoolFacts {
-    pub fn need(&self) -> PoolNeed {
+    pub fn to_pool_need(&self) -> PoolNeed {
         PoolNeed {
             scheme: self.pool.scheme,
             bytes: self.bytes,
@@ -59,7 +59,7 @@ impl Inventory {
 
     /// Returns the size of each non-empty pool after the cluster's disk usage has grown by
     /// `more_bytes`.
-    pub(crate) fn needs_after_growth(&self, more_bytes: f64) -> Vec<PoolNeed> {
+    pub(crate) fn pool_sizes_after_growth(&self, more_bytes: f64) -> Vec<PoolNeed> {
         let grown = self
             .pools
             .iter()
@@ -69,7 +69,7 @@ impl Inventory {
                     + (more_bytes.min(Trend::MAX_BYTES) * share
                         / stored_bytes_per_content_byte(facts.pool.scheme))
                         as u64,
-                ..facts.need()
+                ..facts.to_pool_need()
             });
         grown.filter(|need| need.bytes > 0).collect()
     }
@@ -99,13 +99,13 @@ impl Inventory {
 
 /// The usage history, with each pool's and bucket's median daily growth over 30 days.
 #[derive(Debug, Default)]
-pub struct History {
+pub struct UsageHistoryWithGrowth {
     pub records: Vec<UsageRecord>,
     pub pools: BTreeMap<String, i64>,
     pub buckets: BTreeMap<String, i64>,
 }
 
-impl History {
+impl UsageHistoryWithGrowth {
     pub fn new(records: Vec<UsageRecord>) -> Self {
         let growth = |series: fn(&UsageRecord) -> &BTreeMap<String, u64>| {
             let names = records

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-pub use wmall_pages::translation::{fill, prefers_chinese};
+pub use wmall_pages::translation::{fill_placeholders, prefers_chinese};
 
 static CHINESE: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
     include_str!("../zh.tsv")
@@ -51,6 +51,6 @@ pub fn word(english: &str) -> &str {
 #[macro_export]
 macro_rules! tr {
     ($template:literal $(, $value:expr)* $(,)?) => {
-        $crate::language::fill($crate::language::word($template), &[$(ToString::to_string(&$value)),*])
+        $crate::language::fill_placeholders($crate::language::word($template), &[$(ToString::to_string(&$value)),*])
     };
 }

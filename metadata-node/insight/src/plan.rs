@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use wmall_placement::{
-    Candidate, DiskFact, DiskSpace, DiskState, Snapshot, Space, capacity, live_bytes,
-    running_capacity, simulate_all_moves,
+    Candidate, DiskFact, DiskSpace, DiskState, Snapshot, Space, capacity,
+    capacity_ignoring_node_shortage, live_bytes, simulate_all_moves,
 };
 use wmall_proto::capacity::PlannedCapacity;
 use wmall_proto::chunk::PieceState;
@@ -20,7 +20,7 @@ use crate::scenario::{Growth, Horizon, Scenario};
 use crate::usage::Parts;
 
 const MAX_NEW_DISKS: u64 = 1_000;
-const MAX_CHANGES: usize = 1_024;
+const MAX_CHANGES_PER_SCENARIO: usize = 1_024;
 
 /// The data that a plan would copy or lose.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -68,13 +68,13 @@ struct SimulatedCluster {
     transfers: Transfers,
 }
 
-fn out_of_bounds(reason: impl Into<String>) -> RpcError {
+fn invalid_plan_error(reason: impl Into<String>) -> RpcError {
     RpcError::new(ErrorCode::OutOfBounds, reason.into())
         .hint("correct the plan; `wmall capacity plan --help` has examples")
 }
 
 /// Rejects a scenario that is too large or contradicts itself.
-pub fn check(scenario: &Scenario) -> Result<(), RpcError> {
+pub fn validate_scenario(scenario: &Scenario) -> Result<(), RpcError> {
     let Scenario {
         add,
         add_disks,
@@ -99,20 +99,22 @@ pub fn check(scenario: &Scenario) -> Result<(), RpcError> {
         + grow.len();
 
     if new_disks > MAX_NEW_DISKS {
-        return Err(out_of_bounds(format!(
+        return Err(invalid_plan_error(format!(
             "the plan adds {new_disks} nodes or disks, but the limit is {MAX_NEW_DISKS}"
         )));
     }
-    if changes > MAX_CHANGES {
-        return Err(out_of_bounds(format!(
-            "the plan has {changes} changes, but the limit is {MAX_CHANGES}"
+    if changes > MAX_CHANGES_PER_SCENARIO {
+        return Err(invalid_plan_error(format!(
+            "the plan has {changes} changes, but the limit is {MAX_CHANGES_PER_SCENARIO}"
         )));
     }
     if BTreeSet::from_iter(moves.iter().map(|one| &one.bucket)).len() < moves.len() {
-        return Err(out_of_bounds("the plan moves a bucket twice"));
+        return Err(invalid_plan_error("the plan moves a bucket twice"));
     }
     if BTreeSet::from_iter(grow.iter().map(|one| &one.pool)).len() < grow.len() {
-        return Err(out_of_bounds("the plan gives a pool two rates of growth"));
+        return Err(invalid_plan_error(
+            "the plan gives a pool two rates of growth",
+        ));
     }
 
     Ok(())
@@ -291,7 +293,7 @@ impl SimulatedCluster {
             self.transfers.weights.insert((max_bytes, weight));
             self.snapshot
                 .disks
-                .insert(id, DiskFact::empty(candidate, space.room()));
+                .insert(id, DiskFact::empty(candidate, space.usable_bytes()));
             self.inventory.disks.insert(id, space);
         }
 
@@ -419,11 +421,12 @@ impl SimulatedCluster {
                     .used_bytes
                     .saturating_add(load)
                     .saturating_sub(before[&id]);
-                [fact.free_bytes, fact.last_bytes] = DiskFact::headroom(disk.room(), used);
+                [fact.free_bytes, fact.last_bytes] = DiskFact::headroom(disk.usable_bytes(), used);
             }
         }
 
-        let too_slow = || out_of_bounds("the plan has too many changes to be computed in time");
+        let too_slow =
+            || invalid_plan_error("the plan has too many changes to be computed in time");
         self.transfers.stuck_slots =
             simulate_all_moves(&mut settled, has_time).ok_or_else(too_slow)?;
 
@@ -467,7 +470,7 @@ impl SimulatedCluster {
     }
 }
 
-/// Computes the outcome of a scenario that has passed [`check`].
+/// Computes the outcome of a scenario that has passed [`validate_scenario`].
 pub fn plan(
     inventory: Inventory,
     snapshot: Snapshot,
@@ -478,7 +481,7 @@ pub fn plan(
     let now_ms = inventory.now_ms;
     let until_ms = match scenario.until {
         Some(Horizon::At(at_ms)) if at_ms < now_ms => {
-            return Err(out_of_bounds("the plan's date is in the past"));
+            return Err(invalid_plan_error("the plan's date is in the past"));
         }
         Some(Horizon::At(at_ms)) => Some(at_ms),
         Some(Horizon::After(ms)) => Some(now_ms.saturating_add(ms)),
@@ -500,14 +503,14 @@ pub fn plan(
 
     let inventory = &draft.inventory;
     let disks = inventory.disk_spaces();
-    let pools = inventory.needs_after_growth(0.0);
+    let pools = inventory.pool_sizes_after_growth(0.0);
     let capacity = capacity(&disks, &pools);
     let space = Space {
         disks: &disks,
         pools: &pools,
-        // Use `running_capacity`, because `capacity` treats a cluster with too few nodes as full,
+        // Use `capacity_ignoring_node_shortage`, because `capacity` treats a cluster with too few nodes as full,
         // and the forecast would then report every threshold as reached.
-        report: &running_capacity(&disks, &pools),
+        report: &capacity_ignoring_node_shortage(&disks, &pools),
     };
     let forecast = inventory
         .trend

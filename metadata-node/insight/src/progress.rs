@@ -5,9 +5,9 @@ use serde::Serialize;
 use wmall_proto::job::{JobKind, JobState, JobView};
 use wmall_proto::status::NodeState;
 
-use crate::causes::disks;
+use crate::causes::all_disks_with_nodes;
 use crate::remedies::would_lack_nodes;
-use crate::survey::Survey;
+use crate::survey::LeaderHealthReports;
 use crate::{tr, words};
 
 /// The window over which the repair rate is averaged, in milliseconds.
@@ -17,7 +17,7 @@ const RATE_WINDOW_MS: u64 = 120_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(tag = "state", rename_all = "snake_case")]
 #[schemars(rename = "RedundancyRecovery")]
-pub enum Recovery {
+pub enum RedundancyRecovery {
     /// No piece is missing.
     Complete,
     /// An unresponsive node may still come back.
@@ -34,13 +34,14 @@ pub enum Recovery {
     Blocked,
 }
 
-impl Recovery {
-    pub fn of(survey @ Survey { status, work, .. }: &Survey) -> Self {
+impl RedundancyRecovery {
+    pub fn of(survey @ LeaderHealthReports { status, work, .. }: &LeaderHealthReports) -> Self {
         let repair = &status.repair;
-        let has_unavailable_disk = disks(status).any(|(node, disk)| {
+        let has_unavailable_disk = all_disks_with_nodes(status).any(|(node, disk)| {
             disk.slots > 0 && (node.state != NodeState::Up || disk.failed || disk.quarantined)
         });
-        let is_fetching = disks(status).any(|(_, disk)| disk.dirty_groups + disk.tickets > 0);
+        let is_fetching =
+            all_disks_with_nodes(status).any(|(_, disk)| disk.dirty_groups + disk.tickets > 0);
         let is_idle = !has_unavailable_disk && !is_fetching && repair.moving + repair.waiting == 0;
         let is_stuck = repair.stuck > 0 && repair.moving + repair.waiting == 0;
         let cannot_rebuild =
@@ -125,7 +126,10 @@ pub struct JobProgress {
     pub stalled: Option<String>,
 }
 
-fn stall_reason(view: &JobView, Survey { status, upkeep, .. }: &Survey) -> Option<String> {
+fn stall_reason(
+    view: &JobView,
+    LeaderHealthReports { status, upkeep, .. }: &LeaderHealthReports,
+) -> Option<String> {
     if status.deletion_held {
         return Some(tr!(
             "nothing moves after a restore, until `wmall meta allow-deletion`"
@@ -163,7 +167,7 @@ fn stall_reason(view: &JobView, Survey { status, upkeep, .. }: &Survey) -> Optio
         return Some(tr!("no disk can take {} of its slots", view.stuck));
     }
 
-    let (awaited, _) = disks(status).find(|(node, disk)| {
+    let (awaited, _) = all_disks_with_nodes(status).find(|(node, disk)| {
         let is_source =
             node.state == NodeState::Suspect && disk.slots > 0 && view.job.disks.contains(&disk.id);
         let is_destination =
@@ -174,14 +178,14 @@ fn stall_reason(view: &JobView, Survey { status, upkeep, .. }: &Survey) -> Optio
 }
 
 impl JobProgress {
-    pub fn of(mut view: JobView, survey: &Survey) -> Self {
+    pub fn of(mut view: JobView, survey: &LeaderHealthReports) -> Self {
         let stalled = stall_reason(&view, survey).filter(|_| view.job.state == JobState::Running);
         view.eta_ms.take_if(|_| stalled.is_some());
         Self { view, stalled }
     }
 
     /// Returns the unfinished jobs.
-    pub fn all(survey: &Survey) -> Vec<Self> {
+    pub fn all(survey: &LeaderHealthReports) -> Vec<Self> {
         survey
             .work
             .jobs
@@ -211,7 +215,7 @@ pub struct MirrorLag {
 }
 
 impl MirrorLag {
-    pub fn all(Survey { upkeep, .. }: &Survey) -> Vec<Self> {
+    pub fn all(LeaderHealthReports { upkeep, .. }: &LeaderHealthReports) -> Vec<Self> {
         let lags = upkeep.mirrors.iter().map(|mirror| Self {
             name: mirror.name.clone(),
             lag_ms: upkeep.lag_ms(mirror),

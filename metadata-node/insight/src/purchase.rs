@@ -16,7 +16,7 @@ const DEFAULT_HORIZON_MS: u64 = 90 * DAY_MS;
 /// stays below 0.70.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "NodesToAdd")]
-pub struct Purchase {
+pub struct NodesToAdd {
     /// End of the planned period, in milliseconds since the Unix epoch. Null if no growth is known or assumed.
     pub until_ms: Option<u64>,
     /// Capacity of each node in bytes.
@@ -32,7 +32,7 @@ pub(crate) fn reserved_bytes(disks: &[DiskSpace], bytes: u64) -> u64 {
     closest.map_or(0, |disk| disk.reserved_bytes.min(bytes / 8))
 }
 
-impl Purchase {
+impl NodesToAdd {
     /// Computes the nodes to add. By default, new nodes have the median node size and must cover 90
     /// days of growth.
     pub(crate) fn of(
@@ -49,14 +49,14 @@ impl Purchase {
             .map(|trend| trend.peak_growth(until_ms.saturating_sub(inventory.now_ms)));
 
         // An empty pool needs no space yet, but it needs enough nodes.
-        let mut needs = inventory.needs_after_growth(growth.unwrap_or(0.0));
+        let mut needs = inventory.pool_sizes_after_growth(growth.unwrap_or(0.0));
         let unfit = inventory
             .pools
             .iter()
             .filter(|facts| usable_bytes(&disks, facts.pool.scheme) == 0);
         needs.extend(unfit.map(|facts| PoolNeed {
             bytes: 1,
-            ..facts.need()
+            ..facts.to_pool_need()
         }));
 
         let room = node_bytes - reserved_bytes(&disks, node_bytes);
@@ -80,7 +80,7 @@ impl Purchase {
         let goal = match self.until_ms {
             Some(until_ms) => tr!(
                 "To stay below 0.70 until {} at the expected growth",
-                words::day(until_ms)
+                words::format_date(until_ms)
             ),
             None => tr!("To keep today's data below 0.70"),
         };

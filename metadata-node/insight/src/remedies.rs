@@ -10,7 +10,7 @@ use wmall_proto::job::JobState;
 use wmall_proto::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
 
 use crate::language::translation;
-use crate::survey::Survey;
+use crate::survey::LeaderHealthReports;
 use crate::{tr, words};
 
 /// A remedy such as "restart NODE" is listed once per affected node, disk or job, for at most this
@@ -98,14 +98,14 @@ fn undrain_remedies(status: &ClusterStatus, lacks_only_nodes: bool) -> Vec<Remed
 
 /// Whether too few nodes would remain for some pool's redundancy scheme if the unresponsive nodes
 /// never came back.
-pub(crate) fn would_lack_nodes(survey: &Survey) -> bool {
+pub(crate) fn would_lack_nodes(survey: &LeaderHealthReports) -> bool {
     has_too_few_nodes(survey, is_in_service)
 }
 
 /// Whether some non-empty pool needs more nodes for its scheme than there are nodes for which
 /// `is_usable` is true.
 fn has_too_few_nodes(
-    Survey { status, work, .. }: &Survey,
+    LeaderHealthReports { status, work, .. }: &LeaderHealthReports,
     is_usable: fn(&NodeStatus) -> bool,
 ) -> bool {
     let nodes = status.nodes.iter().filter(|node| is_usable(node)).count();
@@ -131,7 +131,11 @@ fn general_advice(finding: &Finding) -> Remedy {
 }
 
 /// Returns the steps that address the cause itself.
-fn direct_remedies(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec<Remedy> {
+fn direct_remedies(
+    survey: &LeaderHealthReports,
+    cause: &Finding,
+    subjects: &[String],
+) -> Vec<Remedy> {
     let each = |step: &dyn Fn(&String) -> Remedy| {
         Vec::from_iter(subjects.iter().take(MAX_SUBJECTS_PER_REMEDY).map(step))
     };
@@ -151,7 +155,7 @@ fn direct_remedies(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec
             let check = (!zones.is_empty()).then(|| {
                 advice_remedy(tr!(
                     "All of zone {} is down: check its power and network",
-                    words::list(&zones)
+                    words::format_name_list(&zones)
                 ))
             });
             check.into_iter().chain(start("data-node")).collect()
@@ -230,7 +234,7 @@ fn direct_remedies(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec
         "CHUNKS_IN_DANGER" | "CHUNKS_DEGRADED" if !subjects.is_empty() => {
             vec![advice_remedy(tr!(
                 "Wait while {} fetches its missing pieces, and stop no node until then",
-                words::list(subjects)
+                words::format_name_list(subjects)
             ))]
         }
         "CAPACITY_SOON" => vec![command_remedy(
@@ -266,7 +270,7 @@ fn capacity_remedies(status: &ClusterStatus, is_full: bool) -> Vec<Remedy> {
         command_remedy(
             tr!(
                 "At least {} of the ratio awaits deletion or compaction; see when",
-                words::ratio(freed_ppm)
+                words::format_ratio(freed_ppm)
             ),
             "wmall capacity",
         )
@@ -312,7 +316,7 @@ fn override_halt_remedies(status: &ClusterStatus) -> [Remedy; 2] {
 
 /// Returns the steps that fix a root cause and its consequences. There is always at least one.
 pub(crate) fn remedies(
-    survey: &Survey,
+    survey: &LeaderHealthReports,
     cause: &Finding,
     subjects: &[String],
     consequences: &[&Finding],

@@ -11,7 +11,7 @@ use crate::work::Work;
 /// The leader's health reports. A report that the cluster's release does not provide has its
 /// default value.
 #[derive(Debug, Clone, Default)]
-pub struct Survey {
+pub struct LeaderHealthReports {
     pub status: ClusterStatus,
     pub gateways: Vec<GatewayStatus>,
     pub network: NetworkStatus,
@@ -20,7 +20,7 @@ pub struct Survey {
     pub work: Work,
 }
 
-impl Survey {
+impl LeaderHealthReports {
     /// Runs all health checks of the store, and adds the chain's findings.
     pub fn findings(&self, chain_findings: &[Finding]) -> Vec<Finding> {
         let others = [

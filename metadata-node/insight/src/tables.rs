@@ -10,7 +10,7 @@ use crate::plan::Transfers;
 use crate::progress::{JobProgress, MirrorLag};
 use crate::tr;
 use crate::usage::{BucketUsage, Fill, Parts, RuleEffect};
-use crate::words::{self, bytes, growth, ratio, span};
+use crate::words::{self, bytes, format_daily_growth, format_ratio, span};
 use crate::work::Endangered;
 
 pub struct Table {
@@ -40,15 +40,15 @@ fn usage_table<'a>(
     let row = |(mut cells, fill): (Vec<String>, &Fill)| {
         let alarm = fill.alarm_ms.map(|at_ms| match fill.ratio_ppm {
             CapacityLevel::WARNING_PPM.. => tr!("reached"),
-            _ => words::day(at_ms),
+            _ => words::format_date(at_ms),
         });
         let writable =
             (fill.ratio_ppm < CapacityReport::NO_ROOM_PPM).then(|| bytes(fill.writable_bytes));
         cells.extend([
             bytes(fill.used_bytes),
             or_dash(writable),
-            ratio(fill.ratio_ppm),
-            growth(fill.growth_per_day),
+            format_ratio(fill.ratio_ppm),
+            format_daily_growth(fill.growth_per_day),
             or_dash(alarm),
         ]);
         cells
@@ -63,7 +63,7 @@ fn usage_table<'a>(
     )
 }
 
-pub fn pools(parts: &Parts) -> Table {
+pub fn pool_usage_table(parts: &Parts) -> Table {
     let rows = parts.pools.iter().map(|pool| {
         (
             vec![pool.name.to_string(), pool.scheme.to_string()],
@@ -73,7 +73,7 @@ pub fn pools(parts: &Parts) -> Table {
     usage_table(word("pool|scheme"), rows)
 }
 
-pub fn zones(parts: &Parts) -> Table {
+pub fn zone_usage_table(parts: &Parts) -> Table {
     usage_table(
         word("zone"),
         parts
@@ -84,7 +84,7 @@ pub fn zones(parts: &Parts) -> Table {
 }
 
 /// Lists up to `limit` disks, the fullest first.
-pub fn disks(parts: &Parts, limit: usize) -> Table {
+pub fn disk_usage_table(parts: &Parts, limit: usize) -> Table {
     let rows = parts.disks.iter().take(limit).map(|disk| {
         let name = format!("{}/{}", disk.node, disk.name);
         let name = if disk.in_service {
@@ -97,7 +97,7 @@ pub fn disks(parts: &Parts, limit: usize) -> Table {
     usage_table(word("disk|zone"), rows)
 }
 
-pub fn accounts(all: &[ByteAccount]) -> Table {
+pub fn space_breakdown_table(all: &[ByteAccount]) -> Table {
     let row = |account: &ByteAccount| {
         let by_timer = match account.deleted_by_ms {
             Some(at_ms) => tr!("deleted by {} UTC", words::at(at_ms)),
@@ -123,7 +123,7 @@ pub fn accounts(all: &[ByteAccount]) -> Table {
 
         vec![
             name,
-            growth(Some(account.bytes)),
+            format_daily_growth(Some(account.bytes)),
             or_dash(Some(freed).filter(|_| account.bytes > 0)),
         ]
     };
@@ -132,7 +132,7 @@ pub fn accounts(all: &[ByteAccount]) -> Table {
         .iter()
         .map(|account| account.bytes)
         .reduce(i64::saturating_add);
-    let total = sum.map(|_| vec![tr!("total"), growth(sum), String::new()]);
+    let total = sum.map(|_| vec![tr!("total"), format_daily_growth(sum), String::new()]);
     Table::new(
         word("disk space|size|freed"),
         all.iter().map(row).chain(total),
@@ -158,7 +158,7 @@ fn describe_rules(bucket: &BucketUsage) -> String {
         }
     });
 
-    words::list(&Vec::from_iter(
+    words::format_name_list(&Vec::from_iter(
         versioning
             .into_iter()
             .chain(retention)
@@ -167,7 +167,7 @@ fn describe_rules(bucket: &BucketUsage) -> String {
     ))
 }
 
-pub fn buckets(all: &[BucketUsage]) -> Table {
+pub fn bucket_usage_table(all: &[BucketUsage]) -> Table {
     let row = |bucket: &BucketUsage| {
         let quotas = [
             bucket.rules.max_bytes.map(bytes),
@@ -184,7 +184,7 @@ pub fn buckets(all: &[BucketUsage]) -> Table {
             or_dash(Some(
                 Vec::from_iter(quotas.into_iter().flatten()).join(", "),
             )),
-            growth(bucket.growth_per_day),
+            format_daily_growth(bucket.growth_per_day),
             or_dash(bucket.mirror_lag_ms.map(span)),
             describe_rules(bucket),
         ]
@@ -196,11 +196,11 @@ pub fn buckets(all: &[BucketUsage]) -> Table {
     )
 }
 
-pub fn history(records: &[UsageRecord]) -> Table {
+pub fn usage_history_table(records: &[UsageRecord]) -> Table {
     let row = |record: &UsageRecord| {
         vec![
             words::at(record.at_ms),
-            ratio(record.ratio_ppm),
+            format_ratio(record.ratio_ppm),
             bytes(record.needed_bytes),
             bytes(record.total_bytes),
         ]
@@ -208,7 +208,7 @@ pub fn history(records: &[UsageRecord]) -> Table {
     Table::new("time (UTC)|ratio|needed|usable", records.iter().map(row))
 }
 
-pub fn endangered(all: &[Endangered]) -> Table {
+pub fn endangered_buckets_table(all: &[Endangered]) -> Table {
     let row = |entry: &Endangered| {
         let heights = Vec::from_iter(
             entry
@@ -234,7 +234,7 @@ pub fn endangered(all: &[Endangered]) -> Table {
     )
 }
 
-pub fn jobs(all: &[JobProgress]) -> Table {
+pub fn job_progress_table(all: &[JobProgress]) -> Table {
     let row = |job: &JobProgress| {
         let view = &job.view;
         vec![
@@ -252,7 +252,7 @@ pub fn jobs(all: &[JobProgress]) -> Table {
     )
 }
 
-pub fn mirrors(all: &[MirrorLag]) -> Table {
+pub fn mirror_lag_table(all: &[MirrorLag]) -> Table {
     let row = |mirror: &MirrorLag| {
         vec![
             mirror.name.escape_debug().to_string(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use wmall_placement::{DiskSpace, running_capacity, to_ppm, usable_bytes};
+use wmall_placement::{DiskSpace, capacity_ignoring_node_shortage, to_ppm, usable_bytes};
 use wmall_proto::capacity::{CapacityLevel, CapacityReport};
 use wmall_proto::lifecycle::{Action, LifecycleRule, RuleVersions};
 use wmall_proto::pool::{Bucket, BucketRules, Pool};
@@ -12,7 +12,7 @@ use wmall_proto::{BucketName, NodeName, PoolName, Scheme, ZoneName};
 
 use crate::accounts::ByteAccount;
 use crate::inventory::{Inventory, PoolFacts, stored_bytes_per_content_byte};
-use crate::purchase::Purchase;
+use crate::purchase::NodesToAdd;
 
 const ALARM_FILL_RATIO: f64 = CapacityLevel::WARNING_PPM as f64 / 1e6;
 const WRITES_STOP_FILL_RATIO: f64 = CapacityLevel::WRITES_STOP_PPM as f64 / 1e6;
@@ -166,7 +166,7 @@ pub struct Parts {
     /// The usage of each disk.
     pub disks: Vec<DiskUsage>,
     /// The data nodes to add so that the cluster stays below the capacity alarm.
-    pub to_add: Option<Purchase>,
+    pub to_add: Option<NodesToAdd>,
 }
 
 /// Where a cluster's space goes.
@@ -190,7 +190,7 @@ struct SpaceAndGrowth {
 }
 
 impl SpaceAndGrowth {
-    fn fill(self, inventory: &Inventory) -> Fill {
+    fn to_space_usage(self, inventory: &Inventory) -> Fill {
         let trend = inventory.trend.as_ref();
         let left = self.room as f64 * ALARM_FILL_RATIO - self.used as f64;
         let alarm_in_ms = match self.room {
@@ -229,7 +229,7 @@ fn pool_usage(
         .iter()
         .filter(|(id, disk)| disk.counts && facts.fraction_on_disk(**id) > 0.0);
     let disk_limits = holders.map(|(id, disk)| {
-        disk.room().saturating_sub(disk.used_bytes) as f64 / facts.fraction_on_disk(*id)
+        disk.usable_bytes().saturating_sub(disk.used_bytes) as f64 / facts.fraction_on_disk(*id)
     });
 
     let fill = Fill {
@@ -242,7 +242,7 @@ fn pool_usage(
             room,
             share: 1.0,
         }
-        .fill(inventory)
+        .to_space_usage(inventory)
     };
 
     PoolUsage {
@@ -257,7 +257,8 @@ impl Parts {
     /// the node size for the advice on nodes to add.
     pub fn of(inventory: &Inventory, until_ms: Option<u64>, node_bytes: Option<u64>) -> Self {
         let spaces = inventory.disk_spaces();
-        let report = running_capacity(&spaces, &inventory.needs_after_growth(0.0));
+        let report =
+            capacity_ignoring_node_shortage(&spaces, &inventory.pool_sizes_after_growth(0.0));
         let shares = inventory.growth_shares();
 
         let mut zones = BTreeMap::<&ZoneName, SpaceAndGrowth>::new();
@@ -270,11 +271,11 @@ impl Parts {
                 .map(|(facts, share)| share * facts.fraction_on_disk(*id))
                 .sum();
             let volume = SpaceAndGrowth {
-                used: disk.used_bytes.min(disk.room()),
-                room: disk.room(),
+                used: disk.used_bytes.min(disk.usable_bytes()),
+                room: disk.usable_bytes(),
                 share,
             };
-            let mut fill = volume.fill(inventory);
+            let mut fill = volume.to_space_usage(inventory);
 
             let zone = zones.entry(&disk.zone).or_default();
             if disk.counts {
@@ -310,11 +311,11 @@ impl Parts {
                 .into_iter()
                 .map(|(name, volume)| ZoneUsage {
                     name: name.clone(),
-                    fill: volume.fill(inventory),
+                    fill: volume.to_space_usage(inventory),
                 })
                 .collect(),
             disks,
-            to_add: Purchase::of(inventory, until_ms, node_bytes),
+            to_add: NodesToAdd::of(inventory, until_ms, node_bytes),
         }
     }
 }

@@ -26,7 +26,7 @@ pub fn bytes(bytes: u64) -> String {
 }
 
 /// Formats a growth in bytes per day.
-pub fn growth(per_day: Option<i64>) -> String {
+pub fn format_daily_growth(per_day: Option<i64>) -> String {
     let signed = |rate: i64| {
         format!(
             "{}{}",
@@ -38,7 +38,7 @@ pub fn growth(per_day: Option<i64>) -> String {
 }
 
 /// Formats a ratio given in millionths, as `0.70`.
-pub fn ratio(ppm: u64) -> String {
+pub fn format_ratio(ppm: u64) -> String {
     match ppm {
         CapacityReport::NO_ROOM_PPM.. => tr!("too few nodes"),
         _ => format!("{:.2}", ppm as f64 / 1e6),
@@ -52,21 +52,21 @@ pub fn span(ms: u64) -> String {
 }
 
 /// Formats a Unix time in milliseconds as a UTC date, without the time of day.
-pub fn day(ms: u64) -> String {
+pub fn format_date(ms: u64) -> String {
     at(ms).chars().take(10).collect()
 }
 
 /// Lists the first few names, and counts the others.
-pub fn list(names: &[String]) -> String {
-    const SHOWN: usize = 6;
-    match names.split_at_checked(SHOWN) {
+pub fn format_name_list(names: &[String]) -> String {
+    const MAX_NAMES_SHOWN: usize = 6;
+    match names.split_at_checked(MAX_NAMES_SHOWN) {
         Some((first, rest @ [_, ..])) => tr!("{} and {} more", first.join(", "), rest.len()),
         _ => names.join(", "),
     }
 }
 
 /// Describes an event. If `name_of` knows its disk, that name replaces the disk's id.
-pub fn event(kind: &EventKind, name_of: impl Fn(DiskId) -> Option<String>) -> String {
+pub fn describe_event(kind: &EventKind, name_of: impl Fn(DiskId) -> Option<String>) -> String {
     let text = kind.to_string();
     let (EventKind::DiskDown { disk }
     | EventKind::DiskBack { disk }

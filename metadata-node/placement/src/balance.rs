@@ -8,11 +8,11 @@ use wmall_proto::DiskId;
 use crate::zone_rule::{Candidate, ZoneRule};
 
 /// Allowed deviation of a disk from its fair share, as a fraction of that share.
-const TOLERANCE: f64 = 0.05;
+const FAIR_SHARE_TOLERANCE: f64 = 0.05;
 
 /// Moves slots one at a time from the most overloaded disks to the most underloaded eligible ones, for as
 /// long as that improves the balance. The load stays uneven where the zone rule forces it.
-pub(crate) fn balance<'a>(
+pub(crate) fn balance_replica_sets<'a>(
     rows: &mut [Vec<&'a Candidate>],
     usable: &[&'a Candidate],
     rule: &ZoneRule,
@@ -42,7 +42,7 @@ pub(crate) fn balance<'a>(
 }
 
 /// The source disk, the target disk, and the indexes of the replica set and the slot.
-type Move<'a> = (&'a Candidate, &'a Candidate, (usize, usize));
+type SlotMove<'a> = (&'a Candidate, &'a Candidate, (usize, usize));
 
 /// Finds the first slot of the most overloaded disk that a less loaded disk may take. `order` is sorted from
 /// most to least loaded.
@@ -52,12 +52,12 @@ fn find_move<'a>(
     excess: &dyn Fn(&Candidate) -> f64,
     share: &dyn Fn(&Candidate) -> f64,
     rule: &ZoneRule,
-) -> Option<Move<'a>> {
+) -> Option<SlotMove<'a>> {
     for from in order {
         for to in order.iter().rev() {
             let gain = excess(from) - excess(to);
-            let exceeds_tolerance = excess(from) > (share(from) * TOLERANCE).max(1.0)
-                || -excess(to) > (share(to) * TOLERANCE).max(1.0);
+            let exceeds_tolerance = excess(from) > (share(from) * FAIR_SHARE_TOLERANCE).max(1.0)
+                || -excess(to) > (share(to) * FAIR_SHARE_TOLERANCE).max(1.0);
             if gain <= 1.0 || !exceeds_tolerance {
                 break;
             }

@@ -30,7 +30,7 @@ impl Budget {
 
 /// Returns the bytes that a slot is charged against a budget of `all` bytes. The charge is capped, so that a
 /// few large slots, which may be stuck waiting for unavailable pieces, cannot use up the budget.
-pub(crate) fn charged_bytes(bytes: u64, all: u64) -> u64 {
+pub(crate) fn bytes_charged_to_budget(bytes: u64, all: u64) -> u64 {
     bytes.min((all / 8).max(1))
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn charged_bytes(bytes: u64, all: u64) -> u64 {
 /// `part` is how much of that budget this kind of move may use. A slot always fits if nothing is in
 /// flight.
 pub(crate) fn fits_in_budget(in_flight: u64, bytes: u64, part: u64, all: u64) -> bool {
-    in_flight == 0 || in_flight.saturating_add(charged_bytes(bytes, all)) <= part
+    in_flight == 0 || in_flight.saturating_add(bytes_charged_to_budget(bytes, all)) <= part
 }
 
 /// The share of a budget that a move may use.

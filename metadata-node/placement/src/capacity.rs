@@ -40,7 +40,7 @@ impl DiskSpace {
     /// Returns the disk's capacity for storing pieces: its maximum size minus the space reserved
     /// for compaction. Internal and unstable.
     #[doc(hidden)]
-    pub fn room(&self) -> u64 {
+    pub fn usable_bytes(&self) -> u64 {
         self.max_bytes.saturating_sub(self.reserved_bytes)
     }
 }
@@ -66,7 +66,7 @@ pub fn live_bytes(pools: &[PoolNeed]) -> u64 {
 /// plus dead bytes, not the usage that disks report.
 pub(crate) fn needed_capacity_ppm(counting: &[&DiskSpace], pools: &[PoolNeed]) -> u64 {
     let room = UsableSpace::of(counting, pools);
-    let dead = room.capped_sum(counting, |d| d.dead_bytes);
+    let dead = room.sum_capped_per_node_and_zone(counting, |d| d.dead_bytes);
     to_ppm(live_bytes(pools).saturating_add(dead), room.total_bytes)
 }
 
@@ -74,10 +74,10 @@ pub(crate) fn needed_capacity_ppm(counting: &[&DiskSpace], pools: &[PoolNeed]) -
 pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
     let counting: Vec<&DiskSpace> = disks.iter().filter(|d| d.counts).collect();
     let room = UsableSpace::of(&counting, pools);
-    let dead_bytes = room.capped_sum(&counting, |d| d.dead_bytes);
+    let dead_bytes = room.sum_capped_per_node_and_zone(&counting, |d| d.dead_bytes);
     let needed_bytes = live_bytes(pools).saturating_add(dead_bytes);
 
-    let fill = |d: &&DiskSpace| to_ppm(d.used_bytes, d.room());
+    let fill = |d: &&DiskSpace| to_ppm(d.used_bytes, d.usable_bytes());
     let fullest = counting
         .iter()
         .copied()
@@ -86,7 +86,10 @@ pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
     let overall = to_ppm(needed_bytes, room.total_bytes);
     let held = match room.total_bytes {
         0 => reported_fill_ppm(&counting),
-        total => to_ppm(room.capped_sum(&counting, |d| d.used_bytes), total),
+        total => to_ppm(
+            room.sum_capped_per_node_and_zone(&counting, |d| d.used_bytes),
+            total,
+        ),
     };
 
     CapacityReport {
@@ -115,7 +118,7 @@ pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
 /// Computes the capacity report. Unlike [`capacity`], it does not report the cluster as full when
 /// there are too few nodes for a redundancy scheme. The ratio is then the fill level of the
 /// remaining disks. Internal and unstable.
-pub fn running_capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
+pub fn capacity_ignoring_node_shortage(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
     let mut report = capacity(disks, pools);
     if report.total_bytes == 0 {
         let counting = Vec::from_iter(disks.iter().filter(|disk| disk.counts));
@@ -196,10 +199,13 @@ fn cluster_capacity_level(
 
 /// Returns the combined fill level that the disks report, in parts per million, ignoring the zone rule.
 fn reported_fill_ppm(disks: &[&DiskSpace]) -> u64 {
-    let room = disks.iter().map(|d| d.room()).fold(0, u64::saturating_add);
+    let room = disks
+        .iter()
+        .map(|d| d.usable_bytes())
+        .fold(0, u64::saturating_add);
     let held = disks
         .iter()
-        .map(|d| d.used_bytes.min(d.room()))
+        .map(|d| d.used_bytes.min(d.usable_bytes()))
         .fold(0, u64::saturating_add);
     to_ppm(held, room)
 }
@@ -227,7 +233,7 @@ fn ratio_without_largest_domain(
     let mut rooms: BTreeMap<String, u64> = BTreeMap::new();
     for disk in disks {
         let room = rooms.entry(domain(disk)).or_default();
-        *room = room.saturating_add(disk.room());
+        *room = room.saturating_add(disk.usable_bytes());
     }
     let (name, _) = rooms
         .into_iter()
@@ -244,7 +250,7 @@ fn ratio_without_largest_domain(
         .filter(|d| domain(d) == name)
         .collect();
 
-    let dead = UsableSpace::of(disks, pools).capped_sum(&gone, |d| d.dead_bytes);
+    let dead = UsableSpace::of(disks, pools).sum_capped_per_node_and_zone(&gone, |d| d.dead_bytes);
     let total = UsableSpace::of(&left, pools).total_bytes;
     Some(Loss {
         name,
@@ -263,7 +269,7 @@ fn space_by_zone<'a>(disks: &[&'a DiskSpace]) -> SpaceByZone<'a> {
             .or_default()
             .entry(&disk.node)
             .or_default();
-        *node = node.saturating_add(disk.room());
+        *node = node.saturating_add(disk.usable_bytes());
     }
     zones
 }
@@ -295,7 +301,10 @@ impl<'a> UsableSpace<'a> {
             .min_by_key(|&(n, width)| (n * width as u128, width))
         {
             None => {
-                let total_bytes = disks.iter().map(|d| d.room()).fold(0, u64::saturating_add);
+                let total_bytes = disks
+                    .iter()
+                    .map(|d| d.usable_bytes())
+                    .fold(0, u64::saturating_add);
                 Self {
                     zones,
                     total_bytes,
@@ -318,7 +327,11 @@ impl<'a> UsableSpace<'a> {
 
     /// Sums a value that the disks report, capping each node and each zone at its share of the usable
     /// capacity.
-    fn capped_sum(&self, disks: &[&DiskSpace], reported: impl Fn(&DiskSpace) -> u64) -> u64 {
+    fn sum_capped_per_node_and_zone(
+        &self,
+        disks: &[&DiskSpace],
+        reported: impl Fn(&DiskSpace) -> u64,
+    ) -> u64 {
         let mut sums: BTreeMap<&ZoneName, BTreeMap<&NodeName, u64>> = BTreeMap::new();
         for disk in disks {
             let sum = sums
@@ -326,7 +339,7 @@ impl<'a> UsableSpace<'a> {
                 .or_default()
                 .entry(&disk.node)
                 .or_default();
-            *sum = sum.saturating_add(reported(disk).min(disk.room()));
+            *sum = sum.saturating_add(reported(disk).min(disk.usable_bytes()));
         }
 
         let of_zone = |(zone, nodes): (&&ZoneName, &BTreeMap<&NodeName, u64>)| {

@@ -104,12 +104,12 @@ pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPrev
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::repair::tests::cluster;
+    use crate::repair::tests::healthy_cluster_snapshot;
 
     #[test]
     fn preview_counts_stuck_slots() {
         let rows: &[&[u32]] = &[&[1, 2, 3], &[1, 2, 4], &[2, 3, 4]];
-        let four = cluster(&[1, 2, 3, 4], rows);
+        let four = healthy_cluster_snapshot(&[1, 2, 3, 4], rows);
         let preview = |c: &Snapshot, d: u32| preview_drain(c, &BTreeSet::from([DiskId(d)]));
 
         assert_eq!(
@@ -121,7 +121,7 @@ mod tests {
             }
         );
 
-        let mut three = cluster(&[1, 2, 3], &[&[1, 2, 3]]);
+        let mut three = healthy_cluster_snapshot(&[1, 2, 3], &[&[1, 2, 3]]);
         assert_eq!(
             preview(&three, 1),
             DrainPreview {
@@ -136,9 +136,9 @@ mod tests {
     }
 
     #[test]
-    fn restarting_disk_has_the_same_preview() {
+    fn drain_preview_treats_suspect_disk_as_up() {
         for (zones, stuck) in [(&[1, 2, 3, 4][..], 0), (&[1, 2, 3], 1)] {
-            let mut all = cluster(zones, &[&[1, 2, 3]]);
+            let mut all = healthy_cluster_snapshot(zones, &[&[1, 2, 3]]);
             all.disks.get_mut(&DiskId(1)).unwrap().state = DiskState::Suspect;
             assert_eq!(
                 preview_drain(&all, &BTreeSet::from([DiskId(1)])).stuck,
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn moves_in_flight_do_not_block_drain() {
         let rows: &[&[u32]] = &[&[1, 2, 3], &[1, 2, 4], &[2, 3, 4]];
-        let mut four = cluster(&[1, 2, 3, 4], rows);
+        let mut four = healthy_cluster_snapshot(&[1, 2, 3, 4], rows);
         // A slot of the first replica set is moving from disk 4 to disk 1, and one of the last from disk 1 to
         // disk 4.
         four.groups[0].slots[0].sources = vec![DiskId(4)];
@@ -173,17 +173,17 @@ mod tests {
     fn preview_accounts_for_concurrent_drains() {
         // With four nodes and three copies, one node can be drained but not two.
         let rows: &[&[u32]] = &[&[1, 2, 3], &[1, 2, 4], &[2, 3, 4], &[1, 3, 4]];
-        let mut four = cluster(&[1, 2, 3, 4], rows);
+        let mut four = healthy_cluster_snapshot(&[1, 2, 3, 4], rows);
         four.disks.get_mut(&DiskId(4)).unwrap().draining = true;
         assert!(preview_drain(&four, &BTreeSet::from([DiskId(1)])).stuck > 0);
 
         let both = preview_drain(
-            &cluster(&[1, 2, 3, 4], rows),
+            &healthy_cluster_snapshot(&[1, 2, 3, 4], rows),
             &BTreeSet::from([DiskId(1), DiskId(4)]),
         );
         assert!(both.stuck > 0 && both.slots == 6, "{both:?}");
 
-        let five = cluster(&[1, 2, 3, 4, 5], rows);
+        let five = healthy_cluster_snapshot(&[1, 2, 3, 4, 5], rows);
         assert_eq!(
             preview_drain(&five, &BTreeSet::from([DiskId(1), DiskId(4)])).stuck,
             0

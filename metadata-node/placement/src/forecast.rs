@@ -319,7 +319,7 @@ mod tests {
 
     const GIB: u64 = 1 << 30;
 
-    fn disks(count: u32, each: u64) -> Vec<DiskSpace> {
+    fn empty_disks_in_separate_zones(count: u32, each: u64) -> Vec<DiskSpace> {
         let disk = |n: u32| DiskSpace {
             disk: "disk-1".into(),
             node: NodeName::new(format!("data-{n}")).unwrap(),
@@ -334,8 +334,8 @@ mod tests {
     }
 
     /// Forecasts for a half-full cluster: three disks of 100 GiB that hold three copies of 50 GiB.
-    fn half_full(samples: &[UsageSample]) -> Option<Forecast> {
-        let disks = disks(3, 100 * GIB);
+    fn forecast_for_half_full_cluster(samples: &[UsageSample]) -> Option<Forecast> {
+        let disks = empty_disks_in_separate_zones(3, 100 * GIB);
         let pools = [PoolNeed {
             scheme: "3x".parse().unwrap(),
             bytes: 50 * GIB,
@@ -357,7 +357,7 @@ mod tests {
 
     /// Returns one sample every six hours for `days` days, growing by `per_day` bytes per day and ending at
     /// 150 GiB.
-    fn steady(days: u64, per_day: u64) -> Vec<UsageSample> {
+    fn steady_growth_samples(days: u64, per_day: u64) -> Vec<UsageSample> {
         let n = days * 4;
         let sample = |i: u64| UsageSample {
             at_ms: (1000 + i) * DAY_MS / 4,
@@ -372,8 +372,8 @@ mod tests {
 
     #[test]
     fn steady_growth_predicts_threshold_dates() {
-        let samples = steady(10, 3 * GIB);
-        let f = half_full(&samples).unwrap();
+        let samples = steady_growth_samples(10, 3 * GIB);
+        let f = forecast_for_half_full_cluster(&samples).unwrap();
         let now = samples.last().unwrap().at_ms;
 
         // The thresholds are at 210, 255 and 300 GiB, and growth is 3 GiB per day.
@@ -401,11 +401,11 @@ mod tests {
 
     #[test]
     fn outliers_do_not_move_the_median() {
-        let mut samples = steady(10, 3 * GIB);
+        let mut samples = steady_growth_samples(10, 3 * GIB);
         samples[20].needed_bytes *= 3;
         samples[21].needed_bytes /= 5;
 
-        let f = half_full(&samples).unwrap();
+        let f = forecast_for_half_full_cluster(&samples).unwrap();
         assert!(
             (f.growth_per_day - 3 * GIB as i64).abs() < GIB as i64 / 10,
             "{f:?}"
@@ -415,32 +415,35 @@ mod tests {
 
     #[test]
     fn no_dates_without_growth_or_enough_samples() {
-        let f = half_full(&steady(10, 0)).unwrap();
+        let f = forecast_for_half_full_cluster(&steady_growth_samples(10, 0)).unwrap();
         assert!(
             f.crossings.iter().all(|c| c.p50_ms.is_none() && !c.reached),
             "{f:?}"
         );
         assert_eq!((f.peers.now, f.peers.in_90_days), (Some(0), Some(0)));
 
-        assert_eq!(half_full(&[]), None);
-        assert_eq!(half_full(&steady(10, GIB)[..3]), None);
+        assert_eq!(forecast_for_half_full_cluster(&[]), None);
+        assert_eq!(
+            forecast_for_half_full_cluster(&steady_growth_samples(10, GIB)[..3]),
+            None
+        );
     }
 
     #[test]
     fn fast_recent_growth_raises_p90() {
-        let mut samples = steady(30, GIB);
+        let mut samples = steady_growth_samples(30, GIB);
         let from = samples.len() - 24;
         for (i, sample) in samples[from..].iter_mut().enumerate() {
             sample.needed_bytes = 145 * GIB + (i as u64 + 1) * 2 * GIB;
         }
 
-        let f = half_full(&samples).unwrap();
+        let f = forecast_for_half_full_cluster(&samples).unwrap();
         assert!(f.growth_per_day_p90 > 5 * f.growth_per_day, "{f:?}");
     }
 
     #[test]
     fn forecast_reports_reached_levels_and_nodes_to_add() {
-        let disks = disks(3, 100 * GIB);
+        let disks = empty_disks_in_separate_zones(3, 100 * GIB);
         let pools = [PoolNeed {
             scheme: "3x".parse().unwrap(),
             bytes: 90 * GIB,
@@ -476,14 +479,14 @@ mod tests {
     /// A cluster that fills up within an hour needs an unrealistic number of nodes. The search must give up
     /// quickly.
     #[test]
-    fn no_advice_beyond_max_peers() {
+    fn no_advice_if_too_many_nodes_are_needed() {
         let pools = [PoolNeed {
             scheme: "3x".parse().unwrap(),
             bytes: 1 << 60,
         }];
         assert_eq!(count_nodes_to_add(&[], &pools, GIB), None);
 
-        let disks: Vec<DiskSpace> = (1..=3u32).map(|n| disk_of(n, GIB)).collect();
+        let disks: Vec<DiskSpace> = (1..=3u32).map(|n| empty_disk_on_node(n, GIB)).collect();
         assert_eq!(count_nodes_to_add(&disks, &pools, GIB), None);
 
         let small = [PoolNeed {
@@ -506,7 +509,7 @@ mod tests {
         );
     }
 
-    fn disk_of(n: u32, max_bytes: u64) -> DiskSpace {
+    fn empty_disk_on_node(n: u32, max_bytes: u64) -> DiskSpace {
         DiskSpace {
             disk: "disk-1".into(),
             node: NodeName::new(format!("data-{n}")).unwrap(),

@@ -100,7 +100,7 @@ pub fn tally(groups: impl IntoIterator<Item = GroupFacts>) -> GradeCounts {
 mod tests {
     use super::*;
 
-    fn facts(states: &str) -> Vec<PieceFact> {
+    fn parse_piece_states(states: &str) -> Vec<PieceFact> {
         let state = |c| match c {
             'L' => PieceState::Live,
             's' => PieceState::Suspect,
@@ -114,7 +114,8 @@ mod tests {
 
     #[test]
     fn margin_counts_survivable_losses() {
-        let margin = |scheme: &str, states| margin(scheme.parse().unwrap(), &facts(states));
+        let margin =
+            |scheme: &str, states| margin(scheme.parse().unwrap(), &parse_piece_states(states));
         assert_eq!(
             ["LLL", "LLs", "Lmm", "ssm"].map(|s| margin("3x", s)),
             [Some(2), Some(1), Some(0), None]
@@ -149,14 +150,14 @@ mod tests {
         for (scheme, states, expected) in table {
             let scheme: Scheme = scheme.parse().unwrap();
             assert_eq!(
-                grade(scheme, true, &facts(states)),
+                grade(scheme, true, &parse_piece_states(states)),
                 expected,
                 "{scheme} {states}"
             );
         }
 
         assert_eq!(
-            grade("3x".parse().unwrap(), false, &facts("LLL")),
+            grade("3x".parse().unwrap(), false, &parse_piece_states("LLL")),
             Warning,
             "zone rule broken"
         );
@@ -167,7 +168,7 @@ mod tests {
         let group = GroupFacts {
             scheme: "3x".parse().unwrap(),
             rule_kept: true,
-            row: facts("LLs"),
+            row: parse_piece_states("LLs"),
             chunks: 10,
             ticketed: vec![vec![0], vec![0, 1], vec![2]],
         };

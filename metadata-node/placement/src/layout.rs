@@ -187,14 +187,14 @@ fn diff_layouts(before: &Snapshot, after: &Snapshot, stuck: u64) -> LayoutPrevie
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::repair::tests::cluster;
+    use crate::repair::tests::healthy_cluster_snapshot;
 
     #[test]
     fn preview_balances_with_minimal_moves() {
         // Twelve single-copy placement groups, all on two of the three disks.
         let rows: Vec<Vec<u32>> = (0..12).map(|i| vec![1 + i % 2]).collect();
         let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
-        let c = cluster(&[1, 1, 1], &rows);
+        let c = healthy_cluster_snapshot(&[1, 1, 1], &rows);
 
         let even = preview_layout(&c, &Drafted::default());
         let slots = |p: &LayoutPreview| {
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn preview_explains_disks_without_slots() {
-        let mut c = cluster(&[1, 2, 3, 4], &[&[1, 2, 3]]);
+        let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4], &[&[1, 2, 3]]);
         let why = |c: &Snapshot| {
             preview_layout(c, &Drafted::default()).disks[&DiskId(4)]
                 .why_nothing

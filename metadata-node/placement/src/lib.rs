@@ -25,7 +25,7 @@ mod zone_rule;
 pub use budget::Budget;
 pub use capacity::{DiskSpace, PoolNeed, capacity};
 #[doc(hidden)]
-pub use capacity::{live_bytes, running_capacity, to_ppm, usable_bytes};
+pub use capacity::{capacity_ignoring_node_shortage, live_bytes, to_ppm, usable_bytes};
 pub use drain::{DrainPreview, preview_drain};
 pub use forecast::{Space, forecast, forecast_with};
 #[doc(hidden)]

@@ -8,7 +8,7 @@ use wmall_proto::exact::lower;
 use wmall_proto::pg::PgKey;
 use wmall_proto::{DiskId, NodeName, PoolId};
 
-use crate::budget::{Budget, charged_bytes};
+use crate::budget::{Budget, bytes_charged_to_budget};
 use crate::plan::Reason;
 use crate::snapshot::{DiskFact, DiskState, GroupFact, Snapshot};
 
@@ -93,8 +93,9 @@ impl DiskLoads {
 
     fn add_inbound(&mut self, disk: DiskId, node: Option<NodeName>, bytes: u64) {
         *self.moves_to.entry(disk).or_default() += 1;
-        *self.bytes_to.entry(disk).or_default() += charged_bytes(bytes, self.budget.disk_bytes);
-        let on_link = charged_bytes(bytes, self.budget.link_bytes);
+        *self.bytes_to.entry(disk).or_default() +=
+            bytes_charged_to_budget(bytes, self.budget.disk_bytes);
+        let on_link = bytes_charged_to_budget(bytes, self.budget.link_bytes);
         node.into_iter()
             .for_each(|node| *self.link_to.entry(node).or_default() += on_link);
 
@@ -107,8 +108,9 @@ impl DiskLoads {
 
     fn add_outbound(&mut self, disk: DiskId, node: Option<NodeName>, bytes: u64) {
         *self.moves_from.entry(disk).or_default() += 1;
-        *self.bytes_from.entry(disk).or_default() += charged_bytes(bytes, self.budget.disk_bytes);
-        let on_link = charged_bytes(bytes, self.budget.link_bytes);
+        *self.bytes_from.entry(disk).or_default() +=
+            bytes_charged_to_budget(bytes, self.budget.disk_bytes);
+        let on_link = bytes_charged_to_budget(bytes, self.budget.link_bytes);
         node.into_iter()
             .for_each(|node| *self.link_from.entry(node).or_default() += on_link);
     }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use wmall_proto::DiskId;
 
-use crate::balance::balance;
+use crate::balance::balance_replica_sets;
 use crate::zone_rule::{Candidate, ZoneRule};
 
 /// An error from computing the replica sets of a pool.
@@ -69,7 +69,7 @@ pub fn propose_rows(
         rows.push(row);
     }
 
-    balance(&mut rows, &usable, &rule);
+    balance_replica_sets(&mut rows, &usable, &rule);
     Ok(rows
         .into_iter()
         .map(|row| row.into_iter().map(|c| c.disk).collect())
@@ -122,7 +122,7 @@ mod tests {
     use std::collections::BTreeMap;
     use wmall_proto::{NodeName, ZoneName};
 
-    fn candidates(spec: &[(u32, u32)]) -> Vec<Candidate> {
+    fn candidates_from_zones_and_weights(spec: &[(u32, u32)]) -> Vec<Candidate> {
         spec.iter()
             .enumerate()
             .map(|(i, &(zone, weight))| Candidate {
@@ -134,7 +134,7 @@ mod tests {
             .collect()
     }
 
-    fn loads(rows: &[Vec<DiskId>]) -> BTreeMap<DiskId, usize> {
+    fn count_slots_by_disk(rows: &[Vec<DiskId>]) -> BTreeMap<DiskId, usize> {
         let mut loads = BTreeMap::new();
         for disk in rows.iter().flatten() {
             *loads.entry(*disk).or_default() += 1;
@@ -144,10 +144,11 @@ mod tests {
 
     #[test]
     fn equal_disks_get_equal_shares() {
-        let five = candidates(&[(1, 100), (2, 100), (3, 100), (4, 100), (5, 100)]);
+        let five =
+            candidates_from_zones_and_weights(&[(1, 100), (2, 100), (3, 100), (4, 100), (5, 100)]);
         let rows = propose_rows(&five, 3, 10, 7).unwrap();
         let ideal = 1024.0 * 3.0 / 5.0;
-        for (disk, load) in loads(&rows) {
+        for (disk, load) in count_slots_by_disk(&rows) {
             assert!(
                 (load as f64 - ideal).abs() <= ideal * 0.05 + 1.0,
                 "{disk}: {load} of {ideal}"
@@ -157,7 +158,7 @@ mod tests {
 
     #[test]
     fn too_few_nodes_error_has_counts() {
-        let two = candidates(&[(1, 1), (1, 1), (2, 0)]);
+        let two = candidates_from_zones_and_weights(&[(1, 1), (1, 1), (2, 0)]);
         assert_eq!(
             propose_rows(&two, 3, 4, 0),
             Err(PlacementError::TooFewNodes {
@@ -172,7 +173,7 @@ mod tests {
 
     #[test]
     fn rows_are_deterministic_per_salt() {
-        let five = candidates(&[(1, 1), (1, 2), (2, 3), (2, 1), (3, 1)]);
+        let five = candidates_from_zones_and_weights(&[(1, 1), (1, 2), (2, 3), (2, 1), (3, 1)]);
         assert_eq!(propose_rows(&five, 3, 6, 1), propose_rows(&five, 3, 6, 1));
         assert_ne!(propose_rows(&five, 3, 6, 1), propose_rows(&five, 3, 6, 2));
     }
@@ -184,7 +185,7 @@ mod tests {
             spec in proptest::collection::vec((0u32..4, 0u32..4), 1..12),
             width in 1usize..7,
         ) {
-            let all = candidates(&spec);
+            let all = candidates_from_zones_and_weights(&spec);
             let usable: Vec<&Candidate> = all.iter().filter(|c| c.weight > 0).collect();
             let zones: BTreeSet<_> = usable.iter().map(|c| &c.zone).collect();
             let rule = ZoneRule::new(width, zones.len());

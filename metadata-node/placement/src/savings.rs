@@ -87,7 +87,7 @@ mod tests {
 
     /// Returns the days until usage grows by `bytes`. One object of 1,000 bytes has arrived daily
     /// for 30 days, and each frees `saved` bytes at the age of `due_days`.
-    fn days(bytes: f64, due_days: u64, saved: i64) -> Option<u64> {
+    fn days_to_grow_by(bytes: f64, due_days: u64, saved: i64) -> Option<u64> {
         let mut savings = Savings::default();
         (0..30).for_each(|age| savings.add(age * DAY_MS + DAY_MS / 2, due_days * DAY_MS, saved));
         savings
@@ -97,9 +97,9 @@ mod tests {
 
     #[test]
     fn rule_slows_growth_only_once_due() {
-        assert_eq!(days(100_000.0, 90, 0), Some(100));
-        assert_eq!(days(50_000.0, 90, 1000), Some(50));
-        assert_eq!(days(100_000.0, 90, 500), Some(140));
-        assert_eq!(days(100_000.0, 90, 1000), None);
+        assert_eq!(days_to_grow_by(100_000.0, 90, 0), Some(100));
+        assert_eq!(days_to_grow_by(50_000.0, 90, 1000), Some(50));
+        assert_eq!(days_to_grow_by(100_000.0, 90, 500), Some(140));
+        assert_eq!(days_to_grow_by(100_000.0, 90, 1000), None);
     }
 }

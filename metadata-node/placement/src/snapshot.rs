@@ -10,10 +10,10 @@ use crate::zone_rule::Candidate;
 
 /// How full drains and balancing may make a disk, in percent of its capacity. This is below the level at
 /// which a disk rejects ordinary writes.
-const BALANCE_FILL_PERCENT: u64 = 85;
+const MAX_FILL_PERCENT_FOR_BALANCING: u64 = 85;
 /// How full repairs of lost pieces may make a disk, in percent of its capacity. Repairs continue past the
 /// level at which ordinary writes are rejected.
-const REPAIR_FILL_PERCENT: u64 = 97;
+const MAX_FILL_PERCENT_FOR_REPAIR: u64 = 97;
 
 /// The liveness of a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,7 +54,7 @@ impl DiskFact {
     /// Internal and unstable.
     #[doc(hidden)]
     pub fn headroom(room: u64, used: u64) -> [u64; 2] {
-        [BALANCE_FILL_PERCENT, REPAIR_FILL_PERCENT]
+        [MAX_FILL_PERCENT_FOR_BALANCING, MAX_FILL_PERCENT_FOR_REPAIR]
             .map(|percent| (room / 100 * percent).saturating_sub(used))
     }
 

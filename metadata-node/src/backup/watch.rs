@@ -11,7 +11,7 @@ const MAX_REASON_BYTES: usize = 200;
 /// Shared status of the backup task. Empty until the task starts, and always empty on a member without
 /// `[backup]`.
 #[derive(Default)]
-pub(crate) struct BackupWatch(Mutex<Option<KnownBackups>>);
+pub(crate) struct BackupStatusTracker(Mutex<Option<KnownBackups>>);
 
 struct KnownBackups {
     every_ms: u64,
@@ -30,7 +30,7 @@ struct KnownBackups {
     damaged: Option<(String, String)>,
 }
 
-impl BackupWatch {
+impl BackupStatusTracker {
     fn lock(&self) -> MutexGuard<'_, Option<KnownBackups>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -150,7 +150,7 @@ impl BackupWatch {
 /// - If a backup exists, even one from an earlier process, it is due one interval after that backup or after
 ///   the last attempt, whichever comes first.
 /// - If there is no backup, it is due within a minute.
-pub(super) fn is_due(
+pub(super) fn is_backup_due(
     every_ms: u64,
     now_ms: u64,
     newest_ms: Option<u64>,
@@ -179,7 +179,7 @@ fn truncate_reason(mut why: String) -> String {
 mod tests {
     use super::*;
 
-    fn status(age_ms: u64, failed: Option<&str>) -> Option<BackupStatus> {
+    fn expected_backup_status(age_ms: u64, failed: Option<&str>) -> Option<BackupStatus> {
         Some(BackupStatus {
             every_ms: 100,
             age_ms,
@@ -190,41 +190,41 @@ mod tests {
 
     #[test]
     fn status_tracks_newest_backup_and_failures() {
-        let watch = BackupWatch::default();
+        let watch = BackupStatusTracker::default();
         assert_eq!(watch.status(5), None, "no [backup]");
 
         watch.record_task_start(100);
         assert_eq!(
             watch.status(0),
-            status(0, None),
+            expected_backup_status(0, None),
             "the clock has yet to begin"
         );
-        assert_eq!(watch.status(1000), status(0, None));
+        assert_eq!(watch.status(1000), expected_backup_status(0, None));
         assert_eq!(
             watch.status(1300),
-            status(300, None),
+            expected_backup_status(300, None),
             "there has been none since the start"
         );
 
         watch.record_scan(Ok(Some(900)));
-        assert_eq!(watch.status(1300), status(400, None));
+        assert_eq!(watch.status(1300), expected_backup_status(400, None));
 
         watch.record_write(Err("full".into()));
         watch.record_scan(Ok(Some(900)));
         assert_eq!(
             watch.status(1300),
-            status(400, Some("full")),
+            expected_backup_status(400, Some("full")),
             "a look mends no write"
         );
 
         watch.record_write(Ok(1300));
         watch.record_scan(Err("gone".into()));
-        assert_eq!(watch.status(1310), status(10, Some("gone")));
+        assert_eq!(watch.status(1310), expected_backup_status(10, Some("gone")));
 
         watch.record_scan(Ok(None));
         assert_eq!(
             watch.status(1310),
-            status(310, None),
+            expected_backup_status(310, None),
             "and a file that was taken away is none"
         );
 
@@ -254,7 +254,8 @@ mod tests {
     #[test]
     fn schedule_follows_newest_backup() {
         let hour = 3_600_000;
-        let due = |now, newest, since_try, failed| is_due(hour, now, newest, (since_try, failed));
+        let due =
+            |now, newest, since_try, failed| is_backup_due(hour, now, newest, (since_try, failed));
         assert!(!due(hour, Some(1), 5000, false) && due(hour + 1, Some(1), 5000, false));
         assert!(
             due(1, Some(9 * hour), hour, false),
@@ -263,7 +264,7 @@ mod tests {
         assert!(!due(9 * hour, None, 59_999, false) && due(9 * hour, None, 60_000, false));
         assert!(!due(9 * hour, Some(1), 359_999, true) && due(9 * hour, Some(1), 360_000, true));
 
-        let due = |since_try, failed| is_due(1000, 9000, None, (since_try, failed));
+        let due = |since_try, failed| is_backup_due(1000, 9000, None, (since_try, failed));
         assert!(due(1000, false) && !due(999, true) && due(1000, true));
     }
 }

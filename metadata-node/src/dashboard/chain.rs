@@ -10,10 +10,10 @@ use wmall_proto::health::Finding;
 use wmall_proto::network::{CHAIN_NETWORK, NetworkStatus};
 
 /// Polling interval while the dashboard is being viewed. `IDLE_POLL_INTERVAL` applies otherwise.
-const VIEWED_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL_WHILE_VIEWED: Duration = Duration::from_secs(1);
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(15);
 /// Age at which a cached response is no longer shown.
-const MAX_AGE: Duration = Duration::from_secs(10);
+const MAX_CACHED_POLL_AGE: Duration = Duration::from_secs(10);
 /// How long a page waits for a poll when no recent response is cached.
 const POLL_WAIT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Timeout for a request to a validator.
@@ -89,7 +89,7 @@ impl ChainWatch {
                 at: Instant::now(),
             }));
 
-            tokio::time::sleep(VIEWED_POLL_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL_WHILE_VIEWED).await;
         }
     }
 
@@ -99,7 +99,7 @@ impl ChainWatch {
         let recent = |heard: &Option<ChainPoll>| {
             heard
                 .as_ref()
-                .filter(|heard| heard.at.elapsed() < MAX_AGE)
+                .filter(|heard| heard.at.elapsed() < MAX_CACHED_POLL_AGE)
                 .map(|heard| heard.validators.clone())
         };
 
@@ -124,7 +124,7 @@ impl ChainWatch {
     }
 
     /// Returns the links between the validators, from the latest poll.
-    pub(super) fn network(&self) -> NetworkStatus {
+    pub(super) fn latest_network_status(&self) -> NetworkStatus {
         self.latest
             .borrow()
             .as_ref()
@@ -133,7 +133,7 @@ impl ChainWatch {
     }
 
     /// Fetches the final block at `height` and verifies its proof.
-    pub(super) async fn block(&self, height: u64) -> Result<BlockFacts, ChainError> {
+    pub(super) async fn fetch_verified_block(&self, height: u64) -> Result<BlockFacts, ChainError> {
         let found = tokio::time::timeout(PROOF_TIMEOUT, self.client.export(height)).await;
         let (found, epochs) = found.map_err(|_| {
             ChainError::Unreachable(format!("no response within {PROOF_TIMEOUT:?}"))

@@ -14,7 +14,7 @@ use wmall_proto::{BucketName, ObjectName};
 static DOWNLOADS: Semaphore = Semaphore::const_new(2);
 
 /// Starts a download with the client configuration in `config`. The error is a message for the user.
-pub(super) async fn respond(
+pub(super) async fn start_object_download(
     config: &Path,
     bucket: BucketName,
     name: ObjectName,

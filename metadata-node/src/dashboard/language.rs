@@ -8,7 +8,7 @@ use wmall_insight::language::{Language, prefers_chinese};
 
 const LANGUAGE_COOKIE_NAME: &str = "wmall_language";
 
-pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+pub(super) fn cookie_value<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let lines = headers
         .get_all(header::COOKIE)
         .iter()
@@ -21,7 +21,7 @@ pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> 
 
 pub(super) fn from_headers(headers: &HeaderMap) -> Language {
     let preferred = || headers.get(header::ACCEPT_LANGUAGE)?.to_str().ok();
-    match cookie(headers, LANGUAGE_COOKIE_NAME)
+    match cookie_value(headers, LANGUAGE_COOKIE_NAME)
         .or_else(preferred)
         .is_some_and(prefers_chinese)
     {

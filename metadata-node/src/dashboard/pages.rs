@@ -15,11 +15,11 @@ use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
 use wmall_client_light::ChainError;
 use wmall_dashboard::{
-    FileFacts, FirstPage, Head, LIVE_PATH, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH, block_page,
-    bucket_page, bucket_usage_page, file_page, message_page, network_page, node_page,
+    FileFacts, Head, LIVE_PATH, OverviewPageInput, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH,
+    block_page, bucket_page, bucket_usage_page, file_page, message_page, network_page, node_page,
 };
 use wmall_insight::language::word;
-use wmall_insight::survey::Survey;
+use wmall_insight::survey::LeaderHealthReports;
 use wmall_proto::chunk::ChunkView;
 use wmall_proto::rpc::{CallKind, Query, QueryReply};
 use wmall_proto::status::{ClusterStatus, NodeState};
@@ -45,7 +45,7 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'self'; scr
 
 type DashboardState = State<Arc<Dashboard>>;
 /// A rendered page, or an error page.
-type Page = Result<Html<String>, ErrorPage>;
+type PageResult = Result<Html<String>, ErrorPage>;
 
 /// An error page that explains why the requested page is not shown.
 struct ErrorPage(Box<Response>);
@@ -57,13 +57,13 @@ impl IntoResponse for ErrorPage {
 }
 
 /// The parts of an HTTP request that identify the user.
-struct Visitor {
+struct RequestCredentials {
     headers: HeaderMap,
     /// Identity from the browser's client certificate, if it presented one.
     certificate: Option<Peer>,
 }
 
-impl<S: Sync> FromRequestParts<S> for Visitor {
+impl<S: Sync> FromRequestParts<S> for RequestCredentials {
     type Rejection = Infallible;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
@@ -78,18 +78,18 @@ impl<S: Sync> FromRequestParts<S> for Visitor {
 
 pub(super) fn router(dashboard: Arc<Dashboard>) -> axum::Router {
     axum::Router::new()
-        .route("/", get(overview))
+        .route("/", get(serve_overview_page))
         .route(LIVE_PATH, get(stream_overview_updates))
-        .route("/nodes/{name}", get(node))
-        .route("/capacity", get(capacity::usage))
-        .route("/plan", get(capacity::plan))
+        .route("/nodes/{name}", get(serve_node_page))
+        .route("/capacity", get(capacity::serve_capacity_page))
+        .route("/plan", get(capacity::serve_plan_page))
         .route("/language/{tag}", get(language::set_language_cookie))
-        .route("/network", get(network))
-        .route("/buckets", get(buckets))
-        .route("/buckets/{name}", get(bucket))
+        .route("/network", get(serve_network_page))
+        .route("/buckets", get(serve_bucket_list_page))
+        .route("/buckets/{name}", get(serve_bucket_page))
         .route("/buckets/{name}/download", get(download))
-        .route("/files/{id}", get(file))
-        .route("/blocks/{height}", get(block))
+        .route("/files/{id}", get(serve_file_page))
+        .route("/blocks/{height}", get(serve_block_page))
         .route("/login", get(login))
         .route(
             STYLE_PATH,
@@ -144,7 +144,7 @@ impl Dashboard {
     }
 
     /// Authenticates the user by a client certificate of this cluster or by a session cookie.
-    fn authenticate(&self, visitor: &Visitor) -> Result<Peer, ErrorPage> {
+    fn authenticate(&self, visitor: &RequestCredentials) -> Result<Peer, ErrorPage> {
         let topology = self.state.topology();
         let may_read = |peer: &&Peer| {
             peer.cluster == self.cluster
@@ -156,7 +156,7 @@ impl Dashboard {
             return Ok(peer.clone());
         }
 
-        let cookie = language::cookie(&visitor.headers, &self.cookie_name());
+        let cookie = language::cookie_value(&visitor.headers, &self.cookie_name());
         cookie.and_then(|cookie| self.sessions.session_user(cookie, &topology.revoked)).ok_or_else(|| {
             let text = "Sign in with a single-use link that is valid for a few minutes. To get one, run:";
             error_page(StatusCode::UNAUTHORIZED, "Sign in", text, "wmall dashboard")
@@ -164,7 +164,7 @@ impl Dashboard {
     }
 
     /// Authenticates the user and requires the operator role, which is needed to see buckets and files.
-    fn authenticate_operator(&self, visitor: &Visitor) -> Result<Peer, ErrorPage> {
+    fn authenticate_operator(&self, visitor: &RequestCredentials) -> Result<Peer, ErrorPage> {
         let reader = self.authenticate(visitor)?;
         let text =
             "Only operators can see buckets and files. Viewers can see the cluster's status.";
@@ -191,7 +191,7 @@ impl Dashboard {
         self.watch.refreshed_status().await.ok_or_else(none)
     }
 
-    fn head<'a>(&'a self, seen: &'a PolledStatus, user: &'a str) -> Head<'a> {
+    fn page_head<'a>(&'a self, seen: &'a PolledStatus, user: &'a str) -> Head<'a> {
         let age_ms = seen.at.elapsed().as_millis() as u64;
         Head {
             member: &self.member,
@@ -224,7 +224,7 @@ impl Dashboard {
     }
 
     /// Returns the most recent events, newest first.
-    async fn events(&self, status: &ClusterStatus) -> Vec<wmall_proto::event::Event> {
+    async fn recent_events(&self, status: &ClusterStatus) -> Vec<wmall_proto::event::Event> {
         let last = self.state.counters().1.events;
         let first = last.saturating_sub(u64::from(EVENTS_ON_OVERVIEW)) + 1;
         match self
@@ -247,26 +247,26 @@ impl Dashboard {
 
     /// Renders the overview with `show`, leaving out the details that only operators may see if
     /// `reader` is a viewer.
-    async fn overview(
+    async fn render_overview(
         &self,
         seen: &PolledStatus,
         reader: &Peer,
-        show: fn(&FirstPage<'_>) -> String,
+        show: fn(&OverviewPageInput<'_>) -> String,
     ) -> String {
-        let events = self.events(&seen.survey.status).await;
+        let events = self.recent_events(&seen.survey.status).await;
         let validators = match &self.chain {
             Some(chain) => Some(chain.validators().await),
             None => None,
         };
 
-        let mut survey = Survey::clone(&seen.survey);
+        let mut survey = LeaderHealthReports::clone(&seen.survey);
         if reader.role != Role::Admin {
             survey.upkeep = survey.upkeep.for_viewers();
             survey.work.endangered.clear();
         }
 
-        show(&FirstPage {
-            head: self.head(seen, &display_name(reader)),
+        show(&OverviewPageInput {
+            head: self.page_head(seen, &display_name(reader)),
             survey: &survey,
             usage: &seen.usage,
             ratios: &Vec::from_iter(
@@ -295,7 +295,7 @@ fn display_name(user: &Peer) -> String {
 }
 
 /// Returns the value of a parameter in a query string.
-fn parameter(query: Option<&str>, name: &str) -> Option<String> {
+fn query_parameter(query: Option<&str>, name: &str) -> Option<String> {
     form_urlencoded::parse(query?.as_bytes())
         .find(|(key, _)| key == name)
         .map(|(_, value)| value.into())
@@ -346,18 +346,23 @@ async fn login(
     Ok(([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response())
 }
 
-async fn overview(State(dashboard): DashboardState, visitor: Visitor) -> Page {
+async fn serve_overview_page(
+    State(dashboard): DashboardState,
+    visitor: RequestCredentials,
+) -> PageResult {
     let reader = dashboard.authenticate(&visitor)?;
     let seen = dashboard.latest_status().await?;
     Ok(Html(
-        dashboard.overview(&seen, &reader, |page| page.html()).await,
+        dashboard
+            .render_overview(&seen, &reader, |page| page.html())
+            .await,
     ))
 }
 
 /// Streams the sections of the overview page as server-sent events, once per status update.
 async fn stream_overview_updates(
     State(dashboard): DashboardState,
-    visitor: Visitor,
+    visitor: RequestCredentials,
 ) -> Result<Response, ErrorPage> {
     dashboard.authenticate(&visitor)?;
 
@@ -371,7 +376,8 @@ async fn stream_overview_updates(
                 let reader = dashboard.authenticate(&visitor).ok()?;
                 let latest = seen.borrow_and_update().clone();
                 if let Some(latest) = latest {
-                    let rendering = dashboard.overview(&latest, &reader, |page| page.sections());
+                    let rendering =
+                        dashboard.render_overview(&latest, &reader, |page| page.sections());
                     let sections = language::with_language(
                         language::from_headers(&visitor.headers),
                         rendering,
@@ -390,44 +396,50 @@ async fn stream_overview_updates(
         .into_response())
 }
 
-async fn node(
+async fn serve_node_page(
     State(dashboard): DashboardState,
     Path(name): Path<String>,
-    visitor: Visitor,
-) -> Page {
+    visitor: RequestCredentials,
+) -> PageResult {
     let reader = display_name(&dashboard.authenticate(&visitor)?);
     let seen = dashboard.latest_status().await?;
-    node_page(dashboard.head(&seen, &reader), &name)
+    node_page(dashboard.page_head(&seen, &reader), &name)
         .map(Html)
         .ok_or_else(|| not_found("data node with this name"))
 }
 
-async fn network(State(dashboard): DashboardState, visitor: Visitor) -> Page {
+async fn serve_network_page(
+    State(dashboard): DashboardState,
+    visitor: RequestCredentials,
+) -> PageResult {
     let reader = display_name(&dashboard.authenticate(&visitor)?);
     let seen = dashboard.latest_status().await?;
 
     let chain_network = dashboard
         .chain
         .as_ref()
-        .map(|chain| chain.network())
+        .map(|chain| chain.latest_network_status())
         .unwrap_or_default();
     let links = [
         seen.survey.network.between_sites(),
         chain_network.between_sites(),
     ]
     .concat();
-    Ok(Html(network_page(dashboard.head(&seen, &reader), &links)))
+    Ok(Html(network_page(
+        dashboard.page_head(&seen, &reader),
+        &links,
+    )))
 }
 
-async fn buckets(
+async fn serve_bucket_list_page(
     State(dashboard): DashboardState,
     RawQuery(query): RawQuery,
-    visitor: Visitor,
-) -> Page {
+    visitor: RequestCredentials,
+) -> PageResult {
     let reader = display_name(&dashboard.authenticate_operator(&visitor)?);
     let seen = dashboard.latest_status().await?;
 
-    let after = parameter(query.as_deref(), "after").and_then(|name| name.parse().ok());
+    let after = query_parameter(query.as_deref(), "after").and_then(|name| name.parse().ok());
     let listed = dashboard
         .query_local_metadata(
             Query::Buckets {
@@ -447,26 +459,27 @@ async fn buckets(
     };
 
     Ok(Html(bucket_usage_page(
-        dashboard.head(&seen, &reader),
+        dashboard.page_head(&seen, &reader),
         &buckets,
         more,
     )))
 }
 
-async fn bucket(
+async fn serve_bucket_page(
     State(dashboard): DashboardState,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
-    visitor: Visitor,
-) -> Page {
+    visitor: RequestCredentials,
+) -> PageResult {
     let reader = display_name(&dashboard.authenticate_operator(&visitor)?);
     let seen = dashboard.latest_status().await?;
 
     let bucket = name
         .parse::<BucketName>()
         .map_err(|_| not_found("bucket with this name"))?;
-    let after = parameter(query.as_deref(), "after").and_then(|name| ObjectName::new(name).ok());
-    let prefix = parameter(query.as_deref(), "prefix").unwrap_or_default();
+    let after =
+        query_parameter(query.as_deref(), "after").and_then(|name| ObjectName::new(name).ok());
+    let prefix = query_parameter(query.as_deref(), "prefix").unwrap_or_default();
 
     let objects = Query::Objects {
         bucket: bucket.clone(),
@@ -482,7 +495,7 @@ async fn bucket(
     };
 
     Ok(Html(bucket_page(
-        dashboard.head(&seen, &reader),
+        dashboard.page_head(&seen, &reader),
         (&bucket, &prefix),
         (&entries, more),
         dashboard.config.store.is_some(),
@@ -493,7 +506,7 @@ async fn download(
     State(dashboard): DashboardState,
     Path(bucket): Path<String>,
     RawQuery(query): RawQuery,
-    visitor: Visitor,
+    visitor: RequestCredentials,
 ) -> Result<Response, ErrorPage> {
     dashboard.authenticate_operator(&visitor)?;
 
@@ -502,7 +515,8 @@ async fn download(
         .store
         .as_ref()
         .ok_or_else(|| not_found("`store` configured for this dashboard"))?;
-    let name = parameter(query.as_deref(), "name").and_then(|name| ObjectName::new(name).ok());
+    let name =
+        query_parameter(query.as_deref(), "name").and_then(|name| ObjectName::new(name).ok());
     let (bucket, name) = bucket
         .parse()
         .ok()
@@ -517,24 +531,24 @@ async fn download(
             "wmall get BUCKET/NAME",
         )
     };
-    super::download::respond(store, bucket, name)
+    super::download::start_object_download(store, bucket, name)
         .await
         .map_err(failed)
 }
 
-async fn file(
+async fn serve_file_page(
     State(dashboard): DashboardState,
     Path(id): Path<String>,
     RawQuery(query): RawQuery,
-    visitor: Visitor,
-) -> Page {
+    visitor: RequestCredentials,
+) -> PageResult {
     let reader = display_name(&dashboard.authenticate_operator(&visitor)?);
     let seen = dashboard.latest_status().await?;
 
     let id = id
         .parse::<FileId>()
         .map_err(|_| not_found("file with this CID"))?;
-    let first = parameter(query.as_deref(), "first");
+    let first = query_parameter(query.as_deref(), "first");
     let first = first.and_then(|first| first.parse().ok()).unwrap_or(0);
     let QueryReply::File(mut file) = dashboard
         .query_local_metadata(Query::File { id, first }, &seen.survey.status)
@@ -561,7 +575,7 @@ async fn file(
     }
 
     Ok(Html(file_page(
-        dashboard.head(&seen, &reader),
+        dashboard.page_head(&seen, &reader),
         &FileFacts {
             file: &file,
             chunks: &chunks,
@@ -569,11 +583,11 @@ async fn file(
     )))
 }
 
-async fn block(
+async fn serve_block_page(
     State(dashboard): DashboardState,
     Path(height): Path<u64>,
-    visitor: Visitor,
-) -> Page {
+    visitor: RequestCredentials,
+) -> PageResult {
     let reader = display_name(&dashboard.authenticate(&visitor)?);
     let seen = dashboard.latest_status().await?;
 
@@ -581,14 +595,20 @@ async fn block(
         .chain
         .as_ref()
         .ok_or_else(|| not_found("chain configured for this dashboard"))?;
-    let block = chain.block(height).await.map_err(|error| match error {
-        ChainError::NotFound(_) => not_found("final block at this height"),
-        error => error_page(
-            StatusCode::BAD_GATEWAY,
-            "Cannot verify the block",
-            &error.to_string(),
-            "wmall chain status",
-        ),
-    })?;
-    Ok(Html(block_page(dashboard.head(&seen, &reader), &block)))
+    let block = chain
+        .fetch_verified_block(height)
+        .await
+        .map_err(|error| match error {
+            ChainError::NotFound(_) => not_found("final block at this height"),
+            error => error_page(
+                StatusCode::BAD_GATEWAY,
+                "Cannot verify the block",
+                &error.to_string(),
+                "wmall chain status",
+            ),
+        })?;
+    Ok(Html(block_page(
+        dashboard.page_head(&seen, &reader),
+        &block,
+    )))
 }

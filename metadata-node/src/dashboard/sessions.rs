@@ -13,14 +13,14 @@ use wmall_runtime::clock::now_ms;
 use wmall_transport::Peer;
 
 /// How long a sign-in link is valid.
-const LINK_LIFETIME: Duration = Duration::from_secs(300);
+const SIGN_IN_LINK_LIFETIME: Duration = Duration::from_secs(300);
 pub(super) const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3600);
 /// Maximum number of unused links.
-const MAX_LINKS: usize = 512;
+const MAX_UNUSED_SIGN_IN_LINKS: usize = 512;
 const MAX_SESSIONS: usize = 512;
 /// Maximum number of links, and of sessions, per user. The oldest is evicted beyond that, so that one user
 /// cannot exhaust the global limits.
-const MAX_PER_USER: usize = 8;
+const MAX_LINKS_OR_SESSIONS_PER_USER: usize = 8;
 
 /// The tables of sign-in links and of sessions. A link is looked up by its secret key, and a
 /// session by its cookie. Each entry holds the user and the expiry time.
@@ -68,15 +68,15 @@ impl Sessions {
     /// Creates a sign-in link and returns its key, or `None` if too many links are unused.
     pub(super) fn create_link(&self, who: Peer) -> Option<String> {
         let mut known = self.lock();
-        evict_oldest_if_full(&mut known.links, MAX_PER_USER, |peer| {
+        evict_oldest_if_full(&mut known.links, MAX_LINKS_OR_SESSIONS_PER_USER, |peer| {
             peer.actor() == who.actor()
         });
 
         let key = random_secret();
-        (known.links.len() < MAX_LINKS).then(|| {
+        (known.links.len() < MAX_UNUSED_SIGN_IN_LINKS).then(|| {
             known
                 .links
-                .insert(key.clone(), (who, Instant::now() + LINK_LIFETIME));
+                .insert(key.clone(), (who, Instant::now() + SIGN_IN_LINK_LIFETIME));
             key
         })
     }
@@ -87,9 +87,11 @@ impl Sessions {
         let mut known = self.lock();
         let (who, _) = known.links.remove(key)?;
 
-        evict_oldest_if_full(&mut known.sessions, MAX_PER_USER, |peer| {
-            peer.actor() == who.actor()
-        });
+        evict_oldest_if_full(
+            &mut known.sessions,
+            MAX_LINKS_OR_SESSIONS_PER_USER,
+            |peer| peer.actor() == who.actor(),
+        );
         evict_oldest_if_full(&mut known.sessions, MAX_SESSIONS, |_| true);
 
         let cookie = random_secret();
@@ -113,7 +115,7 @@ mod tests {
     use wmall_proto::Role;
     use wmall_proto::ids::ClusterId;
 
-    fn eve(expires_ms: u64) -> Peer {
+    fn viewer_expiring_at(expires_ms: u64) -> Peer {
         Peer {
             cluster: ClusterId([7; 16]),
             role: Role::Viewer,
@@ -128,8 +130,8 @@ mod tests {
     #[test]
     fn link_is_single_use_and_revocation_ends_session() {
         let sessions = Sessions::default();
-        let expired = eve(1);
-        let eve = eve(u64::MAX);
+        let expired = viewer_expiring_at(1);
+        let eve = viewer_expiring_at(u64::MAX);
 
         let key = sessions.create_link(eve.clone()).unwrap();
         let cookie = sessions.redeem_link(&key).unwrap();
@@ -169,7 +171,7 @@ mod tests {
             ..eve.clone()
         };
         let theirs = sessions.create_link(other).unwrap();
-        let all: Vec<String> = (0..=MAX_PER_USER)
+        let all: Vec<String> = (0..=MAX_LINKS_OR_SESSIONS_PER_USER)
             .map(|_| sessions.create_link(eve.clone()).unwrap())
             .collect();
         assert_eq!(

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, watch};
-use wmall_insight::inventory::History;
-use wmall_insight::survey::Survey;
+use wmall_insight::inventory::UsageHistoryWithGrowth;
+use wmall_insight::survey::LeaderHealthReports;
 use wmall_insight::usage::Usage;
 use wmall_proto::health::GatewayTraffic;
 use wmall_proto::insight::InsightQuery;
@@ -20,7 +20,7 @@ use crate::insight::InsightSource;
 use crate::raft::{is_leader, is_leader_with_quorum};
 
 /// Polling interval while the dashboard is being viewed. `IDLE_POLL_INTERVAL` applies otherwise.
-const VIEWED_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL_WHILE_VIEWED: Duration = Duration::from_secs(1);
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// Timeout for a status request to the leader.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -28,9 +28,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// A cluster status and the time it was received.
 #[derive(Clone)]
 pub(super) struct PolledStatus {
-    pub(super) survey: Arc<Survey>,
+    pub(super) survey: Arc<LeaderHealthReports>,
     pub(super) usage: Arc<Usage>,
-    pub(super) history: Arc<History>,
+    pub(super) history: Arc<UsageHistoryWithGrowth>,
     pub(super) gateway_traffic: Arc<[GatewayTraffic]>,
     pub(super) at: Instant,
 }
@@ -66,7 +66,7 @@ impl StatusWatch {
 
             // Poll quickly while there are subscribers. A new page request wakes the task through `poll_requested`.
             if self.latest.receiver_count() > 0 {
-                tokio::time::sleep(VIEWED_POLL_INTERVAL).await;
+                tokio::time::sleep(POLL_INTERVAL_WHILE_VIEWED).await;
             } else {
                 let _ =
                     tokio::time::timeout(IDLE_POLL_INTERVAL, self.poll_requested.notified()).await;
@@ -81,8 +81,10 @@ impl StatusWatch {
             true if !is_leader_with_quorum(&source.status.raft) => return None,
             true => {
                 let surveying = move || {
-                    let (status, margins) = source.status.status_with_margins(Instant::now())?;
-                    source.survey(status, &margins)
+                    let (status, margins) = source
+                        .status
+                        .status_with_redundancy_margins(Instant::now())?;
+                    source.collect_health_reports(status, &margins)
                 };
                 (
                     wmall_tasks::blocking(surveying).await.ok()?.ok()?,
@@ -96,11 +98,11 @@ impl StatusWatch {
         Some(PolledStatus {
             survey: survey.into(),
             usage: Arc::new(
-                self.report(InsightQuery::Usage, REQUEST_TIMEOUT)
+                self.fetch_leader_report(InsightQuery::Usage, REQUEST_TIMEOUT)
                     .await
                     .unwrap_or_default(),
             ),
-            history: wmall_tasks::blocking(move || source.history())
+            history: wmall_tasks::blocking(move || source.usage_history())
                 .await
                 .ok()?
                 .ok()?,
@@ -128,7 +130,7 @@ impl StatusWatch {
     }
 
     /// Returns one of the leader's reports, as an operator would get it.
-    pub(super) async fn report<T: DeserializeOwned>(
+    pub(super) async fn fetch_leader_report<T: DeserializeOwned>(
         &self,
         query: InsightQuery,
         limit: Duration,
@@ -151,7 +153,9 @@ impl StatusWatch {
 
     /// Fetches the status from the leader, along with the reports that the cluster's feature level
     /// supports.
-    async fn fetch_survey_from_leader(&self) -> Result<(Survey, Vec<GatewayTraffic>), RpcError> {
+    async fn fetch_survey_from_leader(
+        &self,
+    ) -> Result<(LeaderHealthReports, Vec<GatewayTraffic>), RpcError> {
         let Response::Status(status) = self
             .ask_leader(MetadataRequest::Status, REQUEST_TIMEOUT)
             .await?
@@ -172,11 +176,11 @@ impl StatusWatch {
             Vec::from_iter(supported.map(|(_, request)| self.ask_leader(request, REQUEST_TIMEOUT)));
         let (responses, work) = tokio::join!(
             futures_util::future::try_join_all(calls),
-            self.report(InsightQuery::Work, REQUEST_TIMEOUT)
+            self.fetch_leader_report(InsightQuery::Work, REQUEST_TIMEOUT)
         );
 
         let mut traffic = Vec::new();
-        let mut survey = Survey {
+        let mut survey = LeaderHealthReports {
             status: *status,
             is_access_held: self
                 .source
@@ -186,7 +190,7 @@ impl StatusWatch {
                 .map_err(RpcError::internal)?,
             // A leader of an earlier release has no such report.
             work: work.unwrap_or_default(),
-            ..Survey::default()
+            ..LeaderHealthReports::default()
         };
         for response in responses? {
             match response {
@@ -206,7 +210,7 @@ impl StatusWatch {
         let mut latest = self.latest.subscribe();
         let is_fresh = |seen: &Option<PolledStatus>| {
             seen.as_ref()
-                .is_some_and(|seen| seen.at.elapsed() < VIEWED_POLL_INTERVAL)
+                .is_some_and(|seen| seen.at.elapsed() < POLL_INTERVAL_WHILE_VIEWED)
         };
         if !is_fresh(&latest.borrow_and_update()) {
             self.poll_requested.notify_one();

@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use wmall_insight::accounts::{ByteAccount, DiskSpaceFigures};
-use wmall_insight::inventory::{History, Inventory, PoolFacts};
-use wmall_insight::survey::Survey;
+use wmall_insight::inventory::{Inventory, PoolFacts, UsageHistoryWithGrowth};
+use wmall_insight::survey::LeaderHealthReports;
 use wmall_insight::usage::{BucketUsage, Parts, Usage};
 use wmall_insight::work::{Endangered, EndangeredTally, Work};
 use wmall_kv::StoreError;
@@ -42,7 +42,7 @@ pub(crate) struct InsightCaches {
     endangered: CachedScan<Vec<Endangered>>,
     buckets: CachedScan<Vec<Bucket>>,
     /// The history, and the time of the last usage sample when it was loaded.
-    history: Mutex<(u64, Arc<History>)>,
+    history: Mutex<(u64, Arc<UsageHistoryWithGrowth>)>,
     /// Held while a plan is computed, so that only one runs at a time.
     planning: Mutex<()>,
 }
@@ -81,23 +81,27 @@ impl InsightSource {
                 serde_json::to_string(&self.usage(role).map_err(RpcError::internal)?)
             }
             InsightQuery::Plan(scenario) => {
-                serde_json::to_string(&self.plan(scenario, may_see_buckets(role))?)
+                serde_json::to_string(&self.compute_capacity_plan(scenario, may_see_buckets(role))?)
             }
             InsightQuery::History => {
                 // Limit the number of buckets, because history records that list every bucket would
                 // not fit in one response.
-                const MAX_BUCKETS: usize = 64;
+                const MAX_BUCKETS_IN_HISTORY_RESPONSE: usize = 64;
                 let shown = if may_see_buckets(role) {
                     self.largest_buckets()
                 } else {
                     Vec::new()
                 };
 
-                let mut records = self.history().map_err(RpcError::internal)?.records.clone();
+                let mut records = self
+                    .usage_history()
+                    .map_err(RpcError::internal)?
+                    .records
+                    .clone();
                 for record in &mut records {
                     let sizes = shown
                         .iter()
-                        .take(MAX_BUCKETS)
+                        .take(MAX_BUCKETS_IN_HISTORY_RESPONSE)
                         .filter_map(|bucket| record.buckets.remove_entry(bucket.name.as_str()));
                     record.buckets = sizes.collect();
                 }
@@ -108,16 +112,16 @@ impl InsightSource {
         json.map_err(RpcError::internal)
     }
 
-    pub(crate) fn survey(
+    pub(crate) fn collect_health_reports(
         &self,
         status: ClusterStatus,
         margins: &Margins,
-    ) -> Result<Survey, StoreError> {
-        Ok(Survey {
+    ) -> Result<LeaderHealthReports, StoreError> {
+        Ok(LeaderHealthReports {
             work: self.work_in_progress(Role::Metadata, &status.chunks, margins)?,
             status,
-            gateways: self.status.gateways()?,
-            network: self.status.links.latest(),
+            gateways: self.status.gateway_statuses()?,
+            network: self.status.links.latest_measurement(),
             upkeep: self.status.moves_and_mirrors()?,
             is_access_held: self.status.state.is_access_held()?,
         })
@@ -175,7 +179,7 @@ impl InsightSource {
                 .move_jobs()?
                 .into_iter()
                 .filter(|stored| !stored.job.state.has_ended());
-            work.jobs = self.status.jobs(|job| !job.state.has_ended());
+            work.jobs = self.status.disk_job_views(|job| !job.state.has_ended());
             work.jobs
                 .extend(moves.map(|stored| stored.view(self.status.clock.now_ms())));
         }
@@ -185,7 +189,9 @@ impl InsightSource {
             let silent = self.status.unavailable_disks(Instant::now());
             let scanning = move || {
                 let mut tally = EndangeredTally::default();
-                state.endangered(&silent, |name, bytes, grade| tally.add(name, bytes, grade))?;
+                state.for_each_endangered_object(&silent, |name, bytes, grade| {
+                    tally.add(name, bytes, grade)
+                })?;
                 Ok(tally.finish())
             };
             work.endangered = self.caches.endangered.get(scanning).unwrap_or_default();
@@ -195,7 +201,7 @@ impl InsightSource {
     }
 
     /// Returns the usage history from the replicated state, so a follower can call it too.
-    pub(crate) fn history(&self) -> Result<Arc<History>, StoreError> {
+    pub(crate) fn usage_history(&self) -> Result<Arc<UsageHistoryWithGrowth>, StoreError> {
         let state = &self.status.state;
         let sampled_ms = state.samples().last().map_or(0, |last| last.at_ms);
 
@@ -205,7 +211,10 @@ impl InsightSource {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         if cached.0 != sampled_ms {
-            *cached = (sampled_ms, Arc::new(History::new(state.usage_history()?)));
+            *cached = (
+                sampled_ms,
+                Arc::new(UsageHistoryWithGrowth::new(state.usage_history()?)),
+            );
         }
         Ok(cached.1.clone())
     }
@@ -215,7 +224,7 @@ impl InsightSource {
     /// `moved` lists the buckets that a plan would move to another pool. The trend ignores the
     /// space that their lifecycle rules would free, because that was measured in their current
     /// pools.
-    fn inventory(
+    fn collect_inventory(
         &self,
         topology: &Arc<Topology>,
         moved: &[&BucketName],
@@ -228,7 +237,7 @@ impl InsightSource {
             ..
         } = &self.status;
         let (_, counters) = state.counters();
-        let history = self.history()?;
+        let history = self.usage_history()?;
 
         let pools = topology.pools.iter().map(|(id, table)| PoolFacts {
             pool: table.pool.clone(),
@@ -251,7 +260,10 @@ impl InsightSource {
                 .zip(ClusterSpace::capture(topology, &counters, liveness, Instant::now()).disks)
                 .collect(),
             pools: pools.collect(),
-            trend: Trend::of(&state.gross_samples()?, &mover.savings_except(moved)),
+            trend: Trend::of(
+                &state.gross_samples()?,
+                &mover.expected_lifecycle_savings_except(moved),
+            ),
         })
     }
 
@@ -274,9 +286,12 @@ impl InsightSource {
                 inventory
                     .pools
                     .iter()
-                    .map(|facts| (facts.pool.id, facts.need())),
+                    .map(|facts| (facts.pool.id, facts.to_pool_need())),
             ),
-            kept: &self.caches.kept.get(move || state.kept_chunks(upload_ms))?,
+            kept: &self
+                .caches
+                .kept
+                .get(move || state.noncurrent_chunk_sizes(upload_ms))?,
             piece_bytes: 0,
             dead_bytes: 0,
             condemned_grace_ms: condemned_ms,
@@ -295,7 +310,7 @@ impl InsightSource {
             }
         }
 
-        Some(holdings.accounts())
+        Some(holdings.breakdown_by_kind())
     }
 
     fn largest_buckets(&self) -> Vec<Bucket> {
@@ -309,7 +324,7 @@ impl InsightSource {
     /// Adds each bucket's rules, growth and mirror lag. A follower can call it too.
     pub(crate) fn bucket_usage(&self, buckets: &[Bucket]) -> Result<Vec<BucketUsage>, StoreError> {
         let topology = self.status.state.topology();
-        let history = self.history()?;
+        let history = self.usage_history()?;
         let upkeep = self.status.moves_and_mirrors()?;
         let lifecycles = BTreeMap::from_iter(self.status.state.lifecycles()?);
 
@@ -345,7 +360,7 @@ impl InsightSource {
 
     pub(crate) fn usage(&self, role: Role) -> Result<Usage, StoreError> {
         let topology = self.status.state.topology();
-        let inventory = self.inventory(&topology, &[])?;
+        let inventory = self.collect_inventory(&topology, &[])?;
         let buckets = if may_see_buckets(role) {
             self.largest_buckets()
         } else {

@@ -19,7 +19,7 @@ const MAX_SCANNED_PAGES: usize = 200;
 const MAX_PLANNING_TIME: Duration = Duration::from_secs(50);
 
 impl InsightSource {
-    fn measure_move(
+    fn measure_bucket_move(
         &self,
         BucketMove { bucket: name, pool }: &BucketMove,
         max_pages: usize,
@@ -65,7 +65,7 @@ impl InsightSource {
         }
 
         let growth_per_day = self
-            .history()?
+            .usage_history()?
             .buckets
             .get(name.as_str())
             .copied()
@@ -79,10 +79,14 @@ impl InsightSource {
         })
     }
 
-    pub(super) fn plan(&self, scenario: &str, sees_buckets: bool) -> Result<PlanOutcome, RpcError> {
+    pub(super) fn compute_capacity_plan(
+        &self,
+        scenario: &str,
+        sees_buckets: bool,
+    ) -> Result<PlanOutcome, RpcError> {
         let scenario: Scenario = serde_json::from_str(scenario)
             .map_err(|why| RpcError::new(ErrorCode::BadRequest, format!("invalid plan: {why}")))?;
-        plan::check(&scenario)?;
+        plan::validate_scenario(&scenario)?;
         if !sees_buckets && !scenario.moves.is_empty() {
             return Err(RpcError::new(
                 ErrorCode::Denied,
@@ -102,7 +106,7 @@ impl InsightSource {
         let mut moves = Vec::new();
         for bucket_move in &scenario.moves {
             moves.push(
-                self.measure_move(
+                self.measure_bucket_move(
                     bucket_move,
                     MAX_SCANNED_PAGES.div_ceil(scenario.moves.len()),
                 )
@@ -116,7 +120,7 @@ impl InsightSource {
         let topology = self.status.state.topology();
         let moved = Vec::from_iter(scenario.moves.iter().map(|one| &one.bucket));
         let inventory = self
-            .inventory(&topology, &moved)
+            .collect_inventory(&topology, &moved)
             .map_err(RpcError::internal)?;
 
         plan::plan(

@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 use wmall_kv::StoreError;
 
 /// The longest time that the caller who starts a scan waits for its result.
-const MAX_WAIT: Duration = Duration::from_millis(500);
+const MAX_WAIT_FOR_SCAN: Duration = Duration::from_millis(500);
 /// A caller waits for a scan only if there is no previous result, or the previous scan took less
 /// than this.
 const QUICK_SCAN_THRESHOLD: Duration = Duration::from_millis(50);
 /// The pause after a scan, as a multiple of the scan's duration.
 const SCAN_PAUSE_FACTOR: u32 = 20;
 /// A cached result is discarded when it is older than this plus twice the pause between scans.
-const MAX_AGE: Duration = Duration::from_secs(600);
+const MAX_SCAN_RESULT_AGE: Duration = Duration::from_secs(600);
 
 struct ScanResult<T> {
     value: T,
@@ -46,16 +46,16 @@ impl<T> Default for CachedScan<T> {
 
 impl<T: Clone + Send + 'static> CachedScan<T> {
     /// Returns the latest result, and starts `scan` if a new scan is due. Returns `None` until a
-    /// scan has finished. May block for [`MAX_WAIT`].
+    /// scan has finished. May block for [`MAX_WAIT_FOR_SCAN`].
     pub(super) fn get(
         &self,
         scan: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
     ) -> Option<T> {
         let (progress, finished) = &*self.0;
         let mut progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
-        progress
-            .last
-            .take_if(|last| last.at.elapsed() > MAX_AGE + last.took * 2 * SCAN_PAUSE_FACTOR);
+        progress.last.take_if(|last| {
+            last.at.elapsed() > MAX_SCAN_RESULT_AGE + last.took * 2 * SCAN_PAUSE_FACTOR
+        });
         let is_due = progress
             .last
             .as_ref()
@@ -88,8 +88,9 @@ impl<T: Clone + Send + 'static> CachedScan<T> {
                 .as_ref()
                 .is_none_or(|last| last.took < QUICK_SCAN_THRESHOLD)
             {
-                let waited =
-                    finished.wait_timeout_while(progress, MAX_WAIT, |progress| progress.is_running);
+                let waited = finished.wait_timeout_while(progress, MAX_WAIT_FOR_SCAN, |progress| {
+                    progress.is_running
+                });
                 progress = waited.unwrap_or_else(PoisonError::into_inner).0;
             }
         }

@@ -14,7 +14,7 @@ use wmall_proto::rpc::CallKind;
 const MAX_RECORDED_ROUNDS: usize = 360;
 
 #[derive(Default)]
-struct Readings {
+struct ActivityReadings {
     /// Each node's last counters and when they arrived. Bounded by the number of nodes that this
     /// leader has known.
     last: HashMap<NodeName, (Instant, ActivityCounters)>,
@@ -29,15 +29,15 @@ struct Readings {
 
 /// The cluster's load in each of the recent probe rounds.
 #[derive(Default)]
-pub(crate) struct ActivityLog(Mutex<Readings>);
+pub(crate) struct ActivityLog(Mutex<ActivityReadings>);
 
 impl ActivityLog {
-    fn lock(&self) -> MutexGuard<'_, Readings> {
+    fn lock(&self) -> MutexGuard<'_, ActivityReadings> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn clear(&self) {
-        *self.lock() = Readings::default();
+        *self.lock() = ActivityReadings::default();
     }
 
     /// Adds a node's rates since its previous reading to the current round.

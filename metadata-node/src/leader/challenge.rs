@@ -45,7 +45,7 @@ const OUTCOMES_KEPT_PER_DISK: usize = 16;
 /// Number of failures among the recent outcomes at which a disk is quarantined.
 const QUARANTINE_THRESHOLD: usize = 3;
 /// Number of consecutive `Evaded` outcomes that are tolerated. The next one counts as `Withheld`.
-const MAX_EVASIONS: usize = 10;
+const MAX_CONSECUTIVE_EVADED_CHALLENGES: usize = 10;
 
 /// The outcome of a challenge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -124,7 +124,7 @@ impl ChallengeHistory {
         let record = self.0.entry(disk).or_default();
         let outcome = match outcome {
             ChallengeOutcome::Unclear => return None,
-            ChallengeOutcome::Evaded if record.evaded < MAX_EVASIONS => {
+            ChallengeOutcome::Evaded if record.evaded < MAX_CONSECUTIVE_EVADED_CHALLENGES => {
                 record.evaded += 1;
                 return None;
             }
@@ -332,7 +332,7 @@ impl Challenger {
             "disk failed a challenge"
         );
 
-        let vouched = self.should_know_of_commit(disk, &expected);
+        let vouched = self.node_had_time_to_see_commit(disk, &expected);
         if outcome == ChallengeOutcome::Failed {
             let bad = Command::ReportBad {
                 disk: disk.id,
@@ -356,7 +356,7 @@ impl Challenger {
 
     /// Whether the disk's node has seen the chunk's commit in the commit feed, or has had enough
     /// time to do so.
-    fn should_know_of_commit(&self, disk: &DiskInfo, expected: &Expected) -> bool {
+    fn node_had_time_to_see_commit(&self, disk: &DiskInfo, expected: &Expected) -> bool {
         let epoch = self.state.counters().1.feed_epoch;
         self.liveness
             .has_read_feed(&disk.node, (epoch, expected.committed_at), Instant::now())
@@ -468,7 +468,8 @@ mod tests {
         let mut note = |outcome| memory.record(disk, outcome);
 
         for _ in 0..2 {
-            (0..MAX_EVASIONS).for_each(|_| assert_eq!(note(ChallengeOutcome::Evaded), None));
+            (0..MAX_CONSECUTIVE_EVADED_CHALLENGES)
+                .for_each(|_| assert_eq!(note(ChallengeOutcome::Evaded), None));
             assert_eq!(note(ChallengeOutcome::Evaded), None);
         }
 
@@ -482,7 +483,7 @@ mod tests {
     }
 
     #[test]
-    fn busy_is_no_failure() {
+    fn busy_response_counts_as_evaded_not_failed() {
         let of = |code| outcome_of_error(&RpcError::new(code, "x"));
         assert_eq!(of(ErrorCode::Busy), ChallengeOutcome::Evaded);
         assert_eq!(of(ErrorCode::ShuttingDown), ChallengeOutcome::Evaded);

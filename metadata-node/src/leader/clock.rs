@@ -154,7 +154,7 @@ impl ClusterClock {
     /// The result is at most `MAX_LEADER_SKEW_MS` ahead of this member's own clock, so that data
     /// nodes cannot prolong locks by reporting a false time.
     pub(crate) fn wall_ms_if_lagging(&self) -> Option<u64> {
-        let readings = self.readings(&self.lock(), Instant::now())?;
+        let readings = self.reported_clock_readings(&self.lock(), Instant::now())?;
         let latest_ms = wmall_runtime::clock::now_ms() + MAX_LEADER_SKEW_MS;
         let wall_ms = median(readings.into_iter().map(|(_, ms)| ms).collect())?.min(latest_ms);
 
@@ -178,7 +178,7 @@ impl ClusterClock {
     /// valid certificates.
     pub(crate) fn is_too_skewed_to_lead(&self) -> bool {
         let readings = self
-            .readings(&self.lock(), Instant::now())
+            .reported_clock_readings(&self.lock(), Instant::now())
             .unwrap_or_default();
         // With only two clocks, there is no way to tell which one is wrong.
         if readings.len() < 3 {
@@ -231,7 +231,7 @@ impl ClusterClock {
         // until enough nodes have reported their time.
         let enough = !last.may_jump || self.has_enough_reports(&memory, now);
         let readings = if enough {
-            self.readings(&memory, now)
+            self.reported_clock_readings(&memory, now)
         } else {
             None
         };
@@ -280,7 +280,11 @@ impl ClusterClock {
 
     /// Returns the current readings of all recently reported clocks, including this member's. Returns `None`
     /// unless they include a majority of the voters.
-    fn readings(&self, memory: &ClockState, now: Instant) -> Option<Vec<(String, u64)>> {
+    fn reported_clock_readings(
+        &self,
+        memory: &ClockState,
+        now: Instant,
+    ) -> Option<Vec<(String, u64)>> {
         let own = (self.name.to_string(), wmall_runtime::clock::now_ms());
         let fresh = memory
             .reports
@@ -310,7 +314,9 @@ impl ClusterClock {
     pub(crate) fn skew_report(&self) -> ClockSkewReport {
         let now_ms = self.now_ms();
         let now = Instant::now();
-        let readings = self.readings(&self.lock(), now).unwrap_or_default();
+        let readings = self
+            .reported_clock_readings(&self.lock(), now)
+            .unwrap_or_default();
         let middle = median(readings.iter().map(|(_, ms)| *ms).collect());
         let Some(middle) = middle else {
             return ClockSkewReport {
@@ -344,7 +350,7 @@ impl ClusterClock {
 mod tests {
     use super::*;
 
-    fn clock(now_ms: u64) -> Clock {
+    fn clock_at(now_ms: u64) -> Clock {
         Clock {
             now_ms,
             may_jump: false,
@@ -362,19 +368,19 @@ mod tests {
 
     #[test]
     fn clock_never_advances_past_the_median() {
-        assert_eq!(next_cluster_time_ms(clock(1000), 50, Some(1050)), 1050);
+        assert_eq!(next_cluster_time_ms(clock_at(1000), 50, Some(1050)), 1050);
         assert_eq!(
-            next_cluster_time_ms(clock(1000), 50, Some(1020)),
+            next_cluster_time_ms(clock_at(1000), 50, Some(1020)),
             1020,
             "a monotonic clock that is fast"
         );
         assert_eq!(
-            next_cluster_time_ms(clock(1000), 50, Some(900)),
+            next_cluster_time_ms(clock_at(1000), 50, Some(900)),
             1000,
             "it never goes back"
         );
         assert_eq!(
-            next_cluster_time_ms(clock(1000), 50, None),
+            next_cluster_time_ms(clock_at(1000), 50, None),
             1000,
             "nor on by one clock alone"
         );
@@ -403,11 +409,11 @@ mod tests {
     #[test]
     fn clock_catches_up_at_most_twice_as_fast() {
         const YEAR: u64 = 365 * 86_400_000;
-        let mut now = clock(1000);
+        let mut now = clock_at(1000);
 
         // For three seconds all clocks are a year ahead.
         for _ in 0..30 {
-            now = clock(next_cluster_time_ms(now, 100, Some(now.now_ms + YEAR)));
+            now = clock_at(next_cluster_time_ms(now, 100, Some(now.now_ms + YEAR)));
         }
         assert_eq!(now.now_ms, 1000 + 6000);
 

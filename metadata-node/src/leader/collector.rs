@@ -1,7 +1,7 @@
 //! Garbage collection: the leader finds items that have expired and proposes their removal. The state machine
 //! checks each item again when it applies the command, so a stale proposal is harmless.
 //!
-//! One task runs a round every second. A round handles a bounded batch of each kind of item (see [`MAX_EXPIRED_ITEMS`]),
+//! One task runs a round every second. A round handles a bounded batch of each kind of item (see [`MAX_EXPIRED_ITEMS_PER_COMMAND`]),
 //! and the next round starts immediately if more remain.
 
 use std::sync::Arc;
@@ -23,15 +23,15 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum age of the last entry's timestamp, in milliseconds, before the leader proposes a `Tick`.
 const IDLE_TICK_INTERVAL_MS: u64 = 60_000;
 /// Maximum number of expired items per command.
-const MAX_EXPIRED_ITEMS: usize = 256;
+const MAX_EXPIRED_ITEMS_PER_COMMAND: usize = 256;
 /// Maximum number of chunks or upload parts per command.
 const MAX_CHUNKS_PER_COMMAND: usize = 4096;
 /// Maximum number of chunk references that one `ReleaseLists` command releases.
-const MAX_RELEASED_CHUNKS: u64 = 8192;
+const MAX_RELEASED_CHUNKS_PER_COMMAND: u64 = 8192;
 
 /// Generates a random feed epoch for a new incarnation of the metadata. It is never [`NO_EPOCH`], and never
 /// 0, which is the first epoch.
-pub(crate) fn new_epoch() -> u64 {
+pub(crate) fn random_feed_epoch() -> u64 {
     (u64::from_le_bytes(wmall_runtime::random::bytes()) >> 1) | 1
 }
 
@@ -51,7 +51,7 @@ pub struct GracePeriods {
 }
 
 /// The garbage collection task, active while this member is the leader.
-pub struct Collector {
+pub struct GarbageCollector {
     pub(crate) raft: Raft,
     pub(crate) state: Arc<State>,
     pub(crate) proposer: Proposer,
@@ -61,7 +61,7 @@ pub struct Collector {
     pub(crate) first_level: u32,
 }
 
-impl Collector {
+impl GarbageCollector {
     /// Runs garbage collection rounds until aborted.
     pub async fn run(self) {
         let _frame = Frame::enter("garbage collection");
@@ -104,7 +104,7 @@ impl Collector {
         if counters.feed_epoch == NO_EPOCH {
             // Use the later of the cluster clock and the wall clock. A lagging clock could produce
             // replica set versions that an earlier incarnation of the metadata has already used.
-            let epoch = new_epoch();
+            let epoch = random_feed_epoch();
             let rows_from = first_replica_set_version(now.max(wmall_runtime::clock::now_ms()));
             self.proposer
                 .propose(None, Command::BeginEpoch { epoch, rows_from })
@@ -147,14 +147,14 @@ impl Collector {
 
         let due = self
             .state
-            .due(now, MAX_EXPIRED_ITEMS)
+            .due(now, MAX_EXPIRED_ITEMS_PER_COMMAND)
             .map_err(RpcError::internal)?;
         // Expire nothing while deletion is on hold. Metadata restored from a backup may list an
         // object as deleted although a user undeleted it after the backup was taken.
         if !due.is_empty() && !counters.deletion_held {
             // Removing a bucket or a multipart upload can take several commands, so run another
             // round at once if this batch contains either.
-            more |= due.len() == MAX_EXPIRED_ITEMS
+            more |= due.len() == MAX_EXPIRED_ITEMS_PER_COMMAND
                 || due
                     .iter()
                     .any(|(_, what)| matches!(what, Due::Bucket(_) | Due::Multipart(_)));
@@ -163,7 +163,7 @@ impl Collector {
 
         let lists = self
             .state
-            .waiting_lists(MAX_RELEASED_CHUNKS)
+            .waiting_lists(MAX_RELEASED_CHUNKS_PER_COMMAND)
             .map_err(RpcError::internal)?;
         if !lists.is_empty() {
             more = true;

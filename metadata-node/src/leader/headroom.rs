@@ -17,8 +17,8 @@ use super::liveness::Liveness;
 use super::space::ClusterSpace;
 
 /// The time that written bytes take to appear in the disks' reports.
-const REPORT_DELAY: Duration = Duration::from_secs(3);
-const MEASURE_EVERY: Duration = Duration::from_millis(250);
+const DISK_USAGE_REPORT_DELAY: Duration = Duration::from_secs(3);
+const CAPACITY_MEASUREMENT_INTERVAL: Duration = Duration::from_millis(250);
 
 struct CapacityMeasurement {
     at: Instant,
@@ -53,7 +53,7 @@ pub(super) struct MoveSpaceReserver {
     reserved_bytes: Arc<AtomicU64>,
 }
 
-/// The space reserved for one move. It is released [`REPORT_DELAY`] after the reservation is
+/// The space reserved for one move. It is released [`DISK_USAGE_REPORT_DELAY`] after the reservation is
 /// dropped.
 pub(super) struct Reservation {
     total_reserved: Arc<AtomicU64>,
@@ -65,7 +65,7 @@ impl Drop for Reservation {
         let total_reserved = self.total_reserved.clone();
         let bytes = self.bytes;
         wmall_tasks::spawn(async move {
-            tokio::time::sleep(REPORT_DELAY).await;
+            tokio::time::sleep(DISK_USAGE_REPORT_DELAY).await;
             total_reserved.fetch_sub(bytes, Relaxed);
         });
     }
@@ -82,14 +82,14 @@ impl MoveSpaceReserver {
     ) -> Result<Reservation, String> {
         // A new leader must first wait for the disks to report their usage.
         let led_for = liveness.time_as_leader(Instant::now()).unwrap_or_default();
-        if led_for < REPORT_DELAY {
-            tokio::time::sleep(REPORT_DELAY - led_for).await;
+        if led_for < DISK_USAGE_REPORT_DELAY {
+            tokio::time::sleep(DISK_USAGE_REPORT_DELAY - led_for).await;
         }
 
         let bytes = plan.needed_bytes;
         loop {
             let mut measured = self.measured.lock().await;
-            measured.take_if(|last| last.at.elapsed() >= MEASURE_EVERY);
+            measured.take_if(|last| last.at.elapsed() >= CAPACITY_MEASUREMENT_INTERVAL);
             let CapacityMeasurement {
                 capacity,
                 released_bytes,
@@ -119,7 +119,7 @@ impl MoveSpaceReserver {
             }
 
             drop(measured);
-            tokio::time::sleep(MEASURE_EVERY).await;
+            tokio::time::sleep(CAPACITY_MEASUREMENT_INTERVAL).await;
         }
     }
 }

@@ -17,7 +17,7 @@ use super::reencode::Reencoder;
 use crate::types::Raft;
 
 /// Minimum pause between passes. After a longer pass, the pause lasts as long as the pass did.
-const MIN_PAUSE: Duration = Duration::from_secs(5);
+const MIN_PAUSE_BETWEEN_PASSES: Duration = Duration::from_secs(5);
 
 /// Runs until aborted.
 pub(super) async fn run(raft: Raft, reencoder: Arc<Reencoder>) {
@@ -29,7 +29,7 @@ pub(super) async fn run(raft: Raft, reencoder: Arc<Reencoder>) {
         {
             tracing::warn!(%error, "cannot search other pools for lost files; retrying");
         }
-        tokio::time::sleep(started.elapsed().max(MIN_PAUSE)).await;
+        tokio::time::sleep(started.elapsed().max(MIN_PAUSE_BETWEEN_PASSES)).await;
     }
 }
 
@@ -70,7 +70,7 @@ async fn heal_lost_files(reencoder: &Reencoder) -> Result<(), ClientError> {
 }
 
 async fn repair_from_other_pool(client: &Client, file: FileId) -> Result<(), ClientError> {
-    let damage = client.damage(file).await?;
+    let damage = client.find_damaged_pools(file).await?;
     if !damage.is_readable {
         return Ok(());
     }

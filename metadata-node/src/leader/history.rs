@@ -8,12 +8,12 @@ use wmall_state::State;
 
 /// Maximum number of buckets reported. Bounds the size of a record and the number of series per
 /// metric.
-const MAX_BUCKETS: usize = 256;
+const MAX_REPORTED_BUCKETS: usize = 256;
 
 pub(crate) fn largest_buckets(state: &State) -> Result<Vec<Bucket>, StoreError> {
     let mut all = state.all_buckets()?;
     all.sort_by_key(|bucket| std::cmp::Reverse(bucket.all_bytes()));
-    all.truncate(MAX_BUCKETS);
+    all.truncate(MAX_REPORTED_BUCKETS);
     Ok(all)
 }
 

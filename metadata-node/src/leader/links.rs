@@ -21,7 +21,7 @@ use crate::types::Raft;
 /// How long the leader waits for a node to measure its network links to the other nodes.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between two attempts to connect to the other members.
-const CONNECT_EVERY: Duration = Duration::from_millis(500);
+const MEMBER_CONNECT_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) struct LinkMonitor {
     raft: Raft,
@@ -47,7 +47,7 @@ impl LinkMonitor {
         }
     }
 
-    pub(crate) fn latest(&self) -> NetworkStatus {
+    pub(crate) fn latest_measurement(&self) -> NetworkStatus {
         self.latest
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -70,7 +70,7 @@ impl LinkMonitor {
             // two probes, and the first round trip may be slow.
             let faults =
                 |status: &NetworkStatus| (status.describe_broken(), status.critical_sites.clone());
-            if faults(&status) != faults(&self.latest()) {
+            if faults(&status) != faults(&self.latest_measurement()) {
                 status = self.measure(&nodes).await;
             }
 
@@ -84,15 +84,15 @@ impl LinkMonitor {
     /// leader needs an earlier connection to replicate to that member and to report its clock.
     pub(crate) async fn keep_members_connected(self: Arc<Self>) {
         loop {
-            let mut others = self.members();
+            let mut others = self.metadata_node_targets();
             others.retain(|member| member.node != self.endpoint.peer().node);
             join_all(others.iter().map(|member| self.endpoint.preconnect(member))).await;
 
-            tokio::time::sleep(CONNECT_EVERY).await;
+            tokio::time::sleep(MEMBER_CONNECT_INTERVAL).await;
         }
     }
 
-    pub(crate) fn members(&self) -> Vec<Target> {
+    pub(crate) fn metadata_node_targets(&self) -> Vec<Target> {
         self.state
             .topology()
             .members
@@ -114,7 +114,7 @@ impl LinkMonitor {
                 .map(|node| (&node.zone, Target::data(&node.name, &node.address))),
         );
 
-        self.members()
+        self.metadata_node_targets()
             .into_iter()
             .chain(by_zone.into_values())
             .take(MAX_PROBED)
@@ -145,7 +145,7 @@ impl LinkMonitor {
 
     /// Returns whether another member reaches a node that this member does not reach.
     pub(crate) async fn is_cut_off_from(&self, node: &Target) -> bool {
-        let members = self.members();
+        let members = self.metadata_node_targets();
         let links = join_all(members.iter().map(|from| self.probe(from, vec![node])))
             .await
             .concat();

@@ -20,7 +20,7 @@ const FEED_CATCH_UP_GRACE: Duration = Duration::from_secs(600);
 const PROCESS_GONE_TIMEOUT: Duration = Duration::from_millis(2500);
 /// Time after which a rejected duplicate process is considered gone. A running one retries every five
 /// seconds.
-const DUPLICATE_GONE_AFTER: Duration = Duration::from_secs(30);
+const DUPLICATE_PROCESS_GONE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the leader waits for a process from which it has had no heartbeat yet. The process may still be
 /// looking for the leader.
 const FIRST_HEARTBEAT_WAIT: Duration = Duration::from_secs(5);
@@ -122,7 +122,7 @@ impl Liveness {
     }
 
     /// Returns whether a heartbeat from `node` arrived after `then`.
-    pub fn heard_after(&self, node: &NodeName, then: Instant) -> bool {
+    pub fn has_heartbeat_since(&self, node: &NodeName, then: Instant) -> bool {
         self.lock()
             .heard
             .get(node)
@@ -132,12 +132,13 @@ impl Liveness {
     /// Returns whether the leader's liveness information is complete: every node has sent a heartbeat or has
     /// had enough time to do so.
     pub fn knows_state_of_all_nodes(&self, topology: &Topology, now: Instant) -> bool {
-        const MARGIN: Duration = Duration::from_secs(5);
+        const EXTRA_WAIT_FOR_HEARTBEATS: Duration = Duration::from_secs(5);
         let memory = self.lock();
         let Some(since) = memory.leading_since else {
             return false;
         };
-        let waited = now.saturating_duration_since(since) >= self.suspect_after + MARGIN;
+        let waited =
+            now.saturating_duration_since(since) >= self.suspect_after + EXTRA_WAIT_FOR_HEARTBEATS;
         waited
             || topology
                 .nodes
@@ -146,7 +147,7 @@ impl Liveness {
     }
 
     /// Returns whether a node or disk that has been unresponsive for `silence` counts as down.
-    pub fn is_down_after(&self, silence: Duration) -> bool {
+    pub fn silence_counts_as_down(&self, silence: Duration) -> bool {
         silence >= self.down_after
     }
 
@@ -187,7 +188,7 @@ impl Liveness {
         let mut memory = self.lock();
         let heard = memory.heard.get(node).map(|heard| heard.at);
         let (since, last) = memory.refused.entry(node.clone()).or_insert((now, now));
-        if now.saturating_duration_since(*last) >= DUPLICATE_GONE_AFTER {
+        if now.saturating_duration_since(*last) >= DUPLICATE_PROCESS_GONE_TIMEOUT {
             *since = now;
         }
         *last = now;
@@ -353,7 +354,10 @@ mod tests {
             "its silence may show yet"
         );
         liveness.record_heartbeat(heartbeat.clone(), at(4));
-        assert!(liveness.heard_after(&node, at(3)) && !liveness.heard_after(&node, at(4)));
+        assert!(
+            liveness.has_heartbeat_since(&node, at(3))
+                && !liveness.has_heartbeat_since(&node, at(4))
+        );
         assert_eq!(liveness.time_as_leader(at(5)), Some(Duration::from_secs(5)));
 
         // The last heartbeat was at 4 s. A successor must wait until the node has been silent long enough.

@@ -59,11 +59,14 @@ impl MoverReports {
             .collect()
     }
 
-    pub(crate) fn savings(&self) -> Savings {
-        self.savings_except(&[])
+    pub(crate) fn expected_lifecycle_savings(&self) -> Savings {
+        self.expected_lifecycle_savings_except(&[])
     }
 
-    pub(crate) fn savings_except(&self, buckets: &[&wmall_proto::BucketName]) -> Savings {
+    pub(crate) fn expected_lifecycle_savings_except(
+        &self,
+        buckets: &[&wmall_proto::BucketName],
+    ) -> Savings {
         let mut all = Savings::default();
         let reports = self.lock();
         // A bucket's move task and its expiry task each report the space that all of the bucket's
@@ -83,7 +86,7 @@ impl MoverReports {
         self.lock().entry(task.clone()).or_default().stalled = Some(why);
     }
 
-    fn end_pass(&self, task: &TaskKey, pass: PassOutcome, savings: Savings) {
+    fn record_pass_outcome(&self, task: &TaskKey, pass: PassOutcome, savings: Savings) {
         let mut reports = self.lock();
         let report = reports.entry(task.clone()).or_default();
         report.savings = savings;
@@ -298,7 +301,7 @@ impl Mover {
             if !page.expired.is_empty() {
                 if let Some(mirror) = self
                     .state
-                    .awaited_mirror(&task.bucket, &page.expired)
+                    .mirror_blocking_expiry(&task.bucket, &page.expired)
                     .map_err(RpcError::internal)?
                 {
                     let reason = format!(
@@ -354,7 +357,7 @@ impl Mover {
             }
         }
 
-        self.reports.end_pass(task, pass, savings);
+        self.reports.record_pass_outcome(task, pass, savings);
         Ok(pass)
     }
 

@@ -22,7 +22,7 @@ use wmall_traces::Frame;
 use wmall_transport::progress::Progress;
 use wmall_transport::{Holder, Reservation, Room};
 
-use super::{ClusterClock, Volumes};
+use super::{ClusterClock, VolumeSpaceTracker};
 use crate::types::Raft;
 
 const MIB: u64 = 1 << 20;
@@ -52,7 +52,7 @@ const TARGET_ENTRY_BYTES: usize = 1 << 20;
 const MAX_COMMAND_BYTES: usize = 4 << 20;
 /// Size in bytes above which an entry is test-decoded before it is proposed. The decoder limits memory use,
 /// and a decoded value is at most a few times larger than its encoding, so smaller entries always decode.
-const TEST_DECODE_ABOVE: usize = 512 << 10;
+const TRIAL_DECODE_THRESHOLD_BYTES: usize = 512 << 10;
 /// Maximum number of Raft entries in flight.
 const MAX_ENTRIES_IN_FLIGHT: usize = 3;
 /// How long a command waits while replication makes no progress. Its outcome is then unknown, and the caller retries
@@ -74,7 +74,7 @@ pub struct Proposer {
     bytes: Room<Holder>,
     /// Principal to which this member's own commands are charged.
     own: Holder,
-    volumes: Arc<Volumes>,
+    volumes: Arc<VolumeSpaceTracker>,
     state: Arc<State>,
     replication: Progress,
 }
@@ -85,13 +85,13 @@ impl Proposer {
         raft: Raft,
         clock: Arc<ClusterClock>,
         name: NodeName,
-        volumes: Arc<Volumes>,
+        volumes: Arc<VolumeSpaceTracker>,
         state: Arc<State>,
         replication: Progress,
     ) -> Self {
         let (queue, waiting) =
             mpsc::channel((QUEUED_COMMAND_LIMITS.room + QUEUED_COMMAND_LIMITS.reserve) as usize);
-        wmall_tasks::spawn(run(raft, clock, waiting));
+        wmall_tasks::spawn(batch_and_propose_commands(raft, clock, waiting));
 
         let commands = Room::new(QUEUED_COMMAND_LIMITS);
         let bytes = Room::new(QUEUED_BYTE_LIMITS);
@@ -274,7 +274,11 @@ impl Proposer {
 }
 
 /// Batches queued commands into Raft entries, and sends each command's response to its caller.
-async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<QueuedCommand>) {
+async fn batch_and_propose_commands(
+    raft: Raft,
+    clock: Arc<ClusterClock>,
+    mut commands: mpsc::Receiver<QueuedCommand>,
+) {
     let permits = Arc::new(Semaphore::new(MAX_ENTRIES_IN_FLIGHT));
     while let Some(first) = commands.recv().await {
         // Wait for an in-flight slot first, so that the batch can grow while earlier entries are written.
@@ -312,7 +316,8 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
         }));
 
         // A committed entry that cannot be decoded would halt every member permanently.
-        if payload.len() > TEST_DECODE_ABOVE && codec::decode::<Batch>(&payload).is_err() {
+        if payload.len() > TRIAL_DECODE_THRESHOLD_BYTES && codec::decode::<Batch>(&payload).is_err()
+        {
             let code = if replies.len() > 1 {
                 ErrorCode::Busy
             } else {
@@ -371,7 +376,7 @@ fn decode_answers(
 fn to_rpc_error(error: &RaftError<u64, ClientWriteError<u64, crate::types::Member>>) -> RpcError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
-            not_leader(forward.leader_node.as_ref())
+            not_leader_error(forward.leader_node.as_ref())
         }
         RaftError::APIError(other) => RpcError::internal(other),
         RaftError::Fatal(fatal) => RpcError::new(
@@ -382,7 +387,7 @@ fn to_rpc_error(error: &RaftError<u64, ClientWriteError<u64, crate::types::Membe
 }
 
 /// Builds the error that a non-leader returns. It identifies the leader, if one is known.
-pub(crate) fn not_leader(leader: Option<&crate::types::Member>) -> RpcError {
+pub(crate) fn not_leader_error(leader: Option<&crate::types::Member>) -> RpcError {
     RpcError::not_leader(leader.and_then(|m| m.known_at()).as_ref())
 }
 
@@ -391,7 +396,7 @@ mod tests {
     use super::*;
 
     /// Reserves queue capacity for commands of `bytes` each until the principal is rejected.
-    fn fill(
+    fn reserve_until_rejected(
         proposer: &Proposer,
         role: Role,
         name: &str,
@@ -408,7 +413,7 @@ mod tests {
     fn queue_reserves_capacity_for_operators() {
         let (queue, _waiting) = mpsc::channel(1);
         let name: NodeName = "metadata-1".parse().unwrap();
-        let volumes = Volumes::new(name.clone());
+        let volumes = VolumeSpaceTracker::new(name.clone());
         let own = Arc::new(Actor {
             role: Role::Metadata,
             name,
@@ -429,21 +434,28 @@ mod tests {
                 state: state.clone(),
             };
 
-            let first = fill(&proposer, Role::Client, "first", bytes);
+            let first = reserve_until_rejected(&proposer, Role::Client, "first", bytes);
             assert_eq!(first.len(), if bytes == 1 { 1536 } else { 6 });
 
             let mut others = Vec::new();
             for n in 0..100 {
-                others.extend(fill(&proposer, Role::Client, &format!("other-{n}"), bytes));
+                others.extend(reserve_until_rejected(
+                    &proposer,
+                    Role::Client,
+                    &format!("other-{n}"),
+                    bytes,
+                ));
             }
             assert_eq!(
-                fill(&proposer, Role::Client, "late", bytes).len(),
+                reserve_until_rejected(&proposer, Role::Client, "late", bytes).len(),
                 0,
                 "a hundred fill it"
             );
 
-            assert!(!fill(&proposer, Role::Admin, "operator", bytes).is_empty());
-            assert!(!fill(&proposer, Role::Metadata, "metadata-1", bytes).is_empty());
+            assert!(!reserve_until_rejected(&proposer, Role::Admin, "operator", bytes).is_empty());
+            assert!(
+                !reserve_until_rejected(&proposer, Role::Metadata, "metadata-1", bytes).is_empty()
+            );
         }
     }
 }

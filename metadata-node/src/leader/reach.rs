@@ -160,9 +160,9 @@ impl NodeProber {
         }
 
         match response {
-            Err(error) if is_unreached(&error) => {
+            Err(error) if error_means_node_unreachable(&error) => {
                 tokio::time::sleep(HEARTBEAT_WAIT).await;
-                if self.liveness.heard_after(&node.name, begun) {
+                if self.liveness.has_heartbeat_since(&node.name, begun) {
                     self.failures.record(node, false);
                     tracing::debug!(
                         name: "heard_and_not_reached",
@@ -178,7 +178,7 @@ impl NodeProber {
 
 /// Returns whether the error means that the node was not reached. That includes `Denied`: a data node never
 /// denies this call to a metadata node, so another process must be listening at its address.
-fn is_unreached(error: &RpcError) -> bool {
+fn error_means_node_unreachable(error: &RpcError) -> bool {
     matches!(
         error.code,
         ErrorCode::Unreachable | ErrorCode::Timeout | ErrorCode::Denied
@@ -226,7 +226,7 @@ mod tests {
 
     #[test]
     fn busy_counts_as_reached_but_denied_does_not() {
-        let unreached = |code| is_unreached(&RpcError::new(code, "x"));
+        let unreached = |code| error_means_node_unreachable(&RpcError::new(code, "x"));
         assert!(
             [
                 ErrorCode::Timeout,

@@ -16,14 +16,14 @@ use tokio::sync::{mpsc, oneshot};
 use wmall_proto::{ErrorCode, RpcError};
 use wmall_traces::Frame;
 
-use super::propose::not_leader;
+use super::propose::not_leader_error;
 use crate::raft::{Peers, RemoteMember};
 use crate::types::{Member, Raft};
 
 /// Maximum number of queued readers.
-const MAX_QUEUED: usize = 8192;
+const MAX_QUEUED_READERS: usize = 8192;
 /// Timeout for a read.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The longest time that queued readers wait for the previous round of leadership-confirming
 /// heartbeats. After that, their own round starts even if the previous round is still in flight.
@@ -63,8 +63,8 @@ pub struct ReadIndex {
 impl ReadIndex {
     /// Spawns the task that runs read-index rounds and returns a handle to it.
     pub(crate) fn start(raft: Raft, peers: Arc<Peers>) -> Self {
-        let (queue, waiting) = mpsc::channel(MAX_QUEUED);
-        wmall_tasks::spawn(run(raft.clone(), peers, waiting));
+        let (queue, waiting) = mpsc::channel(MAX_QUEUED_READERS);
+        wmall_tasks::spawn(run_read_index_rounds(raft.clone(), peers, waiting));
         Self { raft, queue }
     }
 
@@ -72,7 +72,7 @@ impl ReadIndex {
     pub async fn wait(&self) -> Result<(), RpcError> {
         let _frame = Frame::enter("waiting for the read index");
         if let Ok(witness) = WITNESS.try_with(Clone::clone)
-            && Box::pin(within_timeout(confirm_by_forwarder_vote(
+            && Box::pin(with_read_timeout(confirm_by_forwarder_vote(
                 &self.raft, witness,
             )))
             .await?
@@ -106,7 +106,7 @@ impl Leadership {
         reading
             .await
             .map_err(shutting_down_error)?
-            .ok_or_else(|| not_leader(crate::raft::leader(raft).as_ref()))
+            .ok_or_else(|| not_leader_error(crate::raft::leader(raft).as_ref()))
     }
 
     /// Returns whether the leader and these followers are a majority, in both configurations of a membership change.
@@ -118,7 +118,7 @@ impl Leadership {
 
     /// Waits until the committed entries and an entry of this leader's term are applied. A new
     /// leader knows what its predecessors committed only once it has committed an entry itself.
-    async fn until_applied(&self, raft: &Raft) -> Result<(), RpcError> {
+    async fn wait_until_applied(&self, raft: &Raft) -> Result<(), RpcError> {
         let is_enough = |applied: LogId<u64>| {
             Some(applied) >= self.committed && applied.leader_id >= self.vote.leader_id
         };
@@ -142,7 +142,7 @@ async fn confirm_by_forwarder_vote(raft: &Raft, witness: ForwarderVote) -> Resul
         return Ok(false);
     }
 
-    leadership.until_applied(raft).await.map(|()| true)
+    leadership.wait_until_applied(raft).await.map(|()| true)
 }
 
 async fn confirm_by_heartbeats(raft: Raft, peers: Arc<Peers>) -> Result<(), RpcError> {
@@ -179,21 +179,27 @@ async fn confirm_by_heartbeats(raft: Raft, peers: Arc<Peers>) -> Result<(), RpcE
 
     let mut followers = BTreeSet::new();
     while !leadership.has_majority(&followers) {
-        match heartbeats.next().await.ok_or_else(no_quorum)? {
+        match heartbeats.next().await.ok_or_else(no_quorum_error)? {
             Ok((id, Ok(AppendEntriesResponse::Success))) => drop(followers.insert(id)),
-            Ok((_, Ok(AppendEntriesResponse::HigherVote(_)))) => return Err(not_leader(None)),
+            Ok((_, Ok(AppendEntriesResponse::HigherVote(_)))) => {
+                return Err(not_leader_error(None));
+            }
             _ => {}
         }
     }
 
-    leadership.until_applied(&raft).await
+    leadership.wait_until_applied(&raft).await
 }
 
-async fn run(raft: Raft, peers: Arc<Peers>, mut waiting: mpsc::Receiver<WaitingReader>) {
+async fn run_read_index_rounds(
+    raft: Raft,
+    peers: Arc<Peers>,
+    mut waiting: mpsc::Receiver<WaitingReader>,
+) {
     let mut arrived = Vec::new();
-    while waiting.recv_many(&mut arrived, MAX_QUEUED).await > 0 {
+    while waiting.recv_many(&mut arrived, MAX_QUEUED_READERS).await > 0 {
         let readers = std::mem::take(&mut arrived);
-        let confirming = within_timeout(confirm_by_heartbeats(raft.clone(), peers.clone()));
+        let confirming = with_read_timeout(confirm_by_heartbeats(raft.clone(), peers.clone()));
         let round = wmall_tasks::spawn(async move {
             let outcome = confirming.await;
             for reader in readers {
@@ -205,13 +211,15 @@ async fn run(raft: Raft, peers: Arc<Peers>, mut waiting: mpsc::Receiver<WaitingR
     }
 }
 
-async fn within_timeout<T>(work: impl Future<Output = Result<T, RpcError>>) -> Result<T, RpcError> {
-    tokio::time::timeout(TIMEOUT, work)
+async fn with_read_timeout<T>(
+    work: impl Future<Output = Result<T, RpcError>>,
+) -> Result<T, RpcError> {
+    tokio::time::timeout(READ_TIMEOUT, work)
         .await
-        .map_err(|_| no_quorum())?
+        .map_err(|_| no_quorum_error())?
 }
 
-fn no_quorum() -> RpcError {
+fn no_quorum_error() -> RpcError {
     RpcError::new(
         ErrorCode::NoQuorum,
         "cannot reach a majority of the metadata nodes",

@@ -17,12 +17,12 @@ use wmall_state::{DueMove, State};
 use super::headroom::MoveSpaceReserver;
 use super::liveness::Liveness;
 
-/// The most bytes that one moving file counts towards the `WINDOW_BYTES` limit. A larger file is
+/// The most bytes that one moving file counts towards the `MAX_MOVE_BYTES_IN_FLIGHT` limit. A larger file is
 /// streamed, so only about this many of its bytes are in flight at once.
 const MAX_WINDOW_BYTES_PER_FILE: u32 = 32 << 20;
 /// Maximum total size of the files that are moving between pools at the same time. The limit
 /// applies once to all jobs together, and separately to all lifecycle rules together.
-const WINDOW_BYTES: usize = 3 * MAX_WINDOW_BYTES_PER_FILE as usize;
+const MAX_MOVE_BYTES_IN_FLIGHT: usize = 3 * MAX_WINDOW_BYTES_PER_FILE as usize;
 /// A client is replaced after this long, so that it has the member's current certificate.
 const CLIENT_LIFETIME: Duration = Duration::from_secs(60);
 
@@ -32,7 +32,7 @@ pub(super) struct MoveRateLimiter {
     /// rate limit.
     until: Mutex<Option<Instant>>,
     /// Limits the bytes that a rate-limited bucket has in flight, so that its slow moves do not use
-    /// up the `WINDOW_BYTES` that all buckets share.
+    /// up the `MAX_MOVE_BYTES_IN_FLIGHT` that all buckets share.
     share: Semaphore,
 }
 
@@ -46,7 +46,7 @@ impl Default for MoveRateLimiter {
 }
 
 impl MoveRateLimiter {
-    async fn admit(&self, bytes: usize, per_second: u64) {
+    async fn wait_to_send_bytes(&self, bytes: usize, per_second: u64) {
         const BURST_ALLOWANCE: Duration = Duration::from_millis(200);
         let mut until = self.until.lock().await;
         let now = Instant::now();
@@ -82,8 +82,8 @@ impl Reencoder {
             liveness,
             identity_dir,
             upload_grace_ms,
-            job_window: Semaphore::new(WINDOW_BYTES),
-            rule_window: Semaphore::new(WINDOW_BYTES),
+            job_window: Semaphore::new(MAX_MOVE_BYTES_IN_FLIGHT),
+            rule_window: Semaphore::new(MAX_MOVE_BYTES_IN_FLIGHT),
             headroom: MoveSpaceReserver::default(),
             client: Mutex::default(),
         }
@@ -170,7 +170,7 @@ impl Reencoder {
             .reserve(&self.state, &self.liveness, &due.plan)
             .await?;
 
-        match Box::pin(self.copy(file, due, purpose, pace)).await {
+        match Box::pin(self.copy_file_to_pool(file, due, purpose, pace)).await {
             // The file was deleted meanwhile.
             Err(_)
                 if self
@@ -186,7 +186,7 @@ impl Reencoder {
         }
     }
 
-    async fn copy(
+    async fn copy_file_to_pool(
         &self,
         file: FileId,
         due: &DueMove,
@@ -205,7 +205,7 @@ impl Reencoder {
 
         while let Some(bytes) = download.next().await? {
             if let Some(rate) = due.to.bytes_per_second {
-                pace.admit(bytes.len(), rate).await;
+                pace.wait_to_send_bytes(bytes.len(), rate).await;
             }
             writer.write(&bytes).await?;
         }

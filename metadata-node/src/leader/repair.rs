@@ -52,11 +52,11 @@ pub(crate) struct Repairer {
     /// Interval between usage samples for the capacity forecast, in milliseconds.
     sample_ms: u64,
     clock: Arc<ClusterClock>,
-    memory: Arc<Mutex<RepairMemory>>,
+    memory: Arc<Mutex<RepairerState>>,
 }
 
 #[derive(Default)]
-struct RepairMemory {
+struct RepairerState {
     plan: RepairPlan,
     /// Version of the cluster map from which `plan` was computed.
     map_version: u64,
@@ -86,14 +86,14 @@ impl Repairer {
         }
     }
 
-    fn memory(&self) -> MutexGuard<'_, RepairMemory> {
+    fn lock_state(&self) -> MutexGuard<'_, RepairerState> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the last plan, for the cluster status. Empty unless this member is the leader.
     pub(crate) fn last_plan(&self) -> RepairPlan {
         if self.is_leader() {
-            self.memory().plan.clone()
+            self.lock_state().plan.clone()
         } else {
             RepairPlan::default()
         }
@@ -101,7 +101,7 @@ impl Repairer {
 
     /// Returns the cluster's capacity level as of the last round.
     pub(crate) fn capacity_level(&self) -> CapacityLevel {
-        self.memory().level.unwrap_or(CapacityLevel::Safe)
+        self.lock_state().level.unwrap_or(CapacityLevel::Safe)
     }
 
     fn is_leader(&self) -> bool {
@@ -116,7 +116,7 @@ impl Repairer {
             let mut is_busy = false;
             if !self.is_leader() {
                 // Discard the observations of an earlier term, which may be stale by the next one.
-                *self.memory() = RepairMemory::default();
+                *self.lock_state() = RepairerState::default();
             } else {
                 match self
                     .run_planning_round(&proposer)
@@ -153,7 +153,7 @@ impl Repairer {
             let report =
                 ClusterSpace::capture(&topology, &counters, &this.liveness, Instant::now())
                     .report();
-            this.record_level(&report);
+            this.record_capacity_level(&report);
 
             let halted = plan
                 .halted
@@ -179,7 +179,7 @@ impl Repairer {
         let (topology, snapshot, plan, conditions) = planned.map_err(RpcError::internal)?;
 
         let previous_version = {
-            let mut memory = self.memory();
+            let mut memory = self.lock_state();
             memory.plan = plan.clone();
             std::mem::replace(&mut memory.map_version, topology.version)
         };
@@ -200,7 +200,8 @@ impl Repairer {
                 .await?;
         }
 
-        self.end_jobs(&topology, proposer).await?;
+        self.complete_jobs_of_emptied_disks(&topology, proposer)
+            .await?;
         let settled = self
             .liveness
             .knows_state_of_all_nodes(&topology, Instant::now());
@@ -255,7 +256,11 @@ impl Repairer {
     }
 
     /// Completes the jobs whose disks no longer hold any slots.
-    async fn end_jobs(&self, topology: &Topology, proposer: &Proposer) -> Result<(), RpcError> {
+    async fn complete_jobs_of_emptied_disks(
+        &self,
+        topology: &Topology,
+        proposer: &Proposer,
+    ) -> Result<(), RpcError> {
         let is_empty = |disk: &DiskId| slots_and_sources(topology, *disk) == (0, 0);
         let active = self
             .state
@@ -322,8 +327,8 @@ impl Repairer {
             .map(drop)
     }
 
-    fn record_level(&self, report: &CapacityReport) {
-        let before = self.memory().level.replace(report.level);
+    fn record_capacity_level(&self, report: &CapacityReport) {
+        let before = self.lock_state().level.replace(report.level);
         if before != Some(report.level) {
             let level = report.level.as_str();
             let ratio_ppm = report.ratio_ppm;
@@ -425,7 +430,7 @@ impl Repairer {
     /// Returns the state of a disk on a responsive node. A failed or missing disk gets the same grace period
     /// as an unresponsive node before it counts as down.
     fn observe_disk(&self, disk: DiskId, is_healthy: bool, now: Instant) -> DiskState {
-        let mut memory = self.memory();
+        let mut memory = self.lock_state();
         if is_healthy {
             memory.absent_since.remove(&disk);
             return DiskState::Up;
@@ -434,7 +439,7 @@ impl Repairer {
         let since = *memory.absent_since.entry(disk).or_insert(now);
         if self
             .liveness
-            .is_down_after(now.saturating_duration_since(since))
+            .silence_counts_as_down(now.saturating_duration_since(since))
         {
             DiskState::Down
         } else {

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::time::Instant;
 
-use wmall_placement::{DiskSpace, PoolNeed, forecast_with, running_capacity};
+use wmall_placement::{DiskSpace, PoolNeed, capacity_ignoring_node_shortage, forecast_with};
 use wmall_proto::capacity::{CapacityPlan, CapacityReport, Forecast};
 use wmall_proto::topology::Topology;
 use wmall_proto::{ErrorCode, NodeName, RpcError};
@@ -110,7 +110,7 @@ impl ClusterSpace {
     }
 
     pub(crate) fn report(&self) -> CapacityReport {
-        running_capacity(&self.disks, &self.pools)
+        capacity_ignoring_node_shortage(&self.disks, &self.pools)
     }
 
     /// Forecasts from past usage samples when the cluster will be full.
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     /// Builds a cluster map with three disks, each configured with 1,000 bytes.
-    fn map() -> Topology {
+    fn three_disk_cluster_map() -> Topology {
         let mut map = Topology::empty();
         for i in 1..=3u32 {
             let node = NodeName::new(format!("data-{i}")).unwrap();
@@ -184,7 +184,7 @@ mod tests {
         map
     }
 
-    fn heartbeat(disk: u32, capacity_bytes: u64) -> Heartbeat {
+    fn heartbeat_with_capacity(disk: u32, capacity_bytes: u64) -> Heartbeat {
         let disk_beat = DiskHeartbeat {
             disk: DiskId(disk),
             incarnation: Incarnation([1; 16]),
@@ -216,7 +216,7 @@ mod tests {
 
     #[test]
     fn plan_removes_nodes_and_adds_empty_nodes() {
-        let map = map();
+        let map = three_disk_cluster_map();
         let now = Instant::now();
         let liveness = Liveness::new(Duration::from_secs(3), Duration::from_secs(600));
         let space = ClusterSpace::capture(&map, &Counters::default(), &liveness, now);
@@ -249,7 +249,7 @@ mod tests {
 
     #[test]
     fn disk_capacity_needs_slots_and_file_system_space() {
-        let mut map = map();
+        let mut map = three_disk_cluster_map();
         let counters = Counters::default();
         let now = Instant::now();
         let liveness = Liveness::new(Duration::from_secs(3), Duration::from_secs(600));
@@ -278,7 +278,7 @@ mod tests {
         let rows = vec![PgRow::new(vec![DiskId(1), DiskId(2)])];
         map.pools = BTreeMap::from([(PoolId(1), PoolTable { pool, rows })]);
         for (disk, can_have) in [(1, 300), (2, u64::MAX), (3, 1)] {
-            liveness.record_heartbeat(heartbeat(disk, can_have), now);
+            liveness.record_heartbeat(heartbeat_with_capacity(disk, can_have), now);
         }
         assert_eq!(rooms(&map), [(300, true), (1000, true), (1, false)]);
         assert_eq!(

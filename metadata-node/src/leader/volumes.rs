@@ -48,14 +48,14 @@ fn rejection_reason(voters: &[(String, Option<MemberVolumes>)]) -> Option<String
 }
 
 /// The last known free space on each member's volumes.
-pub struct Volumes {
+pub struct VolumeSpaceTracker {
     name: NodeName,
     own: Mutex<MemberVolumes>,
     reports: Mutex<HashMap<String, (MemberVolumes, Instant)>>,
     raft: OnceLock<Raft>,
 }
 
-impl Volumes {
+impl VolumeSpaceTracker {
     /// Creates an empty table.
     pub(crate) fn new(name: NodeName) -> Arc<Self> {
         Arc::new(Self {
@@ -71,27 +71,27 @@ impl Volumes {
         let _ = self.raft.set(raft);
     }
 
-    fn reports(&self) -> MutexGuard<'_, HashMap<String, (MemberVolumes, Instant)>> {
+    fn lock_reports(&self) -> MutexGuard<'_, HashMap<String, (MemberVolumes, Instant)>> {
         self.reports.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn own_mut(&self) -> MutexGuard<'_, MemberVolumes> {
+    fn lock_own_measurements(&self) -> MutexGuard<'_, MemberVolumes> {
         self.own.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Updates this member's own measurements.
-    pub(crate) fn update_own(&self, change: impl FnOnce(&mut MemberVolumes)) {
-        change(&mut self.own_mut());
+    pub(crate) fn update_own_measurements(&self, change: impl FnOnce(&mut MemberVolumes)) {
+        change(&mut self.lock_own_measurements());
     }
 
     /// Returns this member's own measurements.
-    pub(crate) fn own(&self) -> MemberVolumes {
-        *self.own_mut()
+    pub(crate) fn own_measurements(&self) -> MemberVolumes {
+        *self.lock_own_measurements()
     }
 
     /// Records the free space that another member reported.
     pub(crate) fn record_report(&self, name: &str, volumes: MemberVolumes) {
-        self.reports()
+        self.lock_reports()
             .insert(name.to_string(), (volumes, Instant::now()));
     }
 
@@ -112,8 +112,8 @@ impl Volumes {
         };
 
         let now = Instant::now();
-        let own = self.own();
-        let mut reports = self.reports();
+        let own = self.own_measurements();
+        let mut reports = self.lock_reports();
         reports.retain(|name, (_, at)| {
             names.contains(name) && now.saturating_duration_since(*at) < REPORT_TTL
         });
@@ -130,14 +130,14 @@ impl Volumes {
 
     /// Returns why commands that grow the metadata are being rejected. Returns `None` if they are allowed or
     /// this member is not the leader.
-    pub(crate) fn full_reason(&self) -> Option<String> {
+    pub(crate) fn growth_rejection_reason(&self) -> Option<String> {
         self.raft.get().filter(|raft| is_leader(raft))?;
         rejection_reason(&self.voter_reports())
     }
 
     /// Fails with `ClusterFull` if commands that grow the metadata are being rejected.
     pub(crate) fn check_space_for_growth(&self) -> Result<(), RpcError> {
-        self.full_reason().map_or(Ok(()), |reason| {
+        self.growth_rejection_reason().map_or(Ok(()), |reason| {
             Err(RpcError::new(ErrorCode::ClusterFull, reason)
                 .hint("delete some data, or free up space on that volume; see `wmall health`"))
         })

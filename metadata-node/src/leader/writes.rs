@@ -59,7 +59,7 @@ mod tests {
     use wmall_proto::{Incarnation, Pool, PoolId};
 
     /// Builds a cluster map with six single-disk nodes, two per zone.
-    fn topology(scheme: &str, rows: &[&[u32]]) -> Topology {
+    fn six_node_topology(scheme: &str, rows: &[&[u32]]) -> Topology {
         let mut topology = Topology::empty();
         for i in 1..=6u32 {
             let name: wmall_proto::NodeName = format!("data-{i}").parse().unwrap();
@@ -123,7 +123,7 @@ mod tests {
     #[test]
     fn groups_without_a_quorum_reject_writes() {
         // Disks 1 and 2 are in one zone, 3 and 4 in another.
-        let copies = topology("3x", &[&[1, 3, 5], &[2, 4, 6], &[1, 2, 3], &[3, 5, 6]]);
+        let copies = six_node_topology("3x", &[&[1, 3, 5], &[2, 4, 6], &[1, 2, 3], &[3, 5, 6]]);
         assert_eq!(count_unwritable_groups(&copies, &[]), 0);
         assert_eq!(count_unwritable_groups(&copies, &[1]), 0);
         assert_eq!(
@@ -134,11 +134,11 @@ mod tests {
         assert_eq!(count_unwritable_groups(&copies, &[1, 3]), 3);
         assert_eq!(count_unwritable_groups(&copies, &[1, 2, 3, 4, 5, 6]), 4);
 
-        let single = topology("1x", &[&[1], &[1], &[2], &[3]]);
+        let single = six_node_topology("1x", &[&[1], &[1], &[2], &[3]]);
         assert_eq!(count_unwritable_groups(&single, &[1]), 2);
 
         let all: &[u32] = &[1, 2, 3, 4, 5, 6];
-        let shards = topology("rs:4+2", &[all; 4]);
+        let shards = six_node_topology("rs:4+2", &[all; 4]);
         assert_eq!(
             (
                 count_unwritable_groups(&shards, &[1]),

@@ -1,8 +1,8 @@
 //! Exports the usage of pools, zones, disks and buckets, and the work in progress.
 
 use prometheus::{GaugeVec, IntGauge};
-use wmall_insight::progress::{JobProgress, Recovery};
-use wmall_insight::survey::Survey;
+use wmall_insight::progress::{JobProgress, RedundancyRecovery};
+use wmall_insight::survey::LeaderHealthReports;
 use wmall_insight::usage::{Fill, Usage};
 use wmall_proto::job::JobKind;
 use wmall_runtime::metrics::{Metrics, MetricsError};
@@ -75,7 +75,12 @@ impl InsightMetrics {
         })
     }
 
-    fn update_size(&self, [part, name]: [&str; 2], used_bytes: u64, growth_per_day: Option<i64>) {
+    fn update_size_and_growth_gauges(
+        &self,
+        [part, name]: [&str; 2],
+        used_bytes: u64,
+        growth_per_day: Option<i64>,
+    ) {
         set_gauge(&self.bytes, &[part, name, "used"], used_bytes as f64);
         set_gauge(
             &self.growth,
@@ -84,8 +89,13 @@ impl InsightMetrics {
         );
     }
 
-    fn update_fill(&self, labels @ [part, name]: [&str; 2], fill: &Fill, now_ms: u64) {
-        self.update_size(labels, fill.used_bytes, fill.growth_per_day);
+    fn update_space_usage_gauges(
+        &self,
+        labels @ [part, name]: [&str; 2],
+        fill: &Fill,
+        now_ms: u64,
+    ) {
+        self.update_size_and_growth_gauges(labels, fill.used_bytes, fill.growth_per_day);
         set_gauge(
             &self.bytes,
             &[part, name, "writable"],
@@ -119,10 +129,10 @@ impl InsightMetrics {
         now_ms: u64,
     ) {
         for pool in &parts.pools {
-            self.update_fill(["pool", pool.name.as_str()], &pool.fill, now_ms);
+            self.update_space_usage_gauges(["pool", pool.name.as_str()], &pool.fill, now_ms);
         }
         for disk in &parts.disks {
-            self.update_fill(
+            self.update_space_usage_gauges(
                 ["disk", &format!("{}/{}", disk.node, disk.name)],
                 &disk.fill,
                 now_ms,
@@ -135,7 +145,7 @@ impl InsightMetrics {
             .and_then(|purchase| purchase.zones.as_ref());
         for zone in &parts.zones {
             let name = zone.name.as_str();
-            self.update_fill(["zone", name], &zone.fill, now_ms);
+            self.update_space_usage_gauges(["zone", name], &zone.fill, now_ms);
             set_gauge(
                 &self.to_add,
                 &[name],
@@ -155,7 +165,11 @@ impl InsightMetrics {
 
         for bucket in buckets {
             let name = bucket.name.as_str();
-            self.update_size(["bucket", name], bucket.used_bytes, bucket.growth_per_day);
+            self.update_size_and_growth_gauges(
+                ["bucket", name],
+                bucket.used_bytes,
+                bucket.growth_per_day,
+            );
             set_gauge(&self.objects, &[name, "current"], bucket.objects as f64);
             set_gauge(&self.objects, &[name, "endangered"], 0.0);
             if let Some(quota) = bucket.rules.max_bytes {
@@ -164,12 +178,12 @@ impl InsightMetrics {
         }
     }
 
-    fn update_recovery_and_jobs(&self, survey: &Survey) {
-        let times = match Recovery::of(survey) {
-            Recovery::Complete => [Some(0); 2],
-            Recovery::Waiting { starts_in_ms } => [Some(starts_in_ms), None],
-            Recovery::Repairing { eta_ms } => [Some(0), eta_ms],
-            Recovery::Blocked => [None; 2],
+    fn update_recovery_and_jobs(&self, survey: &LeaderHealthReports) {
+        let times = match RedundancyRecovery::of(survey) {
+            RedundancyRecovery::Complete => [Some(0); 2],
+            RedundancyRecovery::Waiting { starts_in_ms } => [Some(starts_in_ms), None],
+            RedundancyRecovery::Repairing { eta_ms } => [Some(0), eta_ms],
+            RedundancyRecovery::Blocked => [None; 2],
         };
         for (until, ms) in ["start", "full"].into_iter().zip(times) {
             set_gauge(&self.recovery, &[until], seconds_or_infinity(ms));
@@ -196,7 +210,7 @@ impl InsightMetrics {
         }
     }
 
-    pub(crate) fn update(&self, survey: &Survey, usage: &Usage) {
+    pub(crate) fn update(&self, survey: &LeaderHealthReports, usage: &Usage) {
         for gauges in [
             &self.bytes,
             &self.ratio,

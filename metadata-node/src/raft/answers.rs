@@ -33,7 +33,7 @@ impl MemberResponses {
 
     /// Returns how long a member has been unresponsive, and its last report. `leader_for` is how long this member
     /// has been the leader, and caps the result.
-    pub(crate) fn silence_and_report(
+    pub(crate) fn unresponsive_time_and_last_report(
         &self,
         member: &str,
         leader_for: Duration,
@@ -66,7 +66,7 @@ mod tests {
         let start = Instant::now();
         let s = Duration::from_secs;
         assert_eq!(
-            answers.silence_and_report("m", s(3), start),
+            answers.unresponsive_time_and_last_report("m", s(3), start),
             (s(3), None),
             "it never answered this leader"
         );
@@ -86,22 +86,25 @@ mod tests {
 
         answers.record("m", report(Some(backup.clone())), start);
         assert_eq!(
-            answers.silence_and_report("m", s(900), start + s(7)),
+            answers.unresponsive_time_and_last_report("m", s(900), start + s(7)),
             (s(7), Some(report(Some(backup))))
         );
         assert_eq!(
-            answers.silence_and_report("m", s(2), start + s(7)),
+            answers.unresponsive_time_and_last_report("m", s(2), start + s(7)),
             (s(2), None),
             "a new leader has not waited longer"
         );
 
         answers.record("m", report(None), start + s(8));
         assert_eq!(
-            answers.silence_and_report("m", s(900), start + s(8)),
+            answers.unresponsive_time_and_last_report("m", s(900), start + s(8)),
             (s(0), Some(report(None)))
         );
 
         answers.retain(|name| name != "m");
-        assert_eq!(answers.silence_and_report("m", s(4), start), (s(4), None));
+        assert_eq!(
+            answers.unresponsive_time_and_last_report("m", s(4), start),
+            (s(4), None)
+        );
     }
 }

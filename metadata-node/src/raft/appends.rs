@@ -20,9 +20,9 @@ use crate::types::TypeConfig;
 const APPEND_STALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// For this long after a follower's last acknowledgement, its confirmed log position may be
 /// reported to openraft again without waiting for a new response.
-const ACK_VALID_FOR: Duration = Duration::from_secs(3);
+const FOLLOWER_ACK_VALIDITY: Duration = Duration::from_secs(3);
 /// Minimum interval between heartbeats with the same commit index to a follower at another site.
-const DISTANT_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(700);
+const CROSS_SITE_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(700);
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
@@ -83,7 +83,7 @@ impl AppendSender {
             .unwrap_or_else(PoisonError::into_inner);
         previous.is_some()
             && previous == self.matched
-            && acknowledged.is_some_and(|at| at.elapsed() < ACK_VALID_FOR)
+            && acknowledged.is_some_and(|at| at.elapsed() < FOLLOWER_ACK_VALIDITY)
     }
 
     /// Sends an append, or resumes waiting for the same append if it is in flight. Cancel-safe.
@@ -100,18 +100,22 @@ impl AppendSender {
 
         // Do not wait for a heartbeat to another site: that would delay the next entries by a round
         // trip.
-        if is_empty && self.has_recently_confirmed(previous) && self.remote.is_distant() {
+        if is_empty && self.has_recently_confirmed(previous) && self.remote.is_at_another_site() {
             // The requests that confirm leadership for reads also act as heartbeats. If the
             // follower has answered any request recently, send heartbeats half as often.
-            let (silence, _) = self.remote.peers.answers().silence_and_report(
-                &self.remote.member.name,
-                ACK_VALID_FOR,
-                Instant::now(),
-            );
-            let interval = if silence < DISTANT_HEARTBEAT_INTERVAL {
-                2 * DISTANT_HEARTBEAT_INTERVAL
+            let (silence, _) = self
+                .remote
+                .peers
+                .member_responses()
+                .unresponsive_time_and_last_report(
+                    &self.remote.member.name,
+                    FOLLOWER_ACK_VALIDITY,
+                    Instant::now(),
+                );
+            let interval = if silence < CROSS_SITE_HEARTBEAT_INTERVAL {
+                2 * CROSS_SITE_HEARTBEAT_INTERVAL
             } else {
-                DISTANT_HEARTBEAT_INTERVAL
+                CROSS_SITE_HEARTBEAT_INTERVAL
             };
 
             let is_repeated = |(at, commit): (Instant, _)| {

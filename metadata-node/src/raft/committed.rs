@@ -13,9 +13,9 @@ use openraft::LogId;
 
 use super::wire::{decode_log_id, encode_log_id};
 
-const FILE_NAME: &str = "committed";
+const COMMIT_POSITION_FILE_NAME: &str = "committed";
 /// Size of the file: a log id followed by its checksum.
-const FILE_BYTES: usize = 28;
+const COMMIT_POSITION_FILE_BYTES: usize = 28;
 
 /// The commit position file, next to the log's segments. If the file could not be opened, writes do nothing.
 pub(super) struct CommitPositionFile(Option<File>);
@@ -29,7 +29,7 @@ impl CommitPositionFile {
             .write(true)
             .create(true)
             .truncate(false)
-            .open(directory.join(FILE_NAME));
+            .open(directory.join(COMMIT_POSITION_FILE_NAME));
         Self(
             file.inspect_err(|error| {
                 tracing::warn!(
@@ -54,7 +54,7 @@ impl CommitPositionFile {
 
     /// Returns the last recorded position, or `None` if it is missing or corrupt.
     pub(super) fn read(&self) -> Option<LogId<u64>> {
-        let mut bytes = [0; FILE_BYTES];
+        let mut bytes = [0; COMMIT_POSITION_FILE_BYTES];
         self.0.as_ref()?.read_exact_at(&mut bytes, 0).ok()?;
         let (id, checksum) = bytes.split_first_chunk()?;
         (wmall_journal::checksum(id).to_le_bytes() == *checksum).then(|| decode_log_id(id))

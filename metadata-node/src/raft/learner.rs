@@ -17,9 +17,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A learner's smallest lag so far, and when it was reached.
 #[derive(Default)]
-struct SmallestLag(Option<(u64, Instant)>);
+struct LearnerLagTracker(Option<(u64, Instant)>);
 
-impl SmallestLag {
+impl LearnerLagTracker {
     /// Records `lag` and returns whether it allows promotion. Fails if the lag has stopped
     /// shrinking.
     fn is_caught_up(&mut self, lag: u64, now: Instant) -> Result<bool, RpcError> {
@@ -44,7 +44,7 @@ impl SmallestLag {
 pub(crate) async fn wait_for_learner(raft: &Raft, id: u64) -> Result<(), RpcError> {
     let metrics = raft.metrics();
     let waiting = async {
-        let mut closest = SmallestLag::default();
+        let mut closest = LearnerLagTracker::default();
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
 
@@ -80,7 +80,7 @@ mod tests {
     fn wait_fails_when_lag_stops_shrinking() {
         let started = Instant::now();
         let run = |lags: [u64; 4]| {
-            let mut closest = SmallestLag::default();
+            let mut closest = LearnerLagTracker::default();
             Vec::from_iter(lags.into_iter().zip(0..).map(|(lag, step)| {
                 closest
                     .is_caught_up(lag, started + CATCH_UP_STALL_TIMEOUT * step)

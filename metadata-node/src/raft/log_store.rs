@@ -41,7 +41,7 @@ use crate::types::TypeConfig;
 /// Size of a log segment, in bytes.
 const SEGMENT_BYTES: u64 = 64 << 20;
 /// Maximum total size of queued appends, in bytes.
-const QUEUE_BYTES: usize = 256 << 20;
+const MAX_QUEUED_APPEND_BYTES: usize = 256 << 20;
 
 /// Maximum bytes of entries per message to a follower. A larger entry is sent on its own.
 const MAX_APPEND_MESSAGE_BYTES: usize = 1 << 20;
@@ -92,7 +92,7 @@ impl LogStore {
             segment_bytes,
             max_bytes: u64::MAX,
             reserve_bytes: 0,
-            queue_bytes: QUEUE_BYTES,
+            queue_bytes: MAX_QUEUED_APPEND_BYTES,
             replay_from: None,
             name: format!("raft-log-{name}"),
         };
@@ -155,7 +155,7 @@ impl LogStore {
     }
 
     /// Returns `true` if this member has never voted or stored an entry.
-    pub fn is_pristine(&self) -> bool {
+    pub fn has_no_vote_or_entries(&self) -> bool {
         let index = self.lock();
         index.vote.is_none() && index.entries.is_empty() && index.purged.is_none()
     }
@@ -173,7 +173,7 @@ impl LogStore {
         });
         match receiver.await {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) => Err(write_error(&stop_if_fenced(error, self.stop))),
+            Ok(Err(error)) => Err(write_error(&stop_if_journal_failed(error, self.stop))),
             Err(_) => Err(write_error(&AppendError::Closed)),
         }
     }
@@ -221,7 +221,7 @@ impl LogStore {
 
 /// Calls `stop` if the journal is fenced, meaning that it rejects all writes after a failed write
 /// or sync. Acknowledged writes may then be lost, so the process must not continue.
-fn stop_if_fenced(error: AppendError, stop: fn()) -> AppendError {
+fn stop_if_journal_failed(error: AppendError, stop: fn()) -> AppendError {
     if let AppendError::Fenced(why) = &error {
         tracing::error!(
             name: "the_raft_log_cannot_be_written_stopping",
@@ -421,9 +421,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 drop(index);
                 callback.log_io_completed(Ok(()));
             }
-            Err(error) => {
-                callback.log_io_completed(Err(io::Error::other(stop_if_fenced(error, stop))))
-            }
+            Err(error) => callback
+                .log_io_completed(Err(io::Error::other(stop_if_journal_failed(error, stop)))),
         });
         Ok(())
     }
@@ -436,7 +435,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             ..Record::default()
         })
         .await?;
-        self.lock().drop_from(log_id.index);
+        self.lock().drop_entries_from(log_id.index);
         Ok(())
     }
 
@@ -463,7 +462,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
         let (vote, oldest) = {
             let mut index = self.lock();
-            index.drop_up_to(log_id.index);
+            index.drop_entries_up_to(log_id.index);
             index.purged = Some(log_id);
             // An entry that is still being written is in the newest segment, which is never retired.
             let oldest = index

@@ -14,9 +14,11 @@ use tokio::sync::watch;
 use wmall_kv::StoreError;
 use wmall_state::State;
 
-use super::position::{members_to_raft, members_to_state, to_raft, to_state};
+use super::position::{
+    log_id_from_openraft, log_id_to_openraft, membership_from_openraft, membership_to_openraft,
+};
 use super::snapshot::SnapshotFolder;
-use super::transfers::with_ticks;
+use super::transfers::run_with_periodic_callback;
 use super::wire::Entry;
 use crate::types::{Member, TypeConfig};
 
@@ -44,13 +46,13 @@ impl StateMachineAdapter {
     }
 
     /// Subscribes to cluster map versions. The current version is reported immediately.
-    pub fn map_versions(&self) -> watch::Receiver<u64> {
+    pub fn subscribe_to_map_versions(&self) -> watch::Receiver<u64> {
         let mut versions = self.map_version.subscribe();
         versions.mark_changed();
         versions
     }
 
-    fn announce_map(&self) {
+    fn publish_map_version(&self) {
         let version = self.state.map_version();
         self.map_version
             .send_if_modified(|known| std::mem::replace(known, version) != version);
@@ -101,8 +103,8 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
     ) -> Result<(Option<LogId<u64>>, StoredMembership<u64, Member>), StorageError<u64>> {
         let applied = self.state.applied();
         Ok((
-            applied.log_id.as_ref().map(to_raft),
-            members_to_raft(applied.membership),
+            applied.log_id.as_ref().map(log_id_to_openraft),
+            membership_to_openraft(applied.membership),
         ))
     }
 
@@ -118,10 +120,10 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
                     EntryPayload::Blank => wmall_state::Entry::Blank,
                     EntryPayload::Normal(bytes) => wmall_state::Entry::Commands(bytes),
                     EntryPayload::Membership(membership) => {
-                        wmall_state::Entry::Membership(members_to_state(&membership))
+                        wmall_state::Entry::Membership(membership_from_openraft(&membership))
                     }
                 };
-                (to_state(&entry.log_id), content)
+                (log_id_from_openraft(&entry.log_id), content)
             })
             .collect::<Vec<_>>();
 
@@ -131,7 +133,7 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
         let applied =
             applied.map_err(|_| storage_error(ErrorVerb::Write, &worker_thread_died()))?;
 
-        self.announce_map();
+        self.publish_map_version();
         applied.map_err(|e| storage_error(ErrorVerb::Write, &e))
     }
 
@@ -174,14 +176,15 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
             let path = snapshots.publish_received_snapshot(&mut received)?;
             snapshots.restore(&path, &state)
         });
-        let installed = with_ticks(installed, || folder.transfers.record_receiving()).await;
+        let installed =
+            run_with_periodic_callback(installed, || folder.transfers.record_receiving()).await;
 
         // Fail the log purge that is waiting for this snapshot.
         if !matches!(installed, Ok(Ok(_))) {
             folder.signal_install_failure();
         }
 
-        self.announce_map();
+        self.publish_map_version();
         let installed =
             installed.map_err(|_| storage_error(ErrorVerb::Write, &worker_thread_died()))?;
         installed

@@ -22,9 +22,9 @@ pub(crate) use leadership::{is_leader, is_leader_with_quorum, leader, matched_in
 pub(crate) use learner::wait_for_learner;
 pub use log_store::{LogStore, LogStoreError};
 pub use machine::StateMachineAdapter;
-pub use network::{Network, handle_raft_message};
+pub use network::{RaftClientFactory, handle_raft_message};
 pub use peers::NotAMember;
-pub(crate) use peers::{Peers, hello_all};
+pub(crate) use peers::{Peers, send_hello_to_all};
 pub(crate) use remote::RemoteMember;
 pub use snapshot::{SnapshotError, SnapshotFolder, SnapshotSummary};
 pub(crate) use snapshot_trigger::trigger_snapshots;

@@ -18,8 +18,10 @@ use super::appends::AppendSender;
 use super::peers::Peers;
 use super::remote::{RemoteMember, to_call_error};
 use super::snapshot::SnapshotFolder;
-use super::transfers::with_ticks;
-use super::wire::{Envelope, WireEntry, decode, from_json, from_wire, malformed, to_json};
+use super::transfers::run_with_periodic_callback;
+use super::wire::{
+    Envelope, WireEntry, decode, from_json, from_wire, malformed_message_error, to_json,
+};
 use crate::types::{Member, Raft, TypeConfig};
 
 /// How long a part of a snapshot may make no progress. The response to the last part waits for the installation.
@@ -27,9 +29,9 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Creates a [`Peer`] for each member.
 #[derive(Clone)]
-pub struct Network(Arc<Peers>, Arc<SnapshotFolder>);
+pub struct RaftClientFactory(Arc<Peers>, Arc<SnapshotFolder>);
 
-impl Network {
+impl RaftClientFactory {
     /// Creates the factory. Calls are sent with this member's identity, and `snapshots` is notified of
     /// outgoing snapshot transfers.
     pub fn new(peers: Arc<Peers>, snapshots: Arc<SnapshotFolder>) -> Self {
@@ -46,7 +48,7 @@ pub struct Peer {
     is_sending_damaged: bool,
 }
 
-impl RaftNetworkFactory<TypeConfig> for Network {
+impl RaftNetworkFactory<TypeConfig> for RaftClientFactory {
     type Network = Peer;
 
     async fn new_client(&mut self, id: u64, node: &Member) -> Peer {
@@ -70,7 +72,7 @@ impl Peer {
     fn with_log_retained<F: Future>(&self, index: u64, work: F) -> impl Future<Output = F::Output> {
         let transfers = &self.snapshots.transfers;
         let member = self.remote.id;
-        with_ticks(work, move || transfers.record_sending(member, index))
+        run_with_periodic_callback(work, move || transfers.record_sending(member, index))
     }
 }
 
@@ -182,7 +184,9 @@ pub async fn handle_raft_message(
                 entries,
                 leader_commit,
             };
-            RaftResponse::Append(encode_outcome(append_paced(raft, request).await)?)
+            RaftResponse::Append(encode_outcome(
+                append_with_backpressure(raft, request).await,
+            )?)
         }
         RaftRequest::Snapshot(bytes) => {
             let Envelope { head, tail: data } = decode(bytes)?;
@@ -202,7 +206,9 @@ pub async fn handle_raft_message(
         }
         RaftRequest::Hello => RaftResponse::Hello(peers.known_cluster(call.from)),
         RaftRequest::Forward(_) | RaftRequest::Join(_) => {
-            return Err(malformed("a forwarded call cannot be forwarded again"));
+            return Err(malformed_message_error(
+                "a forwarded call cannot be forwarded again",
+            ));
         }
     };
 
@@ -211,23 +217,26 @@ pub async fn handle_raft_message(
 
 /// Appends entries no faster than this member applies them, because openraft keeps committed
 /// entries in memory until they are applied.
-async fn append_paced(
+async fn append_with_backpressure(
     raft: &Raft,
     mut request: AppendEntriesRequest<TypeConfig>,
 ) -> Result<AppendEntriesResponse<u64>, RaftError<u64>> {
-    const MAX_UNAPPLIED: u64 = 512;
-    const MAX_DELAY: Duration = Duration::from_millis(500);
+    const MAX_UNAPPLIED_ENTRIES: u64 = 512;
+    const MAX_WAIT_FOR_APPLY: Duration = Duration::from_millis(500);
 
     let index = |id: Option<openraft::LogId<u64>>| id.map_or(0, |id| id.index);
     let previous = request.prev_log_id;
     let queued = index(previous.min(request.leader_commit));
     let mut metrics = raft.metrics();
     let applied = metrics.wait_for(|now| {
-        queued.min(now.last_log_index.unwrap_or(0)) <= index(now.last_applied) + MAX_UNAPPLIED
+        queued.min(now.last_log_index.unwrap_or(0))
+            <= index(now.last_applied) + MAX_UNAPPLIED_ENTRIES
     });
 
-    let has_room =
-        request.entries.is_empty() || tokio::time::timeout(MAX_DELAY, applied).await.is_ok();
+    let has_room = request.entries.is_empty()
+        || tokio::time::timeout(MAX_WAIT_FOR_APPLY, applied)
+            .await
+            .is_ok();
     if !has_room {
         // Too many entries are waiting to be applied, so drop the new entries; the leader will
         // resend them. The emptied request still serves as a heartbeat.

@@ -29,9 +29,9 @@ use wmall_transport::{Endpoint, Target};
 
 use super::answers::MemberResponses;
 use super::log_store::LogStore;
-use crate::backup::BackupWatch;
+use crate::backup::BackupStatusTracker;
 use crate::born::MemberIdentity;
-use crate::leader::{ClusterClock, Volumes};
+use crate::leader::{ClusterClock, VolumeSpaceTracker};
 use crate::types::{Member, Raft};
 
 /// The reason why this data directory cannot act as a member of the cluster.
@@ -91,9 +91,9 @@ pub struct Peers {
     endpoint: Endpoint,
     log: LogStore,
     clock: Arc<ClusterClock>,
-    volumes: Arc<Volumes>,
+    volumes: Arc<VolumeSpaceTracker>,
     /// Status of this member's backups, which is included in its responses.
-    backups: Arc<BackupWatch>,
+    backups: Arc<BackupStatusTracker>,
     answers: MemberResponses,
     /// Progress of the entries and snapshots that are being sent.
     pub(crate) replication: Progress,
@@ -120,8 +120,8 @@ impl Peers {
         endpoint: Endpoint,
         log: LogStore,
         clock: Arc<ClusterClock>,
-        volumes: Arc<Volumes>,
-        backups: Arc<BackupWatch>,
+        volumes: Arc<VolumeSpaceTracker>,
+        backups: Arc<BackupStatusTracker>,
     ) -> Arc<Self> {
         Arc::new(Self {
             born,
@@ -154,7 +154,7 @@ impl Peers {
     }
 
     /// Returns the record of the other members' last responses.
-    pub(crate) fn answers(&self) -> &MemberResponses {
+    pub(crate) fn member_responses(&self) -> &MemberResponses {
         &self.answers
     }
 
@@ -335,7 +335,7 @@ impl Peers {
     }
 
     /// Returns this member's status report.
-    pub(crate) fn report(&self) -> MemberReport {
+    pub(crate) fn own_status_report(&self) -> MemberReport {
         // On a follower, the cluster time is extrapolated from the last entry it saw.
         let backup = self.backups.status(self.clock.now_ms());
         let facts = self.endpoint.facts(wmall_runtime::clock::now_ms());
@@ -354,9 +354,9 @@ impl Peers {
     /// Wraps a Raft response with this member's incarnation, clock, free space and status report.
     pub(super) fn wrap_response(&self, message: RaftResponse) -> Response {
         let incarnation = self.born.incarnation;
-        let report = self.report();
+        let report = self.own_status_report();
         let now_ms = wmall_runtime::clock::now_ms();
-        let volumes = self.volumes.own();
+        let volumes = self.volumes.own_measurements();
         Response::Raft(RaftAnswer {
             incarnation,
             now_ms,
@@ -371,7 +371,7 @@ impl Peers {
     pub(super) fn known_cluster(&self, asking: u64) -> Option<KnownCluster> {
         let members = self.members();
         // A member that has voted but has not received a membership yet does not know a cluster either.
-        if self.log.is_pristine() || members.is_empty() {
+        if self.log.has_no_vote_or_entries() || members.is_empty() {
             return None;
         }
 
@@ -420,7 +420,7 @@ impl Peers {
             REMOTE_HELLO_TIMEOUT
         };
 
-        for (name, known) in hello_all(&self.endpoint, self.born, others, timeout).await {
+        for (name, known) in send_hello_to_all(&self.endpoint, self.born, others, timeout).await {
             let Some(known) = known.1 else { continue };
             check_own_state(self.born, last, voted, &known, name.as_str())?;
         }
@@ -436,7 +436,7 @@ impl Peers {
         deadline: Duration,
     ) -> Result<Incarnation, RpcError> {
         let ((incarnation, known), release) =
-            hello(&self.endpoint, self.born, target, deadline).await?;
+            send_hello(&self.endpoint, self.born, target, deadline).await?;
 
         // A new cluster briefly has no feature level.
         if level > 0 {
@@ -506,14 +506,14 @@ fn check_own_state(
 }
 
 /// The response to `Hello`: the member's incarnation and the cluster it knows, if any.
-pub(crate) type Hello = (Incarnation, Option<KnownCluster>);
+pub(crate) type HelloResponse = (Incarnation, Option<KnownCluster>);
 
-async fn hello(
+async fn send_hello(
     endpoint: &Endpoint,
     own: MemberIdentity,
     target: &Target,
     deadline: Duration,
-) -> Result<(Hello, Release), RpcError> {
+) -> Result<(HelloResponse, Release), RpcError> {
     let MemberIdentity {
         id: from,
         incarnation,
@@ -544,16 +544,16 @@ async fn hello(
 }
 
 /// Sends `Hello` to all `others` concurrently and returns the responses that arrive within the deadline.
-pub(crate) async fn hello_all(
+pub(crate) async fn send_hello_to_all(
     endpoint: &Endpoint,
     own: MemberIdentity,
     others: &[(NodeName, Target)],
     deadline: Duration,
-) -> Vec<(NodeName, Hello)> {
+) -> Vec<(NodeName, HelloResponse)> {
     let mut calls = JoinSet::new();
     for (name, target) in others.iter().cloned() {
         let endpoint = endpoint.clone();
-        calls.spawn(async move { (name, hello(&endpoint, own, &target, deadline).await) });
+        calls.spawn(async move { (name, send_hello(&endpoint, own, &target, deadline).await) });
     }
 
     let mut answers = Vec::new();

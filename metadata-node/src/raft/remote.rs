@@ -10,7 +10,7 @@ use wmall_proto::rpc::{MetadataRequest, RaftRequest, RaftResponse, Response};
 use wmall_proto::{ErrorCode, RpcError, codec};
 
 use super::peers::Peers;
-use super::wire::{Envelope, WireEntry, from_json, malformed, to_json, to_wire};
+use super::wire::{Envelope, WireEntry, from_json, malformed_message_error, to_json, to_wire};
 use crate::types::{Member, TypeConfig, rpc_target};
 
 pub(crate) type AppendResult = Result<AppendEntriesResponse<u64>, CallError<Infallible>>;
@@ -26,7 +26,7 @@ pub(crate) struct RemoteMember {
 
 impl RemoteMember {
     /// Returns whether the member is connected, and at another site.
-    pub(super) fn is_distant(&self) -> bool {
+    pub(super) fn is_at_another_site(&self) -> bool {
         !self
             .peers
             .endpoint()
@@ -87,7 +87,7 @@ impl RemoteMember {
                 .accept_response(&self.member, answer)
                 .map_err(to_call_error)?,
             _ => {
-                return Err(to_call_error(malformed(
+                return Err(to_call_error(malformed_message_error(
                     "unexpected response type".to_string(),
                 )));
             }
@@ -97,7 +97,9 @@ impl RemoteMember {
             | RaftResponse::Vote(bytes)
             | RaftResponse::Snapshot(bytes) => bytes,
             RaftResponse::Hello(_) => {
-                return Err(to_call_error(malformed("unexpected `Hello` response")));
+                return Err(to_call_error(malformed_message_error(
+                    "unexpected `Hello` response",
+                )));
             }
         };
 

@@ -4,9 +4,9 @@
 //! proportional to the amount written.
 
 /// Lower bound on the log size, in bytes, that makes a snapshot due.
-const MIN_LOG_BYTES: u64 = 256 << 20;
+const MIN_LOG_BYTES_BETWEEN_SNAPSHOTS: u64 = 256 << 20;
 /// The next snapshot is due once the new log bytes exceed the last snapshot's size divided by this
-/// number, or `MIN_LOG_BYTES` if that is larger.
+/// number, or `MIN_LOG_BYTES_BETWEEN_SNAPSHOTS` if that is larger.
 const SNAPSHOT_BYTES_PER_LOG_BYTE: u64 = 3;
 /// Makes larger snapshots less frequent. The number of log entries until the next snapshot is the
 /// last snapshot's size divided by this number, within the limits that `LogSize::snapshot_interval`
@@ -38,7 +38,8 @@ impl LogSize {
         Self {
             entries: min_entries
                 .max(MAX_ENTRIES_BETWEEN_SNAPSHOTS.min(snapshot_bytes / SNAPSHOT_BYTES_PER_ENTRY)),
-            bytes: MIN_LOG_BYTES.max(snapshot_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE),
+            bytes: MIN_LOG_BYTES_BETWEEN_SNAPSHOTS
+                .max(snapshot_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE),
         }
     }
 
@@ -47,7 +48,7 @@ impl LogSize {
         self.bytes += bytes;
     }
 
-    fn exceeds(self, limit: Self, times: u64) -> bool {
+    fn exceeds_multiple_of(self, limit: Self, times: u64) -> bool {
         self.entries > limit.entries.saturating_mul(times)
             || self.bytes > limit.bytes.saturating_mul(times)
     }
@@ -90,15 +91,15 @@ pub(super) fn maintenance_due(
 
         kept.add(length);
         let is_held = at.held.is_some_and(|held| index >= held)
-            && !kept.exceeds(interval, MAX_CATCH_UP_SNAPSHOT_INTERVALS);
-        if kept.exceeds(LOG_KEPT_BEFORE_SNAPSHOT, 1) && !is_held {
+            && !kept.exceeds_multiple_of(interval, MAX_CATCH_UP_SNAPSHOT_INTERVALS);
+        if kept.exceeds_multiple_of(LOG_KEPT_BEFORE_SNAPSHOT, 1) && !is_held {
             purge = Some(index);
             break;
         }
     }
 
     LogMaintenance {
-        snapshot: uncovered.exceeds(interval, 1),
+        snapshot: uncovered.exceeds_multiple_of(interval, 1),
         purge,
     }
 }
@@ -107,7 +108,12 @@ pub(super) fn maintenance_due(
 mod tests {
     use super::*;
 
-    fn decide(length: u64, covered: u64, applied: u64, held: Option<u64>) -> (bool, Option<u64>) {
+    fn decide_snapshot_and_purge(
+        length: u64,
+        covered: u64,
+        applied: u64,
+        held: Option<u64>,
+    ) -> (bool, Option<u64>) {
         let entries = (1..=applied + 5).map(|index| (index, length));
         let LogMaintenance { snapshot, purge } = maintenance_due(
             entries,
@@ -124,17 +130,32 @@ mod tests {
     #[test]
     fn limits_apply_to_both_entries_and_bytes() {
         assert_eq!(
-            [decide(1, 0, 5000, None), decide(1, 0, 5001, None)],
+            [
+                decide_snapshot_and_purge(1, 0, 5000, None),
+                decide_snapshot_and_purge(1, 0, 5001, None)
+            ],
             [(false, None), (true, None)]
         );
-        assert_eq!(decide(1, 5000, 5001, None), (false, Some(3000)));
-        assert_eq!(decide(4 << 20, 20, 85, None), (true, Some(4)));
+        assert_eq!(
+            decide_snapshot_and_purge(1, 5000, 5001, None),
+            (false, Some(3000))
+        );
+        assert_eq!(
+            decide_snapshot_and_purge(4 << 20, 20, 85, None),
+            (true, Some(4))
+        );
     }
 
     #[test]
     fn log_held_for_installing_member_is_bounded() {
-        assert_eq!(decide(1, 10_000, 10_000, Some(700)), (false, Some(699)));
-        assert_eq!(decide(1, 20_000, 20_000, Some(700)), (false, Some(5000)));
+        assert_eq!(
+            decide_snapshot_and_purge(1, 10_000, 10_000, Some(700)),
+            (false, Some(699))
+        );
+        assert_eq!(
+            decide_snapshot_and_purge(1, 20_000, 20_000, Some(700)),
+            (false, Some(5000))
+        );
     }
 
     #[test]

@@ -21,15 +21,15 @@ use wmall_kv::StoreError;
 use wmall_state::{Audit, Auditor, State};
 
 use self::streams::{HashingStream, SyncingFile};
-use super::position::{members_to_raft, to_raft};
+use super::position::{log_id_to_openraft, membership_to_openraft};
 use super::transfers::{SnapshotTransfers, with_progress_reports};
 use crate::types::Member;
 
 const MAGIC: &[u8; 8] = b"WMALLSNP";
-const VERSION: u32 = 5;
+const SNAPSHOT_FORMAT_VERSION: u32 = 5;
 const VERSION_OF_FORMAT_1: u32 = 3;
 /// Key length that marks the end of the key-value pairs. No real key is this long.
-const END_OF_PAIRS: u32 = u32::MAX;
+const END_OF_PAIRS_MARKER: u32 = u32::MAX;
 /// Maximum accepted length of a key or value, in bytes.
 const MAX_KEY_OR_VALUE_BYTES: u32 = 64 << 20;
 /// Number of bytes at the end of a file that are searched for the Raft metadata.
@@ -41,7 +41,7 @@ const SNAPSHOTS_KEPT: usize = 2;
 /// Name of the last snapshot that failed its verification.
 const DAMAGED_FILE_NAME: &str = "damaged";
 
-pub(crate) type Meta = SnapshotMeta<u64, Member>;
+pub(crate) type RaftSnapshotMeta = SnapshotMeta<u64, Member>;
 
 /// An error from writing or reading a snapshot.
 #[derive(Debug, thiserror::Error)]
@@ -113,7 +113,7 @@ impl SnapshotFolder {
         let reached = opened
             .list()?
             .iter()
-            .filter_map(|path| index_of(path))
+            .filter_map(|path| log_index_from_file_name(path))
             .max();
         opened.published.send_replace(Some(reached.unwrap_or(0)));
         Ok(opened)
@@ -140,7 +140,11 @@ impl SnapshotFolder {
     }
 
     /// Passes all bytes of `from` to `to`, and records the progress.
-    fn copy(&self, from: impl Read, mut to: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
+    fn copy_with_progress(
+        &self,
+        from: impl Read,
+        mut to: impl FnMut(&[u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
         let mut from = BufReader::with_capacity(BUFFER_BYTES, from);
         while let bytes @ [_, ..] = from.fill_buf()? {
             let length = bytes.len();
@@ -172,7 +176,7 @@ impl SnapshotFolder {
     pub(super) fn open_or_take_snapshot(
         &self,
         state: &State,
-    ) -> Result<Option<(Meta, File)>, SnapshotError> {
+    ) -> Result<Option<(RaftSnapshotMeta, File)>, SnapshotError> {
         let index = self.published.borrow().unwrap_or(0);
         // Taking a snapshot here would block applying entries, so fall back to the damaged file
         // until its replacement is ready.
@@ -196,7 +200,7 @@ impl SnapshotFolder {
 
     /// Reads the Raft metadata from the end of a snapshot file. Returns `None` if the header is not
     /// this cluster's, or the metadata is unreadable.
-    fn read_meta(&self, file: &File) -> Option<Meta> {
+    fn read_meta(&self, file: &File) -> Option<RaftSnapshotMeta> {
         let mut head = [0; 28];
         file.read_exact_at(&mut head, 0)
             .ok()
@@ -210,7 +214,7 @@ impl SnapshotFolder {
         // The metadata is preceded by the end marker and its own length.
         let marker = |at: usize| {
             [
-                END_OF_PAIRS.to_le_bytes(),
+                END_OF_PAIRS_MARKER.to_le_bytes(),
                 ((trailer.len() - at) as u32).to_le_bytes(),
             ]
             .concat()
@@ -222,12 +226,17 @@ impl SnapshotFolder {
     }
 
     fn header(&self) -> Vec<u8> {
-        [&MAGIC[..], &VERSION.to_le_bytes(), &self.cluster].concat()
+        [
+            &MAGIC[..],
+            &SNAPSHOT_FORMAT_VERSION.to_le_bytes(),
+            &self.cluster,
+        ]
+        .concat()
     }
 
     fn has_valid_hash(&self, mut file: &File) -> io::Result<bool> {
         let mut hasher = blake3::Hasher::new();
-        self.copy(
+        self.copy_with_progress(
             file.take(file.metadata()?.len().saturating_sub(32)),
             |bytes| hasher.write_all(bytes),
         )?;
@@ -250,7 +259,7 @@ impl SnapshotFolder {
     }
 
     /// Writes a consistent snapshot of the state and publishes it in the directory.
-    pub fn save(&self, state: &State) -> Result<(Meta, File), SnapshotError> {
+    pub fn save(&self, state: &State) -> Result<(RaftSnapshotMeta, File), SnapshotError> {
         let _guard = self.building.lock().unwrap_or_else(PoisonError::into_inner);
         let temporary = self.folder.join("building.new");
         let meta = self.write(state, &temporary)?;
@@ -263,7 +272,7 @@ impl SnapshotFolder {
     }
 
     /// Writes a consistent snapshot of the state to `path` and syncs the file.
-    pub fn write(&self, state: &State, path: &Path) -> Result<Meta, SnapshotError> {
+    pub fn write(&self, state: &State, path: &Path) -> Result<RaftSnapshotMeta, SnapshotError> {
         // The log position is known only when the dump ends, so the snapshot's metadata follows the pairs.
         let file = File::create(path)?;
         let mut out = BufWriter::with_capacity(
@@ -287,12 +296,12 @@ impl SnapshotFolder {
                 wmall_state::DumpError::Store(error) => SnapshotError::Store(error),
                 wmall_state::DumpError::Io(error) => SnapshotError::Io(error),
             })?;
-        out.write_all(&END_OF_PAIRS.to_le_bytes())?;
+        out.write_all(&END_OF_PAIRS_MARKER.to_le_bytes())?;
 
         let name = file_name(applied.index());
-        let meta = Meta {
-            last_log_id: applied.log_id.as_ref().map(to_raft),
-            last_membership: members_to_raft(applied.membership),
+        let meta = RaftSnapshotMeta {
+            last_log_id: applied.log_id.as_ref().map(log_id_to_openraft),
+            last_membership: membership_to_openraft(applied.membership),
             snapshot_id: name,
         };
         let head = super::wire::to_json(&meta);
@@ -318,7 +327,7 @@ impl SnapshotFolder {
         let temporary = self.folder.join("accepting.new");
         let mut copy = SyncingFile::new(File::create(&temporary)?);
         received.seek(io::SeekFrom::Start(0))?;
-        self.copy(received, |bytes| copy.write_all(bytes))?;
+        self.copy_with_progress(received, |bytes| copy.write_all(bytes))?;
         copy.file.sync_all()?;
 
         // If this fails, the next start removes the file.
@@ -333,7 +342,7 @@ impl SnapshotFolder {
         fs::rename(temporary, &path)?;
         File::open(&self.folder)?.sync_all()?;
 
-        let index = index_of(&path).unwrap_or(0);
+        let index = log_index_from_file_name(&path).unwrap_or(0);
         self.published
             .send_modify(|reached| *reached = reached.map(|reached| reached.max(index)));
 
@@ -358,7 +367,7 @@ impl SnapshotFolder {
     }
 
     /// Returns the newest snapshot that passes verification. Damaged snapshots are logged and skipped.
-    pub fn newest(&self) -> Result<Option<(Meta, PathBuf)>, SnapshotError> {
+    pub fn newest(&self) -> Result<Option<(RaftSnapshotMeta, PathBuf)>, SnapshotError> {
         for path in self.list()?.into_iter().rev() {
             match self.verify_snapshot_file(&path) {
                 Ok(meta) => return Ok(Some((meta, path))),
@@ -374,7 +383,7 @@ impl SnapshotFolder {
     }
 
     /// Verifies a snapshot and replaces the state with its contents.
-    pub fn restore(&self, path: &Path, state: &State) -> Result<Meta, SnapshotError> {
+    pub fn restore(&self, path: &Path, state: &State) -> Result<RaftSnapshotMeta, SnapshotError> {
         let meta = self.verify_snapshot_file(path)?;
 
         let mut reader = BufReader::new(File::open(path)?);
@@ -391,7 +400,10 @@ impl SnapshotFolder {
     }
 
     /// Reads the whole file, verifies its hash and checks that it belongs to this cluster.
-    pub(crate) fn verify_snapshot_file(&self, path: &Path) -> Result<Meta, SnapshotError> {
+    pub(crate) fn verify_snapshot_file(
+        &self,
+        path: &Path,
+    ) -> Result<RaftSnapshotMeta, SnapshotError> {
         let file = File::open(path)?;
         if let Some(meta) = self.read_meta(&file)
             && self.has_valid_hash(&file).unwrap_or(false)
@@ -438,7 +450,7 @@ pub struct SnapshotSummary {
 fn read_and_verify(
     path: &Path,
     mut each: impl FnMut(&[u8], &[u8]) -> Result<(), StoreError>,
-) -> Result<([u8; 16], Meta), SnapshotError> {
+) -> Result<([u8; 16], RaftSnapshotMeta), SnapshotError> {
     let shown = || path.display().to_string();
     let damaged = |why| SnapshotError::Damaged { path: shown(), why };
     let file = BufReader::new(File::open(path)?);
@@ -451,7 +463,7 @@ fn read_and_verify(
     if head[..8] == *MAGIC && head[8..12] == VERSION_OF_FORMAT_1.to_le_bytes() {
         return Err(SnapshotError::Format1 { path: shown() });
     }
-    if head[..8] != *MAGIC || head[8..12] != VERSION.to_le_bytes() {
+    if head[..8] != *MAGIC || head[8..12] != SNAPSHOT_FORMAT_VERSION.to_le_bytes() {
         return Err(damaged("not a snapshot file, or an unsupported version"));
     }
     let mut cluster = [0u8; 16];
@@ -485,7 +497,7 @@ fn file_name(index: u64) -> String {
 }
 
 /// Parses the log index from a snapshot's file name.
-fn index_of(path: &Path) -> Option<u64> {
+fn log_index_from_file_name(path: &Path) -> Option<u64> {
     path.file_stem()?.to_str()?.parse().ok()
 }
 
@@ -517,7 +529,7 @@ fn read_field(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
 
 fn read_pair(reader: &mut impl Read) -> io::Result<Option<(Vec<u8>, Vec<u8>)>> {
     let key_length = read_u32(reader)?;
-    if key_length == END_OF_PAIRS {
+    if key_length == END_OF_PAIRS_MARKER {
         return Ok(None);
     }
 

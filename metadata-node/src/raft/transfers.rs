@@ -60,7 +60,10 @@ impl SnapshotTransfers {
 }
 
 /// Runs `work`, and calls `tick` at its start and twice a second.
-pub(super) async fn with_ticks<T>(work: impl Future<Output = T>, mut tick: impl FnMut()) -> T {
+pub(super) async fn run_with_periodic_callback<T>(
+    work: impl Future<Output = T>,
+    mut tick: impl FnMut(),
+) -> T {
     let mut work = std::pin::pin!(work);
     loop {
         tick();
@@ -76,7 +79,7 @@ pub(super) async fn with_progress_reports<T>(
     position: impl Fn() -> u64,
 ) -> T {
     let mut seen = position();
-    with_ticks(work, move || {
+    run_with_periodic_callback(work, move || {
         let now = position();
         if std::mem::replace(&mut seen, now) < now {
             wmall_transport::progress::report();

@@ -38,10 +38,10 @@ pub(super) fn to_json<T: Serialize>(value: &T) -> Vec<u8> {
 }
 
 pub(super) fn from_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RpcError> {
-    serde_json::from_slice(bytes).map_err(malformed)
+    serde_json::from_slice(bytes).map_err(malformed_message_error)
 }
 
-pub(super) fn malformed(error: impl std::fmt::Display) -> RpcError {
+pub(super) fn malformed_message_error(error: impl std::fmt::Display) -> RpcError {
     RpcError::new(
         ErrorCode::BadRequest,
         format!("malformed Raft message: {error}"),
@@ -79,7 +79,9 @@ pub(super) fn decode_payload(kind: u8, bytes: Bytes) -> Result<EntryPayload<Type
         BLANK_ENTRY_KIND => Ok(EntryPayload::Blank),
         NORMAL_ENTRY_KIND => Ok(EntryPayload::Normal(bytes)),
         MEMBERSHIP_ENTRY_KIND => Ok(EntryPayload::Membership(from_json(&bytes)?)),
-        other => Err(malformed(format!("unknown entry kind {other}"))),
+        other => Err(malformed_message_error(format!(
+            "unknown entry kind {other}"
+        ))),
     }
 }
 
@@ -101,5 +103,5 @@ pub(super) fn from_wire(entry: WireEntry) -> Result<Entry, RpcError> {
 }
 
 pub(super) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, RpcError> {
-    codec::decode(bytes).map_err(malformed)
+    codec::decode(bytes).map_err(malformed_message_error)
 }

@@ -71,7 +71,7 @@ mod tests {
     use wmall_proto::Role;
     use wmall_proto::identity::{Actor, Revocation};
 
-    fn name(n: u8) -> NodeName {
+    fn data_node_name(n: u8) -> NodeName {
         NodeName::new(format!("data-{n}")).unwrap()
     }
 
@@ -84,14 +84,14 @@ mod tests {
             };
             let actor = Actor {
                 role: Role::Client,
-                name: name(kind),
+                name: data_node_name(kind),
             };
             map.revoked.push(Revocation {
                 actor,
                 before: 0,
                 at_ms: 0,
             });
-            (name(node), map)
+            (data_node_name(node), map)
         };
         maps.iter().map(map).collect()
     }
@@ -100,7 +100,7 @@ mod tests {
         maps: &[(u8, u64, u8)],
         choice: Option<u8>,
     ) -> Option<(u64, Vec<NodeName>, Vec<NodeName>)> {
-        let choice = choice.map(name);
+        let choice = choice.map(data_node_name);
         let agreed = choose_map(node_maps(maps), choice.as_ref()).ok()?;
         Some((
             agreed.map.version,
@@ -111,7 +111,12 @@ mod tests {
 
     #[test]
     fn newest_map_shared_by_two_nodes_is_chosen() {
-        let nodes = |numbers: &[u8]| numbers.iter().map(|&n| name(n)).collect::<Vec<_>>();
+        let nodes = |numbers: &[u8]| {
+            numbers
+                .iter()
+                .map(|&n| data_node_name(n))
+                .collect::<Vec<_>>()
+        };
         let all = [(1, 7, 0), (2, 9, 0), (3, 9, 0), (4, 12, 0)];
         assert_eq!(
             summarize_map_choice(&all, None),
@@ -140,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn without_agreement_an_operator_chooses() {
+    fn operator_must_choose_map_if_nodes_disagree() {
         let all = [(1, 7, 0), (2, 8, 0), (3, 9, 1)];
         assert_eq!(summarize_map_choice(&all, None), None);
         assert_eq!(

@@ -12,13 +12,17 @@ use wmall_proto::{Address, ChunkId, DiskId, ErrorCode, NodeName, Role, RpcError,
 use wmall_transport::progress;
 use wmall_transport::{Endpoint, Target, collect};
 
-use super::found::{DATA_NODE_TIMEOUT, LIST_ATTEMPTS, RebuildError};
-use super::inventory::{FoundChunk, Inventory};
+use super::found::{DATA_NODE_TIMEOUT, MAX_PIECE_LIST_ATTEMPTS, RebuildError};
+use super::inventory::{FoundChunk, PieceInventory};
 
-pub(super) type Addresses = BTreeMap<NodeName, Address>;
+pub(super) type AddressesByNode = BTreeMap<NodeName, Address>;
 
 /// Returns the call target for a node, preferring the operator's address in `seeds` over the one in the map.
-pub(super) fn target_of(map: &Topology, node: &NodeName, seeds: &Addresses) -> Target {
+pub(super) fn rpc_target_of_node(
+    map: &Topology,
+    node: &NodeName,
+    seeds: &AddressesByNode,
+) -> Target {
     let known = map.nodes.get(node).map(|n| &n.address);
     let address = seeds
         .get(node)
@@ -36,7 +40,7 @@ pub(super) fn target_of(map: &Topology, node: &NodeName, seeds: &Addresses) -> T
 /// map lists.
 pub(super) async fn fetch_maps(
     endpoint: &Endpoint,
-    seeds: &Addresses,
+    seeds: &AddressesByNode,
 ) -> Result<BTreeMap<NodeName, Topology>, RebuildError> {
     let mut waiting = seeds.clone();
     let mut asked = BTreeSet::new();
@@ -72,7 +76,7 @@ pub(super) async fn fetch_maps(
                 for node in more.map(|n| n.name.clone()).collect::<Vec<_>>() {
                     // Keep the first address seen for a node, so that a later map cannot redirect the
                     // request.
-                    let address = target_of(&map, &node, seeds).address;
+                    let address = rpc_target_of_node(&map, &node, seeds).address;
                     waiting.entry(node).or_insert(address);
                 }
                 maps.insert(target.node, map);
@@ -95,7 +99,7 @@ pub(super) async fn list_pieces(
     endpoint: &Endpoint,
     map: &Topology,
     target: &Target,
-    inventory: &Inventory,
+    inventory: &PieceInventory,
 ) -> Result<u64, RpcError> {
     let mut count = 0;
     let mut disk = 0;
@@ -107,7 +111,7 @@ pub(super) async fn list_pieces(
             pieces,
             next,
             disks,
-        } = list_page(endpoint, target, disk, after).await?;
+        } = fetch_piece_list_page(endpoint, target, disk, after).await?;
         if let Some(info) = map.disks.values().find(|d| d.incarnation == incarnation) {
             inventory
                 .add(info.id, &pieces)
@@ -125,7 +129,7 @@ pub(super) async fn list_pieces(
     }
 }
 
-async fn list_page(
+async fn fetch_piece_list_page(
     endpoint: &Endpoint,
     target: &Target,
     disk: u32,
@@ -133,7 +137,7 @@ async fn list_page(
 ) -> Result<PiecePage, RpcError> {
     let list = DataRequest::ListPieces(ListRequest { disk, after }).into();
     let mut last = RpcError::internal("no attempt was made");
-    for _ in 0..LIST_ATTEMPTS {
+    for _ in 0..MAX_PIECE_LIST_ATTEMPTS {
         match endpoint.call(target, &list, DATA_NODE_TIMEOUT).await {
             Ok(Response::Pieces(page)) => return Ok(page),
             Ok(_) => return Err(RpcError::internal("unexpected response type")),
@@ -147,15 +151,15 @@ async fn list_page(
 pub(super) async fn read_manifest_blocks(
     endpoint: &Endpoint,
     map: &Topology,
-    seeds: &Addresses,
-    inventory: &Inventory,
+    seeds: &AddressesByNode,
+    inventory: &PieceInventory,
 ) -> Result<(), RebuildError> {
     for found in inventory.chunks()? {
         let found = found?;
         let Some(table) = map
             .pools
             .get(&found.key.pool)
-            .filter(|_| found.may_be_block())
+            .filter(|_| found.may_be_manifest_block())
         else {
             continue;
         };
@@ -166,7 +170,7 @@ pub(super) async fn read_manifest_blocks(
             read_replica(endpoint, map, seeds, &found).await
         };
         if read.as_deref().is_none_or(begins_block) {
-            inventory.add_block(found.key, read.unwrap_or_default())?;
+            inventory.add_manifest_block(found.key, read.unwrap_or_default())?;
         }
     }
     Ok(())
@@ -176,7 +180,7 @@ pub(super) async fn read_manifest_blocks(
 async fn read_replica(
     endpoint: &Endpoint,
     map: &Topology,
-    seeds: &Addresses,
+    seeds: &AddressesByNode,
     found: &FoundChunk,
 ) -> Option<Vec<u8>> {
     let PoolChunk { pool, chunk } = found.key;
@@ -185,7 +189,7 @@ async fn read_replica(
             continue;
         };
 
-        let target = target_of(map, &node.name, seeds);
+        let target = rpc_target_of_node(map, &node.name, seeds);
         match read_piece(endpoint, &target, PoolChunk { pool, chunk }, disk, None).await {
             Ok(bytes) if ChunkId::of(&bytes) == chunk => return Some(bytes),
             Ok(_) => tracing::warn!(
@@ -207,7 +211,7 @@ async fn read_replica(
 async fn read_from_shards(
     endpoint: &Endpoint,
     map: &Topology,
-    seeds: &Addresses,
+    seeds: &AddressesByNode,
     found: &FoundChunk,
 ) -> Option<Vec<u8>> {
     let PoolChunk { pool, chunk } = found.key;
@@ -222,7 +226,7 @@ async fn read_from_shards(
             continue;
         };
 
-        let target = target_of(map, &node.name, seeds);
+        let target = rpc_target_of_node(map, &node.name, seeds);
         match read_piece(
             endpoint,
             &target,

@@ -15,10 +15,10 @@ use crate::raft::SnapshotError;
 pub(super) const DATA_NODE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Number of attempts to fetch one page of a piece list.
-pub(super) const LIST_ATTEMPTS: usize = 3;
+pub(super) const MAX_PIECE_LIST_ATTEMPTS: usize = 3;
 
 /// Maximum number of incomplete manifests listed in the report.
-pub(super) const MAX_INCOMPLETE_LISTED: usize = 100;
+pub(super) const MAX_INCOMPLETE_MANIFESTS_REPORTED: usize = 100;
 
 /// Number of chunks after which a batch of files is written to the state.
 pub(super) const CHUNKS_PER_WRITE_BATCH: usize = 4096;

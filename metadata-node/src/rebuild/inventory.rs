@@ -19,7 +19,7 @@ const MANIFEST_BLOCK_KEY_PREFIX: u8 = b'b';
 /// Key prefix of the chunks that belong to a recovered manifest.
 const REFERENCED_CHUNK_KEY_PREFIX: u8 = b'n';
 
-fn key(kind: u8, chunk: PoolChunk) -> Vec<u8> {
+fn prefixed_chunk_key(kind: u8, chunk: PoolChunk) -> Vec<u8> {
     [vec![kind], codec::encode(&chunk)].concat()
 }
 
@@ -54,7 +54,7 @@ impl FoundChunk {
     /// Returns whether the chunk may be a manifest block. A data node can tell this only from the
     /// chunk's first bytes, which are in a replica or in shard 0. If only other shards were found,
     /// the answer is guessed from the chunk's length.
-    pub(super) fn may_be_block(&self) -> bool {
+    pub(super) fn may_be_manifest_block(&self) -> bool {
         let is_unknown = self
             .pieces
             .iter()
@@ -82,9 +82,9 @@ impl FoundChunk {
     }
 }
 
-pub(super) struct Inventory(LsmStore);
+pub(super) struct PieceInventory(LsmStore);
 
-impl Inventory {
+impl PieceInventory {
     pub(super) fn create(directory: &Path) -> Result<Self, StoreError> {
         LsmStore::create_anew(directory).map(Self)
     }
@@ -92,7 +92,11 @@ impl Inventory {
     pub(super) fn add(&self, disk: DiskId, pieces: &[HeldPiece]) -> Result<(), StoreError> {
         let pair = |piece: &HeldPiece| {
             (
-                [key(PIECE_KEY_PREFIX, piece.key), codec::encode(&disk)].concat(),
+                [
+                    prefixed_chunk_key(PIECE_KEY_PREFIX, piece.key),
+                    codec::encode(&disk),
+                ]
+                .concat(),
                 Some(codec::encode(&(disk, piece))),
             )
         };
@@ -100,9 +104,11 @@ impl Inventory {
     }
 
     pub(super) fn chunk(&self, chunk: PoolChunk) -> Result<FoundChunk, StoreError> {
-        let pairs = self
-            .0
-            .scan(&key(PIECE_KEY_PREFIX, chunk), None, usize::MAX)?;
+        let pairs = self.0.scan(
+            &prefixed_chunk_key(PIECE_KEY_PREFIX, chunk),
+            None,
+            usize::MAX,
+        )?;
         Ok(FoundChunk {
             key: chunk,
             pieces: pairs
@@ -138,21 +144,25 @@ impl Inventory {
         }))
     }
 
-    pub(super) fn add_block(&self, chunk: PoolChunk, bytes: Vec<u8>) -> Result<(), StoreError> {
+    pub(super) fn add_manifest_block(
+        &self,
+        chunk: PoolChunk,
+        bytes: Vec<u8>,
+    ) -> Result<(), StoreError> {
         self.0.apply(&Changes::from([(
-            key(MANIFEST_BLOCK_KEY_PREFIX, chunk),
+            prefixed_chunk_key(MANIFEST_BLOCK_KEY_PREFIX, chunk),
             Some(bytes),
         )]))
     }
 
-    pub(super) fn block(&self, chunk: PoolChunk) -> Result<Option<Block>, StoreError> {
+    pub(super) fn manifest_block(&self, chunk: PoolChunk) -> Result<Option<Block>, StoreError> {
         Ok(self
             .0
-            .get(&key(MANIFEST_BLOCK_KEY_PREFIX, chunk))?
+            .get(&prefixed_chunk_key(MANIFEST_BLOCK_KEY_PREFIX, chunk))?
             .and_then(|bytes| Block::decode(&bytes)))
     }
 
-    pub(super) fn blocks(
+    pub(super) fn manifest_blocks(
         &self,
     ) -> Result<impl Iterator<Item = Result<PoolChunk, StoreError>> + use<>, StoreError> {
         Ok(self
@@ -163,7 +173,7 @@ impl Inventory {
 
     pub(super) fn mark_referenced(&self, chunk: PoolChunk) -> Result<(), StoreError> {
         self.0.apply(&Changes::from([(
-            key(REFERENCED_CHUNK_KEY_PREFIX, chunk),
+            prefixed_chunk_key(REFERENCED_CHUNK_KEY_PREFIX, chunk),
             Some(Vec::new()),
         )]))
     }
@@ -171,7 +181,7 @@ impl Inventory {
     pub(super) fn is_referenced(&self, chunk: PoolChunk) -> Result<bool, StoreError> {
         Ok(self
             .0
-            .get(&key(REFERENCED_CHUNK_KEY_PREFIX, chunk))?
+            .get(&prefixed_chunk_key(REFERENCED_CHUNK_KEY_PREFIX, chunk))?
             .is_some())
     }
 

@@ -13,8 +13,10 @@ use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ChunkId, FileId, PoolId, Topology};
 use wmall_state::{FoundFile, Holders, Shards, State};
 
-use super::found::{CHUNKS_PER_WRITE_BATCH, MAX_INCOMPLETE_LISTED, RebuildError, Rebuilt};
-use super::inventory::{FoundChunk, Inventory};
+use super::found::{
+    CHUNKS_PER_WRITE_BATCH, MAX_INCOMPLETE_MANIFESTS_REPORTED, RebuildError, Rebuilt,
+};
+use super::inventory::{FoundChunk, PieceInventory};
 
 /// A write error, before the output path is attached.
 pub(super) enum WriteError {
@@ -49,7 +51,7 @@ impl From<std::io::Error> for WriteError {
 /// Writes recovered files to the state in batches, and one line per file to the file list.
 pub(super) struct RecoveredFileWriter<'a> {
     pub(super) state: &'a State,
-    pub(super) found: &'a Inventory,
+    pub(super) found: &'a PieceInventory,
     pub(super) map: &'a Topology,
     pub(super) files: Vec<FoundFile>,
     /// The pieces of the chunks of `files`.
@@ -96,7 +98,7 @@ impl RecoveredFileWriter<'_> {
         if has_moved {
             self.state.adopt_moved(
                 file,
-                &self.vacated_pools(&id, chunks)?,
+                &self.pools_no_longer_holding_file(&id, chunks)?,
                 pins,
                 self.map,
                 &self.holders,
@@ -114,7 +116,7 @@ impl RecoveredFileWriter<'_> {
     }
 
     /// Returns the pools that list the file but no longer hold all of its chunks.
-    fn vacated_pools(
+    fn pools_no_longer_holding_file(
         &self,
         file: &FileId,
         chunks: &[FoundChunk],
@@ -156,9 +158,11 @@ impl RecoveredFileWriter<'_> {
 
     /// Recovers files from their manifests' root blocks.
     pub(super) fn add_manifests(&mut self, report: &mut Rebuilt) -> Result<(), WriteError> {
-        for root in self.found.blocks()? {
+        for root in self.found.manifest_blocks()? {
             self.add_manifest(root?, report)?;
-            report.incomplete.truncate(MAX_INCOMPLETE_LISTED);
+            report
+                .incomplete
+                .truncate(MAX_INCOMPLETE_MANIFESTS_REPORTED);
         }
         Ok(())
     }
@@ -170,10 +174,11 @@ impl RecoveredFileWriter<'_> {
             chunk: *chunk,
         };
 
-        let decoded = match self.found.block(root)? {
+        let decoded = match self.found.manifest_block(root)? {
             Some(Block::Part(_)) => return Ok(()),
-            block => block
-                .map(|block| Manifest::from_root(&block, |id| self.found.block(key(id)).ok()?)),
+            block => block.map(|block| {
+                Manifest::from_root(&block, |id| self.found.manifest_block(key(id)).ok()?)
+            }),
         };
         let manifest = match decoded {
             // Skip the chunk: it is user data that merely resembles the root block of a manifest.
@@ -225,7 +230,10 @@ impl RecoveredFileWriter<'_> {
     /// Recovers the chunks that belong to no recovered manifest, each as a single-chunk file. The
     /// file gets the default chunk size, or the maximum chunk size if the chunk is larger than the
     /// default.
-    pub(super) fn add_chunks(&mut self, report: &mut Rebuilt) -> Result<(), WriteError> {
+    pub(super) fn add_single_chunk_files(
+        &mut self,
+        report: &mut Rebuilt,
+    ) -> Result<(), WriteError> {
         let mut derived = Vec::new();
         for found in self.found.chunks()? {
             let found = found?;

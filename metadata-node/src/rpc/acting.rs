@@ -12,12 +12,12 @@ use wmall_transport::Peer;
 
 use super::authorize::authorize;
 use super::caller::{Caller, Credential};
-use super::{Service, store_failed};
+use super::{Service, state_database_error};
 
 impl Service {
     /// Decodes the request inside an `ActFor`, and identifies the caller on whose behalf the
     /// gateway sent it.
-    pub(super) async fn unwrap_act_for(
+    pub(super) async fn decode_delegated_request(
         &self,
         gateway: Peer,
         key: Option<KeyId>,
@@ -65,7 +65,8 @@ impl Service {
             ));
         };
 
-        let KeyGrant { user, scopes, .. } = self.key_grant(&id, ErrorCode::Denied)?;
+        let KeyGrant { user, scopes, .. } =
+            self.access_key_user_and_scopes(&id, ErrorCode::Denied)?;
         Ok((
             Caller {
                 peer: Peer { node: user, ..peer },
@@ -84,7 +85,10 @@ impl Service {
         self.require_leader()?;
         self.state.check_gateways()?;
 
-        let known = self.state.gateways().map_err(|e| store_failed(&e))?;
+        let known = self
+            .state
+            .gateways()
+            .map_err(|e| state_database_error(&e))?;
         if known.contains(name) != report.is_some() {
             self.proposer
                 .propose(None, Command::SetGateway(name.clone(), report.is_some()))
@@ -107,19 +111,23 @@ impl Service {
         Ok(Response::Done)
     }
 
-    pub(super) fn gateways(&self) -> Result<Response, RpcError> {
+    pub(super) fn gateway_statuses_response(&self) -> Result<Response, RpcError> {
         self.require_leader()?;
         self.status
-            .gateways()
+            .gateway_statuses()
             .map(Response::Gateways)
-            .map_err(|e| store_failed(&e))
+            .map_err(|e| state_database_error(&e))
     }
 
-    pub(super) async fn look_up_key(&self, id: &KeyId) -> Result<Response, RpcError> {
+    pub(super) async fn look_up_access_key(&self, id: &KeyId) -> Result<Response, RpcError> {
         self.reads.wait().await?;
-        let grant = self.key_grant(id, ErrorCode::NotFound)?;
+        let grant = self.access_key_user_and_scopes(id, ErrorCode::NotFound)?;
         Ok(
-            match self.state.imported_key(id).map_err(|e| store_failed(&e))? {
+            match self
+                .state
+                .imported_key(id)
+                .map_err(|e| state_database_error(&e))?
+            {
                 Some(imported) => Response::ImportedKey(grant, imported),
                 None => Response::Key(grant),
             },
@@ -127,11 +135,15 @@ impl Service {
     }
 
     /// Looks up an access key's user and scopes. Fails with `code` if the key is not usable.
-    fn key_grant(&self, id: &KeyId, code: ErrorCode) -> Result<KeyGrant, RpcError> {
+    fn access_key_user_and_scopes(
+        &self,
+        id: &KeyId,
+        code: ErrorCode,
+    ) -> Result<KeyGrant, RpcError> {
         let grant = self
             .state
             .key_grant(id, self.clock.now_ms())
-            .map_err(|e| store_failed(&e))?;
+            .map_err(|e| state_database_error(&e))?;
         grant.ok_or_else(|| {
             RpcError::new(
                 code,
@@ -140,9 +152,15 @@ impl Service {
         })
     }
 
-    pub(super) fn scopes(&self, Caller { peer, via }: &Caller) -> Result<Vec<Scope>, RpcError> {
+    pub(super) fn scopes_of_caller(
+        &self,
+        Caller { peer, via }: &Caller,
+    ) -> Result<Vec<Scope>, RpcError> {
         match via {
-            Credential::Certificate => self.state.scopes(&peer.node).map_err(|e| store_failed(&e)),
+            Credential::Certificate => self
+                .state
+                .scopes(&peer.node)
+                .map_err(|e| state_database_error(&e)),
             Credential::Key(_, scopes) => Ok(scopes.clone()),
             Credential::Anonymous => Ok(Vec::new()),
         }
@@ -154,7 +172,7 @@ impl Service {
         caller @ Caller { peer, via }: &Caller,
         request: &MetadataRequest,
     ) -> Result<(), RpcError> {
-        let Err(denied) = authorize(peer.role, request, || self.scopes(caller)) else {
+        let Err(denied) = authorize(peer.role, request, || self.scopes_of_caller(caller)) else {
             return Ok(());
         };
 

@@ -37,7 +37,7 @@ impl Service {
 
         if let MemberCommand::SetAddress(member) = &command {
             self.reads.wait().await?;
-            if self.members.is_known(member) {
+            if self.members.has_member_at_address(member) {
                 return Ok(Response::Done);
             }
             if !own {
@@ -55,7 +55,7 @@ impl Service {
         self.members.apply_membership_command(command).await
     }
 
-    pub(super) async fn administer(
+    pub(super) async fn handle_admin_request(
         &self,
         request: RequestId,
         by: Actor,
@@ -149,7 +149,7 @@ impl Service {
                 check_limit(
                     "bytes per command",
                     wmall_proto::codec::encode(&command).len(),
-                    MAX_UPKEEP_BYTES,
+                    MAX_UPKEEP_COMMAND_BYTES,
                 )?;
                 self.state
                     .check_lifecycle()
@@ -218,7 +218,7 @@ impl Service {
 
 /// Maximum encoded size of an `UpkeepCommand`. Even a rejected command is recorded in the audit
 /// log, so this bounds the size of that record.
-const MAX_UPKEEP_BYTES: usize = 2048;
+const MAX_UPKEEP_COMMAND_BYTES: usize = 2048;
 /// Bounds on a join token's validity period, in milliseconds.
 const MIN_TOKEN_TTL_MS: u64 = 1_000;
 

@@ -37,7 +37,7 @@ pub(crate) fn authorize(
         return Ok(());
     }
 
-    let need = requirement_of(request);
+    let need = permission_for_request(request);
     let hint = match need {
         RequiredPermission::Viewer | RequiredPermission::Operator => {
             "ask an operator, or use such a configuration with --config"
@@ -78,9 +78,9 @@ pub(crate) fn authorize(
     Err(RpcError::new(ErrorCode::Denied, format!("this request requires {what}")).hint(hint))
 }
 
-fn requirement_of(request: &MetadataRequest) -> RequiredPermission<'_> {
+fn permission_for_request(request: &MetadataRequest) -> RequiredPermission<'_> {
     match request {
-        MetadataRequest::Read { query, .. } => query_requirement(query),
+        MetadataRequest::Read { query, .. } => permission_for_query(query),
         MetadataRequest::Commit { commit, .. }
         | MetadataRequest::Store { commit, .. }
         | MetadataRequest::StoreVersion { commit, .. } => match commit {
@@ -91,8 +91,8 @@ fn requirement_of(request: &MetadataRequest) -> RequiredPermission<'_> {
                 RequiredPermission::Bucket(object.as_ref().map(|(bucket, _)| bucket), Access::Write)
             }
         },
-        MetadataRequest::Name { command, .. } => name_command_requirement(command),
-        MetadataRequest::Administer { command, .. } => user_command_requirement(command),
+        MetadataRequest::Name { command, .. } => permission_for_name_command(command),
+        MetadataRequest::Administer { command, .. } => permission_for_user_command(command),
         // Each item of a batch is authorised as the equivalent single call.
         MetadataRequest::WriteBatch(_) | MetadataRequest::Resolve(_) => RequiredPermission::Role,
         // These requests need no scope. The earlier check of the caller's role is sufficient.
@@ -128,7 +128,7 @@ fn requirement_of(request: &MetadataRequest) -> RequiredPermission<'_> {
     }
 }
 
-fn query_requirement(query: &Query) -> RequiredPermission<'_> {
+fn permission_for_query(query: &Query) -> RequiredPermission<'_> {
     match query {
         Query::File { .. } | Query::Chunk(_) | Query::Grades(GradesOf::File { .. }) => {
             RequiredPermission::Some(Access::Read)
@@ -196,7 +196,7 @@ fn query_requirement(query: &Query) -> RequiredPermission<'_> {
     }
 }
 
-fn name_command_requirement(command: &NameCommand) -> RequiredPermission<'_> {
+fn permission_for_name_command(command: &NameCommand) -> RequiredPermission<'_> {
     let bucket = match command {
         NameCommand::Import { .. } => return RequiredPermission::Operator,
         NameCommand::Remove { bucket, .. }
@@ -217,7 +217,7 @@ fn name_command_requirement(command: &NameCommand) -> RequiredPermission<'_> {
     )
 }
 
-fn user_command_requirement(command: &UserCommand) -> RequiredPermission<'_> {
+fn permission_for_user_command(command: &UserCommand) -> RequiredPermission<'_> {
     match command {
         UserCommand::ChangeBucket { name, .. }
         | UserCommand::RemoveBucket { name, .. }
@@ -260,7 +260,7 @@ mod tests {
         authorize(role, request, || Ok(scopes)).is_ok()
     }
 
-    fn read(query: Query) -> MetadataRequest {
+    fn linearizable_read_request(query: Query) -> MetadataRequest {
         MetadataRequest::Read {
             linearizable: true,
             query,
@@ -272,7 +272,7 @@ mod tests {
         let bucket = "b".parse::<BucketName>().unwrap();
         let name = "n".parse().unwrap();
         let request = RequestId([0; 16]);
-        let list = read(Query::Objects {
+        let list = linearizable_read_request(Query::Objects {
             bucket: bucket.clone(),
             prefix: String::new(),
             after: None,
@@ -295,7 +295,7 @@ mod tests {
                 purge: false,
             },
         };
-        let by_id = read(Query::File {
+        let by_id = linearizable_read_request(Query::File {
             id: FileId([0; 32]),
             first: 0,
         });
@@ -319,7 +319,7 @@ mod tests {
             by_id,
             drop,
             revoke,
-            read(Query::Tokens),
+            linearizable_read_request(Query::Tokens),
         ];
 
         let table: [(&[&str], [bool; 8]); 7] = [
@@ -376,8 +376,8 @@ mod tests {
         );
 
         let viewer_requests = [
-            read(Query::Jobs),
-            read(Query::Layout),
+            linearizable_read_request(Query::Jobs),
+            linearizable_read_request(Query::Layout),
             MetadataRequest::Status,
         ];
         assert_eq!(

@@ -127,14 +127,18 @@ impl Service {
         let mut results = Vec::with_capacity(names.len());
         for (bucket, name) in names {
             results.push(
-                self.resolve_one(caller, Query::Described(bucket, name))
+                self.authorize_and_resolve_object(caller, Query::Described(bucket, name))
                     .await,
             );
         }
         Ok(Response::Resolved(results))
     }
 
-    async fn resolve_one(&self, caller: &Caller, query: Query) -> Result<ResolvedObject, RpcError> {
+    async fn authorize_and_resolve_object(
+        &self,
+        caller: &Caller,
+        query: Query,
+    ) -> Result<ResolvedObject, RpcError> {
         self.authorize(
             caller,
             &MetadataRequest::Read {

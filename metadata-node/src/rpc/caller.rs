@@ -21,7 +21,7 @@ pub(super) enum Credential {
 }
 
 impl Caller {
-    pub(super) fn direct(peer: Peer) -> Self {
+    pub(super) fn from_certificate(peer: Peer) -> Self {
         Self {
             peer,
             via: Credential::Certificate,
@@ -33,7 +33,7 @@ impl Caller {
     }
 
     /// Returns the user of an access key.
-    pub(super) fn key_user(&self) -> Option<&NodeName> {
+    pub(super) fn access_key_user(&self) -> Option<&NodeName> {
         matches!(self.via, Credential::Key(..)).then_some(&self.peer.node)
     }
 }

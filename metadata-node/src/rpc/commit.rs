@@ -21,7 +21,7 @@ use super::caller::Caller;
 use crate::rpc::{Service, check_list_length};
 
 /// Number of chunks whose receipts are verified before yielding to other tasks.
-const CHUNKS_PER_YIELD: usize = 16;
+const CHUNKS_VERIFIED_BETWEEN_YIELDS: usize = 16;
 
 impl Service {
     /// Validates a commit and its receipts, and proposes it to Raft.
@@ -188,7 +188,7 @@ impl Service {
             return Err(RpcError::new(ErrorCode::BadRequest, reason));
         }
 
-        for group in chunks.chunks_mut(CHUNKS_PER_YIELD) {
+        for group in chunks.chunks_mut(CHUNKS_VERIFIED_BETWEEN_YIELDS) {
             for chunk in group {
                 self.verify_receipts(topology, upload, pool, scheme, chunk)?;
             }

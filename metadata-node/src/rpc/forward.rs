@@ -41,7 +41,7 @@ struct ForwardedCall {
 
 impl Service {
     /// Returns the leader's response, or `None` if this member has to respond itself.
-    pub(super) async fn forward(
+    pub(super) async fn forward_to_leader(
         &self,
         peer: &Peer,
         request: &Request,
@@ -153,7 +153,7 @@ impl Service {
             member: call.from,
             vote,
         }
-        .scope(self.serve_here(peer, request))
+        .scope(self.serve_without_forwarding(peer, request))
         .await
     }
 }

@@ -9,9 +9,9 @@ use wmall_proto::versions::FoundVersion;
 use wmall_proto::{ChunkId, ErrorCode, FileId, Role, RpcError, codec};
 
 use super::caller::{Caller, Credential};
-use super::{Service, query_error_to_rpc, store_failed};
+use super::{Service, query_error_to_rpc, state_database_error};
 
-fn file_pages(response: &Response) -> Vec<&FilePage> {
+fn file_pages_in_response(response: &Response) -> Vec<&FilePage> {
     match response {
         Response::Read(QueryReply::File(file) | QueryReply::Object { file, .. }) => vec![file],
         Response::Read(QueryReply::Described(found)) => vec![&found.file],
@@ -27,15 +27,18 @@ fn file_pages(response: &Response) -> Vec<&FilePage> {
 }
 
 impl Service {
-    pub(super) fn grant_key(&self) -> Result<Option<GrantKey>, RpcError> {
-        self.state.grant_key().map_err(|e| store_failed(&e))
+    pub(super) fn key_for_read_grants(&self) -> Result<Option<GrantKey>, RpcError> {
+        self.state.grant_key().map_err(|e| state_database_error(&e))
     }
 
-    pub(super) async fn current_grant_key(&self, linearizable: bool) -> Result<Response, RpcError> {
+    pub(super) async fn current_key_for_read_grants(
+        &self,
+        linearizable: bool,
+    ) -> Result<Response, RpcError> {
         if linearizable {
             self.reads.wait().await?;
         }
-        self.grant_key().map(Response::GrantKey)
+        self.key_for_read_grants().map(Response::GrantKey)
     }
 
     fn issue_read_grant(
@@ -56,12 +59,12 @@ impl Service {
 
     /// Adds a read grant for the first page of each file in `response`. The request must already be
     /// authorised.
-    pub(super) fn with_grants(
+    pub(super) fn attach_read_grants(
         &self,
         grant_context: (&GrantKey, &Actor),
         response: Response,
     ) -> Response {
-        let starts = file_pages(&response)
+        let starts = file_pages_in_response(&response)
             .into_iter()
             .filter(|page| page.first == 0);
         let grants = starts
@@ -73,9 +76,9 @@ impl Service {
     /// Returns whether the caller may read every file.
     fn may_read_all_files(&self, caller: &Caller) -> Result<bool, RpcError> {
         Ok(!needs_grant(caller.peer.role)
-            || self.grant_key()?.is_none()
+            || self.key_for_read_grants()?.is_none()
             || self
-                .scopes(caller)?
+                .scopes_of_caller(caller)?
                 .iter()
                 .any(|scope| scope.bucket.is_none()))
     }
@@ -106,16 +109,16 @@ impl Service {
             if is_lookup {
                 self.state.is_published(file, true)
             } else {
-                self.state.is_shared(file, caller.key_user())
+                self.state.is_shared(file, caller.access_key_user())
             }
         };
 
         if self.may_read_all_files(caller)?
             || self
                 .state
-                .is_readable(file, &self.scopes(caller)?)
-                .map_err(|e| store_failed(&e))?
-            || is_via_gateway && is_open().map_err(|e| store_failed(&e))?
+                .is_readable(file, &self.scopes_of_caller(caller)?)
+                .map_err(|e| state_database_error(&e))?
+            || is_via_gateway && is_open().map_err(|e| state_database_error(&e))?
         {
             return Ok(());
         }
@@ -137,15 +140,15 @@ impl Service {
         };
 
         if file.first > 0
-            || self.grant_key()?.is_none()
+            || self.key_for_read_grants()?.is_none()
             || self
                 .state
                 .is_current(file, scopes)
-                .map_err(|e| store_failed(&e))?
+                .map_err(|e| state_database_error(&e))?
             || self
                 .state
                 .is_published(&file.id, true)
-                .map_err(|e| store_failed(&e))?
+                .map_err(|e| state_database_error(&e))?
         {
             return Ok(());
         }
@@ -193,7 +196,9 @@ impl Service {
             (Query::Traffic, _) => {
                 self.require_leader()?;
                 return Ok(Response::Read(QueryReply::Traffic(
-                    self.status.traffic().map_err(|e| store_failed(&e))?,
+                    self.status
+                        .traffic()
+                        .map_err(|e| state_database_error(&e))?,
                 )));
             }
             (Query::Insight(query), _) => {
@@ -218,7 +223,11 @@ impl Service {
                 check_limit("chunks", chunks.len(), GRANT_CHUNKS as usize)?;
                 let is_validator = caller.peer.role == Role::Validator;
                 if !(self.may_read_all_files(caller)?
-                    || is_validator && self.state.are_lost(chunks).map_err(|e| store_failed(&e))?)
+                    || is_validator
+                        && self
+                            .state
+                            .are_lost(chunks)
+                            .map_err(|e| state_database_error(&e))?)
                 {
                     let reason = "salvaging requires a scope on all buckets, except for a validator after a restore";
                     return Err(self.deny_read(caller, RpcError::new(ErrorCode::Denied, reason)));

@@ -39,11 +39,11 @@ use wmall_transport::{Handler, Holder, Incoming, Peer, Room};
 
 use self::caller::Caller;
 use self::limits::check_list_length;
-use self::refusals::DenialLimiter;
+use self::refusals::DenialAuditRateLimiter;
 use crate::dashboard::Dashboard;
 use crate::insight::InsightSource;
 use crate::join::Enrollment;
-use crate::leader::{ClusterClock, Liveness, Proposer, ReadIndex, Repairer, not_leader};
+use crate::leader::{ClusterClock, Liveness, Proposer, ReadIndex, Repairer, not_leader_error};
 use crate::raft;
 use crate::status::StatusSource;
 use crate::types::Raft;
@@ -72,7 +72,7 @@ pub struct Service {
     pub(crate) calls: CallMetrics,
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) signatures: SignatureCache,
-    pub(crate) members: crate::members::Members,
+    pub(crate) members: crate::members::MembershipManager,
     pub(crate) enrollment: Arc<Enrollment>,
     /// Address at which this member accepts join requests. `None` if it has no join port.
     pub(crate) join_address: Option<JoinAddress>,
@@ -80,7 +80,7 @@ pub struct Service {
     /// `None` if no dashboard is configured.
     pub(crate) dashboard: Option<Arc<Dashboard>>,
     /// Rate limiter for recording denied requests in the audit log.
-    pub(crate) refusals: DenialLimiter,
+    pub(crate) refusals: DenialAuditRateLimiter,
     /// The calls that this member is forwarding to the leader.
     pub(crate) forwarded: Room<Holder>,
 }
@@ -118,10 +118,12 @@ impl Handler for Service {
                 }
             }
 
-            if may_forward && let Some(answer) = Box::pin(self.forward(&peer, &request)).await {
+            if may_forward
+                && let Some(answer) = Box::pin(self.forward_to_leader(&peer, &request)).await
+            {
                 return answer;
             }
-            self.serve_here(peer, request).await
+            self.serve_without_forwarding(peer, request).await
         };
         let answer = replier.reporting(serving).await;
 
@@ -144,7 +146,7 @@ impl Service {
             name: peer.node.clone(),
         };
         let should_audit = error.code == ErrorCode::Denied && crate::raft::is_leader(&self.raft);
-        if should_audit && self.refusals.admit(&by, Instant::now()) {
+        if should_audit && self.refusals.admit_to_audit_log(&by, Instant::now()) {
             let act = format!("refused: {}, since {}", kind.as_str(), error.reason);
             let proposer = self.proposer.clone();
             // Do not make the caller wait. Without a quorum, the audit entry is lost.
@@ -158,7 +160,11 @@ impl Service {
     }
 
     /// Serves a request on this member, without forwarding it.
-    async fn serve_here(&self, peer: Peer, request: Request) -> Result<Response, RpcError> {
+    async fn serve_without_forwarding(
+        &self,
+        peer: Peer,
+        request: Request,
+    ) -> Result<Response, RpcError> {
         match request {
             Request::Metadata(request) => self.serve(peer, request, false).await,
             Request::Granting(request) => self.serve(peer, request, true).await,
@@ -180,20 +186,24 @@ impl Service {
         // Read the key for read grants before the caller's scopes. Changing scopes also changes the
         // key, so a grant that is based on outdated scopes then has an outdated key too.
         let may_grant = wants_grants || matches!(request.kind(), CallKind::Read | CallKind::ActFor);
-        let key = if may_grant { self.grant_key()? } else { None };
+        let key = if may_grant {
+            self.key_for_read_grants()?
+        } else {
+            None
+        };
         let principal = peer.actor();
         let grant_context = key.as_ref().map(|key| (key, &principal));
 
         let (caller, request) = match request {
             MetadataRequest::ActFor { key, request } => {
-                self.unwrap_act_for(peer, key, &request).await?
+                self.decode_delegated_request(peer, key, &request).await?
             }
-            request => (Caller::direct(peer), request),
+            request => (Caller::from_certificate(peer), request),
         };
 
         let response = self.dispatch(&caller, grant_context, request).await?;
         Ok(match grant_context.filter(|_| wants_grants) {
-            Some(issue) => self.with_grants(issue, response),
+            Some(issue) => self.attach_read_grants(issue, response),
             None => response,
         })
     }
@@ -220,7 +230,7 @@ impl Service {
                     .await
             }
             MetadataRequest::GrantKey { linearizable } => {
-                self.current_grant_key(linearizable).await
+                self.current_key_for_read_grants(linearizable).await
             }
             MetadataRequest::Status => self.cluster_status().await,
             MetadataRequest::Commit { .. }
@@ -231,28 +241,29 @@ impl Service {
             MetadataRequest::GatewayBeat(report) => {
                 self.handle_gateway_heartbeat(&peer.node, report).await
             }
-            MetadataRequest::Gateways => self.gateways(),
+            MetadataRequest::Gateways => self.gateway_statuses_response(),
             MetadataRequest::Network => self
                 .require_leader()
-                .map(|()| Response::Network(self.status.links.latest())),
+                .map(|()| Response::Network(self.status.links.latest_measurement())),
             MetadataRequest::Probe(nodes) => Ok(Response::Probed(self.endpoint.probe(nodes).await)),
             MetadataRequest::Activity => Err(RpcError::new(
                 ErrorCode::BadRequest,
                 "only a data node has byte counters",
             )),
-            MetadataRequest::LookUpKey(id) => self.look_up_key(&id).await,
+            MetadataRequest::LookUpKey(id) => self.look_up_access_key(&id).await,
             MetadataRequest::ActFor { .. } => Err(RpcError::internal(
                 "a request for an access key was not unwrapped",
             )),
             MetadataRequest::WriteBatch(writes) => self.write_batch(caller, writes).await,
             MetadataRequest::Resolve(names) => self.resolve_object_names(caller, names).await,
             MetadataRequest::Administer { request, command } => {
-                self.administer(request, peer.actor(), command).await
+                self.handle_admin_request(request, peer.actor(), command)
+                    .await
             }
             MetadataRequest::Member(command) => self.change_member(peer.actor(), command).await,
             MetadataRequest::Renew { csr } => self
                 .enrollment
-                .renew(peer, &csr)
+                .renew_certificate(peer, &csr)
                 .await
                 .map(Response::Renewed),
             MetadataRequest::Issuer => {
@@ -266,7 +277,7 @@ impl Service {
             )),
             MetadataRequest::Register(registration) => {
                 check_peer_name(peer, registration.node.as_str())?;
-                self.register(peer.actor(), registration).await
+                self.register_data_node(peer.actor(), registration).await
             }
             MetadataRequest::Heartbeat(heartbeat) => {
                 check_peer_name(peer, heartbeat.node.as_str())?;
@@ -307,7 +318,7 @@ impl Service {
                 };
                 self.state
                     .list_missing(disk, listing, &silent)
-                    .map_err(|e| store_failed(&e))
+                    .map_err(|e| state_database_error(&e))
             }
             MetadataRequest::CheckCommitted { disk, chunks } => {
                 self.check_disk_owner(peer, disk)?;
@@ -317,7 +328,7 @@ impl Service {
                 let known = self
                     .state
                     .pieces_known(disk, &chunks)
-                    .map_err(|e| store_failed(&e))?;
+                    .map_err(|e| state_database_error(&e))?;
                 Ok(Response::PiecesKnown(known))
             }
             MetadataRequest::ReportBad {
@@ -332,7 +343,7 @@ impl Service {
             }
             MetadataRequest::CheckRange(claim) => {
                 self.check_disk_owner(peer, claim.disk)?;
-                self.check_range(claim).await
+                self.check_range_fingerprint(claim).await
             }
             MetadataRequest::Report => Ok(Response::Report(Box::new(report(&self.telemetry)))),
             MetadataRequest::ChangeSetting { key, value } => {
@@ -368,7 +379,7 @@ impl Service {
         }
     }
 
-    async fn check_range(
+    async fn check_range_fingerprint(
         &self,
         claim: wmall_proto::range::RangeClaim,
     ) -> Result<Response, RpcError> {
@@ -378,7 +389,9 @@ impl Service {
         let checked = wmall_tasks::blocking(checking)
             .await
             .map_err(RpcError::internal)?;
-        checked.map(Response::Range).map_err(|e| store_failed(&e))
+        checked
+            .map(Response::Range)
+            .map_err(|e| state_database_error(&e))
     }
 
     pub(crate) fn unavailable_disks(&self, topology: &Topology) -> UnavailableDisks {
@@ -413,7 +426,7 @@ impl Service {
         if crate::raft::is_leader(&self.raft) {
             return Ok(());
         }
-        Err(not_leader(crate::raft::leader(&self.raft).as_ref()))
+        Err(not_leader_error(crate::raft::leader(&self.raft).as_ref()))
     }
 
     fn check_disk_owner(&self, peer: &wmall_transport::Peer, disk: DiskId) -> Result<(), RpcError> {
@@ -437,11 +450,11 @@ fn check_peer_name(peer: &wmall_transport::Peer, claimed: &str) -> Result<(), Rp
 fn query_error_to_rpc(error: wmall_state::QueryError) -> RpcError {
     match error {
         wmall_state::QueryError::Answer(error) => error,
-        wmall_state::QueryError::Store(error) => store_failed(&error),
+        wmall_state::QueryError::Store(error) => state_database_error(&error),
     }
 }
 
-fn store_failed(error: &StoreError) -> RpcError {
+fn state_database_error(error: &StoreError) -> RpcError {
     tracing::error!(name: "the_view_failed", %error, "cannot read the state database");
     RpcError::internal(error)
 }

@@ -17,15 +17,15 @@ use wmall_state::command::Command;
 use wmall_transport::Target;
 
 use super::limits::{MAX_LIST_LENGTH, check_list_length};
-use super::{Service, store_failed};
+use super::{Service, state_database_error};
 
 /// Timeout for reading a data node's cluster map.
-const MAP_TIMEOUT: Duration = Duration::from_secs(20);
+const CLUSTER_MAP_FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Service {
     /// Registers a data node and its disks. A registration that changes nothing is answered without a Raft
     /// entry.
-    pub(super) async fn register(
+    pub(super) async fn register_data_node(
         &self,
         by: Actor,
         registration: Registration,
@@ -91,7 +91,11 @@ impl Service {
         let request = MetadataRequest::GetTopology { known: 0 }.into();
         let response = self
             .endpoint
-            .call(&Target::data(node, address), &request, MAP_TIMEOUT)
+            .call(
+                &Target::data(node, address),
+                &request,
+                CLUSTER_MAP_FETCH_TIMEOUT,
+            )
             .await
             .map_err(|error| {
                 RpcError::new(
@@ -356,7 +360,7 @@ impl Service {
             if self
                 .state
                 .contradicts(&piece)
-                .map_err(|e| store_failed(&e))?
+                .map_err(|e| state_database_error(&e))?
             {
                 reported.push(piece.key);
             }
@@ -365,7 +369,7 @@ impl Service {
         let unreported = self
             .state
             .unreported(disk, &reported)
-            .map_err(|e| store_failed(&e))?;
+            .map_err(|e| state_database_error(&e))?;
         if unreported.is_empty() {
             return Ok(Response::Done);
         }

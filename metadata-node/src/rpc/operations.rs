@@ -21,7 +21,7 @@ use wmall_proto::{DiskId, ErrorCode, NodeName, Release, RpcError, Topology, Zone
 use wmall_state::command::{Command, Operate};
 use wmall_state::slots_and_sources;
 
-use crate::leader::new_epoch;
+use crate::leader::random_feed_epoch;
 use crate::rpc::Service;
 
 /// Maximum duration of a maintenance window or a mute, in milliseconds.
@@ -210,7 +210,7 @@ impl Service {
         if until_ms.is_some() && !force {
             let view = self
                 .status
-                .predict_stop(&BTreeSet::from([node.clone()]), Instant::now());
+                .predict_effect_of_stopping(&BTreeSet::from([node.clone()]), Instant::now());
             let view = view.map_err(RpcError::internal)?;
             let unreadable = |grades: &GradeCounts| grades.unavailable + grades.lost;
             let more = unreadable(&view.without).saturating_sub(unreadable(&view.now));
@@ -240,7 +240,7 @@ impl Service {
             ));
         }
 
-        for member in self.status.members(Instant::now()) {
+        for member in self.status.metadata_node_statuses(Instant::now()) {
             let name = &member.name;
             match member
                 .release
@@ -334,7 +334,7 @@ impl Service {
     /// Returns all jobs with their progress, newest first.
     pub(crate) async fn job_views(&self) -> Result<Vec<JobView>, RpcError> {
         self.reads.wait().await?;
-        Ok(self.status.jobs(|_| true))
+        Ok(self.status.disk_job_views(|_| true))
     }
 
     pub(crate) async fn layout_view(&self) -> Result<LayoutView, RpcError> {
@@ -431,7 +431,9 @@ impl Service {
             ));
         }
 
-        Ok(Command::AllowDeletion { epoch: new_epoch() })
+        Ok(Command::AllowDeletion {
+            epoch: random_feed_epoch(),
+        })
     }
 }
 

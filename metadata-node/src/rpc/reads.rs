@@ -15,7 +15,7 @@ use wmall_state::command::Command;
 use wmall_transport::Replier;
 
 use super::caller::Caller;
-use super::{Service, query_error_to_rpc, store_failed};
+use super::{Service, query_error_to_rpc, state_database_error};
 
 impl Service {
     /// Builds the reply to `GetTopology`. It includes the cluster map only if that is newer than
@@ -141,13 +141,13 @@ impl Service {
         let mut upkeep = self
             .status
             .moves_and_mirrors()
-            .map_err(|e| store_failed(&e))?;
+            .map_err(|e| state_database_error(&e))?;
 
         let role = caller.peer.role;
         if role == Role::Viewer {
             upkeep = upkeep.for_viewers();
         } else if !role.is_privileged() {
-            let scopes = self.scopes(caller)?;
+            let scopes = self.scopes_of_caller(caller)?;
             let may_see = |bucket: &BucketName| {
                 scopes
                     .iter()
@@ -176,12 +176,12 @@ impl Service {
 
     async fn preview_stopping_nodes(&self, nodes: Vec<NodeName>) -> Result<StopView, RpcError> {
         let status = self.status.clone();
-        let members = status.links.members();
+        let members = status.links.metadata_node_targets();
         let stops_member = members.iter().any(|member| nodes.contains(&member.node));
         let network = if stops_member {
             status.links.measure(&status.links.nodes_to_probe()).await
         } else {
-            status.links.latest()
+            status.links.latest_measurement()
         };
 
         let walking = move || {
@@ -197,7 +197,7 @@ impl Service {
         let status = self
             .status
             .compute(Instant::now())
-            .map_err(|e| store_failed(&e))?;
+            .map_err(|e| state_database_error(&e))?;
         Ok(Response::Status(Box::new(status)))
     }
 

@@ -7,20 +7,20 @@ use std::time::{Duration, Instant};
 use wmall_proto::identity::Actor;
 
 /// Minimum interval between two recorded denials of one principal.
-const AUDIT_INTERVAL: Duration = Duration::from_secs(60);
+const DENIAL_AUDIT_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of denials recorded per interval, across all principals.
 const MAX_AUDITED_DENIALS_PER_INTERVAL: usize = 10;
 
 /// The denials that were recorded within the last interval.
 #[derive(Default)]
-pub(crate) struct DenialLimiter(Mutex<VecDeque<(Actor, Instant)>>);
+pub(crate) struct DenialAuditRateLimiter(Mutex<VecDeque<(Actor, Instant)>>);
 
-impl DenialLimiter {
+impl DenialAuditRateLimiter {
     /// Returns whether a denial of `by` should go into the audit log, and counts it if so.
-    pub(crate) fn admit(&self, by: &Actor, now: Instant) -> bool {
+    pub(crate) fn admit_to_audit_log(&self, by: &Actor, now: Instant) -> bool {
         let mut recorded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         while recorded
-            .pop_front_if(|(_, at)| now.saturating_duration_since(*at) >= AUDIT_INTERVAL)
+            .pop_front_if(|(_, at)| now.saturating_duration_since(*at) >= DENIAL_AUDIT_INTERVAL)
             .is_some()
         {}
 
@@ -43,14 +43,14 @@ mod tests {
 
     #[test]
     fn denials_are_limited_per_principal_and_in_total() {
-        let refusals = DenialLimiter::default();
+        let refusals = DenialAuditRateLimiter::default();
         let begun = Instant::now();
         let admit = |name: String, second| {
             let by = Actor {
                 role: Role::Client,
                 name: name.parse().unwrap(),
             };
-            refusals.admit(&by, begun + Duration::from_secs(second))
+            refusals.admit_to_audit_log(&by, begun + Duration::from_secs(second))
         };
 
         let noted: Vec<bool> = [0, 1, 59, 60]

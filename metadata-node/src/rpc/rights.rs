@@ -7,7 +7,7 @@ use wmall_proto::versions::{ObjectLock, VersionChange, VersionRef};
 use wmall_proto::{BucketName, RpcError};
 
 use super::caller::{Caller, Credential};
-use super::{Service, query_error_to_rpc, store_failed};
+use super::{Service, query_error_to_rpc, state_database_error};
 
 /// The permission that a bucket right must grant to allow a request.
 enum RequiredRight<'a> {
@@ -141,12 +141,15 @@ impl Service {
         self.state.is_public(bucket).map_err(query_error_to_rpc)?;
         let mut rights = self
             .state
-            .rights(bucket, caller.key_user())
-            .map_err(|e| store_failed(&e))?;
+            .rights(bucket, caller.access_key_user())
+            .map_err(|e| state_database_error(&e))?;
 
         // An access key's limits also restrict the rights that were granted to its user.
         if let Credential::Key(id, _) = &caller.via {
-            let limits = self.state.key_limits(id).map_err(|e| store_failed(&e))?;
+            let limits = self
+                .state
+                .key_limits(id)
+                .map_err(|e| state_database_error(&e))?;
             for right in rights
                 .iter_mut()
                 .filter(|right| right.user.is_some() && !limits.is_empty())

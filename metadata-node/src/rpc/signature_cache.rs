@@ -11,7 +11,7 @@ use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::{ErrorCode, RpcError};
 
 /// Number of signatures to cache. The receipts of one batch arrive within about a second.
-const MAX_SIGNATURES: usize = 2048;
+const MAX_CACHED_SIGNATURES: usize = 2048;
 
 /// A disk's public key, as stored in the cluster map.
 type PublicKey = [u8; 32];
@@ -30,7 +30,10 @@ struct CacheEntries {
 }
 
 impl CacheEntries {
-    fn key(&mut self, public_key: PublicKey) -> Result<VerificationKey, RpcError> {
+    fn cached_verification_key(
+        &mut self,
+        public_key: PublicKey,
+    ) -> Result<VerificationKey, RpcError> {
         if let Some(key) = self.keys.get(&public_key) {
             return Ok(*key);
         }
@@ -41,11 +44,11 @@ impl CacheEntries {
         Ok(key)
     }
 
-    fn remember(&mut self, signed: (PublicKey, SignedRoot)) {
+    fn insert_verified_signature(&mut self, signed: (PublicKey, SignedRoot)) {
         if self.verified.insert(signed) {
             self.order.push_back(signed);
         }
-        if self.order.len() > MAX_SIGNATURES
+        if self.order.len() > MAX_CACHED_SIGNATURES
             && let Some(oldest) = self.order.pop_front()
         {
             self.verified.remove(&oldest);
@@ -71,7 +74,7 @@ impl SignatureCache {
             if memory.verified.contains(&signed) {
                 return Ok(());
             }
-            memory.key(public_key)?
+            memory.cached_verification_key(public_key)?
         };
 
         if !signed.1.verify(&key) {
@@ -82,7 +85,7 @@ impl SignatureCache {
             return Err(RpcError::new(ErrorCode::BadReceipt, reason));
         }
 
-        self.lock().remember(signed);
+        self.lock().insert_verified_signature(signed);
         Ok(())
     }
 }
@@ -95,9 +98,9 @@ mod tests {
 
     use super::*;
 
-    const CLUSTER: ClusterId = ClusterId([1; 16]);
+    const TEST_CLUSTER_ID: ClusterId = ClusterId([1; 16]);
 
-    fn receipt(n: u32) -> Receipt {
+    fn receipt_with_length(n: u32) -> Receipt {
         Receipt {
             disk: DiskId(3),
             incarnation: Incarnation([1; 16]),
@@ -118,9 +121,13 @@ mod tests {
         let public: PublicKey = VerificationKey::from(&key).into();
         let cache = SignatureCache::default();
 
-        let batch = sign_together(&[receipt(1), receipt(2)], &CLUSTER, &key);
+        let batch = sign_together(
+            &[receipt_with_length(1), receipt_with_length(2)],
+            &TEST_CLUSTER_ID,
+            &key,
+        );
         for signed in &batch {
-            cache.verify(&CLUSTER, signed, public).unwrap();
+            cache.verify(&TEST_CLUSTER_ID, signed, public).unwrap();
         }
         assert_eq!(cache.lock().verified.len(), 1, "one signature for both");
 
@@ -128,33 +135,37 @@ mod tests {
             let verdict = cache.verify(&cluster, signed, key).map_err(|e| e.code);
             assert_eq!(verdict, Err(ErrorCode::BadReceipt));
         };
-        refused(&batch[0], CLUSTER, VerificationKey::from(&other).into());
+        refused(
+            &batch[0],
+            TEST_CLUSTER_ID,
+            VerificationKey::from(&other).into(),
+        );
         refused(&batch[0], ClusterId([2; 16]), public);
         refused(
             &SignedReceipt {
-                receipt: receipt(3),
+                receipt: receipt_with_length(3),
                 ..batch[0].clone()
             },
-            CLUSTER,
+            TEST_CLUSTER_ID,
             public,
         );
 
         let of_another = Receipt {
             disk: DiskId(4),
-            ..receipt(1)
+            ..receipt_with_length(1)
         };
         refused(
             &SignedReceipt {
                 receipt: of_another,
                 ..batch[0].clone()
             },
-            CLUSTER,
+            TEST_CLUSTER_ID,
             public,
         );
 
         let mut signature = batch[0].clone();
         signature.signature.signature[40] ^= 1;
-        refused(&signature, CLUSTER, public);
+        refused(&signature, TEST_CLUSTER_ID, public);
     }
 
     #[test]
@@ -163,15 +174,17 @@ mod tests {
         let public: PublicKey = VerificationKey::from(&key).into();
         let mut memory = CacheEntries::default();
 
-        for n in 0..MAX_SIGNATURES as u32 + 10 {
-            let signed = receipt(n).sign(&CLUSTER, &key).signed_root(&CLUSTER);
-            memory.remember((public, signed));
-            memory.remember((public, signed));
+        for n in 0..MAX_CACHED_SIGNATURES as u32 + 10 {
+            let signed = receipt_with_length(n)
+                .sign(&TEST_CLUSTER_ID, &key)
+                .signed_root(&TEST_CLUSTER_ID);
+            memory.insert_verified_signature((public, signed));
+            memory.insert_verified_signature((public, signed));
         }
 
         assert_eq!(
             (memory.verified.len(), memory.order.len()),
-            (MAX_SIGNATURES, MAX_SIGNATURES)
+            (MAX_CACHED_SIGNATURES, MAX_CACHED_SIGNATURES)
         );
     }
 }

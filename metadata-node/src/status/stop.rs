@@ -29,7 +29,7 @@ impl StatusSource {
         &self,
         mut stopped: BTreeSet<NodeName>,
     ) -> Result<BTreeSet<NodeName>, RpcError> {
-        let gateways = self.gateways().map_err(RpcError::internal)?;
+        let gateways = self.gateway_statuses().map_err(RpcError::internal)?;
         let (named, others): (Vec<_>, Vec<_>) = gateways
             .iter()
             .partition(|gateway| stopped.contains(&gateway.name));
@@ -69,7 +69,7 @@ impl StatusSource {
             .voter_ids()
             .collect();
 
-        let members = self.members(now);
+        let members = self.metadata_node_statuses(now);
         let is_member = |name: &NodeName| members.iter().any(|member| member.name == name.as_str());
         let (metadata, data): (BTreeSet<_>, BTreeSet<_>) = stopped.into_iter().partition(is_member);
         let topology = self.state.topology();
@@ -119,7 +119,7 @@ impl StatusSource {
         }
 
         if let Some(links) = network.describe_broken()
-            && let Some(zone) = self.zone_without_writes(&data, network, now)
+            && let Some(zone) = self.find_zone_that_would_lose_writes(&data, network, now)
         {
             return Err(broken_links_error(
                 &format!("zone {zone} would reach too few data nodes to write"),
@@ -127,13 +127,14 @@ impl StatusSource {
             ));
         }
 
-        self.predict_stop(&data, now).map_err(RpcError::internal)
+        self.predict_effect_of_stopping(&data, now)
+            .map_err(RpcError::internal)
     }
 
     /// Returns a zone, if any, whose clients would lose the ability to write to some placement
     /// groups if the `stopped` data nodes were stopped. Disks that the zone cannot reach because of
     /// broken network links count as unavailable.
-    fn zone_without_writes(
+    fn find_zone_that_would_lose_writes(
         &self,
         stopped: &BTreeSet<NodeName>,
         network: &NetworkStatus,
@@ -166,7 +167,7 @@ impl StatusSource {
     }
 
     /// Predicts the effect of stopping the given data nodes, in addition to those in maintenance.
-    pub(crate) fn predict_stop(
+    pub(crate) fn predict_effect_of_stopping(
         &self,
         stopped: &BTreeSet<NodeName>,
         now: Instant,

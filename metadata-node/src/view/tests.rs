@@ -13,18 +13,18 @@ use wmall_state::Entry;
 use wmall_state::command::{Batch, Command, Envelope};
 
 use super::*;
-use crate::raft::position::to_state;
+use crate::raft::position::log_id_from_openraft;
 use crate::types::TypeConfig;
 
-const CLUSTER: [u8; 16] = [1; 16];
-/// Index of the member's last entry. `INSTALLED` is the index of the leader's snapshot.
+const TEST_CLUSTER_ID: [u8; 16] = [1; 16];
+/// Index of the member's last entry. `INSTALLED_SNAPSHOT_INDEX` is the index of the leader's snapshot.
 const OWN_LAST_INDEX: u64 = 10;
-const INSTALLED: u64 = 30;
+const INSTALLED_SNAPSHOT_INDEX: u64 = 30;
 
-type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
+type KeyValuePairs = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// Builds an entry that adds a hundred keys, so that loading a snapshot takes several batches.
-fn entry(index: u64) -> (LogId<u64>, Bytes) {
+fn entry_adding_many_keys(index: u64) -> (LogId<u64>, Bytes) {
     let item = |n: u64| {
         let name = NodeName::new(format!("user-{}", index * 100 + n)).unwrap();
         let command = Command::SetScopes(User {
@@ -49,15 +49,15 @@ fn entry(index: u64) -> (LogId<u64>, Bytes) {
 }
 
 fn apply(state: &State, up_to: u64) {
-    for (id, bytes) in (1..=up_to).map(entry) {
+    for (id, bytes) in (1..=up_to).map(entry_adding_many_keys) {
         state
-            .apply(vec![(to_state(&id), Entry::Commands(bytes))])
+            .apply(vec![(log_id_from_openraft(&id), Entry::Commands(bytes))])
             .unwrap();
     }
 }
 
-fn pairs(state: &State) -> Pairs {
-    let mut pairs = Pairs::new();
+fn dump_key_value_pairs(state: &State) -> KeyValuePairs {
+    let mut pairs = KeyValuePairs::new();
     let each = |key: &[u8], value: &[u8]| {
         pairs.insert(key.to_vec(), value.to_vec());
         Ok(())
@@ -66,21 +66,21 @@ fn pairs(state: &State) -> Pairs {
     pairs
 }
 
-fn open_parts(folder: &Path) -> (LogStore, SnapshotFolder) {
-    let log = LogStore::open(&folder.join("raft"), CLUSTER, 1, "test").unwrap();
+fn open_log_and_snapshots(folder: &Path) -> (LogStore, SnapshotFolder) {
+    let log = LogStore::open(&folder.join("raft"), TEST_CLUSTER_ID, 1, "test").unwrap();
     (
         log,
-        SnapshotFolder::open(&folder.join("snapshots"), CLUSTER).unwrap(),
+        SnapshotFolder::open(&folder.join("snapshots"), TEST_CLUSTER_ID).unwrap(),
     )
 }
 
-fn copy(from: &Path, to: &Path) {
+fn copy_directory_recursively(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for file in fs::read_dir(from).unwrap() {
         let file = file.unwrap();
         let to = to.join(file.file_name());
         match file.file_type().unwrap().is_dir() {
-            true => copy(&file.path(), &to),
+            true => copy_directory_recursively(&file.path(), &to),
             false => drop(fs::copy(file.path(), to).unwrap()),
         }
     }
@@ -88,8 +88,8 @@ fn copy(from: &Path, to: &Path) {
 
 /// The expected state before and after the snapshot is installed.
 struct ExpectedStates {
-    before: Pairs,
-    after: Pairs,
+    before: KeyValuePairs,
+    after: KeyValuePairs,
 }
 
 impl ExpectedStates {
@@ -97,12 +97,12 @@ impl ExpectedStates {
     /// adds the marker file that exists while a new state database is being swapped in.
     fn check(&self, step: &str, folder: &Path, suspect: bool, index: u64) {
         let image = tempfile::tempdir().unwrap();
-        copy(folder, image.path());
+        copy_directory_recursively(folder, image.path());
         if suspect {
             fs::write(image.path().join("view.suspect"), b"").unwrap();
         }
 
-        let (log, snapshots) = open_parts(image.path());
+        let (log, snapshots) = open_log_and_snapshots(image.path());
         let state = open(image.path(), &log, &snapshots).unwrap_or_else(|e| panic!("{step}: {e}"));
         assert_eq!(
             state.applied().log_id.map(|id| id.index),
@@ -116,7 +116,7 @@ impl ExpectedStates {
             &self.after
         };
         assert!(
-            pairs(&state) == *expected,
+            dump_key_value_pairs(&state) == *expected,
             "{step}: neither that of the snapshot nor of before"
         );
 
@@ -138,18 +138,18 @@ async fn member_restarts_after_crash_during_install() {
     let member = tempfile::tempdir().unwrap();
 
     // Create the leader's snapshot.
-    let (log, snapshots) = open_parts(leader.path());
+    let (log, snapshots) = open_log_and_snapshots(leader.path());
     let state = open(leader.path(), &log, &snapshots).unwrap();
-    apply(&state, INSTALLED);
+    apply(&state, INSTALLED_SNAPSHOT_INDEX);
     let (meta, _) = snapshots.save(&state).unwrap();
     let sent = fs::read(snapshots.folder().join(&meta.snapshot_id)).unwrap();
-    let after = pairs(&state);
+    let after = dump_key_value_pairs(&state);
 
     // Create the lagging member.
     let folder = member.path();
-    let (mut log, snapshots) = open_parts(folder);
+    let (mut log, snapshots) = open_log_and_snapshots(folder);
     let entries = (1..=OWN_LAST_INDEX)
-        .map(entry)
+        .map(entry_adding_many_keys)
         .map(|(log_id, bytes)| openraft::Entry::<TypeConfig> {
             log_id,
             payload: EntryPayload::Normal(bytes),
@@ -161,7 +161,7 @@ async fn member_restarts_after_crash_during_install() {
     apply(&state, OWN_LAST_INDEX);
     state.flush();
     let expected = ExpectedStates {
-        before: pairs(&state),
+        before: dump_key_value_pairs(&state),
         after,
     };
     expected.check("nothing has come", folder, false, OWN_LAST_INDEX);
@@ -194,27 +194,36 @@ async fn member_restarts_after_crash_during_install() {
     });
     state.load(loading).unwrap();
     assert!(count > 2500, "{count} pairs");
-    expected.check("it is loaded", folder, false, INSTALLED);
-    expected.check("it is being swapped in", folder, true, INSTALLED);
+    expected.check("it is loaded", folder, false, INSTALLED_SNAPSHOT_INDEX);
+    expected.check(
+        "it is being swapped in",
+        folder,
+        true,
+        INSTALLED_SNAPSHOT_INDEX,
+    );
 
-    log.purge(entry(INSTALLED).0).await.unwrap();
-    expected.check("the log is purged", folder, false, INSTALLED);
+    log.purge(entry_adding_many_keys(INSTALLED_SNAPSHOT_INDEX).0)
+        .await
+        .unwrap();
+    expected.check("the log is purged", folder, false, INSTALLED_SNAPSHOT_INDEX);
     expected.check(
         "the log is purged, and the view is not trusted",
         folder,
         true,
-        INSTALLED,
+        INSTALLED_SNAPSHOT_INDEX,
     );
 
     // The only case that prevents a start: the log is purged and no snapshot covers the purged entries.
     fs::remove_file(path).unwrap();
     let image = tempfile::tempdir().unwrap();
-    copy(folder, image.path());
+    copy_directory_recursively(folder, image.path());
     fs::write(image.path().join("view.suspect"), b"").unwrap();
-    let (log, snapshots) = open_parts(image.path());
+    let (log, snapshots) = open_log_and_snapshots(image.path());
     assert!(matches!(
         open(image.path(), &log, &snapshots),
-        Err(ViewError::Gap { purged: INSTALLED })
+        Err(ViewError::Gap {
+            purged: INSTALLED_SNAPSHOT_INDEX
+        })
     ));
 }
 
@@ -224,13 +233,13 @@ async fn member_restarts_after_crash_during_install() {
 async fn database_behind_log_is_rebuilt_from_snapshot() {
     let leader = tempfile::tempdir().unwrap();
     let member = tempfile::tempdir().unwrap();
-    let (log, snapshots) = open_parts(leader.path());
+    let (log, snapshots) = open_log_and_snapshots(leader.path());
     let state = open(leader.path(), &log, &snapshots).unwrap();
-    apply(&state, INSTALLED);
+    apply(&state, INSTALLED_SNAPSHOT_INDEX);
     let (meta, _) = snapshots.save(&state).unwrap();
     let sent = snapshots.folder().join(&meta.snapshot_id);
 
-    let (mut log, snapshots) = open_parts(member.path());
+    let (mut log, snapshots) = open_log_and_snapshots(member.path());
     let own = open(member.path(), &log, &snapshots).unwrap();
     apply(&own, OWN_LAST_INDEX);
     own.flush();
@@ -238,27 +247,29 @@ async fn database_behind_log_is_rebuilt_from_snapshot() {
     snapshots
         .publish_received_snapshot(&mut File::open(sent).unwrap())
         .unwrap();
-    log.purge(entry(INSTALLED).0).await.unwrap();
+    log.purge(entry_adding_many_keys(INSTALLED_SNAPSHOT_INDEX).0)
+        .await
+        .unwrap();
 
     let expected = ExpectedStates {
-        before: pairs(&own),
-        after: pairs(&state),
+        before: dump_key_value_pairs(&own),
+        after: dump_key_value_pairs(&state),
     };
     expected.check(
         "it has its name and the log is purged",
         member.path(),
         false,
-        INSTALLED,
+        INSTALLED_SNAPSHOT_INDEX,
     );
 }
 
 #[test]
 fn commit_feed_persists_outside_snapshots() {
     let directory = tempfile::tempdir().unwrap();
-    let (log, snapshots) = open_parts(directory.path());
+    let (log, snapshots) = open_log_and_snapshots(directory.path());
     let state = open(directory.path(), &log, &snapshots).unwrap();
     apply(&state, OWN_LAST_INDEX);
-    assert!(pairs(&state).keys().all(|key| key[0] != 0));
+    assert!(dump_key_value_pairs(&state).keys().all(|key| key[0] != 0));
 
     let (epoch, _) = state.feed((0, 0), &[]);
     state.flush();

@@ -32,7 +32,7 @@ const OVERHEAD_BYTES_PER_RESPONSE: usize = 96;
 const CACHED_ERROR_COST_BYTES: usize = 1024;
 
 /// Stored form of the encoded responses of one Raft entry.
-pub(crate) type AnswerPage = Vec<(RequestId, Vec<u8>)>;
+pub(crate) type StoredResponsePage = Vec<(RequestId, Vec<u8>)>;
 
 struct CachedResponse {
     /// Raft index of the entry that produced the response.
@@ -42,7 +42,7 @@ struct CachedResponse {
 
 impl CachedResponse {
     /// Returns the bytes charged to the budget for this response at feature level `level`.
-    fn cost(&self, level: u32) -> usize {
+    fn charged_bytes(&self, level: u32) -> usize {
         // The first byte is the variant of the encoded `Result`.
         let is_error = self.answer.first() == Some(&1);
         OVERHEAD_BYTES_PER_RESPONSE
@@ -93,11 +93,11 @@ impl ResponseCache {
             answer: answer.into(),
         };
 
-        self.legacy_bytes += kept.cost(0);
-        self.bytes += kept.cost(FIXED_ERROR_COST);
+        self.legacy_bytes += kept.charged_bytes(0);
+        self.bytes += kept.charged_bytes(FIXED_ERROR_COST);
         *self.pages.entry(index).or_insert(0) += 1;
         if let Some(before) = self.by_request.insert(request, kept) {
-            self.account_eviction(&before);
+            self.subtract_evicted_response(&before);
         }
     }
 
@@ -112,7 +112,7 @@ impl ResponseCache {
             .filter(|oldest| *oldest.key() < first)
         {
             let kept = oldest.remove();
-            emptied_pages.extend(self.account_eviction(&kept));
+            emptied_pages.extend(self.subtract_evicted_response(&kept));
         }
         emptied_pages
     }
@@ -126,7 +126,11 @@ impl ResponseCache {
     }
 
     /// Returns a `Busy` error if the cache is over its memory budget.
-    pub(crate) fn check_room(&self, is_operator: bool, level: u32) -> Result<(), RpcError> {
+    pub(crate) fn check_within_budget(
+        &self,
+        is_operator: bool,
+        level: u32,
+    ) -> Result<(), RpcError> {
         let reserve = if is_operator {
             self.max_bytes / OPERATOR_RESERVE_DIVISOR
         } else {
@@ -154,7 +158,7 @@ impl ResponseCache {
             .filter(|over| *over > 0)?;
 
         for (request, kept) in &self.by_request {
-            over = over.saturating_sub(kept.cost(level));
+            over = over.saturating_sub(kept.charged_bytes(level));
             if over == 0 {
                 return Some(spared_from_ms.min(request.born_ms() + 1));
             }
@@ -163,11 +167,11 @@ impl ResponseCache {
     }
 
     /// Subtracts an evicted response from the totals. If it was the last cached response of its
-    /// Raft entry, returns that entry's index, so that the entry's stored `AnswerPage` can be
+    /// Raft entry, returns that entry's index, so that the entry's stored `StoredResponsePage` can be
     /// removed.
-    fn account_eviction(&mut self, kept: &CachedResponse) -> Option<u64> {
-        self.legacy_bytes -= kept.cost(0);
-        self.bytes -= kept.cost(FIXED_ERROR_COST);
+    fn subtract_evicted_response(&mut self, kept: &CachedResponse) -> Option<u64> {
+        self.legacy_bytes -= kept.charged_bytes(0);
+        self.bytes -= kept.charged_bytes(FIXED_ERROR_COST);
 
         let left = self.pages.get_mut(&kept.index)?;
         *left -= 1;
@@ -180,13 +184,13 @@ impl ResponseCache {
     }
 
     #[cfg(test)]
-    pub(crate) fn set_bounds(&mut self, max_bytes: usize, min_age_ms: u64) {
+    pub(crate) fn set_size_and_age_limits(&mut self, max_bytes: usize, min_age_ms: u64) {
         self.max_bytes = max_bytes;
         self.min_age_ms = min_age_ms;
     }
 
     #[cfg(test)]
-    pub(crate) fn requests(&self) -> Vec<RequestId> {
+    pub(crate) fn cached_request_ids(&self) -> Vec<RequestId> {
         self.by_request.keys().copied().collect()
     }
 }

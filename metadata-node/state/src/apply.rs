@@ -5,11 +5,11 @@ use wmall_proto::pg::PgKey;
 use wmall_proto::rpc::Response;
 use wmall_proto::{DiskId, NodeName, PgId, Role, RpcError, Topology, codec};
 
-use crate::answers::{AnswerPage, cache_cutoff_ms, check_request_age};
+use crate::answers::{StoredResponsePage, cache_cutoff_ms, check_request_age};
 use crate::audit_log::audit_text;
 use crate::clock::Clock;
 use crate::command::{Batch, Command};
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::position::{LogId, Membership, StoredMembership};
 use crate::recent::ChangedPart;
 use crate::{State, keys};
@@ -45,7 +45,7 @@ impl State {
         }
 
         let clock = context.derived.counters.clock;
-        let mut changes = context.finish();
+        let mut changes = context.into_write_batch();
         derived.feed.save(&mut changes);
         self.store.apply_owned(changes)?;
         self.publish_clock(clock);
@@ -107,7 +107,7 @@ impl<'a> Context<'a> {
         self.evict_over_budget();
 
         let mut answers = Vec::with_capacity(batch.items.len());
-        let mut cache_page = AnswerPage::new();
+        let mut cache_page = StoredResponsePage::new();
         for (step, item) in batch.items.into_iter().enumerate() {
             self.step = step as u64;
             if let Some(request) = &item.request {
@@ -119,7 +119,7 @@ impl<'a> Context<'a> {
                 let from_ms = self.derived.counters.answers_from_ms;
                 let is_operator = item.by.as_ref().is_some_and(|by| by.role == Role::Admin);
                 let level = self.derived.counters.feature_level;
-                let has_room = || self.derived.answers.check_room(is_operator, level);
+                let has_room = || self.derived.answers.check_within_budget(is_operator, level);
                 if let Err(refused) =
                     check_request_age(request, from_ms, clock).and_then(|()| has_room())
                 {
@@ -196,7 +196,7 @@ impl<'a> Context<'a> {
         self.txn.keep_command_writes();
     }
 
-    fn execute(&mut self, command: Command) -> Outcome {
+    fn execute(&mut self, command: Command) -> CommandResult {
         // Commands that can withdraw access invalidate all read grants. `SetPublic` is excluded, so
         // that a bucket's administrator cannot keep invalidating everyone's grants. That is safe:
         // only gateways read public buckets, and they repeat the check themselves.
@@ -210,14 +210,14 @@ impl<'a> Context<'a> {
         match command {
             Command::SetGrants(is_enforced) => self.set_grant_enforcement(is_enforced),
             Command::Upkeep(command) => self.apply_upkeep_command(command),
-            Command::AdvanceMove(number, cursor) => self.advance_move(number, cursor),
+            Command::AdvanceMove(number, cursor) => self.advance_move_job(number, cursor),
             Command::ExpireObjects(bucket, names) => self.expire_objects(&bucket, &names),
             Command::ImportKey(key, unused, imported) => {
                 self.txn
                     .put(keys::imported_key_record_key(&key.id), &imported);
-                self.create_key(key, unused)
+                self.create_access_key(key, unused)
             }
-            Command::AllowAccess => self.allow_access(),
+            Command::AllowAccess => self.resume_access_after_restore(),
             Command::MergeRevocations(node, revoked) => self.merge_revocations(&node, &revoked),
             Command::PrepareGrants(secret) => self.prepare_grants(&secret),
             Command::CreatePool {
@@ -228,14 +228,16 @@ impl<'a> Context<'a> {
                 based_on,
             } => self.create_pool(name, scheme, pg_bits, rows, based_on),
             Command::CreateBucket { name, pool, rules } => self.create_bucket(name, &pool, rules),
-            Command::ChangeBucket { name, change } => self.change_bucket(&name, &change),
+            Command::ChangeBucket { name, change } => self.change_bucket_rules(&name, &change),
             Command::Name(command) => self.apply_name_command(command),
             Command::Expire(items) => self.remove_expired_items(items),
             Command::DeleteChunks(chunks) => self.delete_chunks(&chunks),
-            Command::FenceUploads { before_ms } => self.fence_uploads(before_ms),
+            Command::FenceUploads { before_ms } => self.advance_upload_fence(before_ms),
             Command::DropParts(parts) => self.drop_parts(&parts),
-            Command::ReleaseLists(lists) => self.release_lists(&lists),
-            Command::BeginEpoch { epoch, rows_from } => self.begin_epoch(epoch, rows_from),
+            Command::ReleaseLists(lists) => self.release_queued_chunk_lists(&lists),
+            Command::BeginEpoch { epoch, rows_from } => {
+                self.begin_incarnation_after_restore(epoch, rows_from)
+            }
             Command::AllowDeletion { epoch } => self.allow_deletion(epoch),
             Command::RemoveBucket { name, purge } => self.remove_bucket(&name, purge),
             Command::CommitPart { part, chunks } => self.commit_part(part, chunks),
@@ -249,20 +251,22 @@ impl<'a> Context<'a> {
                 self.commit_version(file, chunks, annotation, *properties)
             }
             Command::Configure(bucket, setting) => self.apply_bucket_setting(&bucket, setting),
-            Command::CreateKey(key, secret) => self.create_key(key, secret),
-            Command::RemoveKey(id) => self.remove_key(&id),
-            Command::SetGateway(name, is_running) => self.set_gateway(&name, is_running),
+            Command::CreateKey(key, secret) => self.create_access_key(key, secret),
+            Command::RemoveKey(id) => self.remove_access_key(&id),
+            Command::SetGateway(name, is_running) => {
+                self.set_gateway_expected_running(&name, is_running)
+            }
             Command::SetKeyring {
                 bucket,
                 replaces,
                 keyring,
             } => self.set_keyring(&bucket, replaces, &keyring),
-            Command::SetPublic(name, public) => self.set_public(&name, public),
+            Command::SetPublic(name, public) => self.set_bucket_public(&name, public),
             Command::Register {
                 registration,
                 replaces,
                 older,
-            } => self.register(registration, replaces, &older),
+            } => self.register_data_node(registration, replaces, &older),
             Command::CloseTickets {
                 disk,
                 incarnation,
@@ -274,8 +278,8 @@ impl<'a> Context<'a> {
             Command::RecordClone { node, address } => self.record_duplicate_process(node, address),
             Command::CreateToken(token) => self.create_token(token),
             Command::DropToken(id) => self.drop_token(id),
-            Command::UseToken { id, name, key } => self.use_token(id, name, key),
-            Command::Revoke { name, role, by } => self.revoke(name, role, by),
+            Command::UseToken { id, name, key } => self.redeem_join_token(id, name, key),
+            Command::Revoke { name, role, by } => self.revoke_certificates(name, role, by),
             Command::SetScopes(user) => self.set_scopes(user),
             Command::MoveSlots(moves) => self.move_slots(&moves),
             Command::RecordConditions {
@@ -283,27 +287,27 @@ impl<'a> Context<'a> {
                 ratio_ppm,
                 halted,
                 moving,
-            } => self.record_conditions(level, ratio_ppm, halted, moving),
-            Command::RecordDisks { down, back } => self.record_disks(&down, &back),
+            } => self.record_cluster_conditions(level, ratio_ppm, halted, moving),
+            Command::RecordDisks { down, back } => self.record_disks_down_or_up(&down, &back),
             Command::Operate(operate) => self.apply_admin_operation(operate),
-            Command::RecordHistory(record) => self.record_history(&record),
+            Command::RecordHistory(record) => self.append_usage_record(&record),
             Command::RecordUsage(sample) => self.record_usage(sample),
             Command::Quarantine {
                 disk,
                 incarnation,
                 why,
-            } => self.quarantine(disk, incarnation, why),
+            } => self.quarantine_disk(disk, incarnation, why),
             Command::Note { .. } | Command::Tick => Ok(Response::Done),
             Command::WallClock(ms) => {
                 self.wall_ms = Some(ms);
                 Ok(Response::Done)
             }
             Command::MarkDirty(disk) => {
-                self.mark_all_dirty(disk);
+                self.mark_disk_slots_dirty(disk);
                 Ok(Response::Done)
             }
             Command::MarkUnverified(disk) => {
-                self.mark_unverified(disk);
+                self.mark_disk_slots_unverified(disk);
                 Ok(Response::Done)
             }
         }

@@ -24,7 +24,7 @@ impl Context<'_> {
         act: String,
         refused: Option<ErrorCode>,
     ) {
-        let at_ms = self.date_ms();
+        let at_ms = self.new_record_timestamp_ms();
         let counters = &mut self.derived.counters;
         counters.acts += 1;
         let record = AuditRecord {
@@ -100,7 +100,7 @@ fn format_operation(operate: &Operate) -> Option<String> {
     })
 }
 
-fn format_upkeep(command: &UpkeepCommand) -> Option<String> {
+fn format_upkeep_command(command: &UpkeepCommand) -> Option<String> {
     let selection = |objects: &Selection| {
         format!(
             "--prefix {:?} --older-than {}ms",
@@ -133,7 +133,7 @@ fn format_upkeep(command: &UpkeepCommand) -> Option<String> {
 }
 
 fn format_setting(setting: &Setting) -> String {
-    const MAX_CHARACTERS: usize = 2048;
+    const MAX_AUDIT_TEXT_CHARACTERS: usize = 2048;
     let verb = |is_set| if is_set { "set" } else { "remove" };
 
     let text = match setting {
@@ -164,7 +164,7 @@ fn format_setting(setting: &Setting) -> String {
         ),
     };
 
-    text.chars().take(MAX_CHARACTERS).collect()
+    text.chars().take(MAX_AUDIT_TEXT_CHARACTERS).collect()
 }
 
 /// Formats a command as the equivalent command line for the audit log. Returns `None` if it is not an
@@ -220,7 +220,7 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
             VersionChange::Hold(_) => format!("lift the legal hold of {version}"),
             VersionChange::Tags(_) | VersionChange::CopyMarker(_) => return None,
         },
-        Command::Upkeep(command) => return format_upkeep(command),
+        Command::Upkeep(command) => return format_upkeep_command(command),
         Command::ImportKey(key, _, imported) => {
             let scopes: Vec<String> = key.scopes.iter().map(ToString::to_string).collect();
             format!(

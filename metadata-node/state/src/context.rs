@@ -33,7 +33,7 @@ impl From<RpcError> for CommandError {
     }
 }
 
-pub(crate) type Outcome = Result<Response, CommandError>;
+pub(crate) type CommandResult = Result<Response, CommandError>;
 
 /// The state that a command reads and modifies. A handler must validate before it modifies `derived`, because
 /// a rejection rolls back only the writes to `txn`.
@@ -71,7 +71,7 @@ impl<'a> Context<'a> {
 
     /// Returns the timestamp for new records and for the start of periods: the cluster clock, or
     /// the wall-clock time while the cluster clock lags.
-    pub(crate) fn date_ms(&self) -> u64 {
+    pub(crate) fn new_record_timestamp_ms(&self) -> u64 {
         self.now_ms.max(self.wall_ms.unwrap_or(0))
     }
 
@@ -79,7 +79,7 @@ impl<'a> Context<'a> {
     pub(crate) fn period_end_ms(&self, period_ms: u64) -> u64 {
         match period_ms {
             0 => self.now_ms,
-            _ => self.date_ms().saturating_add(period_ms),
+            _ => self.new_record_timestamp_ms().saturating_add(period_ms),
         }
     }
 
@@ -105,7 +105,7 @@ impl<'a> Context<'a> {
     }
 
     /// Sets or clears the dirty mark of the disk's slot in a placement group.
-    pub(crate) fn set_dirty(&mut self, group: PgKey, disk: DiskId, at: Option<u64>) {
+    pub(crate) fn set_slot_dirty_mark(&mut self, group: PgKey, disk: DiskId, at: Option<u64>) {
         let Some(row) = self.replica_set_mut(group) else {
             return;
         };
@@ -127,7 +127,7 @@ impl<'a> Context<'a> {
     }
 
     /// Returns all writes as one batch, together with the log position and the counters.
-    pub(crate) fn finish(mut self) -> wmall_kv::Changes {
+    pub(crate) fn into_write_batch(mut self) -> wmall_kv::Changes {
         let applied = serde_json::to_vec(&self.derived.applied).unwrap_or_default();
         let counters = codec::encode(&self.derived.counters);
         self.txn.keep_command_writes();

@@ -15,7 +15,7 @@ use wmall_proto::status::Mute;
 use wmall_proto::topology::{DiskInfo, EncodedMap, NodeInfo, PoolTable};
 use wmall_proto::{DiskId, NodeName, PgId, Pool, PoolId, Topology};
 
-use crate::answers::{AnswerPage, ResponseCache};
+use crate::answers::{ResponseCache, StoredResponsePage};
 use crate::clock::Clock;
 use crate::feed::FeedRing;
 use crate::recent::RecentDeltas;
@@ -134,7 +134,7 @@ pub struct Derived {
 
 impl Derived {
     /// Copies the parts of the state that administrative operations read and modify, for a dry run.
-    pub(crate) fn copy_for_operations(&self) -> Self {
+    pub(crate) fn copy_for_dry_run(&self) -> Self {
         Self {
             applied: Applied::default(),
             topology: self.topology.clone(),
@@ -169,7 +169,7 @@ impl Derived {
 
         let mut groups = BTreeMap::new();
         for_each_pair(store, keys::GROUP_CHUNK_COUNTS_PREFIX, |key, value| {
-            groups.extend(keys::parse_group(key).zip(Some(decode::<u64>(value)?)));
+            groups.extend(keys::parse_placement_group_key(key).zip(Some(decode::<u64>(value)?)));
             Ok(())
         })?;
 
@@ -179,7 +179,7 @@ impl Derived {
                 .get(1..)
                 .and_then(|k| k.first_chunk())
                 .map_or(0, |k| u64::from_be_bytes(*k));
-            let page: AnswerPage = decode(value)?;
+            let page: StoredResponsePage = decode(value)?;
             // A stored page of cached responses is deleted only once all its responses are evicted.
             // Skip the responses in this page that were already evicted.
             let kept = page
@@ -195,7 +195,7 @@ impl Derived {
 
         let mut tickets = BTreeMap::new();
         for_each_pair(store, keys::TICKETS_PREFIX, |key, _| {
-            if let Some((disk, pool, chunk)) = keys::parse_ticket(key)
+            if let Some((disk, pool, chunk)) = keys::parse_ticket_key(key)
                 && let Some((pg, _)) = topology.row_of(pool, &chunk)
             {
                 *tickets.entry((disk, pg)).or_insert(0) += 1;
@@ -212,7 +212,7 @@ impl Derived {
 
         let mut starts = BTreeMap::new();
         for_each_pair(store, keys::NODE_STARTS_PREFIX, |key, value| {
-            let node = keys::parse_starts(key).ok_or_else(|| {
+            let node = keys::parse_node_starts_key(key).ok_or_else(|| {
                 StoreError("a data node's start record has an invalid node name".into())
             })?;
             starts.insert(node, decode::<NodeStarts>(value)?);
@@ -254,7 +254,7 @@ impl Derived {
             Ok(())
         })?;
 
-        for_each_pair(store, keys::MUTES_PREFIX, |_, value| {
+        for_each_pair(store, keys::HEALTH_MUTES_PREFIX, |_, value| {
             let mute: Mute = decode(value)?;
             self.mutes.insert(mute.code.clone(), mute);
             Ok(())
@@ -267,7 +267,7 @@ impl Derived {
     }
 
     /// Returns the Raft index of the last applied entry.
-    pub(crate) fn index(&self) -> u64 {
+    pub(crate) fn last_applied_index(&self) -> u64 {
         self.applied.index()
     }
 }
@@ -292,7 +292,7 @@ fn load_topology(store: &dyn Store, version: u64) -> Result<Topology, StoreError
 
     for_each_pair(store, keys::REPLICA_SETS_PREFIX, |key, value| {
         let row: PgRow = decode(value)?;
-        if let Some((pool, PgId(number))) = keys::parse_group(key)
+        if let Some((pool, PgId(number))) = keys::parse_placement_group_key(key)
             && let Some(table) = topology.pools.get_mut(&pool)
             && table.rows.len() == number as usize
         {

@@ -11,17 +11,17 @@ use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::event::{Event, EventKind, MAX_EVENTS};
 use wmall_proto::rpc::Response;
 
-use crate::context::{Context, Outcome};
+use crate::context::{CommandResult, Context};
 use crate::derived::PendingMoveEvents;
 use crate::keys;
 
 /// Minimum interval in milliseconds between two rate-limited events of one kind: slot moves per reason, bad
 /// pieces per disk.
-const EVENT_INTERVAL_MS: u64 = 60_000;
+const MIN_REPEATED_EVENT_INTERVAL_MS: u64 = 60_000;
 
 /// The objects and bytes that a lifecycle rule has expired since its last event.
 #[derive(Default, PartialEq, Encode, Decode)]
-struct PendingExpiry {
+struct UnloggedExpiryTotals {
     due_ms: u64,
     objects: u64,
     bytes: u64,
@@ -38,8 +38,9 @@ fn rate_limit_event(
     let unreported = unreported.unwrap_or(0) + more;
 
     // A timestamp from a leader whose clock was ahead must not suppress the next leader's events.
-    let is_due = last_ms
-        .is_none_or(|last| now_ms >= last.saturating_add(EVENT_INTERVAL_MS) || now_ms < last);
+    let is_due = last_ms.is_none_or(|last| {
+        now_ms >= last.saturating_add(MIN_REPEATED_EVENT_INTERVAL_MS) || now_ms < last
+    });
     if !is_due {
         return ((last_ms.unwrap_or(0), unreported), None);
     }
@@ -56,7 +57,7 @@ fn rate_limit_event(
 impl Context<'_> {
     /// Appends an event to the log, and prunes the oldest one if the log is full.
     pub(crate) fn emit_event(&mut self, what: EventKind) {
-        let at_ms = self.date_ms();
+        let at_ms = self.new_record_timestamp_ms();
         let counters = &mut self.derived.counters;
         counters.events += 1;
         let event = Event {
@@ -74,12 +75,12 @@ impl Context<'_> {
     /// Adds the objects that a bucket's rules have expired to the pending totals, and logs the
     /// totals that are due. A rule's first event is written immediately, then at most one per
     /// minute.
-    pub(crate) fn emit_expiries(
+    pub(crate) fn emit_expiry_events(
         &mut self,
         bucket: &str,
         sizes_by_rule: BTreeMap<&str, Vec<u64>>,
     ) -> Result<(), StoreError> {
-        let mut pending: BTreeMap<(String, String), PendingExpiry> = self
+        let mut pending: BTreeMap<(String, String), UnloggedExpiryTotals> = self
             .txn
             .get(keys::PENDING_EXPIRIES_KEY)?
             .unwrap_or_default();
@@ -92,8 +93,8 @@ impl Context<'_> {
         pending.retain(|_, sum| sum.objects > 0 || self.now_ms < sum.due_ms);
         for ((bucket, rule), sum) in &mut pending {
             if sum.due_ms <= self.now_ms {
-                let PendingExpiry { objects, bytes, .. } = std::mem::take(sum);
-                sum.due_ms = self.now_ms + EVENT_INTERVAL_MS;
+                let UnloggedExpiryTotals { objects, bytes, .. } = std::mem::take(sum);
+                sum.due_ms = self.now_ms + MIN_REPEATED_EVENT_INTERVAL_MS;
                 self.emit_event(EventKind::ObjectsExpired {
                     bucket: bucket.clone(),
                     rule: rule.clone(),
@@ -109,16 +110,18 @@ impl Context<'_> {
     /// Logs the expiry totals that are due, if the clock has entered a new minute since
     /// `before_ms`.
     pub(crate) fn flush_expiry_events(&mut self, before_ms: u64) -> Result<(), StoreError> {
-        if before_ms / EVENT_INTERVAL_MS != self.now_ms / EVENT_INTERVAL_MS {
-            self.emit_expiries("", BTreeMap::new())?;
+        if before_ms / MIN_REPEATED_EVENT_INTERVAL_MS
+            != self.now_ms / MIN_REPEATED_EVENT_INTERVAL_MS
+        {
+            self.emit_expiry_events("", BTreeMap::new())?;
             self.txn.keep_command_writes();
         }
         Ok(())
     }
 
-    /// Logs slot moves. The first event is written immediately; further moves within [`EVENT_INTERVAL_MS`] are
+    /// Logs slot moves. The first event is written immediately; further moves within [`MIN_REPEATED_EVENT_INTERVAL_MS`] are
     /// aggregated into one event.
-    pub(crate) fn emit_moves(&mut self, reason: Reason, slots: u64) {
+    pub(crate) fn emit_slot_move_event(&mut self, reason: Reason, slots: u64) {
         let moves = &mut self.derived.counters.moves.since_line;
         let (limiter, to_report) =
             rate_limit_event(moves.get(&reason).copied(), slots, self.now_ms);
@@ -133,7 +136,7 @@ impl Context<'_> {
 
     /// Logs bad pieces on a disk. The first event is written immediately, then at most one per minute for
     /// each disk.
-    pub(crate) fn emit_bad_pieces(&mut self, disk: DiskId, pieces: u64) {
+    pub(crate) fn emit_bad_pieces_event(&mut self, disk: DiskId, pieces: u64) {
         let bad = &mut self.derived.counters.bad_pieces;
         let (limiter, to_report) = rate_limit_event(bad.get(&disk).copied(), pieces, self.now_ms);
         bad.insert(disk, limiter);
@@ -147,12 +150,12 @@ impl Context<'_> {
     fn flush_bad_piece_events(&mut self) {
         let disks: Vec<DiskId> = self.derived.counters.bad_pieces.keys().copied().collect();
         for disk in disks {
-            self.emit_bad_pieces(disk, 0);
+            self.emit_bad_pieces_event(disk, 0);
         }
 
         let now = self.now_ms;
         let is_recent = |(last, unreported): &(u64, u64)| {
-            *unreported > 0 || now < last.saturating_add(EVENT_INTERVAL_MS)
+            *unreported > 0 || now < last.saturating_add(MIN_REPEATED_EVENT_INTERVAL_MS)
         };
         self.derived
             .counters
@@ -186,13 +189,13 @@ impl Context<'_> {
     /// Records the conditions that only the leader observes: the capacity level, whether repairs are halted,
     /// and whether slots are moving. Logs an event only when a condition changes, even across a change of
     /// leader.
-    pub(crate) fn record_conditions(
+    pub(crate) fn record_cluster_conditions(
         &mut self,
         level: CapacityLevel,
         ratio_ppm: u64,
         halted: Option<(u64, u64)>,
         moving: bool,
-    ) -> Outcome {
+    ) -> CommandResult {
         if !moving {
             self.flush_move_events();
         }

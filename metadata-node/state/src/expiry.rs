@@ -36,7 +36,7 @@ impl SlowestMirror {
 }
 
 impl Txn<'_> {
-    pub(crate) fn mirror_passes(
+    pub(crate) fn mirror_pass_start_times(
         &self,
         bucket: &BucketName,
     ) -> Result<BTreeMap<String, MirrorPassStartTimes>, StoreError> {
@@ -56,7 +56,7 @@ impl Txn<'_> {
             return Ok(None);
         }
 
-        let passes = self.mirror_passes(bucket)?;
+        let passes = self.mirror_pass_start_times(bucket)?;
         let monitored: Vec<MirrorStatus> =
             self.get(&keys::mirrors_key(bucket))?.unwrap_or_default();
         let mirrors = monitored
@@ -76,7 +76,7 @@ impl Txn<'_> {
     }
 
     /// Returns when a current object expires.
-    pub(crate) fn expiry(
+    pub(crate) fn current_object_expiry(
         &self,
         bucket: &Bucket,
         name: &ObjectName,
@@ -110,7 +110,7 @@ impl Txn<'_> {
         let with_content = |key: &[u8], object: ObjectRecord, standing| {
             Ok(Some(Candidate {
                 size: Some(object.size),
-                tags: self.labels(key)?.tags,
+                tags: self.version_labels(key)?.tags,
                 ..bare(object.modified_ms, standing)
             }))
         };
@@ -141,7 +141,7 @@ impl Txn<'_> {
             return Ok((newest.len() == 1).then(|| bare(at_ms, Standing::LoneMarker)));
         }
 
-        let key = keys::trash_key(bucket, name, number);
+        let key = keys::noncurrent_version_key(bucket, name, number);
         let Some(removed) = self.get::<TrashRecord>(&key)? else {
             return Ok(None);
         };
@@ -199,7 +199,8 @@ impl Txn<'_> {
         let Some(entry) = self.history_entry(&bucket.name, name, VersionId::Number(number))? else {
             return Ok(false);
         };
-        let VersionOrMarker::Version(version) = self.locate_entry(&bucket.name, name, entry)?
+        let VersionOrMarker::Version(version) =
+            self.locate_history_entry(&bucket.name, name, entry)?
         else {
             return Ok(false);
         };

@@ -15,7 +15,7 @@ use crate::txn::decode;
 
 /// Capacity of the ring, in items. A node that falls further behind has to ask about each of its pieces
 /// instead.
-const MAX_ITEMS: usize = 131_072;
+const MAX_FEED_ITEMS: usize = 131_072;
 /// Number of items per page. A page may exceed it to end on an entry boundary.
 const ITEMS_PER_PAGE: usize = 8192;
 
@@ -52,7 +52,7 @@ impl FeedRing {
         for (_, value) in store.scan(
             keys::FEED_ENTRIES_PREFIX,
             Some(&keys::feed_entry_key(base)),
-            MAX_ITEMS,
+            MAX_FEED_ITEMS,
         )? {
             let (index, items): (u64, Vec<FeedItem>) = decode(&value)?;
             ring.entries
@@ -80,7 +80,7 @@ impl FeedRing {
         self.entries
             .extend(items.into_iter().map(|item| (index, item)));
 
-        while self.entries.len() > MAX_ITEMS {
+        while self.entries.len() > MAX_FEED_ITEMS {
             // Evict all items of a Raft entry together, so that `base` never splits an entry.
             let Some(oldest) = self.entries.front().map(|e| e.0) else {
                 break;
@@ -92,9 +92,9 @@ impl FeedRing {
             self.unsaved.insert(keys::feed_entry_key(oldest), None);
         }
 
-        // Briefly exceeding `MAX_ITEMS` doubles the buffer's capacity. A ring buffer eventually
+        // Briefly exceeding `MAX_FEED_ITEMS` doubles the buffer's capacity. A ring buffer eventually
         // writes to all of its capacity, so release the excess to save memory.
-        self.entries.shrink_to(MAX_ITEMS + ITEMS_PER_PAGE);
+        self.entries.shrink_to(MAX_FEED_ITEMS + ITEMS_PER_PAGE);
     }
 
     /// Returns the items after `position`, or `None` if `position` has been evicted or is in the future.
@@ -150,7 +150,7 @@ mod tests {
     use wmall_proto::feed::PoolChunk;
     use wmall_proto::{ChunkId, PoolId};
 
-    fn chunk(n: u32) -> FeedItem {
+    fn deleted_chunk_item(n: u32) -> FeedItem {
         FeedItem::Deleted(PoolChunk {
             pool: PoolId(1),
             chunk: ChunkId::of(&n.to_le_bytes()),
@@ -161,7 +161,10 @@ mod tests {
     fn pages_cover_all_items_and_lagging_readers_get_behind() {
         let mut ring = FeedRing::new(10);
         for i in 0..200u64 {
-            ring.push(11 + i, (0..100).map(|k| chunk(i as u32 * 100 + k)));
+            ring.push(
+                11 + i,
+                (0..100).map(|k| deleted_chunk_item(i as u32 * 100 + k)),
+            );
         }
         assert_eq!(ring.page(9, |_| true), FeedPage::Behind { position: 210 });
 
@@ -185,17 +188,17 @@ mod tests {
         }
 
         assert_eq!(position, 210);
-        assert_eq!(all, (0..20_000).map(chunk).collect::<Vec<_>>());
+        assert_eq!(all, (0..20_000).map(deleted_chunk_item).collect::<Vec<_>>());
     }
 
     #[test]
     fn ring_evicts_whole_entries() {
         let mut ring = FeedRing::new(0);
         for i in 1..=40u64 {
-            ring.push(i, (0..4096).map(chunk));
+            ring.push(i, (0..4096).map(deleted_chunk_item));
         }
 
-        assert!(ring.entries.len() <= MAX_ITEMS);
+        assert!(ring.entries.len() <= MAX_FEED_ITEMS);
         assert_eq!(ring.entries.front().map(|e| e.0), Some(ring.base + 1));
         assert!(matches!(ring.page(0, |_| true), FeedPage::Behind { .. }));
     }
@@ -207,7 +210,7 @@ mod tests {
         for index in 1..=6 {
             ring.push(
                 index,
-                vec![FeedItem::Fenced { before_ms: index }; MAX_ITEMS / 4],
+                vec![FeedItem::Fenced { before_ms: index }; MAX_FEED_ITEMS / 4],
             );
             let mut changes = Changes::new();
             ring.save(&mut changes);

@@ -110,7 +110,7 @@ pub(crate) fn disk_bytes_in_pools(topology: &Topology, pools: &[PoolId], size: u
 
 /// Checks that the bucket's objects may be moved to the destination `to`, and returns the id of the
 /// destination pool.
-pub(crate) fn check_destination(
+pub(crate) fn check_move_destination(
     topology: &Topology,
     bucket: &Bucket,
     to: &Destination,

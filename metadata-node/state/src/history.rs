@@ -18,7 +18,7 @@ use crate::txn::Txn;
 /// skew. An origin is a version number that encodes the time of the original write in microseconds.
 ///
 /// Release 0.3.0 issued higher version numbers after some rebuilds.
-pub(crate) fn highest_origin(written_ms: u64) -> u64 {
+pub(crate) fn highest_plausible_version_number(written_ms: u64) -> u64 {
     const MAX_SKEW_MS: u64 = 900_000;
     written_ms.saturating_add(MAX_SKEW_MS).saturating_mul(1000)
 }
@@ -83,24 +83,30 @@ impl Txn<'_> {
         Ok((self.versioning(bucket)? != Versioning::Off).then_some(id))
     }
 
-    pub(crate) fn labels(&self, owner: &[u8]) -> Result<VersionLabels, StoreError> {
-        Ok(self.get(&keys::labels_key(owner))?.unwrap_or_default())
+    pub(crate) fn version_labels(&self, owner: &[u8]) -> Result<VersionLabels, StoreError> {
+        Ok(self
+            .get(&keys::version_labels_key(owner))?
+            .unwrap_or_default())
     }
 
     /// Returns the origin of the version stored under the database key `owner`: the version number
     /// that encodes when its original was written. See `wmall_proto::copies`.
-    pub(crate) fn origin(&self, owner: &[u8], object: &ObjectRecord) -> Result<u64, StoreError> {
-        Ok(match self.labels(owner)?.id {
+    pub(crate) fn original_version_number(
+        &self,
+        owner: &[u8],
+        object: &ObjectRecord,
+    ) -> Result<u64, StoreError> {
+        Ok(match self.version_labels(owner)?.id {
             VersionId::Number(number) => number,
             VersionId::Null => self
-                .get(&keys::origin_key(owner))?
+                .get(&keys::original_version_number_key(owner))?
                 .unwrap_or(object.modified_ms.saturating_mul(1000)),
         })
     }
 
     /// Returns the lowest unused version number that is at least `least` and above a name's whole
     /// history.
-    pub(crate) fn number_above_history(
+    pub(crate) fn unused_version_number_above_history(
         &self,
         bucket: &BucketName,
         name: &ObjectName,
@@ -110,7 +116,7 @@ impl Txn<'_> {
         let mut number = least.max(newest.map_or(1, |entry| entry.number + 1));
 
         while self
-            .get::<TrashRecord>(&keys::trash_key(bucket, name, number))?
+            .get::<TrashRecord>(&keys::noncurrent_version_key(bucket, name, number))?
             .is_some()
         {
             number += 1;
@@ -146,7 +152,7 @@ impl Txn<'_> {
         })
     }
 
-    pub(crate) fn locate_entry(
+    pub(crate) fn locate_history_entry(
         &self,
         bucket: &BucketName,
         name: &ObjectName,
@@ -156,7 +162,7 @@ impl Txn<'_> {
             return Ok(VersionOrMarker::Marker(entry));
         }
 
-        let key = keys::trash_key(bucket, name, entry.number);
+        let key = keys::noncurrent_version_key(bucket, name, entry.number);
         let missing = || {
             StoreError(format!(
                 "version {} of {bucket}/{name} has no record",
@@ -165,7 +171,7 @@ impl Txn<'_> {
         };
         let record = self.get::<TrashRecord>(&key)?.ok_or_else(missing)?.object;
         Ok(VersionOrMarker::Version(StoredVersion {
-            labels: self.labels(&key)?,
+            labels: self.version_labels(&key)?,
             key,
             record,
             entry: Some(entry),
@@ -184,7 +190,7 @@ impl Txn<'_> {
     ) -> Result<Option<VersionOrMarker>, StoreError> {
         let key = keys::object_key(bucket, name);
         if let Some(record) = self.get(&key)? {
-            let labels = self.labels(&key)?;
+            let labels = self.version_labels(&key)?;
             if version.is_none_or(|id| id == labels.id) {
                 return Ok(Some(VersionOrMarker::Version(StoredVersion {
                     key,
@@ -201,7 +207,7 @@ impl Txn<'_> {
             None => self.newest_history_entries(bucket, name, 1)?.pop(),
         };
         entry
-            .map(|entry| self.locate_entry(bucket, name, entry))
+            .map(|entry| self.locate_history_entry(bucket, name, entry))
             .transpose()
     }
 }

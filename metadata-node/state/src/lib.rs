@@ -153,7 +153,7 @@ impl State {
             return (
                 current_epoch,
                 FeedPage::Behind {
-                    position: derived.index(),
+                    position: derived.last_applied_index(),
                 },
             );
         }
@@ -285,7 +285,7 @@ impl State {
 ///
 /// `begin_epoch` uses versions derived from the clock, at this many per millisecond. A larger step could
 /// overtake those, and two restores of one snapshot would then use the same versions.
-const RESTORE_VERSION_STEP: u64 = 1 << 16;
+const MAP_VERSION_INCREMENT_ON_RESTORE: u64 = 1 << 16;
 
 impl State {
     /// Prepares state that was loaded from a snapshot file to start a new metadata incarnation.
@@ -303,7 +303,7 @@ impl State {
         // time that the nodes report.
         derived.counters.clock.may_jump = true;
         derived.counters.feed_epoch = NO_EPOCH;
-        derived.counters.topology_version += RESTORE_VERSION_STEP;
+        derived.counters.topology_version += MAP_VERSION_INCREMENT_ON_RESTORE;
 
         // Slots may have moved since the snapshot, and their previous disks may have dropped the pieces. So
         // every disk must re-verify its placement groups, and no move source counts. Versions are raised so
@@ -312,7 +312,7 @@ impl State {
         for (&pool, table) in &derived.topology.pools {
             for (number, row) in table.rows.iter().enumerate() {
                 let mut row = row.clone();
-                row.version += RESTORE_VERSION_STEP;
+                row.version += MAP_VERSION_INCREMENT_ON_RESTORE;
                 row.dirty_at
                     .iter_mut()
                     .for_each(|mark| *mark = Some(mark.unwrap_or(wmall_proto::pg::UNVERIFIED)));
@@ -333,7 +333,7 @@ impl State {
         ]);
         changes.extend(rows);
         if self.needs_access_review_after_restore(derived.counters.feature_level)? {
-            changes.insert(keys::ACCESS_HELD_KEY.to_vec(), Some(Vec::new()));
+            changes.insert(keys::ACCESS_SUSPENDED_KEY.to_vec(), Some(Vec::new()));
         }
 
         // The snapshot cannot know which data node processes are running.

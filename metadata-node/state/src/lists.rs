@@ -16,7 +16,7 @@ use wmall_proto::file::FileRecord;
 use wmall_proto::rpc::Response;
 use wmall_proto::{ChunkId, PoolId};
 
-use crate::context::{Context, Outcome};
+use crate::context::{CommandResult, Context};
 use crate::txn::decode;
 use crate::{State, keys};
 
@@ -44,7 +44,7 @@ pub(crate) struct QueuedRelease {
 }
 
 /// Returns the length of each chunk list of a file, including manifest blocks.
-pub(crate) fn list_lengths(record: &FileRecord) -> impl Iterator<Item = u64> + use<> {
+pub(crate) fn chunk_list_lengths(record: &FileRecord) -> impl Iterator<Item = u64> + use<> {
     let full = full_parts(record.chunk_count());
     let rest = record.chunk_count() - full * MAX_CHUNKS_PER_COMMIT as u64;
     let root = u64::from(has_blocks(record.size, record.chunk_size));
@@ -63,7 +63,7 @@ pub(crate) fn count_occurrences(ids: &[ChunkId]) -> std::collections::BTreeMap<C
 
 impl Context<'_> {
     /// Stores a chunk list and returns its number. The caller must already have added the chunks' references.
-    pub(crate) fn store_list(&mut self, ids: &Vec<ChunkId>) -> u64 {
+    pub(crate) fn store_chunk_list(&mut self, ids: &Vec<ChunkId>) -> u64 {
         self.derived.counters.next_list += 1;
         let list = self.derived.counters.next_list;
         self.txn.put(keys::chunk_list_key(list), ids);
@@ -79,7 +79,7 @@ impl Context<'_> {
         pools: &[PoolId],
     ) -> Result<(), StoreError> {
         if chunks <= MAX_CHUNKS_RELEASED_INLINE {
-            return self.release_list(list, pools);
+            return self.release_chunk_list(list, pools);
         }
 
         self.txn.put(
@@ -93,19 +93,19 @@ impl Context<'_> {
     }
 
     /// Releases the given lists. Skips any that are not queued for release.
-    pub(crate) fn release_lists(&mut self, lists: &[u64]) -> Outcome {
+    pub(crate) fn release_queued_chunk_lists(&mut self, lists: &[u64]) -> CommandResult {
         for &list in lists {
             let key = keys::release_queue_key(list);
             let Some(release) = self.txn.get::<QueuedRelease>(&key)? else {
                 continue;
             };
-            self.release_list(list, &release.pools)?;
+            self.release_chunk_list(list, &release.pools)?;
             self.txn.remove(key);
         }
         Ok(Response::Done)
     }
 
-    fn release_list(&mut self, list: u64, pools: &[PoolId]) -> Result<(), StoreError> {
+    fn release_chunk_list(&mut self, list: u64, pools: &[PoolId]) -> Result<(), StoreError> {
         let ids: Vec<ChunkId> = self
             .txn
             .get(&keys::chunk_list_key(list))?
@@ -132,7 +132,7 @@ impl State {
             .store
             .scan(keys::RELEASE_QUEUE_PREFIX, None, LISTS_PER_PAGE)?
         {
-            let Some(list) = keys::parse_release(&key) else {
+            let Some(list) = keys::parse_release_queue_key(&key) else {
                 continue;
             };
             let release: QueuedRelease = decode(&value)?;

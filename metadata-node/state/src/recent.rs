@@ -8,7 +8,7 @@ use wmall_proto::pg::PgKey;
 use wmall_proto::topology::{MapRest, TopologyDelta};
 
 /// Number of changes kept. A node that is further behind gets the full map.
-const MAX_CHANGES: usize = 16_384;
+const MAX_RETAINED_MAP_CHANGES: usize = 16_384;
 
 /// The part of the cluster map that changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +45,7 @@ impl RecentDeltas {
         }
 
         self.changes.push_back((version, part));
-        while self.changes.len() > MAX_CHANGES {
+        while self.changes.len() > MAX_RETAINED_MAP_CHANGES {
             self.base = self
                 .changes
                 .pop_front()
@@ -101,7 +101,7 @@ mod tests {
 
     use super::*;
 
-    fn map(rows: u32) -> Topology {
+    fn topology_with_rows(rows: u32) -> Topology {
         let pool = Pool {
             id: PoolId(1),
             name: "p".parse().unwrap(),
@@ -118,7 +118,7 @@ mod tests {
     #[test]
     fn only_recent_versions_get_a_delta() {
         let mut recent = RecentDeltas::new(10);
-        let mut map = map(16);
+        let mut map = topology_with_rows(16);
         let key = |n| (PoolId(1), PgId(n));
         map.version = 10;
         let mut versions = vec![map.clone()];
@@ -178,7 +178,7 @@ mod tests {
     #[test]
     fn no_delta_if_most_rows_changed_or_the_log_overflowed() {
         let mut recent = RecentDeltas::new(0);
-        let mut map = map(4);
+        let mut map = topology_with_rows(4);
         for n in 0..3 {
             map.version += 1;
             recent.push(map.version, ChangedPart::Row((PoolId(1), PgId(n))));
@@ -202,11 +202,11 @@ mod tests {
             .resize(4, PgRow::new(vec![]));
         assert_eq!(recent.delta_since(1, &map).unwrap().rows.len(), 2);
 
-        for _ in 0..MAX_CHANGES {
+        for _ in 0..MAX_RETAINED_MAP_CHANGES {
             map.version += 1;
             recent.push(map.version, ChangedPart::Row((PoolId(1), PgId(0))));
         }
-        assert_eq!(recent.changes.len(), MAX_CHANGES);
+        assert_eq!(recent.changes.len(), MAX_RETAINED_MAP_CHANGES);
         assert_eq!(recent.delta_since(2, &map), None);
         assert_eq!(recent.delta_since(3, &map).unwrap().rows.len(), 1);
     }

@@ -21,7 +21,7 @@ use crate::commands::grants::GrantPolicy;
 use crate::commands::multipart::StoredMultipart;
 use crate::derived::{Counters, PoolCounters};
 use crate::keys;
-use crate::lists::{QueuedRelease, StoredFile, list_lengths};
+use crate::lists::{QueuedRelease, StoredFile, chunk_list_lengths};
 use crate::staged::StagedPart;
 use crate::txn::decode;
 
@@ -112,13 +112,13 @@ impl Auditor {
             Some(b'l') => self.references.add_list(number(1)?, decode(value)?),
             Some(b'R') => {
                 let QueuedRelease { pools, chunks } = decode(value)?;
-                self.references.add_owner(number(1)?, chunks, &pools);
+                self.references.add_list_owner(number(1)?, chunks, &pools);
             }
             Some(b'u') => {
-                let (_, pool, _) = keys::parse_upload_part(key).ok_or_else(bad)?;
+                let (_, pool, _) = keys::parse_upload_part_key(key).ok_or_else(bad)?;
                 let part: StagedPart = decode(value)?;
                 self.references
-                    .add_owner(part.list, MAX_PIECES_PER_COMMIT as u64, &[pool]);
+                    .add_list_owner(part.list, MAX_PIECES_PER_COMMIT as u64, &[pool]);
                 self.parts.push(part);
             }
             Some(b'c') => {
@@ -164,7 +164,7 @@ impl Auditor {
                 self.references.names.add_observed(object.file);
             }
             Some(b'x') => {
-                let (bucket, ..) = keys::parse_trash(key).ok_or_else(bad)?;
+                let (bucket, ..) = keys::parse_noncurrent_version_key(key).ok_or_else(bad)?;
                 let trash: TrashRecord = decode(value)?;
                 let content = self.contents.entry(bucket.to_string()).or_default();
                 content.trash += 1;
@@ -172,7 +172,7 @@ impl Auditor {
                 self.references.names.add_observed(trash.object.file);
             }
             Some(b'C') => {
-                let (bucket, ..) = keys::parse_trash(&key[1..]).ok_or_else(bad)?;
+                let (bucket, ..) = keys::parse_noncurrent_version_key(&key[1..]).ok_or_else(bad)?;
                 self.contents
                     .entry(bucket.to_string())
                     .or_default()
@@ -183,7 +183,7 @@ impl Auditor {
                 self.buckets.insert(bucket.name.to_string(), bucket);
             }
             Some(b't') => {
-                let (disk, ..) = keys::parse_ticket(key).ok_or_else(bad)?;
+                let (disk, ..) = keys::parse_ticket_key(key).ok_or_else(bad)?;
                 *self.tickets.entry(disk).or_default() += 1;
             }
             Some(b'z') => {
@@ -215,11 +215,14 @@ impl Auditor {
         self.references.names.add_expected(id, record.references);
         self.references.indexed.add_expected(id, record.references);
 
-        for (at, length) in list_lengths(record).enumerate() {
+        for (at, length) in chunk_list_lengths(record).enumerate() {
             // If the file has too few chunk lists, expect list 0 instead. No list has that number,
             // so the check reports it as missing.
-            self.references
-                .add_owner(lists.get(at).copied().unwrap_or(0), length, &record.pools);
+            self.references.add_list_owner(
+                lists.get(at).copied().unwrap_or(0),
+                length,
+                &record.pools,
+            );
         }
     }
 
@@ -348,7 +351,7 @@ impl Auditor {
                 .parts
                 .iter()
                 .filter(|part| is_in_bucket(part))
-                .map(|part| part.bytes());
+                .map(|part| part.total_chunk_bytes());
             let staged = staged.chain(self.multipart_bytes.get(&bucket.made_at).copied());
             check(
                 &format!("staged upload bytes in bucket {name}"),

@@ -26,7 +26,7 @@ pub(crate) struct StagedPart {
 
 impl StagedPart {
     /// Returns the total size of the part's chunks in bytes.
-    pub(crate) fn bytes(&self) -> u64 {
+    pub(crate) fn total_chunk_bytes(&self) -> u64 {
         u64::from(self.chunk_size) * MAX_CHUNKS_PER_COMMIT as u64
     }
 

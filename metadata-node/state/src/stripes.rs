@@ -17,7 +17,7 @@ use crate::{State, keys};
 impl Context<'_> {
     /// Validates a chunk's shard digests: one per slot, or none in a replicated pool. For the slots in
     /// `held`, which have receipts, the digest must be known and match any that is already stored.
-    pub(crate) fn check_digests(
+    pub(crate) fn check_shard_digests(
         &self,
         pool: PoolId,
         scheme: Scheme,
@@ -41,7 +41,8 @@ impl Context<'_> {
             return Ok(());
         }
 
-        let stored: Option<Vec<PieceDigest>> = self.txn.get(&keys::digests_key(pool, chunk))?;
+        let stored: Option<Vec<PieceDigest>> =
+            self.txn.get(&keys::shard_digests_key(pool, chunk))?;
         let differs = |slot: &&u8| {
             let slot = usize::from(**slot);
             let known = stored.as_deref().unwrap_or_default();
@@ -66,7 +67,7 @@ impl Context<'_> {
         slot: u8,
         digest: &PieceDigest,
     ) -> Result<bool, CommandError> {
-        let key = keys::digests_key(pool, chunk);
+        let key = keys::shard_digests_key(pool, chunk);
         let Some(mut stored): Option<Vec<PieceDigest>> = self.txn.get(&key)? else {
             return Ok(*digest == chunk.0);
         };
@@ -95,7 +96,7 @@ impl State {
 
     /// Returns a chunk's shard digests. The list is empty in a replicated pool.
     pub fn digests(&self, pool: PoolId, chunk: &ChunkId) -> Result<Vec<PieceDigest>, StoreError> {
-        let stored = self.store.get(&keys::digests_key(pool, chunk))?;
+        let stored = self.store.get(&keys::shard_digests_key(pool, chunk))?;
         Ok(stored
             .map(|bytes| decode(&bytes))
             .transpose()?

@@ -170,7 +170,10 @@ impl<'a> Txn<'a> {
     }
 
     /// Returns the values of all keys with `prefix`.
-    pub(crate) fn values<T: Decode<()>>(&self, prefix: &[u8]) -> Result<Vec<T>, StoreError> {
+    pub(crate) fn values_with_prefix<T: Decode<()>>(
+        &self,
+        prefix: &[u8],
+    ) -> Result<Vec<T>, StoreError> {
         self.keys_with_prefix(prefix, usize::MAX)?
             .iter()
             .filter_map(|key| self.get(key).transpose())

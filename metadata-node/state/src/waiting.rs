@@ -63,7 +63,7 @@ impl StagedPartUsage {
         for_each_pair(store, keys::PART_OWNERS_PREFIX, |key, value| {
             let damaged =
                 || StoreError("the key of a staged part's owner record is corrupt".into());
-            let (upload, pool, _) = keys::parse_upload_part(key).ok_or_else(damaged)?;
+            let (upload, pool, _) = keys::parse_upload_part_key(key).ok_or_else(damaged)?;
             waiting.add((upload, pool), &decode(value)?);
             Ok(())
         })?;
@@ -81,7 +81,7 @@ impl StagedPartUsage {
 
     /// Checks a new part against the limits. Returns its owner record, which says whether it is charged to
     /// the shared budget or the reserve.
-    pub(crate) fn admit(
+    pub(crate) fn check_part_within_limits(
         &self,
         owner: &Actor,
         upload: (UploadId, PoolId),
@@ -181,7 +181,7 @@ mod tests {
         }
     }
 
-    fn upload(n: u64) -> (UploadId, PoolId) {
+    fn test_upload_key(n: u64) -> (UploadId, PoolId) {
         (UploadId::new(n, [1; 10]), PoolId(1))
     }
 
@@ -191,9 +191,9 @@ mod tests {
         let hoarder = actor(Role::Client, "hoarder");
         let mut add = |who: &Actor, n: u64, mib: u64| {
             let part = waiting
-                .admit(who, upload(n), mib * MIB)
+                .check_part_within_limits(who, test_upload_key(n), mib * MIB)
                 .map_err(|e| e.code)?;
-            waiting.add(upload(n), &part);
+            waiting.add(test_upload_key(n), &part);
             Ok(part)
         };
 
@@ -213,9 +213,9 @@ mod tests {
         let operator = add(&actor(Role::Admin, "op"), 4, 65).unwrap();
         assert!(operator.reserved && !first.reserved);
 
-        waiting.remove(upload(1), &first);
+        waiting.remove(test_upload_key(1), &first);
         assert_eq!(waiting.budget_usage_of(&hoarder).own, 212 * MIB);
-        waiting.remove(upload(4), &operator);
+        waiting.remove(test_upload_key(4), &operator);
         assert_eq!(waiting.reserve, 0);
     }
 
@@ -225,23 +225,33 @@ mod tests {
         let who = actor(Role::Client, "many");
         let mut parts = Vec::new();
         for n in 0..MAX_UPLOADS_PER_PRINCIPAL as u64 {
-            let part = waiting.admit(&who, upload(n), 10).unwrap();
-            waiting.add(upload(n), &part);
+            let part = waiting
+                .check_part_within_limits(&who, test_upload_key(n), 10)
+                .unwrap();
+            waiting.add(test_upload_key(n), &part);
             parts.push(part);
         }
 
-        let more = waiting.admit(&who, upload(999), 10).unwrap_err();
+        let more = waiting
+            .check_part_within_limits(&who, test_upload_key(999), 10)
+            .unwrap_err();
         assert_eq!(more.code, ErrorCode::OutOfBounds);
         assert!(
-            waiting.admit(&who, upload(5), 10).is_ok(),
+            waiting
+                .check_part_within_limits(&who, test_upload_key(5), 10)
+                .is_ok(),
             "one that has begun goes on"
         );
 
-        waiting.remove(upload(5), &parts[5]);
-        assert!(waiting.admit(&who, upload(999), 10).is_ok());
+        waiting.remove(test_upload_key(5), &parts[5]);
+        assert!(
+            waiting
+                .check_part_within_limits(&who, test_upload_key(999), 10)
+                .is_ok()
+        );
 
         for (n, part) in parts.iter().enumerate().filter(|(n, _)| *n != 5) {
-            waiting.remove(upload(n as u64), part);
+            waiting.remove(test_upload_key(n as u64), part);
         }
         assert_eq!(waiting, StagedPartUsage::default());
     }

@@ -59,16 +59,16 @@ pub enum ConfigError {
 
 /// Loads a file without environment overrides, for programs that share their environment with nodes.
 pub fn load_file<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {
-    load_with(path, Vec::new())
+    load_with_env_overrides(path, Vec::new())
 }
 
 /// Loads a file and applies overrides from `WMALL__` environment variables.
 pub fn load<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {
     let variables = std::env::vars().filter(|(name, _)| name.starts_with(ENV_PREFIX));
-    load_with(path, variables.collect())
+    load_with_env_overrides(path, variables.collect())
 }
 
-fn load_with<T: DeserializeOwned>(
+fn load_with_env_overrides<T: DeserializeOwned>(
     path: &Path,
     variables: Vec<(String, String)>,
 ) -> Result<T, ConfigError> {
@@ -97,7 +97,7 @@ fn load_with<T: DeserializeOwned>(
         path: display_path.clone(),
         why,
     };
-    let typed = if renamed::convert_all(&mut table).map_err(invalid)? {
+    let typed = if renamed::convert_deprecated_keys(&mut table).map_err(invalid)? {
         from_table(&table).map_err(|error| invalid(error.message().to_string()))
     } else {
         // Parse the text directly, because only then do errors carry a line number.
@@ -272,7 +272,7 @@ mod tests {
 
     #[derive(Debug, Serialize, Deserialize, PartialEq)]
     #[serde(deny_unknown_fields)]
-    struct Sample {
+    struct SampleConfig {
         name: String,
         ops: Section,
     }
@@ -283,13 +283,13 @@ mod tests {
         port: u16,
     }
 
-    fn load_text(text: &str, variables: &[(&str, &str)]) -> Result<Sample, ConfigError> {
+    fn load_text(text: &str, variables: &[(&str, &str)]) -> Result<SampleConfig, ConfigError> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), text).unwrap();
         let owned = variables
             .iter()
             .map(|(k, v)| (k.to_string(), v.to_string()));
-        load_with(file.path(), owned.collect())
+        load_with_env_overrides(file.path(), owned.collect())
     }
 
     const VALID_CONFIG: &str = "name = \"a\"\n[ops]\nport = 1\n";
@@ -316,13 +316,13 @@ mod tests {
         weight: u32,
         grace: u32,
         ops: Option<Section>,
-        disks: Vec<Inner>,
-        log: Inner,
+        disks: Vec<NestedSection>,
+        log: NestedSection,
     }
 
     #[derive(Debug, Default, Clone, Serialize, Deserialize, PartialEq)]
     #[serde(default)]
-    struct Inner {
+    struct NestedSection {
         path: String,
         size: u32,
     }
@@ -342,7 +342,7 @@ mod tests {
 
     #[test]
     fn new_configuration_omits_defaults() {
-        let disk = |path: &str, size| Inner {
+        let disk = |path: &str, size| NestedSection {
             path: path.into(),
             size,
         };
@@ -391,7 +391,7 @@ mod tests {
         .unwrap();
         assert_eq!(
             sample,
-            Sample {
+            SampleConfig {
                 name: "b".into(),
                 ops: Section { port: 7 }
             }

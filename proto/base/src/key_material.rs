@@ -17,7 +17,7 @@ const KEY_FILE_PREFIXES: [&str; 7] = [
     "AGE-SECRET-KEY-1",
 ];
 
-fn is_key(bytes: &[u8]) -> bool {
+fn contains_key_material(bytes: &[u8]) -> bool {
     let text = crate::text::decode(bytes).unwrap_or_else(|| String::from_utf8_lossy(bytes).into());
     let mut lines = text
         .split(['\n', '\r'])
@@ -45,7 +45,7 @@ pub fn protect(path: &Path) -> io::Result<()> {
     File::open(path)?
         .take(MAX_KEY_FILE_BYTES)
         .read_to_end(&mut bytes)?;
-    if is_key(&bytes) {
+    if contains_key_material(&bytes) {
         let reason = "it holds a key, which is never overwritten or removed; move the key, or choose another file";
         return Err(io::Error::new(ErrorKind::AlreadyExists, reason));
     }
@@ -69,15 +69,15 @@ mod tests {
             assert!(
                 [key.as_bytes(), edited.as_bytes(), &utf16]
                     .into_iter()
-                    .all(is_key),
+                    .all(contains_key_material),
                 "{key}"
             );
         }
 
-        assert!(is_key(b"wmall keyring 1\n\xff\x00"));
+        assert!(contains_key_material(b"wmall keyring 1\n\xff\x00"));
         assert!(
-            !is_key(b"notes\nwmall credential fetch\n")
-                && !is_key(b"-----BEGIN CERTIFICATE-----\n")
+            !contains_key_material(b"notes\nwmall credential fetch\n")
+                && !contains_key_material(b"-----BEGIN CERTIFICATE-----\n")
         );
     }
 }

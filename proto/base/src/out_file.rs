@@ -47,11 +47,11 @@ pub fn remove_all() {
     unfinished.is_exiting = true;
     std::mem::take(&mut unfinished.paths)
         .iter()
-        .for_each(|path| remove(path));
+        .for_each(|path| remove_ignoring_errors(path));
 }
 
 /// Removes a file or directory, ignoring errors: they cannot be reported during a drop or at exit.
-fn remove(path: &Path) {
+fn remove_ignoring_errors(path: &Path) {
     let _ = match fs::symlink_metadata(path) {
         Ok(meta) if meta.is_dir() => fs::remove_dir_all(path),
         _ => fs::remove_file(path),
@@ -91,7 +91,7 @@ impl TempPath {
 impl Drop for TempPath {
     fn drop(&mut self) {
         if lock_unfinished_files().paths.remove(&self.0) {
-            remove(&self.0);
+            remove_ignoring_errors(&self.0);
         }
     }
 }
@@ -121,7 +121,7 @@ enum TargetKind {
     Special(PathBuf),
 }
 
-fn kind_of(target: &Path) -> io::Result<TargetKind> {
+fn classify_target(target: &Path) -> io::Result<TargetKind> {
     let mut path = target.to_path_buf();
     for _ in 0..MAX_SYMLINKS_FOLLOWED {
         let name = path
@@ -152,7 +152,7 @@ fn kind_of(target: &Path) -> io::Result<TargetKind> {
 /// Returns the path that an [`OutFile`] for `target` would replace, after following symbolic links. Returns
 /// `None` for a special file.
 pub fn regular_path(target: &Path) -> io::Result<Option<PathBuf>> {
-    Ok(match kind_of(target)? {
+    Ok(match classify_target(target)? {
         TargetKind::Plain(path) => Some(path),
         TargetKind::Special(_) => None,
     })
@@ -193,7 +193,7 @@ impl OutFile {
 
     /// Like [`Self::create`], for a caller that has checked that replacing `target` loses no key.
     pub fn create_over_key(target: &Path) -> io::Result<Self> {
-        let target = match kind_of(target)? {
+        let target = match classify_target(target)? {
             TargetKind::Special(path) => {
                 return Ok(Self {
                     file: open_special(&path)?,
@@ -286,7 +286,7 @@ impl ScratchFolder {
     /// Creates an empty directory next to `target`. If `target` is a special file, uses the system's
     /// temporary directory instead.
     pub fn beside(target: &Path) -> io::Result<Self> {
-        let target = match kind_of(target)? {
+        let target = match classify_target(target)? {
             TargetKind::Plain(path) => path,
             TargetKind::Special(_) => std::env::temp_dir().join("wmall"),
         };
@@ -307,7 +307,7 @@ mod tests {
 
     use super::*;
 
-    fn names(directory: &Path) -> Vec<String> {
+    fn sorted_file_names(directory: &Path) -> Vec<String> {
         let mut names: Vec<String> = fs::read_dir(directory)
             .unwrap()
             .map(|e| e.unwrap().file_name().into_string().unwrap())
@@ -337,7 +337,7 @@ mod tests {
 
         one.publish().unwrap();
         assert_eq!(fs::read(&target).unwrap(), b"one, and longer");
-        assert_eq!(names(directory.path()), ["name", "name.part"]);
+        assert_eq!(sorted_file_names(directory.path()), ["name", "name.part"]);
         assert_eq!(
             fs::read(directory.path().join("name.part")).unwrap(),
             b"the user's own"
@@ -352,7 +352,7 @@ mod tests {
 
         let mut out = OutFile::create(&target).unwrap();
         write(&mut out, b"half");
-        let there = names(directory.path());
+        let there = sorted_file_names(directory.path());
         assert!(
             there
                 .iter()
@@ -364,7 +364,7 @@ mod tests {
         let scratch = ScratchFolder::beside(&target).unwrap();
         fs::write(scratch.path().join("file"), "x").unwrap();
         drop(scratch);
-        assert_eq!(names(directory.path()), ["name"]);
+        assert_eq!(sorted_file_names(directory.path()), ["name"]);
         assert_eq!(fs::read(&target).unwrap(), b"before");
     }
 
@@ -390,7 +390,7 @@ mod tests {
         // A dangling link is followed too. A directory is not a valid target.
         fs::remove_file(&target).unwrap();
         OutFile::create(&link).unwrap().publish().unwrap();
-        assert_eq!(names(directory.path()), ["link", "name"]);
+        assert_eq!(sorted_file_names(directory.path()), ["link", "name"]);
         assert_eq!(
             OutFile::create(directory.path()).unwrap_err().kind(),
             ErrorKind::IsADirectory
@@ -400,7 +400,10 @@ mod tests {
     #[test]
     fn special_files_are_written_directly() {
         let null = Path::new("/dev/null");
-        assert_eq!(kind_of(null).unwrap(), TargetKind::Special(null.into()));
+        assert_eq!(
+            classify_target(null).unwrap(),
+            TargetKind::Special(null.into())
+        );
         let mut null = OutFile::create(null).unwrap();
         assert_eq!(null.path(), None);
         write(&mut null, b"gone");
@@ -408,7 +411,7 @@ mod tests {
         assert!(!fs::metadata("/dev/null").unwrap().is_file());
         assert!(
             matches!(
-                kind_of(Path::new("/dev/stdout")),
+                classify_target(Path::new("/dev/stdout")),
                 Ok(TargetKind::Special(_))
             ),
             "whatever it leads to"
@@ -435,7 +438,7 @@ mod tests {
         fs::write(out.staged(&scratch), "through").unwrap();
         out.publish_staged(&scratch).unwrap();
         assert_eq!(reader.join().unwrap(), b"through");
-        assert_eq!(names(directory.path()), ["pipe"]);
+        assert_eq!(sorted_file_names(directory.path()), ["pipe"]);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 /// Length in seconds of the window from which the second-highest latency is taken.
 const SECONDS_PER_MINUTE: u64 = 60;
 /// Number of consecutive minutes over which sustained latency is measured.
-const SUSTAINED_MINUTES: u64 = 10;
+const SUSTAINED_LATENCY_WINDOW_MINUTES: u64 = 10;
 
 /// Latency samples for one kind of operation. Holds at most one sample per second, for the current minute and
 /// the ten before it.
@@ -38,7 +38,7 @@ impl LatencySamples {
         }
 
         while self.max_per_second.front().is_some_and(|(at, _)| {
-            at / SECONDS_PER_MINUTE + SUSTAINED_MINUTES < second / SECONDS_PER_MINUTE
+            at / SECONDS_PER_MINUTE + SUSTAINED_LATENCY_WINDOW_MINUTES < second / SECONDS_PER_MINUTE
         }) {
             self.max_per_second.pop_front();
         }
@@ -129,7 +129,7 @@ impl LatencyTracker {
     /// second-highest latency. Returns zero during the first ten minutes.
     pub(crate) fn sustained_latency(&self, now: Instant) -> Duration {
         let minute = self.seconds_since_start(now) / SECONDS_PER_MINUTE;
-        let Some(first) = minute.checked_sub(SUSTAINED_MINUTES) else {
+        let Some(first) = minute.checked_sub(SUSTAINED_LATENCY_WINDOW_MINUTES) else {
             return Duration::ZERO;
         };
 

@@ -152,14 +152,14 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn content(length: usize) -> Vec<u8> {
+    fn patterned_bytes(length: usize) -> Vec<u8> {
         (0..length).map(|i| (i * 31 + i / 251) as u8).collect()
     }
 
     #[test]
     fn only_whole_pages_are_written_directly() {
         let file = tempfile::tempfile().unwrap();
-        let bytes = content(9 << 20 | 123);
+        let bytes = patterned_bytes(9 << 20 | 123);
         file.set_len(16 << 20).unwrap();
         file.write_all_at(&[7; 8192], 0).unwrap();
         let parts: Vec<Bytes> = bytes.chunks(70_001).map(Bytes::copy_from_slice).collect();
@@ -186,7 +186,10 @@ mod tests {
         assert!(read_back[bytes.len() - tail..].iter().all(|b| *b == 0));
 
         // A direct write invalidates the pages that the previous read cached.
-        let other = content(bytes.len()).iter().map(|b| !b).collect::<Vec<_>>();
+        let other = patterned_bytes(bytes.len())
+            .iter()
+            .map(|b| !b)
+            .collect::<Vec<_>>();
         direct
             .write(1, &file, &[other.clone().into()], 5000)
             .unwrap();
@@ -212,7 +215,7 @@ mod tests {
             skip in 0usize..300,
             turn in 1usize..40,
         ) {
-            let all = content(lengths.iter().sum());
+            let all = patterned_bytes(lengths.iter().sum());
             let mut at = 0;
             let parts: Vec<Bytes> = lengths.iter().map(|n| { at += n; Bytes::copy_from_slice(&all[at - n..at]) }).collect();
             let mut rest = PartsCursor { parts: &parts, at: 0 };

@@ -222,7 +222,7 @@ mod tests {
     fn headers_match_documented_vectors() {
         let nonce: [u8; 16] = std::array::from_fn(|i| i as u8);
         let header = encode_segment_header(&[5; 16], 7, &nonce);
-        assert_eq!(hex(&header), SEGMENT_VECTOR);
+        assert_eq!(hex(&header), EXPECTED_SEGMENT_HEADER_HEX);
         let salt = Salt::of(&nonce);
         assert!(
             matches!(check_segment_header(&header, &[5; 16], 7), Ok(Some(found)) if found == salt)
@@ -240,7 +240,7 @@ mod tests {
             durable_before: 64,
         };
         let bytes = record.encode(b"me", salt);
-        assert_eq!(hex(&bytes), RECORD_VECTOR);
+        assert_eq!(hex(&bytes), EXPECTED_RECORD_HEADER_HEX);
 
         let fixed = bytes.first_chunk::<RECORD_FIXED_HEADER_BYTES>().unwrap();
         assert!(has_valid_header_checksum(
@@ -258,7 +258,7 @@ mod tests {
         );
     }
 
-    const SEGMENT_VECTOR: &str = "574d414c4c5345470200000000000000050505050505050505050505050505050700000000000000000102030405060708090a0b0c0d0e0f00000000e09c00bc";
-    const RECORD_VECTOR: &str =
+    const EXPECTED_SEGMENT_HEADER_HEX: &str = "574d414c4c5345470200000000000000050505050505050505050505050505050700000000000000000102030405060708090a0b0c0d0e0f00000000e09c00bc";
+    const EXPECTED_RECORD_HEADER_HEX: &str =
         "57524543020102000300000007000000400000000000000040000000000000006d657047017a";
 }

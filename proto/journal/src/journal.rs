@@ -17,7 +17,7 @@ use crate::position::Position;
 use crate::recover::{Damage, RecoveryVisitor, recover, skip_damage};
 use crate::scan::{Found, ScanStep, Scanner};
 use crate::segment::Segments;
-use crate::writer::{AppendQueue, Limits, QueuedAppend, Writer};
+use crate::writer::{AppendQueue, JournalSizeLimits, QueuedAppend, Writer};
 
 /// An open journal. Dropping it writes the queued appends and then stops the writer thread.
 pub struct Journal {
@@ -75,7 +75,7 @@ impl Journal {
 
         let queue = Arc::new(AppendQueue::new(options.queue_bytes));
         let max_record_bytes = options.segment_bytes - SEGMENT_OVERHEAD;
-        let limits = Limits {
+        let limits = JournalSizeLimits {
             segment_bytes: options.segment_bytes,
             max_bytes: options.max_bytes,
             reserve_bytes: options.reserve_bytes,
@@ -248,7 +248,7 @@ impl Journal {
                 ScanStep::Seal => return Ok(()),
                 ScanStep::Nothing => skip_damage(&mut scanner, segment, &mut damaged)?,
             }
-            if scanner.offset >= scanner.size() {
+            if scanner.offset >= scanner.record_area_end() {
                 return Ok(());
             }
         }
@@ -257,7 +257,7 @@ impl Journal {
     /// Durably deletes one segment, unless it is the newest. The caller must already have appended its live
     /// records again.
     pub fn retire(&self, segment: u64) -> io::Result<()> {
-        match self.segments.numbers().last() {
+        match self.segments.segment_numbers().last() {
             Some(&newest) if segment < newest => self.segments.delete_segments(&[segment]),
             _ => Ok(()),
         }
@@ -272,13 +272,13 @@ impl Journal {
 
     /// Durably deletes all segments numbered below `segment`. Never deletes the newest segment.
     pub fn retire_below(&self, segment: u64) -> io::Result<()> {
-        let newest = self.segments.numbers().last().copied().unwrap_or(0);
+        let newest = self.segments.segment_numbers().last().copied().unwrap_or(0);
         self.segments.retire_below(segment.min(newest))
     }
 
     /// Returns the numbers of the existing segments, in ascending order.
     pub fn segments(&self) -> Vec<u64> {
-        self.segments.numbers()
+        self.segments.segment_numbers()
     }
 
     /// Returns the current disk latency: the second-highest latency of reads or of synced writes in the last

@@ -7,7 +7,7 @@ use crate::format::record_size;
 use crate::position::Position;
 
 /// Maximum size of a batch in bytes, unless a single append is larger.
-pub(crate) const BATCH_BYTES: u64 = 4 << 20;
+pub(crate) const MAX_BATCH_BYTES: u64 = 4 << 20;
 
 /// Generates the nonce for the segment with the given number. Clients that store data in the journal must not
 /// be able to guess it.

@@ -83,7 +83,7 @@ impl Disk for RealDisk {
             .create_new(true)
             .open(&path)?;
 
-        let checked = allocate(&file, size).and_then(|()| {
+        let checked = preallocate_file(&file, size).and_then(|()| {
             let stat = rustix::fs::statvfs(&self.directory)?;
             let left = stat.f_bavail * stat.f_frsize;
             if left < self.keep_free {
@@ -139,7 +139,7 @@ impl Disk for RealDisk {
 }
 
 /// Allocates `size` zero bytes for a new file. Writes zeros if the file system does not support `fallocate`.
-fn allocate(file: &File, size: u64) -> io::Result<()> {
+fn preallocate_file(file: &File, size: u64) -> io::Result<()> {
     const ZERO_FILL_STEP_BYTES: u64 = 1 << 20;
     match rustix::fs::fallocate(file, FallocateFlags::empty(), 0, size) {
         Err(Errno::OPNOTSUPP | Errno::NOSYS) => {}

@@ -26,16 +26,16 @@ use crate::format::{
     segment_name,
 };
 use crate::io_fault::is_unreadable;
-use crate::options::{BATCH_BYTES, Options};
+use crate::options::{MAX_BATCH_BYTES, Options};
 use crate::position::Position;
 use crate::retired::RetiredList;
-use crate::scan::{Found, IO_BLOCK, ScanStep, Scanner};
+use crate::scan::{Found, IO_BLOCK_BYTES, ScanStep, Scanner};
 use crate::segment::{AppendCursor, Segment, Segments};
 
 /// Maximum distance in bytes that a partly written batch can extend past a bad record.
-const MAX_TORN_BYTES: u64 = BATCH_BYTES + record_size(MAX_META, MAX_PAYLOAD);
+const MAX_TORN_BYTES: u64 = MAX_BATCH_BYTES + record_size(MAX_META, MAX_PAYLOAD);
 
-/// Bytes zeroed per write. A multiple of `IO_BLOCK`.
+/// Bytes zeroed per write. A multiple of `IO_BLOCK_BYTES`.
 const BYTES_ZEROED_PER_WRITE: u64 = 1 << 20;
 
 /// Damage that a replay or a scan skipped.
@@ -156,7 +156,7 @@ fn read_header(
     let [first, second] = found;
 
     // If the block that contains the footer is unreadable, records cannot be written into it.
-    let footer = size.saturating_sub(SEGMENT_FOOTER_BYTES) / IO_BLOCK * IO_BLOCK;
+    let footer = size.saturating_sub(SEGMENT_FOOTER_BYTES) / IO_BLOCK_BYTES * IO_BLOCK_BYTES;
     let appendable = match file.read_vec(footer, (size - footer) as usize) {
         Err(error) if is_unreadable(&error) => false,
         read => read.map(|_| true)?,
@@ -319,12 +319,12 @@ fn replay_segment(
                 scanner.offset += header.size();
             }
             ScanStep::Seal if last => {
-                return Ok(tail(scanner.size(), scanner.size()));
+                return Ok(tail(scanner.record_area_end(), scanner.record_area_end()));
             }
             ScanStep::Seal => return Ok(None),
             ScanStep::Nothing => {
                 let ending = match last {
-                    _ if scanner.met_unreadable() => ScanStop::Unreadable,
+                    _ if scanner.hit_unreadable_block() => ScanStop::Unreadable,
                     true => classify_tail(&mut scanner, &*opened.file)?,
                     false => ScanStop::Rotten(position.offset),
                 };
@@ -332,7 +332,7 @@ fn replay_segment(
                 match (ending, &mut visitor.damaged) {
                     (ScanStop::Torn(dirty_end), _) => {
                         zero_torn_tail(&opened.file, position.offset, dirty_end)?;
-                        return Ok(tail(position.offset, scanner.size()));
+                        return Ok(tail(position.offset, scanner.record_area_end()));
                     }
                     (ScanStop::Rotten(_) | ScanStop::Unreadable, Some(damaged)) => {
                         skip_damage(&mut scanner, segment, damaged)?
@@ -349,8 +349,10 @@ fn replay_segment(
                 }
 
                 // The rest of the segment has no valid record, so nothing more is appended to it.
-                if scanner.offset >= scanner.size() {
-                    return Ok(tail(scanner.size(), scanner.size()).filter(|_| last));
+                if scanner.offset >= scanner.record_area_end() {
+                    return Ok(
+                        tail(scanner.record_area_end(), scanner.record_area_end()).filter(|_| last)
+                    );
                 }
             }
         }
@@ -400,11 +402,11 @@ pub(crate) fn skip_damage(
     }
 
     let mut at = from + RECORD_ALIGNMENT;
-    while at < scanner.size() && scanner.record_at(at)?.is_none() {
+    while at < scanner.record_area_end() && scanner.record_at(at)?.is_none() {
         at += RECORD_ALIGNMENT;
     }
 
-    let to = at.min(scanner.size());
+    let to = at.min(scanner.record_area_end());
     damaged(Damage::Gap { segment, from, to });
     scanner.offset = to;
     Ok(())
@@ -414,7 +416,7 @@ pub(crate) fn skip_damage(
 /// position became durable proves corruption. Anything else is the remains of an unacknowledged batch.
 fn classify_tail(scanner: &mut Scanner, file: &dyn DiskFile) -> Result<ScanStop, OpenError> {
     let tail = scanner.offset;
-    let end = scanner.size().min(tail + MAX_TORN_BYTES);
+    let end = scanner.record_area_end().min(tail + MAX_TORN_BYTES);
     // Look up the file's next unwritten range before reading any further. After a read, the kernel
     // would report the pages that it has read ahead as written.
     let unwritten = file.next_unwritten(tail).unwrap_or_default();
@@ -431,8 +433,8 @@ fn classify_tail(scanner: &mut Scanner, file: &dyn DiskFile) -> Result<ScanStop,
         if word.is_none() {
             // Overwrite the whole unreadable block, so that the disk remaps it. Skip the last block: it
             // contains the footer, and its segment is about to be sealed anyway.
-            let block_end = at / IO_BLOCK * IO_BLOCK + IO_BLOCK;
-            dirty_end = if block_end <= scanner.size() {
+            let block_end = at / IO_BLOCK_BYTES * IO_BLOCK_BYTES + IO_BLOCK_BYTES;
+            dirty_end = if block_end <= scanner.record_area_end() {
                 block_end
             } else {
                 dirty_end
@@ -469,7 +471,8 @@ fn zero_torn_tail(file: &Arc<dyn DiskFile>, tail: u64, dirty_end: u64) -> Result
         while at < dirty_end {
             // Every step after the first is block-aligned, so that an unreadable block is overwritten either
             // completely or not at all.
-            let n = (at / IO_BLOCK * IO_BLOCK + BYTES_ZEROED_PER_WRITE).min(dirty_end) - at;
+            let n =
+                (at / IO_BLOCK_BYTES * IO_BLOCK_BYTES + BYTES_ZEROED_PER_WRITE).min(dirty_end) - at;
             file.write_at(&[zeros.slice(..n as usize)], at)?;
             at += n;
         }

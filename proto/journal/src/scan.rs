@@ -18,11 +18,11 @@ use crate::position::Position;
 use crate::segment::Segment;
 
 /// Read-ahead size in bytes, so that most small records need no read of their own.
-const READ_AHEAD: usize = 256 << 10;
+const READ_AHEAD_BYTES: usize = 256 << 10;
 
 /// Size in bytes of the blocks in which a failed read is retried. This is the smallest unit in which disks
 /// fail.
-pub(crate) const IO_BLOCK: u64 = 4096;
+pub(crate) const IO_BLOCK_BYTES: u64 = 4096;
 /// Maximum number of unreadable blocks in one segment.
 const MAX_UNREADABLE_BLOCKS: usize = 1024;
 
@@ -101,12 +101,12 @@ impl Scanner {
     }
 
     /// Returns the end offset of the record area, where the footer starts.
-    pub(crate) fn size(&self) -> u64 {
+    pub(crate) fn record_area_end(&self) -> u64 {
         self.size
     }
 
     /// Returns whether the last `peek` hit an unreadable block.
-    pub(crate) fn met_unreadable(&self) -> bool {
+    pub(crate) fn hit_unreadable_block(&self) -> bool {
         self.met_unreadable
     }
 
@@ -185,7 +185,7 @@ impl Scanner {
         let mut at = start;
         let mut crc = 0;
         while left > 0 {
-            let n = left.min(READ_AHEAD);
+            let n = left.min(READ_AHEAD_BYTES);
             let Some(bytes) = self.read_bytes_at(at, n)? else {
                 return Ok(false);
             };
@@ -209,7 +209,7 @@ impl Scanner {
         let inside = at >= self.window_start
             && at + n as u64 <= self.window_start + self.window.len() as u64;
         if !inside {
-            let want = (n.max(READ_AHEAD) as u64).min(self.size - at) as usize;
+            let want = (n.max(READ_AHEAD_BYTES) as u64).min(self.size - at) as usize;
             self.window.resize(want, 0);
             self.window_start = at;
             match self.file.read_at(&mut self.window, at) {
@@ -253,7 +253,7 @@ impl Scanner {
 
     /// Returns whether the range overlaps a block that is known to be unreadable.
     pub(crate) fn is_unreadable(&self, at: u64, n: usize) -> bool {
-        let first = at / IO_BLOCK * IO_BLOCK;
+        let first = at / IO_BLOCK_BYTES * IO_BLOCK_BYTES;
         n > 0 && self.unreadable.range(first..at + n as u64).next().is_some()
     }
 
@@ -264,12 +264,12 @@ impl Scanner {
         let end = self.window_start + self.window.len() as u64;
         let mut at = start;
         while at < end {
-            let next = (at / IO_BLOCK * IO_BLOCK + IO_BLOCK).min(end);
+            let next = (at / IO_BLOCK_BYTES * IO_BLOCK_BYTES + IO_BLOCK_BYTES).min(end);
             let block = &mut self.window[(at - start) as usize..(next - start) as usize];
             match self.file.read_at(block, at) {
                 Err(error) if is_unreadable(&error) => {
                     block.fill(0);
-                    if self.unreadable.insert(at / IO_BLOCK * IO_BLOCK) {
+                    if self.unreadable.insert(at / IO_BLOCK_BYTES * IO_BLOCK_BYTES) {
                         tracing::error!(
                             name: "the_disk_can_t_read_a_piece_of_a_segment",
                             %error, segment = self.segment, at,

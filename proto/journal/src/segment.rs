@@ -73,7 +73,7 @@ impl Segments {
         self.segment(number).map(|segment| segment.file)
     }
 
-    pub(crate) fn numbers(&self) -> Vec<u64> {
+    pub(crate) fn segment_numbers(&self) -> Vec<u64> {
         self.files
             .read()
             .unwrap_or_else(PoisonError::into_inner)
@@ -110,7 +110,7 @@ impl Segments {
 
     /// Last step of adding a segment: renames the file and fsyncs the directory. The previous segment must
     /// already be sealed, so that after any crash only the last segment can lack a seal.
-    pub(crate) fn publish(&self, number: u64, segment: Segment) -> io::Result<()> {
+    pub(crate) fn publish_segment(&self, number: u64, segment: Segment) -> io::Result<()> {
         self.disk
             .rename(&temporary_name(number), &segment_name(number))?;
         self.disk.sync_dir()?;
@@ -129,7 +129,11 @@ impl Segments {
 
     /// Removes every segment below `number`.
     pub(crate) fn retire_below(&self, number: u64) -> io::Result<()> {
-        let old: Vec<u64> = self.numbers().into_iter().filter(|&n| n < number).collect();
+        let old: Vec<u64> = self
+            .segment_numbers()
+            .into_iter()
+            .filter(|&n| n < number)
+            .collect();
         self.delete_segments(&old)
     }
 
@@ -140,7 +144,7 @@ impl Segments {
             return Ok(());
         }
 
-        let numbers = self.numbers();
+        let numbers = self.segment_numbers();
         let mut retired = self.retired.lock().unwrap_or_else(PoisonError::into_inner);
         if retired.is_some() || !numbers.starts_with(gone) {
             let kept = numbers.iter().copied().filter(|n| !gone.contains(n));

@@ -170,7 +170,7 @@ impl SimDisk {
         let files = world
             .files
             .iter()
-            .map(|f| after_crash(f, how, &mut rng))
+            .map(|f| file_state_after_crash(f, how, &mut rng))
             .collect();
 
         let mut entries = world.durable_entries.clone();
@@ -233,7 +233,7 @@ impl SimDisk {
     }
 }
 
-fn after_crash(file: &FileState, how: Crash, rng: &mut Rng) -> FileState {
+fn file_state_after_crash(file: &FileState, how: Crash, rng: &mut Rng) -> FileState {
     let mut durable = file.durable.clone();
     let mut sectors = Vec::new();
     for (offset, data) in &file.pending {

@@ -18,7 +18,7 @@ use crate::format::{
     SEGMENT_HEADER_BYTES, SEGMENT_OVERHEAD, Salt,
 };
 use crate::io_fault::IoFault;
-use crate::options::{BATCH_BYTES, Completion, Record};
+use crate::options::{Completion, MAX_BATCH_BYTES, Record};
 use crate::position::Position;
 use crate::segment::{AppendCursor, Segment, Segments};
 
@@ -42,7 +42,7 @@ const ZERO_FILL_AHEAD_BYTES: u64 = 2 << 20;
 /// Idle time after which a sync marker is written after the last batch.
 const SYNC_MARKER_DELAY: Duration = Duration::from_millis(50);
 /// Minimum interval between warnings about resource exhaustion.
-const WARN_EVERY: Duration = Duration::from_secs(1);
+const RESOURCE_WARNING_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of queued appends, regardless of their size.
 const MAX_QUEUED_APPENDS: usize = 8192;
 
@@ -51,7 +51,7 @@ pub(crate) struct QueuedAppend {
     pub(crate) records: Vec<Record>,
     pub(crate) done: Completion,
     /// Whether the append may use the space that is reserved for maintenance such as compaction
-    /// (`Limits::reserve_bytes`).
+    /// (`JournalSizeLimits::reserve_bytes`).
     pub(crate) maintenance: bool,
 }
 
@@ -145,7 +145,7 @@ impl AppendQueue {
         while let Some(next) = state.appends.front() {
             let size = next.bytes();
             if !batch.is_empty()
-                && (bytes + size > BATCH_BYTES || batch.len() >= MAX_APPENDS_PER_BATCH)
+                && (bytes + size > MAX_BATCH_BYTES || batch.len() >= MAX_APPENDS_PER_BATCH)
             {
                 break;
             }
@@ -180,7 +180,7 @@ pub(crate) struct Writer {
     segments: Arc<Segments>,
     queue: Arc<AppendQueue>,
     write_latency: Arc<LatencyTracker>,
-    limits: Limits,
+    limits: JournalSizeLimits,
     tail: Option<AppendCursor>,
     /// Offset up to which the current segment is known to be durable. Excludes a trailing sync marker.
     synced: u64,
@@ -196,7 +196,7 @@ pub(crate) struct Writer {
 
 /// The size limits of a journal.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Limits {
+pub(crate) struct JournalSizeLimits {
     pub(crate) segment_bytes: u64,
     pub(crate) max_bytes: u64,
     pub(crate) reserve_bytes: u64,
@@ -217,7 +217,7 @@ impl Writer {
         segments: Arc<Segments>,
         queue: Arc<AppendQueue>,
         write_latency: Arc<LatencyTracker>,
-        limits: Limits,
+        limits: JournalSizeLimits,
         tail: Option<AppendCursor>,
     ) -> Self {
         // Recovery has already synced everything up to the tail.
@@ -282,14 +282,14 @@ impl Writer {
         let Some(first) = appends.front() else {
             return Ok(());
         };
-        self.make_room(first.bytes(), first.maintenance)?;
+        self.ensure_segment_has_room(first.bytes(), first.maintenance)?;
         let in_reserve = self.is_using_reserved_space();
         let Some(tail) = &mut self.tail else {
             return Ok(());
         };
 
         let start = tail.offset;
-        let mut runs = WriteRuns::at(start);
+        let mut runs = WriteRuns::starting_at(start);
         let mut offset = start;
         let mut taken = Vec::new();
         while let Some(next) = appends.front() {
@@ -307,7 +307,7 @@ impl Writer {
                     segment: tail.segment,
                     offset,
                 };
-                encode(
+                encode_record(
                     record,
                     position,
                     self.synced,
@@ -380,7 +380,7 @@ impl Writer {
             segment: tail.segment,
             offset: tail.offset,
         };
-        encode(&record, position, self.synced, tail.salt, &mut parts);
+        encode_record(&record, position, self.synced, tail.salt, &mut parts);
         if tail.file.write_at(&parts, tail.offset).is_ok() {
             tail.offset += record.size();
         }
@@ -397,7 +397,7 @@ impl Writer {
     }
 
     /// Seals the current segment and starts a new one if `bytes` more would not fit.
-    fn make_room(&mut self, bytes: u64, maintenance: bool) -> Result<(), BatchError> {
+    fn ensure_segment_has_room(&mut self, bytes: u64, maintenance: bool) -> Result<(), BatchError> {
         if !maintenance && self.is_using_reserved_space() {
             return Err(BatchError::Full);
         }
@@ -409,7 +409,7 @@ impl Writer {
 
         let number = self.tail.as_ref().map_or(0, |t| t.segment + 1);
         // An append of several records may exceed the usual segment size. It then gets a larger segment.
-        let Limits {
+        let JournalSizeLimits {
             segment_bytes,
             max_bytes,
             reserve_bytes,
@@ -454,7 +454,7 @@ impl Writer {
             size,
         };
         self.segments
-            .publish(number, segment)
+            .publish_segment(number, segment)
             .map_err(BatchError::Fence)?;
 
         let size = size - SEGMENT_FOOTER_BYTES;
@@ -474,7 +474,7 @@ impl Writer {
     fn warn_of_resource_exhaustion(&mut self, error: &io::Error) {
         if self
             .last_warning_at
-            .is_none_or(|at| at.elapsed() >= WARN_EVERY)
+            .is_none_or(|at| at.elapsed() >= RESOURCE_WARNING_INTERVAL)
         {
             self.last_warning_at = Some(Instant::now());
             tracing::warn!(
@@ -516,7 +516,7 @@ fn seal_segment(tail: &AppendCursor, synced: u64) -> io::Result<()> {
         kind: KIND_SEAL,
         ..Record::default()
     };
-    encode(&record, position, synced, tail.salt, &mut parts);
+    encode_record(&record, position, synced, tail.salt, &mut parts);
 
     tail.file.write_at(&parts, tail.offset)?;
     tail.file.sync_data()
@@ -533,7 +533,7 @@ struct WriteRun {
 }
 
 impl WriteRuns {
-    fn at(offset: u64) -> Self {
+    fn starting_at(offset: u64) -> Self {
         Self(vec![WriteRun {
             cold: false,
             offset,
@@ -572,7 +572,7 @@ impl WriteRuns {
 }
 
 /// Appends the buffers of a record to `parts`: header, payload, payload checksum and padding.
-fn encode(
+fn encode_record(
     record: &Record,
     position: Position,
     durable_before: u64,

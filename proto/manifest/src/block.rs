@@ -241,7 +241,7 @@ mod tests {
     use std::collections::HashMap;
     use wmall_proto::chunk::MIN_CHUNK_SIZE;
 
-    fn manifest(count: usize) -> Manifest {
+    fn manifest_with_chunk_count(count: usize) -> Manifest {
         let chunks = (0..count).map(|i| ChunkId::of(&i.to_le_bytes())).collect();
         Manifest::new(
             count as u64 * u64::from(MIN_CHUNK_SIZE),
@@ -262,7 +262,7 @@ mod tests {
             (2 * m, 2),
             (2 * m + 1, 3),
         ] {
-            let manifest = manifest(count);
+            let manifest = manifest_with_chunk_count(count);
             let stored: HashMap<ChunkId, Vec<u8>> = manifest
                 .blocks()
                 .into_iter()

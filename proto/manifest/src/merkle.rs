@@ -55,14 +55,14 @@ mod tests {
     use super::*;
 
     /// Reference implementation, transcribed from RFC 9162 section 2.1.1.
-    fn reference(chunks: &[ChunkId]) -> [u8; 32] {
+    fn reference_merkle_root(chunks: &[ChunkId]) -> [u8; 32] {
         match chunks.len() {
             0 => NodeHasher::hash(&[]),
             1 => leaf_hash(&chunks[0]),
             n => {
                 let k = n.next_power_of_two() / 2;
-                let l = reference(&chunks[..k]);
-                let r = reference(&chunks[k..]);
+                let l = reference_merkle_root(&chunks[..k]);
+                let r = reference_merkle_root(&chunks[k..]);
                 NodeHasher::concat_and_hash(&l, Some(&r))
             }
         }
@@ -74,7 +74,7 @@ mod tests {
         for n in 0..=chunks.len() {
             assert_eq!(
                 merkle_root(&chunks[..n]),
-                reference(&chunks[..n]),
+                reference_merkle_root(&chunks[..n]),
                 "{n} leaves"
             );
         }

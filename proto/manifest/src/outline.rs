@@ -123,17 +123,17 @@ mod tests {
 
     #[test]
     fn outline_matches_manifest() {
-        const FULL: usize = MAX_CHUNKS_PER_COMMIT;
+        const CHUNKS_PER_FULL_PART: usize = MAX_CHUNKS_PER_COMMIT;
         for count in [
             0,
             1,
             2,
-            FULL - 1,
-            FULL,
-            FULL + 1,
-            2 * FULL,
-            2 * FULL + 3,
-            5 * FULL + 1,
+            CHUNKS_PER_FULL_PART - 1,
+            CHUNKS_PER_FULL_PART,
+            CHUNKS_PER_FULL_PART + 1,
+            2 * CHUNKS_PER_FULL_PART,
+            2 * CHUNKS_PER_FULL_PART + 3,
+            5 * CHUNKS_PER_FULL_PART + 1,
         ] {
             let chunks: Vec<ChunkId> = (0..count as u64)
                 .map(|n| ChunkId::of(&n.to_le_bytes()))
@@ -143,8 +143,8 @@ mod tests {
             let blocks = manifest.block_ids();
 
             let full = full_parts(count as u64) as usize;
-            let (in_parts, rest) = chunks.split_at(full * FULL);
-            let sums = in_parts.chunks(FULL).zip(&blocks);
+            let (in_parts, rest) = chunks.split_at(full * CHUNKS_PER_FULL_PART);
+            let sums = in_parts.chunks(CHUNKS_PER_FULL_PART).zip(&blocks);
             let parts = sums
                 .map(|(ids, block)| PartSum {
                     root: merkle_root(ids),

@@ -232,7 +232,7 @@ mod tests {
     use crate::Manifest;
     use proptest::prelude::*;
 
-    fn manifest(n: u64) -> Manifest {
+    fn manifest_with_chunk_count(n: u64) -> Manifest {
         let chunks = (0..n).map(|i| ChunkId::of(&i.to_le_bytes())).collect();
         Manifest::new(n * 65_536, 65_536, chunks).unwrap()
     }
@@ -240,7 +240,7 @@ mod tests {
     #[test]
     fn proofs_verify_after_json_round_trip() {
         for n in 1..=40 {
-            let m = manifest(n);
+            let m = manifest_with_chunk_count(n);
             for i in 0..n as usize {
                 let json = serde_json::to_string(&m.prove(i).unwrap()).unwrap();
                 let proof: InclusionProof = serde_json::from_str(&json).unwrap();
@@ -252,7 +252,7 @@ mod tests {
 
     #[test]
     fn path_of_wrong_length_is_rejected() {
-        let m = manifest(5);
+        let m = manifest_with_chunk_count(5);
         for i in 0..5 {
             let mut proof = m.prove(i).unwrap();
             let expected = proof.path.len();
@@ -297,7 +297,7 @@ mod tests {
     proptest! {
         #[test]
         fn modified_proof_is_rejected(n in 1u64..64, pick: u64, what in 0..5, at: usize) {
-            let m = manifest(n);
+            let m = manifest_with_chunk_count(n);
             let mut proof = m.prove((pick % n) as usize).unwrap();
             match what {
                 0 => proof.size += 1,

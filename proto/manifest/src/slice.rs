@@ -104,7 +104,7 @@ fn chaining_value(subtree: &[u8], offset: usize) -> [u8; 32] {
 mod tests {
     use super::*;
 
-    fn piece(length: usize) -> Vec<u8> {
+    fn pseudo_random_piece(length: usize) -> Vec<u8> {
         (0..length)
             .map(|i| (i.wrapping_mul(2_654_435_761) >> 7) as u8)
             .collect()
@@ -119,7 +119,7 @@ mod tests {
             .chain([0, 1, 1023, 1024, 1025]);
 
         for length in lengths {
-            let bytes = piece(length);
+            let bytes = pseudo_random_piece(length);
             let digest = *blake3::hash(&bytes).as_bytes();
             let count = leaves(length as u32);
             for leaf in [0, 1, count / 2, count.saturating_sub(2), count - 1]

@@ -245,7 +245,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn stripe(scheme: &str) -> Stripe {
+    fn coder_for_scheme(scheme: &str) -> Stripe {
         Stripe::new(scheme.parse().unwrap()).unwrap()
     }
 
@@ -257,7 +257,7 @@ mod tests {
             at: prop::sample::Index,
             error in 1..=u8::MAX,
         ) {
-            let stripe = stripe("rs:4+2");
+            let stripe = coder_for_scheme("rs:4+2");
             let mut shards = stripe.cut(&[chunk.into()]).unwrap();
             prop_assert!(stripe.parity_matches(&shards));
 
@@ -268,19 +268,19 @@ mod tests {
         }
     }
 
-    fn sample(length: usize) -> Vec<u8> {
+    fn pseudo_random_bytes(length: usize) -> Vec<u8> {
         (0..length as u32)
             .map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8)
             .collect()
     }
 
-    fn flat(parts: Vec<Bytes>) -> Vec<u8> {
+    fn concatenate_parts(parts: Vec<Bytes>) -> Vec<u8> {
         parts.concat()
     }
 
     #[test]
     fn pieces_are_pinned() {
-        let pieces = stripe("rs:4+2")
+        let pieces = coder_for_scheme("rs:4+2")
             .cut(&[Bytes::from_static(b"0123456789")])
             .unwrap();
         let hex: Vec<String> = pieces.iter().map(|p| wmall_proto::ids::to_hex(p)).collect();
@@ -291,8 +291,8 @@ mod tests {
 
     #[test]
     fn rs_4_2_survives_two_losses_but_not_three() {
-        let stripe = stripe("rs:4+2");
-        let chunk = sample(100_003);
+        let stripe = coder_for_scheme("rs:4+2");
+        let chunk = pseudo_random_bytes(100_003);
         let pieces = stripe.cut(&[Bytes::from(chunk.clone())]).unwrap();
 
         for lost in 0u8..64 {
@@ -305,7 +305,7 @@ mod tests {
                 continue;
             }
 
-            assert_eq!(flat(joined.unwrap()), chunk);
+            assert_eq!(concatenate_parts(joined.unwrap()), chunk);
             for slot in (0..6).filter(|i| lost & 1 << i != 0) {
                 assert_eq!(
                     stripe.rebuild(kept.clone(), 100_003, slot).unwrap(),
@@ -318,9 +318,9 @@ mod tests {
 
     #[test]
     fn reused_buffers_do_not_affect_parity() {
-        let stripe = stripe("rs:4+2");
+        let stripe = coder_for_scheme("rs:4+2");
         let cut = |n: u8| {
-            let chunk: Vec<u8> = sample(400_000).iter().map(|b| b ^ n).collect();
+            let chunk: Vec<u8> = pseudo_random_bytes(400_000).iter().map(|b| b ^ n).collect();
             stripe
                 .cut(&[chunk.into()])
                 .unwrap()
@@ -336,8 +336,8 @@ mod tests {
 
     #[test]
     fn shards_of_wrong_length_are_ignored() {
-        let stripe = stripe("rs:2+1");
-        let pieces = stripe.cut(&[Bytes::from(sample(10))]).unwrap();
+        let stripe = coder_for_scheme("rs:2+1");
+        let pieces = stripe.cut(&[Bytes::from(pseudo_random_bytes(10))]).unwrap();
         let short = vec![
             Some(pieces[0].to_vec()),
             Some(pieces[1][1..].to_vec()),
@@ -364,7 +364,7 @@ mod tests {
         ) {
             let scheme = Scheme::ReedSolomon { data, parity };
             let stripe = Stripe::new(scheme).unwrap();
-            let chunk = sample(length);
+            let chunk = pseudo_random_bytes(length);
             let cut = length / 3;
             let parts = [Bytes::copy_from_slice(&chunk[..cut]), Bytes::copy_from_slice(&chunk[cut..])];
             let pieces = stripe.cut(&parts).unwrap();
@@ -375,7 +375,7 @@ mod tests {
             let mut kept = vec![None; scheme.width()];
             slots[..usize::from(data)].iter().for_each(|&s| kept[s] = Some(pieces[s].to_vec()));
 
-            prop_assert_eq!(flat(stripe.join(kept.clone(), length as u32).unwrap()), chunk);
+            prop_assert_eq!(concatenate_parts(stripe.join(kept.clone(), length as u32).unwrap()), chunk);
             let last = slots[scheme.width() - 1];
             prop_assert_eq!(&stripe.rebuild(kept, length as u32, last).unwrap(), &pieces[last]);
         }

@@ -47,10 +47,11 @@ fn ensure_space_allocated(mut file: &File, bytes: u64) -> io::Result<()> {
         return Ok(());
     }
 
-    const BLOCK: usize = 1 << 16;
-    for offset in (0..bytes).step_by(BLOCK) {
+    const BYTES_PER_WRITE: usize = 1 << 16;
+    for offset in (0..bytes).step_by(BYTES_PER_WRITE) {
         file.write_all(
-            &crate::random::bytes::<BLOCK>()[..(bytes - offset).min(BLOCK as u64) as usize],
+            &crate::random::bytes::<BYTES_PER_WRITE>()
+                [..(bytes - offset).min(BYTES_PER_WRITE as u64) as usize],
         )?;
     }
     file.sync_all()
@@ -143,30 +144,30 @@ mod tests {
 
     #[test]
     fn ballast_occupies_space_where_preallocation_reserves_none() {
-        const BYTES: u64 = (1 << 20) + 5;
+        const BALLAST_BYTES: u64 = (1 << 20) + 5;
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(BALLAST_FILE_NAME);
         // Create a sparse file, which has the right length but occupies no space. On ZFS,
         // `fallocate` produces such a file.
         let sparse = || {
             File::create(&path)
-                .and_then(|file| file.set_len(BYTES).map(|()| file))
+                .and_then(|file| file.set_len(BALLAST_BYTES).map(|()| file))
                 .unwrap()
         };
         let file = sparse();
         assert_eq!(held_in(directory.path()), 0);
 
-        ensure_space_allocated(&file, BYTES).unwrap();
-        assert_eq!(held_in(directory.path()), BYTES);
+        ensure_space_allocated(&file, BALLAST_BYTES).unwrap();
+        assert_eq!(held_in(directory.path()), BALLAST_BYTES);
         let content = fs::read(&path).unwrap();
         let blocks: std::collections::BTreeSet<_> = content.chunks_exact(4096).collect();
         assert_eq!(blocks.len(), 256, "equal blocks could be compressed");
 
         sparse();
-        Ballast::new(directory.path().into(), BYTES, 0);
+        Ballast::new(directory.path().into(), BALLAST_BYTES, 0);
         assert_eq!(
             held_in(directory.path()),
-            BYTES,
+            BALLAST_BYTES,
             "a sparse ballast is replaced"
         );
     }

@@ -214,13 +214,13 @@ mod tests {
 
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default)]
-    struct Sample {
+    struct SampleSettings {
         depth: u32,
         name: String,
         fixed: u32,
     }
 
-    impl Default for Sample {
+    impl Default for SampleSettings {
         fn default() -> Self {
             Self {
                 depth: 1,
@@ -232,13 +232,13 @@ mod tests {
 
     #[test]
     fn reload_reverts_operator_override() {
-        let applied = Arc::new(Mutex::new(Sample::default()));
+        let applied = Arc::new(Mutex::new(SampleSettings::default()));
         let seen = applied.clone();
         offer(
             "sample",
             &["depth", "name"],
-            &Sample::default(),
-            move |new: &Sample| {
+            &SampleSettings::default(),
+            move |new: &SampleSettings| {
                 if new.depth > 9 {
                     return Err("too deep".into());
                 }
@@ -252,7 +252,7 @@ mod tests {
         change("sample.name", "b c", "admin a").unwrap();
         assert_eq!(
             *applied.lock().unwrap(),
-            Sample {
+            SampleSettings {
                 depth: 7,
                 name: "b c".into(),
                 fixed: 5
@@ -279,9 +279,9 @@ mod tests {
             "what is refused changes nothing"
         );
 
-        let file = Table::try_from(Sample {
+        let file = Table::try_from(SampleSettings {
             name: "d".into(),
-            ..Sample::default()
+            ..SampleSettings::default()
         })
         .unwrap();
         apply_reloaded_file(&Table::from_iter([(
@@ -290,9 +290,9 @@ mod tests {
         )]));
         assert_eq!(
             *applied.lock().unwrap(),
-            Sample {
+            SampleSettings {
                 name: "d".into(),
-                ..Sample::default()
+                ..SampleSettings::default()
             }
         );
         assert_eq!(changed(), 0);

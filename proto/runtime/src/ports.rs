@@ -21,7 +21,7 @@ const PORTS_PER_BLOCK: u16 = 64;
 const PORT_BLOCK_COUNT: u16 = PORT_COUNT / PORTS_PER_BLOCK;
 /// Minimum time between two reservations of the same block of ports. It is ignored if no other
 /// block is available.
-const BLOCK_COOLDOWN: Duration = Duration::from_secs(600);
+const PORT_BLOCK_REUSE_DELAY: Duration = Duration::from_secs(600);
 
 /// A block of ports reserved by this process. Each port is handed out once.
 struct PortBlock {
@@ -94,7 +94,7 @@ impl PortBlock {
             all.clone()
                 .find_map(|number| Self::reserve(number, cooldown))
         };
-        any(BLOCK_COOLDOWN)
+        any(PORT_BLOCK_REUSE_DELAY)
             .or_else(|| any(Duration::ZERO))
             .ok_or_else(|| io::ErrorKind::AddrInUse.into())
     }

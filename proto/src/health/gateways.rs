@@ -8,7 +8,7 @@ use super::{Finding, Severity, span};
 use crate::NodeName;
 
 /// A gateway that has not reported for this many milliseconds is down.
-const DOWN_AFTER_MS: u64 = 15_000;
+const GATEWAY_REPORT_TIMEOUT_MS: u64 = 15_000;
 
 /// The validity period of a certificate, in milliseconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
@@ -172,7 +172,7 @@ pub const GATEWAY_CHECKS: &[GatewayCheck] = &[
 impl GatewayStatus {
     /// Returns whether the gateway has stopped reporting.
     pub fn is_down(&self) -> bool {
-        self.silent_ms > DOWN_AFTER_MS
+        self.silent_ms > GATEWAY_REPORT_TIMEOUT_MS
     }
 
     fn current_report(&self) -> Option<&GatewayReport> {
@@ -235,7 +235,10 @@ mod tests {
             identity: fresh,
             https: Some(fresh),
         };
-        assert!(codes(DOWN_AFTER_MS, Some(good.clone())).is_empty() && codes(0, None).is_empty());
+        assert!(
+            codes(GATEWAY_REPORT_TIMEOUT_MS, Some(good.clone())).is_empty()
+                && codes(0, None).is_empty()
+        );
 
         let failing = Some(GatewayReport { failed: 1, ..good });
         assert_eq!(codes(0, failing.clone()), ["GATEWAY_FAILING"]);
@@ -245,7 +248,10 @@ mod tests {
             ..GatewayReport::default()
         };
         assert_eq!(codes(0, Some(invalid)), ["GATEWAY_CERTIFICATE"]);
-        assert_eq!(codes(DOWN_AFTER_MS + 1, failing), ["GATEWAYS_DOWN"]);
+        assert_eq!(
+            codes(GATEWAY_REPORT_TIMEOUT_MS + 1, failing),
+            ["GATEWAYS_DOWN"]
+        );
 
         assert_eq!(
             codes(

@@ -7,7 +7,7 @@ use crate::volume::{VolumeUse, mebibytes};
 
 /// The health check that every pool has enough nodes. Adding it to `TABLE` would change the length,
 /// and therefore the type, of the public array [`super::CODES`]. Internal and unstable.
-pub const TOO_FEW_NODES: Promise = Promise {
+pub const TOO_FEW_NODES_CHECK: Promise = Promise {
     code: "TOO_FEW_NODES",
     severity: Severity::Error,
     promise: "Every pool that has data has enough nodes for its scheme",

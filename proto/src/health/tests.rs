@@ -10,8 +10,8 @@ use crate::status::{
 };
 use crate::volume::{VolumeRoom, VolumeStatus, VolumeUse};
 
-const NOW: u64 = 1_700_000_000_000;
-const FACTS: ProcessFacts = ProcessFacts {
+const NOW_MS: u64 = 1_700_000_000_000;
+const HEALTHY_PROCESS_FACTS: ProcessFacts = ProcessFacts {
     certificate_ms: 250,
     certificate_life_ms: 1000,
     small_buffers: true,
@@ -40,23 +40,29 @@ fn healthy_status() -> ClusterStatus {
             raw_bytes: 100,
             ..CapacityReport::default()
         },
-        now_ms: NOW,
-        clocks: vec![clock(10_000), clock(-10_000)],
+        now_ms: NOW_MS,
+        clocks: vec![
+            clock_status_with_skew(10_000),
+            clock_status_with_skew(-10_000),
+        ],
         writes: WriteStatus {
-            fenced_before_ms: NOW,
+            fenced_before_ms: NOW_MS,
             ..WriteStatus::default()
         },
         members: vec![
-            member("metadata-1", 0),
-            member("metadata-2", MEMBER_SILENT_MS),
+            metadata_node_status("metadata-1", 0),
+            metadata_node_status("metadata-2", MEMBER_SILENT_MS),
         ],
-        nodes: vec![node("data-1", 7001), node("data-2", 7002)],
+        nodes: vec![
+            data_node_status("data-1", 7001),
+            data_node_status("data-2", 7002),
+        ],
         index: 1,
         ..ClusterStatus::default()
     }
 }
 
-fn member(name: &str, silent_ms: u64) -> MemberStatus {
+fn metadata_node_status(name: &str, silent_ms: u64) -> MemberStatus {
     let backup = BackupStatus {
         every_ms: 1000,
         age_ms: 2000,
@@ -73,11 +79,11 @@ fn member(name: &str, silent_ms: u64) -> MemberStatus {
         silent_ms,
         backup: Some(backup),
         release: Some(Release::own()),
-        facts: Some(FACTS),
+        facts: Some(HEALTHY_PROCESS_FACTS),
     }
 }
 
-fn node(name: &str, port: u16) -> NodeStatus {
+fn data_node_status(name: &str, port: u16) -> NodeStatus {
     let disk = DiskStatus {
         id: DiskId(1),
         name: "disk-1".into(),
@@ -97,7 +103,7 @@ fn node(name: &str, port: u16) -> NodeStatus {
         writable: true,
         failed: false,
         delay_ms: SLOW_DISK_MS - 1,
-        fenced_before_ms: NOW,
+        fenced_before_ms: NOW_MS,
         scrub_late_ms: 0,
     };
 
@@ -112,20 +118,20 @@ fn node(name: &str, port: u16) -> NodeStatus {
         failed_calls: UNREACHABLE_CALLS - 1,
         release: Some(Release::own()),
         returns: FLAPPING_RETURNS - 1,
-        facts: Some(FACTS),
+        facts: Some(HEALTHY_PROCESS_FACTS),
         disks: vec![disk],
     }
 }
 
-fn clock(off_ms: i64) -> ClockStatus {
+fn clock_status_with_skew(off_ms: i64) -> ClockStatus {
     ClockStatus {
         name: "data-1".parse().unwrap(),
         off_ms,
     }
 }
 
-fn forecast(days: u64) -> Forecast {
-    let at = Some(NOW + days * 86_400_000);
+fn forecast_of_warning_in_days(days: u64) -> Forecast {
+    let at = Some(NOW_MS + days * 86_400_000);
     let crossing = Crossing {
         ratio_ppm: CapacityLevel::WARNING_PPM,
         reached: false,
@@ -149,12 +155,12 @@ fn forecast(days: u64) -> Forecast {
     }
 }
 
-fn backup(status: &mut ClusterStatus) -> &mut BackupStatus {
+fn second_member_backup_mut(status: &mut ClusterStatus) -> &mut BackupStatus {
     status.members[1].backup.as_mut().unwrap()
 }
 
 /// Returns a volume with 40 MiB free and a minimum of 256 MiB.
-fn low_volume(holds: VolumeUse) -> VolumeStatus {
+fn volume_low_on_space(holds: VolumeUse) -> VolumeStatus {
     let room = VolumeRoom {
         free_bytes: 40 << 20,
         bound_bytes: 256 << 20,
@@ -204,12 +210,12 @@ const FAILURE_CASES: &[(&str, StatusChange, &str)] = &[
     ),
     (
         "WRITES_FENCED",
-        |s| s.writes.fenced_before_ms = NOW + 3_600_000,
+        |s| s.writes.fenced_before_ms = NOW_MS + 3_600_000,
         "the upload fence is 60 min ahead of the cluster clock, so every upload is rejected",
     ),
     (
         "WRITES_FENCED",
-        |s| s.nodes[1].disks[0].fenced_before_ms = NOW + 365 * 86_400_000,
+        |s| s.nodes[1].disks[0].fenced_before_ms = NOW_MS + 365 * 86_400_000,
         "disks that reject every upload because their upload fence is ahead of the cluster clock: data-2/disk-1 by 365 d",
     ),
     (
@@ -219,7 +225,7 @@ const FAILURE_CASES: &[(&str, StatusChange, &str)] = &[
     ),
     (
         "NODES_IN_MAINTENANCE",
-        |s| s.nodes[0].maintenance_until_ms = Some(NOW + 1),
+        |s| s.nodes[0].maintenance_until_ms = Some(NOW_MS + 1),
         "nodes in maintenance: data-1",
     ),
     (
@@ -244,7 +250,7 @@ const FAILURE_CASES: &[(&str, StatusChange, &str)] = &[
     ),
     (
         "BACKUP_UNVERIFIED",
-        |s| backup(s).damaged = Some("a.snap: its hash is another".into()),
+        |s| second_member_backup_mut(s).damaged = Some("a.snap: its hash is another".into()),
         "damaged metadata backups: metadata-2: a.snap: its hash is another",
     ),
     (
@@ -350,7 +356,7 @@ const FAILURE_CASES: &[(&str, StatusChange, &str)] = &[
     ),
     (
         "CAPACITY_SOON",
-        |s| s.forecast = Some(forecast(SOON_DAYS - 1)),
+        |s| s.forecast = Some(forecast_of_warning_in_days(SOON_DAYS - 1)),
         "cluster fullness (completeness ratio) may reach 0.70 in 29 days",
     ),
     (
@@ -375,12 +381,15 @@ const FAILURE_CASES: &[(&str, StatusChange, &str)] = &[
     ),
     (
         "BACKUP_FAILED",
-        |s| backup(s).failed = Some("No space left on device (os error 28)".into()),
+        |s| {
+            second_member_backup_mut(s).failed =
+                Some("No space left on device (os error 28)".into())
+        },
         "metadata backups are failing: metadata-2: No space left on device (os error 28)",
     ),
     (
         "BACKUP_STALE",
-        |s| backup(s).age_ms = 200_000,
+        |s| second_member_backup_mut(s).age_ms = 200_000,
         "no recent metadata backup: metadata-2 for 3 min",
     ),
     (
@@ -390,12 +399,12 @@ const FAILURE_CASES: &[(&str, StatusChange, &str)] = &[
     ),
     (
         "METADATA_VOLUME_LOW",
-        |s| s.volumes = vec![low_volume(VolumeUse::Metadata)],
+        |s| s.volumes = vec![volume_low_on_space(VolumeUse::Metadata)],
         "low disk space: metadata-2 has 40 MiB free (minimum 256 MiB)",
     ),
     (
         "BACKUP_VOLUME_LOW",
-        |s| s.volumes = vec![low_volume(VolumeUse::Backup)],
+        |s| s.volumes = vec![volume_low_on_space(VolumeUse::Backup)],
         "low disk space: metadata-2 has 40 MiB free (minimum 256 MiB)",
     ),
     (
@@ -408,12 +417,12 @@ const FAILURE_CASES: &[(&str, StatusChange, &str)] = &[
     ),
     (
         "CLOCK_SKEW",
-        |s| s.clocks.push(clock(34_560_000_000)),
+        |s| s.clocks.push(clock_status_with_skew(34_560_000_000)),
         "clocks are off: data-1 by +400 d",
     ),
     (
         "CLOCK_SKEW",
-        |s| s.clocks.push(clock(-10_001)),
+        |s| s.clocks.push(clock_status_with_skew(-10_001)),
         "clocks are off: data-1 by -10 s",
     ),
     (
@@ -465,7 +474,7 @@ fn each_check_reports_its_finding() {
 #[test]
 fn disk_is_slow_relative_to_the_median() {
     let mut status = healthy_status();
-    status.nodes.push(node("data-3", 7003));
+    status.nodes.push(data_node_status("data-3", 7003));
     let findings_for = |status: &mut ClusterStatus, delays: [u64; 3]| {
         status
             .nodes
@@ -570,7 +579,7 @@ fn durations_use_a_single_unit() {
 }
 
 /// Renders the table as it appears in docs/health.md.
-fn markdown() -> String {
+fn health_checks_as_markdown() -> String {
     let severity = |row: &Promise| match row.severity {
         Severity::Warning => "warning",
         Severity::Error => "error",
@@ -592,7 +601,7 @@ fn markdown() -> String {
 #[test]
 fn docs_match_checks_and_thresholds() {
     let docs = include_str!("../../../docs/health.md");
-    let table = markdown();
+    let table = health_checks_as_markdown();
     assert!(
         docs.contains(&table),
         "docs/health.md is to have this table:\n\n{table}"

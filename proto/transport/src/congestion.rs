@@ -21,7 +21,7 @@ const WINDOW_HEADROOM_BYTES: u64 = 16 << 10;
 const RATE_WINDOW_ROUNDS: usize = 8;
 /// The minimum congestion window during a connection's startup phase, as a multiple of the
 /// bandwidth-delay product. Startup lasts while the delivery rate grows quickly.
-const STARTUP_GAIN: f64 = 2.5;
+const STARTUP_WINDOW_GAIN: f64 = 2.5;
 /// The minimum congestion window after the startup phase, as a multiple of the bandwidth-delay
 /// product.
 const STEADY_STATE_WINDOW_GAIN: f64 = 1.3;
@@ -119,7 +119,7 @@ impl PathEstimate {
         if self.is_congested {
             ((1.0 - CONGESTED_LOSS_FRACTION) * product) as u64
         } else if self.flat_rounds < STARTUP_MAX_ROUNDS_WITHOUT_GROWTH {
-            INITIAL_WINDOW.max((STARTUP_GAIN * product) as u64)
+            INITIAL_WINDOW.max((STARTUP_WINDOW_GAIN * product) as u64)
         } else {
             (STEADY_STATE_WINDOW_GAIN * product) as u64 + WINDOW_HEADROOM_BYTES
         }

@@ -41,7 +41,7 @@ impl Credentials {
             .clone()
     }
 
-    pub(crate) fn generation(&self) -> u64 {
+    pub(crate) fn renewal_count(&self) -> u64 {
         self.0
             .read()
             .unwrap_or_else(PoisonError::into_inner)

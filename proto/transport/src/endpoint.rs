@@ -23,9 +23,9 @@ use crate::{tls, tuning};
 /// Maximum number of incoming connection attempts that may wait to be accepted.
 const MAX_PENDING_CONNECTIONS: usize = 1024;
 /// Maximum bytes buffered for one waiting connection attempt.
-const INCOMING_BUFFER: u64 = 64 << 10;
+const MAX_BYTES_PER_PENDING_CONNECTION: u64 = 64 << 10;
 /// Maximum bytes buffered for all waiting connection attempts together.
-const INCOMING_BUFFER_TOTAL: u64 = 16 << 20;
+const MAX_TOTAL_PENDING_CONNECTION_BYTES: u64 = 16 << 20;
 
 /// An error from creating an endpoint.
 #[derive(Debug, thiserror::Error)]
@@ -64,7 +64,7 @@ impl Endpoint {
     /// Binds a socket on which [`Endpoint::serve`] will accept calls. Must be called within a tokio runtime.
     pub fn server(address: SocketAddr, identity: &Identity) -> Result<Self, BindError> {
         let credentials = Credentials::new(identity)?;
-        let tls = tls::server(identity, credentials.clone())?;
+        let tls = tls::server_tls_configs(identity, credentials.clone())?;
         Self::bind(address, identity, credentials, Some(tls))
     }
 
@@ -88,7 +88,7 @@ impl Endpoint {
         let sockets = Sockets::bind(address, Some(ResetSecret::of(identity)));
         let sockets = sockets.map_err(|source| BindError::Socket { address, source })?;
         let small_buffers = sockets.has_undersized_buffers();
-        let (client_tls, connector) = tls::client(identity, credentials.clone())?;
+        let (client_tls, connector) = tls::client_tls_configs(identity, credentials.clone())?;
 
         // This is only the default configuration. `serve` tunes each accepted connection for its peer.
         if let Some(tls) = &server_tls {
@@ -232,7 +232,7 @@ pub(crate) fn server_config(
         // A NAT may give a client a new port at any time.
         .migration(true)
         .max_incoming(MAX_PENDING_CONNECTIONS)
-        .incoming_buffer_size(INCOMING_BUFFER)
-        .incoming_buffer_size_total(INCOMING_BUFFER_TOTAL);
+        .incoming_buffer_size(MAX_BYTES_PER_PENDING_CONNECTION)
+        .incoming_buffer_size_total(MAX_TOTAL_PENDING_CONNECTION_BYTES);
     config
 }

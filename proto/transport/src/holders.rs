@@ -73,12 +73,12 @@ const UNREAD_RESPONSE_BYTE_LIMITS: Bounds = Bounds {
     reserve: 128 * MIB,
 };
 /// Calls per second for each user. For scale, 32 concurrent small puts make about 2,000 calls per second.
-const USER_RATE: Rate = Rate {
+const USER_CALL_RATE_LIMIT: Rate = Rate {
     a_second: 10_000,
     burst: 20_000,
 };
 /// Calls per second for each cluster node or operator.
-const NODE_RATE: Rate = Rate {
+const NODE_CALL_RATE_LIMIT: Rate = Rate {
     a_second: 40_000,
     burst: 80_000,
 };
@@ -148,7 +148,7 @@ impl ServerBudgets {
         self.tcp_connections.filled()
     }
 
-    pub(crate) fn handshakes(&self) -> &Room<IpAddr> {
+    pub(crate) fn handshake_budget(&self) -> &Room<IpAddr> {
         &self.handshakes
     }
 
@@ -214,9 +214,9 @@ impl PrincipalBudget {
 
     fn charge_rate_limit(&self, calls: usize) -> Result<(), RpcError> {
         let rate = if self.privileged {
-            NODE_RATE
+            NODE_CALL_RATE_LIMIT
         } else {
-            USER_RATE
+            USER_CALL_RATE_LIMIT
         };
 
         let mut rates = self

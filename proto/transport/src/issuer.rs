@@ -158,7 +158,10 @@ impl Issuer {
             CERT_FILE,
             &[certificate.as_ref(), self.certificate.as_ref()],
         )?;
-        write_private(&directory.join(CA_FILE), pem(&self.ca).as_bytes())
+        write_private(
+            &directory.join(CA_FILE),
+            certificate_to_pem(&self.ca).as_bytes(),
+        )
     }
 
     fn sign_certificate(
@@ -235,7 +238,7 @@ fn parse_signing_request(csr: &[u8]) -> Result<CertificateSigningRequestParams, 
 }
 
 /// Encodes one certificate as PEM (RFC 7468).
-pub(crate) fn pem(der: &[u8]) -> String {
+pub(crate) fn certificate_to_pem(der: &[u8]) -> String {
     pem::encode(&pem::Pem::new("CERTIFICATE", der))
 }
 
@@ -246,6 +249,6 @@ pub(crate) fn write_chain(
     file: &str,
     chain: &[&[u8]],
 ) -> Result<(), AuthorityError> {
-    let text: String = chain.iter().map(|der| pem(der)).collect();
+    let text: String = chain.iter().map(|der| certificate_to_pem(der)).collect();
     write_private(&directory.join(file), text.as_bytes())
 }

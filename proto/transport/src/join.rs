@@ -23,7 +23,7 @@ use crate::endpoint::BindError;
 use crate::error::{AuthorityError, IdentityError, TlsError};
 use crate::files::{remove_if_exists, write_private};
 use crate::identity::Identity;
-use crate::issuer::{pem, write_chain};
+use crate::issuer::{certificate_to_pem, write_chain};
 use crate::member_errors::MemberErrors;
 use crate::room::Room;
 use crate::serve::admit;
@@ -254,7 +254,10 @@ pub async fn join_again(
         );
     }
 
-    write_private(&directory.join(CA_FILE), pem(&issued.ca).as_bytes())?;
+    write_private(
+        &directory.join(CA_FILE),
+        certificate_to_pem(&issued.ca).as_bytes(),
+    )?;
     remove_if_exists(&directory.join(PREVIOUS_CERT_FILE))?;
     // Write the certificate last, because its presence marks the identity as complete.
     write_chain(directory, CERT_FILE, &[&issued.certificate, &issued.issuer])?;

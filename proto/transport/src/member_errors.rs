@@ -205,25 +205,31 @@ mod tests {
     fn member_errors(responses: &[(ErrorCode, &str, &str)]) -> MemberErrors {
         let mut errors = MemberErrors::default();
         for (member, (code, reason, hint)) in responses.iter().enumerate() {
-            errors.record(&name(member), RpcError::new(*code, *reason).hint(*hint));
+            errors.record(
+                &member_name(member),
+                RpcError::new(*code, *reason).hint(*hint),
+            );
         }
         errors
     }
 
-    fn name(member: usize) -> NodeName {
+    fn member_name(member: usize) -> NodeName {
         NodeName::new(format!("metadata-{}", member + 1)).unwrap()
     }
 
-    fn error(code: ErrorCode, reason: &str, hint: &str) -> RpcError {
+    fn error_with_hint(code: ErrorCode, reason: &str, hint: &str) -> RpcError {
         RpcError::new(code, reason).hint(hint)
     }
 
-    const UNREACHABLE: (ErrorCode, &str, &str) =
+    const UNREACHABLE_ERROR: (ErrorCode, &str, &str) =
         (ErrorCode::Unreachable, "no answer within 1.5 s", "");
-    const TIMED_OUT: (ErrorCode, &str, &str) = (ErrorCode::Timeout, "did not answer in time", "");
-    const DENIED: (ErrorCode, &str, &str) = (ErrorCode::Denied, "not valid yet", "the clocks");
-    const REDIRECT: (ErrorCode, &str, &str) = (ErrorCode::NotLeader, "does not lead", "metadata-1");
-    const NO_LEADER: (ErrorCode, &str, &str) = (ErrorCode::NotLeader, "does not lead", "");
+    const TIMEOUT_ERROR: (ErrorCode, &str, &str) =
+        (ErrorCode::Timeout, "did not answer in time", "");
+    const DENIED_ERROR: (ErrorCode, &str, &str) =
+        (ErrorCode::Denied, "not valid yet", "the clocks");
+    const LEADER_REDIRECT_ERROR: (ErrorCode, &str, &str) =
+        (ErrorCode::NotLeader, "does not lead", "metadata-1");
+    const NO_LEADER_ERROR: (ErrorCode, &str, &str) = (ErrorCode::NotLeader, "does not lead", "");
 
     #[test]
     fn highest_priority_error_wins_and_all_members_are_listed() {
@@ -231,55 +237,56 @@ mod tests {
         // All members reject the request.
         let all = "metadata-1, metadata-2, metadata-3: not valid yet";
         assert_eq!(
-            member_errors(&[DENIED; 3]).merged_error(),
-            error(E::Denied, all, "the clocks")
+            member_errors(&[DENIED_ERROR; 3]).merged_error(),
+            error_with_hint(E::Denied, all, "the clocks")
         );
 
         // An error that a member returned outranks a missing response, in any position.
         let first = "metadata-1: not valid yet; metadata-2, metadata-3: no answer within 1.5 s";
         assert_eq!(
-            member_errors(&[DENIED, UNREACHABLE, UNREACHABLE]).merged_error(),
-            error(E::Denied, first, "the clocks")
+            member_errors(&[DENIED_ERROR, UNREACHABLE_ERROR, UNREACHABLE_ERROR]).merged_error(),
+            error_with_hint(E::Denied, first, "the clocks")
         );
 
         let last = "metadata-1: no answer within 1.5 s; metadata-2: did not answer in time; \
                     metadata-3: not valid yet";
         assert_eq!(
-            member_errors(&[UNREACHABLE, TIMED_OUT, DENIED]).merged_error(),
-            error(E::Denied, last, "the clocks")
+            member_errors(&[UNREACHABLE_ERROR, TIMEOUT_ERROR, DENIED_ERROR]).merged_error(),
+            error_with_hint(E::Denied, last, "the clocks")
         );
 
         // One member's rejection does not hide that the others have no leader.
         let leaderless = "metadata-1: not valid yet; metadata-2: does not lead; metadata-3: no answer within 1.5 s";
         assert_eq!(
-            member_errors(&[DENIED, NO_LEADER, UNREACHABLE]).merged_error(),
-            error(E::NotLeader, leaderless, "")
+            member_errors(&[DENIED_ERROR, NO_LEADER_ERROR, UNREACHABLE_ERROR]).merged_error(),
+            error_with_hint(E::NotLeader, leaderless, "")
         );
 
         // The leader's error has the highest priority.
         let leads = "metadata-1: not valid yet; metadata-2, metadata-3: does not lead";
         assert_eq!(
-            member_errors(&[DENIED, REDIRECT, REDIRECT]).merged_error(),
-            error(E::Denied, leads, "the clocks")
+            member_errors(&[DENIED_ERROR, LEADER_REDIRECT_ERROR, LEADER_REDIRECT_ERROR])
+                .merged_error(),
+            error_with_hint(E::Denied, leads, "the clocks")
         );
 
         // On a tie, the later error wins.
         let late = "metadata-1: no answer within 1.5 s; metadata-2: did not answer in time";
         assert_eq!(
-            member_errors(&[UNREACHABLE, TIMED_OUT]).merged_error(),
-            error(E::Timeout, late, "")
+            member_errors(&[UNREACHABLE_ERROR, TIMEOUT_ERROR]).merged_error(),
+            error_with_hint(E::Timeout, late, "")
         );
     }
 
     #[test]
     fn single_error_is_unchanged_and_none_means_unreachable() {
         assert_eq!(
-            member_errors(&[DENIED]).merged_error(),
-            error(ErrorCode::Denied, "not valid yet", "the clocks")
+            member_errors(&[DENIED_ERROR]).merged_error(),
+            error_with_hint(ErrorCode::Denied, "not valid yet", "the clocks")
         );
         assert_eq!(
             MemberErrors::default().merged_error(),
-            error(ErrorCode::Unreachable, "no metadata node is responding", "")
+            error_with_hint(ErrorCode::Unreachable, "no metadata node is responding", "")
         );
     }
 
@@ -299,78 +306,105 @@ mod tests {
         let majority = "check that a majority of the metadata nodes is up";
         let expected = "the metadata nodes have no leader; metadata-1: no answer within 1.5 s; metadata-2: does not lead";
         assert_eq!(
-            member_errors(&[UNREACHABLE, NO_LEADER]).deadline_error(),
-            error(ErrorCode::NoQuorum, expected, majority)
+            member_errors(&[UNREACHABLE_ERROR, NO_LEADER_ERROR]).deadline_error(),
+            error_with_hint(ErrorCode::NoQuorum, expected, majority)
         );
 
         let addresses = "check the addresses in the configuration, that the metadata nodes are up, and that no firewall blocks UDP";
         let expected =
             "no metadata node is responding; metadata-1, metadata-2: no answer within 1.5 s";
         assert_eq!(
-            member_errors(&[UNREACHABLE, UNREACHABLE]).deadline_error(),
-            error(ErrorCode::Unreachable, expected, addresses)
+            member_errors(&[UNREACHABLE_ERROR, UNREACHABLE_ERROR]).deadline_error(),
+            error_with_hint(ErrorCode::Unreachable, expected, addresses)
         );
 
         let expected = "no metadata node is responding";
         assert_eq!(
             MemberErrors::default().deadline_error(),
-            error(ErrorCode::Unreachable, expected, addresses)
+            error_with_hint(ErrorCode::Unreachable, expected, addresses)
         );
 
         let expected = "metadata-1: not valid yet; metadata-2: no answer within 1.5 s";
         assert_eq!(
-            member_errors(&[DENIED, UNREACHABLE]).deadline_error(),
-            error(ErrorCode::Denied, expected, "the clocks")
+            member_errors(&[DENIED_ERROR, UNREACHABLE_ERROR]).deadline_error(),
+            error_with_hint(ErrorCode::Denied, expected, "the clocks")
         );
     }
 
     #[test]
     fn error_is_final_only_when_all_members_reject() {
-        assert!(member_errors(&[DENIED; 3]).all_rejected_permanently(3));
-        assert!(!member_errors(&[DENIED; 2]).all_rejected_permanently(3));
-        for other in [UNREACHABLE, TIMED_OUT, REDIRECT, NO_LEADER] {
+        assert!(member_errors(&[DENIED_ERROR; 3]).all_rejected_permanently(3));
+        assert!(!member_errors(&[DENIED_ERROR; 2]).all_rejected_permanently(3));
+        for other in [
+            UNREACHABLE_ERROR,
+            TIMEOUT_ERROR,
+            LEADER_REDIRECT_ERROR,
+            NO_LEADER_ERROR,
+        ] {
             assert!(
-                !member_errors(&[DENIED, DENIED, other]).all_rejected_permanently(3),
+                !member_errors(&[DENIED_ERROR, DENIED_ERROR, other]).all_rejected_permanently(3),
                 "{other:?}"
             );
         }
 
-        assert!(member_errors(&[DENIED, UNREACHABLE, REDIRECT]).leader_refused());
-        assert!(!member_errors(&[DENIED, UNREACHABLE, NO_LEADER]).leader_refused());
-        assert!(!member_errors(&[UNREACHABLE, REDIRECT, REDIRECT]).leader_refused());
+        assert!(
+            member_errors(&[DENIED_ERROR, UNREACHABLE_ERROR, LEADER_REDIRECT_ERROR])
+                .leader_refused()
+        );
+        assert!(
+            !member_errors(&[DENIED_ERROR, UNREACHABLE_ERROR, NO_LEADER_ERROR]).leader_refused()
+        );
+        assert!(
+            !member_errors(&[
+                UNREACHABLE_ERROR,
+                LEADER_REDIRECT_ERROR,
+                LEADER_REDIRECT_ERROR
+            ])
+            .leader_refused()
+        );
     }
 
     #[test]
     fn later_errors_replace_earlier_ones_except_timeouts() {
-        let mut errors = member_errors(&[DENIED, NO_LEADER, UNREACHABLE]);
-        errors.merge(member_errors(&[UNREACHABLE, DENIED, TIMED_OUT]));
+        let mut errors = member_errors(&[DENIED_ERROR, NO_LEADER_ERROR, UNREACHABLE_ERROR]);
+        errors.merge(member_errors(&[
+            UNREACHABLE_ERROR,
+            DENIED_ERROR,
+            TIMEOUT_ERROR,
+        ]));
 
         let expected = "metadata-1, metadata-2: not valid yet; metadata-3: did not answer in time";
         assert_eq!(
             errors.merged_error(),
-            error(ErrorCode::Denied, expected, "the clocks")
+            error_with_hint(ErrorCode::Denied, expected, "the clocks")
         );
         assert_eq!(errors.tried_member_count(), 3);
-        assert_eq!(errors.code_of(&name(2)), Some(ErrorCode::Timeout));
-        assert_eq!(errors.code_of(&name(3)), None);
+        assert_eq!(errors.code_of(&member_name(2)), Some(ErrorCode::Timeout));
+        assert_eq!(errors.code_of(&member_name(3)), None);
     }
 
     #[test]
     fn later_errors_do_not_clear_uncertainty() {
-        assert!(!member_errors(&[REDIRECT, DENIED, NO_LEADER]).may_have_executed());
-        assert!(member_errors(&[REDIRECT, TIMED_OUT]).may_have_executed());
+        assert!(
+            !member_errors(&[LEADER_REDIRECT_ERROR, DENIED_ERROR, NO_LEADER_ERROR])
+                .may_have_executed()
+        );
+        assert!(member_errors(&[LEADER_REDIRECT_ERROR, TIMEOUT_ERROR]).may_have_executed());
 
-        for words in [[TIMED_OUT, REDIRECT], [REDIRECT, TIMED_OUT]] {
+        for words in [
+            [TIMEOUT_ERROR, LEADER_REDIRECT_ERROR],
+            [LEADER_REDIRECT_ERROR, TIMEOUT_ERROR],
+        ] {
             let mut single_member = MemberErrors::default();
             let record = |errors: &mut MemberErrors, (code, reason, hint)| {
-                errors.record(&name(0), error(code, reason, hint))
+                errors.record(&member_name(0), error_with_hint(code, reason, hint))
             };
             words
                 .into_iter()
                 .for_each(|response| record(&mut single_member, response));
             assert!(single_member.may_have_executed(), "{words:?}");
 
-            let mut both = member_errors(&[REDIRECT]);
+            let mut both = member_errors(&[LEADER_REDIRECT_ERROR]);
             both.merge(single_member);
             assert!(both.may_have_executed(), "{words:?}");
         }

@@ -20,10 +20,10 @@ use crate::sockets::Sockets;
 use crate::target::Target;
 
 /// Application error codes that tell the peer why a connection was closed.
-pub(crate) const CLOSED_OTHER_CLUSTER: u32 = 1;
-pub(crate) const CLOSED_REVOKED: u32 = 2;
-pub(crate) const CLOSED_EXPIRED: u32 = 3;
-pub(crate) const CLOSED_TOO_MANY_CONNECTIONS: u32 = 4;
+pub(crate) const CLOSE_CODE_OTHER_CLUSTER: u32 = 1;
+pub(crate) const CLOSE_CODE_REVOKED: u32 = 2;
+pub(crate) const CLOSE_CODE_EXPIRED: u32 = 3;
+pub(crate) const CLOSE_CODE_TOO_MANY_CONNECTIONS: u32 = 4;
 
 /// Time after a failed dial during which no new dial is attempted.
 const REDIAL_BACKOFF: Duration = Duration::from_millis(500);
@@ -187,7 +187,9 @@ impl ConnectionPool {
                 continue;
             };
             if let Some(pooled) = slot.pooled.take_if(|m| self.is_revoked(&m.peer)) {
-                pooled.connection.close(CLOSED_REVOKED.into(), b"revoked");
+                pooled
+                    .connection
+                    .close(CLOSE_CODE_REVOKED.into(), b"revoked");
             }
         }
     }
@@ -209,7 +211,7 @@ impl ConnectionPool {
 
         // The lock is held during the dial, so that concurrent callers share one attempt.
         let mut slot = slot.lock_owned().await;
-        let generation = self.credentials.generation();
+        let generation = self.credentials.renewal_count();
         let usable = slot.pooled.as_ref().filter(|pooled| self.is_usable(pooled));
         if let Some(pooled) = usable.filter(|made| made.generation == generation) {
             return Ok(pooled.connection.clone());
@@ -304,8 +306,8 @@ impl ConnectionPool {
     /// check fails.
     fn verify_peer(&self, target: &Target, connection: &Connection) -> Result<Peer, RpcError> {
         let cluster = self.credentials.peer().cluster;
-        let Some(peer) = peer_of(connection).filter(|p| p.cluster == cluster) else {
-            connection.close(CLOSED_OTHER_CLUSTER.into(), b"another cluster");
+        let Some(peer) = authenticated_peer(connection).filter(|p| p.cluster == cluster) else {
+            connection.close(CLOSE_CODE_OTHER_CLUSTER.into(), b"another cluster");
             return Err(denied_error(
                 target,
                 "its certificate belongs to a different cluster",
@@ -313,7 +315,7 @@ impl ConnectionPool {
         };
 
         if peer.role != target.role {
-            connection.close(CLOSED_OTHER_CLUSTER.into(), b"another role");
+            connection.close(CLOSE_CODE_OTHER_CLUSTER.into(), b"another role");
             return Err(denied_error(
                 target,
                 &format!(
@@ -324,7 +326,7 @@ impl ConnectionPool {
         }
 
         if self.is_revoked(&peer) {
-            connection.close(CLOSED_REVOKED.into(), b"revoked");
+            connection.close(CLOSE_CODE_REVOKED.into(), b"revoked");
             // Treat the node as unreachable, so that the caller tries another one.
             return Err(unreachable_error(target, "its certificate was revoked"));
         }
@@ -334,7 +336,7 @@ impl ConnectionPool {
 }
 
 /// Returns the identity in the peer's certificate.
-pub(crate) fn peer_of(connection: &Connection) -> Option<Peer> {
+pub(crate) fn authenticated_peer(connection: &Connection) -> Option<Peer> {
     let certificates = connection
         .peer_identity()?
         .downcast::<Vec<rustls::pki_types::CertificateDer<'static>>>()
@@ -358,16 +360,16 @@ fn denied_error(target: &Target, why: &str) -> RpcError {
 /// connection limit becomes `Busy`, and anything else becomes `Unreachable`.
 pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcError {
     // RFC 9001 section 4.8: a TLS alert travels as transport error 0x0100 plus the alert.
-    const CRYPTO_ERRORS: std::ops::RangeInclusive<u64> = 0x0100..=0x01ff;
+    const TLS_ALERT_ERROR_CODES: std::ops::RangeInclusive<u64> = 0x0100..=0x01ff;
     // RFC 7301 section 3.2: `no_application_protocol`.
     const ALPN_MISMATCH_CODE: u64 = 0x0100 + 120;
 
     if let ConnectionError::ApplicationClosed(close) = error {
         match u32::try_from(close.error_code.into_inner()) {
-            Ok(CLOSED_OTHER_CLUSTER) => {
+            Ok(CLOSE_CODE_OTHER_CLUSTER) => {
                 return denied_error(target, "it belongs to a different cluster");
             }
-            Ok(CLOSED_REVOKED) => {
+            Ok(CLOSE_CODE_REVOKED) => {
                 return RpcError::new(
                     ErrorCode::Denied,
                     format!(
@@ -377,7 +379,7 @@ pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcE
                 )
                 .hint("ask an operator for a new token: `wmall node token create`");
             }
-            Ok(CLOSED_TOO_MANY_CONNECTIONS) => {
+            Ok(CLOSE_CODE_TOO_MANY_CONNECTIONS) => {
                 let reason = format!(
                     "{} at {} has reached its connection limit",
                     target.node, target.address
@@ -409,7 +411,9 @@ pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcE
                      running",
             )
         }
-        Some(code) if CRYPTO_ERRORS.contains(&code) => denied_error(target, &error.to_string()),
+        Some(code) if TLS_ALERT_ERROR_CODES.contains(&code) => {
+            denied_error(target, &error.to_string())
+        }
         _ => unreachable_error(target, &error.to_string()),
     }
 }

@@ -39,10 +39,10 @@ fn current_scope() -> Option<Arc<ProgressScope>> {
 
 /// Restarts the enclosing timeouts.
 pub fn report() {
-    report_at(Instant::now());
+    report_progress_at(Instant::now());
 }
 
-fn report_at(at: Instant) {
+fn report_progress_at(at: Instant) {
     for scope in std::iter::successors(current_scope().as_deref(), |scope| scope.outer.as_deref()) {
         let mut last = scope
             .progress
@@ -121,7 +121,7 @@ impl Progress {
             self.last_progress_at()
                 .filter(|last| *last > started)
                 .into_iter()
-                .for_each(report_at);
+                .for_each(report_progress_at);
 
             if let Ok(output) = outcome {
                 return output;
@@ -149,7 +149,7 @@ impl Meter {
 mod tests {
     use super::*;
 
-    const LIMIT: Duration = Duration::from_secs(2);
+    const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 
     async fn transfer_for_three_seconds(bytes_per_step: usize) {
         let mut meter = Meter::default();
@@ -163,15 +163,18 @@ mod tests {
     async fn slow_transfer_succeeds_but_trickle_times_out() {
         let spawned = async {
             tokio::spawn(inherit(timeout(
-                LIMIT,
+                STALL_TIMEOUT,
                 transfer_for_three_seconds(BYTES_PER_REPORT),
             )))
             .await
         };
-        assert!(matches!(timeout(LIMIT, spawned).await, Ok(Ok(Ok(())))));
+        assert!(matches!(
+            timeout(STALL_TIMEOUT, spawned).await,
+            Ok(Ok(Ok(())))
+        ));
 
         assert!(
-            timeout(LIMIT, transfer_for_three_seconds(100))
+            timeout(STALL_TIMEOUT, transfer_for_three_seconds(100))
                 .await
                 .is_err()
         );
@@ -185,7 +188,7 @@ mod tests {
 
         assert!(
             timeout(
-                LIMIT,
+                STALL_TIMEOUT,
                 group.track(group.share(std::future::pending::<()>()))
             )
             .await

@@ -112,7 +112,7 @@ mod tests {
         burst: 3,
     };
 
-    fn granted(rates: &mut Rates<u8>, who: u8, ms: u64, tries: usize) -> usize {
+    fn count_granted_tokens(rates: &mut Rates<u8>, who: u8, ms: u64, tries: usize) -> usize {
         (0..tries)
             .filter(|_| rates.take_token_at(&who, RATE, Duration::from_millis(ms)))
             .count()
@@ -121,25 +121,29 @@ mod tests {
     #[test]
     fn bucket_allows_burst_then_refills_at_rate() {
         let mut rates = Rates::new();
-        assert_eq!(granted(&mut rates, 1, 0, 9), 3);
-        assert_eq!(granted(&mut rates, 2, 0, 9), 3, "each has its own");
-
-        assert_eq!(granted(&mut rates, 1, 99, 9), 0);
-        assert_eq!(granted(&mut rates, 1, 100, 9), 1);
-        assert_eq!(granted(&mut rates, 1, 350, 9), 2);
+        assert_eq!(count_granted_tokens(&mut rates, 1, 0, 9), 3);
         assert_eq!(
-            granted(&mut rates, 1, 400, 9),
+            count_granted_tokens(&mut rates, 2, 0, 9),
+            3,
+            "each has its own"
+        );
+
+        assert_eq!(count_granted_tokens(&mut rates, 1, 99, 9), 0);
+        assert_eq!(count_granted_tokens(&mut rates, 1, 100, 9), 1);
+        assert_eq!(count_granted_tokens(&mut rates, 1, 350, 9), 2);
+        assert_eq!(
+            count_granted_tokens(&mut rates, 1, 400, 9),
             1,
             "what was left over counts"
         );
         assert_eq!(
-            granted(&mut rates, 1, 100_000, 9),
+            count_granted_tokens(&mut rates, 1, 100_000, 9),
             3,
             "and no more than a burst is saved up"
         );
 
         let steady = (0..10_000u64)
-            .map(|ms| granted(&mut rates, 3, ms, 2))
+            .map(|ms| count_granted_tokens(&mut rates, 3, ms, 2))
             .sum::<usize>();
         assert_eq!(steady, 3 + 99, "ten a second, from the first burst on");
     }

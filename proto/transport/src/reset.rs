@@ -72,11 +72,11 @@ mod tests {
 
     use crate::endpoint::Endpoint;
     use crate::target::Target;
-    use crate::testing::{FixedResponder, STATUS, TestCluster, serve};
+    use crate::testing::{FixedResponder, STATUS_REQUEST, TestCluster, serve};
 
-    const LIMIT: Duration = Duration::from_secs(20);
+    const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
-    fn runtime() -> tokio::runtime::Runtime {
+    fn single_worker_runtime() -> tokio::runtime::Runtime {
         tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -90,7 +90,7 @@ mod tests {
         let cluster = TestCluster::new();
         let server = cluster.identity(Role::Metadata, "metadata-1");
         let user = cluster.identity(Role::Client, "user");
-        let killed = runtime();
+        let killed = single_worker_runtime();
         let member =
             killed.block_on(async { serve(&server, FixedResponder::new(Ok(Response::Done))) });
         let target = Target {
@@ -99,9 +99,12 @@ mod tests {
             address: member.address,
         };
 
-        runtime().block_on(async {
+        single_worker_runtime().block_on(async {
             let client = Endpoint::client(&user).unwrap();
-            client.call(&target, &STATUS, LIMIT).await.unwrap();
+            client
+                .call(&target, &STATUS_REQUEST, TEST_TIMEOUT)
+                .await
+                .unwrap();
             let connection = client.pool.get(&target).await.unwrap();
 
             killed.shutdown_background();
@@ -114,14 +117,14 @@ mod tests {
                     }
                 }
             };
-            let restarted = tokio::time::timeout(LIMIT, rebinding).await.unwrap();
+            let restarted = tokio::time::timeout(TEST_TIMEOUT, rebinding).await.unwrap();
             tokio::spawn(async move {
                 restarted
                     .serve(FixedResponder::new(Ok(Response::Done)))
                     .await
             });
 
-            let ended = tokio::time::timeout(LIMIT, connection.closed())
+            let ended = tokio::time::timeout(TEST_TIMEOUT, connection.closed())
                 .await
                 .unwrap();
             assert_eq!(ended, quinn::ConnectionError::Reset);

@@ -158,7 +158,7 @@ impl<K: Ord + Clone> Drop for Reservation<K> {
 mod tests {
     use super::*;
 
-    const BOUNDS: Bounds = Bounds {
+    const BUDGET_LIMITS: Bounds = Bounds {
         room: 100,
         most: 60,
         kept: 30,
@@ -168,7 +168,7 @@ mod tests {
 
     #[tokio::test]
     async fn waiter_gets_released_capacity() {
-        let room = Room::new(BOUNDS);
+        let room = Room::new(BUDGET_LIMITS);
         let first = room.try_take("a", false, 40).unwrap();
         let second = room.try_take("b", false, 30).unwrap();
         assert_eq!(second.grow(1), Err(Refusal::All));

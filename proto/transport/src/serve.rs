@@ -30,7 +30,8 @@ use crate::endpoint::{Endpoint, server_config};
 use crate::holders::{Holder, PrincipalBudget, ServerBudgets, UNCHARGED_HEADER_BYTES, source};
 use crate::identity::Peer;
 use crate::pool::{
-    CLOSED_EXPIRED, CLOSED_OTHER_CLUSTER, CLOSED_REVOKED, CLOSED_TOO_MANY_CONNECTIONS, peer_of,
+    CLOSE_CODE_EXPIRED, CLOSE_CODE_OTHER_CLUSTER, CLOSE_CODE_REVOKED,
+    CLOSE_CODE_TOO_MANY_CONNECTIONS, authenticated_peer,
 };
 use crate::progress::{self, Meter};
 use crate::replier::{NOT_READ_ERROR_CODE, Replier};
@@ -109,7 +110,7 @@ impl Endpoint {
             // placeholder address, so that an attacker cannot use up the handshake limit of the
             // host that really has that address.
             let anonymous = IpAddr::from([0; 4]);
-            let handshakes = self.budgets.handshakes();
+            let handshakes = self.budgets.handshake_budget();
             let may_skip_validation =
                 handshakes.standing(&anonymous).own < MAX_UNVALIDATED_HANDSHAKES;
             let unvalidated = may_skip_validation
@@ -139,7 +140,7 @@ impl Endpoint {
                     None => {
                         server
                             .budgets
-                            .handshakes()
+                            .handshake_budget()
                             .take(from, false, 1, HANDSHAKE_QUEUE_TIMEOUT)
                             .await
                     }
@@ -241,14 +242,18 @@ impl<H: Handler> ConnectionServer<H> {
 
     /// Serves calls until the peer disconnects or its certificate expires or is revoked.
     async fn serve_quic_connection(mut self, connection: quinn::Connection) {
-        let Some(peer) = peer_of(&connection).filter(|p| p.cluster == self.cluster) else {
-            return connection.close(CLOSED_OTHER_CLUSTER.into(), b"another cluster");
+        let Some(peer) = authenticated_peer(&connection).filter(|p| p.cluster == self.cluster)
+        else {
+            return connection.close(CLOSE_CODE_OTHER_CLUSTER.into(), b"another cluster");
         };
 
         let budget = self.budgets.for_peer(&peer);
         let Ok((_reservation, own, all)) = budget.reserve_connection() else {
             tracing::debug!(peer = %budget.holder, "too many connections");
-            return connection.close(CLOSED_TOO_MANY_CONNECTIONS.into(), b"too many connections");
+            return connection.close(
+                CLOSE_CODE_TOO_MANY_CONNECTIONS.into(),
+                b"too many connections",
+            );
         };
 
         let mut window = initial_window_bytes(own, all);
@@ -273,7 +278,7 @@ impl<H: Handler> ConnectionServer<H> {
                     "closing a connection because its certificate was revoked"
                 );
                 calls.abort_all();
-                return connection.close(CLOSED_REVOKED.into(), b"revoked");
+                return connection.close(CLOSE_CODE_REVOKED.into(), b"revoked");
             }
 
             tokio::select! {
@@ -303,7 +308,7 @@ impl<H: Handler> ConnectionServer<H> {
                     // Give the peer time to read the last responses and disconnect, then close the
                     // connection.
                     let _ = tokio::time::timeout(EXPIRED_CERTIFICATE_GRACE, connection.closed()).await;
-                    return connection.close(CLOSED_EXPIRED.into(), b"expired");
+                    return connection.close(CLOSE_CODE_EXPIRED.into(), b"expired");
                 }
             }
         }

@@ -25,7 +25,10 @@ pub struct Sockets {
 }
 
 /// Binds an endpoint and returns it with its socket buffer size. Must be called within a tokio runtime.
-fn open(address: SocketAddr, resets: Option<ResetSecret>) -> io::Result<(quinn::Endpoint, usize)> {
+fn bind_quic_endpoint(
+    address: SocketAddr,
+    resets: Option<ResetSecret>,
+) -> io::Result<(quinn::Endpoint, usize)> {
     let socket = tuning::bind(address)?;
     let port = socket.socket.local_addr()?.port();
     let mut config = resets.map_or_else(ephemeral_config, |resets| resets.endpoint_config(port));
@@ -56,7 +59,7 @@ impl Sockets {
     }
 
     pub(crate) fn bind(address: SocketAddr, resets: Option<ResetSecret>) -> io::Result<Self> {
-        let (main, buffer_bytes) = open(address, resets)?;
+        let (main, buffer_bytes) = bind_quic_endpoint(address, resets)?;
         Ok(Self {
             main,
             buffer_bytes,
@@ -95,7 +98,7 @@ impl Sockets {
             Ipv6Addr::UNSPECIFIED.into()
         };
         Ok(other
-            .insert(open(SocketAddr::new(any, 0), self.resets)?.0)
+            .insert(bind_quic_endpoint(SocketAddr::new(any, 0), self.resets)?.0)
             .clone())
     }
 

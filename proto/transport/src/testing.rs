@@ -24,7 +24,7 @@ pub(crate) const DAY: Duration = Duration::from_secs(86_400);
 pub(crate) const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 
 /// A request without parameters.
-pub(crate) const STATUS: Request = Request::Metadata(MetadataRequest::Status);
+pub(crate) const STATUS_REQUEST: Request = Request::Metadata(MetadataRequest::Status);
 
 pub(crate) struct TestCluster {
     root: TempDir,
@@ -50,7 +50,7 @@ impl TestCluster {
     pub(crate) fn issue(&self, role: Role, name: &str, now: SystemTime) -> PathBuf {
         let directory = self.directory(name);
         self.issuer()
-            .issue_at(&directory, &subject(role, name), now)
+            .issue_at(&directory, &certificate_subject(role, name), now)
             .unwrap();
         directory
     }
@@ -61,7 +61,7 @@ impl TestCluster {
     }
 }
 
-pub(crate) fn subject(role: Role, name: &str) -> Subject {
+pub(crate) fn certificate_subject(role: Role, name: &str) -> Subject {
     Subject {
         role,
         node: NodeName::new(name).unwrap(),

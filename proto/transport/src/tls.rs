@@ -37,7 +37,7 @@ pub(crate) fn tcp_peer(connection: &rustls::CommonState) -> Option<Peer> {
     Peer::of_certificate(connection.peer_certificates()?.first()?).ok()
 }
 
-fn roots(ca: &CertificateDer<'static>) -> Result<Arc<RootCertStore>, rustls::Error> {
+fn root_cert_store(ca: &CertificateDer<'static>) -> Result<Arc<RootCertStore>, rustls::Error> {
     let mut roots = RootCertStore::empty();
     roots.add(ca.clone())?;
     Ok(Arc::new(roots))
@@ -73,12 +73,12 @@ fn without_resumption(
     Arc::new(config)
 }
 
-pub(crate) fn server(
+pub(crate) fn server_tls_configs(
     identity: &Identity,
     credentials: Arc<Credentials>,
 ) -> Result<ServerTls, TlsError> {
     let provider = Arc::new(provider());
-    let roots = roots(&identity.ca)?;
+    let roots = root_cert_store(&identity.ca)?;
     let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone()).build()?;
     let config = rustls::ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])?
@@ -91,13 +91,13 @@ pub(crate) fn server(
     })
 }
 
-pub(crate) fn client(
+pub(crate) fn client_tls_configs(
     identity: &Identity,
     credentials: Arc<Credentials>,
 ) -> Result<(Arc<QuicClientConfig>, TlsConnector), TlsError> {
     let mut config = rustls::ClientConfig::builder_with_provider(Arc::new(provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])?
-        .with_root_certificates(roots(&identity.ca)?)
+        .with_root_certificates(root_cert_store(&identity.ca)?)
         .with_client_cert_resolver(credentials);
     config.alpn_protocols = supported_alpn_protocols();
     config.resumption = Resumption::disabled();
@@ -174,7 +174,7 @@ impl ServerCertVerifier for PinnedCaVerifier {
             .find(pinned)
             .ok_or(CertificateError::UnknownIssuer)?;
 
-        let roots = roots(&ca.clone().into_owned())?;
+        let roots = root_cert_store(&ca.clone().into_owned())?;
         let verifier = WebPkiServerVerifier::builder_with_provider(roots, self.provider.clone())
             .build()
             .map_err(|e| rustls::Error::General(e.to_string()))?;

@@ -27,25 +27,25 @@ const TOTAL_WINDOW_BUDGET_BYTES: u64 = 512 << 20;
 /// number. Even a server's only connection therefore gets no more than `MAX_WINDOW_BYTES`.
 const MIN_WINDOW_BUDGET_DIVISOR: u64 = 8;
 /// Maximum bytes in flight for one call.
-const STREAM_WINDOW: u64 = 16 << 20;
+const STREAM_WINDOW_BYTES: u64 = 16 << 20;
 /// Socket buffer size in bytes below which large datagrams are dropped too often to be worthwhile.
 pub(crate) const MIN_ADEQUATE_BUFFER_BYTES: usize = 1 << 20;
 /// UDP payload size in bytes on loopback.
 const LOOPBACK_MTU: u16 = 65_000;
 /// The largest possible UDP payload in bytes. A datagram that the kernel has coalesced also fits.
-const MAX_DATAGRAM: u16 = 65_527;
+const MAX_UDP_PAYLOAD_BYTES: u16 = 65_527;
 /// Upper bound for MTU discovery. GSO sends ten datagrams per call and the kernel accepts at most 64 KiB, so
 /// a larger MTU causes `EMSGSIZE`, which quinn-udp ignores.
 const NETWORK_MTU_BOUND: u16 = 6_500;
 /// Initial congestion window on loopback.
-const LOOPBACK_WINDOW: u64 = 1 << 20;
+const LOOPBACK_INITIAL_WINDOW_BYTES: u64 = 1 << 20;
 /// Time without any packet from the peer after which a connection is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
-const KEEP_ALIVE: Duration = Duration::from_secs(1);
-/// Keep-alive interval for connections to other machines. It can be longer than `KEEP_ALIVE`,
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
+/// Keep-alive interval for connections to other machines. It can be longer than `KEEP_ALIVE_INTERVAL`,
 /// because sending a keep-alive restarts the sender's idle timer. A lost keep-alive therefore still
 /// has all of `IDLE_TIMEOUT` to be retransmitted.
-const REMOTE_KEEP_ALIVE: Duration = Duration::from_millis(2500);
+const REMOTE_KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(2500);
 /// The round-trip time that is assumed until it has been measured. A lost handshake packet is
 /// retransmitted after three times this value.
 const INITIAL_ROUND_TRIP: Duration = Duration::from_millis(120);
@@ -72,7 +72,7 @@ pub(crate) fn fair_share_window_bytes(own: u64, all: u64) -> u64 {
 /// Allows the endpoint to receive datagrams of the maximum UDP size.
 pub(crate) fn accept_large_datagrams(config: &mut EndpointConfig) {
     // Cannot fail: the value is within the range that the setter accepts.
-    let _ = config.max_udp_payload_size(MAX_DATAGRAM);
+    let _ = config.max_udp_payload_size(MAX_UDP_PAYLOAD_BYTES);
 }
 
 /// Returns the transport settings for a peer, with at most `window` bytes in flight in each direction.
@@ -87,14 +87,14 @@ pub(crate) fn transport_config_for_peer(
     let mut config = TransportConfig::default();
     config
         .receive_window(bytes(window))
-        .stream_receive_window(bytes(STREAM_WINDOW))
+        .stream_receive_window(bytes(STREAM_WINDOW_BYTES))
         .send_window(window)
         .send_fairness(false)
         .min_mtu(1200)
         .max_concurrent_bidi_streams(VarInt::from_u32(MAX_STREAMS))
         .max_concurrent_uni_streams(VarInt::from_u32(0))
         .datagram_receive_buffer_size(None)
-        .keep_alive_interval(Some(KEEP_ALIVE))
+        .keep_alive_interval(Some(KEEP_ALIVE_INTERVAL))
         .max_idle_timeout(IdleTimeout::try_from(IDLE_TIMEOUT).ok());
 
     set_mtu_and_congestion_control(&mut config, peer, small_buffers);
@@ -110,7 +110,7 @@ pub fn tune_path(config: &mut TransportConfig, peer: IpAddr, buffer_bytes: usize
 fn set_mtu_and_congestion_control(config: &mut TransportConfig, peer: IpAddr, small_buffers: bool) {
     if peer.to_canonical().is_loopback() {
         let mut cubic = CubicConfig::default();
-        cubic.initial_window(LOOPBACK_WINDOW);
+        cubic.initial_window(LOOPBACK_INITIAL_WINDOW_BYTES);
         config.congestion_controller_factory(Arc::new(cubic));
 
         config
@@ -125,7 +125,7 @@ fn set_mtu_and_congestion_control(config: &mut TransportConfig, peer: IpAddr, sm
             .initial_mtu(1200)
             .mtu_discovery_config(Some(discovery))
             .initial_rtt(INITIAL_ROUND_TRIP)
-            .keep_alive_interval(Some(REMOTE_KEEP_ALIVE))
+            .keep_alive_interval(Some(REMOTE_KEEP_ALIVE_INTERVAL))
             // Streams take turns, so that each makes progress and none waits behind a large one.
             .send_fairness(true)
             .congestion_controller_factory(Arc::new(crate::congestion::BoundedCubicFactory));

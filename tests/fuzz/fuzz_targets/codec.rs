@@ -1,4 +1,4 @@
 //! Fuzzes the decoding of RPC messages. The body is in `tests/fuzz/src/lib.rs`.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::frames_and_responses(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::fuzz_rpc_codec(bytes));

@@ -1,4 +1,4 @@
 //! Fuzzes the handling of consensus messages. The body is in `tests/fuzz/src/lib.rs`.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::consensus(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::fuzz_consensus_messages(bytes));

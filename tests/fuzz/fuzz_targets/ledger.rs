@@ -1,4 +1,4 @@
 //! Fuzzes the decoding and execution of transactions. The body is in `tests/fuzz/src/lib.rs`.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::ledger(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::fuzz_ledger(bytes));

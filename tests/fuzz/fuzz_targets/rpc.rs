@@ -1,4 +1,4 @@
 //! Fuzzes a validator's RPC interface. The body is in `tests/fuzz/src/lib.rs`.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::rpc_calls(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| wmall_fuzz::fuzz_validator_rpc(bytes));

@@ -26,23 +26,23 @@ pub type Target = (&'static str, fn(&[u8]));
 
 /// All fuzz targets.
 pub const TARGETS: [Target; 13] = [
-    ("codec", frames_and_responses),
-    ("request", every_request),
-    ("journal", journal),
-    ("segment", segment),
-    ("proof", proofs_and_blocks),
-    ("join", join),
-    ("consensus", consensus),
-    ("ledger", ledger),
-    ("validator", wmall_chain::read_any_frame),
-    ("rpc", rpc_calls),
-    ("contract", contract),
-    ("sealed", sealed),
-    ("zero_knowledge", zero_knowledge),
+    ("codec", fuzz_rpc_codec),
+    ("request", fuzz_request_decoders),
+    ("journal", fuzz_journal_recovery),
+    ("segment", fuzz_segment_scan),
+    ("proof", fuzz_proofs_and_manifest_blocks),
+    ("join", fuzz_join_messages),
+    ("consensus", fuzz_consensus_messages),
+    ("ledger", fuzz_ledger),
+    ("validator", wmall_chain::fuzz_peer_frame_decoding),
+    ("rpc", fuzz_validator_rpc),
+    ("contract", fuzz_contract_execution),
+    ("sealed", fuzz_encrypted_formats),
+    ("zero_knowledge", fuzz_zero_knowledge_proofs),
 ];
 
 /// Reads arbitrary bytes as sealed content, a keyring, a reader's key, an age file, a credential file and a disclosure.
-pub fn sealed(bytes: &[u8]) {
+pub fn fuzz_encrypted_formats(bytes: &[u8]) {
     use wmall_client::{CredentialFile, Disclosure, Keyring, ReaderKey, SealKeys};
 
     let keys = SealKeys::new([[1; 32]]);
@@ -78,7 +78,7 @@ pub fn sealed(bytes: &[u8]) {
 
 /// Verifies arbitrary bytes as the action of each module that uses zero-knowledge proofs.
 /// Verification must fail.
-pub fn zero_knowledge(bytes: &[u8]) {
+pub fn fuzz_zero_knowledge_proofs(bytes: &[u8]) {
     use wmall_ledger::{AccountId, Body, Runtime, Unsigned};
 
     let chain = wmall_rbft::ChainId(wmall_rbft::Digest([7; 32]));
@@ -108,7 +108,7 @@ pub fn zero_knowledge(bytes: &[u8]) {
 }
 
 /// Decodes arbitrary bytes as a frame, a request and a response. Whatever decodes must round-trip.
-pub fn frames_and_responses(bytes: &[u8]) {
+pub fn fuzz_rpc_codec(bytes: &[u8]) {
     if let Some((prefix, body)) = bytes.split_first_chunk::<4>()
         && let Ok(length) = codec::check_frame_length(*prefix)
     {
@@ -130,7 +130,7 @@ pub fn frames_and_responses(bytes: &[u8]) {
 }
 
 /// Prefixes arbitrary bytes with each request tag in turn, so that every request decoder sees them.
-pub fn every_request(bytes: &[u8]) {
+pub fn fuzz_request_decoders(bytes: &[u8]) {
     // Also try tags 128 to 130, which belong to requests that wrap another request.
     for number in CallKind::EVERY
         .iter()
@@ -147,7 +147,7 @@ pub fn every_request(bytes: &[u8]) {
 
 /// Overwrites part of a journal segment with arbitrary bytes. Opening must fail or recover all earlier
 /// records.
-pub fn journal(bytes: &[u8]) {
+pub fn fuzz_journal_recovery(bytes: &[u8]) {
     let Some((at, junk)) = split_offset(bytes) else {
         return;
     };
@@ -207,7 +207,7 @@ pub fn journal(bytes: &[u8]) {
 }
 
 /// Overwrites part of a data disk's segment with arbitrary bytes, and scans it.
-pub fn segment(bytes: &[u8]) {
+pub fn fuzz_segment_scan(bytes: &[u8]) {
     if let Some((at, junk)) = split_offset(bytes) {
         wmall_data_node::scan_any_segment(at, junk);
     }
@@ -221,7 +221,7 @@ fn split_offset(bytes: &[u8]) -> Option<(u16, &[u8])> {
 
 /// Parses arbitrary bytes as an inclusion proof, which must not verify for a nonexistent file, and as a
 /// manifest block, which must round-trip.
-pub fn proofs_and_blocks(bytes: &[u8]) {
+pub fn fuzz_proofs_and_manifest_blocks(bytes: &[u8]) {
     if let Ok(proof) = serde_json::from_slice::<InclusionProof>(bytes) {
         assert!(proof.verify(FileId([0; 32])).is_err());
     }
@@ -231,7 +231,7 @@ pub fn proofs_and_blocks(bytes: &[u8]) {
 }
 
 /// Parses arbitrary bytes as a join request, a certificate signing request and a join token.
-pub fn join(bytes: &[u8]) {
+pub fn fuzz_join_messages(bytes: &[u8]) {
     if let Ok(request) = JoinRequest::decode(bytes) {
         assert_eq!(codec::encode(&request), bytes);
         let _ = wmall_transport::requested_key(&request.csr);
@@ -244,7 +244,7 @@ pub fn join(bytes: &[u8]) {
     }
 }
 
-/// Returns the genesis that [`ledger`] executes on: four validators, a council, and one asset with balances.
+/// Returns the genesis that [`fuzz_ledger`] executes on: four validators, a council, and one asset with balances.
 pub fn small_genesis() -> Genesis {
     let key = |n: u8| [n; 32];
     let balances = (1..5).map(|n| (AccountId::of(&key(n)), 1000)).collect();
@@ -275,7 +275,7 @@ pub fn small_genesis() -> Genesis {
 
 /// Decodes arbitrary bytes as a transaction, a genesis and a proof. Every valid transaction is executed twice
 /// in one block, ignoring signatures, and must not take effect both times.
-pub fn ledger(bytes: &[u8]) {
+pub fn fuzz_ledger(bytes: &[u8]) {
     static CHAIN: OnceLock<(ChainId, BTreeMap<Key, Vec<u8>>)> = OnceLock::new();
     let (id, state) = CHAIN.get_or_init(|| {
         let genesis = small_genesis();
@@ -325,14 +325,14 @@ pub fn ledger(bytes: &[u8]) {
 }
 
 /// Sends arbitrary bytes to a validator's RPC interface, which must always respond.
-pub fn rpc_calls(bytes: &[u8]) {
+pub fn fuzz_validator_rpc(bytes: &[u8]) {
     static VALIDATOR: OnceLock<(tempfile::TempDir, RpcFuzzHarness)> = OnceLock::new();
     let (_, interface) = VALIDATOR.get_or_init(|| {
         let dir = tempfile::tempdir().expect("a folder");
         let interface = RpcFuzzHarness::new(dir.path(), &small_genesis()).expect("a validator");
         (dir, interface)
     });
-    interface.answer(bytes);
+    interface.fuzz_call(bytes);
 }
 
 /// Accepts every signature, so that the fuzzer reaches the code after verification, and signs with zeros.
@@ -352,7 +352,7 @@ impl Signer for FakeCrypto {
 
 /// Feeds arbitrary bytes, as a sequence of consensus messages, to one validator of four. Every message that
 /// decodes must round-trip, and the consensus core must handle it without panicking.
-pub fn consensus(bytes: &[u8]) {
+pub fn fuzz_consensus_messages(bytes: &[u8]) {
     let chain = ChainId(Digest([3; 32]));
     let config = Config {
         checkpoint_interval: 1,
@@ -469,7 +469,7 @@ pub fn consensus(bytes: &[u8]) {
 
 /// Loads arbitrary bytes as a contract. A module that the instrumenter accepts must compile, and
 /// its methods must run deterministically and stop within their work limit.
-pub fn contract(bytes: &[u8]) {
+pub fn fuzz_contract_execution(bytes: &[u8]) {
     use wmall_wasm::{Function, Host, Program, Stop};
 
     struct MeteredHost(u64);

@@ -56,17 +56,17 @@ impl ArchivedChain {
     }
 
     /// Runs `wmall devnet VERB` on all these nodes concurrently.
-    fn each(&self, verb: &str, nodes: &[impl AsRef<str> + Sync]) {
+    fn control_nodes_concurrently(&self, verb: &str, nodes: &[impl AsRef<str> + Sync]) {
         std::thread::scope(|scope| {
             nodes.iter().for_each(|node| {
-                drop(scope.spawn(|| self.cluster.devnet(verb, node.as_ref(), &[])))
+                drop(scope.spawn(|| self.cluster.control_node(verb, node.as_ref(), &[])))
             });
         });
     }
 
-    fn wait_all(&self, holds: impl Fn(&Value) -> bool) {
+    fn wait_for_all_validators(&self, holds: impl Fn(&Value) -> bool) {
         for validator in VALIDATORS {
-            wait_until(validator, LONG, || {
+            wait_until(validator, WAIT_TIMEOUT, || {
                 self.rejoin_stale_validators();
                 has_status(&self.cluster, validator, &holds)
             });
@@ -86,7 +86,7 @@ impl ArchivedChain {
             .filter(|name| self.must_rejoin(name))
         {
             eprintln!("{validator} has found a vote that its log lacks");
-            wait_until("the validator exits", LONG, || {
+            wait_until("the validator exits", WAIT_TIMEOUT, || {
                 self.cluster.process(validator)["running"] == false
             });
 
@@ -94,8 +94,8 @@ impl ArchivedChain {
             let output = wmall(&["--config", &config, "validator", "init", "--rejoin"]);
             assert!(output.status.success(), "{output:?}");
 
-            self.cluster.devnet("start", validator, &[]);
-            wait_until("the validator logs its start", LONG, || {
+            self.cluster.control_node("start", validator, &[]);
+            wait_until("the validator logs its start", WAIT_TIMEOUT, || {
                 !self.must_rejoin(validator)
             });
         }
@@ -113,8 +113,8 @@ impl ArchivedChain {
     }
 
     /// Waits until every validator has adopted the archive's blocks.
-    fn wait_adopted(&self) {
-        self.wait_all(|v| {
+    fn wait_until_archive_is_adopted(&self) {
+        self.wait_for_all_validators(|v| {
             v["final_height"].as_u64() >= Some(self.last_final_height())
                 && v["adopting_height"].is_null()
         });
@@ -126,8 +126,8 @@ impl ArchivedChain {
 
     /// Submits one record, and remembers the hash of its final block.
     fn submit_record(&mut self) {
-        let (_, at) = grow_to(&self.cluster, 0);
-        let hash = self.cluster.json(&["chain", "block", &at.to_string()])["hash"].clone();
+        let (_, at) = grow_chain_to_height(&self.cluster, 0);
+        let hash = self.cluster.run_json(&["chain", "block", &at.to_string()])["hash"].clone();
         assert_eq!(
             self.final_hashes.insert(at, hash),
             None,
@@ -137,7 +137,7 @@ impl ArchivedChain {
 
     /// Submits transactions until the chain is past height `blocks`, then waits until all blocks are
     /// archived.
-    fn grow_past(&mut self, blocks: u64) {
+    fn grow_past_height(&mut self, blocks: u64) {
         while self.last_final_height() <= blocks {
             self.submit_record();
         }
@@ -145,7 +145,7 @@ impl ArchivedChain {
     }
 
     fn wait_archived(&self) {
-        self.wait_all(|v| {
+        self.wait_for_all_validators(|v| {
             v["persisted_height"] == v["height"]
                 && v["height"].as_u64() >= Some(self.last_final_height())
         });
@@ -154,7 +154,7 @@ impl ArchivedChain {
     fn findings(&self) -> BTreeMap<String, Value> {
         let all = self
             .cluster
-            .json_any(&["health"])
+            .run_json_ignoring_exit_code(&["health"])
             .as_array()
             .cloned()
             .unwrap_or_default();
@@ -165,7 +165,7 @@ impl ArchivedChain {
 
     fn wait_finding(&self, code: &str) -> Value {
         let mut found = None;
-        wait_until(code, LONG, || {
+        wait_until(code, WAIT_TIMEOUT, || {
             found = self.findings().remove(code);
             found.is_some()
         });
@@ -180,7 +180,7 @@ impl ArchivedChain {
             .join("data")
     }
 
-    fn copy(from: &Path, to: &Path) {
+    fn replace_with_copy(from: &Path, to: &Path) {
         let _ = std::fs::remove_dir_all(to);
         assert!(
             Command::new("cp")
@@ -193,21 +193,21 @@ impl ArchivedChain {
     }
 
     fn back_up_validators(&self) {
-        self.each("stop", &VALIDATORS);
+        self.control_nodes_concurrently("stop", &VALIDATORS);
         VALIDATORS.iter().for_each(|v| {
-            Self::copy(
+            Self::replace_with_copy(
                 &self.data_dir(v),
                 &self.data_dir(v).with_extension("backup"),
             )
         });
-        self.each("start", &VALIDATORS);
+        self.control_nodes_concurrently("start", &VALIDATORS);
     }
 
     fn roll_back(&mut self, validators: &[&'static str]) {
         self.rolled_back.extend(validators);
-        self.each("stop", validators);
+        self.control_nodes_concurrently("stop", validators);
         validators.iter().for_each(|v| {
-            Self::copy(
+            Self::replace_with_copy(
                 &self.data_dir(v).with_extension("backup"),
                 &self.data_dir(v),
             )
@@ -238,7 +238,7 @@ impl ArchivedChain {
     }
 
     fn restore_metadata(&self) {
-        self.each("stop", &self.metadata_nodes);
+        self.control_nodes_concurrently("stop", &self.metadata_nodes);
 
         let mut incarnation = None;
         for member in &self.metadata_nodes {
@@ -251,22 +251,22 @@ impl ArchivedChain {
             );
         }
 
-        self.each("start", &self.metadata_nodes);
+        self.control_nodes_concurrently("start", &self.metadata_nodes);
     }
 
     /// Retries `meta allow-deletion`, which succeeds once the validators have rewritten what the restore
     /// lost.
     fn allow_deletion(&self) {
         let allow = ["--config", &self.cluster.config(), "meta", "allow-deletion"];
-        wait_until("deletion may go on", LONG, || {
+        wait_until("deletion may go on", WAIT_TIMEOUT, || {
             wmall(&allow).status.success()
         });
     }
 
     /// Deletes the newest archive file of a kind and restarts a validator, which must notice the gap. Waits
     /// until that file, or a newer one, is in the store again.
-    fn delete_newest(&self, kind: Kind, restarted: &str) {
-        let Some(name) = files(&self.cluster, &self.short_bucket, kind).pop() else {
+    fn delete_newest_archive_file(&self, kind: Kind, restarted: &str) {
+        let Some(name) = list_archive_files(&self.cluster, &self.short_bucket, kind).pop() else {
             return;
         };
         let removed = wmall(&[
@@ -283,13 +283,13 @@ impl ArchivedChain {
             "{removed:?}"
         );
 
-        self.each("stop", &[restarted]);
-        self.each("start", &[restarted]);
-        wait_until("the file is rewritten", LONG, || {
-            let segments = files(&self.cluster, &self.long_bucket, Kind::Segment)
+        self.control_nodes_concurrently("stop", &[restarted]);
+        self.control_nodes_concurrently("start", &[restarted]);
+        wait_until("the file is rewritten", WAIT_TIMEOUT, || {
+            let segments = list_archive_files(&self.cluster, &self.long_bucket, Kind::Segment)
                 .into_iter()
                 .filter(|_| kind == Kind::Tail);
-            files(&self.cluster, &self.short_bucket, kind)
+            list_archive_files(&self.cluster, &self.short_bucket, kind)
                 .into_iter()
                 .chain(segments)
                 .any(|found| found.last >= name.last)
@@ -298,9 +298,9 @@ impl ArchivedChain {
 
     /// Follows the runbook's steps for CHAIN_STOPPED.
     fn resume(&self) {
-        let height = height(&self.cluster, "final_height");
-        self.wait_all(|v| v["final_height"] == height);
-        self.each("stop", &VALIDATORS);
+        let height = height_from_status(&self.cluster, "final_height");
+        self.wait_for_all_validators(|v| v["final_height"] == height);
+        self.control_nodes_concurrently("stop", &VALIDATORS);
 
         for validator in VALIDATORS {
             let config = self.cluster.node_config(validator).display().to_string();
@@ -313,21 +313,21 @@ impl ArchivedChain {
             assert!(resumed.status.success(), "{resumed:?}");
         }
 
-        self.each("start", &VALIDATORS);
-        self.wait_all(|v| v["state"] == "active");
+        self.control_nodes_concurrently("start", &VALIDATORS);
+        self.wait_for_all_validators(|v| v["state"] == "active");
     }
 
     fn assert_final_blocks_are_readable(&self) {
         for (at, hash) in &self.final_hashes {
             assert_eq!(
-                &self.cluster.json(&["chain", "block", &at.to_string()])["hash"],
+                &self.cluster.run_json(&["chain", "block", &at.to_string()])["hash"],
                 hash,
                 "block {at}"
             );
         }
 
         assert_eq!(
-            self.cluster.json(&[
+            self.cluster.run_json(&[
                 "chain",
                 "audit",
                 "--to",
@@ -342,15 +342,15 @@ impl ArchivedChain {
 #[ignore = "test-all"]
 fn pruned_segments_return_after_metadata_restore() {
     let mut net = ArchivedChain::up(1, &["--data", "3"]);
-    net.grow_past(0);
+    net.grow_past_height(0);
     net.back_up_metadata();
-    net.grow_past(70);
-    net.wait_all(|v| v["first_block"].as_u64() > Some(10));
-    let segments = files(&net.cluster, &net.long_bucket, Kind::Segment);
+    net.grow_past_height(70);
+    net.wait_for_all_validators(|v| v["first_block"].as_u64() > Some(10));
+    let segments = list_archive_files(&net.cluster, &net.long_bucket, Kind::Segment);
 
     // Without data nodes the validators can find the gap but not repair it.
     let data = ["data-1", "data-2", "data-3"];
-    net.each("stop", &data);
+    net.control_nodes_concurrently("stop", &data);
     net.restore_metadata();
     net.wait_finding("ARCHIVE_GAP");
     assert!(
@@ -364,11 +364,11 @@ fn pruned_segments_return_after_metadata_restore() {
     // noticed the missing segments. Wait for that too.
     wait_until(
         "no validator counts the lost segments as archived",
-        LONG,
-        || height(&net.cluster, "persisted_height") < 20,
+        WAIT_TIMEOUT,
+        || height_from_status(&net.cluster, "persisted_height") < 20,
     );
     net.cluster
-        .fails(&["meta", "allow-deletion"])
+        .run_expecting_failure(&["meta", "allow-deletion"])
         .expect(5, "unsafe");
 
     let mut config: toml::Table = std::fs::read_to_string(net.cluster.config())
@@ -393,22 +393,22 @@ fn pruned_segments_return_after_metadata_restore() {
         unchecked.stderr
     );
 
-    net.each("start", &data);
+    net.control_nodes_concurrently("start", &data);
     net.allow_deletion();
     assert_eq!(
-        files(&net.cluster, &net.long_bucket, Kind::Segment)[..segments.len()],
+        list_archive_files(&net.cluster, &net.long_bucket, Kind::Segment)[..segments.len()],
         segments
     );
     net.wait_archived();
     net.assert_final_blocks_are_readable();
 
-    net.delete_newest(Kind::Snapshot, "validator-2");
+    net.delete_newest_archive_file(Kind::Snapshot, "validator-2");
 
     // Rebuilding the transaction index reads the pruned blocks from the archive.
-    net.each("stop", &VALIDATORS[..1]);
+    net.control_nodes_concurrently("stop", &VALIDATORS[..1]);
     std::fs::remove_dir_all(net.data_dir(VALIDATORS[0]).join("transactions")).unwrap();
-    net.each("start", &VALIDATORS[..1]);
-    wait_for(&net.cluster, VALIDATORS[0], |v| {
+    net.control_nodes_concurrently("start", &VALIDATORS[..1]);
+    wait_for_validator_status(&net.cluster, VALIDATORS[0], |v| {
         v["first_indexed"] == 1 && v["first_block"].as_u64() > Some(10)
     });
     let is_complete = |history: &Value| {
@@ -419,7 +419,7 @@ fn pruned_segments_return_after_metadata_restore() {
     net.cluster.wait_json(
         &["chain", "history", "--topic", "t"],
         "the history is complete",
-        LONG,
+        WAIT_TIMEOUT,
         is_complete,
     );
 }
@@ -430,17 +430,17 @@ fn rolled_back_validators_resume_from_archive() {
     let mut net = ArchivedChain::up(1, &["--data", "3"]);
 
     // Force a view change, so that the backups are not from the first view.
-    let first = [primary(&net.cluster).0];
-    net.each("stop", &first);
+    let first = [primary_and_view(&net.cluster).0];
+    net.control_nodes_concurrently("stop", &first);
     net.submit_record();
-    net.each("start", &first);
+    net.control_nodes_concurrently("start", &first);
     net.wait_archived();
 
     net.back_up_validators();
-    net.grow_past(40);
+    net.grow_past_height(40);
 
     net.roll_back(&VALIDATORS);
-    net.wait_adopted();
+    net.wait_until_archive_is_adopted();
     assert!(
         net.wait_finding("CHAIN_STOPPED")["what"]
             .as_str()
@@ -448,7 +448,7 @@ fn rolled_back_validators_resume_from_archive() {
             .contains("vote log lost")
     );
     net.cluster
-        .fails(&["chain", "status"])
+        .run_expecting_failure(&["chain", "status"])
         .expect(4, "chain_halted");
     assert!(
         net.cluster
@@ -458,13 +458,13 @@ fn rolled_back_validators_resume_from_archive() {
     net.assert_final_blocks_are_readable();
 
     net.resume();
-    net.grow_past(net.last_final_height());
+    net.grow_past_height(net.last_final_height());
 
     // Restore one validator from a backup taken before the chain was resumed. The other validators
     // must keep working.
     net.roll_back(&VALIDATORS[..1]);
-    net.wait_all(|v| v["state"] == "active" && v["epoch"] == 1);
-    net.grow_past(net.last_final_height());
+    net.wait_for_all_validators(|v| v["state"] == "active" && v["epoch"] == 1);
+    net.grow_past_height(net.last_final_height());
     net.assert_final_blocks_are_readable();
 }
 
@@ -473,12 +473,12 @@ fn rolled_back_validators_resume_from_archive() {
 /// running, if a timeout has changed the view again.
 fn stop_view_change_signer(net: &mut ArchivedChain) -> Option<&'static str> {
     // Replacing the primary needs a signed view change from each of the others.
-    let (replaced, _) = primary(&net.cluster);
-    net.cluster.devnet("kill", &replaced, &[]);
+    let (replaced, _) = primary_and_view(&net.cluster);
+    net.cluster.control_node("kill", &replaced, &[]);
     net.submit_record();
-    let (current, view) = primary(&net.cluster);
-    net.cluster.devnet("start", &replaced, &[]);
-    net.wait_all(|v| v["state"] == "active" && v["view"].as_u64() >= Some(view));
+    let (current, view) = primary_and_view(&net.cluster);
+    net.cluster.control_node("start", &replaced, &[]);
+    net.wait_for_all_validators(|v| v["state"] == "active" && v["view"].as_u64() >= Some(view));
     net.wait_archived();
 
     // Stop one validator that signed the view change, so that it does not sign the next checkpoint.
@@ -486,21 +486,26 @@ fn stop_view_change_signer(net: &mut ArchivedChain) -> Option<&'static str> {
     let signer = VALIDATORS
         .into_iter()
         .find(|name| **name != replaced && **name != current)?;
-    net.cluster.devnet("stop", signer, &[]);
+    net.cluster.control_node("stop", signer, &[]);
     net.submit_record();
-    wait_until("only the last certificate is archived", LONG, || {
-        let certificates = files(&net.cluster, &net.short_bucket, Kind::Checkpoint);
-        certificates
-            .first()
-            .is_some_and(|first| first.last.0 >= net.last_final_height())
-    });
+    wait_until(
+        "only the last certificate is archived",
+        WAIT_TIMEOUT,
+        || {
+            let certificates =
+                list_archive_files(&net.cluster, &net.short_bucket, Kind::Checkpoint);
+            certificates
+                .first()
+                .is_some_and(|first| first.last.0 >= net.last_final_height())
+        },
+    );
 
-    if status(&net.cluster)["view"] == view {
+    if chain_status(&net.cluster)["view"] == view {
         return Some(signer);
     }
 
-    net.cluster.devnet("start", signer, &[]);
-    net.wait_all(|v| v["state"] == "active");
+    net.cluster.control_node("start", signer, &[]);
+    net.wait_for_all_validators(|v| v["state"] == "active");
     None
 }
 
@@ -508,7 +513,7 @@ fn stop_view_change_signer(net: &mut ArchivedChain) -> Option<&'static str> {
 #[ignore = "test-all"]
 fn rolled_back_non_signer_rejoins_manually() {
     let mut net = ArchivedChain::up(1, &["--data", "3"]);
-    net.grow_past(0);
+    net.grow_past_height(0);
     net.back_up_validators();
 
     let stale = (0..3)
@@ -516,10 +521,10 @@ fn rolled_back_non_signer_rejoins_manually() {
         .unwrap();
 
     net.roll_back(&[stale]);
-    net.wait_all(|v| v["state"] == "active" && v["epoch"] == 1);
+    net.wait_for_all_validators(|v| v["state"] == "active" && v["epoch"] == 1);
     assert_eq!(count_in_log(&net.cluster, stale, "error[unsafe]"), 1);
 
-    net.grow_past(net.last_final_height());
+    net.grow_past_height(net.last_final_height());
     net.assert_final_blocks_are_readable();
 }
 
@@ -527,9 +532,9 @@ fn rolled_back_non_signer_rejoins_manually() {
 #[ignore = "test-all"]
 fn fork_during_store_outage_stops_chain() {
     let mut net = ArchivedChain::up(1, &["--data", "1", "--scheme", "1x"]);
-    net.grow_past(0);
+    net.grow_past_height(0);
     net.back_up_validators();
-    net.grow_past(60);
+    net.grow_past_height(60);
 
     // Validators do not prune while the archive has only one replica.
     assert!(
@@ -538,36 +543,40 @@ fn fork_during_store_outage_stops_chain() {
             .unwrap()
             .contains("node")
     );
-    net.wait_all(|v| v["first_block"].as_u64() <= Some(1));
+    net.wait_for_all_validators(|v| v["first_block"].as_u64() <= Some(1));
 
-    net.cluster.observe(|observer| observer.allow_forks(true));
-    net.each("stop", &net.metadata_nodes);
+    net.cluster
+        .with_observer(|observer| observer.allow_forks(true));
+    net.control_nodes_concurrently("stop", &net.metadata_nodes);
     net.roll_back(&VALIDATORS);
     assert!(
-        grow_to(&net.cluster, 0).1 < net.last_final_height(),
+        grow_chain_to_height(&net.cluster, 0).1 < net.last_final_height(),
         "the chain runs without its store"
     );
 
-    net.each("start", &net.metadata_nodes);
+    net.control_nodes_concurrently("start", &net.metadata_nodes);
     net.wait_finding("CHAIN_FORKED");
-    net.wait_all(|v| v["state"] == "forked");
-    net.cluster.fails(&["chain", "audit"]).expect(4, "forked");
+    net.wait_for_all_validators(|v| v["state"] == "forked");
+    net.cluster
+        .run_expecting_failure(&["chain", "audit"])
+        .expect(4, "forked");
 
-    net.each("stop", &net.metadata_nodes);
-    net.each("stop", &VALIDATORS[..1]);
-    net.each("start", &VALIDATORS[..1]);
-    wait_for(&net.cluster, VALIDATORS[0], |v| v["state"] == "forked");
+    net.control_nodes_concurrently("stop", &net.metadata_nodes);
+    net.control_nodes_concurrently("stop", &VALIDATORS[..1]);
+    net.control_nodes_concurrently("start", &VALIDATORS[..1]);
+    wait_for_validator_status(&net.cluster, VALIDATORS[0], |v| v["state"] == "forked");
 
     // Follow the runbook's steps for keeping the archived history.
-    net.each("stop", &VALIDATORS);
-    net.each("start", &net.metadata_nodes);
+    net.control_nodes_concurrently("stop", &VALIDATORS);
+    net.control_nodes_concurrently("start", &net.metadata_nodes);
     VALIDATORS
         .iter()
-        .for_each(|validator| net.cluster.devnet("start", validator, &["--wipe"]));
-    net.cluster.observe(|observer| observer.allow_forks(false));
-    net.wait_adopted();
+        .for_each(|validator| net.cluster.control_node("start", validator, &["--wipe"]));
+    net.cluster
+        .with_observer(|observer| observer.allow_forks(false));
+    net.wait_until_archive_is_adopted();
     net.resume();
-    net.grow_past(net.last_final_height());
+    net.grow_past_height(net.last_final_height());
     net.assert_final_blocks_are_readable();
 }
 
@@ -583,31 +592,31 @@ fn final_blocks_survive_random_incidents() {
         ["validator", "metadata", "data"].map(|role| (1..=3).map(move |n| format!("{role}-{n}")));
     let nodes: Vec<String> = nodes.into_iter().flatten().collect();
 
-    net.grow_past(0);
+    net.grow_past_height(0);
     net.back_up_metadata();
     net.back_up_validators();
 
     let mut counts = BTreeMap::new();
     for _ in 0..rounds {
-        let validator = VALIDATORS[random.roll(4) as usize];
+        let validator = VALIDATORS[random.random_below(4) as usize];
         let faults = [
             "kill", "kill", "backup", "restore", "rollback", "tail", "snapshot",
         ];
-        let fault = faults[random.roll(faults.len() as u64) as usize];
+        let fault = faults[random.random_below(faults.len() as u64) as usize];
         eprintln!("{fault} at block {}", net.last_final_height());
         *counts.entry(fault).or_insert(0) += 1;
 
         match fault {
             "kill" => {
-                let node = &nodes[random.roll(nodes.len() as u64) as usize];
+                let node = &nodes[random.random_below(nodes.len() as u64) as usize];
                 // A validator that is waiting to rejoin does not vote, so one more failure may halt the
                 // chain.
                 let is_at_risk = net.findings().contains_key("CHAIN_AT_RISK");
-                net.cluster.devnet("kill", node, &[]);
+                net.cluster.control_node("kill", node, &[]);
                 if !is_at_risk {
                     net.submit_record();
                 }
-                net.cluster.devnet("start", node, &[]);
+                net.cluster.control_node("start", node, &[]);
             }
             "backup" => {
                 net.back_up_metadata();
@@ -618,18 +627,18 @@ fn final_blocks_survive_random_incidents() {
                 net.allow_deletion();
             }
             "rollback" => {
-                let chosen = 1 + random.roll(15);
+                let chosen = 1 + random.random_below(15);
                 let subset: Vec<&str> = (0..4)
                     .filter(|n| chosen >> n & 1 == 1)
                     .map(|n| VALIDATORS[n])
                     .collect();
                 net.roll_back(&subset);
             }
-            "tail" => net.delete_newest(Kind::Tail, validator),
-            _ => net.delete_newest(Kind::Snapshot, validator),
+            "tail" => net.delete_newest_archive_file(Kind::Tail, validator),
+            _ => net.delete_newest_archive_file(Kind::Snapshot, validator),
         }
 
-        net.wait_all(|v| {
+        net.wait_for_all_validators(|v| {
             let is_settled = v["connected"] == 4 && v["adopting_height"].is_null();
             is_settled && v["final_height"].as_u64() >= Some(net.last_final_height())
         });
@@ -641,7 +650,7 @@ fn final_blocks_survive_random_incidents() {
             assert!(findings.contains_key("VALIDATOR_REJOINING"), "{findings:?}");
             net.resume();
         }
-        net.grow_past(net.last_final_height());
+        net.grow_past_height(net.last_final_height());
     }
 
     net.assert_final_blocks_are_readable();

@@ -21,19 +21,19 @@ use wmall_tests::byzantine::ByzantineNode;
 use wmall_tests::chain::ChainUsers;
 use wmall_tests::{Cluster, wait_until};
 
-const LONG: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Blocks per segment.
-const SEGMENT_BLOCKS: u64 = 30;
+const BLOCKS_PER_SEGMENT: u64 = 30;
 /// Blocks between state snapshots.
-const SNAPSHOT_BLOCKS: u64 = 60;
+const BLOCKS_BETWEEN_SNAPSHOTS: u64 = 60;
 /// Duration of the storage outage.
-const OUTAGE: Duration = Duration::from_secs(65);
+const STORE_OUTAGE_DURATION: Duration = Duration::from_secs(65);
 /// Number of random transactions to verify offline.
-const PROOFS: usize = 100;
+const TRANSACTIONS_TO_VERIFY: usize = 100;
 
 /// Starts a cluster with three replicas and three metadata nodes, so that any one node may fail.
-fn up(bound: &str, snapshot: u64) -> Cluster {
-    let segment = SEGMENT_BLOCKS.to_string();
+fn start_archiving_cluster(bound: &str, snapshot: u64) -> Cluster {
+    let segment = BLOCKS_PER_SEGMENT.to_string();
     let snapshot = snapshot.to_string();
     let chain = [
         "--validators",
@@ -47,16 +47,16 @@ fn up(bound: &str, snapshot: u64) -> Cluster {
     Cluster::up_with(&[&["--metadata", "3", "--data", "5"], &chain[..]].concat())
 }
 
-fn status(cluster: &Cluster) -> Value {
-    cluster.json_any(&["chain", "status"])
+fn chain_status(cluster: &Cluster) -> Value {
+    cluster.run_json_ignoring_exit_code(&["chain", "status"])
 }
 
-fn height(cluster: &Cluster, which: &str) -> u64 {
-    status(cluster)[which].as_u64().unwrap_or(0)
+fn height_from_status(cluster: &Cluster, which: &str) -> u64 {
+    chain_status(cluster)[which].as_u64().unwrap_or(0)
 }
 
 /// Submits records until the chain reaches height `blocks`. Returns the last transaction's ID and height.
-fn grow_to(cluster: &Cluster, blocks: u64) -> (String, u64) {
+fn grow_chain_to_height(cluster: &Cluster, blocks: u64) -> (String, u64) {
     let key = cluster
         .devnet_dir()
         .join("accounts/operator.key")
@@ -65,7 +65,7 @@ fn grow_to(cluster: &Cluster, blocks: u64) -> (String, u64) {
     let file = cluster.write("record", &[7; 1000]);
 
     loop {
-        let sent = cluster.json(&["chain", "record", "--key", &key, "--topic", "t", &file]);
+        let sent = cluster.run_json(&["chain", "record", "--key", &key, "--topic", "t", &file]);
         let at = sent["height"].as_u64().unwrap();
         if at >= blocks {
             return (sent["id"].as_str().unwrap().into(), at);
@@ -74,8 +74,8 @@ fn grow_to(cluster: &Cluster, blocks: u64) -> (String, u64) {
 }
 
 /// Lists the archive files of one kind in a bucket.
-fn files(cluster: &Cluster, bucket: &str, kind: Kind) -> Vec<ArchiveName> {
-    let listed = cluster.json(&["ls", &format!("{bucket}/{}", kind.prefix())]);
+fn list_archive_files(cluster: &Cluster, bucket: &str, kind: Kind) -> Vec<ArchiveName> {
+    let listed = cluster.run_json(&["ls", &format!("{bucket}/{}", kind.prefix())]);
     let names = listed
         .as_array()
         .unwrap_or_else(|| panic!("{listed}"))
@@ -86,8 +86,8 @@ fn files(cluster: &Cluster, bucket: &str, kind: Kind) -> Vec<ArchiveName> {
 }
 
 /// Returns the validator whose turn it is to write the next archive file.
-fn next_writer(cluster: &Cluster) -> String {
-    let now = status(cluster);
+fn next_archive_writer(cluster: &Cluster) -> String {
+    let now = chain_status(cluster);
     let interval = wmall_ledger::Parameters::default().checkpoint_interval;
     let first = Sequence(now["persisted_height"].as_u64().unwrap() + 1);
     let is_next =
@@ -104,8 +104,8 @@ fn next_writer(cluster: &Cluster) -> String {
 }
 
 /// Returns the primary's name and the current view.
-fn primary(cluster: &Cluster) -> (String, u64) {
-    let now = status(cluster);
+fn primary_and_view(cluster: &Cluster) -> (String, u64) {
+    let now = chain_status(cluster);
     let view = now["view"].as_u64().unwrap();
     let is_primary = |v: &&Value| v["seat"].as_u64() == Some(view % 4);
     (
@@ -123,12 +123,14 @@ fn primary(cluster: &Cluster) -> (String, u64) {
 }
 
 /// Waits until a validator's status satisfies `holds`.
-fn wait_for(cluster: &Cluster, validator: &str, holds: impl Fn(&Value) -> bool) {
-    wait_until(validator, LONG, || has_status(cluster, validator, &holds));
+fn wait_for_validator_status(cluster: &Cluster, validator: &str, holds: impl Fn(&Value) -> bool) {
+    wait_until(validator, WAIT_TIMEOUT, || {
+        has_status(cluster, validator, &holds)
+    });
 }
 
 fn has_status(cluster: &Cluster, validator: &str, holds: impl Fn(&Value) -> bool) -> bool {
-    status(cluster)["validators"]
+    chain_status(cluster)["validators"]
         .as_array()
         .is_some_and(|all| all.iter().any(|v| v["name"] == validator && holds(v)))
 }
@@ -142,7 +144,7 @@ fn count_in_log(cluster: &Cluster, validator: &str, what: &str) -> usize {
 #[test]
 #[ignore = "test-all"]
 fn every_block_is_archived_once_and_verifiable() {
-    let cluster = up("1000", SNAPSHOT_BLOCKS);
+    let cluster = start_archiving_cluster("1000", BLOCKS_BETWEEN_SNAPSHOTS);
     let genesis = GenesisFiles::new(&cluster.devnet_dir().join("genesis"))
         .load()
         .unwrap();
@@ -154,15 +156,15 @@ fn every_block_is_archived_once_and_verifiable() {
     .map(Result::unwrap);
 
     // Archiving continues after killing the next segment's writer, a data node and the metadata leader.
-    let (old, old_at) = grow_to(&cluster, SEGMENT_BLOCKS);
+    let (old, old_at) = grow_chain_to_height(&cluster, BLOCKS_PER_SEGMENT);
     let leader = cluster.leader();
-    let writer = next_writer(&cluster);
+    let writer = next_archive_writer(&cluster);
     for node in [&writer, "data-1", &leader] {
-        cluster.devnet("kill", node, &[]);
+        cluster.control_node("kill", node, &[]);
     }
-    let (_, at) = grow_to(&cluster, 2 * SEGMENT_BLOCKS + 15);
-    wait_until("two segments are archived", LONG, || {
-        files(&cluster, long.as_str(), Kind::Segment).len() >= 2
+    let (_, at) = grow_chain_to_height(&cluster, 2 * BLOCKS_PER_SEGMENT + 15);
+    wait_until("two segments are archived", WAIT_TIMEOUT, || {
+        list_archive_files(&cluster, long.as_str(), Kind::Segment).len() >= 2
     });
 
     // Plant invalid files under valid names: one with a made-up range, and one that ends where the second
@@ -178,15 +180,20 @@ fn every_block_is_archived_once_and_verifiable() {
         };
         cluster.run(&["put", &junk, &format!("{bucket}/{name}")]);
     };
-    forge(long.as_str(), Kind::Segment, 20, 2 * SEGMENT_BLOCKS - 10);
-    forge(long.as_str(), Kind::Segment, 20, 2 * SEGMENT_BLOCKS);
+    forge(
+        long.as_str(),
+        Kind::Segment,
+        20,
+        2 * BLOCKS_PER_SEGMENT - 10,
+    );
+    forge(long.as_str(), Kind::Segment, 20, 2 * BLOCKS_PER_SEGMENT);
 
     for node in [&writer, "data-1", &leader] {
-        cluster.devnet("start", node, &[]);
+        cluster.control_node("start", node, &[]);
     }
     // The writer is not far enough behind to need a snapshot. It fetches blocks from the archive
     // and skips the invalid files.
-    wait_for(&cluster, &writer, |v| v["height"].as_u64() >= Some(at));
+    wait_for_validator_status(&cluster, &writer, |v| v["height"].as_u64() >= Some(at));
     assert!(count_in_log(&cluster, &writer, "replayed blocks from the archive") > 0);
     assert_eq!(
         count_in_log(
@@ -201,45 +208,45 @@ fn every_block_is_archived_once_and_verifiable() {
     // The writer of a segment is killed while it cannot upload the file. Another validator takes over.
     let down = ["data-1", "data-2", "data-3", "data-4"];
     down.iter()
-        .for_each(|node| cluster.devnet("kill", node, &[]));
-    let full = height(&cluster, "height") + SEGMENT_BLOCKS;
-    grow_to(&cluster, full);
-    assert!(height(&cluster, "persisted_height") < full);
+        .for_each(|node| cluster.control_node("kill", node, &[]));
+    let full = height_from_status(&cluster, "height") + BLOCKS_PER_SEGMENT;
+    grow_chain_to_height(&cluster, full);
+    assert!(height_from_status(&cluster, "persisted_height") < full);
 
-    let writer = next_writer(&cluster);
-    cluster.devnet("kill", &writer, &[]);
+    let writer = next_archive_writer(&cluster);
+    cluster.control_node("kill", &writer, &[]);
     down.iter()
-        .for_each(|node| cluster.devnet("start", node, &[]));
-    wait_until("another one has brought it in", LONG, || {
-        height(&cluster, "persisted_height") >= full
+        .for_each(|node| cluster.control_node("start", node, &[]));
+    wait_until("another one has brought it in", WAIT_TIMEOUT, || {
+        height_from_status(&cluster, "persisted_height") >= full
     });
-    cluster.devnet("start", &writer, &[]);
+    cluster.control_node("start", &writer, &[]);
 
     // Segments do not depend on which validator was the primary.
-    let (primary, view) = primary(&cluster);
-    cluster.devnet("kill", &primary, &[]);
-    let (transaction, at) = grow_to(&cluster, 4 * SEGMENT_BLOCKS + 5);
-    assert!(self::primary(&cluster).1 > view);
-    cluster.devnet("start", &primary, &[]);
-    wait_until("all is archived", LONG, || {
-        height(&cluster, "persisted_height") >= at
+    let (primary, view) = primary_and_view(&cluster);
+    cluster.control_node("kill", &primary, &[]);
+    let (transaction, at) = grow_chain_to_height(&cluster, 4 * BLOCKS_PER_SEGMENT + 5);
+    assert!(self::primary_and_view(&cluster).1 > view);
+    cluster.control_node("start", &primary, &[]);
+    wait_until("all is archived", WAIT_TIMEOUT, || {
+        height_from_status(&cluster, "persisted_height") >= at
     });
 
     // A validator counts a file as archived only if it has produced the same bytes itself.
     for validator in 1..=4 {
-        wait_for(&cluster, &format!("validator-{validator}"), |v| {
+        wait_for_validator_status(&cluster, &format!("validator-{validator}"), |v| {
             v["persisted_height"].as_u64() >= Some(at)
         });
     }
 
-    let segments = files(&cluster, long.as_str(), Kind::Segment);
+    let segments = list_archive_files(&cluster, long.as_str(), Kind::Segment);
     let segments: Vec<_> = segments
         .into_iter()
         .filter(|name| name.file != junk_file)
         .collect();
     assert!(segments.len() >= 4, "{segments:?}");
 
-    let proofs = files(&cluster, long.as_str(), Kind::Checkpoint);
+    let proofs = list_archive_files(&cluster, long.as_str(), Kind::Checkpoint);
     let mut next = Sequence(1);
     for name in &segments {
         assert_eq!(
@@ -276,8 +283,8 @@ fn every_block_is_archived_once_and_verifiable() {
             .unwrap();
     }
 
-    wait_until("one tail is left", LONG, || {
-        files(&cluster, short.as_str(), Kind::Tail).len() <= 1
+    wait_until("one tail is left", WAIT_TIMEOUT, || {
+        list_archive_files(&cluster, short.as_str(), Kind::Tail).len() <= 1
     });
 
     // Ingesting a file twice stores its parts on the chain only once.
@@ -286,41 +293,42 @@ fn every_block_is_archived_once_and_verifiable() {
         .join("accounts/operator.key")
         .display()
         .to_string();
-    let file = cluster.write("file", &wmall_tests::bytes(5, 300_000));
+    let file = cluster.write("file", &wmall_tests::seeded_bytes(5, 300_000));
     let ingest = ["chain", "ingest", "--key", &key, "--check", &file];
-    let sent = [cluster.json(&ingest), cluster.json(&ingest)].map(|files| files[0]["sent"].clone());
+    let sent = [cluster.run_json(&ingest), cluster.run_json(&ingest)]
+        .map(|files| files[0]["sent"].clone());
     assert_eq!((sent[0].as_u64(), sent[1].as_u64()), (Some(5), Some(0)));
 
-    let growth = cluster.json(&["capacity", "forecast"])["chain"].clone();
+    let growth = cluster.run_json(&["capacity", "forecast"])["chain"].clone();
     assert!(
         growth["bytes_per_day"].as_u64() > Some(0)
-            && growth["blocks"].as_u64() >= Some(SEGMENT_BLOCKS),
+            && growth["blocks"].as_u64() >= Some(BLOCKS_PER_SEGMENT),
         "{growth}"
     );
 
     // A wiped validator starts from the newest valid snapshot, even though a data node serves corrupt bytes.
-    let newest = || files(&cluster, short.as_str(), Kind::Snapshot).pop();
-    wait_until("two snapshots are archived", LONG, || {
-        newest().is_some_and(|name| name.last >= Sequence(2 * SNAPSHOT_BLOCKS))
+    let newest = || list_archive_files(&cluster, short.as_str(), Kind::Snapshot).pop();
+    wait_until("two snapshots are archived", WAIT_TIMEOUT, || {
+        newest().is_some_and(|name| name.last >= Sequence(2 * BLOCKS_BETWEEN_SNAPSHOTS))
     });
     let newest_snapshot = newest().unwrap();
-    let beyond = newest_snapshot.last.0 + SNAPSHOT_BLOCKS;
+    let beyond = newest_snapshot.last.0 + BLOCKS_BETWEEN_SNAPSHOTS;
     forge(short.as_str(), Kind::Snapshot, beyond, beyond);
 
     // Purge one of the snapshot's files, so that it must come from another validator.
-    let history = files(&cluster, short.as_str(), Kind::History)
+    let history = list_archive_files(&cluster, short.as_str(), Kind::History)
         .pop()
         .unwrap();
     assert_eq!(history.last, newest_snapshot.last);
     cluster.run(&["rm", "--purge", &format!("{short}/{history}")]);
 
     // Plant an invalid, oversized proof that sorts before the checkpoint's real proof.
-    let proofs = files(&cluster, long.as_str(), Kind::Checkpoint);
+    let proofs = list_archive_files(&cluster, long.as_str(), Kind::Checkpoint);
     let proof = proofs
         .iter()
         .find(|proof| proof.last == newest_snapshot.last)
         .unwrap();
-    let path = cluster.write("no-proof", &wmall_tests::bytes(0, 2 << 20));
+    let path = cluster.write("no-proof", &wmall_tests::seeded_bytes(0, 2 << 20));
     let before = ArchiveName {
         first: Sequence(0),
         file: cluster.put(&path, &[]).parse().unwrap(),
@@ -328,16 +336,16 @@ fn every_block_is_archived_once_and_verifiable() {
     };
     cluster.put(&path, &[&format!("{long}/{before}")]);
 
-    cluster.devnet("kill", "validator-3", &[]);
+    cluster.control_node("kill", "validator-3", &[]);
     let liar_name = first_read_node(&cluster, &newest_snapshot.file.to_string());
-    let liar = ByzantineNode::instead_of(&cluster, &liar_name, &["wrong-bytes"]);
-    cluster.devnet("start", "validator-3", &["--wipe"]);
-    wait_for(&cluster, "validator-3", |v| {
+    let liar = ByzantineNode::replace_node(&cluster, &liar_name, &["wrong-bytes"]);
+    cluster.control_node("start", "validator-3", &["--wipe"]);
+    wait_for_validator_status(&cluster, "validator-3", |v| {
         v["height"].as_u64() >= Some(at)
     });
 
     // A validator that had not yet seen the file in the store may have uploaded it again.
-    let is_back = files(&cluster, short.as_str(), Kind::History).contains(&history);
+    let is_back = list_archive_files(&cluster, short.as_str(), Kind::History).contains(&history);
     assert!(is_back || count_in_log(&cluster, "validator-3", "fetched it from a peer") > 0);
     assert!(
         count_in_log(
@@ -355,7 +363,7 @@ fn every_block_is_archived_once_and_verifiable() {
     );
 
     drop(liar);
-    cluster.devnet("start", &liar_name, &[]);
+    cluster.control_node("start", &liar_name, &[]);
     assert!(
         count_in_log(
             &cluster,
@@ -366,14 +374,17 @@ fn every_block_is_archived_once_and_verifiable() {
 
     // The rejoin starts a new epoch in the middle of a segment, which must still be identical on all
     // validators.
-    wait_for(&cluster, "validator-3", |v| {
+    wait_for_validator_status(&cluster, "validator-3", |v| {
         v["state"] == "active" && v["epoch"].as_u64() >= Some(1)
     });
 
     // A segment's name contains its hash, so equal names mean that all validators produced the same bytes.
-    wait_until("all make the same segment again", LONG, || {
-        grow_to(&cluster, height(&cluster, "height") + SEGMENT_BLOCKS / 2);
-        let segments = files(&cluster, long.as_str(), Kind::Segment);
+    wait_until("all make the same segment again", WAIT_TIMEOUT, || {
+        grow_chain_to_height(
+            &cluster,
+            height_from_status(&cluster, "height") + BLOCKS_PER_SEGMENT / 2,
+        );
+        let segments = list_archive_files(&cluster, long.as_str(), Kind::Segment);
         let newest = segments
             .iter()
             .rfind(|name| name.file != junk_file)
@@ -383,16 +394,16 @@ fn every_block_is_archived_once_and_verifiable() {
     });
 
     // The other validators prune archived blocks, and every block stays readable with its proof.
-    wait_for(&cluster, "validator-1", |v| {
+    wait_for_validator_status(&cluster, "validator-1", |v| {
         v["first_block"].as_u64() > Some(old_at)
     });
     assert_eq!(
-        cluster.json(&["chain", "audit", "--to", &at.to_string()])["blocks"],
+        cluster.run_json(&["chain", "audit", "--to", &at.to_string()])["blocks"],
         at
     );
 
     for (transaction, at) in [(&transaction, at), (&old, old_at)] {
-        let dir = export(&cluster, at);
+        let dir = export_block_with_proof(&cluster, at);
         let height = at.to_string();
         let verify = [
             "chain",
@@ -411,7 +422,9 @@ fn every_block_is_archived_once_and_verifiable() {
         let file = Path::new(&dir).join(format!("block-{at}.bin"));
         let bytes = std::fs::read(&file).unwrap();
         std::fs::write(&file, [&bytes[..], &[0]].concat()).unwrap();
-        cluster.fails(&verify).expect(1, "bad_proof");
+        cluster
+            .run_expecting_failure(&verify)
+            .expect(1, "bad_proof");
 
         let ends = std::fs::read(Path::new(&dir).join("epochs.bin")).unwrap();
         assert!(block_verifies(&genesis, &bytes, &ends));
@@ -441,22 +454,22 @@ fn every_block_is_archived_once_and_verifiable() {
     let end = at.to_string();
     let trust = cluster.path("trust");
     assert_eq!(
-        cluster.json(&["chain", "audit", "--to", &end, "--trust", &trust])["blocks"],
+        cluster.run_json(&["chain", "audit", "--to", &end, "--trust", &trust])["blocks"],
         at
     );
 
     let mut random = Rng::new(18);
     let mut proven = 0;
-    while proven < PROOFS {
-        let at = 1 + random.roll(at);
-        let block = cluster.json(&["chain", "block", &at.to_string()]);
+    while proven < TRANSACTIONS_TO_VERIFY {
+        let at = 1 + random.random_below(at);
+        let block = cluster.run_json(&["chain", "block", &at.to_string()]);
         // Blocks produced by the timer are empty.
         let Some(transaction) = block["transactions"][0].as_str() else {
             continue;
         };
 
         let height = at.to_string();
-        let dir = export(&cluster, at);
+        let dir = export_block_with_proof(&cluster, at);
         let verify = [
             "chain",
             "verify",
@@ -467,19 +480,19 @@ fn every_block_is_archived_once_and_verifiable() {
             "--tx",
             transaction,
         ];
-        assert_eq!(cluster.json(&verify)["code"], 0);
+        assert_eq!(cluster.run_json(&verify)["code"], 0);
         proven += 1;
     }
 }
 
 /// Returns the node that readers try first for the first chunk of a file.
 fn first_read_node(cluster: &Cluster, file: &str) -> String {
-    let chunk = cluster.json(&["file", "show", file])["chunks"][0]
+    let chunk = cluster.run_json(&["file", "show", file])["chunks"][0]
         .as_str()
         .unwrap()
         .to_string();
     let slot = Scheme::Replicated { copies: 3 }.first_slot(&chunk.parse().unwrap());
-    cluster.json(&["chunk", "show", &chunk])[0]["pieces"][slot]["node"]
+    cluster.run_json(&["chunk", "show", &chunk])[0]["pieces"][slot]["node"]
         .as_str()
         .unwrap()
         .into()
@@ -504,7 +517,7 @@ fn block_verifies(genesis: &Genesis, block: &[u8], ends: &[u8]) -> bool {
 }
 
 /// Exports a block with its proof, and returns the directory.
-fn export(cluster: &Cluster, at: u64) -> String {
+fn export_block_with_proof(cluster: &Cluster, at: u64) -> String {
     let dir = cluster.path(&format!("export-{at}"));
     cluster.run(&["chain", "export", "--height", &at.to_string(), "-O", &dir]);
     dir
@@ -513,50 +526,54 @@ fn export(cluster: &Cluster, at: u64) -> String {
 #[test]
 #[ignore = "test-all"]
 fn chain_stalls_on_archive_and_resumes() {
-    const BOUND: u64 = 40;
-    let cluster = up(&BOUND.to_string(), SNAPSHOT_BLOCKS / 3);
-    grow_to(&cluster, 5);
-    wait_until("something is archived", LONG, || {
-        height(&cluster, "persisted_height") > 0
+    const MAX_UNARCHIVED_BLOCKS: u64 = 40;
+    let cluster = start_archiving_cluster(
+        &MAX_UNARCHIVED_BLOCKS.to_string(),
+        BLOCKS_BETWEEN_SNAPSHOTS / 3,
+    );
+    grow_chain_to_height(&cluster, 5);
+    wait_until("something is archived", WAIT_TIMEOUT, || {
+        height_from_status(&cluster, "persisted_height") > 0
     });
 
-    let view = height(&cluster, "view");
+    let view = height_from_status(&cluster, "view");
     let since = Instant::now();
     for node in ["metadata-1", "metadata-2", "metadata-3"] {
-        cluster.devnet("kill", node, &[]);
+        cluster.control_node("kill", node, &[]);
     }
 
     // After all validators restart during the storage outage, the chain continues up to the archive bound.
     let validators = ["validator-1", "validator-2", "validator-3", "validator-4"];
     validators
         .iter()
-        .for_each(|v| cluster.devnet("kill", v, &[]));
+        .for_each(|v| cluster.control_node("kill", v, &[]));
     validators
         .iter()
-        .for_each(|v| cluster.devnet("start", v, &[]));
+        .for_each(|v| cluster.control_node("start", v, &[]));
 
     let users = ChainUsers::of(&cluster);
     users.submit_until_stalled();
-    let stands_at = height(&cluster, "height");
-    let persisted = height(&cluster, "persisted_height");
+    let stands_at = height_from_status(&cluster, "height");
+    let persisted = height_from_status(&cluster, "persisted_height");
     assert!(
-        persisted > 0 && stands_at == persisted + BOUND,
+        persisted > 0 && stands_at == persisted + MAX_UNARCHIVED_BLOCKS,
         "{stands_at}, archived up to {persisted}"
     );
 
     // After a restart at the bound, the validators still know their height and persisted height.
     validators
         .iter()
-        .for_each(|v| cluster.devnet("kill", v, &[]));
+        .for_each(|v| cluster.control_node("kill", v, &[]));
     validators
         .iter()
-        .for_each(|v| cluster.devnet("start", v, &[]));
-    wait_until("they are where they were", LONG, || {
-        height(&cluster, "persisted_height") == persisted && height(&cluster, "height") == stands_at
+        .for_each(|v| cluster.control_node("start", v, &[]));
+    wait_until("they are where they were", WAIT_TIMEOUT, || {
+        height_from_status(&cluster, "persisted_height") == persisted
+            && height_from_status(&cluster, "height") == stands_at
     });
 
     // A wiped validator starts from another validator's snapshot.
-    let all = status(&cluster)["validators"].clone();
+    let all = chain_status(&cluster)["validators"].clone();
     let wiped = all
         .as_array()
         .unwrap()
@@ -564,36 +581,36 @@ fn chain_stalls_on_archive_and_resumes() {
         .find(|v| v["seat"] == 3)
         .expect("no primary of the first views");
     let wiped = wiped["name"].as_str().unwrap();
-    cluster.devnet("kill", wiped, &[]);
-    cluster.devnet("start", wiped, &["--wipe"]);
-    wait_for(&cluster, wiped, |v| v["height"] == stands_at);
+    cluster.control_node("kill", wiped, &[]);
+    cluster.control_node("start", wiped, &["--wipe"]);
+    wait_for_validator_status(&cluster, wiped, |v| v["height"] == stands_at);
     assert_eq!(
         count_in_log(&cluster, wiped, "restored the state from a peer's snapshot"),
         1
     );
 
     // Outlast both the timeout of calls to the store and the backoff after a failure.
-    wait_until("the store has been away for long", LONG, || {
-        since.elapsed() > OUTAGE
+    wait_until("the store has been away for long", WAIT_TIMEOUT, || {
+        since.elapsed() > STORE_OUTAGE_DURATION
     });
     for node in ["metadata-1", "metadata-2", "metadata-3"] {
-        cluster.devnet("start", node, &[]);
+        cluster.control_node("start", node, &[]);
     }
     assert!(
         users.submit_and_await_finality() > stands_at,
         "the chain goes on by itself"
     );
     assert_eq!(
-        height(&cluster, "view"),
+        height_from_status(&cluster, "view"),
         view,
         "nobody was voted out for it"
     );
 
-    wait_until("all is archived", LONG, || {
-        height(&cluster, "persisted_height") >= stands_at
+    wait_until("all is archived", WAIT_TIMEOUT, || {
+        height_from_status(&cluster, "persisted_height") >= stands_at
     });
     assert_eq!(
-        cluster.json(&["chain", "audit", "--to", &stands_at.to_string()])["blocks"],
+        cluster.run_json(&["chain", "audit", "--to", &stands_at.to_string()])["blocks"],
         stands_at
     );
 
@@ -614,21 +631,21 @@ fn assert_only_signed_copies_count(cluster: &Cluster) {
     let check = || runtime.block_on(store.check(file.parse().unwrap(), Ack::Quorum, 1));
     check().unwrap();
 
-    let chunk = cluster.json(&["file", "show", &file])["chunks"][0]
+    let chunk = cluster.run_json(&["file", "show", &file])["chunks"][0]
         .as_str()
         .unwrap()
         .to_string();
-    let pieces = cluster.json(&["chunk", "show", &chunk])[0]["pieces"].clone();
+    let pieces = cluster.run_json(&["chunk", "show", &chunk])[0]["pieces"].clone();
     let two: Vec<&str> = (0..2)
         .map(|slot| pieces[slot]["node"].as_str().unwrap())
         .collect();
     two.iter()
-        .for_each(|node| cluster.devnet("kill", node, &[]));
+        .for_each(|node| cluster.control_node("kill", node, &[]));
     assert_eq!(check().unwrap_err().code(), ErrorCode::TooFewReceipts);
 
     two.iter()
-        .for_each(|node| cluster.devnet("start", node, &[]));
-    wait_until("they sign again", LONG, || check().is_ok());
+        .for_each(|node| cluster.control_node("start", node, &[]));
+    wait_until("they sign again", WAIT_TIMEOUT, || check().is_ok());
     runtime.block_on(store.close());
 }
 
@@ -640,7 +657,7 @@ fn assert_archive_bucket_needs_retention(cluster: &Cluster) {
     let new_key = |name: &str| {
         let key = cluster.path(name);
         (
-            cluster.json(&["chain", "key", "new", &key])["key"]
+            cluster.run_json(&["chain", "key", "new", &key])["key"]
                 .as_str()
                 .unwrap()
                 .to_string(),
@@ -701,14 +718,14 @@ fn assert_archive_bucket_needs_retention(cluster: &Cluster) {
                 .for_each(|(name, value)| drop(raw.insert(name.into(), value.as_str().into())));
         },
     );
-    wait_until("it says what is wrong", LONG, || {
+    wait_until("it says what is wrong", WAIT_TIMEOUT, || {
         validator
             .log()
             .contains("has a retention period of less than one year")
     });
 
     cluster.run(&["bucket", "set", &long, "--retain", "10years"]);
-    wait_until("it archives", LONG, || {
+    wait_until("it archives", WAIT_TIMEOUT, || {
         validator.log().contains("archiving has resumed")
     });
 }

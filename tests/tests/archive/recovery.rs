@@ -6,12 +6,12 @@ use super::*;
 
 /// Number of epochs that the chain goes through. It exceeds the number of past validator sets that
 /// consensus remembers.
-const EPOCHS: u64 = 12;
+const EPOCH_COUNT: u64 = 12;
 /// The validator that is wiped and recovers alone.
-const WIPED: &str = "validator-4";
+const WIPED_VALIDATOR: &str = "validator-4";
 
-/// Advances the chain through `EPOCHS` epochs by council decisions.
-fn pass_epochs(cluster: &Cluster) {
+/// Advances the chain through `EPOCH_COUNT` epochs by council decisions.
+fn advance_through_epochs(cluster: &Cluster) {
     let council = cluster
         .devnet_dir()
         .join("accounts/operator.key")
@@ -20,15 +20,15 @@ fn pass_epochs(cluster: &Cluster) {
     let users = ChainUsers::of(cluster);
     let file = cluster.path("decision");
 
-    for epoch in 1..=EPOCHS {
+    for epoch in 1..=EPOCH_COUNT {
         cluster.run(&["chain", "council", "seats", "--out", &file]);
         cluster.run(&["chain", "council", "sign", "--key", &council, &file]);
         std::thread::scope(|scope| {
             scope.spawn(|| cluster.run(&["--timeout", "120s", "chain", "submit", &file]));
-            wait_until("all are in the next epoch", LONG, || {
+            wait_until("all are in the next epoch", WAIT_TIMEOUT, || {
                 // Submit transactions, because empty blocks are produced more slowly.
                 (0..8).for_each(|_| users.submit());
-                status(cluster)["validators"]
+                chain_status(cluster)["validators"]
                     .as_array()
                     .is_some_and(|all| all.iter().all(|v| v["epoch"] == epoch))
             });
@@ -42,18 +42,19 @@ fn pass_epochs(cluster: &Cluster) {
 /// validator must finish the upload.
 fn crash_writer_during_upload(cluster: &Cluster, tails: &str) {
     let users = ChainUsers::of(cluster);
-    let writer = next_writer(cluster);
+    let writer = next_archive_writer(cluster);
     let leader = cluster.leader();
-    cluster.devnet("stop", &writer, &[]);
-    let mut crashing = ExtraNode::faulty(&cluster.node_config(&writer), &["abort-at", "ChunkPut"]);
-    wait_for(cluster, &writer, |v| {
+    cluster.control_node("stop", &writer, &[]);
+    let mut crashing =
+        ExtraNode::start_with_fault(&cluster.node_config(&writer), &["abort-at", "ChunkPut"]);
+    wait_for_validator_status(cluster, &writer, |v| {
         v["state"] == "active" && v["connected"] == 4
     });
 
     let mut at = 0;
-    wait_until("the writer has ended", LONG, || {
+    wait_until("the writer has ended", WAIT_TIMEOUT, || {
         // If another validator archived the block first, submit more until it is the writer's turn again.
-        if height(cluster, "persisted_height") >= at {
+        if height_from_status(cluster, "persisted_height") >= at {
             at = users.submit_and_await_finality();
         }
         crashing.has_exited()
@@ -66,22 +67,23 @@ fn crash_writer_during_upload(cluster: &Cluster, tails: &str) {
 
     [&leader, "data-1"]
         .iter()
-        .for_each(|node| cluster.devnet("kill", node, &[]));
-    wait_until("another one has brought it in", LONG, || {
-        height(cluster, "persisted_height") >= at
+        .for_each(|node| cluster.control_node("kill", node, &[]));
+    wait_until("another one has brought it in", WAIT_TIMEOUT, || {
+        height_from_status(cluster, "persisted_height") >= at
     });
     assert!(
-        files(cluster, tails, Kind::Tail).is_sorted_by(|one, next| one.last < next.last),
+        list_archive_files(cluster, tails, Kind::Tail)
+            .is_sorted_by(|one, next| one.last < next.last),
         "one object"
     );
 
     [&leader, "data-1", &writer]
         .iter()
-        .for_each(|node| cluster.devnet("start", node, &[]));
+        .for_each(|node| cluster.control_node("start", node, &[]));
 }
 
-fn wipe(cluster: &Cluster) {
-    let config = cluster.node_config(WIPED);
+fn wipe_and_reinit_validator(cluster: &Cluster) {
+    let config = cluster.node_config(WIPED_VALIDATOR);
     std::fs::remove_dir_all(config.with_file_name("data")).unwrap();
     let made = wmall_tests::wmall(&[
         "validator",
@@ -93,7 +95,7 @@ fn wipe(cluster: &Cluster) {
 }
 
 /// Stores an archive file under a second name.
-fn alias(cluster: &Cluster, bucket: &str, name: ArchiveName) {
+fn store_under_second_name(cluster: &Cluster, bucket: &str, name: ArchiveName) {
     let path = cluster.path("alias");
     cluster.run(&["get", &name.file.to_string(), "-O", &path]);
     let size = wmall_archive::CHUNK_SIZE.to_string();
@@ -106,7 +108,7 @@ fn alias(cluster: &Cluster, bucket: &str, name: ArchiveName) {
 #[test]
 #[ignore = "test-all"]
 fn validator_recovers_from_store_despite_crashes() {
-    let cluster = up("1000", SNAPSHOT_BLOCKS);
+    let cluster = start_archiving_cluster("1000", BLOCKS_BETWEEN_SNAPSHOTS);
     let id = GenesisFiles::new(&cluster.devnet_dir().join("genesis"))
         .load()
         .unwrap()
@@ -118,25 +120,26 @@ fn validator_recovers_from_store_despite_crashes() {
     .map(|name| name.unwrap().to_string());
 
     crash_writer_during_upload(&cluster, &short);
-    pass_epochs(&cluster);
+    advance_through_epochs(&cluster);
 
     // Make the archive end with a snapshot, then a segment, then a tail segment.
-    let base = (height(&cluster, "height") + 1).next_multiple_of(SNAPSHOT_BLOCKS);
-    let (_, end) = grow_to(&cluster, base + SEGMENT_BLOCKS + 1);
-    let newest = |bucket: &str, kind| files(&cluster, bucket, kind).pop();
-    wait_until("all is archived", LONG, || {
-        height(&cluster, "persisted_height") >= end
+    let base =
+        (height_from_status(&cluster, "height") + 1).next_multiple_of(BLOCKS_BETWEEN_SNAPSHOTS);
+    let (_, end) = grow_chain_to_height(&cluster, base + BLOCKS_PER_SEGMENT + 1);
+    let newest = |bucket: &str, kind| list_archive_files(&cluster, bucket, kind).pop();
+    wait_until("all is archived", WAIT_TIMEOUT, || {
+        height_from_status(&cluster, "persisted_height") >= end
             && newest(&short, Kind::Snapshot).is_some_and(|name| name.last.0 >= base)
     });
-    (1..=4).for_each(|n| cluster.devnet("kill", &format!("validator-{n}"), &[]));
+    (1..=4).for_each(|n| cluster.control_node("kill", &format!("validator-{n}"), &[]));
 
     // Store valid archive files under false names, which the recovering validator tries first. For
     // example, a tail segment is named as a segment with a different range of blocks.
     let snapshot = newest(&short, Kind::Snapshot).unwrap();
-    let segments = files(&cluster, &long, Kind::Segment);
+    let segments = list_archive_files(&cluster, &long, Kind::Segment);
     let last = *segments.last().unwrap();
-    let later = Sequence(base + SNAPSHOT_BLOCKS);
-    alias(
+    let later = Sequence(base + BLOCKS_BETWEEN_SNAPSHOTS);
+    store_under_second_name(
         &cluster,
         &short,
         ArchiveName {
@@ -145,7 +148,7 @@ fn validator_recovers_from_store_despite_crashes() {
             ..snapshot
         },
     );
-    alias(
+    store_under_second_name(
         &cluster,
         &long,
         ArchiveName {
@@ -153,7 +156,7 @@ fn validator_recovers_from_store_despite_crashes() {
             ..last
         },
     );
-    alias(
+    store_under_second_name(
         &cluster,
         &long,
         ArchiveName {
@@ -162,7 +165,7 @@ fn validator_recovers_from_store_despite_crashes() {
             ..segments[1]
         },
     );
-    alias(
+    store_under_second_name(
         &cluster,
         &long,
         ArchiveName {
@@ -180,9 +183,12 @@ fn validator_recovers_from_store_despite_crashes() {
         (&["LogBegun", "SegmentFetched", "BlockReplayed"], end),
     ];
     for (points, reached) in crash_cases {
-        wipe(&cluster);
+        wipe_and_reinit_validator(&cluster);
         for point in points {
-            let mut crashing = ExtraNode::faulty(&cluster.node_config(WIPED), &["abort-at", point]);
+            let mut crashing = ExtraNode::start_with_fault(
+                &cluster.node_config(WIPED_VALIDATOR),
+                &["abort-at", point],
+            );
             crashing.wait_for_exit_code();
             assert!(
                 crashing.log().contains(&format!("aborted at {point}")),
@@ -191,21 +197,21 @@ fn validator_recovers_from_store_despite_crashes() {
             );
         }
 
-        let seen = count_in_log(&cluster, WIPED, &last.to_string());
-        cluster.devnet("start", WIPED, &[]);
-        wait_for(&cluster, WIPED, |v| {
-            v["final_height"].as_u64() >= Some(reached) && v["epoch"] == EPOCHS
+        let seen = count_in_log(&cluster, WIPED_VALIDATOR, &last.to_string());
+        cluster.control_node("start", WIPED_VALIDATOR, &[]);
+        wait_for_validator_status(&cluster, WIPED_VALIDATOR, |v| {
+            v["final_height"].as_u64() >= Some(reached) && v["epoch"] == EPOCH_COUNT
         });
         if reached == end {
             // The validator must derive the segment boundaries without help from a peer.
-            wait_until("it derives the true segments", LONG, || {
-                count_in_log(&cluster, WIPED, &last.to_string()) > seen
+            wait_until("it derives the true segments", WAIT_TIMEOUT, || {
+                count_in_log(&cluster, WIPED_VALIDATOR, &last.to_string()) > seen
             });
         }
-        cluster.devnet("kill", WIPED, &[]);
+        cluster.control_node("kill", WIPED_VALIDATOR, &[]);
     }
     assert_eq!(
-        files(&cluster, &long, Kind::Segment).len(),
+        list_archive_files(&cluster, &long, Kind::Segment).len(),
         segments.len() + 3,
         "it has cut none elsewhere"
     );
@@ -217,7 +223,7 @@ fn validator_recovers_from_store_despite_crashes() {
         &format!("{short}/{}", newest(&short, Kind::History).unwrap()),
     ]);
     // Give both validators read-only access, or they would upload the snapshot again.
-    for name in ["validator-1", WIPED] {
+    for name in ["validator-1", WIPED_VALIDATOR] {
         cluster.run(&[
             "user",
             "set",
@@ -227,20 +233,22 @@ fn validator_recovers_from_store_despite_crashes() {
         ]);
     }
 
-    let _liar = ExtraNode::faulty(&cluster.node_config("validator-1"), &["lies"]);
-    wait_for(&cluster, "validator-1", |v| v["height"].is_u64());
-    cluster.devnet("start", WIPED, &["--wipe"]);
-    wait_until("the lie is reported", LONG, || {
+    let _liar = ExtraNode::start_with_fault(&cluster.node_config("validator-1"), &["lies"]);
+    wait_for_validator_status(&cluster, "validator-1", |v| v["height"].is_u64());
+    cluster.control_node("start", WIPED_VALIDATOR, &["--wipe"]);
+    wait_until("the lie is reported", WAIT_TIMEOUT, || {
         count_in_log(
             &cluster,
-            WIPED,
+            WIPED_VALIDATOR,
             "the snapshot's block history does not match the checkpoint",
         ) > 0
     });
 
     // The liar forges only its first response, so the second attempt succeeds.
-    cluster.devnet("stop", WIPED, &[]);
-    cluster.devnet("start", WIPED, &["--wipe"]);
-    wait_for(&cluster, WIPED, |v| v["final_height"].as_u64() >= Some(end));
-    assert!(count_in_log(&cluster, WIPED, "fetched it from a peer") > 0);
+    cluster.control_node("stop", WIPED_VALIDATOR, &[]);
+    cluster.control_node("start", WIPED_VALIDATOR, &["--wipe"]);
+    wait_for_validator_status(&cluster, WIPED_VALIDATOR, |v| {
+        v["final_height"].as_u64() >= Some(end)
+    });
+    assert!(count_in_log(&cluster, WIPED_VALIDATOR, "fetched it from a peer") > 0);
 }

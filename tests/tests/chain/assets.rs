@@ -12,22 +12,23 @@ pub(crate) struct User {
 impl User {
     pub(super) fn new(cluster: &Cluster, name: &str) -> Self {
         cluster.run(&["chain", "key", "new", &cluster.path(name)]);
-        Self::of(cluster, cluster.path(name))
+        Self::from_key_file(cluster, cluster.path(name))
     }
 
     /// Creates a user with an allowance, for a restricted chain.
     pub(super) fn sponsored(cluster: &Cluster, name: &str) -> Self {
         let user = Self::new(cluster, name);
-        Self::operator(cluster).sends(cluster, &["chain", "allowance", "grant", &user.address]);
+        Self::operator(cluster)
+            .send_and_wait(cluster, &["chain", "allowance", "grant", &user.address]);
         user
     }
 
     pub(crate) fn operator(cluster: &Cluster) -> Self {
-        Self::of_devnet(cluster, "operator")
+        Self::from_devnet_account(cluster, "operator")
     }
 
-    pub(crate) fn of_devnet(cluster: &Cluster, name: &str) -> Self {
-        Self::of(
+    pub(crate) fn from_devnet_account(cluster: &Cluster, name: &str) -> Self {
+        Self::from_key_file(
             cluster,
             cluster
                 .devnet_dir()
@@ -37,7 +38,7 @@ impl User {
         )
     }
 
-    pub(crate) fn of(cluster: &Cluster, key: String) -> Self {
+    pub(crate) fn from_key_file(cluster: &Cluster, key: String) -> Self {
         let shown = cluster.run(&["chain", "key", "show", &key]);
         let word = |start| {
             shown
@@ -58,21 +59,21 @@ impl User {
     }
 
     /// Runs a command with this user's key, and waits until queries see its result.
-    pub(crate) fn sends(&self, cluster: &Cluster, args: &[&str]) -> Value {
-        let done = cluster.json(&[args, &["--key", &self.key]].concat());
+    pub(crate) fn send_and_wait(&self, cluster: &Cluster, args: &[&str]) -> Value {
+        let done = cluster.run_json(&[args, &["--key", &self.key]].concat());
         wait_for_receipt(cluster, &done);
         done
     }
 
     /// Runs a command with this user's key that must fail, and returns the error message.
-    pub(super) fn fails(&self, cluster: &Cluster, args: &[&str]) -> String {
+    pub(super) fn run_expecting_failure(&self, cluster: &Cluster, args: &[&str]) -> String {
         cluster
-            .fails(&[args, &["--key", &self.key]].concat())
+            .run_expecting_failure(&[args, &["--key", &self.key]].concat())
             .stderr
     }
 
     pub(crate) fn balance(&self, cluster: &Cluster, asset: u64) -> u64 {
-        let account = cluster.json(&["chain", "account", &self.address]);
+        let account = cluster.run_json(&["chain", "account", &self.address]);
         let holding = account["holdings"]
             .as_array()
             .unwrap()
@@ -82,13 +83,13 @@ impl User {
     }
 }
 
-/// Like [`enact`], for a subcommand of `chain council`.
-pub(crate) fn decide(cluster: &Cluster, args: &[&str]) {
-    enact(cluster, &[&["chain", "council"], args].concat());
+/// Like [`enact_council_decision`], for a subcommand of `chain council`.
+pub(crate) fn enact_council_subcommand(cluster: &Cluster, args: &[&str]) {
+    enact_council_decision(cluster, &[&["chain", "council"], args].concat());
 }
 
 /// Drafts a council decision, signs it with the devnet's only council key, and submits it.
-pub(super) fn enact(cluster: &Cluster, command: &[&str]) {
+pub(super) fn enact_council_decision(cluster: &Cluster, command: &[&str]) {
     let file = cluster.path("decision");
     cluster.run(&[command, &["--out", &file]].concat());
     cluster.run(&[
@@ -101,7 +102,7 @@ pub(super) fn enact(cluster: &Cluster, command: &[&str]) {
     ]);
     wait_for_receipt(
         cluster,
-        &cluster.json(&["--timeout", "120s", "chain", "submit", &file]),
+        &cluster.run_json(&["--timeout", "120s", "chain", "submit", &file]),
     );
 }
 
@@ -113,7 +114,7 @@ pub(crate) fn assert_contains(text: &str, part: &str) {
 #[test]
 #[ignore = "test-all"]
 fn asset_is_created_issued_held_and_burnt() {
-    let cluster = &up();
+    let cluster = &start_minimal_chain();
     let [shop, alice, bob] = ["shop", "alice", "bob"].map(|name| User::new(cluster, name));
 
     let create = [
@@ -126,19 +127,19 @@ fn asset_is_created_issued_held_and_burnt() {
         "100",
         "--freezable",
     ];
-    shop.sends(cluster, &create);
-    assert_contains(&bob.fails(cluster, &create), "symbol");
+    shop.send_and_wait(cluster, &create);
+    assert_contains(&bob.run_expecting_failure(cluster, &create), "symbol");
 
     let issue = |amount| ["asset", "issue", "TEA", &alice.address, "--amount", amount];
-    shop.sends(cluster, &issue("60"));
-    assert_contains(&shop.fails(cluster, &issue("40.01")), "cap");
-    assert_contains(&alice.fails(cluster, &issue("1")), "issuer");
+    shop.send_and_wait(cluster, &issue("60"));
+    assert_contains(&shop.run_expecting_failure(cluster, &issue("40.01")), "cap");
+    assert_contains(&alice.run_expecting_failure(cluster, &issue("1")), "issuer");
 
     let to_bob = |rest: &[&'static str]| {
         [&["chain", "transfer", &bob.address, "--asset", "tea"], rest].concat()
     };
-    let paid = alice.sends(cluster, &to_bob(&["--amount", "2.50", "--memo", "a pot"]));
-    alice.sends(cluster, &to_bob(&["7"]));
+    let paid = alice.send_and_wait(cluster, &to_bob(&["--amount", "2.50", "--memo", "a pot"]));
+    alice.send_and_wait(cluster, &to_bob(&["7"]));
     assert_eq!(bob.balance(cluster, 1), 257);
     let shown = cluster.run(&["chain", "tx", paid["id"].as_str().unwrap()]);
     for part in [&alice.address, &bob.address, "2.50 TEA", "a pot"] {
@@ -146,22 +147,22 @@ fn asset_is_created_issued_held_and_burnt() {
     }
 
     assert_contains(
-        &alice.fails(cluster, &to_bob(&["--amount", "1,000"])),
+        &alice.run_expecting_failure(cluster, &to_bob(&["--amount", "1,000"])),
         "ambiguous",
     );
     assert_contains(
-        &alice.fails(cluster, &to_bob(&["--amount", "0.001"])),
+        &alice.run_expecting_failure(cluster, &to_bob(&["--amount", "0.001"])),
         "too many decimals",
     );
 
     let typo = if bob.address.ends_with('q') { 'p' } else { 'q' };
     let mistyped = format!("{}{typo}", &bob.address[..bob.address.len() - 1]);
     assert_contains(
-        &alice.fails(cluster, &["chain", "transfer", &mistyped, "1"]),
+        &alice.run_expecting_failure(cluster, &["chain", "transfer", &mistyped, "1"]),
         "checksum",
     );
     assert_contains(
-        &alice.fails(cluster, &["chain", "transfer", &bob.public_key, "1"]),
+        &alice.run_expecting_failure(cluster, &["chain", "transfer", &bob.public_key, "1"]),
         "public key",
     );
 
@@ -175,13 +176,13 @@ fn asset_is_created_issued_held_and_burnt() {
         "--amount",
         "10",
     ];
-    let placed = alice.sends(cluster, &hold);
+    let placed = alice.send_and_wait(cluster, &hold);
     let id = placed["hold"].as_str().unwrap();
     assert_eq!(
-        cluster.json(&["chain", "hold", "show", id])["units"],
+        cluster.run_json(&["chain", "hold", "show", id])["units"],
         "1000"
     );
-    let open = |user: &User| cluster.json(&["chain", "hold", "ls", &user.address]);
+    let open = |user: &User| cluster.run_json(&["chain", "hold", "ls", &user.address]);
     assert_eq!(
         (&open(&shop)[0]["id"], open(&bob)),
         (&placed["hold"], serde_json::json!([]))
@@ -195,40 +196,46 @@ fn asset_is_created_issued_held_and_burnt() {
         "--asset",
         "TEA",
     ];
-    assert_contains(&alice.fails(cluster, &escrow), "ledger's own account");
     assert_contains(
-        &alice.fails(cluster, &["chain", "hold", "void", id]),
+        &alice.run_expecting_failure(cluster, &escrow),
+        "ledger's own account",
+    );
+    assert_contains(
+        &alice.run_expecting_failure(cluster, &["chain", "hold", "void", id]),
         "payee",
     );
 
-    shop.sends(cluster, &["chain", "hold", "capture", id, "--amount", "4"]);
+    shop.send_and_wait(cluster, &["chain", "hold", "capture", id, "--amount", "4"]);
     cluster
-        .fails(&["chain", "hold", "show", id])
+        .run_expecting_failure(&["chain", "hold", "show", id])
         .expect(1, "not_found");
     assert_eq!(
         [&alice, &shop].map(|user| user.balance(cluster, 1)),
         [6000 - 257 - 400, 400]
     );
 
-    shop.sends(
+    shop.send_and_wait(
         cluster,
         &["asset", "set", "TEA", "--freeze", &alice.address],
     );
-    assert_contains(&alice.fails(cluster, &to_bob(&["1"])), "frozen");
+    assert_contains(
+        &alice.run_expecting_failure(cluster, &to_bob(&["1"])),
+        "frozen",
+    );
 
-    shop.sends(cluster, &["asset", "burn", "TEA", "--amount", "4"]);
-    shop.sends(cluster, &["asset", "set", "TEA", "--issuer", &bob.address]);
-    assert_contains(&shop.fails(cluster, &issue("1")), "issuer");
+    shop.send_and_wait(cluster, &["asset", "burn", "TEA", "--amount", "4"]);
+    shop.send_and_wait(cluster, &["asset", "set", "TEA", "--issuer", &bob.address]);
+    assert_contains(&shop.run_expecting_failure(cluster, &issue("1")), "issuer");
 
-    let tea = cluster.json(&["asset", "show", "TEA"]);
+    let tea = cluster.run_json(&["asset", "show", "TEA"]);
     assert_eq!(
         (&tea["supply"], &tea["cap"]),
         (&"5600".into(), &"10000".into())
     );
-    assert_eq!(cluster.json(&["asset", "ls"])[1], tea);
+    assert_eq!(cluster.run_json(&["asset", "ls"])[1], tea);
 
-    let data = wmall_tests::bytes(1, 5000);
-    let record = bob.sends(
+    let data = wmall_tests::seeded_bytes(1, 5000);
+    let record = bob.send_and_wait(
         cluster,
         &[
             "chain",
@@ -248,7 +255,7 @@ fn asset_is_created_issued_held_and_burnt() {
     assert!(std::fs::read(cluster.path("out")).unwrap() == data);
 
     cluster
-        .fails(&[
+        .run_expecting_failure(&[
             "chain",
             "tx",
             record["id"].as_str().unwrap(),
@@ -261,7 +268,7 @@ fn asset_is_created_issued_held_and_burnt() {
 #[test]
 #[ignore = "test-all"]
 fn reference_pays_once_despite_races_and_timeouts() {
-    let cluster = &up();
+    let cluster = &start_minimal_chain();
     let payer = User::operator(cluster);
     let payee = User::new(cluster, "payee");
     let pay = |units, reference| {
@@ -277,47 +284,49 @@ fn reference_pays_once_despite_races_and_timeouts() {
 
     let results: Vec<Value> = std::thread::scope(|scope| {
         let racing = Vec::from_iter(
-            (0..8).map(|_| scope.spawn(|| payer.sends(cluster, &pay("5", "order 1")))),
+            (0..8).map(|_| scope.spawn(|| payer.send_and_wait(cluster, &pay("5", "order 1")))),
         );
         racing
             .into_iter()
             .map(|process| process.join().unwrap())
             .collect()
     });
-    let first = cluster.json(&["chain", "reference", &payer.address, "order 1"]);
+    let first = cluster.run_json(&["chain", "reference", &payer.address, "order 1"]);
     assert!(
         results.iter().all(|result| result["id"] == first["id"]),
         "{results:?}"
     );
 
     assert_contains(
-        &payer.fails(cluster, &pay("6", "order 1")),
+        &payer.run_expecting_failure(cluster, &pay("6", "order 1")),
         "different payment",
     );
     cluster
-        .fails(&["chain", "reference", &payee.address, "order 1"])
+        .run_expecting_failure(&["chain", "reference", &payee.address, "order 1"])
         .expect(1, "not_found");
 
     VALIDATORS[2..]
         .iter()
-        .for_each(|validator| cluster.devnet("stop", validator, &[]));
+        .for_each(|validator| cluster.control_node("stop", validator, &[]));
     let with_short_timeout = [
         &["--timeout", "2s"][..],
         &pay("7", "order 2"),
         &["--key", &payer.key],
     ]
     .concat();
-    cluster.fails(&with_short_timeout).expect(6, "timeout");
+    cluster
+        .run_expecting_failure(&with_short_timeout)
+        .expect(6, "timeout");
 
-    cluster.devnet("start", VALIDATORS[2], &[]);
-    payer.sends(
+    cluster.control_node("start", VALIDATORS[2], &[]);
+    payer.send_and_wait(
         cluster,
         &[&["--timeout", "120s"][..], &pay("7", "order 2")].concat(),
     );
 
     // This payment is ordered after both attempts above, so the balance below includes any effect
     // that they had.
-    payer.sends(cluster, &pay("100", "order 3"));
+    payer.send_and_wait(cluster, &pay("100", "order 3"));
     assert_eq!(payee.balance(cluster, 0), 5 + 7 + 100);
 
     // In the payee's history, a transaction that reused an earlier payment's reference has the
@@ -325,7 +334,7 @@ fn reference_pays_once_despite_races_and_timeouts() {
     cluster.wait_json(
         &["chain", "history", &payee.address],
         "three payments are listed",
-        LONG,
+        WAIT_TIMEOUT,
         |history| {
             history
                 .as_array()
@@ -341,7 +350,7 @@ fn reference_pays_once_despite_races_and_timeouts() {
 #[test]
 #[ignore = "test-all"]
 fn restricted_chain_needs_permit_sponsor_or_fee() {
-    let cluster = &up();
+    let cluster = &start_minimal_chain();
     let [operator, shop, guest] = [
         User::operator(cluster),
         User::new(cluster, "a"),
@@ -358,11 +367,14 @@ fn restricted_chain_needs_permit_sponsor_or_fee() {
         "--out",
         &file,
     ];
-    assert_contains(&cluster.fails(&out_of_range).stderr, "between 0 and 1");
+    assert_contains(
+        &cluster.run_expecting_failure(&out_of_range).stderr,
+        "between 0 and 1",
+    );
 
-    decide(cluster, &["parameters", "--set", "ledger.restricted=1"]);
-    decide(cluster, &["seats"]);
-    wait_for(cluster, "the next epoch begins", |validator| {
+    enact_council_subcommand(cluster, &["parameters", "--set", "ledger.restricted=1"]);
+    enact_council_subcommand(cluster, &["seats"]);
+    wait_for_all_validators(cluster, "the next epoch begins", |validator| {
         validator["epoch"] == 1
     });
 
@@ -373,26 +385,29 @@ fn restricted_chain_needs_permit_sponsor_or_fee() {
         "t",
         &cluster.write("note", b"note"),
     ];
-    assert_contains(&guest.fails(cluster, &record), "permit");
+    assert_contains(&guest.run_expecting_failure(cluster, &record), "permit");
     assert_contains(
-        &guest.fails(cluster, &[&record[..], &["--skip-simulation"]].concat()),
+        &guest.run_expecting_failure(cluster, &[&record[..], &["--skip-simulation"]].concat()),
         "permit",
     );
-    assert_contains(&shop.fails(cluster, &["asset", "create", "TEA"]), "permit");
+    assert_contains(
+        &shop.run_expecting_failure(cluster, &["asset", "create", "TEA"]),
+        "permit",
+    );
 
-    decide(cluster, &["permit", &shop.address]);
-    shop.sends(cluster, &["asset", "create", "TEA"]);
-    guest.sends(cluster, &[&record[..], &["--sponsor", &shop.key]].concat());
+    enact_council_subcommand(cluster, &["permit", &shop.address]);
+    shop.send_and_wait(cluster, &["asset", "create", "TEA"]);
+    guest.send_and_wait(cluster, &[&record[..], &["--sponsor", &shop.key]].concat());
 
-    decide(cluster, &["parameters", "--set", "fees.base=10"]);
-    decide(cluster, &["seats"]);
-    wait_for(cluster, "fees are charged", |validator| {
+    enact_council_subcommand(cluster, &["parameters", "--set", "fees.base=10"]);
+    enact_council_subcommand(cluster, &["seats"]);
+    wait_for_all_validators(cluster, "fees are charged", |validator| {
         validator["epoch"] == 2
     });
-    operator.sends(cluster, &["chain", "transfer", &guest.address, "10"]);
-    assert_eq!(guest.sends(cluster, &record)["fee"], 10);
+    operator.send_and_wait(cluster, &["chain", "transfer", &guest.address, "10"]);
+    assert_eq!(guest.send_and_wait(cluster, &record)["fee"], 10);
 
-    decide(cluster, &["spend", &shop.address, "20"]);
+    enact_council_subcommand(cluster, &["spend", &shop.address, "20"]);
     assert_eq!(
         (shop.balance(cluster, 0), guest.balance(cluster, 0)),
         (20, 0)

@@ -1,13 +1,13 @@
 //! Elects validators on a chain of real processes under load, and has the new validators decide on
 //! a proposal.
 
-use super::assets::{User, assert_contains, decide, enact};
-use super::points::{up_in_production, words};
+use super::assets::{User, assert_contains, enact_council_decision, enact_council_subcommand};
+use super::points::{split_args, start_production_style_chain};
 use super::*;
 
 /// Starts a node that has no seat, and returns its address.
 fn start_candidate(cluster: &Cluster, name: &str) -> (ExtraNode, String) {
-    let home = home(cluster, name);
+    let home = validator_dir(cluster, name);
     let first = cluster
         .address("validator-1")
         .parse::<std::net::SocketAddr>()
@@ -30,22 +30,22 @@ fn start_candidate(cluster: &Cluster, name: &str) -> (ExtraNode, String) {
 
 /// Takes all follower slots of the validators, until the returned runtime is dropped.
 fn occupy_follower_slots(cluster: &Cluster) -> tokio::runtime::Runtime {
-    const SLOTS: usize = 16;
+    const FOLLOWER_SLOT_COUNT: usize = 16;
     for validator in VALIDATORS {
         cluster.reconfigure(validator, |config| {
-            wmall_tests::section(config, "followers").insert("open".into(), true.into());
+            wmall_tests::config_section_mut(config, "followers").insert("open".into(), true.into());
         });
     }
 
-    let genesis = client(cluster).genesis().clone();
+    let genesis = chain_client(cluster).genesis().clone();
     let addresses = VALIDATORS.map(|validator| cluster.address(validator).parse().unwrap());
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.spawn(
-        async move { wmall_chain::occupy_follower_slots(&genesis, &addresses, SLOTS).await },
-    );
+    runtime.spawn(async move {
+        wmall_chain::occupy_follower_slots(&genesis, &addresses, FOLLOWER_SLOT_COUNT).await
+    });
 
-    wait_for(cluster, "no follower slot is free", |v| {
-        is_active(v) && v["followers"][SLOTS - 1].is_string()
+    wait_for_all_validators(cluster, "no follower slot is free", |v| {
+        is_active(v) && v["followers"][FOLLOWER_SLOT_COUNT - 1].is_string()
     });
     runtime
 }
@@ -53,26 +53,26 @@ fn occupy_follower_slots(cluster: &Cluster) -> tokio::runtime::Runtime {
 #[test]
 #[ignore = "test-all"]
 fn election_skips_down_and_equivocating_winners() {
-    let cluster = &up_in_production(&["4", "--equity"]);
+    let cluster = &start_production_style_chain(&["4", "--equity"]);
     let followers = occupy_follower_slots(cluster);
     let operator = User::operator(cluster);
-    let load = Load::begin(cluster, 2);
+    let load = TransactionLoad::begin(cluster, 2);
 
     // Make an election last as long as a term of office. An election is then always open, so no
     // ballot can arrive too late.
     let settings = "--set gov.seats=4 --set gov.turnout_bps=1000 \
                     --set gov.election_s=10 --set gov.term_s=10 --set gov.voting_s=25";
-    decide(cluster, &words(&format!("parameters {settings}")));
-    decide(cluster, &["seats"]);
-    wait_for(cluster, "the parameters are in force", |status| {
+    enact_council_subcommand(cluster, &split_args(&format!("parameters {settings}")));
+    enact_council_subcommand(cluster, &["seats"]);
+    wait_for_all_validators(cluster, "the parameters are in force", |status| {
         status["epoch"] == 1
     });
-    enact(cluster, &["gov", "hand-over"]);
+    enact_council_decision(cluster, &["gov", "hand-over"]);
 
     let [(_fifth, fifth), (_sixth, sixth)] =
         ["validator-5", "validator-6"].map(|name| start_candidate(cluster, name));
     let key_of = |node: &str| {
-        home(cluster, node)
+        validator_dir(cluster, node)
             .join("validator.key")
             .display()
             .to_string()
@@ -103,9 +103,9 @@ fn election_skips_down_and_equivocating_winners() {
     ];
 
     let members = candidates.map(|(name, key, address)| {
-        let member = User::of_devnet(cluster, name);
+        let member = User::from_devnet_account(cluster, name);
         let file = cluster.path("statement");
-        operator.sends(
+        operator.send_and_wait(
             cluster,
             &[
                 "chain",
@@ -117,17 +117,17 @@ fn election_skips_down_and_equivocating_winners() {
                 "100000",
             ],
         );
-        cluster.run(&words(&format!(
+        cluster.run(&split_args(&format!(
             "gov ready --key {key} --member {} --address {address} --out {file}",
             member.address
         )));
-        member.sends(cluster, &["gov", "stand", &file]);
+        member.send_and_wait(cluster, &["gov", "stand", &file]);
         member
     });
 
     // All candidates get the same votes, so they rank in the order in which they stood for
     // election.
-    members[0].sends(
+    members[0].send_and_wait(
         cluster,
         &[
             &["gov", "elect"],
@@ -146,17 +146,20 @@ fn election_skips_down_and_equivocating_winners() {
             .each_ref()
             .map(|member| of(member).map_or(Value::Null, |one| one[field].clone()))
     };
-    cluster.wait_json(&["gov", "show"], "the result is in force", LONG, |shown| {
-        column(shown, "rank")[1] == 2
-    });
+    cluster.wait_json(
+        &["gov", "show"],
+        "the result is in force",
+        WAIT_TIMEOUT,
+        |shown| column(shown, "rank")[1] == 2,
+    );
 
-    cluster.devnet("stop", "validator-2", &[]);
+    cluster.control_node("stop", "validator-2", &[]);
     let config = cluster.node_config("validator-2");
-    let _offender = ExtraNode::faulty(&config, &["equivocates"]);
+    let _offender = ExtraNode::start_with_fault(&config, &["equivocates"]);
     cluster.wait_json(
         &["gov", "show"],
         "the four honest winners that run have the seats",
-        LONG,
+        WAIT_TIMEOUT,
         |shown| {
             column(shown, "has_seat").map(|seat| seat == true)
                 == [false, false, true, true, true, true]
@@ -165,43 +168,47 @@ fn election_skips_down_and_equivocating_winners() {
 
     drop(followers);
     assert_eq!(
-        cluster.json(&["equity", "show"])["supply"],
+        cluster.run_json(&["equity", "show"])["supply"],
         "999980000000000",
         "a fifth of the stake is burnt"
     );
 
     // With a third old validator down, the chain continues only if both new validators vote.
-    cluster.devnet("kill", "validator-3", &[]);
+    cluster.control_node("kill", "validator-3", &[]);
     let shop = User::new(cluster, "shop");
     let decision = cluster.path("admission");
-    cluster.run(&words(&format!(
+    cluster.run(&split_args(&format!(
         "member admit {} --name Cakes --role merchant --deposit 200 --out {decision}",
         shop.address
     )));
-    members[2].sends(
+    members[2].send_and_wait(
         cluster,
         &["gov", "propose", "--title", "Admit Cakes", &decision],
     );
 
     std::thread::scope(|scope| {
         members[2..5].iter().for_each(|member| {
-            drop(scope.spawn(|| member.sends(cluster, &words("gov vote 1 yes"))))
+            drop(scope.spawn(|| member.send_and_wait(cluster, &split_args("gov vote 1 yes"))))
         });
     });
-    cluster.wait_json(&words("gov proposals 1"), "it is executed", LONG, |shown| {
-        shown["stage"] == "executed"
-    });
+    cluster.wait_json(
+        &split_args("gov proposals 1"),
+        "it is executed",
+        WAIT_TIMEOUT,
+        |shown| shown["stage"] == "executed",
+    );
     assert_contains(
-        &cluster.run(&words("gov proposals 1")),
+        &cluster.run(&split_args("gov proposals 1")),
         "a deposit of 200 POINT",
     );
     assert_contains(&cluster.run(&["member", "ls"]), "Cakes");
 
     let acknowledged = load.end().1;
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let height = operator.sends(cluster, &["chain", "transfer", &shop.address, "1"])["height"]
-        .as_u64()
-        .unwrap();
+    let height =
+        operator.send_and_wait(cluster, &["chain", "transfer", &shop.address, "1"])["height"]
+            .as_u64()
+            .unwrap();
 
     let mut config = ClientConfig::load(Path::new(&cluster.config()))
         .unwrap()
@@ -209,7 +216,7 @@ fn election_skips_down_and_equivocating_winners() {
         .unwrap();
     config.validators.truncate(1);
     let first = runtime
-        .block_on(ChainClient::new(&config, LONG).unwrap().any())
+        .block_on(ChainClient::new(&config, WAIT_TIMEOUT).unwrap().any())
         .unwrap();
     let mut blocks = Vec::new();
     while (blocks.len() as u64) < height {

@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 
 use wmall_chain_api::KeyFile;
 use wmall_client::{Keyring, ReaderKey, SealKeys};
-use wmall_tests::canary::files_with;
+use wmall_tests::canary::find_files_containing;
 
 use super::assets::{User, assert_contains};
-use super::points::words;
+use super::points::split_args;
 use super::*;
 
-const CANARY: &str = "canary-in-a-channel";
+const PLAINTEXT_CANARY: &str = "canary-in-a-channel";
 
 /// Runs commands with one client configuration.
 struct ChainCli<'a>(&'a Cluster, String);
 
 impl<'a> ChainCli<'a> {
-    fn channel(cluster: &'a Cluster) -> Self {
+    fn for_channel(cluster: &'a Cluster) -> Self {
         Self(
             cluster,
             cluster
@@ -27,20 +27,20 @@ impl<'a> ChainCli<'a> {
         )
     }
 
-    fn output(&self, command: &str) -> std::process::Output {
+    fn run_unchecked(&self, command: &str) -> std::process::Output {
         let mut line = format!("--config {} -o json {command}", self.1);
-        let own = self.0.signer_config(&words(command));
+        let own = self.0.signer_config(&split_args(command));
         if own != self.0.config() {
             line = line.replace(&self.0.config(), &own).replace(
-                &Self::channel(self.0).1,
+                &Self::for_channel(self.0).1,
                 &own.replace("client.toml", "channel-1.toml"),
             );
         }
-        wmall_tests::wmall(&words(&line))
+        wmall_tests::wmall(&split_args(&line))
     }
 
     fn run(&self, command: &str) -> Value {
-        let output = self.output(command);
+        let output = self.run_unchecked(command);
         assert!(
             output.status.success(),
             "{command}: {}",
@@ -50,7 +50,7 @@ impl<'a> ChainCli<'a> {
     }
 
     /// Signs and submits the decision that `draft` writes with --out.
-    fn enact(&self, draft: &str) {
+    fn enact_council_decision(&self, draft: &str) {
         let file = self.0.path("decision");
         self.run(&format!("{draft} --out {file}"));
         self.sign_and_submit(&file);
@@ -65,10 +65,10 @@ impl<'a> ChainCli<'a> {
     }
 
     /// Waits until the status of one validator satisfies `holds`.
-    fn wait(&self, what: &str, holds: impl Fn(&Value) -> bool) {
-        wait_until(what, 2 * LONG, || {
-            let all: Value =
-                serde_json::from_slice(&self.output("chain status").stdout).unwrap_or_default();
+    fn wait_for_validator_status(&self, what: &str, holds: impl Fn(&Value) -> bool) {
+        wait_until(what, 2 * WAIT_TIMEOUT, || {
+            let all: Value = serde_json::from_slice(&self.run_unchecked("chain status").stdout)
+                .unwrap_or_default();
             all["validators"]
                 .as_array()
                 .is_some_and(|all| all.iter().any(&holds))
@@ -76,15 +76,15 @@ impl<'a> ChainCli<'a> {
     }
 
     /// Records the canary, and waits until its block is archived. Returns the transaction's id and height.
-    fn record(&self) -> (String, u64) {
-        let file = self.0.write("canary", CANARY.as_bytes());
+    fn record_and_archive_canary(&self) -> (String, u64) {
+        let file = self.0.write("canary", PLAINTEXT_CANARY.as_bytes());
         let done = self.run(&format!(
             "chain record --topic secrets {file} --key {}",
             User::operator(self.0).key
         ));
 
         let height = done["height"].as_u64().unwrap();
-        self.wait("the block is archived", |status| {
+        self.wait_for_validator_status("the block is archived", |status| {
             status["persisted_height"].as_u64() >= Some(height)
         });
         (done["id"].as_str().unwrap().into(), height)
@@ -92,9 +92,9 @@ impl<'a> ChainCli<'a> {
 }
 
 /// Returns the names of a bucket's objects under a prefix.
-fn names(cluster: &Cluster, prefix: &str) -> Vec<String> {
+fn list_object_names(cluster: &Cluster, prefix: &str) -> Vec<String> {
     cluster
-        .json(&["ls", prefix])
+        .run_json(&["ls", prefix])
         .as_array()
         .unwrap()
         .iter()
@@ -102,18 +102,18 @@ fn names(cluster: &Cluster, prefix: &str) -> Vec<String> {
         .collect()
 }
 
-fn stored(cluster: &Cluster, object: &str) -> Vec<u8> {
+fn download_object(cluster: &Cluster, object: &str) -> Vec<u8> {
     wmall_tests::wmall(&["--config", &cluster.config(), "get", object, "-O", "-"]).stdout
 }
 
 #[test]
 #[ignore = "test-all"]
 fn channel_archive_is_sealed_to_its_members() {
-    let cluster = Cluster::up_with(&words(
+    let cluster = Cluster::up_with(&split_args(
         "--metadata 1 --data 3 --validators 4 --channels 1 --segment-blocks 10 --snapshot-blocks 10 --production",
     ));
-    (1..=4).for_each(|number| cluster.devnet("stop", &format!("validator-{number}"), &[]));
-    let channel = ChainCli::channel(&cluster);
+    (1..=4).for_each(|number| cluster.control_node("stop", &format!("validator-{number}"), &[]));
+    let channel = ChainCli::for_channel(&cluster);
 
     let genesis = cluster
         .devnet_dir()
@@ -122,19 +122,19 @@ fn channel_archive_is_sealed_to_its_members() {
         .to_string();
     let verified = channel.run(&format!("chain genesis verify --dir {genesis}"));
     let [long, short] = [0, 1].map(|at| verified["buckets"][at].as_str().unwrap().to_string());
-    let (_, early) = channel.record();
+    let (_, early) = channel.record_and_archive_canary();
 
     // Replace the channel's fourth member with a new member.
     let dir = cluster.path("newcomer");
     let address = wmall_runtime::ports::Ports::new(cluster_ip(&cluster))
         .take()
         .unwrap();
-    cluster.run(&words(&format!(
+    cluster.run(&split_args(&format!(
         "channel join --genesis {genesis} --dir {dir} --validator newcomer={address}"
     )));
-    let mut newcomer = std::process::Command::new(wmall_tests::binary());
+    let mut newcomer = std::process::Command::new(wmall_tests::wmall_binary_path());
     newcomer
-        .args(words(&format!(
+        .args(split_args(&format!(
             "--config {dir}/validator.toml validator run --exit-with-parent"
         )))
         .stdin(std::process::Stdio::piped());
@@ -143,12 +143,13 @@ fn channel_archive_is_sealed_to_its_members() {
         .spawn()
         .unwrap();
     let newcomer_cli = ChainCli(&cluster, format!("{dir}/client.toml"));
-    newcomer_cli.wait("the newcomer runs, and no member serves it", |status| {
-        status["height"] == 0
-    });
+    newcomer_cli
+        .wait_for_validator_status("the newcomer runs, and no member serves it", |status| {
+            status["height"] == 0
+        });
 
-    channel.enact(&format!("chain council seats --add {dir}/ready"));
-    newcomer_cli.wait("the newcomer votes", |status| {
+    channel.enact_council_decision(&format!("chain council seats --add {dir}/ready"));
+    newcomer_cli.wait_for_validator_status("the newcomer votes", |status| {
         status["seat"].is_u64() && status["state"] == "active"
     });
 
@@ -168,33 +169,33 @@ fn channel_archive_is_sealed_to_its_members() {
         &decision,
     ]);
     channel.sign_and_submit(&decision);
-    newcomer_cli.wait("the epoch without the leaver begins", |status| {
+    newcomer_cli.wait_for_validator_status("the epoch without the leaver begins", |status| {
         status["validators"] == 4
     });
 
-    let (_, late) = newcomer_cli.record();
+    let (_, late) = newcomer_cli.record_and_archive_canary();
     assert_eq!(
-        cluster.json(&words("channel ls"))[0]["members"]
+        cluster.run_json(&split_args("channel ls"))[0]["members"]
             .as_array()
             .unwrap()
             .len(),
         4
     );
 
-    wait_until("a segment has the last record", LONG, || {
-        newcomer_cli.record();
-        names(&cluster, &format!("{long}/segments/"))
+    wait_until("a segment has the last record", WAIT_TIMEOUT, || {
+        newcomer_cli.record_and_archive_canary();
+        list_object_names(&cluster, &format!("{long}/segments/"))
             .iter()
             .any(|name| name.parse::<wmall_archive::ArchiveName>().unwrap().last.0 >= late)
     });
 
-    channel.wait("the leaver got no block after its epoch", |status| {
+    channel.wait_for_validator_status("the leaver got no block after its epoch", |status| {
         status["name"] == "channel-1-validator-4" && status["height"].as_u64() < Some(late)
     });
 
     // The validators agreed on one file for each range of blocks.
-    let records = names(&cluster, &format!("{long}/keys/"));
-    let segments = names(&cluster, &format!("{long}/segments/"));
+    let records = list_object_names(&cluster, &format!("{long}/keys/"));
+    let segments = list_object_names(&cluster, &format!("{long}/segments/"));
     let ranges: Vec<wmall_archive::ArchiveName> =
         segments.iter().map(|name| name.parse().unwrap()).collect();
     assert_eq!(
@@ -204,9 +205,12 @@ fn channel_archive_is_sealed_to_its_members() {
 
     let subject = format!("channel {}", verified["chain"].as_str().unwrap());
     let open = |name: &String| {
-        Keyring::read(&stored(&cluster, &format!("{long}/{name}")), &subject)
-            .unwrap()
-            .open::<Vec<(u64, [u8; 32])>>(&ReaderKey::of_validator(&leaver))
+        Keyring::read(
+            &download_object(&cluster, &format!("{long}/{name}")),
+            &subject,
+        )
+        .unwrap()
+        .open::<Vec<(u64, [u8; 32])>>(&ReaderKey::of_validator(&leaver))
     };
     let keys = SealKeys::new(
         records
@@ -218,7 +222,7 @@ fn channel_archive_is_sealed_to_its_members() {
 
     let opens = |height| {
         let segment = ranges.iter().find(|name| name.last.0 >= height).unwrap();
-        keys.open(&stored(&cluster, &format!("{long}/{segment}")))
+        keys.open(&download_object(&cluster, &format!("{long}/{segment}")))
             .is_ok()
     };
     assert_eq!(
@@ -227,7 +231,7 @@ fn channel_archive_is_sealed_to_its_members() {
         "the leaver reads only its own time"
     );
 
-    let found = files_with(&cluster, CANARY);
+    let found = find_files_containing(&cluster, PLAINTEXT_CANARY);
     assert!(
         !found.is_empty()
             && found
@@ -237,15 +241,16 @@ fn channel_archive_is_sealed_to_its_members() {
     );
 
     // With no peer left, the archive is the only source.
-    wait_until("a snapshot is archived", LONG, || {
-        !names(&cluster, &format!("{short}/snapshots/")).is_empty()
+    wait_until("a snapshot is archived", WAIT_TIMEOUT, || {
+        !list_object_names(&cluster, &format!("{short}/snapshots/")).is_empty()
     });
 
     newcomer.kill().and_then(|()| newcomer.wait()).unwrap();
-    (1..=4)
-        .for_each(|number| cluster.devnet("kill", &format!("channel-1-validator-{number}"), &[]));
-    cluster.devnet("start", "channel-1-validator-1", &["--wipe"]);
-    channel.wait("the wiped validator recovers", |status| {
+    (1..=4).for_each(|number| {
+        cluster.control_node("kill", &format!("channel-1-validator-{number}"), &[])
+    });
+    cluster.control_node("start", "channel-1-validator-1", &["--wipe"]);
+    channel.wait_for_validator_status("the wiped validator recovers", |status| {
         status["height_from_archive"].as_u64() >= Some(early)
             && status["height"].as_u64() >= Some(late)
     });
@@ -259,11 +264,11 @@ fn cluster_ip(cluster: &Cluster) -> std::net::IpAddr {
 #[test]
 #[ignore = "test-all"]
 fn point_bridges_to_channel_or_is_refunded() {
-    let cluster = super::points::up_in_production(&["1", "--channels", "1"]);
+    let cluster = super::points::start_production_style_chain(&["1", "--channels", "1"]);
     let main = ChainCli(&cluster, cluster.config());
-    let side = ChainCli::channel(&cluster);
+    let side = ChainCli::for_channel(&cluster);
     let [alice, relay] = ["alice", "relay"].map(|name| User::new(&cluster, name));
-    let gateway = User::of_devnet(&cluster, "gateway");
+    let gateway = User::from_devnet_account(&cluster, "gateway");
     let send =
         |from: &ChainCli<'_>, to: &ChainCli<'_>, (payer, payee): (&User, &User), rest: &str| {
             from.run(&format!(
@@ -289,26 +294,26 @@ fn point_bridges_to_channel_or_is_refunded() {
     };
     let locked = |units: &str| {
         cluster.wait_json(
-            &words("bridge ls"),
+            &split_args("bridge ls"),
             "the transfers are settled",
-            LONG,
+            WAIT_TIMEOUT,
             |all| all["peers"][0]["locked"] == units && all["open"][0].is_null(),
         )
     };
 
-    gateway.sends(
+    gateway.send_and_wait(
         &cluster,
-        &words(&format!(
+        &split_args(&format!(
             "reserve attest {} --amount 100 --reference cash-1",
             alice.address
         )),
     );
 
-    main.enact(&format!("bridge connect --peer {} --lock POINT", side.1));
+    main.enact_council_decision(&format!("bridge connect --peer {} --lock POINT", side.1));
     assert_contains(
-        &alice.fails(
+        &alice.run_expecting_failure(
             &cluster,
-            &words(&format!(
+            &split_args(&format!(
                 "bridge send --peer {} {} 1",
                 side.1, alice.address
             )),
@@ -316,7 +321,7 @@ fn point_bridges_to_channel_or_is_refunded() {
         "bridge connect",
     );
 
-    side.enact(&format!(
+    side.enact_council_decision(&format!(
         "bridge connect --peer {} --vouchers POINT",
         main.1
     ));
@@ -325,9 +330,9 @@ fn point_bridges_to_channel_or_is_refunded() {
     locked("300000");
 
     // When the channel starts a new epoch, the relay must pass that on to the main chain too.
-    side.enact("chain council seats");
-    wait_until("the main chain trusts the next epoch", LONG, || {
-        relayed() == [0, 0] && cluster.json(&words("bridge ls"))["peers"][0]["epoch"] == 1
+    side.enact_council_decision("chain council seats");
+    wait_until("the main chain trusts the next epoch", WAIT_TIMEOUT, || {
+        relayed() == [0, 0] && cluster.run_json(&split_args("bridge ls"))["peers"][0]["epoch"] == 1
     });
 
     send(&side, &main, (&alice, &relay), "--amount 10");
@@ -335,7 +340,7 @@ fn point_bridges_to_channel_or_is_refunded() {
     assert_eq!(relayed(), [1, 1]);
     locked("200000");
     assert_eq!(side.run("asset show POINT")["supply"], "200000");
-    let point = cluster.json(&words("asset show POINT"))["id"]
+    let point = cluster.run_json(&split_args("asset show POINT"))["id"]
         .as_u64()
         .unwrap();
     assert_eq!(
@@ -349,7 +354,7 @@ fn point_bridges_to_channel_or_is_refunded() {
         "down",
         "up --detach --metadata 1 --data 3 --validators 4 --channels 1",
     ] {
-        let done = wmall_tests::wmall(&words(&format!(
+        let done = wmall_tests::wmall(&split_args(&format!(
             "devnet {command} --dir {}",
             cluster.devnet_dir().display()
         )));

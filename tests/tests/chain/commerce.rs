@@ -6,12 +6,12 @@ use serde_json::json;
 use wmall_mail::{Mailbox, Thread};
 use wmall_tests::browser::Browser;
 
-use super::assets::{User, assert_contains, enact};
-use super::explorer::signed_in;
-use super::points::{up_in_production, words};
+use super::assets::{User, assert_contains, enact_council_decision};
+use super::explorer::signed_in_browser;
+use super::points::{split_args, start_production_style_chain};
 use super::*;
 
-const CANARY: &str = "canary-金丝雀";
+const PLAINTEXT_CANARY: &str = "canary-金丝雀";
 
 pub(super) struct ShopFixture {
     pub(super) cluster: Cluster,
@@ -24,12 +24,12 @@ pub(super) struct ShopFixture {
 impl ShopFixture {
     /// A shop sells mugs at 12 POINT, and Alice has 100.
     pub(super) fn new() -> Self {
-        let cluster = up_in_production(&["1", "--explorer", "--equity"]);
+        let cluster = start_production_style_chain(&["1", "--explorer", "--equity"]);
         let url = std::fs::read_to_string(cluster.devnet_dir().join("explorer.url"))
             .unwrap()
             .trim()
             .into();
-        let shop = User::of_devnet(&cluster, "merchant-1");
+        let shop = User::from_devnet_account(&cluster, "merchant-1");
         let this = Self {
             url,
             shop,
@@ -39,8 +39,8 @@ impl ShopFixture {
         };
 
         this.cluster
-            .run(&words("bucket create addresses --undelete 0s"));
-        this.sends(
+            .run(&split_args("bucket create addresses --undelete 0s"));
+        this.send_as(
             &this.shop,
             "mall open --address-bucket addresses --referral 10",
         );
@@ -51,7 +51,7 @@ impl ShopFixture {
         this.cluster
             .run(&["mall", "import", &file, "--key", &this.shop.key]);
 
-        this.sends(
+        this.send_as(
             &this.shop,
             &format!(
                 "chain transfer {} --asset POINT --amount 100",
@@ -74,20 +74,20 @@ impl ShopFixture {
         script
     }
 
-    fn sends(&self, user: &User, command: &str) {
-        user.sends(&self.cluster, &words(command));
+    fn send_as(&self, user: &User, command: &str) {
+        user.send_and_wait(&self.cluster, &split_args(command));
     }
 
     /// Runs a command with the user's token.
-    fn output(&self, user: &User, command: &str) -> std::process::Output {
-        let mut run = std::process::Command::new(wmall_tests::binary());
+    fn run_as(&self, user: &User, command: &str) -> std::process::Output {
+        let mut run = std::process::Command::new(wmall_tests::wmall_binary_path());
         run.env(
             "WMALL_CONFIG",
             self.cluster.signer_config(&["--key", &user.key]),
         );
         run.env("WMALL_KEY", &user.key)
             .env("WMALL_MAILBOX", &self.url)
-            .args(words(command))
+            .args(split_args(command))
             .args(["-o", "json"])
             .output()
             .unwrap()
@@ -96,7 +96,7 @@ impl ShopFixture {
     /// Runs a command as `user`, which must succeed, and returns its JSON output.
     #[track_caller]
     pub(super) fn json_as(&self, user: &User, command: &str) -> Value {
-        let output = self.output(user, command);
+        let output = self.run_as(user, command);
         assert!(
             output.status.success(),
             "{command}: {}",
@@ -106,14 +106,14 @@ impl ShopFixture {
     }
 
     #[track_caller]
-    pub(super) fn fails(&self, user: &User, command: &str, cause: &str) {
-        let output = self.output(user, command);
+    pub(super) fn assert_fails_as(&self, user: &User, command: &str, cause: &str) {
+        let output = self.run_as(user, command);
         assert!(!output.status.success(), "{command}");
         assert_contains(&String::from_utf8_lossy(&output.stderr), cause);
     }
 
     /// Returns the texts that `message ls` lists, and asserts that each message is verified.
-    pub(super) fn texts(&self, user: &User, options: &str) -> Value {
+    pub(super) fn message_texts(&self, user: &User, options: &str) -> Value {
         let all = self.json_as(user, format!("message ls {options}").trim());
         assert!(
             all.as_array()
@@ -130,7 +130,7 @@ impl ShopFixture {
     }
 
     /// Returns the rows of an exported table.
-    fn rows(&self, table: &str) -> Vec<Value> {
+    fn exported_rows(&self, table: &str) -> Vec<Value> {
         let files = BTreeSet::from_iter(
             std::fs::read_dir(self.cluster.path(table))
                 .unwrap()
@@ -158,32 +158,32 @@ fn check_exports(scene: &ShopFixture) {
     // Make the export fail partway, by putting a regular file where it needs the directory of the
     // `orders` table.
     let obstacle = cluster.write("tables/orders", b"");
-    scene.fails(shop, &export(&tables), "cannot write");
+    scene.assert_fails_as(shop, &export(&tables), "cannot write");
     std::fs::remove_file(obstacle).unwrap();
 
-    scene.sends(shop, "order accept 2");
-    scene.sends(shop, "order ship 2");
-    scene.sends(&scene.alice, "order close 2");
+    scene.send_as(shop, "order accept 2");
+    scene.send_as(shop, "order ship 2");
+    scene.send_as(&scene.alice, "order close 2");
     scene.json_as(shop, &export(&tables));
     scene.json_as(shop, &export(&whole));
 
     let signed = |table| {
         Vec::from_iter(
             scene
-                .rows(table)
+                .exported_rows(table)
                 .into_iter()
                 .filter(|row| row["sender"] == shop.address),
         )
     };
     assert_eq!(signed("tables/transactions"), signed("whole/transactions"));
     assert_eq!(
-        scene.rows("tables/order_lines"),
-        scene.rows("whole/order_lines")
+        scene.exported_rows("tables/order_lines"),
+        scene.exported_rows("whole/order_lines")
     );
     assert_eq!(
         Vec::from_iter(
             scene
-                .rows("tables/orders")
+                .exported_rows("tables/orders")
                 .iter()
                 .map(|row| row["total"].clone())
         ),
@@ -192,24 +192,24 @@ fn check_exports(scene: &ShopFixture) {
 
     assert_eq!(
         scene
-            .rows("tables/order_states")
+            .exported_rows("tables/order_states")
             .iter()
             .filter(|row| row["state"] == "closed")
             .count(),
         2
     );
 
-    scene.fails(
+    scene.assert_fails_as(
         shop,
         &format!("{} --from 999999", export(&all)),
         "lower --from",
     );
     cluster.write("whole/export.json", b"{");
-    scene.fails(shop, &export(&whole), "corrupt");
+    scene.assert_fails_as(shop, &export(&whole), "corrupt");
 
-    scene.fails(bob, &export(&cluster.path("stolen")), "role");
-    scene.fails(shop, &format!("data export --all --dir {all}"), "role");
-    scene.fails(
+    scene.assert_fails_as(bob, &export(&cluster.path("stolen")), "role");
+    scene.assert_fails_as(shop, &format!("data export --all --dir {all}"), "role");
+    scene.assert_fails_as(
         bob,
         &format!("data export --account {} --dir {tables}", bob.address),
         "not_empty",
@@ -220,8 +220,8 @@ fn check_exports(scene: &ShopFixture) {
         &format!("data export --account {} --dir {of_bob}", bob.address),
     );
     let seen = json!([
-        scene.rows("of-bob/transactions"),
-        scene.rows("of-bob/movements")
+        scene.exported_rows("of-bob/transactions"),
+        scene.exported_rows("of-bob/movements")
     ])
     .to_string();
     assert!(
@@ -231,11 +231,17 @@ fn check_exports(scene: &ShopFixture) {
 
     cluster.run(&["data", "export", "--all", "--dir", &all]);
     assert_eq!(
-        (scene.rows("all/orders"), signed("all/transactions")),
-        (scene.rows("whole/orders"), signed("whole/transactions"))
+        (
+            scene.exported_rows("all/orders"),
+            signed("all/transactions")
+        ),
+        (
+            scene.exported_rows("whole/orders"),
+            signed("whole/transactions")
+        )
     );
 
-    cluster.run(&words("bucket create lake"));
+    cluster.run(&split_args("bucket create lake"));
     let added = [0; 2].map(|_| {
         scene.json_as(shop, "data export --shop TEA --bucket lake/tea")["rows"]["orders"].clone()
     });
@@ -254,11 +260,11 @@ fn promoted_order_pays_referrer_and_is_reported() {
         ..
     } = scene;
 
-    enact(
+    enact_council_decision(
         cluster,
-        &words("growth start --community 100 --marketing 100 --price 0.25"),
+        &split_args("growth start --community 100 --marketing 100 --price 0.25"),
     );
-    scene.sends(
+    scene.send_as(
         &User::operator(cluster),
         "growth fund marketing --amount 100",
     );
@@ -275,40 +281,40 @@ fn promoted_order_pays_referrer_and_is_reported() {
         "mall coupon set spring --to 2099-02-02",
         "mall policy delivery Post --default",
     ] {
-        scene.sends(shop, command);
+        scene.send_as(shop, command);
     }
     scene.json_as(
         shop,
         &format!("data export --shop TEA --dir {}", cluster.path("tables")),
     );
 
-    scene.fails(
+    scene.assert_fails_as(
         shop,
         "mall sale MUG=9 --from 2099-03-03 --to 2099-03-04",
         "one sale at a time",
     );
-    scene.fails(
+    scene.assert_fails_as(
         shop,
         "mall policy location 门店 --remove",
         "needs the location",
     );
 
     let invitation = scene.json_as(bob, &format!("growth invite {}", bob.address));
-    scene.sends(
+    scene.send_as(
         alice,
         &format!("growth accept {}", invitation["link"].as_str().unwrap()),
     );
 
-    scene.fails(
+    scene.assert_fails_as(
         alice,
         "order place TEA MUG --coupon WINTER",
         "invalid_coupon",
     );
-    scene.fails(alice, "order place TEA MUG=5", "out_of_stock");
-    scene.sends(alice, "order place TEA MUG=3 --coupon spring");
-    scene.fails(alice, "order place TEA MUG --coupon SPRING", "coupon_used");
-    scene.sends(alice, "order place TEA CLASS");
-    scene.fails(shop, "order address 2", "needs no address");
+    scene.assert_fails_as(alice, "order place TEA MUG=5", "out_of_stock");
+    scene.send_as(alice, "order place TEA MUG=3 --coupon spring");
+    scene.assert_fails_as(alice, "order place TEA MUG --coupon SPRING", "coupon_used");
+    scene.send_as(alice, "order place TEA CLASS");
+    scene.assert_fails_as(shop, "order address 2", "needs no address");
 
     for (user, step) in [
         (shop, "accept 1"),
@@ -318,7 +324,7 @@ fn promoted_order_pays_referrer_and_is_reported() {
         (shop, "refund 1"),
         (alice, "close 1"),
     ] {
-        scene.sends(user, &format!("order {step}"));
+        scene.send_as(user, &format!("order {step}"));
     }
     let order = scene.json_as(alice, "order show 1");
     assert_eq!(
@@ -341,7 +347,7 @@ fn promoted_order_pays_referrer_and_is_reported() {
         earned["statements"][0]["lines"][0],
         json!({ "heading": "commissions", "count": 1, "units": "18000" })
     );
-    scene.sends(bob, "growth claim");
+    scene.send_as(bob, "growth claim");
 
     assert_eq!(
         scene.json_as(shop, "mall inventory ls TEA MUG")[1]["stock"]["available"],
@@ -365,7 +371,7 @@ fn promoted_order_pays_referrer_and_is_reported() {
     );
     assert_eq!(scene.json_as(shop, "data funnel TEA")["placed"], 2);
 
-    scene.sends(
+    scene.send_as(
         shop,
         &format!(
             "points award --to {} --points 7 --reference own",
@@ -377,10 +383,10 @@ fn promoted_order_pays_referrer_and_is_reported() {
         "award_to_self"
     );
 
-    scene.sends(shop, &format!("mall customer block {}", alice.address));
-    scene.fails(alice, "order place TEA MUG", "buyer_blocked");
+    scene.send_as(shop, &format!("mall customer block {}", alice.address));
+    scene.assert_fails_as(alice, "order place TEA MUG", "buyer_blocked");
 
-    let [shop_browser, buyer_browser] = [shop, alice].map(|user| signed_in(cluster, user));
+    let [shop_browser, buyer_browser] = [shop, alice].map(|user| signed_in_browser(cluster, user));
     for (command, page) in [
         ("mall coupon ls", "selling"),
         ("mall customer ls", "customers"),
@@ -388,9 +394,9 @@ fn promoted_order_pays_referrer_and_is_reported() {
         ("data cohorts", "insights"),
     ] {
         assert!(scene.json_as(shop, &format!("{command} TEA"))[0].is_object());
-        scene.fails(alice, &format!("{command} TEA"), "role");
+        scene.assert_fails_as(alice, &format!("{command} TEA"), "role");
         let path = format!("/shops/{}/{page}", shop.address);
-        assert!(shop_browser.json(&path).is_object());
+        assert!(shop_browser.get_json(&path).is_object());
         assert_contains(
             &buyer_browser.request(&format!("GET {path}"), "").0,
             " 403 ",
@@ -402,11 +408,11 @@ fn promoted_order_pays_referrer_and_is_reported() {
 
 /// Sends more messages than the quota allows to one recipient concurrently, and then resends stored
 /// messages.
-fn check_quota(scene: &ShopFixture, arbiter: &User) {
+fn check_message_quota(scene: &ShopFixture, arbiter: &User) {
     let service = scene.url.parse().unwrap();
     let key = KeyFile::load(scene.bob.key.as_ref()).unwrap();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let chain = client(&scene.cluster);
+        let chain = chain_client(&scene.cluster);
         let mailbox = Mailbox::new(&service, &chain, &key);
 
         let mut stored = Vec::new();
@@ -437,11 +443,17 @@ fn check_quota(scene: &ShopFixture, arbiter: &User) {
             stored.len()
         );
 
-        scene.cluster.devnet("kill", "explorer-1", &[]);
-        scene.cluster.devnet("start", "explorer-1", &[]);
+        scene.cluster.control_node("kill", "explorer-1", &[]);
+        scene.cluster.control_node("start", "explorer-1", &[]);
         mailbox.send(&stored[0]).await.unwrap();
 
-        let count = || scene.texts(arbiter, "--limit 99").as_array().unwrap().len();
+        let count = || {
+            scene
+                .message_texts(arbiter, "--limit 99")
+                .as_array()
+                .unwrap()
+                .len()
+        };
         let name = format!(
             "{:016x}-{}",
             !json!(stored[1])["sent_ms"].as_u64().unwrap(),
@@ -471,30 +483,30 @@ fn check_full_bucket(scene: &ShopFixture) {
         ..
     } = scene;
     let is_reported = || {
-        let health = scene.output(shop, &format!("health --config {}", cluster.config()));
+        let health = scene.run_as(shop, &format!("health --config {}", cluster.config()));
         String::from_utf8_lossy(&health.stdout).contains("MAILBOX_FAILING")
     };
     assert!(!is_reported());
 
     for room in (0..4).rev() {
         let stored = scene.json_as(shop, "ls mailbox").as_array().unwrap().len();
-        cluster.run(&words(&format!(
+        cluster.run(&split_args(&format!(
             "bucket set mailbox --max-objects {}",
             stored + room
         )));
-        scene.fails(alice, "message send --order 1 lost", "bad_config");
-        assert_ne!(scene.texts(alice, "--order 1")[0], "lost");
+        scene.assert_fails_as(alice, "message send --order 1 lost", "bad_config");
+        assert_ne!(scene.message_texts(alice, "--order 1")[0], "lost");
     }
 
-    cluster.run(&words("bucket set mailbox --max-bytes 1K"));
-    scene.sends(
+    cluster.run(&split_args("bucket set mailbox --max-bytes 1K"));
+    scene.send_as(
         alice,
         &format!(
             "order place TEA MUG --address {} --mailbox {url}",
             cluster.path("home")
         ),
     );
-    wmall_tests::wait_until("health reports the mailbox", LONG, is_reported);
+    wmall_tests::wait_until("health reports the mailbox", WAIT_TIMEOUT, is_reported);
     assert_contains(
         &Browser::new(&cluster.devnet_dir())
             .request("GET /healthz/mail", "")
@@ -514,43 +526,43 @@ fn messages_are_readable_only_by_recipients() {
         bob,
         url,
     } = scene;
-    let arbiter = &User::of_devnet(cluster, "arbiter");
+    let arbiter = &User::from_devnet_account(cluster, "arbiter");
     let till = &User::new(cluster, "till");
     let [to_alice, to_bob] =
-        [alice, bob].map(|user| format!("message send --to {} {CANARY}", user.address));
+        [alice, bob].map(|user| format!("message send --to {} {PLAINTEXT_CANARY}", user.address));
 
-    scene.fails(shop, &to_bob, "no_reader_key");
-    scene.sends(shop, "message register");
-    scene.fails(bob, "message send --to TEA hello", "not_registered");
+    scene.assert_fails_as(shop, &to_bob, "no_reader_key");
+    scene.send_as(shop, "message register");
+    scene.assert_fails_as(bob, "message send --to TEA hello", "not_registered");
     [alice, bob, arbiter]
         .into_iter()
-        .for_each(|user| scene.sends(user, "message register"));
-    scene.fails(shop, &to_bob, "not_accepted");
+        .for_each(|user| scene.send_as(user, "message register"));
+    scene.assert_fails_as(shop, &to_bob, "not_accepted");
 
     scene.json_as(bob, "message follow TEA");
     scene.json_as(shop, &to_bob);
     assert_eq!(
         [
-            scene.texts(bob, "--with TEA"),
+            scene.message_texts(bob, "--with TEA"),
             scene.json_as(shop, "message followers")
         ],
-        [json!([CANARY]), json!([bob.id()])]
+        [json!([PLAINTEXT_CANARY]), json!([bob.id()])]
     );
 
     scene.json_as(bob, "message block TEA");
-    scene.fails(shop, &to_bob, "not_accepted");
+    scene.assert_fails_as(shop, &to_bob, "not_accepted");
 
-    scene.sends(
+    scene.send_as(
         alice,
         &format!(
             "order place TEA MUG --address {} --mailbox {url}",
-            cluster.write("home", CANARY.as_bytes())
+            cluster.write("home", PLAINTEXT_CANARY.as_bytes())
         ),
     );
     scene.json_as(shop, &to_alice);
-    scene.json_as(alice, &format!("message send --order 1 {CANARY}"));
+    scene.json_as(alice, &format!("message send --order 1 {PLAINTEXT_CANARY}"));
 
-    scene.sends(
+    scene.send_as(
         shop,
         &format!(
             "member staff set {} --right till --daily-limit 9",
@@ -560,74 +572,77 @@ fn messages_are_readable_only_by_recipients() {
     let secret = cluster.path("secret");
     scene.json_as(shop, &format!("mall secret -O {secret}"));
     scene.json_as(till, "message send --order 1 好的");
-    let thread = json!(["好的", CANARY]);
+    let thread = json!(["好的", PLAINTEXT_CANARY]);
     assert_eq!(
-        scene.texts(till, &format!("--merchant TEA --address-secret {secret}")),
+        scene.message_texts(till, &format!("--merchant TEA --address-secret {secret}")),
         thread
     );
-    assert_eq!(scene.texts(alice, "--order 1"), thread);
+    assert_eq!(scene.message_texts(alice, "--order 1"), thread);
     assert_eq!(
-        scene.texts(till, &format!("--order 1 --address-secret {secret}")),
+        scene.message_texts(till, &format!("--order 1 --address-secret {secret}")),
         thread
     );
 
-    scene.fails(
+    scene.assert_fails_as(
         till,
         &format!("message ls --merchant TEA --with {}", alice.address),
         "denied",
     );
-    scene.fails(bob, "message ls --merchant TEA", "denied");
+    scene.assert_fails_as(bob, "message ls --merchant TEA", "denied");
     assert_eq!(
         scene.json_as(till, &format!("order address 1 --address-secret {secret}"))["address"],
-        CANARY
+        PLAINTEXT_CANARY
     );
 
     let disclose = format!("message disclose 1 --arbiter {}", arbiter.address);
-    scene.fails(alice, &disclose, "not_disputed");
-    scene.fails(arbiter, &to_alice, "not_accepted");
+    scene.assert_fails_as(alice, &disclose, "not_disputed");
+    scene.assert_fails_as(arbiter, &to_alice, "not_accepted");
 
     for (user, step) in [
         (shop, "accept 1"),
         (shop, "ship 1"),
         (alice, "dispute 1 --reason late"),
     ] {
-        scene.sends(user, &format!("order {step}"));
+        scene.send_as(user, &format!("order {step}"));
     }
-    assert_eq!(scene.texts(arbiter, "--order 1"), json!([]));
+    assert_eq!(scene.message_texts(arbiter, "--order 1"), json!([]));
 
     [alice, shop]
         .into_iter()
         .for_each(|party| drop(scene.json_as(party, &disclose)));
-    assert_eq!(scene.texts(arbiter, "--order 1"), thread);
+    assert_eq!(scene.message_texts(arbiter, "--order 1"), thread);
 
     // Bob may not delete the data of Alice's order. He uses the operator's token, which can read
     // the order, so that the request gets as far as the mailbox service's check of his key.
-    scene.fails(
+    scene.assert_fails_as(
         bob,
         &format!("order forget 1 --config {}", cluster.config()),
         "no order with this number",
     );
 
-    assert_eq!(wmall_tests::canary::files_with(cluster, CANARY), [""; 0]);
+    assert_eq!(
+        wmall_tests::canary::find_files_containing(cluster, PLAINTEXT_CANARY),
+        [""; 0]
+    );
     assert!(
-        !wmall_tests::canary::files_with(cluster, "sent_ms").is_empty(),
+        !wmall_tests::canary::find_files_containing(cluster, "sent_ms").is_empty(),
         "the search covers the envelopes"
     );
 
     scene.json_as(alice, "order forget 1");
-    scene.fails(shop, "order address 1", "deleted");
+    scene.assert_fails_as(shop, "order address 1", "deleted");
 
-    check_quota(scene, arbiter);
+    check_message_quota(scene, arbiter);
     scene.json_as(arbiter, &to_alice);
     check_full_bucket(scene);
 
-    cluster.run(&words(
+    cluster.run(&split_args(
         "bucket lifecycle set mailbox messages --prefix messages/ --older-than 1s --expire",
     ));
     cluster.wait_json(
-        &words("ls mailbox/messages/"),
+        &split_args("ls mailbox/messages/"),
         "the messages are deleted",
-        LONG,
+        WAIT_TIMEOUT,
         |all| all[0].is_null(),
     );
     assert_eq!(
@@ -635,6 +650,6 @@ fn messages_are_readable_only_by_recipients() {
         json!([shop.id()])
     );
 
-    cluster.run(&words("bucket lifecycle rm mailbox messages"));
-    scene.fails(shop, &to_alice, "does not expire messages");
+    cluster.run(&split_args("bucket lifecycle rm mailbox messages"));
+    scene.assert_fails_as(shop, &to_alice, "does not expire messages");
 }

@@ -1,18 +1,18 @@
 //! Deploys and calls contracts through the CLI, on a restricted chain.
 
-use super::assets::{User, assert_contains, enact};
-use super::points::{up_in_production, words};
+use super::assets::{User, assert_contains, enact_council_decision};
+use super::points::{split_args, start_production_style_chain};
 use super::*;
 
 #[test]
 fn stamp_card_costs_same_work_after_restart() {
-    let cluster = &up_in_production(&["1"]);
-    let shop = User::of_devnet(cluster, "merchant-1");
+    let cluster = &start_production_style_chain(&["1"]);
+    let shop = User::from_devnet_account(cluster, "merchant-1");
     let alice = User::new(cluster, "alice");
-    let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
+    let sends = |user: &User, command: &str| user.send_and_wait(cluster, &split_args(command));
 
-    let code = wmall_tests::repository().join("client/contracts/build/stamp-card.wasm");
-    let deployed = shop.sends(
+    let code = wmall_tests::repository_root().join("client/contracts/build/stamp-card.wasm");
+    let deployed = shop.send_and_wait(
         cluster,
         &[
             "contract",
@@ -27,7 +27,7 @@ fn stamp_card_costs_same_work_after_restart() {
     );
     assert_eq!(deployed["contract"], 1);
 
-    let account = cluster.json(&words("contract show 1"))["address"]
+    let account = cluster.run_json(&split_args("contract show 1"))["address"]
         .as_str()
         .unwrap()
         .to_string();
@@ -41,7 +41,7 @@ fn stamp_card_costs_same_work_after_restart() {
     );
 
     assert_contains(
-        &alice.fails(cluster, &words("contract call 1 buy --pay 4")),
+        &alice.run_expecting_failure(cluster, &split_args("contract call 1 buy --pay 4")),
         "too small for a stamp",
     );
     for (reference, stamps) in [("a", "1"), ("b", "0"), ("a", "1")] {
@@ -55,7 +55,7 @@ fn stamp_card_costs_same_work_after_restart() {
     }
     assert_eq!(alice.balance(cluster, 2), 20);
     assert_eq!(
-        cluster.json(&words(&format!(
+        cluster.run_json(&split_args(&format!(
             "contract state 1 stamps/{}",
             alice.address
         )))[0]["value"],
@@ -65,15 +65,15 @@ fn stamp_card_costs_same_work_after_restart() {
     let events = || sends(&alice, "--timeout 120s contract call 1 stamps")["events"].clone();
     let before = events();
     for validator in &VALIDATORS[..2] {
-        cluster.devnet("kill", validator, &[]);
-        cluster.devnet("start", validator, &[]);
+        cluster.control_node("kill", validator, &[]);
+        cluster.control_node("start", validator, &[]);
     }
-    wait_for(cluster, "all are back", is_active);
+    wait_for_all_validators(cluster, "all are back", is_active);
     assert_eq!(events(), before);
 
-    enact(cluster, &words("contract disable 1"));
+    enact_council_decision(cluster, &split_args("contract disable 1"));
     assert_contains(
-        &alice.fails(cluster, &words("contract call 1 stamps")),
+        &alice.run_expecting_failure(cluster, &split_args("contract call 1 stamps")),
         "disabled",
     );
 }

@@ -2,20 +2,20 @@
 
 use wmall_tests::anvil::KillOnDrop;
 
-use super::assets::{User, assert_contains, enact};
-use super::points::{up_in_production, words};
+use super::assets::{User, assert_contains, enact_council_decision};
+use super::points::{split_args, start_production_style_chain};
 use super::*;
 
 #[test]
 #[ignore = "test-all"]
 fn equity_trades_and_pays_dividends_and_rewards() {
-    let cluster = &up_in_production(&["2", "--equity"]);
+    let cluster = &start_production_style_chain(&["2", "--equity"]);
     let [tea, noodle, gateway, operator] = ["merchant-1", "merchant-2", "gateway", "operator"]
-        .map(|name| User::of_devnet(cluster, name));
+        .map(|name| User::from_devnet_account(cluster, name));
     let [alice, host] = ["alice", "host"].map(|name| User::new(cluster, name));
-    let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
+    let sends = |user: &User, command: &str| user.send_and_wait(cluster, &split_args(command));
     let awaits = |command: &str, holds: &dyn Fn(&Value) -> bool| {
-        cluster.wait_json(&words(command), command, LONG, holds)
+        cluster.wait_json(&split_args(command), command, WAIT_TIMEOUT, holds)
     };
 
     cluster.put_files(0..2, 100_000, &[]);
@@ -34,8 +34,11 @@ fn equity_trades_and_pays_dividends_and_rewards() {
         ),
     );
 
-    enact(cluster, &words("equity budget --trade 0 --storage 2.50"));
-    enact(cluster, &["equity", "attestors", &operator.address]);
+    enact_council_decision(
+        cluster,
+        &split_args("equity budget --trade 0 --storage 2.50"),
+    );
+    enact_council_decision(cluster, &["equity", "attestors", &operator.address]);
     sends(&tea, &format!("chain allowance grant {}", host.address));
     sends(
         &host,
@@ -53,7 +56,7 @@ fn equity_trades_and_pays_dividends_and_rewards() {
         operator.key,
         cluster.path("attestor")
     );
-    let _attestor = KillOnDrop(cluster.spawn(&words(&attest)));
+    let _attestor = KillOnDrop(cluster.spawn(&split_args(&attest)));
 
     sends(&tea, "market sell WMALL --amount 300 --price 0.5");
     for _ in 0..2 {
@@ -66,7 +69,7 @@ fn equity_trades_and_pays_dividends_and_rewards() {
         book["auctions"][0]["price"] == "50000000"
     });
 
-    let rest = cluster.json(&["market", "orders", &tea.address]);
+    let rest = cluster.run_json(&["market", "orders", &tea.address]);
     assert_eq!(rest[0]["terms"]["units"], "200000000");
     sends(
         &tea,
@@ -78,15 +81,17 @@ fn equity_trades_and_pays_dividends_and_rewards() {
         "market swap {} --give 900 WMALL --take 500 POINT --key {} --draft {swap}",
         alice.address, noodle.key
     );
-    assert_contains(&cluster.run(&words(&offer)), "500.0000 POINT");
+    assert_contains(&cluster.run(&split_args(&offer)), "500.0000 POINT");
     assert_contains(
-        &host.fails(cluster, &["chain", "draft", "sign", &swap]),
+        &host.run_expecting_failure(cluster, &["chain", "draft", "sign", &swap]),
         "does not sign",
     );
 
     cluster.run(&["chain", "draft", "sign", "--key", &alice.key, &swap]);
-    wait_for_receipt(cluster, &cluster.json(&["chain", "submit", &swap]));
-    let wmall = cluster.json(&["equity", "show"])["asset"].as_u64().unwrap();
+    wait_for_receipt(cluster, &cluster.run_json(&["chain", "submit", &swap]));
+    let wmall = cluster.run_json(&["equity", "show"])["asset"]
+        .as_u64()
+        .unwrap();
     assert_eq!(alice.balance(cluster, wmall), 1_000_000_000);
 
     sends(&tea, "exchange mode spread");

@@ -8,11 +8,11 @@ use wmall_client::{ChainError, verify_proof_file};
 use wmall_ledger::{AssetId, Unsigned, holding_key};
 use wmall_tests::browser::Browser;
 
-use super::assets::{User, assert_contains, decide};
-use super::points::{up_with_merchants, words};
+use super::assets::{User, assert_contains, enact_council_subcommand};
+use super::points::{split_args, start_chain_with_merchants};
 use super::*;
 
-pub(super) fn signed_in(cluster: &Cluster, user: &User) -> Browser {
+pub(super) fn signed_in_browser(cluster: &Cluster, user: &User) -> Browser {
     Browser::signed_in(&cluster.devnet_dir(), |challenge| {
         cluster.run(&["explorer", "sign", "--key", &user.key, challenge])
     })
@@ -29,11 +29,11 @@ struct ExplorerFixture {
 }
 
 async fn create_fixture(cluster: &Cluster) -> ExplorerFixture {
-    let shop = User::of_devnet(cluster, "merchant-1");
+    let shop = User::from_devnet_account(cluster, "merchant-1");
     let [till, alice, bob] = ["till", "alice", "bob"].map(|name| User::new(cluster, name));
-    shop.sends(
+    shop.send_and_wait(
         cluster,
-        &words(&format!(
+        &split_args(&format!(
             "member staff set {} --right till --daily-limit 5000",
             till.address
         )),
@@ -50,7 +50,7 @@ async fn create_fixture(cluster: &Cluster) -> ExplorerFixture {
         merchant: shop.id(),
         entries: [(&alice, 900), (&bob, 777)].map(award).into(),
     };
-    let batch = client(cluster)
+    let batch = chain_client(cluster)
         .act(&KeyFile::load(till.key.as_ref()).unwrap(), act.body())
         .await
         .unwrap()
@@ -58,15 +58,18 @@ async fn create_fixture(cluster: &Cluster) -> ExplorerFixture {
         .id
         .into();
 
-    alice.sends(cluster, &words("exchange convert TEA NOODLE --points 500"));
-    let paid = alice.sends(
+    alice.send_and_wait(
         cluster,
-        &words(&format!(
+        &split_args("exchange convert TEA NOODLE --points 500"),
+    );
+    let paid = alice.send_and_wait(
+        cluster,
+        &split_args(&format!(
             "chain transfer {} 25 --asset TEA --memo ==1+1 --reference @lunch",
             shop.address
         )),
     );
-    wait_for(cluster, "the payment is final everywhere", |status| {
+    wait_for_all_validators(cluster, "the payment is final everywhere", |status| {
         status["final_height"].as_u64() >= paid["height"].as_u64()
     });
 
@@ -80,7 +83,7 @@ async fn create_fixture(cluster: &Cluster) -> ExplorerFixture {
     }
 }
 
-fn check_figures(
+fn check_numbers_on_pages(
     cluster: &Cluster,
     ExplorerFixture {
         alice,
@@ -89,10 +92,10 @@ fn check_figures(
         ..
     }: &ExplorerFixture,
 ) {
-    let browser = signed_in(cluster, alice);
+    let browser = signed_in_browser(cluster, alice);
     let account = format!("/accounts/{}", alice.address);
     let running_balances = |query: &str| {
-        let page = browser.json(&format!("{account}?{query}"));
+        let page = browser.get_json(&format!("{account}?{query}"));
         Vec::from_iter(
             page["history"]
                 .as_array()
@@ -101,31 +104,34 @@ fn check_figures(
                 .map(|row| row["balance"]["amount"].clone()),
         )
     };
-    wait_until("the index has the payment", LONG, || {
+    wait_until("the index has the payment", WAIT_TIMEOUT, || {
         running_balances("asset=TEA") == ["375", "400", "900"]
     });
     assert_eq!(running_balances("asset=TEA&direction=in"), ["900"]);
     assert!(running_balances("to=2001-01-01").is_empty());
 
-    let history = browser.json(&account).to_string();
+    let history = browser.get_json(&account).to_string();
     assert_contains(&history, "Converted 500 TEA to 125 NOODLE");
     assert!(
         ![
             history,
-            browser.json(&format!("/transactions/{batch}")).to_string()
+            browser
+                .get_json(&format!("/transactions/{batch}"))
+                .to_string()
         ]
         .concat()
         .contains("777 TEA")
     );
 
-    let csv = String::from_utf8(browser.file(&format!("{account}/history.csv?asset=TEA"))).unwrap();
+    let csv =
+        String::from_utf8(browser.get_body(&format!("{account}/history.csv?asset=TEA"))).unwrap();
     assert_contains(&csv, "TEA,-25,375,'==1+1,'@lunch\r\n");
     assert_contains(
         &browser.request("GET /search?q=%40lunch", "").0,
         &format!("/transactions/{payment}"),
     );
 
-    let chain = client(cluster);
+    let chain = chain_client(cluster);
     for (path, fact) in [
         (format!("{account}/proof?asset=TEA"), "375"),
         (format!("/transactions/{payment}/proof"), "lunch"),
@@ -133,7 +139,7 @@ fn check_figures(
         ("/assets/POINT/proof".into(), "attested"),
         ("/blocks/1/proof".into(), "block"),
     ] {
-        let mut file = browser.file(&path);
+        let mut file = browser.get_body(&path);
         assert_contains(
             &cluster
                 .run(&["chain", "verify", "--proof", &cluster.write("proof", &file)])
@@ -149,7 +155,7 @@ fn check_figures(
 
 /// Enables TLS and tokens on validator 4, and checks which calls each role may make. Each role has
 /// a letter, and each call lists the letters of the roles that are allowed.
-async fn check_tokens(cluster: &Cluster, scene: &ExplorerFixture) {
+async fn check_rpc_token_permissions(cluster: &Cluster, scene: &ExplorerFixture) {
     let ExplorerFixture {
         shop,
         till,
@@ -167,7 +173,7 @@ async fn check_tokens(cluster: &Cluster, scene: &ExplorerFixture) {
     let mut remote = String::new();
     cluster.reconfigure("validator-4", |raw| {
         remote = enable_remote_rpc(cluster, &home, raw);
-        wmall_tests::section(raw, "rpc").insert("index_blocks".into(), 10_000.into());
+        wmall_tests::config_section_mut(raw, "rpc").insert("index_blocks".into(), 10_000.into());
     });
 
     let roles = [
@@ -179,7 +185,7 @@ async fn check_tokens(cluster: &Cluster, scene: &ExplorerFixture) {
         ('x', "auditor".into()),
     ];
     for (letter, role) in roles {
-        let token = cluster.run(&words(&format!(
+        let token = cluster.run(&split_args(&format!(
             "chain token {} {letter} --role {role}",
             home.join("tokens").display()
         )));
@@ -188,13 +194,13 @@ async fn check_tokens(cluster: &Cluster, scene: &ExplorerFixture) {
             .unwrap()
             .chain
             .unwrap();
-        let chain = ChainClient::new(&config, LONG).unwrap();
+        let chain = ChainClient::new(&config, WAIT_TIMEOUT).unwrap();
 
         let started = std::time::Instant::now();
         let rpc = loop {
             match chain.any().await {
                 Ok(rpc) if rpc.status().await.is_ok_and(|status| !status.is_behind()) => break rpc,
-                other => assert!(started.elapsed() < LONG, "{:?}", other.err()),
+                other => assert!(started.elapsed() < WAIT_TIMEOUT, "{:?}", other.err()),
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
         };
@@ -296,14 +302,14 @@ async fn check_tokens(cluster: &Cluster, scene: &ExplorerFixture) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "test-all"]
 async fn explorer_and_rpc_tokens_enforce_roles() {
-    let cluster = &up_with_merchants(&["2", "--explorer"]);
+    let cluster = &start_chain_with_merchants(&["2", "--explorer"]);
     let scene = &create_fixture(cluster).await;
-    check_figures(cluster, scene);
-    check_tokens(cluster, scene).await;
+    check_numbers_on_pages(cluster, scene);
+    check_rpc_token_permissions(cluster, scene).await;
 
     let visitor = Browser::new(&cluster.devnet_dir());
     let account = format!("/accounts/{}", scene.alice.address);
-    for stranger in [&visitor, &signed_in(cluster, &scene.bob)] {
+    for stranger in [&visitor, &signed_in_browser(cluster, &scene.bob)] {
         for path in [
             "/assets/TEA/holders".into(),
             format!("{account}/history.csv"),
@@ -314,14 +320,20 @@ async fn explorer_and_rpc_tokens_enforce_roles() {
         }
     }
 
-    let auditor = signed_in(cluster, &User::operator(cluster));
-    let holders = auditor.json("/assets/TEA/holders");
+    let auditor = signed_in_browser(cluster, &User::operator(cluster));
+    let holders = auditor.get_json("/assets/TEA/holders");
     assert_eq!(
         [0, 1, 2].map(|at| holders["holders"][at]["balance"]["units"].clone()),
         ["777", "375", "25"]
     );
-    assert_contains(&auditor.json("/")["transactions"][0].to_string(), "25 TEA");
-    assert_eq!(visitor.json("/")["transactions"][0]["summary"], Value::Null);
+    assert_contains(
+        &auditor.get_json("/")["transactions"][0].to_string(),
+        "25 TEA",
+    );
+    assert_eq!(
+        visitor.get_json("/")["transactions"][0]["summary"],
+        Value::Null
+    );
 
     let call = json!({ "id": 1, "method": "chain_account", "params": [scene.alice.address] });
     assert_contains(
@@ -329,8 +341,8 @@ async fn explorer_and_rpc_tokens_enforce_roles() {
         "role may not",
     );
 
-    cluster.devnet("kill", "validator-1", &[]);
-    assert_eq!(visitor.json("/assets/TEA")["supply"]["amount"], "1177");
+    cluster.control_node("kill", "validator-1", &[]);
+    assert_eq!(visitor.get_json("/assets/TEA")["supply"]["amount"], "1177");
 }
 
 #[test]
@@ -339,33 +351,33 @@ fn explorer_locates_protocol_1_block_in_store() {
     let cluster = &Cluster::up_with(&[&MINIMAL_CHAIN_OPTIONS[..], &options].concat());
     let operator = User::operator(cluster);
     let payee = User::new(cluster, "payee");
-    let paid = operator.sends(cluster, &["chain", "transfer", &payee.address, "7"]);
+    let paid = operator.send_and_wait(cluster, &["chain", "transfer", &payee.address, "7"]);
 
-    let browser = signed_in(cluster, &payee);
+    let browser = signed_in_browser(cluster, &payee);
     let block = format!("/blocks/{}", paid["height"]);
-    wait_until("the block is archived", LONG, || {
-        browser.json(&block)["disks"][0]["node"] == "data-1"
+    wait_until("the block is archived", WAIT_TIMEOUT, || {
+        browser.get_json(&block)["disks"][0]["node"] == "data-1"
     });
 
-    let page = browser.json(&block);
+    let page = browser.get_json(&block);
     assert_eq!(
         page["redundancy"], "warning",
         "a single copy survives no loss"
     );
     assert_contains(&page["transactions"][0].to_string(), "Sent 0.07");
     assert_eq!(
-        browser.json(&format!("/accounts/{}", payee.address))["balances"][0]["balance"]["units"],
+        browser.get_json(&format!("/accounts/{}", payee.address))["balances"][0]["balance"]["units"],
         "7"
     );
     for path in ["/", "/assets", "/assets/0", "/members"] {
-        assert!(browser.json(path)["title"].is_string());
+        assert!(browser.get_json(path)["title"].is_string());
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "test-all: needs Chromium"]
 async fn every_role_works_in_a_browser() {
-    let cluster = &up_with_merchants(&[
+    let cluster = &start_chain_with_merchants(&[
         "2",
         "--explorer",
         "--equity",
@@ -376,28 +388,28 @@ async fn every_role_works_in_a_browser() {
 
     // The merchant will dispute a statement. Lengthen the dispute period, so that it does not end
     // during the test.
-    decide(
+    enact_council_subcommand(
         cluster,
-        &words("parameters --set settlement.dispute_s=3600"),
+        &split_args("parameters --set settlement.dispute_s=3600"),
     );
-    decide(cluster, &["seats"]);
-    wait_for(cluster, "the parameter is in force", |status| {
+    enact_council_subcommand(cluster, &["seats"]);
+    wait_for_all_validators(cluster, "the parameter is in force", |status| {
         status["epoch"] == 1
     });
 
     // The longer dispute period also delays the fees on statements, so those cannot fund dividends
     // here. Fund them with the spread on an exchange trade instead, which is paid immediately.
-    let noodle = User::of_devnet(cluster, "merchant-2");
+    let noodle = User::from_devnet_account(cluster, "merchant-2");
     for command in [
         "exchange mode spread",
         "exchange buy NOODLE --points 50000",
         "exchange mode settled",
     ] {
-        noodle.sends(cluster, &words(command));
+        noodle.send_and_wait(cluster, &split_args(command));
     }
 
     // The council gets a second key, so that its decisions need two signatures.
-    let chain = client(cluster);
+    let chain = chain_client(cluster);
     let operator = KeyFile::load(User::operator(cluster).key.as_ref()).unwrap();
     let second = KeyFile::generate().unwrap();
     second
@@ -413,14 +425,14 @@ async fn every_role_works_in_a_browser() {
     operator.add_to(&mut decision);
     assert_eq!(chain.send(&decision).await.unwrap().receipt.code, 0);
 
-    in_browser(cluster, "journeys");
+    run_browser_script(cluster, "journeys");
 }
 
 #[test]
 #[ignore = "test-all: needs Chromium"]
 fn phone_apps_work_in_both_languages() {
-    in_browser(
-        &up_with_merchants(&["2", "--explorer", "--production"]),
+    run_browser_script(
+        &start_chain_with_merchants(&["2", "--explorer", "--production"]),
         "phones",
     );
 }
@@ -428,14 +440,14 @@ fn phone_apps_work_in_both_languages() {
 #[test]
 #[ignore = "test-all: needs Chromium"]
 fn console_and_phone_use_promotions_and_messages() {
-    in_browser(&super::commerce::ShopFixture::new().cluster, "commerce");
+    run_browser_script(&super::commerce::ShopFixture::new().cluster, "commerce");
 }
 
 /// Runs a script of `tests/browser/` against the cluster, and asserts that it succeeds.
-pub(crate) fn in_browser(cluster: &Cluster, script: &str) {
+pub(crate) fn run_browser_script(cluster: &Cluster, script: &str) {
     let output = std::process::Command::new("node")
-        .arg(wmall_tests::repository().join(format!("tests/browser/{script}.mjs")))
-        .args([wmall_tests::binary(), cluster.devnet_dir()])
+        .arg(wmall_tests::repository_root().join(format!("tests/browser/{script}.mjs")))
+        .args([wmall_tests::wmall_binary_path(), cluster.devnet_dir()])
         .output()
         .expect("no node; `make test-tools` installs it");
     assert!(

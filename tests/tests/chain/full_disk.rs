@@ -8,7 +8,7 @@ use wmall_tests::power::{LoopDisk, is_root};
 use super::*;
 
 /// Grows `filler` until at most `left` bytes are free on its file system.
-fn fill(filler: &Path, left: u64) {
+fn fill_file_system(filler: &Path, left: u64) {
     let mut file = std::fs::File::options()
         .create(true)
         .append(true)
@@ -21,18 +21,18 @@ fn fill(filler: &Path, left: u64) {
 
 /// Runs a validator under load until it exits, because its next batch segment would use the space reserved
 /// for votes.
-fn run_out_of_room(cluster: &Cluster, config: &Path, filler: &Path) {
-    fill(filler, 120 << 20);
+fn run_validator_until_disk_full(cluster: &Cluster, config: &Path, filler: &Path) {
+    fill_file_system(filler, 120 << 20);
     let mut victim = ExtraNode::run(config);
     let key = cluster.devnet_dir().join("accounts/operator.key");
-    wait_for(cluster, "it starts on that disk", is_active);
+    wait_for_all_validators(cluster, "it starts on that disk", is_active);
 
     for seed in 0.. {
         if victim.has_exited() {
             break;
         }
         assert!(seed < 20, "it runs on: {}", victim.log());
-        let file = cluster.write("large", &wmall_tests::bytes(seed, 17 << 20));
+        let file = cluster.write("large", &wmall_tests::seeded_bytes(seed, 17 << 20));
         cluster.run(&[
             "chain",
             "ingest",
@@ -62,23 +62,23 @@ fn validator_votes_until_its_disk_is_full() {
         return;
     }
 
-    let cluster = up();
+    let cluster = start_minimal_chain();
     let disk = LoopDisk::new(1000);
     let victim = VALIDATORS[3];
-    let home = home(&cluster, victim);
+    let home = validator_dir(&cluster, victim);
     let data = disk.path().join("data");
 
-    cluster.devnet("stop", victim, &[]);
+    cluster.control_node("stop", victim, &[]);
     copy_dir(&home.join("data"), &data);
     let config = home.join("validator.toml");
     let text = std::fs::read_to_string(&config).unwrap();
     std::fs::write(&config, format!("data_dir = '{}'\n{text}", data.display())).unwrap();
-    cluster.devnet("start", victim, &[]);
-    wait_for(&cluster, "it is back", is_active);
+    cluster.control_node("start", victim, &[]);
+    wait_for_all_validators(&cluster, "it is back", is_active);
 
     // Leave enough space for the first batch and block segments, and for votes.
     let filler = disk.path().join("filler");
-    fill(&filler, 320 << 20);
+    fill_file_system(&filler, 320 << 20);
 
     let config = ClientConfig::load(Path::new(&cluster.config()))
         .unwrap()
@@ -107,25 +107,25 @@ fn validator_votes_until_its_disk_is_full() {
     assert!(refused.contains("disk is nearly full"), "{refused}");
 
     // With another validator down, the chain continues only if this one votes.
-    cluster.devnet("kill", VALIDATORS[0], &[]);
-    let load = Load::begin(&cluster, 2);
+    cluster.control_node("kill", VALIDATORS[0], &[]);
+    let load = TransactionLoad::begin(&cluster, 2);
     let height = |validator: usize| {
-        cluster.json_any(&["chain", "status"])["validators"][validator]["final_height"]
+        cluster.run_json_ignoring_exit_code(&["chain", "status"])["validators"][validator]["final_height"]
             .as_u64()
             .unwrap_or(0)
     };
     let before = height(3);
-    wait_until("it goes on", LONG, || height(3) > before + 20);
-    cluster.devnet("start", VALIDATORS[0], &[]);
+    wait_until("it goes on", WAIT_TIMEOUT, || height(3) > before + 20);
+    cluster.control_node("start", VALIDATORS[0], &[]);
     let (_, acknowledged) = load.end();
 
-    cluster.devnet("stop", victim, &[]);
-    run_out_of_room(&cluster, &home.join("validator.toml"), &filler);
+    cluster.control_node("stop", victim, &[]);
+    run_validator_until_disk_full(&cluster, &home.join("validator.toml"), &filler);
 
     std::fs::remove_file(filler).unwrap();
-    cluster.devnet("start", victim, &[]);
-    wait_for(&cluster, "it is back with room", is_active);
-    let patient = ChainClient::new(&only, LONG).unwrap();
+    cluster.control_node("start", victim, &[]);
+    wait_for_all_validators(&cluster, "it is back with room", is_active);
+    let patient = ChainClient::new(&only, WAIT_TIMEOUT).unwrap();
     assert_eq!(
         runtime
             .block_on(patient.act(&key, body))
@@ -135,6 +135,6 @@ fn validator_votes_until_its_disk_is_full() {
         0
     );
 
-    assert_one_chain(&cluster, &acknowledged);
-    cluster.devnet("stop", victim, &[]);
+    assert_validators_have_same_blocks(&cluster, &acknowledged);
+    cluster.control_node("stop", victim, &[]);
 }

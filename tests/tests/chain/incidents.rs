@@ -3,8 +3,8 @@
 use wmall_chain_api::{Bytes, TransactionState};
 use wmall_ledger::{Unsigned, encode};
 
-use super::assets::{User, assert_contains, decide, enact};
-use super::points::{up_in_production, up_with_merchants, words};
+use super::assets::{User, assert_contains, enact_council_decision, enact_council_subcommand};
+use super::points::{split_args, start_chain_with_merchants, start_production_style_chain};
 use super::*;
 
 /// Starts a follower that all validators allow, and returns its process and its RPC address.
@@ -24,7 +24,7 @@ fn start_follower(cluster: &Cluster) -> (ExtraNode, wmall_proto::Address) {
     let key = Hex(KeyFile::load(&home.join("validator.key")).unwrap().public()).to_string();
     for validator in VALIDATORS {
         cluster.reconfigure(validator, |config| {
-            wmall_tests::section(config, "followers")
+            wmall_tests::config_section_mut(config, "followers")
                 .insert("allow".into(), vec![key.clone()].into());
         });
     }
@@ -35,10 +35,10 @@ fn start_follower(cluster: &Cluster) -> (ExtraNode, wmall_proto::Address) {
 #[test]
 #[ignore = "test-all"]
 fn follower_relays_lost_transactions_again() {
-    let cluster = &up_with_merchants(&["0"]);
+    let cluster = &start_chain_with_merchants(&["0"]);
     let (_follower, address) = start_follower(cluster);
-    cluster.observe(|observer| observer.watch_node(address.clone()));
-    wait_for(cluster, "the follower is connected", |v| {
+    cluster.with_observer(|observer| observer.watch_node(address.clone()));
+    wait_for_all_validators(cluster, "the follower is connected", |v| {
         is_active(v) && v["followers"][0].is_string()
     });
 
@@ -46,9 +46,9 @@ fn follower_relays_lost_transactions_again() {
     // and keeps further transactions only in memory.
     VALIDATORS[2..]
         .iter()
-        .for_each(|validator| cluster.devnet("stop", validator, &[]));
+        .for_each(|validator| cluster.control_node("stop", validator, &[]));
 
-    let chain = client(cluster);
+    let chain = chain_client(cluster);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let rpc = runtime.block_on(chain.dial(&address)).unwrap();
     let mut ids = Vec::new();
@@ -72,13 +72,13 @@ fn follower_relays_lost_transactions_again() {
                 .unwrap()[0]
                 .id,
         );
-        wait_until("it is relayed", LONG, || {
+        wait_until("it is relayed", WAIT_TIMEOUT, || {
             runtime.block_on(rpc.status()).unwrap().pool == 0
         });
     }
 
     let waiting = |v: &Value| v["pool"].as_u64().unwrap_or(0);
-    let status = cluster.json_any(&["chain", "status"]);
+    let status = cluster.run_json_ignoring_exit_code(&["chain", "status"]);
     assert!(
         status["validators"]
             .as_array()
@@ -92,15 +92,15 @@ fn follower_relays_lost_transactions_again() {
 
     VALIDATORS[..2]
         .iter()
-        .for_each(|validator| cluster.devnet("kill", validator, &[]));
+        .for_each(|validator| cluster.control_node("kill", validator, &[]));
     VALIDATORS
         .iter()
-        .for_each(|validator| cluster.devnet("start", validator, &[]));
-    wait_for(cluster, "the chain goes on", is_active);
+        .for_each(|validator| cluster.control_node("start", validator, &[]));
+    wait_for_all_validators(cluster, "the chain goes on", is_active);
 
-    cluster.observe(|observer| ids.iter().for_each(|id| observer.watch_transaction(*id)));
+    cluster.with_observer(|observer| ids.iter().for_each(|id| observer.watch_transaction(*id)));
     for id in ids {
-        wait_until("it executes", LONG, || {
+        wait_until("it executes", WAIT_TIMEOUT, || {
             runtime.block_on(rpc.lookup(id)).unwrap().state == TransactionState::Final
         });
     }
@@ -110,32 +110,33 @@ fn follower_relays_lost_transactions_again() {
     // The state database is only a cache, so a validator can start with a copy from a peer that is
     // ahead.
     let operator = User::operator(cluster);
-    let pay = || operator.sends(cluster, &["chain", "transfer", &"7".repeat(64), "1"]);
-    cluster.devnet("stop", VALIDATORS[3], &[]);
+    let pay = || operator.send_and_wait(cluster, &["chain", "transfer", &"7".repeat(64), "1"]);
+    cluster.control_node("stop", VALIDATORS[3], &[]);
     (0..3).for_each(|_| drop(pay()));
-    cluster.devnet("stop", VALIDATORS[2], &[]);
-    let [from, to] = [2, 3].map(|at| home(cluster, VALIDATORS[at]).join("data/state"));
+    cluster.control_node("stop", VALIDATORS[2], &[]);
+    let [from, to] = [2, 3].map(|at| validator_dir(cluster, VALIDATORS[at]).join("data/state"));
     std::fs::remove_dir_all(&to).unwrap();
     copy_dir(&from, &to);
 
     VALIDATORS[2..]
         .iter()
-        .for_each(|validator| cluster.devnet("start", validator, &[]));
+        .for_each(|validator| cluster.control_node("start", validator, &[]));
     wait_for_receipt(cluster, &pay());
 }
 
 #[test]
 #[ignore = "test-all"]
 fn recovered_merchant_undoes_theft() {
-    let cluster = &up_in_production(&["1"]);
-    let [shop, gateway] = ["merchant-1", "gateway"].map(|name| User::of_devnet(cluster, name));
+    let cluster = &start_production_style_chain(&["1"]);
+    let [shop, gateway] =
+        ["merchant-1", "gateway"].map(|name| User::from_devnet_account(cluster, name));
     let thief = User::sponsored(cluster, "thief");
-    let epoch = cluster.json(&["chain", "seats"])["epoch"].as_u64();
-    let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
+    let epoch = cluster.run_json(&["chain", "seats"])["epoch"].as_u64();
+    let sends = |user: &User, command: &str| user.send_and_wait(cluster, &split_args(command));
 
-    decide(cluster, &words("parameters --set recovery.delay_s=1"));
-    decide(cluster, &["seats"]);
-    wait_for(cluster, "the next epoch", |v| v["epoch"].as_u64() > epoch);
+    enact_council_subcommand(cluster, &split_args("parameters --set recovery.delay_s=1"));
+    enact_council_subcommand(cluster, &["seats"]);
+    wait_for_all_validators(cluster, "the next epoch", |v| v["epoch"].as_u64() > epoch);
     sends(
         &shop,
         "points award --member 7 --points 70 --reference receipt",
@@ -164,11 +165,11 @@ fn recovered_merchant_undoes_theft() {
         ),
     );
 
-    enact(cluster, &words("member suspend TEA"));
-    gateway.fails(cluster, &words("reserve pay 1"));
-    thief.fails(
+    enact_council_decision(cluster, &split_args("member suspend TEA"));
+    gateway.run_expecting_failure(cluster, &split_args("reserve pay 1"));
+    thief.run_expecting_failure(
         cluster,
-        &words(&format!(
+        &split_args(&format!(
             "chain transfer {} --asset TEA --amount 900",
             gateway.address
         )),
@@ -176,30 +177,30 @@ fn recovered_merchant_undoes_theft() {
 
     let new_key = cluster.path("recovered");
     cluster.run(&["chain", "key", "new", &new_key, "--account", &shop.address]);
-    let shop = User::of(cluster, new_key);
-    enact(
+    let shop = User::from_key_file(cluster, new_key);
+    enact_council_decision(
         cluster,
-        &words(&format!(
+        &split_args(&format!(
             "chain recovery decide {} {}",
             shop.address, shop.public_key
         )),
     );
-    let positions = || cluster.json(&["chain", "positions", &shop.address]);
+    let positions = || cluster.run_json(&["chain", "positions", &shop.address]);
     cluster.wait_json(
         &["chain", "recovery", "show", &shop.address],
         "the new key",
-        LONG,
+        WAIT_TIMEOUT,
         |shown| shown["requests"][0].is_null(),
     );
 
     // One validator learns of the freeze and the new key from its peers, and another from its own blocks.
     for (validator, options) in [(VALIDATORS[3], &["--wipe"][..]), (VALIDATORS[0], &[])] {
-        cluster.devnet("kill", validator, &[]);
-        std::fs::remove_dir_all(home(cluster, validator).join("data/state")).unwrap();
-        cluster.devnet("start", validator, options);
-        wait_for(cluster, "it votes again", is_active);
+        cluster.control_node("kill", validator, &[]);
+        std::fs::remove_dir_all(validator_dir(cluster, validator).join("data/state")).unwrap();
+        cluster.control_node("start", validator, options);
+        wait_for_all_validators(cluster, "it votes again", is_active);
     }
-    User::operator(cluster).sends(cluster, &["chain", "transfer", &gateway.address, "1"]);
+    User::operator(cluster).send_and_wait(cluster, &["chain", "transfer", &gateway.address, "1"]);
 
     let open = positions();
     assert_eq!(open["is_frozen"], true);
@@ -215,7 +216,7 @@ fn recovered_merchant_undoes_theft() {
         sends(&shop, &format!("chain close {}", id.as_str().unwrap()));
     }
     sends(&shop, "points reverse --sale loot --reference undo");
-    enact(cluster, &words("member resume TEA"));
+    enact_council_decision(cluster, &split_args("member resume TEA"));
     assert_eq!(shop.balance(cluster, 1), before);
 
     // The shop's member secret was derived from its old key. Without that secret, `rotate-secret`
@@ -226,17 +227,17 @@ fn recovered_merchant_undoes_theft() {
         "points rotate-secret {numbers} -O {secret} --lost-secret --key {}",
         shop.key
     );
-    cluster.run(&words(&rotate));
+    cluster.run(&split_args(&rotate));
     let balance = format!(
         "points balance --member 7 --member-secret {secret} --key {}",
         shop.key
     );
-    assert_eq!(cluster.json(&words(&balance))["balance"], "70");
+    assert_eq!(cluster.run_json(&split_args(&balance))["balance"], "70");
 
     // A second run cannot use the same sales receipt to move the card to a different member number.
     cluster.write("numbers", b"8,receipt\n");
     assert_contains(
-        &cluster.fails(&words(&rotate)).stderr,
+        &cluster.run_expecting_failure(&split_args(&rotate)).stderr,
         "\"8\": the card has already moved",
     );
 
@@ -247,35 +248,41 @@ fn recovered_merchant_undoes_theft() {
         &format!("points award --member 9 --points 5 --reference later --member-secret {secret}"),
     );
     cluster.write("numbers", b"8,later\n");
-    assert_contains(&cluster.fails(&words(&rotate)).stderr, "an older receipt");
+    assert_contains(
+        &cluster.run_expecting_failure(&split_args(&rotate)).stderr,
+        "an older receipt",
+    );
 
     // The gateway cannot leave the consortium while it has open positions. Once it is suspended,
     // `reserve show` reports the backing funds that it holds as "out of reach".
     assert_contains(
-        &gateway.fails(cluster, &words("member leave")),
+        &gateway.run_expecting_failure(cluster, &split_args("member leave")),
         "wmall chain positions",
     );
-    enact(cluster, &["member", "suspend", &gateway.address]);
-    assert_contains(&cluster.run(&words("reserve show")), "out of reach");
-    cluster.wait_json(&["health"], "health reports the gateway", LONG, |health| {
-        health.to_string().contains("BACKING_UNREACHABLE")
-    });
+    enact_council_decision(cluster, &["member", "suspend", &gateway.address]);
+    assert_contains(&cluster.run(&split_args("reserve show")), "out of reach");
+    cluster.wait_json(
+        &["health"],
+        "health reports the gateway",
+        WAIT_TIMEOUT,
+        |health| health.to_string().contains("BACKING_UNREACHABLE"),
+    );
 }
 
 #[test]
 #[ignore = "test-all"]
 fn early_resume_warns_that_it_unlocks_the_old_key() {
-    let cluster = &up_in_production(&["1"]);
-    let shop = User::of_devnet(cluster, "merchant-1");
+    let cluster = &start_production_style_chain(&["1"]);
+    let shop = User::from_devnet_account(cluster, "merchant-1");
     let new_key = User::new(cluster, "recovered").public_key;
-    enact(cluster, &words("member suspend TEA"));
-    enact(
+    enact_council_decision(cluster, &split_args("member suspend TEA"));
+    enact_council_decision(
         cluster,
         &["chain", "recovery", "decide", &shop.address, &new_key],
     );
 
     let council = cluster.signer_config(&["--key", &User::operator(cluster).key]);
-    let drafted = wmall(&words(&format!(
+    let drafted = wmall(&split_args(&format!(
         "--config {council} member resume TEA --out {}",
         cluster.path("resume")
     )));
@@ -289,8 +296,8 @@ fn early_resume_warns_that_it_unlocks_the_old_key() {
 #[test]
 #[ignore = "test-all"]
 fn holder_repeats_a_payment_through_one_validator() {
-    let cluster = &up_in_production(&["1"]);
-    let shop = User::of_devnet(cluster, "merchant-1");
+    let cluster = &start_production_style_chain(&["1"]);
+    let shop = User::from_devnet_account(cluster, "merchant-1");
     let payee = User::new(cluster, "payee");
     let path = cluster.signer_config(&["--key", &shop.key]);
     let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
@@ -304,7 +311,7 @@ fn holder_repeats_a_payment_through_one_validator() {
         "chain transfer {} --asset POINT --amount 1 --reference once",
         payee.address
     );
-    let [first, second] = [(); 2].map(|()| shop.sends(cluster, &words(&pay)));
+    let [first, second] = [(); 2].map(|()| shop.send_and_wait(cluster, &split_args(&pay)));
     assert_eq!(first["id"], second["id"]);
     assert_eq!(payee.balance(cluster, 1), 10_000);
 }

@@ -6,23 +6,23 @@ use std::process::Command;
 use wmall_data::{BoughtTogether, CustomerScore, Purchase};
 use wmall_ledger::AccountId;
 
-use super::retail::output_of;
+use super::retail::run_for_stdout;
 use super::*;
 
 /// Runs SQL, and returns each row of the last statement on a line.
-pub(super) fn duckdb(sql: &str) -> String {
-    let python = wmall_tests::repository().join("target/tools/python/bin/python");
+pub(super) fn run_duckdb_sql(sql: &str) -> String {
+    let python = wmall_tests::repository_root().join("target/tools/python/bin/python");
     let script =
         "import duckdb, sys\nfor row in duckdb.execute(sys.argv[1]).fetchall(): print(*row)";
     // A query that takes over two seconds would print a progress bar among the rows.
-    output_of(Command::new(python).args([
+    run_for_stdout(Command::new(python).args([
         "-c",
         script,
         &format!("SET enable_progress_bar = false; {sql}"),
     ]))
 }
 
-fn at_ms(time: &str) -> u64 {
+fn parse_time_to_unix_ms(time: &str) -> u64 {
     humantime::parse_rfc3339_weak(time)
         .unwrap()
         .duration_since(std::time::UNIX_EPOCH)
@@ -31,8 +31,8 @@ fn at_ms(time: &str) -> u64 {
 }
 
 /// Returns the invoices of known customers, with their original times. An account is a customer's number.
-fn purchases(lines: &Path) -> Vec<Purchase> {
-    let text = output_of(Command::new("gzip").arg("-dc").arg(lines));
+fn load_customer_purchases(lines: &Path) -> Vec<Purchase> {
+    let text = run_for_stdout(Command::new("gzip").arg("-dc").arg(lines));
     let mut ids = BTreeMap::new();
     let mut all = BTreeMap::new();
     for row in text.lines().skip(1) {
@@ -48,7 +48,7 @@ fn purchases(lines: &Path) -> Vec<Purchase> {
         let buyer = AccountId(format!("{customer:32}").as_bytes().try_into().unwrap());
         let purchase = all.entry((buyer, invoice)).or_insert_with(|| Purchase {
             buyer,
-            at_ms: at_ms(time),
+            at_ms: parse_time_to_unix_ms(time),
             value: 0,
             products: Vec::new(),
         });
@@ -65,13 +65,15 @@ fn purchases(lines: &Path) -> Vec<Purchase> {
 #[test]
 #[ignore = "real: needs the Online Retail data"]
 fn real_insights_match_duckdb_and_beat_best_sellers() {
-    let Some(invoices) = wmall_tests::skip::real_data("WMALL_INVOICES").map(PathBuf::from) else {
+    let Some(invoices) =
+        wmall_tests::skip::real_data_path_or_skip("WMALL_INVOICES").map(PathBuf::from)
+    else {
         return;
     };
 
     let lines = invoices.with_file_name("lines.csv.gz");
-    let all = purchases(&lines);
-    let now_ms = at_ms("2011-12-10 00:00:00");
+    let all = load_customer_purchases(&lines);
+    let now_ms = parse_time_to_unix_ms("2011-12-10 00:00:00");
 
     let mut found = BTreeSet::new();
     for CustomerScore {
@@ -106,7 +108,7 @@ fn real_insights_match_duckdb_and_beat_best_sellers() {
         "CREATE VIEW lines AS FROM read_csv('{}', sample_size = -1);\n",
         lines.display()
     );
-    let expected = duckdb(&(view + include_str!("../../retail/customers.sql")))
+    let expected = run_duckdb_sql(&(view + include_str!("../../retail/customers.sql")))
         .lines()
         .map(String::from)
         .collect();
@@ -117,10 +119,12 @@ fn real_insights_match_duckdb_and_beat_best_sellers() {
 
     let (earlier, later): (Vec<_>, Vec<_>) = all
         .into_iter()
-        .partition(|one| one.at_ms < at_ms("2011-11-01 00:00:00"));
+        .partition(|one| one.at_ms < parse_time_to_unix_ms("2011-11-01 00:00:00"));
     let best_since = |since| {
         let mut orders = BTreeMap::<u32, i32>::new();
-        let recent = earlier.iter().filter(|one| one.at_ms >= at_ms(since));
+        let recent = earlier
+            .iter()
+            .filter(|one| one.at_ms >= parse_time_to_unix_ms(since));
         recent
             .flat_map(|one| BTreeSet::from_iter(&one.products))
             .for_each(|id| *orders.entry(*id).or_default() -= 1);

@@ -6,14 +6,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::*;
 
 /// Writer threads, each with its own account, that run until `end` is called.
-pub(super) struct Load {
+pub(super) struct TransactionLoad {
     stop: Arc<AtomicBool>,
     writers: Vec<std::thread::JoinHandle<(KeyFile, BTreeSet<Hex>)>>,
 }
 
 /// Writes until `stop` is set. Returns the writer's key and its acknowledged transactions, which are all
 /// final.
-async fn write_until(
+async fn submit_until_stopped(
     stop: &AtomicBool,
     client: &ChainClient,
     key: KeyFile,
@@ -56,21 +56,28 @@ async fn write_until(
     (key, done)
 }
 
-impl Load {
+impl TransactionLoad {
     pub(super) fn begin(cluster: &Cluster, writers: usize) -> Self {
-        Self::from_stage(cluster, writers, Stage::Final)
+        Self::start_with_ack_stage(cluster, writers, Stage::Final)
     }
 
     /// Starts writers that count a transaction as acknowledged once it reaches `ack_stage`. Other
     /// transactions may or may not execute.
-    pub(super) fn from_stage(cluster: &Cluster, writers: usize, ack_stage: Stage) -> Self {
+    pub(super) fn start_with_ack_stage(
+        cluster: &Cluster,
+        writers: usize,
+        ack_stage: Stage,
+    ) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let write = |_| {
-            let client = client(cluster);
+            let client = chain_client(cluster);
             let stop = stop.clone();
             let key = KeyFile::generate().unwrap();
             if wmall_devnet::Layout::new(&cluster.devnet_dir()).is_production() {
-                super::assets::decide(cluster, &["permit", &key.account().address()]);
+                super::assets::enact_council_subcommand(
+                    cluster,
+                    &["permit", &key.account().address()],
+                );
             }
 
             std::thread::spawn(move || {
@@ -78,7 +85,7 @@ impl Load {
                     .enable_all()
                     .build()
                     .unwrap();
-                runtime.block_on(write_until(&stop, &client, key, ack_stage))
+                runtime.block_on(submit_until_stopped(&stop, &client, key, ack_stage))
             })
         };
 

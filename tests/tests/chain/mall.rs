@@ -4,18 +4,18 @@ use serde_json::json;
 use wmall_tests::browser::Browser;
 
 use super::assets::{User, assert_contains};
-use super::explorer::signed_in;
-use super::points::{up_in_production, words};
+use super::explorer::signed_in_browser;
+use super::points::{split_args, start_production_style_chain};
 use super::*;
 
-const ADDRESS: &str = "17 Canary Wharf\nLondon";
-const COST: &str = "Canary cost 1.2345";
-const GIF: &[u8] = b"GIF89a\x01\x00\x01\x00\x00\x00\x00;";
+const CANARY_DELIVERY_ADDRESS: &str = "17 Canary Wharf\nLondon";
+const CANARY_COST_TEXT: &str = "Canary cost 1.2345";
+const SAMPLE_GIF: &[u8] = b"GIF89a\x01\x00\x01\x00\x00\x00\x00;";
 
 /// Asserts that no file of any node has the text.
-fn assert_nowhere(cluster: &Cluster, text: &str) {
+fn assert_no_node_stores_text(cluster: &Cluster, text: &str) {
     assert_eq!(
-        wmall_tests::canary::files_with(cluster, text),
+        wmall_tests::canary::find_files_containing(cluster, text),
         [""; 0],
         "these files have {text:?}"
     );
@@ -23,17 +23,17 @@ fn assert_nowhere(cluster: &Cluster, text: &str) {
 
 fn open_shop(cluster: &Cluster, shop: &User) {
     assert_contains(
-        &shop.fails(cluster, &words("mall open --address-bucket addresses")),
+        &shop.run_expecting_failure(cluster, &split_args("mall open --address-bucket addresses")),
         "--undelete 0s",
     );
 
     for bucket in ["addresses", "products"] {
         cluster.run(&["bucket", "create", bucket]);
     }
-    cluster.write("mug.gif", GIF);
+    cluster.write("mug.gif", SAMPLE_GIF);
     let rows = format!(
         "SKU;Product;Name;Variant;Price;Stock;Description;Image;Cost\r\n\
-         G1;GREEN;=Green tea;100 g;4,50;20;Picked in spring.;;{COST}\r\nG2;GREEN;;250 g;9,90;5;;;\r\nMUG;;Mug;;12,00;2;;mug.gif;\r\n"
+         G1;GREEN;=Green tea;100 g;4,50;20;Picked in spring.;;{CANARY_COST_TEXT}\r\nG2;GREEN;;250 g;9,90;5;;;\r\nMUG;;Mug;;12,00;2;;mug.gif;\r\n"
     );
     let import = [
         "mall",
@@ -42,16 +42,19 @@ fn open_shop(cluster: &Cluster, shop: &User) {
         "--key",
         &shop.key,
     ];
-    assert_contains(&cluster.fails(&import).stderr, "has no shop");
-
-    shop.sends(
-        cluster,
-        &words("mall open --address-bucket addresses --referral 5 --earn 2"),
+    assert_contains(
+        &cluster.run_expecting_failure(&import).stderr,
+        "has no shop",
     );
-    assert_contains(&cluster.fails(&import).stderr, "--bucket");
+
+    shop.send_and_wait(
+        cluster,
+        &split_args("mall open --address-bucket addresses --referral 5 --earn 2"),
+    );
+    assert_contains(&cluster.run_expecting_failure(&import).stderr, "--bucket");
 
     for changed in [2, 0] {
-        let imported = cluster.json(&[&import[..], &["--bucket", "products"]].concat());
+        let imported = cluster.run_json(&[&import[..], &["--bucket", "products"]].concat());
         assert_eq!(
             (
                 &imported["products"]["changed"],
@@ -60,9 +63,9 @@ fn open_shop(cluster: &Cluster, shop: &User) {
             (&json!(changed), &json!(["cost"]))
         );
         cluster.wait_json(
-            &words("mall ls TEA"),
+            &split_args("mall ls TEA"),
             "both products are listed",
-            LONG,
+            WAIT_TIMEOUT,
             |all| all[1].is_object(),
         );
     }
@@ -70,7 +73,7 @@ fn open_shop(cluster: &Cluster, shop: &User) {
 
 /// Runs `order forget` for order 1, to delete its delivery address. The command runs as a user who
 /// may write to the bucket `addresses`, but may not purge objects from it.
-fn forget_as_writer(cluster: &Cluster) {
+fn delete_address_without_purge_right(cluster: &Cluster) {
     let read = |path: &Path| {
         std::fs::read_to_string(path)
             .unwrap()
@@ -78,7 +81,7 @@ fn forget_as_writer(cluster: &Cluster) {
             .unwrap()
     };
 
-    let file = cluster.user("client", "buyer", &["addresses:write"]);
+    let file = cluster.create_user("client", "buyer", &["addresses:write"]);
     let mut config = read(file.as_ref());
     let mut chain = read(&cluster.devnet_dir().join("client.toml"))["chain"].clone();
     chain["genesis"] = cluster
@@ -98,16 +101,16 @@ fn forget_as_writer(cluster: &Cluster) {
 
 fn check_pages(cluster: &Cluster, [shop, alice, referrer]: [&User; 3]) {
     let visitor = Browser::new(&cluster.devnet_dir());
-    wait_until("the explorer has the rating", LONG, || {
-        visitor.json("/mall?words=teas")["products"][0]["rating"]["stars"] == 4
+    wait_until("the explorer has the rating", WAIT_TIMEOUT, || {
+        visitor.get_json("/mall?words=teas")["products"][0]["rating"]["stars"] == 4
     });
-    assert_eq!(visitor.file("/mall/products/2/images/0"), GIF);
+    assert_eq!(visitor.get_body("/mall/products/2/images/0"), SAMPLE_GIF);
 
     let console = format!("/shops/{}", shop.address);
     let [shop_browser, buyer_browser, referrer_browser] =
-        [shop, alice, referrer].map(|user| signed_in(cluster, user));
+        [shop, alice, referrer].map(|user| signed_in_browser(cluster, user));
     assert_eq!(
-        [&shop_browser, &buyer_browser].map(|party| party.json("/orders/1")["state"].clone()),
+        [&shop_browser, &buyer_browser].map(|party| party.get_json("/orders/1")["state"].clone()),
         ["closed"; 2]
     );
 
@@ -123,15 +126,15 @@ fn check_pages(cluster: &Cluster, [shop, alice, referrer]: [&User; 3]) {
     }
 
     let history = referrer_browser
-        .json(&format!("/accounts/{}", referrer.address))
+        .get_json(&format!("/accounts/{}", referrer.address))
         .to_string();
     assert!(
         history.contains("0.45 POINT") && !history.contains(&alice.address[..10]),
         "{history}"
     );
 
-    let csv =
-        String::from_utf8(shop_browser.file(&format!("{console}/sales.csv?by=product"))).unwrap();
+    let csv = String::from_utf8(shop_browser.get_body(&format!("{console}/sales.csv?by=product")))
+        .unwrap();
     assert_contains(
         &csv,
         ",G1,'=Green tea,2,0,9.0000,0.0000\r\n,MUG,Mug,1,1,12.0000,12.0000\r\n",
@@ -140,13 +143,16 @@ fn check_pages(cluster: &Cluster, [shop, alice, referrer]: [&User; 3]) {
 
 #[test]
 fn order_is_placed_shipped_returned_and_rated() {
-    let cluster = &up_in_production(&["2", "--equity", "--explorer"]);
+    let cluster = &start_production_style_chain(&["2", "--equity", "--explorer"]);
     let [shop, noodle, gateway, arbiter] = ["merchant-1", "merchant-2", "gateway", "arbiter"]
-        .map(|name| User::of_devnet(cluster, name));
+        .map(|name| User::from_devnet_account(cluster, name));
     let [alice, referrer] = ["alice", "referrer"].map(|name| User::new(cluster, name));
-    let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
+    let sends = |user: &User, command: &str| user.send_and_wait(cluster, &split_args(command));
     let fails = |user: &User, command: &str, cause: &str| {
-        assert_contains(&user.fails(cluster, &words(command)), cause)
+        assert_contains(
+            &user.run_expecting_failure(cluster, &split_args(command)),
+            cause,
+        )
     };
 
     open_shop(cluster, &shop);
@@ -166,7 +172,7 @@ fn order_is_placed_shipped_returned_and_rated() {
         ),
     );
 
-    let address = cluster.write("address.txt", ADDRESS.as_bytes());
+    let address = cluster.write("address.txt", CANARY_DELIVERY_ADDRESS.as_bytes());
     fails(
         &alice,
         &format!("order place TEA MUG=3 --address {address}"),
@@ -189,24 +195,30 @@ fn order_is_placed_shipped_returned_and_rated() {
     assert_eq!(
         (
             alice.balance(cluster, 1),
-            cluster.json(&["ls", "addresses"]).as_array().unwrap().len()
+            cluster
+                .run_json(&["ls", "addresses"])
+                .as_array()
+                .unwrap()
+                .len()
         ),
         (130_000, 1)
     );
 
     assert_eq!(
-        cluster.json(&["order", "address", "1", "--key", &shop.key])["address"],
-        ADDRESS
+        cluster.run_json(&["order", "address", "1", "--key", &shop.key])["address"],
+        CANARY_DELIVERY_ADDRESS
     );
     fails(&noodle, "order address 1", "may not see");
     assert_contains(
         &cluster
-            .fails(&["order", "address", "1", &format!("--key={}", noodle.key)])
+            .run_expecting_failure(&["order", "address", "1", &format!("--key={}", noodle.key)])
             .stderr,
         "does not open",
     );
     assert_contains(
-        &cluster.fails(&words("order forget 1")).stderr,
+        &cluster
+            .run_expecting_failure(&split_args("order forget 1"))
+            .stderr,
         "not shipped",
     );
 
@@ -223,16 +235,16 @@ fn order_is_placed_shipped_returned_and_rated() {
         sends(user, &format!("order {step}"));
     }
     assert_eq!(
-        cluster.json(&words("order show 1"))["payout"],
+        cluster.run_json(&split_args("order show 1"))["payout"],
         json!({ "proceeds": "83700", "fee": "1800", "commission": "4500", "points": "18" })
     );
-    assert_contains(&cluster.run(&words("settlement show TEA")), "-8.3700");
-    assert_contains(&cluster.run(&words("mall product 1")), "4.0 (1)");
+    assert_contains(&cluster.run(&split_args("settlement show TEA")), "-8.3700");
+    assert_contains(&cluster.run(&split_args("mall product 1")), "4.0 (1)");
 
-    ["Canary Wharf", COST]
+    ["Canary Wharf", CANARY_COST_TEXT]
         .into_iter()
-        .for_each(|text| assert_nowhere(cluster, text));
-    forget_as_writer(cluster);
+        .for_each(|text| assert_no_node_stores_text(cluster, text));
+    delete_address_without_purge_right(cluster);
     fails(&shop, "order address 1", "deleted");
     check_pages(cluster, [&shop, &alice, &referrer]);
 
@@ -244,21 +256,27 @@ fn order_is_placed_shipped_returned_and_rated() {
     ] {
         sends(user, &format!("order {step}"));
     }
-    assert_eq!(cluster.json(&words("order ls --disputed"))[0]["id"], 2);
+    assert_eq!(
+        cluster.run_json(&split_args("order ls --disputed"))[0]["id"],
+        2
+    );
 
     sends(
         &arbiter,
         "order rule 2 --refund 9 --penalty 1 --reason untracked",
     );
-    let report = cluster.json(&words("mall sales TEA --by product"));
+    let report = cluster.run_json(&split_args("mall sales TEA --by product"));
     assert_eq!(
         [&report["refunds"], &report["rows"][0]["refunds"]],
         ["210000", "90000"]
     );
-    assert_eq!(cluster.json(&words("mall shop TEA"))["stake"], "9990000");
+    assert_eq!(
+        cluster.run_json(&split_args("mall shop TEA"))["stake"],
+        "9990000"
+    );
     assert_eq!(
         cluster
-            .json(&["order", "ls", "--buyer", &alice.address])
+            .run_json(&["order", "ls", "--buyer", &alice.address])
             .as_array()
             .unwrap()
             .len(),

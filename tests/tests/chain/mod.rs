@@ -36,12 +36,12 @@ use wmall_chain_runtime::records::Record;
 use wmall_client::{ChainClient, ClientConfig};
 use wmall_rbft_sim::Rng;
 use wmall_tests::beside::ExtraNode;
-use wmall_tests::faketime::{Clocks, NO_OFFSET, is_installed};
+use wmall_tests::faketime::{FakeNodeClocks, NO_OFFSET, is_installed};
 use wmall_tests::{Cluster, wait_until, wmall};
 
-use self::load::Load;
+use self::load::TransactionLoad;
 
-const LONG: Duration = Duration::from_secs(180);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 const VALIDATORS: [&str; 4] = ["validator-1", "validator-2", "validator-3", "validator-4"];
 
 /// Devnet options for four validators and the smallest possible storage cluster.
@@ -56,18 +56,18 @@ const MINIMAL_CHAIN_OPTIONS: [&str; 8] = [
     "4",
 ];
 
-fn up() -> Cluster {
+fn start_minimal_chain() -> Cluster {
     Cluster::up_with(&[&MINIMAL_CHAIN_OPTIONS[..], &["--segment-blocks", "0"]].concat())
 }
 
-fn client(cluster: &Cluster) -> ChainClient {
+fn chain_client(cluster: &Cluster) -> ChainClient {
     let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
     ChainClient::new(config.chain.as_ref().unwrap(), Duration::from_secs(60)).unwrap()
 }
 
 /// Waits until the status of all four validators satisfies `holds`.
-fn wait_for(cluster: &Cluster, what: &str, holds: impl Fn(&Value) -> bool) {
-    cluster.wait_json(&["chain", "status"], what, LONG, |status| {
+fn wait_for_all_validators(cluster: &Cluster, what: &str, holds: impl Fn(&Value) -> bool) {
+    cluster.wait_json(&["chain", "status"], what, WAIT_TIMEOUT, |status| {
         status["validators"]
             .as_array()
             .is_some_and(|all| all.len() == 4 && all.iter().all(&holds))
@@ -80,7 +80,7 @@ fn wait_for_receipt(cluster: &Cluster, receipt: &Value) {
     cluster.wait_json(
         &["chain", "status"],
         "the first validator has come as far",
-        LONG,
+        WAIT_TIMEOUT,
         |status| status["validators"][0]["final_height"].as_u64() >= Some(height),
     );
 }
@@ -91,11 +91,11 @@ fn is_active(validator: &Value) -> bool {
 
 /// Asserts that all validators have the same blocks, which contain each acknowledged transaction exactly
 /// once.
-fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
-    let height = cluster.json_any(&["chain", "status"])["final_height"]
+fn assert_validators_have_same_blocks(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
+    let height = cluster.run_json_ignoring_exit_code(&["chain", "status"])["final_height"]
         .as_u64()
         .unwrap();
-    wait_for(cluster, "all have come that far", |v| {
+    wait_for_all_validators(cluster, "all have come that far", |v| {
         v["height"].as_u64() >= Some(height)
     });
 
@@ -113,7 +113,7 @@ fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
             validators: vec![validator.clone()],
             ..config.clone()
         };
-        let client = ChainClient::new(&alone, LONG).unwrap();
+        let client = ChainClient::new(&alone, WAIT_TIMEOUT).unwrap();
         chains.push(runtime.block_on(async {
             let client = client.any().await.unwrap();
             let mut blocks = Vec::new();
@@ -147,7 +147,7 @@ fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
         acknowledged.len()
     );
 
-    let twice = cluster.json(&["chain", "history", "--topic", "equivocation"]);
+    let twice = cluster.run_json(&["chain", "history", "--topic", "equivocation"]);
     assert_eq!(
         twice.as_array().map(Vec::len),
         Some(0),
@@ -158,23 +158,23 @@ fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
 #[test]
 #[ignore = "test-all"]
 fn acknowledged_transactions_execute_once_after_kills() {
-    let cluster = up();
-    let load = Load::from_stage(&cluster, 4, Stage::Ordered);
+    let cluster = start_minimal_chain();
+    let load = TransactionLoad::start_with_ack_stage(&cluster, 4, Stage::Ordered);
     let rounds = std::env::var("WMALL_KILLS").map_or(4, |n| n.parse().unwrap());
     let mut random = Rng::new(17);
 
     for _ in 0..rounds {
-        let victim = VALIDATORS[random.roll(4) as usize];
+        let victim = VALIDATORS[random.random_below(4) as usize];
         // Kill at a random point in a block's processing.
-        std::thread::sleep(Duration::from_millis(random.roll(500)));
-        cluster.devnet("kill", victim, &[]);
-        cluster.devnet("start", victim, &[]);
-        wait_for(&cluster, "the victim is back", is_active);
+        std::thread::sleep(Duration::from_millis(random.random_below(500)));
+        cluster.control_node("kill", victim, &[]);
+        cluster.control_node("start", victim, &[]);
+        wait_for_all_validators(&cluster, "the victim is back", is_active);
     }
 
     // Two of four are not a quorum: the chain halts, and resumes automatically when they return.
-    cluster.devnet("kill", VALIDATORS[0], &[]);
-    cluster.devnet("kill", VALIDATORS[1], &[]);
+    cluster.control_node("kill", VALIDATORS[0], &[]);
+    cluster.control_node("kill", VALIDATORS[1], &[]);
     let config = ClientConfig::load(Path::new(&cluster.config()))
         .unwrap()
         .chain
@@ -200,19 +200,19 @@ fn acknowledged_transactions_execute_once_after_kills() {
     std::thread::scope(|scope| {
         VALIDATORS[..2]
             .iter()
-            .for_each(|v| drop(scope.spawn(|| cluster.devnet("start", v, &[]))));
+            .for_each(|v| drop(scope.spawn(|| cluster.control_node("start", v, &[]))));
     });
-    wait_for(&cluster, "the chain goes on", is_active);
+    wait_for_all_validators(&cluster, "the chain goes on", is_active);
 
     VALIDATORS
         .iter()
-        .for_each(|v| cluster.devnet("kill", v, &[]));
+        .for_each(|v| cluster.control_node("kill", v, &[]));
     std::thread::scope(|scope| {
         VALIDATORS
             .iter()
-            .for_each(|v| drop(scope.spawn(|| cluster.devnet("start", v, &[]))));
+            .for_each(|v| drop(scope.spawn(|| cluster.control_node("start", v, &[]))));
     });
-    wait_for(&cluster, "all come up again", is_active);
+    wait_for_all_validators(&cluster, "all come up again", is_active);
 
     let (_, acknowledged) = load.end();
     assert!(
@@ -220,7 +220,7 @@ fn acknowledged_transactions_execute_once_after_kills() {
         "{} transactions",
         acknowledged.len()
     );
-    assert_one_chain(&cluster, &acknowledged);
+    assert_validators_have_same_blocks(&cluster, &acknowledged);
 }
 
 fn copy_dir(from: &Path, to: &Path) {
@@ -238,7 +238,7 @@ fn copy_dir(from: &Path, to: &Path) {
     }
 }
 
-fn home(cluster: &Cluster, validator: &str) -> PathBuf {
+fn validator_dir(cluster: &Cluster, validator: &str) -> PathBuf {
     cluster.devnet_dir().join("nodes").join(validator)
 }
 
@@ -246,7 +246,7 @@ fn home(cluster: &Cluster, validator: &str) -> PathBuf {
 /// for each of those blocks. To do so, kills the third validator, so that every quorum needs
 /// `validator`, and then freezes `validator`.
 fn halt_after_votes_of(cluster: &Cluster, validator: &str) {
-    cluster.devnet("kill", VALIDATORS[2], &[]);
+    cluster.control_node("kill", VALIDATORS[2], &[]);
 
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -257,7 +257,7 @@ fn halt_after_votes_of(cluster: &Cluster, validator: &str) {
         .chain
         .unwrap();
     config.validators.truncate(1);
-    let first = ChainClient::new(&config, LONG).unwrap();
+    let first = ChainClient::new(&config, WAIT_TIMEOUT).unwrap();
     let status = || runtime.block_on(first.statuses()).remove(0).1.unwrap();
 
     let with_all = status().height;
@@ -266,55 +266,59 @@ fn halt_after_votes_of(cluster: &Cluster, validator: &str) {
         now.final_height > with_all && (1..=5).contains(&(now.height - now.final_height))
     };
 
-    wait_until("the chain halts between two checkpoints", LONG, || {
-        cluster.signal(validator, Signal::CONT);
-        wait_until(
-            "it is between two checkpoints",
-            LONG,
-            is_between_checkpoints,
-        );
-        cluster.signal(validator, Signal::STOP);
-        // Wait until the frozen validator's connection is dropped. That happens long after its last
-        // votes have taken effect, so the height no longer changes.
-        wait_until("it is missed", LONG, || status().connected == 2);
-        is_between_checkpoints()
-    });
+    wait_until(
+        "the chain halts between two checkpoints",
+        WAIT_TIMEOUT,
+        || {
+            cluster.signal(validator, Signal::CONT);
+            wait_until(
+                "it is between two checkpoints",
+                WAIT_TIMEOUT,
+                is_between_checkpoints,
+            );
+            cluster.signal(validator, Signal::STOP);
+            // Wait until the frozen validator's connection is dropped. That happens long after its last
+            // votes have taken effect, so the height no longer changes.
+            wait_until("it is missed", WAIT_TIMEOUT, || status().connected == 2);
+            is_between_checkpoints()
+        },
+    );
 }
 
 #[test]
 #[ignore = "test-all"]
 fn wiped_stale_or_cloned_validator_never_equivocates() {
-    let cluster = up();
-    let load = Load::begin(&cluster, 2);
+    let cluster = start_minimal_chain();
+    let load = TransactionLoad::begin(&cluster, 2);
     let victim = VALIDATORS[3];
 
     // A wiped validator does not vote until a new epoch has made its old votes void.
-    cluster.devnet("kill", victim, &[]);
-    cluster.devnet("start", victim, &["--wipe"]);
-    wait_for(&cluster, "it has rejoined", |v| {
+    cluster.control_node("kill", victim, &[]);
+    cluster.control_node("start", victim, &["--wipe"]);
+    wait_for_all_validators(&cluster, "it has rejoined", |v| {
         is_active(v) && v["epoch"] == 1
     });
 
     // After a rollback to an older data directory, the validator has no record of some of its own
     // votes, which its peers still hold.
-    let data_dir = home(&cluster, victim).join("data");
-    let older = home(&cluster, victim).join("older");
-    cluster.devnet("stop", victim, &[]);
+    let data_dir = validator_dir(&cluster, victim).join("data");
+    let older = validator_dir(&cluster, victim).join("older");
+    cluster.control_node("stop", victim, &[]);
     copy_dir(&data_dir, &older);
-    cluster.devnet("start", victim, &[]);
-    wait_for(&cluster, "it votes", is_active);
-    let height = cluster.json_any(&["chain", "status"])["final_height"].as_u64();
-    wait_for(&cluster, "blocks with its votes", |v| {
+    cluster.control_node("start", victim, &[]);
+    wait_for_all_validators(&cluster, "it votes", is_active);
+    let height = cluster.run_json_ignoring_exit_code(&["chain", "status"])["final_height"].as_u64();
+    wait_for_all_validators(&cluster, "blocks with its votes", |v| {
         v["final_height"].as_u64() > height.map(|h| h + 10)
     });
 
     halt_after_votes_of(&cluster, victim);
-    cluster.devnet("kill", victim, &[]);
-    let newest = home(&cluster, victim).join("newest");
+    cluster.control_node("kill", victim, &[]);
+    let newest = validator_dir(&cluster, victim).join("newest");
     std::fs::rename(&data_dir, &newest).unwrap();
     std::fs::rename(&older, &data_dir).unwrap();
 
-    let config = home(&cluster, victim).join("validator.toml");
+    let config = validator_dir(&cluster, victim).join("validator.toml");
     let check = |path: &Path| {
         wmall(&[
             "--config",
@@ -323,7 +327,7 @@ fn wiped_stale_or_cloned_validator_never_equivocates() {
             "check-config",
         ])
     };
-    let key_file = home(&cluster, victim).join("validator.key");
+    let key_file = validator_dir(&cluster, victim).join("validator.key");
     assert_eq!(
         [&config, &key_file].map(|path| check(path).status.code()),
         [Some(0), Some(78)]
@@ -335,24 +339,24 @@ fn wiped_stale_or_cloned_validator_never_equivocates() {
     // Restore the newest copy, which has all of its votes. Only one validator may rejoin in ten minutes.
     std::fs::remove_dir_all(&data_dir).unwrap();
     std::fs::rename(&newest, &data_dir).unwrap();
-    cluster.devnet("start", VALIDATORS[2], &[]);
-    cluster.devnet("start", victim, &[]);
-    wait_for(&cluster, "it votes again", is_active);
+    cluster.control_node("start", VALIDATORS[2], &[]);
+    cluster.control_node("start", victim, &[]);
+    wait_for_all_validators(&cluster, "it votes again", is_active);
 
     // Duplicated: a second validator runs with a copy of the key and its own data directory.
-    let twin = home(&cluster, "twin");
+    let twin = validator_dir(&cluster, "twin");
     std::fs::create_dir(&twin).unwrap();
     std::fs::copy(
-        home(&cluster, victim).join("validator.key"),
+        validator_dir(&cluster, victim).join("validator.key"),
         twin.join("validator.key"),
     )
     .unwrap();
     let mut twin = ExtraNode::from_template(&config, &twin.join("validator.toml"), |_| {});
     assert_eq!(twin.wait_for_exit_code(), 5, "{}", twin.log());
-    wait_for(&cluster, "the first one goes on", is_active);
+    wait_for_all_validators(&cluster, "the first one goes on", is_active);
 
     let (_, acknowledged) = load.end();
-    assert_one_chain(&cluster, &acknowledged);
+    assert_validators_have_same_blocks(&cluster, &acknowledged);
 }
 
 /// A running validator follows a clock change only gradually. A validator that starts with a wrong
@@ -364,18 +368,18 @@ fn chain_survives_clocks_an_hour_off() {
         return;
     }
 
-    let cluster = up();
-    let clocks = Clocks::of(&cluster, &VALIDATORS[..2]);
-    wait_for(&cluster, "all take part", is_active);
-    let load = Load::begin(&cluster, 2);
+    let cluster = start_minimal_chain();
+    let clocks = FakeNodeClocks::of(&cluster, &VALIDATORS[..2]);
+    wait_for_all_validators(&cluster, "all take part", is_active);
+    let load = TransactionLoad::begin(&cluster, 2);
     let grows = |what: &str| {
         let height = || {
-            cluster.json_any(&["chain", "status"])["final_height"]
+            cluster.run_json_ignoring_exit_code(&["chain", "status"])["final_height"]
                 .as_u64()
                 .unwrap_or(0)
         };
         let before = height();
-        wait_until(what, LONG, || height() > before + 20);
+        wait_until(what, WAIT_TIMEOUT, || height() > before + 20);
     };
 
     clocks.set(VALIDATORS[0], "+1h");
@@ -385,12 +389,17 @@ fn chain_survives_clocks_an_hour_off() {
     clocks.restart(VALIDATORS[0]);
     grows("it goes on with one that is wrong from the start");
     let is_named = |health: &Value| health.to_string().contains("VALIDATOR_CLOCK_SKEW");
-    cluster.wait_json(&["health"], "the wrong clock is a finding", LONG, is_named);
+    cluster.wait_json(
+        &["health"],
+        "the wrong clock is a finding",
+        WAIT_TIMEOUT,
+        is_named,
+    );
 
     clocks.set(VALIDATORS[0], NO_OFFSET);
     clocks.restart(VALIDATORS[0]);
     let (_, acknowledged) = load.end();
-    assert_one_chain(&cluster, &acknowledged);
+    assert_validators_have_same_blocks(&cluster, &acknowledged);
 }
 
 /// Configures a validator's RPC with TLS and tokens for remote users. Returns the path of a client
@@ -432,10 +441,10 @@ fn enable_remote_rpc(cluster: &Cluster, home: &Path, validator: &mut toml::Table
 #[test]
 #[ignore = "test-all"]
 fn council_replaces_validator_under_load() {
-    let cluster = up();
-    let load = Load::begin(&cluster, 2);
+    let cluster = start_minimal_chain();
+    let load = TransactionLoad::begin(&cluster, 2);
 
-    let home = home(&cluster, "validator-5");
+    let home = validator_dir(&cluster, "validator-5");
     std::fs::create_dir(&home).unwrap();
     let template = cluster
         .devnet_dir()
@@ -454,16 +463,16 @@ fn council_replaces_validator_under_load() {
     // Allow both machines as followers: the new one until it joins the validator set, and the old
     // one after it leaves.
     let fifth = Hex(KeyFile::load(&home.join("validator.key")).unwrap().public());
-    let leaving = cluster.json(&["chain", "status"])["validators"][0]["key"]
+    let leaving = cluster.run_json(&["chain", "status"])["validators"][0]["key"]
         .as_str()
         .unwrap()
         .to_string();
     for validator in VALIDATORS {
         cluster.reconfigure(validator, |raw| {
             let keys = vec![fifth.to_string(), leaving.clone()];
-            wmall_tests::section(raw, "followers").insert("allow".into(), keys.into());
+            wmall_tests::config_section_mut(raw, "followers").insert("allow".into(), keys.into());
         });
-        wait_for(&cluster, "it is back", is_active);
+        wait_for_all_validators(&cluster, "it is back", is_active);
     }
 
     // As a follower, the new machine relays transactions to the validators. Its users connect over
@@ -478,7 +487,7 @@ fn council_replaces_validator_under_load() {
         "--config", &remote, "chain", "record", "--key", &key, "--topic", "remote", &note,
     ];
     let mut last = String::new();
-    wait_until("it takes a record", LONG, || {
+    wait_until("it takes a record", WAIT_TIMEOUT, || {
         let sent = wmall_tests::wmall(&record);
         last = String::from_utf8_lossy(&sent.stderr).into_owned();
         sent.status.success()
@@ -502,8 +511,8 @@ fn council_replaces_validator_under_load() {
         .to_string();
     let decide = |arguments: &[&str]| {
         let file = cluster.path("decision");
-        cluster.json(&[&["chain", "council"], arguments, &["--out", &file]].concat());
-        let signed = cluster.json(&["chain", "council", "sign", "--key", &council, &file]);
+        cluster.run_json(&[&["chain", "council"], arguments, &["--out", &file]].concat());
+        let signed = cluster.run_json(&["chain", "council", "sign", "--key", &council, &file]);
         assert_eq!(
             (
                 &signed["needed"],
@@ -511,7 +520,7 @@ fn council_replaces_validator_under_load() {
             ),
             (&Value::from(1), 1)
         );
-        let decided = cluster.json(&["--timeout", "120s", "chain", "submit", &file]);
+        let decided = cluster.run_json(&["--timeout", "120s", "chain", "submit", &file]);
         assert_eq!(decided["code"], 0);
         wait_for_receipt(&cluster, &decided);
     };
@@ -538,25 +547,25 @@ fn council_replaces_validator_under_load() {
     ]);
     decide(&["seats", "--add", &ready, "--remove", &leaving]);
 
-    wait_until("the new seats", LONG, || {
-        let seats = cluster.json_any(&["chain", "seats"]);
+    wait_until("the new seats", WAIT_TIMEOUT, || {
+        let seats = cluster.run_json_ignoring_exit_code(&["chain", "seats"]);
         let all = seats["seats"].as_array().map_or(0, |all| {
             all.iter().filter(|s| s["connected"] == true).count()
         });
         seats["epoch"] == 1 && all == 4
     });
     assert_eq!(
-        cluster.json(&["chain", "council", "parameters"])["max_batches"],
+        cluster.run_json(&["chain", "council", "parameters"])["max_batches"],
         8
     );
-    wait_until("the old one only watches", LONG, || {
-        let status = cluster.json_any(&["chain", "status"]);
+    wait_until("the old one only watches", WAIT_TIMEOUT, || {
+        let status = cluster.run_json_ignoring_exit_code(&["chain", "status"]);
         status["validators"][0]["state"] == "watching"
     });
 
     // With this validator down, the chain continues only if the new validator votes. The replaced
     // validator relays transactions.
-    cluster.devnet("kill", VALIDATORS[1], &[]);
+    cluster.control_node("kill", VALIDATORS[1], &[]);
     cluster.run(&["node", "ok-to-stop", VALIDATORS[0]]);
     let config = ClientConfig::load(Path::new(&cluster.config()))
         .unwrap()
@@ -566,7 +575,7 @@ fn council_replaces_validator_under_load() {
         validators: config.validators[..1].to_vec(),
         ..config
     };
-    let via_replaced = ChainClient::new(&first, LONG).unwrap();
+    let via_replaced = ChainClient::new(&first, WAIT_TIMEOUT).unwrap();
     let key = KeyFile::generate().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -586,43 +595,43 @@ fn council_replaces_validator_under_load() {
             .code,
         0
     );
-    cluster.devnet("start", VALIDATORS[1], &[]);
+    cluster.control_node("start", VALIDATORS[1], &[]);
 
     // The batch size limit is now higher, and the other validators accept such batches.
-    let file = cluster.write("long", &wmall_tests::bytes(3, 3_000_000));
+    let file = cluster.write("long", &wmall_tests::seeded_bytes(3, 3_000_000));
     cluster.run(&["chain", "ingest", "--key", &council, &file]);
 
     let (_, acknowledged) = load.end();
-    assert_one_chain(&cluster, &acknowledged);
+    assert_validators_have_same_blocks(&cluster, &acknowledged);
 }
 
 #[test]
 fn cli_transfers_records_and_queries() {
-    let cluster = up();
+    let cluster = start_minimal_chain();
     let key = cluster
         .devnet_dir()
         .join("accounts/operator.key")
         .display()
         .to_string();
     let other = cluster.path("other.key");
-    let shown = cluster.json(&["chain", "key", "new", &other]);
+    let shown = cluster.run_json(&["chain", "key", "new", &other]);
     let account = shown["account"].as_str().unwrap();
 
-    let done = cluster.json(&["chain", "transfer", "--key", &key, account, "250"]);
+    let done = cluster.run_json(&["chain", "transfer", "--key", &key, account, "250"]);
     assert_eq!(done["code"], 0);
     wait_for_receipt(&cluster, &done);
-    let held = cluster.json(&["chain", "account", &other]);
+    let held = cluster.run_json(&["chain", "account", &other]);
     assert_eq!(
         (&held["id"], &held["holdings"][0]["balance"]),
         (&shown["account"], &Value::from(250))
     );
 
     let file = cluster.write("note", b"a note");
-    let recorded = cluster.json(&[
+    let recorded = cluster.run_json(&[
         "chain", "record", "--key", &other, "--topic", "notes", &file,
     ]);
     wait_for_receipt(&cluster, &recorded);
-    let block = cluster.json(&["chain", "block", &recorded["height"].to_string()]);
+    let block = cluster.run_json(&["chain", "block", &recorded["height"].to_string()]);
     assert!(
         block["transactions"]
             .as_array()
@@ -631,7 +640,7 @@ fn cli_transfers_records_and_queries() {
         "{block}"
     );
     assert_eq!(
-        cluster.json(&["chain", "tx", recorded["id"].as_str().unwrap()]),
+        cluster.run_json(&["chain", "tx", recorded["id"].as_str().unwrap()]),
         recorded
     );
 
@@ -640,10 +649,10 @@ fn cli_transfers_records_and_queries() {
     cluster.wait_json(
         &["chain", "history", &other],
         "the index has both",
-        LONG,
+        WAIT_TIMEOUT,
         is_indexed,
     );
-    let history = cluster.json(&["chain", "history", &other]);
+    let history = cluster.run_json(&["chain", "history", &other]);
     let ids: Vec<&Value> = history
         .as_array()
         .unwrap()
@@ -652,7 +661,7 @@ fn cli_transfers_records_and_queries() {
         .collect();
     assert_eq!(ids, [&done["id"], &recorded["id"]]);
 
-    let notes = cluster.json(&["chain", "history", "--topic", "notes"]);
+    let notes = cluster.run_json(&["chain", "history", "--topic", "notes"]);
     assert_eq!(
         (&notes[0]["id"], notes.as_array().unwrap().len()),
         (&recorded["id"], 1)
@@ -660,13 +669,13 @@ fn cli_transfers_records_and_queries() {
     assert_eq!(notes[0]["data"], "YSBub3Rl");
 
     cluster
-        .fails(&["chain", "transfer", "--key", &other, account, "251"])
+        .run_expecting_failure(&["chain", "transfer", "--key", &other, account, "251"])
         .expect(1, "no_effect");
 
     // A delayed transfer is proven as ordered well before it takes effect. The idle chain advances when it is
     // due.
     let later = ["--until", "ordered", "--after", "2s"];
-    let placed = cluster.json(
+    let placed = cluster.run_json(
         &[
             &["chain", "transfer", "--key", &key, account, "50"],
             &later[..],
@@ -674,13 +683,13 @@ fn cli_transfers_records_and_queries() {
         .concat(),
     );
     assert_eq!(placed["stage"], "ordered");
-    wait_until("the units are there", LONG, || {
-        cluster.json(&["chain", "account", &other])["holdings"][0]["balance"] == 300
+    wait_until("the units are there", WAIT_TIMEOUT, || {
+        cluster.run_json(&["chain", "account", &other])["holdings"][0]["balance"] == 300
     });
 
     // The account's statement lists every change of its balance. None can be missing, because the
     // hash of the changes matches the hash in the chain's state.
-    let statement = cluster.json(&["chain", "statement", &other]);
+    let statement = cluster.run_json(&["chain", "statement", &other]);
     let changes = statement["changes"].as_array().unwrap().iter();
     let changes: Vec<_> = changes
         .map(|change| (&change["id"], &change["balance"]))
@@ -704,11 +713,12 @@ fn cli_transfers_records_and_queries() {
     let phrase = cluster.write("phrase", b"horse\n");
     let sealed = ["--passphrase-file", &phrase];
     cluster.run(&[&["chain", "key", "export", &other, &copy], &sealed[..]].concat());
-    let imported = cluster.json(&[&["chain", "key", "import", &copy, &back], &sealed[..]].concat());
+    let imported =
+        cluster.run_json(&[&["chain", "key", "import", &copy, &back], &sealed[..]].concat());
     assert_eq!(imported, shown);
 
     std::fs::write(&phrase, "donkey").unwrap();
-    let wrong = cluster.fails(
+    let wrong = cluster.run_expecting_failure(
         &[
             &["chain", "key", "import", &copy, &cluster.path("x")],
             &sealed[..],
@@ -718,10 +728,10 @@ fn cli_transfers_records_and_queries() {
     wrong.expect(1, "denied");
 
     cluster
-        .fails(&["chain", "tx", account])
+        .run_expecting_failure(&["chain", "tx", account])
         .expect(1, "not_found");
     assert_eq!(
-        cluster.json(&["chain", "seats"])["seats"]
+        cluster.run_json(&["chain", "seats"])["seats"]
             .as_array()
             .unwrap()
             .len(),
@@ -738,9 +748,9 @@ fn cli_transfers_records_and_queries() {
 fn lagging_validator_catches_up_and_serves_users() {
     let often = ["--segment-blocks", "20", "--snapshot-blocks", "20"];
     let cluster = Cluster::up_with(&[&MINIMAL_CHAIN_OPTIONS[..], &often].concat());
-    let load = Load::begin(&cluster, 12);
+    let load = TransactionLoad::begin(&cluster, 12);
     let height = || {
-        cluster.json(&["chain", "status"])["height"]
+        cluster.run_json(&["chain", "status"])["height"]
             .as_u64()
             .unwrap_or(0)
     };
@@ -748,13 +758,15 @@ fn lagging_validator_catches_up_and_serves_users() {
     for _ in 0..2 {
         cluster.signal("validator-2", Signal::STOP);
         let before = height();
-        wait_until("a snapshot is far ahead", LONG, || height() > before + 100);
+        wait_until("a snapshot is far ahead", WAIT_TIMEOUT, || {
+            height() > before + 100
+        });
         cluster.signal("validator-2", Signal::CONT);
-        wait_for(&cluster, "it is back", is_active);
+        wait_for_all_validators(&cluster, "it is back", is_active);
     }
 
     let (_, acknowledged) = load.end();
-    wait_for(&cluster, "no transaction waits", |v| {
+    wait_for_all_validators(&cluster, "no transaction waits", |v| {
         is_active(v) && v["pool"] == 0
     });
     assert!(!acknowledged.is_empty());
@@ -765,7 +777,7 @@ fn lagging_validator_catches_up_and_serves_users() {
         .chain
         .unwrap();
     config.validators = vec![config.validators[1].clone()];
-    let alone = ChainClient::new(&config, LONG).unwrap();
+    let alone = ChainClient::new(&config, WAIT_TIMEOUT).unwrap();
     let key = KeyFile::generate().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -800,12 +812,12 @@ pub(crate) fn create_successor_chain(cluster: &Cluster, council: &str) {
         String::from_utf8(output.stdout).unwrap()
     };
 
-    wait_for(cluster, "all of it is final", |v| {
+    wait_for_all_validators(cluster, "all of it is final", |v| {
         v["final_height"] == v["height"]
     });
     ["validator-1", "validator-2"]
         .iter()
-        .for_each(|lost| cluster.devnet("kill", lost, &[]));
+        .for_each(|lost| cluster.control_node("kill", lost, &[]));
 
     let config = cluster.node_config("validator-3").display().to_string();
     let taken = run(&["--config", &config, "validator", "snapshot"]);

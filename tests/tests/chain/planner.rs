@@ -7,7 +7,7 @@ use wmall_client::{InvalidDraft, PlanError, SigningAs};
 use wmall_ledger::AssetId;
 
 use super::assets::{User, assert_contains};
-use super::points::words;
+use super::points::split_args;
 use super::*;
 
 #[test]
@@ -16,7 +16,7 @@ fn planner_checks_drafts_and_accepts_rotated_key() {
     let cluster =
         Cluster::up_with(&[&MINIMAL_CHAIN_OPTIONS[..], &["--segment-blocks", "0"]].concat());
     let [alice, new, bob] = ["alice", "new", "bob"].map(|name| User::new(&cluster, name));
-    User::operator(&cluster).sends(&cluster, &["chain", "transfer", &alice.address, "100"]);
+    User::operator(&cluster).send_and_wait(&cluster, &["chain", "transfer", &alice.address, "100"]);
     let [old_key, new_key] = [&alice, &new].map(|user| KeyFile::load(user.key.as_ref()).unwrap());
     let config = ClientConfig::load(cluster.config().as_ref())
         .unwrap()
@@ -92,13 +92,13 @@ fn planner_checks_drafts_and_accepts_rotated_key() {
         "chain transfer {} --as-account {} --sponsor {}",
         bob.address, alice.address, new.key
     );
-    new.sends(&cluster, &words(&format!("{transfer} 30")));
+    new.send_and_wait(&cluster, &split_args(&format!("{transfer} 30")));
     assert_eq!(
         [&alice, &bob].map(|user| user.balance(&cluster, 0)),
         [70, 30]
     );
 
-    let error = new.fails(&cluster, &words(&format!("{transfer} 71 -o json")));
+    let error = new.run_expecting_failure(&cluster, &split_args(&format!("{transfer} 71 -o json")));
     assert_contains(&error, r#""name":"insufficient_balance""#);
     assert_contains(&error, "lower the amount");
 }
@@ -124,11 +124,11 @@ fn beginner_mistakes_print_hints() {
         ("sync . s3://files/", "without `s3://`"),
         ("chain key show wallet.pem", "wmall chain key import"),
     ] {
-        let mut wmall = std::process::Command::new(wmall_tests::binary());
+        let mut wmall = std::process::Command::new(wmall_tests::wmall_binary_path());
         let output = wmall
             .current_dir(&directory)
             .env("WMALL_CONFIG", "client.toml")
-            .args(words(command))
+            .args(split_args(command))
             .output();
         assert_contains(
             &format!(

@@ -2,10 +2,10 @@
 
 use serde_json::json;
 
-use super::assets::{User, assert_contains, enact};
+use super::assets::{User, assert_contains, enact_council_decision};
 use super::*;
 
-pub(super) fn up_with_merchants(options: &[&str]) -> Cluster {
+pub(super) fn start_chain_with_merchants(options: &[&str]) -> Cluster {
     Cluster::up_with(
         &[
             &MINIMAL_CHAIN_OPTIONS[..],
@@ -16,25 +16,28 @@ pub(super) fn up_with_merchants(options: &[&str]) -> Cluster {
     )
 }
 
-/// Like [`up_with_merchants`], with a restricted chain and a token for each signer.
-pub(super) fn up_in_production(options: &[&str]) -> Cluster {
-    up_with_merchants(&[options, &["--production"]].concat())
+/// Like [`start_chain_with_merchants`], with a restricted chain and a token for each signer.
+pub(super) fn start_production_style_chain(options: &[&str]) -> Cluster {
+    start_chain_with_merchants(&[options, &["--production"]].concat())
 }
 
-pub(crate) fn words(command: &str) -> Vec<&str> {
+pub(crate) fn split_args(command: &str) -> Vec<&str> {
     command.split(' ').collect()
 }
 
 #[test]
 fn points_are_awarded_converted_and_withdrawn() {
-    let cluster = &up_in_production(&["1"]);
+    let cluster = &start_production_style_chain(&["1"]);
     let [shop, till, alice] = ["shop", "till", "alice"].map(|name| User::new(cluster, name));
-    let gateway = User::of_devnet(cluster, "gateway");
-    let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
+    let gateway = User::from_devnet_account(cluster, "gateway");
+    let sends = |user: &User, command: &str| user.send_and_wait(cluster, &split_args(command));
     let fails = |user: &User, command: &str, cause: &str| {
-        assert_contains(&user.fails(cluster, &words(command)), cause)
+        assert_contains(
+            &user.run_expecting_failure(cluster, &split_args(command)),
+            cause,
+        )
     };
-    let shows = |command: &str| cluster.json(&words(command));
+    let shows = |command: &str| cluster.run_json(&split_args(command));
 
     fails(&shop, "points create CAKE", "allowance");
     sends(
@@ -43,9 +46,9 @@ fn points_are_awarded_converted_and_withdrawn() {
     );
     fails(&shop, "points create CAKE", "not a member");
 
-    enact(
+    enact_council_decision(
         cluster,
-        &words(&format!(
+        &split_args(&format!(
             "member admit {} --name Cakes --role merchant --deposit 200",
             shop.address
         )),
@@ -154,9 +157,9 @@ fn points_are_awarded_converted_and_withdrawn() {
         "100"
     );
 
-    enact(
+    enact_council_decision(
         cluster,
-        &words("reserve list CAKE --ceiling 50 --haircut 25"),
+        &split_args("reserve list CAKE --ceiling 50 --haircut 25"),
     );
     sends(&alice, "reserve mint CAKE --points 800");
     sends(&alice, "reserve redeem CAKE --points 50");
@@ -179,7 +182,7 @@ fn points_are_awarded_converted_and_withdrawn() {
         alice.address
     );
     assert_contains(
-        &String::from_utf8_lossy(&wmall_tests::wmall(&words(&own)).stdout),
+        &String::from_utf8_lossy(&wmall_tests::wmall(&split_args(&own)).stdout),
         "\"out\"",
     );
 
@@ -197,7 +200,7 @@ fn points_are_awarded_converted_and_withdrawn() {
     sends(&shop, "settlement withdraw --amount 48");
     fails(&shop, "settlement withdraw --amount 0.0001", "excess");
 
-    enact(cluster, &words("member suspend CAKE"));
+    enact_council_decision(cluster, &split_args("member suspend CAKE"));
     fails(
         &shop,
         "points award --member 7 --points 1 --reference r5",
@@ -214,19 +217,23 @@ fn points_are_awarded_converted_and_withdrawn() {
 #[test]
 #[ignore = "test-all"]
 fn statement_closes_and_export_verifies_offline() {
-    let cluster = &up_in_production(&["1", "--settlement-period", "20s"]);
-    let [shop, arbiter] = ["merchant-1", "arbiter"].map(|name| User::of_devnet(cluster, name));
-    shop.sends(cluster, &words("exchange buy TEA --points 1000"));
+    let cluster = &start_production_style_chain(&["1", "--settlement-period", "20s"]);
+    let [shop, arbiter] =
+        ["merchant-1", "arbiter"].map(|name| User::from_devnet_account(cluster, name));
+    shop.send_and_wait(cluster, &split_args("exchange buy TEA --points 1000"));
 
     let has_purchase = |statement: &&Value| statement["net"] == "9.9700";
-    let all = || cluster.json(&words("settlement ls TEA"));
+    let all = || cluster.run_json(&split_args("settlement ls TEA"));
     let period = all().as_array().unwrap().iter().find(has_purchase).unwrap()["period"].to_string();
     let show = format!("settlement show TEA --period {period}");
-    cluster.wait_json(&words(&show), "the statement is closed", LONG, |shown| {
-        shown["state"] == "closed"
-    });
+    cluster.wait_json(
+        &split_args(&show),
+        "the statement is closed",
+        WAIT_TIMEOUT,
+        |shown| shown["state"] == "closed",
+    );
 
-    shop.sends(
+    shop.send_and_wait(
         cluster,
         &[
             "settlement",
@@ -238,17 +245,17 @@ fn statement_closes_and_export_verifies_offline() {
         ],
     );
     assert_eq!(
-        cluster.json(&words("settlement disputes"))[0]["dispute"],
+        cluster.run_json(&split_args("settlement disputes"))[0]["dispute"],
         "=1+1"
     );
 
-    arbiter.sends(
+    arbiter.send_and_wait(
         cluster,
-        &words(&format!(
+        &split_args(&format!(
             "settlement rule TEA --period {period} --refund 0.01 --reason agreed"
         )),
     );
-    let shown = cluster.json(&words(&show));
+    let shown = cluster.run_json(&split_args(&show));
     assert_eq!(
         (&shown["state"], &shown["paid"]),
         (&json!("paid"), &json!("9.9700"))
@@ -270,13 +277,13 @@ fn statement_closes_and_export_verifies_offline() {
 
     VALIDATORS
         .iter()
-        .for_each(|name| cluster.devnet("kill", name, &[]));
+        .for_each(|name| cluster.control_node("kill", name, &[]));
     assert_contains(
         &std::fs::read_to_string(&files[0]).unwrap(),
         ",dispute,,,'=1+1",
     );
     for file in &files {
-        assert_eq!(cluster.json(&["settlement", "verify", file]), shown);
+        assert_eq!(cluster.run_json(&["settlement", "verify", file]), shown);
 
         std::fs::write(
             file,
@@ -286,7 +293,7 @@ fn statement_closes_and_export_verifies_offline() {
         )
         .unwrap();
         cluster
-            .fails(&["settlement", "verify", file])
+            .run_expecting_failure(&["settlement", "verify", file])
             .expect(1, "corrupt");
     }
 
@@ -295,7 +302,9 @@ fn statement_closes_and_export_verifies_offline() {
     *bytes.last_mut().unwrap() ^= 1;
     std::fs::write(&proof, bytes).unwrap();
     assert_contains(
-        &cluster.fails(&["settlement", "verify", &files[0]]).stderr,
+        &cluster
+            .run_expecting_failure(&["settlement", "verify", &files[0]])
+            .stderr,
         "not valid",
     );
 }

@@ -1,24 +1,30 @@
 //! Private records, anonymous credentials and hidden amounts, through the CLI.
 
-use wmall_tests::canary::files_with;
+use wmall_tests::canary::find_files_containing;
 
 use super::assets::{User, assert_contains};
-use super::points::words;
+use super::points::split_args;
 use super::*;
 
 #[test]
 fn private_record_needs_membership_or_disclosure() {
-    const CANARY: &str = "canary-in-a-private-record";
-    let cluster = Cluster::up_with(&words("--metadata 1 --data 3 --validators 4 --production"));
+    const PLAINTEXT_CANARY: &str = "canary-in-a-private-record";
+    let cluster = Cluster::up_with(&split_args(
+        "--metadata 1 --data 3 --validators 4 --production",
+    ));
     let [shop, bank] = ["shop", "bank"].map(|name| User::sponsored(&cluster, name));
-    let file = cluster.write("invoice", CANARY.as_bytes());
+    let file = cluster.write("invoice", PLAINTEXT_CANARY.as_bytes());
     let run = |user: &User, command: &str| {
-        cluster.run(&words(&format!("private {command} --key {}", user.key)))
+        cluster.run(&split_args(&format!(
+            "private {command} --key {}",
+            user.key
+        )))
     };
-    let fails =
-        |user: &User, command: &str| user.fails(&cluster, &words(&format!("private {command}")));
+    let fails = |user: &User, command: &str| {
+        user.run_expecting_failure(&cluster, &split_args(&format!("private {command}")))
+    };
 
-    cluster.run(&words("bucket create invoices --undelete 0s"));
+    cluster.run(&split_args("bucket create invoices --undelete 0s"));
     run(&shop, "create invoices --bucket invoices");
     assert_contains(
         &fails(&bank, &format!("put invoices {file}")),
@@ -33,13 +39,13 @@ fn private_record_needs_membership_or_disclosure() {
     assert_contains(&fails(&bank, &get), "not encrypted to this account");
     assert_contains(&fails(&shop, &grant), "private register");
 
-    bank.sends(&cluster, &words("private register"));
+    bank.send_and_wait(&cluster, &split_args("private register"));
     let stored =
-        || cluster.json(&["ls", &format!("invoices/private/invoices/{id}")])[0]["file"].clone();
+        || cluster.run_json(&["ls", &format!("invoices/private/invoices/{id}")])[0]["file"].clone();
     let first = stored();
     run(&shop, &grant);
-    assert_eq!(run(&bank, &get), CANARY);
-    assert_eq!(files_with(&cluster, CANARY), [""; 0]);
+    assert_eq!(run(&bank, &get), PLAINTEXT_CANARY);
+    assert_eq!(find_files_containing(&cluster, PLAINTEXT_CANARY), [""; 0]);
 
     let disclosure = cluster.path("disclosure");
     let genesis = cluster.devnet_dir().join("genesis").display().to_string();
@@ -49,12 +55,15 @@ fn private_record_needs_membership_or_disclosure() {
     assert_eq!(stored(), first, "the file is immutable");
 
     run(&shop, &format!("{grant} --rewrite"));
-    assert_eq!(run(&bank, &get), CANARY);
+    assert_eq!(run(&bank, &get), PLAINTEXT_CANARY);
     run(&shop, &format!("{grant} --revoke"));
     assert_contains(&fails(&bank, &get), "not encrypted to this account");
-    cluster.wait_json(&words("ls invoices --removed"), "expiry", LONG, |removed| {
-        removed[0].is_null()
-    });
+    cluster.wait_json(
+        &split_args("ls invoices --removed"),
+        "expiry",
+        WAIT_TIMEOUT,
+        |removed| removed[0].is_null(),
+    );
 
     assert_contains(
         &fails(&bank, &format!("purge invoices {id}")),
@@ -63,19 +72,22 @@ fn private_record_needs_membership_or_disclosure() {
     run(&shop, &format!("purge invoices {id}"));
     assert_contains(&fails(&shop, &get), "has been purged");
     cluster.wait_json(
-        &words("bucket show invoices"),
+        &split_args("bucket show invoices"),
         "an empty bucket",
-        LONG,
+        WAIT_TIMEOUT,
         |all| all[0]["objects"] == 0 && all[0]["trash"] == 0,
     );
-    assert_eq!(cluster.json(&words("private ls invoices"))[0]["id"], id);
+    assert_eq!(
+        cluster.run_json(&split_args("private ls invoices"))[0]["id"],
+        id
+    );
 
     let verify = |file: &str| {
-        wmall_tests::wmall(&words(&format!(
+        wmall_tests::wmall(&split_args(&format!(
             "--config /nonexistent private verify {file} --genesis {genesis} -O -"
         )))
     };
-    assert_eq!(verify(&disclosure).stdout, CANARY.as_bytes());
+    assert_eq!(verify(&disclosure).stdout, PLAINTEXT_CANARY.as_bytes());
 
     let mut altered = std::fs::read(&disclosure).unwrap();
     *altered.last_mut().unwrap() ^= 1;
@@ -98,12 +110,14 @@ fn pseudonymous_holder_pays_and_votes_once() {
     let shop = User::operator(&cluster);
     let [issuer, alice, bob, session, second] =
         ["issuer", "alice", "bob", "session", "second"].map(|name| User::sponsored(&cluster, name));
-    let sends =
-        |user: &User, command: &str| user.sends(&cluster, &words(&format!("credential {command}")));
-    let fails =
-        |user: &User, command: &str| user.fails(&cluster, &words(&format!("credential {command}")));
+    let sends = |user: &User, command: &str| {
+        user.send_and_wait(&cluster, &split_args(&format!("credential {command}")))
+    };
+    let fails = |user: &User, command: &str| {
+        user.run_expecting_failure(&cluster, &split_args(&format!("credential {command}")))
+    };
 
-    super::assets::decide(&cluster, &["permit", &issuer.address]);
+    super::assets::enact_council_subcommand(&cluster, &["permit", &issuer.address]);
     sends(&issuer, "issuer level region");
     let from = &issuer.address;
     let menu = format!("{} menu", shop.address);
@@ -119,7 +133,7 @@ fn pseudonymous_holder_pays_and_votes_once() {
                 ),
             );
         }
-        cluster.run(&words(&format!(
+        cluster.run(&split_args(&format!(
             "credential fetch {from} -O {} --key {}",
             cluster.path(level),
             holder.key
@@ -137,7 +151,7 @@ fn pseudonymous_holder_pays_and_votes_once() {
     assert_contains(&fails(&alice, &gold), "links it to the pseudonym");
 
     let draft = cluster.path("enrol.draft");
-    let shown = cluster.run(&words(&format!(
+    let shown = cluster.run(&split_args(&format!(
         "-o json credential {gold} --key {} --fee-payer {} --draft {draft}",
         session.key, shop.address
     )));
@@ -149,10 +163,10 @@ fn pseudonymous_holder_pays_and_votes_once() {
     );
 
     cluster.run(&["chain", "draft", "sign", &draft, "--key", &shop.key]);
-    wait_for_receipt(&cluster, &cluster.json(&["chain", "submit", &draft]));
+    wait_for_receipt(&cluster, &cluster.run_json(&["chain", "submit", &draft]));
 
     // From here on, both session accounts use the same RPC token, which has the role `visitor`.
-    let token = cluster.run(&words(&format!(
+    let token = cluster.run(&split_args(&format!(
         "chain token {} shared --role visitor",
         cluster.path("net/rpc/tokens")
     )));
@@ -168,7 +182,7 @@ fn pseudonymous_holder_pays_and_votes_once() {
         assert_contains(&denied.stderr, "token");
     }
     assert_contains(
-        &session.fails(&cluster, &["chain", "transfer", &bob.address, "1"]),
+        &session.run_expecting_failure(&cluster, &["chain", "transfer", &bob.address, "1"]),
         "token",
     );
 
@@ -184,7 +198,7 @@ fn pseudonymous_holder_pays_and_votes_once() {
         [300, 0]
     );
 
-    let poll = cluster.json(&words(&format!("credential show {menu}")));
+    let poll = cluster.run_json(&split_args(&format!("credential show {menu}")));
     assert_eq!(
         (&poll["enrolled"], &poll["votes"]),
         (&1.into(), &[0, 1].into())
@@ -194,7 +208,7 @@ fn pseudonymous_holder_pays_and_votes_once() {
 #[test]
 #[ignore = "test-all"]
 fn only_parties_and_auditor_see_hidden_amount() {
-    const CANARY: u64 = 123_456_789;
+    const PLAINTEXT_CANARY: u64 = 123_456_789;
     let cluster = Cluster::up_with(
         &[
             &MINIMAL_CHAIN_OPTIONS[..],
@@ -204,12 +218,14 @@ fn only_parties_and_auditor_see_hidden_amount() {
     );
     let alice = User::operator(&cluster);
     let [bob, auditor] = ["bob", "auditor"].map(|name| User::sponsored(&cluster, name));
-    let sends =
-        |user: &User, command: &str| user.sends(&cluster, &words(&format!("hidden {command}")));
-    let fails =
-        |user: &User, command: &str| user.fails(&cluster, &words(&format!("hidden {command}")));
+    let sends = |user: &User, command: &str| {
+        user.send_and_wait(&cluster, &split_args(&format!("hidden {command}")))
+    };
+    let fails = |user: &User, command: &str| {
+        user.run_expecting_failure(&cluster, &split_args(&format!("hidden {command}")))
+    };
     let hidden = |user: &User| {
-        cluster.json(&["hidden", "balance", "--key", &user.key])["units"]
+        cluster.run_json(&["hidden", "balance", "--key", &user.key])["units"]
             .as_str()
             .unwrap()
             .parse::<u64>()
@@ -220,20 +236,29 @@ fn only_parties_and_auditor_see_hidden_amount() {
     sends(&alice, "enable");
     sends(&alice, "shield 900000000");
 
-    let transfer = format!("transfer {} {CANARY} --reference invoice-7", bob.address);
+    let transfer = format!(
+        "transfer {} {PLAINTEXT_CANARY} --reference invoice-7",
+        bob.address
+    );
     assert_contains(&fails(&alice, &transfer), "private register");
     [&bob, &auditor]
         .iter()
-        .for_each(|user| drop(user.sends(&cluster, &words("private register"))));
+        .for_each(|user| drop(user.send_and_wait(&cluster, &split_args("private register"))));
 
     let [first, retry] = [(); 2].map(|()| sends(&alice, &transfer));
     assert_eq!(
         (&first["id"], [hidden(&alice), hidden(&bob)]),
-        (&retry["id"], [900_000_000 - CANARY, CANARY])
+        (
+            &retry["id"],
+            [900_000_000 - PLAINTEXT_CANARY, PLAINTEXT_CANARY]
+        )
     );
 
     assert_contains(
-        &fails(&alice, &transfer.replace(&CANARY.to_string(), "5")),
+        &fails(
+            &alice,
+            &transfer.replace(&PLAINTEXT_CANARY.to_string(), "5"),
+        ),
         "different payment",
     );
     assert_contains(
@@ -248,28 +273,37 @@ fn only_parties_and_auditor_see_hidden_amount() {
         )
     };
     assert!(
-        !files_with(&cluster, &pattern(900_000_000)).is_empty(),
+        !find_files_containing(&cluster, &pattern(900_000_000)).is_empty(),
         "the search finds a public amount"
     );
-    assert_eq!(files_with(&cluster, &pattern(CANARY)), [""; 0]);
+    assert_eq!(
+        find_files_containing(&cluster, &pattern(PLAINTEXT_CANARY)),
+        [""; 0]
+    );
     assert!(
         !cluster
             .run(&["-o", "json", "chain", "tx", first["id"].as_str().unwrap()])
-            .contains(&CANARY.to_string())
+            .contains(&PLAINTEXT_CANARY.to_string())
     );
 
     sends(&bob, "unshield 789");
-    assert_contains(&fails(&bob, &format!("unshield {CANARY}")), "too low");
+    assert_contains(
+        &fails(&bob, &format!("unshield {PLAINTEXT_CANARY}")),
+        "too low",
+    );
 
     let enable = format!("enable --auditor {}", auditor.address);
     assert_contains(&fails(&alice, &enable), "while the pool is empty");
-    sends(&alice, &format!("unshield {}", 900_000_000 - CANARY));
-    sends(&bob, &format!("unshield {}", CANARY - 789));
+    sends(
+        &alice,
+        &format!("unshield {}", 900_000_000 - PLAINTEXT_CANARY),
+    );
+    sends(&bob, &format!("unshield {}", PLAINTEXT_CANARY - 789));
     sends(&alice, &enable);
 
     let draft = cluster.path("payment.draft");
     assert_contains(&fails(&bob, "shield 5000"), "auditor must sign");
-    cluster.run(&words(&format!(
+    cluster.run(&split_args(&format!(
         "hidden shield 5000 --draft {draft} --key {}",
         bob.key
     )));
@@ -279,12 +313,13 @@ fn only_parties_and_auditor_see_hidden_amount() {
     );
 
     assert_eq!(
-        cluster.json(&["hidden", "audit", &draft, "--sign", "--key", &auditor.key])["notes"][0]["units"],
+        cluster.run_json(&["hidden", "audit", &draft, "--sign", "--key", &auditor.key])["notes"][0]
+            ["units"],
         "5000"
     );
-    wait_for_receipt(&cluster, &cluster.json(&["chain", "submit", &draft]));
+    wait_for_receipt(&cluster, &cluster.run_json(&["chain", "submit", &draft]));
     assert_eq!(
         (hidden(&bob), bob.balance(&cluster, 0)),
-        (5000, CANARY - 5000)
+        (5000, PLAINTEXT_CANARY - 5000)
     );
 }

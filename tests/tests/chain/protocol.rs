@@ -1,6 +1,6 @@
 //! Tests the upgrade of a loaded chain from protocol 1 to protocol 2.
 
-use super::assets::{User, decide};
+use super::assets::{User, enact_council_subcommand};
 use super::*;
 
 #[test]
@@ -10,8 +10,8 @@ fn chain_upgrades_under_load_and_replays_archive() {
     let cluster = &Cluster::up_with(&[&MINIMAL_CHAIN_OPTIONS[..], &options].concat());
     let operator = User::operator(cluster);
     let payee = User::new(cluster, "payee");
-    let load = Load::begin(cluster, 2);
-    let before = operator.sends(cluster, &["chain", "transfer", &payee.address, "100"]);
+    let load = TransactionLoad::begin(cluster, 2);
+    let before = operator.send_and_wait(cluster, &["chain", "transfer", &payee.address, "100"]);
 
     let hold = [
         "chain",
@@ -22,14 +22,15 @@ fn chain_upgrades_under_load_and_replays_archive() {
         "--ttl",
         "1s",
     ];
-    let rejected = payee.fails(cluster, &[&hold[..], &["--skip-simulation"]].concat());
+    let rejected =
+        payee.run_expecting_failure(cluster, &[&hold[..], &["--skip-simulation"]].concat());
     assert!(rejected.contains("council upgrade"), "{rejected}");
 
     // Each validator restarts, as it does for a new release. The upgrade cannot be drafted meanwhile.
     for validator in VALIDATORS {
-        cluster.devnet("stop", validator, &[]);
+        cluster.control_node("stop", validator, &[]);
         cluster
-            .fails(&[
+            .run_expecting_failure(&[
                 "chain",
                 "council",
                 "upgrade",
@@ -37,41 +38,42 @@ fn chain_upgrades_under_load_and_replays_archive() {
                 &cluster.path("decision"),
             ])
             .expect(5, "unsafe");
-        cluster.devnet("start", validator, &[]);
-        wait_for(cluster, "it is back", is_active);
+        cluster.control_node("start", validator, &[]);
+        wait_for_all_validators(cluster, "it is back", is_active);
     }
 
-    decide(cluster, &["upgrade"]);
-    wait_for(cluster, "protocol 2 is in force", |validator| {
+    enact_council_subcommand(cluster, &["upgrade"]);
+    wait_for_all_validators(cluster, "protocol 2 is in force", |validator| {
         validator["protocol"]["current"] == 2
     });
-    payee.sends(cluster, &hold);
-    wait_until("the hold expires", LONG, || {
+    payee.send_and_wait(cluster, &hold);
+    wait_until("the hold expires", WAIT_TIMEOUT, || {
         payee.balance(cluster, 0) == 100
     });
 
     let last =
-        operator.sends(cluster, &["chain", "transfer", &payee.address, "1"])["height"].as_u64();
+        operator.send_and_wait(cluster, &["chain", "transfer", &payee.address, "1"])["height"]
+            .as_u64();
     cluster.wait_json(
         &["chain", "status"],
         "both protocols are archived",
-        LONG,
+        WAIT_TIMEOUT,
         |status| status["persisted_height"].as_u64() >= last,
     );
 
     // No snapshot exists, so the wiped validator executes every block. It then serves the queries below.
-    cluster.devnet("kill", VALIDATORS[0], &[]);
-    cluster.devnet("start", VALIDATORS[0], &["--wipe"]);
-    wait_for(cluster, "it has rejoined", |validator| {
+    cluster.control_node("kill", VALIDATORS[0], &[]);
+    cluster.control_node("start", VALIDATORS[0], &["--wipe"]);
+    wait_for_all_validators(cluster, "it has rejoined", |validator| {
         is_active(validator) && validator["epoch"] == 2
     });
 
     let (_, acknowledged) = load.end();
-    assert_one_chain(cluster, &acknowledged);
+    assert_validators_have_same_blocks(cluster, &acknowledged);
     let log = std::fs::read_to_string(cluster.devnet_dir().join("logs/validator-1.log")).unwrap();
     assert!(log.contains("replayed blocks from the archive"), "{log}");
 
-    let statement = cluster.json(&["chain", "statement", &payee.address]);
+    let statement = cluster.run_json(&["chain", "statement", &payee.address]);
     let balances = statement["changes"]
         .as_array()
         .unwrap()

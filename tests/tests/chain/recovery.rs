@@ -1,22 +1,24 @@
 //! Lost keys and mistakes on a production devnet, as docs/guides/keys.md handles them.
 
-use super::assets::{User, assert_contains, enact};
-use super::points::{up_in_production, words};
+use super::assets::{User, assert_contains, enact_council_decision};
+use super::points::{split_args, start_production_style_chain};
 use super::*;
 
 #[test]
 #[ignore = "test-all"]
 fn account_survives_key_rotation_and_recovery() {
-    let cluster = &up_in_production(&["1"]);
-    let [shop, gateway] = ["merchant-1", "gateway"].map(|name| User::of_devnet(cluster, name));
+    let cluster = &start_production_style_chain(&["1"]);
+    let [shop, gateway] =
+        ["merchant-1", "gateway"].map(|name| User::from_devnet_account(cluster, name));
     let [alice, guardian, till] =
         ["alice", "guardian", "till"].map(|name| User::new(cluster, name));
-    let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
-    let shows =
-        |user: &User, command: &str| cluster.json(&words(&format!("{command} --key {}", user.key)));
+    let sends = |user: &User, command: &str| user.send_and_wait(cluster, &split_args(command));
+    let shows = |user: &User, command: &str| {
+        cluster.run_json(&split_args(&format!("{command} --key {}", user.key)))
+    };
     let rotate = |user: &User, name: &str| {
         sends(user, &format!("chain key rotate -O {}", cluster.path(name)));
-        User::of(cluster, cluster.path(name))
+        User::from_key_file(cluster, cluster.path(name))
     };
 
     sends(
@@ -71,7 +73,7 @@ fn account_survives_key_rotation_and_recovery() {
     );
     assert_eq!(alice.balance(cluster, 1), 500_000);
 
-    enact(cluster, &words("hidden enable --asset POINT"));
+    enact_council_decision(cluster, &split_args("hidden enable --asset POINT"));
     for user in [&alice, &shop] {
         sends(user, "hidden shield --asset POINT --amount 20");
     }
@@ -89,7 +91,7 @@ fn account_survives_key_rotation_and_recovery() {
     );
     sends(&rotated, "hidden unshield --asset POINT --amount 25");
     assert_contains(
-        &alice.fails(cluster, &words("exchange sell TEA --points 5")),
+        &alice.run_expecting_failure(cluster, &split_args("exchange sell TEA --points 5")),
         "not authorized",
     );
 
@@ -102,7 +104,7 @@ fn account_survives_key_rotation_and_recovery() {
         "-c {of_guardian} chain recovery show {} --guardian {}",
         alice.address, guardian.key
     );
-    assert!(wmall_tests::wmall(&words(&show)).status.success());
+    assert!(wmall_tests::wmall(&split_args(&show)).status.success());
 
     cluster.run(&[
         "chain",
@@ -112,7 +114,7 @@ fn account_survives_key_rotation_and_recovery() {
         "--account",
         &alice.address,
     ]);
-    let recovered = User::of(cluster, cluster.path("alice-3"));
+    let recovered = User::from_key_file(cluster, cluster.path("alice-3"));
     sends(
         &guardian,
         &format!(
@@ -123,7 +125,7 @@ fn account_survives_key_rotation_and_recovery() {
     cluster.wait_json(
         &["chain", "recovery", "show", &alice.address],
         "the new key",
-        LONG,
+        WAIT_TIMEOUT,
         |shown| shown["requests"][0].is_null(),
     );
 
@@ -145,12 +147,12 @@ fn account_survives_key_rotation_and_recovery() {
     );
     std::fs::write(&numbers, "8\n").unwrap();
     assert_contains(
-        &cluster.fails(&words(&command)).stderr,
+        &cluster.run_expecting_failure(&split_args(&command)).stderr,
         "70 points are under member numbers",
     );
 
     std::fs::write(&numbers, "\u{feff}7\r\n8\r\n").unwrap();
-    cluster.run(&words(&command));
+    cluster.run(&split_args(&command));
     sends(&shop, "points pending 1h");
     sends(
         &shop,
@@ -170,7 +172,7 @@ fn account_survives_key_rotation_and_recovery() {
     );
     let next = format!("points rotate-secret {numbers} -O {secret}-2 --member-secret {secret}");
     assert_contains(
-        &shop.fails(cluster, &words(&next)),
+        &shop.run_expecting_failure(cluster, &split_args(&next)),
         "4 pending points are under member numbers",
     );
 

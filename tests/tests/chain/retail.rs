@@ -13,15 +13,15 @@ use wmall_chain_runtime::settlement::Statement;
 use wmall_chain_runtime::{assets, explain};
 use wmall_ledger::{AccountId, Body, Receipt, Unsigned};
 
-use super::assets::{User, decide};
-use super::points::{up_with_merchants, words};
+use super::assets::{User, enact_council_subcommand};
+use super::points::{split_args, start_chain_with_merchants};
 use super::*;
 
-const POSTAGE: [&str; 3] = ["POST", "DOT", "C2"];
-const SKIPPED: [&str; 7] = ["M", "m", "S", "B", "BANK CHARGES", "AMAZONFEE", "CRUK"];
+const POSTAGE_STOCK_CODES: [&str; 3] = ["POST", "DOT", "C2"];
+const SKIPPED_STOCK_CODES: [&str; 7] = ["M", "m", "S", "B", "BANK CHARGES", "AMAZONFEE", "CRUK"];
 /// The SKU of the service that is ordered for an invoice with only postage.
-const SERVICE: &str = "POST@1";
-const CONCURRENT: usize = 48;
+const POSTAGE_ONLY_SKU: &str = "POST@1";
+const MAX_CONCURRENT_TRANSACTIONS: usize = 48;
 
 /// One invoice of the Online Retail data, with the items that the buyer returned later.
 #[derive(Default)]
@@ -51,16 +51,16 @@ impl Sale {
         sum(&self.lines) - sum(&self.returns)
     }
 
-    fn key(&self) -> KeyFile {
+    fn buyer_key(&self) -> KeyFile {
         KeyFile::of_seed(blake3::hash(self.buyer.as_bytes()).into())
     }
 }
 
 /// One pass over all sales during the replay. The flag is true if the shop sends the transactions,
 /// and false if the buyers do. The function returns the step to apply to a sale's order, if any.
-type Phase<'a> = (bool, &'a dyn Fn(&Sale) -> Option<Step>);
+type ReplayPhase<'a> = (bool, &'a dyn Fn(&Sale) -> Option<Step>);
 
-pub(super) fn output_of(command: &mut Command) -> String {
+pub(super) fn run_for_stdout(command: &mut Command) -> String {
     let output = command.output().unwrap();
     assert!(
         output.status.success(),
@@ -75,7 +75,7 @@ pub(super) fn output_of(command: &mut Command) -> String {
 fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
     let mut sales = Vec::<Sale>::new();
     let mut sales_by_buyer = BTreeMap::<String, Vec<usize>>::new();
-    for row in output_of(Command::new("gzip").arg("-dc").arg(lines))
+    for row in run_for_stdout(Command::new("gzip").arg("-dc").arg(lines))
         .lines()
         .skip(1)
     {
@@ -85,7 +85,7 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
         };
         let quantity: i64 = quantity.parse().unwrap();
         let price: i64 = price.parse().unwrap();
-        if time >= until || SKIPPED.contains(&code) || price <= 0 {
+        if time >= until || SKIPPED_STOCK_CODES.contains(&code) || price <= 0 {
             continue;
         }
 
@@ -100,7 +100,7 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
         };
         let own = sales_by_buyer.entry(buyer.clone()).or_default();
         let value = 10 * (quantity * price).unsigned_abs();
-        let is_postage = POSTAGE.contains(&code);
+        let is_postage = POSTAGE_STOCK_CODES.contains(&code);
 
         // A negative quantity is a cancellation. Apply it to the buyer's latest sale that still has
         // enough postage, value or items to deduct it from. Ignore it if there is no such sale.
@@ -144,7 +144,7 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
     for sale in sales.iter_mut().filter(|sale| sale.lines.is_empty()) {
         sale.goods = std::mem::take(&mut sale.postage);
         sale.lines.push(Units {
-            sku: SERVICE.into(),
+            sku: POSTAGE_ONLY_SKU.into(),
             quantity: (sale.goods / 10) as u32,
         });
     }
@@ -154,7 +154,7 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
 }
 
 /// Returns a catalogue that has exactly the ordered units in stock.
-fn catalogue(sales: &[Sale], products: &Path) -> String {
+fn build_catalogue(sales: &[Sale], products: &Path) -> String {
     let products = std::fs::read_to_string(products).unwrap();
     let mut stock = BTreeMap::<&str, u32>::new();
     let names = BTreeMap::from_iter(products.lines().filter_map(|row| row.split_once(',')));
@@ -178,12 +178,12 @@ fn catalogue(sales: &[Sale], products: &Path) -> String {
 }
 
 /// Sends transactions concurrently, and keeps each account's nonce.
-struct Sender {
+struct TransactionSender {
     chain: ChainClient,
     nonces: BTreeMap<AccountId, u64>,
 }
 
-impl Sender {
+impl TransactionSender {
     /// Returns the receipts in order. Every transaction must succeed.
     async fn send(&mut self, all: impl Iterator<Item = (KeyFile, Body)>) -> Vec<Receipt> {
         let Self { chain, nonces } = self;
@@ -207,16 +207,16 @@ impl Sender {
 
         let sent = stream::iter(signed)
             .map(async |transaction| chain.send(&transaction).await.unwrap().receipt);
-        sent.buffered(CONCURRENT)
+        sent.buffered(MAX_CONCURRENT_TRANSACTIONS)
             .inspect(|receipt| assert_eq!(receipt.code, 0, "{}", explain(receipt.code)))
             .collect()
             .await
     }
 }
 
-async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]) {
-    let mut sender = Sender {
-        chain: client(cluster),
+async fn replay_sales_as_orders(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]) {
+    let mut sender = TransactionSender {
+        chain: chain_client(cluster),
         nonces: BTreeMap::new(),
     };
 
@@ -224,7 +224,7 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
     let funds = sales.chunks(256).map(|some| {
         let outputs = some
             .iter()
-            .map(|sale| (sale.key().account(), sale.total()))
+            .map(|sale| (sale.buyer_key().account(), sale.total()))
             .collect();
         (
             gateway.clone(),
@@ -248,7 +248,7 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
     });
     let service = Act::SetServices {
         merchant,
-        skus: vec![SERVICE.into()],
+        skus: vec![POSTAGE_ONLY_SKU.into()],
         is_service: true,
     };
     sender
@@ -280,7 +280,7 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
             coupon,
         };
         (
-            sale.key(),
+            sale.buyer_key(),
             Act::Checkout {
                 purchase: purchase.into(),
                 choices,
@@ -327,7 +327,7 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
             .iter()
             .any(|line| sale.unreturned_units(&line.sku) > 0)
     };
-    let phases: [Phase<'_>; 6] = [
+    let phases: [ReplayPhase<'_>; 6] = [
         (true, &|_| Some(Step::Accept)),
         (true, &|_| {
             Some(Step::Ship {
@@ -354,7 +354,14 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
                 step: step(sale)?,
             }
             .body();
-            Some((if shop_acts { shop.clone() } else { sale.key() }, body))
+            Some((
+                if shop_acts {
+                    shop.clone()
+                } else {
+                    sale.buyer_key()
+                },
+                body,
+            ))
         });
         sender.send(steps).await;
     }
@@ -363,15 +370,17 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
 /// Returns the sum of each kind of line over the shop's statements, once the open statement has
 /// closed.
 async fn statement_totals(cluster: &Cluster, merchant: AccountId) -> BTreeMap<String, u64> {
-    let chain = client(cluster);
+    let chain = chain_client(cluster);
     let mut sums = BTreeMap::new();
     let period = || {
-        cluster.json(&["settlement", "show", "TEA"])["period"]
+        cluster.run_json(&["settlement", "show", "TEA"])["period"]
             .as_u64()
             .unwrap() as u32
     };
     let last = period() + 1;
-    wait_until("the last statement has closed", LONG, || period() > last);
+    wait_until("the last statement has closed", WAIT_TIMEOUT, || {
+        period() > last
+    });
 
     let member = chain.member(&merchant).await.unwrap();
     for number in 1..=last {
@@ -395,51 +404,54 @@ async fn statement_totals(cluster: &Cluster, merchant: AccountId) -> BTreeMap<St
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "real: needs the Online Retail data"]
 async fn real_shop_is_replayed_and_its_statements_match() {
-    let Some(invoices) = wmall_tests::skip::real_data("WMALL_INVOICES").map(PathBuf::from) else {
+    let Some(invoices) =
+        wmall_tests::skip::real_data_path_or_skip("WMALL_INVOICES").map(PathBuf::from)
+    else {
         return;
     };
 
     let lines = invoices.with_file_name("lines.csv.gz");
     let until = std::env::var("WMALL_UNTIL").unwrap_or("2011".into());
-    let script = wmall_tests::repository().join("tests/retail/totals.py");
-    let expected: Value = serde_json::from_str(&output_of(
+    let script = wmall_tests::repository_root().join("tests/retail/totals.py");
+    let expected: Value = serde_json::from_str(&run_for_stdout(
         Command::new("python3").arg(script).arg(&lines).arg(&until),
     ))
     .unwrap();
     let sales = read_sales(&lines, &until);
     println!("{expected}");
 
-    let cluster = &up_with_merchants(&["1", "--settlement-period", "10s"]);
-    let [shop, gateway] = ["merchant-1", "gateway"].map(|name| User::of_devnet(cluster, name));
-    decide(
+    let cluster = &start_chain_with_merchants(&["1", "--settlement-period", "10s"]);
+    let [shop, gateway] =
+        ["merchant-1", "gateway"].map(|name| User::from_devnet_account(cluster, name));
+    enact_council_subcommand(
         cluster,
-        &words(
+        &split_args(
             "parameters --set reserve.max_deposit=200000000000 --set reserve.daily_limit=300000000000",
         ),
     );
-    decide(cluster, &["seats"]);
-    wait_for(cluster, "the parameters are in force", |status| {
+    enact_council_subcommand(cluster, &["seats"]);
+    wait_for_all_validators(cluster, "the parameters are in force", |status| {
         status["epoch"] == 1
     });
 
-    gateway.sends(
+    gateway.send_and_wait(
         cluster,
-        &words(&format!(
+        &split_args(&format!(
             "reserve attest {} --amount 20000000 --reference all",
             gateway.address
         )),
     );
-    shop.sends(cluster, &words("mall open --referral 5 --earn 1"));
+    shop.send_and_wait(cluster, &split_args("mall open --referral 5 --earn 1"));
     let file = cluster.write(
         "catalogue.csv",
-        catalogue(&sales, &invoices.with_file_name("products.csv")).as_bytes(),
+        build_catalogue(&sales, &invoices.with_file_name("products.csv")).as_bytes(),
     );
     println!(
         "{}",
-        cluster.json(&["mall", "import", &file, "--key", &shop.key])
+        cluster.run_json(&["mall", "import", &file, "--key", &shop.key])
     );
 
-    replay(
+    replay_sales_as_orders(
         cluster,
         &sales,
         [&shop, &gateway].map(|user| KeyFile::load(user.key.as_ref()).unwrap()),
@@ -450,7 +462,7 @@ async fn real_shop_is_replayed_and_its_statements_match() {
         expected["lines"]
     );
 
-    let report = cluster.json(&words("mall sales TEA --by day"));
+    let report = cluster.run_json(&split_args("mall sales TEA --by day"));
     assert_eq!(
         (&report["orders"], report["refunds"].as_str().unwrap()),
         (
@@ -459,7 +471,7 @@ async fn real_shop_is_replayed_and_its_statements_match() {
         )
     );
 
-    let chain = client(cluster);
+    let chain = chain_client(cluster);
     assert_eq!(
         json!(chain.asset_by_symbol("TEA").await.unwrap().asset.supply),
         expected["points"]
@@ -486,12 +498,13 @@ async fn real_shop_is_replayed_and_its_statements_match() {
         "SELECT (SELECT sum(paid) FROM '{tables}/order_lines/*.jsonl') + sum(delivery_fee) FROM '{tables}/orders/*.jsonl'"
     );
     assert_eq!(
-        super::insights::duckdb(&sum).trim(),
+        super::insights::run_duckdb_sql(&sum).trim(),
         expected["lines"]["sales"].to_string()
     );
 
-    let offers = cluster.json(&words("mall search 85123A"));
+    let offers = cluster.run_json(&split_args("mall search 85123A"));
     assert!(
-        cluster.json(&["data", "together", &offers[0]["product"]["id"].to_string()])[0].is_object()
+        cluster.run_json(&["data", "together", &offers[0]["product"]["id"].to_string()])[0]
+            .is_object()
     );
 }

@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use super::assets::{User, assert_contains, decide};
-use super::points::up_with_merchants;
+use super::assets::{User, assert_contains, enact_council_subcommand};
+use super::points::start_chain_with_merchants;
 use super::*;
 
 /// A directory in which both packages are installed.
@@ -14,7 +14,7 @@ pub(crate) struct InstalledSdks<'a> {
 
 impl<'a> InstalledSdks<'a> {
     pub(super) fn new(cluster: &'a Cluster) -> Self {
-        Self::from_source(cluster, wmall_tests::repository())
+        Self::from_source(cluster, wmall_tests::repository_root())
     }
 
     /// Installs the packages of the checkout or the release at `source`.
@@ -24,19 +24,19 @@ impl<'a> InstalledSdks<'a> {
             directory: tempfile::tempdir().unwrap(),
         };
         std::os::unix::fs::symlink(source, this.directory.path().join("source")).unwrap();
-        this.shell(
+        this.run_shell_script(
             r#"cp "$REPOSITORY"/tests/sdk/*.* .; "$REPOSITORY"/tests/sdk/install.sh source"#,
         );
         this
     }
 
     /// Runs a script with the variables of the READMEs, and returns its output.
-    pub(crate) fn shell(&self, script: &str) -> String {
+    pub(crate) fn run_shell_script(&self, script: &str) -> String {
         let config = ClientConfig::load(Path::new(&self.cluster.config()))
             .unwrap()
             .chain
             .unwrap();
-        let repository = wmall_tests::repository();
+        let repository = wmall_tests::repository_root();
         let tools = repository.join("target/tools/python/bin");
         let node_tools = repository.join("client/js/node_modules/.bin");
         assert!(tools.exists(), "run `make sdk-tools`");
@@ -63,9 +63,12 @@ impl<'a> InstalledSdks<'a> {
             )
             .env(
                 "WMALL_CHAIN",
-                Hex::from(client(self.cluster).genesis().id().0).to_string(),
+                Hex::from(chain_client(self.cluster).genesis().id().0).to_string(),
             )
-            .env("WMALL_KEY", User::of_devnet(self.cluster, "merchant-1").key)
+            .env(
+                "WMALL_KEY",
+                User::from_devnet_account(self.cluster, "merchant-1").key,
+            )
             .output()
             .unwrap();
 
@@ -80,9 +83,12 @@ impl<'a> InstalledSdks<'a> {
 
     /// Saves the first example in a package's README under each name.
     fn save_example(&self, package: &str, names: &[&str]) {
-        let readme =
-            std::fs::read_to_string(wmall_tests::repository().join(package).join("README.md"))
-                .unwrap();
+        let readme = std::fs::read_to_string(
+            wmall_tests::repository_root()
+                .join(package)
+                .join("README.md"),
+        )
+        .unwrap();
         let (_, example) = readme
             .split("```")
             .nth(1)
@@ -98,10 +104,10 @@ impl<'a> InstalledSdks<'a> {
 #[test]
 #[ignore = "test-all: needs Python and Node.js"]
 fn sdks_work_outside_the_checkout() {
-    let cluster = &up_with_merchants(&["2", "--equity"]);
+    let cluster = &start_chain_with_merchants(&["2", "--equity"]);
     // A new epoch makes the light clients follow the validator sets.
-    decide(cluster, &["seats"]);
-    wait_for(cluster, "the next epoch has started", |status| {
+    enact_council_subcommand(cluster, &["seats"]);
+    wait_for_all_validators(cluster, "the next epoch has started", |status| {
         status["epoch"] == 1
     });
 
@@ -124,11 +130,11 @@ fn sdks_work_outside_the_checkout() {
     std::thread::scope(|scope| {
         for (example, tests) in languages {
             scope.spawn(move || {
-                let printed = installed.shell(example);
+                let printed = installed.run_shell_script(example);
                 ["100 TEA\n", "100 NOODLE\n"]
                     .iter()
                     .for_each(|line| assert_contains(&printed, line));
-                installed.shell(tests);
+                installed.run_shell_script(tests);
             });
         }
     });
@@ -136,7 +142,7 @@ fn sdks_work_outside_the_checkout() {
     // The Rust SDK opens the addresses that the Python and TypeScript SDKs have sealed.
     cluster.run(&["bucket", "create", "addresses"]);
     for language in ["python", "js"] {
-        let order = installed.shell(&format!("read -r order name data <{language}.address || true; echo $data | base64 -d >sealed; echo $order $name"));
+        let order = installed.run_shell_script(&format!("read -r order name data <{language}.address || true; echo $data | base64 -d >sealed; echo $order $name"));
         let (order, name) = order.trim().split_once(' ').unwrap();
         let file = installed.directory.path().join("sealed");
         cluster.run(&[
@@ -145,9 +151,9 @@ fn sdks_work_outside_the_checkout() {
             &format!("addresses/{name}"),
         ]);
 
-        let key = User::of_devnet(cluster, "merchant-1").key;
+        let key = User::from_devnet_account(cluster, "merchant-1").key;
         assert_eq!(
-            cluster.json(&["order", "address", order, "--key", &key])["address"],
+            cluster.run_json(&["order", "address", order, "--key", &key])["address"],
             "1 Café Row"
         );
     }
@@ -156,17 +162,22 @@ fn sdks_work_outside_the_checkout() {
 #[test]
 #[ignore = "test-all: needs Python and Node.js"]
 fn sdks_support_rotated_keys_and_tills() {
-    let cluster = &super::points::up_in_production(&["1", "--explorer"]);
+    let cluster = &super::points::start_production_style_chain(&["1", "--explorer"]);
     let installed = InstalledSdks::new(cluster);
     let alice = User::new(cluster, "alice");
-    let shop = KeyFile::load(User::of_devnet(cluster, "merchant-1").key.as_ref()).unwrap();
+    let shop = KeyFile::load(
+        User::from_devnet_account(cluster, "merchant-1")
+            .key
+            .as_ref(),
+    )
+    .unwrap();
     let batch = wmall_chain_runtime::assets::Act::Transfer {
         asset: wmall_ledger::AssetId(1),
         outputs: vec![(alice.id(), 9), (shop.account(), 1)],
     };
     let paid = tokio::runtime::Runtime::new()
         .unwrap()
-        .block_on(client(cluster).act(&shop, batch.body()))
+        .block_on(chain_client(cluster).act(&shop, batch.body()))
         .unwrap();
     wait_for_receipt(
         cluster,
@@ -174,14 +185,14 @@ fn sdks_support_rotated_keys_and_tills() {
     );
 
     let key = cluster.path("rotated");
-    alice.sends(cluster, &["chain", "key", "rotate", "-O", &key]);
+    alice.send_and_wait(cluster, &["chain", "key", "rotate", "-O", &key]);
 
     let token = cluster
         .signer_config(&["--key", &key])
         .replace("client.toml", "rpc.token");
     let authority = cluster.path("net/rpc/rpc.pem");
     let party = cluster.path("net/parties/merchant-1");
-    let printed = installed.shell(&format!(
+    let printed = installed.run_shell_script(&format!(
         r#"export WMALL_KEY={key} WMALL_TOKEN=$(cat {token}) WMALL_CA={authority}
 export SHOP_KEY={party}/account.key SHOP_TOKEN=$(cat {party}/rpc.token) STAMP_CARD=$REPOSITORY/client/contracts/build/stamp-card.wasm
 cp "$REPOSITORY"/tests/sdk/holder.* . && python holder.py && NODE_EXTRA_CA_CERTS=$WMALL_CA node holder.mjs"#
@@ -190,9 +201,9 @@ cp "$REPOSITORY"/tests/sdk/holder.* . && python holder.py && NODE_EXTRA_CA_CERTS
 
     let net = cluster.path("net");
     cluster.run(&["devnet", "party", "till", "--staff", "--dir", &net]);
-    let till = User::of(cluster, format!("{net}/parties/till/account.key"));
-    let shop = User::of_devnet(cluster, "merchant-1");
-    shop.sends(
+    let till = User::from_key_file(cluster, format!("{net}/parties/till/account.key"));
+    let shop = User::from_devnet_account(cluster, "merchant-1");
+    shop.send_and_wait(
         cluster,
         &[
             "member",
@@ -214,7 +225,7 @@ cp "$REPOSITORY"/tests/sdk/holder.* . && python holder.py && NODE_EXTRA_CA_CERTS
         &format!("{net}/member.secret"),
     ]);
 
-    installed.shell(&format!(
+    installed.run_shell_script(&format!(
 r#"export WMALL_KEY={net}/parties/till/account.key WMALL_TOKEN=$(cat {net}/parties/till/rpc.token) WMALL_MERCHANT=TEA
 export WMALL_CA={authority} NODE_EXTRA_CA_CERTS={authority} WMALL_MEMBER_SECRET={net}/member.secret WMALL_EXPLORER=$(cat {net}/explorer.url)
 cp source/client/*/examples/till.* .
@@ -228,9 +239,9 @@ fn shop_and_buyer_use_sdks_and_duckdb() {
     let scene = super::commerce::ShopFixture::new();
     let cluster = &scene.cluster;
     InstalledSdks::new(cluster)
-        .shell(&(scene.export_variables() + "; python commerce.py; node commerce.mjs"));
+        .run_shell_script(&(scene.export_variables() + "; python commerce.py; node commerce.mjs"));
     assert_eq!(
-        scene.texts(&scene.shop, "--order 1"),
+        scene.message_texts(&scene.shop, "--order 1"),
         serde_json::json!(["from JS 好", "from Python 好"])
     );
 
@@ -245,6 +256,9 @@ fn shop_and_buyer_use_sdks_and_duckdb() {
         .skip(1)
         .map(|rest| rest.split("```").next().unwrap())
     {
-        assert!(!super::insights::duckdb(query).is_empty(), "{query}");
+        assert!(
+            !super::insights::run_duckdb_sql(query).is_empty(),
+            "{query}"
+        );
     }
 }

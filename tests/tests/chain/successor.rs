@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use super::assets::{User, assert_contains, decide};
+use super::assets::{User, assert_contains, enact_council_subcommand};
 use super::commerce::ShopFixture;
-use super::points::words;
+use super::points::split_args;
 use super::sdk::InstalledSdks;
 use super::*;
 
@@ -20,9 +20,9 @@ fn switch_to_successor(cluster: &Cluster, operator: &User) {
 
     VALIDATORS
         .iter()
-        .for_each(|validator| cluster.devnet("stop", validator, &[]));
-    let snapshots = text(home(cluster, VALIDATORS[0]).join("data/snapshots"));
-    run(&words(&format!(
+        .for_each(|validator| cluster.control_node("stop", validator, &[]));
+    let snapshots = text(validator_dir(cluster, VALIDATORS[0]).join("data/snapshots"));
+    run(&split_args(&format!(
         "chain genesis new --dir {next} --successor-of {genesis} --snapshots {snapshots} --council {}",
         operator.public_key
     )));
@@ -30,14 +30,14 @@ fn switch_to_successor(cluster: &Cluster, operator: &User) {
 
     for validator in VALIDATORS {
         let path = cluster.node_config(validator);
-        let key = home(cluster, validator).join("validator.key");
+        let key = validator_dir(cluster, validator).join("validator.key");
         let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
         config.remove("archive");
         std::fs::write(&path, config.to_string()).unwrap();
-        std::fs::remove_dir_all(home(cluster, validator).join("data")).unwrap();
+        std::fs::remove_dir_all(validator_dir(cluster, validator).join("data")).unwrap();
         std::fs::remove_file(&key).unwrap();
         run(&["--config", &text(path), "validator", "init"]);
-        run(&words(&format!(
+        run(&split_args(&format!(
             "chain genesis add --dir {next} --key {} --address {}",
             text(key),
             config["listen"].as_str().unwrap()
@@ -47,14 +47,14 @@ fn switch_to_successor(cluster: &Cluster, operator: &User) {
     std::fs::rename(&next, &genesis).unwrap();
     VALIDATORS
         .iter()
-        .for_each(|validator| cluster.devnet("start", validator, &[]));
-    wait_for(cluster, "the successor runs", is_active);
+        .for_each(|validator| cluster.control_node("start", validator, &[]));
+    wait_for_all_validators(cluster, "the successor runs", is_active);
 
-    cluster.devnet("stop", "explorer-1", &[]);
-    cluster.devnet("start", "explorer-1", &[]);
+    cluster.control_node("stop", "explorer-1", &[]);
+    cluster.control_node("start", "explorer-1", &[]);
 }
 
-fn rows(cluster: &Cluster, table: &str) -> Vec<Value> {
+fn exported_rows(cluster: &Cluster, table: &str) -> Vec<Value> {
     let files = wmall_tests::fixture::files_below(Path::new(&cluster.path(table)));
     let text = String::from_iter(
         files
@@ -79,9 +79,9 @@ fn statements_timers_and_exports_survive_a_successor() {
     let operator = User::operator(cluster);
     let idle = User::new(cluster, "idle");
     let pay = |options: &str| {
-        shop.sends(
+        shop.send_and_wait(
             cluster,
-            &words(&format!(
+            &split_args(&format!(
                 "chain transfer {} --asset POINT {options}",
                 idle.address
             )),
@@ -93,10 +93,12 @@ fn statements_timers_and_exports_survive_a_successor() {
             &format!("data export --shop TEA --dir {}", cluster.path("shop")),
         )
     };
-    let export_all = || cluster.json(&["data", "export", "--all", "--dir", &cluster.path("all")]);
+    let export_all =
+        || cluster.run_json(&["data", "export", "--all", "--dir", &cluster.path("all")]);
     let packages = InstalledSdks::new(cluster);
-    let script =
-        |commands: &str| packages.shell(&format!("{}; {commands}", scene.export_variables()));
+    let script = |commands: &str| {
+        packages.run_shell_script(&format!("{}; {commands}", scene.export_variables()))
+    };
 
     // The shop's export ends before the snapshot, and the auditor's export ends after it.
     script("node successor.mjs before");
@@ -117,20 +119,20 @@ fn statements_timers_and_exports_survive_a_successor() {
     );
 
     let undone = pay("--amount 1")["height"].as_u64();
-    wait_until("the export has the last payment", LONG, || {
+    wait_until("the export has the last payment", WAIT_TIMEOUT, || {
         export_all()["height"].as_u64() >= undone
     });
 
     switch_to_successor(cluster, &operator);
-    decide(cluster, &["seats"]);
-    wait_for(cluster, "the next epoch", |v| v["epoch"] == 1);
-    operator.sends(cluster, &["chain", "transfer", &shop.address, "1"]);
+    enact_council_subcommand(cluster, &["seats"]);
+    wait_for_all_validators(cluster, "the next epoch", |v| v["epoch"] == 1);
+    operator.send_and_wait(cluster, &["chain", "transfer", &shop.address, "1"]);
 
-    let cancelled = shop.sends(
+    let cancelled = shop.send_and_wait(
         cluster,
         &["chain", "cancel", scheduled["id"].as_str().unwrap()],
     );
-    wait_for(cluster, "all have the cancellation", |v| {
+    wait_for_all_validators(cluster, "all have the cancellation", |v| {
         v["final_height"].as_u64() >= cancelled["height"].as_u64()
     });
 
@@ -144,13 +146,13 @@ fn statements_timers_and_exports_survive_a_successor() {
     let added = export_shop();
     assert_eq!(added["gaps"][0]["kind"], "missing", "{added}");
     assert_eq!(added["gaps"][0]["first_height"], exported + 1);
-    assert_eq!(added["gaps"], json!(rows(cluster, "shop/gaps")));
+    assert_eq!(added["gaps"], json!(exported_rows(cluster, "shop/gaps")));
     assert_eq!(added["rows"]["movements"], 2, "{added}");
 
     let again = export_shop();
     assert_eq!([&again["gaps"], &again["rows"]], [&json!([]), &json!({})]);
     assert_contains(
-        &json!(rows(cluster, "shop/opening_balances")).to_string(),
+        &json!(exported_rows(cluster, "shop/opening_balances")).to_string(),
         &format!("\"units\":{inherited}"),
     );
 
@@ -175,8 +177,8 @@ fn statements_timers_and_exports_survive_a_successor() {
     assert_eq!(partial["rows"]["movements"], 2);
     assert!(completed["opening_error"].is_null(), "{completed}");
     assert_eq!(
-        rows(cluster, "new/opening_balances"),
-        rows(cluster, "shop/opening_balances")
+        exported_rows(cluster, "new/opening_balances"),
+        exported_rows(cluster, "shop/opening_balances")
     );
 
     let added = export_all();
@@ -190,7 +192,7 @@ fn statements_timers_and_exports_survive_a_successor() {
             user.address
                 .starts_with(row["account_prefix"].as_str().unwrap())
         };
-        let all = rows(cluster, "all/opening_balances");
+        let all = exported_rows(cluster, "all/opening_balances");
         let opening = all
             .iter()
             .find(|row| row["asset"] == 1 && of_user(row))
@@ -224,11 +226,11 @@ fn statements_timers_and_exports_survive_a_successor() {
         shop,
         &format!("points award --member 9 --points 5 --reference later --member-secret {secret}"),
     );
-    scene.fails(shop, &rotate(b"8,later"), "an older receipt");
+    scene.assert_fails_as(shop, &rotate(b"8,later"), "an older receipt");
 
     script("node successor.mjs after; python successor.py");
     assert_eq!(
-        scene.texts(shop, "--order 1"),
+        scene.message_texts(shop, "--order 1"),
         json!(["before the successor"])
     );
 }

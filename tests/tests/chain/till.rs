@@ -7,12 +7,12 @@ use aws_lc_rs::hmac;
 use serde_json::json;
 
 use super::assets::{User, assert_contains};
-use super::points::{up_in_production, words};
+use super::points::{split_args, start_production_style_chain};
 use super::*;
 
 /// Returns the balance and the debt on a member's card.
-pub(crate) fn card(cluster: &Cluster, shop: &User, member: &str) -> (i64, i64) {
-    let card = cluster.json(&["points", "balance", "--key", &shop.key, "--member", member]);
+pub(crate) fn card_balance_and_debt(cluster: &Cluster, shop: &User, member: &str) -> (i64, i64) {
+    let card = cluster.run_json(&["points", "balance", "--key", &shop.key, "--member", member]);
     let number = |name: &str| card[name].as_str().unwrap().parse().unwrap();
     (number("balance"), number("debt"))
 }
@@ -23,17 +23,17 @@ fn import_despite_kills(cluster: &Cluster, shop: &User, options: &[&str]) -> (Va
     let import = [&["points", "import", "--key", &shop.key], options].concat();
     let mut first = cluster.spawn(&import);
     cluster.wait_json(
-        &words("points show TEA"),
+        &split_args("points show TEA"),
         "some rows are recorded",
-        LONG,
+        WAIT_TIMEOUT,
         |shown| shown["held"] != "0",
     );
     first.kill().unwrap();
     first.wait().unwrap();
 
     let second = std::thread::scope(|scope| {
-        let second = scope.spawn(|| cluster.json(&import));
-        cluster.devnet("kill", "validator-2", &[]);
+        let second = scope.spawn(|| cluster.run_json(&import));
+        cluster.control_node("kill", "validator-2", &[]);
         second.join().unwrap()
     });
     assert!(
@@ -41,16 +41,16 @@ fn import_despite_kills(cluster: &Cluster, shop: &User, options: &[&str]) -> (Va
         "the kill was not midway: {second}"
     );
 
-    let third = cluster.json(&import);
+    let third = cluster.run_json(&import);
     assert_eq!(third["recorded"], 0);
-    (third, cluster.json(&words("points show TEA")))
+    (third, cluster.run_json(&split_args("points show TEA")))
 }
 
 #[test]
 #[ignore = "test-all"]
 fn import_counts_once_despite_kills() {
-    let cluster = &up_in_production(&["1"]);
-    let shop = User::of_devnet(cluster, "merchant-1");
+    let cluster = &start_production_style_chain(&["1"]);
+    let shop = User::from_devnet_account(cluster, "merchant-1");
 
     let mut text = "Reference;Member;Amount\r\n".to_string();
     let mut nets = [0i64; 50];
@@ -62,7 +62,9 @@ fn import_counts_once_despite_kills() {
     }
     let file = cluster.write("sales.csv", text.as_bytes());
 
-    let import = |file: &str, per| shop.fails(cluster, &["points", "import", file, "--per", per]);
+    let import = |file: &str, per| {
+        shop.run_expecting_failure(cluster, &["points", "import", file, "--per", per])
+    };
     assert_contains(
         &import(
             &cluster.write("bad.csv", format!("{text}R;1;x").as_bytes()),
@@ -70,7 +72,10 @@ fn import_counts_once_despite_kills() {
         ),
         "line 8002",
     );
-    assert_eq!(cluster.json(&words("points show TEA"))["supply"], "0");
+    assert_eq!(
+        cluster.run_json(&split_args("points show TEA"))["supply"],
+        "0"
+    );
 
     let (_, points) = import_despite_kills(cluster, &shop, &[&file, "--per", "1.00"]);
     let total = |sign: i64| {
@@ -87,7 +92,7 @@ fn import_counts_once_despite_kills() {
     );
     for (member, net) in nets.into_iter().enumerate().take(5) {
         assert_eq!(
-            card(cluster, &shop, &format!("M{member}")),
+            card_balance_and_debt(cluster, &shop, &format!("M{member}")),
             (net.max(0), (-net).max(0))
         );
     }
@@ -104,12 +109,12 @@ fn import_counts_once_despite_kills() {
 #[test]
 #[ignore = "real: needs the Online Retail invoices"]
 fn real_year_of_invoices_is_imported_despite_kills() {
-    let Some(file) = wmall_tests::skip::real_data("WMALL_INVOICES") else {
+    let Some(file) = wmall_tests::skip::real_data_path_or_skip("WMALL_INVOICES") else {
         return;
     };
 
-    let cluster = &up_in_production(&["1", "--explorer"]);
-    let shop = User::of_devnet(cluster, "merchant-1");
+    let cluster = &start_production_style_chain(&["1", "--explorer"]);
+    let shop = User::from_devnet_account(cluster, "merchant-1");
     let columns = "reference=invoice,member=customer,amount=total_milli_gbp";
     let (totals, points) = import_despite_kills(
         cluster,
@@ -124,10 +129,10 @@ fn real_year_of_invoices_is_imported_despite_kills() {
         (&points["supply"], &points["debt"]),
         (&json!("8306446"), &json!("13207"))
     );
-    assert_eq!(card(cluster, &shop, "17850"), (5277, 0));
+    assert_eq!(card_balance_and_debt(cluster, &shop, "17850"), (5277, 0));
 
     let visitor = wmall_tests::browser::Browser::new(&cluster.devnet_dir());
-    let page = visitor.json("/assets/TEA");
+    let page = visitor.get_json("/assets/TEA");
     assert_eq!(
         [&page["supply"]["amount"], &page["customer_debts"]["amount"]],
         ["8306446", "13207"]
@@ -148,30 +153,30 @@ const chain = new Client(process.env.WMALL_VALIDATORS.split(","), process.env.WM
 const shop = await Key.load(process.env.WMALL_KEY);
 const [{ supply }, { debt }] = [await chain.asset("TEA"), await chain.tableEntry("points.programs", shop.address)];
 console.log(`${supply} ${debt} ${(await chain.card("TEA", "17850", shop.memberSecret())).balance}`);'"#;
-    let printed = super::sdk::InstalledSdks::new(cluster).shell(&(access + script));
+    let printed = super::sdk::InstalledSdks::new(cluster).run_shell_script(&(access + script));
     assert_eq!(printed, "8306446 13207 5277\n".repeat(2));
 }
 
-const SECRET: &str = "sixteen bytes or more";
+const WEBHOOK_SECRET: &str = "sixteen bytes or more";
 
 /// A connector's process, which is killed on drop, and its address.
-pub(crate) struct Connector(Child, String);
+pub(crate) struct ConnectorProcess(Child, String);
 
-impl Drop for Connector {
+impl Drop for ConnectorProcess {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-impl Connector {
+impl ConnectorProcess {
     pub(crate) fn start(cluster: &Cluster, shop: &User) -> Self {
         Self::start_with(cluster, shop, &[])
     }
 
     fn start_with(cluster: &Cluster, shop: &User, options: &[&str]) -> Self {
-        let secret = cluster.write("webhook.secret", format!("{SECRET}\r\n").as_bytes());
-        let mut command = Command::new(wmall_tests::binary());
+        let secret = cluster.write("webhook.secret", format!("{WEBHOOK_SECRET}\r\n").as_bytes());
+        let mut command = Command::new(wmall_tests::wmall_binary_path());
         command
             .args([
                 "--config",
@@ -179,7 +184,9 @@ impl Connector {
                 "--timeout",
                 "5s",
             ])
-            .args(words("points connector run --per 2 --listen 127.0.0.1:0"));
+            .args(split_args(
+                "points connector run --per 2 --listen 127.0.0.1:0",
+            ));
         command
             .args([
                 "--key",
@@ -200,7 +207,7 @@ impl Connector {
     }
 
     /// Returns the status of the response to a sale that is signed with `secret`.
-    fn post(&self, secret: &str, body: &Value) -> u16 {
+    fn post_signed_sale(&self, secret: &str, body: &Value) -> u16 {
         let body = body.to_string();
         let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
         let signature = Hex(hmac::sign(&key, body.as_bytes())
@@ -225,29 +232,36 @@ impl Connector {
     }
 
     fn wait_for_health(&self, parts: &[&str]) {
-        wait_until(&format!("the connector reports {parts:?}"), LONG, || {
-            wmall_tests::http_get_raw(&self.1, "/healthz", "", LONG)
-                .is_ok_and(|response| parts.iter().all(|part| response.contains(part)))
-        });
+        wait_until(
+            &format!("the connector reports {parts:?}"),
+            WAIT_TIMEOUT,
+            || {
+                wmall_tests::http_get_raw(&self.1, "/healthz", "", WAIT_TIMEOUT)
+                    .is_ok_and(|response| parts.iter().all(|part| response.contains(part)))
+            },
+        );
     }
 }
 
 #[test]
 #[ignore = "test-all"]
 fn accepted_webhooks_survive_a_halted_chain_and_a_kill() {
-    let cluster = &up_in_production(&["1"]);
-    let shop = User::of_devnet(cluster, "merchant-1");
-    shop.sends(
+    let cluster = &start_production_style_chain(&["1"]);
+    let shop = User::from_devnet_account(cluster, "merchant-1");
+    shop.send_and_wait(
         cluster,
-        &words("points award --member 9 --points 1 --reference used"),
+        &split_args("points award --member 9 --points 1 --reference used"),
     );
-    let connector = Connector::start(cluster, &shop);
+    let connector = ConnectorProcess::start(cluster, &shop);
     let sale = |reference: &str, amount: Value| json!({ "reference": reference, "member": 7, "amount": amount });
 
     VALIDATORS[2..]
         .iter()
-        .for_each(|name| cluster.devnet("kill", name, &[]));
-    assert_eq!(connector.post("another secret", &sale("a", json!(8))), 401);
+        .for_each(|name| cluster.control_node("kill", name, &[]));
+    assert_eq!(
+        connector.post_signed_sale("another secret", &sale("a", json!(8))),
+        401
+    );
     for (body, status) in [
         (sale("a", json!("10.99")), 202),
         (sale("a", json!(10.99)), 202),
@@ -257,14 +271,21 @@ fn accepted_webhooks_survive_a_halted_chain_and_a_kill() {
         (sale("c", json!("1.99")), 200),
         (sale("d", json!("1,50")), 400),
     ] {
-        assert_eq!(connector.post(SECRET, &body), status, "{body}");
+        assert_eq!(
+            connector.post_signed_sale(WEBHOOK_SECRET, &body),
+            status,
+            "{body}"
+        );
     }
 
     std::thread::scope(|scope| {
         for _ in 0..3 {
             scope.spawn(|| {
                 (0..20).for_each(|n| {
-                    assert_eq!(connector.post(SECRET, &sale(&n.to_string(), json!(2))), 202)
+                    assert_eq!(
+                        connector.post_signed_sale(WEBHOOK_SECRET, &sale(&n.to_string(), json!(2))),
+                        202
+                    )
                 })
             });
         }
@@ -274,14 +295,17 @@ fn accepted_webhooks_survive_a_halted_chain_and_a_kill() {
     drop(connector);
     VALIDATORS[2..]
         .iter()
-        .for_each(|name| cluster.devnet("start", name, &[]));
-    wait_for(cluster, "all are active", is_active);
+        .for_each(|name| cluster.control_node("start", name, &[]));
+    wait_for_all_validators(cluster, "all are active", is_active);
 
-    let connector = Connector::start(cluster, &shop);
-    assert_eq!(connector.post(SECRET, &sale("a", json!(10))), 202);
+    let connector = ConnectorProcess::start(cluster, &shop);
+    assert_eq!(
+        connector.post_signed_sale(WEBHOOK_SECRET, &sale("a", json!(10))),
+        202
+    );
     connector.wait_for_health(&[" 503 ", "\"queued\":0", "\"rejected\":1"]);
-    wait_until("the sales are recorded once", LONG, || {
-        card(cluster, &shop, "7") == (5 - 2 + 20, 0)
+    wait_until("the sales are recorded once", WAIT_TIMEOUT, || {
+        card_balance_and_debt(cluster, &shop, "7") == (5 - 2 + 20, 0)
     });
 
     let rejected = std::fs::read_dir(cluster.path("queue/rejected"))
@@ -300,7 +324,7 @@ fn accepted_webhooks_survive_a_halted_chain_and_a_kill() {
 fn receive_notice(listener: &std::net::TcpListener, status: u16) -> Value {
     let mut accepted = None;
     listener.set_nonblocking(true).unwrap();
-    wait_until("a notice arrives", LONG, || {
+    wait_until("a notice arrives", WAIT_TIMEOUT, || {
         accepted = listener.accept().ok();
         accepted.is_some()
     });
@@ -321,7 +345,7 @@ fn receive_notice(listener: &std::net::TcpListener, status: u16) -> Value {
         .split_once("\r\n\r\n")
         .unwrap();
     let tag = hmac::sign(
-        &hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes()),
+        &hmac::Key::new(hmac::HMAC_SHA256, WEBHOOK_SECRET.as_bytes()),
         body.as_bytes(),
     );
     assert_contains(
@@ -334,23 +358,25 @@ fn receive_notice(listener: &std::net::TcpListener, status: u16) -> Value {
 #[test]
 #[ignore = "test-all"]
 fn shop_system_and_ledger_stay_in_sync() {
-    let cluster = &up_in_production(&["2"]);
-    let shop = User::of_devnet(cluster, "merchant-1");
+    let cluster = &start_production_style_chain(&["2"]);
+    let shop = User::from_devnet_account(cluster, "merchant-1");
     let with_file = |command: &str, text: &str| {
         format!(
             "points {command} {}",
             cluster.write("file.csv", text.as_bytes())
         )
     };
-    let run = |command: &str| cluster.json(&[&words(command)[..], &["--key", &shop.key]].concat());
+    let run = |command: &str| {
+        cluster.run_json(&[&split_args(command)[..], &["--key", &shop.key]].concat())
+    };
 
     let opening = with_file("connector opening", "member,points\n1,100\n2,-5\n");
     assert_eq!([(); 2].map(|()| run(&opening)["recorded"].clone()), [2, 0]);
 
     let till = User::new(cluster, "till");
-    shop.sends(
+    shop.send_and_wait(
         cluster,
-        &words(&format!(
+        &split_args(&format!(
             "member staff set {} --right till --daily-limit 500",
             till.address
         )),
@@ -364,24 +390,24 @@ fn shop_system_and_ledger_stay_in_sync() {
         listener.local_addr().unwrap(),
         cluster.write("members.txt", b"1\r\n2\r\n"),
     );
-    let connector = Connector::start_with(cluster, &till, &words(&options));
+    let connector = ConnectorProcess::start_with(cluster, &till, &split_args(&options));
 
     // A receipt with a redemption also earns points, and rejected rows do not block other rows.
-    shop.sends(
+    shop.send_and_wait(
         cluster,
-        &words("points redeem --member 1 --points 10 --reference R3"),
+        &split_args("points redeem --member 1 --points 10 --reference R3"),
     );
     assert_eq!(receive_notice(&listener, 500)["reference"], "R3");
 
     drop(connector);
-    shop.sends(
+    shop.send_and_wait(
         cluster,
-        &words("points award --member 9 --points 1 --reference used"),
+        &split_args("points award --member 9 --points 1 --reference used"),
     );
     let rows = "reference,member,amount,original reference\nC1,,-5,R3\nused,2,7,\nR3,1,30,\nC2,2,-1,lost\nR4,2,40,\n";
     for _ in 0..2 {
         assert_contains(
-            &shop.fails(cluster, &words(&with_file("import --per 1", rows))),
+            &shop.run_expecting_failure(cluster, &split_args(&with_file("import --per 1", rows))),
             "2 bad rows",
         );
     }
@@ -389,7 +415,7 @@ fn shop_system_and_ledger_stay_in_sync() {
     // Discard any connection that the killed connector had opened to send a notification. It may
     // still be in the listener's backlog.
     while listener.accept().is_ok() {}
-    let connector = Connector::start_with(cluster, &till, &words(&options));
+    let connector = ConnectorProcess::start_with(cluster, &till, &split_args(&options));
     let notice = || {
         let notice = receive_notice(&listener, 200);
         json!([
@@ -415,11 +441,11 @@ fn shop_system_and_ledger_stay_in_sync() {
         (4, "cancelled", 8, 0),
     ] {
         let order = json!({ "id": id, "status": status, "customer_id": 7, "total": total, "refunds": [{ "total": refunded }] });
-        assert_eq!(connector.post(SECRET, &order), 202);
+        assert_eq!(connector.post_signed_sale(WEBHOOK_SECRET, &order), 202);
     }
     connector.wait_for_health(&["\"queued\":1,", "\"rejected\":0", "daily limit"]);
-    wait_until("the orders are recorded", LONG, || {
-        card(cluster, &shop, "7") == (20, 0)
+    wait_until("the orders are recorded", WAIT_TIMEOUT, || {
+        card_balance_and_debt(cluster, &shop, "7") == (20, 0)
     });
 
     assert_eq!(
@@ -430,9 +456,9 @@ fn shop_system_and_ledger_stay_in_sync() {
         4
     );
     assert_contains(
-        &shop.fails(
+        &shop.run_expecting_failure(
             cluster,
-            &words(&with_file(
+            &split_args(&with_file(
                 "connector compare",
                 "member,points\n1,115\n2,35\n7,20",
             )),
@@ -441,16 +467,19 @@ fn shop_system_and_ledger_stay_in_sync() {
     );
 
     let alice = User::new(cluster, "alice");
-    shop.sends(
+    shop.send_and_wait(
         cluster,
-        &words(&format!("points link offer --member 2 {}", alice.address)),
+        &split_args(&format!("points link offer --member 2 {}", alice.address)),
     );
-    alice.sends(cluster, &words("points link accept TEA"));
-    alice.sends(cluster, &words("exchange convert TEA NOODLE --points 8"));
+    alice.send_and_wait(cluster, &split_args("points link accept TEA"));
+    alice.send_and_wait(
+        cluster,
+        &split_args("exchange convert TEA NOODLE --points 8"),
+    );
     assert_eq!(notice(), json!(["sold", "8", "2", true]));
 
     let bill = wmall_chain_runtime::bills::Bill {
-        merchant: User::of_devnet(cluster, "merchant-2").id(),
+        merchant: User::from_devnet_account(cluster, "merchant-2").id(),
         reference: "b".into(),
         units: 300,
         in_points: false,
@@ -469,7 +498,7 @@ fn shop_system_and_ledger_stay_in_sync() {
     let key = KeyFile::load(alice.key.as_ref()).unwrap();
     tokio::runtime::Runtime::new()
         .unwrap()
-        .block_on(client(cluster).act(&key, pay))
+        .block_on(chain_client(cluster).act(&key, pay))
         .unwrap();
     assert_eq!(notice(), json!(["sold", "3", "2", false]));
 
@@ -488,7 +517,7 @@ fn shop_system_and_ledger_stay_in_sync() {
         "member,points\n1,100",
     );
     assert_contains(
-        &shop.fails(cluster, &words(&again)),
+        &shop.run_expecting_failure(cluster, &split_args(&again)),
         "earlier member secret",
     );
 }

@@ -12,9 +12,9 @@ use serde_json::Value;
 use wmall_client::{Client, ClientConfig, PutOptions};
 use wmall_proto::rpc::Condition;
 use wmall_proto::{BucketName, ObjectName};
-use wmall_tests::{Cluster, binary, bytes, wait_until, wmall};
+use wmall_tests::{Cluster, seeded_bytes, wait_until, wmall, wmall_binary_path};
 
-const LIMIT: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 #[ignore = "test-all"]
@@ -42,15 +42,15 @@ fn hidden_files(dir: &std::path::Path) -> Vec<String> {
 }
 
 /// Waits for a process to exit and returns its exit code.
-fn exit_of(child: &mut Child) -> i32 {
-    wait_until("the process exits", LIMIT, || {
+fn wait_for_exit_code(child: &mut Child) -> i32 {
+    wait_until("the process exits", WAIT_TIMEOUT, || {
         child.try_wait().unwrap().is_some()
     });
     child.wait().unwrap().code().unwrap_or(-1)
 }
 
 fn two_gets_into_one_file(cluster: &Cluster) {
-    let contents = [bytes(1, 9 << 20), bytes(2, 7 << 20)];
+    let contents = [seeded_bytes(1, 9 << 20), seeded_bytes(2, 7 << 20)];
     for (content, name) in contents.iter().zip(["b/one", "b/two"]) {
         let file = cluster.write("in", content);
         cluster.put(&file, &[name]);
@@ -65,7 +65,7 @@ fn two_gets_into_one_file(cluster: &Cluster) {
         let mut gets =
             ["b/one", "b/two", "b/one"].map(|name| cluster.spawn(&["get", name, "-O", &out]));
         for get in &mut gets {
-            assert_eq!(exit_of(get), 0);
+            assert_eq!(wait_for_exit_code(get), 0);
         }
         let got = std::fs::read(&out).unwrap();
         assert!(contents.contains(&got), "{} bytes of both", got.len());
@@ -84,11 +84,11 @@ fn interrupted_get_leaves_no_file(cluster: &Cluster) {
 
     for signal in [Signal::TERM, Signal::INT] {
         let mut get = cluster.spawn(&["get", "b/one", "-O", &out]);
-        wait_until("the get has begun its file", LIMIT, || {
+        wait_until("the get has begun its file", WAIT_TIMEOUT, || {
             !hidden_files(dir.path()).is_empty()
         });
         kill_process(Pid::from_child(&get), signal).unwrap();
-        exit_of(&mut get);
+        wait_for_exit_code(&mut get);
         assert_eq!(
             get.wait().unwrap().signal(),
             Some(signal.as_raw()),
@@ -104,10 +104,10 @@ fn interrupted_get_leaves_no_file(cluster: &Cluster) {
     // An error also leaves no temporary file, and keeps the existing file.
     let before = std::fs::read(&out).unwrap();
     cluster
-        .fails(&["get", "b/none", "-O", &out])
+        .run_expecting_failure(&["get", "b/none", "-O", &out])
         .expect(1, "not_found");
     cluster
-        .fails(&["get", "b/one", "-O", &format!("{out}/below")])
+        .run_expecting_failure(&["get", "b/one", "-O", &format!("{out}/below")])
         .expect(1, "local");
     assert!(std::fs::read(&out).unwrap() == before);
     assert_eq!(hidden_files(dir.path()), [""; 0]);
@@ -131,8 +131,8 @@ fn output_fifo_is_not_replaced(cluster: &Cluster) {
         .unwrap()
         .read_to_end(&mut got)
         .unwrap();
-    assert_eq!(exit_of(&mut get), 0);
-    assert!(got == bytes(2, 7 << 20));
+    assert_eq!(wait_for_exit_code(&mut get), 0);
+    assert!(got == seeded_bytes(2, 7 << 20));
     assert!(std::fs::metadata(&pipe).unwrap().file_type().is_fifo());
 
     // The same holds for a snapshot, which is verified before any of it is written to the pipe.
@@ -143,7 +143,7 @@ fn output_fifo_is_not_replaced(cluster: &Cluster) {
         &mut std::fs::File::create(&kept).unwrap(),
     )
     .unwrap();
-    assert_eq!(exit_of(&mut save), 0);
+    assert_eq!(wait_for_exit_code(&mut save), 0);
     assert!(
         wmall(&["meta", "snapshot", "verify", &kept.display().to_string()])
             .status
@@ -159,25 +159,25 @@ fn closed_stdout_exits_quietly(cluster: &Cluster) {
     let mut stdout = BufReader::new(follow.stdout.take().unwrap());
     cluster.run(&["node", "maintenance", "data-1", "--for", "1s"]);
     cluster.run(&["node", "maintenance", "data-1", "--end"]);
-    if cluster.json(&["events"]).as_array().unwrap().is_empty() {
+    if cluster.run_json(&["events"]).as_array().unwrap().is_empty() {
         drop(stdout);
     } else {
         stdout.read_line(&mut line).unwrap();
         assert!(line.starts_with('1'), "{line}");
         drop(stdout);
     }
-    assert_eq!(exit_of(&mut follow), 141);
+    assert_eq!(wait_for_exit_code(&mut follow), 141);
 
     let mut quiet = cluster.spawn(&["events", "-f", "--first", "1000000"]);
     drop(quiet.stdout.take());
-    assert_eq!(exit_of(&mut quiet), 141);
+    assert_eq!(wait_for_exit_code(&mut quiet), 141);
 
     let mut get = cluster.spawn(&["get", "b/one", "-O", "-"]);
     let mut first = [0; 10];
     let mut stdout = get.stdout.take().unwrap();
     stdout.read_exact(&mut first).unwrap();
     drop(stdout);
-    assert_eq!(exit_of(&mut get), 141);
+    assert_eq!(wait_for_exit_code(&mut get), 141);
     let mut stderr = String::new();
     get.stderr
         .take()
@@ -188,7 +188,7 @@ fn closed_stdout_exits_quietly(cluster: &Cluster) {
 }
 
 /// Puts and removes a few names so often that their noncurrent versions fill more than one page.
-fn make_trash(cluster: &Cluster, rounds: usize) {
+fn create_many_removed_versions(cluster: &Cluster, rounds: usize) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let config = ClientConfig::load(std::path::Path::new(&cluster.config())).unwrap();
@@ -238,8 +238,8 @@ fn idle_client_keeps_full_timeout(cluster: &Cluster) {
 
 fn paged_listings_are_complete(cluster: &Cluster) {
     cluster.run(&["bucket", "create", "many"]);
-    make_trash(cluster, 1120);
-    let removed = cluster.json(&["ls", "many", "--removed"]);
+    create_many_removed_versions(cluster, 1120);
+    let removed = cluster.run_json(&["ls", "many", "--removed"]);
     let removed = removed.as_array().unwrap();
     assert_eq!(removed.len(), 1120);
 
@@ -285,7 +285,7 @@ fn paged_listings_are_complete(cluster: &Cluster) {
         cluster.put(&file, &[&format!("many/{name}")]);
     }
     let names = |options: &[&str]| -> Vec<String> {
-        let all = cluster.json(&[&["ls", "many"], options].concat());
+        let all = cluster.run_json(&[&["ls", "many"], options].concat());
         all.as_array()
             .unwrap()
             .iter()
@@ -299,11 +299,11 @@ fn paged_listings_are_complete(cluster: &Cluster) {
 
 fn rejected_bucket_purge_keeps_trash(cluster: &Cluster) {
     cluster
-        .fails(&["bucket", "rm", "many", "--purge"])
+        .run_expecting_failure(&["bucket", "rm", "many", "--purge"])
         .expect(1, "not_empty");
     assert_eq!(
         cluster
-            .json(&["ls", "many", "--removed"])
+            .run_json(&["ls", "many", "--removed"])
             .as_array()
             .unwrap()
             .len(),
@@ -314,19 +314,19 @@ fn rejected_bucket_purge_keeps_trash(cluster: &Cluster) {
         cluster.run(&["rm", &format!("many/{name}")]);
     }
     cluster
-        .fails(&["bucket", "rm", "many"])
+        .run_expecting_failure(&["bucket", "rm", "many"])
         .expect(1, "not_empty");
 
     cluster.run(&["bucket", "rm", "many", "--purge"]);
     cluster
-        .fails(&["ls", "many", "--removed"])
+        .run_expecting_failure(&["ls", "many", "--removed"])
         .expect(1, "not_found");
-    cluster.wait_status("all of it is gone", LIMIT, |s| s["trash"] == 0);
+    cluster.wait_status("all of it is gone", WAIT_TIMEOUT, |s| s["trash"] == 0);
 
     cluster.run(&["bucket", "create", "many"]);
     assert_eq!(
         cluster
-            .json(&["ls", "many", "--removed"])
+            .run_json(&["ls", "many", "--removed"])
             .as_array()
             .unwrap()
             .len(),
@@ -335,11 +335,11 @@ fn rejected_bucket_purge_keeps_trash(cluster: &Cluster) {
 }
 
 fn revoke_finds_role_by_name(cluster: &Cluster) {
-    let nobody = cluster.fails(&["node", "revoke", "data-9"]);
+    let nobody = cluster.run_expecting_failure(&["node", "revoke", "data-9"]);
     nobody.expect(1, "not_found");
     assert!(nobody.stderr.contains("--role"), "{}", nobody.stderr);
     cluster
-        .fails(&["node", "revoke", "admin"])
+        .run_expecting_failure(&["node", "revoke", "admin"])
         .expect(1, "bad_request");
 
     cluster.run(&[
@@ -351,7 +351,7 @@ fn revoke_finds_role_by_name(cluster: &Cluster) {
     );
     assert_eq!(
         cluster
-            .json(&["node", "token", "ls"])
+            .run_json(&["node", "token", "ls"])
             .as_array()
             .unwrap()
             .len(),
@@ -367,11 +367,11 @@ fn concurrent_node_starts_are_tracked(cluster: &Cluster) {
     let nodes = ["data-1", "data-2", "data-3"];
     nodes
         .iter()
-        .for_each(|node| cluster.devnet("stop", node, &[]));
+        .for_each(|node| cluster.control_node("stop", node, &[]));
 
     let net = cluster.devnet_dir().display().to_string();
     let start = |node: &str| {
-        let mut command = Command::new(binary());
+        let mut command = Command::new(wmall_binary_path());
         command
             .args(["devnet", "start", node, "--dir", &net])
             .stdin(Stdio::null());
@@ -385,8 +385,8 @@ fn concurrent_node_starts_are_tracked(cluster: &Cluster) {
     let mut starts = nodes.map(start);
     // Start one of them twice: only one attempt may succeed.
     let mut again = start("data-1");
-    let exits = starts.each_mut().map(exit_of);
-    let twice = [exits[0], exit_of(&mut again)];
+    let exits = starts.each_mut().map(wait_for_exit_code);
+    let twice = [exits[0], wait_for_exit_code(&mut again)];
     assert_eq!(
         (exits[1], exits[2], twice.iter().sum::<i32>()),
         (0, 0, 1),
@@ -402,11 +402,11 @@ fn concurrent_node_starts_are_tracked(cluster: &Cluster) {
 #[ignore = "test-all"]
 fn suspended_put_resumes() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let content = bytes(9, 200 << 20);
+    let content = seeded_bytes(9, 200 << 20);
     let file = cluster.write("in", &content);
     let mut put = cluster.spawn(&["put", &file]);
-    wait_until("chunks are on their way", LIMIT, || {
-        std::fs::read_dir(cluster.disk("data-1").join("segments"))
+    wait_until("chunks are on their way", WAIT_TIMEOUT, || {
+        std::fs::read_dir(cluster.first_disk_dir("data-1").join("segments"))
             .unwrap()
             .any(|segment| segment.unwrap().metadata().unwrap().len() > 4 << 20)
     });

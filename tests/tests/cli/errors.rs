@@ -3,39 +3,45 @@
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-use wmall_tests::{Cluster, bytes, wait_until, wmall, wmall_fails};
+use wmall_tests::{Cluster, seeded_bytes, wait_until, wmall, wmall_fails};
 
 #[test]
 #[ignore = "test-all"]
 fn invalid_arguments_are_rejected() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let file = cluster.write("in", &bytes(1, 1000));
+    let file = cluster.write("in", &seeded_bytes(1, 1000));
 
     let unknown = "0".repeat(64);
     cluster
-        .fails(&["get", &unknown, "-O", "-"])
+        .run_expecting_failure(&["get", &unknown, "-O", "-"])
         .expect(1, "not_found");
     cluster
-        .fails(&["file", "show", &unknown])
+        .run_expecting_failure(&["file", "show", &unknown])
         .expect(1, "not_found");
     cluster
-        .fails(&["chunk", "show", &unknown])
+        .run_expecting_failure(&["chunk", "show", &unknown])
         .expect(1, "not_found");
     cluster
-        .fails(&["get", "no/such", "-O", "-"])
+        .run_expecting_failure(&["get", "no/such", "-O", "-"])
         .expect(1, "not_found");
     cluster
-        .fails(&["put", &file, "no/such"])
+        .run_expecting_failure(&["put", &file, "no/such"])
         .expect(1, "not_found");
-    cluster.fails(&["ls", "no"]).expect(1, "not_found");
     cluster
-        .fails(&["node", "show", "data-9"])
+        .run_expecting_failure(&["ls", "no"])
+        .expect(1, "not_found");
+    cluster
+        .run_expecting_failure(&["node", "show", "data-9"])
         .expect(1, "not_found");
 
     for malformed in ["nonsense", "bafkqaaa", ""] {
-        assert_eq!(cluster.fails(&["get", malformed]).exit, 2, "{malformed}");
+        assert_eq!(
+            cluster.run_expecting_failure(&["get", malformed]).exit,
+            2,
+            "{malformed}"
+        );
     }
-    let chunk_cid = cluster.fails(&[
+    let chunk_cid = cluster.run_expecting_failure(&[
         "get",
         "bafkr4ifpcne3t5pzugtkaqcn5i3nzskjtpfslsnnyejlpte2spfoihzsmi",
     ]);
@@ -47,25 +53,25 @@ fn invalid_arguments_are_rejected() {
 
     for size in ["1K", "65535", "17M", "99G"] {
         cluster
-            .fails(&["put", &file, "--chunk-size", size])
+            .run_expecting_failure(&["put", &file, "--chunk-size", size])
             .expect(1, "out_of_bounds");
     }
     cluster
-        .fails(&["put", &cluster.path("missing")])
+        .run_expecting_failure(&["put", &cluster.path("missing")])
         .expect(1, "local");
     cluster
-        .fails(&["put", &file, "--pool", "none"])
+        .run_expecting_failure(&["put", &file, "--pool", "none"])
         .expect(1, "not_found");
 
     cluster
-        .fails(&["pool", "create", "wide", "--scheme", "4x"])
+        .run_expecting_failure(&["pool", "create", "wide", "--scheme", "4x"])
         .expect(1, "too_few_nodes");
     cluster
-        .fails(&["pool", "create", "rs", "--scheme", "rs:5+3"])
+        .run_expecting_failure(&["pool", "create", "rs", "--scheme", "rs:5+3"])
         .expect(1, "too_few_nodes");
     assert_eq!(
         cluster
-            .fails(&["pool", "create", "odd", "--scheme", "2x", "--pgs", "1000"])
+            .run_expecting_failure(&["pool", "create", "odd", "--scheme", "2x", "--pgs", "1000"])
             .exit,
         2
     );
@@ -74,36 +80,50 @@ fn invalid_arguments_are_rejected() {
         "pool", "create", "large", "--scheme", "3x", "--pgs", "65536",
     ]);
     cluster
-        .fails(&[
+        .run_expecting_failure(&[
             "pool", "create", "larger", "--scheme", "3x", "--pgs", "65536",
         ])
         .expect(1, "out_of_bounds");
     cluster
-        .fails(&["pool", "create", "3x", "--scheme", "3x"])
+        .run_expecting_failure(&["pool", "create", "3x", "--scheme", "3x"])
         .expect(1, "already_exists");
 
     cluster.run(&["bucket", "create", "b", "--pool", "3x"]);
     cluster
-        .fails(&["bucket", "create", "b", "--pool", "3x"])
+        .run_expecting_failure(&["bucket", "create", "b", "--pool", "3x"])
         .expect(1, "already_exists");
     for name in ["B", "-b", "b b", &"b".repeat(64)] {
-        assert_eq!(cluster.fails(&["bucket", "create", name]).exit, 2, "{name}");
+        assert_eq!(
+            cluster
+                .run_expecting_failure(&["bucket", "create", name])
+                .exit,
+            2,
+            "{name}"
+        );
     }
     assert_eq!(
         cluster
-            .fails(&["put", &file, &format!("b/{}", "x".repeat(10_000))])
+            .run_expecting_failure(&["put", &file, &format!("b/{}", "x".repeat(10_000))])
             .exit,
         2
     );
-    assert_eq!(cluster.fails(&["put", &file, "b/a\u{7}b"]).exit, 2);
+    assert_eq!(
+        cluster
+            .run_expecting_failure(&["put", &file, "b/a\u{7}b"])
+            .exit,
+        2
+    );
 
     // With several pools, the first is the default.
     cluster.run(&["pool", "create", "2x", "--scheme", "2x", "--pgs", "64"]);
     let cid = cluster.put(&file, &["--ack", "all"]);
-    assert_eq!(cluster.json(&["verify", &cid, "--deep"])["pieces_good"], 3);
+    assert_eq!(
+        cluster.run_json(&["verify", &cid, "--deep"])["pieces_good"],
+        3
+    );
     cluster.put(&file, &["--pool", "2x"]);
 
-    let status = cluster.json(&["status"]);
+    let status = cluster.run_json(&["status"]);
     assert_eq!(
         (&status["files"], &status["objects"]),
         (&1.into(), &0.into()),
@@ -115,7 +135,7 @@ fn invalid_arguments_are_rejected() {
 #[ignore = "test-all"]
 fn unauthorized_identities_are_denied() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let file = cluster.write("in", &bytes(2, 1000));
+    let file = cluster.write("in", &seeded_bytes(2, 1000));
 
     // A client can do nothing until it is granted scopes. Then it can write and read, but not administer.
     let client = cluster.config_for("identities/client");
@@ -145,7 +165,7 @@ fn unauthorized_identities_are_denied() {
     assert!(wmall(&init).status.success());
     let foreign = cluster.config_for(&format!("{other}/identities/admin"));
     wmall_fails(&["--config", &foreign, "--timeout", "5s", "status"]).expect(77, "denied");
-    assert_eq!(cluster.json(&["status"])["files"], 1);
+    assert_eq!(cluster.run_json(&["status"])["files"], 1);
 }
 
 #[test]
@@ -290,7 +310,7 @@ fn bad_configs_and_directories_are_rejected() {
     wmall_fails(&["devnet", "kill", "data-9", "--dir", &net]).expect(1, "devnet");
     wmall_fails(&["devnet", "start", "data-1", "--dir", &net]).expect(1, "devnet");
 
-    cluster.devnet("kill", "metadata-1", &[]);
+    cluster.control_node("kill", "metadata-1", &[]);
     let alone = wmall_fails(&["devnet", "start", "metadata-1", "--wipe", "--dir", &net]);
     assert_eq!(
         alone.exit, 69,
@@ -305,7 +325,7 @@ fn bad_configs_and_directories_are_rejected() {
 fn put_fails_if_file_changes() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
-    let file = cluster.write("big", &bytes(8, 400 << 20));
+    let file = cluster.write("big", &seeded_bytes(8, 400 << 20));
 
     let mut put = cluster.spawn(&["put", &file, "b/big"]);
     let mut writer = std::fs::OpenOptions::new()
@@ -323,9 +343,9 @@ fn put_fails_if_file_changes() {
         output.status.code() == Some(1) && stderr.contains("error[changed]"),
         "{stderr}"
     );
-    assert_eq!(cluster.json(&["ls", "b"]), serde_json::json!([]));
+    assert_eq!(cluster.run_json(&["ls", "b"]), serde_json::json!([]));
     assert_eq!(
-        cluster.json(&["status"])["files"],
+        cluster.run_json(&["status"])["files"],
         0,
         "nothing was committed"
     );
@@ -335,26 +355,26 @@ fn put_fails_if_file_changes() {
 #[ignore = "test-all"]
 fn metadata_outage_fails_within_deadline() {
     let cluster = Cluster::up_with(&["--data", "3"]);
-    let file = cluster.write("in", &bytes(3, 100_000));
+    let file = cluster.write("in", &seeded_bytes(3, 100_000));
     let cid = cluster.put(&file, &[]);
 
     // One of three is not a majority. Writes and linearizable reads fail, but gets by CID work, since they
     // are self-verifying.
-    cluster.devnet("kill", "metadata-2", &[]);
-    cluster.devnet("kill", "metadata-3", &[]);
+    cluster.control_node("kill", "metadata-2", &[]);
+    cluster.control_node("kill", "metadata-3", &[]);
     // A surviving leader needs some seconds to notice that it has no majority.
     cluster
-        .fails(&["--timeout", "12s", "bucket", "create", "b"])
+        .run_expecting_failure(&["--timeout", "12s", "bucket", "create", "b"])
         .expect(69, "no_quorum");
-    cluster.assert_content(&cid, &bytes(3, 100_000));
+    cluster.assert_content(&cid, &seeded_bytes(3, 100_000));
 
-    cluster.devnet("kill", "metadata-1", &[]);
+    cluster.control_node("kill", "metadata-1", &[]);
     let started = Instant::now();
     cluster
-        .fails(&["--timeout", "3s", "get", &cid, "-O", "-"])
+        .run_expecting_failure(&["--timeout", "3s", "get", &cid, "-O", "-"])
         .expect(69, "unreachable");
     cluster
-        .fails(&["--timeout", "3s", "put", &file])
+        .run_expecting_failure(&["--timeout", "3s", "put", &file])
         .expect(69, "unreachable");
     assert!(
         started.elapsed() < Duration::from_secs(20),
@@ -362,7 +382,7 @@ fn metadata_outage_fails_within_deadline() {
     );
 
     for i in 1..=3 {
-        cluster.devnet("start", &format!("metadata-{i}"), &[]);
+        cluster.control_node("start", &format!("metadata-{i}"), &[]);
     }
     cluster.run(&["verify", &cid]);
 }
@@ -371,20 +391,20 @@ fn metadata_outage_fails_within_deadline() {
 #[ignore = "test-all"]
 fn lagging_member_does_not_report_missing_pool() {
     let cluster = Cluster::up_with(&["--data", "1", "--scheme", "1x"]);
-    cluster.devnet("stop", "metadata-1", &[]);
+    cluster.control_node("stop", "metadata-1", &[]);
     cluster.run(&["pool", "create", "new", "--scheme", "1x"]);
     ["metadata-2", "metadata-3"]
         .iter()
-        .for_each(|member| cluster.devnet("stop", member, &[]));
-    cluster.devnet("start", "metadata-1", &[]);
+        .for_each(|member| cluster.control_node("stop", member, &[]));
+    cluster.control_node("start", "metadata-1", &[]);
 
     let file = cluster.write("in", b"x");
-    let failed = cluster.fails(&["--timeout", "5s", "put", &file, "--pool", "new"]);
+    let failed = cluster.run_expecting_failure(&["--timeout", "5s", "put", &file, "--pool", "new"]);
     assert_eq!(failed.exit, 69, "{failed:?}");
 
-    cluster.devnet("start", "metadata-2", &[]);
+    cluster.control_node("start", "metadata-2", &[]);
     cluster.put(&file, &["--pool", "new"]);
     cluster
-        .fails(&["put", &file, "--pool", "none"])
+        .run_expecting_failure(&["put", &file, "--pool", "none"])
         .expect(1, "not_found");
 }

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use wmall_tests::collector::Collector;
-use wmall_tests::{Cluster, binary, bytes, wmall, wmall_fails};
+use wmall_tests::{Cluster, seeded_bytes, wmall, wmall_binary_path, wmall_fails};
 
-fn stderr(output: Output) -> String {
+fn stderr_of_successful_command(output: Output) -> String {
     let stderr = String::from_utf8(output.stderr).unwrap();
     assert!(output.status.success(), "{stderr}");
     stderr
@@ -31,7 +31,9 @@ fn small_cluster() -> Cluster {
 fn prefixes_directories_and_units_are_understood() {
     let cluster = small_cluster();
     let config = cluster.config();
-    let stderr_of = |args: &[&str]| stderr(wmall(&[&["--config", &config], args].concat()));
+    let stderr_of = |args: &[&str]| {
+        stderr_of_successful_command(wmall(&[&["--config", &config], args].concat()))
+    };
     assert!(
         stderr_of(&[
             "bucket",
@@ -44,7 +46,7 @@ fn prefixes_directories_and_units_are_understood() {
         ])
         .contains("created bucket b")
     );
-    let rules = &cluster.json(&["bucket", "ls"])[0]["rules"];
+    let rules = &cluster.run_json(&["bucket", "ls"])[0]["rules"];
     assert_eq!(
         [&rules["max_bytes"], &rules["undelete_ms"]],
         [1_500_000_000u64, 14 * 86_400_000]
@@ -65,7 +67,9 @@ fn prefixes_directories_and_units_are_understood() {
             name
         );
     }
-    cluster.fails(&["put", "-", "b/main/"]).expect(2, "usage");
+    cluster
+        .run_expecting_failure(&["put", "-", "b/main/"])
+        .expect(2, "usage");
 
     let warned = stderr_of(&["bucket", "set", "b", "--retain", "10M"]);
     assert!(
@@ -78,13 +82,13 @@ fn prefixes_directories_and_units_are_understood() {
     // A request ID is shown only if the request reached a node, which could have logged it.
     assert!(
         cluster
-            .fails(&["get", "b/none", "-O", "-"])
+            .run_expecting_failure(&["get", "b/none", "-O", "-"])
             .stderr
             .contains("request:")
     );
     assert!(
         !cluster
-            .fails(&["put", "/no/such/file", "b/x"])
+            .run_expecting_failure(&["put", "/no/such/file", "b/x"])
             .stderr
             .contains("request:")
     );
@@ -94,8 +98,8 @@ fn prefixes_directories_and_units_are_understood() {
 #[ignore = "test-all"]
 fn check_config_and_config_show_report_bad_values() {
     let cluster = small_cluster();
-    cluster.devnet("stop", "data-1", &[]);
-    cluster.devnet("stop", "metadata-1", &[]);
+    cluster.control_node("stop", "data-1", &[]);
+    cluster.control_node("stop", "metadata-1", &[]);
 
     let cases = [
         ("data-1", "name = \"data-1\"", "name = \"data-9\""),
@@ -113,7 +117,7 @@ fn check_config_and_config_show_report_bad_values() {
         let path = cluster.node_config(node);
         let role = wmall_tests::role_of(node);
         let text = fs::read_to_string(&path).unwrap();
-        stderr(wmall(&[
+        stderr_of_successful_command(wmall(&[
             "--config",
             &path.display().to_string(),
             role,
@@ -148,14 +152,14 @@ fn opentelemetry_variables_are_honoured() {
     let cluster = small_cluster();
     let collector = Collector::start();
     let put = |variables: &[(&str, &str)]| {
-        let mut command = Command::new(binary());
+        let mut command = Command::new(wmall_binary_path());
         command.args([
             "--config",
             &cluster.config(),
             "put",
             &cluster.write("file", b"bytes"),
         ]);
-        stderr(
+        stderr_of_successful_command(
             command
                 .env("OTEL_EXPORTER_OTLP_ENDPOINT", collector.address())
                 .envs(variables.iter().copied())
@@ -209,7 +213,7 @@ fn failing_transaction_is_explained_and_not_sent() {
     let key = cluster.path("payer.key");
     let payer = format!(
         "0x{}",
-        cluster.json(&["chain", "key", "new", &key])["account"]
+        cluster.run_json(&["chain", "key", "new", &key])["account"]
             .as_str()
             .unwrap()
     );
@@ -257,7 +261,7 @@ fn failing_transaction_is_explained_and_not_sent() {
         "{simulated:?}"
     );
 
-    let large = cluster.write("large", &bytes(1, 70_000));
+    let large = cluster.write("large", &seeded_bytes(1, 70_000));
     assert!(
         fails(&["chain", "record", "--key", &key, "--topic", "t", &large])
             .stderr
@@ -266,7 +270,7 @@ fn failing_transaction_is_explained_and_not_sent() {
 
     let history = || {
         cluster
-            .json(&["chain", "history", &payer])
+            .run_json(&["chain", "history", &payer])
             .as_array()
             .unwrap()
             .len()
@@ -307,21 +311,23 @@ fn council_drafts_are_checked_explained_and_independent() {
         .to_string();
     let [first, second, outsider] =
         ["first", "second", "outsider.key"].map(|name| cluster.path(name));
-    let seats = cluster.json(&["chain", "seats"]);
+    let seats = cluster.run_json(&["chain", "seats"]);
     let leaving = seats["seats"][0]["key"].as_str().unwrap();
-    let council = |args: &[&str]| cluster.json(&[&["chain", "council"], args].concat());
+    let council = |args: &[&str]| cluster.run_json(&[&["chain", "council"], args].concat());
 
     for invalid in [
         ["parameters", "--set", "max_batches=0"],
         ["seats", "--remove", leaving],
     ] {
         cluster
-            .fails(&[&["chain", "council"], &invalid[..], &["--out", &first]].concat())
+            .run_expecting_failure(
+                &[&["chain", "council"], &invalid[..], &["--out", &first]].concat(),
+            )
             .expect(1, "invalid_draft");
         assert!(!Path::new(&first).exists());
     }
 
-    let joining = cluster.json(&["chain", "key", "new", &outsider])["key"].clone();
+    let joining = cluster.run_json(&["chain", "key", "new", &outsider])["key"].clone();
     let ready = cluster.path("ready");
     cluster.run(&[
         "chain",
@@ -349,7 +355,7 @@ fn council_drafts_are_checked_explained_and_independent() {
     );
 
     cluster
-        .fails(&[
+        .run_expecting_failure(&[
             "chain",
             "council",
             "parameters",
@@ -370,7 +376,7 @@ fn council_drafts_are_checked_explained_and_independent() {
     ]);
 
     cluster
-        .fails(&["chain", "council", "sign", "--key", &outsider, &first])
+        .run_expecting_failure(&["chain", "council", "sign", "--key", &outsider, &first])
         .expect(1, "not_on_council");
     assert!(
         cluster
@@ -383,12 +389,12 @@ fn council_drafts_are_checked_explained_and_independent() {
         let signed = council(&["sign", "--key", &member, draft]);
         assert_eq!(signed["signed_by"], signed["council"]);
         assert_eq!(
-            cluster.json(&["--timeout", "120s", "chain", "submit", draft])["code"],
+            cluster.run_json(&["--timeout", "120s", "chain", "submit", draft])["code"],
             0
         );
     }
 
-    crate::chain::assets::decide(&cluster, &["seats"]);
+    crate::chain::assets::enact_council_subcommand(&cluster, &["seats"]);
     cluster.wait_json(
         &["chain", "council", "parameters"],
         "both decisions apply",
@@ -443,7 +449,7 @@ fn rejected_drafts_stay_unsigned(cluster: &Cluster, member: &str, decision: &str
         let file = save(unsigned);
         let before = std::fs::read(&file).unwrap();
         cluster
-            .fails(&["chain", command, "sign", "--key", member, &file])
+            .run_expecting_failure(&["chain", command, "sign", "--key", member, &file])
             .expect(2, "usage");
         assert_eq!(std::fs::read(&file).unwrap(), before);
     }

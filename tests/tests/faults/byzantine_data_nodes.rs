@@ -5,18 +5,18 @@ use std::time::Duration;
 
 use serde_json::Value;
 use wmall_tests::byzantine::ByzantineNode;
-use wmall_tests::status::{self, all_stable, node};
-use wmall_tests::{Cluster, Files};
+use wmall_tests::status::{self, all_stable, find_data_node};
+use wmall_tests::{Cluster, StoredFiles};
 
-const LONG: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Replaces a data node with a Byzantine one.
-fn liar(cluster: &Cluster, name: &str, lies: &[&str]) -> ByzantineNode {
-    ByzantineNode::instead_of(cluster, name, lies)
+fn start_byzantine_node(cluster: &Cluster, name: &str, lies: &[&str]) -> ByzantineNode {
+    ByzantineNode::replace_node(cluster, name, lies)
 }
 
 /// Starts a cluster with frequent challenges and a pool named `p`.
-fn cluster(data: &str, scheme: &str) -> Cluster {
+fn cluster_with_frequent_challenges(data: &str, scheme: &str) -> Cluster {
     let cluster = Cluster::up_with(&[
         "--metadata",
         "1",
@@ -34,7 +34,7 @@ fn cluster(data: &str, scheme: &str) -> Cluster {
     cluster
 }
 
-fn put_some(cluster: &Cluster, from: u64) -> Files {
+fn put_sample_files(cluster: &Cluster, from: u64) -> StoredFiles {
     cluster.put_files(
         from..from + 4,
         2 << 20,
@@ -55,24 +55,26 @@ fn forged_shards_lead_to_quarantine() {
 }
 
 fn assert_wrong_bytes_are_detected(data: &str, scheme: &str) {
-    let cluster = cluster(data, scheme);
-    let files = put_some(&cluster, 1);
+    let cluster = cluster_with_frequent_challenges(data, scheme);
+    let files = put_sample_files(&cluster, 1);
 
-    let _liar = liar(&cluster, "data-2", &["wrong-bytes"]);
+    let _liar = start_byzantine_node(&cluster, "data-2", &["wrong-bytes"]);
     for _ in 0..3 {
         for (cid, content) in &files {
             cluster.assert_content(cid, content);
         }
     }
 
-    let quarantined = |s: &Value| node(s, "data-2")["disks"][0]["quarantined"] == true;
-    cluster.wait_status("it is in quarantine", LONG, quarantined);
+    let quarantined = |s: &Value| find_data_node(s, "data-2")["disks"][0]["quarantined"] == true;
+    cluster.wait_status("it is in quarantine", WAIT_TIMEOUT, quarantined);
 
     // The Byzantine node's pieces are rebuilt elsewhere, although it still reports itself healthy.
-    let empty = |s: &Value| node(s, "data-2")["disks"][0]["slots"] == 0;
-    cluster.wait_status("it is replaced", LONG, |s| empty(s) && all_stable(s));
+    let empty = |s: &Value| find_data_node(s, "data-2")["disks"][0]["slots"] == 0;
+    cluster.wait_status("it is replaced", WAIT_TIMEOUT, |s| {
+        empty(s) && all_stable(s)
+    });
     assert!(cluster.run(&["events"]).contains("disk_quarantined"));
-    let findings = cluster.json_any(&["health"]);
+    let findings = cluster.run_json_ignoring_exit_code(&["health"]);
     assert!(
         findings
             .as_array()
@@ -84,11 +86,14 @@ fn assert_wrong_bytes_are_detected(data: &str, scheme: &str) {
 
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
-        assert_eq!(cluster.json(&["verify", cid, "--deep"])["pieces_bad"], 0);
+        assert_eq!(
+            cluster.run_json(&["verify", cid, "--deep"])["pieces_bad"],
+            0
+        );
     }
 
     // The honest nodes were challenged just as often, and none is quarantined.
-    let status = cluster.json(&["status"]);
+    let status = cluster.run_json(&["status"]);
     let honest = status["nodes"]
         .as_array()
         .unwrap()
@@ -103,7 +108,7 @@ fn assert_wrong_bytes_are_detected(data: &str, scheme: &str) {
 
     cluster.run(&["disk", "release", "data-2/disk-1"]);
     cluster
-        .fails(&["disk", "release", "data-1/disk-1"])
+        .run_expecting_failure(&["disk", "release", "data-1/disk-1"])
         .expect(1, "precondition_failed");
 }
 
@@ -120,12 +125,12 @@ fn withheld_shards_lead_to_quarantine() {
 }
 
 fn assert_withholding_is_detected(data: &str, scheme: &str) {
-    let cluster = cluster(data, scheme);
-    let files = put_some(&cluster, 11);
+    let cluster = cluster_with_frequent_challenges(data, scheme);
+    let files = put_sample_files(&cluster, 11);
 
-    let _liar = liar(&cluster, "data-4", &["withhold"]);
-    let quarantined = |s: &Value| node(s, "data-4")["disks"][0]["quarantined"] == true;
-    cluster.wait_status("it is in quarantine", LONG, quarantined);
+    let _liar = start_byzantine_node(&cluster, "data-4", &["withhold"]);
+    let quarantined = |s: &Value| find_data_node(s, "data-4")["disks"][0]["quarantined"] == true;
+    cluster.wait_status("it is in quarantine", WAIT_TIMEOUT, quarantined);
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
     }
@@ -144,9 +149,9 @@ fn assert_false_receipts_are_detected(data: &str, scheme: &str) {
     let mut files = put(1..2);
 
     {
-        let _liar = liar(&cluster, "data-3", &["false-receipts"]);
+        let _liar = start_byzantine_node(&cluster, "data-3", &["false-receipts"]);
         files.extend(put(2..8));
-        let status = cluster.json(&["status"]);
+        let status = cluster.run_json(&["status"]);
         assert_eq!(
             (&status["chunks"]["warning"], &status["tickets"]),
             (&0.into(), &0.into()),
@@ -154,12 +159,13 @@ fn assert_false_receipts_are_detected(data: &str, scheme: &str) {
         );
     }
 
-    cluster.devnet("start", "data-3", &[]);
+    cluster.control_node("start", "data-3", &[]);
     cluster.reconfigure("data-3", |config| {
         config.insert("compare_every".into(), "20ms".into());
     });
-    let held = |s: &Value| node(s, "data-3")["disks"][0]["pieces"] == s["chunks"]["stable"];
-    cluster.wait_status("it has what it promised", LONG, |s| {
+    let held =
+        |s: &Value| find_data_node(s, "data-3")["disks"][0]["pieces"] == s["chunks"]["stable"];
+    cluster.wait_status("it has what it promised", WAIT_TIMEOUT, |s| {
         held(s) && all_stable(s)
     });
     assert!(
@@ -197,9 +203,9 @@ fn false_capacity_claims_affect_no_other_node() {
         .insert("weight".into(), 1_000_000.into());
     std::fs::write(&config, changed.to_string()).unwrap();
 
-    let before = cluster.json(&["status"]);
-    let _liar = liar(&cluster, "data-3", &["full"]);
-    cluster.wait_status("it says so", LONG, |s| {
+    let before = cluster.run_json(&["status"]);
+    let _liar = start_byzantine_node(&cluster, "data-3", &["full"]);
+    cluster.wait_status("it says so", WAIT_TIMEOUT, |s| {
         status::disk(s, "data-3", "disk-1")["writable"] == false
     });
 
@@ -208,7 +214,7 @@ fn false_capacity_claims_affect_no_other_node() {
         cluster.assert_content(cid, content);
     }
 
-    let after = cluster.json(&["status"]);
+    let after = cluster.run_json(&["status"]);
     assert_eq!(after["capacity"]["level"], "safe", "{after}");
     let ratio = after["capacity"]["ratio_ppm"].as_u64().unwrap();
     assert!(
@@ -223,16 +229,19 @@ fn false_capacity_claims_affect_no_other_node() {
         "{disk}"
     );
     assert!(
-        status::slots(&after, "data-3") <= status::slots(&before, "data-3"),
+        status::slot_count(&after, "data-3") <= status::slot_count(&before, "data-3"),
         "{after}"
     );
-    let byzantine = node(&after, "data-3");
+    let byzantine = find_data_node(&after, "data-3");
     assert_eq!(
         (&byzantine["zone"], &byzantine["waiting_zone"]),
-        (&node(&before, "data-3")["zone"], &"elsewhere".into())
+        (
+            &find_data_node(&before, "data-3")["zone"],
+            &"elsewhere".into()
+        )
     );
 
-    let findings = cluster.json_any(&["health"]).to_string();
+    let findings = cluster.run_json_ignoring_exit_code(&["health"]).to_string();
     assert!(
         findings.contains("LAYOUT_WAITING") && findings.contains("requests 1000000"),
         "{findings}"
@@ -240,7 +249,7 @@ fn false_capacity_claims_affect_no_other_node() {
 
     // `layout accept` only adds the node's requested weight and zone to a draft, so the operator
     // sees their effect before applying them.
-    let staged = cluster.json(&["layout", "accept", "data-3"]);
+    let staged = cluster.run_json(&["layout", "accept", "data-3"]);
     let liar_disk = staged["disks"]
         .as_array()
         .unwrap()
@@ -254,6 +263,6 @@ fn false_capacity_claims_affect_no_other_node() {
 
     cluster.run(&["layout", "revert"]);
     cluster
-        .fails(&["layout", "accept", "data-1"])
+        .run_expecting_failure(&["layout", "accept", "data-1"])
         .expect(1, "precondition_failed");
 }

@@ -6,20 +6,20 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use wmall_tests::status::all_stable;
-use wmall_tests::{Cluster, bytes, wmall, wmall_fails};
+use wmall_tests::{Cluster, seeded_bytes, wmall, wmall_fails};
 
-const LONG: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 #[ignore = "test-all"]
 fn idle_connections_and_missing_mounts_fail_no_disk() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let content = bytes(7, 300_000);
+    let content = seeded_bytes(7, 300_000);
     let file = cluster.write("file", &content);
     let cid = cluster.put(&file, &["--ack", "all"]);
 
     // Open more idle connections than the endpoint allows. It keeps responding, and the disk is unaffected.
-    let ops = cluster.ops("data-1");
+    let ops = cluster.ops_address("data-1");
     let idle: Vec<TcpStream> = (0..300)
         .filter_map(|_| TcpStream::connect(&ops).ok())
         .collect();
@@ -33,10 +33,10 @@ fn idle_connections_and_missing_mounts_fail_no_disk() {
     drop(idle);
 
     // The disk's file system is not mounted, so its mount point is an empty directory.
-    cluster.devnet("stop", "data-1", &[]);
+    cluster.control_node("stop", "data-1", &[]);
     let config = cluster.node_config("data-1").display().to_string();
-    let disk = cluster.disk("data-1");
-    let aside = cluster.disk("data-1").with_extension("aside");
+    let disk = cluster.first_disk_dir("data-1");
+    let aside = cluster.first_disk_dir("data-1").with_extension("aside");
     fs::rename(&disk, &aside).unwrap();
     fs::create_dir(&disk).unwrap();
     for verb in ["run", "init"] {
@@ -73,7 +73,7 @@ fn idle_connections_and_missing_mounts_fail_no_disk() {
     // The disk was only unmounted after all, and returns with its data.
     fs::remove_dir_all(&disk).unwrap();
     fs::rename(&aside, &disk).unwrap();
-    cluster.devnet("start", "data-1", &[]);
-    cluster.wait_status("all is well again", LONG, all_stable);
+    cluster.control_node("start", "data-1", &[]);
+    cluster.wait_status("all is well again", WAIT_TIMEOUT, all_stable);
     cluster.assert_content(&cid, &content);
 }

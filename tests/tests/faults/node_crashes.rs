@@ -3,13 +3,13 @@
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};
 
-use wmall_tests::{Cluster, bytes, wait_until};
+use wmall_tests::{Cluster, seeded_bytes, wait_until};
 
 #[test]
 #[ignore = "test-all"]
 fn ack_all_survives_any_two_data_node_failures() {
     let cluster = Cluster::up();
-    let content = bytes(1, 20 << 20);
+    let content = seeded_bytes(1, 20 << 20);
     let file = cluster.write("in", &content);
     let cid = cluster.put(&file, &["--ack", "all", "--chunk-size", "1M"]);
 
@@ -27,11 +27,11 @@ fn ack_all_survives_any_two_data_node_failures() {
     ] {
         let a = format!("data-{a}");
         let b = format!("data-{b}");
-        cluster.devnet("kill", &a, &[]);
-        cluster.devnet("kill", &b, &[]);
+        cluster.control_node("kill", &a, &[]);
+        cluster.control_node("kill", &b, &[]);
         cluster.assert_content(&cid, &content);
-        cluster.devnet("start", &a, &[]);
-        cluster.devnet("start", &b, &[]);
+        cluster.control_node("start", &a, &[]);
+        cluster.control_node("start", &b, &[]);
     }
 
     // 20 chunks, plus one for the manifest.
@@ -48,7 +48,7 @@ fn large_put_survives_leader_and_data_node_kills() {
     let mut out = std::io::BufWriter::new(std::fs::File::create(&path).unwrap());
     let mut hasher = blake3::Hasher::new();
     for i in 0..1024u64 {
-        let block = bytes(i + 1, 1 << 20);
+        let block = seeded_bytes(i + 1, 1 << 20);
         hasher.update(&block);
         out.write_all(&block).unwrap();
     }
@@ -69,8 +69,8 @@ fn large_put_survives_leader_and_data_node_kills() {
         segment_count("data-2") >= 2
     });
 
-    cluster.devnet("kill", "data-2", &[]);
-    cluster.devnet("kill", &leader, &[]);
+    cluster.control_node("kill", "data-2", &[]);
+    cluster.control_node("kill", &leader, &[]);
 
     let started = Instant::now();
     let status = put.wait().unwrap();
@@ -110,8 +110,8 @@ fn large_put_survives_leader_and_data_node_kills() {
     assert_eq!(back.finalize(), hasher.finalize());
 
     // The node that missed writes backfills them automatically once it is back.
-    cluster.devnet("start", "data-2", &[]);
-    cluster.devnet("start", &leader, &[]);
+    cluster.control_node("start", "data-2", &[]);
+    cluster.control_node("start", &leader, &[]);
     cluster.wait_status("every ticket is closed", Duration::from_secs(90), |s| {
         s["tickets"] == 0 && s["chunks"]["stable"] == 257
     });
@@ -126,16 +126,16 @@ fn acknowledged_puts_survive_killing_all_nodes() {
     let mut stored = Vec::new();
     for round in 0..3u64 {
         for i in 0..6u64 {
-            let content = bytes(round * 100 + i, 10_000 + (i as usize * 400_000));
+            let content = seeded_bytes(round * 100 + i, 10_000 + (i as usize * 400_000));
             let file = cluster.write("in", &content);
             stored.push((cluster.put(&file, &[&format!("b/{round}-{i}")]), content));
         }
 
         for node in cluster.nodes() {
-            cluster.devnet("kill", &node, &[]);
+            cluster.control_node("kill", &node, &[]);
         }
         for node in cluster.nodes() {
-            cluster.devnet("start", &node, &[]);
+            cluster.control_node("start", &node, &[]);
         }
         cluster.wait_status("all nodes up", Duration::from_secs(30), |s| {
             let nodes = s["nodes"].as_array().unwrap();
@@ -150,7 +150,7 @@ fn acknowledged_puts_survive_killing_all_nodes() {
     }
 
     assert_eq!(
-        cluster.json(&["bucket", "show", "b"])[0]["objects"],
+        cluster.run_json(&["bucket", "show", "b"])[0]["objects"],
         stored.len()
     );
     cluster.wait_status("all stable", Duration::from_secs(30), |s| {
@@ -171,8 +171,12 @@ fn first_read_after_kill_is_not_stale() {
     for round in 1..=4 {
         let name = format!("bucket-{round}");
         cluster.run(&["bucket", "create", &name]);
-        members.iter().for_each(|m| cluster.devnet("kill", m, &[]));
-        members.iter().for_each(|m| cluster.devnet("start", m, &[]));
+        members
+            .iter()
+            .for_each(|m| cluster.control_node("kill", m, &[]));
+        members
+            .iter()
+            .for_each(|m| cluster.control_node("start", m, &[]));
         cluster.run(&["bucket", "show", &name]);
     }
 }
@@ -181,11 +185,11 @@ fn first_read_after_kill_is_not_stale() {
 #[ignore = "test-all"]
 fn wiped_data_node_counts_only_after_backfill() {
     let cluster = Cluster::up_with(&["--data", "3"]);
-    let content = bytes(4, 24 << 20);
+    let content = seeded_bytes(4, 24 << 20);
     let file = cluster.write("in", &content);
     let cid = cluster.put(&file, &["--ack", "all", "--chunk-size", "256K"]);
 
-    cluster.wipe("data-3");
+    cluster.wipe_data_node("data-3");
     cluster.wait_status("filled", Duration::from_secs(60), |s| {
         let node = &s["nodes"].as_array().unwrap()[2]["disks"][0];
         s["chunks"]["stable"] == 97 && node["dirty_groups"] == 0 && node["pieces"] == 97
@@ -193,8 +197,8 @@ fn wiped_data_node_counts_only_after_backfill() {
     cluster.run(&["verify", &cid, "--deep"]);
 
     // With only the refilled node left, the file is still readable, so the node really has every piece.
-    cluster.devnet("kill", "data-1", &[]);
-    cluster.devnet("kill", "data-2", &[]);
+    cluster.control_node("kill", "data-1", &[]);
+    cluster.control_node("kill", "data-2", &[]);
     cluster.assert_content(&cid, &content);
 }
 
@@ -202,7 +206,7 @@ fn wiped_data_node_counts_only_after_backfill() {
 #[ignore = "test-all"]
 fn corrupt_piece_is_skipped_and_repaired_on_read() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let content = bytes(5, 200_000);
+    let content = seeded_bytes(5, 200_000);
     let file = cluster.write("in", &content);
     let cid = cluster.put(&file, &["--ack", "all"]);
 

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use wmall_journal::{Journal, Options, RealDisk, Record};
 use wmall_runtime::volume::free_bytes;
 use wmall_tests::power::{LoopDisk, is_root};
-use wmall_tests::{Cluster, bytes, section, wait_until};
+use wmall_tests::{Cluster, config_section_mut, seeded_bytes, wait_until};
 
-fn options() -> Options {
+fn journal_options() -> Options {
     Options {
         identity: [3; 16],
         nonce: |number| [number as u8; 16],
@@ -25,10 +25,10 @@ fn options() -> Options {
 }
 
 /// Opens the journal and verifies every record's payload. Also returns the record numbers.
-fn open(disk: &LoopDisk) -> (Journal, BTreeSet<u64>) {
+fn open_and_verify_journal(disk: &LoopDisk) -> (Journal, BTreeSet<u64>) {
     let mut found = Vec::new();
     let real_disk = Arc::new(RealDisk::open(disk.path().join("journal")).unwrap());
-    let journal = Journal::open(real_disk, options(), |record| {
+    let journal = Journal::open(real_disk, journal_options(), |record| {
         let number = u64::from_le_bytes(record.meta.try_into().map_err(|_| "no number")?);
         found.push((
             number,
@@ -131,7 +131,7 @@ fn acknowledged_records_survive_power_cuts() {
     let mut total = 0;
 
     for cut in 0..cuts {
-        let (journal, before) = open(&disk);
+        let (journal, before) = open_and_verify_journal(&disk);
         // Start above every record number used so far.
         first = before.last().map_or(first, |n| n + 1).max(first) + 1_000;
         let written =
@@ -140,7 +140,7 @@ fn acknowledged_records_survive_power_cuts() {
         drop(journal);
 
         disk.restore();
-        let (journal, after) = open(&disk);
+        let (journal, after) = open_and_verify_journal(&disk);
         let segments_after: BTreeSet<u64> = journal.segments().into_iter().collect();
         assert!(
             segments_before.is_subset(&segments_after),
@@ -174,7 +174,7 @@ fn acknowledged_puts_survive_power_cuts() {
     let nodes = cluster.nodes();
     nodes
         .iter()
-        .for_each(|node| cluster.devnet("stop", node, &[]));
+        .for_each(|node| cluster.control_node("stop", node, &[]));
 
     let disk = LoopDisk::new(1800);
     let nodes_dir = cluster.devnet_dir().join("nodes");
@@ -202,7 +202,7 @@ fn acknowledged_puts_survive_power_cuts() {
     for verb in ["start", "stop", "start"] {
         nodes
             .iter()
-            .for_each(|node| cluster.devnet(verb, node, &[]));
+            .for_each(|node| cluster.control_node(verb, node, &[]));
     }
 
     cluster.run(&["bucket", "create", "b"]);
@@ -229,7 +229,7 @@ fn acknowledged_puts_survive_power_cuts() {
     for cut in 0..cuts {
         let mut putting: Vec<_> = (0..4u64)
             .map(|i| {
-                let content = bytes(cut * 10 + i, 200_000 + i as usize * 700_000);
+                let content = seeded_bytes(cut * 10 + i, 200_000 + i as usize * 700_000);
                 let file = cluster.write(&format!("in-{i}"), &content);
                 let name = format!("b/{cut}-{i}");
                 let child = cluster.spawn(&[
@@ -255,7 +255,7 @@ fn acknowledged_puts_survive_power_cuts() {
         disk.cut_power();
         nodes
             .iter()
-            .for_each(|node| cluster.devnet("kill", node, &[]));
+            .for_each(|node| cluster.control_node("kill", node, &[]));
         for ((name, content, mut child), ended) in putting.into_iter().zip(ended) {
             if ended {
                 stored.push((name, content));
@@ -273,7 +273,7 @@ fn acknowledged_puts_survive_power_cuts() {
         );
         nodes
             .iter()
-            .for_each(|node| cluster.devnet("start", node, &[]));
+            .for_each(|node| cluster.control_node("start", node, &[]));
         assert!(
             ["metadata-1/data/view.broken", "data-1/disk-1/index.broken"]
                 .iter()
@@ -282,7 +282,7 @@ fn acknowledged_puts_survive_power_cuts() {
 
         // Add one put that is not interrupted.
         let name = format!("b/quiet-{cut}");
-        let content = bytes(cut * 10 + 9, 300_000);
+        let content = seeded_bytes(cut * 10 + 9, 300_000);
         let file = cluster.write("quiet", &content);
         cluster.run(&[
             "--timeout",
@@ -307,7 +307,7 @@ fn acknowledged_puts_survive_power_cuts() {
     }
     nodes
         .iter()
-        .for_each(|node| cluster.devnet("kill", node, &[]));
+        .for_each(|node| cluster.control_node("kill", node, &[]));
 }
 
 /// A disk's file system is smaller than its configured size. When full, the disk rejects writes without being
@@ -338,16 +338,16 @@ fn full_disk_stays_readable_and_recovers_on_delete() {
     let second = |s: &serde_json::Value| s["nodes"][0]["disks"][1].clone();
     let mut stored = Vec::new();
     let deadline = Instant::now() + Duration::from_secs(120);
-    while second(&cluster.json(&["status"]))["writable"] == true {
+    while second(&cluster.run_json(&["status"]))["writable"] == true {
         assert!(Instant::now() < deadline, "the disk does not fill");
         let name = format!("b/{}", stored.len());
-        let content = bytes(stored.len() as u64, 12 << 20);
+        let content = seeded_bytes(stored.len() as u64, 12 << 20);
         let file = cluster.write("in", &content);
         cluster.put(&file, &[&name, "--chunk-size", "1M"]);
         stored.push((name, content));
     }
 
-    let full = second(&cluster.json(&["status"]));
+    let full = second(&cluster.run_json(&["status"]));
     assert_eq!(
         full["failed"], false,
         "a full disk is no failed one: {full}"
@@ -375,7 +375,7 @@ fn full_disk_stays_readable_and_recovers_on_delete() {
     for (name, _) in &kept {
         cluster.run(&["verify", name, "--deep"]);
     }
-    cluster.devnet("kill", "data-1", &[]);
+    cluster.control_node("kill", "data-1", &[]);
 }
 
 /// Writeback fails on one of a node's two disks. That disk accepts no more writes, while the node and the
@@ -396,9 +396,9 @@ fn fsync_error_fences_one_disk_until_restart() {
     let mut stored = Vec::new();
     let failed = |status: &serde_json::Value| status["nodes"][0]["disks"][1]["failed"] == true;
     let deadline = Instant::now() + Duration::from_secs(120);
-    while !failed(&cluster.json(&["status"])) {
+    while !failed(&cluster.run_json(&["status"])) {
         assert!(Instant::now() < deadline, "the disk does not fail");
-        let content = bytes(stored.len() as u64, 12 << 20);
+        let content = seeded_bytes(stored.len() as u64, 12 << 20);
         let file = cluster.write("in", &content);
         stored.push((
             cluster.put(&file, &["--pool", "two", "--chunk-size", "1M"]),
@@ -406,7 +406,7 @@ fn fsync_error_fences_one_disk_until_restart() {
         ));
     }
 
-    let status = cluster.json(&["status"]);
+    let status = cluster.run_json(&["status"]);
     assert!(
         status["summary"]
             .as_str()
@@ -426,7 +426,7 @@ fn fsync_error_fences_one_disk_until_restart() {
     );
 
     // The cluster keeps working, including that node's other disk.
-    let content = bytes(999, 12 << 20);
+    let content = seeded_bytes(999, 12 << 20);
     let file = cluster.write("in", &content);
     stored.push((
         cluster.put(&file, &["--pool", "two", "--chunk-size", "1M"]),
@@ -439,10 +439,10 @@ fn fsync_error_fences_one_disk_until_restart() {
         cluster.assert_content(cid, content);
     }
 
-    cluster.devnet("kill", "data-1", &[]);
+    cluster.control_node("kill", "data-1", &[]);
     disk.resize_backing(700);
     disk.restore();
-    cluster.devnet("start", "data-1", &[]);
+    cluster.control_node("start", "data-1", &[]);
     cluster.wait_status("it counts again", Duration::from_secs(90), |s| {
         let disk = &s["nodes"][0]["disks"][1];
         s["tickets"] == 0
@@ -464,10 +464,10 @@ fn full_metadata_volume_allows_delete_and_restart() {
         return;
     }
 
-    const LONG: Duration = Duration::from_secs(30);
+    const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b", "--undelete", "0s"]);
-    let content = bytes(1, 100_000);
+    let content = seeded_bytes(1, 100_000);
     let volume = LoopDisk::new(500);
     let file = cluster.write("in", &content);
     let put = |name: &str| cluster.run(&["put", &file, name]);
@@ -475,7 +475,7 @@ fn full_metadata_volume_allows_delete_and_restart() {
         .iter()
         .for_each(|name| drop(put(name)));
 
-    cluster.devnet("stop", "metadata-1", &[]);
+    cluster.control_node("stop", "metadata-1", &[]);
     let path = cluster.node_config("metadata-1");
     let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
     let before = path.with_file_name("data");
@@ -488,9 +488,9 @@ fn full_metadata_volume_allows_delete_and_restart() {
         "data_dir".into(),
         volume.path().join("data").display().to_string().into(),
     );
-    section(&mut config, "volume").insert("reserve_bytes".into(), "64MiB".into());
+    config_section_mut(&mut config, "volume").insert("reserve_bytes".into(), "64MiB".into());
     std::fs::write(&path, config.to_string()).unwrap();
-    cluster.devnet("start", "metadata-1", &[]);
+    cluster.control_node("start", "metadata-1", &[]);
     put("b/fourth");
 
     // Another program fills the volume to the last byte.
@@ -506,32 +506,34 @@ fn full_metadata_volume_allows_delete_and_restart() {
     drop(filling);
 
     let has_finding = |code: &str| {
-        let findings = cluster.json_any(&["health"]);
+        let findings = cluster.run_json_ignoring_exit_code(&["health"]);
         findings
             .as_array()
             .is_some_and(|all| all.iter().any(|finding| finding["code"] == code))
     };
-    wait_until("health names it", LONG, || has_finding("METADATA_FULL"));
+    wait_until("health names it", WAIT_TIMEOUT, || {
+        has_finding("METADATA_FULL")
+    });
     cluster
-        .fails(&["put", &file, "b/refused"])
+        .run_expecting_failure(&["put", &file, "b/refused"])
         .expect(1, "cluster_full");
     cluster.run(&["rm", "b/first", "--purge"]);
 
-    cluster.devnet("kill", "metadata-1", &[]);
-    cluster.devnet("start", "metadata-1", &[]);
+    cluster.control_node("kill", "metadata-1", &[]);
+    cluster.control_node("start", "metadata-1", &[]);
     cluster.run(&["rm", "b/second", "--purge"]);
     cluster.assert_content("b/kept", &content);
     cluster
-        .fails(&["put", &file, "b/refused"])
+        .run_expecting_failure(&["put", &file, "b/refused"])
         .expect(1, "cluster_full");
 
     std::fs::remove_file(&filler).unwrap();
-    wait_until("there is room again", LONG, || {
+    wait_until("there is room again", WAIT_TIMEOUT, || {
         !has_finding("METADATA_FULL") && !has_finding("METADATA_VOLUME_LOW")
     });
     put("b/fifth");
-    assert_eq!(cluster.json(&["ls", "b"]).as_array().unwrap().len(), 4);
-    cluster.devnet("kill", "metadata-1", &[]);
+    assert_eq!(cluster.run_json(&["ls", "b"]).as_array().unwrap().len(), 4);
+    cluster.control_node("kill", "metadata-1", &[]);
 }
 
 #[test]
@@ -564,8 +566,8 @@ fn data_node_runs_without_fallocate() {
     cluster.add_disk("data-1", "disk-2", &disk.path().join("disk"), 256 << 20);
     let files = cluster.put_files(0..20, 10_000, &[]);
 
-    cluster.devnet("kill", "data-1", &[]);
-    cluster.devnet("start", "data-1", &[]);
+    cluster.control_node("kill", "data-1", &[]);
+    cluster.control_node("start", "data-1", &[]);
     // Slots move to the new disk, and a piece that is still being moved counts as missing there.
     cluster.wait_status("the moves have finished", Duration::from_secs(120), |s| {
         let disk = &s["nodes"][0]["disks"][1];

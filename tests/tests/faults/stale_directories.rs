@@ -12,15 +12,18 @@ use serde_json::Value;
 use wmall_client::{Client, ClientConfig};
 use wmall_proto::BucketName;
 use wmall_proto::pool::BucketChange;
-use wmall_tests::status::{all_stable, chunks, disk, node};
-use wmall_tests::{Cluster, FailedCommand, Files, binary, bytes, wait_until, wmall, wmall_fails};
+use wmall_tests::status::{all_stable, count_chunks_with_grades, disk, find_data_node};
+use wmall_tests::{
+    Cluster, FailedCommand, StoredFiles, seeded_bytes, wait_until, wmall, wmall_binary_path,
+    wmall_fails,
+};
 
-const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
-const DATA: [&str; 3] = ["data-1", "data-2", "data-3"];
-const LONG: Duration = Duration::from_secs(60);
+const METADATA_NODES: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
+const DATA_NODES: [&str; 3] = ["data-1", "data-2", "data-3"];
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of Raft log entries that a metadata node keeps although its snapshot already includes
 /// them.
-const LOG_TAIL: u64 = 2_000;
+const RETAINED_LOG_ENTRIES: u64 = 2_000;
 
 /// A node process that the test starts itself. Killed on drop.
 struct NodeProcess {
@@ -39,7 +42,7 @@ impl NodeProcess {
         let log = PathBuf::from(cluster.path(log));
         let out = fs::File::create(&log).unwrap();
 
-        let mut command = Command::new(binary());
+        let mut command = Command::new(wmall_binary_path());
         command
             .args(["--config", config, role, "run"])
             .stdin(Stdio::null());
@@ -56,7 +59,7 @@ impl NodeProcess {
 
     /// Waits for the node to exit, and returns its exit code and output.
     fn wait_for_exit(mut self) -> FailedCommand {
-        wait_until("the node ends by itself", LONG, || {
+        wait_until("the node ends by itself", WAIT_TIMEOUT, || {
             self.child.try_wait().unwrap().is_some()
         });
         let exit = self.child.wait().unwrap().code().unwrap_or(-1);
@@ -85,7 +88,10 @@ fn data_directory(cluster: &Cluster, member: &str) -> PathBuf {
 
 /// Returns the two other members.
 fn other_members(member: &str) -> [&'static str; 2] {
-    let others: Vec<&str> = MEMBERS.into_iter().filter(|m| *m != member).collect();
+    let others: Vec<&str> = METADATA_NODES
+        .into_iter()
+        .filter(|m| *m != member)
+        .collect();
     others.try_into().unwrap()
 }
 
@@ -132,8 +138,8 @@ fn file_hashes(directory: &Path) -> BTreeMap<PathBuf, blake3::Hash> {
 
 /// Waits until `member` has replicated every committed entry.
 fn wait_until_caught_up(cluster: &Cluster, member: &str) {
-    let reached = cluster.json(&["status"])["index"].as_u64().unwrap();
-    cluster.wait_status("the member has all there is", LONG, |s| {
+    let reached = cluster.run_json(&["status"])["index"].as_u64().unwrap();
+    cluster.wait_status("the member has all there is", WAIT_TIMEOUT, |s| {
         let members = s["members"].as_array().unwrap();
         members
             .iter()
@@ -168,12 +174,12 @@ fn member_with_recreated_directory_cannot_vote() {
     let leader = cluster.leader();
     let [wiped, absent] = other_members(&leader);
 
-    cluster.devnet("stop", absent, &[]);
-    let content = bytes(1, 300_000);
+    cluster.control_node("stop", absent, &[]);
+    let content = seeded_bytes(1, 300_000);
     let file = cluster.write("in", &content);
     cluster.put(&file, &["b/kept", "--ack", "all"]);
 
-    cluster.devnet("kill", wiped, &[]);
+    cluster.control_node("kill", wiped, &[]);
     let config = config_of(&cluster, wiped);
     let data = data_directory(&cluster, wiped);
     clear_directory(&data);
@@ -195,7 +201,7 @@ fn member_with_recreated_directory_cannot_vote() {
 
     // With no member running, `init` cannot detect the lost state and succeeds. The loss is
     // detected once another member starts.
-    cluster.devnet("kill", &leader, &[]);
+    cluster.control_node("kill", &leader, &[]);
     let made = wmall(&init);
     assert!(
         made.status.success(),
@@ -204,7 +210,7 @@ fn member_with_recreated_directory_cannot_vote() {
     );
 
     let wiped_process = NodeProcess::run(&cluster, &config, "forgetful.log");
-    cluster.devnet("start", absent, &[]);
+    cluster.control_node("start", absent, &[]);
     let ended = wiped_process.wait_for_exit();
     assert!(
         ended
@@ -220,22 +226,22 @@ fn member_with_recreated_directory_cannot_vote() {
         0,
         "one of three leads"
     );
-    let alone = cluster.fails(&["--timeout", "3s", "get", "b/kept", "-O", "-"]);
+    let alone = cluster.run_expecting_failure(&["--timeout", "3s", "get", "b/kept", "-O", "-"]);
     assert!(
         !alone.stderr.contains("error[not_found]"),
         "what was acknowledged is denied: {}",
         alone.stderr
     );
 
-    cluster.devnet("start", &leader, &[]);
+    cluster.control_node("start", &leader, &[]);
     cluster.assert_content("b/kept", &content);
     NodeProcess::run(&cluster, &config, "again.log")
         .wait_for_exit()
         .expect(5, "unsafe");
 
     // With a new ID, the wiped member rejoins and forms a quorum with the member that was absent.
-    cluster.devnet("start", wiped, &["--wipe"]);
-    cluster.devnet("kill", &leader, &[]);
+    cluster.control_node("start", wiped, &["--wipe"]);
+    cluster.control_node("kill", &leader, &[]);
     cluster.assert_content("b/kept", &content);
     cluster.run(&["bucket", "create", "c"]);
 }
@@ -251,13 +257,13 @@ fn rolled_back_member_stops_and_others_continue() {
     let older = PathBuf::from(cluster.path("older"));
 
     wait_until_caught_up(&cluster, member);
-    cluster.devnet("stop", member, &[]);
+    cluster.control_node("stop", member, &[]);
     copy_directory(&data, &older);
-    cluster.devnet("start", member, &[]);
+    cluster.control_node("start", member, &[]);
 
     let mut files = cluster.put_files(1..3, 300_000, &[]);
     wait_until_caught_up(&cluster, member);
-    cluster.devnet("stop", member, &[]);
+    cluster.control_node("stop", member, &[]);
     roll_back_directory(&older, &data);
 
     let ended =
@@ -279,11 +285,11 @@ fn rolled_back_member_stops_and_others_continue() {
     cluster.assert_files_pass_deep_verify(&files);
     assert_no_panic(&cluster, &[&leader, other]);
 
-    cluster.devnet("start", member, &["--wipe"]);
-    cluster.devnet("kill", other, &[]);
+    cluster.control_node("start", member, &["--wipe"]);
+    cluster.control_node("kill", other, &[]);
     files.extend(cluster.put_files(4..5, 300_000, &[]));
     cluster.assert_files_pass_deep_verify(&files);
-    assert_no_panic(&cluster, &MEMBERS);
+    assert_no_panic(&cluster, &METADATA_NODES);
 }
 
 #[test]
@@ -295,7 +301,7 @@ fn restore_is_rejected_while_other_members_run() {
 
     let leader = cluster.leader();
     let [member, _] = other_members(&leader);
-    cluster.devnet("stop", member, &[]);
+    cluster.control_node("stop", member, &[]);
     let config = config_of(&cluster, member);
     let data = data_directory(&cluster, member);
     let restore = [
@@ -323,7 +329,7 @@ fn restore_is_rejected_while_other_members_run() {
 
     fs::remove_dir(&data).unwrap();
     fs::rename(&aside, &data).unwrap();
-    cluster.devnet("start", member, &[]);
+    cluster.control_node("start", member, &[]);
     cluster.run(&["meta", "snapshot", "save", &snapshot]);
     wait_until_caught_up(&cluster, member);
 }
@@ -373,8 +379,8 @@ fn new_member_catches_up_despite_damaged_snapshots() {
         cluster.reconfigure(member, |config| {
             drop(config.insert("snapshot_entries".into(), 1000.into()))
         });
-        wmall_tests::wait_until("a snapshot", LONG, || {
-            newest_snapshot(&cluster, member) > LOG_TAIL
+        wmall_tests::wait_until("a snapshot", WAIT_TIMEOUT, || {
+            newest_snapshot(&cluster, member) > RETAINED_LOG_ENTRIES
         });
 
         let path = data_directory(&cluster, member).join(format!(
@@ -386,11 +392,11 @@ fn new_member_catches_up_despite_damaged_snapshots() {
         fs::write(path, stored).unwrap();
     }
 
-    wmall_tests::wait_until("the leader sends a snapshot", LONG, || {
-        cluster.devnet("kill", "metadata-3", &[]);
-        cluster.devnet("start", "metadata-3", &["--wipe"]);
+    wmall_tests::wait_until("the leader sends a snapshot", WAIT_TIMEOUT, || {
+        cluster.control_node("kill", "metadata-3", &[]);
+        cluster.control_node("start", "metadata-3", &["--wipe"]);
         wait_until_caught_up(&cluster, "metadata-3");
-        newest_snapshot(&cluster, "metadata-3") > LOG_TAIL
+        newest_snapshot(&cluster, "metadata-3") > RETAINED_LOG_ENTRIES
     });
     assert!(members.iter().any(|member| {
         data_directory(&cluster, member)
@@ -398,7 +404,7 @@ fn new_member_catches_up_despite_damaged_snapshots() {
             .exists()
     }));
 
-    cluster.devnet("kill", "metadata-1", &[]);
+    cluster.control_node("kill", "metadata-1", &[]);
     cluster.assert_files_pass_deep_verify(&files);
 }
 
@@ -415,9 +421,9 @@ fn member_recovers_from_lost_snapshots_and_database() {
     cluster.reconfigure(member, |config| {
         config.insert("snapshot_entries".into(), 100.into());
     });
-    commit_entries(&cluster, LOG_TAIL + 200);
-    let deadline = Instant::now() + LONG;
-    while newest_snapshot(&cluster, member) < LOG_TAIL + 200 {
+    commit_entries(&cluster, RETAINED_LOG_ENTRIES + 200);
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    while newest_snapshot(&cluster, member) < RETAINED_LOG_ENTRIES + 200 {
         assert!(Instant::now() < deadline, "no snapshot reaches that far");
         commit_entries(&cluster, 200);
     }
@@ -425,19 +431,19 @@ fn member_recovers_from_lost_snapshots_and_database() {
     // Wait for one more snapshot. By the time it starts, the Raft log has been purged for the
     // previous snapshot.
     let reached = newest_snapshot(&cluster, member);
-    wmall_tests::wait_until("another snapshot", LONG, || {
+    wmall_tests::wait_until("another snapshot", WAIT_TIMEOUT, || {
         commit_entries(&cluster, 200);
         newest_snapshot(&cluster, member) > reached
     });
 
     files.extend(cluster.put_files(3..4, 300_000, &[]));
     wait_until_caught_up(&cluster, member);
-    cluster.devnet("kill", member, &[]);
+    cluster.control_node("kill", member, &[]);
     let data = data_directory(&cluster, member);
     clear_directory(&data.join("snapshots"));
     fs::remove_dir_all(data.join("view")).unwrap();
 
-    cluster.devnet("start", member, &[]);
+    cluster.control_node("start", member, &[]);
     let log = log_of(&cluster, member);
     for part in [
         "no local snapshot covers the purged part of the Raft log",
@@ -449,11 +455,11 @@ fn member_recovers_from_lost_snapshots_and_database() {
     // The recovered member votes, forming a majority with one other member. It must then become the
     // leader, since the only other running member lacks the latest entries.
     let [behind, other] = other_members(member);
-    cluster.devnet("kill", behind, &[]);
+    cluster.control_node("kill", behind, &[]);
     files.extend(cluster.put_files(4..5, 300_000, &[]));
-    cluster.devnet("kill", other, &[]);
-    cluster.devnet("start", behind, &[]);
-    cluster.wait_status("the member leads", LONG, |s| {
+    cluster.control_node("kill", other, &[]);
+    cluster.control_node("start", behind, &[]);
+    cluster.wait_status("the member leads", WAIT_TIMEOUT, |s| {
         s["members"]
             .as_array()
             .unwrap()
@@ -465,11 +471,11 @@ fn member_recovers_from_lost_snapshots_and_database() {
     cluster.wait_heartbeats(1);
     files.extend(cluster.put_files(5..6, 300_000, &[]));
     cluster.assert_files_pass_deep_verify(&files);
-    assert_no_panic(&cluster, &MEMBERS);
+    assert_no_panic(&cluster, &METADATA_NODES);
 }
 
 /// Returns a disk's start counter: the number of times that it has been opened.
-fn start_count(disk: &Path) -> u64 {
+fn disk_start_count(disk: &Path) -> u64 {
     fs::read_to_string(disk.join("starts"))
         .unwrap()
         .trim()
@@ -479,7 +485,7 @@ fn start_count(disk: &Path) -> u64 {
 
 /// Counts the `disk_copied` events, which report a disk that came back as a stale copy.
 fn count_disk_copied_events(cluster: &Cluster) -> usize {
-    let events = cluster.json(&["events", "--limit", "10000"]);
+    let events = cluster.run_json(&["events", "--limit", "10000"]);
     let kinds = events
         .as_array()
         .unwrap()
@@ -490,10 +496,10 @@ fn count_disk_copied_events(cluster: &Cluster) -> usize {
 
 /// Returns the number of chunks with exactly one usable piece (in danger) and with none (unavailable), for
 /// use while the other two nodes are down.
-fn endangered_and_unavailable(status: &Value) -> [u64; 2] {
+fn count_endangered_and_unavailable_chunks(status: &Value) -> [u64; 2] {
     [
-        chunks(status, &["danger"]),
-        chunks(status, &["unavailable"]),
+        count_chunks_with_grades(status, &["danger"]),
+        count_chunks_with_grades(status, &["unavailable"]),
     ]
 }
 
@@ -502,15 +508,15 @@ struct DiskRollback<'a> {
     cluster: &'a Cluster,
     directory: PathBuf,
     older: PathBuf,
-    files: Files,
+    files: StoredFiles,
 }
 
 impl DiskRollback<'_> {
     /// Waits until every chunk is stable, and returns the number of chunks.
     fn wait_until_stable(&self) -> u64 {
         self.cluster
-            .wait_status("everything is stable", LONG, all_stable);
-        chunks(&self.cluster.json(&["status"]), &["stable"])
+            .wait_status("everything is stable", WAIT_TIMEOUT, all_stable);
+        count_chunks_with_grades(&self.cluster.run_json(&["status"]), &["stable"])
     }
 
     /// Copies the disk, stores more files, then rolls the disk back to the copy. The pieces that the copy
@@ -521,44 +527,51 @@ impl DiskRollback<'_> {
         let had = self.wait_until_stable();
         let copied = count_disk_copied_events(cluster);
 
-        cluster.devnet("stop", "data-1", &[]);
+        cluster.control_node("stop", "data-1", &[]);
         let _ = fs::remove_dir_all(&self.older);
         copy_directory(&self.directory, &self.older);
-        cluster.devnet("start", "data-1", &[]);
+        cluster.control_node("start", "data-1", &[]);
 
         self.files
             .extend(cluster.put_files(seeds, 2 << 20, &["--chunk-size", "256K"]));
         let all = self.wait_until_stable();
-        let starts = start_count(&self.directory);
+        let starts = disk_start_count(&self.directory);
         // The same heartbeat also tells the leader where the disk's journal ends.
-        cluster.wait_status("all of that is heard of", LONG, |s| {
+        cluster.wait_status("all of that is heard of", WAIT_TIMEOUT, |s| {
             disk(s, "data-1", "disk-1")["pieces"] == all
         });
         assert!(
-            all > had && starts > start_count(&self.older),
+            all > had && starts > disk_start_count(&self.older),
             "{had} of {all} chunks, {starts} starts"
         );
 
         // Stop the other two as well, so that nothing is repaired before the test has checked.
-        DATA.iter().for_each(|n| cluster.devnet("stop", n, &[]));
+        DATA_NODES
+            .iter()
+            .for_each(|n| cluster.control_node("stop", n, &[]));
         roll_back_directory(&self.older, &self.directory);
         meanwhile(self);
-        cluster.devnet("start", "data-1", &[]);
+        cluster.control_node("start", "data-1", &[]);
 
-        wait_until("the copy is told apart", LONG, || {
+        wait_until("the copy is told apart", WAIT_TIMEOUT, || {
             count_disk_copied_events(cluster) == copied + 1
         });
-        cluster.wait_status("what it really holds counts, and nothing else", LONG, |s| {
-            assert_eq!(chunks(s, &["lost"]), 0, "{s}");
-            node(s, "data-1")["state"] == "up" && endangered_and_unavailable(s) == [had, all - had]
-        });
+        cluster.wait_status(
+            "what it really holds counts, and nothing else",
+            WAIT_TIMEOUT,
+            |s| {
+                assert_eq!(count_chunks_with_grades(s, &["lost"]), 0, "{s}");
+                find_data_node(s, "data-1")["state"] == "up"
+                    && count_endangered_and_unavailable_chunks(s) == [had, all - had]
+            },
+        );
 
-        DATA[1..]
+        DATA_NODES[1..]
             .iter()
-            .for_each(|n| cluster.devnet("start", n, &[]));
+            .for_each(|n| cluster.control_node("start", n, &[]));
         assert_eq!(self.wait_until_stable(), all);
         cluster.assert_files_pass_deep_verify(&self.files);
-        let goes_on = start_count(&self.directory);
+        let goes_on = disk_start_count(&self.directory);
         assert!(
             goes_on > starts,
             "{goes_on} is not above {starts}, which the disk had before"
@@ -571,7 +584,7 @@ impl DiskRollback<'_> {
 fn rolled_back_disk_is_rescanned_and_repaired() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let files = cluster.put_files(1..3, 2 << 20, &["--chunk-size", "256K"]);
-    let directory = cluster.disk("data-1");
+    let directory = cluster.first_disk_dir("data-1");
     let older = PathBuf::from(cluster.path("older"));
     let mut disk = DiskRollback {
         cluster: &cluster,
@@ -582,20 +595,20 @@ fn rolled_back_disk_is_rescanned_and_repaired() {
     disk.roll_back_and_verify(3..6, |_| {});
 
     // The disk is accepted from now on, and its next start is an ordinary one.
-    let starts = start_count(&disk.directory);
-    cluster.devnet("stop", "data-1", &[]);
-    cluster.devnet("start", "data-1", &[]);
+    let starts = disk_start_count(&disk.directory);
+    cluster.control_node("stop", "data-1", &[]);
+    cluster.control_node("start", "data-1", &[]);
     disk.files.extend(cluster.put_files(6..7, 300_000, &[]));
-    assert!(start_count(&disk.directory) > starts && count_disk_copied_events(&cluster) == 1);
+    assert!(disk_start_count(&disk.directory) > starts && count_disk_copied_events(&cluster) == 1);
 
     // Start the node once on the rolled-back disk while it cannot reach the cluster. That raises
     // the disk's start counter, so the cluster cannot detect the rollback from the counter alone.
     disk.roll_back_and_verify(7..9, |disk| {
-        let starts = start_count(&disk.directory);
+        let starts = disk_start_count(&disk.directory);
         let isolated_config = config_without_metadata(&cluster, "data-1");
         let isolated_node = NodeProcess::run(&cluster, &isolated_config, "unheard.log");
-        wait_until("it is opened", LONG, || {
-            start_count(&disk.directory) > starts
+        wait_until("it is opened", WAIT_TIMEOUT, || {
+            disk_start_count(&disk.directory) > starts
         });
         drop(isolated_node);
     });
@@ -632,7 +645,7 @@ fn set_listen_address(directory: &Path, listen: &str) -> String {
 
 /// Returns the text of the `NODE_CLONED` finding, if there is one.
 fn cloned_node_finding(cluster: &Cluster) -> Option<String> {
-    let findings = cluster.json_any(&["health"]);
+    let findings = cluster.run_json_ignoring_exit_code(&["health"]);
     let finding = findings
         .as_array()?
         .iter()
@@ -643,12 +656,14 @@ fn cloned_node_finding(cluster: &Cluster) -> Option<String> {
 /// Waits until `node` is rejected because another process runs at `at`, and `wmall health` names both
 /// addresses.
 fn wait_until_refused(cluster: &Cluster, node: &NodeProcess, at: &str, elsewhere: &str) {
-    wait_until("health names both", LONG, || {
+    wait_until("health names both", WAIT_TIMEOUT, || {
         cloned_node_finding(cluster)
             .is_some_and(|what| what.contains(at) && what.contains(elsewhere))
     });
     let message = format!("data-1 is already running at {at}");
-    wait_until("it is told so", LONG, || node.read_log().contains(&message));
+    wait_until("it is told so", WAIT_TIMEOUT, || {
+        node.read_log().contains(&message)
+    });
 }
 
 /// Two processes have the same name, identity and disks. One remains the node, and the other is rejected.
@@ -661,10 +676,10 @@ fn cloned_data_node_is_rejected_and_reported() {
     let at = cluster.address("data-1");
     let [original, clone] = ["original", "clone"].map(|name| PathBuf::from(cluster.path(name)));
 
-    cluster.devnet("stop", "data-1", &[]);
+    cluster.control_node("stop", "data-1", &[]);
     copy_directory(&home, &original);
     copy_directory(&home, &clone);
-    cluster.devnet("start", "data-1", &[]);
+    cluster.control_node("start", "data-1", &[]);
     files.extend(cluster.put_files(3..4, 2 << 20, &["--chunk-size", "256K"]));
 
     let elsewhere = wmall_runtime::ports::free().unwrap().to_string();
@@ -676,25 +691,25 @@ fn cloned_data_node_is_rejected_and_reported() {
     wait_until_refused(&cluster, &second, &at, &elsewhere);
 
     // A restarted leader has seen neither process, and the clone has kept retrying.
-    cluster.devnet("kill", "metadata-1", &[]);
-    cluster.devnet("start", "metadata-1", &[]);
+    cluster.control_node("kill", "metadata-1", &[]);
+    cluster.control_node("start", "metadata-1", &[]);
     wait_until_refused(&cluster, &second, &at, &elsewhere);
     files.extend(cluster.put_files(4..5, 2 << 20, &["--chunk-size", "256K"]));
-    cluster.wait_status("the first one goes on", LONG, |s| {
-        all_stable(s) && node(s, "data-1")["address"] == at.as_str()
+    cluster.wait_status("the first one goes on", WAIT_TIMEOUT, |s| {
+        all_stable(s) && find_data_node(s, "data-1")["address"] == at.as_str()
     });
     assert_eq!(count_disk_copied_events(&cluster), 0);
     drop(second);
 
     // A clone that takes over the original's address becomes the node, and its missing pieces are
     // backfilled.
-    cluster.devnet("stop", "data-1", &[]);
+    cluster.control_node("stop", "data-1", &[]);
     roll_back_directory(&original, &clone);
     let second = NodeProcess::run(&cluster, &set_listen_address(&clone, &at), "takes-over.log");
-    wait_until("it is told apart", LONG, || {
+    wait_until("it is told apart", WAIT_TIMEOUT, || {
         count_disk_copied_events(&cluster) == 1
     });
-    cluster.wait_status("everything is stable", LONG, all_stable);
+    cluster.wait_status("everything is stable", WAIT_TIMEOUT, all_stable);
     cluster.assert_files_pass_deep_verify(&files);
 
     let elsewhere = wmall_runtime::ports::free().unwrap().to_string();
@@ -707,15 +722,15 @@ fn cloned_data_node_is_rejected_and_reported() {
     drop(first);
 
     // The finding survives a leader restart. An operator who has dealt with it mutes it.
-    cluster.devnet("kill", "metadata-1", &[]);
-    cluster.devnet("start", "metadata-1", &[]);
-    wait_until("it is still named", LONG, || {
+    cluster.control_node("kill", "metadata-1", &[]);
+    cluster.control_node("start", "metadata-1", &[]);
+    wait_until("it is still named", WAIT_TIMEOUT, || {
         cloned_node_finding(&cluster).is_some_and(|what| what.contains(&elsewhere))
     });
 
     cluster.run(&["health", "mute", "NODE_CLONED"]);
-    wait_until("nothing else is found", LONG, || {
-        let findings = cluster.json_any(&["health"]);
+    wait_until("nothing else is found", WAIT_TIMEOUT, || {
+        let findings = cluster.run_json_ignoring_exit_code(&["health"]);
         findings
             .as_array()
             .is_some_and(|all| all.iter().all(|finding| finding["muted"] == true))

@@ -12,17 +12,17 @@ use wmall_client::{Client, ClientConfig};
 use wmall_proto::health::health;
 use wmall_proto::status::ClusterStatus;
 use wmall_runtime::clock::now_ms;
-use wmall_tests::faketime::{Clocks, NO_OFFSET, is_installed, wmall_with_clock_offset};
-use wmall_tests::status::{all_stable, pieces};
-use wmall_tests::{Cluster, binary, bytes, wait_until, wmall, wmall_fails};
+use wmall_tests::faketime::{FakeNodeClocks, NO_OFFSET, is_installed, wmall_with_clock_offset};
+use wmall_tests::status::{all_stable, piece_count};
+use wmall_tests::{Cluster, seeded_bytes, wait_until, wmall, wmall_binary_path, wmall_fails};
 
-const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
+const METADATA_NODES: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 const DATA_NODES: [&str; 3] = ["data-1", "data-2", "data-3"];
 /// How long a clock stays wrong: several garbage collection rounds and heartbeats.
 const SKEW_DURATION: Duration = Duration::from_secs(3);
 /// How far the cluster's clock may be ahead of real time, allowing for skew among members and for slow tests.
-const SLACK_MS: u64 = 2_000;
-const SOON: Duration = Duration::from_secs(30);
+const MAX_CLUSTER_CLOCK_LEAD_MS: u64 = 2_000;
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Starts a cluster with grace periods of seconds, so that a wrong clock would cause damage within [`SKEW_DURATION`].
 fn cluster_with_short_grace() -> Cluster {
@@ -41,7 +41,7 @@ fn cluster_with_short_grace() -> Cluster {
 
 /// Returns the texts of the `CLOCK_SKEW` findings, or `None` if no member responds.
 fn skew_findings(cluster: &Cluster) -> Option<Vec<String>> {
-    let findings = cluster.json_any(&["health"]);
+    let findings = cluster.run_json_ignoring_exit_code(&["health"]);
     let skewed = findings
         .as_array()?
         .iter()
@@ -56,14 +56,14 @@ fn skew_findings(cluster: &Cluster) -> Option<Vec<String>> {
 /// Waits until `wmall health` reports this node's clock as ahead (+) or behind (-).
 fn wait_for_skew_report(cluster: &Cluster, node: &str, sign: char) {
     let named = format!("{node} by {sign}");
-    wait_until(&format!("health says {named}"), SOON, || {
+    wait_until(&format!("health says {named}"), WAIT_TIMEOUT, || {
         skew_findings(cluster).is_some_and(|whats| whats.iter().any(|what| what.contains(&named)))
     });
 }
 
 /// Waits until `wmall health` reports no clock skew.
 fn wait_until_clocks_agree(cluster: &Cluster) {
-    wait_until("all clocks agree", SOON, || {
+    wait_until("all clocks agree", WAIT_TIMEOUT, || {
         skew_findings(cluster).is_some_and(|whats| whats.is_empty())
     });
 }
@@ -72,8 +72,8 @@ fn wait_until_clocks_agree(cluster: &Cluster) {
 /// up.
 fn wait_for_members(cluster: &Cluster, bucket: &str) {
     cluster.run(&["bucket", "create", bucket]);
-    let reached = cluster.json(&["status"])["index"].as_u64().unwrap();
-    cluster.wait_status("every member follows", SOON, |s| {
+    let reached = cluster.run_json(&["status"])["index"].as_u64().unwrap();
+    cluster.wait_status("every member follows", WAIT_TIMEOUT, |s| {
         let members = s["members"].as_array().unwrap();
         members
             .iter()
@@ -83,16 +83,20 @@ fn wait_for_members(cluster: &Cluster, bucket: &str) {
 
 /// Waits until every data node is sending heartbeats and every chunk is fully redundant.
 fn wait_until_healthy(cluster: &Cluster) {
-    cluster.wait_status("all nodes are up, and nothing is missing", SOON, |s| {
-        let nodes = s["nodes"].as_array().unwrap();
-        nodes
-            .iter()
-            .all(|n| n["state"] == "up" && n["silent_ms"].is_number())
-            && all_stable(s)
-    });
+    cluster.wait_status(
+        "all nodes are up, and nothing is missing",
+        WAIT_TIMEOUT,
+        |s| {
+            let nodes = s["nodes"].as_array().unwrap();
+            nodes
+                .iter()
+                .all(|n| n["state"] == "up" && n["silent_ms"].is_number())
+                && all_stable(s)
+        },
+    );
 }
 
-fn as_user(config: &str, args: &[&str]) -> std::process::Output {
+fn run_as_user(config: &str, args: &[&str]) -> std::process::Output {
     wmall(&[&["--config", config, "-q", "--timeout", "10s"], args].concat())
 }
 
@@ -104,7 +108,7 @@ struct OperatorConnection {
 }
 
 impl OperatorConnection {
-    fn to(cluster: &Cluster) -> Self {
+    fn connect(cluster: &Cluster) -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -125,7 +129,7 @@ impl OperatorConnection {
     /// Waits until the health findings report this node's clock as ahead.
     fn wait_for_skew_report(&self, node: &str) {
         let named = format!("{node} by +");
-        wait_until(&format!("health says {named}"), SOON, || {
+        wait_until(&format!("health says {named}"), WAIT_TIMEOUT, || {
             let findings = health(&self.status());
             findings
                 .iter()
@@ -147,8 +151,8 @@ struct RetainedObjects {
 impl RetainedObjects {
     fn store(cluster: &Cluster) -> Self {
         let kept = Self {
-            removed: bytes(1, 1_500_000),
-            locked: bytes(2, 200_000),
+            removed: seeded_bytes(1, 1_500_000),
+            locked: seeded_bytes(2, 200_000),
         };
 
         cluster.run(&["bucket", "create", "trash", "--undelete", "1h"]);
@@ -165,11 +169,11 @@ impl RetainedObjects {
     /// early.
     fn assert_still_there(&self, cluster: &Cluster, seed: u64) {
         cluster
-            .fails(&["rm", "locked/x", "--purge"])
+            .run_expecting_failure(&["rm", "locked/x", "--purge"])
             .expect(1, "locked");
 
         assert_eq!(
-            cluster.json(&["ls", "trash", "--removed"])[0]["name"],
+            cluster.run_json(&["ls", "trash", "--removed"])[0]["name"],
             "removed"
         );
         cluster.run(&["undelete", "trash/removed"]);
@@ -194,7 +198,7 @@ fn leader_clock_jump_expires_nothing_early() {
     }
 
     let cluster = cluster_with_short_grace();
-    let clocks = Clocks::of(&cluster, &MEMBERS);
+    let clocks = FakeNodeClocks::of(&cluster, &METADATA_NODES);
     let kept = RetainedObjects::store(&cluster);
     wait_for_members(&cluster, "before");
     let leader = cluster.leader();
@@ -202,9 +206,9 @@ fn leader_clock_jump_expires_nothing_early() {
     // The leader's clock jumps 400 days ahead until it is replaced. If commands were timestamped by that clock,
     // all uploads of the next 400 days would be fenced, removed objects would be deleted, and locks would
     // expire.
-    let connected = OperatorConnection::to(&cluster);
+    let connected = OperatorConnection::connect(&cluster);
     clocks.set(&leader, "+400d");
-    wait_until("another member leads", SOON, || {
+    wait_until("another member leads", WAIT_TIMEOUT, || {
         connected
             .status()
             .members
@@ -215,7 +219,7 @@ fn leader_clock_jump_expires_nothing_early() {
 
     let status = connected.status();
     assert!(
-        status.now_ms < now_ms() + SLACK_MS,
+        status.now_ms < now_ms() + MAX_CLUSTER_CLOCK_LEAD_MS,
         "the cluster's clock follows its leader's: {}",
         status.now_ms
     );
@@ -234,12 +238,14 @@ fn leader_clock_jump_expires_nothing_early() {
     wait_for_skew_report(&cluster, &leader, '+');
     while skewed_at.elapsed() < SKEW_DURATION {
         cluster
-            .fails(&["rm", "locked/x", "--purge"])
+            .run_expecting_failure(&["rm", "locked/x", "--purge"])
             .expect(1, "locked");
         cluster.put_files(20..21, 100_000, &[]);
     }
 
-    wait_until("another one leads", SOON, || cluster.leader() != leader);
+    wait_until("another one leads", WAIT_TIMEOUT, || {
+        cluster.leader() != leader
+    });
     clocks.set(&leader, NO_OFFSET);
     wait_until_clocks_agree(&cluster);
     kept.assert_still_there(&cluster, 30);
@@ -254,13 +260,13 @@ fn data_node_clock_skew_loses_no_data() {
 
     let cluster = cluster_with_short_grace();
     let mut files = cluster.put_files(1..4, 400_000, &[]);
-    let clocks = Clocks::of(&cluster, &["data-1", "data-2"]);
+    let clocks = FakeNodeClocks::of(&cluster, &["data-1", "data-2"]);
     wait_until_healthy(&cluster);
 
     // Read from a stalled pipe, so that a put stays in progress with connections to all three nodes.
-    let content = bytes(9, 80 << 18);
+    let content = seeded_bytes(9, 80 << 18);
     let (first, second) = content.split_at(40 << 18);
-    let mut put = Command::new(binary())
+    let mut put = Command::new(wmall_binary_path())
         .args([
             "--config",
             &cluster.config(),
@@ -280,10 +286,10 @@ fn data_node_clock_skew_loses_no_data() {
 
     let mut pipe = put.stdin.take().unwrap();
     pipe.write_all(first).unwrap();
-    cluster.wait_status("half of it is there", SOON, |s| {
+    cluster.wait_status("half of it is there", WAIT_TIMEOUT, |s| {
         DATA_NODES
             .iter()
-            .all(|node| pieces(s, node) >= files.len() as u64 + 40)
+            .all(|node| piece_count(s, node) >= files.len() as u64 + 40)
     });
 
     // One clock jumps 400 days ahead and the other three hours behind. Both nodes reject new connections, but
@@ -311,9 +317,9 @@ fn data_node_clock_skew_loses_no_data() {
             .iter()
             .for_each(|(cid, content)| cluster.assert_content(cid, content));
     }
-    let status = cluster.json(&["status"]);
+    let status = cluster.run_json(&["status"]);
     assert!(
-        status["now_ms"].as_u64().unwrap() < now_ms() + SLACK_MS,
+        status["now_ms"].as_u64().unwrap() < now_ms() + MAX_CLUSTER_CLOCK_LEAD_MS,
         "{status}"
     );
 
@@ -348,36 +354,36 @@ fn member_clock_skew_keeps_access_and_revocation() {
     }
 
     let cluster = Cluster::up_with(&["--data", "3", "--disk-bytes", "512M"]);
-    let clocks = Clocks::of(&cluster, &MEMBERS);
+    let clocks = FakeNodeClocks::of(&cluster, &METADATA_NODES);
     let mut files = cluster.put_files(1..2, 300_000, &[]);
 
     // The member that clients try first is a follower whose clock is three hours behind, so it rejects every
     // certificate as not yet valid. Commands and restarting data nodes must not treat that rejection as
     // final.
-    if cluster.leader() == MEMBERS[0] {
-        cluster.devnet("stop", MEMBERS[0], &[]);
-        cluster.wait_status("another one leads", SOON, |s| {
-            leader_name_matches(s, |name| name != MEMBERS[0])
+    if cluster.leader() == METADATA_NODES[0] {
+        cluster.control_node("stop", METADATA_NODES[0], &[]);
+        cluster.wait_status("another one leads", WAIT_TIMEOUT, |s| {
+            leader_name_matches(s, |name| name != METADATA_NODES[0])
         });
-        clocks.start(MEMBERS[0]);
+        clocks.start(METADATA_NODES[0]);
     }
     wait_for_members(&cluster, "b");
 
-    clocks.set(MEMBERS[0], "-3h");
-    wait_for_skew_report(&cluster, MEMBERS[0], '-');
+    clocks.set(METADATA_NODES[0], "-3h");
+    wait_for_skew_report(&cluster, METADATA_NODES[0], '-');
     cluster.run(&["status"]);
 
-    cluster.devnet("stop", "data-3", &[]);
-    cluster.devnet("start", "data-3", &[]);
+    cluster.control_node("stop", "data-3", &[]);
+    cluster.control_node("start", "data-3", &[]);
     // These puts need all three data nodes, which shows that the restarted one has registered.
     files.extend(cluster.put_files(2..4, 300_000, &[]));
     files
         .iter()
         .for_each(|(cid, content)| cluster.assert_content(cid, content));
 
-    let carol = cluster.user("client", "carol", &["*:write"]);
-    assert!(as_user(&carol, &["ls", "b"]).status.success());
-    clocks.set(MEMBERS[0], NO_OFFSET);
+    let carol = cluster.create_user("client", "carol", &["*:write"]);
+    assert!(run_as_user(&carol, &["ls", "b"]).status.success());
+    clocks.set(METADATA_NODES[0], NO_OFFSET);
     wait_until_clocks_agree(&cluster);
 
     check_future_certificate_is_revoked(&cluster, &clocks, &carol);
@@ -388,7 +394,11 @@ fn member_clock_skew_keeps_access_and_revocation() {
 
 /// A user's certificate is renewed while the issuer's clock is 20 minutes ahead, so its issue time is in the
 /// future. A revocation before that time must still invalidate it.
-fn check_future_certificate_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, carol: &str) {
+fn check_future_certificate_is_revoked(
+    cluster: &Cluster,
+    clocks: &FakeNodeClocks<'_>,
+    carol: &str,
+) {
     // Only the leader issues certificates.
     let leader = cluster.leader();
     clocks.set(&leader, "+20m");
@@ -410,7 +420,7 @@ fn check_future_certificate_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, c
         String::from_utf8_lossy(&issued.stderr)
     );
 
-    let listed = as_user(carol, &["ls", "b"]);
+    let listed = run_as_user(carol, &["ls", "b"]);
     assert!(
         listed.status.success(),
         "{}",
@@ -425,7 +435,7 @@ fn check_future_certificate_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, c
 
     clocks.set(&leader, NO_OFFSET);
     wait_until_clocks_agree(cluster);
-    assert!(as_user(carol, &["ls", "b"]).status.success());
+    assert!(run_as_user(carol, &["ls", "b"]).status.success());
 
     cluster.run(&["node", "revoke", "carol", "--role", "client"]);
     let refused = wmall_fails(&["--config", carol, "-q", "--timeout", "10s", "ls", "b"]);
@@ -436,10 +446,10 @@ fn check_future_certificate_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, c
 /// A member restarts with its clock 40 days ahead. Its certificate appears expired, so it issues itself one
 /// that becomes valid in 40 days. Once its clock is corrected it must replace that certificate, which its
 /// peers would reject.
-fn check_member_replaces_future_certificate(cluster: &Cluster, clocks: &Clocks<'_>) {
+fn check_member_replaces_future_certificate(cluster: &Cluster, clocks: &FakeNodeClocks<'_>) {
     let leader = cluster.leader();
     let follower = |but: &str| {
-        MEMBERS
+        METADATA_NODES
             .into_iter()
             .find(|m| *m != leader && *m != but)
             .unwrap()
@@ -468,7 +478,7 @@ fn check_member_replaces_future_certificate(cluster: &Cluster, clocks: &Clocks<'
     // The corrected member counts towards a quorum again: writes succeed while the other follower
     // is down.
     let other = follower(ahead);
-    cluster.devnet("kill", other, &[]);
+    cluster.control_node("kill", other, &[]);
     cluster.run(&["bucket", "create", "with-it"]);
     clocks.start(other);
     wait_for_members(cluster, "all");
@@ -485,12 +495,12 @@ fn upload_during_election_waits_for_cluster_time() {
     wait_for_members(&cluster, "before");
 
     let leader = cluster.leader();
-    let follower = MEMBERS
+    let follower = METADATA_NODES
         .into_iter()
         .find(|member| *member != leader)
         .unwrap();
-    cluster.devnet("kill", follower, &[]);
-    cluster.devnet("kill", &leader, &[]);
+    cluster.control_node("kill", follower, &[]);
+    cluster.control_node("kill", &leader, &[]);
     std::thread::sleep(SKEW_DURATION);
 
     let file = cluster.write("in", b"content");
@@ -500,7 +510,7 @@ fn upload_during_election_waits_for_cluster_time() {
     });
     std::thread::sleep(SKEW_DURATION);
 
-    cluster.devnet("start", follower, &[]);
+    cluster.control_node("start", follower, &[]);
     let output = upload.join().unwrap();
     assert!(
         output.status.success(),

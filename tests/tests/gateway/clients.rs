@@ -11,22 +11,22 @@ use object_store::{ObjectStore, ObjectStoreExt, PutMode, WriteMultipart};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
-use wmall_tests::s3::environment;
-use wmall_tests::{Cluster, bytes, repository, wait_until};
+use wmall_tests::s3::gateway_env_vars;
+use wmall_tests::{Cluster, repository_root, seeded_bytes, wait_until};
 
-use super::{LONG, MIB, cluster_with_gateways};
+use super::{MIB, WAIT_TIMEOUT, cluster_with_gateways};
 
 /// The clients that `tests/s3/clients.sh` runs.
-const CLIENTS: [&str; 6] = ["aws", "boto3", "rclone", "restic", "curl", "aria2"];
+const CLIENT_NAMES: [&str; 6] = ["aws", "boto3", "rclone", "restic", "curl", "aria2"];
 
 /// Number of bytes after which a connection stalls, so that killing the gateway interrupts
 /// transfers.
-const STALL_AFTER: usize = 2 * MIB;
+const STALL_AFTER_BYTES: usize = 2 * MIB;
 
-/// A TCP load balancer that stalls each connection after `STALL_AFTER` bytes, until `gate` is
+/// A TCP load balancer that stalls each connection after `STALL_AFTER_BYTES` bytes, until `gate` is
 /// closed.
 #[derive(Clone)]
-struct Balancer {
+struct StallingLoadBalancer {
     gateways: [String; 2],
     /// Number of connections that have reached the stall.
     stalled: Arc<AtomicU64>,
@@ -34,7 +34,7 @@ struct Balancer {
     gate: Arc<Semaphore>,
 }
 
-impl Balancer {
+impl StallingLoadBalancer {
     /// Listens on loopback, and sends each connection to the first gateway that accepts it.
     fn start(&self) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -60,7 +60,7 @@ impl Balancer {
         let mut up = vec![0; 1 << 16];
         let mut down = vec![0; 1 << 16];
         let mut moved = 0;
-        while moved < STALL_AFTER {
+        while moved < STALL_AFTER_BYTES {
             let count = tokio::select! {
                 read = client.read(&mut up) => server.write_all(&up[..*read.as_ref().unwrap_or(&0)]).await.and(read)?,
                 read = server.read(&mut down) => client.write_all(&down[..*read.as_ref().unwrap_or(&0)]).await.and(read)?,
@@ -81,13 +81,13 @@ impl Balancer {
 
 fn run_client(cluster: &Cluster, client: &str, endpoint: SocketAddr) {
     let home = cluster.path(client);
-    let tools = repository().join("target/tools/s3");
+    let tools = repository_root().join("target/tools/s3");
     std::fs::create_dir(&home).unwrap();
 
     let mut script = Command::new("timeout");
     script
         .arg("200")
-        .arg(repository().join("tests/s3/clients.sh"))
+        .arg(repository_root().join("tests/s3/clients.sh"))
         .args([client, &cluster.path("in")]);
     // Keep the user's own configuration, proxies and credentials out of the test.
     script.env_clear().env(
@@ -95,7 +95,7 @@ fn run_client(cluster: &Cluster, client: &str, endpoint: SocketAddr) {
         format!("{}/bin:{}", tools.display(), std::env::var("PATH").unwrap()),
     );
     script
-        .envs(environment(cluster))
+        .envs(gateway_env_vars(cluster))
         .env("AWS_ENDPOINT_URL", format!("http://{endpoint}"));
     script
         .env("AWS_EC2_METADATA_DISABLED", "true")
@@ -115,13 +115,13 @@ async fn run_object_store(
     endpoint: SocketAddr,
     content: &[u8],
 ) -> object_store::Result<()> {
-    let env = environment(cluster);
+    let env = gateway_env_vars(cluster);
     let store = object_store::aws::AmazonS3Builder::new()
         .with_endpoint(format!("http://{endpoint}"))
         .with_client_options(
             object_store::ClientOptions::new()
                 .with_allow_http(true)
-                .with_timeout(3 * LONG),
+                .with_timeout(3 * WAIT_TIMEOUT),
         )
         .with_region(&env["AWS_REGION"])
         .with_access_key_id(&env["AWS_ACCESS_KEY_ID"])
@@ -169,7 +169,7 @@ async fn run_object_store(
 #[ignore = "test-all: needs aws-cli, boto3, rclone, restic, curl and aria2"]
 fn stock_clients_survive_gateway_and_node_loss() {
     let (cluster, s3) = cluster_with_gateways(&["--metadata", "1", "--data", "4"]);
-    let content = bytes(1, 21 * MIB);
+    let content = seeded_bytes(1, 21 * MIB);
     std::fs::create_dir_all(Path::new(&cluster.path("in")).join("sub dir")).unwrap();
     cluster.write("in/large", &content);
     cluster.write("in/empty", b"");
@@ -181,34 +181,38 @@ fn stock_clients_survive_gateway_and_node_loss() {
     let _entered = runtime.enter();
     let gate = Arc::new(Semaphore::new(0));
     let gateways = ["gateway-1", "gateway-2"].map(|name| cluster.address(name));
-    let balancers: [_; CLIENTS.len() + 1] = std::array::from_fn(|_| Balancer {
+    let balancers: [_; CLIENT_NAMES.len() + 1] = std::array::from_fn(|_| StallingLoadBalancer {
         gateways: gateways.clone(),
         stalled: Arc::default(),
         gate: gate.clone(),
     });
     let cluster = &cluster;
-    let endpoints = balancers.each_ref().map(Balancer::start);
+    let endpoints = balancers.each_ref().map(StallingLoadBalancer::start);
 
     std::thread::scope(|scope| {
         let run = |(client, endpoint)| scope.spawn(move || run_client(cluster, client, endpoint));
-        let mut clients: Vec<_> = CLIENTS.into_iter().zip(endpoints).map(run).collect();
+        let mut clients: Vec<_> = CLIENT_NAMES.into_iter().zip(endpoints).map(run).collect();
         clients.push(scope.spawn(|| {
             runtime
                 .block_on(run_object_store(
                     cluster,
-                    endpoints[CLIENTS.len()],
+                    endpoints[CLIENT_NAMES.len()],
                     &content,
                 ))
                 .unwrap()
         }));
 
-        wait_until("every client is in the middle of a transfer", LONG, || {
-            clients.iter().zip(&balancers).all(|(client, balancer)| {
-                client.is_finished() || balancer.stalled.load(Relaxed) > 0
-            })
-        });
-        cluster.devnet("kill", "gateway-1", &[]);
-        cluster.devnet("kill", "data-1", &[]);
+        wait_until(
+            "every client is in the middle of a transfer",
+            WAIT_TIMEOUT,
+            || {
+                clients.iter().zip(&balancers).all(|(client, balancer)| {
+                    client.is_finished() || balancer.stalled.load(Relaxed) > 0
+                })
+            },
+        );
+        cluster.control_node("kill", "gateway-1", &[]);
+        cluster.control_node("kill", "data-1", &[]);
         gate.close();
     });
 
@@ -231,7 +235,7 @@ fn every_s3_operation_works_or_is_rejected_without_effect() {
 fn stock_clients_work_with_their_default_settings() {
     let (cluster, s3) = super::small_cluster();
     std::fs::create_dir(cluster.path("in")).unwrap();
-    cluster.write("in/large", &bytes(1, 21 * MIB));
+    cluster.write("in/large", &seeded_bytes(1, 21 * MIB));
     cluster.write("in/门店 1.txt", b"small");
     for client in ["aws2", "s3cmd", "mc", "presigned", "nginx", "javascript"] {
         run_client(&cluster, client, s3.address.parse().unwrap());

@@ -5,14 +5,14 @@ use std::process::Command;
 
 use rustix::process::Signal;
 use wmall_tests::beside::ExtraNode;
-use wmall_tests::s3::{Reply, S3};
-use wmall_tests::{Cluster, bytes, http_get, wait_until, wmall, wmall_fails};
+use wmall_tests::s3::{Reply, S3Client};
+use wmall_tests::{Cluster, http_get, seeded_bytes, wait_until, wmall, wmall_fails};
 
-use super::{LONG, MIB, cluster_with_gateways};
+use super::{MIB, WAIT_TIMEOUT, cluster_with_gateways};
 
 /// Returns the text of the health finding with this code, if there is one.
-fn finding(cluster: &Cluster, code: &str) -> Option<String> {
-    let findings = cluster.json_any(&["health"]);
+fn health_finding_text(cluster: &Cluster, code: &str) -> Option<String> {
+    let findings = cluster.run_json_ignoring_exit_code(&["health"]);
     Some(
         findings
             .as_array()?
@@ -24,8 +24,8 @@ fn finding(cluster: &Cluster, code: &str) -> Option<String> {
 }
 
 fn wait_for_finding(cluster: &Cluster, code: &str, text: &str) {
-    wait_until(code, LONG, || {
-        finding(cluster, code).is_some_and(|what| what.contains(text))
+    wait_until(code, WAIT_TIMEOUT, || {
+        health_finding_text(cluster, code).is_some_and(|what| what.contains(text))
     });
 }
 
@@ -34,7 +34,7 @@ fn wait_for_finding(cluster: &Cluster, code: &str, text: &str) {
 fn lost_data_or_quorum_truncates_or_returns_503() {
     let (cluster, s3) =
         cluster_with_gateways(&["--metadata", "1", "--data", "1", "--scheme", "1x"]);
-    let content = bytes(1, 8 * MIB);
+    let content = seeded_bytes(1, 8 * MIB);
     s3.put("/blocks/large", &content);
 
     // Damage the second chunk on the only disk.
@@ -42,7 +42,7 @@ fn lost_data_or_quorum_truncates_or_returns_503() {
     let mut damaged = 0;
     for path in String::from_utf8(
         Command::new("find")
-            .arg(cluster.disk("data-1"))
+            .arg(cluster.first_disk_dir("data-1"))
             .args(["-type", "f", "-size", "+4M"])
             .output()
             .unwrap()
@@ -66,9 +66,9 @@ fn lost_data_or_quorum_truncates_or_returns_503() {
     assert_eq!(damaged, 1);
 
     let range = format!("bytes={0}-{0}", 5 * MIB);
-    let part = s3.begin("GET /blocks/large", &[("range", &range)], 0);
-    let truncated = s3.call("GET /blocks/large").is(200);
-    Reply::read(&part).fails(503, "SlowDown");
+    let part = s3.send_request_head("GET /blocks/large", &[("range", &range)], 0);
+    let truncated = s3.call("GET /blocks/large").assert_status(200);
+    Reply::read(&part).assert_error(503, "SlowDown");
     assert_eq!(
         truncated.header("content-length"),
         content.len().to_string()
@@ -76,15 +76,16 @@ fn lost_data_or_quorum_truncates_or_returns_503() {
     assert!(truncated.body.len() <= 4 * MIB && content.starts_with(&truncated.body));
     wait_for_finding(&cluster, "GATEWAY_FAILING", "gateway-1 failed 2");
 
-    cluster.devnet("kill", "metadata-1", &[]);
-    s3.send("PUT /blocks/x", &[], b"x").fails(503, "SlowDown");
-    wait_until("the gateway is not ready", LONG, || {
-        http_get(&cluster.ops("gateway-1"), "/readyz")
+    cluster.control_node("kill", "metadata-1", &[]);
+    s3.send("PUT /blocks/x", &[], b"x")
+        .assert_error(503, "SlowDown");
+    wait_until("the gateway is not ready", WAIT_TIMEOUT, || {
+        http_get(&cluster.ops_address("gateway-1"), "/readyz")
             .unwrap()
             .contains("not ready")
     });
-    cluster.devnet("start", "metadata-1", &[]);
-    wait_until("writes resume", LONG, || {
+    cluster.control_node("start", "metadata-1", &[]);
+    wait_until("writes resume", WAIT_TIMEOUT, || {
         s3.send("PUT /blocks/x", &[], b"x").status == 200
     });
 }
@@ -101,31 +102,31 @@ fn gateway_drains_on_stop_and_is_reported_if_killed() {
         )
     };
     let before = beats();
-    wait_until("both gateways have reported", LONG, || {
+    wait_until("both gateways have reported", WAIT_TIMEOUT, || {
         beats() >= before + 4
     });
 
-    let mut upload = s3.begin("PUT /blocks/late", &[], 4);
+    let mut upload = s3.send_request_head("PUT /blocks/late", &[], 4);
     upload.write_all(b"la").unwrap();
-    wait_until("the upload has begun", LONG, || {
+    wait_until("the upload has begun", WAIT_TIMEOUT, || {
         cluster.metric("gateway-1", "wmall_gateway_free_memory_bytes") < 1 << 30
     });
 
     cluster.signal("gateway-1", Signal::TERM);
-    wait_until("new connections are refused", LONG, || {
+    wait_until("new connections are refused", WAIT_TIMEOUT, || {
         std::net::TcpStream::connect(&s3.address).is_err()
     });
 
     upload.write_all(b"te").unwrap();
-    Reply::read(&upload).is(200);
+    Reply::read(&upload).assert_status(200);
     assert_eq!(
-        S3::of(&cluster, "gateway-2")
+        S3Client::with_devnet_key(&cluster, "gateway-2")
             .call("GET /blocks/late")
             .text(),
         "late"
     );
 
-    wait_until("it has exited", LONG, || {
+    wait_until("it has exited", WAIT_TIMEOUT, || {
         cluster.process("gateway-1")["running"] == false
     });
     let log = std::fs::read_to_string(cluster.devnet_dir().join("logs/gateway-1.log")).unwrap();
@@ -135,11 +136,11 @@ fn gateway_drains_on_stop_and_is_reported_if_killed() {
     );
 
     // A killed gateway is reported even if the leader has restarted since.
-    cluster.devnet("kill", "gateway-2", &[]);
+    cluster.control_node("kill", "gateway-2", &[]);
     cluster.reconfigure("metadata-1", |_| ());
     wait_for_finding(&cluster, "GATEWAYS_DOWN", "gateway-2");
     assert!(
-        !finding(&cluster, "GATEWAYS_DOWN")
+        !health_finding_text(&cluster, "GATEWAYS_DOWN")
             .unwrap()
             .contains("gateway-1")
     );
@@ -152,7 +153,7 @@ fn gateway_drains_on_stop_and_is_reported_if_killed() {
     );
 
     cluster.run(&["node", "revoke", "gateway-2"]);
-    assert_eq!(finding(&cluster, "GATEWAYS_DOWN"), None);
+    assert_eq!(health_finding_text(&cluster, "GATEWAYS_DOWN"), None);
 }
 
 #[test]
@@ -177,7 +178,10 @@ fn gateway_joins_by_token_and_reloads_certificate() {
     let token = cluster.run(&[
         "node", "token", "create", "--role", "gateway", "--name", "edge",
     ]);
-    assert_eq!(cluster.json(&["node", "token", "ls"])[0]["role"], "gateway");
+    assert_eq!(
+        cluster.run_json(&["node", "token", "ls"])[0]["role"],
+        "gateway"
+    );
 
     let home = cluster.path("edge");
     let address = wmall_runtime::ports::free().unwrap();
@@ -229,7 +233,7 @@ fn gateway_joins_by_token_and_reloads_certificate() {
             .success()
     );
 
-    let _edge = ExtraNode::gateway(config.as_ref());
+    let _edge = ExtraNode::start_gateway(config.as_ref());
     wait_for_finding(
         &cluster,
         "GATEWAY_CERTIFICATE",
@@ -253,8 +257,8 @@ fn gateway_joins_by_token_and_reloads_certificate() {
         String::from_utf8_lossy(&curl.output().unwrap().stdout),
         "over TLS"
     );
-    wait_until("the finding clears", LONG, || {
-        finding(&cluster, "GATEWAY_CERTIFICATE").is_none()
+    wait_until("the finding clears", WAIT_TIMEOUT, || {
+        health_finding_text(&cluster, "GATEWAY_CERTIFICATE").is_none()
     });
 }
 
@@ -273,10 +277,14 @@ fn full_cluster_returns_507() {
     ]);
 
     let mut seed = 0;
-    wait_until("a write is rejected", LONG, || {
+    wait_until("a write is rejected", WAIT_TIMEOUT, || {
         seed += 1;
-        let reply = s3.send(&format!("PUT /blocks/{seed}"), &[], &bytes(seed, 6 * MIB));
-        reply.status == 507 && reply.all("Code") == ["InsufficientStorage"]
+        let reply = s3.send(
+            &format!("PUT /blocks/{seed}"),
+            &[],
+            &seeded_bytes(seed, 6 * MIB),
+        );
+        reply.status == 507 && reply.xml_values("Code") == ["InsufficientStorage"]
     });
-    assert!(s3.call("GET /blocks/1").body == bytes(1, 6 * MIB));
+    assert!(s3.call("GET /blocks/1").body == seeded_bytes(1, 6 * MIB));
 }

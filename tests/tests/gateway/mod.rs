@@ -11,32 +11,32 @@ mod versions;
 use std::process::Command;
 use std::time::Duration;
 
-use wmall_tests::s3::{S3, environment};
-use wmall_tests::{Cluster, binary, bytes, wait_until};
+use wmall_tests::s3::{S3Client, gateway_env_vars};
+use wmall_tests::{Cluster, seeded_bytes, wait_until, wmall_binary_path};
 
 const MIB: usize = 1 << 20;
-const LONG: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts a cluster with two gateways and the bucket `blocks`. Also returns an S3 client for the
 /// first gateway.
-fn cluster_with_gateways(options: &[&str]) -> (Cluster, S3) {
+fn cluster_with_gateways(options: &[&str]) -> (Cluster, S3Client) {
     let cluster = Cluster::up_with(&[options, &["--gateway", "2"]].concat());
-    let s3 = S3::of(&cluster, "gateway-1");
-    s3.call("PUT /blocks").is(200);
+    let s3 = S3Client::with_devnet_key(&cluster, "gateway-1");
+    s3.call("PUT /blocks").assert_status(200);
     (cluster, s3)
 }
 
-fn small_cluster() -> (Cluster, S3) {
+fn small_cluster() -> (Cluster, S3Client) {
     cluster_with_gateways(&["--metadata", "1", "--data", "3"])
 }
 
 /// Returns the number of chunk writes that the data nodes have served.
-fn chunk_writes(cluster: &Cluster) -> u64 {
-    data_calls(cluster, "put")
+fn chunk_write_count(cluster: &Cluster) -> u64 {
+    data_node_call_count(cluster, "put")
 }
 
 /// Returns the number of successful RPCs of one kind, summed over the first three data nodes.
-fn data_calls(cluster: &Cluster, kind: &str) -> u64 {
+fn data_node_call_count(cluster: &Cluster, kind: &str) -> u64 {
     let name = format!("wmall_calls_total{{call=\"{kind}\",outcome=\"ok\"}}");
     (1..=3)
         .map(|n| cluster.metric(&format!("data-{n}"), &name))
@@ -58,7 +58,7 @@ fn objects_keep_their_bytes_headers_and_cid() {
             &[&stored[..], &[("x-amz-checksum-crc32", "NhCmhg==")]].concat(),
             b"hello",
         )
-        .is(200);
+        .assert_status(200);
     let etag = "\"5d41402abc4b2a76b9719d911017c592\"";
     assert_eq!(put.header("etag"), etag);
 
@@ -71,7 +71,7 @@ fn objects_keep_their_bytes_headers_and_cid() {
             ],
             b"",
         )
-        .is(200);
+        .assert_status(200);
     assert!(
         stored
             .iter()
@@ -87,30 +87,34 @@ fn objects_keep_their_bytes_headers_and_cid() {
         &[("if-none-match", etag), ("x-amz-checksum-mode", "ENABLED")],
         b"",
     );
-    assert_eq!(unchanged.is(304).header("x-amz-checksum-crc32"), "");
+    assert_eq!(
+        unchanged.assert_status(304).header("x-amz-checksum-crc32"),
+        ""
+    );
     s3.send(
         "GET /blocks/a%20b",
         &[("if-modified-since", got.header("last-modified"))],
         b"",
     )
-    .is(304);
+    .assert_status(304);
 
     let clamped = s3
         .send("GET /blocks/a%20b", &[("range", "bytes=3-999")], b"")
-        .is(206);
+        .assert_status(206);
     assert_eq!(
         (clamped.text().as_str(), clamped.header("content-range")),
         ("lo", "bytes 3-4/5")
     );
     s3.send("GET /blocks/a%20b", &[("range", "bytes=5-")], b"")
-        .fails(416, "InvalidRange");
+        .assert_error(416, "InvalidRange");
 
-    s3.call("GET /blocks/missing").fails(404, "NoSuchKey");
-    s3.call("GET /missing/a").fails(404, "NoSuchBucket");
+    s3.call("GET /blocks/missing")
+        .assert_error(404, "NoSuchKey");
+    s3.call("GET /missing/a").assert_error(404, "NoSuchBucket");
 
     // The same bytes get the same CID through the SDK and through S3, but an SDK upload's ETag is
     // not an MD5 hash.
-    let content = bytes(1, 9 * MIB);
+    let content = seeded_bytes(1, 9 * MIB);
     let cid = cluster.put(
         &cluster.write("in", &content),
         &["blocks/sdk", "--ack", "all"],
@@ -120,33 +124,33 @@ fn objects_keep_their_bytes_headers_and_cid() {
     // A short range reads Merkle leaves instead of whole pieces, even across a chunk boundary.
     let first = 4 * MIB - 100;
     let last = 4 * MIB + 100;
-    let whole_reads = data_calls(&cluster, "read_piece");
+    let whole_reads = data_node_call_count(&cluster, "read_piece");
     let range = s3
         .send(
             "GET /blocks/sdk",
             &[("range", &format!("bytes={first}-{last}"))],
             b"",
         )
-        .is(206);
+        .assert_status(206);
     assert!(range.body == content[first..=last]);
     assert_eq!(
         (
-            data_calls(&cluster, "read_leaf"),
-            data_calls(&cluster, "read_piece")
+            data_node_call_count(&cluster, "read_leaf"),
+            data_node_call_count(&cluster, "read_piece")
         ),
         (2, whole_reads)
     );
 
-    let before = chunk_writes(&cluster);
+    let before = chunk_write_count(&cluster);
     let copy = s3
         .send(
             "PUT /blocks/copy",
             &[("x-amz-copy-source", "/blocks/sdk")],
             b"",
         )
-        .is(200);
+        .assert_status(200);
     assert!(
-        chunk_writes(&cluster) - before <= 3,
+        chunk_write_count(&cluster) - before <= 3,
         "only the manifest is written"
     );
     assert_eq!(
@@ -157,33 +161,38 @@ fn objects_keep_their_bytes_headers_and_cid() {
         [&cid; 2]
     );
 
-    assert!(s3.call(&format!("GET /_cid/{cid}")).is(200).body == content);
-    let proof = cluster.write("proof", &s3.call("GET /blocks/s3?proof=2").is(200).body);
+    assert!(s3.call(&format!("GET /_cid/{cid}")).assert_status(200).body == content);
+    let proof = cluster.write(
+        "proof",
+        &s3.call("GET /blocks/s3?proof=2").assert_status(200).body,
+    );
     cluster.run(&["verify-proof", &proof, "--cid", &cid]);
 
     // A name resolves to its current object, although the old content is cached.
-    S3::of(&cluster, "gateway-2").put("/blocks/s3", b"new");
+    S3Client::with_devnet_key(&cluster, "gateway-2").put("/blocks/s3", b"new");
     assert_eq!(s3.call("GET /blocks/s3").text(), "new");
 
     let empty = s3
         .send("PUT /blocks/d/1", &[("expect", "100-continue")], b"")
-        .is(200);
+        .assert_status(200);
     assert_eq!(empty.header("connection"), "close");
 
     let page = s3
         .call("GET /blocks?list-type=2&delimiter=%2F&start-after=a%20b&max-keys=2")
-        .is(200);
+        .assert_status(200);
     assert_eq!(
-        (page.all("Key"), page.all("IsTruncated")),
+        (page.xml_values("Key"), page.xml_values("IsTruncated")),
         (vec!["copy".into()], vec!["true".into()])
     );
-    assert!(page.all("Prefix").contains(&"d/".into()));
+    assert!(page.xml_values("Prefix").contains(&"d/".into()));
     assert_eq!(
-        s3.call("GET /blocks?encoding-type=url&prefix=a").all("Key"),
+        s3.call("GET /blocks?encoding-type=url&prefix=a")
+            .xml_values("Key"),
         ["a%20b"]
     );
 
-    s3.call("DELETE /blocks").fails(409, "BucketNotEmpty");
+    s3.call("DELETE /blocks")
+        .assert_error(409, "BucketNotEmpty");
     for (request, header) in [
         ("PUT /blocks?website", ("a", "")),
         (
@@ -194,7 +203,7 @@ fn objects_keep_their_bytes_headers_and_cid() {
         ("PUT /blocks/n", ("x-amz-server-side-encryption", "AES256")),
     ] {
         s3.send(request, &[header], b"x")
-            .fails(501, "NotImplemented");
+            .assert_error(501, "NotImplemented");
     }
 }
 
@@ -202,7 +211,7 @@ fn objects_keep_their_bytes_headers_and_cid() {
 #[ignore = "test-all"]
 fn exactly_one_conditional_writer_wins() {
     let (cluster, s3) = small_cluster();
-    let gateways = [s3, S3::of(&cluster, "gateway-2")];
+    let gateways = [s3, S3Client::with_devnet_key(&cluster, "gateway-2")];
     let race = |condition: (&str, &str), round: usize| {
         let write = |n: usize| {
             gateways[n % 2]
@@ -240,9 +249,9 @@ fn exactly_one_conditional_writer_wins() {
 #[ignore = "test-all"]
 fn any_gateway_continues_a_multipart_upload() {
     let (cluster, first) = small_cluster();
-    let second = S3::of(&cluster, "gateway-2");
+    let second = S3Client::with_devnet_key(&cluster, "gateway-2");
     for (seed, part_bytes) in [(1, 8 * MIB), (2, 5 * MIB)] {
-        let content = bytes(seed, 17 * MIB);
+        let content = seeded_bytes(seed, 17 * MIB);
         let upload = first.begin_multipart("/blocks/large");
         let put = |(part, n): (&[u8], usize)| {
             [&first, &second][n % 2]
@@ -254,25 +263,30 @@ fn any_gateway_continues_a_multipart_upload() {
         assert_eq!(
             second
                 .call(&format!("GET {upload}"))
-                .all("PartNumber")
+                .xml_values("PartNumber")
                 .len(),
             etags.len()
         );
 
         second
-            .complete(&upload, &etags[1..])
-            .fails(400, "InvalidPart");
+            .complete_multipart(&upload, &etags[1..])
+            .assert_error(400, "InvalidPart");
 
-        let before = chunk_writes(&cluster);
-        let done = second.complete(&upload, &etags).is(200);
+        let before = chunk_write_count(&cluster);
+        let done = second
+            .complete_multipart(&upload, &etags)
+            .assert_status(200);
         assert_eq!(
-            chunk_writes(&cluster) - before <= 6,
+            chunk_write_count(&cluster) - before <= 6,
             part_bytes == 8 * MIB,
             "only aligned parts move no data"
         );
         assert_eq!(
-            first.complete(&upload, &etags).is(200).all("ETag"),
-            done.all("ETag"),
+            first
+                .complete_multipart(&upload, &etags)
+                .assert_status(200)
+                .xml_values("ETag"),
+            done.xml_values("ETag"),
             "a retry"
         );
 
@@ -293,13 +307,13 @@ fn any_gateway_continues_a_multipart_upload() {
     first.put(&format!("{upload}&partNumber=1"), &half);
     first
         .send("PUT /quota/y", &[], &half)
-        .fails(403, "QuotaExceeded");
-    assert_eq!(second.call("GET /quota?uploads").all("Key"), ["x"]);
+        .assert_error(403, "QuotaExceeded");
+    assert_eq!(second.call("GET /quota?uploads").xml_values("Key"), ["x"]);
 
-    second.call(&format!("DELETE {upload}")).is(204);
+    second.call(&format!("DELETE {upload}")).assert_status(204);
     first
         .call(&format!("GET {upload}"))
-        .fails(404, "NoSuchUpload");
+        .assert_error(404, "NoSuchUpload");
     first.put("/quota/y", &half);
 }
 
@@ -314,7 +328,7 @@ fn access_follows_key_rights_or_public_setting() {
         .to_string();
     admin
         .call("DELETE /locked/secret")
-        .fails(403, "AccessDenied");
+        .assert_error(403, "AccessDenied");
 
     cluster.run(&["user", "set", "tool", "blocks:write"]);
     let writer = admin.with_new_key(&cluster, &["--user", "tool"]);
@@ -326,9 +340,9 @@ fn access_follows_key_rights_or_public_setting() {
                 &[("content-type", "text/html")],
                 b"<script>",
             )
-            .is(200);
+            .assert_status(200);
     }
-    assert_eq!(reader.call("GET /").all("Name"), ["blocks"]);
+    assert_eq!(reader.call("GET /").xml_values("Name"), ["blocks"]);
 
     let anonymous = admin.anonymous();
     let by_cid = format!("GET /_cid/{cid}");
@@ -341,7 +355,7 @@ fn access_follows_key_rights_or_public_setting() {
         (&anonymous, "GET /blocks/era/"),
         (&anonymous, &by_cid),
     ] {
-        caller.call(request).fails(403, "AccessDenied");
+        caller.call(request).assert_error(403, "AccessDenied");
     }
     writer
         .send(
@@ -349,26 +363,26 @@ fn access_follows_key_rights_or_public_setting() {
             &[("x-amz-copy-source", "locked/secret")],
             b"",
         )
-        .fails(403, "AccessDenied");
+        .assert_error(403, "AccessDenied");
 
-    let forged = S3 {
+    let forged = S3Client {
         key: Some((writer.key.clone().unwrap().0, "0".repeat(40))),
         ..writer.clone()
     };
     forged
         .call("GET /blocks/era/b.era1")
-        .fails(403, "SignatureDoesNotMatch");
-    S3 {
+        .assert_error(403, "SignatureDoesNotMatch");
+    S3Client {
         region: "eu-west-1",
         ..writer.clone()
     }
     .call("GET /blocks/x")
-    .fails(400, "AuthorizationHeaderMalformed");
+    .assert_error(400, "AuthorizationHeaderMalformed");
 
-    let mut share = Command::new(binary());
+    let mut share = Command::new(wmall_binary_path());
     let url = share
         .args(["share", "locked/secret", "--ttl", "1h"])
-        .envs(environment(&cluster))
+        .envs(gateway_env_vars(&cluster))
         .output()
         .unwrap()
         .stdout;
@@ -385,27 +399,29 @@ fn access_follows_key_rights_or_public_setting() {
     assert_eq!(anonymous.call(&shared).text(), "secret");
     anonymous
         .call(&shared.replace("/secret?", "/other?"))
-        .fails(403, "SignatureDoesNotMatch");
+        .assert_error(403, "SignatureDoesNotMatch");
     anonymous
         .send(&shared, &[("x-amz-checksum-mode", "ENABLED")], b"")
-        .fails(403, "AccessDenied");
+        .assert_error(403, "AccessDenied");
 
     let public_read = [("x-amz-acl", "public-read")];
     writer
         .send("PUT /blocks/x", &public_read, b"")
-        .fails(403, "AccessDenied");
+        .assert_error(403, "AccessDenied");
 
     cluster.run(&["bucket", "set", "blocks", "--public"]);
     assert_eq!(
-        cluster.json(&["bucket", "show", "blocks"])[0]["public"],
+        cluster.run_json(&["bucket", "show", "blocks"])[0]["public"],
         true
     );
-    writer.send("PUT /blocks/x", &public_read, b"").is(200);
+    writer
+        .send("PUT /blocks/x", &public_read, b"")
+        .assert_status(200);
     writer
         .send("PUT /blocks/x", &[("x-amz-acl", "private")], b"")
-        .fails(403, "AccessDenied");
+        .assert_error(403, "AccessDenied");
 
-    let index = anonymous.call("GET /blocks/era/").is(200).text();
+    let index = anonymous.call("GET /blocks/era/").assert_status(200).text();
     let links: Vec<&str> = index.lines().filter(|line| line.contains("<a ")).collect();
     assert_eq!(
         links,
@@ -418,7 +434,7 @@ fn access_follows_key_rights_or_public_setting() {
     assert!(
         anonymous
             .call("GET /blocks/era/b.era1")
-            .is(200)
+            .assert_status(200)
             .header("content-security-policy")
             .starts_with("sandbox")
     );
@@ -426,17 +442,20 @@ fn access_follows_key_rights_or_public_setting() {
     assert!(
         anonymous
             .call("GET /blocks/era/b.era1?manifest")
-            .is(200)
+            .assert_status(200)
             .text()
             .contains("\"chunks\"")
     );
     assert_eq!(
-        anonymous.call("GET /blocks?list-type=2").all("Key").len(),
+        anonymous
+            .call("GET /blocks?list-type=2")
+            .xml_values("Key")
+            .len(),
         4
     );
     anonymous
         .call("GET /blocks/missing")
-        .fails(404, "NoSuchKey");
+        .assert_error(404, "NoSuchKey");
 
     for request in [
         "DELETE /blocks/x",
@@ -444,25 +463,28 @@ fn access_follows_key_rights_or_public_setting() {
         "GET /locked/secret",
         &by_cid,
     ] {
-        anonymous.call(request).fails(403, "AccessDenied");
+        anonymous.call(request).assert_error(403, "AccessDenied");
     }
 
     cluster.run(&["bucket", "set", "blocks", "--public=false"]);
     anonymous
         .call("GET /blocks/era/b.era1")
-        .fails(403, "AccessDenied");
+        .assert_error(403, "AccessDenied");
 
     // The metadata nodes check the key of every request, so a cached secret does not delay a removal.
     cluster.run(&["key", "rm", &writer.key.as_ref().unwrap().0]);
-    writer.call("GET /blocks/x").is(403);
-    reader.call("GET /blocks/x").is(200);
+    writer.call("GET /blocks/x").assert_status(403);
+    reader.call("GET /blocks/x").assert_status(200);
 
     cluster.run(&["node", "revoke", "tool"]);
-    reader.call("GET /blocks/x").is(403);
-    assert_eq!(cluster.json(&["key", "ls"]).as_array().unwrap().len(), 1);
+    reader.call("GET /blocks/x").assert_status(403);
+    assert_eq!(
+        cluster.run_json(&["key", "ls"]).as_array().unwrap().len(),
+        1
+    );
 
     cluster.run(&["node", "revoke", "gateway-1"]);
-    wait_until("a revoked gateway serves nothing", LONG, || {
+    wait_until("a revoked gateway serves nothing", WAIT_TIMEOUT, || {
         [&admin, &anonymous]
             .iter()
             .all(|caller| caller.call("GET /blocks/x").status == 503)
@@ -477,7 +499,7 @@ fn unsupported_request_changes_nothing() {
         .put("/blocks/kept", b"precious")
         .header("x-wmall-cid")
         .to_string();
-    s3.call("PUT /empty").is(200);
+    s3.call("PUT /empty").assert_status(200);
 
     for request in [
         "PUT /blocks/kept?new",
@@ -486,20 +508,20 @@ fn unsupported_request_changes_nothing() {
         "GET /blocks/kept?new",
         "DELETE /empty?new",
     ] {
-        s3.call(request).fails(501, "NotImplemented");
+        s3.call(request).assert_error(501, "NotImplemented");
     }
 
     for header in [("x-amz-new", "false"), ("content-range", "bytes 0-0/8")] {
         s3.send("PUT /blocks/kept", &[header], b"x")
-            .fails(501, "NotImplemented");
+            .assert_error(501, "NotImplemented");
     }
 
     s3.send("PUT /blocks/kept", &[("host", "empty.s3.test")], b"x")
-        .fails(400, "InvalidRequest");
+        .assert_error(400, "InvalidRequest");
     for host in ["s3.test", "blocks.test"] {
         assert_eq!(
             s3.send("GET /blocks/kept?v=2", &[("host", host)], b"")
-                .is(200)
+                .assert_status(200)
                 .text(),
             "precious"
         );
@@ -507,7 +529,7 @@ fn unsupported_request_changes_nothing() {
 
     cluster.run(&["bucket", "set", "blocks", "--public"]);
     let by_cid = format!("GET /_cid/{cid}");
-    s3.call(&by_cid).is(200);
-    s3.call("DELETE /blocks/kept").is(204);
-    s3.call(&by_cid).fails(404, "NoSuchKey");
+    s3.call(&by_cid).assert_status(200);
+    s3.call("DELETE /blocks/kept").assert_status(204);
+    s3.call(&by_cid).assert_error(404, "NoSuchKey");
 }

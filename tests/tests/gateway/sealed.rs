@@ -1,15 +1,20 @@
 //! Tests sealed (encrypted) buckets through the CLI and a gateway.
 
-use wmall_tests::canary::files_with;
+use wmall_tests::canary::find_files_containing;
 use wmall_tests::{wmall, wmall_fails};
 
 use super::*;
 
 /// Plaintext marker that the tests search for in the cluster's files.
-const CANARY: &str = "canary-in-a-sealed-bucket";
+const PLAINTEXT_CANARY: &str = "canary-in-a-sealed-bucket";
 
 fn bytes_with_canary(seed: u64, length: usize) -> Vec<u8> {
-    [CANARY.as_bytes(), &bytes(seed, length), CANARY.as_bytes()].concat()
+    [
+        PLAINTEXT_CANARY.as_bytes(),
+        &seeded_bytes(seed, length),
+        PLAINTEXT_CANARY.as_bytes(),
+    ]
+    .concat()
 }
 
 fn run_as(config: &str, command: &str) -> Vec<u8> {
@@ -38,23 +43,26 @@ fn only_readers_decrypt_but_repair_needs_no_key() {
     let owner = cluster.config();
     let content = bytes_with_canary(1, 9 * MIB);
     let file = cluster.write("large", &content);
-    let small = cluster.write("small", CANARY.as_bytes());
+    let small = cluster.write("small", PLAINTEXT_CANARY.as_bytes());
     cluster.run(&["bucket", "create", "orders", "--sealed"]);
 
     let cid = cluster.put(&file, &["orders/large"]);
-    let again = cluster.json(&["put", &file, "orders/again"]);
+    let again = cluster.run_json(&["put", &file, "orders/again"]);
     assert_eq!(
         (again["id"].as_str(), again["known_chunks"].as_u64()),
         (Some(cid.as_str()), Some(3))
     );
-    assert_eq!(cluster.json(&["ls", "orders"])[0]["size"], content.len());
+    assert_eq!(
+        cluster.run_json(&["ls", "orders"])[0]["size"],
+        content.len()
+    );
 
     assert!(
         run_as(&owner, "get orders/large -O - --range 4190000-4300000")
             == content[4_190_000..=4_300_000]
     );
 
-    let bob = cluster.user("client", "bob", &["orders:admin"]);
+    let bob = cluster.create_user("client", "bob", &["orders:admin"]);
     for command in [
         "get orders/large -O -",
         &format!("put {small} orders/small"),
@@ -64,11 +72,11 @@ fn only_readers_decrypt_but_repair_needs_no_key() {
     run_as(&bob, "verify orders/large --deep");
     run_as(&bob, &format!("proof {cid} --chunk 1"));
 
-    cluster.wipe("data-1");
+    cluster.wipe_data_node("data-1");
     cluster.wait_json(
         &["bucket", "grades", "orders"],
         "the repair ends",
-        LONG,
+        WAIT_TIMEOUT,
         |grades| grades["stable"] == 2,
     );
 
@@ -91,8 +99,8 @@ fn only_readers_decrypt_but_repair_needs_no_key() {
     cluster.run(&["sync", "orders/", &copy]);
     assert!(std::fs::read(format!("{copy}/large")).unwrap() == content);
     let unchanged = [
-        cluster.json(&["sync", "orders/", &copy]),
-        cluster.json(&["sync", &copy, "orders/"]),
+        cluster.run_json(&["sync", "orders/", &copy]),
+        cluster.run_json(&["sync", &copy, "orders/"]),
     ];
     assert!(
         unchanged.iter().all(|report| report["unchanged"] == 3),
@@ -102,15 +110,15 @@ fn only_readers_decrypt_but_repair_needs_no_key() {
     check_resumed_download_and_reencryption(&cluster, &copy);
     cluster.assert_content("orders/large", &content);
 
-    assert_eq!(files_with(&cluster, CANARY), [""; 0]);
+    assert_eq!(find_files_containing(&cluster, PLAINTEXT_CANARY), [""; 0]);
     cluster.run(&["bucket", "create", "plain"]);
     cluster.put(&small, &["plain/small"]);
     assert!(
-        !files_with(&cluster, CANARY).is_empty(),
+        !find_files_containing(&cluster, PLAINTEXT_CANARY).is_empty(),
         "the search finds what is not sealed"
     );
     cluster
-        .fails(&["seal", "init", "plain"])
+        .run_expecting_failure(&["seal", "init", "plain"])
         .expect(1, "not_empty");
 }
 
@@ -118,8 +126,8 @@ fn only_readers_decrypt_but_repair_needs_no_key() {
 #[ignore = "test-all"]
 fn reader_detects_and_restores_replaced_keyring() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let other = cluster.user("admin", "other", &[]);
-    let file = cluster.write("file", CANARY.as_bytes());
+    let other = cluster.create_user("admin", "other", &[]);
+    let file = cluster.write("file", PLAINTEXT_CANARY.as_bytes());
     cluster.run(&["bucket", "create", "orders", "--sealed"]);
     let own = cluster.run(&["seal", "key"]);
     let cid = cluster.put(&file, &["orders/file"]);
@@ -127,7 +135,7 @@ fn reader_detects_and_restores_replaced_keyring() {
     for command in ["rm orders/file", "bucket rm orders --purge"] {
         run_as(&other, command);
     }
-    wait_until("the bucket is recreated", LONG, || {
+    wait_until("the bucket is recreated", WAIT_TIMEOUT, || {
         wmall(&["--config", &other, "bucket", "create", "orders"])
             .status
             .success()
@@ -135,7 +143,7 @@ fn reader_detects_and_restores_replaced_keyring() {
 
     assert!(
         cluster
-            .fails(&["put", &file, "orders/file"])
+            .run_expecting_failure(&["put", &file, "orders/file"])
             .stderr
             .contains("no longer sealed")
     );
@@ -148,13 +156,13 @@ fn reader_detects_and_restores_replaced_keyring() {
     }
     assert!(
         cluster
-            .fails(&["put", &file, "orders/file"])
+            .run_expecting_failure(&["put", &file, "orders/file"])
             .stderr
             .contains("another owner")
     );
 
     cluster
-        .fails(&["seal", "restore", "orders"])
+        .run_expecting_failure(&["seal", "restore", "orders"])
         .expect(5, "unsafe");
 
     run_as(&other, "bucket rm orders");
@@ -168,8 +176,8 @@ fn reader_detects_and_restores_replaced_keyring() {
 fn gateway_serves_sealed_bucket_only_as_reader() {
     let (cluster, s3) = small_cluster();
     cluster.run(&["bucket", "create", "orders", "--sealed"]);
-    s3.send("PUT /orders/early", &[], CANARY.as_bytes())
-        .fails(403, "AccessDenied");
+    s3.send("PUT /orders/early", &[], PLAINTEXT_CANARY.as_bytes())
+        .assert_error(403, "AccessDenied");
 
     let identity = cluster.node_config("gateway-1").with_file_name("identity");
     cluster.run(&[
@@ -184,32 +192,34 @@ fn gateway_serves_sealed_bucket_only_as_reader() {
     let put = || {
         s3.send(
             "PUT /orders/small",
-            &[("x-amz-meta-note", CANARY)],
-            CANARY.as_bytes(),
+            &[("x-amz-meta-note", PLAINTEXT_CANARY)],
+            PLAINTEXT_CANARY.as_bytes(),
         )
     };
-    wait_until("the gateway has the key", LONG, || put().status == 200);
+    wait_until("the gateway has the key", WAIT_TIMEOUT, || {
+        put().status == 200
+    });
     let etag = put().header("etag").to_string();
-    let read = s3.call("GET /orders/small").is(200);
+    let read = s3.call("GET /orders/small").assert_status(200);
     assert_eq!(
         (
             read.text().as_str(),
             read.header("x-amz-meta-note"),
             read.header("etag")
         ),
-        (CANARY, CANARY, etag.as_str())
+        (PLAINTEXT_CANARY, PLAINTEXT_CANARY, etag.as_str())
     );
 
     let parts = [bytes_with_canary(1, 5 * MIB), bytes_with_canary(2, 70_000)];
     let upload = s3.begin_multipart("/orders/large");
     let send = |(part, number): (&Vec<u8>, u8)| {
         s3.put(&format!("{upload}&partNumber={number}"), part)
-            .is(200)
+            .assert_status(200)
             .header("etag")
             .to_string()
     };
-    s3.complete(&upload, &Vec::from_iter(parts.iter().zip(1..).map(send)))
-        .is(200);
+    s3.complete_multipart(&upload, &Vec::from_iter(parts.iter().zip(1..).map(send)))
+        .assert_status(200);
     let whole = parts.concat();
     cluster.assert_content("orders/large", &whole);
 
@@ -219,21 +229,24 @@ fn gateway_serves_sealed_bucket_only_as_reader() {
             &[("range", "bytes=4190000-4200000")],
             b"",
         )
-        .is(206);
+        .assert_status(206);
     assert!(range.body == whole[4_190_000..=4_200_000]);
 
-    let listed = s3.call("GET /orders?list-type=2").is(200);
+    let listed = s3.call("GET /orders?list-type=2").assert_status(200);
     assert_eq!(
-        listed.all("Size"),
-        [whole.len(), CANARY.len()].map(|size| size.to_string())
+        listed.xml_values("Size"),
+        [whole.len(), PLAINTEXT_CANARY.len()].map(|size| size.to_string())
     );
-    assert!(listed.all("ETag")[1].contains(etag.trim_matches('"')));
+    assert!(listed.xml_values("ETag")[1].contains(etag.trim_matches('"')));
 
-    S3::of(&cluster, "gateway-2")
+    S3Client::with_devnet_key(&cluster, "gateway-2")
         .call("GET /orders/small")
-        .fails(403, "AccessDenied");
+        .assert_error(403, "AccessDenied");
     assert_eq!(
-        files_with(&cluster, &format!("{CANARY}|{}", etag.trim_matches('"'))),
+        find_files_containing(
+            &cluster,
+            &format!("{PLAINTEXT_CANARY}|{}", etag.trim_matches('"'))
+        ),
         [""; 0]
     );
 
@@ -242,20 +255,20 @@ fn gateway_serves_sealed_bucket_only_as_reader() {
         ("/blocks/copy", "/orders/copy"),
     ] {
         s3.send(&format!("PUT {to}"), &[("x-amz-copy-source", from)], b"")
-            .is(200);
-        assert!(s3.call(&format!("GET {to}")).is(200).body == whole);
+            .assert_status(200);
+        assert!(s3.call(&format!("GET {to}")).assert_status(200).body == whole);
     }
 
     // The gateway has cached the keyring that this rotation replaces.
     cluster.run(&["seal", "rotate", "orders"]);
     let cid = cluster.put(&cluster.write("new", b"new"), &["orders/new"]);
-    assert_eq!(s3.call("GET /orders/new").is(200).text(), "new");
+    assert_eq!(s3.call("GET /orders/new").assert_status(200).text(), "new");
 
     cluster.run(&["seal", "reencrypt", "orders"]);
-    let read = s3.call("GET /orders/small").is(200);
+    let read = s3.call("GET /orders/small").assert_status(200);
     assert_eq!(
         [read.header("x-amz-meta-note"), read.header("etag")],
-        [CANARY, &etag]
+        [PLAINTEXT_CANARY, &etag]
     );
 
     // An import needs no key, so it can give existing content another name. Readers must detect the
@@ -277,26 +290,27 @@ fn gateway_serves_sealed_bucket_only_as_reader() {
 
     assert!(
         cluster
-            .fails(&["get", "orders/swapped", "-O", "-"])
+            .run_expecting_failure(&["get", "orders/swapped", "-O", "-"])
             .stderr
             .contains("swapped or spliced")
     );
-    s3.call("GET /orders/swapped").is(500);
+    s3.call("GET /orders/swapped").assert_status(500);
 }
 
 fn check_resumed_download_and_reencryption(cluster: &Cluster, copy: &str) {
     std::fs::rename(format!("{copy}/large"), format!("{copy}/.large.wmall-part")).unwrap();
-    let reads = data_calls(cluster, "read_piece");
+    let reads = data_node_call_count(cluster, "read_piece");
     cluster.run(&["sync", "orders/", copy, "--include", "large"]);
     assert!(
-        data_calls(cluster, "read_piece") - reads < 3,
+        data_node_call_count(cluster, "read_piece") - reads < 3,
         "the three chunks were downloaded again"
     );
 
     // Runs `seal reencrypt`, and counts the objects and removed versions that still use an earlier
     // key.
     let counts = |options: &[&str]| {
-        let report = cluster.json_any(&[&["seal", "reencrypt", "orders"], options].concat());
+        let report = cluster
+            .run_json_ignoring_exit_code(&[&["seal", "reencrypt", "orders"], options].concat());
         let earlier = report["keys"]
             .as_object()
             .unwrap()
@@ -316,14 +330,17 @@ fn check_resumed_download_and_reencryption(cluster: &Cluster, copy: &str) {
     assert_eq!(counts(&["--dry-run"]), [0, 0]);
 
     cluster.run(&["seal", "rotate", "orders"]);
-    assert_eq!(cluster.json(&["put", "-r", copy, "orders/"])["copied"], 3);
+    assert_eq!(
+        cluster.run_json(&["put", "-r", copy, "orders/"])["copied"],
+        3
+    );
 }
 
 #[test]
 #[ignore = "test-all"]
 fn no_command_loses_the_keys_of_a_recreated_bucket() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let bob = cluster.user("client", "bob", &["orders:admin"]);
+    let bob = cluster.create_user("client", "bob", &["orders:admin"]);
     let reader = String::from_utf8(run_as(&bob, "seal key")).unwrap();
     let file = cluster.write("file", b"precious");
     let create = || {
@@ -334,7 +351,7 @@ fn no_command_loses_the_keys_of_a_recreated_bucket() {
     create();
     cluster.run(&["seal", "rotate", "orders"]);
     run_as(&bob, &format!("put {file} orders/old"));
-    let cid = cluster.json(&["ls", "orders"])[0]["file"]
+    let cid = cluster.run_json(&["ls", "orders"])[0]["file"]
         .as_str()
         .unwrap()
         .to_string();

@@ -14,18 +14,25 @@ use wmall_transport::{Endpoint, Identity, Members, Target};
 
 use super::*;
 
-const POOL: PoolId = PoolId(1);
-const SCHEME: &str = "rs:2+2";
+const ERASURE_CODED_POOL_ID: PoolId = PoolId(1);
+const ERASURE_CODING_SCHEME: &str = "rs:2+2";
 
-fn erasure_coded_cluster() -> (Cluster, S3) {
-    cluster_with_gateways(&["--metadata", "1", "--data", "4", "--scheme", SCHEME])
+fn erasure_coded_cluster() -> (Cluster, S3Client) {
+    cluster_with_gateways(&[
+        "--metadata",
+        "1",
+        "--data",
+        "4",
+        "--scheme",
+        ERASURE_CODING_SCHEME,
+    ])
 }
 
 #[test]
 #[ignore = "test-all"]
 fn shards_go_directly_and_survive_a_dead_node() {
     let (cluster, s3) = erasure_coded_cluster();
-    let put = |seed| s3.put(&format!("/blocks/{seed}"), &bytes(seed, 5 * MIB + 1));
+    let put = |seed| s3.put(&format!("/blocks/{seed}"), &seeded_bytes(seed, 5 * MIB + 1));
     let tcp = |n| {
         cluster.metric(
             &format!("data-{n}"),
@@ -33,7 +40,7 @@ fn shards_go_directly_and_survive_a_dead_node() {
         )
     };
 
-    wait_until("every data node has a TCP connection", LONG, || {
+    wait_until("every data node has a TCP connection", WAIT_TIMEOUT, || {
         put(1);
         (1..=4).all(|n| tcp(n) > 0)
     });
@@ -42,9 +49,9 @@ fn shards_go_directly_and_survive_a_dead_node() {
     // content. If it went through a primary data node, that node would receive the whole chunk.
     let written = "wmall_client_bytes_total{direction=\"written\"}";
     let received = || [1, 2, 3, 4].map(|n| cluster.metric(&format!("data-{n}"), written));
-    wait_until("the gateway sends shards", LONG, || {
+    wait_until("the gateway sends shards", WAIT_TIMEOUT, || {
         let before = received();
-        s3.put("/blocks/chunk", &bytes(3, 4 * MIB));
+        s3.put("/blocks/chunk", &seeded_bytes(3, 4 * MIB));
         let added = received()
             .into_iter()
             .zip(before)
@@ -52,16 +59,21 @@ fn shards_go_directly_and_survive_a_dead_node() {
         added.filter(|added| added / MIB as u64 == 2).count() == 2
     });
 
-    cluster.devnet("kill", "data-1", &[]);
+    cluster.control_node("kill", "data-1", &[]);
     put(2);
-    cluster.devnet("start", "data-1", &[]);
-    cluster.wait_status("the missing shards are rebuilt", LONG, |s| {
+    cluster.control_node("start", "data-1", &[]);
+    cluster.wait_status("the missing shards are rebuilt", WAIT_TIMEOUT, |s| {
         s["tickets"] == 0
     });
 
     for seed in [1, 2] {
         cluster.run(&["verify", "--deep", &format!("blocks/{seed}")]);
-        assert!(s3.call(&format!("GET /blocks/{seed}")).is(200).body == bytes(seed, 5 * MIB + 1));
+        assert!(
+            s3.call(&format!("GET /blocks/{seed}"))
+                .assert_status(200)
+                .body
+                == seeded_bytes(seed, 5 * MIB + 1)
+        );
     }
 }
 
@@ -74,7 +86,7 @@ struct FaultyGateway {
 }
 
 impl FaultyGateway {
-    async fn of(cluster: &Cluster) -> Self {
+    async fn connect(cluster: &Cluster) -> Self {
         let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
         let identity = Path::new(&cluster.config()).with_file_name("nodes/gateway-1/identity");
         Self {
@@ -94,12 +106,12 @@ impl FaultyGateway {
     ) -> Result<ReceiptProof, ErrorCode> {
         let chunk = ChunkId::of(content);
         let topology = self.admin.current_topology().await.unwrap();
-        let (_, row) = topology.row_of(POOL, &chunk).unwrap();
+        let (_, row) = topology.row_of(ERASURE_CODED_POOL_ID, &chunk).unwrap();
         let node = topology.node_of(row.slots[usize::from(slot)]).unwrap();
 
         let request = DataRequest::Put(PutRequest {
             upload: self.upload,
-            pool: POOL,
+            pool: ERASURE_CODED_POOL_ID,
             chunk,
             length: shard.len() as u32,
             row_version: row.version,
@@ -115,7 +127,7 @@ impl FaultyGateway {
         let target = Target::data(&node.name, &node.address);
         let mut call = self
             .gateway
-            .open(&target, &request.into(), LONG)
+            .open(&target, &request.into(), WAIT_TIMEOUT)
             .await
             .unwrap();
         call.write(shard.to_vec().into()).await.unwrap();
@@ -128,7 +140,7 @@ impl FaultyGateway {
     /// Commits a one-chunk file whose shards are faulty: the shard at index `wrong` is garbage, and
     /// the shard at index 1 is never sent.
     async fn commit_with_wrong_shard(&self, content: &[u8], wrong: usize) -> Source {
-        let mut shards = Stripe::new(SCHEME.parse().unwrap())
+        let mut shards = Stripe::new(ERASURE_CODING_SCHEME.parse().unwrap())
             .unwrap()
             .cut(&[content.to_vec().into()])
             .unwrap();
@@ -150,7 +162,7 @@ impl FaultyGateway {
             row_version: self
                 .admin
                 .topology()
-                .row_of(POOL, &chunk)
+                .row_of(ERASURE_CODED_POOL_ID, &chunk)
                 .unwrap()
                 .1
                 .version,
@@ -159,7 +171,7 @@ impl FaultyGateway {
         }];
         let commit = CommitRequest::File {
             upload: self.upload,
-            pool: POOL,
+            pool: ERASURE_CODED_POOL_ID,
             id,
             size,
             chunk_size: DEFAULT_CHUNK_SIZE,
@@ -188,18 +200,18 @@ impl FaultyGateway {
 #[ignore = "test-all"]
 async fn wrong_shards_displace_nothing_and_are_detected() {
     let (cluster, s3) = erasure_coded_cluster();
-    let writer = FaultyGateway::of(&cluster).await;
+    let writer = FaultyGateway::connect(&cluster).await;
 
-    let stored = bytes(8, 2000);
+    let stored = seeded_bytes(8, 2000);
     s3.put("/blocks/stored", &stored);
-    cluster.wait_status("all shards are stored", LONG, |s| s["tickets"] == 0);
+    cluster.wait_status("all shards are stored", WAIT_TIMEOUT, |s| s["tickets"] == 0);
     assert_eq!(
         writer.send_shard(&stored, 0, &[7; 1000]).await,
         Err(ErrorCode::BadReceipt)
     );
     cluster.run(&["verify", "--deep", "blocks/stored"]);
 
-    let staged = bytes(9, 2000);
+    let staged = seeded_bytes(9, 2000);
     for slot in 0..4 {
         writer.send_shard(&staged, slot, &[7; 1000]).await.unwrap();
     }
@@ -207,7 +219,7 @@ async fn wrong_shards_displace_nothing_and_are_detected() {
     cluster.assert_content("blocks/staged", &staged);
 
     for wrong in [0, 3] {
-        let content = bytes(wrong as u64, 2000);
+        let content = seeded_bytes(wrong as u64, 2000);
         let file = writer.commit_with_wrong_shard(&content, wrong).await;
         assert_eq!(writer.admin.read(&file, 2000).await.unwrap(), content);
 
@@ -216,7 +228,7 @@ async fn wrong_shards_displace_nothing_and_are_detected() {
     }
 
     // Slot 1 of these chunks was left out, and is rebuilt in spite of their wrong shards.
-    cluster.wait_status("the missing shards are rebuilt", LONG, |s| {
+    cluster.wait_status("the missing shards are rebuilt", WAIT_TIMEOUT, |s| {
         s["tickets"] == 0
     });
 }

@@ -1,8 +1,8 @@
 //! Tests rights by prefix, public downloads and CORS.
 
-use wmall_tests::{bytes, wait_until};
+use wmall_tests::{seeded_bytes, wait_until};
 
-use super::{LONG, MIB, cluster_with_gateways, small_cluster};
+use super::{MIB, WAIT_TIMEOUT, cluster_with_gateways, small_cluster};
 
 #[test]
 #[ignore = "test-all"]
@@ -18,7 +18,7 @@ fn right_covers_only_its_prefix_and_permissions() {
     ]);
     let shop = admin.with_new_key(&cluster, &["--user", "shop"]);
 
-    let content = bytes(1, 6 * MIB);
+    let content = seeded_bytes(1, 6 * MIB);
     let upload = shop.begin_multipart("/blocks/shop/a");
     let etags = Vec::from_iter(content.chunks(5 * MIB).zip(1..).map(|(part, n)| {
         shop.put(&format!("{upload}&partNumber={n}"), part)
@@ -26,12 +26,19 @@ fn right_covers_only_its_prefix_and_permissions() {
             .to_string()
     }));
     assert_eq!(
-        shop.complete(&upload, &etags).is(200).all("Location"),
+        shop.complete_multipart(&upload, &etags)
+            .assert_status(200)
+            .xml_values("Location"),
         [format!("http://{}/blocks/shop/a", shop.address)]
     );
-    assert!(shop.call("GET /blocks/shop/a?partNumber=2").is(206).body == content[5 * MIB..]);
+    assert!(
+        shop.call("GET /blocks/shop/a?partNumber=2")
+            .assert_status(206)
+            .body
+            == content[5 * MIB..]
+    );
     assert_eq!(
-        shop.call("GET /blocks?prefix=shop%2F").all("Key"),
+        shop.call("GET /blocks?prefix=shop%2F").xml_values("Key"),
         ["shop/a"]
     );
 
@@ -48,30 +55,34 @@ fn right_covers_only_its_prefix_and_permissions() {
         "PUT /blocks/shop",
         "DELETE /blocks/shop/a",
     ] {
-        shop.call(request).fails(403, "AccessDenied");
+        shop.call(request).assert_error(403, "AccessDenied");
     }
     shop.send(
         "PUT /blocks/shop/b",
         &[("x-amz-copy-source", "blocks/other/secret")],
         b"",
     )
-    .fails(403, "AccessDenied");
+    .assert_error(403, "AccessDenied");
 
     let reader = admin.with_new_key(&cluster, &["--user", "shop", "--scope", "blocks:read"]);
-    reader.call("HEAD /blocks/shop/a").is(200);
-    reader.call("PUT /blocks/shop/b").fails(403, "AccessDenied");
+    reader.call("HEAD /blocks/shop/a").assert_status(200);
+    reader
+        .call("PUT /blocks/shop/b")
+        .assert_error(403, "AccessDenied");
 
-    let policy = admin.call("GET /blocks?policy").is(200).body;
-    admin.call("DELETE /blocks?policy").is(204);
-    shop.call("HEAD /blocks/shop/a").is(403);
-    admin.send("PUT /blocks?policy", &[], &policy).is(204);
-    shop.call("HEAD /blocks/shop/a").is(200);
+    let policy = admin.call("GET /blocks?policy").assert_status(200).body;
+    admin.call("DELETE /blocks?policy").assert_status(204);
+    shop.call("HEAD /blocks/shop/a").assert_status(403);
+    admin
+        .send("PUT /blocks?policy", &[], &policy)
+        .assert_status(204);
+    shop.call("HEAD /blocks/shop/a").assert_status(200);
 
     cluster.run(&["node", "revoke", "shop"]);
-    shop.call("HEAD /blocks/shop/a").is(403);
+    shop.call("HEAD /blocks/shop/a").assert_status(403);
     admin
         .call("GET /blocks?policy")
-        .fails(404, "NoSuchBucketPolicy");
+        .assert_error(404, "NoSuchBucketPolicy");
 }
 
 #[test]
@@ -102,12 +113,12 @@ fn public_prefix_allows_degraded_reads_not_listing() {
             &[],
             rule.replace("STANDARD_IA", "GLACIER").as_bytes(),
         )
-        .fails(400, "InvalidStorageClass");
+        .assert_error(400, "InvalidStorageClass");
     admin
         .send("PUT /blocks?lifecycle", &[], rule.as_bytes())
-        .is(200);
-    wait_until("the objects have moved", LONG, || {
-        admin.call("GET /blocks").all("StorageClass")[1..] == ["STANDARD_IA"; 12]
+        .assert_status(200);
+    wait_until("the objects have moved", WAIT_TIMEOUT, || {
+        admin.call("GET /blocks").xml_values("StorageClass")[1..] == ["STANDARD_IA"; 12]
     });
 
     cluster.run(&[
@@ -116,13 +127,21 @@ fn public_prefix_allows_degraded_reads_not_listing() {
     assert!(cluster.run(&["bucket", "ls"]).contains("partly"));
     let cors = "<CORSConfiguration><CORSRule><AllowedOrigin>https://*.example</AllowedOrigin>\
                 <AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>";
-    admin.send("PUT /blocks?cors", &[], cors.as_bytes()).is(200);
+    admin
+        .send("PUT /blocks?cors", &[], cors.as_bytes())
+        .assert_status(200);
 
-    cluster.devnet("kill", "data-1", &[]);
+    cluster.control_node("kill", "data-1", &[]);
     let anyone = admin.anonymous();
-    names
-        .iter()
-        .for_each(|name| assert_eq!(&anyone.call(&format!("GET {name}")).is(200).text(), name));
+    names.iter().for_each(|name| {
+        assert_eq!(
+            &anyone
+                .call(&format!("GET {name}"))
+                .assert_status(200)
+                .text(),
+            name
+        )
+    });
 
     for request in [
         "GET /blocks/private",
@@ -131,7 +150,7 @@ fn public_prefix_allows_degraded_reads_not_listing() {
         "GET /blocks/public/0?tagging",
         "PUT /blocks/public/0",
     ] {
-        anyone.call(request).fails(403, "AccessDenied");
+        anyone.call(request).assert_error(403, "AccessDenied");
     }
 
     for (origin, method, status) in [
@@ -148,7 +167,10 @@ fn public_prefix_allows_degraded_reads_not_listing() {
             b"",
         );
         assert_eq!(
-            reply.is(status).header("access-control-allow-origin") == origin,
+            reply
+                .assert_status(status)
+                .header("access-control-allow-origin")
+                == origin,
             status == 200
         );
     }

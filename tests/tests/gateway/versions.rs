@@ -12,7 +12,7 @@ fn s3_and_cli_agree_on_versions_and_locks() {
             &[("x-amz-bucket-object-lock-enabled", "true")],
             b"",
         )
-        .is(200);
+        .assert_status(200);
     cluster.run(&["user", "set", "writer", "vault:write"]);
     let writer = admin.with_new_key(&cluster, &["--user", "writer"]);
 
@@ -26,7 +26,7 @@ fn s3_and_cli_agree_on_versions_and_locks() {
     ];
     let id = writer
         .send("PUT /vault/a", &headers, b"first")
-        .is(200)
+        .assert_status(200)
         .header("x-amz-version-id")
         .to_string();
     let first = format!("/vault/a?versionId={id}");
@@ -36,35 +36,51 @@ fn s3_and_cli_agree_on_versions_and_locks() {
     assert_eq!(
         writer
             .call("GET /vault/a")
-            .is(404)
+            .assert_status(404)
             .header("x-amz-delete-marker"),
         "true"
     );
 
-    let listed = cluster.json(&["ls", "vault", "--versions"]);
+    let listed = cluster.run_json(&["ls", "vault", "--versions"]);
     assert_eq!(listed[0]["kind"], "delete_marker");
     assert_eq!(listed[2]["version"], id);
     assert_eq!(
         listed[2]["lock"]["retention"]["until_ms"],
         4_102_444_800_000_u64
     );
-    assert_eq!(writer.call(&format!("GET {first}")).is(200).text(), "first");
+    assert_eq!(
+        writer
+            .call(&format!("GET {first}"))
+            .assert_status(200)
+            .text(),
+        "first"
+    );
 
     let bypass = [("x-amz-bypass-governance-retention", "true")];
     writer
         .send(&format!("DELETE {first}"), &bypass, b"")
-        .fails(403, "AccessDenied");
+        .assert_error(403, "AccessDenied");
     admin
         .call(&format!("DELETE {first}"))
-        .fails(403, "AccessDenied");
-    admin.call("DELETE /vault").fails(409, "BucketNotEmpty");
+        .assert_error(403, "AccessDenied");
+    admin
+        .call("DELETE /vault")
+        .assert_error(409, "BucketNotEmpty");
 
-    admin.send(&format!("DELETE {first}"), &bypass, b"").is(204);
+    admin
+        .send(&format!("DELETE {first}"), &bypass, b"")
+        .assert_status(204);
     admin
         .call(&format!("GET {first}"))
-        .fails(404, "NoSuchVersion");
+        .assert_error(404, "NoSuchVersion");
 
     cluster.run(&["undelete", "vault/a", "--former", &id]);
-    assert_eq!(writer.call("GET /vault/a").is(200).text(), "first");
-    assert_eq!(writer.call("GET /vault/a?tagging").all("Value"), ["上海"]);
+    assert_eq!(
+        writer.call("GET /vault/a").assert_status(200).text(),
+        "first"
+    );
+    assert_eq!(
+        writer.call("GET /vault/a?tagging").xml_values("Value"),
+        ["上海"]
+    );
 }

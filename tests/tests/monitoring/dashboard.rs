@@ -8,13 +8,13 @@ use std::time::Duration;
 use serde_json::Value;
 use wmall_tests::chain::ChainUsers;
 use wmall_tests::reader::DashboardClient;
-use wmall_tests::{Cluster, bytes, section, wait_until, wmall};
+use wmall_tests::{Cluster, config_section_mut, seeded_bytes, wait_until, wmall};
 
-const LONG: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns one sign-in link per member.
 fn sign_in_links(cluster: &Cluster) -> Vec<String> {
-    let links = cluster.json(&["dashboard"]);
+    let links = cluster.run_json(&["dashboard"]);
     links
         .as_array()
         .unwrap()
@@ -29,7 +29,7 @@ fn dashboard_matches_cli_and_enforces_access() {
     let cluster = Cluster::up_with(&["--data", "4", "--validators", "4"]);
     let height = ChainUsers::of(&cluster).submit_and_await_finality();
     cluster.run(&["bucket", "create", "b"]);
-    let file = cluster.write("file", &bytes(1, 300_000));
+    let file = cluster.write("file", &seeded_bytes(1, 300_000));
     let cid = cluster.put(
         &file,
         &["b/one & two", "--chunk-size", "64K", "--ack", "all"],
@@ -72,7 +72,7 @@ fn dashboard_matches_cli_and_enforces_access() {
     );
 
     let agree = |readers: &[&DashboardClient]| {
-        let status = cluster.json(&["status"]);
+        let status = cluster.run_json(&["status"]);
         let capacity = &status["capacity"]["ratio_ppm"].as_f64().unwrap() / 1e6;
         let wanted = [
             format!("<strong>{}</strong> stable", status["chunks"]["stable"]),
@@ -85,14 +85,16 @@ fn dashboard_matches_cli_and_enforces_access() {
         })
     };
     let all: Vec<&DashboardClient> = readers.iter().collect();
-    wait_until("all members and the command agree", LONG, || agree(&all));
+    wait_until("all members and the command agree", WAIT_TIMEOUT, || {
+        agree(&all)
+    });
 
     // The metrics and `wmall top` show the same numbers.
     let metrics_and_top_agree = || {
-        let stable = cluster.json(&["status"])["chunks"]["stable"]
+        let stable = cluster.run_json(&["status"])["chunks"]["stable"]
             .as_u64()
             .unwrap();
-        let (exit, seen) = cluster.at_a_terminal(&["top"], "q");
+        let (exit, seen) = cluster.run_in_terminal(&["top"], "q");
         let shown = seen
             .split(" stable")
             .next()
@@ -102,11 +104,15 @@ fn dashboard_matches_cli_and_enforces_access() {
             && shown == Some(&stable.to_string())
             && cluster.metric(&leader, "wmall_chunks{grade=\"stable\"}") == stable
     };
-    wait_until("so do the metrics and `top`", LONG, metrics_and_top_agree);
+    wait_until(
+        "so do the metrics and `top`",
+        WAIT_TIMEOUT,
+        metrics_and_top_agree,
+    );
 
     let killed = cluster.leader();
-    cluster.devnet("kill", &killed, &[]);
-    cluster.wait_status("another member leads", LONG, |s| {
+    cluster.control_node("kill", &killed, &[]);
+    cluster.wait_status("another member leads", WAIT_TIMEOUT, |s| {
         s["members"]
             .as_array()
             .unwrap()
@@ -119,12 +125,12 @@ fn dashboard_matches_cli_and_enforces_access() {
         .filter(|r| TcpStream::connect(&r.address).is_ok())
         .collect();
     assert_eq!(survivors.len(), 2);
-    wait_until("they tell of the silent one", LONG, || {
+    wait_until("they tell of the silent one", WAIT_TIMEOUT, || {
         survivors
             .iter()
             .all(|reader| reader.page("/").contains("MEMBERS_SILENT"))
     });
-    wait_until("all agree under the new leader", LONG, || {
+    wait_until("all agree under the new leader", WAIT_TIMEOUT, || {
         agree(&survivors) && metrics_and_top_agree()
     });
 
@@ -143,8 +149,8 @@ fn dashboard_matches_cli_and_enforces_access() {
     );
     assert_eq!(reader.get("/blocks/999999").0, 404);
 
-    cluster.devnet("kill", "validator-4", &[]);
-    wait_until("the page has the chain's findings", LONG, || {
+    cluster.control_node("kill", "validator-4", &[]);
+    wait_until("the page has the chain's findings", WAIT_TIMEOUT, || {
         reader.page("/").contains("CHAIN_AT_RISK")
     });
 
@@ -177,7 +183,7 @@ fn dashboard_matches_cli_and_enforces_access() {
     assert!(!reader.page("/buckets/b?prefix=two").contains(&cid));
 
     cluster.put(&cluster.write("note", b"a note"), &["b/notes/\"n\" & m"]);
-    wait_until("this member has the note", LONG, || {
+    wait_until("this member has the note", WAIT_TIMEOUT, || {
         reader.page("/buckets/b").contains("notes/")
     });
     let download = "/buckets/b/download?name=notes%2F%22n%22%20%26%20m";
@@ -198,7 +204,7 @@ fn dashboard_matches_cli_and_enforces_access() {
     );
 
     // A viewer can see the cluster's status, but no buckets or files.
-    let config = cluster.user("viewer", "eve", &[]);
+    let config = cluster.create_user("viewer", "eve", &[]);
     let asked = wmall(&["--config", &config, "-o", "json", "dashboard"]);
     let link: Value = serde_json::from_slice(&asked.stdout).unwrap();
     let eve = DashboardClient::sign_in(link[0].as_str().unwrap());
@@ -212,13 +218,13 @@ fn dashboard_matches_cli_and_enforces_access() {
 
     // With TLS, a browser may present the viewer's certificate instead of using a sign-in link.
     let mut url = String::new();
-    cluster.devnet("start", &killed, &[]);
+    cluster.control_node("start", &killed, &[]);
     cluster.reconfigure(&killed, |config| {
         let files = [
             ("certificate", "identity/cert.pem"),
             ("key", "identity/key.pem"),
         ];
-        let dashboard = section(config, "dashboard");
+        let dashboard = config_section_mut(config, "dashboard");
         dashboard.insert(
             "tls".into(),
             toml::Table::from_iter(files.map(|(k, v)| (k.into(), v.into()))).into(),
@@ -241,16 +247,18 @@ fn dashboard_matches_cli_and_enforces_access() {
         ["cert.pem", "key.pem"].map(|file| identity.join(file).display().to_string());
     let as_eve = || browse(&["--cert", &certificate, "--key", &key]);
 
-    wait_until("her certificate is enough", LONG, || {
+    wait_until("her certificate is enough", WAIT_TIMEOUT, || {
         as_eve().contains("eve (viewer)")
     });
     assert!(browse(&[]).contains("Sign in"));
 
     cluster.run(&["node", "revoke", "eve"]);
-    wait_until("her session ends with her certificate", LONG, || {
-        eve.get("/").0 == 401
-    });
-    wait_until("and the certificate is refused", LONG, || {
+    wait_until(
+        "her session ends with her certificate",
+        WAIT_TIMEOUT,
+        || eve.get("/").0 == 401,
+    );
+    wait_until("and the certificate is refused", WAIT_TIMEOUT, || {
         as_eve().contains("Sign in")
     });
 }
@@ -266,14 +274,14 @@ fn browser_shows_node_failure_without_reload() {
     });
     cluster.run(&["bucket", "create", "blocks"]);
     cluster.put(
-        &cluster.write("file", &bytes(1, 3_000_000)),
+        &cluster.write("file", &seeded_bytes(1, 3_000_000)),
         &["blocks/1.blk", "--chunk-size", "64K"],
     );
 
     let link = sign_in_links(&cluster).remove(0);
     let url = link.split_once("/login").unwrap().0;
-    let tests_dir = wmall_tests::repository().join("tests");
-    let program = wmall_tests::binary().display().to_string();
+    let tests_dir = wmall_tests::repository_root().join("tests");
+    let program = wmall_tests::wmall_binary_path().display().to_string();
     let net = cluster.devnet_dir().display().to_string();
     let output = Command::new("node")
         .arg(tests_dir.join("browser/look.cjs"))
@@ -295,7 +303,7 @@ fn browser_shows_node_failure_without_reload() {
 
 #[test]
 fn every_text_and_finding_has_a_translation() {
-    let root = wmall_tests::repository().join("metadata-node");
+    let root = wmall_tests::repository_root().join("metadata-node");
     let catalogue = std::fs::read_to_string(root.join("insight/zh.tsv")).unwrap();
     let chinese = std::collections::BTreeMap::from_iter(
         catalogue.lines().filter_map(|line| line.split_once('\t')),

@@ -8,29 +8,30 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::Value;
-use wmall_tests::status::{all_stable, node};
+use wmall_tests::status::{all_stable, find_data_node};
 use wmall_tests::{Cluster, wait_until};
 
-const LONG: Duration = Duration::from_secs(60);
-const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+const METADATA_NODES: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 
 /// Returns the text of the finding with this code, if there is one.
-fn finding(cluster: &Cluster, code: &str) -> Option<String> {
-    let findings = cluster.json_any(&["health"]);
+fn health_finding_text(cluster: &Cluster, code: &str) -> Option<String> {
+    let findings = cluster.run_json_ignoring_exit_code(&["health"]);
     let found = findings.as_array()?.iter().find(|f| f["code"] == code)?;
     Some(found["what"].as_str()?.to_string())
 }
 
 fn wait_for_finding(cluster: &Cluster, code: &str, named: &str) {
-    wait_until(&format!("{code} names {named}"), LONG, || {
-        finding(cluster, code).is_some_and(|what| what.contains(named))
+    wait_until(&format!("{code} names {named}"), WAIT_TIMEOUT, || {
+        health_finding_text(cluster, code).is_some_and(|what| what.contains(named))
     });
 }
 
 fn wait_until_finding_clears(cluster: &Cluster, code: &str) {
     // Require a response, because without a leader there are no findings at all.
-    wait_until(&format!("{code} goes"), LONG, || {
-        cluster.json_any(&["health"]).is_array() && finding(cluster, code).is_none()
+    wait_until(&format!("{code} goes"), WAIT_TIMEOUT, || {
+        cluster.run_json_ignoring_exit_code(&["health"]).is_array()
+            && health_finding_text(cluster, code).is_none()
     });
 }
 
@@ -58,7 +59,7 @@ fn unused_address() -> String {
 }
 
 fn is_healthy(cluster: &Cluster) -> bool {
-    cluster.json_any(&["health"]) == Value::Array(vec![])
+    cluster.run_json_ignoring_exit_code(&["health"]) == Value::Array(vec![])
 }
 
 #[test]
@@ -67,29 +68,32 @@ fn findings_are_reported_until_resolved() {
     let cluster = Cluster::up_with(&["--pgs", "1024", "--metadata", "3", "--data", "4"]);
     let backups = cluster.path("backups");
     let mut files = cluster.put_files(1..3, 1 << 20, &["--chunk-size", "64K"]);
-    wait_until("it is healthy", LONG, || is_healthy(&cluster));
+    wait_until("it is healthy", WAIT_TIMEOUT, || is_healthy(&cluster));
 
     // Copy the disk of data-3, to roll it back later while keeping its start counter.
-    let disk = cluster.disk("data-3");
+    let disk = cluster.first_disk_dir("data-3");
     let before = PathBuf::from(cluster.path("before"));
-    cluster.devnet("stop", "data-3", &[]);
+    cluster.control_node("stop", "data-3", &[]);
     copy_directory(&disk, &before);
-    cluster.devnet("start", "data-3", &[]);
+    cluster.control_node("start", "data-3", &[]);
 
-    let all_up = |s: &Value| (1..=4).all(|i| node(s, &format!("data-{i}"))["state"] == "up");
-    cluster.wait_status("all of them answer", LONG, |s| all_up(s) && all_stable(s));
+    let all_up =
+        |s: &Value| (1..=4).all(|i| find_data_node(s, &format!("data-{i}"))["state"] == "up");
+    cluster.wait_status("all of them answer", WAIT_TIMEOUT, |s| {
+        all_up(s) && all_stable(s)
+    });
     files.extend(cluster.put_files(3..7, 1 << 20, &["--chunk-size", "64K"]));
 
-    cluster.devnet("stop", "data-3", &[]);
+    cluster.control_node("stop", "data-3", &[]);
     fs::copy(disk.join("starts"), before.join("starts")).unwrap();
     fs::remove_dir_all(&disk).unwrap();
     copy_directory(&before, &disk);
 
     // Restart all members, so that no leader remembers the disk's journal position or the recent commits.
-    MEMBERS
+    METADATA_NODES
         .iter()
-        .for_each(|member| cluster.devnet("stop", member, &[]));
-    for member in MEMBERS {
+        .for_each(|member| cluster.control_node("stop", member, &[]));
+    for member in METADATA_NODES {
         edit_config(&cluster, member, |config| {
             config.insert("reach_every".into(), "500ms".into());
             let mut backup = toml::Table::new();
@@ -98,31 +102,31 @@ fn findings_are_reported_until_resolved() {
             config.insert("backup".into(), backup.into());
         });
     }
-    MEMBERS
+    METADATA_NODES
         .iter()
-        .for_each(|member| cluster.devnet("start", member, &[]));
-    cluster.devnet("start", "data-3", &[]);
+        .for_each(|member| cluster.control_node("start", member, &[]));
+    cluster.control_node("start", "data-3", &[]);
 
     // The missing pieces are detected and rebuilt, either by a read or by the comparison that follows the
     // start.
     files
         .iter()
-        .for_each(|(cid, _)| drop(cluster.json_any(&["verify", cid, "--deep"])));
-    wait_until("what is gone is missed", LONG, || {
+        .for_each(|(cid, _)| drop(cluster.run_json_ignoring_exit_code(&["verify", cid, "--deep"])));
+    wait_until("what is gone is missed", WAIT_TIMEOUT, || {
         cluster.run(&["events"]).contains("pieces_bad")
     });
-    cluster.wait_status("and made anew", LONG, all_stable);
+    cluster.wait_status("and made anew", WAIT_TIMEOUT, all_stable);
 
     // Make data-1 advertise a dead address. Wait until it is unresponsive first, or the new process would be
     // rejected as a duplicate.
-    let silent = |s: &Value| node(s, "data-1")["state"] != "up";
+    let silent = |s: &Value| find_data_node(s, "data-1")["state"] != "up";
     let nowhere = unused_address();
-    cluster.devnet("stop", "data-1", &[]);
-    cluster.wait_status("it is silent", LONG, silent);
+    cluster.control_node("stop", "data-1", &[]);
+    cluster.wait_status("it is silent", WAIT_TIMEOUT, silent);
     edit_config(&cluster, "data-1", |config| {
         drop(config.insert("advertise".into(), nowhere.as_str().into()))
     });
-    cluster.devnet("start", "data-1", &[]);
+    cluster.control_node("start", "data-1", &[]);
 
     // The heartbeats of data-1 arrive, but no other node can connect to it.
     wait_for_finding(
@@ -130,22 +134,25 @@ fn findings_are_reported_until_resolved() {
         "NODE_UNREACHABLE",
         &format!("data-1 at {nowhere}"),
     );
-    assert_eq!(node(&cluster.json(&["status"]), "data-1")["state"], "up");
+    assert_eq!(
+        find_data_node(&cluster.run_json(&["status"]), "data-1")["state"],
+        "up"
+    );
     let metric = "wmall_health{code=\"NODE_UNREACHABLE\",severity=\"warning\"}";
     assert_eq!(cluster.metric(&cluster.leader(), metric), 1);
 
-    cluster.devnet("stop", "data-1", &[]);
-    cluster.wait_status("it is silent", LONG, silent);
+    cluster.control_node("stop", "data-1", &[]);
+    cluster.wait_status("it is silent", WAIT_TIMEOUT, silent);
     edit_config(&cluster, "data-1", |config| {
         drop(config.remove("advertise"))
     });
-    cluster.devnet("start", "data-1", &[]);
+    cluster.control_node("start", "data-1", &[]);
     wait_until_finding_clears(&cluster, "NODE_UNREACHABLE");
 
     // Replace the backup directory with a regular file.
     let has_backups = || fs::read_dir(&backups).is_ok_and(|mut files| files.next().is_some());
-    wait_until("backups are written", LONG, has_backups);
-    wait_until("a file is in the place of the folder", LONG, || {
+    wait_until("backups are written", WAIT_TIMEOUT, has_backups);
+    wait_until("a file is in the place of the folder", WAIT_TIMEOUT, || {
         // Retry, because a member may recreate the directory between these two calls.
         let _ = fs::remove_dir_all(&backups);
         fs::write(&backups, "no folder").is_ok()
@@ -158,16 +165,16 @@ fn findings_are_reported_until_resolved() {
 
     // With one of three metadata nodes down, the cluster keeps working and `wmall health` reports the node.
     let leader = cluster.leader();
-    let follower = MEMBERS
+    let follower = METADATA_NODES
         .into_iter()
         .find(|member| *member != leader)
         .unwrap();
-    cluster.devnet("kill", follower, &[]);
+    cluster.control_node("kill", follower, &[]);
     wait_for_finding(&cluster, "MEMBERS_SILENT", follower);
-    cluster.devnet("start", follower, &[]);
+    cluster.control_node("start", follower, &[]);
     wait_until_finding_clears(&cluster, "MEMBERS_SILENT");
 
-    wait_until("it is healthy again", LONG, || is_healthy(&cluster));
+    wait_until("it is healthy again", WAIT_TIMEOUT, || is_healthy(&cluster));
     check_reload_reverts_overrides(&cluster);
     cluster.assert_files_pass_deep_verify(&files);
 }
@@ -195,7 +202,7 @@ fn check_reload_reverts_overrides(cluster: &Cluster) {
         ("metadata-1", "repair.slots_to_disk=x"),
     ] {
         cluster
-            .fails(&["node", "set", node, setting])
+            .run_expecting_failure(&["node", "set", node, setting])
             .expect(1, "bad_request");
     }
 
@@ -206,12 +213,12 @@ fn check_reload_reverts_overrides(cluster: &Cluster) {
     });
     reload("data-2");
     let log = cluster.devnet_dir().join("logs/data-2.log");
-    wait_until("it says what is wrong", LONG, || {
+    wait_until("it says what is wrong", WAIT_TIMEOUT, || {
         fs::read_to_string(&log)
             .unwrap()
             .contains("the reloaded configuration is invalid")
     });
-    assert!(finding(cluster, "SETTINGS_CHANGED").is_some());
+    assert!(health_finding_text(cluster, "SETTINGS_CHANGED").is_some());
 
     edit_config(cluster, "data-2", |config| drop(config.remove("nonsense")));
     ["data-2", "metadata-1"].into_iter().for_each(reload);

@@ -17,12 +17,12 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
 use wmall_tests::byzantine::ByzantineNode;
-use wmall_tests::faketime::{Clocks, NO_OFFSET, is_installed};
+use wmall_tests::faketime::{FakeNodeClocks, NO_OFFSET, is_installed};
 use wmall_tests::fixture::files_below;
 use wmall_tests::prometheus::{Prometheus, rules_dir};
 use wmall_tests::{Cluster, http_get, status, wait_until};
 
-const LONG: Duration = Duration::from_secs(90);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Metrics that every process has, whatever its role.
 const COMMON_METRICS: [&str; 11] = [
@@ -43,7 +43,7 @@ const COMMON_METRICS: [&str; 11] = [
 /// size.
 fn check_metrics(cluster: &Cluster) {
     for node in cluster.nodes() {
-        let text = http_get(&cluster.ops(&node), "/metrics").unwrap();
+        let text = http_get(&cluster.ops_address(&node), "/metrics").unwrap();
         assert!(
             text.len() < 1 << 20,
             "{node} has {} bytes of metrics",
@@ -88,7 +88,7 @@ fn check_alerts_fire_until_resolved(cluster: &Cluster, prometheus: &Prometheus) 
     let leader = cluster.leader();
     let backups = PathBuf::from(cluster.path("backups"));
     cluster.reconfigure(&leader, |config| {
-        let backup = wmall_tests::section(config, "backup");
+        let backup = wmall_tests::config_section_mut(config, "backup");
         backup.insert("dir".into(), backups.display().to_string().into());
         backup.insert("every".into(), "1h".into());
     });
@@ -99,7 +99,7 @@ fn check_alerts_fire_until_resolved(cluster: &Cluster, prometheus: &Prometheus) 
             .into_iter()
             .find(|path| path.extension().is_some_and(|e| e == "snap"))
     };
-    wait_until("a backup is written", LONG, || {
+    wait_until("a backup is written", WAIT_TIMEOUT, || {
         backups.exists() && written().is_some()
     });
 
@@ -110,18 +110,18 @@ fn check_alerts_fire_until_resolved(cluster: &Cluster, prometheus: &Prometheus) 
     std::fs::write(&path, &content).unwrap();
 
     cluster.signal("validator-4", Signal::STOP);
-    let clocks = is_installed().then(|| Clocks::of(cluster, &["data-2"]));
+    let clocks = is_installed().then(|| FakeNodeClocks::of(cluster, &["data-2"]));
     clocks
         .iter()
         .for_each(|clocks| clocks.set("data-2", "+20m"));
 
     let only_the_cause_pages = || {
         let notified = prometheus.notified_alerts();
-        prometheus.firing().contains("WmallChainAtRisk")
+        prometheus.firing_alerts().contains("WmallChainAtRisk")
             && notified.contains("WmallPromiseBroken")
             && !notified.contains("WmallChainAtRisk")
     };
-    wait_until("only the cause pages", LONG, only_the_cause_pages);
+    wait_until("only the cause pages", WAIT_TIMEOUT, only_the_cause_pages);
 
     let codes = |findings: Value| {
         findings
@@ -131,7 +131,9 @@ fn check_alerts_fire_until_resolved(cluster: &Cluster, prometheus: &Prometheus) 
             .map(|f| f["code"].clone())
             .collect::<Vec<_>>()
     };
-    assert!(codes(cluster.json_any(&["health"])).contains(&"CHAIN_AT_RISK".into()));
+    assert!(
+        codes(cluster.run_json_ignoring_exit_code(&["health"])).contains(&"CHAIN_AT_RISK".into())
+    );
     prometheus.wait_notified("VALIDATORS_SILENT", true);
 
     // Once the cause is muted, the alert for its consequence is no longer suppressed.
@@ -143,12 +145,12 @@ fn check_alerts_fire_until_resolved(cluster: &Cluster, prometheus: &Prometheus) 
     prometheus.wait_notified("WmallChainAtRisk", true);
 
     cluster
-        .fails(&["node", "ok-to-stop", "validator-1"])
+        .run_expecting_failure(&["node", "ok-to-stop", "validator-1"])
         .expect(5, "unsafe");
     cluster.signal("validator-4", Signal::CONT);
-    wait_until("a validator may stop again", LONG, || {
+    wait_until("a validator may stop again", WAIT_TIMEOUT, || {
         !cluster
-            .json_any(&["node", "ok-to-stop", "validator-1"])
+            .run_json_ignoring_exit_code(&["node", "ok-to-stop", "validator-1"])
             .is_null()
     });
 
@@ -166,22 +168,22 @@ fn check_alerts_fire_until_resolved(cluster: &Cluster, prometheus: &Prometheus) 
 /// Checks the alerts for a disk that takes seconds per write, and for a node that repeatedly becomes
 /// unresponsive.
 fn check_slow_disk_and_flapping_alerts(cluster: &Cluster, prometheus: &Prometheus) {
-    let slow = ByzantineNode::instead_of(cluster, "data-3", &["slow"]);
+    let slow = ByzantineNode::replace_node(cluster, "data-3", &["slow"]);
     let mut seed = 100;
-    wait_until("DISK_SLOW is told", LONG, || {
+    wait_until("DISK_SLOW is told", WAIT_TIMEOUT, || {
         seed += 1;
         cluster.put(
-            &cluster.write("more", &wmall_tests::bytes(seed, 100_000)),
+            &cluster.write("more", &wmall_tests::seeded_bytes(seed, 100_000)),
             &[],
         );
         prometheus.notified_alerts().contains("DISK_SLOW")
     });
     drop(slow);
-    cluster.devnet("start", "data-3", &[]);
+    cluster.control_node("start", "data-3", &[]);
 
     let wait_for = |state: &str| {
-        cluster.wait_status("the node is known to be so", LONG, |s| {
-            status::node(s, "data-2")["state"] == state
+        cluster.wait_status("the node is known to be so", WAIT_TIMEOUT, |s| {
+            status::find_data_node(s, "data-2")["state"] == state
         });
     };
     for _ in 0..5 {
@@ -194,7 +196,7 @@ fn check_slow_disk_and_flapping_alerts(cluster: &Cluster, prometheus: &Prometheu
     prometheus.wait_notified("DISK_SLOW", false);
 
     // The leader remembers flaps for an hour; another test covers that expiry. A new leader starts from zero.
-    cluster.devnet("stop", &cluster.leader(), &[]);
+    cluster.control_node("stop", &cluster.leader(), &[]);
     prometheus.wait_notified("MEMBERS_SILENT", true);
     prometheus.wait_notified("NODE_FLAPPING", false);
 }
@@ -297,8 +299,8 @@ fn alert_rules_are_tested_and_documented() {
 #[ignore = "test-all: needs systemd"]
 fn systemd_units_verify_and_node_sends_notifications() {
     let directory = tempfile::tempdir().unwrap();
-    let units = wmall_tests::repository().join("deploy/systemd");
-    let program = wmall_tests::binary().display().to_string();
+    let units = wmall_tests::repository_root().join("deploy/systemd");
+    let program = wmall_tests::wmall_binary_path().display().to_string();
     for role in [
         "metadata-node",
         "data-node",
@@ -330,10 +332,10 @@ fn systemd_units_verify_and_node_sends_notifications() {
     }
 
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "1", "--scheme", "1x"]);
-    cluster.devnet("stop", "data-1", &[]);
+    cluster.control_node("stop", "data-1", &[]);
     let path = directory.path().join("notify");
     let socket = std::os::unix::net::UnixDatagram::bind(&path).unwrap();
-    socket.set_read_timeout(Some(LONG)).unwrap();
+    socket.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let config = cluster.devnet_dir().join("nodes/data-1/data-node.toml");
     let log = directory.path().join("journal");
     let journal = std::fs::File::create(&log).unwrap();
@@ -384,7 +386,10 @@ fn systemd_units_verify_and_node_sends_notifications() {
 #[ignore = "test-all: needs Prometheus"]
 fn prometheus_matches_cli_and_alerts_on_faults() {
     let cluster = Cluster::up_with(&["--data", "4", "--validators", "4"]);
-    cluster.put(&cluster.write("file", &wmall_tests::bytes(1, 100_000)), &[]);
+    cluster.put(
+        &cluster.write("file", &wmall_tests::seeded_bytes(1, 100_000)),
+        &[],
+    );
     cluster.run(&["bucket", "create", "mirrored"]);
     cluster.run(&["mirror", "mirrored", "copy", "--max-lag", "1h"]);
     let prometheus = Prometheus::run(&cluster);
@@ -420,7 +425,7 @@ fn prometheus_matches_cli_and_alerts_on_faults() {
 
     // Given a devnet's directory, `doctor` checks the cluster as well as the machine.
     let directory = cluster.devnet_dir().display().to_string();
-    let checks = cluster.json_any(&["doctor", "--dir", &directory]);
+    let checks = cluster.run_json_ignoring_exit_code(&["doctor", "--dir", &directory]);
     let is_fine = |what: &str| {
         checks.as_array().is_some_and(|all| {
             all.iter()
@@ -430,13 +435,17 @@ fn prometheus_matches_cli_and_alerts_on_faults() {
     assert!(is_fine("cluster") && is_fine("certificate"), "{checks}");
 
     // Every dashboard query returns data, and every metric is used by a panel or a rule.
-    let expressions: Vec<String> = panels::panels()
+    let expressions: Vec<String> = panels::all_dashboard_panels()
         .iter()
-        .flat_map(panels::expressions)
+        .flat_map(panels::panel_queries)
         .collect();
     for expression in &expressions {
-        let shown = || prometheus.value(&format!("count({expression})")).is_some();
-        wait_until(&format!("{expression} has series"), LONG, shown);
+        let shown = || {
+            prometheus
+                .query_value(&format!("count({expression})"))
+                .is_some()
+        };
+        wait_until(&format!("{expression} has series"), WAIT_TIMEOUT, shown);
     }
 
     let used = expressions.join(" ")
@@ -464,8 +473,9 @@ fn prometheus_matches_cli_and_alerts_on_faults() {
     );
 
     // Two of three replicas are enough to read and write; one is not.
-    cluster.json(&["node", "ok-to-stop", "data-1"]);
-    let refused = cluster.fails(&["-o", "json", "node", "ok-to-stop", "data-1", "data-2"]);
+    cluster.run_json(&["node", "ok-to-stop", "data-1"]);
+    let refused =
+        cluster.run_expecting_failure(&["-o", "json", "node", "ok-to-stop", "data-1", "data-2"]);
     let error: Value = serde_json::from_str(&refused.stderr).unwrap();
     assert_eq!(
         (refused.exit, &error["error"]["code"]),
@@ -474,41 +484,43 @@ fn prometheus_matches_cli_and_alerts_on_faults() {
     );
 
     // The same check for metadata nodes: a quorum must remain.
-    cluster.json(&["node", "ok-to-stop", "metadata-1"]);
-    let none_left = cluster.fails(&["node", "ok-to-stop", "metadata-1", "metadata-2"]);
+    cluster.run_json(&["node", "ok-to-stop", "metadata-1"]);
+    let none_left =
+        cluster.run_expecting_failure(&["node", "ok-to-stop", "metadata-1", "metadata-2"]);
     assert!(
         none_left.exit == 5 && none_left.stderr.contains("1 of 3 metadata nodes"),
         "{none_left:?}"
     );
 
-    let leader = cluster.ops(&cluster.leader());
+    let leader = cluster.ops_address(&cluster.leader());
     assert_eq!(
         http_get(&leader, "/healthz?stop=data-1").unwrap(),
         "ok to stop\n"
     );
     let refused =
-        wmall_tests::http_get_raw(&leader, "/healthz?stop=data-1,data-2", "", LONG).unwrap();
+        wmall_tests::http_get_raw(&leader, "/healthz?stop=data-1,data-2", "", WAIT_TIMEOUT)
+            .unwrap();
     assert_eq!(refused.split(' ').nth(1), Some("412"));
     assert_eq!(refused.lines().last(), error["error"]["reason"].as_str());
 
     // Each cluster-wide metric is exported by exactly one member, even across a leader change.
     let stable = "sum(wmall_chunks{grade=\"stable\"})";
     let agrees = || {
-        let chunks = cluster.json(&["status"])["chunks"]["stable"].as_f64();
-        chunks > Some(0.0) && prometheus.value(stable) == chunks
+        let chunks = cluster.run_json(&["status"])["chunks"]["stable"].as_f64();
+        chunks > Some(0.0) && prometheus.query_value(stable) == chunks
     };
-    wait_until("metrics and status agree", LONG, agrees);
+    wait_until("metrics and status agree", WAIT_TIMEOUT, agrees);
 
     let leader = cluster.leader();
-    cluster.devnet("kill", &leader, &[]);
-    wait_until("another member leads", LONG, || {
-        prometheus.value("sum(wmall_raft_leader)") == Some(1.0)
-            && prometheus.firing().contains("MEMBERS_SILENT")
+    cluster.control_node("kill", &leader, &[]);
+    wait_until("another member leads", WAIT_TIMEOUT, || {
+        prometheus.query_value("sum(wmall_raft_leader)") == Some(1.0)
+            && prometheus.firing_alerts().contains("MEMBERS_SILENT")
     });
-    cluster.devnet("start", &leader, &[]);
+    cluster.control_node("start", &leader, &[]);
     wait_until(
         "metrics and status agree under another leader",
-        LONG,
+        WAIT_TIMEOUT,
         agrees,
     );
 
@@ -520,30 +532,30 @@ fn prometheus_matches_cli_and_alerts_on_faults() {
         .collect();
     others
         .iter()
-        .for_each(|other| cluster.devnet("kill", other, &[]));
+        .for_each(|other| cluster.control_node("kill", other, &[]));
 
-    let is_alone = || prometheus.firing().contains("WmallNoLeader");
-    wait_until("the loss of a majority is known", LONG, is_alone);
+    let is_alone = || prometheus.firing_alerts().contains("WmallNoLeader");
+    wait_until("the loss of a majority is known", WAIT_TIMEOUT, is_alone);
     assert!(
-        http_get(&cluster.ops(&leader), "/readyz")
+        http_get(&cluster.ops_address(&leader), "/readyz")
             .unwrap()
             .contains("cannot reach a majority")
     );
-    wait_until("people hear of the cause alone", LONG, || {
+    wait_until("people hear of the cause alone", WAIT_TIMEOUT, || {
         let notified = prometheus.notified_alerts();
-        prometheus.firing().contains("WmallProcessDown")
+        prometheus.firing_alerts().contains("WmallProcessDown")
             && notified.contains("WmallNoLeader")
             && !notified.contains("WmallProcessDown")
     });
 
     others
         .iter()
-        .for_each(|other| cluster.devnet("start", other, &[]));
-    wait_until("a majority is back", LONG, || !is_alone());
+        .for_each(|other| cluster.control_node("start", other, &[]));
+    wait_until("a majority is back", WAIT_TIMEOUT, || !is_alone());
 
-    cluster.devnet("kill", "data-1", &[]);
-    wait_until("the death of a data node is known", LONG, || {
-        let firing = prometheus.firing();
+    cluster.control_node("kill", "data-1", &[]);
+    wait_until("the death of a data node is known", WAIT_TIMEOUT, || {
+        let firing = prometheus.firing_alerts();
         ["WmallProcessDown", "WmallPromiseAtRisk", "NODES_DOWN"]
             .iter()
             .all(|name| firing.contains(*name))
@@ -553,9 +565,9 @@ fn prometheus_matches_cli_and_alerts_on_faults() {
     cluster.run(&["health", "mute", "NODES_DOWN", "--ttl", "1h"]);
     prometheus.wait_notified("NODES_DOWN", false);
 
-    cluster.devnet("start", "data-1", &[]);
-    wait_until("all is well", LONG, || {
-        let firing = prometheus.firing();
+    cluster.control_node("start", "data-1", &[]);
+    wait_until("all is well", WAIT_TIMEOUT, || {
+        let firing = prometheus.firing_alerts();
         firing.contains("WmallWatchdog")
             && !firing.iter().any(|name| name.starts_with("WmallPromise"))
     });

@@ -12,7 +12,7 @@ fn panels_of(dashboard: &str) -> Vec<Value> {
 }
 
 /// Returns the panels of all dashboards.
-pub(super) fn panels() -> Vec<Value> {
+pub(super) fn all_dashboard_panels() -> Vec<Value> {
     let files = files_below(&rules_dir().join("../grafana"));
     files
         .iter()
@@ -21,7 +21,7 @@ pub(super) fn panels() -> Vec<Value> {
 }
 
 /// Returns a panel's queries, with the variables filled in for the test cluster.
-pub(super) fn expressions(panel: &Value) -> Vec<String> {
+pub(super) fn panel_queries(panel: &Value) -> Vec<String> {
     let fill = |target: &Value| {
         let expression = target["expr"].as_str().unwrap();
         expression
@@ -39,7 +39,7 @@ pub(super) fn expressions(panel: &Value) -> Vec<String> {
 
 #[test]
 fn stat_panels_are_instant_and_red_without_data() {
-    for panel in panels()
+    for panel in all_dashboard_panels()
         .iter()
         .filter(|panel| panel["type"] != "timeseries")
     {
@@ -79,10 +79,10 @@ fn panels_survive_failover_and_go_blank_in_outage() {
     cluster.put_files(0..1, 1000, &[]);
     let prometheus = Prometheus::run(&cluster);
 
-    let files = || prometheus.series("wmall_files", 3600).len();
-    wait_until("the leader is scraped", LONG, || files() == 1);
-    cluster.devnet("kill", &cluster.leader(), &[]);
-    wait_until("the next leader is scraped", LONG, || files() == 2);
+    let files = || prometheus.query_series("wmall_files", 3600).len();
+    wait_until("the leader is scraped", WAIT_TIMEOUT, || files() == 1);
+    cluster.control_node("kill", &cluster.leader(), &[]);
+    wait_until("the next leader is scraped", WAIT_TIMEOUT, || files() == 2);
 
     let cluster_panels = [
         panels_of("wmall-capacity.json"),
@@ -95,9 +95,9 @@ fn panels_survive_failover_and_go_blank_in_outage() {
             .as_array()
             .unwrap()
             .iter()
-            .zip(expressions(panel))
+            .zip(panel_queries(panel))
         {
-            for series in prometheus.series(&expression, 3600) {
+            for series in prometheus.query_series(&expression, 3600) {
                 let labels = series["metric"].as_object().unwrap();
                 assert!(
                     !labels.contains_key("instance"),
@@ -108,7 +108,7 @@ fn panels_survive_failover_and_go_blank_in_outage() {
         }
     }
 
-    let table = expressions(
+    let table = panel_queries(
         cluster_panels
             .iter()
             .find(|panel| panel["type"] == "table")
@@ -117,26 +117,26 @@ fn panels_survive_failover_and_go_blank_in_outage() {
     .remove(0);
     let findings = || -> Vec<Value> {
         prometheus
-            .series(&table, 0)
+            .query_series(&table, 0)
             .iter()
             .map(|row| row["metric"]["code"].clone())
             .collect()
     };
-    wait_until("the table lists the silent member", LONG, || {
+    wait_until("the table lists the silent member", WAIT_TIMEOUT, || {
         findings().contains(&"MEMBERS_SILENT".into())
     });
 
     cluster
         .nodes()
         .iter()
-        .for_each(|node| cluster.devnet("stop", node, &[]));
-    for expression in panels()
+        .for_each(|node| cluster.control_node("stop", node, &[]));
+    for expression in all_dashboard_panels()
         .iter()
         .filter(|panel| panel["type"] == "stat")
-        .flat_map(expressions)
+        .flat_map(panel_queries)
     {
-        wait_until(&format!("{expression} has no data"), LONG, || {
-            prometheus.series(&expression, 0).is_empty()
+        wait_until(&format!("{expression} has no data"), WAIT_TIMEOUT, || {
+            prometheus.query_series(&expression, 0).is_empty()
         });
     }
     assert_eq!(findings(), ["NO_DATA"]);

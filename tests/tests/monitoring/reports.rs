@@ -8,29 +8,29 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use wmall_proto::{ChunkId, PgId};
 use wmall_tests::reader::DashboardClient;
-use wmall_tests::{Cluster, bytes, status, wait_until, wmall};
+use wmall_tests::{Cluster, seeded_bytes, status, wait_until, wmall};
 
-const LONG: Duration = Duration::from_secs(90);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
-fn words(line: &str) -> Vec<&str> {
+fn split_args(line: &str) -> Vec<&str> {
     line.split(' ').collect()
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
+fn json_array_items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().unwrap().iter()
 }
 
 /// Starts a cluster with the bucket `hot` in the default pool and the bucket `coded` in the
 /// erasure-coded pool `cold`.
 fn cluster_with_buckets(options: &str) -> Cluster {
-    let cluster = Cluster::up_with(&words(options));
-    cluster.run(&words("pool create cold --scheme rs:2+1 --pgs 128"));
-    cluster.run(&words("bucket create hot"));
-    cluster.run(&words("bucket create coded --pool cold"));
+    let cluster = Cluster::up_with(&split_args(options));
+    cluster.run(&split_args("pool create cold --scheme rs:2+1 --pgs 128"));
+    cluster.run(&split_args("bucket create hot"));
+    cluster.run(&split_args("bucket create coded --pool cold"));
     cluster
 }
 
-fn put(cluster: &Cluster, name: &str, content: &[u8]) {
+fn put_object(cluster: &Cluster, name: &str, content: &[u8]) {
     cluster.put(
         &cluster.write("input", content),
         &[name, "--chunk-size", "64K", "--ack", "all"],
@@ -38,32 +38,32 @@ fn put(cluster: &Cluster, name: &str, content: &[u8]) {
 }
 
 /// Runs a command with a user's configuration. Returns its JSON output, or `null` if there is none.
-fn as_user(config: &str, line: &str) -> Value {
-    let output = wmall(&[&["--config", config, "-o", "json"], &words(line)[..]].concat());
+fn run_json_as_user(config: &str, line: &str) -> Value {
+    let output = wmall(&[&["--config", config, "-o", "json"], &split_args(line)[..]].concat());
     serde_json::from_slice(&output.stdout).unwrap_or_default()
 }
 
 fn sign_in(config: &str) -> DashboardClient {
-    DashboardClient::sign_in(as_user(config, "dashboard")[0].as_str().unwrap())
+    DashboardClient::sign_in(run_json_as_user(config, "dashboard")[0].as_str().unwrap())
 }
 
 #[test]
 fn dead_node_during_drain_has_one_cause_and_remedy() {
     let cluster = &cluster_with_buckets("--metadata 1 --data 4 --down-grace 4s");
-    put(cluster, "hot/a", &bytes(1, 1 << 20));
-    put(cluster, "coded/a", &bytes(1, 1 << 20));
+    put_object(cluster, "hot/a", &seeded_bytes(1, 1 << 20));
+    put_object(cluster, "coded/a", &seeded_bytes(1, 1 << 20));
 
-    cluster.limit_moves("metadata-1", 1);
+    cluster.limit_concurrent_slot_moves("metadata-1", 1);
     cluster.wait_heartbeats(1);
-    cluster.run(&words("node drain data-4 --yes"));
-    cluster.devnet("kill", "data-1", &[]);
+    cluster.run(&split_args("node drain data-4 --yes"));
+    cluster.control_node("kill", "data-1", &[]);
 
-    cluster.wait_status("the drain stalls for lack of nodes", LONG, |s| {
-        items(&s["findings"]).any(|finding| finding["code"] == "TOO_FEW_NODES")
+    cluster.wait_status("the drain stalls for lack of nodes", WAIT_TIMEOUT, |s| {
+        json_array_items(&s["findings"]).any(|finding| finding["code"] == "TOO_FEW_NODES")
             && s["active_jobs"][0]["stalled"].is_string()
             && s["endangered"][0].is_object()
     });
-    let shown = cluster.json(&["status"]);
+    let shown = cluster.run_json(&["status"]);
     assert_eq!(shown["capacity"]["level"], "safe");
     assert!(
         shown["capacity"]["ratio_ppm"].as_u64() < Some(1000),
@@ -71,18 +71,19 @@ fn dead_node_during_drain_has_one_cause_and_remedy() {
     );
     assert_eq!(shown["recovery"]["state"], "blocked");
     assert_eq!(
-        Vec::from_iter(items(&shown["endangered"]).map(|one| &one["bucket"])),
+        Vec::from_iter(json_array_items(&shown["endangered"]).map(|one| &one["bucket"])),
         ["coded"]
     );
-    assert!(cluster.run(&words("job ls")).contains("stalled: "));
+    assert!(cluster.run(&split_args("job ls")).contains("stalled: "));
 
-    let findings = cluster.json_any(&["health"]);
+    let findings = cluster.run_json_ignoring_exit_code(&["health"]);
     assert_eq!(
         [&findings[0]["code"], &findings[0]["subjects"][0]],
         ["NODES_DOWN", "data-1"]
     );
     assert!(
-        items(&findings).all(|one| one["severity"] == "warning" || one["cause"].is_string()),
+        json_array_items(&findings)
+            .all(|one| one["severity"] == "warning" || one["cause"].is_string()),
         "{findings}"
     );
     let cause = r#"wmall_health_cause{cause="NODES_DOWN",code="TOO_FEW_NODES",severity="error"}"#;
@@ -100,21 +101,25 @@ fn dead_node_during_drain_has_one_cause_and_remedy() {
     );
 
     // Only operators see buckets.
-    let viewer = cluster.user("viewer", "eve", &[]);
+    let viewer = cluster.create_user("viewer", "eve", &[]);
     assert!(!sign_in(&viewer).page("/").contains(">coded<"));
     assert_eq!(sign_in(&viewer).get("/plan?move=hot@cold").0, 403);
-    for config in [viewer, cluster.user("client", "bob", &["hot:read"])] {
-        assert_eq!(as_user(&config, "status")["endangered"], json!([]));
-        assert_eq!(as_user(&config, "capacity")["buckets"], json!([]));
+    for config in [viewer, cluster.create_user("client", "bob", &["hot:read"])] {
+        assert_eq!(run_json_as_user(&config, "status")["endangered"], json!([]));
+        assert_eq!(run_json_as_user(&config, "capacity")["buckets"], json!([]));
         assert_eq!(
-            as_user(&config, "capacity plan --move hot@cold"),
+            run_json_as_user(&config, "capacity plan --move hot@cold"),
             Value::Null
         );
     }
 
-    cluster.run(&words(remedy)[1..]);
-    cluster.run(&words("node set metadata-1 repair.slots_to_disk=64"));
-    cluster.wait_status("the remedy restores redundancy", LONG, status::all_stable);
+    cluster.run(&split_args(remedy)[1..]);
+    cluster.run(&split_args("node set metadata-1 repair.slots_to_disk=64"));
+    cluster.wait_status(
+        "the remedy restores redundancy",
+        WAIT_TIMEOUT,
+        status::all_stable,
+    );
 }
 
 #[test]
@@ -126,13 +131,13 @@ fn usage_is_exact_and_history_survives_failover() {
                 .extend(["usage_sample_every", "reach_every"].map(|key| (key.into(), "1s".into())));
         });
     }
-    cluster.wait_status("traffic is measured", LONG, |s| {
+    cluster.wait_status("traffic is measured", WAIT_TIMEOUT, |s| {
         s["activity"][1].is_object()
     });
 
     // Each file also has a manifest block of 64 bytes.
-    let content = |size: usize| bytes(size as u64, size - 64);
-    cluster.run(&words("bucket set hot --versioning"));
+    let content = |size: usize| seeded_bytes(size as u64, size - 64);
+    cluster.run(&split_args("bucket set hot --versioning"));
     for (name, size) in [
         ("hot/v", 1000),
         ("hot/v", 2000),
@@ -141,14 +146,14 @@ fn usage_is_exact_and_history_survives_failover() {
         ("coded/removed", 8000),
         ("coded/purged", 16_000),
     ] {
-        put(cluster, name, &content(size));
+        put_object(cluster, name, &content(size));
     }
     for removal in [
         "rm coded/twin",
         "rm coded/removed",
         "rm coded/purged --purge",
     ] {
-        cluster.run(&words(removal));
+        cluster.run(&split_args(removal));
     }
 
     let expected = BTreeMap::from([
@@ -158,43 +163,53 @@ fn usage_is_exact_and_history_survives_failover() {
         ("removed", 12_000),
         ("awaiting_deletion", 24_000),
     ]);
-    cluster.wait_json(&["capacity"], "every byte has its account", LONG, |usage| {
-        let accounts = items(&usage["accounts"]).map(|one| {
-            (
-                one["kind"].as_str().unwrap(),
-                one["bytes"].as_i64().unwrap(),
-            )
-        });
-        BTreeMap::from_iter(accounts.filter(|(_, bytes)| *bytes != 0)) == expected
-    });
+    cluster.wait_json(
+        &["capacity"],
+        "every byte has its account",
+        WAIT_TIMEOUT,
+        |usage| {
+            let accounts = json_array_items(&usage["accounts"]).map(|one| {
+                (
+                    one["kind"].as_str().unwrap(),
+                    one["bytes"].as_i64().unwrap(),
+                )
+            });
+            BTreeMap::from_iter(accounts.filter(|(_, bytes)| *bytes != 0)) == expected
+        },
+    );
 
-    let due_ms = cluster.json(&words("ls coded/removed --removed"))[0]["due_ms"]
+    let due_ms = cluster.run_json(&split_args("ls coded/removed --removed"))[0]["due_ms"]
         .as_u64()
         .unwrap();
     assert_eq!(
-        cluster.json(&["capacity"])["accounts"][3]["deleted_by_ms"],
+        cluster.run_json(&["capacity"])["accounts"][3]["deleted_by_ms"],
         due_ms + 600_000
     );
 
     cluster.assert_content("hot/v", &content(2000));
-    cluster.wait_status("reads and writes are charted", LONG, |s| {
+    cluster.wait_status("reads and writes are charted", WAIT_TIMEOUT, |s| {
         ["read", "written", "added", "requests_per_second"]
             .iter()
-            .all(|kind| items(&s["activity"]).any(|one| one[kind].as_f64() > Some(0.0)))
+            .all(|kind| json_array_items(&s["activity"]).any(|one| one[kind].as_f64() > Some(0.0)))
     });
 
-    let history = || cluster.json(&words("capacity history"));
-    wait_until("the bucket is recorded", LONG, || {
-        items(&history()).any(|one| one["buckets"]["hot"] == 3000 - 2 * 64)
+    let history = || cluster.run_json(&split_args("capacity history"));
+    wait_until("the bucket is recorded", WAIT_TIMEOUT, || {
+        json_array_items(&history()).any(|one| one["buckets"]["hot"] == 3000 - 2 * 64)
     });
 
-    let last = items(&history()).last().unwrap().clone();
-    cluster.devnet("kill", &cluster.leader(), &[]);
+    let last = json_array_items(&history()).last().unwrap().clone();
+    cluster.control_node("kill", &cluster.leader(), &[]);
     cluster.wait_json(
-        &words("capacity history"),
+        &split_args("capacity history"),
         "the next leader continues it",
-        LONG,
-        |all| items(all).skip_while(|one| **one != last).count() > 3,
+        WAIT_TIMEOUT,
+        |all| {
+            json_array_items(all)
+                .skip_while(|one| **one != last)
+                .count()
+                > 3
+        },
     );
 }
 
@@ -209,20 +224,20 @@ fn assert_close(what: &str, predicted: f64, actual: f64) {
 
 /// Returns the fraction of the total capacity that would be needed once compaction has reclaimed
 /// the space of deleted data.
-fn compacted_ratio(report: &Value) -> f64 {
+fn usage_ratio_after_compaction(report: &Value) -> f64 {
     let [needed, dead, total] =
         ["needed_bytes", "dead_bytes", "total_bytes"].map(|key| report[key].as_f64().unwrap());
     (needed - dead) / total
 }
 
-fn wait_at_rest(cluster: &Cluster) {
+fn wait_until_no_data_moves(cluster: &Cluster) {
     // The status alone is not enough, because the planner can be idle for one round after repairs
     // end and before rebalancing starts. Check the layout too.
-    wait_until("nothing moves any more", LONG, || {
-        let layout = cluster.json(&words("layout show"));
-        let shown = cluster.json(&["status"]);
+    wait_until("nothing moves any more", WAIT_TIMEOUT, || {
+        let layout = cluster.run_json(&split_args("layout show"));
+        let shown = cluster.run_json(&["status"]);
         layout["slots"] == 0
-            && status::is_at_rest(&shown)
+            && status::is_redundant_and_idle(&shown)
             && status::all_stable(&shown)
             && shown["jobs"] == 0
             && shown["condemned_chunks"] == 0
@@ -230,9 +245,9 @@ fn wait_at_rest(cluster: &Cluster) {
 }
 
 /// Returns one chunk for each of 128 placement groups, so that the groups are as even as in a large cluster.
-fn even_content(first_seed: u64) -> Vec<u8> {
+fn one_chunk_per_placement_group(first_seed: u64) -> Vec<u8> {
     let mut by_group = BTreeMap::new();
-    for chunk in (first_seed..).map(|seed| bytes(seed, 64 << 10)) {
+    for chunk in (first_seed..).map(|seed| seeded_bytes(seed, 64 << 10)) {
         by_group.insert(PgId::of(&ChunkId(blake3::hash(&chunk).into()), 7), chunk);
         if by_group.len() == 128 {
             break;
@@ -251,8 +266,8 @@ fn capacity_plans_match_actual_results() {
         drop(config.insert("suspect_after".into(), "11s".into()))
     });
 
-    put(cluster, "hot/a", &even_content(0));
-    put(cluster, "coded/a", &even_content(1 << 20));
+    put_object(cluster, "hot/a", &one_chunk_per_placement_group(0));
+    put_object(cluster, "coded/a", &one_chunk_per_placement_group(1 << 20));
     cluster.wait_heartbeats(1);
 
     let backfilled = |nodes: std::ops::Range<u32>| {
@@ -261,16 +276,16 @@ fn capacity_plans_match_actual_results() {
             .sum::<u64>()
     };
     let cold_bytes = || {
-        cluster.json(&["capacity"])["pools"][1]["used_bytes"]
+        cluster.run_json(&["capacity"])["pools"][1]["used_bytes"]
             .as_f64()
             .unwrap()
     };
 
     let check_plan = |options: &str, nodes: std::ops::Range<u32>, change: &dyn Fn()| {
-        let plan = cluster.json(&words(&format!("capacity plan {options}")));
+        let plan = cluster.run_json(&split_args(&format!("capacity plan {options}")));
         let before = backfilled(nodes.clone()) as f64 + 1.5 * cold_bytes();
         change();
-        wait_at_rest(cluster);
+        wait_until_no_data_moves(cluster);
 
         let transfers = &plan["transfers"];
         let predicted = [
@@ -286,8 +301,8 @@ fn capacity_plans_match_actual_results() {
         );
         assert_close(
             options,
-            compacted_ratio(&plan["capacity"]),
-            compacted_ratio(&cluster.json(&["capacity"])),
+            usage_ratio_after_compaction(&plan["capacity"]),
+            usage_ratio_after_compaction(&cluster.run_json(&["capacity"])),
         );
     };
 
@@ -295,12 +310,12 @@ fn capacity_plans_match_actual_results() {
     // because such a move would copy nothing. The range passed to `check_plan` gives the numbers of
     // the data nodes that receive data.
     check_plan("--remove data-6", 1..6, &|| {
-        drop(cluster.run(&words("node drain data-6 --yes")))
+        drop(cluster.run(&split_args("node drain data-6 --yes")))
     });
     check_plan("--lose-zone zone-5", 1..5, &|| {
-        cluster.devnet("kill", "data-5", &[]);
-        cluster.wait_status("the node is down", LONG, |s| {
-            status::node(s, "data-5")["state"] == "down"
+        cluster.control_node("kill", "data-5", &[]);
+        cluster.wait_status("the node is down", WAIT_TIMEOUT, |s| {
+            status::find_data_node(s, "data-5")["state"] == "down"
         });
     });
 
@@ -314,23 +329,27 @@ fn capacity_plans_match_actual_results() {
             Path::new(&cluster.path("disk-2")),
             1 << 30,
         );
-        cluster.wait_status("the disk gets slots", LONG, |s| {
-            status::node(s, "data-1")["disks"][1]["slots"].as_u64() > Some(0)
+        cluster.wait_status("the disk gets slots", WAIT_TIMEOUT, |s| {
+            status::find_data_node(s, "data-1")["disks"][1]["slots"].as_u64() > Some(0)
         });
     });
     check_plan("--move hot@cold", 1..5, &|| {
-        drop(cluster.run(&words("bucket move hot --pool cold --wait")))
+        drop(cluster.run(&split_args("bucket move hot --pool cold --wait")))
     });
 }
 
 #[test]
 fn last_gateway_may_not_stop() {
-    let cluster = Cluster::up_with(&words("--metadata 1 --data 1 --scheme 1x --gateway=2"));
+    let cluster = Cluster::up_with(&split_args("--metadata 1 --data 1 --scheme 1x --gateway=2"));
     cluster.wait_json(
-        &words("node ok-to-stop gateway-1"),
+        &split_args("node ok-to-stop gateway-1"),
         "the other gateway reports",
-        LONG,
+        WAIT_TIMEOUT,
         |_| true,
     );
-    cluster.assert_refused(&words("node ok-to-stop gateway-1 gateway-2"), 5, "unsafe");
+    cluster.assert_refused(
+        &split_args("node ok-to-stop gateway-1 gateway-2"),
+        5,
+        "unsafe",
+    );
 }

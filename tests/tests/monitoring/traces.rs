@@ -24,7 +24,7 @@ fn has_complete_put_trace(all: &[Span]) -> bool {
 }
 
 /// Collects the secrets in a cluster's files: the lines of private keys, and the disks' signing keys.
-fn secrets(directory: &Path) -> Vec<String> {
+fn collect_cluster_secrets(directory: &Path) -> Vec<String> {
     let mut all = Vec::new();
     for path in files_below(directory) {
         let name = path.file_name().unwrap().to_string_lossy();
@@ -52,7 +52,7 @@ fn collect_diagnostics(cluster: &Cluster, collector: &Collector) -> Vec<(String,
     let bundle = cluster.path("bundle.tar");
     cluster.run(&["support", "bundle", &bundle]);
     let read = |path: &Path| String::from_utf8_lossy(&std::fs::read(path).unwrap()).into_owned();
-    let link = cluster.json(&["dashboard"])[0]
+    let link = cluster.run_json(&["dashboard"])[0]
         .as_str()
         .unwrap()
         .to_string();
@@ -75,10 +75,10 @@ fn collect_diagnostics(cluster: &Cluster, collector: &Collector) -> Vec<(String,
     for node in cluster.nodes() {
         all.push((
             format!("metrics of {node}"),
-            http_get(&cluster.ops(&node), "/metrics").unwrap(),
+            http_get(&cluster.ops_address(&node), "/metrics").unwrap(),
         ));
         let config = cluster.node_config(&node).display().to_string();
-        let shown = Command::new(wmall_tests::binary())
+        let shown = Command::new(wmall_tests::wmall_binary_path())
             .args([
                 "--config",
                 &config,
@@ -129,9 +129,9 @@ fn put_is_traced_to_disks_and_no_secret_leaks() {
         &["--metadata", "1", "--data", "3", "--validators", "4"],
     );
     let config = cluster.config();
-    let file = cluster.write("traced", &wmall_tests::bytes(1, 100_000));
+    let file = cluster.write("traced", &wmall_tests::seeded_bytes(1, 100_000));
     let put = |endpoint: &str| {
-        let mut command = Command::new(wmall_tests::binary());
+        let mut command = Command::new(wmall_tests::wmall_binary_path());
         command.args(["--config", &config, "put", "--ack", "all", &file]);
         command
             .env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint)
@@ -140,7 +140,7 @@ fn put_is_traced_to_disks_and_no_secret_leaks() {
     };
 
     assert!(put(collector.address()).status.success());
-    wait_until("the trace is whole", LONG, || {
+    wait_until("the trace is whole", WAIT_TIMEOUT, || {
         has_complete_put_trace(&collector.spans())
     });
 
@@ -148,7 +148,7 @@ fn put_is_traced_to_disks_and_no_secret_leaks() {
         ("OTEL_TRACES_SAMPLER", "always_off"),
         ("OTEL_SDK_DISABLED", "true"),
     ] {
-        let mut command = Command::new(wmall_tests::binary());
+        let mut command = Command::new(wmall_tests::wmall_binary_path());
         command
             .args(["--config", &config, "capacity"])
             .envs(variables)
@@ -160,7 +160,7 @@ fn put_is_traced_to_disks_and_no_secret_leaks() {
         );
     }
 
-    let mut secrets = secrets(&cluster.devnet_dir());
+    let mut secrets = collect_cluster_secrets(&cluster.devnet_dir());
     assert!(
         secrets.len() > 15,
         "keys of nodes, of disks, of validators and of users: {}",
@@ -213,9 +213,11 @@ fn put_is_traced_to_disks_and_no_secret_leaks() {
             .iter()
             .any(|s| s.process == "metadata-1" && s.name == name)
     };
-    wait_until("a challenge is traced", LONG, || has_span("challenge"));
+    wait_until("a challenge is traced", WAIT_TIMEOUT, || {
+        has_span("challenge")
+    });
     cluster
-        .fails(&["node", "set", "metadata-1", "traces.share=2"])
+        .run_expecting_failure(&["node", "set", "metadata-1", "traces.share=2"])
         .expect(1, "bad_request");
 
     cluster.run(&[
@@ -227,29 +229,29 @@ fn put_is_traced_to_disks_and_no_secret_leaks() {
     ]);
     wmall_tests::chain::ChainUsers::of(&cluster).submit_and_await_finality();
     let is_archiving = |span: &Span| span.process == "validator-1" && span.name == "archive";
-    wait_until("archiving is traced", LONG, || {
+    wait_until("archiving is traced", WAIT_TIMEOUT, || {
         second.spans().iter().any(is_archiving)
     });
 
     assert!(
         cluster
-            .fails(&["node", "set", "validator-1", "listen=x"])
+            .run_expecting_failure(&["node", "set", "validator-1", "listen=x"])
             .stderr
             .contains("restart the process")
     );
     cluster
-        .fails(&["node", "set", "validator-9", "log=info"])
+        .run_expecting_failure(&["node", "set", "validator-9", "log=info"])
         .expect(1, "not_found");
 
     // The request ID in an error appears in the log of the node that rejected it, and the JSON log matches
     // its schema.
     cluster.reconfigure("metadata-1", |config| {
-        let log = wmall_tests::section(config, "log");
+        let log = wmall_tests::config_section_mut(config, "log");
         log.insert("format".into(), "json".into());
         log.insert("filter".into(), "info,wmall_transport=debug".into());
     });
 
-    let refused = cluster.fails(&["-o", "json", "get", "nowhere/nothing"]);
+    let refused = cluster.run_expecting_failure(&["-o", "json", "get", "nowhere/nothing"]);
     let request =
         serde_json::from_str::<Value>(&refused.stderr).unwrap()["error"]["request"].clone();
     let lines = || -> Vec<Value> {
@@ -260,12 +262,12 @@ fn put_is_traced_to_disks_and_no_secret_leaks() {
             .collect()
     };
     let has_request_id = |line: &Value| !request.is_null() && line["request"] == request;
-    wait_until("the log has the request", LONG, || {
+    wait_until("the log has the request", WAIT_TIMEOUT, || {
         lines().iter().any(has_request_id)
     });
     lines()
         .iter()
-        .for_each(|line| wmall_tests::schemas::check(&["log"], line));
+        .for_each(|line| wmall_tests::schemas::assert_output_matches_schema(&["log"], line));
 
     // An unreachable collector does not block commands.
     assert!(
@@ -291,17 +293,17 @@ fn put_is_traced_to_disks_and_no_secret_leaks() {
 }
 
 fn check_metrics_behind_tls_and_token(cluster: &Cluster) {
-    const TOKEN: &str = "planted-in-a-file";
-    let address: std::net::SocketAddr = cluster.ops("data-1").parse().unwrap();
+    const METRICS_TOKEN: &str = "planted-in-a-file";
+    let address: std::net::SocketAddr = cluster.ops_address("data-1").parse().unwrap();
     let certified = rcgen::generate_simple_self_signed(vec![address.ip().to_string()]).unwrap();
     let certificate = cluster.write("ops.pem", certified.cert.pem().as_bytes());
     cluster.reconfigure("data-1", |config| {
-        let ops = wmall_tests::section(config, "ops");
+        let ops = wmall_tests::config_section_mut(config, "ops");
         ops.insert(
             "token".into(),
-            cluster.write("ops.token", TOKEN.as_bytes()).into(),
+            cluster.write("ops.token", METRICS_TOKEN.as_bytes()).into(),
         );
-        let tls = wmall_tests::section(ops, "tls");
+        let tls = wmall_tests::config_section_mut(ops, "tls");
         let key = certified.signing_key.serialize_pem();
         tls.insert("certificate".into(), certificate.as_str().into());
         tls.insert(
@@ -333,8 +335,8 @@ fn check_metrics_behind_tls_and_token(cluster: &Cluster) {
         String::from_utf8(curl.output().unwrap().stdout).unwrap()
     };
 
-    wait_until("the token opens the metrics", LONG, || {
-        code("/metrics", TOKEN) == "200"
+    wait_until("the token opens the metrics", WAIT_TIMEOUT, || {
+        code("/metrics", METRICS_TOKEN) == "200"
     });
     assert_eq!(
         ["/metrics", "/healthz", "/livez"].map(|path| code(path, "another")),
@@ -343,5 +345,5 @@ fn check_metrics_behind_tls_and_token(cluster: &Cluster) {
 
     let bundle = cluster.path("second.tar");
     cluster.run(&["support", "bundle", &bundle]);
-    assert!(!String::from_utf8_lossy(&std::fs::read(bundle).unwrap()).contains(TOKEN));
+    assert!(!String::from_utf8_lossy(&std::fs::read(bundle).unwrap()).contains(METRICS_TOKEN));
 }

@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tempfile::TempDir;
 use wmall_tests::bridge::Bridge;
-use wmall_tests::{Cluster, binary, bytes, role_of, wait_until, wmall};
+use wmall_tests::{Cluster, role_of, seeded_bytes, wait_until, wmall, wmall_binary_path};
 
-const LONG: Duration = Duration::from_secs(60);
-const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
-const DATA: [&str; 3] = ["data-1", "data-2", "data-3"];
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+const METADATA_NODES: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
+const DATA_NODES: [&str; 3] = ["data-1", "data-2", "data-3"];
 /// Shell script that runs a program with the file `$0` mounted over `/etc/hosts`.
-const WITH_HOSTS: &str = "mount --bind \"$0\" /etc/hosts && exec \"$@\"";
+const RUN_WITH_HOSTS_FILE_SCRIPT: &str = "mount --bind \"$0\" /etc/hosts && exec \"$@\"";
 const PORT: u16 = 7400;
 
 /// A node on its own simulated machine.
@@ -45,8 +45,13 @@ impl HostnameCluster {
                 },
             )
         };
-        let nodes: BTreeMap<_, _> = MEMBERS.into_iter().chain(DATA).zip(1..).map(node).collect();
-        let [founders @ .., joiner] = DATA;
+        let nodes: BTreeMap<_, _> = METADATA_NODES
+            .into_iter()
+            .chain(DATA_NODES)
+            .zip(1..)
+            .map(node)
+            .collect();
+        let [founders @ .., joiner] = DATA_NODES;
         let mut this = Self {
             directory: tempfile::tempdir().unwrap(),
             bridge: Bridge::up(nodes.len()),
@@ -56,15 +61,16 @@ impl HostnameCluster {
         let net = this.cluster_directory().display().to_string();
         let mut args = vec!["cluster".to_string(), "init".into(), "--dir".into(), net];
         args.extend(
-            MEMBERS
+            METADATA_NODES
                 .iter()
-                .flat_map(|name| ["--metadata".into(), address(name)]),
+                .flat_map(|name| ["--metadata".into(), name_and_address_arg(name)]),
         );
-        args.extend(
-            founders
-                .iter()
-                .flat_map(|name| ["--data".into(), format!("{}@{name}", address(name))]),
-        );
+        args.extend(founders.iter().flat_map(|name| {
+            [
+                "--data".into(),
+                format!("{}@{name}", name_and_address_arg(name)),
+            ]
+        }));
         let output = wmall(&args.iter().map(String::as_str).collect::<Vec<_>>());
         assert!(
             output.status.success(),
@@ -73,7 +79,7 @@ impl HostnameCluster {
         );
 
         this.write_hosts("");
-        for name in MEMBERS.iter().chain(&founders) {
+        for name in METADATA_NODES.iter().chain(&founders) {
             let output = this.run(&["--config", &this.config_of(name), role_of(name), "init"]);
             assert!(
                 output.status.success(),
@@ -82,7 +88,7 @@ impl HostnameCluster {
             );
         }
 
-        MEMBERS
+        METADATA_NODES
             .iter()
             .chain(&founders)
             .for_each(|name| this.start(name));
@@ -154,9 +160,9 @@ impl HostnameCluster {
     fn write_hosts(&self, first: &str) {
         let ip = |host: usize| {
             if host.is_multiple_of(2) {
-                self.bridge.v6(host)
+                self.bridge.ipv6_address(host)
             } else {
-                self.bridge.v4(host)
+                self.bridge.ipv4_address(host)
             }
         };
         let line = |(name, node): (&&str, &Node)| format!("{} {name}.wmall.test\n", ip(node.host));
@@ -176,9 +182,12 @@ impl HostnameCluster {
             |on| self.bridge.command(on, "unshare"),
         );
         command
-            .args(["--mount", "sh", "-c", WITH_HOSTS])
+            .args(["--mount", "sh", "-c", RUN_WITH_HOSTS_FILE_SCRIPT])
             .arg(self.directory.path().join("hosts"));
-        command.arg(binary()).args(args).stdin(Stdio::null());
+        command
+            .arg(wmall_binary_path())
+            .args(args)
+            .stdin(Stdio::null());
         command
     }
 
@@ -249,7 +258,7 @@ impl HostnameCluster {
     }
 
     /// Assigns new addresses to a node's machine.
-    fn renumber(&mut self, name: &str, host: usize) {
+    fn assign_new_addresses(&mut self, name: &str, host: usize) {
         let node = self.nodes.get_mut(name).unwrap();
         node.host = host;
         self.bridge.reassign_addresses(node.machine, host);
@@ -258,8 +267,10 @@ impl HostnameCluster {
 
     fn leader(&self) -> String {
         let mut found = None;
-        wait_until("a member leads", LONG, || {
-            found = self.status().and_then(|status| leader(&status));
+        wait_until("a member leads", WAIT_TIMEOUT, || {
+            found = self
+                .status()
+                .and_then(|status| leader_name_in_status(&status));
             found.is_some()
         });
         found.unwrap()
@@ -267,14 +278,17 @@ impl HostnameCluster {
 
     /// Kills and restarts each leader until `name` is elected.
     fn make_leader(&mut self, name: &str) {
-        let deadline = Instant::now() + LONG * 2;
+        let deadline = Instant::now() + WAIT_TIMEOUT * 2;
         while let Some(other) = Some(self.leader()).filter(|other| other != name) {
             assert!(Instant::now() < deadline, "{name} never leads");
-            let other = MEMBERS.into_iter().find(|member| *member == other).unwrap();
+            let other = METADATA_NODES
+                .into_iter()
+                .find(|member| *member == other)
+                .unwrap();
             self.kill(other);
-            wait_until("another one leads", LONG, || {
+            wait_until("another one leads", WAIT_TIMEOUT, || {
                 self.status()
-                    .and_then(|s| leader(&s))
+                    .and_then(|s| leader_name_in_status(&s))
                     .is_some_and(|name| name != other)
             });
             self.start(other);
@@ -293,7 +307,7 @@ impl HostnameCluster {
                 .join("data"),
         )
         .unwrap();
-        self.renumber(name, host);
+        self.assign_new_addresses(name, host);
 
         let path = self.config_of(name);
         let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
@@ -331,12 +345,12 @@ impl HostnameCluster {
     }
 
     fn wait_for_data_nodes(&self) {
-        wait_until("every data node answers", LONG, || {
+        wait_until("every data node answers", WAIT_TIMEOUT, || {
             let up = |n: &&Value| {
                 n["state"] == "up" && n["silent_ms"].as_u64().is_some_and(|ms| ms < 2500)
             };
             self.status().is_some_and(|s| {
-                s["nodes"].as_array().unwrap().iter().filter(up).count() == DATA.len()
+                s["nodes"].as_array().unwrap().iter().filter(up).count() == DATA_NODES.len()
             })
         });
     }
@@ -344,7 +358,7 @@ impl HostnameCluster {
     /// Puts a file with `--ack all` and reads it back.
     fn assert_round_trip(&self, seed: u64) {
         let file = self.directory.path().join("in");
-        let content = bytes(seed, 300_000);
+        let content = seeded_bytes(seed, 300_000);
         std::fs::write(&file, &content).unwrap();
         let cid = self.run_client(&["put", "--ack", "all", &file.display().to_string()]);
 
@@ -366,11 +380,11 @@ impl Drop for HostnameCluster {
 }
 
 /// Returns `NAME=ADDRESS` for a node, as the CLI expects it.
-fn address(name: &str) -> String {
+fn name_and_address_arg(name: &str) -> String {
     format!("{name}={name}.wmall.test:{PORT}")
 }
 
-fn leader(status: &Value) -> Option<String> {
+fn leader_name_in_status(status: &Value) -> Option<String> {
     let leads = status["members"]
         .as_array()?
         .iter()
@@ -390,7 +404,7 @@ fn host_names_follow_address_changes() {
 
     // A running data node and a running member switch address family. Then that member becomes the leader.
     for (name, host) in [("data-2", 52), ("metadata-2", 41)] {
-        cluster.renumber(name, host);
+        cluster.assign_new_addresses(name, host);
         cluster.wait_for_data_nodes();
         cluster.assert_round_trip(host as u64);
     }
@@ -403,11 +417,11 @@ fn host_names_follow_address_changes() {
     cluster.assert_round_trip(5);
 
     // Renumber all nodes while the whole cluster is down.
-    let all: Vec<&'static str> = MEMBERS.into_iter().chain(DATA).collect();
+    let all: Vec<&'static str> = METADATA_NODES.into_iter().chain(DATA_NODES).collect();
     all.iter().for_each(|name| cluster.kill(name));
     all.iter()
         .enumerate()
-        .for_each(|(i, name)| cluster.renumber(name, 100 + i));
+        .for_each(|(i, name)| cluster.assign_new_addresses(name, 100 + i));
     all.iter().for_each(|name| cluster.start(name));
     cluster.wait_for_data_nodes();
     cluster.assert_round_trip(4);
@@ -418,7 +432,8 @@ fn host_names_follow_address_changes() {
     );
 
     // Each name also resolves to a dead address, which is tried first.
-    let dead = |name: &&'static str| format!("{} {name}.wmall.test\n", cluster.bridge.v6(200));
+    let dead =
+        |name: &&'static str| format!("{} {name}.wmall.test\n", cluster.bridge.ipv6_address(200));
     cluster.write_hosts(&all.iter().map(dead).collect::<String>());
     cluster.assert_round_trip(5);
 
@@ -452,7 +467,7 @@ fn rewrite_configs(cluster: &Cluster, nodes: &[&str], change: impl Fn(String) ->
 }
 
 fn address_of(cluster: &Cluster, member: &str) -> String {
-    let members = cluster.json(&["meta", "member", "ls"]);
+    let members = cluster.run_json(&["meta", "member", "ls"]);
     let found = members
         .as_array()
         .unwrap()
@@ -474,16 +489,17 @@ fn renumbered_cluster_restarts_from_config_files() {
 
     let cluster = Cluster::up_with(&["--data", "3", "--pgs", "64"]);
     let files = cluster.put_files(1..3, 300_000, &[]);
-    let all: Vec<&str> = MEMBERS.into_iter().chain(DATA).collect();
+    let all: Vec<&str> = METADATA_NODES.into_iter().chain(DATA_NODES).collect();
     let before: Vec<String> = all.iter().map(|node| cluster.address(node)).collect();
     let mut after = vec![before[1].clone(), before[2].clone(), before[0].clone()];
     after.extend(
-        DATA.iter()
+        DATA_NODES
+            .iter()
             .map(|_| wmall_runtime::ports::free().unwrap().to_string()),
     );
 
     all.iter()
-        .for_each(|node| cluster.devnet("stop", node, &[]));
+        .for_each(|node| cluster.control_node("stop", node, &[]));
     // Substitute through placeholders, because one member's new address is another member's old
     // address.
     let renumber = |text: String| {
@@ -499,13 +515,13 @@ fn renumbered_cluster_restarts_from_config_files() {
     let client = std::fs::read_to_string(cluster.config()).unwrap();
     std::fs::write(cluster.config(), renumber(client.clone())).unwrap();
     all.iter()
-        .for_each(|node| cluster.devnet("start", node, &[]));
+        .for_each(|node| cluster.control_node("start", node, &[]));
 
     wait_until(
         "the members have agreed on their new addresses",
-        LONG,
+        WAIT_TIMEOUT,
         || {
-            MEMBERS
+            METADATA_NODES
                 .iter()
                 .zip(&after)
                 .all(|(member, now)| address_of(&cluster, member) == *now)
@@ -517,7 +533,10 @@ fn renumbered_cluster_restarts_from_config_files() {
     files
         .iter()
         .for_each(|(cid, content)| cluster.assert_content(cid, content));
-    cluster.put(&cluster.write("in", &bytes(5, 300_000)), &["--ack", "all"]);
+    cluster.put(
+        &cluster.write("in", &seeded_bytes(5, 300_000)),
+        &["--ack", "all"],
+    );
 
     // One correct member address in the client configuration is enough, whichever member leads.
     let partly_updated = client.replace(&before[0], &after[0]);
@@ -539,7 +558,7 @@ fn renumbered_cluster_restarts_from_config_files() {
         format!("localhost:{port}")
     );
 
-    let taken = cluster.fails(&[
+    let taken = cluster.run_expecting_failure(&[
         "meta",
         "member",
         "set-address",

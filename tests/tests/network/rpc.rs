@@ -23,13 +23,13 @@ use wmall_transport::{Endpoint, Identity, Issuer, Target};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-struct Fixture {
+struct InProcessClusterFixture {
     _directory: tempfile::TempDir,
     cluster: InProcess,
     store: Client,
 }
 
-async fn fixture() -> Fixture {
+async fn start_in_process_cluster() -> InProcessClusterFixture {
     let directory = tempfile::tempdir().unwrap();
     let mut options = UpOptions {
         metadata: 1,
@@ -43,21 +43,21 @@ async fn fixture() -> Fixture {
         .await
         .unwrap();
     let store = cluster.connect().await.unwrap();
-    Fixture {
+    InProcessClusterFixture {
         _directory: directory,
         cluster,
         store,
     }
 }
 
-impl Fixture {
+impl InProcessClusterFixture {
     fn endpoint(&self, identity: &str) -> Endpoint {
         let directory = self.cluster.layout().root().join(identity);
         Endpoint::client(&Identity::load(&directory).unwrap()).unwrap()
     }
 
     /// Returns the node in slot 0 of a chunk's replica set, and the replica set's version.
-    fn primary(&self, chunk: &ChunkId) -> (Target, u64) {
+    fn primary_for_chunk(&self, chunk: &ChunkId) -> (Target, u64) {
         let topology = self.store.topology();
         let (_, row) = topology.row_of(PoolId(1), chunk).unwrap();
         let node = topology.node_of(row.slots[0]).unwrap();
@@ -108,12 +108,12 @@ async fn put(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
 async fn data_node_rejects_invalid_puts() {
-    let fixture = fixture().await;
+    let fixture = start_in_process_cluster().await;
     let client = fixture.endpoint("identities/client");
     let content = b"some bytes of a block".repeat(100);
     let chunk = ChunkId::of(&content);
     let length = content.len() as u32;
-    let (target, version) = fixture.primary(&chunk);
+    let (target, version) = fixture.primary_for_chunk(&chunk);
     let code = |answer: Result<Response, RpcError>| answer.map(|_| ()).map_err(|e| e.code);
 
     let stale = put(
@@ -212,7 +212,7 @@ async fn data_node_rejects_invalid_puts() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
 async fn piece_is_served_only_from_named_disk() {
-    let fixture = fixture().await;
+    let fixture = start_in_process_cluster().await;
     let content = b"on one disk and no other".repeat(100);
     let options = PutOptions {
         ack: Ack::All,
@@ -225,7 +225,7 @@ async fn piece_is_served_only_from_named_disk() {
         .unwrap();
 
     let chunk = ChunkId::of(&content);
-    let (target, _) = fixture.primary(&chunk);
+    let (target, _) = fixture.primary_for_chunk(&chunk);
     let topology = fixture.store.topology();
     let (_, row) = topology.row_of(PoolId(1), &chunk).unwrap();
     let client = fixture.endpoint("identities/client");
@@ -292,7 +292,7 @@ async fn piece_is_served_only_from_named_disk() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
 async fn forged_shards_are_rejected() {
-    let fixture = fixture().await;
+    let fixture = start_in_process_cluster().await;
     let name = "rs".parse().unwrap();
     let scheme = "rs:2+1".parse().unwrap();
     fixture.store.create_pool(name, scheme, 0).await.unwrap();
@@ -375,7 +375,7 @@ async fn forged_shards_are_rejected() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
 async fn listing_from_another_epoch_closes_no_tickets() {
-    let fixture = fixture().await;
+    let fixture = start_in_process_cluster().await;
     let topology = fixture.store.topology();
     let disk = topology.disks.values().next().unwrap();
     let root = fixture.cluster.layout().root().to_path_buf();
@@ -466,7 +466,7 @@ fn rpc_wire_format_is_stable() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
 async fn every_call_follows_the_role_permission_table() {
-    let fixture = fixture().await;
+    let fixture = start_in_process_cluster().await;
     let root = fixture.cluster.layout().root().to_path_buf();
     let issuer = Issuer::load(&root.join("ca")).unwrap();
     let topology = fixture.store.topology();
@@ -550,7 +550,7 @@ async fn every_call_follows_the_role_permission_table() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
 async fn hostile_registrations_are_bounded() {
-    let fixture = fixture().await;
+    let fixture = start_in_process_cluster().await;
     let root = fixture.cluster.layout().root().to_path_buf();
     let issuer = Issuer::load(&root.join("ca")).unwrap();
     let name = NodeName::new("hostile").unwrap();
@@ -663,7 +663,7 @@ async fn hostile_registrations_are_bounded() {
             .any(|finding| finding.code == "LAYOUT_WAITING")
     );
 
-    let content = wmall_tests::bytes(5, 3 << 20);
+    let content = wmall_tests::seeded_bytes(5, 3 << 20);
     let put = fixture
         .store
         .put(&mut content.as_slice(), &PutOptions::default())
@@ -677,8 +677,8 @@ async fn hostile_registrations_are_bounded() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "test-all"]
 async fn dropped_put_leaves_no_file_and_retry_succeeds() {
-    let fixture = fixture().await;
-    let content = wmall_tests::bytes(8, 30 << 20);
+    let fixture = start_in_process_cluster().await;
+    let content = wmall_tests::seeded_bytes(8, 30 << 20);
     for ms in [1, 5, 20, 60] {
         let mut reader = content.as_slice();
         let options = PutOptions::default();

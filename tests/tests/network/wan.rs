@@ -5,25 +5,25 @@ use std::io::Write;
 use std::process::Stdio;
 
 use wmall_tests::reader::DashboardClient;
-use wmall_tests::sites::{LIMIT, OFFICE, Sites};
-use wmall_tests::wan::{LinkQuality, at};
-use wmall_tests::{bytes, skip, wait_until};
+use wmall_tests::sites::{MultiSiteCluster, OFFICE_SITE, WAIT_TIMEOUT};
+use wmall_tests::wan::{LinkQuality, run_at_site};
+use wmall_tests::{seeded_bytes, skip, wait_until};
 
 const MIB: usize = 1 << 20;
 
 /// Starts the sites on a simulated network, or returns `None` if the test must be skipped.
-fn start_sites(quality: LinkQuality) -> Option<Sites> {
+fn start_sites(quality: LinkQuality) -> Option<MultiSiteCluster> {
     let can_run =
         rustix::process::geteuid().is_root() && std::path::Path::new("/dev/net/tun").exists();
     skip::unless(
         can_run,
         "a simulated wide-area network needs root and /dev/net/tun",
     )
-    .then(|| Sites::up(quality))
+    .then(|| MultiSiteCluster::up(quality))
 }
 
 #[track_caller]
-fn assert_reads(sites: &Sites, site: usize, name: &str, content: &[u8]) {
+fn assert_reads(sites: &MultiSiteCluster, site: usize, name: &str, content: &[u8]) {
     let output = sites.try_run(site, &format!("-q get files/{name} -O -"));
     assert!(
         output.stdout == content,
@@ -33,30 +33,30 @@ fn assert_reads(sites: &Sites, site: usize, name: &str, content: &[u8]) {
 }
 
 #[track_caller]
-fn assert_writes_and_reads(sites: &Sites, site: usize) {
+fn assert_writes_and_reads(sites: &MultiSiteCluster, site: usize) {
     let content = sites.random_file("small", 4096);
     sites.run(site, "put small files/small");
     assert_reads(sites, site, "small", &content);
 }
 
 /// Returns the traffic between the sites during `work`, as a multiple of `length`.
-fn traffic_ratio(sites: &Sites, length: usize, work: impl FnOnce()) -> f64 {
+fn traffic_ratio(sites: &MultiSiteCluster, length: usize, work: impl FnOnce()) -> f64 {
     let before = sites.wan.sent_bytes();
     work();
     (sites.wan.sent_bytes() - before) as f64 / length as f64
 }
 
-fn wait_healthy(sites: &Sites, site: usize) {
-    wait_until("the cluster is healthy", LIMIT, || {
-        let findings = sites.json(site, "health");
+fn wait_healthy(sites: &MultiSiteCluster, site: usize) {
+    wait_until("the cluster is healthy", WAIT_TIMEOUT, || {
+        let findings = sites.run_json(site, "health");
         println!("{findings}");
         findings == serde_json::json!([])
     });
 }
 
-fn wait_finding(sites: &Sites, site: usize, code: &str, text: &str) {
-    wait_until(code, LIMIT, || {
-        let findings = sites.json(site, "health");
+fn wait_finding(sites: &MultiSiteCluster, site: usize, code: &str, text: &str) {
+    wait_until(code, WAIT_TIMEOUT, || {
+        let findings = sites.run_json(site, "health");
         findings
             .as_array()
             .into_iter()
@@ -68,7 +68,7 @@ fn wait_finding(sites: &Sites, site: usize, code: &str, text: &str) {
 #[test]
 #[ignore = "test-all: needs root"]
 fn store_gateway_and_chain_work_on_worst_network() {
-    let Some(sites) = start_sites(LinkQuality::WORST) else {
+    let Some(sites) = start_sites(LinkQuality::WORST_SUPPORTED) else {
         return;
     };
     let [_, follower, _] = sites.leader_and_followers();
@@ -77,9 +77,9 @@ fn store_gateway_and_chain_work_on_worst_network() {
 
     // Relaying this chunk takes longer than both the put timeout and the relay timeout. The chain
     // uses the same link meanwhile.
-    let content = bytes(1, 4 * MIB);
+    let content = seeded_bytes(1, 4 * MIB);
     std::thread::scope(|scope| {
-        scope.spawn(|| at(follower, || drop(s3.put("/files/large", &content))));
+        scope.spawn(|| run_at_site(follower, || drop(s3.put("/files/large", &content))));
         sites.pay(follower);
     });
     sites.wait_repaired(follower);
@@ -91,12 +91,17 @@ fn store_gateway_and_chain_work_on_worst_network() {
     );
     assert!(
         traffic_ratio(&sites, content.len(), || assert_reads(
-            &sites, OFFICE, "large", &content
+            &sites,
+            OFFICE_SITE,
+            "large",
+            &content
         )) < 1.9
     );
-    assert!(at(follower, || s3.call("GET /files/large").is(200)).body == content);
+    assert!(
+        run_at_site(follower, || s3.call("GET /files/large").assert_status(200)).body == content
+    );
 
-    let height = sites.pay(OFFICE);
+    let height = sites.pay(OFFICE_SITE);
     assert!(height < 10, "two payments took {height} blocks");
     sites.wait_validators("the payments are archived", |status| {
         status["persisted_height"].as_u64() >= Some(height)
@@ -106,7 +111,7 @@ fn store_gateway_and_chain_work_on_worst_network() {
 #[test]
 #[ignore = "test-all: needs root"]
 fn broken_link_to_leader_is_bypassed_and_reported() {
-    let Some(sites) = start_sites(LinkQuality::CITIES) else {
+    let Some(sites) = start_sites(LinkQuality::BETWEEN_CITIES) else {
         return;
     };
     sites.start_chain();
@@ -121,11 +126,11 @@ fn broken_link_to_leader_is_bypassed_and_reported() {
     let full_token = std::fs::read(sites.path("token")).unwrap();
     std::fs::write(
         sites.path("token"),
-        sites.run(OFFICE, "chain token tokens ops --role visitor"),
+        sites.run(OFFICE_SITE, "chain token tokens ops --role visitor"),
     )
     .unwrap();
 
-    sites.wan.cut(&[[leader, cut]]);
+    sites.wan.set_broken_links(&[[leader, cut]]);
     let pair = |role: &str| format!("{role}-{} and {role}-{}", leader.min(cut), leader.max(cut));
     wait_finding(&sites, third, "LINK_BROKEN", &pair("metadata"));
     wait_finding(&sites, third, "VALIDATOR_LINK_BROKEN", &pair("validator"));
@@ -143,17 +148,17 @@ fn broken_link_to_leader_is_bypassed_and_reported() {
         .lines()
         .find(|link| link.contains(&format!(":808{cut}/")))
         .unwrap();
-    let dashboard = at(cut, || DashboardClient::sign_in(link));
-    wait_until("the site's dashboard names the link", LIMIT, || {
-        at(cut, || dashboard.get("/").1).contains(&pair("metadata"))
+    let dashboard = run_at_site(cut, || DashboardClient::sign_in(link));
+    wait_until("the site's dashboard names the link", WAIT_TIMEOUT, || {
+        run_at_site(cut, || dashboard.get("/").1).contains(&pair("metadata"))
     });
 
     let config = wmall_client::ClientConfig::load(&sites.path("net/client.toml"))
         .unwrap()
         .chain
         .unwrap();
-    let network = wmall_client_light::Network::open(&config, LIMIT).unwrap();
-    let home = at(cut, || {
+    let network = wmall_client_light::Network::open(&config, WAIT_TIMEOUT).unwrap();
+    let home = run_at_site(cut, || {
         tokio::runtime::Runtime::new()
             .unwrap()
             .block_on(network.home_or_nearest(leader - 1))
@@ -170,7 +175,7 @@ fn broken_link_to_leader_is_bypassed_and_reported() {
         assert_eq!(output.status.code(), Some(code), "{node}: {output:?}");
     }
 
-    let doctor = sites.json(third, "doctor").to_string();
+    let doctor = sites.run_json(third, "doctor").to_string();
     assert!(
         doctor.contains("no connection") && doctor.contains("round trip 6"),
         "{doctor}"
@@ -192,7 +197,7 @@ fn broken_link_to_leader_is_bypassed_and_reported() {
     sites.run(third, "node revoke reader");
     assert!(!reader("get files/small -O -").status.success());
 
-    sites.wan.cut(&[]);
+    sites.wan.set_broken_links(&[]);
     wait_healthy(&sites, cut);
 }
 
@@ -202,7 +207,7 @@ fn worst_network_survives_large_commit_and_site_loss() {
     let Some(sites) = start_sites(LinkQuality {
         mbit: 1000.0,
         loss: 0.0,
-        ..LinkQuality::WORST
+        ..LinkQuality::WORST_SUPPORTED
     }) else {
         return;
     };
@@ -210,26 +215,26 @@ fn worst_network_survives_large_commit_and_site_loss() {
 
     // To save time, the links are fast until the chunks are sent.
     let mut command = sites.command("-q put - files/many --chunk-size 64K");
-    let mut put = at(leader, || command.stdin(Stdio::piped()).spawn()).unwrap();
+    let mut put = run_at_site(leader, || command.stdin(Stdio::piped()).spawn()).unwrap();
     put.stdin
         .as_mut()
         .unwrap()
-        .write_all(&bytes(2, 4000 << 16))
+        .write_all(&seeded_bytes(2, 4000 << 16))
         .unwrap();
 
-    sites.wan.set(LinkQuality::WORST);
+    sites.wan.set_link_quality(LinkQuality::WORST_SUPPORTED);
     assert!(put.wait().unwrap().success());
     assert_eq!(sites.leader_and_followers(), roles);
 
     sites.start_chain();
     let lost = ["metadata", "data", "validator"].map(|role| format!("{role}-{leader}"));
     lost.iter().for_each(|node| sites.kill(node));
-    wait_until("another member leads", LIMIT, || {
+    wait_until("another member leads", WAIT_TIMEOUT, || {
         sites.try_run(follower, "bucket ls").status.success()
     });
 
     let content = sites.random_file("large", 12 * MIB);
-    sites.run(OFFICE, "put large files/large");
+    sites.run(OFFICE_SITE, "put large files/large");
     sites.pay(follower);
 
     std::fs::remove_dir_all(sites.path(&format!("net/nodes/validator-{leader}/data"))).unwrap();
@@ -256,7 +261,7 @@ fn worst_network_survives_large_commit_and_site_loss() {
 fn reads_are_current_after_each_partition() {
     let Some(sites) = start_sites(LinkQuality {
         loss: 0.01,
-        ..LinkQuality::CITIES
+        ..LinkQuality::BETWEEN_CITIES
     }) else {
         return;
     };
@@ -266,9 +271,9 @@ fn reads_are_current_after_each_partition() {
     for round in 0..rounds {
         let [leader, first, second] = sites.leader_and_followers();
         let cuts = [[leader, first], [leader, second]];
-        sites.wan.cut(&cuts[..2 - round % 2]);
+        sites.wan.set_broken_links(&cuts[..2 - round % 2]);
         let content = sites.random_file("value", 100);
-        wait_until("the majority writes", LIMIT, || {
+        wait_until("the majority writes", WAIT_TIMEOUT, || {
             sites
                 .try_run(second, "put value files/value")
                 .status
@@ -282,9 +287,9 @@ fn reads_are_current_after_each_partition() {
             "round {round} read an old value"
         );
         assert_reads(&sites, first, "value", &content);
-        assert_reads(&sites, OFFICE, "value", &content);
+        assert_reads(&sites, OFFICE_SITE, "value", &content);
 
-        sites.wan.cut(&[]);
+        sites.wan.set_broken_links(&[]);
         wait_healthy(&sites, leader);
     }
 }
@@ -292,27 +297,27 @@ fn reads_are_current_after_each_partition() {
 #[test]
 #[ignore = "test-all: needs root"]
 fn health_warns_about_critical_site() {
-    let Some(sites) = start_sites(LinkQuality::CITIES) else {
+    let Some(sites) = start_sites(LinkQuality::BETWEEN_CITIES) else {
         return;
     };
     sites.run(1, "pool create single --scheme 1x");
-    wait_finding(&sites, OFFICE, "SITE_CRITICAL", "data-2, metadata-2");
+    wait_finding(&sites, OFFICE_SITE, "SITE_CRITICAL", "data-2, metadata-2");
 }
 
 #[test]
 #[ignore = "test-all: needs root"]
 fn mailbox_works_on_worst_network() {
     const SENDERS: usize = 3;
-    let Some(sites) = start_sites(LinkQuality::WORST) else {
+    let Some(sites) = start_sites(LinkQuality::WORST_SUPPORTED) else {
         return;
     };
 
     sites.start_chain();
-    let url = sites.start_mailbox(OFFICE);
+    let url = sites.start_mailbox(OFFICE_SITE);
     let message = |user: &str, command: &str| {
         let started = std::time::Instant::now();
         let output = sites.run(
-            OFFICE,
+            OFFICE_SITE,
             &format!("message {command} --key {user}.key --mailbox {url}"),
         );
         println!(
@@ -323,13 +328,14 @@ fn mailbox_works_on_worst_network() {
         output
     };
 
-    let [payer, payee] = ["payer", "payee"].map(|user| sites.key(user).account().address());
+    let [payer, payee] =
+        ["payer", "payee"].map(|user| sites.load_account_key(user).account().address());
     sites.run(
-        OFFICE,
+        OFFICE_SITE,
         &format!("chain allowance grant {payee} --key payer.key"),
     );
-    sites.run(OFFICE, "message register --key payer.key");
-    sites.run(OFFICE, "message register --key payee.key");
+    sites.run(OFFICE_SITE, "message register --key payer.key");
+    sites.run(OFFICE_SITE, "message register --key payee.key");
     message("payee", &format!("follow {payer}"));
 
     let text = "茶".repeat(1365);
@@ -340,7 +346,7 @@ fn mailbox_works_on_worst_network() {
     std::thread::scope(|scope| (0..SENDERS).for_each(|_| drop(scope.spawn(send))));
     assert_eq!(message("payee", "ls").matches(&text).count(), 1 + SENDERS);
 
-    let findings = sites.json(OFFICE, &format!("health --mailbox {url}"));
+    let findings = sites.run_json(OFFICE_SITE, &format!("health --mailbox {url}"));
     assert!(
         findings
             .as_array()

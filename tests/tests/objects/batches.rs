@@ -19,7 +19,7 @@ use wmall_proto::{
 };
 use wmall_runtime::clock::now_ms;
 use wmall_tests::byzantine::ByzantineNode;
-use wmall_tests::{Cluster, bytes};
+use wmall_tests::{Cluster, seeded_bytes};
 use wmall_transport::{Endpoint, Identity, Target};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -29,8 +29,8 @@ fn parse_object_path(path: &str) -> (BucketName, ObjectName) {
     (bucket.parse().unwrap(), name.parse().unwrap())
 }
 
-fn content(n: usize) -> Vec<u8> {
-    bytes(n as u64 + 1, 1000 + n * 37 % 9000)
+fn sample_file_content(n: usize) -> Vec<u8> {
+    seeded_bytes(n as u64 + 1, 1000 + n * 37 % 9000)
 }
 
 fn put_options(path: &str) -> PutOptions {
@@ -80,12 +80,12 @@ async fn get_all(client: &Client, places: &[String]) -> Vec<Result<Vec<u8>, Erro
 }
 
 /// Stores the files `numbers` under `prefix`, and reads them back.
-async fn round_trip(client: &Client, prefix: &str, numbers: std::ops::Range<usize>) {
+async fn put_and_read_back(client: &Client, prefix: &str, numbers: std::ops::Range<usize>) {
     let places: Vec<String> = numbers.clone().map(|n| format!("{prefix}{n}")).collect();
     let files = places
         .iter()
         .zip(numbers.clone())
-        .map(|(place, n)| (put_options(place), content(n)))
+        .map(|(place, n)| (put_options(place), sample_file_content(n)))
         .collect();
     assert_eq!(
         put_all(client, files)
@@ -99,7 +99,7 @@ async fn round_trip(client: &Client, prefix: &str, numbers: std::ops::Range<usiz
         get_all(client, &places)
             .await
             .into_iter()
-            .eq(numbers.map(|n| Ok(content(n))))
+            .eq(numbers.map(|n| Ok(sample_file_content(n))))
     );
 }
 
@@ -108,7 +108,7 @@ async fn round_trip(client: &Client, prefix: &str, numbers: std::ops::Range<usiz
 async fn small_files_are_batched_and_fail_individually() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "4", "--feature-level", "3"]);
     cluster.run(&["bucket", "create", "b"]);
-    round_trip(&connect(&cluster.config()).await, "b/old-", 0..100).await;
+    put_and_read_back(&connect(&cluster.config()).await, "b/old-", 0..100).await;
     for call in ["write_batch", "put_batch", "read_batch"] {
         assert_eq!(
             cluster.successful_call_count(call),
@@ -122,7 +122,7 @@ async fn small_files_are_batched_and_fail_individually() {
         || ["commit", "put", "read", "read_piece"].map(|call| cluster.successful_call_count(call));
     let client = connect(&cluster.config()).await;
     let before = singles();
-    round_trip(&client, "b/new-", 100..1100).await;
+    put_and_read_back(&client, "b/new-", 100..1100).await;
     for (after, before) in singles().into_iter().zip(before) {
         assert!(
             after - before < 500,
@@ -137,7 +137,7 @@ async fn small_files_are_batched_and_fail_individually() {
     cluster.run(&["pool", "create", "rs", "--scheme", "rs:2+1", "--pgs", "16"]);
     cluster.run(&["bucket", "create", "coded", "--pool", "rs"]);
     let before = ["put", "read_batch"].map(|call| cluster.successful_call_count(call));
-    round_trip(&client, "coded/", 0..300).await;
+    put_and_read_back(&client, "coded/", 0..300).await;
     // Without batches, there are 900 puts. The number of single reads depends on hedging.
     assert!(cluster.successful_call_count("put") - before[0] < 450);
     assert!(cluster.successful_call_count("read_batch") > before[1]);
@@ -149,18 +149,18 @@ async fn small_files_are_batched_and_fail_individually() {
         get_all(&client, &places)
             .await
             .into_iter()
-            .eq((100..400).map(|n| Ok(content(n))))
+            .eq((100..400).map(|n| Ok(sample_file_content(n))))
     );
     cluster.signal("data-1", Signal::CONT);
-    let _liar = ByzantineNode::instead_of(&cluster, "data-2", &["wrong-bytes"]);
-    round_trip(&connect(&cluster.config()).await, "b/lied-", 1100..1300).await;
+    let _liar = ByzantineNode::replace_node(&cluster, "data-2", &["wrong-bytes"]);
+    put_and_read_back(&connect(&cluster.config()).await, "b/lied-", 1100..1300).await;
 
     let coded = Vec::from_iter((0..60).map(|n| format!("coded/{n}")));
     assert!(
         get_all(&client, &coded)
             .await
             .into_iter()
-            .eq((0..60).map(|n| Ok(content(n))))
+            .eq((0..60).map(|n| Ok(sample_file_content(n))))
     );
 }
 
@@ -169,7 +169,7 @@ async fn each_item_has_its_own_result(cluster: &Cluster) {
     cluster.run(&["bucket", "create", "foreign"]);
     cluster.put(&cluster.write("secret", b"secret"), &["foreign/secret"]);
     cluster.run(&["bucket", "create", "readable"]);
-    let client = connect(&cluster.user(
+    let client = connect(&cluster.create_user(
         "client",
         "limited",
         &["b:write", "few:write", "readable:read"],
@@ -182,16 +182,24 @@ async fn each_item_has_its_own_result(cluster: &Cluster) {
                 condition: Condition::Absent,
                 ..put_options("b/new-100")
             },
-            content(n),
+            sample_file_content(n),
         ),
-        5 => (put_options(&format!("readable/{n}")), content(n)),
-        7 => (put_options(&format!("few/{n}")), content(n)),
+        5 => (
+            put_options(&format!("readable/{n}")),
+            sample_file_content(n),
+        ),
+        7 => (put_options(&format!("few/{n}")), sample_file_content(n)),
         // The same chunk several times in one batch, an empty file, and one that is too large for a batch.
         8 => (
             put_options(&format!("b/mixed-{n}")),
-            [content(0), Vec::new(), bytes(8, MAX_PIECE_BYTES + 1)][n % 3].clone(),
+            [
+                sample_file_content(0),
+                Vec::new(),
+                seeded_bytes(8, MAX_PIECE_BYTES + 1),
+            ][n % 3]
+                .clone(),
         ),
-        _ => (put_options(&format!("b/mixed-{n}")), content(n)),
+        _ => (put_options(&format!("b/mixed-{n}")), sample_file_content(n)),
     };
 
     let results = put_all(&client, (0..200).map(file).collect()).await;
@@ -203,7 +211,7 @@ async fn each_item_has_its_own_result(cluster: &Cluster) {
             (_, error) => assert_eq!(error, None, "file {n}"),
         }
     }
-    let objects = |bucket| cluster.json(&["bucket", "show", bucket])[0]["objects"].clone();
+    let objects = |bucket| cluster.run_json(&["bucket", "show", bucket])[0]["objects"].clone();
     assert_eq!((objects("few"), objects("readable")), (5.into(), 0.into()));
 
     let place = |n: usize| {
@@ -314,7 +322,7 @@ async fn nodes_check_every_item_and_every_limit() {
     retried_writes_take_effect_once(&raw).await;
 
     let put = raw.put_request(b"x");
-    let large = raw.put_request(&bytes(1, MAX_PIECE_BYTES));
+    let large = raw.put_request(&seeded_bytes(1, MAX_PIECE_BYTES));
     let read = ReadRequest {
         pool: put.pool,
         chunk: put.chunk,
@@ -360,11 +368,11 @@ async fn nodes_check_every_item_and_every_limit() {
 
 async fn chunks_are_checked(raw: &RawClient) {
     let contents = [
-        content(1),
-        content(2),
-        content(3),
-        bytes(4, MAX_PIECE_BYTES + 1),
-        content(5),
+        sample_file_content(1),
+        sample_file_content(2),
+        sample_file_content(3),
+        seeded_bytes(4, MAX_PIECE_BYTES + 1),
+        sample_file_content(5),
     ];
     let mut puts = contents.each_ref().map(|content| raw.put_request(content));
 

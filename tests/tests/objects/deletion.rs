@@ -5,7 +5,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use serde_json::Value;
-use wmall_tests::{Cluster, bytes, wait_until};
+use wmall_tests::{Cluster, seeded_bytes, wait_until};
 
 /// Starts a cluster with grace periods of seconds instead of a day. Every put must finish within the upload grace.
 fn cluster_with_short_grace() -> Cluster {
@@ -40,8 +40,8 @@ fn pieces_per_node(status: &Value) -> Vec<u64> {
 fn removed_file_is_restorable_until_grace_ends() {
     let cluster = cluster_with_short_grace();
     cluster.run(&["bucket", "create", "b"]);
-    let one = bytes(1, 3_000_000);
-    let two = bytes(2, 3_000_000);
+    let one = seeded_bytes(1, 3_000_000);
+    let two = seeded_bytes(2, 3_000_000);
     let file = cluster.write("one", &one);
     let cid = cluster.put(&file, &["b/one", "--chunk-size", "1M", "--ack", "all"]);
     let file = cluster.write("two", &two);
@@ -49,10 +49,12 @@ fn removed_file_is_restorable_until_grace_ends() {
 
     cluster.run(&["rm", "b/one"]);
     cluster
-        .fails(&["get", "b/one", "-O", "-"])
+        .run_expecting_failure(&["get", "b/one", "-O", "-"])
         .expect(1, "not_found");
-    cluster.fails(&["rm", "b/one"]).expect(1, "not_found");
-    let removed = cluster.json(&["ls", "b", "--removed"]);
+    cluster
+        .run_expecting_failure(&["rm", "b/one"])
+        .expect(1, "not_found");
+    let removed = cluster.run_json(&["ls", "b", "--removed"]);
     assert_eq!(
         (
             removed[0]["name"].as_str(),
@@ -64,7 +66,7 @@ fn removed_file_is_restorable_until_grace_ends() {
     cluster.run(&["undelete", "b/one"]);
     cluster.assert_content("b/one", &one);
     cluster
-        .fails(&["undelete", "b/one"])
+        .run_expecting_failure(&["undelete", "b/one"])
         .expect(1, "already_exists");
 
     // After the grace period, the file is gone by name and by ID, and its pieces are gone from every disk.
@@ -73,12 +75,14 @@ fn removed_file_is_restorable_until_grace_ends() {
     cluster.wait_status("the pieces are gone", Duration::from_secs(30), |s| {
         s["trash"] == 0 && s["condemned_chunks"] == 0 && pieces_per_node(s) == [4, 4, 4]
     });
-    cluster.fails(&["undelete", "b/one"]).expect(1, "not_found");
     cluster
-        .fails(&["get", &cid, "-O", "-"])
+        .run_expecting_failure(&["undelete", "b/one"])
+        .expect(1, "not_found");
+    cluster
+        .run_expecting_failure(&["get", &cid, "-O", "-"])
         .expect(1, "not_found");
     cluster.assert_content("b/two", &two);
-    let status = cluster.json(&["status"]);
+    let status = cluster.run_json(&["status"]);
     assert_eq!(
         (&status["files"], &status["objects"], &status["chunk_bytes"]),
         (
@@ -89,13 +93,13 @@ fn removed_file_is_restorable_until_grace_ends() {
     );
 
     // A file without a name is removed and restored by its ID.
-    let file = cluster.write("three", &bytes(3, 500_000));
+    let file = cluster.write("three", &seeded_bytes(3, 500_000));
     let pinned = cluster.put(&file, &["--ack", "all"]);
     cluster.run(&["rm", &pinned]);
     cluster.run(&["undelete", &pinned]);
     cluster.run(&["verify", &pinned, "--deep"]);
     cluster.run(&["rm", &pinned, "--purge"]);
-    cluster.wait_gone(&pinned);
+    cluster.wait_until_file_not_found(&pinned);
 
     cluster.run(&["rm", "b/two", "--purge"]);
     cluster.run(&["bucket", "rm", "b"]);
@@ -113,8 +117,8 @@ fn removed_file_is_restorable_until_grace_ends() {
 #[ignore = "test-all"]
 fn bucket_enforces_retention_quotas_and_conditions() {
     let cluster = cluster_with_short_grace();
-    let file = cluster.write("in", &bytes(1, 100_000));
-    let other = cluster.write("other", &bytes(2, 100_000));
+    let file = cluster.write("in", &seeded_bytes(1, 100_000));
+    let other = cluster.write("other", &seeded_bytes(2, 100_000));
     cluster.run(&[
         "bucket",
         "create",
@@ -127,17 +131,21 @@ fn bucket_enforces_retention_quotas_and_conditions() {
 
     let first = cluster.put(&file, &["b/x", "--if-absent"]);
     cluster
-        .fails(&["put", &other, "b/x", "--if-absent"])
+        .run_expecting_failure(&["put", &other, "b/x", "--if-absent"])
         .expect(1, "precondition_failed");
-    cluster.fails(&["put", &other, "b/x"]).expect(1, "locked");
-    cluster.fails(&["rm", "b/x", "--purge"]).expect(1, "locked");
     cluster
-        .fails(&["bucket", "set", "b", "--retain", "1s"])
+        .run_expecting_failure(&["put", &other, "b/x"])
+        .expect(1, "locked");
+    cluster
+        .run_expecting_failure(&["rm", "b/x", "--purge"])
+        .expect(1, "locked");
+    cluster
+        .run_expecting_failure(&["bucket", "set", "b", "--retain", "1s"])
         .expect(1, "locked");
 
     cluster.put(&other, &["b/y"]);
     cluster
-        .fails(&["put", &other, "b/z"])
+        .run_expecting_failure(&["put", &other, "b/z"])
         .expect(1, "quota_exceeded");
 
     cluster.run(&[
@@ -150,7 +158,7 @@ fn bucket_enforces_retention_quotas_and_conditions() {
         "250K",
     ]);
     cluster
-        .fails(&["put", &other, "b/z"])
+        .run_expecting_failure(&["put", &other, "b/z"])
         .expect(1, "quota_exceeded");
 
     cluster.run(&["bucket", "set", "b", "--max-bytes", "none"]);
@@ -169,16 +177,16 @@ fn bucket_enforces_retention_quotas_and_conditions() {
         wmall_tests::wmall(&args).status.success()
     });
     cluster
-        .fails(&["put", &file, "b/x", "--if-match", &first])
+        .run_expecting_failure(&["put", &file, "b/x", "--if-match", &first])
         .expect(1, "precondition_failed");
-    cluster.assert_content("b/x", &bytes(2, 100_000));
+    cluster.assert_content("b/x", &seeded_bytes(2, 100_000));
 
     // The overwritten object becomes a noncurrent version.
     assert_eq!(
-        cluster.json(&["ls", "b", "--removed"])[0]["object"]["file"],
+        cluster.run_json(&["ls", "b", "--removed"])[0]["object"]["file"],
         first.as_str()
     );
-    let listed = cluster.json(&["ls", "b", "--after", "x"]);
+    let listed = cluster.run_json(&["ls", "b", "--after", "x"]);
     assert_eq!(listed.as_array().unwrap().len(), 1);
 }
 
@@ -187,14 +195,14 @@ fn bucket_enforces_retention_quotas_and_conditions() {
 fn chunks_that_the_cluster_has_are_not_sent_again() {
     // Use one metadata node, since a lagging one would cause some chunks to be sent again.
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let content = bytes(1, 8 << 20);
+    let content = seeded_bytes(1, 8 << 20);
     let file = cluster.write("in", &content);
     cluster.put(&file, &["--chunk-size", "1M", "--ack", "all"]);
 
     let mut longer = content.clone();
-    longer.extend(bytes(2, 1 << 20));
+    longer.extend(seeded_bytes(2, 1 << 20));
     let file = cluster.write("longer", &longer);
-    let summary = cluster.json(&["put", &file, "--chunk-size", "1M", "--ack", "all"]);
+    let summary = cluster.run_json(&["put", &file, "--chunk-size", "1M", "--ack", "all"]);
     assert_eq!(
         (&summary["chunks"], &summary["known_chunks"]),
         (&9.into(), &8.into())
@@ -204,7 +212,7 @@ fn chunks_that_the_cluster_has_are_not_sent_again() {
     cluster.run(&["verify", cid, "--deep"]);
 
     // A pipe cannot be read twice, so every chunk is sent. The resulting CID is the same.
-    let piped = std::process::Command::new(wmall_tests::binary())
+    let piped = std::process::Command::new(wmall_tests::wmall_binary_path())
         .args([
             "--config",
             &cluster.config(),
@@ -224,9 +232,9 @@ fn chunks_that_the_cluster_has_are_not_sent_again() {
 #[ignore = "test-all"]
 fn pieces_of_aborted_upload_are_deleted() {
     let cluster = cluster_with_short_grace();
-    let content = bytes(1, 20 << 20);
+    let content = seeded_bytes(1, 20 << 20);
     // Read from a stalled pipe, so that the put stays in progress for as long as needed.
-    let mut put = std::process::Command::new(wmall_tests::binary())
+    let mut put = std::process::Command::new(wmall_tests::wmall_binary_path())
         .args([
             "--config",
             &cluster.config(),
@@ -270,10 +278,10 @@ fn pieces_of_aborted_upload_are_deleted() {
 fn returning_node_applies_deletions_and_frees_space() {
     let cluster = cluster_with_short_grace();
     cluster.run(&["bucket", "create", "b", "--undelete", "1s"]);
-    let keep = cluster.write("keep", &bytes(100, 2 << 20));
+    let keep = cluster.write("keep", &seeded_bytes(100, 2 << 20));
     let kept = cluster.put(&keep, &["b/keep", "--chunk-size", "1M", "--ack", "all"]);
     for i in 0..6u64 {
-        let file = cluster.write("in", &bytes(i, 30 << 20));
+        let file = cluster.write("in", &seeded_bytes(i, 30 << 20));
         cluster.put(
             &file,
             &[&format!("b/{i}"), "--chunk-size", "1M", "--ack", "all"],
@@ -287,9 +295,9 @@ fn returning_node_applies_deletions_and_frees_space() {
             .map(|n| n["disks"][0]["segment_bytes"].as_u64().unwrap())
             .collect()
     };
-    let before = segments(&cluster.json(&["status"]));
+    let before = segments(&cluster.run_json(&["status"]));
 
-    cluster.devnet("kill", "data-3", &[]);
+    cluster.control_node("kill", "data-3", &[]);
     for i in 0..6 {
         cluster.run(&["rm", &format!("b/{i}"), "--purge"]);
     }
@@ -300,10 +308,10 @@ fn returning_node_applies_deletions_and_frees_space() {
     // Restarting the metadata nodes drops the commit feed, so the returning node must ask about each of its
     // pieces.
     for i in 1..=3 {
-        cluster.devnet("stop", &format!("metadata-{i}"), &[]);
-        cluster.devnet("start", &format!("metadata-{i}"), &[]);
+        cluster.control_node("stop", &format!("metadata-{i}"), &[]);
+        cluster.control_node("start", &format!("metadata-{i}"), &[]);
     }
-    cluster.devnet("start", "data-3", &[]);
+    cluster.control_node("start", "data-3", &[]);
     cluster.wait_status("the third has deleted too", Duration::from_secs(40), |s| {
         pieces_per_node(s) == [3, 3, 3]
     });
@@ -315,5 +323,5 @@ fn returning_node_applies_deletions_and_frees_space() {
     });
 
     cluster.run(&["verify", &kept, "--deep"]);
-    cluster.assert_content("b/keep", &bytes(100, 2 << 20));
+    cluster.assert_content("b/keep", &seeded_bytes(100, 2 << 20));
 }

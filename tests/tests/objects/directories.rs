@@ -17,21 +17,21 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use wmall_client::{Client, ClientConfig, ClientError, PutOptions};
-use wmall_tests::{Cluster, bytes, wait_until, wmall};
+use wmall_tests::{Cluster, seeded_bytes, wait_until, wmall};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 const MIB: usize = 1 << 20;
 
-type Tree = BTreeMap<String, Vec<u8>>;
+type FileContentsByPath = BTreeMap<String, Vec<u8>>;
 
-fn write(root: &str, name: &str, content: &[u8]) {
+fn write_file_under(root: &str, name: &str, content: &[u8]) {
     let path = Path::new(root).join(name);
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(path, content).unwrap();
 }
 
 /// Reads all regular files below a directory.
-fn read_tree(root: &str) -> Tree {
+fn read_tree(root: &str) -> FileContentsByPath {
     let found = Command::new("find")
         .args([root, "-type", "f", "-printf", "%P\\0"])
         .output()
@@ -44,12 +44,12 @@ fn read_tree(root: &str) -> Tree {
 }
 
 /// Returns the numbers of copied, unchanged, removed, skipped and failed files.
-fn counts(summary: &Value) -> [u64; 5] {
+fn file_counts_by_outcome(summary: &Value) -> [u64; 5] {
     ["copied", "unchanged", "removed", "skipped", "failed"]
         .map(|field| summary[field].as_u64().unwrap())
 }
 
-fn names(list: &Value) -> Vec<&str> {
+fn names_in_listing(list: &Value) -> Vec<&str> {
     list.as_array()
         .unwrap()
         .iter()
@@ -57,7 +57,7 @@ fn names(list: &Value) -> Vec<&str> {
         .collect()
 }
 
-fn cluster() -> Cluster {
+fn cluster_with_bucket() -> Cluster {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
     cluster
@@ -66,22 +66,35 @@ fn cluster() -> Cluster {
 #[test]
 #[ignore = "test-all"]
 fn directories_are_copied_compared_and_removed() {
-    let cluster = cluster();
+    let cluster = cluster_with_bucket();
     let source = cluster.path("source");
     let copy = cluster.path("copy");
-    (0..1100).for_each(|n| write(&source, &format!("many/{}/{n}", n % 3), &bytes(n + 1, 100)));
+    (0..1100).for_each(|n| {
+        write_file_under(
+            &source,
+            &format!("many/{}/{n}", n % 3),
+            &seeded_bytes(n + 1, 100),
+        )
+    });
     for name in ["a/b", "a.txt", "a0", "é ü/-x", ".hidden", &"n".repeat(255)] {
-        write(&source, name, name.as_bytes());
+        write_file_under(&source, name, name.as_bytes());
     }
-    write(&source, "empty", b"");
-    write(&source, "large", &bytes(1, 3 * MIB));
+    write_file_under(&source, "empty", b"");
+    write_file_under(&source, "large", &seeded_bytes(1, 3 * MIB));
 
     assert_eq!(
-        counts(&cluster.json(&["put", "-r", &source, "b/t/", "--chunk-size", "256K"])),
+        file_counts_by_outcome(&cluster.run_json(&[
+            "put",
+            "-r",
+            &source,
+            "b/t/",
+            "--chunk-size",
+            "256K"
+        ])),
         [1108, 0, 0, 0, 0]
     );
     assert_eq!(
-        counts(&cluster.json(&["get", "-r", "b/t", "-O", &copy])),
+        file_counts_by_outcome(&cluster.run_json(&["get", "-r", "b/t", "-O", &copy])),
         [1108, 0, 0, 0, 0]
     );
     assert!(read_tree(&copy) == read_tree(&source));
@@ -92,7 +105,14 @@ fn directories_are_copied_compared_and_removed() {
         fs::remove_dir_all(format!("{root}/many")).unwrap();
     }
     assert_eq!(
-        counts(&cluster.json(&["sync", &source, "b/t/", "--delete", "--max-delete", "100%"])),
+        file_counts_by_outcome(&cluster.run_json(&[
+            "sync",
+            &source,
+            "b/t/",
+            "--delete",
+            "--max-delete",
+            "100%"
+        ])),
         [0, 8, 733, 0, 0]
     );
 
@@ -103,21 +123,24 @@ fn directories_are_copied_compared_and_removed() {
 
     cluster.put(&cluster.write("one", b"1"), &["b/t2/x"]);
     cluster
-        .fails(&["rm", "-r", "b/t/", "--purge"])
+        .run_expecting_failure(&["rm", "-r", "b/t/", "--purge"])
         .expect(5, "unsafe");
 
-    let planned = cluster.json(&["rm", "-r", "b/t", "--dry-run"]);
+    let planned = cluster.run_json(&["rm", "-r", "b/t", "--dry-run"]);
     assert_eq!(
-        counts(&cluster.json(&["rm", "-r", "b/t"]))[2],
-        names(&planned).len() as u64
+        file_counts_by_outcome(&cluster.run_json(&["rm", "-r", "b/t"]))[2],
+        names_in_listing(&planned).len() as u64
     );
-    assert_eq!(names(&cluster.json(&["ls", "b/t"])), ["t2/x"]);
+    assert_eq!(
+        names_in_listing(&cluster.run_json(&["ls", "b/t"])),
+        ["t2/x"]
+    );
 
     cluster
-        .fails(&["get", "-r", "b/t/", "-O", &copy])
+        .run_expecting_failure(&["get", "-r", "b/t/", "-O", &copy])
         .expect(1, "not_found");
     cluster
-        .fails(&["sync", "b/t/", &copy, "--delete"])
+        .run_expecting_failure(&["sync", "b/t/", &copy, "--delete"])
         .expect(5, "unsafe");
     assert!(!read_tree(&copy).is_empty());
 }
@@ -136,19 +159,21 @@ fn check_listing_by_delimiter(cluster: &Cluster) {
         "t/é ü/",
     ];
     assert_eq!(
-        names(&cluster.json(&["ls", "b/t/", "--delimiter", "/"])),
+        names_in_listing(&cluster.run_json(&["ls", "b/t/", "--delimiter", "/"])),
         top
     );
 
     for pair in top.windows(2) {
         assert_eq!(
-            names(&cluster.json(&["ls", "b/t/", "-d", "/", "--limit", "1", "--after", pair[0]])),
+            names_in_listing(
+                &cluster.run_json(&["ls", "b/t/", "-d", "/", "--limit", "1", "--after", pair[0]])
+            ),
             [pair[1]]
         );
     }
 
     assert_eq!(
-        names(&cluster.json(&["ls", "b/t/many/", "-d", "none"])).len(),
+        names_in_listing(&cluster.run_json(&["ls", "b/t/many/", "-d", "none"])).len(),
         1100
     );
 }
@@ -162,16 +187,16 @@ fn only_changes_are_sent(cluster: &Cluster, source: &str, copy: &str) {
     let modified = same_size.metadata().unwrap().modified().unwrap();
     same_size.write_all_at(b"A", 0).unwrap();
     same_size.set_modified(modified).unwrap();
-    write(
+    write_file_under(
         source,
         "large",
-        &[bytes(1, 3 * MIB), bytes(2, 300_000)].concat(),
+        &[seeded_bytes(1, 3 * MIB), seeded_bytes(2, 300_000)].concat(),
     );
     fs::remove_file(format!("{source}/a/b")).unwrap();
     fs::remove_dir(format!("{source}/a")).unwrap();
-    write(source, "a", b"now a file");
+    write_file_under(source, "a", b"now a file");
 
-    let plan = cluster.json(&["sync", source, "b/t/", "--delete", "--dry-run"]);
+    let plan = cluster.run_json(&["sync", source, "b/t/", "--delete", "--dry-run"]);
     let change = |action, name| json!({"action": action, "name": name});
     assert_eq!(
         plan,
@@ -186,7 +211,7 @@ fn only_changes_are_sent(cluster: &Cluster, source: &str, copy: &str) {
     let puts = cluster.successful_call_count("put");
     let reads = cluster.successful_call_count("read_piece");
     assert_eq!(
-        counts(&cluster.json(&["sync", source, "b/t/", "--delete"])),
+        file_counts_by_outcome(&cluster.run_json(&["sync", source, "b/t/", "--delete"])),
         [3, 5, 1, 0, 0]
     );
     assert!(
@@ -195,7 +220,7 @@ fn only_changes_are_sent(cluster: &Cluster, source: &str, copy: &str) {
     );
 
     assert_eq!(
-        counts(&cluster.json(&["sync", "b/t/", copy, "--delete"])),
+        file_counts_by_outcome(&cluster.run_json(&["sync", "b/t/", copy, "--delete"])),
         [3, 5, 1, 0, 0]
     );
     assert!(
@@ -206,59 +231,69 @@ fn only_changes_are_sent(cluster: &Cluster, source: &str, copy: &str) {
 
     // The reverse case: a local file is in the way of a directory that an object needs.
     let other = cluster.path("other-copy");
-    write(&other, "é ü", b"in the way");
-    write(&other, "z/extra", b"extra");
+    write_file_under(&other, "é ü", b"in the way");
+    write_file_under(&other, "z/extra", b"extra");
     assert_eq!(
-        counts(&cluster.json(&["sync", "b/t/", &other, "--delete"])),
+        file_counts_by_outcome(&cluster.run_json(&["sync", "b/t/", &other, "--delete"])),
         [8, 0, 2, 0, 0]
     );
     assert!(read_tree(&other) == read_tree(source));
 }
 
 fn delete_spares_skipped_and_excluded_files(cluster: &Cluster, source: &str) {
-    write(source, "logs/1.log", b"log");
-    write(source, "linked/x", b"x");
+    write_file_under(source, "logs/1.log", b"log");
+    write_file_under(source, "linked/x", b"x");
     cluster.run(&["sync", source, "b/t/"]);
 
     fs::remove_dir_all(format!("{source}/logs")).unwrap();
     fs::rename(format!("{source}/linked"), cluster.path("moved")).unwrap();
     symlink(cluster.path("moved"), format!("{source}/linked")).unwrap();
-    write(source, "new.log", b"log");
-    let summary = cluster.json(&["sync", source, "b/t/", "--delete", "--exclude", "*.log"]);
+    write_file_under(source, "new.log", b"log");
+    let summary = cluster.run_json(&["sync", source, "b/t/", "--delete", "--exclude", "*.log"]);
     assert_eq!(
-        (counts(&summary), names(&summary["skips"])),
+        (
+            file_counts_by_outcome(&summary),
+            names_in_listing(&summary["skips"])
+        ),
         ([0, 8, 0, 1, 0], vec!["linked"])
     );
 
     assert_eq!(
-        counts(&cluster.json(&["sync", source, "b/t/", "--delete", "--include", "*.log"])),
+        file_counts_by_outcome(&cluster.run_json(&[
+            "sync",
+            source,
+            "b/t/",
+            "--delete",
+            "--include",
+            "*.log"
+        ])),
         [1, 0, 1, 0, 0]
     );
 
     let empty = cluster.path("unmounted");
     cluster
-        .fails(&["sync", &empty, "b/t/", "--delete"])
+        .run_expecting_failure(&["sync", &empty, "b/t/", "--delete"])
         .expect(1, "local");
     fs::create_dir(&empty).unwrap();
     symlink("nowhere", format!("{empty}/link")).unwrap();
     cluster
-        .fails(&["sync", &empty, "b/t/", "--delete"])
+        .run_expecting_failure(&["sync", &empty, "b/t/", "--delete"])
         .expect(5, "unsafe");
     cluster.assert_content("b/t/linked/x", b"x");
 
     // Nothing is deleted if a file fails to upload, because that file may be a renamed object.
-    write(&empty, "re\nnamed", b"x");
-    write(&empty, "good", b"x");
+    write_file_under(&empty, "re\nnamed", b"x");
+    write_file_under(&empty, "good", b"x");
     cluster
-        .fails(&["sync", &empty, "b/t/linked/", "--delete"])
+        .run_expecting_failure(&["sync", &empty, "b/t/linked/", "--delete"])
         .expect(1, "files_failed");
     assert_eq!(
-        names(&cluster.json(&["ls", "b/t/linked/"])),
+        names_in_listing(&cluster.run_json(&["ls", "b/t/linked/"])),
         ["t/linked/good", "t/linked/x"]
     );
 
     cluster
-        .fails(&["sync", "src/", "b/t/", "--delete"])
+        .run_expecting_failure(&["sync", "src/", "b/t/", "--delete"])
         .expect(2, "usage");
 }
 
@@ -266,7 +301,7 @@ fn names_stay_inside_the_target(cluster: &Cluster) {
     let file = cluster.write("evil", b"evil");
     let outside = cluster.path("jail");
     let target = cluster.path("jail/a/target");
-    write(&outside, "victim", b"safe");
+    write_file_under(&outside, "victim", b"safe");
     fs::create_dir_all(&target).unwrap();
     symlink(&outside, format!("{target}/dir-link")).unwrap();
     symlink(format!("{outside}/victim"), format!("{target}/file-link")).unwrap();
@@ -291,8 +326,13 @@ fn names_stay_inside_the_target(cluster: &Cluster) {
     }
 
     let get = ["get", "-r", "b/evil/", "-O", &target];
-    assert_eq!(names(&cluster.json_any(&get)["failures"]), bad);
-    cluster.fails(&get).expect(1, "files_failed");
+    assert_eq!(
+        names_in_listing(&cluster.run_json_ignoring_exit_code(&get)["failures"]),
+        bad
+    );
+    cluster
+        .run_expecting_failure(&get)
+        .expect(1, "files_failed");
     let expected = [
         ("a/target/both", b"evil"),
         ("a/target/good", b"evil"),
@@ -308,8 +348,8 @@ fn names_stay_inside_the_target(cluster: &Cluster) {
 
 fn bad_files_fail_individually(cluster: &Cluster) {
     let source = cluster.path("odd");
-    write(&source, "good", b"good");
-    write(&source, "new\nline", b"x");
+    write_file_under(&source, "good", b"good");
+    write_file_under(&source, "new\nline", b"x");
     fs::write(
         Path::new(&source).join(OsStr::from_bytes(b"latin-\xe9")),
         b"x",
@@ -323,9 +363,12 @@ fn bad_files_fail_individually(cluster: &Cluster) {
             .success()
     );
 
-    let summary = cluster.json_any(&["put", "-r", &source, "b/odd/"]);
+    let summary = cluster.run_json_ignoring_exit_code(&["put", "-r", &source, "b/odd/"]);
     assert_eq!(
-        (counts(&summary), names(&summary["failures"])),
+        (
+            file_counts_by_outcome(&summary),
+            names_in_listing(&summary["failures"])
+        ),
         ([1, 0, 0, 1, 2], vec!["latin-\u{fffd}", "new\nline"])
     );
 
@@ -334,7 +377,7 @@ fn bad_files_fail_individually(cluster: &Cluster) {
         format!("{source}/absent"),
         cluster.write("other", b"o"),
     ];
-    let failed = cluster.fails(&["put", &good, &absent, &other, "b/several/"]);
+    let failed = cluster.run_expecting_failure(&["put", &good, &absent, &other, "b/several/"]);
     assert!(
         failed
             .expect(1, "files_failed")
@@ -343,25 +386,25 @@ fn bad_files_fail_individually(cluster: &Cluster) {
         "{failed:?}"
     );
     assert_eq!(
-        names(&cluster.json(&["ls", "b/several/"])),
+        names_in_listing(&cluster.run_json(&["ls", "b/several/"])),
         ["several/good", "several/other"]
     );
 
     cluster
-        .fails(&["put", &good, &other, "b/one-name"])
+        .run_expecting_failure(&["put", &good, &other, "b/one-name"])
         .expect(2, "usage");
 }
 
 #[test]
 #[ignore = "test-all"]
 fn watch_syncs_changes_and_never_stores_torn_file() {
-    let cluster = cluster();
+    let cluster = cluster_with_bucket();
     let stop = AtomicBool::new(false);
     let source = cluster.path("node");
     let files = [("small", 64 << 10), ("large", 2 * MIB)];
     files
         .iter()
-        .for_each(|(name, size)| write(&source, name, &vec![0; *size]));
+        .for_each(|(name, size)| write_file_under(&source, name, &vec![0; *size]));
 
     let stored = |name: &str| {
         let output = wmall(&[
@@ -387,7 +430,7 @@ fn watch_syncs_changes_and_never_stores_torn_file() {
     ]);
     // Catch a failed assertion, so that the watching process is always killed.
     let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-        wait_until("the first pass", LIMIT, || {
+        wait_until("the first pass", WAIT_TIMEOUT, || {
             stored("large").is_some() && stored("small").is_some()
         });
         std::thread::scope(|scope| {
@@ -416,14 +459,16 @@ fn watch_syncs_changes_and_never_stores_torn_file() {
                 }
             });
             for name in ["first", "second"] {
-                write(&source, name, name.as_bytes());
-                wait_until("a new file is stored", LIMIT, || stored(name).is_some());
+                write_file_under(&source, name, name.as_bytes());
+                wait_until("a new file is stored", WAIT_TIMEOUT, || {
+                    stored(name).is_some()
+                });
             }
             stop.store(true, Ordering::Relaxed);
         });
 
         fs::remove_file(format!("{source}/first")).unwrap();
-        wait_until("the last versions are stored", LIMIT, || {
+        wait_until("the last versions are stored", WAIT_TIMEOUT, || {
             stored("first").is_none()
                 && read_tree(&source)
                     .into_iter()
@@ -435,7 +480,7 @@ fn watch_syncs_changes_and_never_stores_torn_file() {
     watch.wait().unwrap();
     outcome.unwrap();
 
-    let versions = cluster.json(&["ls", "b/w/", "--removed"]);
+    let versions = cluster.run_json(&["ls", "b/w/", "--removed"]);
     for version in versions
         .as_array()
         .unwrap()
@@ -454,14 +499,14 @@ fn watch_syncs_changes_and_never_stores_torn_file() {
 #[test]
 #[ignore = "test-all"]
 fn interrupted_transfers_resume() {
-    let cluster = cluster();
+    let cluster = cluster_with_bucket();
     cluster.run(&["pool", "create", "rs", "--scheme", "rs:2+1", "--pgs", "16"]);
-    let content = bytes(9, 24 * MIB);
+    let content = seeded_bytes(9, 24 * MIB);
     let file = cluster.write("large", &content);
 
     for pool in ["rs", "3x"] {
         abandon_upload(&cluster, pool, &content[..16 * MIB]);
-        let summary = cluster.json(&[
+        let summary = cluster.run_json(&[
             "put",
             &file,
             "--pool",
@@ -488,7 +533,9 @@ fn interrupted_transfers_resume() {
         .for_each(|node| cluster.signal(node, Signal::STOP));
 
     let mut get = cluster.spawn(&["get", "b/large", "-O", &out]);
-    wait_until("the part file exists", LIMIT, || Path::new(&part).exists());
+    wait_until("the part file exists", WAIT_TIMEOUT, || {
+        Path::new(&part).exists()
+    });
     get.kill().unwrap();
     get.wait().unwrap();
     data.iter()

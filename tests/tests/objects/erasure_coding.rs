@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use wmall_tests::{Cluster, bytes, wait_until, wmall};
+use wmall_tests::{Cluster, seeded_bytes, wait_until, wmall};
 
 fn wait_until_stable(cluster: &Cluster) {
     cluster.wait_status("everything is stable", Duration::from_secs(60), |status| {
@@ -35,7 +35,7 @@ fn corrupt_segments(cluster: &Cluster, node: &str, step: usize) {
 
 /// Starts six data nodes, just enough for `rs:4+2`. The devnet then creates a replicated and an erasure-coded
 /// pool.
-fn six_nodes() -> Cluster {
+fn cluster_with_six_data_nodes() -> Cluster {
     Cluster::up_without_defaults(&[], &["--metadata", "1", "--data", "6", "--pgs", "64"])
 }
 
@@ -52,14 +52,14 @@ fn five_nodes_are_too_few_for_six_pieces() {
 
     let file = cluster.write("in", b"x");
     cluster
-        .fails(&["put", &file, "--scheme", "rs:4+2"])
+        .run_expecting_failure(&["put", &file, "--scheme", "rs:4+2"])
         .expect(1, "not_found");
 }
 
 #[test]
 fn pool_survives_two_dead_nodes_and_rebuilds_disk() {
-    let cluster = six_nodes();
-    let content = bytes(1, (9 << 20) + 12_345);
+    let cluster = cluster_with_six_data_nodes();
+    let content = seeded_bytes(1, (9 << 20) + 12_345);
     let file = cluster.write("in", &content);
     let cid = cluster.put(
         &file,
@@ -70,7 +70,7 @@ fn pool_survives_two_dead_nodes_and_rebuilds_disk() {
         &["--pool", "rs-4-2", "--ack", "all"],
     );
 
-    let deep = cluster.json(&["verify", &cid, "--deep"]);
+    let deep = cluster.run_json(&["verify", &cid, "--deep"]);
     // Ten chunks plus the manifest block, with six shards each.
     assert_eq!(
         (&deep["pieces_good"], &deep["unreadable"]),
@@ -81,30 +81,30 @@ fn pool_survives_two_dead_nodes_and_rebuilds_disk() {
     for (a, b) in [(1, 2), (3, 4), (5, 6), (1, 6), (2, 5)] {
         let a = format!("data-{a}");
         let b = format!("data-{b}");
-        cluster.devnet("kill", &a, &[]);
-        cluster.devnet("kill", &b, &[]);
+        cluster.control_node("kill", &a, &[]);
+        cluster.control_node("kill", &b, &[]);
         cluster.assert_content(&cid, &content);
         cluster.assert_content(&small, b"hello");
-        cluster.devnet("start", &a, &[]);
-        cluster.devnet("start", &b, &[]);
+        cluster.control_node("start", &a, &[]);
+        cluster.control_node("start", &b, &[]);
     }
     wait_until_stable(&cluster);
 
     // A put while a node is down misses one shard, which is rebuilt when the node returns.
-    cluster.devnet("kill", "data-3", &[]);
-    let later = bytes(2, 3 << 20);
+    cluster.control_node("kill", "data-3", &[]);
+    let later = seeded_bytes(2, 3 << 20);
     let cid_later = cluster.put(
         &cluster.write("later", &later),
         &["--scheme", "rs:4+2", "--chunk-size", "1M"],
     );
-    cluster.devnet("start", "data-3", &[]);
+    cluster.control_node("start", "data-3", &[]);
     wait_until_stable(&cluster);
 
     // A wiped disk gets all its shards back, reconstructed from the other nodes' shards.
-    cluster.wipe("data-4");
+    cluster.wipe_data_node("data-4");
     wait_until_stable(&cluster);
     for cid in [&cid, &cid_later, &small] {
-        let deep = cluster.json(&["verify", cid, "--deep"]);
+        let deep = cluster.run_json(&["verify", cid, "--deep"]);
         assert_eq!(
             (
                 &deep["pieces_bad"],
@@ -120,8 +120,8 @@ fn pool_survives_two_dead_nodes_and_rebuilds_disk() {
 #[test]
 #[ignore = "test-all"]
 fn corrupt_shards_are_bypassed_and_repaired_on_read() {
-    let cluster = six_nodes();
-    let content = bytes(3, 12 << 20);
+    let cluster = cluster_with_six_data_nodes();
+    let content = seeded_bytes(3, 12 << 20);
     let cid = cluster.put(
         &cluster.write("in", &content),
         &["--scheme", "rs:4+2", "--ack", "all"],
@@ -129,14 +129,14 @@ fn corrupt_shards_are_bypassed_and_repaired_on_read() {
     wait_until_stable(&cluster);
 
     for node in ["data-2", "data-5"] {
-        cluster.devnet("kill", node, &[]);
+        cluster.control_node("kill", node, &[]);
         corrupt_segments(&cluster, node, 300_000);
-        cluster.devnet("start", node, &[]);
+        cluster.control_node("start", node, &[]);
     }
 
     cluster.assert_content(&cid, &content);
     wait_until("all pieces are good again", Duration::from_secs(60), || {
-        let deep = cluster.json_any(&["verify", &cid, "--deep"]);
+        let deep = cluster.run_json_ignoring_exit_code(&["verify", &cid, "--deep"]);
         [
             "pieces_bad",
             "pieces_unasked",
@@ -151,8 +151,12 @@ fn corrupt_shards_are_bypassed_and_repaired_on_read() {
 #[test]
 #[ignore = "test-all"]
 fn metadata_rebuilds_from_shards_with_one_node_down() {
-    let cluster = six_nodes();
-    let contents = [bytes(1, 700_000), bytes(2, 5 << 20), bytes(4, 40)];
+    let cluster = cluster_with_six_data_nodes();
+    let contents = [
+        seeded_bytes(1, 700_000),
+        seeded_bytes(2, 5 << 20),
+        seeded_bytes(4, 40),
+    ];
     let mut files = Vec::new();
     for (i, content) in contents.iter().enumerate() {
         let path = cluster.write(&format!("in-{i}"), content);
@@ -173,17 +177,17 @@ fn metadata_rebuilds_from_shards_with_one_node_down() {
     wait_until_stable(&cluster);
 
     for node in cluster.nodes() {
-        cluster.devnet("kill", &node, &[]);
+        cluster.control_node("kill", &node, &[]);
     }
     let metadata = cluster.devnet_dir().join("nodes/metadata-1");
     std::fs::remove_dir_all(metadata.join("data")).unwrap();
     for i in 2..=6 {
-        cluster.devnet("start", &format!("data-{i}"), &[]);
+        cluster.control_node("start", &format!("data-{i}"), &[]);
     }
 
     let snapshot = cluster.path("rebuilt.snap");
     let seed = format!("data-2={}", cluster.address("data-2"));
-    let rebuilt = cluster.json(&[
+    let rebuilt = cluster.run_json(&[
         "meta",
         "rebuild",
         &snapshot,
@@ -207,16 +211,16 @@ fn metadata_rebuilds_from_shards_with_one_node_down() {
         "{}",
         String::from_utf8_lossy(&restored.stderr)
     );
-    cluster.devnet("start", "metadata-1", &[]);
+    cluster.control_node("start", "metadata-1", &[]);
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
     }
 
     // The absent node reconstructs its shards, even though their digests are unknown.
-    cluster.wipe("data-1");
+    cluster.wipe_data_node("data-1");
     wait_until_stable(&cluster);
     for (cid, _) in &files {
-        let deep = cluster.json(&["verify", cid, "--deep"]);
+        let deep = cluster.run_json(&["verify", cid, "--deep"]);
         assert_eq!(
             (
                 &deep["pieces_bad"],

@@ -3,25 +3,25 @@
 use std::io::Read;
 use std::time::Duration;
 
-use wmall_tests::s3::S3;
-use wmall_tests::{Cluster, bytes, restore_member, wmall_fails};
+use wmall_tests::s3::S3Client;
+use wmall_tests::{Cluster, restore_member, seeded_bytes, wmall_fails};
 
-pub(crate) const LONG: Duration = Duration::from_secs(120);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
-pub(crate) fn words(line: &str) -> Vec<&str> {
+pub(crate) fn split_args(line: &str) -> Vec<&str> {
     line.split_whitespace().collect()
 }
 
 fn cluster_with_cold_pool(options: &str) -> Cluster {
-    let cluster = Cluster::up_with(&words(&format!(
+    let cluster = Cluster::up_with(&split_args(&format!(
         "--data 3 --condemned-grace 1s --upload-grace 15s {options}"
     )));
-    cluster.run(&words("pool create cold --scheme rs:2+1 --pgs 8"));
+    cluster.run(&split_args("pool create cold --scheme rs:2+1 --pgs 8"));
     cluster
 }
 
 fn wait_until_only_shards_are_left(cluster: &Cluster) {
-    cluster.wait_status("the replicas are deleted", LONG, |status| {
+    cluster.wait_status("the replicas are deleted", WAIT_TIMEOUT, |status| {
         let held: u64 = status["nodes"]
             .as_array()
             .unwrap()
@@ -37,27 +37,29 @@ fn wait_until_only_shards_are_left(cluster: &Cluster) {
 #[ignore = "test-all"]
 fn move_survives_failover_without_read_errors() {
     let cluster = cluster_with_cold_pool("--gateway");
-    let run = |line: &str| cluster.run(&words(line));
-    let json = |line: &str| cluster.json(&words(line));
-    let s3 = S3::of(&cluster, "gateway-1");
+    let run = |line: &str| cluster.run(&split_args(line));
+    let json = |line: &str| cluster.run_json(&split_args(line));
+    let s3 = S3Client::with_devnet_key(&cluster, "gateway-1");
 
     run("bucket create old --retain forever");
     run("bucket create secret --sealed");
-    let large = bytes(1, 5 << 20);
+    let large = seeded_bytes(1, 5 << 20);
     cluster.put(
         &cluster.write("in", &large),
         &["old/large", "--chunk-size", "64K"],
     );
     cluster.put(&cluster.write("in", b"hidden"), &["secret/x"]);
-    s3.put("/old/empty", b"").is(200);
+    s3.put("/old/empty", b"").assert_status(200);
     s3.send("PUT /old/page", &[("x-amz-meta-tea", "green")], b"page")
-        .is(200);
+        .assert_status(200);
     let upload = s3.begin_multipart("/old/parts");
-    let part = s3.put(&format!("{upload}&partNumber=1"), b"part").is(200);
+    let part = s3
+        .put(&format!("{upload}&partNumber=1"), b"part")
+        .assert_status(200);
     let listed = json("ls old");
 
     // This download stalls on its pipe until the replicas are gone.
-    let mut slow = cluster.spawn(&words("get old/large -O -"));
+    let mut slow = cluster.spawn(&split_args("get old/large -O -"));
     slow.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
 
     let plan = json("bucket move old --pool cold --prefix l --dry-run");
@@ -74,10 +76,10 @@ fn move_survives_failover_without_read_errors() {
         0
     );
 
-    let writer = cluster.user("client", "writer", &["old:write"]);
+    let writer = cluster.create_user("client", "writer", &["old:write"]);
     for denied in ["move old --pool cold", "lifecycle set old r --pool cold"] {
         assert!(
-            wmall_fails(&words(&format!("-c {writer} bucket {denied}")))
+            wmall_fails(&split_args(&format!("-c {writer} bucket {denied}")))
                 .stderr
                 .contains("requires")
         );
@@ -85,7 +87,7 @@ fn move_survives_failover_without_read_errors() {
 
     run("bucket move old --pool cold --rate 1K");
     cluster
-        .fails(&words("bucket move old --pool cold"))
+        .run_expecting_failure(&split_args("bucket move old --pool cold"))
         .expect(1, "already_exists");
     assert_eq!(json("job pause 1")["state"], "paused");
     run("bucket lifecycle set old waits --pool cold");
@@ -95,14 +97,14 @@ fn move_survives_failover_without_read_errors() {
     // same amount of data.
     run("bucket create witness --pool 3x");
     cluster.put(
-        &cluster.write("in", &bytes(2, large.len())),
+        &cluster.write("in", &seeded_bytes(2, large.len())),
         &["witness/x", "--chunk-size", "64K"],
     );
     run("bucket lifecycle set witness moves --pool cold");
     cluster.wait_json(
-        &words("file show witness/x"),
+        &split_args("file show witness/x"),
         "the other rule acts",
-        LONG,
+        WAIT_TIMEOUT,
         |file| file["pool"] == "cold",
     );
     assert_eq!(
@@ -117,22 +119,23 @@ fn move_survives_failover_without_read_errors() {
     assert_eq!(json("file show old/large")["pool"], "3x");
 
     run("bucket move old --pool cold --rate 2M");
-    cluster.devnet("kill", &cluster.leader(), &[]);
+    cluster.control_node("kill", &cluster.leader(), &[]);
     run("job watch 2 --wait 2m");
     run("bucket move secret --pool cold --wait");
     run("bucket move witness --pool cold --wait");
     assert_eq!(json("ls old"), listed);
 
-    s3.complete(&upload, &[part.header("etag").into()]).is(200);
+    s3.complete_multipart(&upload, &[part.header("etag").into()])
+        .assert_status(200);
     // The multipart upload was unfinished during the earlier move, so its part is still in the old
     // pool and needs another move.
     assert_eq!(json("bucket move old --pool cold --wait")["slots"], 1);
 
     wait_until_only_shards_are_left(&cluster);
     assert!(slow.wait_with_output().unwrap().stdout == large[1..]);
-    wmall_tests::wait_until("the pool is empty", LONG, || {
+    wmall_tests::wait_until("the pool is empty", WAIT_TIMEOUT, || {
         cluster
-            .spawn(&words("pool rm 3x"))
+            .spawn(&split_args("pool rm 3x"))
             .wait()
             .unwrap()
             .success()
@@ -148,22 +151,24 @@ fn move_survives_failover_without_read_errors() {
         run(&format!("verify {name} --deep"));
     }
     assert_eq!(s3.call("GET /old/page").header("x-amz-meta-tea"), "green");
-    cluster.fails(&words("rm old/page")).expect(1, "locked");
+    cluster
+        .run_expecting_failure(&split_args("rm old/page"))
+        .expect(1, "locked");
 }
 
 #[test]
 #[ignore = "test-all"]
 fn rules_apply_and_rebuild_finds_moved_objects() {
     let cluster = cluster_with_cold_pool("--metadata 1");
-    let run = |line: &str| cluster.run(&words(line));
+    let run = |line: &str| cluster.run(&split_args(line));
     run("bucket create b");
     let files = [
-        ("b/large", bytes(1, 5 << 20)),
-        ("b/small", bytes(2, 900)),
+        ("b/large", seeded_bytes(1, 5 << 20)),
+        ("b/small", seeded_bytes(2, 900)),
         // This file's only chunk is also the first chunk of the large file.
         (
             "b/start",
-            bytes(1, 5 << 20)[..wmall_proto::chunk::DEFAULT_CHUNK_SIZE as usize].to_vec(),
+            seeded_bytes(1, 5 << 20)[..wmall_proto::chunk::DEFAULT_CHUNK_SIZE as usize].to_vec(),
         ),
     ];
     for (name, content) in &files {
@@ -172,8 +177,8 @@ fn rules_apply_and_rebuild_finds_moved_objects() {
 
     let [backup, rebuilt] = ["backup.snap", "rebuilt.snap"].map(|name| cluster.path(name));
     let removed = [
-        ("b/undone", bytes(3, 900)),
-        ("b/undone-large", bytes(4, 5 << 20)),
+        ("b/undone", seeded_bytes(3, 900)),
+        ("b/undone-large", seeded_bytes(4, 5 << 20)),
     ]
     .map(|(name, content)| {
         let cid = cluster.put(&cluster.write("in", &content), &[name, "--ack", "all"]);
@@ -187,22 +192,28 @@ fn rules_apply_and_rebuild_finds_moved_objects() {
         .for_each(|(name, ..)| _ = run(&format!("undelete {name}")));
     cluster.put(&cluster.write("in", b""), &["b/tmp/x"]);
 
-    cluster.devnet("kill", "data-3", &[]);
+    cluster.control_node("kill", "data-3", &[]);
     run("bucket lifecycle set b tidy --prefix tmp/ --older-than 1s --expire");
     run("bucket lifecycle set b cool --older-than 1s --pool cold");
-    cluster.wait_json(&["health"], "a finding", LONG, |found| {
+    cluster.wait_json(&["health"], "a finding", WAIT_TIMEOUT, |found| {
         found.to_string().contains("MOVE_STALLED")
     });
-    assert_eq!(cluster.json(&words("file show b/small"))["pool"], "3x");
+    assert_eq!(
+        cluster.run_json(&split_args("file show b/small"))["pool"],
+        "3x"
+    );
 
-    cluster.devnet("start", "data-3", &[]);
+    cluster.control_node("start", "data-3", &[]);
     wait_until_only_shards_are_left(&cluster);
-    cluster.wait_json(&["health"], "no finding", LONG, |found| {
+    cluster.wait_json(&["health"], "no finding", WAIT_TIMEOUT, |found| {
         !found.to_string().contains("MOVE_STALLED")
     });
-    assert_eq!(cluster.json(&words("ls b --removed"))[0]["name"], "tmp/x");
+    assert_eq!(
+        cluster.run_json(&split_args("ls b --removed"))[0]["name"],
+        "tmp/x"
+    );
 
-    cluster.devnet("kill", "metadata-1", &[]);
+    cluster.control_node("kill", "metadata-1", &[]);
     run(&format!(
         "meta rebuild {rebuilt} --backup {backup} --data data-1={}",
         cluster.address("data-1")
@@ -211,10 +222,10 @@ fn rules_apply_and_rebuild_finds_moved_objects() {
     let config = cluster.node_config("metadata-1");
     std::fs::remove_dir_all(config.with_file_name("data")).unwrap();
     restore_member(config.to_str().unwrap(), &rebuilt, None);
-    cluster.devnet("start", "metadata-1", &[]);
+    cluster.control_node("start", "metadata-1", &[]);
     cluster.wait_status(
         "the disks are scanned",
-        LONG,
+        WAIT_TIMEOUT,
         wmall_tests::status::all_stable,
     );
 

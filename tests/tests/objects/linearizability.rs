@@ -19,25 +19,25 @@ use wmall_tests::history::{Operation, RegisterRequest, RegisterResponse, is_line
 use wmall_tests::netns::{NamespacedCluster, Partition};
 use wmall_tests::{Cluster, restore_member, wait_until, wmall};
 
-const CLIENTS: u64 = 16;
+const CALLER_COUNT: u64 = 16;
 /// Number of callers that have their own `Client`. The others share one `Client`, which batches
 /// their calls.
-const OWN_CLIENTS: u64 = 4;
-const NAMES: u64 = 6;
-const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
-const LONG: Duration = Duration::from_secs(60);
+const CALLERS_WITH_OWN_CLIENT: u64 = 4;
+const OBJECT_NAME_COUNT: u64 = 6;
+const METADATA_NODES: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of responses that the cluster must give before each fault, and again after its repair.
 const RESPONSES_PER_PHASE: usize = 300;
 
 /// The operations of one round, each with the index of the object name that it used.
 type OperationLog = Arc<Mutex<Vec<(u64, Operation)>>>;
 
-fn content(value: u64) -> Vec<u8> {
+fn content_for_value(value: u64) -> Vec<u8> {
     value.to_le_bytes().repeat(4)
 }
 
 fn file_id_of(value: u64) -> FileId {
-    let bytes = content(value);
+    let bytes = content_for_value(value);
     let chunk = wmall_proto::ChunkId::of(&bytes);
     wmall_manifest::Manifest::new(bytes.len() as u64, 4 << 20, vec![chunk])
         .unwrap()
@@ -45,7 +45,7 @@ fn file_id_of(value: u64) -> FileId {
 }
 
 /// A task that performs random operations and records their outcomes.
-struct Caller {
+struct RandomCaller {
     store: Client,
     number: u64,
     rng: u64,
@@ -55,7 +55,7 @@ struct Caller {
     seen: Vec<Option<u64>>,
 }
 
-impl Caller {
+impl RandomCaller {
     fn random_below(&mut self, bound: u64) -> u64 {
         self.rng = self
             .rng
@@ -64,7 +64,7 @@ impl Caller {
         (self.rng >> 33) % bound
     }
 
-    fn choose(&mut self, name: u64) -> RegisterRequest {
+    fn choose_random_request(&mut self, name: u64) -> RegisterRequest {
         self.next += 1;
         let value = self.number << 32 | self.next;
         match (self.random_below(10), self.seen[name as usize]) {
@@ -76,7 +76,7 @@ impl Caller {
         }
     }
 
-    async fn perform(
+    async fn perform_request(
         &self,
         bucket: &BucketName,
         name: &ObjectName,
@@ -90,7 +90,7 @@ impl Caller {
                 ..PutOptions::default()
             };
             self.store
-                .put(&mut content(value).as_slice(), &options)
+                .put(&mut content_for_value(value).as_slice(), &options)
                 .await
                 .map(|_| RegisterResponse::Done)
         };
@@ -155,11 +155,11 @@ impl Caller {
                 continue;
             }
 
-            let name = self.random_below(NAMES);
+            let name = self.random_below(OBJECT_NAME_COUNT);
             let object = ObjectName::new(format!("{round}-{name}")).unwrap();
-            let ask = self.choose(name);
+            let ask = self.choose_random_request(name);
             let from = now();
-            let answer = self.perform(&bucket, &object, ask).await;
+            let answer = self.perform_request(&bucket, &object, ask).await;
             let to = now();
 
             match (ask, answer) {
@@ -250,7 +250,7 @@ impl ClusterUnderTest {
     }
 
     /// Returns the fault for a round. `PutBack` always comes after a `Killed`, which makes the copy.
-    fn fault(&self, round: u64) -> Fault {
+    fn fault_for_round(&self, round: u64) -> Fault {
         use Fault::{Frozen, Killed, PutBack, Restored, Wiped};
         let members = Fault::Cut(Partition::FromMembers);
         let alone = Fault::Cut(Partition::Alone);
@@ -273,7 +273,7 @@ impl ClusterUnderTest {
 
     fn kill(&mut self, member: &str) {
         match self {
-            Self::Devnet(cluster) => cluster.devnet("kill", member, &[]),
+            Self::Devnet(cluster) => cluster.control_node("kill", member, &[]),
             Self::Namespaces(cluster) => cluster.kill(member),
         }
     }
@@ -303,8 +303,8 @@ impl ClusterUnderTest {
         match self {
             Self::Devnet(cluster) => {
                 // `kill` returns only once the process is gone and its sockets are closed.
-                cluster.devnet("kill", member, &[]);
-                cluster.devnet("start", member, &["--wipe"]);
+                cluster.control_node("kill", member, &[]);
+                cluster.control_node("start", member, &["--wipe"]);
             }
             Self::Namespaces(cluster) => cluster.replace_member(member),
         }
@@ -378,7 +378,7 @@ impl ClusterUnderTest {
         self.command(&write);
 
         let mut runs = true;
-        wait_until("the member takes part, or ends", LONG, || {
+        wait_until("the member takes part, or ends", WAIT_TIMEOUT, || {
             runs = self.is_running(member);
             !runs || self.commit_and_match_index(member).1 > before
         });
@@ -387,7 +387,7 @@ impl ClusterUnderTest {
 
     /// Returns a member whose data directory has been copied, preferring the leader.
     fn member_with_stale_copy(&self) -> Option<String> {
-        let mut members = MEMBERS.map(String::from);
+        let mut members = METADATA_NODES.map(String::from);
         let leader = self.leader();
         members.sort_by_key(|member| *member != leader);
         members
@@ -405,13 +405,17 @@ impl ClusterUnderTest {
                 let copy = self.stale_copy_directory(&leader);
                 let _ = std::fs::remove_dir_all(&copy);
                 copy_directory(&self.data_directory(&leader), &copy);
-                wait_until("another member leads", LONG, || self.leader() != leader);
+                wait_until("another member leads", WAIT_TIMEOUT, || {
+                    self.leader() != leader
+                });
                 self.start(&leader);
                 assert!(self.is_running(&leader), "{leader} does not start again");
             }
             Fault::Frozen => {
                 self.signal(&leader, Signal::STOP);
-                wait_until("another member leads", LONG, || self.leader() != leader);
+                wait_until("another member leads", WAIT_TIMEOUT, || {
+                    self.leader() != leader
+                });
                 wait(500);
                 self.signal(&leader, Signal::CONT);
             }
@@ -420,7 +424,9 @@ impl ClusterUnderTest {
                     panic!("they can't be cut off")
                 };
                 cluster.partition_node(&leader, cut);
-                wait_until("another member leads", LONG, || cluster.leader() != leader);
+                wait_until("another member leads", WAIT_TIMEOUT, || {
+                    cluster.leader() != leader
+                });
                 wait(500);
                 cluster.heal();
             }
@@ -431,7 +437,7 @@ impl ClusterUnderTest {
             Fault::PutBack => self.roll_back_member(),
             Fault::Restored => {
                 control.no_cluster.store(true, Ordering::Relaxed);
-                MEMBERS.iter().for_each(|member| self.kill(member));
+                METADATA_NODES.iter().for_each(|member| self.kill(member));
                 self.restore();
                 self.wait_until_puts_succeed();
                 control.no_cluster.store(false, Ordering::Relaxed);
@@ -454,7 +460,7 @@ impl ClusterUnderTest {
             file.to_str().unwrap(),
             "b/probe",
         ];
-        wait_until("the restored cluster takes files", LONG, || {
+        wait_until("the restored cluster takes files", WAIT_TIMEOUT, || {
             wmall(&put).status.success()
         });
     }
@@ -463,9 +469,9 @@ impl ClusterUnderTest {
     /// latest term, so none may be lost.
     fn restore(&mut self) {
         self.sync_member_lists();
-        let log_ends = MEMBERS.map(|member| {
+        let log_ends = METADATA_NODES.map(|member| {
             let config = self.config_of(member);
-            let report = json(&[
+            let report = run_offline_json(&[
                 "--config",
                 &config,
                 "meta",
@@ -487,7 +493,7 @@ impl ClusterUnderTest {
             .display()
             .to_string();
         let _ = std::fs::remove_file(&snapshot);
-        json(&[
+        run_offline_json(&[
             "--config",
             &self.config_of(newest),
             "meta",
@@ -498,7 +504,7 @@ impl ClusterUnderTest {
         ]);
 
         let mut incarnation = None;
-        for member in MEMBERS {
+        for member in METADATA_NODES {
             // The copy of the old member's data is useless to the restored member.
             let _ = std::fs::remove_dir_all(self.stale_copy_directory(member));
             std::fs::remove_dir_all(self.data_directory(member)).unwrap();
@@ -506,7 +512,7 @@ impl ClusterUnderTest {
                 restore_member(&self.config_of(member), &snapshot, incarnation.as_deref());
         }
 
-        MEMBERS.iter().for_each(|member| self.start(member));
+        METADATA_NODES.iter().for_each(|member| self.start(member));
         self.leader();
     }
 
@@ -526,9 +532,9 @@ impl ClusterUnderTest {
                 .find(|m| m["name"].as_str() == Some(member))
                 .unwrap()
         };
-        let all: Vec<toml::Value> = MEMBERS.iter().map(|member| own(member)).collect();
+        let all: Vec<toml::Value> = METADATA_NODES.iter().map(|member| own(member)).collect();
 
-        for member in MEMBERS {
+        for member in METADATA_NODES {
             let mut config = read(member);
             config.insert("members".into(), all.clone().into());
             config.remove("join");
@@ -549,13 +555,13 @@ impl ClusterUnderTest {
         self.start(&member);
 
         // Most rolled-back members exit before they join.
-        wait_until("the member is up, or ends", LONG, || {
+        wait_until("the member is up, or ends", WAIT_TIMEOUT, || {
             !self.is_running(&member)
                 || self.read_log(&member)[said..].contains("metadata node started")
         });
         if self.is_running(&member) && self.wait_for_ack_or_exit(&member) {
             self.signal(&member, Signal::TERM);
-            wait_until("it stops", LONG, || !self.is_running(&member));
+            wait_until("it stops", WAIT_TIMEOUT, || !self.is_running(&member));
         } else {
             let said = self.read_log(&member).split_off(said);
             assert!(
@@ -589,13 +595,13 @@ fn copy_directory(from: &Path, to: &Path) {
 fn wait_for_responses(log: &OperationLog) {
     let count = || count_responses(&log.lock().unwrap());
     let before = count();
-    wait_until("the cluster answers", LONG, || {
+    wait_until("the cluster answers", WAIT_TIMEOUT, || {
         count() > before + RESPONSES_PER_PHASE
     });
 }
 
 /// Runs a command that needs no running cluster, and parses its JSON output.
-fn json(args: &[&str]) -> Value {
+fn run_offline_json(args: &[&str]) -> Value {
     let output = wmall(&[&["-q", "-o", "json"], args].concat());
     assert!(
         output.status.success(),
@@ -627,16 +633,16 @@ async fn object_operations_are_linearizable() {
 
         let mut clients = JoinSet::new();
         let shared = Client::connect(&config).await.unwrap();
-        for number in 0..CLIENTS {
-            let store = if number < OWN_CLIENTS {
+        for number in 0..CALLER_COUNT {
+            let store = if number < CALLERS_WITH_OWN_CLIENT {
                 Client::connect(&config).await.unwrap()
             } else {
                 shared.clone()
             };
-            let rng = round * CLIENTS + number;
+            let rng = round * CALLER_COUNT + number;
             let next = round << 20;
-            let seen = vec![None; NAMES as usize];
-            let client = Caller {
+            let seen = vec![None; OBJECT_NAME_COUNT as usize];
+            let client = RandomCaller {
                 store,
                 number,
                 rng,
@@ -646,7 +652,7 @@ async fn object_operations_are_linearizable() {
             clients.spawn(client.run(bucket.clone(), round, start, log.clone(), control.clone()));
         }
 
-        let fault = subject.fault(round);
+        let fault = subject.fault_for_round(round);
         tokio::task::block_in_place(|| {
             wait_for_responses(&log);
             subject.inject_and_repair(fault, &control);
@@ -659,7 +665,7 @@ async fn object_operations_are_linearizable() {
         }
 
         let log = log.lock().unwrap();
-        for name in 0..NAMES {
+        for name in 0..OBJECT_NAME_COUNT {
             let of_name: Vec<Operation> = log
                 .iter()
                 .filter(|(n, _)| *n == name)

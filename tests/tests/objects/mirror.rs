@@ -3,13 +3,13 @@
 use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
-use wmall_tests::s3::S3;
-use wmall_tests::{Cluster, bytes, wait_until, wmall};
+use wmall_tests::s3::S3Client;
+use wmall_tests::{Cluster, seeded_bytes, wait_until, wmall};
 
-use crate::objects::lifecycle::{LONG, words};
+use crate::objects::lifecycle::{WAIT_TIMEOUT, split_args};
 
-const KEY: &str = "minio-user";
-const SECRET: &str = "a/secret+of=minio";
+const MINIO_ACCESS_KEY_ID: &str = "minio-user";
+const MINIO_SECRET_KEY: &str = "a/secret+of=minio";
 
 struct KillOnDrop(Child);
 
@@ -20,7 +20,7 @@ impl Drop for KillOnDrop {
 }
 
 struct Minio {
-    s3: S3,
+    s3: S3Client,
     _process: KillOnDrop,
     _directory: tempfile::TempDir,
 }
@@ -30,7 +30,7 @@ impl Minio {
     fn start(cluster: &Cluster) -> Option<Self> {
         let directory = tempfile::tempdir().unwrap();
         let ip = cluster
-            .ops("data-1")
+            .ops_address("data-1")
             .parse::<std::net::SocketAddr>()
             .unwrap()
             .ip();
@@ -41,7 +41,7 @@ impl Minio {
 
         let path = format!(
             "{}/target/tools/minio/bin:{}",
-            wmall_tests::repository().display(),
+            wmall_tests::repository_root().display(),
             std::env::var("PATH").unwrap()
         );
         let started = Command::new("minio")
@@ -52,8 +52,8 @@ impl Minio {
                 ("MINIO_UPDATE", "off"),
                 ("MINIO_BROWSER", "off"),
                 ("MINIO_CI_CD", "1"),
-                ("MINIO_ROOT_USER", KEY),
-                ("MINIO_ROOT_PASSWORD", SECRET),
+                ("MINIO_ROOT_USER", MINIO_ACCESS_KEY_ID),
+                ("MINIO_ROOT_PASSWORD", MINIO_SECRET_KEY),
             ])
             .env("HOME", directory.path())
             .spawn();
@@ -63,12 +63,12 @@ impl Minio {
                 .ok()?,
         );
 
-        let s3 = S3 {
+        let s3 = S3Client {
             address,
-            key: Some((KEY.into(), SECRET.into())),
+            key: Some((MINIO_ACCESS_KEY_ID.into(), MINIO_SECRET_KEY.into())),
             region: "us-east-1",
         };
-        wait_until("MinIO runs", LONG, || {
+        wait_until("MinIO runs", WAIT_TIMEOUT, || {
             std::net::TcpStream::connect(&s3.address).is_ok()
                 && s3.call("PUT /offsite").status == 200
         });
@@ -80,21 +80,21 @@ impl Minio {
         })
     }
 
-    fn mirror(&self, cluster: &Cluster, line: &str) -> Value {
+    fn run_mirror_command(&self, cluster: &Cluster, line: &str) -> Value {
         let url = format!("http://{}", self.s3.address);
-        run_pass(mirror_command(cluster, line).envs([
+        run_mirror_once(mirror_command(cluster, line).envs([
             ("AWS_ENDPOINT_URL", &*url),
-            ("AWS_ACCESS_KEY_ID", KEY),
-            ("AWS_SECRET_ACCESS_KEY", SECRET),
+            ("AWS_ACCESS_KEY_ID", MINIO_ACCESS_KEY_ID),
+            ("AWS_SECRET_ACCESS_KEY", MINIO_SECRET_KEY),
         ]))
     }
 }
 
 fn mirror_command(cluster: &Cluster, line: &str) -> Command {
-    let mut command = Command::new(wmall_tests::binary());
+    let mut command = Command::new(wmall_tests::wmall_binary_path());
     command
         .args(["-c", &cluster.config(), "-o", "json", "mirror"])
-        .args(words(line))
+        .args(split_args(line))
         .env_clear()
         .env("XDG_CACHE_HOME", cluster.path("cache"));
     command
@@ -102,7 +102,7 @@ fn mirror_command(cluster: &Cluster, line: &str) -> Command {
 
 /// Runs one mirror pass. Returns its JSON summary, or its stderr as a JSON string if it printed no
 /// summary.
-fn run_pass(command: &mut Command) -> Value {
+fn run_mirror_once(command: &mut Command) -> Value {
     let output = command.output().unwrap();
     let summary: Value = serde_json::from_slice(&output.stdout)
         .unwrap_or_else(|_| String::from_utf8_lossy(&output.stderr).into());
@@ -113,7 +113,7 @@ fn run_pass(command: &mut Command) -> Value {
 
 fn names_and_cids(cluster: &Cluster, bucket: &str) -> Vec<[Value; 2]> {
     cluster
-        .json(&["ls", bucket])
+        .run_json(&["ls", bucket])
         .as_array()
         .unwrap()
         .iter()
@@ -122,7 +122,7 @@ fn names_and_cids(cluster: &Cluster, bucket: &str) -> Vec<[Value; 2]> {
 }
 
 fn start_cluster(options: &str) -> Cluster {
-    Cluster::up_with(&words(&format!("--metadata 1 --data 3 {options}")))
+    Cluster::up_with(&split_args(&format!("--metadata 1 --data 3 {options}")))
 }
 
 fn copy_reader_key(from: &Cluster, to: &Cluster) {
@@ -138,8 +138,8 @@ fn copy_reader_key(from: &Cluster, to: &Cluster) {
 #[test]
 fn sealed_bucket_mirrors_without_key_and_shows_lag() {
     let [source, destination] = [""; 2].map(start_cluster);
-    source.run(&words("bucket create b --sealed"));
-    destination.run(&words("bucket create b"));
+    source.run(&split_args("bucket create b --sealed"));
+    destination.run(&split_args("bucket create b"));
     let put = |name: &str| {
         source.put(
             &source.write("in", name.repeat(50_000).as_bytes()),
@@ -150,10 +150,11 @@ fn sealed_bucket_mirrors_without_key_and_shows_lag() {
 
     let sides = format!(
         "--source-config {} --dest-config {}",
-        source.user("client", "m", &["b:read"]),
-        destination.user("client", "m", &["b:admin"])
+        source.create_user("client", "m", &["b:read"]),
+        destination.create_user("client", "m", &["b:admin"])
     );
-    let once = |line: &str| run_pass(&mut mirror_command(&source, &format!("{line} {sides}")));
+    let once =
+        |line: &str| run_mirror_once(&mut mirror_command(&source, &format!("{line} {sides}")));
     assert!(once("b other").to_string().contains("same name"));
     assert_eq!(once("b b --dry-run")["copied"], 1);
     assert!(names_and_cids(&destination, "b").is_empty());
@@ -166,37 +167,37 @@ fn sealed_bucket_mirrors_without_key_and_shows_lag() {
         .spawn()
         .unwrap(),
     );
-    wait_until("the first pass", LONG, || {
+    wait_until("the first pass", WAIT_TIMEOUT, || {
         names_and_cids(&destination, "b").len() == 1
     });
 
-    source.run(&words("seal rotate b"));
+    source.run(&split_args("seal rotate b"));
     put("b/later");
-    wait_until("the second pass", LONG, || {
+    wait_until("the second pass", WAIT_TIMEOUT, || {
         names_and_cids(&destination, "b") == names_and_cids(&source, "b")
     });
 
     drop(watching);
     for cluster in [&source, &destination] {
-        cluster.wait_json(&["health"], "the lag", LONG, |found| {
+        cluster.wait_json(&["health"], "the lag", WAIT_TIMEOUT, |found| {
             found.to_string().contains("MIRROR_BEHIND")
         });
     }
     assert!(
-        wmall_tests::http_get(&source.ops("metadata-1"), "/metrics")
+        wmall_tests::http_get(&source.ops_address("metadata-1"), "/metrics")
             .unwrap()
             .contains("wmall_mirror_lag_seconds{")
     );
 
-    source.run(&words("mirror --forget b"));
+    source.run(&split_args("mirror --forget b"));
     assert!(
         !source
-            .json_any(&["health"])
+            .run_json_ignoring_exit_code(&["health"])
             .to_string()
             .contains("MIRROR_BEHIND")
     );
 
-    source.run(&words("rm b/绿茶"));
+    source.run(&split_args("rm b/绿茶"));
     assert_eq!(once("b b")["unchanged"], 1);
     assert!(
         once("b b --delete --max-delete 0")
@@ -204,7 +205,7 @@ fn sealed_bucket_mirrors_without_key_and_shows_lag() {
             .contains("none was removed")
     );
 
-    destination.fails(&words("get b/later -O -"));
+    destination.run_expecting_failure(&split_args("get b/later -O -"));
     copy_reader_key(&source, &destination);
     for name in ["b/绿茶", "b/later"] {
         destination.assert_content(name, name.repeat(50_000).as_bytes());
@@ -220,7 +221,7 @@ fn minio_round_trip_keeps_objects_and_detects_damage() {
         return;
     };
 
-    let large = bytes(1, 17 << 20);
+    let large = seeded_bytes(1, 17 << 20);
     let headers = [("content-type", "text/plain"), ("x-amz-meta-tea", "green")];
     let expires = "Wed, 21 Oct 2099 07:28:00 GMT";
     let original = minio
@@ -230,24 +231,27 @@ fn minio_round_trip_keeps_objects_and_detects_damage() {
             &[headers[0], headers[1], ("expires", expires)],
             b"page",
         )
-        .is(200);
+        .assert_status(200);
     for (name, content) in [("large", &large[..]), ("empty", b""), ("directory/", b"")] {
         minio
             .s3
             .put(&format!("/offsite/in/{name}"), content)
-            .is(200);
+            .assert_status(200);
     }
 
-    assert_eq!(minio.mirror(&cluster, "s3://offsite/in own")["copied"], 3);
     assert_eq!(
-        minio.mirror(&cluster, "s3://offsite/in own --verify")["unchanged"],
+        minio.run_mirror_command(&cluster, "s3://offsite/in own")["copied"],
+        3
+    );
+    assert_eq!(
+        minio.run_mirror_command(&cluster, "s3://offsite/in own --verify")["unchanged"],
         3
     );
 
-    cluster.run(&words("bucket create small"));
+    cluster.run(&split_args("bucket create small"));
     cluster.put(&cluster.write("in", b"x"), &["small/x"]);
     assert_eq!(
-        minio.mirror(&cluster, "small s3://offsite/outer/inner")["copied"],
+        minio.run_mirror_command(&cluster, "small s3://offsite/outer/inner")["copied"],
         1
     );
     for (line, reason) in [
@@ -260,52 +264,66 @@ fn minio_round_trip_keeps_objects_and_detects_damage() {
         ("s3://absent/x small", "NoSuchBucket: "),
     ] {
         assert!(
-            minio.mirror(&cluster, line).to_string().contains(reason),
+            minio
+                .run_mirror_command(&cluster, line)
+                .to_string()
+                .contains(reason),
             "{line}"
         );
     }
-    minio.s3.call("GET /offsite/outer/inner/x").is(200);
+    minio
+        .s3
+        .call("GET /offsite/outer/inner/x")
+        .assert_status(200);
 
-    cluster.run(&words("user set app own:write"));
-    let secret =
-        std::fs::File::open(cluster.write("secret", format!("\u{feff}{SECRET}\r\n").as_bytes()))
-            .unwrap();
-    let import = format!("-c {} key import {KEY} --user app", cluster.config());
+    cluster.run(&split_args("user set app own:write"));
+    let secret = std::fs::File::open(cluster.write(
+        "secret",
+        format!("\u{feff}{MINIO_SECRET_KEY}\r\n").as_bytes(),
+    ))
+    .unwrap();
+    let import = format!(
+        "-c {} key import {MINIO_ACCESS_KEY_ID} --user app",
+        cluster.config()
+    );
     assert!(
-        Command::new(wmall_tests::binary())
-            .args(words(&import))
+        Command::new(wmall_tests::wmall_binary_path())
+            .args(split_args(&import))
             .stdin(Stdio::from(secret))
             .status()
             .unwrap()
             .success()
     );
 
-    let operator = S3::of(&cluster, "gateway-1");
-    let app = S3 {
+    let operator = S3Client::with_devnet_key(&cluster, "gateway-1");
+    let app = S3Client {
         key: minio.s3.key.clone(),
         ..operator.clone()
     };
     assert_eq!(
-        app.call("GET /own/page").is(200).header("etag"),
+        app.call("GET /own/page").assert_status(200).header("etag"),
         original.header("etag")
     );
 
     let long = "x".repeat(1900);
     app.send("PUT /own/long", &[("x-amz-meta-long", &long)], b"long")
-        .is(200);
+        .assert_status(200);
 
-    cluster.run(&["key", "rm", KEY]);
-    wait_until("the key is rejected", LONG, || {
+    cluster.run(&["key", "rm", MINIO_ACCESS_KEY_ID]);
+    wait_until("the key is rejected", WAIT_TIMEOUT, || {
         app.call("GET /own/page").status == 403
     });
 
     for name in ["own/a//b", "own/../绿茶 %2F+?", "own/.wmall/bucket.json"] {
         cluster.put(&cluster.write("in", name.as_bytes()), &[name]);
     }
-    assert_eq!(minio.mirror(&cluster, "own s3://offsite/out")["copied"], 7);
+    assert_eq!(
+        minio.run_mirror_command(&cluster, "own s3://offsite/out")["copied"],
+        7
+    );
     for _ in 0..2 {
         assert_eq!(
-            minio.mirror(&cluster, "own s3://offsite/out --delete")["unchanged"],
+            minio.run_mirror_command(&cluster, "own s3://offsite/out --delete")["unchanged"],
             7
         );
     }
@@ -321,17 +339,20 @@ fn minio_round_trip_keeps_objects_and_detects_damage() {
     minio
         .s3
         .send("PUT /offsite/out/page", &mirror_headers, b"rot!")
-        .is(200);
+        .assert_status(200);
     assert_eq!(
-        minio.mirror(&cluster, "s3://offsite/out back")["failures"][0]["code"],
+        minio.run_mirror_command(&cluster, "s3://offsite/out back")["failures"][0]["code"],
         "corrupt"
     );
 
     assert_eq!(
-        minio.mirror(&cluster, "own s3://offsite/out --verify")["copied"],
+        minio.run_mirror_command(&cluster, "own s3://offsite/out --verify")["copied"],
         1
     );
-    assert_eq!(minio.mirror(&cluster, "s3://offsite/out back")["copied"], 1);
+    assert_eq!(
+        minio.run_mirror_command(&cluster, "s3://offsite/out back")["copied"],
+        1
+    );
     assert_eq!(
         names_and_cids(&cluster, "back"),
         names_and_cids(&cluster, "own")
@@ -343,10 +364,10 @@ fn minio_round_trip_keeps_objects_and_detects_damage() {
     );
     assert_eq!(operator.call("GET /back/page").header("expires"), expires);
 
-    cluster.run(&words("rm own/.wmall/bucket.json"));
+    cluster.run(&split_args("rm own/.wmall/bucket.json"));
     // MinIO cannot store a key such as `a//b`, so the gateway is the source.
     let (key, secret) = operator.key.clone().unwrap();
-    let odd = run_pass(mirror_command(&cluster, "s3://own odd").envs([
+    let odd = run_mirror_once(mirror_command(&cluster, "s3://own odd").envs([
         ("AWS_ENDPOINT_URL", format!("http://{}", operator.address)),
         ("AWS_ACCESS_KEY_ID", key),
         ("AWS_SECRET_ACCESS_KEY", secret),
@@ -366,7 +387,7 @@ fn chain_is_restored_from_mirror_and_keys() {
         return;
     };
 
-    let json = |line: String| lost.json(&words(&line));
+    let json = |line: String| lost.run_json(&split_args(&line));
     let key = lost
         .devnet_dir()
         .join("accounts/operator.key")
@@ -385,7 +406,7 @@ fn chain_is_restored_from_mirror_and_keys() {
 
     let balance = || json(format!("chain account {payee}"))["holdings"][0]["balance"].clone();
     let wait_for_all = |what, holds: &dyn Fn(&Value) -> bool| {
-        lost.wait_json(&words("chain status"), what, LONG, |status| {
+        lost.wait_json(&split_args("chain status"), what, WAIT_TIMEOUT, |status| {
             status["validators"]
                 .as_array()
                 .is_some_and(|all| all.len() == 4 && all.iter().all(holds))
@@ -400,11 +421,11 @@ fn chain_is_restored_from_mirror_and_keys() {
         lost.devnet_dir().display()
     ));
     let [long, short] = [0, 1].map(|at| verified["buckets"][at].as_str().unwrap());
-    lost.run(&words("bucket create secret --sealed"));
+    lost.run(&split_args("bucket create secret --sealed"));
     lost.put(&lost.write("in", b"hidden"), &["secret/x"]);
     for bucket in [short, long, "secret"] {
         assert_eq!(
-            minio.mirror(&lost, &format!("{bucket} s3://offsite/{bucket}"))["failed"],
+            minio.run_mirror_command(&lost, &format!("{bucket} s3://offsite/{bucket}"))["failed"],
             0
         );
     }
@@ -416,7 +437,7 @@ fn chain_is_restored_from_mirror_and_keys() {
         status["persisted_height"].as_u64() >= unmirrored
     });
     assert_ne!(
-        minio.mirror(
+        minio.run_mirror_command(
             &lost,
             &format!("{long}/checkpoints s3://offsite/{long}/checkpoints")
         )["copied"],
@@ -427,38 +448,38 @@ fn chain_is_restored_from_mirror_and_keys() {
         .call(&format!(
             "DELETE /offsite/{long}/checkpoints/.wmall/bucket.json"
         ))
-        .is(204);
+        .assert_status(204);
 
     // The restored chain lacks the blocks with the last payments, and creates different blocks at
     // those heights. Tell the observer to accept that fork.
-    lost.observe(|observer| observer.allow_forks(true));
+    lost.with_observer(|observer| observer.allow_forks(true));
     lost.nodes()
         .iter()
-        .for_each(|node| lost.devnet("kill", node, &[]));
+        .for_each(|node| lost.control_node("kill", node, &[]));
 
     let new = start_cluster("");
     assert_eq!(
-        minio.mirror(
+        minio.run_mirror_command(
             &new,
             &format!("s3://offsite/{long} {long} --restore-chain s3://offsite/{short}")
         )["failed"],
         0
     );
     assert_eq!(
-        minio.mirror(&new, "s3://offsite/secret secret")["copied"],
+        minio.run_mirror_command(&new, "s3://offsite/secret secret")["copied"],
         1
     );
     copy_reader_key(&lost, &new);
     new.assert_content("secret/x", b"hidden");
 
     // Validators must be able to read an archive that has moved to another pool.
-    new.run(&words("pool create cold --scheme rs:2+1 --pgs 8"));
-    new.run(&words(&format!(
+    new.run(&split_args("pool create cold --scheme rs:2+1 --pgs 8"));
+    new.run(&split_args(&format!(
         "bucket move {long} --pool cold --older-than 1ms --wait"
     )));
 
     for name in VALIDATORS {
-        let store = new.user(
+        let store = new.create_user(
             "validator",
             name,
             &[&format!("{long}:write"), &format!("{short}:write")],
@@ -471,22 +492,23 @@ fn chain_is_restored_from_mirror_and_keys() {
                 .replace("store.toml", &store),
         )
         .unwrap();
-        lost.devnet("start", name, &["--wipe"]);
+        lost.control_node("start", name, &["--wipe"]);
     }
 
     wait_for_all("the archived blocks", &|status| {
         status["final_height"].as_u64() >= Some(last)
     });
-    let height = lost.json_any(&words("chain status"))["final_height"].clone();
+    let height =
+        lost.run_json_ignoring_exit_code(&split_args("chain status"))["final_height"].clone();
     wait_for_all("the same height", &|status| {
         status["final_height"] == height
     });
 
     VALIDATORS
         .iter()
-        .for_each(|name| lost.devnet("stop", name, &[]));
+        .for_each(|name| lost.control_node("stop", name, &[]));
     for name in VALIDATORS {
-        let resumed = wmall(&words(&format!(
+        let resumed = wmall(&split_args(&format!(
             "-c {} validator resume --height {height} --yes",
             lost.node_config(name).display()
         )));
@@ -494,7 +516,7 @@ fn chain_is_restored_from_mirror_and_keys() {
     }
     VALIDATORS
         .iter()
-        .for_each(|name| lost.devnet("start", name, &[]));
+        .for_each(|name| lost.control_node("start", name, &[]));
     wait_for_all("votes", &|status| status["state"] == "active");
 
     assert_eq!(balance(), 25);
@@ -508,7 +530,7 @@ fn chain_is_restored_from_mirror_and_keys() {
     // After a crash and a reboot, the validators continue from their databases.
     pay();
     for name in VALIDATORS {
-        lost.devnet("kill", name, &[]);
+        lost.control_node("kill", name, &[]);
         assert!(
             wmall_tests::reboot::mark_rebooted(&lost.node_config(name).with_file_name("data")) >= 2
         );
@@ -516,7 +538,7 @@ fn chain_is_restored_from_mirror_and_keys() {
 
     VALIDATORS
         .iter()
-        .for_each(|name| lost.devnet("start", name, &[]));
+        .for_each(|name| lost.control_node("start", name, &[]));
     pay();
     assert_eq!(balance(), 27);
     assert!(

@@ -9,7 +9,9 @@ use wmall_tests::Cluster;
 #[test]
 #[ignore = "real: needs files"]
 fn real_files_come_back_identical() {
-    let Some(directory) = wmall_tests::skip::real_data("WMALL_DATA").map(PathBuf::from) else {
+    let Some(directory) =
+        wmall_tests::skip::real_data_path_or_skip("WMALL_DATA").map(PathBuf::from)
+    else {
         return;
     };
 
@@ -37,15 +39,15 @@ fn real_files_come_back_identical() {
         }
     }
 
-    cluster.devnet("kill", "data-1", &[]);
-    cluster.devnet("kill", "data-4", &[]);
+    cluster.control_node("kill", "data-1", &[]);
+    cluster.control_node("kill", "data-4", &[]);
     for (cid, name, content) in &stored {
         cluster.assert_content(cid, content);
         cluster.assert_content(name, content);
     }
 
-    cluster.devnet("start", "data-1", &[]);
-    cluster.devnet("start", "data-4", &[]);
+    cluster.control_node("start", "data-1", &[]);
+    cluster.control_node("start", "data-4", &[]);
     cluster.wait_status("all stable", Duration::from_secs(30), |s| {
         s["chunks"]["warning"] == 0 && s["chunks"]["danger"] == 0
     });
@@ -66,8 +68,8 @@ fn real_files_come_back_identical() {
 
     // `--check` reads each file back from the blocks and compares it.
     let ingest = [&["chain", "ingest", "--key", &key, "--check"], &paths[..]].concat();
-    let first = cluster.json(&ingest);
-    let again = cluster.json(&ingest);
+    let first = cluster.run_json(&ingest);
+    let again = cluster.run_json(&ingest);
     for (file, (first, again)) in files.iter().zip(
         first
             .as_array()

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use wmall_client::{Client, ClientConfig, Source};
-use wmall_tests::{Cluster, bytes, wmall, wmall_fails};
+use wmall_tests::{Cluster, seeded_bytes, wmall, wmall_fails};
 
 #[path = "../../../client/examples/put_get.rs"]
 #[allow(dead_code)] // The example's `main` is unused here.
@@ -24,7 +24,7 @@ fn files_of_all_sizes_round_trip_and_are_reported() {
         30_000_000,
     ];
     for (i, size) in sizes.into_iter().enumerate() {
-        let content = bytes(i as u64, size);
+        let content = seeded_bytes(i as u64, size);
         let file = cluster.write("in", &content);
         let name = format!("blocks/dir/{i}.blk");
         let cid = cluster.put(&file, &[&name, "--ack", "all"]);
@@ -32,7 +32,7 @@ fn files_of_all_sizes_round_trip_and_are_reported() {
         cluster.assert_content(&name, &content);
         cluster.run(&["verify", &cid, "--deep"]);
 
-        let shown = cluster.json(&["file", "show", &cid]);
+        let shown = cluster.run_json(&["file", "show", &cid]);
         assert_eq!(shown["size"], size);
         assert_eq!(
             shown["chunks"].as_array().unwrap().len(),
@@ -40,21 +40,21 @@ fn files_of_all_sizes_round_trip_and_are_reported() {
         );
     }
 
-    let listing = cluster.json(&["ls", "blocks/dir/"]);
+    let listing = cluster.run_json(&["ls", "blocks/dir/"]);
     assert_eq!(listing.as_array().unwrap().len(), sizes.len());
     assert_eq!(
         cluster
-            .json(&["ls", "blocks", "--limit", "3"])
+            .run_json(&["ls", "blocks", "--limit", "3"])
             .as_array()
             .unwrap()
             .len(),
         3
     );
 
-    let bucket = &cluster.json(&["bucket", "show", "blocks"])[0];
+    let bucket = &cluster.run_json(&["bucket", "show", "blocks"])[0];
     assert_eq!(bucket["objects"], sizes.len());
     assert_eq!(bucket["bytes"], sizes.iter().sum::<usize>());
-    let status = cluster.json(&["status"]);
+    let status = cluster.run_json(&["status"]);
     assert_eq!(status["files"], sizes.len());
     assert_eq!(status["tickets"], 0);
 
@@ -91,20 +91,20 @@ fn files_of_all_sizes_round_trip_and_are_reported() {
                 .contains("metadata-1")
         );
     }
-    assert_eq!(cluster.json(&["node", "show", "data-1"])["state"], "up");
+    assert_eq!(cluster.run_json(&["node", "show", "data-1"])["state"], "up");
 
     cluster
-        .fails(&["bucket", "rm", "blocks"])
+        .run_expecting_failure(&["bucket", "rm", "blocks"])
         .expect(1, "not_empty");
     cluster.run(&["bucket", "create", "empty"]);
     cluster.run(&["bucket", "rm", "empty"]);
     cluster
-        .fails(&["bucket", "show", "empty"])
+        .run_expecting_failure(&["bucket", "show", "empty"])
         .expect(1, "not_found");
 
     // The SDK's example program works.
     let config = cluster.config();
-    let file = cluster.write("in", &bytes(99, 300_000));
+    let file = cluster.write("in", &seeded_bytes(99, 300_000));
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime
         .block_on(put_get::put_get(Path::new(&config), Path::new(&file)))
@@ -115,7 +115,7 @@ fn files_of_all_sizes_round_trip_and_are_reported() {
 #[ignore = "test-all"]
 fn cids_are_stable_and_chunks_are_deduplicated() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let content = bytes(7, 300_000);
+    let content = seeded_bytes(7, 300_000);
     let file = cluster.write("in", &content);
 
     // This CID was computed by an independent implementation of docs/formats.md.
@@ -131,13 +131,16 @@ fn cids_are_stable_and_chunks_are_deduplicated() {
         "twice is once"
     );
     let manifest = 32 + 5 * 32;
-    assert_eq!(cluster.json(&["status"])["chunk_bytes"], 300_000 + manifest);
-    assert_eq!(cluster.json(&["status"])["files"], 1);
+    assert_eq!(
+        cluster.run_json(&["status"])["chunk_bytes"],
+        300_000 + manifest
+    );
+    assert_eq!(cluster.run_json(&["status"])["files"], 1);
 
     let other = cluster.put(&file, &["--chunk-size", "128K"]);
     assert_ne!(other, cid, "the chunk size is part of the name");
 
-    let stdin = std::process::Command::new(wmall_tests::binary())
+    let stdin = std::process::Command::new(wmall_tests::wmall_binary_path())
         .args([
             "--config",
             &cluster.config(),
@@ -152,11 +155,11 @@ fn cids_are_stable_and_chunks_are_deduplicated() {
         .unwrap();
     assert_eq!(String::from_utf8(stdin.stdout).unwrap().trim(), cid);
 
-    let chunk = cluster.json(&["file", "show", &cid])["chunks"][0]
+    let chunk = cluster.run_json(&["file", "show", &cid])["chunks"][0]
         .as_str()
         .unwrap()
         .to_string();
-    let view = &cluster.json(&["chunk", "show", &chunk])[0];
+    let view = &cluster.run_json(&["chunk", "show", &chunk])[0];
     assert_eq!(view["grade"], "stable");
     assert_eq!(view["pieces"].as_array().unwrap().len(), 3);
 }
@@ -165,7 +168,7 @@ fn cids_are_stable_and_chunks_are_deduplicated() {
 #[ignore = "test-all"]
 fn ranges_are_inclusive_and_end_with_the_file() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let content = bytes(9, 200_000);
+    let content = seeded_bytes(9, 200_000);
     let file = cluster.write("in", &content);
     let cid = cluster.put(&file, &["--chunk-size", "64K"]);
     let get = |range: &str| {
@@ -188,12 +191,12 @@ fn ranges_are_inclusive_and_end_with_the_file() {
 
     for range in ["200000-200000", "200000-"] {
         cluster
-            .fails(&["get", &cid, "--range", range, "-O", "-"])
+            .run_expecting_failure(&["get", &cid, "--range", range, "-O", "-"])
             .expect(1, "range_out_of_bounds");
     }
     assert_eq!(
         cluster
-            .fails(&["get", &cid, "--range", "9-5", "-O", "-"])
+            .run_expecting_failure(&["get", &cid, "--range", "9-5", "-O", "-"])
             .exit,
         2
     );
@@ -203,7 +206,7 @@ fn ranges_are_inclusive_and_end_with_the_file() {
 #[ignore = "test-all"]
 fn download_reads_are_cancel_safe() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let content = bytes(10, 400_000);
+    let content = seeded_bytes(10, 400_000);
     let id = cluster
         .put(&cluster.write("in", &content), &["--chunk-size", "64K"])
         .parse()
@@ -238,7 +241,7 @@ fn download_reads_are_cancel_safe() {
 #[ignore = "test-all"]
 fn proofs_are_checked_offline() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let content = bytes(3, 5 * 65_536 + 10);
+    let content = seeded_bytes(3, 5 * 65_536 + 10);
     let file = cluster.write("in", &content);
     let cid = cluster.put(&file, &["--chunk-size", "64K"]);
     let other = cluster.put(&file, &["--chunk-size", "128K"]);
@@ -249,7 +252,7 @@ fn proofs_are_checked_offline() {
         cluster.run(&["proof", &cid, "--chunk", "4"]).as_bytes(),
     );
     cluster
-        .fails(&["proof", &cid, "--chunk", "6"])
+        .run_expecting_failure(&["proof", &cid, "--chunk", "6"])
         .expect(1, "not_found");
     drop(cluster.run(&["status"]));
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use serde_json::Value;
 use wmall_tests::chain::ChainUsers;
-use wmall_tests::{Cluster, bytes, section, wait_until, wmall};
+use wmall_tests::{Cluster, config_section_mut, seeded_bytes, wait_until, wmall};
 
-const LONG: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Size of each test file, which is one chunk. Five files fill a segment in any order, so a rebuilt
 /// disk fits the same number of files.
 const FILE_BYTES: usize = 6 << 20;
@@ -15,8 +15,8 @@ const FILE_BYTES: usize = 6 << 20;
 /// disk's 224 usable MiB: six full segments of 32 MiB, and four files in the seventh.
 const FILES_WHEN_FULL: usize = 34;
 
-fn ratio_and_level(cluster: &Cluster) -> (f64, String) {
-    let report = cluster.json(&["capacity"]);
+fn capacity_ratio_and_level(cluster: &Cluster) -> (f64, String) {
+    let report = cluster.run_json(&["capacity"]);
     (
         report["ratio_ppm"].as_f64().unwrap() / 1e6,
         report["level"].as_str().unwrap().to_string(),
@@ -25,8 +25,8 @@ fn ratio_and_level(cluster: &Cluster) -> (f64, String) {
 
 /// Returns the ratio and level once heartbeats have reported `bytes_put` on every node.
 fn wait_for_reported_usage(cluster: &Cluster, bytes_put: u64) -> (f64, String) {
-    wait_until("heartbeats tell of it", LONG, || {
-        let status = cluster.json(&["status"]);
+    wait_until("heartbeats tell of it", WAIT_TIMEOUT, || {
+        let status = cluster.run_json(&["status"]);
         let used = |n: &Value| n["disks"][0]["used_bytes"].as_u64().unwrap();
         status["nodes"]
             .as_array()
@@ -34,12 +34,12 @@ fn wait_for_reported_usage(cluster: &Cluster, bytes_put: u64) -> (f64, String) {
             .iter()
             .all(|n| used(n) >= bytes_put)
     });
-    ratio_and_level(cluster)
+    capacity_ratio_and_level(cluster)
 }
 
 /// Waits until the data nodes know the capacity level. The leader computes the level once per
 /// heartbeat interval, and sends it in its next responses.
-fn wait_until_nodes_know_the_level(cluster: &Cluster) {
+fn wait_until_nodes_know_capacity_level(cluster: &Cluster) {
     cluster.wait_heartbeats(3);
 }
 
@@ -67,14 +67,14 @@ fn full_cluster_stops_writes_by_role_and_recovers() {
     ];
     let cluster = Cluster::up_with(&[&options[..], &["--upload-grace", "10s"], &chain].concat());
     cluster.run(&["bucket", "create", "ledger"]);
-    let validator = cluster.user("validator", "v1", &["ledger:write"]);
+    let validator = cluster.create_user("validator", "v1", &["ledger:write"]);
 
     let mut seed = 0;
     let mut seen = vec![];
     let mut files = vec![];
     let mut put = |config: &str, name: &str| {
         seed += 1;
-        let path = cluster.write("in", &bytes(seed, FILE_BYTES));
+        let path = cluster.write("in", &seeded_bytes(seed, FILE_BYTES));
         let place = format!("ledger/{name}-{seed}");
         wmall(&[
             "--config",
@@ -110,7 +110,7 @@ fn full_cluster_stops_writes_by_role_and_recovers() {
 
         seen.push((ratio, level));
         if ratio >= 0.90 {
-            wait_until_nodes_know_the_level(&cluster);
+            wait_until_nodes_know_capacity_level(&cluster);
         }
     };
 
@@ -118,7 +118,7 @@ fn full_cluster_stops_writes_by_role_and_recovers() {
         stopped.contains("error[cluster_full]") && stopped.contains("wmall capacity"),
         "{stopped}"
     );
-    let (at, level) = ratio_and_level(&cluster);
+    let (at, level) = capacity_ratio_and_level(&cluster);
     assert!(
         (0.90..0.95).contains(&at) && level == "writes_stopped",
         "{at} {level}"
@@ -135,7 +135,7 @@ fn full_cluster_stops_writes_by_role_and_recovers() {
         "{seen:?}"
     );
 
-    let summary = cluster.json(&["status"])["summary"]
+    let summary = cluster.run_json(&["status"])["summary"]
         .as_str()
         .unwrap()
         .to_string();
@@ -148,7 +148,7 @@ fn full_cluster_stops_writes_by_role_and_recovers() {
             attempt < 20,
             "{} and {more} files are stored: {:?}",
             files.len(),
-            ratio_and_level(&cluster)
+            capacity_ratio_and_level(&cluster)
         );
 
         let output = put(&validator, "v");
@@ -164,17 +164,17 @@ fn full_cluster_stops_writes_by_role_and_recovers() {
             // Data nodes learn the capacity level at different times, so one node can store a piece
             // of an upload that another node rejects. Such uncommitted pieces count as used space
             // until they expire.
-            wait_until("staged pieces expire", LONG, || {
-                ratio_and_level(&cluster).0 < 0.95
+            wait_until("staged pieces expire", WAIT_TIMEOUT, || {
+                capacity_ratio_and_level(&cluster).0 < 0.95
             });
         }
-        wait_until_nodes_know_the_level(&cluster);
+        wait_until_nodes_know_capacity_level(&cluster);
     }
 
     assert!(
-        more > 0 && ratio_and_level(&cluster).0 >= 0.95,
+        more > 0 && capacity_ratio_and_level(&cluster).0 >= 0.95,
         "{more} {:?}",
-        ratio_and_level(&cluster)
+        capacity_ratio_and_level(&cluster)
     );
 
     // Then the chain that archives here stalls and reports why.
@@ -184,21 +184,23 @@ fn full_cluster_stops_writes_by_role_and_recovers() {
     assert!(why.contains("full"), "{why}");
 
     // Lost pieces are still rebuilt.
-    cluster.devnet("stop", "data-3", &[]);
-    cluster.devnet("start", "data-3", &["--wipe"]);
+    cluster.control_node("stop", "data-3", &[]);
+    cluster.control_node("start", "data-3", &["--wipe"]);
     let grades = |s: &Value, names: &[&str]| {
         names
             .iter()
             .map(|g| s["chunks"][g].as_u64().unwrap())
             .sum::<u64>()
     };
-    cluster.wait_status("its pieces are missed", LONG, |s| {
+    cluster.wait_status("its pieces are missed", WAIT_TIMEOUT, |s| {
         grades(s, &["warning"]) > 0
     });
     let bad = ["warning", "danger", "unavailable", "lost"];
-    cluster.wait_status("its disk is full again", LONG, |s| grades(s, &bad) == 0);
-    wait_until("and its heartbeats say so", LONG, || {
-        ratio_and_level(&cluster).0 >= 0.95
+    cluster.wait_status("its disk is full again", WAIT_TIMEOUT, |s| {
+        grades(s, &bad) == 0
+    });
+    wait_until("and its heartbeats say so", WAIT_TIMEOUT, || {
+        capacity_ratio_and_level(&cluster).0 >= 0.95
     });
 
     // Reads and deletes still work, and deleting frees capacity.
@@ -206,10 +208,10 @@ fn full_cluster_stops_writes_by_role_and_recovers() {
     for file in &files[..files.len() / 2] {
         cluster.run(&["rm", file, "--purge"]);
     }
-    wait_until("it is safe again", LONG, || {
-        ratio_and_level(&cluster).1 == "safe"
+    wait_until("it is safe again", WAIT_TIMEOUT, || {
+        capacity_ratio_and_level(&cluster).1 == "safe"
     });
-    wait_until("everybody may write again", LONG, || {
+    wait_until("everybody may write again", WAIT_TIMEOUT, || {
         put(&config, "d").status.success()
     });
 
@@ -219,11 +221,11 @@ fn full_cluster_stops_writes_by_role_and_recovers() {
     );
     let blocks = waiting["height"].clone();
     assert_eq!(
-        cluster.json(&["chain", "audit", "--to", &blocks.to_string()])["blocks"],
+        cluster.run_json(&["chain", "audit", "--to", &blocks.to_string()])["blocks"],
         blocks
     );
     assert_eq!(
-        cluster.json(&["chain", "status"])["view"],
+        cluster.run_json(&["chain", "status"])["view"],
         waiting["view"],
         "no primary was replaced for it"
     );
@@ -235,17 +237,17 @@ fn full_cluster_stops_writes_by_role_and_recovers() {
 fn full_metadata_volume_rejects_puts_not_deletes() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
-    let file = cluster.write("in", &bytes(1, 1 << 20));
+    let file = cluster.write("in", &seeded_bytes(1, 1 << 20));
     cluster.put(&file, &["b/before"]);
 
     let set_reserve = |member: &str, reserve_bytes: i64| {
         cluster.reconfigure(member, |config| {
-            section(config, "volume")
+            config_section_mut(config, "volume")
                 .insert("reserve_bytes".into(), reserve_bytes.to_string().into());
         });
     };
     let finding = || {
-        let findings = cluster.json_any(&["health"]);
+        let findings = cluster.run_json_ignoring_exit_code(&["health"]);
         let all = findings.as_array().cloned().unwrap_or_default();
         all.into_iter().find(|f| f["code"] == "METADATA_VOLUME_LOW")
     };
@@ -260,7 +262,7 @@ fn full_metadata_volume_rejects_puts_not_deletes() {
             .as_str()
             .is_some_and(|what| what.contains("metadata-1"))
     };
-    wait_until("the member is named", LONG, || {
+    wait_until("the member is named", WAIT_TIMEOUT, || {
         finding().is_some_and(|f| named(&f) && f["severity"] == "warning")
     });
     cluster.put(&file, &["b/second"]);
@@ -270,20 +272,20 @@ fn full_metadata_volume_rejects_puts_not_deletes() {
         stderr.contains("error[cluster_full]")
             && stderr.contains("the metadata volume of metadata-")
     };
-    wait_until("a quorum is at risk", LONG, || {
+    wait_until("a quorum is at risk", WAIT_TIMEOUT, || {
         let output = try_to_put();
         !output.status.success() && refused(&String::from_utf8_lossy(&output.stderr))
     });
 
     let is_full = || {
-        let findings = cluster.json_any(&["health"]);
+        let findings = cluster.run_json_ignoring_exit_code(&["health"]);
         findings
             .as_array()
             .is_some_and(|all| all.iter().any(|f| f["code"] == "METADATA_FULL"))
     };
     assert!(is_full());
     cluster
-        .fails(&["bucket", "create", "other"])
+        .run_expecting_failure(&["bucket", "create", "other"])
         .expect(1, "cluster_full");
 
     // Reads, deletes and operator commands still work.
@@ -293,9 +295,9 @@ fn full_metadata_volume_rejects_puts_not_deletes() {
     cluster.run(&["layout", "revert"]);
 
     set_reserve("metadata-2", 0);
-    wait_until("everybody may write again", LONG, || {
+    wait_until("everybody may write again", WAIT_TIMEOUT, || {
         try_to_put().status.success()
     });
     set_reserve("metadata-1", 0);
-    wait_until("the finding goes", LONG, || finding().is_none());
+    wait_until("the finding goes", WAIT_TIMEOUT, || finding().is_none());
 }

@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use wmall_tests::segments;
-use wmall_tests::status::{all_stable, chunks, disk, pieces, slots};
-use wmall_tests::{Cluster, Files, bytes, wmall};
+use wmall_tests::status::{all_stable, count_chunks_with_grades, disk, piece_count, slot_count};
+use wmall_tests::{Cluster, StoredFiles, seeded_bytes, wmall};
 
-const LONG: Duration = Duration::from_secs(90);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Puts and gets files until `stop` is set. Every call must succeed.
-fn run_client_load(cluster: &Cluster, client: u64, stop: &AtomicBool) -> Files {
-    let mut files = Files::new();
+fn run_client_load(cluster: &Cluster, client: u64, stop: &AtomicBool) -> StoredFiles {
+    let mut files = StoredFiles::new();
     while !stop.load(Ordering::Relaxed) {
         let seed = 1000 * client + files.len() as u64;
         files.extend(cluster.put_files(seed..seed + 1, 400_000, &["--chunk-size", "64K"]));
@@ -38,9 +38,9 @@ fn drain_and_reweight_under_load_fail_no_client() {
     ];
     let cluster = Cluster::up_with(&options);
     let mut files = cluster.put_files(1..7, 2 << 20, &["--chunk-size", "256K"]);
-    cluster.wait_status("everything is stable", LONG, all_stable);
+    cluster.wait_status("everything is stable", WAIT_TIMEOUT, all_stable);
 
-    let dry = cluster.json(&["node", "drain", "data-4", "--dry-run"]);
+    let dry = cluster.run_json(&["node", "drain", "data-4", "--dry-run"]);
     assert!(
         dry["slots"].as_u64().unwrap() > 125 && dry["stuck"] == 0 && dry["draining"] == false,
         "{dry}"
@@ -55,12 +55,12 @@ fn drain_and_reweight_under_load_fail_no_client() {
         });
 
         cluster.run(&["node", "drain", "data-4", "--wait", "5min"]);
-        let staged = cluster.json(&["layout", "stage", "data-2/disk-1", "--weight", "50"]);
+        let staged = cluster.run_json(&["layout", "stage", "data-2/disk-1", "--weight", "50"]);
         let draft = staged["version"].to_string();
-        let held = slots(&cluster.json(&["status"]), "data-2");
+        let held = slot_count(&cluster.run_json(&["status"]), "data-2");
         cluster.run(&["layout", "apply", "--draft", &draft, "--yes"]);
-        cluster.wait_status("the lighter disk has given some away", LONG, |s| {
-            slots(s, "data-2") < held * 4 / 5
+        cluster.wait_status("the lighter disk has given some away", WAIT_TIMEOUT, |s| {
+            slot_count(s, "data-2") < held * 4 / 5
                 && s["repair"]["moving"] == 0
                 && s["repair"]["waiting"] == 0
         });
@@ -74,19 +74,19 @@ fn drain_and_reweight_under_load_fail_no_client() {
         "everybody was served"
     );
     files.extend(served.into_iter().flatten());
-    cluster.wait_status("it holds nothing", LONG, |s| {
-        slots(s, "data-4") == 0 && pieces(s, "data-4") == 0
+    cluster.wait_status("it holds nothing", WAIT_TIMEOUT, |s| {
+        slot_count(s, "data-4") == 0 && piece_count(s, "data-4") == 0
     });
 
     // Stopping the drained node affects nothing.
-    cluster.devnet("stop", "data-4", &[]);
-    cluster.wait_status("everything is stable without it", LONG, all_stable);
+    cluster.control_node("stop", "data-4", &[]);
+    cluster.wait_status("everything is stable without it", WAIT_TIMEOUT, all_stable);
     cluster.assert_files_pass_deep_verify(&files);
 
-    cluster.devnet("start", "data-4", &[]);
+    cluster.control_node("start", "data-4", &[]);
     cluster.run(&["node", "undrain", "data-4"]);
-    cluster.wait_status("it is used again", LONG, |s| {
-        slots(s, "data-4") > 125 && all_stable(s)
+    cluster.wait_status("it is used again", WAIT_TIMEOUT, |s| {
+        slot_count(s, "data-4") > 125 && all_stable(s)
     });
 }
 
@@ -122,7 +122,7 @@ fn drain_that_breaks_zone_rule_is_rejected() {
         "3",
     ]);
     cluster.put(
-        &cluster.write("in", &bytes(1, 1 << 20)),
+        &cluster.write("in", &seeded_bytes(1, 1 << 20)),
         &["--chunk-size", "64K"],
     );
 
@@ -132,7 +132,7 @@ fn drain_that_breaks_zone_rule_is_rejected() {
 
     // The drain is allowed when another node in the same zone can take over.
     cluster.run(&["node", "drain", "data-1", "--wait", "2min"]);
-    assert_eq!(slots(&cluster.json(&["status"]), "data-1"), 0);
+    assert_eq!(slot_count(&cluster.run_json(&["status"]), "data-1"), 0);
 }
 
 /// An unreadable piece blocks only its own slot. Everything else moves, the job reports what remains, and it
@@ -153,27 +153,31 @@ fn unreadable_piece_blocks_only_its_slot() {
     let cluster = Cluster::up_with(&options);
     cluster.run(&["pool", "create", "single", "--scheme", "1x", "--pgs", "16"]);
     let files = cluster.put_files(1..5, 2 << 20, &["--pool", "single", "--chunk-size", "64K"]);
-    cluster.wait_status("data-2 has some of it", LONG, |s| pieces(s, "data-2") > 8);
+    cluster.wait_status("data-2 has some of it", WAIT_TIMEOUT, |s| {
+        piece_count(s, "data-2") > 8
+    });
 
-    cluster.devnet("stop", "data-2", &[]);
-    let held = segments::pieces(&cluster.disk("data-2"));
+    cluster.control_node("stop", "data-2", &[]);
+    let held = segments::read_live_pieces(&cluster.first_disk_dir("data-2"));
     held.values()
         .find(|piece| piece.length == 64 << 10)
         .unwrap()
         .corrupt();
-    cluster.devnet("start", "data-2", &[]);
+    cluster.control_node("start", "data-2", &[]);
 
-    let job = cluster.json(&["node", "drain", "data-2"])["job"].to_string();
-    cluster.wait_status("all else is elsewhere", LONG, |s| {
-        slots(s, "data-2") == 0 && s["repair"]["moving"] == 1 && chunks(s, &["lost"]) == 1
+    let job = cluster.run_json(&["node", "drain", "data-2"])["job"].to_string();
+    cluster.wait_status("all else is elsewhere", WAIT_TIMEOUT, |s| {
+        slot_count(s, "data-2") == 0
+            && s["repair"]["moving"] == 1
+            && count_chunks_with_grades(s, &["lost"]) == 1
     });
-    let left = cluster.json(&["job", "show", &job]);
+    let left = cluster.run_json(&["job", "show", &job]);
     assert_eq!(
         (&left["state"], &left["leaving"]),
         (&"running".into(), &1.into()),
         "{left}"
     );
-    let findings = cluster.json_any(&["health"]);
+    let findings = cluster.run_json_ignoring_exit_code(&["health"]);
     assert!(
         findings
             .as_array()
@@ -196,7 +200,8 @@ fn unreadable_piece_blocks_only_its_slot() {
         ]);
         !got.status.success()
     };
-    let (unreadable, intact): (Files, Files) = files.into_iter().partition(is_unreadable);
+    let (unreadable, intact): (StoredFiles, StoredFiles) =
+        files.into_iter().partition(is_unreadable);
     assert_eq!(
         (unreadable.len(), intact.len()),
         (1, 3),
@@ -207,13 +212,13 @@ fn unreadable_piece_blocks_only_its_slot() {
     }
 
     cluster.run(&["rm", &unreadable[0].0, "--purge"]);
-    let done = cluster.json(&["job", "watch", &job, "--wait", "2min"]);
+    let done = cluster.run_json(&["job", "watch", &job, "--wait", "2min"]);
     assert_eq!(done["state"], "done");
-    cluster.wait_status("it holds nothing", LONG, |s| {
-        pieces(s, "data-2") == 0 && s["tickets"] == 0
+    cluster.wait_status("it holds nothing", WAIT_TIMEOUT, |s| {
+        piece_count(s, "data-2") == 0 && s["tickets"] == 0
     });
     assert_eq!(
-        disk(&cluster.json(&["status"]), "data-2", "disk-1")["slots"],
+        disk(&cluster.run_json(&["status"]), "data-2", "disk-1")["slots"],
         0
     );
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::Value;
-use wmall_tests::{Cluster, bytes, restore_member, wait_until, wmall, wmall_fails};
+use wmall_tests::{Cluster, restore_member, seeded_bytes, wait_until, wmall, wmall_fails};
 
 fn config_of(cluster: &Cluster, node: &str) -> String {
     cluster
@@ -20,7 +20,7 @@ fn data_directory(cluster: &Cluster, node: &str) -> PathBuf {
     cluster.devnet_dir().join("nodes").join(node).join("data")
 }
 
-const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
+const METADATA_NODES: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 
 #[test]
 fn snapshot_restore_holds_deletion_until_allowed() {
@@ -33,13 +33,13 @@ fn snapshot_restore_holds_deletion_until_allowed() {
         "2s",
     ]);
     cluster.run(&["bucket", "create", "b"]);
-    let before = bytes(1, 3_000_000);
-    let after = bytes(2, 2_000_000);
+    let before = seeded_bytes(1, 3_000_000);
+    let after = seeded_bytes(2, 2_000_000);
     let file = cluster.write("before", &before);
     let kept = cluster.put(&file, &["b/kept", "--chunk-size", "1M", "--ack", "all"]);
 
     let snapshot = cluster.path("meta.snap");
-    let summary = cluster.json(&["meta", "snapshot", "save", &snapshot]);
+    let summary = cluster.run_json(&["meta", "snapshot", "save", &snapshot]);
     assert_eq!(
         (&summary["files"], &summary["objects"], &summary["chunks"]),
         (&1.into(), &1.into(), &4.into()),
@@ -92,9 +92,11 @@ fn snapshot_restore_holds_deletion_until_allowed() {
         );
     }
 
-    MEMBERS.iter().for_each(|m| cluster.devnet("kill", m, &[]));
+    METADATA_NODES
+        .iter()
+        .for_each(|m| cluster.control_node("kill", m, &[]));
     let mut incarnation = None;
-    for member in MEMBERS {
+    for member in METADATA_NODES {
         let config = config_of(&cluster, member);
         let refused = wmall_fails(&[
             "--config", &config, "meta", "snapshot", "restore", &snapshot,
@@ -111,7 +113,9 @@ fn snapshot_restore_holds_deletion_until_allowed() {
         assert!(incarnation.is_some());
     }
 
-    MEMBERS.iter().for_each(|m| cluster.devnet("start", m, &[]));
+    METADATA_NODES
+        .iter()
+        .for_each(|m| cluster.control_node("start", m, &[]));
     cluster.wait_status("all nodes are heard of", Duration::from_secs(60), |s| {
         s["deletion_held"] == true
             && s["nodes"]
@@ -124,13 +128,13 @@ fn snapshot_restore_holds_deletion_until_allowed() {
     cluster.assert_content("b/kept", &before);
     cluster.run(&["verify", &kept, "--deep"]);
     cluster
-        .fails(&["get", &lost, "-O", "-"])
+        .run_expecting_failure(&["get", &lost, "-O", "-"])
         .expect(1, "not_found");
 
     // The lost file's pieces are still on disk, and new puts work.
     let pieces = |s: &Value| s["nodes"][0]["disks"][0]["pieces"].as_u64().unwrap();
-    assert_eq!(pieces(&cluster.json(&["status"])), 4 + 3);
-    let again = cluster.write("again", &bytes(3, 1_000_000));
+    assert_eq!(pieces(&cluster.run_json(&["status"])), 4 + 3);
+    let again = cluster.write("again", &seeded_bytes(3, 1_000_000));
     let new = cluster.put(&again, &["b/new", "--ack", "all"]);
     cluster.run(&["verify", &new, "--deep"]);
     cluster.run(&["rm", "b/new", "--purge"]);
@@ -145,7 +149,7 @@ fn snapshot_restore_holds_deletion_until_allowed() {
     });
     cluster.run(&["verify", &kept, "--deep"]);
 
-    let listed = cluster.json(&["meta", "snapshot", "ls"]);
+    let listed = cluster.run_json(&["meta", "snapshot", "ls"]);
     let listed = listed.as_array().unwrap();
     assert!(
         listed
@@ -166,16 +170,16 @@ fn backups_are_periodic_and_pruned() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
 
-    cluster.devnet("stop", "metadata-1", &[]);
+    cluster.control_node("stop", "metadata-1", &[]);
     let config = config_of(&cluster, "metadata-1");
     let folder = cluster.path("backups");
     let text = std::fs::read_to_string(&config).unwrap();
     let backup = format!("{text}\n[backup]\ndir = \"{folder}\"\nevery = \"1s\"\nkeep = 2\n");
     std::fs::write(&config, backup).unwrap();
-    cluster.devnet("start", "metadata-1", &[]);
+    cluster.control_node("start", "metadata-1", &[]);
 
     let files = || -> Vec<String> {
-        let listed = cluster.json(&["meta", "snapshot", "ls"]);
+        let listed = cluster.run_json(&["meta", "snapshot", "ls"]);
         let backups = listed
             .as_array()
             .unwrap()
@@ -191,7 +195,7 @@ fn backups_are_periodic_and_pruned() {
         seen.len() >= 4
     });
 
-    cluster.devnet("stop", "metadata-1", &[]);
+    cluster.control_node("stop", "metadata-1", &[]);
     let files = std::fs::read_dir(&folder)
         .unwrap()
         .map(|e| e.unwrap().path().display().to_string());
@@ -210,16 +214,16 @@ fn backups_are_periodic_and_pruned() {
 #[ignore = "test-all"]
 fn wiped_member_rejoins_and_membership_can_change() {
     let cluster = Cluster::up_with(&["--data", "3"]);
-    let content = bytes(1, 1_000_000);
+    let content = seeded_bytes(1, 1_000_000);
     let file = cluster.write("in", &content);
     let cid = cluster.put(&file, &[]);
 
     for round in 0..2 {
         let name = cluster.leader();
-        cluster.devnet("kill", &name, &[]);
-        cluster.devnet("start", &name, &["--wipe"]);
+        cluster.control_node("kill", &name, &[]);
+        cluster.control_node("start", &name, &["--wipe"]);
 
-        let members = cluster.json(&["meta", "member", "ls"]);
+        let members = cluster.run_json(&["meta", "member", "ls"]);
         let ids: Vec<u64> = members
             .as_array()
             .unwrap()
@@ -232,23 +236,23 @@ fn wiped_member_rejoins_and_membership_can_change() {
     }
 
     // The newest member counts towards a quorum: writes succeed with only it and one other member.
-    let members = cluster.json(&["meta", "member", "ls"]);
+    let members = cluster.run_json(&["meta", "member", "ls"]);
     let name_of = |id: u64| -> String {
         let member = members.as_array().unwrap().iter().find(|m| m["id"] == id);
         member.unwrap()["name"].as_str().unwrap().to_string()
     };
     let newest = name_of(5);
-    let victim = MEMBERS.into_iter().find(|m| *m != newest).unwrap();
-    cluster.devnet("kill", victim, &[]);
+    let victim = METADATA_NODES.into_iter().find(|m| *m != newest).unwrap();
+    cluster.control_node("kill", victim, &[]);
     cluster.run(&["bucket", "create", "b"]);
-    cluster.devnet("start", victim, &[]);
+    cluster.control_node("start", victim, &[]);
 
     cluster
-        .fails(&["meta", "member", "rm", "99"])
+        .run_expecting_failure(&["meta", "member", "rm", "99"])
         .expect(1, "not_found");
     let address = members[0]["address"].as_str().unwrap();
     cluster
-        .fails(&[
+        .run_expecting_failure(&[
             "meta",
             "member",
             "add",
@@ -261,7 +265,7 @@ fn wiped_member_rejoins_and_membership_can_change() {
     cluster.run(&["meta", "member", "rm", "4"]);
     assert_eq!(
         cluster
-            .json(&["meta", "member", "ls"])
+            .run_json(&["meta", "member", "ls"])
             .as_array()
             .unwrap()
             .len(),
@@ -284,7 +288,7 @@ fn run_offline(config: &str, args: &[&str]) -> Value {
 
 /// Waits until `member` has replicated every committed entry.
 fn wait_until_caught_up(cluster: &Cluster, member: &str) {
-    let reached = cluster.json(&["status"])["index"].as_u64().unwrap();
+    let reached = cluster.run_json(&["status"])["index"].as_u64().unwrap();
     cluster.wait_status(
         "the member has all there is",
         Duration::from_secs(30),
@@ -305,7 +309,7 @@ fn lost_majority_is_recovered_from_survivor() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
     let mut files = cluster.put_files(1..4, 300_000, &[]);
-    let named = bytes(9, 2_500_000);
+    let named = seeded_bytes(9, 2_500_000);
     let path = cluster.write("named", &named);
     files.push((
         cluster.put(&path, &["b/named", "--chunk-size", "1M", "--ack", "all"]),
@@ -314,10 +318,14 @@ fn lost_majority_is_recovered_from_survivor() {
 
     // The survivor is a follower, so it may hold entries without knowing that they were committed.
     let leader = cluster.leader();
-    let survivor = MEMBERS.into_iter().find(|m| *m != leader).unwrap();
+    let survivor = METADATA_NODES.into_iter().find(|m| *m != leader).unwrap();
     wait_until_caught_up(&cluster, survivor);
-    let lost: Vec<&str> = MEMBERS.into_iter().filter(|m| *m != survivor).collect();
-    lost.iter().for_each(|m| cluster.devnet("kill", m, &[]));
+    let lost: Vec<&str> = METADATA_NODES
+        .into_iter()
+        .filter(|m| *m != survivor)
+        .collect();
+    lost.iter()
+        .for_each(|m| cluster.control_node("kill", m, &[]));
     for member in &lost {
         std::fs::remove_dir_all(data_directory(&cluster, member)).unwrap();
         std::fs::create_dir(data_directory(&cluster, member)).unwrap();
@@ -346,7 +354,7 @@ fn lost_majority_is_recovered_from_survivor() {
     wmall_fails(&[&recover[..], &["--yes"]].concat()).expect(5, "unsafe");
     wmall_fails(&[&["--config", &config], &local[..]].concat()).expect(5, "unsafe");
 
-    cluster.devnet("kill", survivor, &[]);
+    cluster.control_node("kill", survivor, &[]);
     let stopped = cluster.path("stopped.snap");
     let saved = run_offline(&config, &["meta", "snapshot", "save", "--local", &stopped]);
     assert_eq!(
@@ -383,7 +391,7 @@ fn lost_majority_is_recovered_from_survivor() {
     );
     wmall_fails(&[&recover[..], &["--yes"]].concat()).expect(5, "unsafe");
 
-    cluster.devnet("start", survivor, &[]);
+    cluster.control_node("start", survivor, &[]);
     cluster.wait_status(
         "all data nodes are heard of",
         Duration::from_secs(60),
@@ -398,7 +406,7 @@ fn lost_majority_is_recovered_from_survivor() {
     );
     assert_eq!(
         cluster
-            .json(&["meta", "member", "ls"])
+            .run_json(&["meta", "member", "ls"])
             .as_array()
             .unwrap()
             .len(),
@@ -413,9 +421,9 @@ fn lost_majority_is_recovered_from_survivor() {
 
     // The lost nodes rejoin as new members, and form a quorum without the survivor.
     for member in &lost {
-        cluster.devnet("start", member, &["--wipe"]);
+        cluster.control_node("start", member, &["--wipe"]);
     }
-    let members = cluster.json(&["meta", "member", "ls"]);
+    let members = cluster.run_json(&["meta", "member", "ls"]);
     let ids: Vec<u64> = members
         .as_array()
         .unwrap()
@@ -428,10 +436,10 @@ fn lost_majority_is_recovered_from_survivor() {
         "{members}"
     );
 
-    cluster.devnet("kill", survivor, &[]);
+    cluster.control_node("kill", survivor, &[]);
     cluster.run(&["bucket", "create", "c"]);
     files.extend(cluster.put_files(6..7, 300_000, &[]));
-    cluster.devnet("start", survivor, &[]);
+    cluster.control_node("start", survivor, &[]);
 
     cluster.wait_status("the data nodes have looked", Duration::from_secs(60), |s| {
         s["chunks"]["stable"] != 0 && s["chunks"]["unavailable"] == 0 && s["chunks"]["lost"] == 0
@@ -448,7 +456,7 @@ fn corrupt_raft_log_is_rejected_with_remedy() {
         cluster.run(&["bucket", "create", &format!("b-{i}")]);
     }
 
-    cluster.devnet("kill", "metadata-1", &[]);
+    cluster.control_node("kill", "metadata-1", &[]);
     let log = data_directory(&cluster, "metadata-1").join("raft/0000000000.seg");
     let mut content = std::fs::read(&log).unwrap();
     content[200] ^= 1;

@@ -6,12 +6,12 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use serde_json::Value;
-use wmall_tests::status::{disk, is_at_rest};
-use wmall_tests::{Cluster, Files, bytes, wait_until, wmall};
+use wmall_tests::status::{disk, is_redundant_and_idle};
+use wmall_tests::{Cluster, StoredFiles, seeded_bytes, wait_until, wmall};
 
-const LONG: Duration = Duration::from_secs(90);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
-fn put_sample_files(cluster: &Cluster) -> Files {
+fn put_sample_files(cluster: &Cluster) -> StoredFiles {
     cluster.put_files(1..5, 3 << 20, &["--chunk-size", "256K"])
 }
 
@@ -24,26 +24,28 @@ fn job_pauses_resumes_cancels_and_survives_failover() {
     // Move few slots at a time, so that the job can be paused while it is in progress.
     ["metadata-1", "metadata-2", "metadata-3"]
         .iter()
-        .for_each(|member| cluster.limit_moves(member, 4));
+        .for_each(|member| cluster.limit_concurrent_slot_moves(member, 4));
     let files = put_sample_files(&cluster);
-    cluster.wait_status("everything is quiet", LONG, is_at_rest);
+    cluster.wait_status("everything is quiet", WAIT_TIMEOUT, is_redundant_and_idle);
 
-    let started = cluster.json(&["node", "drain", "data-2"]);
+    let started = cluster.run_json(&["node", "drain", "data-2"]);
     assert_eq!(started["job"], 1, "{started}");
-    wait_until("slots move", LONG, || {
+    wait_until("slots move", WAIT_TIMEOUT, || {
         cluster.run(&["events"]).contains("slots_move")
     });
 
-    let paused = cluster.json(&["job", "pause", "1"]);
+    let paused = cluster.run_json(&["job", "pause", "1"]);
     assert_eq!(paused["state"], "paused");
     // Moves in progress complete, and no new ones start.
-    cluster.wait_status("it stands still", LONG, |s| s["repair"]["moving"] == 0);
-    let held = cluster.json(&["job", "show", "1"])["slots_left"]
+    cluster.wait_status("it stands still", WAIT_TIMEOUT, |s| {
+        s["repair"]["moving"] == 0
+    });
+    let held = cluster.run_json(&["job", "show", "1"])["slots_left"]
         .as_u64()
         .unwrap();
     assert!(held > 0, "it was over before it was paused");
 
-    let findings = cluster.json_any(&["health"]);
+    let findings = cluster.run_json_ignoring_exit_code(&["health"]);
     assert!(
         findings
             .as_array()
@@ -52,10 +54,12 @@ fn job_pauses_resumes_cancels_and_survives_failover() {
             .any(|f| f["code"] == "JOBS_PAUSED"),
         "{findings}"
     );
-    cluster.fails(&["health"]).expect(3, "health_warning");
+    cluster
+        .run_expecting_failure(&["health"])
+        .expect(3, "health_warning");
 
     let muted = || {
-        let findings = cluster.json_any(&["health"]);
+        let findings = cluster.run_json_ignoring_exit_code(&["health"]);
         findings
             .as_array()?
             .iter()
@@ -69,20 +73,22 @@ fn job_pauses_resumes_cancels_and_survives_failover() {
             .status
             .success()
     };
-    wait_until("what is muted does not count", LONG, is_healthy);
+    wait_until("what is muted does not count", WAIT_TIMEOUT, is_healthy);
 
     cluster.run(&["health", "unmute", "JOBS_PAUSED"]);
     assert_eq!(muted(), Some(false));
     cluster.run(&["health", "mute", "JOBS_PAUSED", "--ttl", "2s"]);
-    wait_until("the mute runs out", LONG, || muted() == Some(false));
-    cluster.fails(&["health"]).expect(3, "health_warning");
+    wait_until("the mute runs out", WAIT_TIMEOUT, || muted() == Some(false));
+    cluster
+        .run_expecting_failure(&["health"])
+        .expect(3, "health_warning");
     cluster.assert_refused(&["health", "mute", "NO_SUCH_CODE"], 1, "not_found");
 
-    let before = cluster.json(&["events", "--first", "1"]);
+    let before = cluster.run_json(&["events", "--first", "1"]);
     assert!(!before.as_array().unwrap().is_empty(), "slots have moved");
     let mut following = cluster.spawn(&["-o", "json", "events", "-f", "--first", "1"]);
-    cluster.devnet("kill", &cluster.leader(), &[]);
-    let after = cluster.json(&["events", "--first", "1"]);
+    cluster.control_node("kill", &cluster.leader(), &[]);
+    let after = cluster.run_json(&["events", "--first", "1"]);
     let kept = &after.as_array().unwrap()[..before.as_array().unwrap().len()];
     assert_eq!(
         kept,
@@ -90,12 +96,12 @@ fn job_pauses_resumes_cancels_and_survives_failover() {
         "who leads now has every line"
     );
 
-    let resumed = cluster.json(&["job", "resume", "1"]);
+    let resumed = cluster.run_json(&["job", "resume", "1"]);
     assert_eq!(
         (&resumed["state"], &resumed["number"]),
         (&"running".into(), &1.into())
     );
-    let done = cluster.json(&["job", "watch", "1", "--wait", "3min"]);
+    let done = cluster.run_json(&["job", "watch", "1", "--wait", "3min"]);
     assert_eq!(
         (&done["state"], &done["slots_left"], &done["leaving"]),
         (&"done".into(), &0.into(), &0.into())
@@ -108,23 +114,26 @@ fn job_pauses_resumes_cancels_and_survives_failover() {
     cluster.assert_refused(&["job", "pause", "77"], 1, "not_found");
 
     cluster.run(&["node", "undrain", "data-2"]);
-    cluster.wait_status("it is used again", LONG, |s| {
+    cluster.wait_status("it is used again", WAIT_TIMEOUT, |s| {
         disk(s, "data-2", "disk-1")["slots"].as_u64() > Some(125)
     });
 
-    let second = cluster.json(&["node", "drain", "data-3"]);
+    let second = cluster.run_json(&["node", "drain", "data-3"]);
     let number = second["job"].to_string();
     cluster
-        .fails(&["disk", "drain", "data-3/disk-1", "--wait", "1s"])
+        .run_expecting_failure(&["disk", "drain", "data-3/disk-1", "--wait", "1s"])
         .expect(6, "timeout");
     assert_eq!(
-        cluster.json(&["job", "cancel", &number])["state"],
+        cluster.run_json(&["job", "cancel", &number])["state"],
         "cancelled"
     );
-    cluster.wait_status("everything is quiet", LONG, is_at_rest);
-    assert!(disk(&cluster.json(&["status"]), "data-3", "disk-1")["slots"].as_u64() > Some(100));
+    cluster.wait_status("everything is quiet", WAIT_TIMEOUT, is_redundant_and_idle);
+    assert!(disk(&cluster.run_json(&["status"]), "data-3", "disk-1")["slots"].as_u64() > Some(100));
 
-    assert_eq!(cluster.json(&["job", "ls"]).as_array().unwrap().len(), 2);
+    assert_eq!(
+        cluster.run_json(&["job", "ls"]).as_array().unwrap().len(),
+        2
+    );
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
     }
@@ -142,7 +151,7 @@ fn assert_events_stream_in_order(following: &mut Child) {
     });
 
     for number in 1.. {
-        let event = receiver.recv_timeout(LONG).expect("the next event");
+        let event = receiver.recv_timeout(WAIT_TIMEOUT).expect("the next event");
         assert_eq!(event["number"], number, "{event}");
         if event["what"]["kind"] == "job_done" {
             break;
@@ -221,7 +230,7 @@ fn disk_is_replaced_and_removed() {
     ];
     cluster.assert_refused(&small, 5, "unsafe");
     cluster.assert_refused(&["disk", "rm", "data-1/disk-1", "--dry-run"], 5, "unsafe");
-    let dry = cluster.json(&[
+    let dry = cluster.run_json(&[
         "disk",
         "replace",
         "data-1/disk-1",
@@ -235,7 +244,7 @@ fn disk_is_replaced_and_removed() {
     );
 
     // Declining the confirmation prompt changes nothing either.
-    let (exit, told) = cluster.at_a_terminal(
+    let (exit, told) = cluster.run_in_terminal(
         &[
             "disk",
             "replace",
@@ -249,10 +258,13 @@ fn disk_is_replaced_and_removed() {
         exit == 1 && told.contains("Continue? [y/N]") && told.contains("error[declined]"),
         "{exit} {told}"
     );
-    assert_eq!(cluster.json(&["job", "ls"]).as_array().unwrap().len(), 0);
+    assert_eq!(
+        cluster.run_json(&["job", "ls"]).as_array().unwrap().len(),
+        0
+    );
 
-    cluster.wait_status("everything is quiet", LONG, is_at_rest);
-    let before = disk(&cluster.json(&["status"]), "data-1", "disk-1")["slots"]
+    cluster.wait_status("everything is quiet", WAIT_TIMEOUT, is_redundant_and_idle);
+    let before = disk(&cluster.run_json(&["status"]), "data-1", "disk-1")["slots"]
         .as_u64()
         .unwrap();
     assert!(before > 0);
@@ -266,9 +278,9 @@ fn disk_is_replaced_and_removed() {
         "3min",
     ]);
 
-    let status = cluster.json(&["status"]);
+    let status = cluster.run_json(&["status"]);
     assert_eq!(disk(&status, "data-1", "disk-1")["slots"], 0);
-    let job = &cluster.json(&["job", "ls"])[0];
+    let job = &cluster.run_json(&["job", "ls"])[0];
     assert_eq!(
         (&job["kind"], &job["state"]),
         (&"replace".into(), &"done".into()),
@@ -284,18 +296,18 @@ fn disk_is_replaced_and_removed() {
     });
     cluster.run(&["disk", "rm", "data-1/disk-1", "--dry-run"]);
     assert_eq!(
-        cluster.json(&["node", "show", "data-1"])["disks"]
+        cluster.run_json(&["node", "show", "data-1"])["disks"]
             .as_array()
             .unwrap()
             .len(),
         3
     );
 
-    let (exit, told) = cluster.at_a_terminal(&["disk", "rm", "data-1/disk-1"], "y");
+    let (exit, told) = cluster.run_in_terminal(&["disk", "rm", "data-1/disk-1"], "y");
     assert_eq!(exit, 0, "{told}");
-    cluster.wait_status("everything is quiet", LONG, is_at_rest);
+    cluster.wait_status("everything is quiet", WAIT_TIMEOUT, is_redundant_and_idle);
     assert_eq!(
-        cluster.json(&["node", "show", "data-1"])["disks"]
+        cluster.run_json(&["node", "show", "data-1"])["disks"]
             .as_array()
             .unwrap()
             .len(),
@@ -303,7 +315,10 @@ fn disk_is_replaced_and_removed() {
     );
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
-        assert_eq!(cluster.json(&["verify", cid, "--deep"])["pieces_bad"], 0);
+        assert_eq!(
+            cluster.run_json(&["verify", cid, "--deep"])["pieces_bad"],
+            0
+        );
     }
 }
 
@@ -312,7 +327,7 @@ fn disk_is_replaced_and_removed() {
 fn layout_draft_is_applied_by_version() {
     let cluster = Cluster::up_with(&["--pgs", "1024", "--metadata", "1", "--data", "5"]);
     put_sample_files(&cluster);
-    cluster.wait_status("everything is quiet", LONG, is_at_rest);
+    cluster.wait_status("everything is quiet", WAIT_TIMEOUT, is_redundant_and_idle);
 
     cluster.assert_refused(
         &["layout", "stage", "data-1/disk-1", "--weight", "0"],
@@ -321,7 +336,7 @@ fn layout_draft_is_applied_by_version() {
     );
     assert_eq!(
         cluster
-            .fails(&["layout", "stage", "data-1/disk-1", "--weight", "-5"])
+            .run_expecting_failure(&["layout", "stage", "data-1/disk-1", "--weight", "-5"])
             .exit,
         2
     );
@@ -337,14 +352,14 @@ fn layout_draft_is_applied_by_version() {
             .as_u64()
             .unwrap()
     };
-    let shown = cluster.json(&["layout", "show"]);
+    let shown = cluster.run_json(&["layout", "show"]);
     assert_eq!(
         (&shown["version"], &shown["slots"]),
         (&Value::Null, &0.into()),
         "{shown}"
     );
 
-    let staged = cluster.json(&["layout", "stage", "data-1/disk-1", "--weight", "50"]);
+    let staged = cluster.run_json(&["layout", "stage", "data-1/disk-1", "--weight", "50"]);
     assert!(
         slots(&staged, "draft_slots") < slots(&staged, "slots") * 7 / 10,
         "{staged}"
@@ -363,7 +378,7 @@ fn layout_draft_is_applied_by_version() {
     );
 
     cluster.run(&["layout", "revert"]);
-    let staged = cluster.json(&["layout", "stage", "data-1/disk-1", "--weight", "50"]);
+    let staged = cluster.run_json(&["layout", "stage", "data-1/disk-1", "--weight", "50"]);
     cluster.assert_refused(
         &["layout", "apply", "--draft", &version, "--dry-run"],
         1,
@@ -371,22 +386,22 @@ fn layout_draft_is_applied_by_version() {
     );
     let draft = staged["version"].to_string();
     assert_eq!(
-        cluster.json(&["layout", "apply", "--draft", &draft, "--dry-run"]),
+        cluster.run_json(&["layout", "apply", "--draft", &draft, "--dry-run"]),
         staged
     );
 
     cluster.run(&["layout", "apply", "--draft", &draft, "--yes"]);
     let predicted = slots(&staged, "draft_slots");
-    cluster.wait_status("it is as was foretold", LONG, |s| {
+    cluster.wait_status("it is as was foretold", WAIT_TIMEOUT, |s| {
         let now = disk(s, "data-1", "disk-1")["slots"].as_u64().unwrap();
-        is_at_rest(s) && now.abs_diff(predicted) <= predicted / 20 + 1
+        is_redundant_and_idle(s) && now.abs_diff(predicted) <= predicted / 20 + 1
     });
 
     // The new weight survives a restart.
-    cluster.devnet("stop", "data-1", &[]);
-    cluster.devnet("start", "data-1", &[]);
+    cluster.control_node("stop", "data-1", &[]);
+    cluster.control_node("start", "data-1", &[]);
     assert_eq!(
-        disk(&cluster.json(&["status"]), "data-1", "disk-1")["weight"],
+        disk(&cluster.run_json(&["status"]), "data-1", "disk-1")["weight"],
         50
     );
 }
@@ -407,23 +422,25 @@ fn node_is_not_replaced_during_maintenance() {
         "4s",
     ]);
     put_sample_files(&cluster);
-    cluster.wait_status("everything is quiet", LONG, is_at_rest);
+    cluster.wait_status("everything is quiet", WAIT_TIMEOUT, is_redundant_and_idle);
 
     cluster.run(&["node", "maintenance", "data-2", "--for", "10min"]);
-    let held = disk(&cluster.json(&["status"]), "data-2", "disk-1")["slots"]
+    let held = disk(&cluster.run_json(&["status"]), "data-2", "disk-1")["slots"]
         .as_u64()
         .unwrap();
-    cluster.devnet("stop", "data-2", &[]);
+    cluster.control_node("stop", "data-2", &[]);
     // Wait until the leader itself reports that the grace period has passed.
-    cluster.wait_status("it is down", LONG, |s| s["nodes"][1]["state"] == "down");
+    cluster.wait_status("it is down", WAIT_TIMEOUT, |s| {
+        s["nodes"][1]["state"] == "down"
+    });
 
-    let status = cluster.json(&["status"]);
+    let status = cluster.run_json(&["status"]);
     assert_eq!(
         disk(&status, "data-2", "disk-1")["slots"].as_u64(),
         Some(held),
         "nothing was replaced"
     );
-    let findings = cluster.json_any(&["health"]);
+    let findings = cluster.run_json_ignoring_exit_code(&["health"]);
     let codes: Vec<&str> = findings
         .as_array()
         .unwrap()
@@ -436,20 +453,20 @@ fn node_is_not_replaced_during_maintenance() {
     );
 
     cluster.run(&["node", "maintenance", "data-2", "--end"]);
-    cluster.wait_status("now it is", LONG, |s| {
-        disk(s, "data-2", "disk-1")["slots"] == 0 && is_at_rest(s)
+    cluster.wait_status("now it is", WAIT_TIMEOUT, |s| {
+        disk(s, "data-2", "disk-1")["slots"] == 0 && is_redundant_and_idle(s)
     });
-    cluster.devnet("start", "data-2", &[]);
+    cluster.control_node("start", "data-2", &[]);
 
     cluster.run(&["pool", "create", "single", "--scheme", "1x", "--pgs", "64"]);
     // Store a single replica, which would be unreadable without the node that holds it.
-    let content = bytes(9, 100_000);
+    let content = seeded_bytes(9, 100_000);
     let cid = cluster.put(&cluster.write("in", &content), &["--pool", "single"]);
-    let chunk = cluster.json(&["file", "show", &cid])["chunks"][0]
+    let chunk = cluster.run_json(&["file", "show", &cid])["chunks"][0]
         .as_str()
         .unwrap()
         .to_string();
-    let views = cluster.json(&["chunk", "show", &chunk]);
+    let views = cluster.run_json(&["chunk", "show", &chunk]);
     let holder = views[0]["pieces"][0]["node"].as_str().unwrap().to_string();
 
     cluster.assert_refused(&["node", "maintenance", &holder], 5, "unsafe");
@@ -474,7 +491,7 @@ fn redundancy_grades_are_reported_at_every_level() {
     ]);
     let files = put_sample_files(&cluster);
 
-    let file = cluster.json(&["file", "show", &files[0].0]);
+    let file = cluster.run_json(&["file", "show", &files[0].0]);
     assert_eq!(
         (
             &file["grades"]["now"]["stable"],
@@ -486,29 +503,32 @@ fn redundancy_grades_are_reported_at_every_level() {
     cluster.run(&["bucket", "create", "b"]);
     let named = cluster.write("named", &files[1].1);
     cluster.put(&named, &["b/one", "--chunk-size", "256K"]);
-    assert_eq!(cluster.json(&["bucket", "grades", "b"])["stable"], 1);
+    assert_eq!(cluster.run_json(&["bucket", "grades", "b"])["stable"], 1);
 
-    let node = cluster.json(&["node", "show", "data-1"]);
+    let node = cluster.run_json(&["node", "show", "data-1"]);
     assert_eq!(node["grades"]["lost"], "data-1");
     assert_eq!(
         node["grades"]["now"]["stable"], node["grades"]["without"]["warning"],
         "{node}"
     );
 
-    let pool = cluster.json(&["pool", "ls"])[0]["name"]
+    let pool = cluster.run_json(&["pool", "ls"])[0]["name"]
         .as_str()
         .unwrap()
         .to_string();
-    assert_eq!(cluster.json(&["pg", "ls", &pool]), serde_json::json!([]));
+    assert_eq!(
+        cluster.run_json(&["pg", "ls", &pool]),
+        serde_json::json!([])
+    );
 
-    cluster.devnet("kill", "data-3", &[]);
-    cluster.wait_status("it is missed", LONG, |s| {
+    cluster.control_node("kill", "data-3", &[]);
+    cluster.wait_status("it is missed", WAIT_TIMEOUT, |s| {
         s["chunks"]["warning"].as_u64() > Some(0)
     });
-    assert_eq!(cluster.json(&["bucket", "grades", "b"])["warning"], 1);
+    assert_eq!(cluster.run_json(&["bucket", "grades", "b"])["warning"], 1);
 
-    let status = cluster.json(&["status"]);
-    let groups = cluster.json(&["pg", "ls", &pool]);
+    let status = cluster.run_json(&["status"]);
+    let groups = cluster.run_json(&["pg", "ls", &pool]);
     let warned: u64 = groups
         .as_array()
         .unwrap()
@@ -522,21 +542,21 @@ fn redundancy_grades_are_reported_at_every_level() {
     );
     let one = groups[0]["number"].to_string();
     assert_eq!(
-        cluster.json(&["pg", "show", &pool, &one])[0]["grades"],
+        cluster.run_json(&["pg", "show", &pool, &one])[0]["grades"],
         groups[0]["grades"]
     );
 
-    let disk = cluster.json(&["disk", "show", "data-1/disk-1"]);
+    let disk = cluster.run_json(&["disk", "show", "data-1/disk-1"]);
     assert_eq!(
         disk["grades"]["without"]["danger"], status["chunks"]["warning"],
         "{disk}"
     );
 
     cluster
-        .fails(&["disk", "show", "data-1/disk-7"])
+        .run_expecting_failure(&["disk", "show", "data-1/disk-7"])
         .expect(1, "not_found");
     cluster
-        .fails(&["pg", "show", &pool, "5000"])
+        .run_expecting_failure(&["pg", "show", &pool, "5000"])
         .expect(1, "not_found");
 }
 
@@ -553,18 +573,18 @@ fn capacity_forecast_follows_usage() {
         "--disk-bytes",
         "1G",
     ]);
-    assert_eq!(cluster.json(&["capacity", "forecast"]), Value::Null);
+    assert_eq!(cluster.run_json(&["capacity", "forecast"]), Value::Null);
 
     cluster.reconfigure("metadata-1", |config| {
         config.insert("usage_sample_every".into(), "200ms".into());
     });
     let seed = std::cell::Cell::new(0);
-    cluster.wait_status("growth is seen", LONG, |s| {
-        put_another(&cluster, &seed);
+    cluster.wait_status("growth is seen", WAIT_TIMEOUT, |s| {
+        put_file_with_next_seed(&cluster, &seed);
         s["forecast"]["growth_per_day"].as_i64() > Some(0)
     });
 
-    let forecast = cluster.json(&["capacity", "forecast"]);
+    let forecast = cluster.run_json(&["capacity", "forecast"]);
     let crossings = forecast["crossings"].as_array().unwrap();
     let at: Vec<u64> = crossings
         .iter()
@@ -576,7 +596,7 @@ fn capacity_forecast_follows_usage() {
             || forecast["peers"]["in_90_days"].is_null()
     );
 
-    let findings = cluster.json_any(&["health"]);
+    let findings = cluster.run_json_ignoring_exit_code(&["health"]);
     assert!(
         findings
             .as_array()
@@ -585,7 +605,7 @@ fn capacity_forecast_follows_usage() {
             .any(|f| f["code"] == "CAPACITY_SOON"),
         "{findings}"
     );
-    let summary = cluster.json(&["status"])["summary"]
+    let summary = cluster.run_json(&["status"])["summary"]
         .as_str()
         .unwrap()
         .to_string();
@@ -598,8 +618,8 @@ fn capacity_forecast_follows_usage() {
     );
 }
 
-fn put_another(cluster: &Cluster, seed: &std::cell::Cell<u64>) {
+fn put_file_with_next_seed(cluster: &Cluster, seed: &std::cell::Cell<u64>) {
     seed.set(seed.get() + 1);
-    let path = cluster.write("in", &bytes(seed.get(), 2 << 20));
+    let path = cluster.write("in", &seeded_bytes(seed.get(), 2 << 20));
     cluster.put(&path, &[]);
 }

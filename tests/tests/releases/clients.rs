@@ -4,13 +4,13 @@
 
 use std::process::Command;
 
-use wmall_tests::fixture::{V0_2_0, V0_3_0, built_release};
-use wmall_tests::{binary, repository};
+use wmall_tests::fixture::{V0_2_0_COMMIT, V0_3_0_COMMIT, built_release};
+use wmall_tests::{repository_root, wmall_binary_path};
 
 use super::*;
 use crate::chain::sdk::InstalledSdks;
 
-const OPTIONS: &str =
+const BASE_DEVNET_OPTIONS: &str =
     "--metadata 1 --data 3 --pgs 16 --validators 4 --segment-blocks 20 --merchants 2 --equity";
 
 /// A script line which checks that a merchant's staff list shows the permission `rates`.
@@ -18,26 +18,26 @@ const OPTIONS: &str =
 /// Releases 0.2.0 and 0.3.0 send the same query for that list, but 0.2.0 cannot decode `rates`. The
 /// real 0.3.0 client therefore sees only the staff with other permissions. See "Where 0.2.0 and
 /// 0.3.0 conflict" in docs/compatibility.md.
-const LISTS_RATES_STAFF: &str = "says rates member staff ls TEA";
-const LISTS_OTHER_STAFF: &str = "wmall member staff ls TEA";
+const LIST_STAFF_EXPECTING_RATES_COMMAND: &str = "says rates member staff ls TEA";
+const LIST_STAFF_COMMAND: &str = "wmall member staff ls TEA";
 
 struct Release {
     commit: &'static str,
     protocol: u16,
     /// The directories in `tests/releases/` whose programs this release's clients run, in order.
     programs: &'static [&'static str],
-    /// The devnet options that the programs need in addition to [`OPTIONS`].
+    /// The devnet options that the programs need in addition to [`BASE_DEVNET_OPTIONS`].
     options: &'static [&'static str],
 }
 
 const RELEASE_0_2_0: Release = Release {
-    commit: V0_2_0,
+    commit: V0_2_0_COMMIT,
     protocol: 3,
     programs: &["v0_2_0"],
     options: &[],
 };
 const LATEST_RELEASE: Release = Release {
-    commit: V0_3_0,
+    commit: V0_3_0_COMMIT,
     protocol: 4,
     programs: &["v0_2_0", "v0_3_0"],
     options: &["--explorer"],
@@ -55,7 +55,11 @@ fn assert_succeeds(command: &mut Command) {
 
 impl Release {
     fn start_cluster(&self, wmall: &Path) -> Cluster {
-        Cluster::up_with_binary(wmall, &[], &[&words(OPTIONS), self.options].concat())
+        Cluster::up_with_binary(
+            wmall,
+            &[],
+            &[&split_args(BASE_DEVNET_OPTIONS), self.options].concat(),
+        )
     }
 
     fn run_scripts(&self, cluster: &Cluster, wmall: &Path, name: &str) {
@@ -63,8 +67,8 @@ impl Release {
         for program in self.programs {
             let path = release_file(program).join("program.sh");
             let mut script = fs::read_to_string(&path).unwrap();
-            if wmall != binary() && name != "before" {
-                script = script.replace(LISTS_RATES_STAFF, LISTS_OTHER_STAFF);
+            if wmall != wmall_binary_path() && name != "before" {
+                script = script.replace(LIST_STAFF_EXPECTING_RATES_COMMAND, LIST_STAFF_COMMAND);
             }
 
             assert_succeeds(
@@ -81,7 +85,7 @@ impl Release {
 
     fn run_python_and_typescript(&self, installed: &InstalledSdks<'_>, name: &str) {
         for program in self.programs {
-            installed.shell(&format!(
+            installed.run_shell_script(&format!(
                 r#"cp "$REPOSITORY"/tests/releases/{program}/program.* .
                    python program.py {name}
                    tsc --strict --skipLibCheck --module nodenext --typeRoots "$REPOSITORY/client/js/node_modules/@types" program.ts
@@ -98,7 +102,7 @@ impl Release {
         };
 
         assert_eq!(
-            cluster.json(&["upgrade", "status"])["feature_level"],
+            cluster.run_json(&["upgrade", "status"])["feature_level"],
             wmall_proto::release::LEVELS.len()
         );
         wait_for_protocol(cluster, NEWEST_PROTOCOL);
@@ -126,8 +130,8 @@ impl Release {
         self.run_scripts(cluster, &built.join("wmall"), "before");
 
         for node in cluster.nodes() {
-            cluster.devnet("stop", &node, &[]);
-            cluster.devnet("start", &node, &[]);
+            cluster.control_node("stop", &node, &[]);
+            cluster.control_node("start", &node, &[]);
         }
         upgrade_from(cluster, self.protocol);
         self.run_real_clients(cluster);
@@ -149,31 +153,35 @@ fn both_releases_share_private_data(cluster: &Cluster, release: &Path) {
         "$OLD" private get both "$record" -O - --key net/accounts/merchant-1.key | cmp file"#;
 
     cluster.write("file", b"shared");
-    cluster.run(&words("bucket create both --sealed"));
+    cluster.run(&split_args("bucket create both --sealed"));
     let mut shell = Command::new("bash");
     shell
         .args(["-exc", script])
         .current_dir(cluster.path(""))
         .env("WMALL_CONFIG", cluster.config());
-    assert_succeeds(shell.env("OLD", release.join("wmall")).env("NEW", binary()));
+    assert_succeeds(
+        shell
+            .env("OLD", release.join("wmall"))
+            .env("NEW", wmall_binary_path()),
+    );
 }
 
 #[test]
 #[ignore = "test-all: needs Python and Node.js"]
 fn released_programs_and_clients_work_on_a_new_chain() {
-    let cluster = &LATEST_RELEASE.start_cluster(&binary());
-    LATEST_RELEASE.run_scripts(cluster, &binary(), "current");
+    let cluster = &LATEST_RELEASE.start_cluster(&wmall_binary_path());
+    LATEST_RELEASE.run_scripts(cluster, &wmall_binary_path(), "current");
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(v0_2_0::program::run(&cluster.devnet_dir(), "current"));
     runtime.block_on(v0_3_0::program::run(&cluster.devnet_dir(), "current"));
-    let installed = InstalledSdks::from_source(cluster, repository());
+    let installed = InstalledSdks::from_source(cluster, repository_root());
     LATEST_RELEASE.run_python_and_typescript(&installed, "current");
 
     let names = installed
-        .shell(r#"python "$REPOSITORY/tests/compat/python_names.py"; node "$REPOSITORY/tests/compat/typescript_names.mjs""#);
+        .run_shell_script(r#"python "$REPOSITORY/tests/compat/python_names.py"; node "$REPOSITORY/tests/compat/typescript_names.mjs""#);
     let names = names.lines().map(String::from).collect();
     for release in LATEST_RELEASE.programs {
-        assert_offers(&names, &format!("{release}/sdk-names.txt"));
+        assert_has_recorded_interface(&names, &format!("{release}/sdk-names.txt"));
     }
 
     LATEST_RELEASE.run_real_clients(cluster);
@@ -188,32 +196,35 @@ fn released_clients_work_after_their_chain_is_upgraded() {
 #[test]
 #[ignore = "soak: builds an older release"]
 fn soak_clients_of_0_2_0_work_on_a_new_and_an_upgraded_chain() {
-    RELEASE_0_2_0.run_real_clients(&RELEASE_0_2_0.start_cluster(&binary()));
+    RELEASE_0_2_0.run_real_clients(&RELEASE_0_2_0.start_cluster(&wmall_binary_path()));
     RELEASE_0_2_0.run_real_clients_across_an_upgrade();
 }
 
 #[test]
 #[ignore = "soak: builds an older release"]
 fn soak_health_reports_a_validator_of_0_2_0_on_a_new_chain() {
-    let Some(release) = built_release(V0_2_0) else {
+    let Some(release) = built_release(V0_2_0_COMMIT) else {
         return;
     };
-    let cluster = &Cluster::up_with(&words(
+    let cluster = &Cluster::up_with(&split_args(
         "--metadata 1 --data 1 --scheme 1x --validators 4 --segment-blocks 0",
     ));
 
-    cluster.devnet("stop", "validator-4", &[]);
+    cluster.control_node("stop", "validator-4", &[]);
     assert_succeeds(
         Command::new(release.join("wmall"))
-            .args(words("devnet start validator-4 --wipe --dir"))
+            .args(split_args("devnet start validator-4 --wipe --dir"))
             .arg(cluster.devnet_dir()),
     );
-    cluster.wait_json(&["health"], "the validator is reported", LONG, |health| {
-        health.to_string().contains("VALIDATOR_OUTDATED")
-    });
+    cluster.wait_json(
+        &["health"],
+        "the validator is reported",
+        WAIT_TIMEOUT,
+        |health| health.to_string().contains("VALIDATOR_OUTDATED"),
+    );
 
     ChainUsers::of(cluster).submit_and_await_finality();
-    cluster.devnet("stop", "validator-4", &[]);
-    cluster.devnet("start", "validator-4", &["--wipe"]);
+    cluster.control_node("stop", "validator-4", &[]);
+    cluster.control_node("start", "validator-4", &["--wipe"]);
     wait_for_protocol(cluster, NEWEST_PROTOCOL);
 }

@@ -5,22 +5,22 @@ use std::process::Command;
 
 use serde_json::json;
 use wmall_tests::anvil::{self, KillOnDrop};
-use wmall_tests::binary;
-use wmall_tests::s3::S3;
+use wmall_tests::s3::S3Client;
+use wmall_tests::wmall_binary_path;
 
 use super::*;
 use crate::chain::assets::assert_contains;
-use crate::chain::explorer::in_browser;
+use crate::chain::explorer::run_browser_script;
 
 /// The protocol version that the recorded chain runs.
-const PROTOCOL: u16 = 4;
+const RECORDED_PROTOCOL_VERSION: u16 = 4;
 /// The asset id of POINT in the recorded chain.
-const POINT: u64 = 1;
+const POINT_ASSET_ID: u64 = 1;
 /// The asset id of the merchant's TEA points.
-const TEA: u64 = 2;
+const TEA_ASSET_ID: u64 = 2;
 
 fn saved_user(cluster: &Cluster, name: &str) -> User {
-    User::of(cluster, saved_path(cluster, &format!("{name}.key")))
+    User::from_key_file(cluster, saved_path(cluster, &format!("{name}.key")))
 }
 
 fn assert_versions_and_locks(cluster: &Cluster) {
@@ -31,36 +31,52 @@ fn assert_versions_and_locks(cluster: &Cluster) {
             .collect()
     };
     let recorded = ids(saved_text(cluster, "versions.json").parse().unwrap());
-    assert_eq!(ids(cluster.json(&words("ls vault --versions"))), recorded);
+    assert_eq!(
+        ids(cluster.run_json(&split_args("ls vault --versions"))),
+        recorded
+    );
 
-    let s3 = S3::of(cluster, "gateway-1");
+    let s3 = S3Client::with_devnet_key(cluster, "gateway-1");
     let held = format!("/vault/a?versionId={}", recorded[1]);
     let retained = format!("/vault/a?versionId={}", recorded[2]);
-    s3.call("GET /vault/a").is(404);
-    for (version, content) in [(&held, numbers(300)), (&retained, numbers(3000))] {
+    s3.call("GET /vault/a").assert_status(404);
+    for (version, content) in [
+        (&held, numbered_lines(300)),
+        (&retained, numbered_lines(3000)),
+    ] {
         s3.call(&format!("DELETE {version}"))
-            .fails(403, "AccessDenied");
-        assert_eq!(s3.call(&format!("GET {version}")).is(200).body, content);
+            .assert_error(403, "AccessDenied");
+        assert_eq!(
+            s3.call(&format!("GET {version}")).assert_status(200).body,
+            content
+        );
     }
     assert_eq!(
-        s3.call(&format!("GET {retained}&tagging")).all("Value"),
+        s3.call(&format!("GET {retained}&tagging"))
+            .xml_values("Value"),
         ["上海"]
     );
 }
 
 fn read_the_moved_bucket_and_continue_its_mirror(cluster: &Cluster) {
     assert_eq!(
-        cluster.json(&words("file show moved/first"))["pool"],
+        cluster.run_json(&split_args("file show moved/first"))["pool"],
         "rs-2-1"
     );
-    assert_contains(&cluster.run(&words("bucket lifecycle ls moved")), "logs/");
-    cluster.wait_json(&["health"], "the registered mirror lags", LONG, |health| {
-        health.to_string().contains("MIRROR_BEHIND")
-    });
+    assert_contains(
+        &cluster.run(&split_args("bucket lifecycle ls moved")),
+        "logs/",
+    );
+    cluster.wait_json(
+        &["health"],
+        "the registered mirror lags",
+        WAIT_TIMEOUT,
+        |health| health.to_string().contains("MIRROR_BEHIND"),
+    );
 
     cluster.put(&saved_path(cluster, "content"), &["moved/second"]);
-    let output = Command::new(binary())
-        .args(words("-o json mirror moved copy"))
+    let output = Command::new(wmall_binary_path())
+        .args(split_args("-o json mirror moved copy"))
         .env("WMALL_CONFIG", cluster.config())
         .env("CACHE_DIRECTORY", saved_path(cluster, "cache"))
         .output()
@@ -73,16 +89,16 @@ fn read_the_moved_bucket_and_continue_its_mirror(cluster: &Cluster) {
         ("copy/first", 700),
         ("copy/second", 3000),
     ] {
-        cluster.assert_content(name, &numbers(last));
+        cluster.assert_content(name, &numbered_lines(last));
     }
 }
 
 fn read_and_answer_the_message(cluster: &Cluster) {
     let url = fs::read_to_string(cluster.path("net/explorer.url")).unwrap();
-    let shop = User::of_devnet(cluster, "merchant-1");
+    let shop = User::from_devnet_account(cluster, "merchant-1");
     let buyer = saved_user(cluster, "buyer");
     let message = |user: &User, command: &str| {
-        cluster.json(&words(&format!(
+        cluster.run_json(&split_args(&format!(
             "message {command} --mailbox {} --key {}",
             url.trim(),
             user.key
@@ -100,14 +116,14 @@ fn read_and_answer_the_message(cluster: &Cluster) {
 
 fn complete_the_stamp_card(cluster: &Cluster) {
     let buyer = saved_user(cluster, "buyer");
-    buyer.sends(cluster, &words("contract call 1 buy --pay 5"));
-    assert_eq!(buyer.balance(cluster, TEA), 20);
+    buyer.send_and_wait(cluster, &split_args("contract call 1 buy --pay 5"));
+    assert_eq!(buyer.balance(cluster, TEA_ASSET_ID), 20);
 }
 
 /// Checks that each staff key still has its right after the upgrade.
 fn use_each_staff_right(cluster: &Cluster) {
-    let shop = User::of_devnet(cluster, "merchant-1");
-    shop.sends(cluster, &words("settlement deposit --amount 100"));
+    let shop = User::from_devnet_account(cluster, "merchant-1");
+    shop.send_and_wait(cluster, &split_args("settlement deposit --amount 100"));
 
     let award = format!(
         "points award --to {} --points 1 --reference staff",
@@ -118,7 +134,8 @@ fn use_each_staff_right(cluster: &Cluster) {
         ("finance", "settlement withdraw --amount 1"),
         ("rates", "exchange rate 0.0101"),
     ] {
-        saved_user(cluster, right).sends(cluster, &words(&format!("{command} --merchant TEA")));
+        saved_user(cluster, right)
+            .send_and_wait(cluster, &split_args(&format!("{command} --merchant TEA")));
     }
 }
 
@@ -140,12 +157,12 @@ fn drain_the_evm_queues(cluster: &Cluster) {
         cluster.path("coins/evm.toml")
     );
     let _gateway = KillOnDrop(
-        Command::new(binary())
-            .args(words(&command))
+        Command::new(wmall_binary_path())
+            .args(split_args(&command))
             .spawn()
             .unwrap(),
     );
-    wait_until("both queues are empty", LONG, || {
+    wait_until("both queues are empty", WAIT_TIMEOUT, || {
         rpc("anvil_mine", json!([1]));
         let queue: Value = fs::read_to_string(cluster.path("coins/queue.json"))
             .unwrap()
@@ -167,8 +184,8 @@ fn drain_the_evm_queues(cluster: &Cluster) {
     let depositor = saved_user(cluster, "depositor");
     wait_until(
         "150 POINT are credited, less 10 and their fee",
-        LONG,
-        || depositor.balance(cluster, POINT) == 1_399_900,
+        WAIT_TIMEOUT,
+        || depositor.balance(cluster, POINT_ASSET_ID) == 1_399_900,
     );
 }
 
@@ -178,8 +195,8 @@ fn cluster_is_read_upgraded_extended_and_restored() {
     read_and_extend_the_store(cluster);
     read_and_extend_the_chain(cluster);
 
-    upgrade_from(cluster, PROTOCOL);
-    data_0_2_0::read_and_extend(cluster);
+    upgrade_from(cluster, RECORDED_PROTOCOL_VERSION);
+    data_0_2_0::read_and_extend_0_2_0_data(cluster);
     assert_versions_and_locks(cluster);
     read_the_moved_bucket_and_continue_its_mirror(cluster);
     read_and_answer_the_message(cluster);
@@ -187,15 +204,15 @@ fn cluster_is_read_upgraded_extended_and_restored() {
     use_each_staff_right(cluster);
 
     restore_the_backup(cluster);
-    cluster.assert_content("moved/first", &numbers(700));
+    cluster.assert_content("moved/first", &numbered_lines(700));
 }
 
 #[test]
 #[ignore = "test-all: needs anvil and Chromium"]
 fn evm_queues_and_phones_continue_after_the_upgrade() {
     let RestoredCluster { cluster, .. } = &RestoredCluster::start("v0_3_0");
-    upgrade_from(cluster, PROTOCOL);
+    upgrade_from(cluster, RECORDED_PROTOCOL_VERSION);
 
     drain_the_evm_queues(cluster);
-    in_browser(cluster, "stored");
+    run_browser_script(cluster, "stored");
 }

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use wmall_tests::fixture::{FORMAT_1, built_release, files_below, release_file, unpack};
-use wmall_tests::{Cluster, numbers, wmall_fails};
+use wmall_tests::fixture::{FORMAT_1_COMMIT, built_release, files_below, release_file, unpack};
+use wmall_tests::{Cluster, numbered_lines, wmall_fails};
 
 const YEAR_MS: u64 = 31_557_600_000;
 
@@ -15,7 +15,7 @@ fn new_cluster() -> Cluster {
     Cluster::up_with(&["--metadata", "1", "--data", "3", "--pgs", "16"])
 }
 
-fn names(list: &Value) -> Vec<&str> {
+fn names_in_listing(list: &Value) -> Vec<&str> {
     list.as_array()
         .unwrap()
         .iter()
@@ -32,20 +32,20 @@ fn assert_migrated(cluster: &Cluster) {
         ("plain/chunks", 30_000),
         ("plain/replaced", 201),
     ] {
-        cluster.assert_content(name, &numbers(last));
+        cluster.assert_content(name, &numbered_lines(last));
     }
 
-    let buckets = cluster.json(&["bucket", "ls"]);
+    let buckets = cluster.run_json(&["bucket", "ls"]);
     assert_eq!(
-        names(&buckets),
+        names_in_listing(&buckets),
         ["empty", "kept", "plain"],
         "no staging bucket is left"
     );
     let rules = json!({"retention_ms": 50 * YEAR_MS, "undelete_ms": 86_400_000, "max_objects": 100, "max_bytes": 1 << 30});
     assert_eq!(buckets[1]["rules"], rules);
 
-    let pools = cluster.json(&["pool", "ls"]);
-    assert_eq!(names(&pools), ["3x", "coded"]);
+    let pools = cluster.run_json(&["pool", "ls"]);
+    assert_eq!(names_in_listing(&pools), ["3x", "coded"]);
     assert_eq!(buckets[2]["pool"], pools[1]["id"]);
     let scopes = cluster.run(&["user", "ls"]);
     assert!(
@@ -54,15 +54,17 @@ fn assert_migrated(cluster: &Cluster) {
             .all(|word| scopes.contains(word)),
         "{scopes}"
     );
-    assert_eq!(cluster.json(&["status"])["files"], 7);
+    assert_eq!(cluster.run_json(&["status"])["files"], 7);
 
-    cluster.fails(&["rm", "kept/blocks/1"]).expect(1, "locked");
+    cluster
+        .run_expecting_failure(&["rm", "kept/blocks/1"])
+        .expect(1, "locked");
     assert_eq!(
-        names(&cluster.json(&["ls", "plain", "--removed"])),
+        names_in_listing(&cluster.run_json(&["ls", "plain", "--removed"])),
         ["removed", "replaced"]
     );
     cluster.run(&["undelete", "plain/removed"]);
-    cluster.assert_content("plain/removed", &numbers(300));
+    cluster.assert_content("plain/removed", &numbered_lines(300));
 }
 
 #[test]
@@ -75,7 +77,7 @@ fn migration_rejects_wrong_bytes_and_resumes() {
     let saved = root.path().join("saved").display().to_string();
     let migrate = ["migrate", "--old-binary", &old, "--old-config", &saved];
 
-    let planned = cluster.json(&[&migrate[..], &["--dry-run"]].concat());
+    let planned = cluster.run_json(&[&migrate[..], &["--dry-run"]].concat());
     assert_eq!(
         [
             &planned["files"],
@@ -86,7 +88,7 @@ fn migration_rejects_wrong_bytes_and_resumes() {
         [7, 5, 2, 1]
     );
     assert_eq!(
-        cluster.json(&["bucket", "ls"]),
+        cluster.run_json(&["bucket", "ls"]),
         json!([]),
         "a dry run changes nothing"
     );
@@ -95,20 +97,22 @@ fn migration_rejects_wrong_bytes_and_resumes() {
     let holding = |last| {
         files
             .iter()
-            .find(|path| fs::read(path).unwrap() == numbers(last))
+            .find(|path| fs::read(path).unwrap() == numbered_lines(last))
             .unwrap()
     };
     let large = holding(30_000);
     let pinned = holding(400);
 
-    fs::write(large, numbers(29_999)).unwrap();
-    cluster.fails(&migrate).expect(1, "migration_incomplete");
-    assert!(!names(&cluster.json(&["ls", "plain"])).contains(&"chunks"));
+    fs::write(large, numbered_lines(29_999)).unwrap();
+    cluster
+        .run_expecting_failure(&migrate)
+        .expect(1, "migration_incomplete");
+    assert!(!names_in_listing(&cluster.run_json(&["ls", "plain"])).contains(&"chunks"));
 
     fs::remove_file(large).unwrap();
     assert!(
         cluster
-            .fails(&migrate)
+            .run_expecting_failure(&migrate)
             .expect(1, "migration_incomplete")
             .stderr
             .contains("no data node delivers")
@@ -116,17 +120,17 @@ fn migration_rejects_wrong_bytes_and_resumes() {
 
     let other = pinned.file_name().unwrap().to_str().unwrap();
     cluster
-        .fails(&[&migrate[..], &["--skip-unreadable", other]].concat())
+        .run_expecting_failure(&[&migrate[..], &["--skip-unreadable", other]].concat())
         .expect(1, "migration_incomplete");
 
-    fs::write(large, numbers(30_000)).unwrap();
-    let report = cluster.json(&migrate);
+    fs::write(large, numbered_lines(30_000)).unwrap();
+    let report = cluster.run_json(&migrate);
     assert_eq!(
         report["copied_bytes"],
-        numbers(30_000).len(),
+        numbered_lines(30_000).len(),
         "files of earlier runs are not copied again"
     );
-    assert_eq!(cluster.json(&migrate)["copied_bytes"], 0);
+    assert_eq!(cluster.run_json(&migrate)["copied_bytes"], 0);
     assert_migrated(&cluster);
     for file in [large, pinned] {
         cluster.assert_content(
@@ -137,7 +141,9 @@ fn migration_rejects_wrong_bytes_and_resumes() {
 
     // Migrating again fails, because the clusters now differ: an object was undeleted in the new
     // cluster, but is still removed in the old one.
-    cluster.fails(&migrate).expect(1, "migration_incomplete");
+    cluster
+        .run_expecting_failure(&migrate)
+        .expect(1, "migration_incomplete");
 }
 
 #[test]
@@ -223,7 +229,7 @@ impl Drop for OldDevnet {
 #[test]
 #[ignore = "soak: builds the first release"]
 fn soak_cluster_of_format_1_is_migrated_despite_kills() {
-    let Some(release) = built_release(FORMAT_1) else {
+    let Some(release) = built_release(FORMAT_1_COMMIT) else {
         return;
     };
 
@@ -265,12 +271,12 @@ fn soak_cluster_of_format_1_is_migrated_despite_kills() {
         run.wait().unwrap();
     }
 
-    assert_eq!(cluster.json(&migrate)["complete"], true);
+    assert_eq!(cluster.run_json(&migrate)["complete"], true);
     for bucket in ["kept", "plain"] {
         let before: Value =
             serde_json::from_slice(&old.run(&["-o", "json", "ls", bucket])).unwrap();
         assert_eq!(
-            cluster.json(&["ls", bucket]),
+            cluster.run_json(&["ls", bucket]),
             before,
             "names, CIDs and times are the same"
         );

@@ -46,13 +46,13 @@ use serde_json::Value;
 use wmall_ledger::NEWEST_PROTOCOL;
 use wmall_tests::chain::ChainUsers;
 use wmall_tests::fixture::{RestoredCluster, release_file, unpack};
-use wmall_tests::surface::surface;
-use wmall_tests::{Cluster, numbers, restore_member, wait_until, wmall};
+use wmall_tests::surface::list_public_interface;
+use wmall_tests::{Cluster, numbered_lines, restore_member, wait_until, wmall};
 
-use crate::chain::assets::{User, decide};
-use crate::chain::points::words;
+use crate::chain::assets::{User, enact_council_subcommand};
+use crate::chain::points::split_args;
 
-const LONG: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns the path of a file in the release fixture's `saved` directory.
 fn saved_path(cluster: &Cluster, name: &str) -> String {
@@ -67,16 +67,18 @@ fn saved_text(cluster: &Cluster, name: &str) -> String {
 }
 
 fn assert_old_files(cluster: &Cluster) {
-    cluster.assert_content("kept/blocks/1", &numbers(3000));
-    cluster.assert_content("coded/live", &numbers(4000));
-    cluster.assert_content(&saved_text(cluster, "pinned.cid"), &numbers(600));
+    cluster.assert_content("kept/blocks/1", &numbered_lines(3000));
+    cluster.assert_content("coded/live", &numbered_lines(4000));
+    cluster.assert_content(&saved_text(cluster, "pinned.cid"), &numbered_lines(600));
 }
 
 fn read_and_extend_the_store(cluster: &Cluster) {
     assert_old_files(cluster);
     cluster.run(&["undelete", "coded/removed"]);
-    cluster.assert_content("coded/removed", &numbers(500));
-    cluster.fails(&["rm", "kept/blocks/1"]).expect(1, "locked");
+    cluster.assert_content("coded/removed", &numbered_lines(500));
+    cluster
+        .run_expecting_failure(&["rm", "kept/blocks/1"])
+        .expect(1, "locked");
     cluster.run(&[
         "verify-proof",
         "--cid",
@@ -94,7 +96,7 @@ fn read_and_extend_the_store(cluster: &Cluster) {
             "-",
         ])
     };
-    assert_eq!(as_alice("kept/blocks/1").stdout, numbers(3000));
+    assert_eq!(as_alice("kept/blocks/1").stdout, numbered_lines(3000));
     assert_eq!(
         as_alice("coded/live").status.code(),
         Some(77),
@@ -118,7 +120,7 @@ fn read_and_extend_the_chain(cluster: &Cluster) {
         &saved_path(cluster, "passphrase"),
     ]);
     assert_eq!(
-        cluster.json(&["chain", "key", "show", &unsealed])["account"],
+        cluster.run_json(&["chain", "key", "show", &unsealed])["account"],
         payee
     );
 
@@ -145,22 +147,22 @@ fn read_and_extend_the_chain(cluster: &Cluster) {
         &"1".repeat(64),
         "3",
     ];
-    let height = cluster.json(&transfer)["height"].as_u64().unwrap();
+    let height = cluster.run_json(&transfer)["height"].as_u64().unwrap();
     let is_archived = |status: &Value| status["persisted_height"].as_u64() >= Some(height);
     cluster.wait_json(
         &["chain", "status"],
         "the new block is archived",
-        LONG,
+        WAIT_TIMEOUT,
         is_archived,
     );
 
     assert_eq!(
-        cluster.json(&["chain", "account", &payee])["holdings"][0]["balance"],
+        cluster.run_json(&["chain", "account", &payee])["holdings"][0]["balance"],
         5 * 2 - 3
     );
     assert_eq!(
         cluster
-            .json(&["chain", "history", &payee])
+            .run_json(&["chain", "history", &payee])
             .as_array()
             .unwrap()
             .len(),
@@ -173,7 +175,7 @@ fn wait_for_protocol(cluster: &Cluster, protocol: u16) {
     cluster.wait_json(
         &["chain", "status"],
         "the protocol is in force",
-        LONG,
+        WAIT_TIMEOUT,
         |status| {
             status["validators"]
                 .as_array()
@@ -185,7 +187,7 @@ fn wait_for_protocol(cluster: &Cluster, protocol: u16) {
 }
 
 fn upgrade_to(cluster: &Cluster, protocol: u16) {
-    decide(cluster, &["upgrade"]);
+    enact_council_subcommand(cluster, &["upgrade"]);
     wait_for_protocol(cluster, protocol);
 }
 
@@ -200,7 +202,7 @@ fn upgrade_from(cluster: &Cluster, protocol: u16) {
 }
 
 /// Asserts that `offered` has every line of a file in `tests/releases/`.
-fn assert_offers(offered: &BTreeSet<String>, list: &str) {
+fn assert_has_recorded_interface(offered: &BTreeSet<String>, list: &str) {
     let listed = fs::read_to_string(release_file(list)).unwrap();
     let gone: Vec<&str> = listed
         .lines()
@@ -213,16 +215,16 @@ fn restore_the_backup(cluster: &Cluster) {
     let backup = saved_path(cluster, "backup.snap");
     cluster.run(&["meta", "snapshot", "verify", &backup]);
 
-    cluster.devnet("stop", "metadata-1", &[]);
+    cluster.control_node("stop", "metadata-1", &[]);
     fs::remove_dir_all(cluster.devnet_dir().join("nodes/metadata-1/data")).unwrap();
     restore_member(
         &cluster.node_config("metadata-1").display().to_string(),
         &backup,
         None,
     );
-    cluster.devnet("start", "metadata-1", &[]);
+    cluster.control_node("start", "metadata-1", &[]);
 
-    cluster.wait_status("the data nodes are back", LONG, |status| {
+    cluster.wait_status("the data nodes are back", WAIT_TIMEOUT, |status| {
         status["nodes"]
             .as_array()
             .unwrap()
@@ -263,14 +265,14 @@ fn format_2_cluster_is_read_extended_and_restored() {
 #[test]
 #[ignore = "test-all"]
 fn released_interfaces_still_exist() {
-    let cluster = Cluster::up_with(&words(
+    let cluster = Cluster::up_with(&split_args(
         "--metadata 1 --data 3 --pgs 16 --validators 4 --gateway",
     ));
     cluster.put_files(0..1, 1000, &[]);
     // Some metrics appear only after their first event.
     ChainUsers::of(&cluster).submit_and_await_finality();
 
-    let offered = surface(&cluster);
+    let offered = list_public_interface(&cluster);
     if let Ok(file) = std::env::var("WMALL_RECORD") {
         return fs::write(
             file,
@@ -283,7 +285,7 @@ fn released_interfaces_still_exist() {
     }
 
     for release in ["format_1", "format_2", "v0_2_0", "v0_3_0"] {
-        assert_offers(&offered, &format!("{release}/surface.txt"));
+        assert_has_recorded_interface(&offered, &format!("{release}/surface.txt"));
     }
 }
 

@@ -12,13 +12,13 @@ use std::time::Duration;
 use serde_json::Value;
 use wmall_runtime::human;
 use wmall_tests::chain::ChainUsers;
-use wmall_tests::fixture::{FORMAT_2, V0_2_0, V0_3_0, built_release};
-use wmall_tests::status::{self, is_at_rest};
-use wmall_tests::{Cluster, bytes, faulty_node, role_of, wait_until, wmall};
+use wmall_tests::fixture::{FORMAT_2_COMMIT, V0_2_0_COMMIT, V0_3_0_COMMIT, built_release};
+use wmall_tests::status::{self, is_redundant_and_idle};
+use wmall_tests::{Cluster, faulty_node, role_of, seeded_bytes, wait_until, wmall};
 
-const LONG: Duration = Duration::from_secs(120);
-const NEWEST: u64 = wmall_proto::release::LEVELS.len() as u64;
-const FIRST_RULES: [&str; 4] = ["--feature-level", "1", "--protocol", "1"];
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
+const NEWEST_FEATURE_LEVEL: u64 = wmall_proto::release::LEVELS.len() as u64;
+const OLDEST_LEVEL_AND_PROTOCOL_OPTIONS: [&str; 4] = ["--feature-level", "1", "--protocol", "1"];
 
 /// A process of the earlier release that runs in place of a node.
 struct OlderNode {
@@ -67,7 +67,7 @@ impl OlderNode {
 
     /// Waits for the process to exit and returns its stderr.
     fn wait_for_exit(mut self) -> String {
-        wait_until("the earlier release is refused", LONG, || {
+        wait_until("the earlier release is refused", WAIT_TIMEOUT, || {
             self.child.try_wait().unwrap().is_some()
         });
         std::fs::read_to_string(&self.log).unwrap()
@@ -83,8 +83,8 @@ impl Drop for OlderNode {
 
 /// Waits until a node is up and reports `level` as its newest feature level, with no chunk in danger or
 /// unavailable.
-fn wait_for_level(cluster: &Cluster, node: &str, level: u64) {
-    cluster.wait_status("the node is back, with its release", LONG, |s| {
+fn wait_for_node_feature_level(cluster: &Cluster, node: &str, level: u64) {
+    cluster.wait_status("the node is back, with its release", WAIT_TIMEOUT, |s| {
         let reports_level = |process: &Value| {
             process["release"]["newest_level"] == level
                 && process["silent_ms"].as_u64() < Some(2000)
@@ -93,8 +93,8 @@ fn wait_for_level(cluster: &Cluster, node: &str, level: u64) {
         match members.iter().find(|m| m["name"] == node) {
             Some(member) => reports_level(member),
             None => {
-                reports_level(status::node(s, node))
-                    && status::chunks(s, &["danger", "unavailable"]) == 0
+                reports_level(status::find_data_node(s, node))
+                    && status::count_chunks_with_grades(s, &["danger", "unavailable"]) == 0
             }
         }
     });
@@ -124,12 +124,12 @@ fn run_load(cluster: &Cluster, stop: &AtomicBool, rounds: &AtomicU64) {
     let mut files = 0;
     let users = ChainUsers::of(cluster);
     while !stop.load(Ordering::Relaxed) {
-        let path = cluster.write("in", &bytes(files, 300_000));
+        let path = cluster.write("in", &seeded_bytes(files, 300_000));
         let name = format!("b/{files}");
         let out = cluster.path("out");
         run(&["put", &path, &name]);
         run(&["get", &name, "-O", &out]);
-        assert!(std::fs::read(&out).unwrap() == bytes(files, 300_000));
+        assert!(std::fs::read(&out).unwrap() == seeded_bytes(files, 300_000));
         std::fs::remove_file(out).unwrap();
 
         users.submit_and_await_finality();
@@ -141,7 +141,10 @@ fn run_load(cluster: &Cluster, stop: &AtomicBool, rounds: &AtomicU64) {
 /// Runs `replace`, which swaps out the cluster's processes, under load and during a drain. No call may fail
 /// and no data may be lost. `replace` receives the cluster, and a function that waits for a few more rounds
 /// of load.
-fn under_load(rules: [&str; 4], replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cluster {
+fn replace_processes_under_load(
+    rules: [&str; 4],
+    replace: impl FnOnce(&Cluster, &dyn Fn()),
+) -> Cluster {
     let options = ["--metadata", "3", "--data", "4", "--validators", "4"];
     let cluster = Cluster::up_with(&[&options[..], &rules].concat());
     cluster.run(&["bucket", "create", "b"]);
@@ -153,7 +156,7 @@ fn under_load(rules: [&str; 4], replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cl
         let load = scope.spawn(|| run_load(&cluster, &stop, &rounds));
         let wait_for_load = || {
             let before = rounds.load(Ordering::Relaxed);
-            wait_until("puts, gets and transactions go on", LONG, || {
+            wait_until("puts, gets and transactions go on", WAIT_TIMEOUT, || {
                 rounds.load(Ordering::Relaxed) > before + 2 || load.is_finished()
             });
         };
@@ -166,14 +169,14 @@ fn under_load(rules: [&str; 4], replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cl
     });
 
     for file in 0..rounds.load(Ordering::Relaxed) {
-        cluster.assert_content(&format!("b/{file}"), &bytes(file, 300_000));
+        cluster.assert_content(&format!("b/{file}"), &seeded_bytes(file, 300_000));
     }
     cluster
 }
 
 /// Rewrites a `chain.toml` with plain numbers, for releases that do not accept units. The chain's identity is
 /// unchanged.
-fn drop_units(path: &Path) {
+fn rewrite_chain_toml_without_units(path: &Path) {
     let plain = |line: &str| match line.trim_end_matches('"').split_once(" = \"") {
         Some(("segment_age", age)) => format!("segment_ms = {}\n", human::parse_ms(age).unwrap()),
         Some((key, size)) if key.ends_with("_bytes") => {
@@ -200,17 +203,17 @@ fn roll_back_and_forth(release: &Path, cycles: u32, cluster: &Cluster, wait_for_
     for _ in 0..cycles {
         let mut older = Vec::new();
         for node in &nodes {
-            cluster.devnet("stop", node, &[]);
+            cluster.control_node("stop", node, &[]);
             older.push(OlderNode::spawn_released(&program, cluster, node));
             wait_for_load();
-            cluster.wait_status("all pieces are back", LONG, is_at_rest);
+            cluster.wait_status("all pieces are back", WAIT_TIMEOUT, is_redundant_and_idle);
         }
 
         for (node, older) in nodes.iter().zip(older) {
             older.stop();
-            cluster.devnet("start", node, &[]);
+            cluster.control_node("start", node, &[]);
             wait_for_load();
-            cluster.wait_status("all pieces are back", LONG, is_at_rest);
+            cluster.wait_status("all pieces are back", WAIT_TIMEOUT, is_redundant_and_idle);
         }
     }
 
@@ -221,11 +224,11 @@ fn roll_back_and_forth(release: &Path, cycles: u32, cluster: &Cluster, wait_for_
 #[test]
 #[ignore = "test-all: builds the last release"]
 fn last_release_is_rolled_back_and_upgraded_under_load() {
-    let Some(release) = built_release(V0_3_0) else {
+    let Some(release) = built_release(V0_3_0_COMMIT) else {
         return;
     };
     let rules = ["--feature-level", "7", "--protocol", "4"];
-    under_load(rules, |cluster, wait_for_load| {
+    replace_processes_under_load(rules, |cluster, wait_for_load| {
         roll_back_and_forth(&release, 1, cluster, wait_for_load)
     });
 }
@@ -233,11 +236,11 @@ fn last_release_is_rolled_back_and_upgraded_under_load() {
 #[test]
 #[ignore = "soak: builds an older release"]
 fn soak_cluster_of_0_2_0_is_upgraded_under_load() {
-    let Some(release) = built_release(V0_2_0) else {
+    let Some(release) = built_release(V0_2_0_COMMIT) else {
         return;
     };
     let rules = ["--feature-level", "6", "--protocol", "3"];
-    under_load(rules, |cluster, wait_for_load| {
+    replace_processes_under_load(rules, |cluster, wait_for_load| {
         roll_back_and_forth(&release, 2, cluster, wait_for_load)
     });
 }
@@ -245,29 +248,33 @@ fn soak_cluster_of_0_2_0_is_upgraded_under_load() {
 #[test]
 #[ignore = "soak: builds an older release"]
 fn soak_cluster_of_format_2_is_upgraded_under_load() {
-    let Some(release) = built_release(FORMAT_2) else {
+    let Some(release) = built_release(FORMAT_2_COMMIT) else {
         return;
     };
-    under_load(FIRST_RULES, |cluster, wait_for_load| {
-        drop_units(&cluster.devnet_dir().join("genesis/chain.toml"));
-        // Remove the devnet settings that the format 2 release does not know.
-        for config in cluster.nodes().iter().map(|node| cluster.node_config(node)) {
-            let mut table: toml::Table = std::fs::read_to_string(&config).unwrap().parse().unwrap();
-            table.remove("followers");
-            table
-                .get_mut("dashboard")
-                .and_then(|section| section.as_table_mut()?.remove("store"));
-            std::fs::write(config, table.to_string()).unwrap();
-        }
+    replace_processes_under_load(
+        OLDEST_LEVEL_AND_PROTOCOL_OPTIONS,
+        |cluster, wait_for_load| {
+            rewrite_chain_toml_without_units(&cluster.devnet_dir().join("genesis/chain.toml"));
+            // Remove the devnet settings that the format 2 release does not know.
+            for config in cluster.nodes().iter().map(|node| cluster.node_config(node)) {
+                let mut table: toml::Table =
+                    std::fs::read_to_string(&config).unwrap().parse().unwrap();
+                table.remove("followers");
+                table
+                    .get_mut("dashboard")
+                    .and_then(|section| section.as_table_mut()?.remove("store"));
+                std::fs::write(config, table.to_string()).unwrap();
+            }
 
-        roll_back_and_forth(&release, 2, cluster, wait_for_load);
-    });
+            roll_back_and_forth(&release, 2, cluster, wait_for_load);
+        },
+    );
 }
 
 #[test]
 #[ignore = "test-all"]
 fn releases_coexist_until_upgrade_is_finalized() {
-    let cluster = under_load(FIRST_RULES, |cluster, _| {
+    let cluster = replace_processes_under_load(OLDEST_LEVEL_AND_PROTOCOL_OPTIONS, |cluster, _| {
         // Roll each node back to the earlier release and upgrade it again, one at a time.
         for node in [
             "metadata-1",
@@ -278,11 +285,11 @@ fn releases_coexist_until_upgrade_is_finalized() {
             "data-3",
             "data-4",
         ] {
-            cluster.devnet("stop", node, &[]);
+            cluster.control_node("stop", node, &[]);
             let older = OlderNode::spawn(cluster, node);
-            wait_for_level(cluster, node, 1);
+            wait_for_node_feature_level(cluster, node, 1);
             if node == "data-2" {
-                let refused = cluster.fails(&["upgrade", "finalize"]);
+                let refused = cluster.run_expecting_failure(&["upgrade", "finalize"]);
                 assert!(
                     refused
                         .expect(5, "unsafe")
@@ -293,27 +300,29 @@ fn releases_coexist_until_upgrade_is_finalized() {
             }
 
             older.stop();
-            cluster.devnet("start", node, &[]);
-            wait_for_level(cluster, node, NEWEST);
+            cluster.control_node("start", node, &[]);
+            wait_for_node_feature_level(cluster, node, NEWEST_FEATURE_LEVEL);
         }
 
-        let releases = || cluster.json(&["upgrade", "status"])["processes"].to_string();
+        let releases = || cluster.run_json(&["upgrade", "status"])["processes"].to_string();
         for validator in ["validator-1", "validator-2", "validator-3", "validator-4"] {
-            cluster.devnet("stop", validator, &[]);
+            cluster.control_node("stop", validator, &[]);
             let older = OlderNode::spawn(cluster, validator);
-            wait_until("the validators take it for one of theirs", LONG, || {
-                releases().contains("\"newest_level\":1,")
-            });
+            wait_until(
+                "the validators take it for one of theirs",
+                WAIT_TIMEOUT,
+                || releases().contains("\"newest_level\":1,"),
+            );
 
-            let refused = cluster.fails(&["upgrade", "finalize"]);
+            let refused = cluster.run_expecting_failure(&["upgrade", "finalize"]);
             assert!(
                 refused.expect(5, "unsafe").stderr.contains(validator),
                 "{refused:?}"
             );
 
             older.stop();
-            cluster.devnet("start", validator, &[]);
-            wait_until("its own release is back", LONG, || {
+            cluster.control_node("start", validator, &[]);
+            wait_until("its own release is back", WAIT_TIMEOUT, || {
                 let releases = releases();
                 !releases.contains("\"newest_level\":1,") && !releases.contains("\"release\":null")
             });
@@ -323,24 +332,26 @@ fn releases_coexist_until_upgrade_is_finalized() {
     let viewer = [
         "node", "token", "create", "--role", "viewer", "--name", "eve",
     ];
-    cluster.fails(&viewer).expect(1, "unsupported");
+    cluster
+        .run_expecting_failure(&viewer)
+        .expect(1, "unsupported");
     let skew = |findings: Value| findings.to_string().contains("VERSION_SKEW");
-    assert!(skew(cluster.json_any(&["health"])));
+    assert!(skew(cluster.run_json_ignoring_exit_code(&["health"])));
 
-    cluster.wait_status("all is well", LONG, |s| {
-        is_at_rest(s) && status::slots(s, "data-4") == 0
+    cluster.wait_status("all is well", WAIT_TIMEOUT, |s| {
+        is_redundant_and_idle(s) && status::slot_count(s, "data-4") == 0
     });
     cluster.run(&["upgrade", "finalize", "--dry-run"]);
-    assert_eq!(cluster.json(&["upgrade", "status"])["feature_level"], 1);
+    assert_eq!(cluster.run_json(&["upgrade", "status"])["feature_level"], 1);
     cluster.run(&["upgrade", "finalize"]);
     assert_eq!(
-        cluster.json(&["upgrade", "status"])["feature_level"],
-        NEWEST
+        cluster.run_json(&["upgrade", "status"])["feature_level"],
+        NEWEST_FEATURE_LEVEL
     );
-    assert!(!skew(cluster.json_any(&["health"])));
+    assert!(!skew(cluster.run_json_ignoring_exit_code(&["health"])));
 
     // The new feature level enables the read-only viewer role.
-    let config = cluster.user("viewer", "eve", &[]);
+    let config = cluster.create_user("viewer", "eve", &[]);
     let dir = cluster.path("eve");
     let as_viewer = |args: &[&str]| wmall(&[&["--config", &config], args].concat());
     for seen in [
@@ -368,16 +379,16 @@ fn releases_coexist_until_upgrade_is_finalized() {
 
     // After finalizing, no role can be rolled back.
     for node in ["validator-1", "data-1", "metadata-1"] {
-        cluster.devnet("stop", node, &[]);
+        cluster.control_node("stop", node, &[]);
         let why = OlderNode::spawn(&cluster, node).wait_for_exit();
         assert!(
             why.contains(&format!("{node} runs release"))
-                && why.contains(&format!("at level {NEWEST}")),
+                && why.contains(&format!("at level {NEWEST_FEATURE_LEVEL}")),
             "{why}"
         );
-        cluster.devnet("start", node, &[]);
+        cluster.control_node("start", node, &[]);
     }
     ["data-1", "metadata-1"]
         .iter()
-        .for_each(|node| wait_for_level(&cluster, node, NEWEST));
+        .for_each(|node| wait_for_node_feature_level(&cluster, node, NEWEST_FEATURE_LEVEL));
 }

@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use wmall_tests::status::{all_stable, chunks, node, slots};
-use wmall_tests::{Cluster, Files, bytes, section, segments, wait_until};
+use wmall_tests::status::{all_stable, count_chunks_with_grades, find_data_node, slot_count};
+use wmall_tests::{Cluster, StoredFiles, config_section_mut, seeded_bytes, segments, wait_until};
 
-use crate::objects::lifecycle::words;
+use crate::objects::lifecycle::split_args;
 
-const LONG: Duration = Duration::from_secs(90);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
-fn put_files(cluster: &Cluster) -> Files {
+fn put_files(cluster: &Cluster) -> StoredFiles {
     cluster.put_files(1..7, 2 << 20, &["--chunk-size", "256K"])
 }
 
@@ -20,10 +20,10 @@ fn put_files(cluster: &Cluster) -> Files {
 fn two_damaged_pools_heal_each_other() {
     const CHUNK_BYTES: u64 = 64 << 10;
     let options = "--metadata 1 --data 1 --scheme 1x --pgs 8 --scrub-pass 2s";
-    let cluster = Cluster::up_with(&words(options));
-    cluster.run(&words("pool create other --scheme 1x --pgs 8"));
+    let cluster = Cluster::up_with(&split_args(options));
+    cluster.run(&split_args("pool create other --scheme 1x --pgs 8"));
 
-    let content = bytes(1, 2 * CHUNK_BYTES as usize);
+    let content = seeded_bytes(1, 2 * CHUNK_BYTES as usize);
     let path = cluster.write("in", &content);
     let [cid, _] =
         ["1x", "other"].map(|pool| cluster.put(&path, &["--pool", pool, "--chunk-size", "64K"]));
@@ -31,7 +31,7 @@ fn two_damaged_pools_heal_each_other() {
     // Pieces sort by pool and then by chunk, so the first and last pieces are different chunks in
     // different pools.
     let pieces = || {
-        let all = segments::pieces(&cluster.disk("data-1")).into_values();
+        let all = segments::read_live_pieces(&cluster.first_disk_dir("data-1")).into_values();
         Vec::from_iter(all.filter(|piece| piece.length == CHUNK_BYTES))
     };
     let before = pieces();
@@ -39,12 +39,12 @@ fn two_damaged_pools_heal_each_other() {
     before[0].corrupt();
     before[3].corrupt();
 
-    wait_until("both pieces are written again", LONG, || {
+    wait_until("both pieces are written again", WAIT_TIMEOUT, || {
         let after = pieces();
         after.len() == 4 && [0, 3].iter().all(|&at| after[at].at != before[at].at)
     });
-    cluster.wait_status("nothing is lost", LONG, |status| {
-        chunks(status, &["lost"]) == 0
+    cluster.wait_status("nothing is lost", WAIT_TIMEOUT, |status| {
+        count_chunks_with_grades(status, &["lost"]) == 0
     });
     cluster.assert_content(&cid, &content);
 }
@@ -64,16 +64,18 @@ fn dead_nodes_are_replaced_one_after_another() {
     let files = put_files(&cluster);
 
     for gone in ["data-2", "data-5"] {
-        cluster.wait_status("everything is stable", LONG, all_stable);
-        cluster.devnet("kill", gone, &[]);
-        cluster.wait_status("the loss shows", LONG, |s| chunks(s, &["warning"]) > 0);
-        cluster.wait_status("nothing is on the dead node", LONG, |s| {
-            slots(s, gone) == 0 && all_stable(s)
+        cluster.wait_status("everything is stable", WAIT_TIMEOUT, all_stable);
+        cluster.control_node("kill", gone, &[]);
+        cluster.wait_status("the loss shows", WAIT_TIMEOUT, |s| {
+            count_chunks_with_grades(s, &["warning"]) > 0
+        });
+        cluster.wait_status("nothing is on the dead node", WAIT_TIMEOUT, |s| {
+            slot_count(s, gone) == 0 && all_stable(s)
         });
         cluster.assert_files_pass_deep_verify(&files);
     }
 
-    wait_until("the events tell of it", LONG, || {
+    wait_until("the events tell of it", WAIT_TIMEOUT, || {
         let events = cluster.run(&["events"]);
         [
             "disk_down",
@@ -86,16 +88,16 @@ fn dead_nodes_are_replaced_one_after_another() {
     });
 
     // Four nodes now hold all the data, and puts still work.
-    let late = bytes(77, 3 << 20);
+    let late = seeded_bytes(77, 3 << 20);
     let cid = cluster.put(&cluster.write("late", &late), &["--ack", "all"]);
     cluster.assert_content(&cid, &late);
 
     // One dead node returns. It receives its share of the slots, and its old pieces no longer count.
-    cluster.devnet("start", "data-2", &[]);
+    cluster.control_node("start", "data-2", &[]);
     // With five nodes, an even share for data-2 is 154 slots. Rebalancing stops once a node is
     // within about 5% of its share.
-    cluster.wait_status("it is used again", LONG, |s| {
-        slots(s, "data-2") >= 145 && all_stable(s)
+    cluster.wait_status("it is used again", WAIT_TIMEOUT, |s| {
+        slot_count(s, "data-2") >= 145 && all_stable(s)
     });
     cluster.assert_files_pass_deep_verify(&files);
 }
@@ -114,21 +116,24 @@ fn outage_within_grace_period_moves_nothing() {
         "60s",
     ]);
     put_files(&cluster);
-    let before = cluster.json(&["status"]);
-    let shares =
-        |s: &Value| -> Vec<u64> { (1..=5).map(|i| slots(s, &format!("data-{i}"))).collect() };
-    wait_until("it is healthy", LONG, || {
+    let before = cluster.run_json(&["status"]);
+    let shares = |s: &Value| -> Vec<u64> {
+        (1..=5)
+            .map(|i| slot_count(s, &format!("data-{i}")))
+            .collect()
+    };
+    wait_until("it is healthy", WAIT_TIMEOUT, || {
         cluster
-            .json_any(&["health"])
+            .run_json_ignoring_exit_code(&["health"])
             .as_array()
             .is_some_and(Vec::is_empty)
     });
 
-    cluster.devnet("kill", "data-3", &[]);
-    cluster.wait_status("it is missed", LONG, |s| {
-        node(s, "data-3")["state"] == "suspect"
+    cluster.control_node("kill", "data-3", &[]);
+    cluster.wait_status("it is missed", WAIT_TIMEOUT, |s| {
+        find_data_node(s, "data-3")["state"] == "suspect"
     });
-    let findings = cluster.json_any(&["health"]);
+    let findings = cluster.run_json_ignoring_exit_code(&["health"]);
     let codes = findings
         .as_array()
         .unwrap()
@@ -137,11 +142,13 @@ fn outage_within_grace_period_moves_nothing() {
     // Ignore slow disks, which are likely on a machine that is busy with tests.
     let codes: Vec<&str> = codes.filter(|code| *code != "DISK_SLOW").collect();
     assert_eq!(codes, ["NODES_DOWN", "CHUNKS_DEGRADED"], "{findings}");
-    cluster.fails(&["health"]).expect(3, "health_warning");
+    cluster
+        .run_expecting_failure(&["health"])
+        .expect(3, "health_warning");
 
-    cluster.devnet("start", "data-3", &[]);
-    cluster.wait_status("everything is stable", LONG, all_stable);
-    assert_eq!(shares(&cluster.json(&["status"])), shares(&before));
+    cluster.control_node("start", "data-3", &[]);
+    cluster.wait_status("everything is stable", WAIT_TIMEOUT, all_stable);
+    assert_eq!(shares(&cluster.run_json(&["status"])), shares(&before));
 }
 
 /// Backfill survives crashes while slots move: of the leader, of source and target nodes, and then of all
@@ -163,7 +170,7 @@ fn backfill_resumes_after_every_crash() {
     ]);
     // Move few slots at a time, so that the crashes hit a backfill in progress.
     for member in ["metadata-1", "metadata-2", "metadata-3"] {
-        cluster.limit_moves(member, 4);
+        cluster.limit_concurrent_slot_moves(member, 4);
     }
     let mut files = cluster.put_files(1..4, 2 << 20, &["--chunk-size", "256K", "--pool", "3x"]);
     files.extend(cluster.put_files(
@@ -171,23 +178,23 @@ fn backfill_resumes_after_every_crash() {
         2 << 20,
         &["--chunk-size", "256K", "--scheme", "rs:4+2"],
     ));
-    cluster.wait_status("everything is stable", LONG, all_stable);
+    cluster.wait_status("everything is stable", WAIT_TIMEOUT, all_stable);
 
-    cluster.devnet("kill", "data-1", &[]);
+    cluster.control_node("kill", "data-1", &[]);
     let is_under_way =
-        |s: &Value| s["repair"]["moving"].as_u64() > Some(0) && slots(s, "data-1") > 0;
-    cluster.wait_status("slots move", LONG, is_under_way);
+        |s: &Value| s["repair"]["moving"].as_u64() > Some(0) && slot_count(s, "data-1") > 0;
+    cluster.wait_status("slots move", WAIT_TIMEOUT, is_under_way);
 
     let leader = cluster.leader();
-    cluster.devnet("kill", &leader, &[]);
+    cluster.control_node("kill", &leader, &[]);
     for i in 2..=7 {
         let name = format!("data-{i}");
-        cluster.devnet("kill", &name, &[]);
-        cluster.devnet("start", &name, &[]);
+        cluster.control_node("kill", &name, &[]);
+        cluster.control_node("start", &name, &[]);
     }
-    cluster.devnet("start", &leader, &[]);
-    cluster.wait_status("slots move on", LONG, |s| {
-        is_under_way(s) || slots(s, "data-1") == 0
+    cluster.control_node("start", &leader, &[]);
+    cluster.wait_status("slots move on", WAIT_TIMEOUT, |s| {
+        is_under_way(s) || slot_count(s, "data-1") == 0
     });
 
     let others: Vec<String> = cluster
@@ -197,13 +204,13 @@ fn backfill_resumes_after_every_crash() {
         .collect();
     others
         .iter()
-        .for_each(|node| cluster.devnet("kill", node, &[]));
+        .for_each(|node| cluster.control_node("kill", node, &[]));
     others
         .iter()
-        .for_each(|node| cluster.devnet("start", node, &[]));
+        .for_each(|node| cluster.control_node("start", node, &[]));
 
-    cluster.wait_status("all of it is made anew", LONG, |s| {
-        slots(s, "data-1") == 0 && all_stable(s)
+    cluster.wait_status("all of it is made anew", WAIT_TIMEOUT, |s| {
+        slot_count(s, "data-1") == 0 && all_stable(s)
     });
     cluster.assert_files_pass_deep_verify(&files);
 }
@@ -224,19 +231,22 @@ fn mass_outage_halts_repair_unless_overridden() {
         "256",
     ]);
     let files = put_files(&cluster);
-    cluster.wait_status("everything is stable", LONG, all_stable);
+    cluster.wait_status("everything is stable", WAIT_TIMEOUT, all_stable);
 
-    let held = |s: &Value| ["data-2", "data-5"].map(|n| slots(s, n));
-    let before = held(&cluster.json(&["status"]));
+    let held = |s: &Value| ["data-2", "data-5"].map(|n| slot_count(s, n));
+    let before = held(&cluster.run_json(&["status"]));
     let is_halted = |s: &Value| s["repair"]["halted"].is_string();
     for node in ["data-2", "data-5"] {
-        cluster.devnet("kill", node, &[]);
+        cluster.control_node("kill", node, &[]);
     }
-    cluster.wait_status("repairs are halted", LONG, is_halted);
+    cluster.wait_status("repairs are halted", WAIT_TIMEOUT, is_halted);
 
-    let status = cluster.json(&["status"]);
-    assert!(chunks(&status, &["danger"]) > 0, "{status}");
-    let findings = cluster.json_any(&["health"]);
+    let status = cluster.run_json(&["status"]);
+    assert!(
+        count_chunks_with_grades(&status, &["danger"]) > 0,
+        "{status}"
+    );
+    let findings = cluster.run_json_ignoring_exit_code(&["health"]);
     assert!(
         findings
             .as_array()
@@ -250,15 +260,15 @@ fn mass_outage_halts_repair_unless_overridden() {
         cluster.assert_content(cid, content);
     }
     assert_eq!(
-        held(&cluster.json(&["status"])),
+        held(&cluster.run_json(&["status"])),
         before,
         "nothing was given to others"
     );
 
     // One node returns with all its data, and the other is then treated as an ordinary loss.
-    cluster.devnet("start", "data-5", &[]);
-    cluster.wait_status("the other one is replaced", LONG, |s| {
-        slots(s, "data-2") == 0 && all_stable(s)
+    cluster.control_node("start", "data-5", &[]);
+    cluster.wait_status("the other one is replaced", WAIT_TIMEOUT, |s| {
+        slot_count(s, "data-2") == 0 && all_stable(s)
     });
 
     let events = cluster.run(&["events"]);
@@ -274,15 +284,15 @@ fn mass_outage_halts_repair_unless_overridden() {
 
     // Kill two of the remaining five. This time the operator confirms that they are gone.
     for node in ["data-1", "data-3"] {
-        cluster.devnet("kill", node, &[]);
+        cluster.control_node("kill", node, &[]);
     }
-    cluster.wait_status("repairs are halted again", LONG, is_halted);
+    cluster.wait_status("repairs are halted again", WAIT_TIMEOUT, is_halted);
 
     cluster.reconfigure("metadata-1", |config| {
-        section(config, "repair").insert("override_halt".into(), true.into());
+        config_section_mut(config, "repair").insert("override_halt".into(), true.into());
     });
-    cluster.wait_status("both are replaced", LONG, |s| {
-        slots(s, "data-1") + slots(s, "data-3") == 0 && all_stable(s)
+    cluster.wait_status("both are replaced", WAIT_TIMEOUT, |s| {
+        slot_count(s, "data-1") + slot_count(s, "data-3") == 0 && all_stable(s)
     });
     cluster.assert_files_pass_deep_verify(&files);
 }

@@ -5,19 +5,19 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::Value;
-use wmall_tests::status::{all_stable, chunks, disk, slots};
+use wmall_tests::status::{all_stable, count_chunks_with_grades, disk, slot_count};
 use wmall_tests::{Cluster, wait_until};
 
-use crate::objects::lifecycle::words;
+use crate::objects::lifecycle::split_args;
 
-const LONG: Duration = Duration::from_secs(90);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Kills a second node when about `percent` percent of the first node's slots have been rebuilt.
 fn kill_second_node_during_rebuild(percent: u64) {
-    let cluster = Cluster::up_with(&words(
+    let cluster = Cluster::up_with(&split_args(
         "--metadata 1 --data 8 --down-grace 4s --pgs 128 --scheme 3x --scheme rs:4+2",
     ));
-    cluster.limit_moves("metadata-1", 4);
+    cluster.limit_concurrent_slot_moves("metadata-1", 4);
     let put = |seeds, scheme| {
         cluster.put_files(
             seeds,
@@ -26,13 +26,13 @@ fn kill_second_node_during_rebuild(percent: u64) {
         )
     };
     let files = [put(1..7, "3x"), put(7..13, "rs:4+2")].concat();
-    cluster.wait_status("everything is stable", LONG, all_stable);
+    cluster.wait_status("everything is stable", WAIT_TIMEOUT, all_stable);
 
-    let initial_slots = slots(&cluster.json(&["status"]), "data-1");
-    cluster.devnet("kill", "data-1", &[]);
+    let initial_slots = slot_count(&cluster.run_json(&["status"]), "data-1");
+    cluster.control_node("kill", "data-1", &[]);
     let moving = |s: &Value| s["repair"]["moving"].as_u64().unwrap_or(0);
-    cluster.wait_status("substitutes are being filled", LONG, |s| {
-        let left = slots(s, "data-1");
+    cluster.wait_status("substitutes are being filled", WAIT_TIMEOUT, |s| {
+        let left = slot_count(s, "data-1");
         let arrived = initial_slots - left;
         // A slow poll may find the backfill already finished. A failure right after that must be harmless
         // too.
@@ -40,14 +40,14 @@ fn kill_second_node_during_rebuild(percent: u64) {
             && arrived.saturating_sub(moving(s)) * 100 >= initial_slots * (percent - 10)
     });
 
-    cluster.devnet("kill", "data-2", &[]);
-    wait_until("all files are readable meanwhile", LONG * 2, || {
+    cluster.control_node("kill", "data-2", &[]);
+    wait_until("all files are readable meanwhile", WAIT_TIMEOUT * 2, || {
         files
             .iter()
             .for_each(|(cid, content)| cluster.assert_content(cid, content));
-        let status = cluster.json(&["status"]);
-        assert_eq!(chunks(&status, &["lost"]), 0, "{status}");
-        slots(&status, "data-1") + slots(&status, "data-2") == 0 && all_stable(&status)
+        let status = cluster.run_json(&["status"]);
+        assert_eq!(count_chunks_with_grades(&status, &["lost"]), 0, "{status}");
+        slot_count(&status, "data-1") + slot_count(&status, "data-2") == 0 && all_stable(&status)
     });
     cluster.assert_files_pass_deep_verify(&files);
 }
@@ -78,7 +78,7 @@ fn endangered_chunks_are_rebuilt_first() {
         "1024",
     ];
     let cluster = Cluster::up_with(&options);
-    cluster.limit_moves("metadata-1", 2);
+    cluster.limit_concurrent_slot_moves("metadata-1", 2);
     // Make a node become suspect only when it is also marked down. Otherwise the repair of
     // endangered chunks would start before the other repairs, whatever their priorities.
     cluster.reconfigure("metadata-1", |config| {
@@ -86,20 +86,20 @@ fn endangered_chunks_are_rebuilt_first() {
     });
     cluster.run(&["pool", "create", "p", "--scheme", "3x", "--pgs", "256"]);
     let files = cluster.put_files(1..13, 2 << 20, &["--pool", "p", "--chunk-size", "64K"]);
-    cluster.wait_status("everything is stable", LONG, all_stable);
+    cluster.wait_status("everything is stable", WAIT_TIMEOUT, all_stable);
 
-    let status = cluster.json(&["status"]);
+    let status = cluster.run_json(&["status"]);
     let dead = ["data-1", "data-2"];
     let ids: Vec<Value> = dead
         .iter()
         .map(|n| disk(&status, n, "disk-1")["id"].clone())
         .collect();
     dead.iter()
-        .for_each(|node| cluster.devnet("kill", node, &[]));
+        .for_each(|node| cluster.control_node("kill", node, &[]));
 
     // Returns the placement groups in danger, and the other groups that still have a slot on a dead node.
     let poll_groups = || -> (BTreeSet<u64>, BTreeSet<u64>) {
-        let groups = cluster.json(&["pg", "ls", "p"]);
+        let groups = cluster.run_json(&["pg", "ls", "p"]);
         let mut danger = BTreeSet::new();
         let mut warning = BTreeSet::new();
         for group in groups.as_array().unwrap() {
@@ -115,7 +115,7 @@ fn endangered_chunks_are_rebuilt_first() {
     };
 
     let mut first = poll_groups();
-    wait_until("they are missed", LONG, || {
+    wait_until("they are missed", WAIT_TIMEOUT, || {
         first = poll_groups();
         !first.0.is_empty()
     });
@@ -125,7 +125,7 @@ fn endangered_chunks_are_rebuilt_first() {
     // progress, use the first poll with no group in danger.
     let mut last_with_danger = first.clone();
     let mut latest = first.clone();
-    wait_until("nothing is in danger any more", LONG, || {
+    wait_until("nothing is in danger any more", WAIT_TIMEOUT, || {
         latest = poll_groups();
         if !latest.0.is_empty() {
             last_with_danger = latest.clone();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use wmall_proto::rpc::{DataRequest, ListRequest, Response};
 use wmall_proto::{NodeName, Role};
-use wmall_tests::{Cluster, bytes, restore_member, wait_until};
+use wmall_tests::{Cluster, restore_member, seeded_bytes, wait_until};
 use wmall_transport::{Endpoint, Identity, Target};
 
 /// Returns whether every piece on a data node's only disk is marked as committed.
@@ -47,18 +47,21 @@ fn committed_files_are_recovered_from_data_nodes() {
     cluster.run(&["bucket", "create", "b"]);
 
     const MIB: usize = 1 << 20;
-    let log = bytes(5, 9 * MIB);
+    let log = seeded_bytes(5, 9 * MIB);
     let contents: Vec<(Vec<u8>, &[&str])> = vec![
         (Vec::new(), &[]),
-        (bytes(1, 1000), &[]),
-        (bytes(2, 300_000), &["--chunk-size", "64K"]),
-        (bytes(3, 70_000), &["b/named"]),
-        (bytes(4, 60_000), &["--chunk-size", "1M"]),
+        (seeded_bytes(1, 1000), &[]),
+        (seeded_bytes(2, 300_000), &["--chunk-size", "64K"]),
+        (seeded_bytes(3, 70_000), &["b/named"]),
+        (seeded_bytes(4, 60_000), &["--chunk-size", "1M"]),
         // This file equals the first chunk of the next one, and only its ID identifies it as a separate file.
         (log[..4 * MIB].to_vec(), &[]),
         (log.clone(), &[]),
         // More chunks than fit in one commit, so that its manifest has several blocks.
-        (bytes(6, 4100 * (64 << 10) + 77), &["--chunk-size", "64K"]),
+        (
+            seeded_bytes(6, 4100 * (64 << 10) + 77),
+            &["--chunk-size", "64K"],
+        ),
     ];
 
     let mut files = Vec::new();
@@ -68,7 +71,11 @@ fn committed_files_are_recovered_from_data_nodes() {
     }
 
     // A purged file is no longer committed. Its chunks may still be on disk, which is harmless.
-    cluster.run(&["put", &cluster.write("gone", &bytes(7, 50_000)), "b/gone"]);
+    cluster.run(&[
+        "put",
+        &cluster.write("gone", &seeded_bytes(7, 50_000)),
+        "b/gone",
+    ]);
     cluster.run(&["rm", "b/gone", "--purge"]);
 
     let cached_map = |node: &str| {
@@ -95,7 +102,7 @@ fn committed_files_are_recovered_from_data_nodes() {
         } else {
             "kill"
         };
-        cluster.devnet(verb, &node, &[]);
+        cluster.control_node(verb, &node, &[]);
     }
 
     let metadata: Vec<String> = (1..=3).map(|i| format!("metadata-{i}")).collect();
@@ -106,22 +113,22 @@ fn committed_files_are_recovered_from_data_nodes() {
 
     // One data node stays down, which three replicas can tolerate.
     for i in 1..=3 {
-        cluster.devnet("start", &format!("data-{i}"), &[]);
+        cluster.control_node("start", &format!("data-{i}"), &[]);
     }
 
     let file = cluster.path("rebuilt.snap");
     cluster
-        .fails(&["meta", "rebuild", &file, "--data", "data-9=127.0.0.1:1"])
+        .run_expecting_failure(&["meta", "rebuild", &file, "--data", "data-9=127.0.0.1:1"])
         .expect(1, "local");
     let seed = format!("data-2={}", cluster.address("data-2"));
-    let refused = cluster.fails(&["meta", "rebuild", &file, "--data", &seed]);
+    let refused = cluster.run_expecting_failure(&["meta", "rebuild", &file, "--data", &seed]);
     assert!(
         refused.stderr.contains("data-4") && !std::path::Path::new(&file).exists(),
         "{}",
         refused.stderr
     );
 
-    let rebuilt = cluster.json(&[
+    let rebuilt = cluster.run_json(&[
         "meta",
         "rebuild",
         &file,
@@ -155,14 +162,14 @@ fn committed_files_are_recovered_from_data_nodes() {
         incarnation = restore_member(&config, &file, incarnation.as_deref());
     }
     for node in &metadata {
-        cluster.devnet("start", node, &[]);
+        cluster.control_node("start", node, &[]);
     }
 
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
     }
 
-    cluster.devnet("start", "data-4", &[]);
+    cluster.control_node("start", "data-4", &[]);
     cluster.wait_status(
         "everything is stable again",
         Duration::from_secs(180),
@@ -178,7 +185,7 @@ fn committed_files_are_recovered_from_data_nodes() {
         },
     );
     for (cid, _) in &files {
-        let report = cluster.json(&["verify", cid, "--deep"]);
+        let report = cluster.run_json(&["verify", cid, "--deep"]);
         assert_eq!(
             (&report["pieces_bad"], &report["unreadable"]),
             (&0.into(), &0.into()),
@@ -192,21 +199,21 @@ fn committed_files_are_recovered_from_data_nodes() {
         "{listed}"
     );
     cluster.run(&["rm", &files[7].0, "--purge"]);
-    cluster.wait_gone(&files[7].0);
+    cluster.wait_until_file_not_found(&files[7].0);
     cluster.assert_content(&files[1].0, files[1].1);
 
     // The recovered cluster works normally.
     cluster.run(&["meta", "allow-deletion"]);
     cluster.run(&["bucket", "create", "b"]);
     cluster.put(
-        &cluster.write("new", &bytes(8, 10 * MIB)),
+        &cluster.write("new", &seeded_bytes(8, 10 * MIB)),
         &["b/new", "--ack", "all"],
     );
-    cluster.assert_content("b/new", &bytes(8, 10 * MIB));
+    cluster.assert_content("b/new", &seeded_bytes(8, 10 * MIB));
 
     let saved = cluster.path("after.snap");
     cluster.run(&["meta", "snapshot", "save", &saved]);
-    let summary = cluster.json(&["meta", "snapshot", "verify", &saved]);
+    let summary = cluster.run_json(&["meta", "snapshot", "verify", &saved]);
     assert_eq!(
         summary["troubles"].as_array().unwrap().len(),
         0,

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use wmall_tests::{Cluster, segments, wait_until};
 
-use crate::objects::lifecycle::words;
+use crate::objects::lifecycle::split_args;
 
-const LONG: Duration = Duration::from_secs(90);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Corrupts every hundredth piece on a stopped node's disk, starting with the first. Returns how many.
 fn corrupt_pieces(cluster: &Cluster, node: &str) -> usize {
-    let held = segments::pieces(&cluster.disk(node));
+    let held = segments::read_live_pieces(&cluster.first_disk_dir(node));
     held.values()
         .step_by(100)
         .map(segments::Piece::corrupt)
@@ -20,7 +20,7 @@ fn corrupt_pieces(cluster: &Cluster, node: &str) -> usize {
 #[test]
 #[ignore = "test-all"]
 fn scrub_repairs_corrupt_replicas_and_shards() {
-    let cluster = Cluster::up_with(&words(
+    let cluster = Cluster::up_with(&split_args(
         "--metadata 1 --data 7 --scrub-pass 6s --pgs 64 --scheme 3x --scheme rs:4+2",
     ));
     // Each node gets over a hundred pieces of each pool, so both replicas and shards are corrupted.
@@ -36,7 +36,9 @@ fn scrub_repairs_corrupt_replicas_and_shards() {
             .iter()
             .all(|n| metric(n, "wmall_scrub_passes_total") >= least)
     };
-    wait_until("everything has been scrubbed once", LONG, || passes(1));
+    wait_until("everything has been scrubbed once", WAIT_TIMEOUT, || {
+        passes(1)
+    });
     assert!(
         nodes
             .iter()
@@ -48,9 +50,9 @@ fn scrub_repairs_corrupt_replicas_and_shards() {
     // journal.
     let mut rotten = 0;
     for node in &nodes[..2] {
-        cluster.devnet("stop", node, &[]);
+        cluster.control_node("stop", node, &[]);
         rotten += corrupt_pieces(&cluster, node);
-        cluster.devnet("start", node, &[]);
+        cluster.control_node("start", node, &[]);
     }
     assert!(rotten >= 4, "{rotten}");
 
@@ -78,13 +80,13 @@ fn scrub_repairs_corrupt_replicas_and_shards() {
             .sum::<u64>();
         scrubbed + metric("metadata-1", "wmall_challenges_total{outcome=\"failed\"}")
     };
-    wait_until("all of it is found", LONG, || {
+    wait_until("all of it is found", WAIT_TIMEOUT, || {
         found() >= (rotten - at_start) as u64
     });
 
-    wait_until("all of it is healed", LONG, || {
+    wait_until("all of it is healed", WAIT_TIMEOUT, || {
         files.iter().all(|(cid, _)| {
-            let deep = cluster.json_any(&["verify", cid, "--deep"]);
+            let deep = cluster.run_json_ignoring_exit_code(&["verify", cid, "--deep"]);
             [
                 "pieces_bad",
                 "pieces_unasked",
@@ -106,7 +108,7 @@ fn scrub_repairs_corrupt_replicas_and_shards() {
 fn scrub_resumes_after_restart() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--scrub-pass", "1h"]);
     cluster.put_files(1..5, 4 << 20, &["--chunk-size", "64K"]);
-    let all = segments::pieces(&cluster.disk("data-1")).len() as u64;
+    let all = segments::read_live_pieces(&cluster.first_disk_dir("data-1")).len() as u64;
     assert!(all > 250, "{all}");
 
     // Fast enough to make progress, but slow enough to be observed halfway.
@@ -114,17 +116,17 @@ fn scrub_resumes_after_restart() {
         config.insert("scrub_pass".into(), "20s".into());
     });
     let read = || cluster.metric("data-1", "wmall_scrubbed_pieces_total");
-    wait_until("it is in the middle", LONG, || read() > all / 4);
+    wait_until("it is in the middle", WAIT_TIMEOUT, || read() > all / 4);
     let first = read();
     assert!(
         first < all * 3 / 4,
         "{first} of {all} were read before anybody looked"
     );
 
-    cluster.devnet("stop", "data-1", &[]);
-    cluster.devnet("start", "data-1", &[]);
+    cluster.control_node("stop", "data-1", &[]);
+    cluster.control_node("start", "data-1", &[]);
     let passes = || cluster.metric("data-1", "wmall_scrub_passes_total");
-    wait_until("the pass ends", LONG, || passes() == 1);
+    wait_until("the pass ends", WAIT_TIMEOUT, || passes() == 1);
     let second = read();
     // A few more pieces were read between sampling the metric and stopping the node.
     let both = first + second;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use serde_json::Value;
-use wmall_tests::{imports, repository};
+use wmall_tests::{imports, repository_root};
 
 /// The permitted dependencies of each workspace crate. Dependencies point only to lower layers.
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
@@ -279,8 +279,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("wmall-benches", &["*"]),
 ];
 
-/// Crates that contain only pure logic. They must not depend, even indirectly, on any crate in `IMPURE`.
-const PURE: &[&str] = &[
+/// Crates that contain only pure logic. They must not depend, even indirectly, on any crate in `IMPURE_CRATES`.
+const PURE_CRATES: &[&str] = &[
     "wmall-wasm",
     "wmall-proto",
     "wmall-kv",
@@ -296,7 +296,7 @@ const PURE: &[&str] = &[
     "wmall-proofs",
     "wmall-archive",
 ];
-const IMPURE: &[&str] = &[
+const IMPURE_CRATES: &[&str] = &[
     "tokio",
     "quinn",
     "sled",
@@ -308,7 +308,7 @@ const IMPURE: &[&str] = &[
 
 /// Returns the output of `cargo metadata` for the host platform only, since a fresh machine has not fetched
 /// the crates of other platforms.
-pub(super) fn metadata() -> Value {
+pub(super) fn read_cargo_metadata() -> Value {
     let version = Command::new(env!("CARGO")).arg("-vV").output().unwrap();
     let version = String::from_utf8(version.stdout).unwrap();
     let host = version
@@ -326,7 +326,7 @@ pub(super) fn metadata() -> Value {
             "--filter-platform",
             host,
         ])
-        .current_dir(repository())
+        .current_dir(repository_root())
         .output()
         .unwrap();
     assert!(
@@ -371,7 +371,7 @@ fn package_names(metadata: &Value) -> BTreeMap<String, String> {
 
 #[test]
 fn imports_go_downward_only() {
-    let metadata = metadata();
+    let metadata = read_cargo_metadata();
     let names = package_names(&metadata);
     let dependencies = normal_dependencies(&metadata);
     let table: BTreeMap<&str, &[&str]> = ALLOWED_DEPENDENCIES.iter().copied().collect();
@@ -405,11 +405,11 @@ fn imports_go_downward_only() {
 
 #[test]
 fn pure_crates_have_no_impure_dependencies() {
-    let metadata = metadata();
+    let metadata = read_cargo_metadata();
     let names = package_names(&metadata);
     let dependencies = normal_dependencies(&metadata);
 
-    for pure in PURE {
+    for pure in PURE_CRATES {
         let start = names
             .iter()
             .find(|(_, n)| n == pure)
@@ -423,7 +423,7 @@ fn pure_crates_have_no_impure_dependencies() {
             // does.
             if seen.insert(id.clone()) && names[&id] != "zkryptium" {
                 let name = names[&id].as_str();
-                assert!(!IMPURE.contains(&name), "{pure} depends on {name}");
+                assert!(!IMPURE_CRATES.contains(&name), "{pure} depends on {name}");
                 todo.extend(dependencies[&id].iter().cloned());
             }
         }
@@ -445,7 +445,7 @@ fn cargo_tree(options: &str) -> BTreeSet<String> {
             "{p} {f}",
         ])
         .args(options.split(' '))
-        .current_dir(repository())
+        .current_dir(repository_root())
         .output()
         .unwrap();
     assert!(
@@ -516,7 +516,7 @@ fn sdk_builds_no_server_code() {
 /// Module imports must have no cycles.
 #[test]
 fn no_modules_import_each_other() {
-    let metadata = metadata();
+    let metadata = read_cargo_metadata();
     for package in metadata["packages"].as_array().unwrap() {
         let name = package["name"].as_str().unwrap();
         let manifest = package["manifest_path"].as_str().unwrap();
@@ -527,14 +527,15 @@ fn no_modules_import_each_other() {
             continue;
         }
 
-        let graph = imports::graph(&std::path::Path::new(manifest).with_file_name("src"));
+        let graph =
+            imports::build_import_graph(&std::path::Path::new(manifest).with_file_name("src"));
         assert_eq!(imports::import_cycles(&graph), [], "{name}");
     }
 }
 
 #[test]
 fn runtime_framework_imports_no_module() {
-    let mut graph = imports::graph(&repository().join("chain/runtime/src"));
+    let mut graph = imports::build_import_graph(&repository_root().join("chain/runtime/src"));
     graph.retain(|file, _| file.starts_with("framework"));
     assert!(graph.contains_key("framework::registry"));
     assert!(

@@ -4,9 +4,9 @@ mod dependencies;
 
 use std::process::Command;
 
-use wmall_tests::repository;
+use wmall_tests::repository_root;
 
-use dependencies::metadata;
+use dependencies::read_cargo_metadata;
 
 /// Debug assertions and overflow checks must stay on, although `.cargo/rustc-wrapper.sh` replaces
 /// their flags.
@@ -19,7 +19,7 @@ fn test_builds_check_assertions_and_overflows() {
 
 #[test]
 fn every_crate_has_a_description() {
-    for package in metadata()["packages"].as_array().unwrap() {
+    for package in read_cargo_metadata()["packages"].as_array().unwrap() {
         let is_own = package["source"].is_null();
         assert!(
             !is_own || package["description"].is_string(),
@@ -32,7 +32,7 @@ fn every_crate_has_a_description() {
 /// Most crates turn documentation tests off, because rustdoc needs seconds to find that there are none.
 #[test]
 fn crates_with_examples_run_doctests() {
-    let metadata = metadata();
+    let metadata = read_cargo_metadata();
     let packages = metadata["packages"].as_array().unwrap().iter();
     let untested: Vec<&str> = packages
         .flat_map(|package| package["targets"].as_array().unwrap())
@@ -41,7 +41,7 @@ fn crates_with_examples_run_doctests() {
         .collect();
 
     for file in tracked_files().iter().filter(|file| file.ends_with(".rs")) {
-        let path = repository().join(file);
+        let path = repository_root().join(file);
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         let has_example = text.contains("/// ```") || text.contains("//! ```");
         assert!(
@@ -57,7 +57,7 @@ fn crates_with_examples_run_doctests() {
 #[test]
 fn names_of_ignored_tests_match_their_tiers() {
     for file in tracked_files().iter().filter(|file| file.ends_with(".rs")) {
-        let Ok(text) = std::fs::read_to_string(repository().join(file)) else {
+        let Ok(text) = std::fs::read_to_string(repository_root().join(file)) else {
             continue;
         };
 
@@ -80,7 +80,7 @@ fn names_of_ignored_tests_match_their_tiers() {
 
 #[test]
 fn every_file_of_cluster_tests_is_compiled() {
-    let root = repository().join("tests/tests");
+    let root = repository_root().join("tests/tests");
 
     for file in wmall_tests::fixture::files_below(&root) {
         let mut module = file.with_extension("");
@@ -115,7 +115,7 @@ fn mentioned_rust_files_exist() {
         .iter()
         .filter(|f| (f.ends_with(".md") && *f != "CHANGELOG.md") || f.ends_with(".rs"))
     {
-        let Ok(text) = std::fs::read_to_string(repository().join(file)) else {
+        let Ok(text) = std::fs::read_to_string(repository_root().join(file)) else {
             continue;
         };
 
@@ -152,7 +152,7 @@ fn tracked_files() -> Vec<String> {
     let list = |program, args: &[&str]| {
         let output = Command::new(program)
             .args(args)
-            .current_dir(repository())
+            .current_dir(repository_root())
             .output()
             .ok()?;
         output
@@ -182,7 +182,7 @@ fn tracked_files() -> Vec<String> {
 #[test]
 fn source_files_start_with_module_docs() {
     for file in tracked_files().iter().filter(|f| f.ends_with(".rs")) {
-        let Ok(text) = std::fs::read_to_string(repository().join(file)) else {
+        let Ok(text) = std::fs::read_to_string(repository_root().join(file)) else {
             continue;
         };
         let test_module = file.ends_with("/tests.rs");
@@ -196,7 +196,7 @@ fn source_files_start_with_module_docs() {
 #[test]
 fn repository_has_no_big_files_home_paths_or_keys() {
     for file in tracked_files() {
-        let path = repository().join(&file);
+        let path = repository_root().join(&file);
         let Ok(meta) = std::fs::metadata(&path) else {
             continue;
         };
@@ -215,7 +215,7 @@ fn repository_has_no_big_files_home_paths_or_keys() {
 }
 
 /// Returns the link anchor of a Markdown heading.
-fn anchor(heading: &str) -> String {
+fn heading_anchor(heading: &str) -> String {
     let kept = |c: char| c.is_alphanumeric() || c == ' ' || c == '-' || c == '_';
     heading
         .trim()
@@ -234,7 +234,7 @@ fn markdown_links_resolve() {
         .into_iter()
         .filter(|file| file.ends_with(".md"))
     {
-        let path = repository().join(&file);
+        let path = repository_root().join(&file);
         for link in read(&path)
             .split("](")
             .skip(1)
@@ -251,8 +251,9 @@ fn markdown_links_resolve() {
                 path.parent().unwrap().join(target)
             };
             let has_heading = |text: String| {
-                text.lines()
-                    .any(|l| l.starts_with('#') && anchor(l.trim_start_matches('#')) == heading)
+                text.lines().any(|l| {
+                    l.starts_with('#') && heading_anchor(l.trim_start_matches('#')) == heading
+                })
             };
             if !target.exists() || (!heading.is_empty() && !has_heading(read(&target))) {
                 broken.push(format!("{file}: {link}"));

@@ -7,17 +7,17 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use wmall_tests::flood::Flood;
 use wmall_tests::processes::resident_kib;
-use wmall_tests::{Cluster, bytes, wait_until};
+use wmall_tests::{Cluster, seeded_bytes, wait_until};
 
 /// Maximum allowed growth of a node's memory, in KiB.
-const MAX_GROWTH_KIB: u64 = 64 << 10;
+const MAX_MEMORY_GROWTH_KIB: u64 = 64 << 10;
 const FLOOD_DURATION: Duration = Duration::from_secs(8);
 
 #[test]
 #[ignore = "test-all"]
 fn flood_fails_no_request_and_memory_stays_bounded() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3"]);
-    let file = cluster.write("file", &bytes(1, 500_000));
+    let file = cluster.write("file", &seeded_bytes(1, 500_000));
     cluster.put(&file, &["--ack", "all"]);
 
     let address = |node: &Value, what: &str| {
@@ -37,12 +37,12 @@ fn flood_fails_no_request_and_memory_stays_bounded() {
     let flood = Flood::start(udp, tcp);
     let begun = Instant::now();
     wait_until("the flood has begun", Duration::from_secs(10), || {
-        flood.sent() > 1000
+        flood.sent_datagram_count() > 1000
     });
 
     let mut rounds = 0;
     while begun.elapsed() < FLOOD_DURATION {
-        let content = bytes(100 + rounds, 300_000);
+        let content = seeded_bytes(100 + rounds, 300_000);
         let file = cluster.write("in", &content);
         let cid = cluster.put(&file, &["--ack", "all"]);
         cluster.assert_content(&cid, &content);
@@ -50,16 +50,16 @@ fn flood_fails_no_request_and_memory_stays_bounded() {
     }
 
     assert!(
-        flood.sent() > 20_000,
+        flood.sent_datagram_count() > 20_000,
         "{} datagrams are no flood",
-        flood.sent()
+        flood.sent_datagram_count()
     );
     let after = cluster.processes();
     for ((node, before), was) in after.iter().zip(&before).zip(memory) {
         assert_eq!(node["pid"], before["pid"], "it is still the same process");
         let now = resident_kib(node);
         assert!(
-            now < was + MAX_GROWTH_KIB,
+            now < was + MAX_MEMORY_GROWTH_KIB,
             "{} grew from {was} to {now} KiB",
             node["name"]
         );
@@ -67,5 +67,5 @@ fn flood_fails_no_request_and_memory_stays_bounded() {
 
     drop(flood);
     // Joining still works afterwards.
-    cluster.user("client", "late", &[]);
+    cluster.create_user("client", "late", &[]);
 }

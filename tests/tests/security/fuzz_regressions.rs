@@ -12,12 +12,12 @@ use wmall_proto::rpc::{MetadataRequest, Query, Response};
 use wmall_proto::{ChunkId, NodeName, PoolId, Role, RpcError, codec};
 use wmall_rbft::{ChainId, Digest, Nonce};
 use wmall_rbft_sim::{MessageGenerator, Rng};
-use wmall_tests::{bytes, repository};
+use wmall_tests::{repository_root, seeded_bytes};
 
 /// Number of mutations of each input.
-const MUTATIONS: u64 = 400;
+const MUTATIONS_PER_INPUT: u64 = 400;
 
-fn seeds(target: &str) -> Vec<Vec<u8>> {
+fn seed_inputs_for_target(target: &str) -> Vec<Vec<u8>> {
     let name = NodeName::new("metadata-1").unwrap();
     let manifest =
         wmall_manifest::Manifest::new(100_000, 65_536, vec![ChunkId([1; 32]), ChunkId([2; 32])])
@@ -38,14 +38,16 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
             ]
         }
         "contract" => {
-            vec![fs::read(repository().join("client/contracts/build/stamp-card.wasm")).unwrap()]
+            vec![
+                fs::read(repository_root().join("client/contracts/build/stamp-card.wasm")).unwrap(),
+            ]
         }
         "request" => vec![
             codec::encode(&(PoolId(1), ChunkId([7; 32]), [9u8; 16])),
             vec![1; 200],
         ],
         "journal" | "segment" => vec![
-            bytes(1, 200),
+            seeded_bytes(1, 200),
             [&64u16.to_le_bytes()[..], b"WREC\x02\x01"].concat(),
         ],
         "proof" => {
@@ -267,9 +269,9 @@ fn consensus_seeds() -> Vec<Vec<u8>> {
         let mut rng = Rng::new(seed);
         let mut bytes = Vec::new();
         for _ in 0..40 {
-            let around = rng.roll(4);
-            let view = rng.roll(3);
-            let from = rng.roll(4) as u8;
+            let around = rng.random_below(4);
+            let view = rng.random_below(3);
+            let from = rng.random_below(4) as u8;
             let message = MessageGenerator {
                 chain: &chain,
                 size: 4,
@@ -279,10 +281,10 @@ fn consensus_seeds() -> Vec<Vec<u8>> {
                 request_nonce: Nonce(0),
                 rng: &mut rng,
             }
-            .message([from + 1; 32]);
+            .random_message([from + 1; 32]);
             let message = message.encode();
             if let Ok(length) = u16::try_from(message.len()) {
-                bytes.extend([from, rng.roll(4) as u8]);
+                bytes.extend([from, rng.random_below(4) as u8]);
                 bytes.extend(length.to_le_bytes());
                 bytes.extend(message);
             }
@@ -295,8 +297,10 @@ fn consensus_seeds() -> Vec<Vec<u8>> {
 #[test]
 fn fuzz_targets_pass_on_regressions_and_mutations() {
     for (target, run) in TARGETS {
-        let directory = repository().join("tests/fuzz/regressions").join(target);
-        let mut inputs = seeds(target);
+        let directory = repository_root()
+            .join("tests/fuzz/regressions")
+            .join(target);
+        let mut inputs = seed_inputs_for_target(target);
         let regressions =
             fs::read_dir(&directory).unwrap_or_else(|e| panic!("{}: {e}", directory.display()));
         inputs.extend(regressions.map(|entry| fs::read(entry.unwrap().path()).unwrap()));
@@ -305,8 +309,8 @@ fn fuzz_targets_pass_on_regressions_and_mutations() {
         run(&[0, 0]);
         for input in &inputs {
             run(input);
-            for seed in 0..MUTATIONS {
-                let noise = bytes(seed, 16);
+            for seed in 0..MUTATIONS_PER_INPUT {
+                let noise = seeded_bytes(seed, 16);
                 let mut mutated = input.clone();
                 // Four bytes describe one mutation: a two-byte offset, a value and an operation.
                 for mutation in noise.chunks(4).take(1 + seed as usize % 4) {

@@ -12,16 +12,19 @@ use wmall_proto::rpc::batch::{MAX_METADATA_ITEMS, MAX_PIECE_BYTES};
 use wmall_proto::rpc::{Ack, DataRequest, MetadataRequest, ReadRequest};
 use wmall_tests::hostile::HostileUser;
 use wmall_tests::processes::resident_kib;
-use wmall_tests::{Cluster, bytes};
+use wmall_tests::{Cluster, seeded_bytes};
 use wmall_transport::{Endpoint, Identity, Target};
 
 /// Maximum growth of the leader's memory due to unread responses, in KiB: one principal's budget for
 /// responses and for flow-control windows.
-const MAX_GROWTH_KIB: u64 = 320 << 10;
+const MAX_MEMORY_GROWTH_KIB: u64 = 320 << 10;
 
 /// Creates a user with its own certificate and these scopes.
-fn user(cluster: &Cluster, name: &str, scopes: &[&str]) -> ClientConfig {
-    ClientConfig::load(std::path::Path::new(&cluster.user("client", name, scopes))).unwrap()
+fn create_user_with_scopes(cluster: &Cluster, name: &str, scopes: &[&str]) -> ClientConfig {
+    ClientConfig::load(std::path::Path::new(
+        &cluster.create_user("client", name, scopes),
+    ))
+    .unwrap()
 }
 
 /// The user whose calls must succeed.
@@ -37,7 +40,7 @@ impl HonestUser {
         let mut latencies = Vec::new();
         for _ in 0..rounds {
             self.puts += 1;
-            let content = bytes(1000 + self.puts, length);
+            let content = seeded_bytes(1000 + self.puts, length);
             let pool = Some(self.pool.parse().unwrap());
             let options = PutOptions {
                 pool,
@@ -83,8 +86,8 @@ fn hostile_user_fails_no_honest_call() {
     cluster.run(&["pool", "create", "wide", "--scheme", "3x", "--pgs", "16384"]);
     cluster.run(&["pool", "create", "rs", "--scheme", "rs:2+1", "--pgs", "16"]);
 
-    let config = user(&cluster, "honest", &["*:write"]);
-    let config_hostile = user(&cluster, "hostile", &[]);
+    let config = create_user_with_scopes(&cluster, "honest", &["*:write"]);
+    let config_hostile = create_user_with_scopes(&cluster, "hostile", &[]);
     let member = &config.metadata[0];
     let leader = Target::metadata(&member.name, &member.address);
     let runtime = Runtime::new().unwrap();
@@ -118,7 +121,7 @@ fn hostile_user_fails_no_honest_call() {
         honest.put_and_get("claimed headers", 2, 3 << 20).await;
         drop(held);
 
-        let held = hostile.announce_chunks(&topology, wide, 48).await;
+        let held = hostile.start_stalled_chunk_puts(&topology, wide, 48).await;
         honest.put_and_get("announced lengths", 1, 40 << 20).await;
         drop(held);
 
@@ -135,7 +138,7 @@ fn hostile_user_fails_no_honest_call() {
         let after = resident_kib(&cluster.process(leader.node.as_str()));
         println!("the leader went from {before} to {after} KiB");
         assert!(
-            after < before + MAX_GROWTH_KIB,
+            after < before + MAX_MEMORY_GROWTH_KIB,
             "the leader grew from {before} to {after} KiB"
         );
         drop(held);
@@ -203,12 +206,14 @@ async fn check_batch_attacks(
         ..PutOptions::default()
     };
     let put = store
-        .put(&mut bytes(5, MAX_PIECE_BYTES).as_slice(), &options)
+        .put(&mut seeded_bytes(5, MAX_PIECE_BYTES).as_slice(), &options)
         .await
         .unwrap();
     let (manifest, pool) = store.manifest(&Source::File(put.id)).await.unwrap();
 
-    let held = hostile.announce_batches(&store.topology(), pool, 200).await;
+    let held = hostile
+        .start_stalled_batch_puts(&store.topology(), pool, 200)
+        .await;
     work("announced batches", 1).await;
     drop(held);
 
@@ -227,7 +232,7 @@ async fn check_batch_attacks(
     work("unread batches", 2).await;
     let after = resident_kib(&cluster.process(data.node.as_str()));
     assert!(
-        after < before + MAX_GROWTH_KIB,
+        after < before + MAX_MEMORY_GROWTH_KIB,
         "the data node grew from {before} to {after} KiB"
     );
     drop(held);
@@ -251,8 +256,9 @@ fn check_false_shard_reports_are_ignored(
     runtime: &Runtime,
     config: &ClientConfig,
 ) {
-    let byzantine =
-        HostileUser::new(Identity::load(&user(cluster, "liar", &[]).identity_dir).unwrap());
+    let byzantine = HostileUser::new(
+        Identity::load(&create_user_with_scopes(cluster, "liar", &[]).identity_dir).unwrap(),
+    );
     runtime.block_on(async {
         let store = Client::connect(config).await.unwrap();
         let mut honest = HonestUser {
@@ -260,7 +266,7 @@ fn check_false_shard_reports_are_ignored(
             pool: "rs",
             puts: 500,
         };
-        let content = bytes(77, 200_000);
+        let content = seeded_bytes(77, 200_000);
         let pool = Some("rs".parse().unwrap());
         let options = PutOptions {
             pool,

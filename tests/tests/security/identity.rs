@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use wmall_client::{Client, ClientConfig, PutOptions, Source};
-use wmall_tests::{Cluster, binary, bytes, wait_until, wmall, wmall_fails};
+use wmall_tests::{Cluster, seeded_bytes, wait_until, wmall, wmall_binary_path, wmall_fails};
 
 /// A node process outside the devnet, killed on drop.
 struct NodeProcess(Child);
 
 impl NodeProcess {
     fn run(config: &str, role: &str) -> Self {
-        let mut command = Command::new(binary());
+        let mut command = Command::new(wmall_binary_path());
         command
             .args(["--config", config, role, "run"])
             .stdout(Stdio::null())
@@ -35,7 +35,7 @@ fn create_join_token(cluster: &Cluster, options: &[&str]) -> String {
     stdout.lines().last().expect("a token").to_string()
 }
 
-fn as_user(config: &str, args: &[&str]) -> std::process::Output {
+fn run_as_user(config: &str, args: &[&str]) -> std::process::Output {
     wmall(&[&["--config", config, "-q", "--timeout", "10s"], args].concat())
 }
 
@@ -112,7 +112,7 @@ fn token_admits_one_node_once() {
 
     // Rejected: a deleted token and an expired one.
     let deleted = create_join_token(&cluster, &["--role", "data", "--name", "data-9"]);
-    let listed = cluster.json(&["node", "token", "ls"]);
+    let listed = cluster.run_json(&["node", "token", "ls"]);
     let id = listed
         .as_array()
         .unwrap()
@@ -183,7 +183,7 @@ fn token_admits_one_node_once() {
         "--id",
         "4",
     ]);
-    let members = cluster.json(&["meta", "member", "ls"]);
+    let members = cluster.run_json(&["meta", "member", "ls"]);
     assert_eq!(members.as_array().unwrap().len(), 4);
 
     cluster.run(&["meta", "member", "rm", "4"]);
@@ -195,14 +195,18 @@ fn scopes_and_revocation_are_enforced_and_audited() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3"]);
     cluster.run(&["bucket", "create", "logs"]);
     cluster.run(&["bucket", "create", "points"]);
-    let content = bytes(1, 300_000);
+    let content = seeded_bytes(1, 300_000);
     let file = cluster.write("file", &content);
-    let alice = cluster.user("client", "alice", &["logs:write", "points:read"]);
-    let bob = cluster.user("validator", "bob", &[]);
+    let alice = cluster.create_user("client", "alice", &["logs:write", "points:read"]);
+    let bob = cluster.create_user("validator", "bob", &[]);
 
-    assert!(as_user(&alice, &["put", &file, "logs/a"]).status.success());
     assert!(
-        as_user(&alice, &["get", "logs/a", "-O", &cluster.path("out")])
+        run_as_user(&alice, &["put", &file, "logs/a"])
+            .status
+            .success()
+    );
+    assert!(
+        run_as_user(&alice, &["get", "logs/a", "-O", &cluster.path("out")])
             .status
             .success()
     );
@@ -227,19 +231,19 @@ fn scopes_and_revocation_are_enforced_and_audited() {
     );
 
     cluster.run(&["put", &file, "points/a"]);
-    assert!(as_user(&alice, &["ls", "points"]).status.success());
+    assert!(run_as_user(&alice, &["ls", "points"]).status.success());
     assert_denied(&alice, &["rm", "points/a"]);
     assert_denied(&bob, &["ls", "logs"]);
 
     // Granting or removing a scope takes effect immediately.
     cluster.run(&["user", "set", "bob", "logs:read"]);
-    assert!(as_user(&bob, &["ls", "logs"]).status.success());
+    assert!(run_as_user(&bob, &["ls", "logs"]).status.success());
     cluster.run(&["user", "set", "alice", "logs:read"]);
     assert_denied(&alice, &["put", &file, "logs/b"]);
     cluster.run(&["user", "set", "alice", "*:admin"]);
-    assert!(as_user(&alice, &["bucket", "ls"]).status.success());
+    assert!(run_as_user(&alice, &["bucket", "ls"]).status.success());
     assert!(
-        as_user(&alice, &["bucket", "create", "hers"])
+        run_as_user(&alice, &["bucket", "create", "hers"])
             .status
             .success()
     );
@@ -248,15 +252,15 @@ fn scopes_and_revocation_are_enforced_and_audited() {
     cluster.run(&["node", "revoke", "alice", "--role", "client"]);
     assert_denied(&alice, &["ls", "logs"]);
     std::fs::remove_dir_all(cluster.path("alice")).unwrap();
-    let alice = cluster.user("client", "alice", &["logs:read"]);
-    assert!(as_user(&alice, &["ls", "logs"]).status.success());
+    let alice = cluster.create_user("client", "alice", &["logs:read"]);
+    assert!(run_as_user(&alice, &["ls", "logs"]).status.success());
     assert_denied(&alice, &["bucket", "ls"]);
 
     // The audit log records all of this, including rejections, with consecutive line numbers.
     cluster
-        .fails(&["bucket", "rm", "points"])
+        .run_expecting_failure(&["bucket", "rm", "points"])
         .expect(1, "not_empty");
-    let log = cluster.json(&["audit"]);
+    let log = cluster.run_json(&["audit"]);
     let log = log.as_array().unwrap();
     for (number, line) in log.iter().enumerate() {
         assert_eq!(line["number"], number as u64 + 1);
@@ -276,7 +280,7 @@ fn scopes_and_revocation_are_enforced_and_audited() {
         "alice"
     );
 
-    let tail = cluster.json(&["audit", "--first", "3", "--limit", "2"]);
+    let tail = cluster.run_json(&["audit", "--first", "3", "--limit", "2"]);
     assert_eq!(tail.as_array().unwrap().len(), 2);
     assert_eq!(tail[0]["number"], 3);
 }
@@ -285,7 +289,7 @@ fn scopes_and_revocation_are_enforced_and_audited() {
 #[ignore = "test-all"]
 fn revoked_data_node_is_rejected_everywhere() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "4"]);
-    let file = cluster.write("file", &bytes(2, 9 << 20));
+    let file = cluster.write("file", &seeded_bytes(2, 9 << 20));
     let cid = cluster.put(&file, &["--ack", "all"]);
 
     cluster.run(&["node", "revoke", "data-2"]);
@@ -298,8 +302,8 @@ fn revoked_data_node_is_rejected_everywhere() {
 
     // The revoked node is still running, but no peer accepts it. Reads and writes continue on the
     // other nodes.
-    cluster.assert_content(&cid, &bytes(2, 9 << 20));
-    let other = cluster.write("other", &bytes(3, 9 << 20));
+    cluster.assert_content(&cid, &seeded_bytes(2, 9 << 20));
+    let other = cluster.write("other", &seeded_bytes(3, 9 << 20));
     cluster.put(&other, &[]);
 
     let as_node = cluster.config_for("nodes/data-2/identity");
@@ -308,7 +312,7 @@ fn revoked_data_node_is_rejected_everywhere() {
     assert!(denied.stderr.contains("was revoked"), "{}", denied.stderr);
 
     // A new token for the same name readmits the node with its data.
-    cluster.devnet("stop", "data-2", &[]);
+    cluster.control_node("stop", "data-2", &[]);
     let new_token = create_join_token(&cluster, &["--role", "data", "--name", "data-2"]);
     let dir = cluster.path("fresh");
     let node = cluster.devnet_dir().join("nodes/data-2");
@@ -335,7 +339,7 @@ fn revoked_data_node_is_rejected_everywhere() {
         .unwrap();
     }
 
-    cluster.devnet("start", "data-2", &[]);
+    cluster.control_node("start", "data-2", &[]);
     cluster.wait_status(
         "it is back, and all is stable",
         Duration::from_secs(30),
@@ -352,7 +356,7 @@ fn revoked_data_node_is_rejected_everywhere() {
 
 /// Puts and gets with one long-lived client until `stop` is set. Every call must succeed. Returns the number
 /// of rounds.
-fn stay_connected(config: String, stop: Arc<AtomicBool>) -> std::thread::JoinHandle<u64> {
+fn run_load_with_one_client(config: String, stop: Arc<AtomicBool>) -> std::thread::JoinHandle<u64> {
     std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -364,7 +368,7 @@ fn stay_connected(config: String, stop: Arc<AtomicBool>) -> std::thread::JoinHan
             let store = Client::connect(&config).await.unwrap();
             let mut calls = 0;
             while !stop.load(Ordering::Relaxed) {
-                let content = bytes(1_000_000 + calls, 5_000);
+                let content = seeded_bytes(1_000_000 + calls, 5_000);
                 let put = store
                     .put(&mut content.as_slice(), &PutOptions::default())
                     .await;
@@ -415,8 +419,8 @@ fn certificate_renewal_drops_no_request() {
                 .status
                 .success()
         );
-        cluster.devnet("stop", node, &[]);
-        cluster.devnet("start", node, &[]);
+        cluster.control_node("stop", node, &[]);
+        cluster.control_node("start", node, &[]);
     }
     cluster.wait_status("all are up", Duration::from_secs(30), |status| {
         status["nodes"]
@@ -427,7 +431,7 @@ fn certificate_renewal_drops_no_request() {
     });
 
     // Create the user after the restarts, which can outlast her first certificate.
-    let carol = cluster.user("client", "carol", &["*:write"]);
+    let carol = cluster.create_user("client", "carol", &["*:write"]);
     let certificate = |node: &str| {
         std::fs::read(
             cluster
@@ -440,11 +444,11 @@ fn certificate_renewal_drops_no_request() {
     };
     let first: Vec<Vec<u8>> = nodes.iter().map(|n| certificate(n)).collect();
     let mut seen: Vec<std::collections::BTreeSet<Vec<u8>>> = vec![Default::default(); nodes.len()];
-    let file = cluster.write("file", &bytes(4, 200_000));
+    let file = cluster.write("file", &seeded_bytes(4, 200_000));
 
     // One client stays connected throughout, past the expiry of its initial certificate.
     let stop = Arc::new(AtomicBool::new(false));
-    let connected = stay_connected(carol.clone(), stop.clone());
+    let connected = run_load_with_one_client(carol.clone(), stop.clone());
     let begun = Instant::now();
 
     // Keep up the load, with no failures allowed, until every node has renewed its certificate three times.
@@ -456,7 +460,7 @@ fn certificate_renewal_drops_no_request() {
             seen.iter().map(|s| s.len()).collect::<Vec<_>>()
         );
 
-        let put = as_user(&carol, &["put", &file, "--ack", "all"]);
+        let put = run_as_user(&carol, &["put", &file, "--ack", "all"]);
         assert!(
             put.status.success(),
             "round {rounds}: {}",
@@ -464,7 +468,7 @@ fn certificate_renewal_drops_no_request() {
         );
 
         let cid = String::from_utf8(put.stdout).unwrap();
-        let got = as_user(&carol, &["get", cid.trim(), "-O", &cluster.path("out")]);
+        let got = run_as_user(&carol, &["get", cid.trim(), "-O", &cluster.path("out")]);
         assert!(
             got.status.success(),
             "round {rounds}: {}",
@@ -511,10 +515,10 @@ fn certificate_renewal_drops_no_request() {
     assert_denied(&carol, &["ls", "b"]);
 
     // Joining with a new token, in the same directory, also restores access.
-    assert_eq!(cluster.user("client", "carol", &["*:write"]), carol);
-    assert!(as_user(&carol, &["put", &file]).status.success());
+    assert_eq!(cluster.create_user("client", "carol", &["*:write"]), carol);
+    assert!(run_as_user(&carol, &["put", &file]).status.success());
     issue("1h");
-    assert!(as_user(&carol, &["put", &file]).status.success());
+    assert!(run_as_user(&carol, &["put", &file]).status.success());
 }
 
 #[test]
@@ -538,7 +542,7 @@ fn token_that_lists_only_followers_is_redeemed_once() {
         &directory,
     ]);
     assert!(joined.status.success(), "{joined:?}");
-    let status = as_user(&format!("{directory}/client.toml"), &["status"]);
+    let status = run_as_user(&format!("{directory}/client.toml"), &["status"]);
     assert!(status.status.success(), "{status:?}");
 
     let again = wmall_fails(&[

@@ -15,22 +15,22 @@ use wmall_proto::rpc::{
 };
 use wmall_proto::{ChunkId, ErrorCode, FileId, PoolId, RequestId, UploadId};
 use wmall_runtime::clock::now_ms;
-use wmall_tests::s3::S3;
-use wmall_tests::{Cluster, bytes, wait_until};
+use wmall_tests::s3::S3Client;
+use wmall_tests::{Cluster, seeded_bytes, wait_until};
 use wmall_transport::{Endpoint, Identity, Target};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
-const POOL: PoolId = PoolId(1);
+const FIRST_POOL_ID: PoolId = PoolId(1);
 
 /// One principal's SDK client, and its raw connection.
-struct Caller {
+struct PrincipalClient {
     client: Client,
     endpoint: Endpoint,
     actor: Actor,
     leader: Target,
 }
 
-impl Caller {
+impl PrincipalClient {
     async fn connect(config: &str) -> Self {
         let config = ClientConfig::load(Path::new(config)).unwrap();
         let identity = Identity::load(&config.identity_dir).unwrap();
@@ -44,7 +44,7 @@ impl Caller {
     }
 
     async fn new_user(cluster: &Cluster, name: &str, scope: &str) -> Self {
-        Self::connect(&cluster.user("client", name, &[scope])).await
+        Self::connect(&cluster.create_user("client", name, &[scope])).await
     }
 
     async fn call_leader(&self, request: MetadataRequest) -> Result<Response, ErrorCode> {
@@ -56,7 +56,7 @@ impl Caller {
 
     /// Requests a read grant from the metadata leader. Returns the `Pass` that authorises reading
     /// the grant's first chunk from a data node.
-    async fn request_pass(&self, query: Query) -> Result<Pass, ErrorCode> {
+    async fn request_chunk_read_pass(&self, query: Query) -> Result<Pass, ErrorCode> {
         let response = self
             .call_leader(MetadataRequest::Read {
                 linearizable: true,
@@ -73,7 +73,7 @@ impl Caller {
     async fn send(&self, chunk: ChunkId, request: Request) -> Result<(), ErrorCode> {
         let topology = self.client.topology();
         let node = topology
-            .node_of(topology.row_of(POOL, &chunk).unwrap().1.slots[0])
+            .node_of(topology.row_of(FIRST_POOL_ID, &chunk).unwrap().1.slots[0])
             .unwrap();
         let reply = self
             .endpoint
@@ -88,10 +88,16 @@ impl Caller {
         chunk: ChunkId,
         pass: Option<Pass>,
     ) -> Vec<Result<(), ErrorCode>> {
-        let disk = self.client.topology().row_of(POOL, &chunk).unwrap().1.slots[0];
+        let disk = self
+            .client
+            .topology()
+            .row_of(FIRST_POOL_ID, &chunk)
+            .unwrap()
+            .1
+            .slots[0];
         let mut results = Vec::new();
         let read = ReadRequest {
-            pool: POOL,
+            pool: FIRST_POOL_ID,
             chunk,
             disk: None,
             slot: None,
@@ -104,7 +110,7 @@ impl Caller {
             DataRequest::ReadLeaf(read.clone()),
             DataRequest::ReadBatch(vec![read]),
             DataRequest::CheckPiece(CheckRequest {
-                pool: POOL,
+                pool: FIRST_POOL_ID,
                 chunk,
                 disk: None,
                 slot: None,
@@ -113,7 +119,7 @@ impl Caller {
             DataRequest::Attest(AttestRequest {
                 disk,
                 slot: 0,
-                pool: POOL,
+                pool: FIRST_POOL_ID,
                 chunk,
                 nonce: [0; 16],
             }),
@@ -129,7 +135,7 @@ impl Caller {
     /// Waits until every data node denies this caller a read of the chunk.
     fn wait_denied(&self, chunk: ChunkId, pass: Option<Pass>) {
         let read = ReadRequest {
-            pool: POOL,
+            pool: FIRST_POOL_ID,
             chunk,
             disk: None,
             slot: None,
@@ -197,8 +203,8 @@ fn cluster_with_buckets(options: &[&str]) -> Cluster {
 
 /// Mallory knows the id and the chunks of Alice's file, and tries to commit them into her own bucket.
 async fn knowing_chunk_ids_gives_no_access(
-    mallory: &Caller,
-    alice: &Caller,
+    mallory: &PrincipalClient,
+    alice: &PrincipalClient,
     file: &Manifest,
     content: &[u8],
 ) {
@@ -208,13 +214,13 @@ async fn knowing_chunk_ids_gives_no_access(
     let row_version = mallory
         .client
         .topology()
-        .row_of(POOL, &chunk)
+        .row_of(FIRST_POOL_ID, &chunk)
         .unwrap()
         .1
         .version;
     let commit = CommitRequest::File {
         upload,
-        pool: POOL,
+        pool: FIRST_POOL_ID,
         id: file.id(),
         size: file.size(),
         chunk_size: file.chunk_size(),
@@ -241,7 +247,7 @@ async fn knowing_chunk_ids_gives_no_access(
 
     let claim = PutRequest {
         upload,
-        pool: POOL,
+        pool: FIRST_POOL_ID,
         chunk,
         length,
         row_version,
@@ -259,7 +265,10 @@ async fn knowing_chunk_ids_gives_no_access(
         file: FileId([0; 32]),
         chunks: vec![chunk],
     };
-    assert_eq!(mallory.request_pass(salvage).await, Err(ErrorCode::Denied));
+    assert_eq!(
+        mallory.request_chunk_read_pass(salvage).await,
+        Err(ErrorCode::Denied)
+    );
     assert_eq!(mallory.read(file.id()).await, Err(ErrorCode::Denied));
 
     // Deduplication still works for a user who really has the bytes.
@@ -292,9 +301,9 @@ async fn data_nodes_require_the_callers_current_grant() {
         })
     });
 
-    let alice = Caller::new_user(&cluster, "alice", "ours:write").await;
-    let mallory = Caller::new_user(&cluster, "mallory", "theirs:admin").await;
-    let content = bytes(1, 300_000);
+    let alice = PrincipalClient::new_user(&cluster, "alice", "ours:write").await;
+    let mallory = PrincipalClient::new_user(&cluster, "mallory", "theirs:admin").await;
+    let content = seeded_bytes(1, 300_000);
     let (file, _) = alice.put("ours", "a", &content, 1 << 20).await;
     let (other, _) = alice.put("ours", "b", b"other", 1 << 20).await;
     let chunk = file.chunks()[0];
@@ -303,10 +312,10 @@ async fn data_nodes_require_the_callers_current_grant() {
         file: file.id(),
         first: 0,
     };
-    let pass = alice.request_pass(grant(&file)).await.unwrap();
+    let pass = alice.request_chunk_read_pass(grant(&file)).await.unwrap();
     assert_eq!(alice.try_every_call(chunk, Some(pass)).await, [Ok(()); 5]);
 
-    let node = Caller::connect(&cluster.config_for("nodes/data-1/identity")).await;
+    let node = PrincipalClient::connect(&cluster.config_for("nodes/data-1/identity")).await;
     let key = node
         .call_leader(MetadataRequest::GrantKey { linearizable: true })
         .await;
@@ -321,7 +330,7 @@ async fn data_nodes_require_the_callers_current_grant() {
             now_ms() - GRANT_TTL_MS - 60_000,
         )
         .pass(0);
-    let other_file_pass = alice.request_pass(grant(&other)).await.unwrap();
+    let other_file_pass = alice.request_chunk_read_pass(grant(&other)).await.unwrap();
 
     for (what, caller, shown) in [
         ("missing", &alice, None),
@@ -361,7 +370,7 @@ async fn data_nodes_require_the_callers_current_grant() {
     }
 
     assert_eq!(
-        mallory.request_pass(grant(&file)).await,
+        mallory.request_chunk_read_pass(grant(&file)).await,
         Err(ErrorCode::Denied)
     );
     knowing_chunk_ids_gives_no_access(&mallory, &alice, &file, &content).await;
@@ -369,7 +378,7 @@ async fn data_nodes_require_the_callers_current_grant() {
     // This file has so many chunks that downloading it takes three read grants. Changing another
     // user's scopes during the download invalidates those grants, but the download must still
     // complete.
-    let long = bytes(2, 300 << 16);
+    let long = seeded_bytes(2, 300 << 16);
     let source = Source::File(alice.put("ours", "long", &long, 1 << 16).await.0.id());
     assert!(
         alice
@@ -386,14 +395,14 @@ async fn data_nodes_require_the_callers_current_grant() {
     ];
     let mut received = first_download.next().await.unwrap().unwrap().to_vec();
 
-    let voided = alice.request_pass(grant(&file)).await.unwrap();
+    let voided = alice.request_chunk_read_pass(grant(&file)).await.unwrap();
     cluster.run(&["user", "set", "mallory"]);
     alice.wait_denied(chunk, Some(voided));
     first_download.copy_to(&mut received, None).await.unwrap();
     assert!(received == long);
 
     // Once Alice loses her own scope, her other download is denied.
-    let pass = alice.request_pass(grant(&file)).await.unwrap();
+    let pass = alice.request_chunk_read_pass(grant(&file)).await.unwrap();
     cluster.run(&["user", "set", "alice", "theirs:read"]);
     alice.wait_denied(chunk, Some(pass));
     assert_eq!(
@@ -413,13 +422,13 @@ async fn data_nodes_require_the_callers_current_grant() {
 #[ignore = "test-all"]
 async fn grants_apply_after_opt_in_and_without_quorum() {
     let cluster = cluster_with_buckets(&["--feature-level", "5"]);
-    let alice = Caller::new_user(&cluster, "alice", "ours:write").await;
-    let mallory = Caller::new_user(&cluster, "mallory", "theirs:read").await;
+    let alice = PrincipalClient::new_user(&cluster, "alice", "ours:write").await;
+    let mallory = PrincipalClient::new_user(&cluster, "mallory", "theirs:read").await;
     let (file, _) = alice.put("ours", "a", b"secret", 1 << 20).await;
 
     assert!(
         cluster
-            .fails(&["user", "grants", "on"])
+            .run_expecting_failure(&["user", "grants", "on"])
             .stderr
             .contains("wmall upgrade finalize")
     );
@@ -427,7 +436,7 @@ async fn grants_apply_after_opt_in_and_without_quorum() {
     cluster.run(&["upgrade", "finalize"]);
     assert_eq!(mallory.read(file.id()).await.unwrap(), b"secret");
 
-    assert_eq!(cluster.json(&["user", "grants", "on"])["grants"], "on");
+    assert_eq!(cluster.run_json(&["user", "grants", "on"])["grants"], "on");
     mallory.wait_denied(file.chunks()[0], None);
     assert_eq!(mallory.read(file.id()).await, Err(ErrorCode::Denied));
     assert_eq!(alice.read(file.id()).await.unwrap(), b"secret");
@@ -435,10 +444,10 @@ async fn grants_apply_after_opt_in_and_without_quorum() {
     // The data nodes restart while no metadata node runs, and then one of the three returns.
     ["metadata-1", "metadata-2", "metadata-3"]
         .iter()
-        .for_each(|node| cluster.devnet("kill", node, &[]));
+        .for_each(|node| cluster.control_node("kill", node, &[]));
     for node in ["data-1", "data-2", "data-3"] {
-        cluster.devnet("kill", node, &[]);
-        cluster.devnet("start", node, &[]);
+        cluster.control_node("kill", node, &[]);
+        cluster.control_node("start", node, &[]);
     }
 
     let started = Instant::now();
@@ -453,7 +462,7 @@ async fn grants_apply_after_opt_in_and_without_quorum() {
         }
     }
 
-    cluster.devnet("start", "metadata-2", &[]);
+    cluster.control_node("start", "metadata-2", &[]);
     let config = cluster.path("alice/client.toml");
     let out = cluster.path("out");
     let get = [
@@ -474,17 +483,20 @@ async fn grants_apply_after_opt_in_and_without_quorum() {
 #[ignore = "test-all"]
 fn gateway_checks_key_rights_for_reads_by_cid() {
     let cluster = cluster_with_buckets(&["--metadata", "1", "--gateway", "1"]);
-    let cid = cluster.put(&cluster.write("in", &bytes(3, 48 << 20)), &["ours/big"]);
+    let cid = cluster.put(
+        &cluster.write("in", &seeded_bytes(3, 48 << 20)),
+        &["ours/big"],
+    );
     let path = format!("GET /_cid/{cid}");
     let key_of = |user: &str, scope: &str| {
         cluster.run(&["user", "set", user, scope]);
-        S3::of(&cluster, "gateway-1").with_new_key(&cluster, &["--user", user])
+        S3Client::with_devnet_key(&cluster, "gateway-1").with_new_key(&cluster, &["--user", user])
     };
     let alice = key_of("alice", "ours:read");
     let mallory = key_of("mallory", "theirs:admin");
 
-    assert_eq!(alice.call(&path).is(200).body.len(), 48 << 20);
-    mallory.call(&path).fails(403, "AccessDenied");
+    assert_eq!(alice.call(&path).assert_status(200).body.len(), 48 << 20);
+    mallory.call(&path).assert_error(403, "AccessDenied");
 
     // The file is in the gateway's cache now, so no data node would stop this download.
     cluster.run(&["bucket", "set", "ours", "--public"]);

@@ -1,7 +1,7 @@
 //! The calls that freeze accounts, and that mark module accounts as having no key.
 
 use super::Context;
-use super::governance::{MEMBERS_MODULE, RECOVERY_MODULE, SYSTEM_MODULES};
+use super::governance::{MEMBERS_MODULE_ID, RECOVERY_MODULE_ID, SYSTEM_MODULE_IDS};
 use crate::accrual;
 use crate::fault::Fault;
 use crate::freeze::{self, ASSETS_OF_FROZEN_ISSUERS, FREEZES, Freeze, SUSPENDED};
@@ -17,7 +17,9 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::Forbidden`] unless the module is `members` or `recovery`.
     pub fn set_suspended(&mut self, account: &AccountId, is_suspended: bool) -> Result<(), Fault> {
-        self.charge_and_authorize(|this| [MEMBERS_MODULE, RECOVERY_MODULE].contains(&this.module))?;
+        self.charge_and_authorize(|this| {
+            [MEMBERS_MODULE_ID, RECOVERY_MODULE_ID].contains(&this.module)
+        })?;
 
         // Never suspend the council's account, because nobody could lift that suspension.
         if self.is_suspended(account) != is_suspended && *account != crate::genesis::council() {
@@ -61,7 +63,7 @@ impl Context<'_, '_> {
             if let Some(asset) = freeze.claims {
                 self.state.remove(ASSETS_OF_FROZEN_ISSUERS.key(&asset));
             }
-            self.resume_postponed(0);
+            self.resume_postponed_actions(0);
         }
         Ok(())
     }
@@ -80,11 +82,11 @@ impl Context<'_, '_> {
         intake: AcceptedPayments,
     ) -> Result<(), Fault> {
         self.charge_and_authorize(|this| {
-            this.module == module || SYSTEM_MODULES.contains(&this.module)
+            this.module == module || SYSTEM_MODULE_IDS.contains(&this.module)
         })?;
 
         let account = money::pot(module, name);
-        accrual::stop_earning(self.state, self.time, &account);
+        accrual::forfeit_accrued_income(self.state, self.time, &account);
         self.state.write(module_account_key(&account), &intake);
         Ok(())
     }

@@ -16,13 +16,13 @@ use crate::{accrual, keys};
 
 /// The number of the `reserve` module. It may take back units that it has issued, in order to
 /// correct a mistaken attestation.
-const RESERVE_MODULE: u16 = 10;
+const RESERVE_MODULE_ID: u16 = 10;
 
 impl Context<'_, '_> {
     /// Returns an account's holding of an asset, with a zero balance if it never held any.
     pub fn holding(&self, account: &AccountId, asset: AssetId) -> Holding {
         self.charge(WORK_PER_READ);
-        money::holding(self.state, account, asset)
+        money::load_holding(self.state, account, asset)
     }
 
     /// Returns the asset with this id, if it exists.
@@ -159,7 +159,7 @@ impl Context<'_, '_> {
         asset: AssetId,
         units: u64,
     ) -> Result<(), MoneyError> {
-        if self.is_active(Rule::AttestationCorrections) && self.module == RESERVE_MODULE {
+        if self.is_rule_active(Rule::AttestationCorrections) && self.module == RESERVE_MODULE_ID {
             self.require_issuer(asset)?;
         } else {
             self.charge_and_authorize(|this| {
@@ -275,7 +275,7 @@ impl Context<'_, '_> {
     }
 
     fn is_freezable(&self, asset: AssetId) -> bool {
-        self.is_active(Rule::AssetTerms)
+        self.is_rule_active(Rule::AssetTerms)
             && self
                 .state
                 .get(&ASSET_TERMS, &asset)
@@ -295,7 +295,8 @@ impl Context<'_, '_> {
         asset: AssetId,
         units: u64,
     ) -> Result<(), MoneyError> {
-        if !self.is_active(Rule::Freezes) || !freeze::blocks_debit(self.state, pot, asset) {
+        if !self.is_rule_active(Rule::Freezes) || !freeze::is_debit_blocked(self.state, pot, asset)
+        {
             return self.transfer((pot, owner), asset, units);
         }
 
@@ -307,7 +308,9 @@ impl Context<'_, '_> {
     /// Internal and unstable.
     #[doc(hidden)]
     pub fn check_not_frozen(&self, account: &AccountId, asset: AssetId) -> Result<(), Fault> {
-        if self.is_active(Rule::Suspensions) && freeze::blocks_debit(self.state, account, asset) {
+        if self.is_rule_active(Rule::Suspensions)
+            && freeze::is_debit_blocked(self.state, account, asset)
+        {
             return Err(Fault::Suspended);
         }
 
@@ -332,7 +335,7 @@ impl Context<'_, '_> {
     pub fn check_account(&self, id: &AccountId) -> Result<(), Fault> {
         self.check_not_reserved(id)?;
 
-        let is_closed = self.is_active(Rule::ModuleAccounts)
+        let is_closed = self.is_rule_active(Rule::ModuleAccounts)
             && accepted_payments(self.state, id) == Some(AcceptedPayments::Booked);
         if is_closed {
             Err(Fault::ModuleAccount)
@@ -355,7 +358,7 @@ impl Context<'_, '_> {
     /// tables. Internal and unstable.
     #[doc(hidden)]
     pub fn check_not_reserved(&self, id: &AccountId) -> Result<(), Fault> {
-        if self.is_active(Rule::ReservedAccounts) && keys::is_reserved(id) {
+        if self.is_rule_active(Rule::ReservedAccounts) && keys::is_reserved(id) {
             Err(Fault::ReservedAccount)
         } else {
             Ok(())
@@ -375,7 +378,7 @@ impl Context<'_, '_> {
             return self.record_failure_reason(Err(MoneyError::UnknownAsset(asset)));
         }
 
-        if self.is_active(Rule::IdleModuleAccounts) && self.pots.contains(&to) {
+        if self.is_rule_active(Rule::IdleModuleAccounts) && self.pots.contains(&to) {
             accrual::exclude_from_income(self.state, self.time, &to, asset);
         }
         accrual::accrue_before_balance_change(

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use wmall_rbft::{Epoch, Nonce, PublicKey, ValidatorSet};
 
 use super::{Authority, Context, WORK_PER_READ};
-use crate::account::RETIRED_KEYS;
+use crate::account::KEY_RETIREMENT_TIMES;
 use crate::account::{Account, BadKeys};
 use crate::fault::Fault;
 use crate::freeze::{FREEZES, Freeze};
@@ -14,21 +14,23 @@ use crate::ids::{AccountId, AssetId};
 use crate::keys;
 use crate::money::{MoneyError, fee_pot, pot};
 use crate::parameters::{BadParameters, Parameters};
-use crate::protocol::{self, ModuleParameter, NEXT_MODULE_PARAMETERS, NEXT_PROTOCOL, PERMITS};
+use crate::protocol::{
+    self, ModuleParameter, NEXT_MODULE_PARAMETERS, NEXT_PROTOCOL_VERSION_TABLE, PERMITS,
+};
 use crate::rules::Rule;
 use crate::seats::{NextSeats, Seats, SeatsError, is_address};
 
 /// The ids of the system modules `keys`, `council` and `duties`, which may change account keys,
 /// validators and chain parameters.
-pub(super) const SYSTEM_MODULES: RangeInclusive<u16> = 3..=5;
+pub(super) const SYSTEM_MODULE_IDS: RangeInclusive<u16> = 3..=5;
 /// The module `members`, which grants permits to members and their staff.
-pub(super) const MEMBERS_MODULE: u16 = 8;
+pub(super) const MEMBERS_MODULE_ID: u16 = 8;
 /// The module `equity`, which creates the foundation's account.
-const EQUITY_MODULE: u16 = 13;
+const EQUITY_MODULE_ID: u16 = 13;
 /// The module `gov`, which turns elections into validator changes.
-pub(crate) const GOV_MODULE: u16 = 16;
+pub(crate) const GOVERNANCE_MODULE_ID: u16 = 16;
 /// The module `recovery`, which replaces lost keys.
-pub(super) const RECOVERY_MODULE: u16 = 22;
+pub(super) const RECOVERY_MODULE_ID: u16 = 22;
 
 impl Context<'_, '_> {
     /// Charges `WORK_PER_LEDGER_OPERATION`, and checks that the caller is a system module or `gov`.
@@ -36,7 +38,7 @@ impl Context<'_, '_> {
     /// ignored.
     fn require_governance(&mut self) -> Result<(), Fault> {
         self.charge_and_authorize(|this| {
-            SYSTEM_MODULES.contains(&this.module) || this.module == GOV_MODULE
+            SYSTEM_MODULE_IDS.contains(&this.module) || this.module == GOVERNANCE_MODULE_ID
         })
     }
 
@@ -48,8 +50,11 @@ impl Context<'_, '_> {
     /// [`SeatsError::Due`] if a change of the validators is pending.
     pub fn upgrade(&mut self) -> Result<(), SeatsError> {
         self.change_seats(self.seats().keys)?;
-        self.state
-            .put(&NEXT_PROTOCOL, &(), &self.protocol.saturating_add(1));
+        self.state.put(
+            &NEXT_PROTOCOL_VERSION_TABLE,
+            &(),
+            &self.protocol.saturating_add(1),
+        );
         Ok(())
     }
 
@@ -64,7 +69,7 @@ impl Context<'_, '_> {
 
         // From protocol 4, `changes` may also name individual chain parameters. Apply them on top
         // of any pending change, so that a second decision in an epoch does not undo the first.
-        if self.is_active(Rule::NamedChainParameters) {
+        if self.is_rule_active(Rule::NamedChainParameters) {
             let pending = self
                 .state
                 .read(&keys::next_parameters_key())
@@ -88,7 +93,7 @@ impl Context<'_, '_> {
     /// [`Fault::Forbidden`] unless this is a system module or `members`.
     pub fn set_permit(&mut self, account: &AccountId, permitted: bool) -> Result<(), Fault> {
         self.charge_and_authorize(|this| {
-            SYSTEM_MODULES.contains(&this.module) || this.module == MEMBERS_MODULE
+            SYSTEM_MODULE_IDS.contains(&this.module) || this.module == MEMBERS_MODULE_ID
         })?;
         if permitted {
             self.state.put(&PERMITS, account, &())
@@ -140,7 +145,7 @@ impl Context<'_, '_> {
             keys,
             rejoined: Vec::new(),
         }))?;
-        self.state.write(keys::seats_key(), &seats);
+        self.state.write(keys::validator_set_key(), &seats);
         Ok(())
     }
 
@@ -163,7 +168,7 @@ impl Context<'_, '_> {
         })?;
         seats.record_rejoin(self.time)?;
 
-        self.state.write(keys::seats_key(), &seats);
+        self.state.write(keys::validator_set_key(), &seats);
         Ok(())
     }
 
@@ -200,7 +205,7 @@ impl Context<'_, '_> {
         keys: Vec<PublicKey>,
         threshold: u8,
     ) -> Result<(), BadKeys> {
-        self.charge_and_authorize(|this| this.module == EQUITY_MODULE)
+        self.charge_and_authorize(|this| this.module == EQUITY_MODULE_ID)
             .map_err(|_| BadKeys)?;
 
         let id = pot(self.module, name);
@@ -247,7 +252,7 @@ impl Context<'_, '_> {
     ///
     /// Returns [`BadKeys`] unless the module is `recovery`.
     pub fn replace_key(&mut self, id: &AccountId, key: PublicKey) -> Result<(), BadKeys> {
-        self.charge_and_authorize(|this| this.module == RECOVERY_MODULE)
+        self.charge_and_authorize(|this| this.module == RECOVERY_MODULE_ID)
             .map_err(|_| BadKeys)?;
 
         let mut account = self
@@ -257,7 +262,7 @@ impl Context<'_, '_> {
         account.set_keys(vec![key], 1)?;
         self.state.write(keys::account(id), &account);
 
-        if !self.is_active(Rule::Freezes) {
+        if !self.is_rule_active(Rule::Freezes) {
             return self.set_suspended(id, false).map_err(|_| BadKeys);
         }
 
@@ -274,11 +279,11 @@ impl Context<'_, '_> {
         Ok(())
     }
 
-    /// Records in `RETIRED_KEYS` when each key of `account` that is not in `kept` stopped being
+    /// Records in `KEY_RETIREMENT_TIMES` when each key of `account` that is not in `kept` stopped being
     /// valid. That time is now, unless the account is frozen and has no new key yet: then it is the
     /// start of the freeze.
     fn retire_keys(&mut self, account: &Account, kept: &[PublicKey]) {
-        if !self.is_active(Rule::KeyHistory) {
+        if !self.is_rule_active(Rule::KeyHistory) {
             return;
         }
 
@@ -289,7 +294,7 @@ impl Context<'_, '_> {
         let until_ms = lockout.map_or(self.time.0, |freeze| freeze.since_ms);
         for key in account.keys().0.iter().filter(|key| !kept.contains(key)) {
             self.state
-                .put(&RETIRED_KEYS, &(*account.id(), *key), &until_ms);
+                .put(&KEY_RETIREMENT_TIMES, &(*account.id(), *key), &until_ms);
         }
     }
 
@@ -299,7 +304,7 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::Forbidden`] unless the module is `members`.
     pub fn grant_allowance(&mut self, account: &AccountId, units: u64) -> Result<u64, Fault> {
-        self.charge_and_authorize(|this| this.module == MEMBERS_MODULE)?;
+        self.charge_and_authorize(|this| this.module == MEMBERS_MODULE_ID)?;
         Ok(crate::allowance::raise_allowance_to(
             self.state, account, units,
         ))

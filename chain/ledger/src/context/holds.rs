@@ -35,7 +35,7 @@ impl Context<'_, '_> {
             .unwrap_or(0)
             .saturating_add(1);
         let expiry = self
-            .enqueue(
+            .enqueue_scheduled_action(
                 Priority::User,
                 None,
                 Time(terms.until_ms),
@@ -103,7 +103,7 @@ impl Context<'_, '_> {
     ///
     /// As [`Self::capture`].
     pub fn capture_part(&mut self, id: u64, units: u64) -> Result<(), MoneyError> {
-        self.charge_and_authorize(|this| this.is_active(Rule::PartialCaptures))?;
+        self.charge_and_authorize(|this| this.is_rule_active(Rule::PartialCaptures))?;
         let mut hold = self.open_hold_of_this_module(id)?;
         let HoldTerms {
             payer,
@@ -172,7 +172,7 @@ impl Context<'_, '_> {
             self.move_units(held(), to, asset, units)?;
         }
 
-        due::cancel(self.state, Priority::User, 0, Position(hold.expiry));
+        due::cancel_action(self.state, Priority::User, 0, Position(hold.expiry));
         self.state.remove(HOLDS.key(&Position(id.into())));
         self.emit_ledger_event(&LedgerEvent::Hold {
             hold: id,

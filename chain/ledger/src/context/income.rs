@@ -18,7 +18,9 @@ impl Context<'_, '_> {
     pub fn open_stream(&mut self, asset: AssetId, idle: &[AccountId]) -> Result<(), MoneyError> {
         let supply = self.require_issuer(asset)?.supply;
         self.charge_and_authorize(|this| {
-            this.is_active(Rule::Dividends) && supply == 0 && this.state.get(&STREAM, &()).is_none()
+            this.is_rule_active(Rule::Dividends)
+                && supply == 0
+                && this.state.get(&STREAM, &()).is_none()
         })?;
 
         let module = self.module;
@@ -39,7 +41,7 @@ impl Context<'_, '_> {
 
     /// Loads the income stream, and releases the income that is due by this block's time. Fails if
     /// there is no stream, or if `is_allowed` says that the running module may not change it.
-    fn stream_for_update(
+    fn load_income_stream_for_update(
         &mut self,
         is_allowed: impl FnOnce(&Self, &Stream) -> bool,
     ) -> Result<Stream, Fault> {
@@ -60,7 +62,8 @@ impl Context<'_, '_> {
     ///
     /// [`Fault::Forbidden`] unless the module has opened the stream.
     pub fn fund_stream(&mut self, units: u64, until: Time) -> Result<(), Fault> {
-        let mut stream = self.stream_for_update(|this, stream| stream.module == this.module)?;
+        let mut stream =
+            self.load_income_stream_for_update(|this, stream| stream.module == this.module)?;
         stream.pending = stream.pending.saturating_add(units);
         stream.until_ms = until.0;
         self.state.put(&STREAM, &(), &stream);
@@ -73,7 +76,7 @@ impl Context<'_, '_> {
     ///
     /// As [`Self::fund_stream`], and if the account is idle.
     pub fn take_accrued(&mut self, account: &AccountId) -> Result<u64, Fault> {
-        let stream = self.stream_for_update(|this, stream| {
+        let stream = self.load_income_stream_for_update(|this, stream| {
             stream.module == this.module && !stream.is_excluded_from_income(this.state, account)
         })?;
 
@@ -97,7 +100,7 @@ impl Context<'_, '_> {
         owner: &AccountId,
         units: u64,
     ) -> Result<(), Fault> {
-        let mut stream = self.stream_for_update(|this, stream| {
+        let mut stream = self.load_income_stream_for_update(|this, stream| {
             this.pots.contains(pot)
                 && stream.is_excluded_from_income(this.state, pot)
                 && !stream.is_excluded_from_income(this.state, owner)
@@ -126,7 +129,7 @@ impl Context<'_, '_> {
     /// As [`Self::fund_stream`].
     pub fn set_idle(&mut self, account: &AccountId) -> Result<(), Fault> {
         let asset = self
-            .stream_for_update(|this, stream| stream.module == this.module)?
+            .load_income_stream_for_update(|this, stream| stream.module == this.module)?
             .asset;
         crate::accrual::exclude_from_income(self.state, self.time, account, asset);
         Ok(())

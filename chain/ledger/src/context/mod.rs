@@ -18,7 +18,7 @@ use std::ops::RangeInclusive;
 use bincode::{Decode, Encode};
 use wmall_rbft::{ChainId, Sequence, Time};
 
-pub(crate) use self::governance::GOV_MODULE;
+pub(crate) use self::governance::GOVERNANCE_MODULE_ID;
 use crate::account::Account;
 use crate::block::Event;
 use crate::codec::encoded_len;
@@ -220,7 +220,7 @@ impl Context<'_, '_> {
     /// Returns whether `rule` applies under the chain's current protocol version. Internal and
     /// unstable.
     #[doc(hidden)]
-    pub fn is_active(&self, rule: Rule) -> bool {
+    pub fn is_rule_active(&self, rule: Rule) -> bool {
         rule.is_active(self.protocol)
     }
 
@@ -246,7 +246,7 @@ impl Context<'_, '_> {
     /// Charges work, such as the module's own computation. Returns false if the transaction has exceeded its limit.
     /// It then fails, reads return nothing, and writes have no effect.
     pub fn charge(&self, work: u64) -> bool {
-        if self.is_active(Rule::Metering) {
+        if self.is_rule_active(Rule::Metering) {
             self.work.set(self.work.get().saturating_add(work));
         }
         self.work.get() <= self.max_work
@@ -262,7 +262,7 @@ impl Context<'_, '_> {
             return Err(Fault::OutOfWork);
         }
 
-        self.has_violation |= self.is_active(Rule::Confinement) && !is_allowed(self);
+        self.has_violation |= self.is_rule_active(Rule::Confinement) && !is_allowed(self);
         if self.has_violation {
             Err(Fault::Forbidden)
         } else {
@@ -363,7 +363,7 @@ impl Context<'_, '_> {
     /// Charges a write of `bytes` bytes to a table of `owner`, and returns whether the write is
     /// allowed.
     fn charge_write(&mut self, owner: u16, bytes: usize) -> bool {
-        self.has_violation |= self.is_active(Rule::Confinement) && owner != self.module;
+        self.has_violation |= self.is_rule_active(Rule::Confinement) && owner != self.module;
         self.charge(WORK_PER_WRITE.saturating_add(bytes as u64)) && !self.has_violation
     }
 
@@ -441,7 +441,7 @@ impl Context<'_, '_> {
     /// Emits one of the ledger's own events, such as a transfer. This costs nothing extra, because
     /// the charge for the operation that caused the event includes it.
     fn emit_ledger_event(&mut self, event: &LedgerEvent) {
-        if self.is_active(Rule::LedgerEvents) {
+        if self.is_rule_active(Rule::LedgerEvents) {
             self.events.push(event.to_event());
         }
     }
@@ -455,6 +455,6 @@ impl Context<'_, '_> {
 
     /// Whether an account is frozen; see [`Self::set_suspended`].
     pub fn is_suspended(&self, account: &AccountId) -> bool {
-        self.is_active(Rule::Suspensions) && crate::freeze::is_frozen(self.state, account)
+        self.is_rule_active(Rule::Suspensions) && crate::freeze::is_frozen(self.state, account)
     }
 }

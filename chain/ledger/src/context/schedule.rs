@@ -15,7 +15,7 @@ impl Context<'_, '_> {
     /// Schedules an action for the first block whose time is `at` or later. It runs through
     /// [`crate::Runtime::run_due`].
     pub fn schedule(&mut self, at: Time, payload: Vec<u8>) {
-        if self.is_active(Rule::OrderedSchedule) {
+        if self.is_rule_active(Rule::OrderedSchedule) {
             self.schedule_cancellable(at, payload);
         } else {
             due::push_to_heap(
@@ -54,7 +54,7 @@ impl Context<'_, '_> {
     ) {
         self.schedule_at(
             priority,
-            Some(due::named_position(self.module, at, name)),
+            Some(due::position_of_named_action(self.module, at, name)),
             at,
             payload,
         );
@@ -63,7 +63,7 @@ impl Context<'_, '_> {
     /// Cancels one of the module's scheduled actions. Returns false if it has run or was cancelled already.
     pub fn cancel(&mut self, action: Position) -> bool {
         self.charge(WORK_PER_LEDGER_OPERATION)
-            && due::cancel(self.state, Priority::User, self.module, action).is_some()
+            && due::cancel_action(self.state, Priority::User, self.module, action).is_some()
     }
 
     /// Cancels a named action, and returns its payload. Actions scheduled before protocol 4 cannot
@@ -74,26 +74,26 @@ impl Context<'_, '_> {
         at: Time,
         name: &impl Encode,
     ) -> Option<Vec<u8>> {
-        (self.is_active(Rule::NamedTimers) && self.charge(WORK_PER_LEDGER_OPERATION))
+        (self.is_rule_active(Rule::NamedTimers) && self.charge(WORK_PER_LEDGER_OPERATION))
             .then_some(())?;
-        due::cancel(
+        due::cancel_action(
             self.state,
             priority,
             self.module,
-            due::named_position(self.module, at, name),
+            due::position_of_named_action(self.module, at, name),
         )
     }
 
     /// Moves one batch of the actions that a freeze has postponed back into the schedule, starting
     /// at position `from`. If more may remain, schedules the next batch for a later block.
-    pub(super) fn resume_postponed(&mut self, from: u128) {
+    pub(super) fn resume_postponed_actions(&mut self, from: u128) {
         self.charge(WORK_PER_LEDGER_OPERATION.saturating_mul(due::DUE_AT_ONCE as u64 / 16));
         if let Some(next) = due::reschedule_postponed(self.state, from) {
             let body = Body {
                 module: 0,
                 payload: encode(&next),
             };
-            self.enqueue(Priority::System, None, self.time.plus(1), body);
+            self.enqueue_scheduled_action(Priority::System, None, self.time.plus(1), body);
         }
     }
 
@@ -101,7 +101,7 @@ impl Context<'_, '_> {
     /// `u128` resumes postponed actions from that position, and a `u64` expires that hold.
     pub(crate) fn run_ledger_action(&mut self, payload: &[u8]) -> Result<(), Fault> {
         if let Ok(from) = decode(payload) {
-            self.resume_postponed(from);
+            self.resume_postponed_actions(from);
             return Ok(());
         }
 
@@ -124,21 +124,21 @@ impl Context<'_, '_> {
             module: self.module,
             payload,
         };
-        if self.is_active(Rule::SystemSchedule) {
-            self.enqueue(priority, place, at, body)
+        if self.is_rule_active(Rule::SystemSchedule) {
+            self.enqueue_scheduled_action(priority, place, at, body)
         } else {
-            self.enqueue(Priority::User, None, at, body)
+            self.enqueue_scheduled_action(Priority::User, None, at, body)
         }
     }
 
-    pub(super) fn enqueue(
+    pub(super) fn enqueue_scheduled_action(
         &mut self,
         priority: Priority,
         place: Option<Position>,
         at: Time,
         body: Body,
     ) -> Position {
-        due::insert(
+        due::schedule_action(
             self.state,
             priority,
             place,

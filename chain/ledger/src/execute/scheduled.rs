@@ -6,7 +6,7 @@ use super::BlockExecution;
 use crate::allowance::{self, Allowance};
 use crate::bill::lacks_permit;
 use crate::block::Receipt;
-use crate::context::{Authority, BLOCK_WORK, GOV_MODULE, TRANSACTION_WORK};
+use crate::context::{Authority, BLOCK_WORK, GOVERNANCE_MODULE_ID, TRANSACTION_WORK};
 use crate::due::{self, DUE_AT_ONCE, DueAction, FailedAction, Priority, ScheduleCursor};
 use crate::events::LedgerEvent;
 use crate::fault::Fault;
@@ -26,7 +26,7 @@ const USER_ACTION_BUDGET_PER_TRANSACTION: u64 = 512;
 impl BlockExecution<'_> {
     /// Runs the scheduled actions that are due, and returns their receipts. Stops after
     /// [`DUE_AT_ONCE`] actions, or once they have used half of the block's execution budget.
-    pub(super) fn run_due(&mut self, state: &mut Overlay<'_>) -> Vec<Receipt> {
+    pub(super) fn run_due_actions(&mut self, state: &mut Overlay<'_>) -> Vec<Receipt> {
         let mut receipts = Vec::new();
         let mut max_work = BLOCK_WORK / 2;
         if Rule::SystemSchedule.is_active(self.rules.protocol) {
@@ -69,7 +69,7 @@ impl BlockExecution<'_> {
                 TransactionId([0; 32]),
                 body,
             );
-            due::insert(state, Priority::System, None, due);
+            due::schedule_action(state, Priority::System, None, due);
         }
         state.commit();
     }
@@ -115,7 +115,7 @@ impl BlockExecution<'_> {
         let runtime = self.runtime;
         let module = due.body.module;
         let height = self.block.sequence.0;
-        let origin = (due.chain(), due.sender, due.by);
+        let origin = (due.chain_id(), due.sender, due.by);
         let outcome = self.call_module(
             state,
             module,
@@ -134,7 +134,7 @@ impl BlockExecution<'_> {
             outcome.result == Err(Fault::Suspended as u16) && priority == Priority::User;
         if is_blocked && Rule::Freezes.is_active(self.rules.protocol) {
             state.discard();
-            due::postpone(state, place, due);
+            due::postpone_until_unfrozen(state, place, due);
             return None;
         }
 
@@ -170,7 +170,7 @@ impl BlockExecution<'_> {
             // system action, such as an auction, the sender's permit does not count, because the
             // sender did not choose who is paid.
             let is_sponsored = match priority {
-                Priority::System => module == GOV_MODULE || due.sender == council(),
+                Priority::System => module == GOVERNANCE_MODULE_ID || due.sender == council(),
                 Priority::User => !lacks_permit(state, &self.rules, &due.sender, 0),
             };
             if !is_sponsored {

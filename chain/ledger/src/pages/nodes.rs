@@ -6,7 +6,7 @@ use std::ops::Range;
 use nomt_core::hasher::{NodeHasher, ValueHasher};
 use nomt_core::trie::{InternalData, LeafData, Node, TERMINATOR};
 
-use super::page::{Leaf, Shortcut};
+use super::page::{CachedSubtreeHash, Leaf};
 use crate::keys::Key;
 use crate::trie::{Hasher, is_bit_set};
 
@@ -28,11 +28,11 @@ pub(super) struct UpdatedLeaf<'a> {
 pub(super) struct NodeBuilder<'a> {
     leaves: &'a [UpdatedLeaf<'a>],
     /// Nodes cached in the previous version of the page.
-    known: &'a [Shortcut<'a>],
+    known: &'a [CachedSubtreeHash<'a>],
     /// Depth of the page's root, in bits.
     root_depth: usize,
     /// Nodes to cache in the new version of the page, each with the index of its first leaf.
-    pub(super) shortcuts: Vec<(u8, Shortcut<'a>)>,
+    pub(super) shortcuts: Vec<(u8, CachedSubtreeHash<'a>)>,
 }
 
 /// Returns the length of the common prefix of two keys, in bits.
@@ -48,7 +48,7 @@ fn common_prefix_bits(a: &Key, b: &Key) -> usize {
 impl<'a> NodeBuilder<'a> {
     pub(super) fn new(
         leaves: &'a [UpdatedLeaf<'a>],
-        known: &'a [Shortcut<'a>],
+        known: &'a [CachedSubtreeHash<'a>],
         top: usize,
     ) -> Self {
         Self {
@@ -91,11 +91,12 @@ impl<'a> NodeBuilder<'a> {
             return self.compute_branch_node(depth, end, range);
         }
 
-        let is_known =
-            |s: &&Shortcut<'_>| (s.leaves, s.depth) == (leaves.len(), depth) && s.first == first;
+        let is_known = |s: &&CachedSubtreeHash<'_>| {
+            (s.leaves, s.depth) == (leaves.len(), depth) && s.first == first
+        };
         let node = match self.known.iter().find(is_known) {
             Some(known) if leaves.iter().all(|leaf| !leaf.is_new) => {
-                self.carry_over_shortcuts(depth, range.clone());
+                self.carry_over_cached_hashes(depth, range.clone());
                 known.node
             }
             _ => self.compute_branch_node(depth, end, range.clone()),
@@ -103,7 +104,7 @@ impl<'a> NodeBuilder<'a> {
 
         self.shortcuts.push((
             range.start as u8,
-            Shortcut {
+            CachedSubtreeHash {
                 first,
                 leaves: leaves.len(),
                 depth,
@@ -115,7 +116,7 @@ impl<'a> NodeBuilder<'a> {
 
     /// Copies the cached hashes below an unchanged subtree from the old version of the page to the
     /// new version.
-    fn carry_over_shortcuts(&mut self, depth: usize, range: Range<usize>) {
+    fn carry_over_cached_hashes(&mut self, depth: usize, range: Range<usize>) {
         for known in self.known.iter().filter(|known| known.depth > depth) {
             let is_first = |at: &usize| {
                 self.leaves

@@ -12,11 +12,11 @@ use crate::codec::Malformed;
 use crate::keys::Key;
 
 /// Number of children of an inner page: one per nibble value.
-pub(super) const FANOUT: usize = 16;
+pub(super) const CHILDREN_PER_INNER_PAGE: usize = 16;
 
 const PAGE_KIND_LEAVES: u32 = 0;
 const PAGE_KIND_INNER: u32 = 1;
-const PAGE_KIND_LEAVES_WITH_SHORTCUTS: u32 = 2;
+const PAGE_KIND_LEAVES_WITH_CACHED_HASHES: u32 = 2;
 
 /// The root of a subtree, and its number of leaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub(super) type Leaf<'a> = (&'a Key, &'a [u8]);
 /// holds either a quarter of the page's key range, or keys with a long common prefix, such as those
 /// of one account. Without the cache, each bit of that prefix would cost a hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Shortcut<'a> {
+pub(super) struct CachedSubtreeHash<'a> {
     /// Key of the first leaf under the node.
     pub(super) first: &'a Key,
     pub(super) leaves: usize,
@@ -55,8 +55,8 @@ pub(super) struct Shortcut<'a> {
     reason = "a page is read and dropped right away, so boxing would only add an allocation"
 )]
 pub(super) enum Page<'a> {
-    Leaves(Vec<Leaf<'a>>, Vec<Shortcut<'a>>),
-    Inner([ChildSummary; FANOUT]),
+    Leaves(Vec<Leaf<'a>>, Vec<CachedSubtreeHash<'a>>),
+    Inner([ChildSummary; CHILDREN_PER_INNER_PAGE]),
 }
 
 /// A cursor over the unread bytes of a page.
@@ -104,12 +104,15 @@ impl<'a> PageReader<'a> {
         Ok(all)
     }
 
-    fn read_shortcut(&mut self, leaves: &[Leaf<'a>]) -> Result<Shortcut<'a>, Malformed> {
+    fn read_cached_hash(
+        &mut self,
+        leaves: &[Leaf<'a>],
+    ) -> Result<CachedSubtreeHash<'a>, Malformed> {
         let [first, count, depth] = *self.read_array()?;
         let missing =
             || Malformed("a state page has a shortcut to a leaf that does not exist".into());
         let (first, _) = *leaves.get(usize::from(first)).ok_or_else(missing)?;
-        Ok(Shortcut {
+        Ok(CachedSubtreeHash {
             first,
             leaves: count.into(),
             depth: depth.into(),
@@ -123,19 +126,19 @@ impl<'a> Page<'a> {
     pub(super) fn read(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = PageReader(bytes);
         let page = match u32::from_le_bytes(*reader.read_array()?) {
-            kind @ (PAGE_KIND_LEAVES | PAGE_KIND_LEAVES_WITH_SHORTCUTS) => {
+            kind @ (PAGE_KIND_LEAVES | PAGE_KIND_LEAVES_WITH_CACHED_HASHES) => {
                 let leaves =
                     reader.read_list(|r| Ok((r.read_array()?, r.read_length_prefixed_bytes()?)))?;
                 let shortcuts = match kind {
-                    PAGE_KIND_LEAVES_WITH_SHORTCUTS => {
-                        reader.read_list(|r| r.read_shortcut(&leaves))?
+                    PAGE_KIND_LEAVES_WITH_CACHED_HASHES => {
+                        reader.read_list(|r| r.read_cached_hash(&leaves))?
                     }
                     _ => Vec::new(),
                 };
                 Self::Leaves(leaves, shortcuts)
             }
             PAGE_KIND_INNER => {
-                let mut below = [ChildSummary::EMPTY; FANOUT];
+                let mut below = [ChildSummary::EMPTY; CHILDREN_PER_INNER_PAGE];
                 for below in &mut below {
                     *below = ChildSummary {
                         node: *reader.read_array()?,
@@ -162,7 +165,7 @@ impl<'a> Page<'a> {
 /// Encodes a leaf page. Each shortcut comes with the index of its first leaf.
 pub(super) fn encode_leaf_page<'a>(
     leaves: impl ExactSizeIterator<Item = Leaf<'a>> + Clone,
-    shortcuts: &[(u8, Shortcut<'_>)],
+    shortcuts: &[(u8, CachedSubtreeHash<'_>)],
 ) -> Vec<u8> {
     let values = leaves
         .clone()
@@ -178,7 +181,7 @@ pub(super) fn encode_leaf_page<'a>(
         if shortcuts.is_empty() {
             PAGE_KIND_LEAVES
         } else {
-            PAGE_KIND_LEAVES_WITH_SHORTCUTS
+            PAGE_KIND_LEAVES_WITH_CACHED_HASHES
         }
         .to_le_bytes(),
     );
@@ -205,7 +208,7 @@ pub fn is_inner(page: &[u8]) -> bool {
 }
 
 /// Encodes an inner page.
-pub(super) fn encode_inner_page(children: &[ChildSummary; FANOUT]) -> Vec<u8> {
+pub(super) fn encode_inner_page(children: &[ChildSummary; CHILDREN_PER_INNER_PAGE]) -> Vec<u8> {
     let mut page = Vec::with_capacity(644);
     page.extend(PAGE_KIND_INNER.to_le_bytes());
     for ChildSummary { node, leaves } in children {

@@ -10,7 +10,7 @@ use crate::trie::{prove, prove_key, state_root};
 
 /// Returns a key in one of a few accounts, most of which share a prefix. Pages therefore split deep in the
 /// tree, and some accounts span several pages.
-fn key(seed: u16) -> Key {
+fn clustered_test_key(seed: u16) -> Key {
     let mut key = [0; 32];
     let account = seed % 23;
     key[0] = if account < 15 { 7 } else { account as u8 };
@@ -21,13 +21,13 @@ fn key(seed: u16) -> Key {
 
 /// A paged state, and the plain map that it must agree with.
 #[derive(Default)]
-struct MirroredState {
+struct PagedStateWithReference {
     pages: BTreeMap<PageId, Vec<u8>>,
     plain: BTreeMap<Key, Vec<u8>>,
 }
 
-impl MirroredState {
-    fn write(&mut self, writes: &Writes) {
+impl PagedStateWithReference {
+    fn apply_writes_and_check_root(&mut self, writes: &Writes) {
         for (key, value) in writes.clone() {
             match value {
                 Some(value) => self.plain.insert(key, value),
@@ -53,7 +53,7 @@ impl MirroredState {
         }
     }
 
-    fn check(&self, keys: impl Iterator<Item = Key>) {
+    fn assert_reads_and_proofs_match(&self, keys: impl Iterator<Item = Key>) {
         let state = PagedState(&self.pages);
         let pairs: Vec<_> = self.plain.clone().into_iter().collect();
         for key in keys {
@@ -77,16 +77,16 @@ proptest! {
             1..8,
         ),
     ) {
-        let mut both = MirroredState::default();
+        let mut both = PagedStateWithReference::default();
         for block in &blocks {
             let value = |value: &Option<u8>| value.map(|value| vec![value; usize::from(value)]);
-            both.write(&block.iter().map(|(seed, change)| (key(*seed), value(change))).collect());
+            both.apply_writes_and_check_root(&block.iter().map(|(seed, change)| (clustered_test_key(*seed), value(change))).collect());
         }
-        both.check((0..900).step_by(41).map(key).chain([[0; 32], [7; 32], [255; 32]]));
+        both.assert_reads_and_proofs_match((0..900).step_by(41).map(clustered_test_key).chain([[0; 32], [7; 32], [255; 32]]));
 
         // Removing every key leaves no pages.
         let everything: Writes = both.plain.keys().map(|key| (*key, None)).collect();
-        both.write(&everything);
+        both.apply_writes_and_check_root(&everything);
         prop_assert!(both.pages.is_empty());
     }
 }
@@ -94,7 +94,7 @@ proptest! {
 /// When a page collapses, it must take in its children as they are after the update, not before.
 #[test]
 fn collapsing_page_keeps_newly_added_keys() {
-    let mut both = MirroredState::default();
+    let mut both = PagedStateWithReference::default();
     let keys: Vec<Key> = (0..36u8)
         .map(|n| {
             [&[(n % 3) << 4, n][..], &[0; 30]]
@@ -103,19 +103,23 @@ fn collapsing_page_keeps_newly_added_keys() {
                 .unwrap()
         })
         .collect();
-    both.write(&keys.iter().map(|key| (*key, Some(vec![1]))).collect());
+    both.apply_writes_and_check_root(&keys.iter().map(|key| (*key, Some(vec![1]))).collect());
 
     let mut writes: Writes = keys[..25].iter().map(|key| (*key, None)).collect();
     writes.insert([0xff; 32], Some(vec![2]));
-    both.write(&writes);
-    both.check(keys.iter().copied().chain([[0xff; 32]]));
+    both.apply_writes_and_check_root(&writes);
+    both.assert_reads_and_proofs_match(keys.iter().copied().chain([[0xff; 32]]));
     assert_eq!(both.pages.len(), 1);
 }
 
 #[test]
 fn missing_page_is_an_error() {
-    let mut both = MirroredState::default();
-    both.write(&(0..300).map(|seed| (key(seed), Some(vec![1; 9]))).collect());
+    let mut both = PagedStateWithReference::default();
+    both.apply_writes_and_check_root(
+        &(0..300)
+            .map(|seed| (clustered_test_key(seed), Some(vec![1; 9])))
+            .collect(),
+    );
     let all: Vec<PageId> = both
         .pages
         .keys()
@@ -126,7 +130,7 @@ fn missing_page_is_an_error() {
 
     for id in all {
         let page = both.pages.remove(&id).unwrap();
-        let found = |seed| PagedState(&both.pages).get(&key(seed));
+        let found = |seed| PagedState(&both.pages).get(&clustered_test_key(seed));
         assert!((0..300).any(|seed| found(seed).is_err()), "{id:?}");
         both.pages.insert(id, page);
     }
@@ -135,24 +139,24 @@ fn missing_page_is_an_error() {
 /// An update this large is split across threads.
 #[test]
 fn parallel_update_yields_same_root() {
-    let mut both = MirroredState::default();
+    let mut both = PagedStateWithReference::default();
     let key = |n: u32| -> Key { *blake3::hash(&n.to_le_bytes()).as_bytes() };
-    both.write(&(0..5000).map(|n| (key(n), Some(vec![1; 9]))).collect());
-    both.write(
+    both.apply_writes_and_check_root(&(0..5000).map(|n| (key(n), Some(vec![1; 9]))).collect());
+    both.apply_writes_and_check_root(
         &(2000..7000)
             .map(|n| (key(n), (n % 3 > 0).then(|| vec![2; 9])))
             .collect(),
     );
 
     // So few keys remain that the tree collapses into the root page.
-    both.write(&(0..6990).map(|n| (key(n), None)).collect());
-    both.check((6980..7000).map(key));
+    both.apply_writes_and_check_root(&(0..6990).map(|n| (key(n), None)).collect());
+    both.assert_reads_and_proofs_match((6980..7000).map(key));
 }
 
 /// Anyone can send an account any number of assets, so its holdings are read in pages.
 #[test]
 fn paginated_holdings_are_complete() {
-    let mut both = MirroredState::default();
+    let mut both = PagedStateWithReference::default();
     let ids: [AccountId; 3] = [6, 7, 8].map(|first| AccountId([first; 32]));
     let held =
         |id| (0..200).map(move |n| (keys::holding(id, AssetId(n)), Holding::new(AssetId(n))));
@@ -160,7 +164,7 @@ fn paginated_holdings_are_complete() {
         .iter()
         .flat_map(held)
         .map(|(key, holding)| (key, Some(encode(&holding))));
-    both.write(
+    both.apply_writes_and_check_root(
         &holdings
             .chain(ids.iter().map(|id| (keys::account(id), Some(vec![1]))))
             .collect(),
@@ -184,12 +188,12 @@ fn paginated_holdings_are_complete() {
 #[test]
 fn updated_page_caches_the_same_nodes_as_a_new_one() {
     let key = |n: u8| -> Key { std::array::from_fn(|at| if at < 16 { n / 2 * 16 } else { n }) };
-    let mut changed = MirroredState::default();
-    let mut new = MirroredState::default();
-    changed.write(&(0..32).map(|n| (key(n), Some(vec![1]))).collect());
-    changed.write(&[(key(3), Some(vec![2])), (key(9), None)].into());
+    let mut changed = PagedStateWithReference::default();
+    let mut new = PagedStateWithReference::default();
+    changed.apply_writes_and_check_root(&(0..32).map(|n| (key(n), Some(vec![1]))).collect());
+    changed.apply_writes_and_check_root(&[(key(3), Some(vec![2])), (key(9), None)].into());
 
-    new.write(
+    new.apply_writes_and_check_root(
         &changed
             .plain
             .iter()
@@ -202,7 +206,7 @@ fn updated_page_caches_the_same_nodes_as_a_new_one() {
 #[test]
 fn account_pages_prove_each_holding_once() {
     let ids = [1, 2, 3].map(|n| AccountId([n; 32]));
-    let mut both = MirroredState::default();
+    let mut both = PagedStateWithReference::default();
     for (id, assets) in [(&ids[0], 1), (&ids[1], 700)] {
         let entry = |asset| {
             (
@@ -210,7 +214,7 @@ fn account_pages_prove_each_holding_once() {
                 Some(encode(&Holding::new(AssetId(asset)))),
             )
         };
-        both.write(&(0..assets).map(entry).collect());
+        both.apply_writes_and_check_root(&(0..assets).map(entry).collect());
     }
 
     let state = PagedState(&both.pages);

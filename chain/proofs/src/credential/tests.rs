@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::*;
 
-fn credential((secret, request): &(HolderSecret, Vec<u8>), week: &str) -> Credential {
+fn issue_test_credential((secret, request): &(HolderSecret, Vec<u8>), week: &str) -> Credential {
     let issuer = IssuerKey::of_seed(&[1; 32]).unwrap();
     let header = b"header".to_vec();
     let messages = vec![week.into(), b"gold".to_vec(), b"north".to_vec()];
@@ -18,7 +18,7 @@ fn credential((secret, request): &(HolderSecret, Vec<u8>), week: &str) -> Creden
     }
 }
 
-fn showing(credential: &Credential, context: &str) -> Showing {
+fn present_credential(credential: &Credential, context: &str) -> Showing {
     let (pseudonym, proof) = credential
         .show(&[7; 32], context.as_bytes(), &[0, 1])
         .unwrap();
@@ -54,7 +54,9 @@ fn pseudonym_depends_only_on_holder_and_context() {
         (&alice, "1", "shop"),
         (&bob, "1", "poll"),
     ]
-    .map(|(holder, week, context)| showing(&credential(holder, week), context));
+    .map(|(holder, week, context)| {
+        present_credential(&issue_test_credential(holder, week), context)
+    });
     assert!(all.iter().all(Showing::is_valid));
     assert_eq!(
         all.each_ref().map(|one| one.pseudonym == all[0].pseudonym),
@@ -62,10 +64,10 @@ fn pseudonym_depends_only_on_holder_and_context() {
     );
 
     assert!(
-        credential(&alice, "1").is_valid()
+        issue_test_credential(&alice, "1").is_valid()
             && !Credential {
                 secret: bob.0,
-                ..credential(&alice, "1")
+                ..issue_test_credential(&alice, "1")
             }
             .is_valid()
     );
@@ -75,8 +77,9 @@ fn pseudonym_depends_only_on_holder_and_context() {
 }
 
 #[test]
-fn forged_showings_are_rejected() {
-    let [one, other] = [(); 2].map(|()| showing(&credential(&request().unwrap(), "1"), "poll"));
+fn forged_presentations_are_rejected() {
+    let [one, other] = [(); 2]
+        .map(|()| present_credential(&issue_test_credential(&request().unwrap(), "1"), "poll"));
     let resized = |bytes: &[u8]| -> Vec<Vec<u8>> {
         let lengths = (0..bytes.len() + 70).filter(|length| *length != bytes.len());
         lengths

@@ -10,14 +10,14 @@ use crate::signature::PublicKey;
 use crate::state::archive::ArchivedHeights;
 use crate::state::batches::BatchTracker;
 use crate::state::execution::ExecutionProgress;
-use crate::state::log::Log;
+use crate::state::log::ConsensusMessageLog;
 use crate::state::member::ReplicaContext;
 use crate::vote::SignedVote;
 
 /// Responds to a request from the peer `to`.
 pub(crate) struct PeerRequestHandler<'a> {
     pub(crate) member: &'a mut ReplicaContext,
-    pub(crate) log: &'a Log,
+    pub(crate) log: &'a ConsensusMessageLog,
     pub(crate) batches: &'a BatchTracker,
     pub(crate) execution: &'a ExecutionProgress,
     pub(crate) archive: &'a ArchivedHeights,
@@ -49,7 +49,7 @@ impl PeerRequestHandler<'_> {
     pub(crate) fn on_negotiate(&mut self, nonce: Nonce, epoch: Epoch, view: View) {
         let own_epoch = self.member.epoch();
         let wanted = |n: &NewView| epoch == own_epoch && n.view >= view;
-        let new_view = self.member.durable().new_view.clone().filter(wanted);
+        let new_view = self.member.durable_state().new_view.clone().filter(wanted);
         self.send_response(Message::Negotiated {
             nonce,
             epoch: own_epoch,
@@ -60,7 +60,7 @@ impl PeerRequestHandler<'_> {
     /// Handles `RecoveryInit`: responds with the certificate of the stable checkpoint, and with the archived
     /// height.
     pub(crate) fn on_recovery_init(&mut self, nonce: Nonce, epoch: Epoch) {
-        let durable = self.member.durable();
+        let durable = self.member.durable_state();
         let stable = if epoch < self.member.epoch() {
             // The requester cannot verify certificates from later epochs, so send the one that ended its
             // epoch.
@@ -71,7 +71,7 @@ impl PeerRequestHandler<'_> {
         self.send_response(Message::Recovery {
             nonce,
             stable,
-            executed: self.execution.executed(),
+            executed: self.execution.last_executed_sequence(),
         });
 
         // Also report how far the chain is archived. The requester may have restarted, and then no
@@ -81,7 +81,7 @@ impl PeerRequestHandler<'_> {
 
     /// Handles `FetchPqc`: sends the proposals, votes and certificates known for `first..=last`.
     pub(crate) fn on_fetch_pqc(&mut self, first: Sequence, last: Sequence) {
-        let committed = &self.member.durable().committed;
+        let committed = &self.member.durable_state().committed;
         let known = committed.range(first..).map(|(s, _)| *s);
         let logged = self.log.iter().map(|(s, _)| s).filter(|s| *s >= first);
         let wanted: BTreeSet<Sequence> = known.chain(logged).collect();
@@ -98,7 +98,7 @@ impl PeerRequestHandler<'_> {
     /// Returns the proposal at `sequence` with its commit certificate or, if it is not committed,
     /// with the primary's prepare vote and this replica's votes.
     fn proposal_and_votes_at(&self, sequence: Sequence) -> Option<PqcEntry> {
-        if let Some(committed) = self.member.durable().committed.get(&sequence) {
+        if let Some(committed) = self.member.durable_state().committed.get(&sequence) {
             let proposal = committed.proposal.clone();
             let certificate = committed.certificate.clone();
             return Some(PqcEntry {
@@ -117,13 +117,13 @@ impl PeerRequestHandler<'_> {
                 .copied()
                 .filter(|v| v.vote.digest == digest)
         };
-        let own = self.member.seat().into_iter();
+        let own = self.member.own_validator_index().into_iter();
         let votes = own
             .flat_map(|seat| [vote_of(&slot.prepares, seat), vote_of(&slot.commits, seat)])
             .flatten();
         let proposed = vote_of(
             &slot.prepares,
-            self.member.durable().set.primary(self.member.view()),
+            self.member.durable_state().set.primary(self.member.view()),
         );
 
         Some(PqcEntry {

@@ -15,7 +15,7 @@ pub(crate) struct ArchiveHandler<'a> {
 
 impl ArchiveHandler<'_> {
     /// Raises and persists this replica's archived height. Returns false if the height did not increase.
-    pub(crate) fn raise_own_height(&mut self, sequence: Sequence) -> bool {
+    pub(crate) fn raise_own_archived_height(&mut self, sequence: Sequence) -> bool {
         let is_raised = self.archive.raise_own_height(sequence);
         if is_raised {
             self.member.persist(Record::Archived(sequence));
@@ -27,9 +27,12 @@ impl ArchiveHandler<'_> {
     /// Adds this replica's own archived height, which survives restarts, to the validators'
     /// reports. The height that F + 1 of those reports reach is the agreed archived height.
     pub(crate) fn record_own_height(&mut self) {
-        if let Some(seat) = self.member.seat() {
-            self.archive
-                .record_height(seat, self.archive.own_height(), &self.member.durable().set);
+        if let Some(seat) = self.member.own_validator_index() {
+            self.archive.record_height(
+                seat,
+                self.archive.own_height(),
+                &self.member.durable_state().set,
+            );
         }
     }
 
@@ -40,7 +43,7 @@ impl ArchiveHandler<'_> {
         epoch: Epoch,
         persisted: Sequence,
     ) {
-        let set = &self.member.durable().set;
+        let set = &self.member.durable_state().set;
         if let Some(seat) = set.seat_of(from).filter(|_| epoch == set.epoch()) {
             self.archive.record_height(seat, persisted, set);
         }

@@ -10,10 +10,10 @@ use crate::message::{MAX_DIGESTS, Message};
 use crate::proposal::{Batch, Proposal};
 use crate::signature::PublicKey;
 use crate::state::archive::ArchivedHeights;
-use crate::state::batch_entry::QuotaAccount;
-use crate::state::batches::{BatchTracker, OfferOutcome};
+use crate::state::batch_entry::BatchQuotaSource;
+use crate::state::batches::{BatchAdmissionOutcome, BatchTracker};
 use crate::state::execution::ExecutionProgress;
-use crate::state::log::Log;
+use crate::state::log::ConsensusMessageLog;
 use crate::state::member::{ReplicaContext, injected};
 use crate::state::timers::Timers;
 use crate::state::view::CurrentView;
@@ -37,7 +37,7 @@ pub(crate) enum OverdueBatchOutcome {
 pub(crate) struct BatchHandler<'a> {
     pub(crate) member: &'a mut ReplicaContext,
     pub(crate) present: &'a CurrentView,
-    pub(crate) log: &'a mut Log,
+    pub(crate) log: &'a mut ConsensusMessageLog,
     pub(crate) batches: &'a mut BatchTracker,
     pub(crate) timers: &'a mut Timers,
     pub(crate) execution: &'a ExecutionProgress,
@@ -49,12 +49,12 @@ impl BatchHandler<'_> {
     /// sender's quota or a proposal needs it.
     pub(crate) fn on_batch(&mut self, from: PublicKey, digest: Digest, batch: Batch) {
         let account = if from == batch.origin {
-            QuotaAccount::Made(from)
+            BatchQuotaSource::Made(from)
         } else {
-            QuotaAccount::Forwarded(from)
+            BatchQuotaSource::Forwarded(from)
         };
         // A peer that is not a validator of the current epoch gets a batch quota of zero.
-        let is_validator = self.member.durable().set.seat_of(&from).is_some();
+        let is_validator = self.member.durable_state().set.seat_of(&from).is_some();
         let quota = if is_validator {
             self.member.config().batches_per_seat
         } else {
@@ -62,11 +62,11 @@ impl BatchHandler<'_> {
         };
 
         match self.batches.accept_within_quota(digest, account, quota) {
-            OfferOutcome::New => {}
-            OfferOutcome::Full if self.is_needed_by_a_proposal(&digest) => {
+            BatchAdmissionOutcome::New => {}
+            BatchAdmissionOutcome::Full if self.is_needed_by_a_proposal(&digest) => {
                 self.batches.accept_over_quota(digest)
             }
-            OfferOutcome::Full | OfferOutcome::Known => return,
+            BatchAdmissionOutcome::Full | BatchAdmissionOutcome::Known => return,
         }
 
         // Each fetch round that yields nothing doubles the number of peers asked for a batch. A
@@ -82,23 +82,25 @@ impl BatchHandler<'_> {
     /// Whether a proposal, a committed block or a pending new view lists the batch.
     fn is_needed_by_a_proposal(&self, batch: &Digest) -> bool {
         self.log.lists_batch(batch)
-            || self.member.durable().committed.lists(batch)
+            || self.member.durable_state().committed.lists(batch)
             || self.may_repropose(batch)
     }
 
     /// Handles a batch of requests from this replica's own clients.
     pub(crate) fn submit_own_batch(&mut self, batch: Batch) {
         let digest = batch.digest();
-        let account = QuotaAccount::Made(self.member.key());
+        let account = BatchQuotaSource::Made(self.member.key());
         match self.batches.accept_within_quota(
             digest,
             account,
             self.member.config().batches_per_seat,
         ) {
-            OfferOutcome::New => self.member.push_output(Output::StoreBatch(digest, batch)),
+            BatchAdmissionOutcome::New => {
+                self.member.push_output(Output::StoreBatch(digest, batch))
+            }
             // Also reject a batch that this replica already holds, because it may have been
             // committed. Its requests are ordered again only if they are resubmitted later.
-            OfferOutcome::Full | OfferOutcome::Known => {
+            BatchAdmissionOutcome::Full | BatchAdmissionOutcome::Known => {
                 self.member.push_output(Output::Busy(digest))
             }
         }
@@ -108,7 +110,7 @@ impl BatchHandler<'_> {
     /// replica created it. Drops it instead if it is already executed and no proposal lists it.
     ///
     /// Returns true if a pending `NewView` may have been waiting for the batch.
-    pub(crate) fn on_stored(&mut self, digest: Digest, is_executed: bool) -> bool {
+    pub(crate) fn on_batch_stored(&mut self, digest: Digest, is_executed: bool) -> bool {
         let now = self.member.now();
         let deadline = now.plus(self.present.timeout(self.member.config()));
         let Some(account) = self.batches.mark_stored(&digest, now, deadline) else {
@@ -126,9 +128,9 @@ impl BatchHandler<'_> {
 
         if is_executed {
             self.batches
-                .mark_executed(&digest, self.execution.executed());
+                .mark_executed(&digest, self.execution.last_executed_sequence());
         }
-        if account == QuotaAccount::Made(self.member.key()) {
+        if account == BatchQuotaSource::Made(self.member.key()) {
             self.member.push_output(Output::SendBatch {
                 to: To::All,
                 digest,
@@ -143,7 +145,7 @@ impl BatchHandler<'_> {
 
     /// Handles `Stored`: records that the sender has these batches on disk.
     pub(crate) fn record_peer_stored_batches(&mut self, from: &PublicKey, digests: &[Digest]) {
-        let Some(seat) = self.member.durable().set.seat_of(from) else {
+        let Some(seat) = self.member.durable_state().set.seat_of(from) else {
             return;
         };
         let enough = self.batches.record_stored_by_peer(
@@ -158,7 +160,7 @@ impl BatchHandler<'_> {
 
     /// Announces all stored, uncommitted batches again, in case the primary missed the first announcement.
     pub(crate) fn reannounce_stored_batches(&mut self) {
-        let waiting: Vec<Digest> = self.batches.awaiting_commit().copied().collect();
+        let waiting: Vec<Digest> = self.batches.batches_awaiting_commit().copied().collect();
         for chunk in waiting.chunks(MAX_DIGESTS) {
             self.member.send(To::All, Message::Stored(chunk.to_vec()));
         }
@@ -171,7 +173,7 @@ impl BatchHandler<'_> {
     /// sender's queue at two timeouts in a row and a quorum reports having it. That batch is not
     /// forwarded. Less than a quorum proves nothing: the reports could come from F faulty replicas
     /// and the one correct replica that they sent the batch to.
-    pub(crate) fn forward_overdue(&mut self, next: Time) -> OverdueBatchOutcome {
+    pub(crate) fn forward_overdue_batches(&mut self, next: Time) -> OverdueBatchOutcome {
         let now = self.member.now();
         if !self.timers.forward.is_due(now) {
             return OverdueBatchOutcome::Nothing;
@@ -191,7 +193,7 @@ impl BatchHandler<'_> {
         let quorum = self.member.quorum();
         let active = self.present.is_active();
         let is_blamed = |(digest, passed_over): &(Digest, bool)| {
-            *passed_over && active && self.batches.holder_count(digest) >= quorum
+            *passed_over && active && self.batches.count_validators_with_batch(digest) >= quorum
         };
         let (blamed, forwarded): (Vec<_>, Vec<_>) = overdue.into_iter().partition(is_blamed);
         let forwarded: Vec<Digest> = forwarded.into_iter().map(|(digest, _)| digest).collect();
@@ -215,9 +217,9 @@ impl BatchHandler<'_> {
         let holders: BTreeSet<Seat> = self
             .batches
             .peers_with_batch(&digest)
-            .chain(self.member.seat())
+            .chain(self.member.own_validator_index())
             .collect();
-        let set = &self.member.durable().set;
+        let set = &self.member.durable_state().set;
         let lack = set.seats().filter(|seat| !holders.contains(seat));
         let keys: Vec<PublicKey> = lack.filter_map(|seat| set.key(seat).copied()).collect();
 
@@ -269,7 +271,7 @@ impl BatchHandler<'_> {
 
         for (seat, digests) in requests {
             let key = seat
-                .and_then(|seat| self.member.durable().set.key(seat))
+                .and_then(|seat| self.member.durable_state().set.key(seat))
                 .copied();
             let to = key.map_or(To::All, To::One);
             for chunk in digests.chunks(MAX_DIGESTS) {
@@ -280,10 +282,10 @@ impl BatchHandler<'_> {
 
     /// Returns the batches that are needed but have not been received.
     fn missing_batches(&self) -> BTreeSet<Digest> {
-        let next = self.execution.dispatched().next();
+        let next = self.execution.last_dispatched_sequence().next();
         let committed = self
             .member
-            .durable()
+            .durable_state()
             .committed
             .range(next..)
             .map(|(_, c)| &c.proposal);
@@ -307,15 +309,15 @@ impl BatchHandler<'_> {
         // the height that F + 1 validators have reported.
         let archived = self.archive.own_height().max(self.archive.agreed_height());
         let up_to = if early {
-            self.execution.dispatched()
+            self.execution.last_dispatched_sequence()
         } else {
             self.member
                 .stable_sequence()
-                .min(self.execution.executed())
+                .min(self.execution.last_executed_sequence())
                 .min(archived)
         };
 
-        for digest in self.batches.committed_up_to(up_to) {
+        for digest in self.batches.batches_committed_up_to(up_to) {
             if early || !(self.is_listed_in_a_proposal(&digest) || self.may_repropose(&digest)) {
                 self.batches.remove(&digest);
                 self.member.push_output(Output::DropBatch(digest));
@@ -325,7 +327,7 @@ impl BatchHandler<'_> {
 
     /// Drops the batches that exceeded their sender's quota and were accepted only because a
     /// proposal needed them, if no proposal lists them any more.
-    pub(crate) fn drop_over_quota(&mut self) {
+    pub(crate) fn drop_unneeded_over_quota_batches(&mut self) {
         for digest in self.batches.over_quota_batches() {
             if !self.is_listed_in_a_proposal(&digest) {
                 self.batches.evict(&digest);
@@ -350,7 +352,7 @@ impl BatchHandler<'_> {
             prepared,
             committed,
             ..
-        } = self.member.durable();
+        } = self.member.durable_state();
         self.log.lists_batch(digest)
             || accepted.lists(digest)
             || prepared.lists(digest)
@@ -358,19 +360,19 @@ impl BatchHandler<'_> {
     }
 
     /// Whether a view change is in progress and this replica is the new primary.
-    fn is_pending_primary(&self) -> bool {
+    fn is_primary_of_pending_view(&self) -> bool {
         !self.present.is_active() && self.member.is_primary()
     }
 
     /// On the new primary, returns the prepared proposals in the `ViewChange` messages for its view. The new
     /// view may have to propose them again.
     fn reproposal_candidates(&self) -> impl Iterator<Item = &Proposal> {
-        let is_new_primary = self.is_pending_primary();
+        let is_new_primary = self.is_primary_of_pending_view();
         let view = self.member.view();
         let low = self.member.stable_sequence();
         let view_changes = self
             .present
-            .changes()
+            .latest_view_changes()
             .values()
             .filter(move |c| is_new_primary && c.view == view);
         let proposals = view_changes.flat_map(|c| &c.prepared).map(|p| &p.proposal);
@@ -379,6 +381,6 @@ impl BatchHandler<'_> {
 
     /// Whether this replica is the new primary and its view may have to propose the batch again.
     fn may_repropose(&self, batch: &Digest) -> bool {
-        self.is_pending_primary() && self.present.changes().lists_batch(batch)
+        self.is_primary_of_pending_view() && self.present.latest_view_changes().lists_batch(batch)
     }
 }

@@ -6,14 +6,14 @@ use crate::io::To;
 use crate::message::Message;
 use crate::signature::PublicKey;
 use crate::state::archive::ArchivedHeights;
-use crate::state::checkpoints::Checkpoints;
+use crate::state::checkpoints::PendingCheckpoints;
 use crate::state::member::{ReplicaContext, injected};
 use crate::vote::{SignedVote, VoteKind};
 
 /// Casts and counts checkpoint votes.
 pub(crate) struct CheckpointHandler<'a> {
     pub(crate) member: &'a mut ReplicaContext,
-    pub(crate) checkpoints: &'a mut Checkpoints,
+    pub(crate) checkpoints: &'a mut PendingCheckpoints,
     pub(crate) archive: &'a mut ArchivedHeights,
     pub(crate) may_vote: bool,
 }
@@ -26,12 +26,12 @@ impl CheckpointHandler<'_> {
         sequence: Sequence,
         state: Digest,
     ) -> Option<Certificate> {
-        self.checkpoints.put_state(sequence, state);
-        self.vote(sequence, state);
+        self.checkpoints.record_state_digest(sequence, state);
+        self.cast_checkpoint_vote(sequence, state);
         self.try_build_certificate(sequence)
     }
 
-    fn vote(&mut self, sequence: Sequence, state: Digest) {
+    fn cast_checkpoint_vote(&mut self, sequence: Sequence, state: Digest) {
         if !self.may_vote || sequence <= self.member.stable_sequence() {
             return;
         }
@@ -40,7 +40,7 @@ impl CheckpointHandler<'_> {
             .member
             .sign_vote(VoteKind::Checkpoint, View(0), sequence, state);
         let Some(vote) = vote else { return };
-        self.checkpoints.add_own(vote);
+        self.checkpoints.add_own_vote(vote);
         self.broadcast_vote(vote);
     }
 
@@ -62,18 +62,18 @@ impl CheckpointHandler<'_> {
             return None;
         }
 
-        let newest = self.checkpoints.newest_state();
+        let newest = self.checkpoints.newest_state_digest();
         if let Some((sequence, state)) =
             newest.filter(|(sequence, _)| *sequence > self.member.stable_sequence())
         {
-            self.vote(sequence, state);
+            self.cast_checkpoint_vote(sequence, state);
             return self.try_build_certificate(sequence);
         }
 
         let epoch = self.member.epoch();
         let stable = self
             .member
-            .durable()
+            .durable_state()
             .stable
             .as_ref()
             .filter(|c| c.vote.epoch == epoch);
@@ -111,9 +111,9 @@ impl CheckpointHandler<'_> {
         }
 
         // The signature does not cover `persisted`, so accept it only directly from the voter.
-        if self.member.durable().set.key(seat) == Some(from) {
+        if self.member.durable_state().set.key(seat) == Some(from) {
             self.archive
-                .record_height(seat, persisted, &self.member.durable().set);
+                .record_height(seat, persisted, &self.member.durable_state().set);
         }
 
         if content.sequence <= self.member.stable_sequence() {
@@ -128,7 +128,7 @@ impl CheckpointHandler<'_> {
 
     fn try_build_certificate(&self, sequence: Sequence) -> Option<Certificate> {
         let few = injected!(self.member, CheckpointByFew);
-        let set = &self.member.durable().set;
+        let set = &self.member.durable_state().set;
         let quorum = if few {
             set.faulty() + 1
         } else {

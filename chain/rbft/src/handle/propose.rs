@@ -9,7 +9,7 @@ use crate::message::Message;
 use crate::proposal::Proposal;
 use crate::state::agenda::EmptyBlockSchedule;
 use crate::state::batches::BatchTracker;
-use crate::state::log::Log;
+use crate::state::log::ConsensusMessageLog;
 use crate::state::member::ReplicaContext;
 use crate::state::proposer::Proposer;
 use crate::state::view::CurrentView;
@@ -20,7 +20,7 @@ pub(crate) struct ProposeHandler<'a> {
     pub(crate) member: &'a mut ReplicaContext,
     pub(crate) present: &'a CurrentView,
     pub(crate) proposer: &'a mut Proposer,
-    pub(crate) log: &'a mut Log,
+    pub(crate) log: &'a mut ConsensusMessageLog,
     pub(crate) batches: &'a mut BatchTracker,
     pub(crate) agenda: &'a EmptyBlockSchedule,
     pub(crate) executed: Sequence,
@@ -61,7 +61,8 @@ impl ProposeHandler<'_> {
                 pipeline,
                 ..
             } = *self.member.config();
-            if sequence > done.plus(pipeline) && self.batches.ready_count() < max_batches {
+            if sequence > done.plus(pipeline) && self.batches.proposable_batch_count() < max_batches
+            {
                 return;
             }
 
@@ -99,7 +100,7 @@ impl ProposeHandler<'_> {
     fn wants_empty_block(&self) -> bool {
         self.agenda
             .needs_block(self.member, self.executed, self.archived)
-            && self.proposer.has_all_executed(self.executed)
+            && self.proposer.are_all_proposals_executed(self.executed)
             && self.member.now()
                 >= self
                     .proposer

@@ -11,18 +11,18 @@ use crate::ids::{Epoch, Nonce, Seat};
 use crate::io::{Output, To};
 use crate::message::{Message, NewView};
 use crate::signature::PublicKey;
-use crate::state::checkpoints::Checkpoints;
+use crate::state::checkpoints::PendingCheckpoints;
 use crate::state::execution::ExecutionProgress;
 use crate::state::member::{ReplicaContext, injected};
-use crate::state::recovery::{Recovery, RecoveryStep};
+use crate::state::recovery::{RecoveryState, RecoveryStep};
 use crate::state::timers::Timers;
 
 /// Sends recovery requests and processes the responses.
 pub(crate) struct RecoveryHandler<'a> {
     pub(crate) member: &'a mut ReplicaContext,
-    pub(crate) recovery: &'a mut Recovery,
+    pub(crate) recovery: &'a mut RecoveryState,
     pub(crate) timers: &'a mut Timers,
-    pub(crate) checkpoints: &'a Checkpoints,
+    pub(crate) checkpoints: &'a PendingCheckpoints,
     pub(crate) execution: &'a ExecutionProgress,
     /// Whether the current view is active.
     pub(crate) is_active: bool,
@@ -31,8 +31,11 @@ pub(crate) struct RecoveryHandler<'a> {
 impl RecoveryHandler<'_> {
     /// Starts step 1 of recovery: asks the peers for the current view.
     pub(crate) fn query_current_view(&mut self) {
-        let nonce = self.recovery.nonce();
-        let own = BTreeMap::from([(self.member.key(), self.member.durable().new_view.clone())]);
+        let nonce = self.recovery.next_nonce();
+        let own = BTreeMap::from([(
+            self.member.key(),
+            self.member.durable_state().new_view.clone(),
+        )]);
         self.recovery.set_step(RecoveryStep::Negotiating {
             nonce,
             answers: own,
@@ -59,8 +62,11 @@ impl RecoveryHandler<'_> {
                 .plus(2 * self.member.config().request_timeout_ms),
         );
 
-        let nonce = self.recovery.nonce();
-        let own = BTreeMap::from([(self.member.key(), self.member.durable().stable.clone())]);
+        let nonce = self.recovery.next_nonce();
+        let own = BTreeMap::from([(
+            self.member.key(),
+            self.member.durable_state().stable.clone(),
+        )]);
         self.recovery.set_step(RecoveryStep::Locating {
             first,
             nonce,
@@ -100,7 +106,7 @@ impl RecoveryHandler<'_> {
     pub(crate) fn record_later_epoch(&mut self, seat: Seat) {
         if self
             .recovery
-            .record_later_epoch_and_check_lag(seat, self.member.durable().set.faulty())
+            .record_later_epoch_and_check_lag(seat, self.member.durable_state().set.faulty())
         {
             self.query_peer_checkpoints(false);
         }
@@ -108,7 +114,7 @@ impl RecoveryHandler<'_> {
 
     /// Handles a `Negotiated` response. Returns the `NewView` to enter, if any: at startup the latest among a
     /// quorum of responses, and later the one in this response.
-    pub(crate) fn on_negotiated(
+    pub(crate) fn on_current_view_response(
         &mut self,
         from: PublicKey,
         nonce: Nonce,
@@ -136,7 +142,9 @@ impl RecoveryHandler<'_> {
         else {
             return None;
         };
-        if (*asked != nonce && !unchecked) || self.member.durable().set.seat_of(&from).is_none() {
+        if (*asked != nonce && !unchecked)
+            || self.member.durable_state().set.seat_of(&from).is_none()
+        {
             return None;
         }
 
@@ -150,9 +158,9 @@ impl RecoveryHandler<'_> {
         newest
     }
 
-    /// Handles a `Recovery` response. Once a quorum has responded, returns their highest checkpoint if it is
+    /// Handles a `RecoveryState` response. Once a quorum has responded, returns their highest checkpoint if it is
     /// above the local stable checkpoint.
-    pub(crate) fn on_recovery(
+    pub(crate) fn on_recovery_response(
         &mut self,
         from: PublicKey,
         nonce: Nonce,
@@ -168,7 +176,9 @@ impl RecoveryHandler<'_> {
         else {
             return CheckpointQueryOutcome::Asks;
         };
-        if (*asked != nonce && !unchecked) || self.member.durable().set.seat_of(&from).is_none() {
+        if (*asked != nonce && !unchecked)
+            || self.member.durable_state().set.seat_of(&from).is_none()
+        {
             return CheckpointQueryOutcome::Asks;
         }
 
@@ -206,7 +216,7 @@ impl RecoveryHandler<'_> {
         let sequence = certificate.vote.sequence;
         let under_way = self.recovery.awaits_state_transfer_to(sequence);
         let is_current_epoch = certificate.vote.epoch == self.member.epoch();
-        if is_current_epoch && sequence > self.execution.executed() && !under_way {
+        if is_current_epoch && sequence > self.execution.last_executed_sequence() && !under_way {
             self.recovery.set_step(RecoveryStep::Updating { sequence });
             self.member.push_output(Output::SyncState(certificate));
         }
@@ -215,7 +225,7 @@ impl RecoveryHandler<'_> {
     /// Runs the last step of recovery: requests proposals and votes from the next block up to the high water
     /// mark.
     pub(crate) fn fetch_proposals_and_votes(&mut self) {
-        let from = self.execution.dispatched().next();
+        let from = self.execution.last_dispatched_sequence().next();
         let to = self.member.high_water_mark();
         if from <= to {
             self.member.send(To::All, Message::FetchPqc { from, to });

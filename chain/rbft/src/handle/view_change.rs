@@ -9,7 +9,7 @@ use crate::signature::PublicKey;
 use crate::state::archive::ArchivedHeights;
 use crate::state::batches::BatchTracker;
 use crate::state::member::{ReplicaContext, injected};
-use crate::state::view::{CurrentView, Phase};
+use crate::state::view::{CurrentView, ViewPhase};
 
 /// Sends this replica's `ViewChange` and tallies those of all validators.
 pub(crate) struct ViewHandler<'a> {
@@ -52,13 +52,13 @@ impl ViewHandler<'_> {
 
     /// Signs and broadcasts a `ViewChange` for the current view. Returns false if the replica may not vote.
     pub(crate) fn broadcast_view_change(&mut self) -> bool {
-        let Some(seat) = self.member.seat().filter(|_| self.may_vote) else {
+        let Some(seat) = self.member.own_validator_index().filter(|_| self.may_vote) else {
             return false;
         };
 
         let epoch = self.member.epoch();
         let view = self.member.view();
-        let durable = self.member.durable();
+        let durable = self.member.durable_state();
         let above = durable
             .prepared
             .range(self.member.stable_sequence().next()..);
@@ -92,14 +92,14 @@ impl ViewHandler<'_> {
             self.send_current_epoch(change.epoch, change.seat);
             return false;
         }
-        if !self.fits_epoch(&change) {
+        if !self.is_consistent_with_epoch(&change) {
             return false;
         }
 
         let begun = self.present.is_active() && change.view <= self.member.view();
         if begun || change.view < self.member.view() {
             // The sender missed the `NewView`, so resend it.
-            let durable = self.member.durable();
+            let durable = self.member.durable_state();
             if let Some(new_view) = durable.new_view.clone().filter(|_| begun)
                 // Resend the `NewView` only if the `ViewChange` came directly from its signer.
                 // Otherwise every copy that another peer relays would trigger another response.
@@ -110,11 +110,12 @@ impl ViewHandler<'_> {
             return false;
         }
 
-        self.present.start_patience_timer(self.member.now());
+        self.present
+            .start_minority_view_change_timer(self.member.now());
         // Return true for a duplicate too: the first copy had no effect if it arrived during recovery.
         if self
             .present
-            .changes()
+            .latest_view_changes()
             .get(change.seat)
             .is_none_or(|known| known.view < change.view)
         {
@@ -127,7 +128,7 @@ impl ViewHandler<'_> {
     fn send_current_epoch(&mut self, theirs: Epoch, seat: Seat) {
         if let Some(key) = self
             .member
-            .durable()
+            .durable_state()
             .sets
             .get(theirs)
             .and_then(|set| set.key(seat))
@@ -143,8 +144,8 @@ impl ViewHandler<'_> {
     /// Whether a `ViewChange` is consistent with the current epoch. Its checkpoint must lie in this
     /// epoch or be the last block before it, and all its prepared proposals must lie within the
     /// window of sequences above that checkpoint.
-    fn fits_epoch(&self, change: &ViewChange) -> bool {
-        let base = self.member.durable().base;
+    fn is_consistent_with_epoch(&self, change: &ViewChange) -> bool {
+        let base = self.member.durable_state().base;
         let stable = change
             .stable
             .as_ref()
@@ -171,14 +172,14 @@ impl ViewHandler<'_> {
         let own = self.member.view();
         let later = || {
             self.present
-                .changes()
+                .latest_view_changes()
                 .values()
                 .map(|c| c.view)
                 .filter(|view| *view > own)
         };
         later()
             .min()
-            .filter(|_| later().count() > self.member.durable().set.faulty())
+            .filter(|_| later().count() > self.member.durable_state().set.faulty())
     }
 
     /// Decides whether to join a view change that fewer than F + 1 validators have been requesting
@@ -186,9 +187,9 @@ impl ViewHandler<'_> {
     pub(crate) fn decide_to_join_minority_view_change(&mut self) -> bool {
         let config = self.member.config();
         let now = self.member.now();
-        let follows = self.may_vote && self.present.is_time_to_join_minority(config, now);
+        let follows = self.may_vote && self.present.should_join_minority_view_change(config, now);
         if follows {
-            self.present.record_minority_join(config, now);
+            self.present.record_joined_minority_view_change(config, now);
         }
         follows
     }
@@ -199,7 +200,7 @@ impl ViewHandler<'_> {
     /// returns a signed `NewView` as soon as a quorum for this view can be chosen whose batches are all
     /// stored locally.
     pub(crate) fn tally_view_changes(&mut self) -> ViewChangeTally {
-        let Phase::Changing { deadline } = self.present.phase() else {
+        let ViewPhase::Changing { deadline } = self.present.phase() else {
             return ViewChangeTally::Waits;
         };
 
@@ -208,7 +209,7 @@ impl ViewHandler<'_> {
         // timer might never start.
         let request_count = self
             .present
-            .changes()
+            .latest_view_changes()
             .values()
             .filter(|c| c.view >= view)
             .count();
@@ -248,7 +249,7 @@ impl ViewHandler<'_> {
         let quorum = self.member.quorum();
         let mut candidates: Vec<&ViewChange> = self
             .present
-            .changes()
+            .latest_view_changes()
             .values()
             .filter(|c| c.view == view)
             .collect();
@@ -264,10 +265,15 @@ impl ViewHandler<'_> {
                 .collect();
             chosen.sort_by_key(|c| c.seat);
 
-            let plan = NewViewPlan::of(self.member.epoch(), self.member.durable().base, &chosen);
+            let plan = NewViewPlan::of(
+                self.member.epoch(),
+                self.member.durable_state().base,
+                &chosen,
+            );
             let mut proposals = plan.proposals.into_values();
             let low = self.member.stable_sequence();
-            let lacking = proposals.find(|p| p.sequence > low && !self.batches.has_all(p));
+            let lacking =
+                proposals.find(|p| p.sequence > low && !self.batches.has_all_batches_stored(p));
             let Some(lacking) = lacking else {
                 return Some(chosen);
             };
@@ -277,13 +283,13 @@ impl ViewHandler<'_> {
     }
 
     /// Whether this replica should accept a `NewView` and enter its view.
-    pub(crate) fn may_enter(&self, new_view: &NewView) -> bool {
+    pub(crate) fn may_enter_view(&self, new_view: &NewView) -> bool {
         let known = self.present.is_active() && new_view.view == self.member.view();
         let fits = || {
             new_view
                 .changes
                 .iter()
-                .all(|change| self.fits_epoch(change))
+                .all(|change| self.is_consistent_with_epoch(change))
         };
         new_view.epoch == self.member.epoch()
             && new_view.view >= self.member.view()

@@ -11,7 +11,7 @@ use crate::message::{Committed, Message, Prepared};
 use crate::proposal::Proposal;
 use crate::state::batches::BatchTracker;
 use crate::state::execution::ExecutionProgress;
-use crate::state::log::Log;
+use crate::state::log::ConsensusMessageLog;
 use crate::state::member::{ReplicaContext, injected};
 use crate::state::view::CurrentView;
 use crate::vote::{SignedVote, VoteKind};
@@ -34,7 +34,7 @@ pub(crate) struct VoteContext {
 /// Read-only predicates that decide whether a sequence can advance to its next phase.
 pub(crate) struct VoteRules<'a> {
     pub(crate) member: &'a ReplicaContext,
-    pub(crate) log: &'a Log,
+    pub(crate) log: &'a ConsensusMessageLog,
     pub(crate) batches: &'a BatchTracker,
     pub(crate) context: VoteContext,
 }
@@ -42,7 +42,7 @@ pub(crate) struct VoteRules<'a> {
 impl VoteRules<'_> {
     /// Whether the replica can send a prepare, send a commit, or commit the block at `sequence`.
     #[cfg(feature = "testing")]
-    pub(crate) fn may_advance(&self, sequence: Sequence) -> bool {
+    pub(crate) fn can_advance_voting_phase(&self, sequence: Sequence) -> bool {
         self.proposal_to_prepare(sequence).is_some()
             || self.prepared_awaiting_commit_vote(sequence).is_some()
             || self.newly_committed_proposal(sequence).is_some()
@@ -50,7 +50,7 @@ impl VoteRules<'_> {
 
     fn own_seat_if_voting(&self) -> Option<Seat> {
         self.member
-            .seat()
+            .own_validator_index()
             .filter(|_| self.context.may_vote && self.context.active)
     }
 
@@ -62,7 +62,7 @@ impl VoteRules<'_> {
         let slot = self.log.get(sequence)?;
         let (digest, proposal) = slot.proposal.as_ref()?;
 
-        let committed = &self.member.durable().committed;
+        let committed = &self.member.durable_state().committed;
         let conflicts_with_commit = || {
             committed
                 .get(&sequence)
@@ -79,7 +79,8 @@ impl VoteRules<'_> {
             && floor < sequence
             && sequence <= high
             && !conflicts_with_commit()
-            && (self.batches.has_all(proposal) || injected!(self.member, PreparedWithoutData))
+            && (self.batches.has_all_batches_stored(proposal)
+                || injected!(self.member, PreparedWithoutData))
             && !conflicts_with_own_vote();
         may.then(|| (*digest, proposal.clone()))
     }
@@ -98,7 +99,7 @@ impl VoteRules<'_> {
         slot.prepares
             .get(&seat)
             .filter(|own| own.vote.digest == *digest)?;
-        let certificate = self.certify(*digest, &slot.prepares)?;
+        let certificate = self.build_certificate_if_quorum(*digest, &slot.prepares)?;
         Some(Prepared {
             proposal: proposal.clone(),
             certificate,
@@ -110,7 +111,7 @@ impl VoteRules<'_> {
     fn newly_committed_proposal(&self, sequence: Sequence) -> Option<Committed> {
         let slot = self.log.get(sequence).filter(|s| !s.committed)?;
         let (digest, proposal) = slot.proposal.as_ref()?;
-        let certificate = self.certify(*digest, &slot.commits)?;
+        let certificate = self.build_certificate_if_quorum(*digest, &slot.commits)?;
         Some(Committed {
             proposal: proposal.clone(),
             certificate,
@@ -118,9 +119,13 @@ impl VoteRules<'_> {
     }
 
     /// Builds a certificate for `digest` if a quorum has voted for it.
-    fn certify(&self, digest: Digest, votes: &BTreeMap<Seat, SignedVote>) -> Option<Certificate> {
+    fn build_certificate_if_quorum(
+        &self,
+        digest: Digest,
+        votes: &BTreeMap<Seat, SignedVote>,
+    ) -> Option<Certificate> {
         let wanted = self.member.quorum();
-        let size = self.member.durable().set.size();
+        let size = self.member.durable_state().set.size();
         let matching = || votes.values().filter(|v| v.vote.digest == digest);
         // Fast path: this runs for every vote, and most votes do not complete a quorum.
         if matching().count() + usize::from(injected!(self.member, DuplicateSigners)) < wanted {
@@ -144,7 +149,7 @@ impl VoteRules<'_> {
 pub(crate) struct VoteHandler<'a> {
     pub(crate) member: &'a mut ReplicaContext,
     pub(crate) present: &'a CurrentView,
-    pub(crate) log: &'a mut Log,
+    pub(crate) log: &'a mut ConsensusMessageLog,
     pub(crate) batches: &'a mut BatchTracker,
     pub(crate) execution: &'a mut ExecutionProgress,
     pub(crate) context: VoteContext,
@@ -234,8 +239,8 @@ impl VoteHandler<'_> {
     /// mark.
     pub(crate) fn commit_block(&mut self, committed: Committed) {
         let sequence = committed.proposal.sequence;
-        let known = sequence <= self.execution.executed()
-            || self.member.durable().committed.contains(&sequence);
+        let known = sequence <= self.execution.last_executed_sequence()
+            || self.member.durable_state().committed.contains(&sequence);
         // `u64::MAX` has no successor, so a block there would make `dispatch_committed_blocks` loop forever.
         if !known && (sequence > self.member.high_water_mark() || sequence == Sequence(u64::MAX)) {
             return;
@@ -254,11 +259,12 @@ impl VoteHandler<'_> {
     pub(crate) fn dispatch_committed_blocks(&mut self) {
         while let Some(next) = self
             .member
-            .durable()
+            .durable_state()
             .committed
-            .get(&self.execution.dispatched().next())
+            .get(&self.execution.last_dispatched_sequence().next())
         {
-            if !self.batches.has_all(&next.proposal) && !injected!(self.member, PreparedWithoutData)
+            if !self.batches.has_all_batches_stored(&next.proposal)
+                && !injected!(self.member, PreparedWithoutData)
             {
                 return;
             }

@@ -8,7 +8,7 @@ use crate::io::{KnownBatch, Output, SetChange};
 use crate::message::NewView;
 use crate::outcome::NewViewPlan;
 use crate::signature::PublicKey;
-use crate::state::log::Log;
+use crate::state::log::ConsensusMessageLog;
 use crate::state::member::injected;
 
 impl Rbft {
@@ -35,16 +35,17 @@ impl Rbft {
         } in batches
         {
             let own = (origin == self.member.key()).then_some(origin);
-            self.batches.restore(digest, own, now, deadline);
+            self.batches
+                .restore_stored_batch(digest, own, now, deadline);
             if done {
                 self.batches
-                    .mark_executed(&digest, self.execution.executed());
+                    .mark_executed(&digest, self.execution.last_executed_sequence());
             }
             self.batches.refresh_proposable(&digest, &self.log);
         }
 
         // Committed blocks will be executed again, so their batches need no new proposal.
-        for block in self.member.durable().committed.values() {
+        for block in self.member.durable_state().committed.values() {
             self.batches.on_committed(&block.proposal);
         }
 
@@ -55,7 +56,7 @@ impl Rbft {
         // Finish an epoch change that a crash interrupted after its last checkpoint was persisted.
         let ended = self
             .member
-            .durable()
+            .durable_state()
             .stable
             .clone()
             .filter(|c| c.vote.epoch == self.epoch());
@@ -66,14 +67,14 @@ impl Rbft {
         // Restore the pre-prepares of the current view from its `NewView`.
         if let Some(new_view) = self
             .member
-            .durable()
+            .durable_state()
             .new_view
             .as_ref()
             .filter(|_| self.present.is_active())
         {
             self.apply_new_view_plan(NewViewPlan::of(
                 self.epoch(),
-                self.member.durable().base,
+                self.member.durable_state().base,
                 &new_view.changes,
             ));
         }
@@ -86,7 +87,7 @@ impl Rbft {
     /// pre-prepares.
     pub(super) fn enter_view(&mut self, new_view: NewView) {
         let epoch = self.epoch();
-        let base = self.member.durable().base;
+        let base = self.member.durable_state().base;
         let mut plan = NewViewPlan::of(epoch, base, &new_view.changes);
         if injected!(self.member, NewViewFromLowerView) {
             plan = NewViewPlan::of_the_lowest(epoch, base, &new_view.changes);
@@ -100,7 +101,7 @@ impl Rbft {
         self.member.persist(Record::Entered(new_view));
         self.present.activate_view(self.view());
         self.apply_new_view_plan(plan);
-        self.batch_handler().drop_over_quota();
+        self.batch_handler().drop_unneeded_over_quota_batches();
 
         let deadline = self.member.now().plus(self.view_timeout_ms());
         self.batches.restart_timeouts(deadline);
@@ -120,7 +121,7 @@ impl Rbft {
             .copied()
             .unwrap_or(plan.from);
         self.proposer
-            .begin_at(last.max(self.execution.executed()).next());
+            .set_next_sequence(last.max(self.execution.last_executed_sequence()).next());
 
         if let Some(stable) = plan.stable {
             self.on_checkpoint_certified(stable);
@@ -147,7 +148,7 @@ impl Rbft {
         };
         // Ignore a change that has already taken effect. The ledger state after an epoch's last
         // block still reports the validator set change that ended that epoch.
-        if end > self.member.durable().base {
+        if end > self.member.durable_state().base {
             self.agenda.schedule_epoch_end(end, change);
         }
     }
@@ -161,7 +162,7 @@ impl Rbft {
         let next = Epoch(self.epoch().0 + 1);
         let set = change.set.with_epoch(next);
         let own = |(key, nonce): &(PublicKey, Nonce)| {
-            *key == self.member.key() && self.member.durable().amnesia == Some(*nonce)
+            *key == self.member.key() && self.member.durable_state().amnesia == Some(*nonce)
         };
         let rejoins = change.rejoined.iter().any(own);
         self.member.persist(Record::Epoch {
@@ -171,15 +172,17 @@ impl Rbft {
             rejoins,
         });
 
-        self.member.refresh_seat();
+        self.member.refresh_own_validator_index();
         self.present.begin_epoch(base);
-        self.log = Log::default();
+        self.log = ConsensusMessageLog::default();
         self.checkpoints.forget_votes();
-        self.archive
-            .begin_epoch(self.member.seat(), &self.member.durable().set);
-        self.proposer.begin_at(base.next());
+        self.archive.begin_epoch(
+            self.member.own_validator_index(),
+            &self.member.durable_state().set,
+        );
+        self.proposer.set_next_sequence(base.next());
         self.batches
-            .new_epoch(self.member.durable().set.faulty() + 1);
+            .new_epoch(self.member.durable_state().set.faulty() + 1);
         self.batches.restart_timeouts(
             self.member
                 .now()

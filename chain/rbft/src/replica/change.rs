@@ -63,7 +63,7 @@ impl Rbft {
     }
 
     pub(crate) fn on_new_view(&mut self, new_view: NewView) {
-        if self.view_handler().may_enter(&new_view) {
+        if self.view_handler().may_enter_view(&new_view) {
             self.enter_view(new_view);
         }
     }
@@ -86,13 +86,16 @@ impl Rbft {
     }
 
     /// Handles a `Recovery` response. Once a quorum has responded, catches up to their highest checkpoint.
-    pub(crate) fn on_recovery(
+    pub(crate) fn on_recovery_response(
         &mut self,
         from: PublicKey,
         nonce: Nonce,
         stable: Option<Certificate>,
     ) {
-        match self.recovery_handler().on_recovery(from, nonce, stable) {
+        match self
+            .recovery_handler()
+            .on_recovery_response(from, nonce, stable)
+        {
             CheckpointQueryOutcome::Asks => return,
             CheckpointQueryOutcome::UpToDate => {}
             CheckpointQueryOutcome::Behind(certificate) => {
@@ -109,7 +112,7 @@ impl Rbft {
     }
 
     /// Applies one entry of a peer's `Pqc` response.
-    pub(super) fn apply_pqc_entry(&mut self, entry: PqcEntry) {
+    pub(super) fn apply_fetched_proposal_and_votes(&mut self, entry: PqcEntry) {
         let PqcEntry {
             proposal,
             committed,

@@ -33,8 +33,8 @@ impl Rbft {
             log: &mut self.log,
             batches: &mut self.batches,
             agenda: &self.agenda,
-            executed: self.execution.executed(),
-            handed_out: self.execution.dispatched(),
+            executed: self.execution.last_executed_sequence(),
+            handed_out: self.execution.last_dispatched_sequence(),
             archived: self.archive.own_height(),
             context,
         }
@@ -91,7 +91,7 @@ impl Rbft {
         }
     }
 
-    pub(crate) fn answer_handler(&mut self, to: PublicKey) -> PeerRequestHandler<'_> {
+    pub(crate) fn peer_request_handler(&mut self, to: PublicKey) -> PeerRequestHandler<'_> {
         PeerRequestHandler {
             member: &mut self.member,
             log: &self.log,

@@ -22,21 +22,21 @@ use crate::signature::{PublicKey, Signer};
 use crate::state::agenda::EmptyBlockSchedule;
 use crate::state::archive::ArchivedHeights;
 use crate::state::batches::BatchTracker;
-use crate::state::checkpoints::Checkpoints;
+use crate::state::checkpoints::PendingCheckpoints;
 use crate::state::execution::ExecutionProgress;
-use crate::state::log::Log;
+use crate::state::log::ConsensusMessageLog;
 use crate::state::member::{ReplicaContext, injected};
 use crate::state::proposer::Proposer;
-use crate::state::recovery::{Recovery, RecoveryStep};
+use crate::state::recovery::{RecoveryState, RecoveryStep};
 use crate::state::timers::Timers;
-use crate::state::view::{CurrentView, Phase};
+use crate::state::view::{CurrentView, ViewPhase};
 use crate::validators::ValidatorSet;
 
 /// The consensus state machine of one replica.
 pub struct Rbft {
     pub(crate) member: ReplicaContext,
     pub(crate) present: CurrentView,
-    pub(crate) log: Log,
+    pub(crate) log: ConsensusMessageLog,
     /// The `VoteContext` from the last time that the replica scanned its whole log for votes to
     /// cast. When the current context differs from this one, the whole log is scanned again.
     last_scan_context: Option<VoteContext>,
@@ -44,9 +44,9 @@ pub struct Rbft {
     pub(crate) proposer: Proposer,
     pub(crate) execution: ExecutionProgress,
     archive: ArchivedHeights,
-    pub(crate) checkpoints: Checkpoints,
+    pub(crate) checkpoints: PendingCheckpoints,
     agenda: EmptyBlockSchedule,
-    pub(crate) recovery: Recovery,
+    pub(crate) recovery: RecoveryState,
     timers: Timers,
     /// Number of view changes requested since startup, and the cause of the last one.
     last_view_change: Option<(u64, ViewCause)>,
@@ -65,15 +65,15 @@ impl Rbft {
         let executed = durable.low();
         Ok(Self {
             present: CurrentView::new(durable.view, durable.is_active(), durable.base),
-            log: Log::default(),
+            log: ConsensusMessageLog::default(),
             last_scan_context: None,
             batches: BatchTracker::new(durable.set.faulty() + 1),
             proposer: Proposer::new(executed.next()),
             execution: ExecutionProgress::new(executed),
             archive: ArchivedHeights::new(durable.archived),
-            checkpoints: Checkpoints::default(),
+            checkpoints: PendingCheckpoints::default(),
             agenda: EmptyBlockSchedule::default(),
-            recovery: Recovery::default(),
+            recovery: RecoveryState::default(),
             timers: Timers::new(),
             last_view_change: None,
             member: ReplicaContext::new(chain, config, own, durable),
@@ -82,14 +82,14 @@ impl Rbft {
 
     /// Injects a bug, to test that the simulator detects it.
     #[cfg(feature = "testing")]
-    pub fn plant(&mut self, bug: Option<crate::bug::Bug>) {
+    pub fn plant(&mut self, bug: Option<crate::bug::InjectableBug>) {
         self.member.inject_bug(bug);
     }
 
     /// Processes one input at time `now`, and returns the actions to perform. Time never goes backwards: an
     /// earlier `now` is treated as the latest one seen.
     pub fn step(&mut self, now: Time, input: Input) -> Vec<Output> {
-        self.member.advance_to(now);
+        self.member.advance_clock_to(now);
         match input {
             Input::Start {
                 secret,
@@ -108,7 +108,7 @@ impl Rbft {
             }
             Input::Submit(batch) => self.batch_handler().submit_own_batch(batch),
             Input::BatchStored { digest, done } => {
-                if self.batch_handler().on_stored(digest, done) {
+                if self.batch_handler().on_batch_stored(digest, done) {
                     self.tally_view_changes();
                 }
             }
@@ -144,7 +144,9 @@ impl Rbft {
             Message::Stored(digests) => self
                 .batch_handler()
                 .record_peer_stored_batches(&from, &digests),
-            Message::FetchBatches(digests) => self.answer_handler(from).on_fetch_batches(digests),
+            Message::FetchBatches(digests) => {
+                self.peer_request_handler(from).on_fetch_batches(digests)
+            }
             Message::PrePrepare { proposal, vote } => {
                 self.propose_handler().on_pre_prepare(proposal, vote)
             }
@@ -155,9 +157,9 @@ impl Rbft {
                 .record_peer_height(&from, epoch, persisted),
             Message::ViewChange(change) => self.on_view_change(&from, change),
             Message::NewView(new_view) => self.on_new_view(new_view),
-            Message::Negotiate { nonce, epoch, view } => {
-                self.answer_handler(from).on_negotiate(nonce, epoch, view)
-            }
+            Message::Negotiate { nonce, epoch, view } => self
+                .peer_request_handler(from)
+                .on_negotiate(nonce, epoch, view),
             Message::Negotiated {
                 nonce,
                 epoch,
@@ -165,25 +167,25 @@ impl Rbft {
             } => {
                 if let Some(newest) = self
                     .recovery_handler()
-                    .on_negotiated(from, nonce, epoch, new_view)
+                    .on_current_view_response(from, nonce, epoch, new_view)
                 {
                     self.on_new_view(newest);
                 }
             }
-            Message::RecoveryInit { nonce, epoch } => {
-                self.answer_handler(from).on_recovery_init(nonce, epoch)
-            }
+            Message::RecoveryInit { nonce, epoch } => self
+                .peer_request_handler(from)
+                .on_recovery_init(nonce, epoch),
             Message::Recovery {
                 nonce,
                 stable,
                 executed: _,
-            } => self.on_recovery(from, nonce, stable),
+            } => self.on_recovery_response(from, nonce, stable),
             Message::FetchPqc { from: first, to } => {
-                self.answer_handler(from).on_fetch_pqc(first, to)
+                self.peer_request_handler(from).on_fetch_pqc(first, to)
             }
             Message::Pqc(entries) => entries
                 .into_iter()
-                .for_each(|entry| self.apply_pqc_entry(entry)),
+                .for_each(|entry| self.apply_fetched_proposal_and_votes(entry)),
         }
     }
 
@@ -191,10 +193,10 @@ impl Rbft {
     fn make_progress(&mut self) {
         let context = self.vote_context();
         if self.last_scan_context.replace(context) != Some(context) {
-            self.log.touch_all();
+            self.log.mark_all_sequences_changed();
         }
 
-        let touched = self.log.take_touched();
+        let touched = self.log.take_changed_sequences();
         let mut votes = self.vote_handler();
         touched
             .into_iter()
@@ -210,15 +212,15 @@ impl Rbft {
             view: self.view(),
             active: self.present.is_active(),
             may_vote: self.takes_part(),
-            floor: self.voting_floor(),
-            high: self.voting_ceiling(),
+            floor: self.last_sequence_closed_to_voting(),
+            high: self.highest_votable_sequence(),
         }
     }
 
     /// Returns the time by which the next `Input::Tick` is needed.
     pub fn next_deadline(&self) -> Option<Time> {
         let changing = match self.present.phase() {
-            Phase::Changing { deadline } if self.takes_part() => deadline,
+            ViewPhase::Changing { deadline } if self.takes_part() => deadline,
             _ => None,
         };
 
@@ -251,7 +253,7 @@ impl Rbft {
     /// already due.
     fn empty_block_deadline(&self) -> Option<Time> {
         let member = &self.member;
-        let executed = self.execution.executed();
+        let executed = self.execution.last_executed_sequence();
         let proposes = self.present.is_active() && member.is_primary() && self.takes_part();
         let short = self.agenda.needs_blocks_for_checkpoint_or_epoch_end(
             member,
@@ -265,7 +267,8 @@ impl Rbft {
         };
 
         let at = wanted?.max(self.proposer.earliest_empty_block_time(member.config()));
-        (proposes && at > member.now() && self.proposer.has_all_executed(executed)).then_some(at)
+        (proposes && at > member.now() && self.proposer.are_all_proposals_executed(executed))
+            .then_some(at)
     }
 
     /// Returns the time that the current view has to make progress, in milliseconds.
@@ -305,7 +308,7 @@ impl Rbft {
 
     /// Returns the last executed sequence.
     pub fn executed(&self) -> Sequence {
-        self.execution.executed()
+        self.execution.last_executed_sequence()
     }
 
     /// Returns the sequence of the stable checkpoint.
@@ -315,7 +318,7 @@ impl Rbft {
 
     /// Returns the validator set of the current epoch.
     pub fn set(&self) -> &ValidatorSet {
-        &self.member.durable().set
+        &self.member.durable_state().set
     }
 
     /// Returns the number of view changes requested since startup and the cause of the last one, if there
@@ -328,8 +331,8 @@ impl Rbft {
     /// quorum's latest checkpoints since startup, and has not diverged.
     pub fn takes_part(&self) -> bool {
         let has_lost_votes =
-            self.member.durable().amnesia.is_some() && !injected!(self.member, AmnesiacVotes);
-        self.member.seat().is_some()
+            self.member.durable_state().amnesia.is_some() && !injected!(self.member, AmnesiacVotes);
+        self.member.own_validator_index().is_some()
             && !has_lost_votes
             && !self.checkpoints.has_diverged()
             && !self.recovery.is_starting_up()
@@ -344,10 +347,10 @@ impl Rbft {
             _ if self.recovery.is_starting_up() => "negotiating",
             (Some(RecoveryStep::Updating { .. }), _) => "updating",
             (Some(_), _) => "locating",
-            _ if self.member.durable().amnesia.is_some() => "rejoining",
-            _ if self.member.seat().is_none() => "watching",
-            (None, Phase::Changing { .. }) => "changing",
-            (None, Phase::Active) => "active",
+            _ if self.member.durable_state().amnesia.is_some() => "rejoining",
+            _ if self.member.own_validator_index().is_none() => "watching",
+            (None, ViewPhase::Changing { .. }) => "changing",
+            (None, ViewPhase::Active) => "active",
         }
     }
 
@@ -367,9 +370,9 @@ impl Rbft {
         let checkpoints: usize = self.checkpoints.votes().map(BTreeMap::len).sum();
         votes
             + checkpoints
-            + self.present.changes().len()
-            + self.batches.size()
-            + self.member.durable().committed.len()
+            + self.present.latest_view_changes().len()
+            + self.batches.total_entry_count()
+            + self.member.durable_state().committed.len()
     }
 
     /// Returns the archived height that F + 1 validators, and so at least one correct validator, have
@@ -381,7 +384,7 @@ impl Rbft {
     /// Whether the chain is paused because the archive lags by `archive_bound` blocks. It waits rather than
     /// risk losing a block.
     pub fn is_waiting_for_the_archive(&self) -> bool {
-        self.execution.executed().next()
+        self.execution.last_executed_sequence().next()
             > self
                 .archive
                 .agreed_height()
@@ -396,17 +399,17 @@ impl Rbft {
     /// Returns the sequence at or below which the replica does not vote: its low water mark, or a later
     /// certified checkpoint whose state it does not have yet (PBFT section 4.4: min-s becomes h). Those
     /// sequences are decided, so a new vote could only help a conflicting proposal.
-    fn voting_floor(&self) -> Sequence {
+    fn last_sequence_closed_to_voting(&self) -> Sequence {
         let ahead = self
             .checkpoints
             .certificate_ahead_of_execution()
             .map_or(Sequence(0), |c| c.vote.sequence);
-        self.member.durable().low().max(ahead)
+        self.member.durable_state().low().max(ahead)
     }
 
     /// Returns the highest sequence at which the replica may vote: the high water mark, limited by the end of
     /// the epoch and by the archive bound.
-    pub(crate) fn voting_ceiling(&self) -> Sequence {
+    pub(crate) fn highest_votable_sequence(&self) -> Sequence {
         let window = self.member.high_water_mark();
         let end = self.epoch_end().unwrap_or(Sequence(u64::MAX));
         let archive = self

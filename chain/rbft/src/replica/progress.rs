@@ -15,7 +15,7 @@ impl Rbft {
         state: Digest,
         change: Option<SetChange>,
     ) {
-        if sequence != self.execution.executed().next() {
+        if sequence != self.execution.last_executed_sequence().next() {
             return;
         }
 
@@ -54,13 +54,15 @@ impl Rbft {
     ) {
         let sequence = certificate.vote.sequence;
         let digest = certificate.vote.digest;
-        if sequence <= self.execution.executed() || certificate.vote.epoch != self.epoch() {
+        if sequence <= self.execution.last_executed_sequence()
+            || certificate.vote.epoch != self.epoch()
+        {
             return self.recovery.end_transfer_if_reached(sequence);
         }
 
         self.execution.mark_executed_up_to(sequence);
         self.proposer.skip_to(sequence.next());
-        self.checkpoints.put_state(sequence, digest);
+        self.checkpoints.record_state_digest(sequence, digest);
         done.iter()
             .for_each(|batch| self.batches.mark_executed(batch, sequence));
         self.schedule_epoch_end(change);
@@ -73,12 +75,12 @@ impl Rbft {
         // The other replicas have advanced during the state transfer, so fetch the proposals and
         // votes that this replica missed.
         self.recovery_handler().fetch_proposals_and_votes();
-        self.sync_if_beyond_window();
+        self.start_state_transfer_if_far_behind();
     }
 
     /// Handles `Input::Archived`, and broadcasts the new height because the chain may be waiting for it.
     pub(super) fn on_archived(&mut self, sequence: Sequence) {
-        if self.archive_handler().raise_own_height(sequence) {
+        if self.archive_handler().raise_own_archived_height(sequence) {
             self.batch_handler().prune_archived_batches();
             self.resend_checkpoint();
         }
@@ -98,7 +100,7 @@ impl Rbft {
         if sequence <= self.stable() || certificate.vote.epoch != self.epoch() {
             return;
         }
-        if sequence <= self.execution.executed() {
+        if sequence <= self.execution.last_executed_sequence() {
             return self.make_checkpoint_stable(certificate);
         }
 
@@ -108,13 +110,13 @@ impl Rbft {
                 .now()
                 .plus(self.member.config().request_timeout_ms),
         );
-        self.sync_if_beyond_window();
+        self.start_state_transfer_if_far_behind();
     }
 
     /// Starts a state transfer as soon as a checkpoint above the high water mark is certified. The replica
     /// discards messages outside its window, so waiting for those blocks would only let it fall further
     /// behind.
-    fn sync_if_beyond_window(&mut self) {
+    fn start_state_transfer_if_far_behind(&mut self) {
         let end = self.member.high_water_mark();
         if self.recovery.step().is_none()
             && self
@@ -129,7 +131,7 @@ impl Rbft {
     fn stabilize_reached_checkpoint(&mut self) {
         if let Some(certificate) = self
             .checkpoints
-            .take_certificate_if_executed(self.execution.executed())
+            .take_certificate_if_executed(self.execution.last_executed_sequence())
         {
             self.make_checkpoint_stable(certificate);
         }
@@ -144,7 +146,7 @@ impl Rbft {
             return;
         }
 
-        match self.checkpoints.state_at(sequence) {
+        match self.checkpoints.state_digest_at(sequence) {
             Some(ours) if ours != theirs => {
                 if self.checkpoints.mark_diverged() {
                     self.member.push_output(Output::Diverged {

@@ -4,13 +4,13 @@ use super::Rbft;
 use crate::handle::batch::OverdueBatchOutcome;
 use crate::io::{Output, ViewCause};
 use crate::state::member::injected;
-use crate::state::view::Phase;
+use crate::state::view::ViewPhase;
 
 impl Rbft {
     pub(super) fn tick(&mut self) {
         let now = self.member.now();
         let next = now.plus(self.view_timeout_ms());
-        if let Phase::Changing {
+        if let ViewPhase::Changing {
             deadline: Some(deadline),
         } = self.present.phase()
             && deadline <= now
@@ -19,7 +19,7 @@ impl Rbft {
         }
 
         if !self.is_waiting_for_the_archive() {
-            match self.batch_handler().forward_overdue(next) {
+            match self.batch_handler().forward_overdue_batches(next) {
                 // Check whether this replica is lagging. Otherwise it would blame the primary and start a
                 // view change that no other replica joins.
                 OverdueBatchOutcome::Forwarded
@@ -82,7 +82,7 @@ impl Rbft {
         // peers before suspecting the primary.
         if !has_uncommitted
             && self.has_gap_in_committed_blocks()
-            && self.recovery.try_start_gap_query()
+            && self.recovery.try_start_missing_block_query()
             && self.recovery.step().is_none()
         {
             return self.recovery_handler().query_peer_checkpoints(false);
@@ -97,8 +97,8 @@ impl Rbft {
     /// primary could halt the chain by skipping a sequence. The next view fills it with a null request (PBFT
     /// section 4.4).
     fn has_gap_in_committed_blocks(&self) -> bool {
-        let next = self.execution.dispatched().next();
-        let committed = &self.member.durable().committed;
+        let next = self.execution.last_dispatched_sequence().next();
+        let committed = &self.member.durable_state().committed;
         committed
             .range(next..)
             .next()
@@ -108,7 +108,7 @@ impl Rbft {
     fn needs_block(&self) -> bool {
         self.agenda.needs_block(
             &self.member,
-            self.execution.executed(),
+            self.execution.last_executed_sequence(),
             self.archive.own_height(),
         )
     }
@@ -142,14 +142,15 @@ impl Rbft {
         }
         self.propose_handler().resend_oldest_pre_prepare();
 
-        let is_at_epoch_start =
-            self.execution.executed() == self.member.durable().base && self.epoch().0 > 0;
+        let is_at_epoch_start = self.execution.last_executed_sequence()
+            == self.member.durable_state().base
+            && self.epoch().0 > 0;
         let has_pending_checkpoint = !self.checkpoints.is_empty();
         if has_pending_checkpoint || self.is_waiting_for_the_archive() || is_at_epoch_start {
             self.resend_checkpoint();
         }
 
-        if let Some(nonce) = self.member.durable().amnesia
+        if let Some(nonce) = self.member.durable_state().amnesia
             && self.timers.rejoin.is_due(now)
         {
             self.timers

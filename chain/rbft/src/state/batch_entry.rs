@@ -11,14 +11,14 @@ use crate::signature::PublicKey;
 
 /// How far a batch's timeout has escalated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum TimeoutStage {
+pub(crate) enum BatchTimeoutStage {
     /// The batch has not timed out in this view.
     Fresh,
     /// The batch timed out and was forwarded to the peers. Older batches from the same source
-    /// (`QuotaAccount`) were still waiting, so the primary is not yet expected to propose it.
+    /// (`BatchQuotaSource`) were still waiting, so the primary is not yet expected to propose it.
     Forwarded,
     /// The batch timed out and was forwarded while it was the oldest waiting batch from its source
-    /// (`QuotaAccount`). A correct primary takes batches from each source in turn, so it must
+    /// (`BatchQuotaSource`). A correct primary takes batches from each source in turn, so it must
     /// propose this batch next.
     First,
 }
@@ -26,7 +26,7 @@ pub(crate) enum TimeoutStage {
 /// The source that a batch is counted against. Each peer may have only a limited number of
 /// uncommitted batches here. This is unrelated to ledger accounts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum QuotaAccount {
+pub(crate) enum BatchQuotaSource {
     /// Received from this validator, which created it.
     Made(PublicKey),
     /// Received from this validator, which forwarded it for another.
@@ -40,12 +40,12 @@ pub(crate) enum QuotaAccount {
 /// State of one held batch.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BatchEntry {
-    pub(crate) account: QuotaAccount,
+    pub(crate) account: BatchQuotaSource,
     /// The batch's position in the order in which all batches arrived. The batch gets a new
-    /// position when it is counted against a different `QuotaAccount`.
-    pub(crate) turn: u64,
+    /// position when it is counted against a different `BatchQuotaSource`.
+    pub(crate) arrival_position: u64,
     pub(crate) stored: bool,
-    pub(crate) waiting: TimeoutStage,
+    pub(crate) waiting: BatchTimeoutStage,
     /// Time at which the batch was stored.
     pub(crate) stored_at: Time,
     pub(crate) deadline: Time,
@@ -58,15 +58,15 @@ pub(crate) struct BatchEntry {
 
 impl BatchEntry {
     /// Creates the entry for a batch that is not yet on disk.
-    pub(crate) fn new(account: QuotaAccount, turn: u64) -> Self {
-        let waiting = TimeoutStage::Fresh;
+    pub(crate) fn new(account: BatchQuotaSource, turn: u64) -> Self {
+        let waiting = BatchTimeoutStage::Fresh;
         let never = Time(u64::MAX);
         let stored = false;
         let free = false;
         let done = None;
         Self {
             account,
-            turn,
+            arrival_position: turn,
             stored,
             waiting,
             stored_at: never,
@@ -83,39 +83,42 @@ impl BatchEntry {
 
     /// Returns the batch's key in the index of uncommitted batches, or `None` if the batch is
     /// already committed or executed.
-    fn uncommitted_key(&self) -> Option<QuotaQueueKey> {
-        self.done_at.is_none().then_some((self.account, self.turn))
+    fn uncommitted_index_key(&self) -> Option<QuotaQueueKey> {
+        self.done_at
+            .is_none()
+            .then_some((self.account, self.arrival_position))
     }
 
-    fn ready_key(&self) -> Option<QuotaQueueKey> {
-        (self.is_awaiting_commit() && self.is_proposable).then_some((self.account, self.turn))
+    fn proposable_index_key(&self) -> Option<QuotaQueueKey> {
+        (self.is_awaiting_commit() && self.is_proposable)
+            .then_some((self.account, self.arrival_position))
     }
 
-    fn deadline_key(&self) -> Option<(Time, u64)> {
+    fn deadline_index_key(&self) -> Option<(Time, u64)> {
         self.is_awaiting_commit()
-            .then_some((self.deadline, self.turn))
+            .then_some((self.deadline, self.arrival_position))
     }
 
-    fn committed_key(&self) -> Option<(Sequence, u64)> {
-        self.done_at.map(|done| (done, self.turn))
+    fn committed_index_key(&self) -> Option<(Sequence, u64)> {
+        self.done_at.map(|done| (done, self.arrival_position))
     }
 }
 
 /// Locates a batch in the queues: the source whose quota the batch counts against, and the batch's
 /// position in the arrival order.
-type QuotaQueueKey = (QuotaAccount, u64);
+type QuotaQueueKey = (BatchQuotaSource, u64);
 
 /// One queue of batch digests for each source of batches, in arrival order. An empty queue is
 /// removed.
-pub(crate) type AccountQueues = BTreeMap<QuotaAccount, BTreeMap<u64, Digest>>;
+pub(crate) type BatchQueuesBySource = BTreeMap<BatchQuotaSource, BTreeMap<u64, Digest>>;
 
 /// Indexes over the held batches.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct BatchIndexes {
     /// Uncommitted batches.
-    pub(crate) uncommitted: AccountQueues,
+    pub(crate) uncommitted: BatchQueuesBySource,
     /// Uncommitted batches that are ready to be proposed.
-    pub(crate) ready: AccountQueues,
+    pub(crate) ready: BatchQueuesBySource,
     /// Stored, uncommitted batches by deadline.
     pub(crate) by_deadline: BTreeMap<(Time, u64), Digest>,
     /// Committed batches by sequence.
@@ -133,32 +136,36 @@ impl BatchIndexes {
     ) {
         let both =
             |key: fn(&BatchEntry) -> Option<QuotaQueueKey>| (old.and_then(key), new.and_then(key));
-        requeue(
+        move_batch_between_queues(
             &mut self.uncommitted,
             digest,
-            both(BatchEntry::uncommitted_key),
+            both(BatchEntry::uncommitted_index_key),
         );
-        requeue(&mut self.ready, digest, both(BatchEntry::ready_key));
+        move_batch_between_queues(
+            &mut self.ready,
+            digest,
+            both(BatchEntry::proposable_index_key),
+        );
 
-        rekey(
+        move_batch_to_new_key(
             &mut self.by_deadline,
             digest,
-            old.and_then(BatchEntry::deadline_key),
-            new.and_then(BatchEntry::deadline_key),
+            old.and_then(BatchEntry::deadline_index_key),
+            new.and_then(BatchEntry::deadline_index_key),
         );
-        rekey(
+        move_batch_to_new_key(
             &mut self.committed,
             digest,
-            old.and_then(BatchEntry::committed_key),
-            new.and_then(BatchEntry::committed_key),
+            old.and_then(BatchEntry::committed_index_key),
+            new.and_then(BatchEntry::committed_index_key),
         );
     }
 }
 
 /// Removes a batch from the queue position `old`, and inserts it at `new`. `old` is `None` if the
 /// batch was not queued, and `new` is `None` if it should no longer be.
-fn requeue(
-    queues: &mut AccountQueues,
+fn move_batch_between_queues(
+    queues: &mut BatchQueuesBySource,
     digest: Digest,
     (old, new): (Option<QuotaQueueKey>, Option<QuotaQueueKey>),
 ) {
@@ -181,7 +188,12 @@ fn requeue(
 }
 
 /// Moves a batch from its old key to its new key. `None` means that it is not in `table`.
-fn rekey<K: Ord>(table: &mut BTreeMap<K, Digest>, digest: Digest, old: Option<K>, new: Option<K>) {
+fn move_batch_to_new_key<K: Ord>(
+    table: &mut BTreeMap<K, Digest>,
+    digest: Digest,
+    old: Option<K>,
+    new: Option<K>,
+) {
     if old == new {
         return;
     }

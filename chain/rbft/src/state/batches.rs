@@ -8,8 +8,8 @@
 
 use std::collections::BTreeMap;
 
-use super::batch_entry::{BatchEntry, BatchIndexes, QuotaAccount, TimeoutStage};
-use super::log::Log;
+use super::batch_entry::{BatchEntry, BatchIndexes, BatchQuotaSource, BatchTimeoutStage};
+use super::log::ConsensusMessageLog;
 use super::reports::StoredBatchReports;
 use crate::ids::{Digest, Seat, Sequence, Time};
 use crate::proposal::Proposal;
@@ -17,7 +17,7 @@ use crate::signature::PublicKey;
 
 /// Result of offering a received batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OfferOutcome {
+pub(crate) enum BatchAdmissionOutcome {
     /// The batch is new and was accepted.
     New,
     /// The batch is already held.
@@ -69,9 +69,9 @@ impl BatchTracker {
     pub(crate) fn accept_within_quota(
         &mut self,
         digest: Digest,
-        account: QuotaAccount,
+        account: BatchQuotaSource,
         quota: usize,
-    ) -> OfferOutcome {
+    ) -> BatchAdmissionOutcome {
         let full = self
             .indexes
             .uncommitted
@@ -82,32 +82,32 @@ impl BatchTracker {
             // This batch was accepted earlier outside any quota, only because a proposal lists it.
             // Its current sender has room in its quota, so count the batch there. It is then kept
             // even if that proposal is dropped.
-            if held.account == QuotaAccount::Lent && held.done_at.is_none() && !full {
+            if held.account == BatchQuotaSource::Lent && held.done_at.is_none() && !full {
                 self.arrival_counter += 1;
                 let turn = self.arrival_counter;
                 self.update_entry(&digest, |held| {
                     held.account = account;
-                    held.turn = turn;
+                    held.arrival_position = turn;
                 });
             }
-            return OfferOutcome::Known;
+            return BatchAdmissionOutcome::Known;
         }
 
         if full {
-            return OfferOutcome::Full;
+            return BatchAdmissionOutcome::Full;
         }
 
         self.insert_entry(digest, account);
-        OfferOutcome::New
+        BatchAdmissionOutcome::New
     }
 
     /// Accepts a batch over quota because a proposal lists it.
     pub(crate) fn accept_over_quota(&mut self, digest: Digest) {
-        self.insert_entry(digest, QuotaAccount::Lent);
+        self.insert_entry(digest, BatchQuotaSource::Lent);
     }
 
     /// Registers a batch found on disk at startup, ignoring quotas.
-    pub(crate) fn restore(
+    pub(crate) fn restore_stored_batch(
         &mut self,
         digest: Digest,
         own: Option<PublicKey>,
@@ -115,12 +115,15 @@ impl BatchTracker {
         deadline: Time,
     ) {
         if !self.held.contains_key(&digest) {
-            self.insert_entry(digest, own.map_or(QuotaAccount::Found, QuotaAccount::Made));
+            self.insert_entry(
+                digest,
+                own.map_or(BatchQuotaSource::Found, BatchQuotaSource::Made),
+            );
             self.mark_stored(&digest, now, deadline);
         }
     }
 
-    fn insert_entry(&mut self, digest: Digest, account: QuotaAccount) {
+    fn insert_entry(&mut self, digest: Digest, account: BatchQuotaSource) {
         self.arrival_counter += 1;
         let held = BatchEntry::new(account, self.arrival_counter);
         self.indexes.update(digest, None, Some(&held));
@@ -145,7 +148,7 @@ impl BatchTracker {
         digest: &Digest,
         now: Time,
         deadline: Time,
-    ) -> Option<QuotaAccount> {
+    ) -> Option<BatchQuotaSource> {
         self.update_entry(digest, |held| {
             held.stored = true;
             held.stored_at = now;
@@ -162,7 +165,7 @@ impl BatchTracker {
 
     /// Recomputes whether a batch is ready to be proposed: enough validators have it, and no proposal in the
     /// current view lists it.
-    pub(crate) fn refresh_proposable(&mut self, digest: &Digest, log: &Log) {
+    pub(crate) fn refresh_proposable(&mut self, digest: &Digest, log: &ConsensusMessageLog) {
         let Some(held) = self
             .held
             .get(digest)
@@ -171,7 +174,8 @@ impl BatchTracker {
             return;
         };
 
-        let free = self.reports.count(digest) + 1 >= self.min_holders && !log.lists_batch(digest);
+        let free = self.reports.count_peers_with_batch(digest) + 1 >= self.min_holders
+            && !log.lists_batch(digest);
         if held.is_proposable != free {
             self.update_entry(digest, |held| held.is_proposable = free);
         }
@@ -189,13 +193,13 @@ impl BatchTracker {
             .get(digest)
             .is_some_and(|held| held.done_at.is_none())
         {
-            self.mark_done(digest, at);
+            self.mark_committed_or_executed(digest, at);
         }
     }
 
-    fn mark_done(&mut self, digest: &Digest, at: Sequence) {
+    fn mark_committed_or_executed(&mut self, digest: &Digest, at: Sequence) {
         self.update_entry(digest, |held| held.done_at = Some(at));
-        self.reports.forget(digest);
+        self.reports.remove_reports_of_batch(digest);
     }
 
     /// Whether the batch is on disk.
@@ -204,7 +208,7 @@ impl BatchTracker {
     }
 
     /// Whether all batches of a proposal are on disk.
-    pub(crate) fn has_all(&self, proposal: &Proposal) -> bool {
+    pub(crate) fn has_all_batches_stored(&self, proposal: &Proposal) -> bool {
         proposal.batches.iter().all(|digest| self.is_stored(digest))
     }
 
@@ -227,8 +231,8 @@ impl BatchTracker {
             }
         }
 
-        for digest in self.reports.trim(seat, limit) {
-            if self.reports.count(&digest) + 1 < self.min_holders {
+        for digest in self.reports.evict_oldest_reports(seat, limit) {
+            if self.reports.count_peers_with_batch(&digest) + 1 < self.min_holders {
                 self.update_entry(&digest, |held| held.is_proposable = false);
             }
         }
@@ -237,17 +241,17 @@ impl BatchTracker {
     }
 
     /// Returns how many validators report having the batch, including this one.
-    pub(crate) fn holder_count(&self, digest: &Digest) -> usize {
-        self.reports.count(digest) + usize::from(self.is_stored(digest))
+    pub(crate) fn count_validators_with_batch(&self, digest: &Digest) -> usize {
+        self.reports.count_peers_with_batch(digest) + usize::from(self.is_stored(digest))
     }
 
     /// Returns the peers that report having the batch.
     pub(crate) fn peers_with_batch(&self, digest: &Digest) -> impl Iterator<Item = Seat> + '_ {
-        self.reports.seats(digest)
+        self.reports.peers_with_batch(digest)
     }
 
     /// Returns the number of batches that are ready to be proposed.
-    pub(crate) fn ready_count(&self) -> usize {
+    pub(crate) fn proposable_batch_count(&self) -> usize {
         self.indexes.ready.values().map(BTreeMap::len).sum()
     }
 
@@ -286,12 +290,12 @@ impl BatchTracker {
 
     fn mark_committed(&mut self, digest: &Digest, at: Sequence) {
         if let Some(held) = self.held.get(digest) {
-            self.mark_done(digest, held.done_at.map_or(at, |done| done.max(at)));
+            self.mark_committed_or_executed(digest, held.done_at.map_or(at, |done| done.max(at)));
         }
     }
 
     /// Returns the batches committed at or below `up_to`.
-    pub(crate) fn committed_up_to(&self, up_to: Sequence) -> Vec<Digest> {
+    pub(crate) fn batches_committed_up_to(&self, up_to: Sequence) -> Vec<Digest> {
         self.indexes
             .committed
             .range(..=(up_to, u64::MAX))
@@ -311,7 +315,7 @@ impl BatchTracker {
         let lent = self
             .indexes
             .uncommitted
-            .get(&QuotaAccount::Lent)
+            .get(&BatchQuotaSource::Lent)
             .into_iter()
             .flat_map(BTreeMap::values);
         lent.filter(|digest| self.is_stored(digest))
@@ -329,7 +333,7 @@ impl BatchTracker {
     /// Removes a batch and the peers' reports of it.
     pub(crate) fn remove(&mut self, digest: &Digest) {
         self.evict(digest);
-        self.reports.forget(digest);
+        self.reports.remove_reports_of_batch(digest);
     }
 
     /// Makes the next fetch ask a single peer. Called when no batch is missing, or a missing one arrives.
@@ -350,7 +354,7 @@ impl BatchTracker {
     }
 
     /// Returns the stored, uncommitted batches.
-    pub(crate) fn awaiting_commit(&self) -> impl Iterator<Item = &Digest> {
+    pub(crate) fn batches_awaiting_commit(&self) -> impl Iterator<Item = &Digest> {
         self.held
             .iter()
             .filter(|(_, held)| held.is_awaiting_commit())
@@ -395,11 +399,11 @@ impl BatchTracker {
         let mut passed_over = Vec::with_capacity(overdue.len());
         for (_, _, digest, first) in overdue {
             self.update_entry(&digest, |held| {
-                passed_over.push((digest, first && held.waiting == TimeoutStage::First));
+                passed_over.push((digest, first && held.waiting == BatchTimeoutStage::First));
                 held.waiting = if first {
-                    TimeoutStage::First
+                    BatchTimeoutStage::First
                 } else {
-                    TimeoutStage::Forwarded
+                    BatchTimeoutStage::Forwarded
                 };
                 held.deadline = next;
             });
@@ -430,7 +434,7 @@ impl BatchTracker {
         let waiting: Vec<Digest> = self.indexes.by_deadline.values().copied().collect();
         for digest in waiting {
             self.update_entry(&digest, |held| {
-                held.waiting = TimeoutStage::Fresh;
+                held.waiting = BatchTimeoutStage::Fresh;
                 held.deadline = deadline;
             });
         }
@@ -445,7 +449,7 @@ impl BatchTracker {
     }
 
     /// Returns the total number of entries, to check the memory bound.
-    pub(crate) fn size(&self) -> usize {
+    pub(crate) fn total_entry_count(&self) -> usize {
         let open: usize = self
             .indexes
             .uncommitted
@@ -458,7 +462,10 @@ impl BatchTracker {
     /// Returns the number of uncommitted batches charged to a peer's accounts.
     #[cfg(feature = "testing")]
     pub(crate) fn count_charged_to_peer(&self, key: &PublicKey) -> usize {
-        let accounts = [QuotaAccount::Made(*key), QuotaAccount::Forwarded(*key)];
+        let accounts = [
+            BatchQuotaSource::Made(*key),
+            BatchQuotaSource::Forwarded(*key),
+        ];
         accounts
             .iter()
             .filter_map(|account| self.indexes.uncommitted.get(account))
@@ -468,8 +475,8 @@ impl BatchTracker {
 
     /// Returns the number of batches that this validator is recorded as having reported.
     #[cfg(feature = "testing")]
-    pub(crate) fn reported_by(&self, seat: Seat) -> usize {
-        self.reports.count_from(seat)
+    pub(crate) fn count_batches_reported_by(&self, seat: Seat) -> usize {
+        self.reports.count_reports_from_peer(seat)
     }
 
     /// Checks that the indexes match a full recomputation.
@@ -480,7 +487,8 @@ impl BatchTracker {
     ) -> Result<(), String> {
         let mut tables = BatchIndexes::default();
         for (digest, held) in &self.held {
-            let free = self.reports.count(digest) + 1 >= self.min_holders && !is_proposed(digest);
+            let free = self.reports.count_peers_with_batch(digest) + 1 >= self.min_holders
+                && !is_proposed(digest);
             tables.update(
                 *digest,
                 None,

@@ -9,7 +9,7 @@ use crate::vote::SignedVote;
 
 /// State of the checkpoints that are not yet stable.
 #[derive(Debug, Default)]
-pub(crate) struct Checkpoints {
+pub(crate) struct PendingCheckpoints {
     votes: BTreeMap<Sequence, BTreeMap<Seat, SignedVote>>,
     states: BTreeMap<Sequence, Digest>,
     /// The heights at which the ledger has requested an extra checkpoint, between two multiples of
@@ -20,7 +20,7 @@ pub(crate) struct Checkpoints {
     diverged: bool,
 }
 
-impl Checkpoints {
+impl PendingCheckpoints {
     /// Records that the ledger takes a checkpoint at `sequence`.
     pub(crate) fn request(&mut self, sequence: Sequence) {
         self.requested.insert(sequence);
@@ -70,7 +70,7 @@ impl Checkpoints {
     }
 
     /// Adds this replica's own vote, replacing an earlier one at the same sequence.
-    pub(crate) fn add_own(&mut self, vote: SignedVote) {
+    pub(crate) fn add_own_vote(&mut self, vote: SignedVote) {
         self.votes
             .entry(vote.vote.sequence)
             .or_default()
@@ -101,17 +101,17 @@ impl Checkpoints {
     }
 
     /// Records the local state digest at a checkpoint boundary.
-    pub(crate) fn put_state(&mut self, sequence: Sequence, state: Digest) {
+    pub(crate) fn record_state_digest(&mut self, sequence: Sequence, state: Digest) {
         self.states.insert(sequence, state);
     }
 
     /// Returns the local state digest at a boundary above the stable checkpoint.
-    pub(crate) fn state_at(&self, sequence: Sequence) -> Option<Digest> {
+    pub(crate) fn state_digest_at(&self, sequence: Sequence) -> Option<Digest> {
         self.states.get(&sequence).copied()
     }
 
     /// Returns the latest recorded state digest and its sequence.
-    pub(crate) fn newest_state(&self) -> Option<(Sequence, Digest)> {
+    pub(crate) fn newest_state_digest(&self) -> Option<(Sequence, Digest)> {
         self.states
             .last_key_value()
             .map(|(sequence, state)| (*sequence, *state))

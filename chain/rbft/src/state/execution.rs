@@ -20,12 +20,12 @@ impl ExecutionProgress {
     }
 
     /// Returns the last executed sequence.
-    pub(crate) fn executed(&self) -> Sequence {
+    pub(crate) fn last_executed_sequence(&self) -> Sequence {
         self.executed
     }
 
     /// Returns the last sequence dispatched for execution.
-    pub(crate) fn dispatched(&self) -> Sequence {
+    pub(crate) fn last_dispatched_sequence(&self) -> Sequence {
         self.dispatched
     }
 

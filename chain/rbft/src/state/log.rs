@@ -12,7 +12,7 @@ use crate::vote::{SignedVote, VoteKind};
 
 /// The proposal and votes at one sequence in the current view.
 #[derive(Debug, Default)]
-pub(crate) struct Slot {
+pub(crate) struct ProposalAndVotes {
     /// The proposal from the primary's pre-prepare or from the `NewView`, with its digest.
     pub(crate) proposal: Option<(Digest, Proposal)>,
     pub(crate) prepares: BTreeMap<Seat, SignedVote>,
@@ -23,26 +23,26 @@ pub(crate) struct Slot {
 
 /// The message log of the current view.
 #[derive(Debug, Default)]
-pub(crate) struct Log {
-    slots: BTreeMap<Sequence, Slot>,
+pub(crate) struct ConsensusMessageLog {
+    slots: BTreeMap<Sequence, ProposalAndVotes>,
     /// Index from each batch to the sequences whose proposals list it.
     listed: BatchIndex,
     /// Sequences that have changed and may be able to advance.
     touched: BTreeSet<Sequence>,
 }
 
-impl Log {
-    pub(crate) fn get(&self, sequence: Sequence) -> Option<&Slot> {
+impl ConsensusMessageLog {
+    pub(crate) fn get(&self, sequence: Sequence) -> Option<&ProposalAndVotes> {
         self.slots.get(&sequence)
     }
 
     /// Iterates over the sequences and their slots in ascending order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (Sequence, &Slot)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Sequence, &ProposalAndVotes)> {
         self.slots.iter().map(|(sequence, slot)| (*sequence, slot))
     }
 
     /// Iterates over the slots in order of sequence.
-    pub(crate) fn slots(&self) -> impl Iterator<Item = &Slot> {
+    pub(crate) fn slots(&self) -> impl Iterator<Item = &ProposalAndVotes> {
         self.slots.values()
     }
 
@@ -116,17 +116,18 @@ impl Log {
 
     /// Queues the sequences that list a newly stored batch, since they may have been waiting for it.
     pub(crate) fn on_batch_stored(&mut self, digest: &Digest) {
-        self.touched.extend(self.listed.sequences_of(digest));
+        self.touched
+            .extend(self.listed.sequences_listing_batch(digest));
     }
 
     /// Queues every sequence for processing.
-    pub(crate) fn touch_all(&mut self) {
+    pub(crate) fn mark_all_sequences_changed(&mut self) {
         self.touched.extend(self.slots.keys());
     }
 
     /// Whether a sequence is queued for processing.
     #[cfg(feature = "testing")]
-    pub(crate) fn is_touched(&self, sequence: Sequence) -> bool {
+    pub(crate) fn is_sequence_marked_changed(&self, sequence: Sequence) -> bool {
         self.touched.contains(&sequence)
     }
 
@@ -140,7 +141,7 @@ impl Log {
     }
 
     /// Removes and returns the sequences that have changed since the last call.
-    pub(crate) fn take_touched(&mut self) -> BTreeSet<Sequence> {
+    pub(crate) fn take_changed_sequences(&mut self) -> BTreeSet<Sequence> {
         std::mem::take(&mut self.touched)
     }
 

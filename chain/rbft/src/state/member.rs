@@ -17,7 +17,7 @@ macro_rules! injected {
     ($member:expr, $bug:ident) => {{
         #[cfg(feature = "testing")]
         {
-            $member.has(crate::bug::Bug::$bug)
+            $member.has(crate::bug::InjectableBug::$bug)
         }
         #[cfg(not(feature = "testing"))]
         {
@@ -44,7 +44,7 @@ pub(crate) struct ReplicaContext {
     /// Outputs of the current step, in order.
     out: Vec<Output>,
     #[cfg(feature = "testing")]
-    bug: Option<crate::bug::Bug>,
+    bug: Option<crate::bug::InjectableBug>,
 }
 
 impl ReplicaContext {
@@ -87,12 +87,12 @@ impl ReplicaContext {
     }
 
     /// Returns the result of applying all persisted records.
-    pub(crate) fn durable(&self) -> &Durable {
+    pub(crate) fn durable_state(&self) -> &Durable {
         &self.durable
     }
 
     /// Returns this replica's validator index, or `None` if it is not in the current validator set.
-    pub(crate) fn seat(&self) -> Option<Seat> {
+    pub(crate) fn own_validator_index(&self) -> Option<Seat> {
         self.seat
     }
 
@@ -101,7 +101,7 @@ impl ReplicaContext {
     }
 
     /// Advances the clock. An earlier time is ignored.
-    pub(crate) fn advance_to(&mut self, now: Time) {
+    pub(crate) fn advance_clock_to(&mut self, now: Time) {
         self.now = self.now.max(now);
     }
 
@@ -121,12 +121,12 @@ impl ReplicaContext {
     }
 
     #[cfg(feature = "testing")]
-    pub(crate) fn inject_bug(&mut self, bug: Option<crate::bug::Bug>) {
+    pub(crate) fn inject_bug(&mut self, bug: Option<crate::bug::InjectableBug>) {
         self.bug = bug;
     }
 
     #[cfg(feature = "testing")]
-    pub(crate) fn has(&self, bug: crate::bug::Bug) -> bool {
+    pub(crate) fn has(&self, bug: crate::bug::InjectableBug) -> bool {
         self.bug == Some(bug)
     }
 
@@ -227,7 +227,7 @@ impl ReplicaContext {
     }
 
     /// Looks up this replica's index in the new epoch's validator set, and clears the known equivocators.
-    pub(crate) fn refresh_seat(&mut self) {
+    pub(crate) fn refresh_own_validator_index(&mut self) {
         self.seat = self.durable.set.seat_of(&self.key);
         self.equivocators.clear();
     }

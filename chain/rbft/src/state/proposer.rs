@@ -25,7 +25,7 @@ impl Proposer {
     }
 
     /// Whether every proposal so far has been executed.
-    pub(crate) fn has_all_executed(&self, executed: Sequence) -> bool {
+    pub(crate) fn are_all_proposals_executed(&self, executed: Sequence) -> bool {
         executed.next() >= self.next
     }
 
@@ -40,7 +40,7 @@ impl Proposer {
     }
 
     /// Sets the sequence of the first new proposal in a view or epoch.
-    pub(crate) fn begin_at(&mut self, sequence: Sequence) {
+    pub(crate) fn set_next_sequence(&mut self, sequence: Sequence) {
         self.next = sequence;
     }
 

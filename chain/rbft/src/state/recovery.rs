@@ -28,7 +28,7 @@ pub(crate) enum RecoveryStep {
 
 /// A replica's recovery state.
 #[derive(Debug, Default)]
-pub(crate) struct Recovery {
+pub(crate) struct RecoveryState {
     step: Option<RecoveryStep>,
     /// Seed for nonces. It is never sent.
     secret: Nonce,
@@ -40,14 +40,14 @@ pub(crate) struct Recovery {
     has_queried_gap: bool,
 }
 
-impl Recovery {
+impl RecoveryState {
     /// Sets the secret random seed for nonces.
     pub(crate) fn set_nonce_seed(&mut self, secret: Nonce) {
         self.secret = secret;
     }
 
     /// Returns a new nonce that peers cannot predict.
-    pub(crate) fn nonce(&mut self) -> Nonce {
+    pub(crate) fn next_nonce(&mut self) -> Nonce {
         self.nonce_counter += 1;
 
         let mut hasher = blake3::Hasher::new();
@@ -122,7 +122,7 @@ impl Recovery {
 
     /// Records that the replica is asking its peers about a block that it lacks although later
     /// blocks are committed. Returns false if it has already asked since it last executed a block.
-    pub(crate) fn try_start_gap_query(&mut self) -> bool {
+    pub(crate) fn try_start_missing_block_query(&mut self) -> bool {
         !std::mem::replace(&mut self.has_queried_gap, true)
     }
 

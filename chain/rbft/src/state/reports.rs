@@ -34,7 +34,7 @@ impl StoredBatchReports {
     }
 
     /// Evicts a peer's oldest reports until `limit` remain. Returns the batches whose reports were evicted.
-    pub(crate) fn trim(&mut self, seat: Seat, limit: usize) -> Vec<Digest> {
+    pub(crate) fn evict_oldest_reports(&mut self, seat: Seat, limit: usize) -> Vec<Digest> {
         let Some(own) = self.by_seat.get_mut(&seat) else {
             return Vec::new();
         };
@@ -55,7 +55,7 @@ impl StoredBatchReports {
     }
 
     /// Removes all reports of a batch.
-    pub(crate) fn forget(&mut self, digest: &Digest) {
+    pub(crate) fn remove_reports_of_batch(&mut self, digest: &Digest) {
         for (seat, order) in self.by_batch.remove(digest).unwrap_or_default() {
             if let Some(own) = self.by_seat.get_mut(&seat) {
                 own.remove(&order);
@@ -64,12 +64,12 @@ impl StoredBatchReports {
     }
 
     /// Returns how many peers have reported the batch.
-    pub(crate) fn count(&self, digest: &Digest) -> usize {
+    pub(crate) fn count_peers_with_batch(&self, digest: &Digest) -> usize {
         self.by_batch.get(digest).map_or(0, BTreeMap::len)
     }
 
     /// Returns the peers that have reported the batch.
-    pub(crate) fn seats(&self, digest: &Digest) -> impl Iterator<Item = Seat> + '_ {
+    pub(crate) fn peers_with_batch(&self, digest: &Digest) -> impl Iterator<Item = Seat> + '_ {
         self.by_batch
             .get(digest)
             .into_iter()
@@ -91,7 +91,7 @@ impl StoredBatchReports {
 
     /// Returns the number of reports kept for a peer.
     #[cfg(feature = "testing")]
-    pub(crate) fn count_from(&self, seat: Seat) -> usize {
+    pub(crate) fn count_reports_from_peer(&self, seat: Seat) -> usize {
         self.by_seat.get(&seat).map_or(0, BTreeMap::len)
     }
 

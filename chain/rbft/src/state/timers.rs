@@ -8,9 +8,9 @@ pub(crate) struct Timer(Option<Time>);
 
 impl Timer {
     /// A timer that has already expired.
-    pub(crate) const DUE: Self = Self(Some(Time(0)));
+    pub(crate) const EXPIRED: Self = Self(Some(Time(0)));
     /// A timer that is not running.
-    pub(crate) const OFF: Self = Self(None);
+    pub(crate) const STOPPED: Self = Self(None);
 
     /// Returns the deadline, if the timer is running.
     pub(crate) fn deadline(self) -> Option<Time> {
@@ -63,8 +63,8 @@ pub(crate) struct Timers {
 impl Timers {
     /// Returns the timers for startup: all expired, except `progress`, which is stopped.
     pub(crate) fn new() -> Self {
-        let due = Timer::DUE;
-        let progress = Timer::OFF;
+        let due = Timer::EXPIRED;
+        let progress = Timer::STOPPED;
         Self {
             resend: due,
             fetch: due,

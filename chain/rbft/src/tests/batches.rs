@@ -2,8 +2,8 @@
 
 use crate::ids::{Digest, Epoch, Seat, Sequence, Time};
 use crate::proposal::Proposal;
-use crate::state::batch_entry::QuotaAccount;
-use crate::state::batches::{BatchTracker, OfferOutcome};
+use crate::state::batch_entry::BatchQuotaSource;
+use crate::state::batches::{BatchAdmissionOutcome, BatchTracker};
 
 #[test]
 fn batch_is_charged_to_its_sender() {
@@ -16,24 +16,24 @@ fn batch_is_charged_to_its_sender() {
 
     // Batches that `b` forwards for `a` do not count against the quota of `a`.
     assert_eq!(
-        offer(&mut batches, 0, QuotaAccount::Forwarded(b)),
-        OfferOutcome::New
+        offer(&mut batches, 0, BatchQuotaSource::Forwarded(b)),
+        BatchAdmissionOutcome::New
     );
     assert_eq!(
-        offer(&mut batches, 1, QuotaAccount::Forwarded(b)),
-        OfferOutcome::New
+        offer(&mut batches, 1, BatchQuotaSource::Forwarded(b)),
+        BatchAdmissionOutcome::New
     );
     assert_eq!(
-        offer(&mut batches, 2, QuotaAccount::Forwarded(b)),
-        OfferOutcome::Full
+        offer(&mut batches, 2, BatchQuotaSource::Forwarded(b)),
+        BatchAdmissionOutcome::Full
     );
     assert_eq!(
-        offer(&mut batches, 3, QuotaAccount::Made(a)),
-        OfferOutcome::New
+        offer(&mut batches, 3, BatchQuotaSource::Made(a)),
+        BatchAdmissionOutcome::New
     );
     assert_eq!(
-        offer(&mut batches, 4, QuotaAccount::Made(b)),
-        OfferOutcome::New
+        offer(&mut batches, 4, BatchQuotaSource::Made(b)),
+        BatchAdmissionOutcome::New
     );
 
     // A proposed batch is accepted over quota, and kept until the view ends.
@@ -46,8 +46,8 @@ fn batch_is_charged_to_its_sender() {
     // A committed batch frees its quota.
     batches.mark_executed(&digest(0), Sequence(1));
     assert_eq!(
-        offer(&mut batches, 2, QuotaAccount::Forwarded(b)),
-        OfferOutcome::New
+        offer(&mut batches, 2, BatchQuotaSource::Forwarded(b)),
+        BatchAdmissionOutcome::New
     );
 
     // A batch that was accepted outside any quota, because a proposal lists it, is kept once it
@@ -55,8 +55,8 @@ fn batch_is_charged_to_its_sender() {
     batches.accept_over_quota(digest(5));
     batches.mark_stored(&digest(5), Time(0), Time(1));
     assert_eq!(
-        offer(&mut batches, 5, QuotaAccount::Made(a)),
-        OfferOutcome::Known
+        offer(&mut batches, 5, BatchQuotaSource::Made(a)),
+        BatchAdmissionOutcome::Known
     );
     assert_eq!(batches.over_quota_batches(), []);
 }
@@ -71,8 +71,8 @@ fn primary_is_blamed_only_for_the_oldest_batch_of_an_account() {
     let digest = |n: u8| Digest([n; 32]);
     for (n, account) in [(0, a), (1, a), (2, a), (3, b)] {
         assert_eq!(
-            batches.accept_within_quota(digest(n), QuotaAccount::Made(account), 9),
-            OfferOutcome::New
+            batches.accept_within_quota(digest(n), BatchQuotaSource::Made(account), 9),
+            BatchAdmissionOutcome::New
         );
         batches.mark_stored(&digest(n), Time(0), Time(10));
     }
@@ -120,12 +120,14 @@ fn old_and_committed_batch_reports_are_dropped() {
     let mut batches = BatchTracker::new(2);
     let digest = |n: u8| Digest([n; 32]);
     assert_eq!(
-        batches.accept_within_quota(digest(0), QuotaAccount::Found, 9),
-        OfferOutcome::New
+        batches.accept_within_quota(digest(0), BatchQuotaSource::Found, 9),
+        BatchAdmissionOutcome::New
     );
 
     batches.record_stored_by_peer(Seat(1), &[0, 1, 2].map(digest), 2);
-    let known = |batches: &BatchTracker| [0, 1, 2, 3].map(|n| batches.holder_count(&digest(n)));
+    let known = |batches: &BatchTracker| {
+        [0, 1, 2, 3].map(|n| batches.count_validators_with_batch(&digest(n)))
+    };
     assert_eq!(known(&batches), [0, 1, 1, 0], "the oldest is gone");
 
     batches.record_stored_by_peer(Seat(1), &[1, 3].map(digest), 2);
@@ -141,7 +143,7 @@ fn old_and_committed_batch_reports_are_dropped() {
 
     // This replica counts as one of the validators that have the batch as soon as the batch is on
     // its disk, including when it is found there after a restart.
-    batches.restore(digest(2), None, Time(0), Time(1));
+    batches.restore_stored_batch(digest(2), None, Time(0), Time(1));
     assert_eq!(known(&batches), [0, 1, 1, 1]);
 }
 
@@ -150,15 +152,15 @@ fn old_and_committed_batch_reports_are_dropped() {
 fn executed_batch_keeps_its_first_sequence() {
     let mut batches = BatchTracker::new(2);
     let digest = Digest([1; 32]);
-    batches.restore(digest, None, Time(0), Time(1));
+    batches.restore_stored_batch(digest, None, Time(0), Time(1));
 
     for at in 7..20 {
         batches.mark_executed(&digest, Sequence(at));
     }
     assert_eq!(
         (
-            batches.committed_up_to(Sequence(6)),
-            batches.committed_up_to(Sequence(7))
+            batches.batches_committed_up_to(Sequence(6)),
+            batches.batches_committed_up_to(Sequence(7))
         ),
         (vec![], vec![digest])
     );
@@ -170,8 +172,8 @@ fn executed_batch_keeps_its_first_sequence() {
     });
     assert_eq!(
         (
-            batches.committed_up_to(Sequence(11)),
-            batches.committed_up_to(Sequence(12))
+            batches.batches_committed_up_to(Sequence(11)),
+            batches.batches_committed_up_to(Sequence(12))
         ),
         (vec![], vec![digest])
     );

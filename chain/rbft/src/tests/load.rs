@@ -15,7 +15,7 @@ fn batches_share_a_block_while_the_pipeline_is_full() {
         };
         cluster.start();
 
-        let batch = |n: u8| Batch::sign(&CHAIN, cluster.keys[2], vec![n], &signer(2));
+        let batch = |n: u8| Batch::sign(&TEST_CHAIN_ID, cluster.keys[2], vec![n], &test_signer(2));
         cluster.run(
             (0..9)
                 .map(|n| (2, Input::Submit(batch(n))))
@@ -37,10 +37,10 @@ fn batches_share_a_block_while_the_pipeline_is_full() {
 /// none arrives.
 #[test]
 fn fetch_rotates_holders_while_batches_arrive() {
-    let mut replica = isolated_replica(2, Durable::new(set(4)), None);
-    let key = |n| *set(4).key(Seat(n)).unwrap();
+    let mut replica = isolated_replica(2, Durable::new(test_validator_set(4)), None);
+    let key = |n| *test_validator_set(4).key(Seat(n)).unwrap();
     let [withheld, coming @ ..] =
-        [0, 1, 2, 3].map(|n| Batch::sign(&CHAIN, key(1), vec![n], &signer(1)));
+        [0, 1, 2, 3].map(|n| Batch::sign(&TEST_CHAIN_ID, key(1), vec![n], &test_signer(1)));
     let batches: Vec<Digest> = coming
         .iter()
         .chain([&withheld])
@@ -58,11 +58,13 @@ fn fetch_rotates_holders_while_batches_arrive() {
     };
     replica
         .propose_handler()
-        .add_proposal(proposal.digest(&CHAIN), proposal);
+        .add_proposal(proposal.digest(&TEST_CHAIN_ID), proposal);
 
     let holders_asked = |replica: &mut Rbft| -> Vec<To> {
         replica.member.outputs().clear();
-        replica.member.advance_to(replica.member.now().plus(1000));
+        replica
+            .member
+            .advance_clock_to(replica.member.now().plus(1000));
         replica.batch_handler().fetch_missing_batches();
         let asked = |output: &Output| match output {
             Output::Send {

@@ -6,9 +6,9 @@ use super::*;
 /// replica has.
 #[test]
 fn new_view_lists_only_batches_the_primary_has() {
-    let key = *set(4).key(Seat(1)).unwrap();
-    let batch = Batch::sign(&CHAIN, key, b"hidden".to_vec(), &signer(1));
-    let epoch = set(4).epoch();
+    let key = *test_validator_set(4).key(Seat(1)).unwrap();
+    let batch = Batch::sign(&TEST_CHAIN_ID, key, b"hidden".to_vec(), &test_signer(1));
+    let epoch = test_validator_set(4).epoch();
     let sequence = Sequence(1);
     let digest = batch.digest();
     let proposal = Proposal {
@@ -19,7 +19,7 @@ fn new_view_lists_only_batches_the_primary_has() {
     };
     let prepared = Prepared {
         proposal: proposal.clone(),
-        certificate: checkpoint(1),
+        certificate: checkpoint_certificate(1),
     };
 
     let request_view = |seat: u16, prepared: Vec<Prepared>| {
@@ -37,7 +37,7 @@ fn new_view_lists_only_batches_the_primary_has() {
     };
 
     let waiting_primary = || {
-        let mut replica = isolated_replica(10, Durable::new(set(4)), None);
+        let mut replica = isolated_replica(10, Durable::new(test_validator_set(4)), None);
         replica.recovery.end();
         replica.change_view(View(3), ViewCause::Standstill);
         replica.member.outputs().clear();
@@ -54,7 +54,7 @@ fn new_view_lists_only_batches_the_primary_has() {
     };
 
     let new_view_seats = |replica: &Rbft| -> Option<Vec<u16>> {
-        let new_view = replica.member.durable().new_view.as_ref()?;
+        let new_view = replica.member.durable_state().new_view.as_ref()?;
         Some(new_view.changes.iter().map(|c| c.seat.0).collect())
     };
 
@@ -71,7 +71,7 @@ fn new_view_lists_only_batches_the_primary_has() {
     // backups would reject the `NewView`.
     let mut replica = waiting_primary();
     let further = ViewChange {
-        stable: Some(checkpoint(1)),
+        stable: Some(checkpoint_certificate(1)),
         ..request_view(2, Vec::new())
     };
     replica.on_view_change(&key, further);
@@ -94,7 +94,7 @@ fn new_view_lists_only_batches_the_primary_has() {
         (Some(vec![0, 1, 3]), true)
     );
     assert!(
-        replica.batches.has_all(&proposal)
+        replica.batches.has_all_batches_stored(&proposal)
             && replica.batch_handler().is_listed_in_a_proposal(&digest)
     );
 }
@@ -104,23 +104,23 @@ fn new_view_lists_only_batches_the_primary_has() {
 /// double the size of its log.
 #[test]
 fn votes_below_the_view_start_are_discarded() {
-    let mut replica = isolated_replica(10, Durable::new(set(4)), None);
+    let mut replica = isolated_replica(10, Durable::new(test_validator_set(4)), None);
     replica.recovery.end();
     let request_view = |seat: u16| {
-        let epoch = set(4).epoch();
+        let epoch = test_validator_set(4).epoch();
         let view = View(1);
         let signature = [0; 64];
         ViewChange {
             epoch,
             view,
-            stable: Some(checkpoint(40)),
+            stable: Some(checkpoint_certificate(40)),
             prepared: Vec::new(),
             seat: Seat(seat),
             signature,
         }
     };
 
-    let epoch = set(4).epoch();
+    let epoch = test_validator_set(4).epoch();
     let view = View(1);
     let signature = [0; 64];
     replica.on_new_view(NewView {
@@ -134,7 +134,7 @@ fn votes_below_the_view_start_are_discarded() {
         (View(1), Sequence(0), 0)
     );
 
-    let vote = checkpoint(1).vote;
+    let vote = checkpoint_certificate(1).vote;
     for sequence in [1, 40, 41].map(Sequence) {
         let vote = Vote {
             kind: VoteKind::Prepare,
@@ -144,7 +144,7 @@ fn votes_below_the_view_start_are_discarded() {
         };
         replica
             .vote_handler()
-            .on_vote(vote.sign(&CHAIN, Seat(3), &signer(3)));
+            .on_vote(vote.sign(&TEST_CHAIN_ID, Seat(3), &test_signer(3)));
     }
     assert_eq!(replica.log.len(), 0);
 }
@@ -188,10 +188,10 @@ fn lone_view_change_is_joined_after_a_delay() {
         assert!(cluster.replicas.iter().all(|r| r.doing() == "active"));
 
         let batch = Batch::sign(
-            &CHAIN,
+            &TEST_CHAIN_ID,
             cluster.keys[3],
             view.to_le_bytes().to_vec(),
-            &signer(3),
+            &test_signer(3),
         );
         cluster.run([(3, Input::Submit(batch))]);
         assert!(

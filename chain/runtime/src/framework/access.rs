@@ -7,7 +7,7 @@ use wmall_ledger::{
 };
 
 use super::audience::{Audience, Viewer, Visibility};
-use super::registry::{Modules, Registry, action, find_module};
+use super::registry::{Modules, Registry, decode_body_action, find_module};
 use super::views::accounts;
 
 /// How much of a transaction a caller may see.
@@ -24,7 +24,7 @@ pub enum Sight {
 
 /// Returns whether `receipt` belongs to a scheduled action that may pay many unrelated accounts, as
 /// auctions, vesting releases, rewards and orders do.
-pub(crate) fn is_scheduled_batch(receipt: &Receipt) -> bool {
+pub(crate) fn is_scheduled_payout_to_many(receipt: &Receipt) -> bool {
     let is_batch = |module| find_module(module).map_or(module != 0, |module| module.due_is_batch);
     receipt
         .ledger_events()
@@ -47,7 +47,7 @@ impl Viewer {
         let sees = |account: &AccountId| self.may_see(Audience::Account(*account));
         let scheduled_visibility = Visibility {
             audience: Audience::Auditors,
-            is_batch: receipt.is_some_and(is_scheduled_batch),
+            is_batch: receipt.is_some_and(is_scheduled_payout_to_many),
         };
         let Visibility { audience, is_batch } =
             unsigned.map_or(scheduled_visibility, transaction_visibility);
@@ -140,7 +140,7 @@ fn transaction_visibility(Unsigned { sender, body, .. }: &Unsigned) -> Visibilit
         Audience::Auditors
     };
 
-    action(body)
+    decode_body_action(body)
         .and_then(|action| action.visibility())
         .unwrap_or(Visibility {
             audience,

@@ -123,14 +123,14 @@ parts_from! {
     Message => Part::Phrase,
 }
 
-pub(crate) fn amount(asset: &AssetId, units: &u64) -> Part {
+pub(crate) fn describe_amount(asset: &AssetId, units: &u64) -> Part {
     Part::Amount {
         asset: *asset,
         units: *units,
     }
 }
 
-pub(crate) fn points_of(merchant: &AccountId, units: &u64) -> Part {
+pub(crate) fn describe_merchant_points(merchant: &AccountId, units: &u64) -> Part {
     Part::Points {
         merchant: *merchant,
         units: *units,
@@ -170,7 +170,7 @@ impl Part {
         Self::List(items.into_iter().map(Into::into).collect())
     }
 
-    pub(crate) fn keys(keys: &[PublicKey]) -> Self {
+    pub(crate) fn from_public_keys(keys: &[PublicKey]) -> Self {
         Self::list(keys.iter().map(|key| Self::Id(show_key(key))))
     }
 
@@ -264,7 +264,7 @@ impl Description {
     }
 
     /// Replaces a leading `[Send|Sent]` in the template with the imperative or the past tense.
-    pub(super) fn in_tense(mut self, is_past: bool) -> Self {
+    pub(super) fn with_verb_tense(mut self, is_past: bool) -> Self {
         if let Some((verbs, rest)) = self
             .sentence
             .template
@@ -304,7 +304,7 @@ mod tests {
     fn translation_reorders_arguments_and_keeps_user_text() {
         let name = String::from("{count} [a|b]\n茶");
         let mut sentence = say!("[Buy|Bought] {count} of {name}", count = 2u8, name)
-            .in_tense(true)
+            .with_verb_tense(true)
             .sentence;
         assert_eq!(sentence.template, "Bought {count} of {name}");
 

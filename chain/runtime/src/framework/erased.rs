@@ -10,7 +10,7 @@ use super::module::{ProposalRequest, QueryError};
 use super::positions::PositionCollector;
 use super::prelude::*;
 use super::proof::ProofClaim;
-use super::source::Read;
+use super::source::StateReadResult;
 
 /// The constants and functions of a [`Module`] as plain values and function pointers, so that
 /// different modules fit in one list. The fields are named after the trait's items.
@@ -34,19 +34,20 @@ pub(crate) struct AnyModule {
     pub(crate) launch: fn(Value, &Genesis, &mut Launch<'_>) -> Result<(), BadGenesis>,
     pub(crate) query: fn(Value, Reader<'_>) -> Result<Value, QueryError>,
     pub(crate) audience: fn(&Value) -> Option<Audience>,
-    pub(crate) broken_invariant: fn(Reader<'_>) -> Read<Option<String>>,
+    pub(crate) broken_invariant: fn(Reader<'_>) -> StateReadResult<Option<String>>,
     pub(crate) migration: fn(u16) -> Option<Vec<u8>>,
     pub(crate) accounts: &'static [ModuleAccount],
-    pub(crate) list_positions: fn(&mut PositionCollector<'_>) -> Read<()>,
-    pub(crate) debt: fn(&Reader<'_>, &AccountId, u64) -> Read<Option<OpenPosition>>,
-    pub(crate) debt_in_block: fn(&Context<'_, '_>, &AccountId) -> Read<Option<OpenPosition>>,
-    pub(crate) late_disputes: fn(Reader<'_>, u64) -> Read<usize>,
+    pub(crate) list_positions: fn(&mut PositionCollector<'_>) -> StateReadResult<()>,
+    pub(crate) debt: fn(&Reader<'_>, &AccountId, u64) -> StateReadResult<Option<OpenPosition>>,
+    pub(crate) debt_in_block:
+        fn(&Context<'_, '_>, &AccountId) -> StateReadResult<Option<OpenPosition>>,
+    pub(crate) late_disputes: fn(Reader<'_>, u64) -> StateReadResult<usize>,
     pub(crate) declared_work: fn(&[u8]) -> u64,
     pub(crate) is_duty: fn(&Unsigned) -> bool,
     pub(crate) overrule_council: fn(&Context<'_, '_>) -> Option<Failure>,
-    pub(crate) readers: fn(&Key, Reader<'_>) -> Read<Vec<Audience>>,
+    pub(crate) readers: fn(&Key, Reader<'_>) -> StateReadResult<Vec<Audience>>,
     pub(crate) event_readers: fn(&[u8]) -> Vec<AccountId>,
-    pub(crate) owner_of: fn(AssetId, Reader<'_>) -> Read<Option<AccountId>>,
+    pub(crate) owner_of: fn(AssetId, Reader<'_>) -> StateReadResult<Option<AccountId>>,
     pub(crate) first_use: fn(&Receipt) -> Option<TransactionId>,
     pub(crate) named: fn(&[u8]) -> Vec<AccountId>,
     pub(crate) claim: fn(&[u8], &[u8; 32], Binding) -> Option<ProofClaim>,
@@ -174,7 +175,11 @@ impl AnyModule {
 
     /// Checks or executes an action that a governance proposal contains. `request` is an encoded
     /// `ProposalRequest`.
-    pub(super) fn serve_decree(&self, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
+    pub(super) fn serve_proposal_request(
+        &self,
+        request: &[u8],
+        context: &mut Context<'_, '_>,
+    ) -> Outcome {
         match decode_payload(request)? {
             // Reject an action that needs a zero-knowledge proof, because the ledger does not
             // verify proofs inside a proposal.

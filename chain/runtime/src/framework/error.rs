@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use wmall_ledger::{FEE_TOO_LOW, Fault, MoneyError, SeatsError};
 
-use super::description::{Message, Part, amount, message};
+use super::description::{Message, Part, describe_amount, message};
 
 /// A nonzero code in a receipt.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,14 +55,14 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
-    pub(crate) fn of(code: u16) -> Self {
+    pub(crate) fn from_code(code: u16) -> Self {
         Self {
             code,
             details: None,
         }
     }
 
-    pub(crate) fn with(self, details: Message) -> Self {
+    pub(crate) fn with_details(self, details: Message) -> Self {
         Self {
             details: Some(details),
             ..self
@@ -93,7 +93,7 @@ macro_rules! errors {
         impl From<$Error> for Failure {
             fn from(error: $Error) -> Self {
                 match error {$(
-                    $Error::$Variant $({ $($field),* })? => Self::of($code)$(.with(message!($template, $($field),*)))?,
+                    $Error::$Variant $({ $($field),* })? => Self::from_code($code)$(.with_details(message!($template, $($field),*)))?,
                 )*}
             }
         }
@@ -168,7 +168,7 @@ pub(super) fn ledger_result_codes() -> impl Iterator<Item = ResultCode> {
 
 impl From<Fault> for Failure {
     fn from(fault: Fault) -> Self {
-        Self::of(fault as u16)
+        Self::from_code(fault as u16)
     }
 }
 
@@ -182,13 +182,12 @@ impl From<MoneyError> for Failure {
     fn from(error: MoneyError) -> Self {
         match error {
             MoneyError::Denied(fault) => fault.into(),
-            MoneyError::TooLittle { asset, has, wanted } => {
-                Self::from(Code::TooLittle).with(message!(
+            MoneyError::TooLittle { asset, has, wanted } => Self::from(Code::TooLittle)
+                .with_details(message!(
                     "insufficient balance: this needs {needed}, but the balance is {balance}",
-                    needed = amount(&asset, &wanted),
-                    balance = amount(&asset, &has)
-                ))
-            }
+                    needed = describe_amount(&asset, &wanted),
+                    balance = describe_amount(&asset, &has)
+                )),
             error => Code::from(error).into(),
         }
     }

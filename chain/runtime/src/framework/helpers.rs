@@ -12,13 +12,13 @@ use super::error::{Code, Failure, Outcome};
 
 /// 100%, in basis points.
 pub const BPS: u64 = 10_000;
-pub(crate) const DAY_S: u64 = 86_400;
+pub(crate) const SECONDS_PER_DAY: u64 = 86_400;
 pub(crate) use wmall_ledger::DAY_MS;
 /// Maximum number of items in the response to a query.
-pub(crate) const PAGE: usize = 256;
+pub(crate) const MAX_ITEMS_PER_QUERY_PAGE: usize = 256;
 pub(crate) const ZERO_AMOUNT_MESSAGE: &str = "the amount must be at least 1 unit";
 
-pub(crate) fn body(module: u16, action: &impl Encode) -> Body {
+pub(crate) fn encode_action_body(module: u16, action: &impl Encode) -> Body {
     Body {
         module,
         payload: encode(action),
@@ -30,12 +30,15 @@ pub(crate) fn decode_module_action<T: Decode<()>>(module: u16, body: &Body) -> O
     (body.module == module).then(|| decode(&body.payload).ok())?
 }
 
-pub(crate) fn emit(context: &mut Context<'_, '_>, topic: &str, event: &impl Encode) {
+pub(crate) fn emit_event(context: &mut Context<'_, '_>, topic: &str, event: &impl Encode) {
     context.emit(topic.into(), encode(event));
 }
 
 /// Returns a module's events in a receipt.
-pub(crate) fn events_in<T: Decode<()>>(module: u16, receipt: &Receipt) -> impl Iterator<Item = T> {
+pub(crate) fn module_events_in_receipt<T: Decode<()>>(
+    module: u16,
+    receipt: &Receipt,
+) -> impl Iterator<Item = T> {
     receipt
         .events
         .iter()
@@ -49,7 +52,9 @@ pub(crate) fn call_module(
     module: u16,
     request: &impl Encode,
 ) -> Outcome {
-    context.call(&body(module, request)).map_err(Failure::of)
+    context
+        .call(&encode_action_body(module, request))
+        .map_err(Failure::from_code)
 }
 
 /// Decodes a request or a scheduled action.
@@ -139,7 +144,7 @@ pub(crate) fn read_group_page_after<V: Encode + Decode<()>>(
     if range.is_empty() {
         Ok(Vec::new())
     } else {
-        read_page(state, table, range, PAGE)
+        read_page(state, table, range, MAX_ITEMS_PER_QUERY_PAGE)
     }
 }
 
@@ -155,7 +160,7 @@ pub(crate) fn add_checked(one: u64, other: u64) -> Outcome<u64> {
     one.checked_add(other).ok_or(Code::Overflow.into())
 }
 
-pub(crate) fn sum(all: impl IntoIterator<Item = u64>) -> u128 {
+pub(crate) fn sum_as_u128(all: impl IntoIterator<Item = u64>) -> u128 {
     all.into_iter()
         .fold(0, |sum, units| sum.saturating_add(units.into()))
 }
@@ -178,13 +183,13 @@ pub(crate) fn position_in_group(group: u32, item: u128) -> Position {
 
 /// Returns the range of table keys to scan for one group of entries, such as one merchant's staff.
 /// The range starts at the entry numbered `item`, and ends at the group's last possible key.
-pub(crate) fn group_range_from(group: u32, item: u64) -> std::ops::RangeInclusive<u128> {
+pub(crate) fn key_range_of_group(group: u32, item: u64) -> std::ops::RangeInclusive<u128> {
     position_in_group(group, item.into()).0..=position_in_group(group, u128::MAX).0
 }
 
 /// Extracts the group's number, such as a merchant's id, from a table key that
 /// [`position_in_group`] built.
-pub(crate) fn group_of(at: Position) -> Position {
+pub(crate) fn group_of_position(at: Position) -> Position {
     Position(at.0 >> 96)
 }
 
@@ -227,7 +232,7 @@ pub(crate) fn share_by_parameter(
 }
 
 /// Like [`Context::transfer`], but does nothing for 0 units.
-pub(crate) fn pay(
+pub(crate) fn transfer_if_nonzero(
     context: &mut Context<'_, '_>,
     from: &AccountId,
     to: &AccountId,

@@ -146,7 +146,9 @@ pub(crate) trait Action: 'static {
     /// modules of protocol 1 must not change this wording, because it is the only form in which
     /// programs written for that release can read an action.
     fn summary(&self) -> String {
-        self.describe(None).in_tense(false).render(&mut |_| None)
+        self.describe(None)
+            .with_verb_tense(false)
+            .render(&mut |_| None)
     }
 
     /// Returns who may see the action besides its parties. `None` means only auditors or, if the

@@ -26,10 +26,14 @@ pub(crate) trait Positions {
     const ACCOUNTS: &[ModuleAccount] = &[];
 
     /// Adds to `listing` every amount that its selected accounts hold or owe in this module.
-    fn list(listing: &mut PositionCollector<'_>) -> Read<()>;
+    fn list(listing: &mut PositionCollector<'_>) -> StateReadResult<()>;
 
     /// Returns what an account must settle before it can leave the consortium.
-    fn debt(_: &impl StateSource, _: &AccountId, _now_ms: u64) -> Read<Option<OpenPosition>> {
+    fn debt(
+        _: &impl StateSource,
+        _: &AccountId,
+        _now_ms: u64,
+    ) -> StateReadResult<Option<OpenPosition>> {
         Ok(None)
     }
 }
@@ -38,7 +42,7 @@ pub(crate) trait Positions {
 pub(crate) struct NoPositions;
 
 impl Positions for NoPositions {
-    fn list(_: &mut PositionCollector<'_>) -> Read<()> {
+    fn list(_: &mut PositionCollector<'_>) -> StateReadResult<()> {
         Ok(())
     }
 }
@@ -202,7 +206,7 @@ pub(crate) struct PositionCollector<'a> {
 }
 
 impl<'a> PositionCollector<'a> {
-    fn new(state: Reader<'a>, owners: OwnerFilter<'a>, now_ms: u64) -> Read<Self> {
+    fn new(state: Reader<'a>, owners: OwnerFilter<'a>, now_ms: u64) -> StateReadResult<Self> {
         Ok(Self {
             state,
             now_ms,
@@ -241,7 +245,10 @@ impl<'a> PositionCollector<'a> {
 
     /// Calls `read` with the search limit, and marks the result as partial if the limit is reached.
     /// An audit has no limit.
-    fn read_bounded<T>(&mut self, read: impl FnOnce(usize) -> Read<Vec<T>>) -> Read<Vec<T>> {
+    fn read_with_search_limit<T>(
+        &mut self,
+        read: impl FnOnce(usize) -> StateReadResult<Vec<T>>,
+    ) -> StateReadResult<Vec<T>> {
         let max = self
             .owner()
             .map_or(usize::MAX, |_| MAX_ENTRIES_SEARCHED_PER_TABLE);
@@ -254,15 +261,15 @@ impl<'a> PositionCollector<'a> {
         &mut self,
         table: &Table<Position, V>,
         range: std::ops::RangeInclusive<u128>,
-    ) -> Read<Vec<(Position, V)>> {
+    ) -> StateReadResult<Vec<(Position, V)>> {
         let state = self.state;
-        self.read_bounded(|max| state.scan(table, range, max))
+        self.read_with_search_limit(|max| state.scan(table, range, max))
     }
 
     pub(crate) fn scan_all<V: Encode + Decode<()>>(
         &mut self,
         table: &Table<Position, V>,
-    ) -> Read<Vec<(Position, V)>> {
+    ) -> StateReadResult<Vec<(Position, V)>> {
         self.scan(table, 0..=u128::MAX)
     }
 
@@ -270,10 +277,11 @@ impl<'a> PositionCollector<'a> {
     pub(crate) fn scheduled_actions_of<T: Decode<()>>(
         &mut self,
         module: u16,
-    ) -> Read<Vec<(ScheduledAction, T)>> {
+    ) -> StateReadResult<Vec<(ScheduledAction, T)>> {
         let state = self.state;
         if self.schedule.is_none() {
-            self.schedule = Some(self.read_bounded(|max| state.scheduled_user_actions(max))?);
+            self.schedule =
+                Some(self.read_with_search_limit(|max| state.scheduled_user_actions(max))?);
         }
 
         let decode_own = |action: &ScheduledAction| {
@@ -293,12 +301,12 @@ impl<'a> PositionCollector<'a> {
         if position.units > 0 {
             let total = self.totals.entry((kept_in, position.asset)).or_default();
             *total = total.saturating_add(position.units.into());
-            self.add_unaudited(owner, position);
+            self.add_unaudited_position(owner, position);
         }
     }
 
     /// Adds a payment that the queried account expects. Returns false if the list has no room for it.
-    pub(crate) fn add_incoming(&mut self, position: OpenPosition) -> bool {
+    pub(crate) fn add_incoming_payment(&mut self, position: OpenPosition) -> bool {
         let listed = &mut self.found.positions;
         let incoming = listed.iter().filter(|known| known.is_incoming).count();
         if incoming >= MAX_INCOMING_POSITIONS || listed.len() >= MAX_LISTED_POSITIONS {
@@ -315,7 +323,7 @@ impl<'a> PositionCollector<'a> {
 
     /// Adds a position without counting it in the audit's totals, for example because its units are
     /// hidden or may already have left this chain.
-    pub(crate) fn add_unaudited(&mut self, owner: AccountId, position: OpenPosition) {
+    pub(crate) fn add_unaudited_position(&mut self, owner: AccountId, position: OpenPosition) {
         if self.owner() != Some(owner) {
             return;
         }

@@ -11,7 +11,9 @@ pub(crate) use wmall_ledger::{
 pub(crate) use wmall_rbft::{PublicKey, Time};
 
 pub(crate) use super::audience::{Audience, Visibility};
-pub(crate) use super::description::{Description, Message, Part, amount, message, points_of, say};
+pub(crate) use super::description::{
+    Description, Message, Part, describe_amount, describe_merchant_points, message, say,
+};
 pub(crate) use super::error::{Code, Failure, Outcome, ResultCode, errors};
 pub(crate) use super::helpers::*;
 pub(crate) use super::module::{
@@ -19,4 +21,4 @@ pub(crate) use super::module::{
     parameters,
 };
 pub(crate) use super::positions::{ModuleAccount, NoPositions, OpenPosition, Positions};
-pub(crate) use super::source::{Read, StateSource};
+pub(crate) use super::source::{StateReadResult, StateSource};

@@ -35,7 +35,7 @@ pub(crate) fn find_module(number: u16) -> Result<&'static AnyModule, Code> {
 }
 
 /// Decodes the action in a body, whichever protocol version introduced it.
-pub(crate) fn action(body: &Body) -> Option<Box<dyn Action>> {
+pub(crate) fn decode_body_action(body: &Body) -> Option<Box<dyn Action>> {
     (find_module(body.module).ok()?.action)(&body.payload, u16::MAX).ok()
 }
 
@@ -92,7 +92,7 @@ impl Runtime for Modules {
             // into a proposal.
             (module.run)(&body.payload, context)?;
             overruled
-                .filter(|_| action(body).is_some_and(|action| action.is_power()))
+                .filter(|_| decode_body_action(body).is_some_and(|action| action.is_power()))
                 .map_or(Ok(()), Err)
         })
     }
@@ -109,7 +109,7 @@ impl Runtime for Modules {
             context,
             |module, context| match find_module(caller) {
                 Ok(caller) if caller.enacts_proposals => {
-                    module.serve_decree(&request.payload, context)
+                    module.serve_proposal_request(&request.payload, context)
                 }
                 _ => (module.serve)(caller, &request.payload, context),
             },
@@ -125,11 +125,11 @@ impl Runtime for Modules {
     }
 
     fn needs_permit(&self, body: &Body) -> bool {
-        action(body).is_some_and(|action| action.needs_permit())
+        decode_body_action(body).is_some_and(|action| action.needs_permit())
     }
 
     fn is_follow_up(&self, body: &Body) -> bool {
-        action(body).is_some_and(|action| action.is_follow_up())
+        decode_body_action(body).is_some_and(|action| action.is_follow_up())
     }
 
     fn knows(&self, body: &Body, protocol: u16) -> bool {
@@ -138,7 +138,7 @@ impl Runtime for Modules {
     }
 
     fn exemption(&self, unsigned: &Unsigned) -> Exemption {
-        match action(&unsigned.body) {
+        match decode_body_action(&unsigned.body) {
             Some(action)
                 if action
                     .remote_payee()

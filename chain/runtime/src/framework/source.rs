@@ -5,7 +5,7 @@ use wmall_ledger::{AssetId, Context, ModuleParameter, Reader, Rule, StateError, 
 
 use super::error::{Code, Failure};
 
-pub(crate) type Read<T> = Result<T, StateError>;
+pub(crate) type StateReadResult<T> = Result<T, StateError>;
 
 /// Read access to the state, through an action's `Context` or a query's `Reader`.
 pub(crate) trait StateSource {
@@ -13,10 +13,10 @@ pub(crate) trait StateSource {
         &self,
         table: &Table<K, V>,
         key: &K,
-    ) -> Read<Option<V>>;
-    fn value(&self, parameter: &ModuleParameter) -> Read<u64>;
-    fn supply(&self, asset: AssetId) -> Read<u64>;
-    fn is_active(&self, rule: Rule) -> Read<bool>;
+    ) -> StateReadResult<Option<V>>;
+    fn value(&self, parameter: &ModuleParameter) -> StateReadResult<u64>;
+    fn supply(&self, asset: AssetId) -> StateReadResult<u64>;
+    fn is_active(&self, rule: Rule) -> StateReadResult<bool>;
 }
 
 impl StateSource for Reader<'_> {
@@ -24,19 +24,19 @@ impl StateSource for Reader<'_> {
         &self,
         table: &Table<K, V>,
         key: &K,
-    ) -> Read<Option<V>> {
+    ) -> StateReadResult<Option<V>> {
         self.get(table, key)
     }
 
-    fn value(&self, parameter: &ModuleParameter) -> Read<u64> {
+    fn value(&self, parameter: &ModuleParameter) -> StateReadResult<u64> {
         Ok(self.module_parameter(parameter)?.0)
     }
 
-    fn supply(&self, asset: AssetId) -> Read<u64> {
+    fn supply(&self, asset: AssetId) -> StateReadResult<u64> {
         Ok(self.asset(asset)?.map_or(0, |asset| asset.supply))
     }
 
-    fn is_active(&self, rule: Rule) -> Read<bool> {
+    fn is_active(&self, rule: Rule) -> StateReadResult<bool> {
         Ok(rule.is_active(self.protocol()?.0))
     }
 }
@@ -46,20 +46,20 @@ impl StateSource for Context<'_, '_> {
         &self,
         table: &Table<K, V>,
         key: &K,
-    ) -> Read<Option<V>> {
+    ) -> StateReadResult<Option<V>> {
         Ok(self.get(table, key))
     }
 
-    fn value(&self, parameter: &ModuleParameter) -> Read<u64> {
+    fn value(&self, parameter: &ModuleParameter) -> StateReadResult<u64> {
         Ok(self.parameter(parameter))
     }
 
-    fn supply(&self, asset: AssetId) -> Read<u64> {
+    fn supply(&self, asset: AssetId) -> StateReadResult<u64> {
         Ok(self.asset(asset).map_or(0, |asset| asset.supply))
     }
 
-    fn is_active(&self, rule: Rule) -> Read<bool> {
-        Ok(Context::is_active(self, rule))
+    fn is_active(&self, rule: Rule) -> StateReadResult<bool> {
+        Ok(Context::is_rule_active(self, rule))
     }
 }
 

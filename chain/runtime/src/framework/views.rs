@@ -9,7 +9,7 @@ use wmall_ledger::{Event, HoldState, LedgerEvent, Runtime, Simulated, Unsigned};
 
 use super::error::ledger_result_codes;
 use super::prelude::*;
-use super::registry::{Modules, Registry, action, find_module};
+use super::registry::{Modules, Registry, decode_body_action, find_module};
 
 /// The name of module 0 in JSON and in `chain.toml`.
 const LEDGER_MODULE_NAME: &str = "ledger";
@@ -36,7 +36,7 @@ pub fn check(body: &Body, protocol: u16) -> Result<(), String> {
 
 /// Returns who decides on a council action in a proposal, or `None` if it cannot be proposed.
 pub fn electorate_of(body: &Body) -> Option<Electorate> {
-    action(body)?.electorate()
+    decode_body_action(body)?.electorate()
 }
 
 /// Returns the accounts that a transaction involves: the sender, the recipients and the fee payer.
@@ -67,7 +67,7 @@ pub fn topics(receipt: &Receipt) -> impl Iterator<Item = &String> {
 /// A change of keys returns `u64::MAX`, as if it spent the whole balance, because it can invalidate
 /// all other pending transactions.
 pub fn outgoing(body: &Body, asset: AssetId) -> u64 {
-    action(body).map_or(0, |action| action.outgoing(asset))
+    decode_body_action(body).map_or(0, |action| action.outgoing(asset))
 }
 
 /// Returns the extra fee for verifying a transaction's zero-knowledge proof and for its prepaid
@@ -102,7 +102,7 @@ pub fn has_decisions(body: &Body) -> bool {
 
 /// Returns an account besides the sender that an action debits, and that must therefore sign.
 pub fn cosigner_of(body: &Body) -> Option<AccountId> {
-    action(body)?.cosigner()
+    decode_body_action(body)?.cosigner()
 }
 
 /// If `receipt` belongs to a retry that had no effect, returns the original transaction: the first
@@ -117,7 +117,9 @@ pub fn first_use(receipt: &Receipt) -> Option<TransactionId> {
 /// [`description`].
 pub fn describe(body: &Body) -> String {
     match find_module(body.module) {
-        Ok(_) => action(body).map_or_else(|| "malformed".into(), |action| action.summary()),
+        Ok(_) => {
+            decode_body_action(body).map_or_else(|| "malformed".into(), |action| action.summary())
+        }
         Err(_) => format!("an act of module {}", body.module),
     }
 }
@@ -125,8 +127,8 @@ pub fn describe(body: &Body) -> String {
 /// Describes an action: in the past tense if `receipt` shows that it took effect, and otherwise as a request.
 pub fn description(body: &Body, receipt: Option<&Receipt>) -> Description {
     let done = receipt.filter(|receipt| receipt.code == 0 && first_use(receipt).is_none());
-    match action(body) {
-        Some(action) => action.describe(done).in_tense(done.is_some()),
+    match decode_body_action(body) {
+        Some(action) => action.describe(done).with_verb_tense(done.is_some()),
         None => say!("An unknown action of module {module}", module = body.module),
     }
 }
@@ -152,25 +154,29 @@ pub fn describe_event(event: &Event) -> Message {
         }) => {
             message!(
                 "{amount} moved from {from} to {to}",
-                amount = amount(asset, units),
+                amount = describe_amount(asset, units),
                 from,
                 to
             )
         }
         Some(LedgerEvent::Issue { asset, to, units }) => {
-            message!("{amount} issued to {to}", amount = amount(asset, units), to)
+            message!(
+                "{amount} issued to {to}",
+                amount = describe_amount(asset, units),
+                to
+            )
         }
         Some(LedgerEvent::Burn { asset, from, units }) => {
             message!(
                 "{amount} burnt from {from}",
-                amount = amount(asset, units),
+                amount = describe_amount(asset, units),
                 from
             )
         }
         Some(LedgerEvent::Fee { asset, from, units }) => {
             message!(
                 "{amount} paid as the fee by {from}",
-                amount = amount(asset, units),
+                amount = describe_amount(asset, units),
                 from
             )
         }

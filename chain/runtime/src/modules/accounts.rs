@@ -12,7 +12,7 @@ const LEDGER_ACCOUNTS: [ModuleAccount; 2] = [
 
 /// Returns the name of an account for which no key can sign, such as "the basket".
 pub fn account_name(account: &AccountId) -> Option<&'static str> {
-    all()
+    module_account_ids_and_names()
         .into_iter()
         .find(|(id, _)| id == account)
         .map(|(_, name)| name)
@@ -34,7 +34,7 @@ pub(crate) fn declared_module_accounts() -> impl Iterator<Item = (u16, ModuleAcc
 
 /// Returns the id and display name of every module account. The order must not change, because
 /// protocol 4 writes the accounts to the state in this order.
-pub(crate) fn all() -> Vec<(AccountId, &'static str)> {
+pub(crate) fn module_account_ids_and_names() -> Vec<(AccountId, &'static str)> {
     let mut all = Vec::from_iter(declared_module_accounts());
     all.sort_by_key(|(module, _)| *module < CHANNELS_MODULE);
     all.into_iter()
@@ -44,7 +44,7 @@ pub(crate) fn all() -> Vec<(AccountId, &'static str)> {
 
 /// Describes the first module account whose balance is less than the total that it should be
 /// keeping for its users.
-pub(super) fn describe_underfunded_account(state: Reader<'_>) -> Read<Option<String>> {
+pub(super) fn describe_underfunded_account(state: Reader<'_>) -> StateReadResult<Option<String>> {
     let members = read_page(state, &MEMBER_ACCOUNTS_BY_ID, 0..=u128::MAX, usize::MAX)?;
     let describe = |(account, asset): (AccountId, AssetId)| {
         let name = account_name(&account).map_or_else(|| account.address(), String::from);
@@ -57,7 +57,12 @@ pub(super) fn describe_underfunded_account(state: Reader<'_>) -> Read<Option<Str
 /// most of the state, are not needed.
 pub fn is_audited(key: &Key) -> bool {
     static MODULE_ACCOUNT_PREFIXES: std::sync::LazyLock<Vec<[u8; 16]>> =
-        std::sync::LazyLock::new(|| all().iter().map(|(id, _)| id.prefix()).collect());
+        std::sync::LazyLock::new(|| {
+            module_account_ids_and_names()
+                .iter()
+                .map(|(id, _)| id.prefix())
+                .collect()
+        });
     let id = AccountId(*key);
     MODULE_ACCOUNT_PREFIXES.contains(&id.prefix())
         || wmall_ledger::is_reserved(&id)

@@ -14,12 +14,12 @@ fn hash(bytes: &[u8]) -> Digest {
 
 #[test]
 fn first_block_and_checkpoint_are_pinned() {
-    let mut chain = Chain::free();
-    let transaction = signed(chain.act(1, 0, transfer(2, 5)), &[1]);
+    let mut chain = Chain::without_fees();
+    let transaction = sign_transaction(chain.unsigned_transaction(1, 0, transfer(2, 5)), &[1]);
     let id = Digest(transaction.unsigned.id().0);
     let bytes = hash(&encode(&transaction));
 
-    let header = chain.run(vec![transaction]).header;
+    let header = chain.execute_block(vec![transaction]).header;
     let root = state_root(&chain.state);
     let checkpoint =
         Checkpoint::behind(&header, &chain.state, (root, chain.state.len() as u64)).unwrap();
@@ -50,10 +50,10 @@ fn first_block_of_protocol_5_is_pinned() {
         ..genesis(FeeRule::FREE)
     };
     let sections = Sections::from([("protocol-5".to_string(), Default::default())]);
-    let mut chain = Chain::launched(&genesis, &sections);
+    let mut chain = Chain::from_genesis_and_sections(&genesis, &sections);
 
-    let transaction = signed(chain.act(1, 0, transfer(2, 5)), &[1]);
-    let header = chain.run(vec![transaction]).header;
+    let transaction = sign_transaction(chain.unsigned_transaction(1, 0, transfer(2, 5)), &[1]);
+    let header = chain.execute_block(vec![transaction]).header;
     let root = state_root(&chain.state);
     let checkpoint =
         Checkpoint::behind(&header, &chain.state, (root, chain.state.len() as u64)).unwrap();
@@ -74,10 +74,10 @@ fn payloads_receipts_and_the_history_are_pinned() {
     let to = account(2);
     let units = 5;
     let ready = Ready::sign(
-        &Chain::free().id,
+        &Chain::without_fees().id,
         Epoch(3),
         "v:1".into(),
-        (public(24), &Ed25519Signer(key(24))),
+        (test_public_key(24), &Ed25519Signer(key(24))),
     );
     let fees = FeeRule {
         asset,
@@ -97,7 +97,7 @@ fn payloads_receipts_and_the_history_are_pinned() {
             asset,
             to,
             units,
-            at_ms: NOW,
+            at_ms: START_TIME_MS,
         }
         .body(),
         Record {
@@ -106,12 +106,12 @@ fn payloads_receipts_and_the_history_are_pinned() {
         }
         .body(),
         SetKeys {
-            keys: vec![public(1)],
+            keys: vec![test_public_key(1)],
             threshold: 1,
         }
         .body(),
         Decision::Membership {
-            keys: vec![public(24)],
+            keys: vec![test_public_key(24)],
             joining: vec![ready],
         }
         .body(),

@@ -9,7 +9,7 @@ use crate::error::RunError;
 use crate::storage::view::NextRules;
 
 /// Validity period of this validator's system transactions, in milliseconds.
-const DUTY_VALIDITY_MS: u64 = 60_000;
+const SYSTEM_TRANSACTION_VALIDITY_MS: u64 = 60_000;
 
 /// Interval between checks for an open roll call, in milliseconds.
 const ROLL_CALL_POLL_MS: u64 = 1000;
@@ -18,7 +18,7 @@ const ROLL_CALL_POLL_MS: u64 = 1000;
 const ROLL_CALL_RETRY_MS: u64 = 4000;
 
 /// Nonce lane of this validator's system transactions.
-const DUTY_LANE: u8 = 15;
+const SYSTEM_TRANSACTION_NONCE_LANE: u8 = 15;
 
 impl Engine {
     /// Signs a system transaction and adds it to the mempool, unless a simulation shows that it would fail.
@@ -31,15 +31,15 @@ impl Engine {
             ..
         } = &self.parts;
 
-        let lane = (key.account(), DUTY_LANE);
+        let lane = (key.account(), SYSTEM_TRANSACTION_NONCE_LANE);
         let next = ledger.next_nonce(&lane)?;
         // Use the later time: the chain's time lags while it is idle, and is ahead after clocks were set
         // back.
         let now = clock.now().max(ledger.state().head().time.plus(1));
-        let until = now.0 + DUTY_VALIDITY_MS;
+        let until = now.0 + SYSTEM_TRANSACTION_VALIDITY_MS;
         let unsigned = Unsigned::new(&ledger.chain, lane.0, next, until, body);
         let transaction = key.sign(Unsigned {
-            lane: DUTY_LANE,
+            lane: SYSTEM_TRANSACTION_NONCE_LANE,
             ..unsigned
         });
 
@@ -53,7 +53,7 @@ impl Engine {
             return Ok(());
         }
 
-        mempool.add_duty(transaction, next);
+        mempool.add_system_transaction(transaction, next);
         Ok(())
     }
 
@@ -93,7 +93,7 @@ impl Engine {
         } = &self.parts;
         let open = gov::unanswered(Reader(&*ledger.state()), &key.public())?;
         let Some((roll_call, mut connected)) =
-            open.filter(|_| status.has_seat() && self.syncing.is_none())
+            open.filter(|_| status.is_in_validator_set() && self.syncing.is_none())
         else {
             return Ok(());
         };
@@ -122,7 +122,7 @@ impl Engine {
 
         let known = Reader(&*ledger.state()).address(&key.public())?;
         match advertise {
-            Some(address) if status.has_seat() && known.as_ref() != Some(address) => {
+            Some(address) if status.is_in_validator_set() && known.as_ref() != Some(address) => {
                 self.submit_system_transaction(duties::Act::Address(address.clone()).body())
             }
             _ => Ok(()),

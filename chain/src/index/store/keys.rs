@@ -13,7 +13,7 @@ pub(super) const ACCOUNTS_PREFIX: u8 = b'A';
 const TOPICS_PREFIX: u8 = b'r';
 
 /// The key prefix of the scheduled actions by account.
-const SCHEDULED_PREFIX: u8 = b's';
+const SCHEDULED_ACTIONS_PREFIX: u8 = b's';
 
 /// The key of the indexed block range.
 pub(super) const BLOCK_RANGE_KEY: &[u8] = b"C";
@@ -24,18 +24,20 @@ pub(super) const RECIPIENTS_PREFIX: u8 = b'H';
 
 /// The key of the first block whose recipients are indexed. An index written by release 0.2.0 has
 /// no recipients.
-pub(super) const RECIPIENTS_FROM_KEY: &[u8] = b"h";
+pub(super) const RECIPIENTS_FIRST_BLOCK_KEY: &[u8] = b"h";
 
 pub(super) fn transaction_key(id: &TransactionId) -> Vec<u8> {
     [&[TRANSACTIONS_PREFIX][..], &id.0].concat()
 }
 
 /// Returns the key prefix for an account or topic. Topics can have any length, so they are hashed.
-pub(super) fn subject_key(subject: &Subject) -> Vec<u8> {
+pub(super) fn account_or_topic_key_prefix(subject: &Subject) -> Vec<u8> {
     match subject {
         // The state identifies an account by this prefix, and the index must agree with the state.
         Subject::Account(id) => [&[ACCOUNTS_PREFIX][..], &AccountId(id.0).prefix()].concat(),
-        Subject::Scheduled(id) => [&[SCHEDULED_PREFIX][..], &AccountId(id.0).prefix()].concat(),
+        Subject::Scheduled(id) => {
+            [&[SCHEDULED_ACTIONS_PREFIX][..], &AccountId(id.0).prefix()].concat()
+        }
         Subject::Topic(topic) => [
             &[TOPICS_PREFIX][..],
             blake3::hash(topic.as_bytes()).as_bytes(),
@@ -45,7 +47,7 @@ pub(super) fn subject_key(subject: &Subject) -> Vec<u8> {
 }
 
 pub(super) fn position_key(subject: &Subject, place: PlaceView) -> Vec<u8> {
-    let mut key = subject_key(subject);
+    let mut key = account_or_topic_key_prefix(subject);
     key.extend(place.height.to_be_bytes());
     key.extend(place.index.to_be_bytes());
     key

@@ -6,7 +6,7 @@ use wmall_ledger::{AccountId, encode};
 
 use super::keys::{ACCOUNTS_PREFIX, BLOCK_RANGE_KEY, position_from_key};
 use crate::index::feeds;
-use crate::index::feeds::{AFTER_SCHEDULED_BIT, BalanceDeltas};
+use crate::index::feeds::{BalanceDeltas, SORT_AFTER_SCHEDULED_ACTIONS_BIT};
 
 /// The key prefix of the transactions by account in index format 2, which used the whole account
 /// id.
@@ -20,7 +20,7 @@ const LEGACY_BLOCK_RANGE_KEY: &[u8] = b"b";
 const KEYS_PER_MIGRATION_BATCH: usize = 10_000;
 
 /// Rewrites the account keys of a format 2 index. It continues where it stopped if it is interrupted.
-pub(super) fn migrate(store: &dyn Store) -> Result<(), StoreError> {
+pub(super) fn migrate_legacy_account_keys(store: &dyn Store) -> Result<(), StoreError> {
     let Some(blocks) = store.get(LEGACY_BLOCK_RANGE_KEY)? else {
         return Ok(());
     };
@@ -45,10 +45,10 @@ pub(super) fn migrate(store: &dyn Store) -> Result<(), StoreError> {
                 .and_then(<[u8]>::first_chunk)
                 .zip(position_from_key(&key))
             {
-                let feed = feeds::key_prefix(Feed::Account(AccountId(*id).into()));
-                let index = place.index | AFTER_SCHEDULED_BIT;
+                let feed = feeds::feed_key_prefix(Feed::Account(AccountId(*id).into()));
+                let index = place.index | SORT_AFTER_SCHEDULED_ACTIONS_BIT;
                 changes.insert(
-                    feeds::key(&feed, PlaceView { index, ..place }),
+                    feeds::feed_entry_key(&feed, PlaceView { index, ..place }),
                     Some(encode(&BalanceDeltas::new())),
                 );
             }

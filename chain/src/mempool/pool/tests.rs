@@ -5,7 +5,7 @@ use wmall_rbft::{ChainId, Digest};
 
 use super::*;
 
-fn transaction(sender: u8, nonce: u64) -> Transaction {
+fn unsigned_test_transaction(sender: u8, nonce: u64) -> Transaction {
     let chain = ChainId(Digest([9; 32]));
     let body = Body {
         module: 2,
@@ -18,13 +18,17 @@ fn transaction(sender: u8, nonce: u64) -> Transaction {
     }
 }
 
-fn add(pool: &mut Pool, transaction: Transaction, next: u64) -> Result<(), PoolRejection> {
+fn add_local_transaction(
+    pool: &mut TransactionPool,
+    transaction: Transaction,
+    next: u64,
+) -> Result<(), PoolRejection> {
     pool.add(transaction, next, &TransactionSource::default())
         .map(drop)
 }
 
 /// Takes a batch of at most `bytes`, and returns each transaction's sender and nonce.
-fn take_batch(pool: &mut Pool, bytes: usize) -> Vec<(u8, u64)> {
+fn take_batch(pool: &mut TransactionPool, bytes: usize) -> Vec<(u8, u64)> {
     let name = |t: &Transaction| (t.unsigned.sender.0[0], t.unsigned.nonce);
     pool.take_for_batch(bytes, Time(500))
         .iter()
@@ -34,47 +38,47 @@ fn take_batch(pool: &mut Pool, bytes: usize) -> Vec<(u8, u64)> {
 
 #[test]
 fn lane_is_taken_in_nonce_order_without_gaps() {
-    let mut pool = Pool::new(10);
+    let mut pool = TransactionPool::new(10);
     for nonce in [7, 5, 8] {
-        add(&mut pool, transaction(1, nonce), 5).unwrap();
+        add_local_transaction(&mut pool, unsigned_test_transaction(1, nonce), 5).unwrap();
     }
-    add(&mut pool, transaction(2, 0), 0).unwrap();
+    add_local_transaction(&mut pool, unsigned_test_transaction(2, 0), 0).unwrap();
 
     assert_eq!(
-        add(&mut pool, transaction(1, 7), 5),
+        add_local_transaction(&mut pool, unsigned_test_transaction(1, 7), 5),
         Err(PoolRejection::Used { nonce: 7, next: 5 })
     );
     assert_eq!(
-        add(&mut pool, transaction(1, 4), 5),
+        add_local_transaction(&mut pool, unsigned_test_transaction(1, 4), 5),
         Err(PoolRejection::Used { nonce: 4, next: 5 })
     );
     assert_eq!(
-        add(&mut pool, transaction(1, 69), 5),
+        add_local_transaction(&mut pool, unsigned_test_transaction(1, 69), 5),
         Err(PoolRejection::TooFarAhead { nonce: 69, next: 5 })
     );
 
     assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 5), (2, 0)]);
-    assert!(!pool.has_ready(), "6 is missing");
+    assert!(!pool.has_ready_transactions(), "6 is missing");
 
-    add(&mut pool, transaction(1, 6), 5).unwrap();
+    add_local_transaction(&mut pool, unsigned_test_transaction(1, 6), 5).unwrap();
     assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 6), (1, 7), (1, 8)]);
     assert_eq!(pool.len(), 0);
 
     // A rejected batch is requeued, and its transactions that were executed elsewhere are dropped.
     for nonce in 6..9 {
-        pool.put_back(transaction(1, nonce));
+        pool.requeue_transaction(unsigned_test_transaction(1, nonce));
     }
     pool.advance_lane(&(AccountId([1; 32]), 0), 8);
     assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 8)]);
     assert_eq!(
-        pool.expire(Time(500)),
-        [6, 7].map(|nonce| transaction(1, nonce).unsigned.id())
+        pool.remove_expired_transactions(Time(500)),
+        [6, 7].map(|nonce| unsigned_test_transaction(1, nonce).unsigned.id())
     );
 
     // Requeuing also works after the lane was removed.
     pool.advance_lane(&(AccountId([1; 32]), 0), 9);
-    pool.put_back(transaction(1, 10));
-    pool.put_back(transaction(1, 9));
+    pool.requeue_transaction(unsigned_test_transaction(1, 10));
+    pool.requeue_transaction(unsigned_test_transaction(1, 9));
     assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 9), (1, 10)]);
 }
 
@@ -83,63 +87,67 @@ fn lane_is_taken_in_nonce_order_without_gaps() {
 /// in every block.
 #[test]
 fn rewound_lane_waits_for_skipped_nonce() {
-    let mut pool = Pool::new(10);
-    (0..3).for_each(|nonce| add(&mut pool, transaction(1, nonce), 0).unwrap());
+    let mut pool = TransactionPool::new(10);
+    (0..3).for_each(|nonce| {
+        add_local_transaction(&mut pool, unsigned_test_transaction(1, nonce), 0).unwrap()
+    });
     assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 0), (1, 1), (1, 2)]);
 
     pool.rewind_lane(&(AccountId([1; 32]), 0), 0, 0);
-    (1..3).for_each(|nonce| pool.put_back(transaction(1, nonce)));
-    assert!(!pool.has_ready() && pool.len() == 2);
+    (1..3).for_each(|nonce| pool.requeue_transaction(unsigned_test_transaction(1, nonce)));
+    assert!(!pool.has_ready_transactions() && pool.len() == 2);
 
-    add(&mut pool, transaction(1, 0), 0).unwrap();
+    add_local_transaction(&mut pool, unsigned_test_transaction(1, 0), 0).unwrap();
     assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 0), (1, 1), (1, 2)]);
 }
 
 #[test]
 fn expiry_frees_capacity_and_rewinds_the_lane() {
-    let mut pool = Pool::new(3);
-    add(&mut pool, transaction(1, 0), 0).unwrap();
+    let mut pool = TransactionPool::new(3);
+    add_local_transaction(&mut pool, unsigned_test_transaction(1, 0), 0).unwrap();
     assert_eq!(take_batch(&mut pool, 1 << 20), [(1, 0)]);
     assert!(
-        add(&mut pool, transaction(1, 0), 0).is_err(),
+        add_local_transaction(&mut pool, unsigned_test_transaction(1, 0), 0).is_err(),
         "it is on its way"
     );
 
-    (0..3).for_each(|sender| add(&mut pool, transaction(10 + sender, 5), 0).unwrap());
-    pool.expire(Time(1000));
+    (0..3).for_each(|sender| {
+        add_local_transaction(&mut pool, unsigned_test_transaction(10 + sender, 5), 0).unwrap()
+    });
+    pool.remove_expired_transactions(Time(1000));
     assert_eq!(
-        add(&mut pool, transaction(1, 0), 0),
+        add_local_transaction(&mut pool, unsigned_test_transaction(1, 0), 0),
         Err(PoolRejection::Used { nonce: 0, next: 1 })
     );
     assert_eq!(
-        add(&mut pool, transaction(1, 2), 0),
+        add_local_transaction(&mut pool, unsigned_test_transaction(1, 2), 0),
         Err(PoolRejection::Full)
     );
 
     let over: Vec<TransactionId> = (10..13)
-        .map(|sender| transaction(sender, 5).unsigned.id())
+        .map(|sender| unsigned_test_transaction(sender, 5).unsigned.id())
         .collect();
     assert_eq!(
-        pool.expire(Time(1001)),
+        pool.remove_expired_transactions(Time(1001)),
         over,
         "others may forget them as well"
     );
     assert_eq!((pool.count, pool.bytes, pool.lanes.len()), (0, 0, 0));
-    add(&mut pool, transaction(1, 0), 0).unwrap();
+    add_local_transaction(&mut pool, unsigned_test_transaction(1, 0), 0).unwrap();
 }
 
 #[test]
 fn pool_and_batch_respect_their_limits() {
-    let mut pool = Pool::new(4);
+    let mut pool = TransactionPool::new(4);
     for sender in 0..4 {
-        add(&mut pool, transaction(sender, 0), 0).unwrap();
+        add_local_transaction(&mut pool, unsigned_test_transaction(sender, 0), 0).unwrap();
     }
     assert_eq!(
-        add(&mut pool, transaction(9, 0), 0),
+        add_local_transaction(&mut pool, unsigned_test_transaction(9, 0), 0),
         Err(PoolRejection::Full)
     );
 
-    let one = encode(&transaction(0, 0)).len() + 8;
+    let one = encode(&unsigned_test_transaction(0, 0)).len() + 8;
     assert_eq!(take_batch(&mut pool, 8 + 2 * one), [(0, 0), (1, 0)]);
     assert_eq!(take_batch(&mut pool, 8 + 2 * one), [(2, 0), (3, 0)]);
     assert_eq!(take_batch(&mut pool, 8 + 2 * one), []);
@@ -148,28 +156,35 @@ fn pool_and_batch_respect_their_limits() {
 
 #[test]
 fn ready_transaction_evicts_from_gapped_lane() {
-    let mut pool = Pool::new(4);
+    let mut pool = TransactionPool::new(4);
     for (sender, nonce) in [(1, 0), (2, 5), (2, 6), (3, 9)] {
-        add(&mut pool, transaction(sender, nonce), 0).unwrap();
+        add_local_transaction(&mut pool, unsigned_test_transaction(sender, nonce), 0).unwrap();
     }
     assert_eq!(
-        add(&mut pool, transaction(4, 1), 0),
+        add_local_transaction(&mut pool, unsigned_test_transaction(4, 1), 0),
         Err(PoolRejection::Full),
         "it would wait as well"
     );
 
-    add(&mut pool, transaction(4, 0), 0).unwrap();
+    add_local_transaction(&mut pool, unsigned_test_transaction(4, 0), 0).unwrap();
     let second = (AccountId([2; 32]), 0);
     assert!(
         pool.has_waiting_transaction(&second, 5) && !pool.has_waiting_transaction(&second, 6),
         "the last of its lane went"
     );
 
-    let gone = pool.add(transaction(5, 0), 0, &TransactionSource::default());
-    assert_eq!(gone, Ok(vec![transaction(2, 5).unsigned.id()]));
-    add(&mut pool, transaction(5, 1), 0).unwrap();
+    let gone = pool.add(
+        unsigned_test_transaction(5, 0),
+        0,
+        &TransactionSource::default(),
+    );
     assert_eq!(
-        add(&mut pool, transaction(7, 0), 0),
+        gone,
+        Ok(vec![unsigned_test_transaction(2, 5).unsigned.id()])
+    );
+    add_local_transaction(&mut pool, unsigned_test_transaction(5, 1), 0).unwrap();
+    assert_eq!(
+        add_local_transaction(&mut pool, unsigned_test_transaction(7, 0), 0),
         Err(PoolRejection::Full),
         "all can be executed"
     );
@@ -182,7 +197,7 @@ fn ready_transaction_evicts_from_gapped_lane() {
 
     // A lane can also develop a gap after some of its transactions were taken.
     for (sender, nonce) in [(2, 0), (2, 2), (3, 1), (3, 2)] {
-        add(&mut pool, transaction(sender, nonce), 0).unwrap();
+        add_local_transaction(&mut pool, unsigned_test_transaction(sender, nonce), 0).unwrap();
     }
     assert_eq!(
         (take_batch(&mut pool, 1 << 20), pool.gapped.len()),
@@ -192,26 +207,36 @@ fn ready_transaction_evicts_from_gapped_lane() {
 
 #[test]
 fn one_token_may_use_half_of_the_pool() {
-    let mut pool = Pool::new(4);
+    let mut pool = TransactionPool::new(4);
     let shop = TransactionSource(Some("shop".into()));
     let wallet = TransactionSource(Some("wallet".into()));
-    (0..2).for_each(|sender| drop(pool.add(transaction(sender, 0), 0, &shop).unwrap()));
+    (0..2).for_each(|sender| {
+        drop(
+            pool.add(unsigned_test_transaction(sender, 0), 0, &shop)
+                .unwrap(),
+        )
+    });
     assert_eq!(
-        pool.add(transaction(2, 0), 0, &shop),
+        pool.add(unsigned_test_transaction(2, 0), 0, &shop),
         Err(PoolRejection::TooMany)
     );
-    (2..4).for_each(|sender| drop(pool.add(transaction(sender, 0), 0, &wallet).unwrap()));
+    (2..4).for_each(|sender| {
+        drop(
+            pool.add(unsigned_test_transaction(sender, 0), 0, &wallet)
+                .unwrap(),
+        )
+    });
 
     assert_eq!(take_batch(&mut pool, 1 << 20).len(), 4);
-    pool.add(transaction(4, 0), 0, &shop).unwrap();
+    pool.add(unsigned_test_transaction(4, 0), 0, &shop).unwrap();
     assert_eq!(pool.sources, [(shop, (1, pool.bytes))].into());
 }
 
 #[test]
 fn byte_quota_leaves_room_for_others_and_duties() {
-    let mut pool = Pool::new(50_000);
+    let mut pool = TransactionPool::new(50_000);
     let long = |sender| {
-        let mut transaction = transaction(sender, 0);
+        let mut transaction = unsigned_test_transaction(sender, 0);
         transaction.unsigned.body.payload = vec![0; MAX_POOL_BYTES / 4 - 1000];
         transaction
     };
@@ -220,8 +245,11 @@ fn byte_quota_leaves_room_for_others_and_duties() {
     (0..2).for_each(|sender| drop(pool.add(long(sender), 0, &shop).unwrap()));
     assert_eq!(pool.add(long(2), 0, &shop), Err(PoolRejection::TooMany));
 
-    (2..4).for_each(|sender| add(&mut pool, long(sender), 0).unwrap());
-    assert_eq!(add(&mut pool, long(4), 0), Err(PoolRejection::Full));
+    (2..4).for_each(|sender| add_local_transaction(&mut pool, long(sender), 0).unwrap());
+    assert_eq!(
+        add_local_transaction(&mut pool, long(4), 0),
+        Err(PoolRejection::Full)
+    );
 
     (0..2).for_each(|_| pool.add_system_transaction(long(4), 0));
     assert_eq!(pool.len(), 5);
@@ -230,40 +258,46 @@ fn byte_quota_leaves_room_for_others_and_duties() {
 /// Blocks included a lane's batches out of order. That is not a nonce gap, so nothing may be evicted.
 #[test]
 fn in_flight_nonce_is_not_a_gap() {
-    let mut pool = Pool::new(1);
+    let mut pool = TransactionPool::new(1);
     let lane = (AccountId([1; 32]), 0);
     for nonce in 0..3 {
-        add(&mut pool, transaction(1, nonce), 0).unwrap();
+        add_local_transaction(&mut pool, unsigned_test_transaction(1, nonce), 0).unwrap();
         assert_eq!(take_batch(&mut pool, 1 << 20), [(1, nonce)]);
     }
 
     pool.advance_lane(&lane, 1);
     pool.rewind_lane(&lane, 2, 1);
-    pool.put_back(transaction(1, 2));
+    pool.requeue_transaction(unsigned_test_transaction(1, 2));
     assert_eq!(
-        add(&mut pool, transaction(2, 0), 0),
+        add_local_transaction(&mut pool, unsigned_test_transaction(2, 0), 0),
         Err(PoolRejection::Full)
     );
 
     // If the preceding transaction was skipped because it could not pay, the lane does have a nonce
     // gap.
     pool.rewind_lane(&lane, 1, 1);
-    assert_eq!(add(&mut pool, transaction(2, 0), 0), Ok(()));
+    assert_eq!(
+        add_local_transaction(&mut pool, unsigned_test_transaction(2, 0), 0),
+        Ok(())
+    );
 }
 
 #[test]
 fn lost_relayed_nonce_is_a_gap() {
-    let mut pool = Pool::new(1);
+    let mut pool = TransactionPool::new(1);
     let lane = (AccountId([1; 32]), 0);
     for nonce in 0..2 {
-        add(&mut pool, transaction(1, nonce), 0).unwrap();
+        add_local_transaction(&mut pool, unsigned_test_transaction(1, nonce), 0).unwrap();
         assert_eq!(take_batch(&mut pool, 1 << 20), [(1, nonce)]);
         pool.forget_relayed_nonce(&lane, nonce);
     }
 
     pool.advance_lane(&lane, 1);
-    add(&mut pool, transaction(1, 2), 1).unwrap();
-    assert_eq!(add(&mut pool, transaction(2, 0), 0), Ok(()));
+    add_local_transaction(&mut pool, unsigned_test_transaction(1, 2), 1).unwrap();
+    assert_eq!(
+        add_local_transaction(&mut pool, unsigned_test_transaction(2, 0), 0),
+        Ok(())
+    );
 }
 
 #[test]
@@ -295,20 +329,23 @@ fn excess_proofs_wait_without_blocking_others() {
         proof: none(),
     };
 
-    let mut pool = Pool::new(100);
+    let mut pool = TransactionPool::new(100);
     let body = Act::Move(action).body();
     for (sender, nonce) in (0..40).map(|nonce| (1, nonce)).chain([(3, 0)]) {
-        let mut proven = transaction(sender, nonce);
+        let mut proven = unsigned_test_transaction(sender, nonce);
         proven.unsigned.body = body.clone();
-        add(&mut pool, proven, 0).unwrap();
+        add_local_transaction(&mut pool, proven, 0).unwrap();
     }
 
     assert_eq!(
-        (take_batch(&mut pool, 1 << 20).len(), pool.has_ready()),
+        (
+            take_batch(&mut pool, 1 << 20).len(),
+            pool.has_ready_transactions()
+        ),
         (32, false)
     );
 
-    add(&mut pool, transaction(2, 0), 0).unwrap();
+    add_local_transaction(&mut pool, unsigned_test_transaction(2, 0), 0).unwrap();
     assert_eq!(take_batch(&mut pool, 1 << 20), [(2, 0)]);
 
     pool.resume_deferred_lanes();

@@ -15,13 +15,15 @@ use wmall_ledger::LightClient;
 use wmall_proto::FileId;
 use wmall_rbft::PublicKey;
 
-use super::{LocalSnapshot, MAX_FETCHED_PART_BYTES, SnapshotError, Snapshots, UnfinishedGuard};
+use super::{
+    LocalSnapshot, MAX_FETCHED_PART_BYTES, SnapshotError, Snapshots, UnfinishedSnapshotGuard,
+};
 use crate::fault_point::FaultPoint;
 
 /// A snapshot download in progress.
 pub(crate) struct SnapshotDownload {
     snapshots: Arc<Snapshots>,
-    _open: UnfinishedGuard,
+    _open: UnfinishedSnapshotGuard,
     snapshot: Arc<LocalSnapshot>,
     /// Positions of the missing files in `LocalSnapshot::files`. The last one is fetched next.
     missing: Vec<usize>,
@@ -30,7 +32,7 @@ pub(crate) struct SnapshotDownload {
 }
 
 /// The next snapshot file to download.
-pub(crate) struct NextFile {
+pub(crate) struct NextSnapshotFile {
     pub(crate) file: FileId,
     /// Temporary path to write the file to.
     pub(crate) path: PathBuf,
@@ -56,14 +58,16 @@ impl SnapshotDownload {
         client: LightClient,
     ) -> Result<Self, String> {
         run_blocking(move || {
-            offered.check(client)?;
+            offered.verify_from_genesis(client)?;
 
             let _open = snapshots.register_unfinished_snapshot();
             let is_missing = |(number, file): &(usize, FileId)| {
-                offered.check_file(*number, &snapshots.path(file)).is_err()
+                offered
+                    .check_file(*number, &snapshots.file_path(file))
+                    .is_err()
             };
             let missing = offered
-                .files()
+                .file_ids()
                 .enumerate()
                 .filter(is_missing)
                 .map(|(number, _)| number)
@@ -81,9 +85,9 @@ impl SnapshotDownload {
     }
 
     /// Returns the next file to download, or `None` if all are present.
-    pub(crate) fn next(&self) -> Option<NextFile> {
+    pub(crate) fn next_missing_file(&self) -> Option<NextSnapshotFile> {
         let number = *self.missing.last()?;
-        let file = self.snapshot.files().nth(number)?;
+        let file = self.snapshot.file_ids().nth(number)?;
         let is_part = number < self.snapshot.index.parts.len();
         let max = if is_part {
             MAX_FETCHED_PART_BYTES
@@ -91,30 +95,31 @@ impl SnapshotDownload {
             32 * (self.snapshot.index.sequence.0 + 1)
         };
 
-        Some(NextFile {
+        Some(NextSnapshotFile {
             file,
-            path: self.snapshots.path(&file).with_extension("fetched"),
+            path: self.snapshots.file_path(&file).with_extension("fetched"),
             max_bytes: max,
         })
     }
 
     /// Returns the number of files that have arrived, and the number of all files.
     pub(crate) fn progress(&self) -> (u64, u64) {
-        let all = self.snapshot.files().count() as u64;
+        let all = self.snapshot.file_ids().count() as u64;
         (all - self.missing.len() as u64, all)
     }
 
-    /// Verifies and keeps the file that the caller has written for [`Self::next`]. Deletes it if it is
+    /// Verifies and keeps the file that the caller has written for [`Self::next_missing_file`]. Deletes it if it is
     /// invalid.
     pub(crate) async fn accept_file(&mut self) -> Result<(), String> {
-        let (Some(next), Some(number)) = (self.next(), self.missing.last().copied()) else {
+        let (Some(next), Some(number)) = (self.next_missing_file(), self.missing.last().copied())
+        else {
             return Ok(());
         };
 
         let snapshots = self.snapshots.clone();
         let snapshot = self.snapshot.clone();
         run_blocking(move || {
-            let kept = verify_and_keep(&snapshots, &snapshot, number, &next);
+            let kept = verify_and_keep_file(&snapshots, &snapshot, number, &next);
             let _ = fs::remove_file(&next.path);
             kept.map_err(|why| format!("snapshot file {}: {why}", next.file))
         })
@@ -139,7 +144,7 @@ impl SnapshotDownload {
                 .map_err(|e| e.to_string())?;
             FaultPoint::SnapshotKept.reach();
             snapshots
-                .at(snapshot.index.sequence)
+                .snapshot_at_height(snapshot.index.sequence)
                 .ok_or_else(|| "the fetched snapshot has been superseded by newer ones".into())
         })
         .await
@@ -147,11 +152,11 @@ impl SnapshotDownload {
 }
 
 /// Verifies that a downloaded file is the requested one, and moves it into place.
-fn verify_and_keep(
+fn verify_and_keep_file(
     snapshots: &Snapshots,
     snapshot: &LocalSnapshot,
     number: usize,
-    next: &NextFile,
+    next: &NextSnapshotFile,
 ) -> Result<(), SnapshotError> {
     snapshots.check_can_write()?;
     snapshot.check_file(number, &next.path)?;

@@ -29,11 +29,11 @@ use wmall_runtime::volume::free_bytes;
 
 use super::block_log::BlockLog;
 use super::file_id::file_id;
-use super::state::{LedgerState, NewState};
+use super::state::{LedgerState, ReplacementState};
 use crate::error::RunError;
 
-pub(crate) use self::fetch::{NextFile, SnapshotDownload};
-pub(crate) use self::opening::OpeningState;
+pub(crate) use self::fetch::{NextSnapshotFile, SnapshotDownload};
+pub(crate) use self::opening::SuccessorOpeningState;
 pub(crate) use self::succeed::InheritedSnapshot;
 pub use self::succeed::{SuccessionError, check_succession, succeed};
 pub(crate) use self::take::take;
@@ -42,7 +42,7 @@ pub(crate) use self::take::take;
 const SNAPSHOTS_KEPT: usize = 2;
 const INDEX_EXTENSION: &str = "index";
 /// Size of the read buffer for a history file, in leaves.
-const READ_BUFFER_LEAVES: usize = 1 << 15;
+const HISTORY_LEAVES_PER_READ_BUFFER: usize = 1 << 15;
 /// The largest part that is fetched from a peer or the archive. A part is loaded into memory whole. Version 1
 /// snapshots can have larger parts, which only the validator that wrote them can load.
 pub(crate) const MAX_FETCHED_PART_BYTES: u64 = 512 << 20;
@@ -61,7 +61,7 @@ pub(crate) struct LocalSnapshot {
 
 impl LocalSnapshot {
     /// Returns the ids of the snapshot's files: the parts in order, then the history.
-    pub(crate) fn files(&self) -> impl Iterator<Item = FileId> + '_ {
+    pub(crate) fn file_ids(&self) -> impl Iterator<Item = FileId> + '_ {
         self.index
             .parts
             .iter()
@@ -75,7 +75,7 @@ impl LocalSnapshot {
 
     /// Verifies the index against its checkpoint, and the checkpoint's signatures by following the validator
     /// sets from the genesis. `client` must trust the genesis validators.
-    fn check(&self, mut client: LightClient) -> Result<(), String> {
+    fn verify_from_genesis(&self, mut client: LightClient) -> Result<(), String> {
         let wrong = |why: &dyn std::fmt::Display| format!("snapshot verification failed: {why}");
         for end in &self.ends {
             if !end.is_last_of_its_epoch() {
@@ -94,13 +94,13 @@ impl LocalSnapshot {
             .map_err(|e| wrong(&e))
     }
 
-    /// Verifies the file at `path` against the checkpoint. `number` is its position in [`Self::files`].
+    /// Verifies the file at `path` against the checkpoint. `number` is its position in [`Self::file_ids`].
     fn check_file(&self, number: usize, path: &Path) -> Result<(), SnapshotError> {
         if number < self.index.parts.len() {
             return self.read_part(number, path).map(drop);
         }
         Ok(check_history(
-            read_history(path)?,
+            read_history_file_leaves(path)?,
             &self.checkpoint.checkpoint,
         )?)
     }
@@ -111,8 +111,8 @@ impl LocalSnapshot {
 }
 
 /// Streams the leaves of a history file.
-fn read_history(path: &Path) -> std::io::Result<impl Iterator<Item = Digest> + use<>> {
-    let mut file = BufReader::with_capacity(32 * READ_BUFFER_LEAVES, File::open(path)?);
+fn read_history_file_leaves(path: &Path) -> std::io::Result<impl Iterator<Item = Digest> + use<>> {
+    let mut file = BufReader::with_capacity(32 * HISTORY_LEAVES_PER_READ_BUFFER, File::open(path)?);
     Ok(std::iter::from_fn(move || {
         let mut leaf = [0; 32];
         file.read_exact(&mut leaf).ok().map(|()| Digest(leaf))
@@ -160,9 +160,9 @@ pub(crate) struct Snapshots {
 }
 
 /// A guard that protects the files of an unfinished snapshot from cleanup, since no index lists them yet.
-pub(crate) struct UnfinishedGuard(Arc<Snapshots>);
+pub(crate) struct UnfinishedSnapshotGuard(Arc<Snapshots>);
 
-impl Drop for UnfinishedGuard {
+impl Drop for UnfinishedSnapshotGuard {
     fn drop(&mut self) {
         self.0.unfinished.fetch_sub(1, Ordering::Relaxed);
     }
@@ -173,11 +173,11 @@ impl Snapshots {
     /// resume.
     pub(crate) fn open(directory: &Path, every: u64) -> Result<Self, SnapshotError> {
         fs::create_dir_all(directory)?;
-        Self::read(directory, every)
+        Self::open_read_only(directory, every)
     }
 
     /// Loads the snapshot indexes in `directory` without modifying it.
-    pub(crate) fn read(directory: &Path, every: u64) -> Result<Self, SnapshotError> {
+    pub(crate) fn open_read_only(directory: &Path, every: u64) -> Result<Self, SnapshotError> {
         let mut known = Vec::new();
         for entry in fs::read_dir(directory)? {
             let path = entry?.path();
@@ -222,7 +222,7 @@ impl Snapshots {
     }
 
     /// Returns the snapshot of the checkpoint at `sequence`.
-    pub(crate) fn at(&self, sequence: Sequence) -> Option<Arc<LocalSnapshot>> {
+    pub(crate) fn snapshot_at_height(&self, sequence: Sequence) -> Option<Arc<LocalSnapshot>> {
         self.lock()
             .iter()
             .find(|snapshot| snapshot.index.sequence == sequence)
@@ -235,17 +235,20 @@ impl Snapshots {
     /// Returns `None` unless there are [`SNAPSHOTS_KEPT`] snapshots whose parts exist and are small enough to fetch.
     pub(crate) fn first_block_to_retain(&self) -> Option<Sequence> {
         let fits = |part: &SnapshotPart| {
-            fs::metadata(self.path(&part.file)).is_ok_and(|m| m.len() <= MAX_FETCHED_PART_BYTES)
+            fs::metadata(self.file_path(&part.file))
+                .is_ok_and(|m| m.len() <= MAX_FETCHED_PART_BYTES)
         };
         let are_usable = self
             .all()
             .iter()
             .all(|snapshot| snapshot.index.parts.iter().all(fits));
-        self.oldest().filter(|_| are_usable).map(Sequence::next)
+        self.oldest_snapshot_height()
+            .filter(|_| are_usable)
+            .map(Sequence::next)
     }
 
     /// Returns the height of the oldest snapshot, or `None` while there are fewer than [`SNAPSHOTS_KEPT`].
-    pub(crate) fn oldest(&self) -> Option<Sequence> {
+    pub(crate) fn oldest_snapshot_height(&self) -> Option<Sequence> {
         let known = self.lock();
         known
             .first()
@@ -256,7 +259,7 @@ impl Snapshots {
     /// Returns the lowest height that a snapshot must have to be worth restoring, for a validator
     /// whose last block is `head`. The snapshot must be more than half a snapshot interval ahead of
     /// `head`.
-    pub(crate) fn min_useful_height(&self, head: Sequence) -> Sequence {
+    pub(crate) fn min_height_worth_restoring(&self, head: Sequence) -> Sequence {
         Sequence(head.0.saturating_add(self.interval / 2).saturating_add(1))
     }
 
@@ -265,11 +268,11 @@ impl Snapshots {
     pub(crate) fn is_due(&self, stable: Sequence) -> bool {
         let newest = self.newest().map_or(0, |newest| newest.index.sequence.0);
         let is_next = stable.0 > newest && stable.0 / self.interval > newest / self.interval;
-        is_next && stable.0 >= self.not_before.load(Ordering::Relaxed) && !self.is_taking()
+        is_next && stable.0 >= self.not_before.load(Ordering::Relaxed) && !self.is_taking_snapshot()
     }
 
     /// Whether a snapshot is being taken.
-    pub(crate) fn is_taking(&self) -> bool {
+    pub(crate) fn is_taking_snapshot(&self) -> bool {
         let taking = self.taking.lock().unwrap_or_else(PoisonError::into_inner);
         taking.as_ref().is_some_and(|taking| !taking.is_finished())
     }
@@ -308,7 +311,7 @@ impl Snapshots {
 
     /// Aborts the snapshot in progress, if any, and waits for its thread. Call this before replacing or
     /// closing the state that the thread reads.
-    pub(crate) fn interrupt(&self) {
+    pub(crate) fn abort_snapshot_in_progress(&self) {
         let taking = self
             .taking
             .lock()
@@ -334,21 +337,21 @@ impl Snapshots {
     }
 
     /// Registers an unfinished snapshot. Cleanup spares its files while the guard is held.
-    pub(crate) fn register_unfinished_snapshot(self: &Arc<Self>) -> UnfinishedGuard {
+    pub(crate) fn register_unfinished_snapshot(self: &Arc<Self>) -> UnfinishedSnapshotGuard {
         self.unfinished.fetch_add(1, Ordering::Relaxed);
-        UnfinishedGuard(self.clone())
+        UnfinishedSnapshotGuard(self.clone())
     }
 
     /// Returns the local path of a snapshot file.
-    pub(crate) fn path(&self, file: &FileId) -> PathBuf {
+    pub(crate) fn file_path(&self, file: &FileId) -> PathBuf {
         self.directory.join(file.to_string())
     }
 
     /// Whether a file belongs to a retained snapshot, and so may be served to peers.
-    pub(crate) fn has(&self, file: &FileId) -> bool {
+    pub(crate) fn has_file(&self, file: &FileId) -> bool {
         self.lock()
             .iter()
-            .any(|snapshot| snapshot.files().any(|known| known == *file))
+            .any(|snapshot| snapshot.file_ids().any(|known| known == *file))
     }
 
     /// Syncs the file at `path` and renames it to its file id.
@@ -356,20 +359,20 @@ impl Snapshots {
         let file = File::open(path)?;
         file.sync_all()?;
         let id = file_id(BufReader::new(file))?;
-        fs::rename(path, self.path(&id))?;
+        fs::rename(path, self.file_path(&id))?;
         Ok(id)
     }
 
     /// Writes and syncs a part, unless a file with its id already exists.
     fn write_part_if_missing(&self, bytes: &[u8]) -> Result<FileId, SnapshotError> {
         let id = file_id(bytes)?;
-        if !self.path(&id).exists() {
+        if !self.file_path(&id).exists() {
             self.check_can_write()?;
             let path = self.directory.join("part.new");
             let mut file = File::create(&path)?;
             file.write_all(bytes)?;
             file.sync_all()?;
-            fs::rename(path, self.path(&id))?;
+            fs::rename(path, self.file_path(&id))?;
         }
         Ok(id)
     }
@@ -397,7 +400,7 @@ impl Snapshots {
     }
 
     /// Discards an unusable snapshot by deleting its index.
-    pub(crate) fn forget(&self, sequence: Sequence) -> Result<(), SnapshotError> {
+    pub(crate) fn discard_snapshot(&self, sequence: Sequence) -> Result<(), SnapshotError> {
         self.lock()
             .retain(|snapshot| snapshot.index.sequence != sequence);
         match fs::remove_file(
@@ -420,7 +423,7 @@ impl Snapshots {
         let mut kept = BTreeSet::new();
         for snapshot in self.lock().iter() {
             kept.insert(snapshot.index_file_name());
-            kept.extend(snapshot.files().map(|file| file.to_string()));
+            kept.extend(snapshot.file_ids().map(|file| file.to_string()));
         }
 
         for entry in fs::read_dir(&self.directory)? {
@@ -447,7 +450,7 @@ impl Snapshots {
             .parts
             .get(number)
             .ok_or(BadSnapshot::Part(number))?;
-        let path = self.path(&part.file);
+        let path = self.file_path(&part.file);
 
         let leaves = snapshot.read_part(number, &path);
         if matches!(leaves, Err(SnapshotError::Bad(_))) {
@@ -460,16 +463,16 @@ impl Snapshots {
     pub(crate) fn add_parts_to_state(
         &self,
         snapshot: &LocalSnapshot,
-        state: &NewState,
+        state: &ReplacementState,
     ) -> Result<(), SnapshotError> {
         for number in 0..snapshot.index.parts.len() {
-            state.add(self.read_verified_part(snapshot, number)?)?;
+            state.add_leaves(self.read_verified_part(snapshot, number)?)?;
         }
         Ok(())
     }
 
     /// Replaces `state` with the state of a snapshot. Used at start-up.
-    pub(crate) fn load(
+    pub(crate) fn restore_into_state(
         &self,
         snapshot: &LocalSnapshot,
         state: &mut LedgerState,
@@ -486,7 +489,9 @@ impl Snapshots {
         &self,
         snapshot: &LocalSnapshot,
     ) -> Result<impl Iterator<Item = Digest> + use<>, SnapshotError> {
-        Ok(read_history(&self.path(&snapshot.index.history))?)
+        Ok(read_history_file_leaves(
+            &self.file_path(&snapshot.index.history),
+        )?)
     }
 
     /// Whether a snapshot's history contains the local block at `height`.
@@ -500,14 +505,14 @@ impl Snapshots {
             self.read_history_leaves(snapshot)?,
             &snapshot.checkpoint.checkpoint,
         )?;
-        Ok(
-            self.read_history_leaves(snapshot)?.nth(height.0 as usize)
-                == Some(blocks.leaf(height)?),
-        )
+        Ok(self.read_history_leaves(snapshot)?.nth(height.0 as usize)
+            == Some(blocks.history_leaf_at(height)?))
     }
 
     /// Streams the history leaves of the newest snapshot whose history file verifies.
-    pub(crate) fn newest_history(&self) -> Option<impl Iterator<Item = Digest> + use<>> {
+    pub(crate) fn newest_verified_history_leaves(
+        &self,
+    ) -> Option<impl Iterator<Item = Digest> + use<>> {
         self.all().into_iter().rev().find_map(|snapshot| {
             check_history(
                 self.read_history_leaves(&snapshot).ok()?,
@@ -528,6 +533,7 @@ impl Snapshots {
             self.read_history_leaves(snapshot)?,
             &snapshot.checkpoint.checkpoint,
         )?;
-        Ok(blocks.restart_after(snapshot.index.sequence, self.read_history_leaves(snapshot)?)?)
+        Ok(blocks
+            .restart_after_block(snapshot.index.sequence, self.read_history_leaves(snapshot)?)?)
     }
 }

@@ -16,7 +16,7 @@ const MAX_ENTRIES_PER_BALANCE_PAGE: usize = 10_000;
 
 /// The state of a successor chain before its first block. A successor is a new chain that starts
 /// from an earlier chain's last state.
-pub(crate) struct OpeningState {
+pub(crate) struct SuccessorOpeningState {
     inherited: InheritedSnapshot,
     genesis: Genesis,
     sections: Sections,
@@ -24,7 +24,7 @@ pub(crate) struct OpeningState {
     writes: OnceLock<Writes>,
 }
 
-impl OpeningState {
+impl SuccessorOpeningState {
     pub(crate) fn new(inherited: InheritedSnapshot, genesis: Genesis, sections: Sections) -> Self {
         Self {
             inherited,
@@ -34,7 +34,7 @@ impl OpeningState {
         }
     }
 
-    fn writes(&self) -> Result<&Writes, StateError> {
+    fn genesis_writes(&self) -> Result<&Writes, StateError> {
         if let Some(writes) = self.writes.get() {
             return Ok(writes);
         }
@@ -45,14 +45,14 @@ impl OpeningState {
     }
 
     /// Returns the predecessor's checkpoint that the genesis names.
-    pub(crate) fn checkpoint(&self) -> &Checkpoint {
+    pub(crate) fn predecessor_checkpoint(&self) -> &Checkpoint {
         self.inherited.checkpoint()
     }
 
     /// Returns a page of all accounts' balances.
-    pub(crate) fn balances(&self, from: Key) -> Result<InheritedBalancesView, StateError> {
-        balances(
-            &WithWrites(&self.inherited, self.writes()?),
+    pub(crate) fn balances_page(&self, from: Key) -> Result<InheritedBalancesView, StateError> {
+        read_balances_page(
+            &WithWrites(&self.inherited, self.genesis_writes()?),
             from,
             MAX_ENTRIES_PER_BALANCE_PAGE,
         )
@@ -72,8 +72,8 @@ impl OpeningState {
             None => keys[1][16..].fill(u8::MAX),
         }
 
-        let entries =
-            WithWrites(&self.inherited, self.writes()?).entries(keys[0]..=keys[1], max + 1)?;
+        let entries = WithWrites(&self.inherited, self.genesis_writes()?)
+            .entries(keys[0]..=keys[1], max + 1)?;
         let holdings = entries
             .into_iter()
             .filter(|(key, _)| *key != account_key(account));
@@ -83,7 +83,11 @@ impl OpeningState {
 
 /// Reads up to `max` state entries, starting at the key `from`, and returns those that are account
 /// balances, with the key at which the next page starts.
-fn balances(state: &dyn State, from: Key, max: usize) -> Result<InheritedBalancesView, StateError> {
+fn read_balances_page(
+    state: &dyn State,
+    from: Key,
+    max: usize,
+) -> Result<InheritedBalancesView, StateError> {
     let mut entries = state.entries(from..=[u8::MAX; 32], max + 1)?;
     let mut page = InheritedBalancesView::default();
     page.next = entries.get(max).map(|(key, _)| Hex(*key));
@@ -142,7 +146,7 @@ mod tests {
             let mut found = Vec::new();
             let mut next = Some(Hex([0; 32]));
             while let Some(from) = next {
-                let page = balances(&state, from.0, max).unwrap();
+                let page = read_balances_page(&state, from.0, max).unwrap();
                 found.extend(
                     page.balances
                         .iter()

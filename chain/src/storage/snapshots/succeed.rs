@@ -10,7 +10,7 @@ use wmall_rbft::{Digest, Sequence};
 use wmall_runtime::folder::write_durably;
 
 use super::{LocalSnapshot, SnapshotError, Snapshots};
-use crate::storage::state::NewState;
+use crate::storage::state::ReplacementState;
 
 /// Subdirectory of the genesis directory that holds the predecessor's snapshot.
 const PREDECESSOR_DIRECTORY: &str = "predecessor";
@@ -55,14 +55,14 @@ fn directory_error(path: &Path, why: &dyn std::fmt::Display) -> SuccessionError 
 }
 
 /// Whether all parts of a snapshot are present and match its index.
-fn is_complete(found: &Snapshots, snapshot: &LocalSnapshot) -> bool {
+fn is_snapshot_complete(found: &Snapshots, snapshot: &LocalSnapshot) -> bool {
     snapshot
         .index
         .parts
         .iter()
         .enumerate()
         .all(|(number, part)| {
-            let bytes = fs::read(found.path(&part.file));
+            let bytes = fs::read(found.file_path(&part.file));
             bytes.is_ok_and(|bytes| snapshot.index.read_part(number, &bytes).is_ok())
         })
 }
@@ -77,9 +77,11 @@ pub fn succeed(
     genesis: &Path,
 ) -> Result<Predecessor, SuccessionError> {
     let first = LightClient::new(old).map_err(|e| directory_error(genesis, &e))?;
-    let found = Snapshots::read(snapshots, u64::MAX).map_err(|e| directory_error(snapshots, &e))?;
+    let found = Snapshots::open_read_only(snapshots, u64::MAX)
+        .map_err(|e| directory_error(snapshots, &e))?;
     let is_good = |snapshot: &&Arc<LocalSnapshot>| {
-        snapshot.check(first.clone()).is_ok() && is_complete(&found, snapshot)
+        snapshot.verify_from_genesis(first.clone()).is_ok()
+            && is_snapshot_complete(&found, snapshot)
     };
     let all = found.all();
     let newest = all.iter().rev().find(is_good);
@@ -89,8 +91,8 @@ pub fn succeed(
     let directory = genesis.join(PREDECESSOR_DIRECTORY);
     let copy = || {
         fs::create_dir_all(&directory)?;
-        for file in newest.files() {
-            fs::copy(found.path(&file), directory.join(file.to_string()))?;
+        for file in newest.file_ids() {
+            fs::copy(found.file_path(&file), directory.join(file.to_string()))?;
         }
         let index = wmall_ledger::encode(&**newest);
         Ok::<_, SnapshotError>(write_durably(
@@ -138,7 +140,7 @@ pub fn check_succession(
     };
 
     let path = directory.join(PREDECESSOR_DIRECTORY);
-    if !is_complete(&snapshots, &snapshot) {
+    if !is_snapshot_complete(&snapshots, &snapshot) {
         let checkpoint = snapshot.checkpoint.checkpoint.digest();
         return Err(SuccessionError::NoState {
             path: path.display().to_string(),
@@ -149,7 +151,7 @@ pub fn check_succession(
     if let Some(old) = old {
         let client = LightClient::new(old).map_err(|e| directory_error(directory, &e))?;
         snapshot
-            .check(client)
+            .verify_from_genesis(client)
             .map_err(|e| directory_error(&path, &e))?;
     }
 
@@ -178,8 +180,8 @@ impl InheritedSnapshot {
         };
 
         let directory = directory.join(PREDECESSOR_DIRECTORY);
-        let snapshots =
-            Snapshots::read(&directory, u64::MAX).map_err(|e| directory_error(&directory, &e))?;
+        let snapshots = Snapshots::open_read_only(&directory, u64::MAX)
+            .map_err(|e| directory_error(&directory, &e))?;
         let matches_genesis = |snapshot: &Arc<LocalSnapshot>| {
             let checkpoint = &snapshot.checkpoint.checkpoint;
             checkpoint.digest().0 == predecessor.checkpoint
@@ -202,7 +204,7 @@ impl InheritedSnapshot {
     }
 
     /// Verifies each part of the snapshot and adds its leaves to `state`.
-    pub(crate) fn build(&self, state: &NewState) -> Result<(), StateError> {
+    pub(crate) fn load_into_state(&self, state: &ReplacementState) -> Result<(), StateError> {
         self.snapshots
             .add_parts_to_state(&self.snapshot, state)
             .map_err(|e| StateError(e.to_string()))
@@ -225,8 +227,8 @@ impl State for InheritedSnapshot {
         };
 
         let mut found = Vec::new();
-        for number in index.parts_with(&keys) {
-            let path = self.snapshots.path(&index.parts[number].file);
+        for number in index.parts_overlapping(&keys) {
+            let path = self.snapshots.file_path(&index.parts[number].file);
             let bytes = fs::read(path).map_err(|why| damaged(&why))?;
             let leaves = index
                 .read_part(number, &bytes)

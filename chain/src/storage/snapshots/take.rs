@@ -25,7 +25,7 @@ pub(crate) fn take(
 ) -> Result<(), SnapshotError> {
     let _open = snapshots.register_unfinished_snapshot();
     let count = checkpoint.checkpoint.leaves;
-    let cut = take_parts(
+    let cut = write_snapshot_parts(
         snapshots,
         PartCutter::new(count, snapshots.part_bytes),
         leaves,
@@ -41,7 +41,7 @@ pub(crate) fn take(
     snapshots.check_can_write()?;
     let path = snapshots.directory.join("history.new");
     let mut out = BufWriter::new(File::create(&path)?);
-    blocks.each_leaf(sequence, |leaf| out.write_all(&leaf.0))?;
+    blocks.for_each_history_leaf(sequence, |leaf| out.write_all(&leaf.0))?;
     out.flush()?;
 
     let index = SnapshotIndex {
@@ -61,7 +61,7 @@ pub(crate) fn take(
 
 /// Writes the parts. Each is hashed and written while the leaves of the next are read, so two parts are in
 /// memory at a time.
-fn take_parts(
+fn write_snapshot_parts(
     snapshots: &Snapshots,
     mut cutter: PartCutter,
     leaves: impl Iterator<Item = Result<Vec<Leaf>, StateError>>,

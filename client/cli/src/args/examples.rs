@@ -232,7 +232,7 @@ mod tests {
     use super::super::Args;
     use super::*;
 
-    static COMMAND: LazyLock<clap::Command> = LazyLock::new(crate::args::command);
+    static COMMAND: LazyLock<clap::Command> = LazyLock::new(crate::args::full_command_definition);
     /// The command definition, with the global options copied into each subcommand.
     static BUILT_COMMAND: LazyLock<clap::Command> = LazyLock::new(|| {
         let mut command = COMMAND.clone();
@@ -241,17 +241,17 @@ mod tests {
     });
 
     /// Returns the full name of every command that has no subcommands.
-    fn leaves(command: &clap::Command, path: &str) -> Vec<String> {
+    fn leaf_command_names(command: &clap::Command, path: &str) -> Vec<String> {
         if !command.has_subcommands() {
             return vec![path.trim().to_string()];
         }
         command
             .get_subcommands()
-            .flat_map(|inner| leaves(inner, &format!("{path} {}", inner.get_name())))
+            .flat_map(|inner| leaf_command_names(inner, &format!("{path} {}", inner.get_name())))
             .collect()
     }
 
-    fn token() -> String {
+    fn sample_join_token() -> String {
         let address = || "127.0.0.1:1".parse().unwrap();
         let token = JoinToken {
             cluster: ClusterId([0; 16]),
@@ -272,7 +272,7 @@ mod tests {
     /// redirections and comments are ignored.
     fn assert_parses(line: &str) {
         let ids = "0".repeat(64);
-        let token = token();
+        let token = sample_join_token();
         let value = |word: &str| match word {
             "$READER" => wmall_client::ReaderKey::generate().id().to_string(),
             "$CID" | "$ACCOUNT" | "$ID" | "$TX" | "$KEY" | "ACCOUNT" | "KEY" => ids.clone(),
@@ -322,7 +322,7 @@ mod tests {
 
     /// Asserts that the subcommands and options in `line` exist. A command quoted in prose may omit arguments
     /// or list alternatives, so it is not parsed in full.
-    fn assert_words_are_known(line: &str) {
+    fn assert_subcommands_and_options_exist(line: &str) {
         let mut command = &*BUILT_COMMAND;
         let mut is_value = false;
         for word in line
@@ -347,7 +347,7 @@ mod tests {
     }
 
     /// Returns the `wmall` commands in a Markdown document's code blocks, one per element.
-    fn commands_in(text: &str) -> Vec<String> {
+    fn commands_in_markdown(text: &str) -> Vec<String> {
         let blocks = text.split("```").skip(1).step_by(2);
         let lines = blocks.flat_map(|block| {
             let whole = block.replace("\\\n", " ");
@@ -378,9 +378,9 @@ mod tests {
                 // formats.md is skipped: its file headers and hash contexts also start with "wmall ".
                 in_sentences
                     .filter(|_| !path.ends_with("formats.md"))
-                    .for_each(assert_words_are_known);
+                    .for_each(assert_subcommands_and_options_exist);
 
-                let commands = commands_in(&text);
+                let commands = commands_in_markdown(&text);
                 commands.iter().for_each(|line| assert_parses(line));
                 count += commands.len();
             }
@@ -393,7 +393,7 @@ mod tests {
     fn each_command_has_an_example_that_parses() {
         EXAMPLES.iter().for_each(|example| assert_parses(example));
 
-        for leaf in leaves(&COMMAND, "") {
+        for leaf in leaf_command_names(&COMMAND, "") {
             let command = leaf.split(' ').fold(&*COMMAND, |outer, name| {
                 outer.find_subcommand(name).unwrap()
             });

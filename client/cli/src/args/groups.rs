@@ -8,7 +8,7 @@ struct CommandGroup {
     example: &'static str,
 }
 
-const GROUPS: &[CommandGroup] = &[
+const HELP_COMMAND_GROUPS: &[CommandGroup] = &[
     CommandGroup {
         title: "For users of the store",
         commands: &[
@@ -121,7 +121,7 @@ pub(super) fn with_grouped_help(root: Command) -> Command {
         title,
         commands,
         example,
-    } in GROUPS
+    } in HELP_COMMAND_GROUPS
     {
         text += &format!("{heading}{title}:{heading:#}\n");
         for name in *commands {
@@ -156,7 +156,7 @@ pub(super) fn with_short_help(root: Command) -> Command {
     let mut text = String::new();
     for CommandGroup {
         title, commands, ..
-    } in GROUPS
+    } in HELP_COMMAND_GROUPS
     {
         text += &format!("{heading}{title}:{heading:#}\n");
         text.extend(
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn short_help_fits_one_screen() {
-        let help = with_short_help(crate::args::command())
+        let help = with_short_help(crate::args::full_command_definition())
             .render_help()
             .to_string();
         assert!(
@@ -186,8 +186,8 @@ mod tests {
 
     #[test]
     fn every_command_is_in_one_group() {
-        let mut root = crate::args::command();
-        let mut grouped: Vec<&str> = GROUPS
+        let mut root = crate::args::full_command_definition();
+        let mut grouped: Vec<&str> = HELP_COMMAND_GROUPS
             .iter()
             .flat_map(|group| group.commands)
             .copied()
@@ -197,7 +197,7 @@ mod tests {
         all.sort_unstable();
         assert_eq!(grouped, all);
 
-        for CommandGroup { example, .. } in GROUPS {
+        for CommandGroup { example, .. } in HELP_COMMAND_GROUPS {
             root.clone()
                 .try_get_matches_from(example.replace("$ACCOUNT", &"0".repeat(64)).split(' '))
                 .unwrap();

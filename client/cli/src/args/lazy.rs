@@ -7,11 +7,11 @@ use clap::{ArgMatches, Command, Error, FromArgMatches, Subcommand};
 
 thread_local! {
     /// Whether to skip the groups that the command line does not name. This is a thread-local
-    /// because clap's derived code passes no context to [`Lazy`].
+    /// because clap's derived code passes no context to [`LazySubcommands`].
     static SKIP_UNNAMED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Builds the command definition with `define`, but omits the subcommands of each [`Lazy`] group
+/// Builds the command definition with `define`, but omits the subcommands of each [`LazySubcommands`] group
 /// whose name is not on this process's command line. This shortens start-up.
 pub(super) fn define_only_requested_groups(define: fn() -> Command) -> Command {
     SKIP_UNNAMED.set(true);
@@ -22,9 +22,9 @@ pub(super) fn define_only_requested_groups(define: fn() -> Command) -> Command {
 
 /// A group of subcommands that [`define_only_requested_groups`] may skip.
 #[derive(Debug)]
-pub(crate) struct Lazy<T>(pub(crate) T);
+pub(crate) struct LazySubcommands<T>(pub(crate) T);
 
-impl<T: Subcommand> Subcommand for Lazy<T> {
+impl<T: Subcommand> Subcommand for LazySubcommands<T> {
     fn augment_subcommands(group: Command) -> Command {
         if SKIP_UNNAMED.get() && std::env::args_os().all(|word| word != group.get_name()) {
             return group;
@@ -41,7 +41,7 @@ impl<T: Subcommand> Subcommand for Lazy<T> {
     }
 }
 
-impl<T: FromArgMatches> FromArgMatches for Lazy<T> {
+impl<T: FromArgMatches> FromArgMatches for LazySubcommands<T> {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
         T::from_arg_matches(matches).map(Self)
     }

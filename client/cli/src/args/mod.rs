@@ -22,7 +22,7 @@ use crate::cmd::cluster::keys::{KeyCommand, ShareArgs};
 use crate::cmd::cluster::layout::LayoutCommand;
 use crate::cmd::cluster::meta::MetaCommand;
 use crate::cmd::cluster::support::SupportCommand;
-use crate::cmd::cluster::topology::{DiskCommand, NodeCommand, PgCommand};
+use crate::cmd::cluster::topology::{DiskCommand, NodeCommand, PlacementGroupCommand};
 use crate::cmd::cluster::upgrade::UpgradeCommand;
 use crate::cmd::equity::gov::GovCommand;
 use crate::cmd::equity::growth::GrowthCommand;
@@ -68,7 +68,7 @@ use crate::cmd::web::{ExplorerCommand, WalletCommand};
 use crate::exit::Failure;
 use crate::format::Format;
 
-pub(crate) use self::lazy::Lazy;
+pub(crate) use self::lazy::LazySubcommands;
 
 const VERSION: &str = concat!(
     env!("CARGO_PKG_VERSION"),
@@ -86,7 +86,8 @@ pub(crate) fn parse() -> Args {
 /// The fast path of parsing, which defines only the command groups that the command line names.
 /// Returns `None` if the command line is invalid or asks for help.
 fn try_parse_fast() -> Option<Args> {
-    let command = with_hyphen_values(lazy::define_only_requested_groups(Args::command));
+    let command =
+        allow_values_starting_with_hyphen(lazy::define_only_requested_groups(Args::command));
     Args::from_arg_matches(&command.try_get_matches().ok()?).ok()
 }
 
@@ -94,9 +95,9 @@ fn try_parse_fast() -> Option<Args> {
 fn parse_with_help() -> Args {
     let wants_all = std::env::args_os().any(|word| word == "--help" || word == "help");
     let mut command = if wants_all {
-        command()
+        full_command_definition()
     } else {
-        groups::with_short_help(command())
+        groups::with_short_help(full_command_definition())
     };
 
     let found = command.try_get_matches_from_mut(std::env::args_os());
@@ -115,7 +116,8 @@ fn exit_with_usage(error: &clap::Error) -> ! {
 
     if error.kind() == ErrorKind::InvalidSubcommand
         && let Some(ContextValue::String(unknown)) = error.get(ContextKind::InvalidSubcommand)
-        && let Some(hint) = suggest::suggestions_for_unknown_command(&command(), &words, unknown)
+        && let Some(hint) =
+            suggest::suggestions_for_unknown_command(&full_command_definition(), &words, unknown)
     {
         let hint = if format == Format::Table {
             hint.replace('\n', "\n       ")
@@ -164,13 +166,15 @@ fn requested_format(words: impl Iterator<Item = String>) -> Format {
 }
 
 /// Builds the complete command definition, including examples and grouped help.
-pub(crate) fn command() -> clap::Command {
-    groups::with_grouped_help(examples::with_examples(with_hyphen_values(Args::command())))
+pub(crate) fn full_command_definition() -> clap::Command {
+    groups::with_grouped_help(examples::with_examples(allow_values_starting_with_hyphen(
+        Args::command(),
+    )))
 }
 
 /// Lets every option that requires a value accept one that starts with a hyphen, as object and file names
 /// may.
-fn with_hyphen_values(command: clap::Command) -> clap::Command {
+fn allow_values_starting_with_hyphen(command: clap::Command) -> clap::Command {
     let any_value = |arg: clap::Arg| {
         let has_value = arg.get_action().takes_values()
             && arg.get_num_args().is_none_or(|n| n.min_values() > 0);
@@ -182,7 +186,7 @@ fn with_hyphen_values(command: clap::Command) -> clap::Command {
     };
     command
         .mut_args(any_value)
-        .mut_subcommands(with_hyphen_values)
+        .mut_subcommands(allow_values_starting_with_hyphen)
 }
 
 /// A replicated, content-addressed storage cluster and a BFT ledger that archives its blocks in it.
@@ -242,10 +246,10 @@ pub(crate) enum Command {
     Undelete(UndeleteArgs),
     /// Show a file's chunks and redundancy.
     #[command(subcommand)]
-    File(Lazy<FileCommand>),
+    File(LazySubcommands<FileCommand>),
     /// Show where a chunk's pieces are stored.
     #[command(subcommand)]
-    Chunk(Lazy<ChunkCommand>),
+    Chunk(LazySubcommands<ChunkCommand>),
     /// Check that a file is stored intact.
     ///
     /// Verifies the file's manifest, asks each disk for a signed confirmation of its pieces, and reads every
@@ -278,7 +282,7 @@ pub(crate) enum Command {
     },
     /// Inspect the configuration of a client, node or validator.
     #[command(subcommand)]
-    Config(Lazy<ConfigCommand>),
+    Config(LazySubcommands<ConfigCommand>),
     /// Show how full the cluster is, and plan its growth.
     ///
     /// Reports the completeness ratio, which is the space needed at full redundancy divided by the usable
@@ -296,148 +300,148 @@ pub(crate) enum Command {
     Events(EventsArgs),
     /// List, drain and configure nodes, and manage join tokens.
     #[command(subcommand)]
-    Node(Lazy<NodeCommand>),
+    Node(LazySubcommands<NodeCommand>),
     /// List, drain, replace and remove the disks of data nodes.
     #[command(subcommand)]
-    Disk(Lazy<DiskCommand>),
+    Disk(LazySubcommands<DiskCommand>),
     /// Stage, preview and apply changes to disk weights and zones.
     #[command(subcommand)]
-    Layout(Lazy<LayoutCommand>),
+    Layout(LazySubcommands<LayoutCommand>),
     /// Inspect placement groups.
     #[command(subcommand)]
-    Pg(Lazy<PgCommand>),
+    Pg(LazySubcommands<PlacementGroupCommand>),
     /// List and control drain and disk replacement jobs.
     #[command(subcommand)]
-    Job(Lazy<JobCommand>),
+    Job(LazySubcommands<JobCommand>),
     /// Check and finalize a rolling upgrade.
     #[command(subcommand)]
-    Upgrade(Lazy<UpgradeCommand>),
+    Upgrade(LazySubcommands<UpgradeCommand>),
     /// Copy a first-release (format 1) cluster into this cluster.
     ///
     /// If the migration is interrupted, run the same command again to resume it.
     Migrate(MigrateArgs),
     /// Collect diagnostics for support.
     #[command(subcommand)]
-    Support(Lazy<SupportCommand>),
+    Support(LazySubcommands<SupportCommand>),
     /// Manage pools, which set the redundancy of stored data.
     #[command(subcommand)]
-    Pool(Lazy<PoolCommand>),
+    Pool(LazySubcommands<PoolCommand>),
     /// Manage buckets, the namespaces that contain objects.
     #[command(subcommand)]
-    Bucket(Lazy<BucketCommand>),
+    Bucket(LazySubcommands<BucketCommand>),
     /// Encrypt a bucket on the client, and manage its readers.
     #[command(subcommand)]
-    Seal(Lazy<SealCommand>),
+    Seal(LazySubcommands<SealCommand>),
     /// Manage users and their bucket permissions.
     #[command(subcommand)]
-    User(Lazy<UserCommand>),
+    User(LazySubcommands<UserCommand>),
     /// Show the audit log of administrative actions.
     ///
     /// The entries form a hash chain, and each one is verified against the previous one.
     Audit(AuditArgs),
     /// Manage the metadata nodes: membership, backup and recovery.
     #[command(subcommand)]
-    Meta(Lazy<MetaCommand>),
+    Meta(LazySubcommands<MetaCommand>),
     /// Set up a new cluster, and issue certificates offline.
     #[command(subcommand)]
-    Cluster(Lazy<ClusterCommand>),
+    Cluster(LazySubcommands<ClusterCommand>),
     /// Initialise, check and run a metadata node.
     #[command(subcommand)]
-    MetadataNode(Lazy<RoleCommand<MetadataJoinArgs>>),
+    MetadataNode(LazySubcommands<RoleCommand<MetadataJoinArgs>>),
     /// Initialise, check and run a data node.
     #[command(subcommand)]
-    DataNode(Lazy<RoleCommand<DataJoinArgs>>),
+    DataNode(LazySubcommands<RoleCommand<DataJoinArgs>>),
     /// Initialise, check and run an S3 and HTTP gateway.
     #[command(subcommand)]
-    Gateway(Lazy<RoleCommand<GatewayJoinArgs>>),
+    Gateway(LazySubcommands<RoleCommand<GatewayJoinArgs>>),
     /// Manage the access keys of S3 clients.
     #[command(subcommand)]
-    Key(Lazy<KeyCommand>),
+    Key(LazySubcommands<KeyCommand>),
     /// Print a presigned URL for an object.
     ///
     /// Signs with the key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, for the gateway in AWS_ENDPOINT_URL.
     Share(ShareArgs),
     /// Work with accounts, transactions, blocks and governance.
     #[command(subcommand)]
-    Chain(Lazy<ChainCommand>),
+    Chain(LazySubcommands<ChainCommand>),
     /// Create, issue and list the assets of the chain.
     #[command(subcommand)]
-    Asset(Lazy<AssetCommand>),
+    Asset(LazySubcommands<AssetCommand>),
     /// Admit merchants and other members, and manage their staff.
     #[command(subcommand)]
-    Member(Lazy<MemberCommand>),
+    Member(LazySubcommands<MemberCommand>),
     /// Award, redeem and import a merchant's loyalty points.
     #[command(subcommand)]
-    Points(Lazy<PointsCommand>),
+    Points(LazySubcommands<PointsCommand>),
     /// Mint and withdraw POINT, and show its backing.
     #[command(subcommand)]
-    Reserve(Lazy<ReserveCommand>),
+    Reserve(LazySubcommands<ReserveCommand>),
     /// Post rates, and sell, buy or convert points.
     #[command(subcommand)]
-    Exchange(Lazy<ExchangeCommand>),
+    Exchange(LazySubcommands<ExchangeCommand>),
     /// Manage a merchant's deposit and statements.
     #[command(subcommand)]
-    Settlement(Lazy<SettlementCommand>),
+    Settlement(LazySubcommands<SettlementCommand>),
     /// Show WMALL and its income, and claim dividends and rewards.
     #[command(subcommand)]
-    Equity(Lazy<EquityCommand>),
+    Equity(LazySubcommands<EquityCommand>),
     /// Trade WMALL and points for POINT.
     #[command(subcommand)]
-    Market(Lazy<MarketCommand>),
+    Market(LazySubcommands<MarketCommand>),
     /// Elect the validators, and vote on proposals.
     #[command(subcommand)]
-    Gov(Lazy<GovCommand>),
+    Gov(LazySubcommands<GovCommand>),
     /// Run a shop in the mall, and search for products.
     #[command(subcommand)]
-    Mall(Lazy<MallCommand>),
+    Mall(LazySubcommands<MallCommand>),
     /// Place, ship, return and rate orders of the mall.
     #[command(subcommand)]
-    Order(Lazy<OrderCommand>),
+    Order(LazySubcommands<OrderCommand>),
     /// Bid WMALL for banners and search keywords.
     #[command(subcommand)]
-    Ads(Lazy<AdsCommand>),
+    Ads(LazySubcommands<AdsCommand>),
     /// Invite customers, earn WMALL, and read monthly statements.
     #[command(subcommand)]
-    Growth(Lazy<GrowthCommand>),
+    Growth(LazySubcommands<GrowthCommand>),
     /// Send and read messages that are encrypted end to end.
     #[command(subcommand)]
-    Message(Lazy<MessageCommand>),
+    Message(LazySubcommands<MessageCommand>),
     /// Export tables, analyse a shop, and trade reports.
     #[command(subcommand)]
-    Data(Lazy<DataCommand>),
+    Data(LazySubcommands<DataCommand>),
     /// Create, join and leave chains that only their members can read.
     #[command(subcommand)]
-    Channel(Lazy<ChannelCommand>),
+    Channel(LazySubcommands<ChannelCommand>),
     /// Move an asset between two chains.
     #[command(subcommand)]
-    Bridge(Lazy<BridgeCommand>),
+    Bridge(LazySubcommands<BridgeCommand>),
     /// Write, test, deploy and call contracts and voting scripts.
     #[command(subcommand)]
-    Contract(Lazy<ContractCommand>),
+    Contract(LazySubcommands<ContractCommand>),
     /// Move WMALL to an EVM chain and back, and exchange POINT for a stablecoin.
     #[command(subcommand)]
-    Evm(Lazy<EvmCommand>),
+    Evm(LazySubcommands<EvmCommand>),
     /// Share encrypted records, with a commitment on the chain.
     #[command(subcommand)]
-    Private(Lazy<PrivateCommand>),
+    Private(LazySubcommands<PrivateCommand>),
     /// Certify attributes, and pay or vote under a pseudonym.
     #[command(subcommand)]
-    Credential(Lazy<CredentialCommand>),
+    Credential(LazySubcommands<CredentialCommand>),
     /// Pay amounts that the validators cannot see.
     #[command(subcommand)]
-    Hidden(Lazy<HiddenCommand>),
+    Hidden(LazySubcommands<HiddenCommand>),
     /// Serve the chain's explorer, and sign in to one.
     #[command(subcommand)]
-    Explorer(Lazy<ExplorerCommand>),
+    Explorer(LazySubcommands<ExplorerCommand>),
     /// Open a wallet or a merchant's console in a browser.
     #[command(subcommand)]
-    Wallet(Lazy<WalletCommand>),
+    Wallet(LazySubcommands<WalletCommand>),
     /// Initialise, check and run a validator.
     #[command(subcommand)]
-    Validator(Lazy<ValidatorCommand>),
+    Validator(LazySubcommands<ValidatorCommand>),
     /// Run a local development cluster on this machine.
     #[command(subcommand)]
-    Devnet(Lazy<DevnetCommand>),
+    Devnet(LazySubcommands<DevnetCommand>),
     /// Print the completion script for a shell.
     Completions {
         /// Shell to generate the script for.
@@ -462,11 +466,11 @@ mod tests {
 
     #[test]
     fn command_definition_is_consistent() {
-        command().debug_assert();
+        full_command_definition().debug_assert();
     }
 
-    fn parsed(line: &[&str]) -> Result<Command, clap::Error> {
-        Ok(Args::from_arg_matches(&command().try_get_matches_from(line)?)?.command)
+    fn parse_command_line(line: &[&str]) -> Result<Command, clap::Error> {
+        Ok(Args::from_arg_matches(&full_command_definition().try_get_matches_from(line)?)?.command)
     }
 
     #[test]
@@ -489,7 +493,7 @@ mod tests {
     fn option_values_may_start_with_a_hyphen() {
         for name in ["--help", "-q", "--", "-", "--after"] {
             let Ok(Command::Ls(ls)) =
-                parsed(&["wmall", "ls", "b", "--after", name, "--limit", "5"])
+                parse_command_line(&["wmall", "ls", "b", "--after", name, "--limit", "5"])
             else {
                 panic!("{name}");
             };
@@ -497,7 +501,7 @@ mod tests {
         }
 
         let Ok(Command::Get(get)) =
-            parsed(&["wmall", "get", "b/n", "-O", "-out", "--range", "0-9"])
+            parse_command_line(&["wmall", "get", "b/n", "-O", "-out", "--range", "0-9"])
         else {
             panic!("-O");
         };
@@ -506,23 +510,23 @@ mod tests {
             (Some("-out".into()), Some((0, Some(9))))
         );
 
-        let Ok(Command::Put(put)) = parsed(&["wmall", "put", "--", "-file"]) else {
+        let Ok(Command::Put(put)) = parse_command_line(&["wmall", "put", "--", "-file"]) else {
             panic!("put")
         };
         assert_eq!(put.file, PathBuf::from("-file"));
 
         // An optional value must not consume a word that looks like an option.
-        let Ok(Command::Node(Lazy(NodeCommand::Drain { args, .. }))) =
-            parsed(&["wmall", "node", "drain", "data-1", "--wait", "--yes"])
+        let Ok(Command::Node(LazySubcommands(NodeCommand::Drain { args, .. }))) =
+            parse_command_line(&["wmall", "node", "drain", "data-1", "--wait", "--yes"])
         else {
             panic!("drain");
         };
         assert!(args.consent.yes && args.wait.is_some());
 
         assert!(
-            parsed(&["wmall", "ls", "b", "--after"]).is_err(),
+            parse_command_line(&["wmall", "ls", "b", "--after"]).is_err(),
             "nothing follows"
         );
-        assert!(parsed(&["wmall", "ls", "b", "--nonsense"]).is_err());
+        assert!(parse_command_line(&["wmall", "ls", "b", "--nonsense"]).is_err());
     }
 }

@@ -3,7 +3,7 @@
 use clap::Command;
 
 /// Command names that users are likely to guess, each with the real commands to suggest.
-const SYNONYMS: &[(&str, &[&str])] = &[
+const COMMAND_SYNONYMS: &[(&str, &[&str])] = &[
     ("balance", &["chain account"]),
     ("key new", &["key create"]),
     ("chain balance", &["chain account"]),
@@ -53,7 +53,7 @@ pub(super) fn suggestions_for_unknown_command(
     }
     typed += unknown;
 
-    let synonyms = SYNONYMS
+    let synonyms = COMMAND_SYNONYMS
         .iter()
         .filter(|(tried, _)| *tried == typed)
         .flat_map(|(_, commands)| *commands);
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn error_hints_name_real_commands_and_options() {
-        let root = crate::args::command();
+        let root = crate::args::full_command_definition();
         let all = all_commands(&root);
         let quoted = wmall_chain_runtime::result_codes()
             .iter()
@@ -116,14 +116,14 @@ mod tests {
 
     #[test]
     fn unknown_commands_point_to_existing_ones() {
-        let root = crate::args::command();
+        let root = crate::args::full_command_definition();
         let suggest = |line: &str| {
             let words = Vec::from_iter(line.split(' ').map(String::from));
             suggestions_for_unknown_command(&root, &words, words.last().unwrap())
                 .unwrap_or_default()
         };
 
-        for (tried, commands) in SYNONYMS {
+        for (tried, commands) in COMMAND_SYNONYMS {
             assert!(
                 commands
                     .iter()

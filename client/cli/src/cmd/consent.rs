@@ -9,7 +9,7 @@ use crate::exit::Failure;
 
 /// Options that control whether an operation is previewed, confirmed interactively or run immediately.
 #[derive(Debug, Clone, Copy, clap::Args)]
-pub(crate) struct Consent {
+pub(crate) struct ConfirmationArgs {
     /// Show what would happen, or why the operation would be rejected, and change nothing.
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -22,7 +22,7 @@ pub(crate) struct Consent {
 /// with. At a terminal the user is prompted unless `--yes` was given. Without a terminal the operation
 /// proceeds unprompted.
 pub(crate) async fn should_proceed(
-    consent: Consent,
+    consent: ConfirmationArgs,
     store: &Client,
     operation: &Operation,
     what: &str,
@@ -58,13 +58,13 @@ pub(crate) async fn require_confirmation(yes: bool, what: &str, hint: &str) -> R
     }
 
     let what = what.to_string();
-    let asked = wmall_tasks::blocking(move || ask(&what)).await;
+    let asked = wmall_tasks::blocking(move || prompt_for_confirmation(&what)).await;
     asked
         .map_err(|e| Failure::local("the confirmation prompt failed", &e))?
         .map(|_| ())
 }
 
-fn ask(what: &str) -> Result<bool, Failure> {
+fn prompt_for_confirmation(what: &str) -> Result<bool, Failure> {
     let failed = |e: std::io::Error| Failure::local("cannot ask for confirmation", &e);
     let mut err = std::io::stderr().lock();
     write!(err, "{what}\nContinue? [y/N] ")
@@ -79,7 +79,7 @@ fn ask(what: &str) -> Result<bool, Failure> {
 
     match answer.trim().to_ascii_lowercase().as_str() {
         "y" | "yes" => Ok(true),
-        _ => Err(Failure::check("declined", "nothing was changed")
+        _ => Err(Failure::with_error_code("declined", "nothing was changed")
             .hint("add --yes to proceed without confirmation")),
     }
 }

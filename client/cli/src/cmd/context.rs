@@ -34,18 +34,18 @@ impl Context {
     }
 
     /// Returns how long to wait for a transaction to become final: `--timeout`, or 30 seconds.
-    pub(crate) fn chain_timeout(&self) -> std::time::Duration {
+    pub(crate) fn finality_timeout(&self) -> std::time::Duration {
         const DEFAULT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
         self.timeout.unwrap_or(DEFAULT_TIMEOUT)
     }
 
     /// Loads the client configuration.
     pub(crate) fn client_config(&self) -> Result<ClientConfig, Failure> {
-        ClientConfig::load(&self.config_file()?).map_err(config_failure)
+        ClientConfig::load(&self.client_config_path()?).map_err(config_failure)
     }
 
-    pub(crate) fn config_file(&self) -> Result<PathBuf, Failure> {
-        self.config.clone().map_or_else(default_config, Ok)
+    pub(crate) fn client_config_path(&self) -> Result<PathBuf, Failure> {
+        self.config.clone().map_or_else(default_config_path, Ok)
     }
 
     /// Returns the path of a file that the client keeps for this chain, next to its configuration.
@@ -58,7 +58,7 @@ impl Context {
             "{kind}-{:.16}",
             Hex::from(chain.genesis().id().0).to_string()
         );
-        Ok(self.config_file()?.with_file_name(name))
+        Ok(self.client_config_path()?.with_file_name(name))
     }
 
     /// Returns the same options with another configuration file.
@@ -75,13 +75,13 @@ impl Context {
     }
 
     /// Like [`Self::connect`], but succeeds even if the cluster is unreachable.
-    pub(crate) async fn open(&self) -> Result<Client, Failure> {
+    pub(crate) async fn open_store_client(&self) -> Result<Client, Failure> {
         Ok(Client::open(&self.config_with_timeout()?).await?)
     }
 
     fn config_with_timeout(&self) -> Result<ClientConfig, Failure> {
         let mut config =
-            ClientConfig::load_for_store(&self.config_file()?).map_err(config_failure)?;
+            ClientConfig::load_for_store(&self.client_config_path()?).map_err(config_failure)?;
         if let Some(timeout) = self.timeout {
             config.timeout_ms = timeout.as_millis() as u64;
         }
@@ -89,7 +89,7 @@ impl Context {
     }
 }
 
-fn default_config() -> Result<PathBuf, Failure> {
+fn default_config_path() -> Result<PathBuf, Failure> {
     let base = std::env::var_os("XDG_CONFIG_HOME").map(PathBuf::from);
     let home = || std::env::var_os("HOME").map(|h| PathBuf::from(h).join(".config"));
     let base = base.or_else(home).ok_or_else(|| {

@@ -30,7 +30,9 @@ pub(crate) fn read_at_most(file: &Path, max: u64) -> Result<Vec<u8>, Failure> {
             file.display(),
             crate::output::format_bytes(max)
         );
-        return Err(Failure::check("out_of_bounds", why).hint("docs/limits.md lists the limits"));
+        return Err(
+            Failure::with_error_code("out_of_bounds", why).hint("docs/limits.md lists the limits")
+        );
     }
 
     Ok(bytes)

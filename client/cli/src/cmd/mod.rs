@@ -26,7 +26,7 @@ use std::pin::Pin;
 
 use tracing::{Instrument, Span};
 
-use crate::args::{Args, Command, Lazy};
+use crate::args::{Args, Command, LazySubcommands};
 use crate::exit::Failure;
 use chain::commands;
 use cluster::support::{self, SupportCommand};
@@ -61,7 +61,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
             | Command::DataNode(_)
             | Command::Validator(_)
             | Command::Gateway(_)
-    ) || matches!(&command, Command::Evm(Lazy(command)) if command.is_daemon());
+    ) || matches!(&command, Command::Evm(LazySubcommands(command)) if command.is_daemon());
     let mut span = Span::none();
     if !is_node_command {
         let quiet_logs = wmall_runtime::logging::LogConfig {
@@ -110,28 +110,30 @@ fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
         Command::Undelete(args) => {
             box_command_future(async move || remove::undelete(context, args).await)
         }
-        Command::Pool(Lazy(command)) => {
+        Command::Pool(LazySubcommands(command)) => {
             box_command_future(async move || buckets::run_pool_command(context, command).await)
         }
-        Command::Bucket(Lazy(command)) => {
+        Command::Bucket(LazySubcommands(command)) => {
             box_command_future(async move || buckets::run_bucket_command(context, command).await)
         }
-        Command::Seal(Lazy(command)) => {
+        Command::Seal(LazySubcommands(command)) => {
             box_command_future(async move || objects::seal::run(context, command).await)
         }
-        Command::File(Lazy(command)) => {
+        Command::File(LazySubcommands(command)) => {
             box_command_future(async move || inspect::run_file_command(context, command).await)
         }
-        Command::Chunk(Lazy(command)) => {
+        Command::Chunk(LazySubcommands(command)) => {
             box_command_future(async move || inspect::run_chunk_command(context, command).await)
         }
-        Command::Status => box_command_future(async move || status::status(context).await),
+        Command::Status => {
+            box_command_future(async move || status::print_cluster_status(context).await)
+        }
         Command::Top => box_command_future(async move || top::run(context).await),
-        Command::Config(Lazy(ConfigCommand::Show { origin })) => {
+        Command::Config(LazySubcommands(ConfigCommand::Show { origin })) => {
             box_command_future(async move || show_config::show_config_of_any_role(context, origin))
         }
         Command::Dashboard { .. } => {
-            box_command_future(async move || identity::dashboard(context).await)
+            box_command_future(async move || identity::print_dashboard_sign_in_links(context).await)
         }
         Command::Health { command, mailbox } => {
             box_command_future(async move || health::run(context, command, mailbox.url).await)
@@ -140,40 +142,40 @@ fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
             doctor::run(context, &args.dir, args.node.as_deref()).await
         }),
         Command::Events(args) => {
-            box_command_future(async move || events::events(context, &args).await)
+            box_command_future(async move || events::run_events_command(context, &args).await)
         }
         Command::Capacity { command } => {
-            box_command_future(async move || capacity::capacity(context, command).await)
+            box_command_future(async move || capacity::run_capacity_command(context, command).await)
         }
-        Command::Node(Lazy(command)) => {
+        Command::Node(LazySubcommands(command)) => {
             box_command_future(async move || topology::run_node_command(context, command).await)
         }
-        Command::Disk(Lazy(command)) => {
+        Command::Disk(LazySubcommands(command)) => {
             box_command_future(async move || topology::run_disk_command(context, command).await)
         }
-        Command::Layout(Lazy(command)) => {
+        Command::Layout(LazySubcommands(command)) => {
             box_command_future(async move || layout::run(context, command).await)
         }
-        Command::Pg(Lazy(command)) => box_command_future(async move || {
+        Command::Pg(LazySubcommands(command)) => box_command_future(async move || {
             topology::run_placement_group_command(context, command).await
         }),
-        Command::Job(Lazy(command)) => {
+        Command::Job(LazySubcommands(command)) => {
             box_command_future(async move || job::run(context, command).await)
         }
-        Command::Support(Lazy(SupportCommand::Bundle { file })) => {
+        Command::Support(LazySubcommands(SupportCommand::Bundle { file })) => {
             box_command_future(async move || support::write_support_bundle(context, &file).await)
         }
         Command::Migrate(args) => {
             box_command_future(async move || migrate::run(context, &args).await)
         }
-        Command::Upgrade(Lazy(command)) => {
+        Command::Upgrade(LazySubcommands(command)) => {
             box_command_future(async move || upgrade::run(context, command).await)
         }
-        Command::User(Lazy(command)) => {
+        Command::User(LazySubcommands(command)) => {
             box_command_future(async move || identity::run_user_command(context, command).await)
         }
         Command::Audit(args) => {
-            box_command_future(async move || audit::audit(context, &args).await)
+            box_command_future(async move || audit::run_audit_command(context, &args).await)
         }
         Command::Proof(args) => box_command_future(async move || {
             proof::create_proof(context, args.cid, args.chunk).await
@@ -181,104 +183,106 @@ fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
         Command::VerifyProof(args) => box_command_future(async move || {
             proof::verify_proof(&args.proof, args.cid, args.data.as_deref())
         }),
-        Command::Meta(Lazy(command)) => {
+        Command::Meta(LazySubcommands(command)) => {
             box_command_future(async move || meta::run(context, command).await)
         }
-        Command::Cluster(Lazy(command)) => {
+        Command::Cluster(LazySubcommands(command)) => {
             box_command_future(async move || cluster_init::run_cluster_command(command))
         }
-        Command::MetadataNode(Lazy(command)) => box_command_future(async move || {
+        Command::MetadataNode(LazySubcommands(command)) => box_command_future(async move || {
             role::run_metadata_node_command(context, command).await
         }),
-        Command::DataNode(Lazy(command)) => {
+        Command::DataNode(LazySubcommands(command)) => {
             box_command_future(async move || role::run_data_node_command(context, command).await)
         }
-        Command::Gateway(Lazy(command)) => box_command_future(async move || {
+        Command::Gateway(LazySubcommands(command)) => box_command_future(async move || {
             nodes::gateway::run_gateway_command(context, command).await
         }),
-        Command::Key(Lazy(command)) => {
+        Command::Key(LazySubcommands(command)) => {
             box_command_future(async move || cluster::keys::run_key_command(context, command).await)
         }
-        Command::Share(args) => box_command_future(async move || cluster::keys::share(&args)),
-        Command::Chain(Lazy(command)) => {
+        Command::Share(args) => {
+            box_command_future(async move || cluster::keys::print_presigned_url(&args))
+        }
+        Command::Chain(LazySubcommands(command)) => {
             box_command_future(async move || commands::run(context, command).await)
         }
-        Command::Asset(Lazy(command)) => box_command_future(async move || {
-            chain::asset::run(context, &context.chain()?, command).await
+        Command::Asset(LazySubcommands(command)) => box_command_future(async move || {
+            chain::asset::run(context, &context.chain_client()?, command).await
         }),
-        Command::Member(Lazy(command)) => box_command_future(async move || {
-            loyalty::member::run(context, &context.chain()?, command).await
+        Command::Member(LazySubcommands(command)) => box_command_future(async move || {
+            loyalty::member::run(context, &context.chain_client()?, command).await
         }),
-        Command::Points(Lazy(command)) => {
+        Command::Points(LazySubcommands(command)) => {
             box_command_future(async move || loyalty::program::run(context, command).await)
         }
-        Command::Reserve(Lazy(command)) => box_command_future(async move || {
-            loyalty::reserve::run(context, &context.chain()?, command).await
+        Command::Reserve(LazySubcommands(command)) => box_command_future(async move || {
+            loyalty::reserve::run(context, &context.chain_client()?, command).await
         }),
-        Command::Exchange(Lazy(command)) => box_command_future(async move || {
-            loyalty::exchange::run(context, &context.chain()?, command).await
+        Command::Exchange(LazySubcommands(command)) => box_command_future(async move || {
+            loyalty::exchange::run(context, &context.chain_client()?, command).await
         }),
-        Command::Settlement(Lazy(command)) => {
+        Command::Settlement(LazySubcommands(command)) => {
             box_command_future(async move || loyalty::settlement::run(context, command).await)
         }
-        Command::Equity(Lazy(command)) => box_command_future(async move || {
-            equity::shares::run(context, &context.chain()?, command).await
+        Command::Equity(LazySubcommands(command)) => box_command_future(async move || {
+            equity::shares::run(context, &context.chain_client()?, command).await
         }),
-        Command::Market(Lazy(command)) => box_command_future(async move || {
-            equity::market::run(context, &context.chain()?, command).await
+        Command::Market(LazySubcommands(command)) => box_command_future(async move || {
+            equity::market::run(context, &context.chain_client()?, command).await
         }),
-        Command::Gov(Lazy(command)) => box_command_future(async move || {
-            equity::gov::run(context, &context.chain()?, command).await
+        Command::Gov(LazySubcommands(command)) => box_command_future(async move || {
+            equity::gov::run(context, &context.chain_client()?, command).await
         }),
-        Command::Mall(Lazy(command)) => {
+        Command::Mall(LazySubcommands(command)) => {
             box_command_future(async move || mall::shop::run(context, command).await)
         }
-        Command::Order(Lazy(command)) => box_command_future(async move || {
-            mall::order::run(context, &context.chain()?, command).await
+        Command::Order(LazySubcommands(command)) => box_command_future(async move || {
+            mall::order::run(context, &context.chain_client()?, command).await
         }),
-        Command::Ads(Lazy(command)) => box_command_future(async move || {
-            mall::ads::run(context, &context.chain()?, command).await
+        Command::Ads(LazySubcommands(command)) => box_command_future(async move || {
+            mall::ads::run(context, &context.chain_client()?, command).await
         }),
-        Command::Growth(Lazy(command)) => {
+        Command::Growth(LazySubcommands(command)) => {
             box_command_future(async move || equity::growth::run(context, command).await)
         }
-        Command::Message(Lazy(command)) => box_command_future(async move || {
-            mall::message::run(context, &context.chain()?, command).await
+        Command::Message(LazySubcommands(command)) => box_command_future(async move || {
+            mall::message::run(context, &context.chain_client()?, command).await
         }),
-        Command::Data(Lazy(command)) => box_command_future(async move || {
-            mall::data::run(context, &context.chain()?, command).await
+        Command::Data(LazySubcommands(command)) => box_command_future(async move || {
+            mall::data::run(context, &context.chain_client()?, command).await
         }),
-        Command::Channel(Lazy(command)) => {
+        Command::Channel(LazySubcommands(command)) => {
             box_command_future(async move || privacy::channel::run(context, command).await)
         }
-        Command::Bridge(Lazy(command)) => box_command_future(async move || {
-            privacy::bridge::run(context, &context.chain()?, command).await
+        Command::Bridge(LazySubcommands(command)) => box_command_future(async move || {
+            privacy::bridge::run(context, &context.chain_client()?, command).await
         }),
-        Command::Contract(Lazy(command)) => {
+        Command::Contract(LazySubcommands(command)) => {
             box_command_future(async move || extensions::contract::run(context, command).await)
         }
-        Command::Evm(Lazy(command)) => {
+        Command::Evm(LazySubcommands(command)) => {
             box_command_future(async move || extensions::evm::run(context, command).await)
         }
-        Command::Private(Lazy(command)) => {
+        Command::Private(LazySubcommands(command)) => {
             box_command_future(async move || privacy::private::run(context, command).await)
         }
-        Command::Credential(Lazy(command)) => {
+        Command::Credential(LazySubcommands(command)) => {
             box_command_future(async move || privacy::credential::run(context, command).await)
         }
-        Command::Hidden(Lazy(command)) => box_command_future(async move || {
-            privacy::hidden::run(context, &context.chain()?, command).await
+        Command::Hidden(LazySubcommands(command)) => box_command_future(async move || {
+            privacy::hidden::run(context, &context.chain_client()?, command).await
         }),
-        Command::Explorer(Lazy(command)) => {
+        Command::Explorer(LazySubcommands(command)) => {
             box_command_future(async move || web::run_explorer_command(context, command).await)
         }
-        Command::Wallet(Lazy(command)) => {
+        Command::Wallet(LazySubcommands(command)) => {
             box_command_future(async move || web::run_wallet_command(context, command).await)
         }
-        Command::Validator(Lazy(command)) => box_command_future(async move || {
+        Command::Validator(LazySubcommands(command)) => box_command_future(async move || {
             validator::run_validator_command(context, command).await
         }),
-        Command::Devnet(Lazy(command)) => {
+        Command::Devnet(LazySubcommands(command)) => {
             box_command_future(async move || devnet::run(context, command).await)
         }
         Command::Completions { shell } => {
@@ -289,7 +293,7 @@ fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
             markdown: true,
         } => box_command_future(async move || reference::write_reference_pages(&dir)),
         Command::Man { dir, .. } => box_command_future(async move || {
-            manual::write_pages(&dir).inspect(|()| {
+            manual::write_man_pages(&dir).inspect(|()| {
                 context.print_notice(format!("wrote the manual pages to {}", dir.display()))
             })
         }),

@@ -28,7 +28,7 @@ pub(crate) fn parse_source(text: &str) -> Result<Source, String> {
     if !text.contains('/') {
         return parse_file_id(text).map(Source::File);
     }
-    match parse_object(text)? {
+    match parse_bucket_and_object_name(text)? {
         (bucket, Some(name)) => Ok(Source::Object(bucket, name)),
         (_, None) => Err("the object name is missing after the slash".into()),
     }
@@ -55,7 +55,9 @@ pub(crate) fn suggest_recursive(error: ClientError, name: &str) -> Failure {
 }
 
 /// Parses `BUCKET/NAME`. The name is `None` if nothing follows the slash.
-pub(crate) fn parse_object(text: &str) -> Result<(BucketName, Option<ObjectName>), String> {
+pub(crate) fn parse_bucket_and_object_name(
+    text: &str,
+) -> Result<(BucketName, Option<ObjectName>), String> {
     let (bucket, name) = text
         .split_once('/')
         .ok_or("write BUCKET/NAME, or BUCKET/PREFIX/ to append the file's own name")?;

@@ -18,4 +18,6 @@ pub(crate) use crate::cmd::files::{read, replace_file_atomically};
 pub(crate) use crate::cmd::parse::{parse_duration, parse_enum_variant};
 pub(crate) use crate::cmd::render::{format_fields, variant_name};
 pub(crate) use crate::exit::{Failure, Outcome};
-pub(crate) use crate::output::{PagedListing, line, printable, table, time};
+pub(crate) use crate::output::{
+    PagedListing, format_table, format_timestamp, line, sanitize_for_terminal,
+};

@@ -94,8 +94,8 @@ fn variant_rows(schema: &Value) -> Vec<[String; 3]> {
     }
 }
 
-fn commands_page() -> String {
-    let root = crate::args::command();
+fn render_command_reference() -> String {
+    let root = crate::args::full_command_definition();
     let section = |level: usize, name: String, command: &clap::Command| {
         let help = command
             .clone()
@@ -194,7 +194,7 @@ fn errors_page() -> String {
 
 pub(super) fn write_reference_pages(directory: &Path) -> Result<(), Failure> {
     for (title, page) in [
-        ("Commands", commands_page()),
+        ("Commands", render_command_reference()),
         ("Modules", modules_page()),
         ("Parameters", parameters_page()),
         ("Errors", errors_page()),
@@ -247,7 +247,7 @@ mod tests {
 
     #[test]
     fn reference_names_every_entry() {
-        assert!(commands_page().contains("#### wmall chain key new\n"));
+        assert!(render_command_reference().contains("#### wmall chain key new\n"));
         assert!(parameters_page().contains("| `mall.fee_bps` | 200 | 0 to 2000 | 3 |"));
         for (page, row) in [
             (modules_page(), "| `void` | `hold` |"),

@@ -8,10 +8,10 @@ use wmall_proto::versions::Versioning;
 
 use super::context::Context;
 use crate::exit::Failure;
-use crate::output::{format_bytes, printable, table, time};
+use crate::output::{format_bytes, format_table, format_timestamp, sanitize_for_terminal};
 
 /// Formats the non-zero counts per redundancy grade on one line.
-pub(crate) fn format_grades(counts: &GradeCounts) -> String {
+pub(crate) fn format_redundancy_grades(counts: &GradeCounts) -> String {
     let part = |grade: &Grade| match counts.get(*grade) {
         0 => None,
         n => Some(format!("{n} {}", grade.as_str())),
@@ -28,10 +28,16 @@ pub(crate) fn format_grades(counts: &GradeCounts) -> String {
 /// formats what the counts would be if that node failed.
 pub(crate) fn format_grades_view(view: &GradesView) -> String {
     let without = match &view.lost {
-        Some(node) => format!("\nwithout {node}: {}", format_grades(&view.without)),
+        Some(node) => format!(
+            "\nwithout {node}: {}",
+            format_redundancy_grades(&view.without)
+        ),
         None => String::new(),
     };
-    format!("chunks now: {}{without}", format_grades(&view.now))
+    format!(
+        "chunks now: {}{without}",
+        format_redundancy_grades(&view.now)
+    )
 }
 
 pub(crate) fn disk_table(nodes: &[NodeStatus]) -> String {
@@ -74,11 +80,11 @@ pub(crate) fn disk_table(nodes: &[NodeStatus]) -> String {
         "tickets",
         "dirty groups",
     ];
-    table(&columns, all.map(row))
+    format_table(&columns, all.map(row))
 }
 
 pub(crate) fn node_table(nodes: &[NodeStatus]) -> String {
-    table(
+    format_table(
         &[
             "data node",
             "zone",
@@ -157,7 +163,7 @@ pub(crate) fn format_fields<'a>(all: impl IntoIterator<Item = (&'a str, String)>
     let all = Vec::from_iter(all);
     let width = all.iter().map(|(name, _)| name.len()).fold(11, usize::max);
     all.into_iter()
-        .map(|(name, value)| format!("{name:<width$} {}\n", printable(&value)))
+        .map(|(name, value)| format!("{name:<width$} {}\n", sanitize_for_terminal(&value)))
         .collect()
 }
 
@@ -215,7 +221,11 @@ pub(crate) fn describe_lifecycle_action(
             .smaller_than
             .map(|size| format!("under {}", format_bytes(size))),
     );
-    parts.extend(filter.from_ms.map(|ms| format!("from {}", time(ms))));
+    parts.extend(
+        filter
+            .from_ms
+            .map(|ms| format!("from {}", format_timestamp(ms))),
+    );
     parts.extend(filter.is_disabled.then(|| "disabled".into()));
 
     parts.join(", ")

@@ -74,7 +74,7 @@ fn schema_document() -> Value {
 
     all.add::<Failure>(&["error"]);
     all.add::<LogLine>(&["log"]);
-    add_action_outputs(&mut all, &crate::args::command(), "");
+    add_action_outputs(&mut all, &crate::args::full_command_definition(), "");
     add_store_outputs(&mut all);
     add_operator_outputs(&mut all);
     add_chain_outputs(&mut all);
@@ -318,13 +318,13 @@ fn add_privacy_outputs(all: &mut OutputSchemas) {
     all.add::<Vec<channel::Channel>>(&["channel ls"]);
     all.add::<bridge::Bridges>(&["bridge ls"]);
     all.add::<bridge::Relay>(&["bridge relay"]);
-    all.add::<private::Stored>(&["private put"]);
+    all.add::<private::StoredRecord>(&["private put"]);
     all.add::<Vec<wmall_chain_runtime::private::PrivateRecord>>(&["private ls"]);
     all.add::<wmall_chain_runtime::private::PrivateRecord>(&["private verify"]);
     all.add::<credential::ShownPurpose>(&["credential show"]);
     all.add::<council::Decision>(&["hidden enable"]);
-    all.add::<hidden::Balance>(&["hidden balance"]);
-    all.add::<hidden::Audit>(&["hidden audit"]);
+    all.add::<hidden::HiddenBalance>(&["hidden balance"]);
+    all.add::<hidden::HiddenPaymentAudit>(&["hidden audit"]);
 }
 
 fn add_equity_and_mall_outputs(all: &mut OutputSchemas) {
@@ -380,12 +380,12 @@ fn add_equity_and_mall_outputs(all: &mut OutputSchemas) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::command;
+    use crate::args::full_command_definition;
 
     #[test]
     fn every_schema_belongs_to_a_command() {
         let document = schema_document();
-        let root = command();
+        let root = full_command_definition();
         let names = document["properties"].as_object().unwrap().keys();
 
         for name in names.filter(|name| !["error", "log"].contains(&name.as_str())) {

@@ -13,7 +13,7 @@ use wmall_runtime::tls::TlsFiles;
 use super::chain::account::{SignArgs, load_key_file};
 use super::context::Context;
 use super::nodes::role::install_shutdown_handlers;
-use crate::cmd::chain::account::load_key_for;
+use crate::cmd::chain::account::load_key_for_account;
 use crate::cmd::mall::message::MailboxArgs;
 use crate::exit::Failure;
 use crate::output::line;
@@ -117,7 +117,7 @@ async fn open_store_if_configured(context: &Context) -> Result<Option<Client>, F
     if context.client_config()?.metadata.is_empty() {
         Ok(None)
     } else {
-        context.open().await.map(Some)
+        context.open_store_client().await.map(Some)
     }
 }
 
@@ -186,7 +186,7 @@ pub(crate) async fn run_explorer_command(
     };
     let stop = install_shutdown_handlers(exit_with_parent)?;
     let explorer = Explorer::bind(
-        context.chain()?,
+        context.chain_client()?,
         open_store_if_configured(context).await?,
         options,
     )
@@ -194,7 +194,7 @@ pub(crate) async fn run_explorer_command(
     .map_err(failed)?;
 
     if let Some(bucket) = mailbox_bucket {
-        explorer.serve_mail(context.open().await?, bucket);
+        explorer.serve_mail(context.open_store_client().await?, bucket);
     }
 
     line(&format!("the explorer is at {}", explorer.url()))?;
@@ -220,9 +220,9 @@ pub(crate) async fn run_wallet_command(
     } = command;
 
     let key = match key {
-        Some(file) => KeySource::Plain(Box::new(load_key_for(&file, as_account)?)),
+        Some(file) => KeySource::Plain(Box::new(load_key_for_account(&file, as_account)?)),
         None => KeySource::Keystore(
-            keystore.unwrap_or(context.config_file()?.with_file_name("wallet.pem")),
+            keystore.unwrap_or(context.client_config_path()?.with_file_name("wallet.pem")),
         ),
     };
 
@@ -236,7 +236,7 @@ pub(crate) async fn run_wallet_command(
     let address_secret =
         address_secret.map_err(|error| Failure::local("cannot load the address secret", &error))?;
 
-    let cart_directory = context.config_file()?.with_file_name("");
+    let cart_directory = context.client_config_path()?.with_file_name("");
     let failed = |error: std::io::Error| Failure::local("cannot serve the wallet", &error);
     let options = WalletOptions {
         port: port.unwrap_or(0),
@@ -247,7 +247,7 @@ pub(crate) async fn run_wallet_command(
     };
     let stop = install_shutdown_handlers(false)?;
     let wallet = Wallet::bind(
-        context.chain()?,
+        context.chain_client()?,
         open_store_if_configured(context).await?,
         options,
     )

@@ -24,7 +24,7 @@ pub(crate) struct ProvenState {
 /// The value at a key, or `None` if the key is absent, and the state against which that was proven.
 pub(crate) type ProvenEntry = (Option<Vec<u8>>, ProvenState);
 
-fn not_proven(why: impl ToString) -> ChainError {
+fn not_proven_error(why: impl ToString) -> ChainError {
     ChainError::NotProven(why.to_string())
 }
 
@@ -63,7 +63,7 @@ impl ChainClient {
             Err(why) if self.has_no_checkpoint(&why).await => {
                 let (proof, state) = self.prove_at_genesis(|state| prove(state, id))?;
                 Ok((
-                    proof.verify(&state.root, id).map_err(not_proven)?.1,
+                    proof.verify(&state.root, id).map_err(not_proven_error)?.1,
                     state.height,
                 ))
             }
@@ -99,9 +99,9 @@ impl ChainClient {
             Err(CallError::Call(error)) if error.code() == ApiCode::OutOfBounds as i32 => {}
             response => {
                 let view = response.map_err(failed)?;
-                let state = self.verify_checkpoint_of(client, &view).await?;
+                let state = self.verify_proof_checkpoint(client, &view).await?;
                 let found = decode::<AccountProof>(&view.proof.0)?.verify(&state.root, id);
-                return Ok((found.map_err(not_proven)?.1, state.height));
+                return Ok((found.map_err(not_proven_error)?.1, state.height));
             }
         }
 
@@ -131,10 +131,10 @@ impl ChainClient {
             .await
             .map_err(failed)?;
 
-        let state = self.verify_checkpoint_of(client, &view).await?;
+        let state = self.verify_proof_checkpoint(client, &view).await?;
         let page =
             decode::<AccountProof>(&view.proof.0)?.verify_page(&state.root, id, from.as_ref());
-        Ok((page.map_err(not_proven)?, state.height))
+        Ok((page.map_err(not_proven_error)?, state.height))
     }
 
     /// Reads an account's balance of `asset`, or its keys and nonces if `asset` is `None`.
@@ -166,12 +166,12 @@ impl ChainClient {
         view: &ProofView,
         key: &Key,
     ) -> Result<ProvenEntry, ChainError> {
-        let state = self.verify_checkpoint_of(client, view).await?;
+        let state = self.verify_proof_checkpoint(client, view).await?;
         let proof = decode::<KeyProof>(&view.proof.0)?;
         Ok((
             proof
                 .verify(&state.root, key)
-                .map_err(not_proven)?
+                .map_err(not_proven_error)?
                 .map(<[u8]>::to_vec),
             state,
         ))
@@ -182,14 +182,14 @@ impl ChainClient {
         Ok((
             proof
                 .verify(&state.root, key)
-                .map_err(not_proven)?
+                .map_err(not_proven_error)?
                 .map(<[u8]>::to_vec),
             state,
         ))
     }
 
     /// Verifies the checkpoint of a proof. The caller checks the proof against the returned root.
-    async fn verify_checkpoint_of(
+    async fn verify_proof_checkpoint(
         &self,
         client: &WsClient,
         view: &ProofView,

@@ -58,7 +58,7 @@ impl ChainClient {
         };
 
         match self
-            .run_query_from(self.newest_final_height().await.unwrap_or(0), query)
+            .run_query_at_min_height(self.newest_final_height().await.unwrap_or(0), query)
             .await?
         {
             Trial {

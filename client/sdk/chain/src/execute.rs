@@ -348,7 +348,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cause_names_transaction_in_doubt() {
+    fn error_includes_id_of_unconfirmed_transaction() {
         let id = Hex([7; 32]);
         let failed = SendError {
             error: ChainError::NotProven("why".into()),

@@ -32,7 +32,7 @@ const PARTS_PER_CALL: usize = 8;
 const ENTRIES_PER_PAGE: u32 = PARTS_PER_CALL as u32;
 /// How long to wait for the file parts just sent to become final, before resending the missing
 /// ones.
-const ROUND_TIMEOUT: Duration = Duration::from_secs(30);
+const SENT_PARTS_FINALITY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay between polls of a transaction index that is lagging.
 const INDEX_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -117,10 +117,18 @@ async fn topic_history_page(
 }
 
 /// Waits until the transactions are final and appear in the validator's index, which may lag by a few blocks.
-async fn await_indexed(client: &WsClient, topic: &str, ids: Vec<Hex>) -> Result<(), ChainError> {
+async fn wait_until_transactions_indexed(
+    client: &WsClient,
+    topic: &str,
+    ids: Vec<Hex>,
+) -> Result<(), ChainError> {
     for id in ids {
         let view = client
-            .wait(id, Stage::Final, ROUND_TIMEOUT.as_millis() as u64)
+            .wait(
+                id,
+                Stage::Final,
+                SENT_PARTS_FINALITY_TIMEOUT.as_millis() as u64,
+            )
             .await
             .map_err(failed)?;
 
@@ -189,7 +197,9 @@ impl ChainClient {
 
             if found.len() > before {
                 last_progress = Instant::now();
-            } else if last_progress.elapsed() > self.network.timeout.max(ROUND_TIMEOUT) {
+            } else if last_progress.elapsed()
+                > self.network.timeout.max(SENT_PARTS_FINALITY_TIMEOUT)
+            {
                 let why = format!(
                     "{} of {} parts did not become final in time{refused}",
                     missing.len(),
@@ -340,8 +350,8 @@ impl ChainClient {
         }
         // A timeout is harmless: the next round searches again and resends whatever is missing.
         let _ = tokio::time::timeout(
-            ROUND_TIMEOUT,
-            await_indexed(&client, &parts.topic, last_ids),
+            SENT_PARTS_FINALITY_TIMEOUT,
+            wait_until_transactions_indexed(&client, &parts.topic, last_ids),
         )
         .await;
         Ok((taken, refused))

@@ -36,7 +36,10 @@ impl ChainClient {
         let request = |client: Connection| async move {
             client.inherited_holdings(id, asset).await.map_err(failed)
         };
-        let holdings = self.network.agree(NO_PROOF_MESSAGE, request).await?;
+        let holdings = self
+            .network
+            .request_agreed_response(NO_PROOF_MESSAGE, request)
+            .await?;
 
         holdings
             .iter()
@@ -57,7 +60,9 @@ impl ChainClient {
         let request = |client: Connection| async move {
             client.inherited_balances(from).await.map_err(failed)
         };
-        self.network.agree(NO_PROOF_MESSAGE, request).await
+        self.network
+            .request_agreed_response(NO_PROOF_MESSAGE, request)
+            .await
     }
 
     /// Returns the predecessor's checkpoint from which this chain starts, verified against the genesis.

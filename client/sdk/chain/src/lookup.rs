@@ -160,7 +160,7 @@ impl ChainClient {
             && let Ok(proof) = client.order_proof(id).await
         {
             height = Some(
-                self.check_ordered(client, &TransactionId(id.0), &proof)
+                self.verify_ordering_proof(client, &TransactionId(id.0), &proof)
                     .await?,
             );
         } else if matches!(state, TransactionState::Ordered | TransactionState::Final) {

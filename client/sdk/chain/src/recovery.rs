@@ -34,7 +34,7 @@ impl ChainClient {
 
     /// Like [`Self::protection`], for a guardian or the council. Internal and unstable.
     #[doc(hidden)]
-    pub async fn guarded(
+    pub async fn recovery_settings_for_guardian(
         &self,
         account: &AccountId,
         guardian: Option<AccountId>,
@@ -43,7 +43,7 @@ impl ChainClient {
             account: *account,
             guardian,
         };
-        Ok(self.query_if_known(query).await?.flatten())
+        Ok(self.run_query_if_supported(query).await?.flatten())
     }
 
     /// Returns an account's remaining allowance, or `None` if the account needs no allowance. The

@@ -64,7 +64,7 @@ enum AttemptFailure {
 }
 
 /// Submits a transaction to one validator.
-async fn submit(client: &WsClient, transaction: &Bytes) -> Result<(), AttemptFailure> {
+async fn submit_to_validator(client: &WsClient, transaction: &Bytes) -> Result<(), AttemptFailure> {
     let answers = match timeout(QUICK_CALL_TIMEOUT, client.submit(vec![transaction.clone()])).await
     {
         Ok(Ok(answers)) => answers,
@@ -280,7 +280,7 @@ impl ChainClient {
         until: Stage,
         wait_limit: Duration,
     ) -> Result<Acknowledged, AttemptFailure> {
-        submit(client, transaction).await?;
+        submit_to_validator(client, transaction).await?;
         // From here on the transaction may execute, even if the validator stalls or returns an invalid proof.
         let proven = timeout(
             wait_limit + QUICK_CALL_TIMEOUT,
@@ -312,7 +312,7 @@ impl ChainClient {
             // ordered. In that case, fall through and verify its receipt instead.
             if let Ok(proof) = client.order_proof(hex_id).await {
                 return self
-                    .check_ordered(client, id, &proof)
+                    .verify_ordering_proof(client, id, &proof)
                     .await
                     .map(Acknowledged::Ordered);
             }
@@ -332,7 +332,7 @@ impl ChainClient {
     }
 
     /// Verifies the proof that a transaction is ordered, and returns the height of its block.
-    pub(crate) async fn check_ordered(
+    pub(crate) async fn verify_ordering_proof(
         &self,
         client: &WsClient,
         id: &TransactionId,

@@ -2,7 +2,7 @@
 //!
 //! A transaction's id is derived from its sender, lane, nonce, expiry time, fee limit and body. Two
 //! equal payments would share an id if all of these matched, and only one would be paid. Each call
-//! therefore gets its own expiry time, whose remainder modulo [`EXPIRY_SLOTS`] comes from a counter
+//! therefore gets its own expiry time, whose remainder modulo [`EXPIRY_OFFSET_COUNT`] comes from a counter
 //! instead of the clock.
 //!
 //! The counter is scrambled by a secret permutation. Otherwise consecutive values would show
@@ -30,10 +30,10 @@ use crate::ChainClient;
 pub(crate) const MIN_VALIDITY_MS: u64 = 120_000;
 /// Number of distinct offsets, in milliseconds, that can be added to an expiry time to make it
 /// unique.
-const EXPIRY_SLOTS: u64 = 1 << 16;
+const EXPIRY_OFFSET_COUNT: u64 = 1 << 16;
 
 /// Permutes the 16-bit numbers, with a Feistel network.
-fn permute(key: &[u8; 32], number: u16) -> u16 {
+fn feistel_permute_u16(key: &[u8; 32], number: u16) -> u16 {
     let round = |[left, right]: [u8; 2], round| {
         [
             right,
@@ -44,12 +44,15 @@ fn permute(key: &[u8; 32], number: u16) -> u16 {
 }
 
 /// Returns an expiry time at or after `earliest` that differs from those of this process's recent
-/// calls. Its remainder modulo [`EXPIRY_SLOTS`] is the next value of a scrambled counter.
+/// calls. Its remainder modulo [`EXPIRY_OFFSET_COUNT`] is the next value of a scrambled counter.
 fn unique_expiry_time(earliest: u64) -> u64 {
     static KEY: LazyLock<[u8; 32]> = LazyLock::new(random::bytes);
     static NEXT: AtomicU16 = AtomicU16::new(0);
-    let slot = u64::from(permute(&KEY, NEXT.fetch_add(1, Ordering::Relaxed)));
-    earliest + (slot + EXPIRY_SLOTS - earliest % EXPIRY_SLOTS) % EXPIRY_SLOTS
+    let slot = u64::from(feistel_permute_u16(
+        &KEY,
+        NEXT.fetch_add(1, Ordering::Relaxed),
+    ));
+    earliest + (slot + EXPIRY_OFFSET_COUNT - earliest % EXPIRY_OFFSET_COUNT) % EXPIRY_OFFSET_COUNT
 }
 
 /// Estimates the time of the next block. Block time never goes back, so it can be ahead of a corrected clock.
@@ -248,7 +251,7 @@ mod tests {
         assert!(
             times
                 .iter()
-                .all(|(earliest, time)| (*earliest..earliest + EXPIRY_SLOTS).contains(time))
+                .all(|(earliest, time)| (*earliest..earliest + EXPIRY_OFFSET_COUNT).contains(time))
         );
         assert_eq!(
             times

@@ -88,7 +88,7 @@ impl ChainClient {
             account: *account,
             at_ms: wmall_base::clock::now_ms(),
         };
-        let found = self.query_if_known(query).await?;
+        let found = self.run_query_if_supported(query).await?;
         found.ok_or_else(|| {
             ChainError::NotFound(
                 "the validator cannot list positions; it needs release 0.4.0".into(),

@@ -258,7 +258,7 @@ impl ChainClient {
 
     /// Like [`Self::query_from`], for a typed query. Internal and unstable.
     #[doc(hidden)]
-    pub async fn run_query_from<Q: TypedQuery>(
+    pub async fn run_query_at_min_height<Q: TypedQuery>(
         &self,
         height: u64,
         query: Q,
@@ -269,7 +269,7 @@ impl ChainClient {
     /// Like [`Self::run_query`], but returns `None` if the validator's release lacks the query.
     /// Internal and unstable.
     #[doc(hidden)]
-    pub async fn query_if_known<Q: TypedQuery>(
+    pub async fn run_query_if_supported<Q: TypedQuery>(
         &self,
         query: Q,
     ) -> Result<Option<Q::Response>, ChainError> {

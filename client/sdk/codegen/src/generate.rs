@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use serde_json::json;
 
-use crate::sources::{Layout, Module, Schema, UNIT, pascal_case};
+use crate::sources::{Layout, Module, Schema, UNIT_TYPE_LAYOUT, pascal_case};
 
 const GENERATED_FILE_NOTICE: &str = "Generated from the Rust types by `make codecs`. Do not edit.";
 
@@ -103,7 +103,10 @@ fn action_and_event_unions(schema: &Schema) -> [(String, Layout); 2] {
         .iter()
         .skip(1)
         .map(|module| (module.name.clone(), module.action.clone()));
-    let events = schema.modules.iter().filter(|module| module.event != UNIT);
+    let events = schema
+        .modules
+        .iter()
+        .filter(|module| module.event != UNIT_TYPE_LAYOUT);
     let events = events.map(|module| (module.name.clone(), module.event.clone()));
 
     [
@@ -140,8 +143,9 @@ fn python_type(layout: &Layout, name: &str, out: &mut String) -> String {
             format!("TypedDict({name:?}, {{{fields}}})")
         }
         Layout::Enum(variants) => {
-            let (plain, others): (Vec<_>, Vec<_>) =
-                variants.iter().partition(|(_, content)| *content == UNIT);
+            let (plain, others): (Vec<_>, Vec<_>) = variants
+                .iter()
+                .partition(|(_, content)| *content == UNIT_TYPE_LAYOUT);
             let plain = (!plain.is_empty()).then(|| {
                 format!(
                     "Literal[{}]",
@@ -210,7 +214,7 @@ fn typescript_type(layout: &Layout) -> String {
             )
         }
         Layout::Enum(variants) => map_and_join(variants, "", |(key, content)| match content {
-            &UNIT => format!("\n  | {key:?}"),
+            &UNIT_TYPE_LAYOUT => format!("\n  | {key:?}"),
             _ => format!("\n  | {{ {key}: {} }}", typescript_type(content)),
         }),
     }

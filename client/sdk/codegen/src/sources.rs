@@ -34,7 +34,7 @@ pub enum Layout {
     Enum(Vec<(String, Layout)>),
 }
 
-pub const UNIT: Layout = Layout::Primitive("unit");
+pub const UNIT_TYPE_LAYOUT: Layout = Layout::Primitive("unit");
 
 pub struct Module {
     pub name: String,
@@ -273,7 +273,7 @@ impl SourceIndex {
                 Layout::Struct(names.zip(layouts).collect())
             }
             _ if layouts.len() > 1 => Layout::Tuple(layouts),
-            _ => layouts.pop().unwrap_or(UNIT),
+            _ => layouts.pop().unwrap_or(UNIT_TYPE_LAYOUT),
         }
     }
 
@@ -320,7 +320,7 @@ impl SourceIndex {
 
     fn layout_of_type(&self, rust_type: &Type, file: &Path, schema: &mut Schema) -> Layout {
         let path = match rust_type {
-            Type::Tuple(tuple) if tuple.elems.is_empty() => return UNIT,
+            Type::Tuple(tuple) if tuple.elems.is_empty() => return UNIT_TYPE_LAYOUT,
             Type::Tuple(tuple) => {
                 return Layout::Tuple(
                     tuple

@@ -6,7 +6,7 @@ use wmall_chain_api::{Bytes, Hex, KeyFile, MemberSecret};
 use wmall_chain_runtime::{decode_act, decode_event, payments};
 use wmall_ledger::{AssetId, Body, Event, Transaction, Unsigned, encode};
 
-use crate::sources::{Layout, Schema, UNIT};
+use crate::sources::{Layout, Schema, UNIT_TYPE_LAYOUT};
 
 /// Appends an encoded sample value of `layout` to `out`. Field values depend on their offset, so
 /// that mixed-up fields show in tests. `variant` selects the variant of each enum, and whether
@@ -60,7 +60,7 @@ fn encode_sample(schema: &Schema, layout: &Layout, variant: usize, out: &mut Vec
 /// otherwise one.
 fn encoded_samples(schema: &Schema, layout: &Layout) -> Vec<Vec<u8>> {
     let count = match schema.resolve(layout) {
-        &UNIT => 0,
+        &UNIT_TYPE_LAYOUT => 0,
         Layout::Enum(variants) => variants.len(),
         _ => 1,
     };

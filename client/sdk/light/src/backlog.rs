@@ -17,7 +17,7 @@ pub const BACKLOG_CODES: [&str; 4] = [
 
 /// The code of a health warning: a payment gateway holds money that backs POINT, but is not
 /// currently allowed to pay that money out.
-pub const BACKING_UNREACHABLE: &str = "BACKING_UNREACHABLE";
+pub const BACKING_UNREACHABLE_FINDING_CODE: &str = "BACKING_UNREACHABLE";
 
 pub(crate) fn backlog_findings(
     BacklogView {
@@ -29,7 +29,7 @@ pub(crate) fn backlog_findings(
         ..
     }: &BacklogView,
 ) -> Vec<Finding> {
-    // Keep these checks in the order of `BACKLOG_CODES`, followed by `BACKING_UNREACHABLE`. They
+    // Keep these checks in the order of `BACKLOG_CODES`, followed by `BACKING_UNREACHABLE_FINDING_CODE`. They
     // are paired with their codes by position.
     let checks = [
         (
@@ -78,7 +78,7 @@ pub(crate) fn backlog_findings(
     };
     BACKLOG_CODES
         .into_iter()
-        .chain([BACKING_UNREACHABLE])
+        .chain([BACKING_UNREACHABLE_FINDING_CODE])
         .zip(checks)
         .filter_map(finding)
         .collect()
@@ -101,7 +101,7 @@ mod tests {
         view.unreachable_backing.push("a gateway".into());
         assert_eq!(
             Vec::from_iter(backlog_findings(&view).iter().map(|found| found.code)),
-            [&BACKLOG_CODES[..], &[BACKING_UNREACHABLE]].concat()
+            [&BACKLOG_CODES[..], &[BACKING_UNREACHABLE_FINDING_CODE]].concat()
         );
     }
 }

@@ -14,7 +14,7 @@ use crate::rpc::LightApiClient;
 
 /// Verifies that `end` is the last checkpoint of `epoch`, and advances the light client to the next
 /// epoch's validator set.
-fn follow_epoch_end(
+fn advance_light_client_past_epoch(
     light: &mut LightClient,
     epoch: u64,
     end: &CertifiedCheckpoint,
@@ -37,7 +37,9 @@ impl Network {
             };
             let mut numbered = (0..).zip(ends);
             *newest <= ends.len() as u64
-                && numbered.all(|(epoch, end)| follow_epoch_end(&mut light, epoch, end).is_ok())
+                && numbered.all(|(epoch, end)| {
+                    advance_light_client_past_epoch(&mut light, epoch, end).is_ok()
+                })
         };
 
         let (newest, ends) = read_epoch_file(file).filter(is_valid).unwrap_or_default();
@@ -65,11 +67,11 @@ impl Network {
                 Some(end) => end,
                 None => decode(&client.checkpoint(Some(ended)).await.map_err(failed)?.0)?,
             };
-            follow_epoch_end(&mut light, ended, &end)?;
+            advance_light_client_past_epoch(&mut light, ended, &end)?;
 
             let mut epochs = self.epochs();
             if epochs.current() == ended {
-                epochs.accept(&end)?;
+                epochs.record_verified_checkpoint(&end)?;
             }
             ends.push(end);
         }
@@ -90,6 +92,6 @@ impl Network {
 
     /// Records a checkpoint whose certificate the caller has verified.
     pub fn accept(&self, certified: &CertifiedCheckpoint) -> Result<(), ChainError> {
-        self.epochs().accept(certified)
+        self.epochs().record_verified_checkpoint(certified)
     }
 }

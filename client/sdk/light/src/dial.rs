@@ -104,14 +104,18 @@ impl Dialer {
         if let Some(PooledConnection { connection, .. }) = self.pool.find_idle(validator) {
             self.pool.remove(&connection);
             if let Ok(checked) = self
-                .check_and_pool(validator, connection, POOLED_CONNECTION_CHECK_TIMEOUT)
+                .check_status_and_pool_connection(
+                    validator,
+                    connection,
+                    POOLED_CONNECTION_CHECK_TIMEOUT,
+                )
                 .await
             {
                 return Ok(checked);
             }
         }
 
-        self.check_and_pool(
+        self.check_status_and_pool_connection(
             validator,
             Arc::new(self.dial(validator).await?),
             limit.max(QUICK_CALL_TIMEOUT),
@@ -135,7 +139,7 @@ impl Dialer {
     }
 
     /// Fetches the validator's status, checks its chain id, and adds the connection to the pool.
-    async fn check_and_pool(
+    async fn check_status_and_pool_connection(
         &self,
         validator: &Address,
         connection: Connection,
@@ -231,7 +235,7 @@ impl Dialer {
     }
 }
 
-fn host(validator: &Address) -> String {
+fn host_name_or_ip(validator: &Address) -> String {
     match validator.host() {
         Host::Ip(ip) => ip.to_string(),
         Host::Name(name) => name.to_string(),
@@ -242,7 +246,7 @@ fn host(validator: &Address) -> String {
 /// does not block the rest.
 async fn connect(validator: &Address) -> std::io::Result<TcpStream> {
     let mut last_error = std::io::ErrorKind::NotFound.into();
-    let mut addresses = tokio::net::lookup_host((host(validator), validator.port()))
+    let mut addresses = tokio::net::lookup_host((host_name_or_ip(validator), validator.port()))
         .await?
         .peekable();
     while let Some(address) = addresses.next() {
@@ -268,7 +272,7 @@ async fn tls_handshake(
     validator: &Address,
     stream: TcpStream,
 ) -> std::io::Result<TlsStream<TcpStream>> {
-    let name = ServerName::try_from(host(validator)).map_err(std::io::Error::other)?;
+    let name = ServerName::try_from(host_name_or_ip(validator)).map_err(std::io::Error::other)?;
     tls.connect(name, stream).await
 }
 

@@ -18,7 +18,7 @@ use crate::network::Network;
 use crate::rpc::LightApiClient;
 
 /// A download has stalled if fewer than [`MIN_BYTES_PER_WINDOW`] arrive in this time.
-const STALL_WINDOW: Duration = Duration::from_secs(10);
+const STALL_DETECTION_WINDOW: Duration = Duration::from_secs(10);
 const MIN_BYTES_PER_WINDOW: usize = 32 << 10;
 /// Timeout for a long call, which allows for the largest block on the slowest supported link.
 const LONG_CALL_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -84,7 +84,7 @@ impl Network {
 
         let mut response = std::pin::pin!(client.block_proof(height));
         loop {
-            match tokio::time::timeout(STALL_WINDOW, &mut response).await {
+            match tokio::time::timeout(STALL_DETECTION_WINDOW, &mut response).await {
                 Ok(response) => return response.ok(),
                 Err(_) if received.swap(0, Ordering::Relaxed) < MIN_BYTES_PER_WINDOW => {
                     return None;

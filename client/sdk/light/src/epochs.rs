@@ -46,7 +46,10 @@ impl Epochs {
     }
 
     /// Records a verified checkpoint, or rejects it as outdated.
-    pub(crate) fn accept(&mut self, certified: &CertifiedCheckpoint) -> Result<(), ChainError> {
+    pub(crate) fn record_verified_checkpoint(
+        &mut self,
+        certified: &CertifiedCheckpoint,
+    ) -> Result<(), ChainError> {
         let epoch = certified.checkpoint.epoch.0;
         let before = (self.current(), self.newest);
 

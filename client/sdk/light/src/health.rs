@@ -358,8 +358,11 @@ pub fn finding_codes() -> Vec<&'static str> {
         .chain(STORE_NETWORK.codes)
         .chain(CHAIN_NETWORK.codes)
         .chain(crate::backlog::BACKLOG_CODES)
-        .chain([crate::backlog::BACKING_UNREACHABLE, MAILBOX_FAILING])
-        .chain([wmall_proto::health::TOO_FEW_NODES.code])
+        .chain([
+            crate::backlog::BACKING_UNREACHABLE_FINDING_CODE,
+            MAILBOX_FAILING,
+        ])
+        .chain([wmall_proto::health::TOO_FEW_NODES_CHECK.code])
         .collect()
 }
 

@@ -22,21 +22,21 @@ impl ChainLinks {
         Self(reports)
     }
 
-    fn report_of(&self, key: Hex) -> Option<&(StatusView, Vec<LinkView>)> {
+    fn validator_status_and_links(&self, key: Hex) -> Option<&(StatusView, Vec<LinkView>)> {
         self.0.iter().find(|(status, _)| status.key == key)
     }
 
     /// Returns a validator's name, with its key if the name is unknown or ambiguous.
     fn display_name(&self, key: Hex) -> String {
         let name = self
-            .report_of(key)
+            .validator_status_and_links(key)
             .map_or("validator", |(status, _)| &status.name);
         let is_shared = self
             .0
             .iter()
             .any(|(other, _)| other.name == name && other.key != key);
 
-        if is_shared || self.report_of(key).is_none() {
+        if is_shared || self.validator_status_and_links(key).is_none() {
             format!("{name} {:.16}", key.to_string())
         } else {
             name.into()
@@ -76,13 +76,13 @@ impl ChainLinks {
         let is_settled = |link: &LinkView| link.age_ms >= CONNECT_GRACE_MS;
         self.network_status_with_links(|from, link| {
             let mut reverse = self
-                .report_of(link.key)
+                .validator_status_and_links(link.key)
                 .into_iter()
                 .flat_map(|(_, links)| links);
             // The fault that breaks a link may also keep this client from reaching the validator at
             // its far end. That validator still counts as running if another site is connected to
             // it.
-            let is_hidden = self.report_of(link.key).is_none()
+            let is_hidden = self.validator_status_and_links(link.key).is_none()
                 && self.0.iter().flat_map(|(_, links)| links).any(|other| {
                     other.key == link.key && other.path.is_some_and(|path| path.is_between_sites())
                 });
@@ -116,7 +116,7 @@ impl ChainLinks {
                 !(s.abstains() || s.is_behind() || names.contains(&s.name.as_str()))
             };
             let voters = running.iter().filter(|key| {
-                self.report_of(**key)
+                self.validator_status_and_links(**key)
                     .is_none_or(|(status, _)| votes(status))
             });
             !network

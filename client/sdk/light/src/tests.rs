@@ -21,7 +21,7 @@ fn status_report(n: u16, state: &str, connected: u64) -> (Address, Result<Status
     )
 }
 
-fn silent(n: u16) -> (Address, Result<StatusView, ChainError>) {
+fn unreachable_validator_report(n: u16) -> (Address, Result<StatusView, ChainError>) {
     (
         Address::from(([127, 0, 0, 1], n)),
         Err(ChainError::Unreachable("off".into())),
@@ -42,14 +42,20 @@ fn findings_reflect_validator_statuses() {
     assert_eq!(codes(&all(4)), [""; 0]);
 
     let mut three = all(3);
-    three[3] = silent(4);
+    three[3] = unreachable_validator_report(4);
     assert_eq!(codes(&three), ["CHAIN_AT_RISK", "VALIDATORS_SILENT"]);
 
     let mut two = all(2);
-    two[2] = silent(3);
-    two[3] = silent(4);
+    two[2] = unreachable_validator_report(3);
+    two[3] = unreachable_validator_report(4);
     assert_eq!(codes(&two), ["CHAIN_STOPPED", "VALIDATORS_SILENT"]);
-    assert_eq!(codes(&[silent(1), silent(2)]), ["CHAIN_UNREACHABLE"]);
+    assert_eq!(
+        codes(&[
+            unreachable_validator_report(1),
+            unreachable_validator_report(2)
+        ]),
+        ["CHAIN_UNREACHABLE"]
+    );
 
     let mut odd = all(4);
     odd[0] = status_report(1, "diverged", 4);
@@ -152,7 +158,7 @@ fn four_validators(
     (1..=4).map(changed).collect()
 }
 
-fn archive(
+fn archive_status_fixture(
     gap: Option<&str>,
     weakness: Option<&str>,
     scanned_map_version: Option<u64>,
@@ -184,11 +190,11 @@ fn each_condition_of_a_validator_has_a_finding() {
             "CHAIN_FORKED: validator-1: two blocks 11",
         ),
         (
-            found(|s| s.archive = archive(Some("blocks 1 to 9"), None, None)),
+            found(|s| s.archive = archive_status_fixture(Some("blocks 1 to 9"), None, None)),
             "ARCHIVE_GAP: validator-1: blocks 1",
         ),
         (
-            found(|s| s.archive = archive(None, Some("one copy"), None)),
+            found(|s| s.archive = archive_status_fixture(None, Some("one copy"), None)),
             "ARCHIVE_WEAK: validator-1: one copy",
         ),
         (
@@ -279,7 +285,7 @@ fn each_condition_of_a_validator_has_a_finding() {
 }
 
 #[test]
-fn foreign_genesis_blames_no_validator() {
+fn wrong_genesis_reports_only_chain_mismatch() {
     let foreign = |(address, status): (Address, Result<StatusView, ChainError>)| {
         (
             address,
@@ -320,8 +326,8 @@ fn deletion_needs_clean_scan_after_restore() {
         )
         .is_some()
     };
-    let before = archive(None, None, Some(9));
-    let after = archive(None, None, Some(69_990));
+    let before = archive_status_fixture(None, None, Some(9));
+    let after = archive_status_fixture(None, None, Some(69_990));
 
     assert!(harm(before.clone(), before.clone()));
     assert!(
@@ -329,11 +335,11 @@ fn deletion_needs_clean_scan_after_restore() {
         "another validator may know of files that the first does not"
     );
     assert!(harm(
-        archive(Some("blocks 1 to 9"), None, Some(70_000)),
+        archive_status_fixture(Some("blocks 1 to 9"), None, Some(70_000)),
         after.clone()
     ));
     assert!(!harm(after.clone(), after) && !harm(None, None));
-    assert!(harm_of_deletion(&[silent(1)], 70_000).is_some());
+    assert!(harm_of_deletion(&[unreachable_validator_report(1)], 70_000).is_some());
 }
 
 #[test]
@@ -348,7 +354,7 @@ fn membership_needs_a_quorum_of_running_validators() {
     let seats: Vec<SeatView> = (1..=4).map(seat).collect();
     let harm = |keys: [u8; 4], change: fn(u16, &mut StatusView)| {
         let mut answers = four_validators(change);
-        answers[3] = silent(4);
+        answers[3] = unreachable_validator_report(4);
         harm_of_membership(&answers, &seats, &keys.map(|n| [n; 32])).is_some()
     };
 
@@ -368,7 +374,10 @@ fn membership_needs_a_quorum_of_running_validators() {
 
 /// Builds the connection reports of four validators. `round_trip_us` gives the latency between a
 /// pair of them, or `None` if their connection is broken.
-fn links(age_ms: u64, round_trip_us: impl Fn(u8, u8) -> Option<u64>) -> ChainLinks {
+fn links_between_four_validators(
+    age_ms: u64,
+    round_trip_us: impl Fn(u8, u8) -> Option<u64>,
+) -> ChainLinks {
     ChainLinks::new(
         (1..)
             .zip(four_validators(|_, _| {}))
@@ -395,14 +404,21 @@ fn links(age_ms: u64, round_trip_us: impl Fn(u8, u8) -> Option<u64>) -> ChainLin
 fn only_the_ends_of_a_broken_link_may_stop() {
     let one_cut = |a, b| ((a, b) != (1, 2)).then_some(60_000);
     let may_stop = [1, 2, 3, 4].map(|n| {
-        links(0, one_cut)
+        links_between_four_validators(0, one_cut)
             .harm_of_stop(&[&format!("validator-{n}")])
             .is_none()
     });
     assert_eq!(may_stop, [true, true, false, false]);
 
-    assert_eq!(links(0, one_cut).status().findings(&CHAIN_NETWORK), []);
-    let findings = links(60_000, one_cut).status().findings(&CHAIN_NETWORK);
+    assert_eq!(
+        links_between_four_validators(0, one_cut)
+            .status()
+            .findings(&CHAIN_NETWORK),
+        []
+    );
+    let findings = links_between_four_validators(60_000, one_cut)
+        .status()
+        .findings(&CHAIN_NETWORK);
     assert_eq!(
         findings[0].what,
         "no connection between validator-1 and validator-2"
@@ -411,7 +427,9 @@ fn only_the_ends_of_a_broken_link_may_stop() {
 
 #[test]
 fn site_with_two_of_four_validators_is_critical() {
-    let network = links(0, |a, b| Some(if (a, b) == (3, 4) { 100 } else { 60_000 })).status();
+    let network =
+        links_between_four_validators(0, |a, b| Some(if (a, b) == (3, 4) { 100 } else { 60_000 }))
+            .status();
     let findings = network.findings(&CHAIN_NETWORK);
     assert_eq!(
         findings[0].what,

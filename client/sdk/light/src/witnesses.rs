@@ -98,7 +98,10 @@ impl Network {
     ///
     /// Internal and unstable.
     #[doc(hidden)]
-    pub async fn agree<T: PartialEq, F: Future<Output = Result<T, ChainError>>>(
+    pub async fn request_agreed_response<
+        T: PartialEq,
+        F: Future<Output = Result<T, ChainError>>,
+    >(
         &self,
         what: &str,
         request: impl Fn(Connection) -> F,

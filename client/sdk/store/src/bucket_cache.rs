@@ -13,9 +13,9 @@ use crate::seal::{BindingSubject, SealKeys, content_size};
 const MAX_CACHED_BUCKETS: usize = 4096;
 /// Maximum age of a cache entry. This bounds how long a client keeps using a key after its
 /// rotation.
-const MAX_AGE: Duration = Duration::from_secs(2);
+const MAX_CACHE_ENTRY_AGE: Duration = Duration::from_secs(2);
 /// Age at which a bucket that is in use is looked up again in the background.
-const REFRESH_AGE: Duration = Duration::from_secs(1);
+const CACHE_ENTRY_REFRESH_AGE: Duration = Duration::from_secs(1);
 
 /// Where and how a bucket stores its objects.
 #[derive(Clone)]
@@ -44,7 +44,10 @@ impl BucketStorage {
     }
 
     /// Encrypts attributes if the bucket is sealed.
-    pub(crate) fn seal_attributes(&self, attributes: Attributes) -> Result<Attributes, RpcError> {
+    pub(crate) fn encrypt_attributes(
+        &self,
+        attributes: Attributes,
+    ) -> Result<Attributes, RpcError> {
         let Some(keys) = self.keys()? else {
             return Ok(attributes);
         };
@@ -52,7 +55,7 @@ impl BucketStorage {
     }
 
     /// Decrypts attributes if the bucket is sealed.
-    pub(crate) fn open_attributes(
+    pub(crate) fn decrypt_attributes(
         &self,
         attributes: Attributes,
         subject: Option<BindingSubject<'_>>,
@@ -63,9 +66,9 @@ impl BucketStorage {
         keys.open_attributes(attributes, subject)
     }
 
-    pub(crate) fn open_etag(&self, etag: String) -> Option<String> {
+    pub(crate) fn decrypt_etag(&self, etag: String) -> Option<String> {
         Some(
-            self.open_attributes(
+            self.decrypt_attributes(
                 Attributes {
                     etag,
                     headers: Vec::new(),
@@ -78,14 +81,14 @@ impl BucketStorage {
     }
 
     /// Returns whether a stored ETag was sealed with a key that this client lacks, as just after a rotation.
-    pub(crate) fn lacks_key_of(&self, etag: &str) -> bool {
+    pub(crate) fn lacks_key_to_decrypt_etag(&self, etag: &str) -> bool {
         let attributes = || Attributes {
             etag: etag.into(),
             headers: Vec::new(),
         };
         matches!(self.sealed, Some(Ok(_)))
             && self
-                .open_attributes(attributes(), None)
+                .decrypt_attributes(attributes(), None)
                 .is_err_and(|error| error.code == ErrorCode::Denied)
     }
 }
@@ -111,8 +114,8 @@ impl BucketCache {
         let mut entries = self.entries();
         let entry = entries
             .get_mut(name)
-            .filter(|entry| entry.looked_up_at.elapsed() < MAX_AGE)?;
-        let should_refresh = entry.looked_up_at.elapsed() >= REFRESH_AGE
+            .filter(|entry| entry.looked_up_at.elapsed() < MAX_CACHE_ENTRY_AGE)?;
+        let should_refresh = entry.looked_up_at.elapsed() >= CACHE_ENTRY_REFRESH_AGE
             && !std::mem::replace(&mut entry.is_refreshing, true);
         Some((entry.storage.clone(), should_refresh))
     }

@@ -14,18 +14,18 @@ use wmall_tasks::SpawnBoxed;
 
 use crate::error::ClientError;
 use crate::get::Source;
-use crate::grants::ChunkOrigin;
+use crate::grants::ChunkPositionInFile;
 use crate::store::{Client, ClientInner, unexpected_response};
 use crate::verify::all_chunks;
 
 /// Number of chunks checked concurrently.
-const CONCURRENT_CHUNKS: usize = 8;
+const MAX_CONCURRENT_CHUNK_CHECKS: usize = 8;
 
 /// Which storage pools have lost chunks of a file, and which still have all of them. Internal and
 /// unstable.
 #[doc(hidden)]
 #[derive(Debug)]
-pub struct Damage {
+pub struct FileDamageReport {
     pub damaged_pools: Vec<PoolId>,
     pub intact_pools: Vec<PoolId>,
     /// Whether each chunk is intact in at least one pool.
@@ -36,7 +36,7 @@ impl Client {
     /// Finds the pools in which a file has lost chunks.
     /// Internal and unstable.
     #[doc(hidden)]
-    pub async fn damage(&self, file: FileId) -> Result<Damage, ClientError> {
+    pub async fn find_damaged_pools(&self, file: FileId) -> Result<FileDamageReport, ClientError> {
         let page = self.inner.file_page(file, 0).await?;
         let pools = page.record.pools.clone();
         let page_length = page.chunks.len().max(1);
@@ -67,7 +67,7 @@ impl Client {
         }
 
         let (damaged_pools, intact_pools) = pools.iter().partition(|pool| damaged.contains(*pool));
-        Ok(Damage {
+        Ok(FileDamageReport {
             damaged_pools,
             intact_pools,
             is_readable,
@@ -78,7 +78,7 @@ impl Client {
     async fn pools_missing_chunk(
         &self,
         pools: &[PoolId],
-        chunk: (ChunkId, ChunkOrigin),
+        chunk: (ChunkId, ChunkPositionInFile),
         length: u32,
     ) -> Result<Vec<PoolId>, ClientError> {
         let QueryReply::Chunk(mut views) = self.inner.read(Query::Chunk(chunk.0)).await? else {
@@ -122,7 +122,7 @@ impl Client {
         let mut waiting = all_chunks(&manifest).enumerate();
         let mut running = JoinSet::new();
         loop {
-            while running.len() < CONCURRENT_CHUNKS
+            while running.len() < MAX_CONCURRENT_CHUNK_CHECKS
                 && let Some((number, (chunk, length))) = waiting.next()
             {
                 let store = self.inner.clone();
@@ -150,7 +150,7 @@ impl ClientInner {
     async fn check_chunk_durability(
         self: &Arc<Self>,
         pool: PoolId,
-        chunk: (ChunkId, ChunkOrigin),
+        chunk: (ChunkId, ChunkPositionInFile),
         length: u32,
         ack: Ack,
     ) -> Result<(), RpcError> {
@@ -168,7 +168,7 @@ impl ClientInner {
     async fn collect_attestations(
         &self,
         pool: PoolId,
-        (chunk, origin): (ChunkId, ChunkOrigin),
+        (chunk, origin): (ChunkId, ChunkPositionInFile),
         length: u32,
         ack: Ack,
     ) -> Result<(), RpcError> {

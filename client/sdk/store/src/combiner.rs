@@ -2,7 +2,7 @@
 //!
 //! While few calls are in flight, each call runs at once by itself. Otherwise it joins a queue, which is sent as
 //! one batch when it is full, or when a call or batch in flight has finished and all [expected](Combiner::expect)
-//! calls have joined. No call waits longer than [`MAX_WAIT`].
+//! calls have joined. No call waits longer than [`MAX_QUEUE_WAIT`].
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 /// Number of single calls that may be in flight before further calls are combined.
 const MAX_UNBATCHED_CALLS: usize = 3;
 /// Longest time that a call waits in the queue, so that a stuck call does not hold up others.
-const MAX_WAIT: Duration = Duration::from_millis(30);
+const MAX_QUEUE_WAIT: Duration = Duration::from_millis(30);
 
 /// Sends a batch and replies to its callers. A caller that gets no reply makes a single call instead.
 pub(crate) type BatchSender<I, O> =
@@ -113,12 +113,12 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
     /// Tells the queue that about `calls` more calls will arrive within the duration `within`, so
     /// that it waits for them. One large batch costs much less than several small ones. Has no
     /// effect if at most `MAX_UNBATCHED_CALLS` calls are expected in total.
-    pub(crate) fn expect(&self, calls: usize, within: Duration) {
+    pub(crate) fn expect_more_calls(&self, calls: usize, within: Duration) {
         let mut state = self.state();
         if calls + state.expected_call_count() > MAX_UNBATCHED_CALLS {
             state.expected = (
                 calls + state.expected_call_count(),
-                Instant::now() + within.min(MAX_WAIT),
+                Instant::now() + within.min(MAX_QUEUE_WAIT),
             );
         }
     }
@@ -184,7 +184,7 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
             let deadline = if state.in_flight == 0 {
                 state.expected.1
             } else {
-                Instant::now() + MAX_WAIT
+                Instant::now() + MAX_QUEUE_WAIT
             };
             self.flush_at(state.flushes, deadline);
         }
@@ -235,12 +235,12 @@ mod tests {
 
     /// A test fixture whose batches return twice each input number. The input 13 gets no reply, to
     /// test a call that a batch leaves unanswered.
-    struct Doubler {
+    struct DoublingBatchFixture {
         combiner: Arc<Combiner<u32, u32>>,
         batches: Arc<Mutex<Vec<Vec<u32>>>>,
     }
 
-    impl Doubler {
+    impl DoublingBatchFixture {
         fn new() -> Self {
             Self {
                 combiner: Combiner::new((8, 100)),
@@ -266,7 +266,7 @@ mod tests {
 
         /// Starts `MAX_UNBATCHED_CALLS` calls and keeps them in flight, so that further calls are
         /// queued for a batch.
-        fn occupy(&self) -> Vec<JoinOutcome<u32>> {
+        fn start_max_unbatched_calls(&self) -> Vec<JoinOutcome<u32>> {
             (0..MAX_UNBATCHED_CALLS)
                 .map(|_| self.call(0, 1).now_or_never().expect("no wait"))
                 .collect()
@@ -275,7 +275,7 @@ mod tests {
 
     #[tokio::test]
     async fn lone_call_never_waits() {
-        let doubler = Doubler::new();
+        let doubler = DoublingBatchFixture::new();
         for _ in 0..10 {
             assert!(matches!(
                 doubler.call(1, 1).now_or_never(),
@@ -288,8 +288,8 @@ mod tests {
     #[tokio::test]
     async fn queued_calls_get_own_results_in_bounded_batches() {
         for (bytes, largest) in [(1, 8), (30, 3)] {
-            let doubler = Doubler::new();
-            let _stuck = doubler.occupy();
+            let doubler = DoublingBatchFixture::new();
+            let _stuck = doubler.start_max_unbatched_calls();
 
             for (n, result) in (0..).zip(join_all((0..30).map(|n| doubler.call(n, bytes))).await) {
                 match result {
@@ -308,7 +308,7 @@ mod tests {
     #[tokio::test]
     async fn batch_waits_for_expected_calls_until_deadline() {
         for arriving in [6, 2] {
-            let doubler = Doubler::new();
+            let doubler = DoublingBatchFixture::new();
             doubler.combiner.state().expected = (6, Instant::now() + Duration::from_secs(1));
 
             join_all((0..arriving).map(|n| doubler.call(n, 1))).await;
@@ -326,8 +326,8 @@ mod tests {
 
     #[tokio::test]
     async fn cancelled_call_is_not_sent() {
-        let doubler = Doubler::new();
-        let singles = doubler.occupy();
+        let doubler = DoublingBatchFixture::new();
+        let singles = doubler.start_max_unbatched_calls();
         let mut calls: Vec<_> = (1..=3).map(|n| doubler.call(n, 1)).collect();
 
         drop((calls.remove(1), singles));

@@ -26,7 +26,7 @@ fn hpke_info(buyer: &AccountId) -> Vec<u8> {
 }
 
 /// Returns the bucket and object name under which a buyer's address is stored.
-fn address_object(
+fn delivery_address_location(
     buyer: &AccountId,
     file: &dyn Citation,
 ) -> Result<(BucketName, ObjectName), ClientError> {
@@ -92,7 +92,7 @@ impl AddressFile {
             bucket: bucket.into(),
             bytes,
         };
-        address_object(&buyer, &file).map(|_| file)
+        delivery_address_location(&buyer, &file).map(|_| file)
     }
 
     /// Accepts a ciphertext that a buyer has sealed elsewhere.
@@ -170,7 +170,7 @@ impl Client {
     /// As [`Client::put`].
     pub async fn put_address(&self, address: &AddressFile) -> Result<(), ClientError> {
         let options = PutOptions {
-            object: Some(address_object(&address.buyer, address)?),
+            object: Some(delivery_address_location(&address.buyer, address)?),
             ..PutOptions::default()
         };
         self.put(&mut address.bytes.as_slice(), &options)
@@ -221,7 +221,7 @@ impl Client {
             return Ok(None);
         };
 
-        let (bucket, name) = address_object(&buyer, delivery)?;
+        let (bucket, name) = delivery_address_location(&buyer, delivery)?;
         let bytes = match self
             .read(
                 &Source::Object(bucket, name),
@@ -259,7 +259,7 @@ impl Client {
         buyer: &AccountId,
         delivery: &impl Citation,
     ) -> Result<bool, ClientError> {
-        let (bucket, name) = address_object(buyer, delivery)?;
+        let (bucket, name) = delivery_address_location(buyer, delivery)?;
         let purge = self.bucket(bucket.clone()).await?.rules.undelete_ms > 0;
         let remove = |purge| self.remove(bucket.clone(), name.clone(), Condition::None, purge);
 
@@ -306,8 +306,8 @@ mod tests {
         );
 
         assert_ne!(
-            address_object(&buyer, &delivery).unwrap(),
-            address_object(&stranger, &delivery).unwrap()
+            delivery_address_location(&buyer, &delivery).unwrap(),
+            delivery_address_location(&stranger, &delivery).unwrap()
         );
 
         assert!(

@@ -47,7 +47,7 @@ impl ClientError {
 
     /// Whether a file was read, but the given keys do not decrypt it.
     pub fn is_undecryptable(&self) -> bool {
-        matches!(self, Self::Cluster(error) if crate::seal::UNDECRYPTABLE.is_on(&error.reason))
+        matches!(self, Self::Cluster(error) if crate::seal::DECRYPTION_ERROR_PREFIX.is_on(&error.reason))
     }
 
     /// Returns advice on what to try, or an empty string if there is none.

@@ -18,7 +18,7 @@ use wmall_proto::rpc::{
 use wmall_proto::{BucketName, ObjectName, PoolId};
 
 use crate::error::ClientError;
-use crate::grants::{ChunkOrigin, attach_passes};
+use crate::grants::{ChunkPositionInFile, attach_read_passes};
 use crate::store::{Client, unexpected_response};
 
 /// Timeout for reading one leaf, a 64 KiB part of a chunk. After a timeout, the caller falls back
@@ -102,7 +102,7 @@ impl Client {
                 let storage = self.inner.bucket_storage_for_etags(&bucket, &etags).await?;
                 for (entry, etag) in &mut entries {
                     storage.convert_entry_size(entry);
-                    *etag = etag.take().and_then(|etag| storage.open_etag(etag));
+                    *etag = etag.take().and_then(|etag| storage.decrypt_etag(etag));
                 }
                 Ok((entries, more))
             }
@@ -139,7 +139,7 @@ impl Client {
         file: &Manifest,
         number: usize,
     ) -> Result<Vec<Bytes>, ClientError> {
-        let chunk = ChunkOrigin::chunk_with_origin(file, number);
+        let chunk = ChunkPositionInFile::chunk_id_and_position(file, number);
         let length = file.chunk_length(number);
         Ok(match length as usize <= MAX_PIECE_BYTES {
             true => self.inner.fetch_small_chunk(pool, chunk, length).await?,
@@ -157,7 +157,7 @@ impl Client {
         leaf: u32,
     ) -> Option<Bytes> {
         file.chunks().get(number)?;
-        let (chunk, origin) = ChunkOrigin::chunk_with_origin(file, number);
+        let (chunk, origin) = ChunkPositionInFile::chunk_id_and_position(file, number);
         let length = file.chunk_length(number);
 
         let map = &self.inner.map;
@@ -185,7 +185,7 @@ impl Client {
             offset,
             length,
         });
-        let read = attach_passes(self.inner.read_pass_for(origin).await.ok()?, read);
+        let read = attach_read_passes(self.inner.read_pass_for(origin).await.ok()?, read);
         match self
             .inner
             .endpoint

@@ -13,18 +13,18 @@ use wmall_proto::{ChunkId, FileId, Role, RpcError, codec};
 
 /// The grant cache has two generations. When the newer one holds this many authentication tags (one
 /// per chunk), the older one is dropped and a new one is started.
-const MAX_TAGS_PER_GENERATION: usize = 2048;
+const MAX_CHUNKS_PER_GRANT_CACHE_GENERATION: usize = 2048;
 
 /// A chunk's place in its file. The manifest blocks are numbered after the last chunk.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct ChunkOrigin {
+pub(crate) struct ChunkPositionInFile {
     pub(crate) file: FileId,
     pub(crate) number: u64,
 }
 
-impl ChunkOrigin {
+impl ChunkPositionInFile {
     /// Returns the id of the file's chunk with this number, and that chunk's position in the file.
-    pub(crate) fn chunk_with_origin(manifest: &Manifest, number: usize) -> (ChunkId, Self) {
+    pub(crate) fn chunk_id_and_position(manifest: &Manifest, number: usize) -> (ChunkId, Self) {
         (
             manifest.chunks()[number],
             Self {
@@ -36,12 +36,12 @@ impl ChunkOrigin {
 
     /// Returns the number of the first chunk covered by the same read grant as this chunk. A grant
     /// covers `GRANT_CHUNKS` consecutive chunks.
-    pub(crate) fn first_in_grant(self) -> u64 {
+    pub(crate) fn first_chunk_of_read_grant(self) -> u64 {
         self.number - self.number % GRANT_CHUNKS
     }
 
-    pub(crate) fn pass_from_grant(self, grant: &Grant) -> Option<Pass> {
-        grant.pass((self.number - self.first_in_grant()) as usize)
+    pub(crate) fn read_pass_from_grant(self, grant: &Grant) -> Option<Pass> {
+        grant.pass((self.number - self.first_chunk_of_read_grant()) as usize)
     }
 }
 
@@ -73,7 +73,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Attaches passes, if there are any, to a request for a data node. A pass is the part of a read
 /// grant that permits reading one chunk.
-pub(crate) fn attach_passes(
+pub(crate) fn attach_read_passes(
     passes: impl IntoIterator<Item = Pass>,
     request: DataRequest,
 ) -> Request {
@@ -120,17 +120,17 @@ impl ReadGrants {
         *lock(&self.are_enforced) = Some(are_enforced);
     }
 
-    pub(crate) fn cached_pass(&self, origin: ChunkOrigin) -> Option<Pass> {
-        let key = (origin.file, origin.first_in_grant());
+    pub(crate) fn cached_pass(&self, origin: ChunkPositionInFile) -> Option<Pass> {
+        let key = (origin.file, origin.first_chunk_of_read_grant());
         lock(&self.cache)
             .generations
             .iter()
-            .find_map(|grants| origin.pass_from_grant(grants.get(&key)?))
+            .find_map(|grants| origin.read_pass_from_grant(grants.get(&key)?))
     }
 
     pub(crate) fn insert(&self, first: u64, grant: Grant) {
         let mut cache = lock(&self.cache);
-        if cache.tags >= MAX_TAGS_PER_GENERATION {
+        if cache.tags >= MAX_CHUNKS_PER_GRANT_CACHE_GENERATION {
             cache.generations.swap(0, 1);
             cache.generations[0].clear();
             cache.tags = 0;
@@ -142,12 +142,16 @@ impl ReadGrants {
 
     /// Handles a data node's denial of a read, by removing the cached grant that `pass` came from.
     /// Returns whether retrying with a new grant could help.
-    pub(crate) fn invalidate_rejected_pass(&self, origin: ChunkOrigin, pass: Option<Pass>) -> bool {
-        let key = (origin.file, origin.first_in_grant());
+    pub(crate) fn invalidate_rejected_pass(
+        &self,
+        origin: ChunkPositionInFile,
+        pass: Option<Pass>,
+    ) -> bool {
+        let key = (origin.file, origin.first_chunk_of_read_grant());
         for grants in &mut lock(&self.cache).generations {
             if grants
                 .get(&key)
-                .is_some_and(|grant| origin.pass_from_grant(grant) == pass)
+                .is_some_and(|grant| origin.read_pass_from_grant(grant) == pass)
             {
                 grants.remove(&key);
             }

@@ -13,15 +13,15 @@ use wmall_proto::DiskId;
 /// Number of recent reads kept for the percentile.
 const MAX_LATENCY_SAMPLES: usize = 256;
 /// Minimum number of samples before the percentile is used.
-const MIN_SAMPLES: usize = 16;
+const MIN_SAMPLES_FOR_PERCENTILE: usize = 16;
 /// Maximum hedge delay. Also the delay used until there are enough samples.
 pub(crate) const MAX_HEDGE_DELAY: Duration = Duration::from_millis(500);
 /// Minimum hedge delay, because each hedge costs a second read.
 const MIN_HEDGE_DELAY: Duration = Duration::from_millis(10);
 /// A disk is slow if its average latency exceeds the median of the other disks by this factor.
-const SLOW_FACTOR: f64 = 4.0;
+const SLOW_DISK_LATENCY_FACTOR: f64 = 4.0;
 /// Weight of a new sample in a disk's moving average.
-const SAMPLE_WEIGHT: f64 = 0.1;
+const MOVING_AVERAGE_SAMPLE_WEIGHT: f64 = 0.1;
 
 /// Time without a new sample after which a slow disk is tried again.
 const SLOW_DISK_RETRY_DELAY: Duration = Duration::from_secs(30);
@@ -77,14 +77,14 @@ impl ReadLatencyStats {
             mean: seconds,
             updated_at: now,
         });
-        known.mean += SAMPLE_WEIGHT * (seconds - known.mean);
+        known.mean += MOVING_AVERAGE_SAMPLE_WEIGHT * (seconds - known.mean);
         known.updated_at = now;
     }
 
     /// Returns how long to wait for a read of `bytes` before hedging: the 95th percentile of recent reads,
     /// clamped.
     pub(crate) fn hedge_delay(&self, bytes: u32) -> Duration {
-        if self.recent.len() < MIN_SAMPLES {
+        if self.recent.len() < MIN_SAMPLES_FOR_PERCENTILE {
             return MAX_HEDGE_DELAY;
         }
 
@@ -117,7 +117,7 @@ impl ReadLatencyStats {
 
         others.sort_by(f64::total_cmp);
         let median = others[others.len() / 2].max(MIN_HEDGE_DELAY.as_secs_f64() / 10.0);
-        own.mean > SLOW_FACTOR * median
+        own.mean > SLOW_DISK_LATENCY_FACTOR * median
     }
 }
 

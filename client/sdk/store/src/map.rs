@@ -11,7 +11,7 @@ use wmall_transport::Target;
 use crate::latency::ReadLatencyStats;
 
 /// How long a node or disk is tried last after a failure.
-const AVOID_PERIOD: Duration = Duration::from_secs(2);
+const FAILED_TARGET_AVOIDANCE_PERIOD: Duration = Duration::from_secs(2);
 
 struct TopologyView {
     topology: Arc<Topology>,
@@ -148,7 +148,7 @@ impl TopologyCache {
         };
         self.lock()
             .avoided
-            .insert(avoided, Instant::now() + AVOID_PERIOD);
+            .insert(avoided, Instant::now() + FAILED_TARGET_AVOIDANCE_PERIOD);
     }
 
     /// Records the duration of a completed read.

@@ -84,7 +84,10 @@ impl Client {
             .await
     }
 
-    pub(crate) async fn send_name_command(&self, command: NameCommand) -> Result<(), ClientError> {
+    pub(crate) async fn send_namespace_command(
+        &self,
+        command: NameCommand,
+    ) -> Result<(), ClientError> {
         self.inner
             .send_command(|request| MetadataRequest::Name { request, command })
             .await?;
@@ -117,7 +120,7 @@ impl Client {
         condition: Condition,
         purge: bool,
     ) -> Result<(), ClientError> {
-        self.send_name_command(NameCommand::Remove {
+        self.send_namespace_command(NameCommand::Remove {
             bucket,
             name,
             condition,
@@ -138,7 +141,7 @@ impl Client {
         name: ObjectName,
         version: Option<u64>,
     ) -> Result<(), ClientError> {
-        self.send_name_command(NameCommand::Restore {
+        self.send_namespace_command(NameCommand::Restore {
             bucket,
             name,
             version,
@@ -153,7 +156,7 @@ impl Client {
     ///
     /// `NotFound` if the file does not exist or is not pinned.
     pub async fn unpin(&self, file: FileId, purge: bool) -> Result<(), ClientError> {
-        self.send_name_command(NameCommand::Unpin { file, purge })
+        self.send_namespace_command(NameCommand::Unpin { file, purge })
             .await
     }
 
@@ -163,7 +166,7 @@ impl Client {
     ///
     /// `NotFound` unless the file was unpinned within the last day and not purged.
     pub async fn repin(&self, file: FileId) -> Result<(), ClientError> {
-        self.send_name_command(NameCommand::Repin(file)).await
+        self.send_namespace_command(NameCommand::Repin(file)).await
     }
 
     /// Permanently deletes a bucket's noncurrent versions, and returns how many there were.
@@ -257,7 +260,7 @@ impl Client {
         bucket: BucketName,
         versions: Vec<(ObjectName, u64)>,
     ) -> Result<(), ClientError> {
-        self.send_name_command(NameCommand::Purge { bucket, versions })
+        self.send_namespace_command(NameCommand::Purge { bucket, versions })
             .await
     }
 
@@ -271,7 +274,7 @@ impl Client {
     /// is taken, `Locked` if the bucket has a retention, `QuotaExceeded`, or `Unsupported` below feature
     /// level 3.
     pub async fn import(&self, file: FileId, reference: Reference) -> Result<(), ClientError> {
-        self.send_name_command(NameCommand::Import { file, reference })
+        self.send_namespace_command(NameCommand::Import { file, reference })
             .await
     }
 

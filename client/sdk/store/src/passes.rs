@@ -7,11 +7,11 @@ use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response, UserCommand
 use wmall_proto::{ErrorCode, FileId, RpcError};
 
 use crate::error::ClientError;
-use crate::grants::ChunkOrigin;
+use crate::grants::ChunkPositionInFile;
 use crate::store::{Client, ClientInner, unexpected_response};
 
 /// How long to wait for the leader to issue a read grant, before asking any other metadata node.
-const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
+const LEADER_READ_GRANT_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Client {
     /// Returns whether the cluster enforces read grants.
@@ -54,7 +54,10 @@ impl Client {
         match self
             .inner
             .members
-            .call_once(&self.inner.wrap_for_authorisation(&request), LEADER_TIMEOUT)
+            .call_once(
+                &self.inner.wrap_for_authorisation(&request),
+                LEADER_READ_GRANT_TIMEOUT,
+            )
             .await
         {
             Ok(_) => Ok(()),
@@ -77,7 +80,10 @@ impl ClientInner {
         .into();
         let reply = match self
             .members
-            .open(&self.wrap_for_authorisation(&request), LEADER_TIMEOUT)
+            .open(
+                &self.wrap_for_authorisation(&request),
+                LEADER_READ_GRANT_TIMEOUT,
+            )
             .await
             .map(|reply| reply.response)
         {
@@ -103,7 +109,7 @@ impl ClientInner {
     /// none is cached. Returns `None` if the client needs no pass.
     pub(crate) async fn read_pass_for(
         &self,
-        origin: ChunkOrigin,
+        origin: ChunkPositionInFile,
     ) -> Result<Option<Pass>, RpcError> {
         let cached_pass = || match self.grants.are_enforced() {
             Some(false) => Some(None),
@@ -121,7 +127,7 @@ impl ClientInner {
 
         let query = Query::Grant {
             file: origin.file,
-            first: origin.first_in_grant(),
+            first: origin.first_chunk_of_read_grant(),
         };
         let grant = match Box::pin(self.request_grant(query)).await {
             // No metadata node is reachable. Try without a pass, which works if the cluster does
@@ -135,10 +141,11 @@ impl ClientInner {
 
         let pass = grant
             .as_ref()
-            .and_then(|grant| origin.pass_from_grant(grant));
-        grant
-            .into_iter()
-            .for_each(|grant| self.grants.insert(origin.first_in_grant(), grant));
+            .and_then(|grant| origin.read_pass_from_grant(grant));
+        grant.into_iter().for_each(|grant| {
+            self.grants
+                .insert(origin.first_chunk_of_read_grant(), grant)
+        });
         Ok(pass)
     }
 
@@ -146,7 +153,7 @@ impl ClientInner {
     /// pass.
     pub(crate) async fn call_with_read_pass<T, F: Future<Output = Result<T, RpcError>>>(
         &self,
-        origin: ChunkOrigin,
+        origin: ChunkPositionInFile,
         call: impl Fn(Option<Pass>) -> F,
     ) -> Result<T, RpcError> {
         let mut may_retry = true;

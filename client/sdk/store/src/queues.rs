@@ -22,7 +22,7 @@ pub(crate) const PUT_TIMEOUT: Duration = Duration::from_secs(12);
 const FOLLOW_UP_CALL_WAIT: Duration = Duration::from_millis(2);
 /// After a batch of puts or lookups, its callers are likely to start on their next files. The queue
 /// waits for those calls for the batch's latency multiplied by this factor.
-const REPEAT_CALL_WAIT_FACTOR: u32 = 4;
+const NEXT_BATCH_WAIT_LATENCY_FACTOR: u32 = 4;
 
 /// A small chunk that waits to be stored.
 pub(crate) struct SmallPut {
@@ -93,22 +93,23 @@ impl BatchQueues {
 
     /// Tells the queues which calls to wait for after a batch has stored `chunks` small files: a
     /// commit for each file, and then each caller's next put.
-    pub(crate) fn expect_after_puts(&self, chunks: usize, took: Duration) {
-        self.writes.expect(chunks, FOLLOW_UP_CALL_WAIT);
-        self.puts.expect(chunks, took * REPEAT_CALL_WAIT_FACTOR);
+    pub(crate) fn expect_calls_after_put_batch(&self, chunks: usize, took: Duration) {
+        self.writes.expect_more_calls(chunks, FOLLOW_UP_CALL_WAIT);
+        self.puts
+            .expect_more_calls(chunks, took * NEXT_BATCH_WAIT_LATENCY_FACTOR);
     }
 
     /// Tells the queues which calls to wait for after a batch of `names` lookups: a read for each
     /// of the `small` files found, and then each caller's next lookup.
-    pub(crate) fn expect_after_lookups<I: Send + 'static, O: Send + 'static>(
+    pub(crate) fn expect_calls_after_lookup_batch<I: Send + 'static, O: Send + 'static>(
         &self,
         queue: &Combiner<I, O>,
         names: usize,
         small: usize,
         took: Duration,
     ) {
-        self.reads.expect(small, FOLLOW_UP_CALL_WAIT);
-        queue.expect(names, took * REPEAT_CALL_WAIT_FACTOR);
+        self.reads.expect_more_calls(small, FOLLOW_UP_CALL_WAIT);
+        queue.expect_more_calls(names, took * NEXT_BATCH_WAIT_LATENCY_FACTOR);
     }
 
     /// Returns whether the cluster accepts batches, or `None` if it has to be asked.

@@ -59,12 +59,12 @@ impl Client {
         let (entries, more) = self.versions(listing).await?;
         let lookups = entries
             .into_iter()
-            .map(|entry| self.look_up_record(&bucket, entry));
+            .map(|entry| self.look_up_version_record(&bucket, entry));
         let records = futures_util::future::try_join_all(lookups).await?;
         Ok((records.into_iter().flatten().collect(), more))
     }
 
-    async fn look_up_record(
+    async fn look_up_version_record(
         &self,
         bucket: &Bucket,
         entry: VersionEntry,

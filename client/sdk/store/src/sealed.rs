@@ -28,8 +28,8 @@ use crate::store::{Client, ClientInner, unexpected_response};
 
 /// Name of the reader key's file in an identity directory.
 const READER_KEY_FILE: &str = "reader.key";
-const MAX_READERS: usize = 128;
-const MAX_KEYS: usize = 1024;
+const MAX_READERS_PER_KEYRING: usize = 128;
+const MAX_KEYS_PER_KEYRING: usize = 1024;
 
 /// A change of a sealed bucket's keyring.
 #[derive(Debug, Clone)]
@@ -294,7 +294,7 @@ impl Client {
     /// Generates the secrets for a new bucket key: a random secret, preceded by the key that
     /// `derive_bound_twin_key` derives from it. The derived key is left out if the cluster cannot store the
     /// attribute that binds an object to its name.
-    async fn new_secrets(&self) -> Result<KeyringSecrets, ClientError> {
+    async fn generate_bucket_key_secrets(&self) -> Result<KeyringSecrets, ClientError> {
         let secret = wmall_base::random::bytes();
         Ok(if self.supports_attributes().await? {
             vec![derive_bound_twin_key(&secret), secret]
@@ -345,7 +345,7 @@ impl Client {
         self.inner
             .open_keyring(bucket, self.inner.keyring_copy(bucket).read()?, None)?;
 
-        let secrets = self.new_secrets().await?;
+        let secrets = self.generate_bucket_key_secrets().await?;
         let keyring = Keyring::write(
             (bucket.as_str(), 1),
             vec![owner.id()],
@@ -423,7 +423,7 @@ impl Client {
                 }
 
                 readers.retain(|reader| !removed.contains(reader));
-                secrets.extend(self.new_secrets().await?);
+                secrets.extend(self.generate_bucket_key_secrets().await?);
             }
             KeyringChange::RequireBinding if !SealKeys::new(secrets.clone()).binds() => {
                 let reason =
@@ -450,8 +450,10 @@ impl Client {
             }
         }
 
-        if readers.len() > MAX_READERS || secrets.len() > MAX_KEYS {
-            let reason = format!("a keyring has at most {MAX_READERS} readers and {MAX_KEYS} keys");
+        if readers.len() > MAX_READERS_PER_KEYRING || secrets.len() > MAX_KEYS_PER_KEYRING {
+            let reason = format!(
+                "a keyring has at most {MAX_READERS_PER_KEYRING} readers and {MAX_KEYS_PER_KEYRING} keys"
+            );
             return Err(error_with_hint(
                 ErrorCode::OutOfBounds,
                 reason,
@@ -535,7 +537,7 @@ impl Client {
                     .take_while(|(theirs, own)| theirs == own)
                     .count();
                 secrets.extend(&own_secrets[common..]);
-                secrets.extend(self.new_secrets().await?);
+                secrets.extend(self.generate_bucket_key_secrets().await?);
 
                 let version = own.version.max(theirs.version).saturating_add(1);
                 let readers = theirs

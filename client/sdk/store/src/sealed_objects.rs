@@ -28,7 +28,10 @@ impl ClientInner {
         etags: &[&str],
     ) -> Result<BucketStorage, RpcError> {
         let storage = self.bucket_storage(bucket).await?;
-        if etags.iter().any(|etag| storage.lacks_key_of(etag)) {
+        if etags
+            .iter()
+            .any(|etag| storage.lacks_key_to_decrypt_etag(etag))
+        {
             self.fetch_bucket_storage(bucket).await
         } else {
             Ok(storage)
@@ -74,7 +77,7 @@ impl ClientInner {
         }
 
         let may_lack_key = match &found.attributes {
-            Some(stored) => storage.lacks_key_of(&stored.etag),
+            Some(stored) => storage.lacks_key_to_decrypt_etag(&stored.etag),
             None => {
                 storage.sealed.is_some()
                     && self.map.now_ms().abs_diff(found.record.modified_ms) < RECENT_OBJECT_AGE_MS
@@ -94,7 +97,7 @@ impl ClientInner {
         let opened = found
             .attributes
             .take()
-            .map(|stored| storage.open_attributes(stored, Some(subject)))
+            .map(|stored| storage.decrypt_attributes(stored, Some(subject)))
             .transpose();
 
         let keys = opened.and_then(|attributes| {

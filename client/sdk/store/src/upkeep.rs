@@ -26,7 +26,7 @@ impl Client {
     /// Returns a report for operators as JSON, or `None` if the cluster runs an earlier release.
     /// Internal and unstable.
     #[doc(hidden)]
-    pub async fn insight(
+    pub async fn operator_report_json(
         &self,
         query: wmall_proto::insight::InsightQuery,
     ) -> Result<Option<String>, ClientError> {
@@ -136,7 +136,7 @@ impl Client {
     ///
     /// Internal and unstable.
     #[doc(hidden)]
-    pub async fn unreconciled_before_ms(
+    pub async fn writes_may_be_missing_before_ms(
         &self,
         bucket: BucketName,
         mirror: Option<&str>,
@@ -161,7 +161,7 @@ impl Client {
 
     /// Fails with `Unsafe` if the metadata was restored and no operator has reviewed the restore
     /// yet. Call this before you replace or remove data elsewhere based on the cluster's listings.
-    pub async fn check_reviewed(&self) -> Result<(), ClientError> {
+    pub async fn ensure_metadata_restore_reviewed(&self) -> Result<(), ClientError> {
         if !self.status().await?.deletion_held {
             return Ok(());
         }

@@ -19,12 +19,12 @@ use wmall_tasks::SpawnBoxed;
 
 use crate::error::ClientError;
 use crate::get::{Source, WantedPiece};
-use crate::grants::{ChunkOrigin, attach_passes};
+use crate::grants::{ChunkPositionInFile, attach_read_passes};
 use crate::map::SlotTarget;
 use crate::store::{Client, ClientInner, Progress, unexpected_response};
 
 /// Number of chunks verified concurrently.
-const CONCURRENT_CHUNKS: usize = 4;
+const MAX_CONCURRENT_CHUNK_VERIFICATIONS: usize = 4;
 /// Timeout for a disk to sign an attestation.
 const ATTEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of times to recheck a chunk whose pieces moved during verification.
@@ -145,7 +145,7 @@ impl Client {
         let mut running = JoinSet::new();
         let mut waiting = all_chunks(&manifest);
         loop {
-            while running.len() < CONCURRENT_CHUNKS
+            while running.len() < MAX_CONCURRENT_CHUNK_VERIFICATIONS
                 && let Some((chunk, length)) = waiting.next()
             {
                 let store = self.inner.clone();
@@ -169,7 +169,7 @@ impl Client {
 /// stored like any other chunk.
 pub(crate) fn all_chunks(
     manifest: &Manifest,
-) -> impl Iterator<Item = ((ChunkId, ChunkOrigin), u32)> {
+) -> impl Iterator<Item = ((ChunkId, ChunkPositionInFile), u32)> {
     let chunks = manifest
         .chunks()
         .iter()
@@ -183,7 +183,9 @@ pub(crate) fn all_chunks(
     chunks
         .chain(blocks)
         .zip(0..)
-        .map(move |((chunk, length), number)| ((chunk, ChunkOrigin { file, number }), length))
+        .map(move |((chunk, length), number)| {
+            ((chunk, ChunkPositionInFile { file, number }), length)
+        })
 }
 
 impl ClientInner {
@@ -192,7 +194,7 @@ impl ClientInner {
     async fn verify_chunk(
         self: Arc<Self>,
         pool: PoolId,
-        (chunk, origin): (ChunkId, ChunkOrigin),
+        (chunk, origin): (ChunkId, ChunkPositionInFile),
         length: u32,
         deep: bool,
     ) -> Result<VerifyReport, RpcError> {
@@ -229,7 +231,7 @@ impl ClientInner {
         view: &ChunkView,
         pool: PoolId,
         chunk: ChunkId,
-        origin: ChunkOrigin,
+        origin: ChunkPositionInFile,
         length: u32,
         deep: bool,
     ) -> Result<VerifyReport, RpcError> {
@@ -386,7 +388,7 @@ impl ClientInner {
         slot: &SlotTarget,
         pool: PoolId,
         chunk: ChunkId,
-        origin: ChunkOrigin,
+        origin: ChunkPositionInFile,
         length: u32,
     ) -> Result<(), RpcError> {
         let nonce = wmall_base::random::bytes();
@@ -398,7 +400,7 @@ impl ClientInner {
             nonce,
         };
         let attest = |pass| {
-            let request = attach_passes(pass, DataRequest::Attest(request.clone()));
+            let request = attach_read_passes(pass, DataRequest::Attest(request.clone()));
             async move {
                 self.endpoint
                     .call(&slot.target, &request, ATTEST_TIMEOUT)

@@ -92,7 +92,7 @@ impl Client {
         for entry in &mut entries {
             if let VersionKind::Object { record, etag, .. } = &mut entry.kind {
                 storage.convert_to_plaintext_size(&mut record.size);
-                *etag = etag.take().and_then(|etag| storage.open_etag(etag));
+                *etag = etag.take().and_then(|etag| storage.decrypt_etag(etag));
             }
         }
         Ok((entries, more))
@@ -152,7 +152,10 @@ impl Client {
     /// Returns whether a bucket locks each new object, by its retention or by Object Lock.
     pub async fn is_protected(&self, bucket: &BucketName) -> Result<bool, ClientError> {
         let rules = self.bucket(bucket.clone()).await?.rules;
-        Ok(self.versioning(bucket.clone()).await?.protects(&rules))
+        Ok(self
+            .versioning(bucket.clone())
+            .await?
+            .locks_new_objects(&rules))
     }
 
     /// Returns the access rights that a bucket grants to users and anonymous callers. Needs the

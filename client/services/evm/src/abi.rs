@@ -18,15 +18,15 @@ fn left_padded(bytes: &[u8]) -> Word {
     word
 }
 
-pub(crate) fn uint(number: impl Into<u128>) -> AbiValue {
+pub(crate) fn abi_uint(number: impl Into<u128>) -> AbiValue {
     AbiValue::Word(left_padded(&number.into().to_be_bytes()))
 }
 
-pub(crate) fn address(address: EvmAddress) -> AbiValue {
+pub(crate) fn abi_address(address: EvmAddress) -> AbiValue {
     AbiValue::Word(left_padded(&address.0))
 }
 
-pub(crate) fn bytes(bytes: Vec<u8>) -> AbiValue {
+pub(crate) fn abi_bytes(bytes: Vec<u8>) -> AbiValue {
     AbiValue::Dynamic(bytes.len(), bytes)
 }
 

@@ -15,17 +15,17 @@ use wmall_runtime::ops::Telemetry;
 use wmall_runtime::{FolderLock, Ops, Readiness, Shutdown, supervisor};
 
 use crate::config::Config;
-use crate::error::{Problems, Result, invalid};
+use crate::error::{NonFatalProblems, Result, invalid_error};
 use crate::gateway::Gateway;
 use crate::key::EvmKey;
-use crate::ledger::submit;
+use crate::ledger::execute_ledger_action;
 use crate::node::Node;
-use crate::queue::Queue;
+use crate::queue::GatewayQueueCursors;
 use crate::relay::relay;
 use crate::signer::Signer;
 use crate::wallet::Wallet;
 
-const PASS_TIMEOUT: Duration = Duration::from_secs(600);
+const WORK_LOOP_ITERATION_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The job of a daemon.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,14 +93,14 @@ impl Ops for DaemonHealth {
 impl Daemon {
     /// Loads the keys. This contacts neither chain.
     pub fn new(config: Config, chain: ChainClient) -> Result<Self> {
-        let key = KeyFile::load(&config.key).map_err(invalid)?;
+        let key = KeyFile::load(&config.key).map_err(invalid_error)?;
         let url = wmall_runtime::text::read(&config.rpc_file)
-            .map_err(|why| invalid(format!("{}: {why}", config.rpc_file.display())))?;
+            .map_err(|why| invalid_error(format!("{}: {why}", config.rpc_file.display())))?;
         config
             .ops
             .iter()
             .try_for_each(|ops| ops.check_files())
-            .map_err(invalid)?;
+            .map_err(invalid_error)?;
 
         let wallet = Wallet {
             max_fee_gwei: config.max_fee_gwei,
@@ -134,13 +134,13 @@ impl Daemon {
         &self,
         health: &DaemonHealth,
         task: &'static str,
-        mut pass: impl AsyncFnMut(&mut Problems) -> Result<()>,
+        mut pass: impl AsyncFnMut(&mut NonFatalProblems) -> Result<()>,
     ) {
         loop {
-            let mut problems = Problems::default();
-            let result = timeout(PASS_TIMEOUT, Box::pin(pass(&mut problems)))
+            let mut problems = NonFatalProblems::default();
+            let result = timeout(WORK_LOOP_ITERATION_TIMEOUT, Box::pin(pass(&mut problems)))
                 .await
-                .unwrap_or(Err(invalid("a pass took over ten minutes")));
+                .unwrap_or(Err(invalid_error("a pass took over ten minutes")));
             let outcome = result
                 .map(|()| problems.0)
                 .map_err(|why| format!("{task}: {why}"));
@@ -163,9 +163,9 @@ impl Daemon {
     /// Runs the daemon until shutdown is requested. A gateway uses `directory` to save which
     /// deposits and payouts it has processed.
     pub async fn run(&self, role: Role, directory: &Path, shutdown: Shutdown) -> Result<()> {
-        let _lock = FolderLock::acquire(directory).map_err(invalid)?;
-        let metrics = Metrics::of_process(role.name()).map_err(invalid)?;
-        let gauge = |name, help| metrics.gauge(name, help).map_err(invalid);
+        let _lock = FolderLock::acquire(directory).map_err(invalid_error)?;
+        let metrics = Metrics::of_process(role.name()).map_err(invalid_error)?;
+        let gauge = |name, help| metrics.gauge(name, help).map_err(invalid_error);
         let healthy = gauge("wmall_evm_healthy", "1 if the last passes had no problem.")?;
         let finalized = gauge(
             "wmall_evm_finalized_block",
@@ -183,9 +183,9 @@ impl Daemon {
         Telemetry::new(health.clone(), metrics)
             .serve(self.config.ops.clone(), shutdown.clone())
             .await
-            .map_err(invalid)?;
+            .map_err(invalid_error)?;
 
-        let mut queue = Queue::load(
+        let mut queue = GatewayQueueCursors::load(
             directory,
             format!(
                 "{} {}",
@@ -196,11 +196,15 @@ impl Daemon {
         let mut saved = queue.clone();
         let working = self.run_task_loop(&health, role.name(), async |problems| {
             let block = match role {
-                Role::Signer => self.signer().pass(problems).await,
+                Role::Signer => self.signer().attest_and_check_bridge(problems).await,
                 Role::Gateway => {
                     Gateway::open(&self.chain, &self.key, &self.wallet)
                         .await?
-                        .pass(&mut queue, self.config.lost_payouts, problems)
+                        .process_deposits_and_withdrawals(
+                            &mut queue,
+                            self.config.lost_payouts,
+                            problems,
+                        )
                         .await
                 }
             };
@@ -222,7 +226,7 @@ impl Daemon {
         // Relay in a separate loop, so that a stuck transaction does not delay the attestations.
         let relaying = async {
             if role == Role::Signer && self.config.relay {
-                let pass = async |problems: &mut Problems| {
+                let pass = async |problems: &mut NonFatalProblems| {
                     relay(&self.chain, &self.wallet, None)
                         .await
                         .map(|done| problems.0 = done.problems)
@@ -262,12 +266,13 @@ impl Daemon {
             .await;
 
         let mut last: Option<(Instant, bool)> = None;
-        let pass = async |_: &mut Problems| {
+        let pass = async |_: &mut NonFatalProblems| {
             let is_healthy = health.readiness() == Readiness::Ready;
             if last.is_none_or(|(at, was)| {
                 was != is_healthy || at.elapsed() >= Duration::from_millis(REPORT_EVERY_MS)
             }) {
-                submit(&self.chain, &self.key, Act::Report { is_healthy }.body()).await?;
+                execute_ledger_action(&self.chain, &self.key, Act::Report { is_healthy }.body())
+                    .await?;
                 last = Some((Instant::now(), is_healthy));
             }
             Ok(())

@@ -131,16 +131,16 @@ impl From<ChainError> for EvmError {
     }
 }
 
-pub(crate) fn invalid(why: impl ToString) -> EvmError {
+pub(crate) fn invalid_error(why: impl ToString) -> EvmError {
     EvmError::Invalid(why.to_string())
 }
 
 /// Error messages for individual items, such as one deposit, whose failure did not stop the other
 /// items from being processed.
 #[derive(Debug, Default)]
-pub(crate) struct Problems(pub(crate) Vec<String>);
+pub(crate) struct NonFatalProblems(pub(crate) Vec<String>);
 
-impl Problems {
+impl NonFatalProblems {
     const MAX_RECORDED: usize = 16;
 
     pub(crate) fn add(&mut self, problem: impl ToString) {

@@ -11,10 +11,10 @@ use wmall_chain_runtime::reserve::{
 use wmall_client::ChainClient;
 use wmall_ledger::{Position, Table, is_reserved};
 
-use crate::error::{EvmError, Problems, Result, Revert, invalid};
-use crate::ledger::{not_found, query_varying_validator, submit, vault_of};
+use crate::error::{EvmError, NonFatalProblems, Result, Revert, invalid_error};
+use crate::ledger::{execute_ledger_action, not_found, query_varying_validator, vault_of};
 use crate::node::{At, Block};
-use crate::queue::{Cursor, Queue};
+use crate::queue::{Cursor, GatewayQueueCursors};
 use crate::vault::{VaultContract, encode_pay_call, payout_id};
 use crate::wallet::Wallet;
 
@@ -71,11 +71,11 @@ impl<'a> Gateway<'a> {
     /// Runs one iteration of the gateway's work. Mints POINT for finalized deposits, and pays
     /// withdrawals. Also checks that the vault holds enough stablecoin to back the POINT that the
     /// gateway has attested on the ledger. Returns the number of the finalized EVM block.
-    pub(crate) async fn pass(
+    pub(crate) async fn process_deposits_and_withdrawals(
         &self,
-        queue: &mut Queue,
+        queue: &mut GatewayQueueCursors,
         lost_payouts: u64,
-        problems: &mut Problems,
+        problems: &mut NonFatalProblems,
     ) -> Result<u64> {
         problems.ok_or_record("finalized EVM blocks", self.finalized.check_recent());
 
@@ -98,7 +98,9 @@ impl<'a> Gateway<'a> {
             .latest_entry(&PAYOUT_COUNTS, &self.vault.member)
             .await?
             .unwrap_or(0);
-        let owed = self.pay_queued(&mut queue.payouts, burnt, problems).await?;
+        let owed = self
+            .pay_queued_withdrawals(&mut queue.payouts, burnt, problems)
+            .await?;
 
         let unexplained = paid.saturating_sub(burnt.saturating_sub(self.vault.first_payout));
         // The setting `lost_payouts` says how many vault payouts are allowed to have no record on
@@ -165,7 +167,7 @@ impl<'a> Gateway<'a> {
             .await?
             .is_none()
         {
-            submit(
+            execute_ledger_action(
                 self.chain,
                 self.key,
                 Act::Attest {
@@ -191,11 +193,11 @@ impl<'a> Gateway<'a> {
     }
 
     /// Pays the withdrawals whose POINT has been burnt, and returns the units that are still owed.
-    async fn pay_queued(
+    async fn pay_queued_withdrawals(
         &self,
         cursor: &mut Cursor,
         burnt: u64,
-        problems: &mut Problems,
+        problems: &mut NonFatalProblems,
     ) -> Result<u64> {
         let mut owed = 0;
         cursor.next = cursor.next.max(self.vault.first_payout);
@@ -264,9 +266,11 @@ impl<'a> Gateway<'a> {
         Ok(all)
     }
 
-    async fn process_withdrawals(&self, owed: u64, problems: &mut Problems) -> Result<()> {
-        let frozen: Option<Vec<wmall_ledger::AccountId>> =
-            self.chain.query_if_known(queries::FrozenMembers {}).await?;
+    async fn process_withdrawals(&self, owed: u64, problems: &mut NonFatalProblems) -> Result<()> {
+        let frozen: Option<Vec<wmall_ledger::AccountId>> = self
+            .chain
+            .run_query_if_supported(queries::FrozenMembers {})
+            .await?;
         let mut open = self.open_withdrawals().await?;
         // Skip frozen members. The ledger would reject their payments, which would block the other
         // withdrawals.
@@ -298,10 +302,16 @@ impl<'a> Gateway<'a> {
                         withdrawal = id,
                         "declining a withdrawal: its address or amount cannot be paid"
                     );
-                    submit(self.chain, self.key, Act::Decline { withdrawal: id }.body()).await?;
+                    execute_ledger_action(
+                        self.chain,
+                        self.key,
+                        Act::Decline { withdrawal: id }.body(),
+                    )
+                    .await?;
                 }
                 PayoutDecision::Pay { calldata } => {
-                    submit(self.chain, self.key, Act::Pay { withdrawal: id }.body()).await?;
+                    execute_ledger_action(self.chain, self.key, Act::Pay { withdrawal: id }.body())
+                        .await?;
                     self.send_payout(id, calldata).await?;
                     paid += 1;
                 }
@@ -335,7 +345,7 @@ impl<'a> Gateway<'a> {
             .await
         {
             Ok(_) if status.balance < owed.saturating_add(*units) => {
-                Err(invalid("earlier payouts need the vault's coins"))
+                Err(invalid_error("earlier payouts need the vault's coins"))
             }
             // `AlreadyDone` means that the vault has already paid this withdrawal. The ledger was
             // then restarted as a successor chain without the block that burnt the withdrawn POINT,

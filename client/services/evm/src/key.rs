@@ -8,11 +8,11 @@ use wmall_chain_base::{read_secret, write_secret};
 use wmall_chain_runtime::evm::{EvmAddress, keccak};
 
 use crate::abi::to_address;
-use crate::error::{EvmError, Result, invalid};
+use crate::error::{EvmError, Result, invalid_error};
 
 const KEY_FILE_HEADER: &str = "wmall evm secret key 1";
 /// The number that Ethereum adds to an ECDSA recovery id to form a signature's `v` byte.
-pub(crate) const RECOVERY_OFFSET: u8 = 27;
+pub(crate) const SIGNATURE_RECOVERY_ID_OFFSET: u8 = 27;
 
 /// The secret key of an account on an EVM chain.
 #[derive(Clone)]
@@ -26,7 +26,10 @@ fn address_of(key: &VerifyingKey) -> EvmAddress {
 /// the token contract accepts.
 pub(crate) fn recover_signer_address(digest: &[u8; 32], signature: &[u8]) -> Option<EvmAddress> {
     let (id, pair) = signature.split_last()?;
-    let id = RecoveryId::from_byte(id.checked_sub(RECOVERY_OFFSET).filter(|id| *id < 2)?)?;
+    let id = RecoveryId::from_byte(
+        id.checked_sub(SIGNATURE_RECOVERY_ID_OFFSET)
+            .filter(|id| *id < 2)?,
+    )?;
     let pair = Signature::from_slice(pair)
         .ok()
         .filter(|pair| pair.normalize_s() == *pair)?;
@@ -40,7 +43,7 @@ impl EvmKey {
     fn from_secret(secret: [u8; 32]) -> Result<Self> {
         SigningKey::from_slice(&secret)
             .map(Self)
-            .map_err(|_| invalid("these digits are not a secp256k1 key"))
+            .map_err(|_| invalid_error("these digits are not a secp256k1 key"))
     }
 
     /// Generates a random key.
@@ -52,12 +55,12 @@ impl EvmKey {
     pub fn load(file: &Path) -> Result<Self> {
         let why =
             "this is not an EVM key file; `wmall evm key import` creates one from a wallet's key";
-        Self::from_secret(read_secret(file, KEY_FILE_HEADER, why).map_err(invalid)?)
+        Self::from_secret(read_secret(file, KEY_FILE_HEADER, why).map_err(invalid_error)?)
     }
 
     /// Writes the key to a new file with mode 0600.
     pub fn save(&self, file: &Path) -> Result<()> {
-        write_secret(file, KEY_FILE_HEADER, self.0.to_bytes().into()).map_err(invalid)
+        write_secret(file, KEY_FILE_HEADER, self.0.to_bytes().into()).map_err(invalid_error)
     }
 
     /// Returns the key's account.
@@ -68,7 +71,11 @@ impl EvmKey {
     /// Signs a digest deterministically, and returns the concatenation of `r`, `s` and `v`.
     pub fn sign(&self, digest: &[u8; 32]) -> Vec<u8> {
         let (pair, id) = self.0.sign_prehash_recoverable(digest);
-        [&pair.to_bytes()[..], &[id.to_byte() + RECOVERY_OFFSET]].concat()
+        [
+            &pair.to_bytes()[..],
+            &[id.to_byte() + SIGNATURE_RECOVERY_ID_OFFSET],
+        ]
+        .concat()
     }
 }
 
@@ -84,7 +91,7 @@ impl std::str::FromStr for EvmKey {
             .parse::<Hex>();
         Self::from_secret(
             secret
-                .map_err(|_| invalid("an EVM secret key is 64 hexadecimal digits"))?
+                .map_err(|_| invalid_error("an EVM secret key is 64 hexadecimal digits"))?
                 .0,
         )
     }

@@ -76,7 +76,10 @@ pub(crate) async fn query_varying_validator<Q: TypedQuery>(
     }
 }
 
-pub(crate) async fn votes(chain: &ChainClient, matter: Matter) -> Result<Vec<Vote>> {
+pub(crate) async fn fetch_committee_votes(
+    chain: &ChainClient,
+    matter: Matter,
+) -> Result<Vec<Vote>> {
     query_varying_validator(chain, queries::EvmVotes { matter }).await
 }
 
@@ -95,7 +98,11 @@ pub(crate) async fn open_transfers(chain: &ChainClient) -> Result<Vec<OpenTransf
 }
 
 /// Sends an action, and waits for the proof that it succeeded.
-pub(crate) async fn submit(chain: &ChainClient, key: &KeyFile, body: Body) -> Result<()> {
+pub(crate) async fn execute_ledger_action(
+    chain: &ChainClient,
+    key: &KeyFile,
+    body: Body,
+) -> Result<()> {
     let planner = chain.planner(key);
     match planner
         .send(planner.plan(body).await?, Stage::Final)

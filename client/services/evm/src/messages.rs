@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use wmall_chain_runtime::evm::{Mandate, Outbound, Token, Vote, keccak, quorum};
 
 use crate::abi::AbiValue::{self, Word};
-use crate::abi::{address, encode, uint};
+use crate::abi::{abi_address, abi_uint, encode};
 use crate::key::recover_signer_address;
 
 /// A message that the committee signs for the token contract.
@@ -36,7 +36,10 @@ fn string_hash(text: &str) -> AbiValue {
 
 pub(crate) fn encode_signer_addresses(mandate: &Mandate) -> Vec<u8> {
     encode(&Vec::from_iter(
-        mandate.signers.iter().map(|signer| address(signer.address)),
+        mandate
+            .signers
+            .iter()
+            .map(|signer| abi_address(signer.address)),
     ))
 }
 
@@ -61,11 +64,11 @@ impl Message<'_> {
                     "Mint(bytes32 ledger,uint64 committee,bytes32 id,address to,uint64 units,uint64 deadline)",
                 ),
                 Word(ledger),
-                uint(committee),
+                abi_uint(committee),
                 Word(transfer.id.0),
-                address(transfer.to),
-                uint(transfer.units),
-                uint(transfer.deadline_s),
+                abi_address(transfer.to),
+                abi_uint(transfer.units),
+                abi_uint(transfer.deadline_s),
             ]),
             Self::Handover {
                 mandate,
@@ -75,17 +78,17 @@ impl Message<'_> {
                     "Handover(bytes32 ledger,uint64 committee,address[] signers,uint64 dailyLimit,uint64 minimum,uint64 deadline)",
                 ),
                 Word(ledger),
-                uint(mandate.number),
+                abi_uint(mandate.number),
                 Word(keccak(&encode_signer_addresses(mandate))),
-                uint(mandate.daily_limit),
-                uint(mandate.minimum),
-                uint(deadline_s),
+                abi_uint(mandate.daily_limit),
+                abi_uint(mandate.minimum),
+                abi_uint(deadline_s),
             ]),
             Self::Resume { committee, pause } => encode(&[
                 string_hash("Resume(bytes32 ledger,uint64 committee,uint64 pause)"),
                 Word(ledger),
-                uint(committee),
-                uint(pause),
+                abi_uint(committee),
+                abi_uint(pause),
             ]),
         })
     }
@@ -98,8 +101,8 @@ impl Message<'_> {
             ),
             string_hash("WMALL"),
             string_hash("1"),
-            uint(token.evm_chain),
-            address(token.address),
+            abi_uint(token.evm_chain),
+            abi_address(token.address),
         ]);
         keccak(&[&[0x19, 1][..], &keccak(&domain), &self.hash(ledger)].concat())
     }

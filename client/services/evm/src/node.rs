@@ -9,9 +9,9 @@ use wmall_chain_api::Hex;
 use wmall_chain_runtime::evm::{EvmAddress, keccak};
 
 use crate::abi::{Word, decode_words, to_number};
-use crate::error::{EvmError, Result, Revert, invalid};
+use crate::error::{EvmError, Result, Revert, invalid_error};
 
-const TIMEOUT: Duration = Duration::from_secs(20);
+const RPC_REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_RESPONSE_BYTES: usize = 8 << 20;
 /// The JSON-RPC error code of a reverted call.
 const REVERTED_ERROR_CODE: i64 = 3;
@@ -117,7 +117,7 @@ impl Node {
     /// who can alter the node's responses can forge deposits.
     pub fn new(url: &str, allow_plain_http: bool) -> Result<Self> {
         let url = reqwest::Url::parse(url.trim())
-            .map_err(|why| invalid(format!("the EVM node's URL is invalid: {why}")))?;
+            .map_err(|why| invalid_error(format!("the EVM node's URL is invalid: {why}")))?;
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
         let is_local = host == "localhost"
             || host
@@ -125,13 +125,13 @@ impl Node {
                 .is_ok_and(|ip| ip.is_loopback());
 
         let client = reqwest::Client::builder()
-            .timeout(TIMEOUT)
+            .timeout(RPC_REQUEST_TIMEOUT)
             .redirect(reqwest::redirect::Policy::none());
         let client = match url.scheme() {
             "http" if is_local || allow_plain_http => client.no_proxy().tls_certs_only([]),
             "https" => client,
             _ => {
-                return Err(invalid(
+                return Err(invalid_error(
                     "the EVM node's URL needs https, or http with loopback or --allow-plain-http",
                 ));
             }
@@ -299,7 +299,7 @@ impl Block {
     pub(crate) fn check_recent(&self) -> Result<()> {
         let is_old = (wmall_runtime::clock::now_ms() / 1000).saturating_sub(self.time_s) > 3600;
         if is_old {
-            Err(invalid(
+            Err(invalid_error(
                 "the newest is over an hour old by this machine's clock",
             ))
         } else {

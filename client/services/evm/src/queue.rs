@@ -9,9 +9,9 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use wmall_runtime::folder::write_durably;
 
-use crate::error::{Result, invalid};
+use crate::error::{Result, invalid_error};
 
-const FILE: &str = "queue.json";
+const QUEUE_FILE_NAME: &str = "queue.json";
 const MAX_UNFINISHED_ITEMS: usize = 256;
 
 /// The gateway's progress through one queue.
@@ -40,7 +40,7 @@ impl Cursor {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Queue {
+pub(crate) struct GatewayQueueCursors {
     /// The ledger's chain id and the gateway's account. If either changes, the cursors start again,
     /// because a successor chain can lack the last items.
     owner: String,
@@ -48,9 +48,9 @@ pub(crate) struct Queue {
     pub(crate) payouts: Cursor,
 }
 
-impl Queue {
+impl GatewayQueueCursors {
     pub(crate) fn load(directory: &Path, owner: String) -> Self {
-        let text = wmall_runtime::text::read(&directory.join(FILE)).unwrap_or_default();
+        let text = wmall_runtime::text::read(&directory.join(QUEUE_FILE_NAME)).unwrap_or_default();
         let stored = serde_json::from_str::<Self>(&text)
             .ok()
             .filter(|stored| stored.owner == owner);
@@ -63,10 +63,10 @@ impl Queue {
     pub(crate) fn save(&self, directory: &Path) -> Result<()> {
         write_durably(
             directory,
-            FILE,
-            &serde_json::to_vec(self).map_err(invalid)?,
+            QUEUE_FILE_NAME,
+            &serde_json::to_vec(self).map_err(invalid_error)?,
             0o600,
         )
-        .map_err(invalid)
+        .map_err(invalid_error)
     }
 }

@@ -7,8 +7,8 @@ use wmall_chain_runtime::evm::{Bridge, Matter, OpenTransfer, Outbound};
 use wmall_client::ChainClient;
 use wmall_ledger::TransactionId;
 
-use crate::error::{EvmError, Problems, Result, Revert};
-use crate::ledger::{bridge, open_transfers, votes};
+use crate::error::{EvmError, NonFatalProblems, Result, Revert};
+use crate::ledger::{bridge, fetch_committee_votes, open_transfers};
 use crate::messages::{Message, quorum_signatures, valid_signatures};
 use crate::node::At;
 use crate::token::TokenContract;
@@ -30,7 +30,7 @@ pub struct Relayed {
 
 /// Returns how many signers have validly approved a transfer.
 pub async fn approvals(chain: &ChainClient, bridge: &Bridge, transfer: &Outbound) -> Result<usize> {
-    let votes = votes(chain, Matter::Approval(transfer.id)).await?;
+    let votes = fetch_committee_votes(chain, Matter::Approval(transfer.id)).await?;
     Ok(bridge.mandate.as_ref().map_or(0, |mandate| {
         let digest = Message::Mint {
             committee: mandate.number,
@@ -70,7 +70,7 @@ pub async fn relay(
         .as_ref()
         .filter(|_| only.is_none() && wmall_runtime::clock::now_ms() / 1000 < deadline_s)
     {
-        let votes = votes(chain, Matter::Handover).await?;
+        let votes = fetch_committee_votes(chain, Matter::Handover).await?;
         if let [Some(old), Some(new)] = [mandate, next].map(|signing_mandate| {
             quorum_signatures(
                 &digest(Message::Handover {
@@ -94,9 +94,11 @@ pub async fn relay(
             committee,
             pause: status.pauses,
         });
-        if let Some(signatures) =
-            quorum_signatures(&message, mandate, &votes(chain, Matter::Resumption).await?)
-        {
+        if let Some(signatures) = quorum_signatures(
+            &message,
+            mandate,
+            &fetch_committee_votes(chain, Matter::Resumption).await?,
+        ) {
             token.resume(wallet, signatures).await?;
             status.is_paused = false;
             done.sent += 1;
@@ -104,7 +106,7 @@ pub async fn relay(
     }
 
     let is_open = !status.is_paused && bridge.open_mandate().is_some();
-    let mut problems = Problems::default();
+    let mut problems = NonFatalProblems::default();
     for OpenTransfer {
         transfer, votes, ..
     } in &open_transfers(chain).await?

@@ -11,16 +11,16 @@ use wmall_chain_runtime::show_trimmed;
 use wmall_chain_runtime::wmall::WMALL_DECIMALS;
 use wmall_client::ChainClient;
 
-use crate::error::{EvmError, Problems, Result, invalid};
-use crate::ledger::{bridge, open_transfers, submit, votes};
+use crate::error::{EvmError, NonFatalProblems, Result, invalid_error};
+use crate::ledger::{bridge, execute_ledger_action, fetch_committee_votes, open_transfers};
 use crate::messages::{Message, mandate_hash};
 use crate::node::{At, Block};
 use crate::token::{TokenContract, TokenStatus};
 use crate::wallet::Wallet;
 
 /// A generous upper bound on the gas needed to pause the token.
-const PAUSE_GAS: u128 = 200_000;
-const PAUSE_ATTEMPTS: u32 = 10;
+const MAX_GAS_TO_PAUSE_TOKEN: u128 = 200_000;
+const MAX_TOKEN_PAUSE_ATTEMPTS: u32 = 10;
 
 /// A signer's keys and clients.
 pub struct Signer<'a> {
@@ -65,7 +65,7 @@ impl Signer<'_> {
         attestation: Attestation,
         mandate: &Mandate,
     ) -> Result<Option<Attestation>> {
-        let votes = votes(self.chain, attestation.matter()).await?;
+        let votes = fetch_committee_votes(self.chain, attestation.matter()).await?;
         Ok((!self.has_voted(&votes, &attestation, mandate)).then_some(attestation))
     }
 
@@ -74,7 +74,7 @@ impl Signer<'_> {
             return Ok(());
         }
         tracing::info!(matters = ?Vec::from_iter(all.iter().map(Attestation::matter)), "attesting");
-        submit(self.chain, self.key, Act::Attest(all).body()).await
+        execute_ledger_action(self.chain, self.key, Act::Attest(all).body()).await
     }
 
     /// Votes on a pending change of the bridge's committee. Until the token contract has switched
@@ -98,7 +98,9 @@ impl Signer<'_> {
             )
             .await?;
             if deployed != bridge.token || status.minted > 0 {
-                return Err(invalid("the token is not a new one from this deployment"));
+                return Err(invalid_error(
+                    "the token is not a new one from this deployment",
+                ));
             }
         }
 
@@ -216,12 +218,14 @@ impl Signer<'_> {
             block,
             ..
         }: &BridgeSnapshot<'_>,
-        problems: &mut Problems,
+        problems: &mut NonFatalProblems,
     ) -> Result<()> {
         problems.ok_or_record("finalized EVM blocks", block.check_recent());
         problems.ok_or_record(
             "this signer cannot pause the token",
-            self.wallet.check_funds(PAUSE_GAS * block.base_fee).await,
+            self.wallet
+                .check_funds(MAX_GAS_TO_PAUSE_TOKEN * block.base_fee)
+                .await,
         );
 
         let latest = token.status(At::Latest).await?;
@@ -252,7 +256,10 @@ impl Signer<'_> {
 
     /// Submits the missing attestations and checks the bridge's health. Returns the number of the
     /// finalized block.
-    pub(crate) async fn pass(&self, problems: &mut Problems) -> Result<u64> {
+    pub(crate) async fn attest_and_check_bridge(
+        &self,
+        problems: &mut NonFatalProblems,
+    ) -> Result<u64> {
         // Read the EVM block before the ledger. Every transfer that was minted up to that block is
         // then already in the ledger's state.
         let block = self.wallet.node.block("finalized").await?;
@@ -269,7 +276,8 @@ impl Signer<'_> {
             .bridge
             .mandates()
             .find(|mandate| mandate.has(&self.key.account()));
-        let own = own.ok_or_else(|| invalid("this signer's account is not on the committee"))?;
+        let own =
+            own.ok_or_else(|| invalid_error("this signer's account is not on the committee"))?;
 
         problems.ok_or_record("the next committee", self.attest_handover(&view, own).await);
         if let unbacked @ 1.. = view.status.unbacked(&view.bridge) {
@@ -289,13 +297,13 @@ impl Signer<'_> {
 
     /// Stops the ledger's side of the bridge.
     pub async fn pause_ledger(&self) -> Result<()> {
-        submit(self.chain, self.key, Act::Pause.body()).await
+        execute_ledger_action(self.chain, self.key, Act::Pause.body()).await
     }
 
     /// Stops the token's mints and burns. This does not need the ledger.
     pub async fn pause_token(&self, token: &Token) -> Result<()> {
         let token = TokenContract::open(&self.wallet.node, token).await?;
-        for _ in 1..PAUSE_ATTEMPTS {
+        for _ in 1..MAX_TOKEN_PAUSE_ATTEMPTS {
             match token.pause(self.wallet).await {
                 // This signer's relay task sends with the same EVM key, and may have used the nonce
                 // first. Wait and retry.
@@ -317,7 +325,7 @@ impl Signer<'_> {
             .status(At::Latest)
             .await?;
         if !status.is_paused && bridge.paused_by.is_none() {
-            return Err(invalid("no signer has paused the bridge"));
+            return Err(invalid_error("no signer has paused the bridge"));
         }
 
         let signature = self.sign(

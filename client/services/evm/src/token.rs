@@ -8,8 +8,8 @@ use wmall_ledger::json::Decimal;
 use wmall_ledger::{AccountId, TransactionId};
 
 use crate::abi::AbiValue::{self, Word};
-use crate::abi::{address, bytes, encode, encode_call, to_number, uint};
-use crate::error::{EvmError, Result, invalid};
+use crate::abi::{abi_address, abi_bytes, abi_uint, encode, encode_call, to_number};
+use crate::error::{EvmError, Result, invalid_error};
 use crate::messages::encode_signer_addresses;
 use crate::node::{At, Mined, Node};
 use crate::wallet::Wallet;
@@ -61,8 +61,8 @@ fn creation_code(ledger: [u8; 32], mandate: &Mandate) -> Vec<u8> {
     let arguments = encode(&[
         Word(ledger),
         signers_argument(mandate),
-        uint(mandate.daily_limit),
-        uint(mandate.minimum),
+        abi_uint(mandate.daily_limit),
+        abi_uint(mandate.minimum),
     ]);
     [
         &include_bytes!("../../../contracts/build/Token.bin")[..],
@@ -104,7 +104,7 @@ impl<'a> TokenContract<'a> {
             .and_then(|mined| mined.created)
             .ok_or(EvmError::NoContract)?;
         if node.transaction_input(hash).await? != creation_code(ledger, mandate) {
-            return Err(invalid(
+            return Err(invalid_error(
                 "the token was deployed with other code, signers or limits, or for another ledger",
             ));
         }
@@ -153,7 +153,7 @@ impl<'a> TokenContract<'a> {
             .node
             .call_view_function(
                 self.address,
-                encode_call("burns(uint256)", &[uint(number)]),
+                encode_call("burns(uint256)", &[abi_uint(number)]),
                 at,
             )
             .await?;
@@ -191,10 +191,10 @@ impl<'a> TokenContract<'a> {
         } = *transfer;
         let arguments = [
             Word(id.0),
-            address(to),
-            uint(units),
-            uint(deadline_s),
-            bytes(signatures),
+            abi_address(to),
+            abi_uint(units),
+            abi_uint(deadline_s),
+            abi_bytes(signatures),
         ];
         self.send(
             wallet,
@@ -206,8 +206,12 @@ impl<'a> TokenContract<'a> {
 
     /// Burns `units` of the wallet's tokens, to move that amount to the ledger account `to`.
     pub async fn burn(&self, wallet: &Wallet, to: AccountId, units: u64) -> Result<Mined> {
-        self.send(wallet, "burn(bytes32,uint64)", &[Word(to.0), uint(units)])
-            .await
+        self.send(
+            wallet,
+            "burn(bytes32,uint64)",
+            &[Word(to.0), abi_uint(units)],
+        )
+        .await
     }
 
     pub(crate) async fn pause(&self, wallet: &Wallet) -> Result<Mined> {
@@ -215,7 +219,7 @@ impl<'a> TokenContract<'a> {
     }
 
     pub(crate) async fn resume(&self, wallet: &Wallet, signatures: Vec<u8>) -> Result<Mined> {
-        self.send(wallet, "resume(bytes)", &[bytes(signatures)])
+        self.send(wallet, "resume(bytes)", &[abi_bytes(signatures)])
             .await
     }
 
@@ -229,11 +233,11 @@ impl<'a> TokenContract<'a> {
     ) -> Result<Mined> {
         let arguments = [
             signers_argument(next),
-            uint(next.daily_limit),
-            uint(next.minimum),
-            uint(deadline_s),
-            bytes(old),
-            bytes(new),
+            abi_uint(next.daily_limit),
+            abi_uint(next.minimum),
+            abi_uint(deadline_s),
+            abi_bytes(old),
+            abi_bytes(new),
         ];
         self.send(
             wallet,

@@ -10,8 +10,8 @@ use wmall_ledger::AccountId;
 use wmall_ledger::json::Decimal;
 
 use crate::abi::AbiValue::Word;
-use crate::abi::{address, encode, encode_call, to_address, to_number, uint};
-use crate::error::{EvmError, Result, Revert, invalid};
+use crate::abi::{abi_address, abi_uint, encode, encode_call, to_address, to_number};
+use crate::error::{EvmError, Result, Revert, invalid_error};
 use crate::node::{At, Mined, Node};
 use crate::wallet::Wallet;
 
@@ -77,7 +77,7 @@ pub fn payout_id(holder: &AccountId, units: u64, reference: &str) -> Hex {
 pub(crate) fn encode_pay_call(id: Hex, to: EvmAddress, units: u64) -> Vec<u8> {
     encode_call(
         "pay(bytes32,address,uint64)",
-        &[Word(id.0), address(to), uint(units)],
+        &[Word(id.0), abi_address(to), abi_uint(units)],
     )
 }
 
@@ -90,7 +90,7 @@ async fn price_decimals(node: &Node, coin: EvmAddress) -> Result<u8> {
         .map(to_number)
     {
         [decimals @ 4..=18] => Ok(decimals as u8 - POINT_DECIMALS),
-        _ => Err(invalid("the stablecoin must have 4 to 18 decimals")),
+        _ => Err(invalid_error("the stablecoin must have 4 to 18 decimals")),
     }
 }
 
@@ -103,7 +103,7 @@ impl VaultStatus {
 
         let [least, most] =
             [self.minimum, self.daily_limit].map(|units| show_trimmed(units, POINT_DECIMALS));
-        Err(invalid(format!(
+        Err(invalid_error(format!(
             "this gateway takes {least} to {most} POINT at a time"
         )))
     }
@@ -122,7 +122,7 @@ impl<'a> VaultContract<'a> {
                 node,
                 address: vault.address,
             }),
-            false => Err(invalid("the vault belongs to another gateway")),
+            false => Err(invalid_error("the vault belongs to another gateway")),
         }
     }
 
@@ -141,21 +141,23 @@ impl<'a> VaultContract<'a> {
             ..
         } = *terms;
         if owner == wallet.key.address() {
-            return Err(invalid("the vault's owner must not be the daemon's key"));
+            return Err(invalid_error(
+                "the vault's owner must not be the daemon's key",
+            ));
         }
 
         let decimals = price_decimals(&wallet.node, coin).await?;
         let rate = parse_amount(&terms.price, decimals);
         let rate =
-            rate.map_err(|why| invalid(format!("the price does not fit this coin: {why}")))?;
+            rate.map_err(|why| invalid_error(format!("the price does not fit this coin: {why}")))?;
 
         let arguments = encode(&[
             Word(gateway.0),
-            address(coin),
-            uint(rate),
-            address(owner),
-            uint(daily_limit),
-            uint(minimum),
+            abi_address(coin),
+            abi_uint(rate),
+            abi_address(owner),
+            abi_uint(daily_limit),
+            abi_uint(minimum),
         ]);
         let code = [
             &include_bytes!("../../../contracts/build/Vault.bin")[..],
@@ -223,7 +225,7 @@ impl<'a> VaultContract<'a> {
             .node
             .call_view_function(
                 self.address,
-                encode_call("deposits(uint256)", &[uint(number)]),
+                encode_call("deposits(uint256)", &[abi_uint(number)]),
                 at,
             )
             .await?;
@@ -243,7 +245,7 @@ impl<'a> VaultContract<'a> {
         status.check(units)?;
 
         let amount = u128::from(units) * u128::from(status.rate);
-        let own = || address(wallet.key.address());
+        let own = || abi_address(wallet.key.address());
         let [balance] = self
             .node
             .call_view_function(
@@ -252,7 +254,7 @@ impl<'a> VaultContract<'a> {
                 At::Latest,
             )
             .await?;
-        if balance[..] < encode(&[uint(amount)])[..] {
+        if balance[..] < encode(&[abi_uint(amount)])[..] {
             return Err(EvmError::Reverted(Revert::Underfunded));
         }
 
@@ -261,13 +263,13 @@ impl<'a> VaultContract<'a> {
                 Some(status.coin),
                 encode_call(
                     "approve(address,uint256)",
-                    &[address(self.address), uint(amount)],
+                    &[abi_address(self.address), abi_uint(amount)],
                 ),
             )
         };
         let allowance = encode_call(
             "allowance(address,address)",
-            &[own(), address(self.address)],
+            &[own(), abi_address(self.address)],
         );
         // Some coins require an allowance to be reset to zero before it is changed.
         if self
@@ -283,7 +285,7 @@ impl<'a> VaultContract<'a> {
         wallet
             .send(
                 Some(self.address),
-                encode_call("deposit(bytes32,uint64)", &[Word(to.0), uint(units)]),
+                encode_call("deposit(bytes32,uint64)", &[Word(to.0), abi_uint(units)]),
             )
             .await
     }

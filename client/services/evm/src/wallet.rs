@@ -9,10 +9,10 @@ use wmall_chain_api::Hex;
 use wmall_chain_runtime::evm::{EvmAddress, keccak};
 
 use crate::error::{EvmError, Result};
-use crate::key::{EvmKey, RECOVERY_OFFSET};
+use crate::key::{EvmKey, SIGNATURE_RECOVERY_ID_OFFSET};
 use crate::node::{Mined, Node, hex};
 
-const GWEI: u128 = 1_000_000_000;
+const WEI_PER_GWEI: u128 = 1_000_000_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A key that sends transactions.
@@ -70,12 +70,12 @@ impl UnsignedTransaction {
         // RLP writes integers without leading zeros.
         let [r, s] = [&signature[..32], &signature[32..64]]
             .map(|half| &half[half.iter().take_while(|byte| **byte == 0).count()..]);
-        typed(&[&(signature[64] - RECOVERY_OFFSET), &r, &s])
+        typed(&[&(signature[64] - SIGNATURE_RECOVERY_ID_OFFSET), &r, &s])
     }
 }
 
 /// What has become of the nonce of a transaction that was sent.
-enum NonceUse {
+enum NonceStatus {
     /// No block has used the nonce yet.
     Unused,
     /// The transaction, or one of its replacements with higher fees, is in a block.
@@ -102,7 +102,7 @@ impl Wallet {
     }
 
     fn fee_cap_wei(&self) -> u128 {
-        u128::from(self.max_fee_gwei) * GWEI
+        u128::from(self.max_fee_gwei) * WEI_PER_GWEI
     }
 
     async fn nonce(&self, tag: &str) -> Result<u64> {
@@ -147,7 +147,7 @@ impl Wallet {
 
         let base_fee = self.node.block("latest").await?.base_fee;
         if base_fee > self.fee_cap_wei() {
-            return Err(EvmError::TooExpensive(base_fee / GWEI));
+            return Err(EvmError::TooExpensive(base_fee / WEI_PER_GWEI));
         }
 
         let tip = self.fee_cap_wei().min(
@@ -194,17 +194,17 @@ impl Wallet {
     }
 
     /// Finds out whether one of a transaction's `versions`, which differ in their fees, has used `nonce`.
-    async fn nonce_use(&self, nonce: u64, versions: &[Hex]) -> Result<NonceUse> {
+    async fn fetch_nonce_status(&self, nonce: u64, versions: &[Hex]) -> Result<NonceStatus> {
         if self.nonce("latest").await? <= nonce {
-            return Ok(NonceUse::Unused);
+            return Ok(NonceStatus::Unused);
         }
 
         for hash in versions.iter().rev() {
             if let Some(mined) = self.node.mined(*hash).await? {
-                return Ok(NonceUse::Mined(mined));
+                return Ok(NonceStatus::Mined(mined));
             }
         }
-        Ok(NonceUse::UsedByUnknown)
+        Ok(NonceStatus::UsedByUnknown)
     }
 
     /// Sends a call, or creates a contract if `to` is `None`, and waits until the transaction is
@@ -244,10 +244,12 @@ impl Wallet {
             };
             let sent = Instant::now();
             while sent.elapsed() < self.patience {
-                match self.nonce_use(nonce, &versions).await {
-                    Ok(NonceUse::Mined(mined)) => return Ok(mined),
+                match self.fetch_nonce_status(nonce, &versions).await {
+                    Ok(NonceStatus::Mined(mined)) => return Ok(mined),
                     Err(failed @ EvmError::Failed(_)) => return Err(failed),
-                    Ok(NonceUse::UsedByUnknown) if self.replaces_pending => return Err(in_doubt),
+                    Ok(NonceStatus::UsedByUnknown) if self.replaces_pending => {
+                        return Err(in_doubt);
+                    }
                     _ if started.elapsed() > self.timeout => return Err(in_doubt),
                     _ => tokio::time::sleep(POLL_INTERVAL).await,
                 }

@@ -20,7 +20,7 @@ const COMMON_HEADERS: NameList = "api-version checksum-* content-sha256 date dec
 const OBJECT_HEADERS: NameList = "acl meta-* storage-class tagging";
 const LOCK_HEADERS: NameList =
     "object-lock-legal-hold object-lock-mode object-lock-retain-until-date";
-const BYPASS_HEADER: NameList = "bypass-governance-retention";
+const BYPASS_RETENTION_HEADER: NameList = "bypass-governance-retention";
 const COPY_HEADERS: NameList = "copy-source copy-source-if-match copy-source-if-none-match copy-source-if-modified-since \
                      copy-source-if-unmodified-since metadata-directive object-annotation-directive \
                      tagging-directive";
@@ -42,9 +42,12 @@ fn accepted_parameters_and_headers(operation: &str) -> (NameList, &'static [Name
         "CopyObject" => ("", &[COPY_HEADERS, LOCK_HEADERS]),
         "DeleteObject" => (
             "versionId",
-            &[BYPASS_HEADER, "if-match-last-modified-time if-match-size"],
+            &[
+                BYPASS_RETENTION_HEADER,
+                "if-match-last-modified-time if-match-size",
+            ],
         ),
-        "DeleteObjects" => ("delete", &[BYPASS_HEADER]),
+        "DeleteObjects" => ("delete", &[BYPASS_RETENTION_HEADER]),
         "GetObjectAttributes" => (
             "attributes versionId",
             &["max-parts object-attributes part-number-marker"],
@@ -85,7 +88,7 @@ fn accepted_parameters_and_headers(operation: &str) -> (NameList, &'static [Name
             "ObjectAcl" => ("acl versionId", &[]),
             "ObjectLegalHold" => ("legal-hold versionId", &[]),
             "ObjectLockConfiguration" => ("object-lock", &["bucket-object-lock-token"]),
-            "ObjectRetention" => ("retention versionId", &[BYPASS_HEADER]),
+            "ObjectRetention" => ("retention versionId", &[BYPASS_RETENTION_HEADER]),
             "ObjectTagging" => ("tagging versionId", &[]),
             "PublicAccessBlock" => ("publicAccessBlock", &[]),
             _ => ("", &[]),

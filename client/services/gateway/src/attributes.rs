@@ -8,7 +8,7 @@ use s3s::{S3Result, s3_error};
 use wmall_proto::FileId;
 use wmall_proto::attributes::Attributes;
 
-use crate::digests::{ALGORITHMS, CHECKSUM_PREFIX, NamedChecksum};
+use crate::digests::{CHECKSUM_ALGORITHMS, CHECKSUM_PREFIX, NamedChecksum};
 
 /// Maximum size of the stored headers, in bytes.
 const MAX_HEADER_BYTES: usize = 8 << 10;
@@ -35,7 +35,7 @@ pub(crate) fn etag_of(attributes: Option<&Attributes>, file: FileId) -> String {
 }
 
 /// Collects the content headers and the user metadata of a request.
-pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Attributes> {
+pub(crate) fn from_request_headers(headers: &HeaderMap) -> S3Result<Attributes> {
     let mut stored = Vec::new();
     for (name, value) in headers
         .iter()
@@ -82,7 +82,7 @@ pub(crate) fn stored_header(attributes: &Attributes, name: &str) -> Option<Strin
 }
 
 pub(crate) fn checksum(attributes: &Attributes) -> Option<NamedChecksum> {
-    ALGORITHMS.into_iter().find_map(|name| {
+    CHECKSUM_ALGORITHMS.into_iter().find_map(|name| {
         Some((
             name,
             stored_header(attributes, &format!("{CHECKSUM_PREFIX}{name}"))?,

@@ -11,7 +11,7 @@ use s3s::{S3Result, s3_error};
 
 use crate::conditions::header;
 
-const MAX_SIGNED_CHUNK: u64 = 16 << 20;
+const MAX_SIGNED_CHUNK_BYTES: u64 = 16 << 20;
 /// Maximum length of the line that precedes a chunk, in bytes.
 const MAX_CHUNK_HEADER_BYTES: usize = 256;
 /// Frames of a signed chunk below this size are merged, because `s3s` stores each frame separately.
@@ -132,7 +132,7 @@ impl ChunkFramer {
             .and_then(|digits| u64::from_str_radix(digits, 16).ok())
             .ok_or_else(malformed)?;
 
-        if self.is_signed && size > MAX_SIGNED_CHUNK {
+        if self.is_signed && size > MAX_SIGNED_CHUNK_BYTES {
             return Err(s3_error!(
                 EntityTooLarge,
                 "a signed aws-chunked chunk exceeds 16 MiB; send smaller chunks"
@@ -163,7 +163,7 @@ fn malformed() -> s3s::S3Error {
 mod tests {
     use super::*;
 
-    fn feed(is_signed: bool, body: &str, step: usize) -> Result<String, String> {
+    fn reframe_body_in_steps(is_signed: bool, body: &str, step: usize) -> Result<String, String> {
         let mut framing = ChunkFramer {
             is_signed,
             left: 1 << 30,
@@ -186,19 +186,19 @@ mod tests {
         let good = "9;chunk-signature=ffffffffff\r\nfffffffff\r\n";
         for step in 1..40 {
             let whole = format!("{good}{good}0\r\nffffffffff:1\r\n\r\n");
-            assert_eq!(feed(true, &whole, step), Ok(whole));
+            assert_eq!(reframe_body_in_steps(true, &whole, step), Ok(whole));
 
             assert_eq!(
-                feed(true, &format!("{good}1000001\r\n"), step),
+                reframe_body_in_steps(true, &format!("{good}1000001\r\n"), step),
                 Err("EntityTooLarge".into())
             );
             assert_eq!(
-                feed(true, "0000010000\r\n", step),
+                reframe_body_in_steps(true, "0000010000\r\n", step),
                 Err("IncompleteBody".into())
             );
             for bad in ["40000001\r\n", "x\r\n", "1\r\nab", &"0".repeat(300)] {
                 assert_eq!(
-                    feed(false, bad, step),
+                    reframe_body_in_steps(false, bad, step),
                     Err("IncompleteBody".into()),
                     "{bad}"
                 );
@@ -209,11 +209,11 @@ mod tests {
     #[test]
     fn unsigned_chunk_is_forwarded_as_it_arrives() {
         assert_eq!(
-            feed(false, "3fffffff\r\nabcdefgh", 14).unwrap(),
+            reframe_body_in_steps(false, "3fffffff\r\nabcdefgh", 14).unwrap(),
             "4\r\nabcd\r\n4\r\nefgh\r\n"
         );
         assert_eq!(
-            feed(false, "2\r\nab\r\n0\r\nc:d\r\n\r\n", 1).unwrap(),
+            reframe_body_in_steps(false, "2\r\nab\r\n0\r\nc:d\r\n\r\n", 1).unwrap(),
             "1\r\na\r\n1\r\nb\r\n0\r\nc:d\r\n\r\n"
         );
     }

@@ -18,7 +18,7 @@ use crate::memory::{MemoryBudget, MemoryShare};
 
 /// The size of the burst that a caller may send without being delayed, as a duration. Multiplied by
 /// the caller's rate limit, it gives the burst in requests or bytes.
-const BURST_ALLOWANCE: Duration = Duration::from_secs(1);
+const RATE_LIMIT_BURST_DURATION: Duration = Duration::from_secs(1);
 /// How long a request may be delayed to keep its caller within its rate. Stock clients give up after a few rejections.
 const MAX_THROTTLE_DELAY: Duration = Duration::from_secs(2);
 /// When this many callers are tracked, those without a running request are removed. The number
@@ -27,7 +27,7 @@ const MAX_CALLERS: usize = 16_384;
 
 /// The client address and scheme of a request, taking the headers of trusted proxies into account.
 #[derive(Clone, Copy)]
-pub(crate) struct Origin {
+pub(crate) struct RequestOrigin {
     pub(crate) address: IpAddr,
     pub(crate) is_https: bool,
 }
@@ -58,7 +58,7 @@ impl RateLimiter {
         let mut paid_at = self.paid_at.lock().unwrap_or_else(PoisonError::into_inner);
         let next =
             now.max(*paid_at) + Duration::from_secs_f64(amount as f64 / self.per_second as f64);
-        Some((next - now).saturating_sub(BURST_ALLOWANCE))
+        Some((next - now).saturating_sub(RATE_LIMIT_BURST_DURATION))
             .filter(|wait| *wait <= max_wait)
             .inspect(|_| *paid_at = next)
     }
@@ -73,8 +73,8 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    /// Returns the most bytes that a transfer should pass to [`Self::pace`] at once.
-    pub(crate) fn max_bytes_per_pace(&self) -> usize {
+    /// Returns the most bytes that a transfer should pass to [`Self::throttle_bandwidth`] at once.
+    pub(crate) fn max_bytes_per_throttle_call(&self) -> usize {
         if self.bytes.per_second == 0 {
             usize::MAX
         } else {
@@ -83,7 +83,7 @@ impl Caller {
     }
 
     /// Waits until the caller's rate allows `bytes` more.
-    pub(crate) async fn pace(&self, bytes: usize) -> S3Result {
+    pub(crate) async fn throttle_bandwidth(&self, bytes: usize) -> S3Result {
         let too_many = || {
             s3_error!(
                 SlowDown,
@@ -130,7 +130,7 @@ impl Callers {
         }
     }
 
-    pub(crate) fn origin(&self, peer: IpAddr, headers: &HeaderMap) -> Origin {
+    pub(crate) fn origin(&self, peer: IpAddr, headers: &HeaderMap) -> RequestOrigin {
         let is_proxy = |address: IpAddr| {
             self.proxies
                 .iter()
@@ -153,7 +153,7 @@ impl Callers {
             }
         }
 
-        Origin {
+        RequestOrigin {
             address,
             is_https: scheme.map_or(self.has_tls, |scheme| scheme == "https"),
         }
@@ -227,7 +227,7 @@ mod tests {
 
     use super::*;
 
-    fn callers() -> Callers {
+    fn callers_with_trusted_proxies() -> Callers {
         let config = crate::Config::new(
             "g".parse().unwrap(),
             "127.0.0.1:1".parse().unwrap(),
@@ -257,7 +257,7 @@ mod tests {
             let mut headers = HeaderMap::new();
             crate::attributes::append_header(&mut headers, "x-forwarded-for", forwarded);
             assert_eq!(
-                callers()
+                callers_with_trusted_proxies()
                     .origin(peer.parse().unwrap(), &headers)
                     .address
                     .to_string(),
@@ -268,7 +268,7 @@ mod tests {
 
     #[test]
     fn ipv6_subnet_shares_one_request_limit() {
-        let callers = callers();
+        let callers = callers_with_trusted_proxies();
         let admit = |address: &str| {
             callers
                 .admit(None, address.parse().unwrap())

@@ -116,12 +116,12 @@ pub(crate) fn parse_range(text: &str) -> Option<(Option<u64>, Option<u64>)> {
 mod tests {
     use super::*;
 
-    const OBJECT: HttpValidators<'_> = HttpValidators {
+    const SAMPLE_ETAG_AND_MODIFIED_TIME: HttpValidators<'_> = HttpValidators {
         etag: "a",
         modified_ms: 1500,
     };
 
-    fn headers(lines: &str) -> HeaderMap {
+    fn parse_test_headers(lines: &str) -> HeaderMap {
         let pair = |line: &str| {
             line.split_once(": ")
                 .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()))
@@ -148,7 +148,11 @@ mod tests {
             ),
             ("if-unmodified-since: yesterday", ConditionOutcome::Proceed),
         ] {
-            assert_eq!(OBJECT.evaluate(&headers(lines), ""), expected, "{lines}");
+            assert_eq!(
+                SAMPLE_ETAG_AND_MODIFIED_TIME.evaluate(&parse_test_headers(lines), ""),
+                expected,
+                "{lines}"
+            );
         }
     }
 
@@ -165,7 +169,8 @@ mod tests {
             ("1-2|if-range: \"a\"", Some(1..3)),
         ] {
             assert_eq!(
-                OBJECT.range(&headers(&format!("range: bytes={asked}")), 10),
+                SAMPLE_ETAG_AND_MODIFIED_TIME
+                    .range(&parse_test_headers(&format!("range: bytes={asked}")), 10),
                 expected,
                 "{asked}"
             );

@@ -21,7 +21,7 @@ use wmall_transport::progress::Progress;
 
 use crate::callers::Caller;
 use crate::error::IntoS3;
-use crate::memory::{self, Lease, RUNNING_TRANSFER_TIMEOUT};
+use crate::memory::{self, MemoryLease, RUNNING_TRANSFER_TIMEOUT};
 
 /// How long a download waits while its chunk makes no progress. It is shorter than the read timeouts of S3 clients, so that
 /// they get a status code.
@@ -121,7 +121,7 @@ pub(crate) struct ContentCache {
 /// Bytes that count against the memory budget until they are sent.
 struct LeasedBytes {
     bytes: Bytes,
-    _lease: Arc<Option<Lease>>,
+    _lease: Arc<Option<MemoryLease>>,
 }
 
 impl AsRef<[u8]> for LeasedBytes {
@@ -161,7 +161,7 @@ struct Download {
     /// Numbers of the chunks that are not in `read_ahead` yet.
     remaining_chunks: Range<usize>,
     /// The reads that have been started, in order, each with its memory.
-    read_ahead: VecDeque<(ChunkRead, Option<Lease>)>,
+    read_ahead: VecDeque<(ChunkRead, Option<MemoryLease>)>,
     budget: MemorySource,
     /// How long the next chunk may wait for memory.
     memory_wait: Duration,
@@ -184,11 +184,11 @@ impl Download {
             return Ok(Some(bytes));
         }
 
-        if bytes.len() > self.caller.max_bytes_per_pace() {
+        if bytes.len() > self.caller.max_bytes_per_throttle_call() {
             self.ready
-                .push_front(bytes.split_off(self.caller.max_bytes_per_pace()));
+                .push_front(bytes.split_off(self.caller.max_bytes_per_throttle_call()));
         }
-        self.caller.pace(bytes.len()).await?;
+        self.caller.throttle_bandwidth(bytes.len()).await?;
         Ok(Some(bytes))
     }
 

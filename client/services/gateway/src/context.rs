@@ -17,15 +17,15 @@ use wmall_proto::versions::{FoundVersion, VersionInfo, VersionRef};
 use wmall_client_store::Client;
 use wmall_proto::{BucketName, ObjectName};
 
-use crate::callers::{Caller, Callers, Origin};
+use crate::callers::{Caller, Callers, RequestOrigin};
 use crate::config::ConfigFile;
 use crate::content::{ContentCache, MemorySource, SourceFile};
 use crate::cors::Cors;
 use crate::error::{IntoS3, delete_marker_error, refine_not_found};
 use crate::hosts::BucketResolver;
-use crate::memory::{self, Lease};
+use crate::memory::{self, MemoryLease};
 use crate::objects::{ManifestCache, Object};
-use crate::observe::Observer;
+use crate::observe::MetricsAndAccessLog;
 use crate::sessions::{Session, Sessions};
 
 pub(crate) struct Gateway {
@@ -36,7 +36,7 @@ pub(crate) struct Gateway {
     pub(crate) cors: Cors,
     pub(crate) region: String,
     pub(crate) hosts: BucketResolver,
-    pub(crate) observer: Observer,
+    pub(crate) observer: MetricsAndAccessLog,
     /// Whether the metadata nodes reject the certificate of this gateway.
     pub(crate) is_rejected: AtomicBool,
 }
@@ -45,7 +45,7 @@ impl Gateway {
     pub(crate) fn new(
         store: Client,
         config: &ConfigFile,
-        observer: Observer,
+        observer: MetricsAndAccessLog,
         connections: usize,
     ) -> Self {
         Self {
@@ -68,7 +68,7 @@ pub(crate) struct RequestContext {
     pub(crate) session: OnceLock<Arc<Session>>,
     /// Why the request body was rejected. `s3s` would report it as an internal error.
     pub(crate) body_error: Mutex<Option<S3Error>>,
-    pub(crate) origin: Origin,
+    pub(crate) origin: RequestOrigin,
     /// Notified when the S3 operation has passed its checks and starts work that may take long.
     /// From then on, the gateway may begin the response early to keep the client from timing out.
     pub(crate) long_operation_started: Notify,
@@ -78,11 +78,11 @@ pub(crate) struct RequestContext {
     /// result was known.
     pub(crate) status: OnceLock<u16>,
     admitted: OnceLock<(Arc<Caller>, OwnedSemaphorePermit)>,
-    memory: Mutex<Vec<Lease>>,
+    memory: Mutex<Vec<MemoryLease>>,
 }
 
 impl RequestContext {
-    pub(crate) fn new(gateway: Arc<Gateway>, origin: Origin) -> Arc<Self> {
+    pub(crate) fn new(gateway: Arc<Gateway>, origin: RequestOrigin) -> Arc<Self> {
         Arc::new(Self {
             gateway,
             session: OnceLock::new(),

@@ -18,8 +18,8 @@ use crate::error::IntoS3;
 const RULE_CACHE_TTL: Duration = Duration::from_secs(1);
 const MAX_CACHED_BUCKETS: usize = 256;
 /// Maximum concurrent lookups, so that invented bucket names cannot flood the metadata nodes.
-const MAX_LOOKUPS: usize = 8;
-const LOOKUP_WAIT: Duration = Duration::from_secs(10);
+const MAX_CONCURRENT_RULE_LOOKUPS: usize = 8;
+const RULE_LOOKUP_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RULES: usize = 100;
 pub(crate) const REQUEST_METHOD_HEADER: &str = "access-control-request-method";
 
@@ -62,7 +62,7 @@ pub(crate) fn check_rules(rules: &[CORSRule]) -> S3Result {
     Ok(())
 }
 
-fn matches(pattern: &str, text: &str) -> bool {
+fn matches_wildcard_pattern(pattern: &str, text: &str) -> bool {
     let text = text.to_ascii_lowercase();
     match pattern.to_ascii_lowercase().split_once('*') {
         Some((start, end)) => text
@@ -86,11 +86,11 @@ fn response_headers(
                     .allowed_headers
                     .iter()
                     .flatten()
-                    .any(|pattern| matches(pattern, name))
+                    .any(|pattern| matches_wildcard_pattern(pattern, name))
         };
         rule.allowed_origins
             .iter()
-            .any(|pattern| matches(pattern, origin))
+            .any(|pattern| matches_wildcard_pattern(pattern, origin))
             && rule.allowed_methods.iter().any(|allowed| allowed == method)
             && requested_headers
                 .split(',')
@@ -139,7 +139,7 @@ impl Cors {
     pub(crate) fn new() -> Self {
         Self {
             known: Cache::new(MAX_CACHED_BUCKETS),
-            lookups: tokio::sync::Semaphore::new(MAX_LOOKUPS),
+            lookups: tokio::sync::Semaphore::new(MAX_CONCURRENT_RULE_LOOKUPS),
         }
     }
 
@@ -170,7 +170,7 @@ impl Cors {
         };
 
         let loading = async {
-            let waiting = tokio::time::timeout(LOOKUP_WAIT, self.lookups.acquire());
+            let waiting = tokio::time::timeout(RULE_LOOKUP_WAIT_TIMEOUT, self.lookups.acquire());
             let _permit = waiting
                 .await
                 .map_err(|_| s3_error!(SlowDown, "the CORS rules cannot be read now"))?;
@@ -186,7 +186,7 @@ impl Cors {
             };
             let rules = text
                 .as_deref()
-                .map(crate::xml::read::<CORSConfiguration>)
+                .map(crate::xml::parse_document::<CORSConfiguration>)
                 .transpose()?;
             let rules: Arc<[CORSRule]> = rules.map(|all| all.cors_rules).unwrap_or_default().into();
             self.known.insert(bucket.clone(), (started, rules.clone()));

@@ -11,13 +11,14 @@ use crate::conditions::header;
 
 /// Prefix of the headers that carry a checksum.
 pub(crate) const CHECKSUM_PREFIX: &str = "x-amz-checksum-";
-pub(crate) const ALGORITHMS: [&str; 5] = ["crc32", "crc32c", "crc64nvme", "sha1", "sha256"];
+pub(crate) const CHECKSUM_ALGORITHMS: [&str; 5] =
+    ["crc32", "crc32c", "crc64nvme", "sha1", "sha256"];
 
 /// An algorithm's name in lower case, and a checksum in base64.
 pub(crate) type NamedChecksum = (&'static str, String);
 
 pub(crate) fn parse_algorithm(name: &str) -> S3Result<&'static str> {
-    let known = ALGORITHMS
+    let known = CHECKSUM_ALGORITHMS
         .into_iter()
         .find(|known| known.eq_ignore_ascii_case(name));
     known.ok_or_else(|| {
@@ -71,7 +72,7 @@ impl Digests {
         let trailer = header(headers, "x-amz-trailer")
             .map(|name| parse_algorithm(name.to_lowercase().trim_start_matches(CHECKSUM_PREFIX)))
             .transpose()?;
-        let given: Vec<_> = ALGORITHMS
+        let given: Vec<_> = CHECKSUM_ALGORITHMS
             .into_iter()
             .filter_map(|name| Some((name, headers.get(format!("{CHECKSUM_PREFIX}{name}"))?)))
             .collect();

@@ -8,7 +8,7 @@ use wmall_proto::marks::Mark;
 use wmall_proto::versions::{VersionId, VersionRef};
 
 /// Builds an error with a code that `s3s` does not define.
-pub(crate) fn custom(code: &'static str, status: StatusCode, message: String) -> S3Error {
+pub(crate) fn custom_s3_error(code: &'static str, status: StatusCode, message: String) -> S3Error {
     let mut error = S3Error::with_message(S3::Custom(code.into()), message);
     error.set_status_code(status);
     error
@@ -16,7 +16,7 @@ pub(crate) fn custom(code: &'static str, status: StatusCode, message: String) ->
 
 /// Builds the error for reading a setting that does not exist.
 pub(crate) fn not_configured(code: &'static str) -> S3Error {
-    custom(
+    custom_s3_error(
         code,
         StatusCode::NOT_FOUND,
         "the setting is not configured".into(),
@@ -70,7 +70,7 @@ pub(crate) fn delete_marker_error(wanted: &VersionRef, id: VersionId) -> S3Error
 
 pub(crate) fn sha256_mismatch() -> S3Error {
     let message = "the body does not match x-amz-content-sha256";
-    custom(
+    custom_s3_error(
         "XAmzContentSHA256Mismatch",
         StatusCode::BAD_REQUEST,
         message.into(),
@@ -79,14 +79,14 @@ pub(crate) fn sha256_mismatch() -> S3Error {
 
 /// Builds the error for a gateway whose certificate is revoked or expired. The error is retryable,
 /// because another gateway may serve the caller.
-pub(crate) fn gateway_rejected() -> S3Error {
+pub(crate) fn gateway_certificate_rejected_error() -> S3Error {
     S3Error::with_message(
         S3::SlowDown,
         "the storage cluster does not accept this gateway's certificate",
     )
 }
 
-pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
+pub(crate) fn s3_error_from_client_error(error: &ClientError) -> S3Error {
     let reason = match error {
         ClientError::Cluster(error) => error.reason.clone(),
         other => other.to_string(),
@@ -104,9 +104,11 @@ pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
                  or the bucket is sealed and this gateway is not among its readers";
             return S3Error::with_message(S3::AccessDenied, message);
         }
-        ErrorCode::QuotaExceeded => return custom("QuotaExceeded", StatusCode::FORBIDDEN, reason),
+        ErrorCode::QuotaExceeded => {
+            return custom_s3_error("QuotaExceeded", StatusCode::FORBIDDEN, reason);
+        }
         ErrorCode::ClusterFull | ErrorCode::DiskFull => {
-            return custom(
+            return custom_s3_error(
                 "InsufficientStorage",
                 StatusCode::INSUFFICIENT_STORAGE,
                 reason,
@@ -139,7 +141,7 @@ pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
 
 /// Adds the region and the request id to the XML of an error, and a message where `s3s` gives none.
 pub(crate) fn annotate_error_xml(xml: &str, request_id: &str, region: &str) -> String {
-    const MESSAGES: [(&str, &str); 4] = [
+    const DEFAULT_MESSAGES_BY_ERROR_CODE: [(&str, &str); 4] = [
         (
             "SignatureDoesNotMatch",
             "check the secret key, and that no proxy changes the Host header or the path",
@@ -155,7 +157,7 @@ pub(crate) fn annotate_error_xml(xml: &str, request_id: &str, region: &str) -> S
         ),
     ];
 
-    let known = MESSAGES
+    let known = DEFAULT_MESSAGES_BY_ERROR_CODE
         .iter()
         .find(|(code, _)| xml.contains(&format!("<Code>{code}<")) && !xml.contains("<Message>"));
     let message = known
@@ -174,6 +176,6 @@ pub(crate) trait IntoS3<T> {
 
 impl<T> IntoS3<T> for Result<T, ClientError> {
     fn s3(self) -> S3Result<T> {
-        self.map_err(|error| from_cluster(&error))
+        self.map_err(|error| s3_error_from_client_error(&error))
     }
 }

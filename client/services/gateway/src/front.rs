@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use crate::attributes::append_header;
 use crate::context::{Gateway, RequestContext};
 use crate::guard::{self, SignatureKind};
-use crate::hosts::CID_BUCKET;
+use crate::hosts::CID_PSEUDO_BUCKET_NAME;
 use crate::observe::AccessLogEntry;
 use crate::query::Query;
 use crate::read::{ReadRequest, ReadRoute};
@@ -38,7 +38,7 @@ struct BucketNameValidation;
 
 impl s3s::validation::NameValidation for BucketNameValidation {
     fn validate_bucket_name(&self, name: &str) -> bool {
-        name == CID_BUCKET || wmall_proto::BucketName::new(name).is_ok()
+        name == CID_PSEUDO_BUCKET_NAME || wmall_proto::BucketName::new(name).is_ok()
     }
 }
 
@@ -133,7 +133,7 @@ impl Frontend {
                 let mut response = keep_alive::respond(
                     responding,
                     call.long_operation_started.notified(),
-                    keep_alive::INTERVAL,
+                    keep_alive::KEEP_ALIVE_INTERVAL,
                 )
                 .await;
                 response.headers_mut().extend(allowed.unwrap_or_default());
@@ -215,7 +215,7 @@ impl Frontend {
         let signed = guard::check_request(&mut head.headers, &query, &self.gateway.region);
         let body = request_body::wrap_with_checks(body, &head.headers, &content, call.clone())?;
         if self.gateway.is_rejected.load(Relaxed) {
-            return Err(crate::error::gateway_rejected());
+            return Err(crate::error::gateway_certificate_rejected_error());
         }
         let signed = signed?;
 
@@ -238,7 +238,12 @@ impl Frontend {
         let wants_attributes = query.get("attributes").is_some();
         if matches!(head.method, Method::GET | Method::HEAD)
             && let Some(read) = key.and_then(|key| {
-                ReadRequest::if_object_or_index(bucket, key, query, signed != SignatureKind::Not)
+                ReadRequest::match_object_or_index_request(
+                    bucket,
+                    key,
+                    query,
+                    signed != SignatureKind::Not,
+                )
             })
         {
             head.extensions.insert(read);
@@ -249,7 +254,7 @@ impl Frontend {
         let mut response =
             response.map_err(|_| s3_error!(InternalError, "cannot build the response"))?;
 
-        crate::xml::append_children(&mut response);
+        crate::xml::append_extra_children(&mut response);
         // `s3s` quotes every ETag, but `GetObjectAttributes` must return the ETag without quotes.
         if let Some(xml) = response.body().bytes().filter(|_| wants_attributes) {
             *response.body_mut() = String::from_utf8_lossy(&xml)
@@ -360,7 +365,7 @@ impl hyper::body::Body for ResponseBody {
 impl Drop for ResponseBody {
     fn drop(&mut self) {
         /// The status that nginx logs for a client that left before the response.
-        const CLIENT_LEFT: u16 = 499;
+        const STATUS_CLIENT_CLOSED_REQUEST: u16 = 499;
 
         self.activity.busy.store(false, Relaxed);
         let took = self.started.elapsed();
@@ -371,7 +376,12 @@ impl Drop for ResponseBody {
             method: self.method.to_string(),
             path: std::mem::take(&mut self.path),
             key: self.call.session.get().map(|session| session.id),
-            status: self.call.status.get().copied().unwrap_or(CLIENT_LEFT),
+            status: self
+                .call
+                .status
+                .get()
+                .copied()
+                .unwrap_or(STATUS_CLIENT_CLOSED_REQUEST),
             bytes: self.sent,
             took_ms: took.as_millis() as u64,
             aborted: self.aborted,

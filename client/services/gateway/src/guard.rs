@@ -66,7 +66,7 @@ pub(crate) fn check_request(
     if signed != SignatureKind::Not {
         copy_query_to_headers(headers, query)?;
     }
-    check_features(headers).map(|()| signed)
+    reject_oversized_or_unsupported_headers(headers).map(|()| signed)
 }
 
 fn copy_query_to_headers(headers: &mut HeaderMap, query: &Query) -> S3Result {
@@ -201,7 +201,7 @@ fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result
 }
 
 /// Rejects headers that are too large in total, or that ask for an unsupported feature.
-pub(crate) fn check_features(headers: &HeaderMap) -> S3Result {
+pub(crate) fn reject_oversized_or_unsupported_headers(headers: &HeaderMap) -> S3Result {
     if headers
         .iter()
         .map(|(name, value)| name.as_str().len() + value.len())

@@ -16,7 +16,7 @@ use wmall_transport::Identity;
 
 use crate::context::Gateway;
 
-const INTERVAL: Duration = Duration::from_secs(2);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// The period of traffic that each report covers.
 const TRAFFIC_WINDOW: Duration = Duration::from_secs(60);
 
@@ -28,7 +28,7 @@ pub(crate) struct Heartbeat {
     pub(crate) readiness: watch::Sender<Readiness>,
 }
 
-fn validity(from_ms: u64, until_ms: u64) -> Validity {
+fn validity_from_time_range(from_ms: u64, until_ms: u64) -> Validity {
     Validity {
         left_ms: until_ms.saturating_sub(now_ms()),
         total_ms: until_ms.saturating_sub(from_ms),
@@ -43,7 +43,7 @@ fn certificate_validity(certificate: &[u8]) -> Option<Validity> {
         .clone();
     let [from, until] = [period.not_before, period.not_after]
         .map(|at| u64::try_from(at.timestamp()).unwrap_or(0) * 1000);
-    Some(validity(from, until))
+    Some(validity_from_time_range(from, until))
 }
 
 impl Heartbeat {
@@ -62,7 +62,7 @@ impl Heartbeat {
             let report = GatewayReport {
                 failed: traffic.failed,
                 identity: identity
-                    .map(|peer| validity(peer.issued_ms, peer.expires_ms))
+                    .map(|peer| validity_from_time_range(peer.issued_ms, peer.expires_ms))
                     .unwrap_or_default(),
                 https: self.tls.as_mut().and_then(|tls| {
                     if tls.has_invalid_files() {
@@ -95,7 +95,7 @@ impl Heartbeat {
                 }));
 
             supervisor::alive();
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(HEARTBEAT_INTERVAL).await;
         }
     }
 }

@@ -12,10 +12,10 @@ use wmall_client_store::Client;
 use wmall_proto::{BucketName, ErrorCode};
 
 use crate::conditions::header;
-use crate::error::from_cluster;
+use crate::error::s3_error_from_client_error;
 
 /// The first path component of a request for a file by its id. It is not a valid bucket name.
-pub(crate) const CID_BUCKET: &str = "_cid";
+pub(crate) const CID_PSEUDO_BUCKET_NAME: &str = "_cid";
 const MAX_CACHED_MISSING_BUCKETS: usize = 1024;
 const MISSING_BUCKET_TTL: Duration = Duration::from_secs(1);
 
@@ -52,7 +52,7 @@ impl BucketResolver {
         let is_known = self.domain.as_ref() == Some(&host) || self.bucket_in_host(&host).is_some();
         if is_known
             || host.parse::<Ipv4Addr>().is_ok()
-            || matches!(addressed.as_str(), "" | CID_BUCKET)
+            || matches!(addressed.as_str(), "" | CID_PSEUDO_BUCKET_NAME)
         {
             return Ok(());
         }
@@ -77,7 +77,7 @@ impl BucketResolver {
                     self.absent.insert(name, started)
                 }
                 Err(error) if error.code() != ErrorCode::Denied => {
-                    return Err(from_cluster(&error));
+                    return Err(s3_error_from_client_error(&error));
                 }
                 _ => {
                     return Err(s3_error!(

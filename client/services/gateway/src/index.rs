@@ -19,7 +19,7 @@ const HTML_HEADER: &str =
 const HTML_FOOTER: &str = "</pre></body></html>\n";
 
 /// Returns the link for a name below the prefix, unless a browser would resolve it to somewhere else.
-fn link(name: &str) -> Option<String> {
+fn html_link_for_name(name: &str) -> Option<String> {
     let text = name
         .replace('&', "&amp;")
         .replace('<', "&lt;")
@@ -44,14 +44,14 @@ async fn page_of_links(
         .s3()?;
     let links = entries
         .iter()
-        .filter_map(|(entry, _)| link(entry.name().as_str().strip_prefix(prefix)?))
+        .filter_map(|(entry, _)| html_link_for_name(entry.name().as_str().strip_prefix(prefix)?))
         .collect();
     Ok(entries
         .last()
         .map(|(last, _)| (links, more.then(|| last.name().clone()))))
 }
 
-pub(crate) async fn index(
+pub(crate) async fn serve_html_index(
     call: Arc<RequestContext>,
     bucket: BucketName,
     prefix: String,
@@ -108,9 +108,12 @@ mod tests {
     #[test]
     fn link_escapes_markup_and_stays_in_directory() {
         assert_eq!(
-            link("javascript:\"<b>").unwrap(),
+            html_link_for_name("javascript:\"<b>").unwrap(),
             "<a href=\"javascript%3A%22%3Cb%3E\">javascript:&quot;&lt;b&gt;</a>\n"
         );
-        assert_eq!(["../", "/", "."].map(link), [None, None, None]);
+        assert_eq!(
+            ["../", "/", "."].map(html_link_for_name),
+            [None, None, None]
+        );
     }
 }

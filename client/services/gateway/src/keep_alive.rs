@@ -12,7 +12,7 @@ use s3s::Body;
 
 /// How long an operation runs before its response is begun early. After that, one space is sent per
 /// interval to keep the connection alive.
-pub(crate) const INTERVAL: Duration = Duration::from_secs(12);
+pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(12);
 const XML_DECLARATION: &[u8] = br#"<?xml version="1.0" encoding="UTF-8"?>"#;
 
 /// Waits for the response from `responding`. If it is still not ready one `interval` after

@@ -110,7 +110,11 @@ impl MemoryShare {
     }
 
     /// Waits for `bytes`. A caller's large leases are served in order.
-    pub(crate) async fn take(self: &Arc<Self>, bytes: u64, wait: Duration) -> S3Result<Lease> {
+    pub(crate) async fn take(
+        self: &Arc<Self>,
+        bytes: u64,
+        wait: Duration,
+    ) -> S3Result<MemoryLease> {
         let taking = async {
             let _first = self.queue.lock().await;
             loop {
@@ -132,7 +136,7 @@ impl MemoryShare {
             ));
         }
 
-        Ok(Lease {
+        Ok(MemoryLease {
             share: self.clone(),
             bytes,
         })
@@ -140,21 +144,22 @@ impl MemoryShare {
 
     /// Reserves `bytes` for optional work, such as reading ahead, without waiting. Returns `None`
     /// unless the caller uses only a small part of the memory that it is allowed.
-    pub(crate) fn try_take_spare(self: &Arc<Self>, bytes: u64) -> Option<Lease> {
-        self.try_add(bytes, LeasePriority::Spare).then(|| Lease {
-            share: self.clone(),
-            bytes,
-        })
+    pub(crate) fn try_take_spare(self: &Arc<Self>, bytes: u64) -> Option<MemoryLease> {
+        self.try_add(bytes, LeasePriority::Spare)
+            .then(|| MemoryLease {
+                share: self.clone(),
+                bytes,
+            })
     }
 }
 
 /// A part of the budget, which is returned on drop.
-pub(crate) struct Lease {
+pub(crate) struct MemoryLease {
     share: Arc<MemoryShare>,
     bytes: u64,
 }
 
-impl Lease {
+impl MemoryLease {
     /// Resizes the lease, and returns whether that succeeded. Growing has the priority
     /// `LeasePriority::Spare`, so it fails unless the caller uses little of its share.
     pub(crate) fn resize(&mut self, bytes: u64) -> bool {
@@ -183,7 +188,7 @@ impl Lease {
     }
 }
 
-impl Drop for Lease {
+impl Drop for MemoryLease {
     fn drop(&mut self) {
         self.resize(0);
     }
@@ -193,11 +198,11 @@ impl Drop for Lease {
 mod tests {
     use super::*;
 
-    const CHUNK: u64 = 4 << 20;
+    const TEST_LEASE_BYTES: u64 = 4 << 20;
 
-    async fn exhaust(share: &Arc<MemoryShare>) -> Vec<Lease> {
+    async fn lease_all_available_memory(share: &Arc<MemoryShare>) -> Vec<MemoryLease> {
         let mut leases = Vec::new();
-        while let Ok(lease) = share.take(CHUNK, Duration::from_millis(5)).await {
+        while let Ok(lease) = share.take(TEST_LEASE_BYTES, Duration::from_millis(5)).await {
             leases.push(lease);
         }
         leases
@@ -207,16 +212,21 @@ mod tests {
     async fn busy_key_leaves_memory_for_other_requests() {
         let memory = MemoryBudget::new(1 << 30);
         let busy = memory.new_caller_share(false);
-        let mut leases = exhaust(&busy).await;
+        let mut leases = lease_all_available_memory(&busy).await;
         assert_eq!(leases.len(), 192);
         assert!(busy.try_take_spare(1).is_none());
         busy.take(MAX_SMALL_LEASE_BYTES, Duration::ZERO)
             .await
             .unwrap();
 
-        assert_eq!(exhaust(&memory.new_caller_share(false)).await.len(), 48);
+        assert_eq!(
+            lease_all_available_memory(&memory.new_caller_share(false))
+                .await
+                .len(),
+            48
+        );
 
-        let (waited, ()) = tokio::join!(busy.take(CHUNK, NEW_REQUEST_TIMEOUT), async {
+        let (waited, ()) = tokio::join!(busy.take(TEST_LEASE_BYTES, NEW_REQUEST_TIMEOUT), async {
             leases.clear()
         });
         drop(waited.unwrap());
@@ -228,7 +238,7 @@ mod tests {
         let memory = MemoryBudget::new(1 << 30);
         let mut leases = Vec::new();
         for _ in 0..20 {
-            leases.push(exhaust(&memory.new_caller_share(true)).await);
+            leases.push(lease_all_available_memory(&memory.new_caller_share(true)).await);
         }
 
         assert_eq!([0, 1, 2].map(|at| leases[at].len()), [96, 48, 24]);

@@ -18,10 +18,10 @@ use crate::config::{Config, ConfigFile};
 use crate::context::Gateway;
 use crate::front::Frontend;
 use crate::heartbeat::Heartbeat;
-use crate::observe::Observer;
+use crate::observe::MetricsAndAccessLog;
 use crate::server;
 
-const ROLE: &str = "gateway";
+const GATEWAY_ROLE_NAME: &str = "gateway";
 /// Timeout for a call to the metadata nodes. It outlasts an election, and S3 clients retry a 503.
 const CLUSTER_TIMEOUT_MS: u64 = 8000;
 /// Timeout for telling the leader about a shutdown.
@@ -75,7 +75,7 @@ pub fn run_file(config: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
         };
         let store = Client::open(&client).await?;
 
-        let metrics = Metrics::of_process(ROLE)?;
+        let metrics = Metrics::of_process(GATEWAY_ROLE_NAME)?;
         let listener = TcpListener::bind(config.listen)
             .await
             .map_err(|e| format!("cannot listen on {}: {e}", config.listen))?;
@@ -86,7 +86,7 @@ pub fn run_file(config: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
         let gateway = Arc::new(Gateway::new(
             store.clone(),
             &config,
-            Observer::new(&metrics, config.access_log)?,
+            MetricsAndAccessLog::new(&metrics, config.access_log)?,
             connections,
         ));
 
@@ -143,7 +143,7 @@ struct GatewayOps {
 
 impl Ops for GatewayOps {
     fn role(&self) -> &'static str {
-        ROLE
+        GATEWAY_ROLE_NAME
     }
 
     fn readiness(&self) -> Readiness {

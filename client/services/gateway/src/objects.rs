@@ -21,7 +21,7 @@ use crate::memory::{self, MemoryShare};
 const CACHE_BYTES: u64 = 64 << 20;
 /// Manifests with fewer chunks are not cached: their chunk list arrives with the lookup, and is
 /// quick to verify.
-const MIN_CACHED_CHUNKS: u64 = 16;
+const MIN_CHUNKS_TO_CACHE_MANIFEST: u64 = 16;
 
 /// An object with everything needed to serve it.
 #[derive(Clone)]
@@ -90,7 +90,7 @@ impl ManifestCache {
             ))
         };
 
-        if count < MIN_CACHED_CHUNKS {
+        if count < MIN_CHUNKS_TO_CACHE_MANIFEST {
             loading.await
         } else {
             self.cache.get_or_insert_async(&id, loading).await

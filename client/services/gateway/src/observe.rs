@@ -36,7 +36,7 @@ pub(crate) struct AccessLogEntry {
     pub(crate) throttled: bool,
 }
 
-pub(crate) struct Observer {
+pub(crate) struct MetricsAndAccessLog {
     responses: IntCounterVec,
     seconds: HistogramVec,
     pub(crate) sent: IntCounter,
@@ -48,7 +48,7 @@ pub(crate) struct Observer {
     log: Option<SyncSender<AccessLogEntry>>,
 }
 
-impl Observer {
+impl MetricsAndAccessLog {
     pub(crate) fn new(metrics: &Metrics, access_log: bool) -> Result<Self, MetricsError> {
         let log = access_log.then(|| {
             let (log, lines) = sync_channel::<AccessLogEntry>(MAX_QUEUED_LOG_LINES);

@@ -18,7 +18,7 @@ const LOCK_MODE_HEADER: &str = "x-amz-object-lock-mode";
 const RETAIN_UNTIL_HEADER: &str = "x-amz-object-lock-retain-until-date";
 const LEGAL_HOLD_HEADER: &str = "x-amz-object-lock-legal-hold";
 /// The request headers that [`from_request`] reads.
-pub(crate) const HEADERS: [&str; 4] = [
+pub(crate) const TAG_AND_LOCK_HEADERS: [&str; 4] = [
     TAGGING_HEADER,
     LOCK_MODE_HEADER,
     RETAIN_UNTIL_HEADER,
@@ -26,7 +26,7 @@ pub(crate) const HEADERS: [&str; 4] = [
 ];
 pub(crate) const DAY_MS: u64 = 86_400_000;
 
-pub(crate) fn millis(at: Timestamp) -> u64 {
+pub(crate) fn timestamp_to_unix_ms(at: Timestamp) -> u64 {
     u64::try_from(time::OffsetDateTime::from(at).unix_timestamp_nanos() / 1_000_000).unwrap_or(0)
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn parse_mode(name: &str) -> Option<LockMode> {
         .find(|mode| mode_name(*mode) == name)
 }
 
-pub(crate) fn parse_hold(status: &str) -> Option<bool> {
+pub(crate) fn parse_legal_hold_status(status: &str) -> Option<bool> {
     matches!(status, "ON" | "OFF").then_some(status == "ON")
 }
 
@@ -56,7 +56,7 @@ pub(crate) fn storage_class(pool: Option<&PoolName>) -> String {
     })
 }
 
-pub(crate) fn pool_of(class: &str) -> S3Result<PoolName> {
+pub(crate) fn pool_for_storage_class(class: &str) -> S3Result<PoolName> {
     class.to_lowercase().replace('_', "-").parse().map_err(|_| {
         s3_error!(
             InvalidStorageClass,
@@ -109,12 +109,12 @@ pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Properties> {
         (None, None) => None,
         (Some(Some(mode)), Some(Ok(until))) => Some(Retention {
             mode,
-            until_ms: millis(until),
+            until_ms: timestamp_to_unix_ms(until),
         }),
         _ => return Err(invalid()),
     };
     let legal_hold = get(LEGAL_HOLD_HEADER)
-        .map_or(Some(false), parse_hold)
+        .map_or(Some(false), parse_legal_hold_status)
         .ok_or_else(invalid)?;
 
     let tagging = headers

@@ -14,7 +14,7 @@ use crate::conditions::{ConditionOutcome, HttpValidators, header};
 use crate::content::MemorySource;
 use crate::context::{RequestContext, bucket_name, version_ref};
 use crate::error::{IntoS3, with_headers};
-use crate::hosts::CID_BUCKET;
+use crate::hosts::CID_PSEUDO_BUCKET_NAME;
 use crate::objects::Object;
 use crate::query::Query;
 use crate::{content, digests, index, parts, properties};
@@ -43,7 +43,7 @@ pub(crate) struct ReadRequest {
 }
 
 impl ReadRequest {
-    pub(crate) fn if_object_or_index(
+    pub(crate) fn match_object_or_index_request(
         bucket: String,
         key: String,
         query: Query,
@@ -97,10 +97,15 @@ impl S3Route for ReadRoute {
             .ok_or_else(|| s3_error!(InternalError))?;
 
         if read.is_index {
-            return Box::pin(index::index(call, bucket_name(&read.bucket)?, read.key)).await;
+            return Box::pin(index::serve_html_index(
+                call,
+                bucket_name(&read.bucket)?,
+                read.key,
+            ))
+            .await;
         }
 
-        let object = look_up(&call, &read).await?;
+        let object = look_up_requested_object(&call, &read).await?;
         let mut response = match (read.query.get("manifest"), read.query.get("proof")) {
             (None, None) => download(&call, &read.query, &method, &headers, &object).await?,
             (_, chunk) => manifest_or_proof(&call, &object, chunk).await?,
@@ -115,8 +120,8 @@ impl S3Route for ReadRoute {
     }
 }
 
-async fn look_up(call: &RequestContext, read: &ReadRequest) -> S3Result<Object> {
-    if read.bucket != CID_BUCKET {
+async fn look_up_requested_object(call: &RequestContext, read: &ReadRequest) -> S3Result<Object> {
+    if read.bucket != CID_PSEUDO_BUCKET_NAME {
         return call
             .look_up_object(
                 &version_ref(&read.bucket, &read.key, read.query.get("versionId"))?,
@@ -246,8 +251,8 @@ fn select_part(
     };
 
     append_header(headers, "x-amz-mp-parts-count", parts.len().to_string());
-    for name in
-        digests::ALGORITHMS.map(|algorithm| format!("{}{algorithm}", digests::CHECKSUM_PREFIX))
+    for name in digests::CHECKSUM_ALGORITHMS
+        .map(|algorithm| format!("{}{algorithm}", digests::CHECKSUM_PREFIX))
     {
         if let (Some(_), Some(checksum)) = (headers.remove(&name), &part.checksum) {
             append_header(headers, &name, checksum);

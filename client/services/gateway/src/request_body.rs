@@ -27,7 +27,7 @@ const MIN_BYTES_PER_RATE_WINDOW: usize = 16 << 10;
 const RATE_WINDOW: Duration = Duration::from_secs(20);
 /// How long the rest of a rejected body is read and discarded. Closing at once would reset the connection before the
 /// client has read the error.
-const DISCARD_TIME: Duration = Duration::from_secs(2);
+const REJECTED_BODY_DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What a request body holds.
 #[derive(PartialEq, Eq)]
@@ -174,9 +174,10 @@ impl BodyReader {
 impl Drop for BodyReader {
     fn drop(&mut self) {
         if let Some(mut body) = self.body.take().filter(|_| self.is_sending) {
-            wmall_tasks::spawn(tokio::time::timeout(DISCARD_TIME, async move {
-                while let Some(Ok(_)) = body.next().await {}
-            }));
+            wmall_tasks::spawn(tokio::time::timeout(
+                REJECTED_BODY_DRAIN_TIMEOUT,
+                async move { while let Some(Ok(_)) = body.next().await {} },
+            ));
         }
     }
 }

@@ -11,14 +11,14 @@ use wmall_client_store::Client;
 use wmall_proto::ErrorCode;
 use wmall_proto::access_key::{KeyGrant, KeyId};
 
-use crate::error::{from_cluster, gateway_rejected};
+use crate::error::{gateway_certificate_rejected_error, s3_error_from_client_error};
 
 /// How long a cached key is used without a new lookup. The metadata nodes still check the key on
 /// every request. A key that is in use is refreshed in the background.
-const KEY_TTL: Duration = Duration::from_secs(1);
+const ACCESS_KEY_CACHE_TTL: Duration = Duration::from_secs(1);
 const MAX_CACHED_KEYS: usize = 4096;
 /// Maximum concurrent lookups, so that requests with invented keys cannot flood the metadata nodes.
-const MAX_LOOKUPS: usize = 4;
+const MAX_CONCURRENT_KEY_LOOKUPS: usize = 4;
 /// Timeout for a lookup, including the wait for other lookups.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -31,21 +31,21 @@ pub(crate) struct Session {
 }
 
 /// The last successful lookup of a key, and when it started.
-type Lookup = Option<(Instant, Arc<Session>)>;
+type LastAccessKeyLookup = Option<(Instant, Arc<Session>)>;
 
 #[derive(Default)]
 struct CachedKey {
-    last: std::sync::Mutex<Lookup>,
+    last: std::sync::Mutex<LastAccessKeyLookup>,
     looking_up: Mutex<()>,
 }
 
 impl CachedKey {
-    fn last(&self) -> MutexGuard<'_, Lookup> {
+    fn lock_last_lookup(&self) -> MutexGuard<'_, LastAccessKeyLookup> {
         self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn session_if_younger_than(&self, age: Duration) -> Option<Arc<Session>> {
-        self.last()
+        self.lock_last_lookup()
             .as_ref()
             .filter(|(started, _)| started.elapsed() < age)
             .map(|(_, session)| session.clone())
@@ -65,7 +65,7 @@ impl Sessions {
             anonymous: store.acting_for(None),
             store,
             keys: Cache::new(MAX_CACHED_KEYS),
-            lookups: Arc::new(Semaphore::new(MAX_LOOKUPS)),
+            lookups: Arc::new(Semaphore::new(MAX_CONCURRENT_KEY_LOOKUPS)),
         }
     }
 
@@ -75,11 +75,13 @@ impl Sessions {
             .keys
             .get_or_insert_with(&id, || Ok::<_, s3s::S3Error>(Arc::default()))?;
 
-        let Some(session) = entry.session_if_younger_than(KEY_TTL) else {
+        let Some(session) = entry.session_if_younger_than(ACCESS_KEY_CACHE_TTL) else {
             return self.look_up(id, entry).await;
         };
 
-        if entry.session_if_younger_than(KEY_TTL / 2).is_none()
+        if entry
+            .session_if_younger_than(ACCESS_KEY_CACHE_TTL / 2)
+            .is_none()
             && entry.looking_up.try_lock().is_ok()
         {
             wmall_tasks::spawn(self.look_up(id, entry));
@@ -94,14 +96,21 @@ impl Sessions {
     ) -> impl Future<Output = S3Result<Arc<Session>>> + use<> {
         let store = self.store.clone();
         let lookups = self.lookups.clone();
-        let outdated = entry.last().as_ref().map(|(started, _)| *started);
+        let outdated = entry
+            .lock_last_lookup()
+            .as_ref()
+            .map(|(started, _)| *started);
 
         let looking_up = Box::pin(async move {
             let _one_at_a_time = entry.looking_up.lock().await;
             // Reuse the result of a concurrent lookup that finished during the wait.
-            let is_renewed = entry.last().as_ref().map(|(started, _)| *started) != outdated;
+            let is_renewed = entry
+                .lock_last_lookup()
+                .as_ref()
+                .map(|(started, _)| *started)
+                != outdated;
             if let Some(session) = entry
-                .session_if_younger_than(2 * KEY_TTL)
+                .session_if_younger_than(2 * ACCESS_KEY_CACHE_TTL)
                 .filter(|_| is_renewed)
             {
                 return Ok(session);
@@ -115,11 +124,11 @@ impl Sessions {
                     .await
                     .map_err(|error| match error.code() {
                         ErrorCode::NotFound => invalid_key(),
-                        ErrorCode::Denied => gateway_rejected(),
-                        _ => from_cluster(&error),
+                        ErrorCode::Denied => gateway_certificate_rejected_error(),
+                        _ => s3_error_from_client_error(&error),
                     })?;
 
-            let mut last = entry.last();
+            let mut last = entry.lock_last_lookup();
             let client = last
                 .take()
                 .map_or_else(|| store.acting_for(Some(id)), |(_, old)| old.client.clone());

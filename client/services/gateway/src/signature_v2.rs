@@ -18,18 +18,18 @@ use crate::context::RequestContext;
 use crate::presign::MAX_PRESIGNED;
 use crate::query::Query;
 
-const MAX_SKEW: Duration = Duration::from_secs(900);
+const MAX_CLOCK_SKEW: Duration = Duration::from_secs(900);
 const CREDENTIAL_PARAMETERS: [&str; 3] = ["AWSAccessKeyId", "Expires", "Signature"];
 const SIGNED_PARAMETERS: &str = "accelerate acl analytics cors delete inventory lifecycle location logging metrics notification object-lock \
                       partNumber policy replication requestPayment response-* restore tagging torrent uploadId uploads \
                       versionId versioning versions website";
 /// Query parameters that are allowed although they are not in the signed query. They carry the
 /// signature itself, control a listing, or are copied into headers that are signed.
-const HARMLESS_PARAMETERS: &str = "AWSAccessKeyId Expires Signature content-md5 content-type continuation-token delimiter encoding-type \
+const ALLOWED_UNSIGNED_PARAMETERS: &str = "AWSAccessKeyId Expires Signature content-md5 content-type continuation-token delimiter encoding-type \
                         fetch-owner key-marker list-type marker max-* part-number-marker prefix start-after upload-id-marker \
                         version-id-marker x-amz-*";
 
-pub(crate) fn is_valid(secret: &str, message: &[u8], signature: &str) -> bool {
+pub(crate) fn is_valid_signature(secret: &str, message: &[u8], signature: &str) -> bool {
     let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes());
     BASE64
         .decode(signature.as_bytes())
@@ -56,7 +56,7 @@ fn parse_signature<'a>(head: &'a Parts, query: &'a Query) -> S3Result<ClaimedSig
                 .parse()
                 .ok()
                 .and_then(|seconds| UNIX_EPOCH.checked_add(Duration::from_secs(seconds)));
-            if !expires.is_some_and(|at| now < at && at <= now + MAX_PRESIGNED + MAX_SKEW) {
+            if !expires.is_some_and(|at| now < at && at <= now + MAX_PRESIGNED + MAX_CLOCK_SKEW) {
                 return Err(s3_error!(
                     AccessDenied,
                     "the URL has expired, or is valid for more than seven days"
@@ -80,7 +80,7 @@ fn parse_signature<'a>(head: &'a Parts, query: &'a Query) -> S3Result<ClaimedSig
             let sent = sent.ok_or_else(|| {
                 s3_error!(AccessDenied, "the request has no valid Date or x-amz-date")
             })?;
-            if (sent - now).unsigned_abs() > MAX_SKEW {
+            if (sent - now).unsigned_abs() > MAX_CLOCK_SKEW {
                 return Err(s3_error!(
                     RequestTimeTooSkewed,
                     "the request's date is more than 15 minutes off"
@@ -106,7 +106,7 @@ fn signed_query(query: &Query) -> S3Result<String> {
     for (name, value) in query
         .0
         .iter()
-        .filter(|(name, _)| !is_listed_in(HARMLESS_PARAMETERS, name))
+        .filter(|(name, _)| !is_listed_in(ALLOWED_UNSIGNED_PARAMETERS, name))
     {
         let pair = if value.is_empty() {
             name.clone()
@@ -195,7 +195,7 @@ pub(crate) async fn verify(call: &RequestContext, head: &mut Parts, query: &Quer
 
     let session = call.gateway.sessions.get(key).await?;
     let is_valid_with_suffix = |end: &str| {
-        is_valid(
+        is_valid_signature(
             &session.secret,
             &[
                 lines.join(&b'\n'),

@@ -13,10 +13,10 @@ const MAX_PATH_BYTES: usize = 512;
 /// XML to add at the end of a response's root element. This keeps different kinds of element
 /// interleaved, whereas `s3s` would group them by name.
 #[derive(Clone)]
-pub(crate) struct ExtraChildren(pub(crate) String);
+pub(crate) struct ExtraXmlChildren(pub(crate) String);
 
-pub(crate) fn append_children(response: &mut http::Response<Body>) {
-    if let Some(ExtraChildren(children)) = response.extensions_mut().remove()
+pub(crate) fn append_extra_children(response: &mut http::Response<Body>) {
+    if let Some(ExtraXmlChildren(children)) = response.extensions_mut().remove()
         && let Some(xml) = response.body().bytes()
         && let Some(end) = xml.iter().rposition(|byte| *byte == b'<')
     {
@@ -26,7 +26,7 @@ pub(crate) fn append_children(response: &mut http::Response<Body>) {
     }
 }
 
-pub(crate) fn write(
+pub(crate) fn serialize_to_string(
     content: impl FnOnce(&mut Serializer<&mut Vec<u8>>) -> SerResult,
 ) -> S3Result<String> {
     let mut bytes = Vec::new();
@@ -34,7 +34,7 @@ pub(crate) fn write(
     String::from_utf8(bytes).map_err(|error| s3_error!(error, InternalError))
 }
 
-pub(crate) fn read<T: for<'xml> Deserialize<'xml>>(text: &str) -> S3Result<T> {
+pub(crate) fn parse_document<T: for<'xml> Deserialize<'xml>>(text: &str) -> S3Result<T> {
     T::deserialize(&mut Deserializer::new(text.as_bytes()))
         .map_err(|error| s3_error!(error, MalformedXML))
 }
@@ -51,7 +51,7 @@ pub(crate) fn check_fully_parsed(body: &[u8]) -> S3Result {
 
     for_each_path(text, |path| {
         if understood.is_empty() {
-            for_each_path(&round_trip(path, text)?, |known| {
+            for_each_path(&parse_and_reserialize(path, text)?, |known| {
                 understood.insert(known.to_string());
                 Ok(())
             })?;
@@ -62,7 +62,7 @@ pub(crate) fn check_fully_parsed(body: &[u8]) -> S3Result {
 
         Err(match path.strip_suffix(TEXT_NODE_NAME) {
             Some(parent) => s3_error!(MalformedXML, "{parent} takes elements, not text"),
-            None => crate::error::custom(
+            None => crate::error::custom_s3_error(
                 "UnsupportedArgument",
                 http::StatusCode::BAD_REQUEST,
                 format!("the element {path} is not supported in this request"),
@@ -72,34 +72,44 @@ pub(crate) fn check_fully_parsed(body: &[u8]) -> S3Result {
 }
 
 /// Parses a document as the `s3s` type for its `root` element, and serialises it again.
-fn round_trip(root: &str, text: &str) -> S3Result<String> {
-    fn round_trip_as<T: Serialize + for<'xml> Deserialize<'xml>>(text: &str) -> S3Result<String> {
-        let document = read::<T>(text)?;
-        write(|out| document.serialize(out))
+fn parse_and_reserialize(root: &str, text: &str) -> S3Result<String> {
+    fn parse_and_reserialize_as<T: Serialize + for<'xml> Deserialize<'xml>>(
+        text: &str,
+    ) -> S3Result<String> {
+        let document = parse_document::<T>(text)?;
+        serialize_to_string(|out| document.serialize(out))
     }
 
     match root {
-        "/AccessControlPolicy" => round_trip_as::<dto::AccessControlPolicy>(text),
-        "/CompleteMultipartUpload" => round_trip_as::<dto::CompletedMultipartUpload>(text),
-        "/CORSConfiguration" => round_trip_as::<dto::CORSConfiguration>(text),
+        "/AccessControlPolicy" => parse_and_reserialize_as::<dto::AccessControlPolicy>(text),
+        "/CompleteMultipartUpload" => {
+            parse_and_reserialize_as::<dto::CompletedMultipartUpload>(text)
+        }
+        "/CORSConfiguration" => parse_and_reserialize_as::<dto::CORSConfiguration>(text),
         "/CreateBucketConfiguration" => {
             let supported = dto::CreateBucketConfiguration {
                 bucket: None,
                 location: None,
-                ..read(text)?
+                ..parse_document(text)?
             };
-            write(|out| supported.serialize(out))
+            serialize_to_string(|out| supported.serialize(out))
         }
-        "/Delete" => round_trip_as::<dto::Delete>(text),
-        "/LegalHold" => round_trip_as::<dto::ObjectLockLegalHold>(text),
-        "/LifecycleConfiguration" => round_trip_as::<dto::BucketLifecycleConfiguration>(text),
-        "/ObjectLockConfiguration" => round_trip_as::<dto::ObjectLockConfiguration>(text),
+        "/Delete" => parse_and_reserialize_as::<dto::Delete>(text),
+        "/LegalHold" => parse_and_reserialize_as::<dto::ObjectLockLegalHold>(text),
+        "/LifecycleConfiguration" => {
+            parse_and_reserialize_as::<dto::BucketLifecycleConfiguration>(text)
+        }
+        "/ObjectLockConfiguration" => {
+            parse_and_reserialize_as::<dto::ObjectLockConfiguration>(text)
+        }
         "/PublicAccessBlockConfiguration" => {
-            round_trip_as::<dto::PublicAccessBlockConfiguration>(text)
+            parse_and_reserialize_as::<dto::PublicAccessBlockConfiguration>(text)
         }
-        "/Retention" => round_trip_as::<dto::ObjectLockRetention>(text),
-        "/Tagging" => round_trip_as::<dto::Tagging>(text),
-        "/VersioningConfiguration" => round_trip_as::<dto::VersioningConfiguration>(text),
+        "/Retention" => parse_and_reserialize_as::<dto::ObjectLockRetention>(text),
+        "/Tagging" => parse_and_reserialize_as::<dto::Tagging>(text),
+        "/VersioningConfiguration" => {
+            parse_and_reserialize_as::<dto::VersioningConfiguration>(text)
+        }
         _ => Err(s3_error!(
             MalformedXML,
             "no request takes the document {root}"
@@ -149,7 +159,7 @@ fn for_each_path(text: &str, mut visit: impl FnMut(&str) -> S3Result) -> S3Resul
 mod tests {
     use super::*;
 
-    fn lifecycle(filter: &str, after_rule: &str) -> String {
+    fn lifecycle_xml(filter: &str, after_rule: &str) -> String {
         format!(
             "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter>{filter}</Filter></Rule>{after_rule}</LifecycleConfiguration>"
         )
@@ -163,7 +173,10 @@ mod tests {
             "<!-- c --><Prefix>&#x8336;&amp;</Prefix>",
             "<Prefix>&#32;</Prefix>",
         ] {
-            let text = format!("\u{feff}<?xml version='1.0'?>\n{}\n", lifecycle(filter, ""));
+            let text = format!(
+                "\u{feff}<?xml version='1.0'?>\n{}\n",
+                lifecycle_xml(filter, "")
+            );
             check_fully_parsed(text.as_bytes()).unwrap();
         }
     }
@@ -171,10 +184,10 @@ mod tests {
     #[test]
     fn skipped_content_is_rejected() {
         for text in [
-            lifecycle("<Prefix><![CDATA[tmp/]]></Prefix>", ""),
-            lifecycle("tmp/", ""),
-            lifecycle("<And>&#x74;</And>", ""),
-            lifecycle("", "<rule/>"),
+            lifecycle_xml("<Prefix><![CDATA[tmp/]]></Prefix>", ""),
+            lifecycle_xml("tmp/", ""),
+            lifecycle_xml("<And>&#x74;</And>", ""),
+            lifecycle_xml("", "<rule/>"),
             "<Retention><mode>COMPLIANCE</mode></Retention>".into(),
             "<CreateBucketConfiguration><Bucket/></CreateBucketConfiguration>".into(),
             "<!DOCTYPE Tagging><Tagging><TagSet/></Tagging>".into(),

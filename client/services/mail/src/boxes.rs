@@ -16,7 +16,7 @@ use wmall_proto::rpc::Condition;
 use wmall_proto::{BucketName, ErrorCode, ObjectName};
 
 use crate::envelope::{Envelope, MAX_TEXT};
-use crate::error::{MailCode, Result, error, invalid};
+use crate::error::{MailCode, Result, invalid_input_error, mail_error};
 use crate::protocol::{Contacts, EnvelopePage, Relation, Thread};
 use crate::rules::DailyUsage;
 
@@ -26,7 +26,7 @@ const PAGE_SIZE: u32 = 50;
 const MAX_OBJECT_BYTES: u64 = 1 << 20;
 const MAX_UPDATE_ATTEMPTS: usize = 12;
 /// The most objects that one message creates: five copies and two quota counters.
-const OBJECTS_PER_MESSAGE: usize = 7;
+const MAX_OBJECTS_PER_MESSAGE: usize = 7;
 
 /// A list of an account's messages.
 #[derive(Clone, Copy)]
@@ -61,7 +61,7 @@ impl Folder {
     }
 
     /// Returns the object name of the copy that `caller` discloses to an arbiter. It ends in `/TIME-ID-CALLER`.
-    pub(crate) fn disclosed_name(
+    pub(crate) fn disclosed_copy_object_name(
         self,
         arbiter: &AccountId,
         envelope: &Envelope,
@@ -95,7 +95,7 @@ fn is_conflict(failed: &ClientError) -> bool {
 
 fn parse_object_name(name: &str) -> Result<ObjectName> {
     name.parse()
-        .map_err(|_| invalid("this is not a position in a list of messages"))
+        .map_err(|_| invalid_input_error("this is not a position in a list of messages"))
 }
 
 impl MailStore {
@@ -119,7 +119,7 @@ impl MailStore {
         )?;
 
         rules.retain(|rule| rule.action == Action::Expire);
-        let deletes_permanently = !versioning.keeps_deleted(&found.rules);
+        let deletes_permanently = !versioning.keeps_deleted_objects(&found.rules);
         let keeps_contacts = rules
             .iter()
             .all(|rule| rule.objects.prefix.starts_with(MESSAGES_PREFIX));
@@ -134,25 +134,25 @@ impl MailStore {
                 "its operator gives it no undelete period, retention, versioning or other expiry, and runs `wmall bucket \
                  lifecycle set {bucket} messages --prefix {MESSAGES_PREFIX} --older-than 90d --expire`"
             );
-            error(MailCode::BadConfig, format!("the bucket {bucket} does not expire messages as the mailbox requires"), &hint)
+            mail_error(MailCode::BadConfig, format!("the bucket {bucket} does not expire messages as the mailbox requires"), &hint)
         })
     }
 
     /// Checks that the bucket is usable, by writing and removing as many objects as a message
     /// needs. Objects left by a crash expire like messages.
-    pub(crate) async fn probe(&self) -> Result<()> {
+    pub(crate) async fn check_bucket_usable(&self) -> Result<()> {
         self.message_lifetime_ms().await?;
 
         let id = u64::from_le_bytes(random::bytes());
         let content = format!("{id:MAX_TEXT$}");
         let names = Vec::from_iter(
-            (0..OBJECTS_PER_MESSAGE).map(|at| format!("{MESSAGES_PREFIX}probes/{id}-{at}")),
+            (0..MAX_OBJECTS_PER_MESSAGE).map(|at| format!("{MESSAGES_PREFIX}probes/{id}-{at}")),
         );
 
         let written = join_all(
             names
                 .iter()
-                .map(|name| self.write(name, &content, Condition::None)),
+                .map(|name| self.write_json(name, &content, Condition::None)),
         )
         .await;
         let removed = join_all(names.iter().map(|name| self.remove(name))).await;
@@ -164,13 +164,16 @@ impl MailStore {
             .collect()
     }
 
-    async fn read<T: DeserializeOwned>(&self, name: &str) -> Result<(Option<T>, Condition)> {
+    async fn read_json_for_update<T: DeserializeOwned>(
+        &self,
+        name: &str,
+    ) -> Result<(Option<T>, Condition)> {
         let (bytes, condition) = self
             .store
             .read_for_update(&self.bucket, &parse_object_name(name)?, MAX_OBJECT_BYTES)
             .await?;
         let corrupt = |_| {
-            error(
+            mail_error(
                 MailCode::Corrupt,
                 format!("the object {name} is damaged"),
                 "the service's operator can delete it",
@@ -186,7 +189,7 @@ impl MailStore {
     }
 
     /// Writes `value` as JSON. Returns false if the condition does not hold.
-    pub(crate) async fn write(
+    pub(crate) async fn write_json(
         &self,
         name: &str,
         value: &impl Serialize,
@@ -211,7 +214,7 @@ impl MailStore {
     }
 
     /// Applies `change` to an object with compare-and-swap, and retries on conflicts.
-    async fn update<T: Default + Serialize + DeserializeOwned>(
+    async fn update_json<T: Default + Serialize + DeserializeOwned>(
         &self,
         name: &str,
         change: impl Fn(&mut T) -> Result<()>,
@@ -221,7 +224,7 @@ impl MailStore {
             .await;
 
         for _ in 0..MAX_UPDATE_ATTEMPTS {
-            let (value, condition) = self.read::<T>(name).await?;
+            let (value, condition) = self.read_json_for_update::<T>(name).await?;
             let mut value = value.unwrap_or_default();
             change(&mut value)?;
 
@@ -229,13 +232,13 @@ impl MailStore {
             // same content would both succeed, and one update would be lost.
             let mut unique = serde_json::json!(value);
             unique["nonce"] = u64::from_le_bytes(random::bytes()).into();
-            if self.write(name, &unique, condition).await? {
+            if self.write_json(name, &unique, condition).await? {
                 return Ok(());
             }
             tokio::time::sleep(Duration::from_millis(random::bytes::<1>()[0].into())).await;
         }
 
-        Err(error(
+        Err(mail_error(
             MailCode::Busy,
             "too many calls of this account are in progress",
             "try again",
@@ -256,16 +259,16 @@ impl MailStore {
         counter: impl std::fmt::Display,
         quota: u32,
     ) -> Result<()> {
-        self.update(
+        self.update_json(
             &format!("{MESSAGES_PREFIX}quotas/{counter}"),
-            |usage: &mut DailyUsage| usage.spend(now_ms(), quota),
+            |usage: &mut DailyUsage| usage.count_write(now_ms(), quota),
         )
         .await
     }
 
     pub(crate) async fn contacts(&self, owner: &AccountId) -> Result<Contacts> {
         Ok(self
-            .read(&format!("contacts/{owner}"))
+            .read_json_for_update(&format!("contacts/{owner}"))
             .await?
             .0
             .unwrap_or_default())
@@ -277,14 +280,17 @@ impl MailStore {
         other: AccountId,
         relation: Relation,
     ) -> Result<()> {
-        self.update(&format!("contacts/{owner}"), |contacts: &mut Contacts| {
-            contacts.set(other, relation)
+        self.update_json(&format!("contacts/{owner}"), |contacts: &mut Contacts| {
+            contacts.set_relation(other, relation)
         })
         .await?;
 
         let marker = format!("followers/{other}/{owner}");
         if relation == Relation::Follow {
-            return self.write(&marker, owner, Condition::None).await.map(drop);
+            return self
+                .write_json(&marker, owner, Condition::None)
+                .await
+                .map(drop);
         }
         self.remove(&marker).await
     }
@@ -365,7 +371,9 @@ impl MailStore {
         let current = entries
             .iter()
             .filter(|entry| entry.record.modified_ms > oldest_ms);
-        let found = try_join_all(current.map(|entry| self.read(entry.name.as_str()))).await?;
+        let found =
+            try_join_all(current.map(|entry| self.read_json_for_update(entry.name.as_str())))
+                .await?;
         Ok(EnvelopePage {
             envelopes: found
                 .into_iter()

@@ -11,7 +11,7 @@ use wmall_ledger::json::Base64;
 use wmall_ledger::{AccountId, encode};
 use wmall_rbft::{Checker, Signer, Zip215};
 
-use crate::error::{MailCode, Result, error, invalid};
+use crate::error::{MailCode, Result, invalid_input_error, mail_error};
 
 /// Maximum length of a message in bytes.
 pub const MAX_TEXT: usize = 4096;
@@ -60,7 +60,7 @@ impl Envelope {
                 "this one has {}, without the white space around it",
                 text.len()
             );
-            return Err(error(
+            return Err(mail_error(
                 MailCode::Invalid,
                 "a message has 1 to 4096 bytes",
                 &hint,
@@ -79,7 +79,7 @@ impl Envelope {
         this.signature = key.signer().sign(&this.id().0).into();
 
         this.encrypted_for_readers(&salted, readers)
-            .ok_or_else(|| invalid("the recipient's reader key is invalid"))
+            .ok_or_else(|| invalid_input_error("the recipient's reader key is invalid"))
     }
 
     fn encrypted_for_readers(&self, salted: &[u8], readers: &[ReaderId]) -> Option<Self> {
@@ -148,7 +148,7 @@ impl Envelope {
 
     /// Decrypts the message with one of `keys`, and returns an envelope in which the same text is
     /// encrypted for `reader`.
-    pub(crate) fn resealed(&self, keys: &[ReaderKey], reader: ReaderId) -> Option<Self> {
+    pub(crate) fn reencrypted_for(&self, keys: &[ReaderKey], reader: ReaderId) -> Option<Self> {
         self.encrypted_for_readers(&self.decrypt_salted_text(keys)?, &[reader])
     }
 }
@@ -179,7 +179,7 @@ mod tests {
         );
         assert_eq!(
             sealed
-                .resealed(&shop, arbiter[0].id())
+                .reencrypted_for(&shop, arbiter[0].id())
                 .unwrap()
                 .open(&arbiter),
             sealed.open(&shop)

@@ -68,7 +68,7 @@ pub struct MailError {
 
 pub(crate) type Result<T> = std::result::Result<T, MailError>;
 
-pub(crate) fn error(code: MailCode, reason: impl ToString, hint: &str) -> MailError {
+pub(crate) fn mail_error(code: MailCode, reason: impl ToString, hint: &str) -> MailError {
     MailError {
         code: code.as_str().into(),
         reason: reason.to_string(),
@@ -76,8 +76,8 @@ pub(crate) fn error(code: MailCode, reason: impl ToString, hint: &str) -> MailEr
     }
 }
 
-pub(crate) fn invalid(reason: impl ToString) -> MailError {
-    error(MailCode::Invalid, reason, "correct it and try again")
+pub(crate) fn invalid_input_error(reason: impl ToString) -> MailError {
+    mail_error(MailCode::Invalid, reason, "correct it and try again")
 }
 
 impl MailError {
@@ -102,14 +102,14 @@ impl From<ChainError> for MailError {
     fn from(failed: ChainError) -> Self {
         match failed {
             ChainError::NotFound(why) => {
-                error(MailCode::NotFound, why, "check the number or the address")
+                mail_error(MailCode::NotFound, why, "check the number or the address")
             }
-            ChainError::Denied(_) | ChainError::Refused(_) => error(
+            ChainError::Denied(_) | ChainError::Refused(_) => mail_error(
                 MailCode::Refused,
                 failed,
                 "check the order's number, and that the token is that of your account",
             ),
-            _ => error(
+            _ => mail_error(
                 MailCode::Unreachable,
                 failed,
                 "try again; `wmall chain status` shows the validators",
@@ -122,14 +122,14 @@ impl From<ClientError> for MailError {
     fn from(failed: ClientError) -> Self {
         let reason = format!("the mailbox service cannot use the store: {failed}");
         match failed.code() {
-            ErrorCode::BadRequest => error(MailCode::Invalid, &failed, failed.hint()),
-            ErrorCode::Corrupt => error(MailCode::Corrupt, &failed, failed.hint()),
-            code if code.is_transient() => error(
+            ErrorCode::BadRequest => mail_error(MailCode::Invalid, &failed, failed.hint()),
+            ErrorCode::Corrupt => mail_error(MailCode::Corrupt, &failed, failed.hint()),
+            code if code.is_transient() => mail_error(
                 MailCode::Unavailable,
                 reason,
                 "try again, or tell its operator",
             ),
-            _ => error(
+            _ => mail_error(
                 MailCode::BadConfig,
                 reason,
                 "its operator checks the bucket, its quota and the explorer's `write` scope",

@@ -15,7 +15,7 @@ use wmall_client::{AddressFile, ChainClient, ReaderId, ReaderKey};
 use wmall_ledger::{AccountId, Body};
 
 use crate::envelope::{Ciphertext, Envelope, Header};
-use crate::error::{MailCode, MailError, Result, error};
+use crate::error::{MailCode, MailError, Result, mail_error};
 use crate::protocol::{Call, Contacts, EnvelopePage, Relation, Thread};
 use crate::remote::ServiceUrl;
 
@@ -81,7 +81,7 @@ pub struct Mailbox<'a> {
 }
 
 fn no_reader_key_error() -> MailError {
-    error(
+    mail_error(
         MailCode::NoReaderKey,
         "the recipient has not turned messages on",
         "it runs `wmall message register`, or opens Messages in its wallet",
@@ -132,7 +132,7 @@ impl<'a> Mailbox<'a> {
 
         let config = self.service.config().await?;
         if config.chain.0 != self.chain.genesis().id().0.0 {
-            return Err(error(
+            return Err(mail_error(
                 MailCode::BadConfig,
                 "the mailbox service belongs to another chain",
                 "check its URL",
@@ -348,7 +348,7 @@ impl<'a> Mailbox<'a> {
             at_ms: sent_ms,
         };
 
-        let was_signed = self.chain.query_if_known(query).await? == Some(true);
+        let was_signed = self.chain.run_query_if_supported(query).await? == Some(true);
         Ok(was_signed && self.chain.lineage().await?.contains(&chain.0))
     }
 
@@ -366,7 +366,7 @@ impl<'a> Mailbox<'a> {
             let EnvelopePage { envelopes, next } =
                 self.fetch_page(Some(Thread::Order(order)), after).await?;
             for envelope in envelopes {
-                let Some(envelope) = envelope.resealed(&self.keys, reader) else {
+                let Some(envelope) = envelope.reencrypted_for(&self.keys, reader) else {
                     continue;
                 };
                 self.call::<()>(Call::Disclose {
@@ -416,7 +416,7 @@ impl<'a> Mailbox<'a> {
             .zip(order.delivery.as_ref())
             .map(|(sealed, cited)| AddressFile::cited(order.buyer, cited, sealed.0));
         file.transpose()
-            .map_err(|why| error(MailCode::Corrupt, why, "reject the order"))
+            .map_err(|why| mail_error(MailCode::Corrupt, why, "reject the order"))
     }
 
     /// Deletes the address of an order that is shipped or finished. Returns false if it was not stored.

@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 use wmall_chain_api::{Hex, KeyFile};
 use wmall_ledger::AccountId;
 
-use crate::error::{MailCode, MailError, Result, error};
+use crate::error::{MailCode, MailError, Result, mail_error};
 use crate::protocol::Call;
 use crate::sign_in::{challenge, sign_challenge};
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
 /// The URL of an explorer that runs the mailbox service. It needs `https`, except on loopback.
@@ -46,7 +46,7 @@ impl FromStr for ServiceUrl {
                 .is_ok_and(|ip| ip.is_loopback());
 
         let http = reqwest::Client::builder()
-            .timeout(TIMEOUT)
+            .timeout(REQUEST_TIMEOUT)
             .redirect(reqwest::redirect::Policy::none());
         let http = match url.scheme() {
             "http" if is_local => http.no_proxy().tls_certs_only([]),
@@ -62,34 +62,38 @@ impl FromStr for ServiceUrl {
 }
 
 impl ServiceUrl {
-    fn unreachable(&self, why: &dyn std::error::Error) -> MailError {
+    fn unreachable_error(&self, why: &dyn std::error::Error) -> MailError {
         let cause = std::iter::successors(Some(why), |why| why.source())
             .last()
             .unwrap_or(why);
         let hint = "check the URL, and that the explorer runs; for a private certificate authority, set SSL_CERT_FILE";
-        error(
+        mail_error(
             MailCode::Unreachable,
             format!("no valid response from {}: {cause}", self.origin),
             hint,
         )
     }
 
-    async fn fetch<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T> {
-        let mut response = request.send().await.map_err(|why| self.unreachable(&why))?;
+    async fn fetch_json<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T> {
+        let mut response = request
+            .send()
+            .await
+            .map_err(|why| self.unreachable_error(&why))?;
         let mut body = Vec::new();
         while body.len() <= MAX_RESPONSE_BYTES
             && let Some(part) = response
                 .chunk()
                 .await
-                .map_err(|why| self.unreachable(&why))?
+                .map_err(|why| self.unreachable_error(&why))?
         {
             body.extend(part);
         }
 
-        let value: Value = serde_json::from_slice(&body).map_err(|why| self.unreachable(&why))?;
+        let value: Value =
+            serde_json::from_slice(&body).map_err(|why| self.unreachable_error(&why))?;
         match MailError::deserialize(&value["error"]) {
             Ok(failed) => Err(failed),
-            Err(_) => T::deserialize(value).map_err(|why| self.unreachable(&why)),
+            Err(_) => T::deserialize(value).map_err(|why| self.unreachable_error(&why)),
         }
     }
 
@@ -102,9 +106,9 @@ impl ServiceUrl {
     ///
     /// # Errors
     ///
-    /// `unreachable`, or `not_found` if there is no such product.
+    /// `unreachable_error`, or `not_found` if there is no such product.
     pub async fn bought_together(&self, product: u32) -> Result<Vec<u32>> {
-        self.fetch(
+        self.fetch_json(
             self.http
                 .get(format!("{}/app/together/{product}", self.origin)),
         )
@@ -115,14 +119,14 @@ impl ServiceUrl {
     ///
     /// # Errors
     ///
-    /// `unreachable`, `no_mailbox`, or as [`MailService::check`](crate::MailService::check).
+    /// `unreachable_error`, `no_mailbox`, or as [`MailService::check`](crate::MailService::check).
     pub async fn check(&self) -> Result<()> {
-        self.fetch(self.http.get(format!("{}/app/mail", self.origin)))
+        self.fetch_json(self.http.get(format!("{}/app/mail", self.origin)))
             .await
     }
 
     pub(crate) async fn config(&self) -> Result<ServiceConfig> {
-        self.fetch(self.http.get(format!("{}/app/config", self.origin)))
+        self.fetch_json(self.http.get(format!("{}/app/config", self.origin)))
             .await
     }
 
@@ -135,7 +139,7 @@ impl ServiceUrl {
             .finish();
 
         let session: Value = self
-            .fetch(
+            .fetch_json(
                 self.http
                     .post(format!("{}/app/session", self.origin))
                     .body(form),
@@ -145,7 +149,7 @@ impl ServiceUrl {
     }
 
     pub(crate) async fn call<T: DeserializeOwned>(&self, token: &str, call: &Call) -> Result<T> {
-        self.fetch(
+        self.fetch_json(
             self.http
                 .post(format!("{}/app/mail", self.origin))
                 .bearer_auth(token)

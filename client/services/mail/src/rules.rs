@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use wmall_ledger::{AccountId, DAY_MS};
 
-use crate::error::{MailCode, Result, error};
+use crate::error::{MailCode, Result, mail_error};
 use crate::protocol::{Contacts, Relation};
 
 /// Maximum writes per UTC day by an active member.
@@ -25,14 +25,14 @@ impl DailyUsage {
     ///
     /// The count restarts each UTC day. A counter dated tomorrow is not reset, so that two service
     /// instances whose clocks differ do not erase each other's counts.
-    pub(crate) fn spend(&mut self, now_ms: u64, quota: u32) -> Result<()> {
+    pub(crate) fn count_write(&mut self, now_ms: u64, quota: u32) -> Result<()> {
         let day = now_ms / DAY_MS;
         if !(day..=day + 1).contains(&self.day) {
             *self = Self { day, count: 0 };
         }
 
         if self.count >= quota {
-            return Err(error(
+            return Err(mail_error(
                 MailCode::QuotaExceeded,
                 "today's quota of the mailbox is used up",
                 "try again after 00:00 UTC",
@@ -54,7 +54,7 @@ impl Contacts {
         }
     }
 
-    pub(crate) fn set(&mut self, other: AccountId, relation: Relation) -> Result<()> {
+    pub(crate) fn set_relation(&mut self, other: AccountId, relation: Relation) -> Result<()> {
         for (list, meaning) in [
             (&mut self.following, Relation::Follow),
             (&mut self.blocked, Relation::Block),
@@ -63,7 +63,11 @@ impl Contacts {
             list.extend((relation == meaning).then_some(other));
             if list.len() > MAX_CONTACTS {
                 let reason = "an account follows at most 2000 accounts, and blocks as many";
-                return Err(error(MailCode::TooManyContacts, reason, "remove one first"));
+                return Err(mail_error(
+                    MailCode::TooManyContacts,
+                    reason,
+                    "remove one first",
+                ));
             }
         }
         Ok(())
@@ -78,7 +82,7 @@ impl Contacts {
         }
 
         let hint = "you can write to members, to your customers and to your followers, unless they have blocked you";
-        Err(error(
+        Err(mail_error(
             MailCode::NotAccepted,
             "the recipient does not accept your messages",
             hint,
@@ -100,7 +104,7 @@ mod tests {
             (Relation::Block, [false, false]),
             (Relation::Neutral, [false, true]),
         ] {
-            contacts.set(sender, relation).unwrap();
+            contacts.set_relation(sender, relation).unwrap();
             assert_eq!(
                 [false, true]
                     .map(|is_open| contacts.check_accepts_sender(&sender, is_open).is_ok()),
@@ -112,7 +116,8 @@ mod tests {
     #[test]
     fn quota_resets_daily_and_survives_wrong_clocks() {
         let mut usage = DailyUsage::default();
-        let results = [5, 5, 5, 6, 5, 6, 900, 7, 7].map(|day| usage.spend(day * DAY_MS, 2).is_ok());
+        let results =
+            [5, 5, 5, 6, 5, 6, 900, 7, 7].map(|day| usage.count_write(day * DAY_MS, 2).is_ok());
         assert_eq!(
             results,
             [true, true, false, true, true, false, true, true, true]

@@ -21,14 +21,14 @@ use wmall_proto::rpc::Condition;
 
 use crate::boxes::{Folder, MailStore};
 use crate::envelope::{Ciphertext, Envelope, Header};
-use crate::error::{MailCode, MailError, Result, error, invalid};
+use crate::error::{MailCode, MailError, Result, invalid_input_error, mail_error};
 use crate::protocol::{Call, Relation, Thread};
 use crate::rules::{
     MAX_DAILY_MESSAGES_PER_RECIPIENT, MAX_DAILY_WRITES_PER_ACCOUNT, MAX_DAILY_WRITES_PER_MEMBER,
 };
 
 const MAX_CONCURRENT_CALLS: usize = 128;
-const MAX_SKEW_MS: u64 = 10 * 60_000;
+const MAX_CLOCK_SKEW_MS: u64 = 10 * 60_000;
 /// The time limit for serving one call. It is shorter than the client's timeout, so that the client
 /// receives an error that explains the failure.
 const CALL_TIMEOUT: Duration = Duration::from_secs(25);
@@ -44,8 +44,8 @@ pub struct MailService {
     health: Mutex<Option<(Instant, Result<()>)>>,
 }
 
-fn denied(reason: &str) -> MailError {
-    error(
+fn denied_error(reason: &str) -> MailError {
+    mail_error(
         MailCode::Denied,
         reason,
         "staff can use only the threads of their shop's orders; check the key",
@@ -54,7 +54,7 @@ fn denied(reason: &str) -> MailError {
 
 async fn with_call_timeout<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     let timed_out = |_| {
-        error(
+        mail_error(
             MailCode::Timeout,
             "the mailbox service gets no response from the store or the chain",
             "try again, or tell its operator",
@@ -91,7 +91,7 @@ impl MailService {
             return result.clone();
         }
 
-        let result = with_call_timeout(self.boxes.probe()).await;
+        let result = with_call_timeout(self.boxes.check_bucket_usable()).await;
         health.insert((Instant::now(), result)).1.clone()
     }
 
@@ -102,7 +102,7 @@ impl MailService {
     /// See [`MailError::code`].
     pub async fn serve(&self, caller: AccountId, call: Call) -> Result<Value> {
         let _permit = self.calls.try_acquire().map_err(|_| {
-            error(
+            mail_error(
                 MailCode::Busy,
                 "too many calls are in progress",
                 "try again",
@@ -110,7 +110,7 @@ impl MailService {
         })?;
 
         if self.chain.protocol().await? < 4 {
-            return Err(error(
+            return Err(mail_error(
                 MailCode::NoMailbox,
                 "the mailbox needs ledger protocol 4",
                 "the council must upgrade the chain",
@@ -139,7 +139,7 @@ impl MailService {
                 thread,
                 after,
             } => {
-                self.check_acts_for(caller, account, thread).await?;
+                self.check_may_act_for(caller, account, thread).await?;
                 let folder = match thread {
                     Some(thread) => Folder::Thread(thread),
                     None if caller == account => Folder::All,
@@ -152,7 +152,7 @@ impl MailService {
                 arbiter,
                 envelope,
             } => {
-                self.check_acts_for(caller, account, Some(Thread::Order(envelope.header.order)))
+                self.check_may_act_for(caller, account, Some(Thread::Order(envelope.header.order)))
                     .await?;
                 json!(self.disclose(caller, account, arbiter, &envelope).await?)
             }
@@ -161,7 +161,10 @@ impl MailService {
                 // Contacts have their own counter, so that an account that has used up its message
                 // quota can still block others.
                 self.boxes
-                    .spend_quota(format!("{caller}-contacts"), self.quota(caller).await?)
+                    .spend_quota(
+                        format!("{caller}-contacts"),
+                        self.daily_write_quota(caller).await?,
+                    )
                     .await?;
                 json!(self.boxes.set_relation(&caller, other, relation).await?)
             }
@@ -179,7 +182,7 @@ impl MailService {
             }
             Call::ForgetAddress { order } => match self.order_visible_to(caller, order).await? {
                 order if order.awaits_shipping() => {
-                    return Err(invalid(
+                    return Err(invalid_input_error(
                         "the order is not shipped, so the shop still needs its address",
                     ));
                 }
@@ -195,11 +198,11 @@ impl MailService {
         })
     }
 
-    async fn member(&self, account: AccountId) -> Result<Option<Member>> {
+    async fn query_member(&self, account: AccountId) -> Result<Option<Member>> {
         Ok(self.chain.run_query(queries::Member { account }).await?)
     }
 
-    async fn acts_for(&self, caller: AccountId, account: AccountId) -> Result<bool> {
+    async fn may_act_for(&self, caller: AccountId, account: AccountId) -> Result<bool> {
         if caller == account {
             return Ok(true);
         }
@@ -211,14 +214,14 @@ impl MailService {
         Ok(offices.merchants.contains(&account))
     }
 
-    async fn check_acts_for(
+    async fn check_may_act_for(
         &self,
         caller: AccountId,
         account: AccountId,
         thread: Option<Thread>,
     ) -> Result<()> {
         let is_allowed = caller == account
-            || self.acts_for(caller, account).await?
+            || self.may_act_for(caller, account).await?
                 && match thread {
                     Some(Thread::Order(id)) => {
                         self.order_visible_to(caller, id).await?.merchant == account
@@ -227,18 +230,18 @@ impl MailService {
                 };
         is_allowed
             .then_some(())
-            .ok_or_else(|| denied("this key does not act for the account in this thread"))
+            .ok_or_else(|| denied_error("this key does not act for the account in this thread"))
     }
 
     /// Returns an order of which the caller is the buyer, the merchant or the merchant's staff.
     async fn order_visible_to(&self, caller: AccountId, id: u64) -> Result<Order> {
         match self.chain.mall(Query::Order { id, party: None }).await? {
             Some(WholeOrder { order, .. })
-                if order.buyer == caller || self.acts_for(caller, order.merchant).await? =>
+                if order.buyer == caller || self.may_act_for(caller, order.merchant).await? =>
             {
                 Ok(order)
             }
-            _ => Err(error(
+            _ => Err(mail_error(
                 MailCode::NotFound,
                 "you have no order with this number",
                 "check the number and the key",
@@ -250,8 +253,8 @@ impl MailService {
     ///
     /// Fails for a non-member that has not registered a reader key. Registering costs a fee or uses
     /// an allowance, so nobody can get more quota for free by generating accounts.
-    async fn quota(&self, account: AccountId) -> Result<u32> {
-        match self.member(account).await? {
+    async fn daily_write_quota(&self, account: AccountId) -> Result<u32> {
+        match self.query_member(account).await? {
             Some(Member {
                 status: Status::Active,
                 ..
@@ -260,7 +263,7 @@ impl MailService {
             None if self.chain.table_entry(&READERS, &account).await?.is_some() => {
                 Ok(MAX_DAILY_WRITES_PER_ACCOUNT)
             }
-            None => Err(error(
+            None => Err(mail_error(
                 MailCode::NotRegistered,
                 "your account has not turned messages on",
                 "run `wmall message register`",
@@ -278,12 +281,12 @@ impl MailService {
             sent_ms,
         } = envelope.header;
         if !envelope.is_valid() || chain.0 != self.chain.genesis().id().0.0 || from == to {
-            return Err(invalid(
+            return Err(invalid_input_error(
                 "the message is malformed, for another chain, or to its own sender",
             ));
         }
         if author != caller || !self.chain.signs_for(&envelope.key.0, &author).await? {
-            return Err(denied("the message is not signed by the caller"));
+            return Err(denied_error("the message is not signed by the caller"));
         }
 
         let order = if order == 0 {
@@ -300,7 +303,7 @@ impl MailService {
                 }
         });
         if !parties_match_thread {
-            return Err(denied(
+            return Err(denied_error(
                 "the sender or the recipient does not belong to this thread",
             ));
         }
@@ -334,8 +337,8 @@ impl MailService {
 
         // Reject a message whose timestamp is far from now. This also stops a sender from resending
         // an old message to recreate its stored copies as they expire.
-        if sent_ms.abs_diff(now_ms()) > MAX_SKEW_MS {
-            return Err(invalid(
+        if sent_ms.abs_diff(now_ms()) > MAX_CLOCK_SKEW_MS {
+            return Err(invalid_input_error(
                 "the message's time is more than ten minutes off; seal it again",
             ));
         }
@@ -352,7 +355,7 @@ impl MailService {
             try_join_all(
                 names
                     .iter()
-                    .map(|name| self.boxes.write(name, envelope, Condition::Absent)),
+                    .map(|name| self.boxes.write_json(name, envelope, Condition::Absent)),
             )
             .await?;
         }
@@ -369,18 +372,18 @@ impl MailService {
     ) -> Result<()> {
         let (_, quota, contacts, sender_contacts) = tokio::try_join!(
             self.boxes.message_lifetime_ms(),
-            self.quota(from),
+            self.daily_write_quota(from),
             self.boxes.contacts(&to),
             self.boxes.contacts(&from)
         )?;
 
         if !has_order
             && self
-                .member(from)
+                .query_member(from)
                 .await?
                 .is_some_and(|member| member.status != Status::Active)
         {
-            return Err(error(
+            return Err(mail_error(
                 MailCode::Denied,
                 "a suspended or revoked member can write only about orders",
                 "ask the council",
@@ -390,7 +393,7 @@ impl MailService {
         contacts
             .check_accepts_sender(&from, has_order || self.needs_no_consent(from, to).await?)?;
         if sender_contacts.blocked.contains(&to) {
-            return Err(error(
+            return Err(mail_error(
                 MailCode::Blocked,
                 "you have blocked this account",
                 "unblock it first, so that it can reply",
@@ -418,7 +421,7 @@ impl MailService {
             merchant: from,
             buyer: to,
         };
-        Ok(self.member(to).await?.is_some()
+        Ok(self.query_member(to).await?.is_some()
             || self
                 .chain
                 .mall::<Option<ShopCustomer>>(customer)
@@ -428,7 +431,7 @@ impl MailService {
     }
 
     async fn is_arbiter(&self, account: AccountId) -> Result<bool> {
-        Ok(self.member(account).await?.is_some_and(|member| {
+        Ok(self.query_member(account).await?.is_some_and(|member| {
             member.roles.contains(&Role::Arbiter) && member.status == Status::Active
         }))
     }
@@ -458,7 +461,7 @@ impl MailService {
         let order = self.order_visible_to(party, envelope.header.order).await?;
         let thread = Folder::Thread(Thread::Order(order.id));
         if order.state != OrderState::Disputed || !self.is_arbiter(arbiter).await? {
-            return Err(error(
+            return Err(mail_error(
                 MailCode::NotDisputed,
                 "only the thread of a disputed order can be disclosed, and only to an arbiter",
                 "dispute the order first; `wmall member ls` lists the arbiters",
@@ -470,7 +473,9 @@ impl MailService {
                 .object_exists(&thread.message_object_name(&party, envelope))
                 .await?
         {
-            return Err(invalid("this message is not in the order's thread"));
+            return Err(invalid_input_error(
+                "this message is not in the order's thread",
+            ));
         }
 
         self.boxes
@@ -478,8 +483,8 @@ impl MailService {
             .await?;
         for folder in [thread, Folder::All] {
             self.boxes
-                .write(
-                    &folder.disclosed_name(&arbiter, envelope, caller),
+                .write_json(
+                    &folder.disclosed_copy_object_name(&arbiter, envelope, caller),
                     envelope,
                     Condition::None,
                 )
@@ -497,7 +502,7 @@ impl MailService {
         let shop = self.chain.shop(&merchant).await?;
         let bucket = shop.terms.address_bucket;
         if !shop.is_open || bucket == self.boxes.bucket.as_str() {
-            return Err(invalid(
+            return Err(invalid_input_error(
                 "the shop is closed, or needs a bucket for addresses other than the mailbox's",
             ));
         }
@@ -506,12 +511,12 @@ impl MailService {
             bucket,
             digest: FileHash(blake3::hash(&data).into()),
         };
-        let file = AddressFile::cited(buyer, &delivery, data).map_err(invalid)?;
+        let file = AddressFile::cited(buyer, &delivery, data).map_err(invalid_input_error)?;
 
         // A buyer that holds no assets must be a member or have registered a reader key. `quota` is
         // called only because it fails for any other account.
         if self.chain.holdings(&buyer).await?.0.is_empty() {
-            self.quota(buyer).await?;
+            self.daily_write_quota(buyer).await?;
         }
         match self
             .boxes

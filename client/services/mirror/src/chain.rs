@@ -10,7 +10,7 @@ use wmall_archive::{ArchiveName, Kind, SegmentProof};
 use wmall_ledger::{CertifiedCheckpoint, decode};
 use wmall_proto::ErrorCode;
 
-use crate::object::{Result, error};
+use crate::object::{Result, client_error};
 use crate::pass::Mirror;
 use crate::side::Side;
 
@@ -102,7 +102,7 @@ async fn last_complete_block(files: &[ArchiveFile<'_>]) -> Result<Option<u64>> {
 pub async fn limit_to_complete_blocks(mirrors: &mut [Mirror; 2]) -> Result<ChainExtent> {
     let mut files = Vec::new();
     for Mirror { source: side, .. } in &*mirrors {
-        side.status().await?;
+        side.source_status().await?;
         let mut listing = side.list();
         while let Some(listed) = listing.try_next().await? {
             if !listed.is_current {
@@ -117,7 +117,7 @@ pub async fn limit_to_complete_blocks(mirrors: &mut [Mirror; 2]) -> Result<Chain
     }
 
     let none = || {
-        error(
+        client_error(
             ErrorCode::NotFound,
             "the sources have no certified blocks from block 1 on",
             "name the copies of both of the chain's buckets",

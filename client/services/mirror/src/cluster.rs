@@ -18,8 +18,9 @@ use wmall_proto::versions::{
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError, codec};
 
 use crate::object::{
-    BucketSettings, Content, DestinationChange, ListingEntry, MAX_VERSIONS, Object, PrepareOptions,
-    Result, SideStatus, SourceReader, Version, check_sealed_names_unchanged, choose_keyring, error,
+    BucketSettings, ContentStream, DestinationChange, ListingEntry, MAX_COMPARED_VERSIONS, Object,
+    PrepareOptions, Result, SideStatus, SourceReader, Version, check_sealed_names_unchanged,
+    choose_keyring, client_error,
 };
 use crate::plan::PassRules;
 
@@ -49,7 +50,7 @@ fn none_if_not_found<T>(result: Result<T>) -> Result<Option<T>> {
 /// unchanged.
 fn explain_denial(why: ClientError, need: &str, hint: &str) -> ClientError {
     if why.code() == ErrorCode::Denied {
-        error(ErrorCode::Denied, format!("{need}: {why}"), hint)
+        client_error(ErrorCode::Denied, format!("{need}: {why}"), hint)
     } else {
         why
     }
@@ -80,7 +81,7 @@ fn version_of(record: VersionRecord, is_undated: bool) -> Version {
     }
 }
 
-async fn write_content(writer: &mut ObjectWriter, mut content: Content<'_>) -> Result<()> {
+async fn write_content(writer: &mut ObjectWriter, mut content: ContentStream<'_>) -> Result<()> {
     while let Some(bytes) = content.try_next().await? {
         writer.write(&bytes).await?;
     }
@@ -98,11 +99,12 @@ impl ClusterBucket {
     }
 
     fn prefixed_name(&self, name: &str) -> Result<ObjectName> {
-        ObjectName::new(format!("{}{name}", self.prefix))
-            .map_err(|why| error(ErrorCode::BadRequest, why.to_string(), "rename the object"))
+        ObjectName::new(format!("{}{name}", self.prefix)).map_err(|why| {
+            client_error(ErrorCode::BadRequest, why.to_string(), "rename the object")
+        })
     }
 
-    pub(crate) async fn report(&self, name: &str, report: MirrorReport) -> Result<()> {
+    pub(crate) async fn send_mirror_report(&self, name: &str, report: MirrorReport) -> Result<()> {
         if report.max_lag_ms == UNMONITORED_MAX_LAG_MS && !self.keeps_origins.load(Relaxed) {
             return Ok(());
         }
@@ -114,7 +116,7 @@ impl ClusterBucket {
     pub(crate) async fn unreconciled_before_ms(&self, mirror: Option<&str>) -> Result<u64> {
         let asking = self
             .client
-            .unreconciled_before_ms(self.bucket.clone(), mirror);
+            .writes_may_be_missing_before_ms(self.bucket.clone(), mirror);
         // Tolerate a missing bucket, because a dry run does not create its destination.
         let before_ms = none_if_not_found(asking.await)?.unwrap_or(0);
 
@@ -142,7 +144,7 @@ impl ClusterBucket {
     }
 
     /// Returns the state of this side as a destination.
-    async fn status(&self, settings: BucketSettings) -> Result<SideStatus> {
+    async fn destination_status(&self, settings: BucketSettings) -> Result<SideStatus> {
         let cluster = self.client.status().await?;
         let keeps_origins = cluster.feature_level >= COPY_ORIGINS_LEVEL;
         self.keeps_origins.store(keeps_origins, Relaxed);
@@ -160,7 +162,7 @@ impl ClusterBucket {
     /// Returns the state of this side as a source. A prefix without objects is an error, because it
     /// is probably mistyped.
     pub(crate) async fn source_status(&self) -> Result<SideStatus> {
-        let status = self.status(self.settings().await?).await?;
+        let status = self.destination_status(self.settings().await?).await?;
         if !self.prefix.is_empty()
             && self
                 .list_version_records(self.prefix.clone(), 1)
@@ -169,7 +171,7 @@ impl ClusterBucket {
                 .is_none()
         {
             let reason = format!("{}/{} has no objects", self.bucket, self.prefix);
-            return Err(error(
+            return Err(client_error(
                 ErrorCode::NotFound,
                 reason,
                 "check the prefix, which must be a whole directory",
@@ -182,7 +184,10 @@ impl ClusterBucket {
         })
     }
 
-    pub(crate) async fn prepare(&self, wanted: &PrepareOptions<'_>) -> Result<SideStatus> {
+    pub(crate) async fn prepare_as_destination(
+        &self,
+        wanted: &PrepareOptions<'_>,
+    ) -> Result<SideStatus> {
         check_sealed_names_unchanged(wanted.source, self.bucket.as_str(), &self.prefix)?;
 
         let source = &wanted.source.settings;
@@ -193,7 +198,7 @@ impl ClusterBucket {
         let current = match current {
             Some(current) => current,
             None if wanted.is_dry_run => source.clone(),
-            None => self.create(wanted).await.map_err(|why| {
+            None => self.create_like_source(wanted).await.map_err(|why| {
                 explain_denial(
                     why,
                     &format!("cannot create bucket {} at the destination", self.bucket),
@@ -220,10 +225,10 @@ impl ClusterBucket {
             })?;
         }
 
-        self.status(current).await
+        self.destination_status(current).await
     }
 
-    async fn create(&self, wanted: &PrepareOptions<'_>) -> Result<BucketSettings> {
+    async fn create_like_source(&self, wanted: &PrepareOptions<'_>) -> Result<BucketSettings> {
         let source = &wanted.source.settings;
         self.client
             .create_bucket(self.bucket.clone(), wanted.pool, source.rules)
@@ -317,13 +322,13 @@ impl ClusterBucket {
         names.boxed()
     }
 
-    /// Returns an object's versions, newest first. Reads up to twice [`MAX_VERSIONS`], because a
+    /// Returns an object's versions, newest first. Reads up to twice [`MAX_COMPARED_VERSIONS`], because a
     /// destination may have versions of its own between the copies.
-    pub(crate) async fn history(&self, name: &str) -> Result<Vec<Version>> {
+    pub(crate) async fn object_versions(&self, name: &str) -> Result<Vec<Version>> {
         let name = self.prefixed_name(name)?;
         let mut records = self
             .list_version_records(name.to_string(), 2)
-            .take(2 * MAX_VERSIONS);
+            .take(2 * MAX_COMPARED_VERSIONS);
 
         let mut history = Vec::new();
         while let Some(record) = records
@@ -336,7 +341,7 @@ impl ClusterBucket {
         Ok(history)
     }
 
-    pub(crate) async fn read(&self, object: &Object) -> Result<Content<'_>> {
+    pub(crate) async fn read(&self, object: &Object) -> Result<ContentStream<'_>> {
         let download = self
             .client
             .get(&Source::File(file_id_of(object)?), None)
@@ -348,7 +353,7 @@ impl ClusterBucket {
     }
 
     pub(crate) async fn is_damaged(&self, object: &Object) -> Result<bool> {
-        let damage = self.client.damage(file_id_of(object)?).await?;
+        let damage = self.client.find_damaged_pools(file_id_of(object)?).await?;
         Ok(!damage.damaged_pools.is_empty())
     }
 
@@ -361,7 +366,7 @@ impl ClusterBucket {
     ) -> Result<()> {
         let name = self.prefixed_name(name)?;
         let file = file_id_of(copy)?;
-        let damage = self.client.damage(file).await?;
+        let damage = self.client.find_damaged_pools(file).await?;
         let seems_intact = damage.damaged_pools.is_empty();
 
         // Replace the copy with a new write if it cannot be repaired in place. Either the cluster's
@@ -371,7 +376,7 @@ impl ClusterBucket {
             let writer = self
                 .upload(&name, original, Condition::Match(file), source)
                 .await?;
-            return finish_as_new(writer, original, Properties::default()).await;
+            return commit_as_new_write(writer, original, Properties::default()).await;
         }
 
         // The mirror's own read may have found damage that the metadata nodes do not know of yet.
@@ -413,7 +418,7 @@ impl ClusterBucket {
         Ok(writer)
     }
 
-    pub(crate) async fn apply(
+    pub(crate) async fn apply_changes(
         &self,
         rules: &PassRules,
         name: &str,
@@ -491,7 +496,7 @@ impl ClusterBucket {
         }
 
         if !self.keeps_origins.load(Relaxed) {
-            return finish_as_new(writer, object, properties).await;
+            return commit_as_new_write(writer, object, properties).await;
         }
 
         let purpose = Purpose::Copy {
@@ -535,7 +540,7 @@ impl ClusterBucket {
 
 /// Commits a copy as an ordinary write, so it does not keep the time at which the original was
 /// written.
-async fn finish_as_new(
+async fn commit_as_new_write(
     writer: ObjectWriter,
     object: &Object,
     properties: Properties,

@@ -10,20 +10,20 @@ use wmall_runtime::view::{Buffered, OnDisk, SledStore};
 
 use crate::object::ListingEntry;
 
-pub(crate) struct MatchIndex {
+pub(crate) struct UpToDateCopyIndex {
     store: Buffered<SledStore>,
     _lock: FolderLock,
 }
 
-fn digest(text: &str) -> Vec<u8> {
+fn short_digest(text: &str) -> Vec<u8> {
     [b"o", &blake3::hash(text.as_bytes()).as_bytes()[..15]].concat()
 }
 
 fn digest_of_versions(source: &ListingEntry, copy: &str) -> Vec<u8> {
-    digest(&format!("whole\n{}\n{copy}", source.fingerprint))
+    short_digest(&format!("whole\n{}\n{copy}", source.fingerprint))
 }
 
-impl MatchIndex {
+impl UpToDateCopyIndex {
     /// Opens the index of the mirror `name`, unless the cache cannot be written or another process uses the index.
     pub(crate) fn open(cache: &Path, name: &str) -> Option<Self> {
         let directory = cache.join(format!(
@@ -43,13 +43,13 @@ impl MatchIndex {
     }
 
     pub(crate) fn matches(&self, source: &ListingEntry, copy: &str) -> bool {
-        self.store.get(&digest(&source.name)).ok().flatten()
+        self.store.get(&short_digest(&source.name)).ok().flatten()
             == Some(digest_of_versions(source, copy))
     }
 
     pub(crate) fn add(&self, source: &ListingEntry, copy: &str) {
         let _ = self.store.apply_owned(Changes::from([(
-            digest(&source.name),
+            short_digest(&source.name),
             Some(digest_of_versions(source, copy)),
         )]));
     }

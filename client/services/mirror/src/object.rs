@@ -12,9 +12,9 @@ use wmall_proto::versions::{Properties, VersionId, Versioning};
 use wmall_proto::{ChunkId, ErrorCode, FileId, RpcError};
 
 pub(crate) type Result<T> = std::result::Result<T, ClientError>;
-pub(crate) type Content<'a> = BoxStream<'a, Result<Bytes>>;
+pub(crate) type ContentStream<'a> = BoxStream<'a, Result<Bytes>>;
 
-pub(crate) fn error(code: ErrorCode, reason: impl Into<String>, hint: &str) -> ClientError {
+pub(crate) fn client_error(code: ErrorCode, reason: impl Into<String>, hint: &str) -> ClientError {
     RpcError::new(code, reason).hint(hint).into()
 }
 
@@ -69,7 +69,7 @@ impl Object {
 }
 
 /// Maximum number of versions of one object that a mirror compares, starting with the newest.
-pub(crate) const MAX_VERSIONS: usize = 10_000;
+pub(crate) const MAX_COMPARED_VERSIONS: usize = 10_000;
 
 /// One version of an object, or a delete marker. An object's history is a list of these, newest
 /// first.
@@ -131,7 +131,7 @@ pub(crate) trait SourceReader: Sync {
     fn open<'a>(
         &'a self,
         object: &'a Object,
-    ) -> futures_util::future::BoxFuture<'a, Result<Content<'a>>>;
+    ) -> futures_util::future::BoxFuture<'a, Result<ContentStream<'a>>>;
 }
 
 /// The settings of a bucket that a mirror copies along with the objects.
@@ -198,7 +198,7 @@ fn check_keyring(name: &str, current: Option<&[u8]>, next: Option<&[u8]>) -> Res
         _ => "the destination has a newer keyring, or that of another bucket",
     };
 
-    Err(error(
+    Err(client_error(
         ErrorCode::PreconditionFailed,
         reason,
         "check the order of SOURCE and DEST; after a metadata restore the owner runs `wmall seal restore`, \
@@ -220,14 +220,14 @@ pub(crate) fn check_sealed_names_unchanged(
 
     let reason =
         format!("bucket {name} is sealed, so its objects cannot be read under other names");
-    Err(error(
+    Err(client_error(
         ErrorCode::BadRequest,
         reason,
         "give the bucket the same name, and the same prefix, on both sides",
     ))
 }
 
-pub(crate) async fn cid_of(mut content: Content<'_>, chunk_size: u32) -> Result<FileId> {
+pub(crate) async fn cid_of(mut content: ContentStream<'_>, chunk_size: u32) -> Result<FileId> {
     let chunk_bytes = u64::from(wmall_manifest::check_chunk_size(chunk_size)?);
     let mut chunks = Vec::new();
     let mut hasher = blake3::Hasher::new();

@@ -11,20 +11,20 @@ use wmall_proto::health::MirrorReport;
 use wmall_proto::{ErrorCode, PoolName};
 use wmall_runtime::clock::now_ms;
 
-use crate::index::MatchIndex;
+use crate::index::UpToDateCopyIndex;
 use crate::listing::{ListingEntryPair, pair_by_name};
 use crate::object::{
-    DestinationChange, ListingEntry, Object, PrepareOptions, Result, Version, cid_of, error,
+    DestinationChange, ListingEntry, Object, PrepareOptions, Result, Version, cid_of, client_error,
 };
 use crate::plan::{Conflict, IfNewer, NamePlan, PassRules, plan};
-use crate::s3::{PART_BYTES, nested_mirror};
+use crate::s3::{PART_BYTES, nested_mirror_directory};
 use crate::side::Side;
 use crate::summary::{MirrorSummary, Omissions};
 
 /// Maximum number of objects that are compared or copied at the same time.
-const CONCURRENT_OBJECTS: usize = 32;
+const MAX_CONCURRENT_OBJECTS: usize = 32;
 /// Maximum number of large objects, of at least `PART_BYTES`, that are copied at the same time.
-const CONCURRENT_LARGE_OBJECTS: u64 = 4;
+const MAX_CONCURRENT_LARGE_OBJECTS: u64 = 4;
 const MAX_REPORTED_MIRROR_NAME_BYTES: usize = 180;
 /// After this many failures in a row, a pass checks that both sides still respond.
 const FAILURES_BEFORE_CONNECTIVITY_CHECK: u64 = 32;
@@ -75,7 +75,7 @@ pub struct Mirror {
     destination: Side,
     name: String,
     options: MirrorOptions,
-    index: Option<MatchIndex>,
+    index: Option<UpToDateCopyIndex>,
     /// Limits the transfers in flight. Each takes one permit per byte, up to `PART_BYTES`.
     window: Semaphore,
 }
@@ -88,7 +88,7 @@ impl Mirror {
     /// `BadRequest` if neither side is a cluster, or one side contains the other.
     pub fn new(source: Side, destination: Side, options: MirrorOptions) -> Result<Self> {
         if source.is_s3() && destination.is_s3() {
-            return Err(error(
+            return Err(client_error(
                 ErrorCode::BadRequest,
                 "one side of a mirror must be a cluster",
                 "name its bucket without s3://",
@@ -97,14 +97,14 @@ impl Mirror {
         if source.label.starts_with(&destination.label)
             || destination.label.starts_with(&source.label)
         {
-            return Err(error(
+            return Err(client_error(
                 ErrorCode::BadRequest,
                 "the source and the destination overlap",
                 "name another cluster with --source-config or --dest-config",
             ));
         }
         if options.repair && destination.is_s3() {
-            return Err(error(
+            return Err(client_error(
                 ErrorCode::BadRequest,
                 "--repair needs a cluster as its destination",
                 "name the copy first; --verify repairs a copy on an S3 service",
@@ -116,7 +116,7 @@ impl Mirror {
             .cache
             .as_ref()
             .filter(|_| !options.verify && !options.repair)
-            .and_then(|cache| MatchIndex::open(cache, &name));
+            .and_then(|cache| UpToDateCopyIndex::open(cache, &name));
 
         Ok(Self {
             excluded: BTreeSet::new(),
@@ -125,7 +125,7 @@ impl Mirror {
             name,
             options,
             index,
-            window: Semaphore::new((CONCURRENT_LARGE_OBJECTS * PART_BYTES) as usize),
+            window: Semaphore::new((MAX_CONCURRENT_LARGE_OBJECTS * PART_BYTES) as usize),
         })
     }
 
@@ -139,17 +139,17 @@ impl Mirror {
     /// the source's metadata has been reviewed.
     pub async fn pass(&self) -> Result<MirrorSummary> {
         let started = Instant::now();
-        let rules = self.prepare().await?;
+        let rules = self.prepare_pass().await?;
         // A failed report must not prevent the copying. The report at the end of the pass surfaces
         // such an error.
-        let _ = self.report(&rules, None).await;
+        let _ = self.report_pass_to_clusters(&rules, None).await;
 
         let (outcome, surplus) = self.copy_all(&rules).await?;
         let mut summary = outcome.summary;
-        self.index.iter().for_each(MatchIndex::flush);
+        self.index.iter().for_each(UpToDateCopyIndex::flush);
 
         // The source's key may have been rotated during the pass, or its metadata restored.
-        let rules = self.prepare().await?;
+        let rules = self.prepare_pass().await?;
         summary.has_unknown_history |= rules.source.has_unknown_history;
         match self.source.count_unreadable_versions(&rules.source).await? {
             Some(count) => summary.omitted.versions += count,
@@ -157,8 +157,11 @@ impl Mirror {
         }
 
         let settings = &rules.source.settings;
-        summary.is_unprotected = settings.versioning.protects(&settings.rules)
-            && !self.destination.is_protected(&rules.destination).await;
+        summary.is_unprotected = settings.versioning.locks_new_objects(&settings.rules)
+            && !self
+                .destination
+                .is_protected_by_versioning(&rules.destination)
+                .await;
 
         // Remove nothing if an object failed to copy, or vanished from the source during the pass.
         // It may have been renamed, so an object due for removal could be its only copy.
@@ -173,7 +176,9 @@ impl Mirror {
         }
 
         if summary.failed + summary.newer == 0
-            && let Err(why) = self.report(&rules, Some(started.elapsed())).await
+            && let Err(why) = self
+                .report_pass_to_clusters(&rules, Some(started.elapsed()))
+                .await
         {
             summary.record_failure("(the report for `wmall health`)".into(), &why);
         }
@@ -187,7 +192,7 @@ impl Mirror {
         let pairs = pair_by_name([self.source.list(), self.destination.list()]);
         let outcomes =
             pairs.map_ok(|pair| async move { Ok(Box::pin(self.mirror_name(rules, pair)).await) });
-        let mut outcomes = std::pin::pin!(outcomes.try_buffer_unordered(CONCURRENT_OBJECTS));
+        let mut outcomes = std::pin::pin!(outcomes.try_buffer_unordered(MAX_CONCURRENT_OBJECTS));
 
         let mut all = PassOutcome::default();
         let mut surplus = Vec::new();
@@ -211,7 +216,7 @@ impl Mirror {
 
             if failures_in_a_row == FAILURES_BEFORE_CONNECTIVITY_CHECK {
                 failures_in_a_row = 0;
-                self.prepare().await?;
+                self.prepare_pass().await?;
             }
         }
         Ok((all, surplus))
@@ -240,7 +245,7 @@ impl Mirror {
     }
 
     /// Checks the source, prepares the destination, and returns the rules for planning.
-    async fn prepare(&self) -> Result<PassRules> {
+    async fn prepare_pass(&self) -> Result<PassRules> {
         let MirrorOptions {
             max_delete,
             max_lag,
@@ -259,7 +264,7 @@ impl Mirror {
             self.source.check_restore_reviewed().await?;
         }
 
-        let source = self.source.status().await?;
+        let source = self.source.source_status().await?;
         let preparation = PrepareOptions {
             source: &source,
             pool: self.options.pool.as_ref(),
@@ -267,7 +272,10 @@ impl Mirror {
             is_dry_run: dry_run || repair,
             must_exist: repair,
         };
-        let destination = self.destination.prepare(&preparation).await?;
+        let destination = self
+            .destination
+            .prepare_as_destination(&preparation)
+            .await?;
 
         let unreconciled_before_ms = self
             .source
@@ -290,7 +298,11 @@ impl Mirror {
         })
     }
 
-    async fn report(&self, rules: &PassRules, completed_in: Option<Duration>) -> Result<()> {
+    async fn report_pass_to_clusters(
+        &self,
+        rules: &PassRules,
+        completed_in: Option<Duration>,
+    ) -> Result<()> {
         if self.options.dry_run || self.options.repair {
             return Ok(());
         }
@@ -301,7 +313,7 @@ impl Mirror {
         };
         if rules.unreconciled_before_ms > 0 {
             self.source
-                .report(
+                .send_mirror_report(
                     &self.reconciliation_record_name(),
                     report(UNMONITORED_MAX_LAG_MS),
                 )
@@ -315,8 +327,8 @@ impl Mirror {
             .name
             .floor_char_boundary(MAX_REPORTED_MIRROR_NAME_BYTES)];
         let report = report(max_lag.as_millis() as u64);
-        let to_source = self.source.report(name, report.clone()).await;
-        to_source.and(self.destination.report(name, report).await)
+        let to_source = self.source.send_mirror_report(name, report.clone()).await;
+        to_source.and(self.destination.send_mirror_report(name, report).await)
     }
 
     async fn mirror_name(
@@ -327,16 +339,18 @@ impl Mirror {
         match pair {
             (_, copy) if self.options.repair => {
                 let name = copy.map(|copy| copy.name).unwrap_or_default();
-                let outcome = self.repair(rules, &name).await;
+                let outcome = self.repair_lost_versions(rules, &name).await;
                 (name, outcome)
             }
             (Some(listed), copy) => {
-                let outcome = self.copy(rules, &listed, copy).await;
+                let outcome = self.compare_and_copy_object(rules, &listed, copy).await;
                 (listed.name, outcome)
             }
             (None, copy) => {
                 let name = copy.map(|copy| copy.name).unwrap_or_default();
-                let outcome = self.confirm_surplus(rules, &name).await;
+                let outcome = self
+                    .count_removals_if_absent_from_source(rules, &name)
+                    .await;
                 (name, outcome)
             }
         }
@@ -344,7 +358,7 @@ impl Mirror {
 
     /// Returns the versions of the object `name` in the source, and its versions in the
     /// destination.
-    async fn histories(&self, name: &str) -> Result<(Vec<Version>, Vec<Version>)> {
+    async fn versions_on_both_sides(&self, name: &str) -> Result<(Vec<Version>, Vec<Version>)> {
         tokio::try_join!(
             self.source.source_versions(name),
             self.destination.destination_versions(name)
@@ -352,7 +366,7 @@ impl Mirror {
     }
 
     /// Builds an outcome from the plan's pending removals, omissions and conflict.
-    fn outcome_of(&self, name: &str, plan: &NamePlan) -> PassOutcome {
+    fn outcome_of_plan(&self, name: &str, plan: &NamePlan) -> PassOutcome {
         let mut outcome = PassOutcome {
             removals: plan.removals.len(),
             ..PassOutcome::default()
@@ -371,7 +385,7 @@ impl Mirror {
         };
         match self.options.if_newer {
             IfNewer::Fail => {
-                summary.record_failure(name.into(), &error(ErrorCode::Unsafe, reason, ""))
+                summary.record_failure(name.into(), &client_error(ErrorCode::Unsafe, reason, ""))
             }
             _ => summary.kept.push(name.into()),
         }
@@ -381,30 +395,34 @@ impl Mirror {
     /// Handles an object that appears only in the destination's listing. Looks it up to confirm
     /// that the source lacks it, and then counts the removals that it needs. Nothing is removed
     /// yet.
-    async fn confirm_surplus(&self, rules: &PassRules, name: &str) -> Result<PassOutcome> {
+    async fn count_removals_if_absent_from_source(
+        &self,
+        rules: &PassRules,
+        name: &str,
+    ) -> Result<PassOutcome> {
         if !rules.deletes || name.is_empty() {
             return Ok(PassOutcome::default());
         }
 
-        let (originals, copies) = self.histories(name).await?;
+        let (originals, copies) = self.versions_on_both_sides(name).await?;
         if !originals.is_empty() {
             return Ok(PassOutcome::default());
         }
-        if let Some(directory) = nested_mirror(name).filter(|_| copies.is_empty()) {
+        if let Some(directory) = nested_mirror_directory(name).filter(|_| copies.is_empty()) {
             let reason = format!(
                 "the destination contains another mirror in {directory}/, so nothing is removed"
             );
-            return Err(error(
+            return Err(client_error(
                 ErrorCode::Unsafe,
                 reason,
                 "give each bucket a prefix of its own",
             ));
         }
 
-        Ok(self.outcome_of(name, &plan(rules, &[], &copies, now_ms())))
+        Ok(self.outcome_of_plan(name, &plan(rules, &[], &copies, now_ms())))
     }
 
-    async fn copy(
+    async fn compare_and_copy_object(
         &self,
         rules: &PassRules,
         listed: &ListingEntry,
@@ -443,11 +461,11 @@ impl Mirror {
             return Ok(outcome);
         }
 
-        let (originals, copies) = self.histories(name).await?;
+        let (originals, copies) = self.versions_on_both_sides(name).await?;
         if originals.is_empty() {
             outcome.has_vanished = !listed.is_empty;
             if outcome.has_vanished && self.source.is_s3() {
-                return Err(error(
+                return Err(client_error(
                     ErrorCode::NotFound,
                     "it was just removed, or its key has a control character, `//`, a `/` at either end, or a directory `.`, `..` or `.wmall`",
                     "rename it, or copy it to a gateway with an S3 client",
@@ -457,7 +475,7 @@ impl Mirror {
         }
 
         let plan = plan(rules, &originals, &copies, now_ms());
-        let mut outcome = self.outcome_of(name, &plan);
+        let mut outcome = self.outcome_of_plan(name, &plan);
         self.execute_plan(rules, name, &plan, &mut outcome.summary)
             .await?;
 
@@ -476,13 +494,13 @@ impl Mirror {
 
     /// Rewrites each lost version of a name from any version of the source that has the same
     /// content.
-    async fn repair(&self, rules: &PassRules, name: &str) -> Result<PassOutcome> {
+    async fn repair_lost_versions(&self, rules: &PassRules, name: &str) -> Result<PassOutcome> {
         let mut outcome = PassOutcome::default();
         if name.is_empty() {
             return Ok(outcome);
         }
 
-        let (originals, copies) = self.histories(name).await?;
+        let (originals, copies) = self.versions_on_both_sides(name).await?;
         let mut plan = NamePlan::default();
         for copy in copies {
             let Some(stored) = &copy.object else {
@@ -499,9 +517,10 @@ impl Mirror {
                         "version {} is lost, and the source has no copy of it",
                         copy.id
                     );
-                    outcome
-                        .summary
-                        .record_failure(name.into(), &error(ErrorCode::NotFound, reason, ""));
+                    outcome.summary.record_failure(
+                        name.into(),
+                        &client_error(ErrorCode::NotFound, reason, ""),
+                    );
                 }
                 None => {}
             }
@@ -565,7 +584,7 @@ impl Mirror {
                 .acquire_many(summary.bytes.min(PART_BYTES) as u32)
                 .await;
             self.destination
-                .apply(rules, name, &plan.changes, &self.source)
+                .apply_changes(rules, name, &plan.changes, &self.source)
                 .await?;
         }
         Ok(())
@@ -597,14 +616,14 @@ impl Mirror {
             let reason = format!(
                 "the source lacks more than {max} objects of the destination, so none was removed"
             );
-            return Err(error(
+            return Err(client_error(
                 ErrorCode::Unsafe,
                 reason,
                 "check that the source is complete; if it is, raise --max-delete",
             ));
         }
         if count > 0 && summary.copied + summary.unchanged + summary.updated == 0 {
-            return Err(error(
+            return Err(client_error(
                 ErrorCode::Unsafe,
                 "the source has no readable object, so nothing was removed",
                 "check the order of SOURCE and DEST",
@@ -617,7 +636,7 @@ impl Mirror {
     /// Compares an object on both sides again, and removes from the destination what the new plan
     /// says. Returns the number of removals.
     async fn apply_removals(&self, rules: &PassRules, name: &str) -> Result<u64> {
-        let (originals, copies) = self.histories(name).await?;
+        let (originals, copies) = self.versions_on_both_sides(name).await?;
         let plan = plan(rules, &originals, &copies, now_ms());
         if self.options.dry_run {
             return Ok(plan.removals.len() as u64);
@@ -635,7 +654,7 @@ impl Mirror {
 
         self.source.check_restore_reviewed().await?;
         self.destination
-            .apply(rules, name, &plan.removals, &self.source)
+            .apply_changes(rules, name, &plan.removals, &self.source)
             .await?;
         Ok(plan.removals.len() as u64)
     }

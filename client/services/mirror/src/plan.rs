@@ -5,11 +5,11 @@ use std::collections::HashMap;
 use wmall_proto::rpc::Condition;
 use wmall_proto::versions::{LockMode, ObjectLock, Properties};
 
-use crate::object::{DestinationChange, MAX_VERSIONS, SideStatus, Version};
+use crate::object::{DestinationChange, MAX_COMPARED_VERSIONS, SideStatus, Version};
 use crate::summary::Omissions;
 
 /// A retention that ends sooner than this is not copied, because it could expire during the copy.
-const MIN_RETENTION_MS: u64 = 10_000;
+const MIN_REMAINING_RETENTION_MS: u64 = 10_000;
 
 /// What a mirror does where the destination has newer data than the source.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -106,9 +106,9 @@ pub(crate) fn plan(
         plan: NamePlan::default(),
     };
     if rules.source.has_history && rules.destination.has_history {
-        planner.plan_history(originals, copies);
+        planner.plan_all_versions(originals, copies);
     } else {
-        planner.plan_current(originals, copies);
+        planner.plan_current_version(originals, copies);
     }
     planner.plan
 }
@@ -154,7 +154,7 @@ impl Planner<'_> {
 
     /// Plans the changes to an object's current version only. Used when the source or the
     /// destination does not keep older versions.
-    fn plan_current(&mut self, originals: &[Version], copies: &[Version]) {
+    fn plan_current_version(&mut self, originals: &[Version], copies: &[Version]) {
         let noncurrent = originals
             .iter()
             .skip(1)
@@ -166,7 +166,7 @@ impl Planner<'_> {
             current_object_version(copies),
         ) {
             (Some(original), Some(copy)) if copy.has_content_of(original) => {
-                self.keep_and_relabel(original, copy)
+                self.keep_copy_and_update_properties(original, copy)
             }
             (Some(original), Some(copy))
                 if copy.written_ms() > original.written_ms()
@@ -176,15 +176,16 @@ impl Planner<'_> {
             }
             (Some(original), _) => self.add_as_latest_version(original, copies),
             (None, Some(copy)) if self.rules.deletes => {
-                self.remove(copy, DestinationChange::Remove)
+                self.plan_removal(copy, DestinationChange::Remove)
             }
             (None, _) => {}
         }
     }
 
-    fn plan_history(&mut self, originals: &[Version], copies: &[Version]) {
+    fn plan_all_versions(&mut self, originals: &[Version], copies: &[Version]) {
         let mut surplus = HashMap::<_, _>::from_iter(copies.iter().map(|copy| (copy.origin, copy)));
-        let (originals, beyond_limit) = originals.split_at(originals.len().min(MAX_VERSIONS));
+        let (originals, beyond_limit) =
+            originals.split_at(originals.len().min(MAX_COMPARED_VERSIONS));
         self.plan.omitted.versions += beyond_limit.len() as u64;
 
         // Versions are normally matched by their write time, `origin`. A copy made before
@@ -209,7 +210,7 @@ impl Planner<'_> {
             match copy.filter(|copy| copy.has_content_of(original)) {
                 Some(copy) => {
                     surplus.remove(&copy.origin);
-                    self.keep_and_relabel(original, copy);
+                    self.keep_copy_and_update_properties(original, copy);
                 }
                 // This delete marker would hide the destination's current object, but the source
                 // was restored from a backup. A user may have undeleted the object after that
@@ -228,7 +229,7 @@ impl Planner<'_> {
                 None if hides && self.rules.if_newer != IfNewer::Keep => {}
                 None => {
                     surplus.remove(&original.origin);
-                    self.add(original.clone(), Condition::None);
+                    self.plan_added_version(original.clone(), Condition::None);
                 }
             }
         }
@@ -238,18 +239,18 @@ impl Planner<'_> {
             .iter()
             .filter(|copy| copy.origin >= oldest && surplus.contains_key(&copy.origin))
         {
-            self.plan_surplus_version(copy, originals);
+            self.plan_destination_only_version(copy, originals);
         }
 
         if !self.rules.deletes_versions {
-            self.hide_surplus(originals, copies);
+            self.hide_destination_only_object(originals, copies);
         }
     }
 
     /// Handles a current object in the destination that is newer than every version in the source,
     /// which has deleted it or lost it in a restore. If the rules allow, turns it into a noncurrent
     /// version.
-    fn hide_surplus(&mut self, originals: &[Version], copies: &[Version]) {
+    fn hide_destination_only_object(&mut self, originals: &[Version], copies: &[Version]) {
         let is_surplus = |copy: &&Version| {
             originals
                 .first()
@@ -268,7 +269,7 @@ impl Planner<'_> {
             Some(_) => self.record_conflict(copy),
             None if !self.rules.deletes => {}
             None if self.is_protected_as_newer(copy, originals) => self.record_conflict(copy),
-            None => self.remove(copy, DestinationChange::Remove),
+            None => self.plan_removal(copy, DestinationChange::Remove),
         }
     }
 
@@ -278,7 +279,7 @@ impl Planner<'_> {
     }
 
     /// Decides whether to delete a version that only the destination has.
-    fn plan_surplus_version(&mut self, copy: &Version, originals: &[Version]) {
+    fn plan_destination_only_version(&mut self, copy: &Version, originals: &[Version]) {
         let lock = copy.properties.lock;
         let is_locked = lock.legal_hold
             || lock
@@ -302,11 +303,11 @@ impl Planner<'_> {
 
             Some(_) if is_locked && self.rules.enforces_locks => self.plan.omitted.removals += 1,
             _ if self.is_protected_as_newer(copy, originals) => self.record_conflict(copy),
-            _ => self.remove(copy, DestinationChange::Delete),
+            _ => self.plan_removal(copy, DestinationChange::Delete),
         }
     }
 
-    fn remove(&mut self, copy: &Version, change: fn(Version) -> DestinationChange) {
+    fn plan_removal(&mut self, copy: &Version, change: fn(Version) -> DestinationChange) {
         if self.may_be_lost_in_source_restore(copy) {
             self.record_conflict(copy);
         } else {
@@ -327,7 +328,7 @@ impl Planner<'_> {
             .first()
             .map_or(Condition::Absent, Version::unchanged_condition);
 
-        self.add(
+        self.plan_added_version(
             Version {
                 origin,
                 ..original.clone()
@@ -336,7 +337,7 @@ impl Planner<'_> {
         );
     }
 
-    fn add(&mut self, mut original: Version, condition: Condition) {
+    fn plan_added_version(&mut self, mut original: Version, condition: Condition) {
         original.properties = self.storable_properties(&original);
         self.plan
             .changes
@@ -345,7 +346,7 @@ impl Planner<'_> {
 
     fn without_expiring_retention(&self, mut lock: ObjectLock) -> ObjectLock {
         lock.retention
-            .take_if(|retention| !retention.binds(self.now_ms + MIN_RETENTION_MS, false));
+            .take_if(|retention| !retention.binds(self.now_ms + MIN_REMAINING_RETENTION_MS, false));
         lock
     }
 
@@ -364,7 +365,7 @@ impl Planner<'_> {
 
     /// Records that `copy` has the content of `original`, and plans any update of its tags and
     /// lock.
-    fn keep_and_relabel(&mut self, original: &Version, copy: &Version) {
+    fn keep_copy_and_update_properties(&mut self, original: &Version, copy: &Version) {
         let held = &copy.properties;
         let mut wanted = Properties {
             parts: held.parts.clone(),

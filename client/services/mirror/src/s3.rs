@@ -16,18 +16,19 @@ use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::{ErrorCode, codec};
 
 use crate::listing::pair_by_name;
-use crate::object::{Content, ListingEntry, Object, Result, Version, cid_of, error};
-use crate::s3_foreign::{MAX_RETRIES, RETRY_TIMEOUT, RawS3Client, lock_of};
+use crate::object::{ContentStream, ListingEntry, Object, Result, Version, cid_of, client_error};
+use crate::s3_foreign::{MAX_RETRIES, RETRY_TIMEOUT, RawS3Client, parse_object_lock_headers};
 use crate::s3_format::{
-    INTERNAL_DIRECTORY, foreign_attributes, name_to_s3_key, native_attributes, s3_key_to_name,
+    INTERNAL_DIRECTORY, attributes_from_s3_headers, name_to_s3_key, s3_key_to_name,
+    to_native_s3_headers,
 };
-use crate::s3_responses::{Connector, RawHeaders};
+use crate::s3_responses::{RawHeaders, ResponseAdapterConnector};
 
 /// Bytes per request. An upload uses larger parts if it would need more than `MAX_PARTS`.
 pub(crate) const PART_BYTES: u64 = 8 << 20;
 const MAX_PARTS: u64 = 10_000;
 /// Encoded attributes up to this size are stored as user metadata, and larger ones as an object.
-const MAX_INLINE_BYTES: usize = 600;
+const MAX_INLINE_ATTRIBUTES_BYTES: usize = 600;
 const MAX_INTERNAL_OBJECT_BYTES: usize = 32 << 20;
 const MAX_KEY_BYTES: usize = 1024;
 const SETTINGS_FILE: &str = "bucket.json";
@@ -66,7 +67,7 @@ fn to_client_error(why: object_store::Error) -> ClientError {
             "check that the service runs and has the bucket, and check AWS_REGION and AWS_ENDPOINT_URL, also its http or https",
         ),
     };
-    error(code, format!("S3: {why}"), hint)
+    client_error(code, format!("S3: {why}"), hint)
 }
 
 fn none_if_not_found<T>(result: object_store::Result<T>) -> Result<Option<T>> {
@@ -76,12 +77,12 @@ fn none_if_not_found<T>(result: object_store::Result<T>) -> Result<Option<T>> {
     }
 }
 
-fn path(key: String) -> Result<Path> {
+fn parse_s3_path(key: String) -> Result<Path> {
     Path::parse(key).map_err(|why| to_client_error(why.into()))
 }
 
 pub(crate) fn corruption_error(what: &str) -> ClientError {
-    error(
+    client_error(
         ErrorCode::Corrupt,
         format!("{what} on the S3 service is damaged"),
         "mirror it again from a cluster",
@@ -89,7 +90,7 @@ pub(crate) fn corruption_error(what: &str) -> ClientError {
 }
 
 /// Returns the directory of a nested mirror if `name` is that mirror's settings file.
-pub(crate) fn nested_mirror(name: &str) -> Option<&str> {
+pub(crate) fn nested_mirror_directory(name: &str) -> Option<&str> {
     name.strip_suffix(&format!("/{INTERNAL_DIRECTORY}/{SETTINGS_FILE}"))
 }
 
@@ -121,7 +122,7 @@ impl S3Bucket {
             .iter()
             .all(|key| builder.get_config_value(key).is_none())
         {
-            return Err(error(
+            return Err(client_error(
                 ErrorCode::Denied,
                 "there are no credentials for the S3 service",
                 CREDENTIALS_HINT,
@@ -141,7 +142,7 @@ impl S3Bucket {
             url.strip_prefix("https://").or(url.strip_prefix("http://"))
         });
         let Some(host) = host.filter(|host| is_plain(host) && is_plain(bucket)) else {
-            return Err(error(
+            return Err(client_error(
                 ErrorCode::BadRequest,
                 "the S3 bucket's name or AWS_ENDPOINT_URL is invalid",
                 "use the forms s3://BUCKET/PREFIX and https://HOST:PORT",
@@ -151,7 +152,7 @@ impl S3Bucket {
         let label = format!("s3://{bucket}/{prefix} at {}", host.trim_end_matches('/'));
         let builder = builder
             .with_bucket_name(bucket)
-            .with_http_connector(Connector)
+            .with_http_connector(ResponseAdapterConnector)
             .with_allow_http(
                 endpoint
                     .as_ref()
@@ -198,7 +199,7 @@ impl S3Bucket {
 
     /// Returns `prefix` relative to the mirror's root directory, or an empty string if there is no
     /// mirror.
-    fn directory(&self) -> &str {
+    fn prefix_within_mirror(&self) -> &str {
         self.root().map_or("", |root| &self.prefix[root.len()..])
     }
 
@@ -211,22 +212,24 @@ impl S3Bucket {
 
     /// Returns the path of a name's current object.
     pub(crate) fn object_path(&self, name: &str) -> Result<Path> {
-        path(format!("{}{}", self.prefix, name_to_s3_key(name)))
+        parse_s3_path(format!("{}{}", self.prefix, name_to_s3_key(name)))
     }
 
     /// Returns the path of the record that lists a name's versions.
-    pub(crate) fn record_path(&self, name: &str) -> Result<Path> {
-        path(self.records_prefix() + &name_to_s3_key(name))
+    pub(crate) fn version_record_path(&self, name: &str) -> Result<Path> {
+        parse_s3_path(self.records_prefix() + &name_to_s3_key(name))
     }
 
     fn records_prefix(&self) -> String {
-        self.internal_key(&format!("names/{}", self.directory()))
+        self.internal_key(&format!("names/{}", self.prefix_within_mirror()))
     }
 
     /// Returns the path of a noncurrent version's content.
-    pub(crate) fn archive_path(&self, name: &str, origin: u64) -> Result<Path> {
-        let hash = blake3::hash(format!("{}{}", self.directory(), name_to_s3_key(name)).as_bytes());
-        path(self.internal_key(&format!("versions/{hash}-{origin}")))
+    pub(crate) fn archived_version_path(&self, name: &str, origin: u64) -> Result<Path> {
+        let hash = blake3::hash(
+            format!("{}{}", self.prefix_within_mirror(), name_to_s3_key(name)).as_bytes(),
+        );
+        parse_s3_path(self.internal_key(&format!("versions/{hash}-{origin}")))
     }
 
     pub(crate) async fn read_internal(&self, path: &Path) -> Result<Option<Bytes>> {
@@ -241,7 +244,7 @@ impl S3Bucket {
 
     pub(crate) async fn write_internal(&self, path: &Path, bytes: Vec<u8>) -> Result<()> {
         if bytes.len() > MAX_INTERNAL_OBJECT_BYTES {
-            return Err(error(
+            return Err(client_error(
                 ErrorCode::OutOfBounds,
                 "the copy has too many versions of this name",
                 "expire old versions, and mirror with --delete",
@@ -256,7 +259,7 @@ impl S3Bucket {
     }
 
     fn list_under(&self, prefix: String) -> BoxStream<'_, Result<ListingEntry>> {
-        let all = stream::iter([path(prefix.clone())])
+        let all = stream::iter([parse_s3_path(prefix.clone())])
             .map_ok(|prefix| self.store.list(Some(&prefix)).map_err(to_client_error))
             .try_flatten();
         all.try_filter_map(move |meta| {
@@ -305,7 +308,7 @@ impl S3Bucket {
     /// Reads the metadata of the object at `location`, or returns `None` if it does not exist. The
     /// S3 service's own Object Lock settings are included only if the object was not written by a
     /// mirror.
-    pub(crate) async fn describe(&self, location: &Path) -> Result<Option<Version>> {
+    pub(crate) async fn head_object(&self, location: &Path) -> Result<Option<Version>> {
         let head = GetOptions {
             head: true,
             ..GetOptions::default()
@@ -341,11 +344,11 @@ impl S3Bucket {
 
         let Some(cid) = user_metadata(CID_METADATA_KEY) else {
             let RawHeaders(headers) = head.extensions.get().cloned().unwrap_or_default();
-            object.attributes = Some(foreign_attributes(
+            object.attributes = Some(attributes_from_s3_headers(
                 object.s3_etag.as_deref().unwrap_or_default(),
                 &headers,
             ));
-            version.properties.lock = lock_of(&headers);
+            version.properties.lock = parse_object_lock_headers(&headers);
             return Ok(Some(version));
         };
 
@@ -375,10 +378,10 @@ impl S3Bucket {
     }
 
     fn attributes_path(&self, hash: &str) -> Result<Path> {
-        path(self.internal_key(&format!("attributes/{hash}")))
+        parse_s3_path(self.internal_key(&format!("attributes/{hash}")))
     }
 
-    pub(crate) fn read(&self, object: &Object) -> Content<'_> {
+    pub(crate) fn read(&self, object: &Object) -> ContentStream<'_> {
         let Object {
             size,
             s3_etag,
@@ -402,11 +405,15 @@ impl S3Bucket {
 
     /// Builds the S3 metadata of a copy. Attributes that are too large for it are uploaded as a
     /// separate object.
-    async fn metadata(&self, origin: u64, object: &Object) -> Result<object_store::Attributes> {
+    async fn build_object_metadata(
+        &self,
+        origin: u64,
+        object: &Object,
+    ) -> Result<object_store::Attributes> {
         let mut all = object
             .attributes
             .as_ref()
-            .map(native_attributes)
+            .map(to_native_s3_headers)
             .unwrap_or_default();
         let mut set = |name: &'static str, value: String| {
             drop(all.insert(Attribute::Metadata(name.into()), value.into()))
@@ -419,7 +426,7 @@ impl S3Bucket {
         set(CHUNK_SIZE_METADATA_KEY, object.chunk_size.to_string());
 
         match object.attributes.as_ref().map(codec::encode) {
-            Some(bytes) if bytes.len() <= MAX_INLINE_BYTES => {
+            Some(bytes) if bytes.len() <= MAX_INLINE_ATTRIBUTES_BYTES => {
                 set(ATTRIBUTES_METADATA_KEY, BASE64.encode(&bytes))
             }
             Some(bytes) => {
@@ -439,9 +446,9 @@ impl S3Bucket {
         path: &Path,
         origin: u64,
         object: &Object,
-        content: Content<'_>,
+        content: ContentStream<'_>,
     ) -> Result<()> {
-        let metadata = self.metadata(origin, object).await?;
+        let metadata = self.build_object_metadata(origin, object).await?;
         if object.size <= PART_BYTES {
             let payload = PutPayload::from_iter(content.try_collect::<Vec<_>>().await?);
             self.store
@@ -478,13 +485,13 @@ impl S3Bucket {
             return Ok(());
         }
 
-        self.invalidate(path).await?;
+        self.invalidate_damaged_copy(path).await?;
         Err(corruption_error("the new copy"))
     }
 
     /// Overwrites a damaged copy with an empty object that has an invalid CID, so that it cannot
     /// pass for a good copy. The mirror may lack the right to delete it.
-    pub(crate) async fn invalidate(&self, path: &Path) -> Result<()> {
+    pub(crate) async fn invalidate_damaged_copy(&self, path: &Path) -> Result<()> {
         let invalid = object_store::Attributes::from_iter([(
             Attribute::Metadata(CID_METADATA_KEY.into()),
             "damaged",
@@ -503,7 +510,7 @@ impl S3Bucket {
 
 /// Splits content into parts of exactly `size` bytes, as some services require. The last part may
 /// be shorter.
-fn split_into_parts(content: Content<'_>, size: usize) -> BoxStream<'_, Result<PutPayload>> {
+fn split_into_parts(content: ContentStream<'_>, size: usize) -> BoxStream<'_, Result<PutPayload>> {
     stream::try_unfold(
         (content.fuse(), Bytes::new()),
         move |(mut content, mut rest)| async move {

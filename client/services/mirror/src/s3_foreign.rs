@@ -17,8 +17,8 @@ use wmall_client_store::ClientError;
 use wmall_proto::ErrorCode;
 use wmall_proto::versions::{DefaultRetention, LockMode, ObjectLock, Retention, Tags, Versioning};
 
-use crate::object::{Result, error};
-use crate::s3_responses::Connector;
+use crate::object::{Result, client_error};
+use crate::s3_responses::ResponseAdapterConnector;
 
 const QUERY_ESCAPE_SET: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
@@ -34,8 +34,8 @@ pub(crate) const MAX_RETRIES: usize = 5;
 pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 
-fn unavailable(why: impl std::fmt::Display) -> ClientError {
-    error(
+fn unavailable_error(why: impl std::fmt::Display) -> ClientError {
+    client_error(
         ErrorCode::Unavailable,
         format!("S3: {why}"),
         "check that the service runs, and try again",
@@ -49,7 +49,7 @@ fn parse_mode(name: &str) -> Option<LockMode> {
 }
 
 /// Returns the lock that the headers of an object show.
-pub(crate) fn lock_of(headers: &HeaderMap) -> ObjectLock {
+pub(crate) fn parse_object_lock_headers(headers: &HeaderMap) -> ObjectLock {
     let header = |name| {
         headers
             .get(format!("x-amz-object-lock-{name}"))?
@@ -185,7 +185,7 @@ impl RawS3Client {
         }
 
         Ok(Self {
-            http: Connector.connect(&options)?,
+            http: ResponseAdapterConnector.connect(&options)?,
             credentials: store.credentials().clone(),
             region,
             bucket_url,
@@ -208,7 +208,7 @@ impl RawS3Client {
         match response? {
             (StatusCode::OK, body) => quick_xml::de::from_reader(&body[..])
                 .map(Some)
-                .map_err(unavailable),
+                .map_err(unavailable_error),
             (StatusCode::FORBIDDEN, _) => Ok(None),
             _ => Ok(Some(T::default())),
         }
@@ -220,20 +220,28 @@ impl RawS3Client {
             .credentials
             .get_credential()
             .await
-            .map_err(unavailable)?;
+            .map_err(unavailable_error)?;
         let mut request = hyper::Request::get(format!("{}/{target}", self.bucket_url))
             .body(HttpRequestBody::empty())
-            .map_err(unavailable)?;
+            .map_err(unavailable_error)?;
         AwsAuthorizer::new(&credential, "s3", &self.region)
             .try_authorize(&mut request, None)
-            .map_err(unavailable)?;
+            .map_err(unavailable_error)?;
 
-        let response = self.http.execute(request).await.map_err(unavailable)?;
+        let response = self
+            .http
+            .execute(request)
+            .await
+            .map_err(unavailable_error)?;
         let status = response.status();
-        let body = response.into_body().bytes().await.map_err(unavailable)?;
+        let body = response
+            .into_body()
+            .bytes()
+            .await
+            .map_err(unavailable_error)?;
         match status.as_u16() {
             200 | 400..=405 | 501 => Ok((status, body)),
-            _ => Err(unavailable(status)),
+            _ => Err(unavailable_error(status)),
         }
     }
 
@@ -331,7 +339,7 @@ mod tests {
     use super::*;
 
     /// Reads a bucket's versioning from a mock service that responds with `statuses` in order.
-    async fn versioning(statuses: &[u16]) -> (Versioning, bool) {
+    async fn read_versioning_from_mock(statuses: &[u16]) -> (Versioning, bool) {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = format!("http://{}", listener.local_addr().unwrap());
         let serving = async {
@@ -364,12 +372,24 @@ mod tests {
     #[tokio::test]
     async fn versioning_lookup_handles_busy_and_denied() {
         assert_eq!(
-            versioning(&[503, 404, 429, 200]).await,
+            read_versioning_from_mock(&[503, 404, 429, 200]).await,
             (Versioning::Enabled, true)
         );
-        assert_eq!(versioning(&[501, 501]).await, (Versioning::Off, true));
-        assert_eq!(versioning(&[404, 403]).await, (Versioning::Off, false));
-        assert_eq!(versioning(&[403, 200]).await, (Versioning::Enabled, false));
-        assert_eq!(versioning(&[403, 501]).await, (Versioning::Off, true));
+        assert_eq!(
+            read_versioning_from_mock(&[501, 501]).await,
+            (Versioning::Off, true)
+        );
+        assert_eq!(
+            read_versioning_from_mock(&[404, 403]).await,
+            (Versioning::Off, false)
+        );
+        assert_eq!(
+            read_versioning_from_mock(&[403, 200]).await,
+            (Versioning::Enabled, false)
+        );
+        assert_eq!(
+            read_versioning_from_mock(&[403, 501]).await,
+            (Versioning::Off, true)
+        );
     }
 }

@@ -16,7 +16,7 @@ const ESCAPE_PREFIX: &str = ".wmall-";
 const USER_METADATA_PREFIX: &str = "x-amz-meta-";
 /// Maximum total size of an object's headers that are also stored as ordinary S3 headers, for other
 /// S3 clients to read. S3 allows only 2 KiB of user metadata, and the mirror needs part of that.
-const MAX_NATIVE_BYTES: usize = 900;
+const MAX_NATIVE_HEADER_BYTES: usize = 900;
 const CONTENT_HEADERS: [(&str, Attribute); 5] = [
     ("cache-control", Attribute::CacheControl),
     ("content-disposition", Attribute::ContentDisposition),
@@ -60,7 +60,7 @@ pub(crate) fn s3_key_to_name(key: &str) -> Option<String> {
 
 /// Selects the content headers and user metadata to store as ordinary S3 headers, so that S3
 /// clients other than the mirror can read them.
-pub(crate) fn native_attributes(attributes: &Attributes) -> object_store::Attributes {
+pub(crate) fn to_native_s3_headers(attributes: &Attributes) -> object_store::Attributes {
     let mut all = object_store::Attributes::new();
     let mut bytes = 0;
     for (name, value) in &attributes.headers {
@@ -77,7 +77,7 @@ pub(crate) fn native_attributes(attributes: &Attributes) -> object_store::Attrib
             .filter(is_token)
             .filter(|name| !name.starts_with("wmall-"));
         let fits = value.iter().all(|byte| (b' '..=b'~').contains(byte))
-            && bytes + name.len() + value.len() <= MAX_NATIVE_BYTES;
+            && bytes + name.len() + value.len() <= MAX_NATIVE_HEADER_BYTES;
 
         if let Some(attribute) = of_content
             .or(of_user.map(|name| Attribute::Metadata(name.to_string().into())))
@@ -96,7 +96,7 @@ pub(crate) fn native_attributes(attributes: &Attributes) -> object_store::Attrib
 
 /// Builds the attributes of an object that was not written by a mirror, from its ETag and its S3
 /// response headers.
-pub(crate) fn foreign_attributes(etag: &str, response: &hyper::HeaderMap) -> Attributes {
+pub(crate) fn attributes_from_s3_headers(etag: &str, response: &hyper::HeaderMap) -> Attributes {
     let is_stored = |name: &str| {
         name == "expires"
             || name.starts_with(USER_METADATA_PREFIX)

@@ -27,7 +27,7 @@ pub(crate) struct S3VersionHistory<'a> {
 impl<'a> S3VersionHistory<'a> {
     pub(crate) async fn of_source(bucket: &'a S3Bucket, name: &'a str) -> Result<Self> {
         let path = bucket.object_path(name)?;
-        let mut current = bucket.describe(&path).await?;
+        let mut current = bucket.head_object(&path).await?;
 
         if let Some(version) = current.as_mut().filter(|_| !bucket.is_mirror()) {
             let tags = bucket.service.tags(&path).await?;
@@ -38,7 +38,7 @@ impl<'a> S3VersionHistory<'a> {
     }
 
     pub(crate) async fn of_destination(bucket: &'a S3Bucket, name: &'a str) -> Result<Self> {
-        let current = match bucket.describe(&bucket.object_path(name)?).await {
+        let current = match bucket.head_object(&bucket.object_path(name)?).await {
             Err(why) if why.code() == ErrorCode::Corrupt => None,
             shown => shown?,
         };
@@ -58,7 +58,7 @@ impl<'a> S3VersionHistory<'a> {
             saved_record: None,
             versions: Vec::new(),
         };
-        let record = bucket.record_path(name)?;
+        let record = bucket.version_record_path(name)?;
         if bucket.is_mirror() {
             this.saved_record = bucket.read_internal(&record).await?.map(Vec::from);
         }
@@ -73,8 +73,9 @@ impl<'a> S3VersionHistory<'a> {
             match (&version.object, twin) {
                 (None, _) => {}
                 (Some(object), _) if entry.archived => {
-                    version.object =
-                        Some(object.with_s3_path(&bucket.archive_path(name, version.origin)?))
+                    version.object = Some(
+                        object.with_s3_path(&bucket.archived_version_path(name, version.origin)?),
+                    )
                 }
                 (Some(_), Some(twin)) => version.object = twin.object,
                 // The object was replaced, or the service has expired it.
@@ -124,7 +125,7 @@ impl<'a> S3VersionHistory<'a> {
         if result.is_ok() {
             result = Box::pin(self.publish_latest()).await;
         }
-        result.and(self.save().await)
+        result.and(self.save_version_record().await)
     }
 
     async fn apply_change(
@@ -153,7 +154,7 @@ impl<'a> S3VersionHistory<'a> {
             DestinationChange::Remove(copy) | DestinationChange::Delete(copy) => {
                 if keeps_history && copy.object.is_some() {
                     self.bucket
-                        .remove(&self.bucket.archive_path(self.name, copy.origin)?)
+                        .remove(&self.bucket.archived_version_path(self.name, copy.origin)?)
                         .await?;
                 }
                 self.versions
@@ -176,7 +177,7 @@ impl<'a> S3VersionHistory<'a> {
             let path = if is_latest {
                 self.object_path.clone()
             } else {
-                self.bucket.archive_path(self.name, origin)?
+                self.bucket.archived_version_path(self.name, origin)?
             };
             if is_latest && keeps_history {
                 self.archive_current().await?;
@@ -211,7 +212,9 @@ impl<'a> S3VersionHistory<'a> {
             return Ok(());
         };
 
-        let path = self.bucket.archive_path(self.name, version.origin)?;
+        let path = self
+            .bucket
+            .archived_version_path(self.name, version.origin)?;
         match self
             .bucket
             .write(&path, version.origin, &object, self.bucket.read(&object))
@@ -228,13 +231,15 @@ impl<'a> S3VersionHistory<'a> {
                     && Some(cid_of(self.bucket.read(&object), object.chunk_size).await?)
                         != object.cid =>
             {
-                self.bucket.invalidate(&self.object_path).await?;
+                self.bucket
+                    .invalidate_damaged_copy(&self.object_path)
+                    .await?;
                 return Err(why);
             }
             Err(why) => return Err(why),
         }
 
-        self.save().await
+        self.save_version_record().await
     }
 
     /// Writes the latest version to the object's own S3 key, or deletes that key if the latest
@@ -267,8 +272,8 @@ impl<'a> S3VersionHistory<'a> {
     /// Writes the JSON record that lists the object's versions, or deletes it if no version is
     /// left. No record is created for an object with only a current version and no properties, such
     /// as tags or a lock.
-    async fn save(&mut self) -> Result<()> {
-        let path = self.bucket.record_path(self.name)?;
+    async fn save_version_record(&mut self) -> Result<()> {
+        let path = self.bucket.version_record_path(self.name)?;
         let is_plain = |version: &Version| {
             version.object.is_some()
                 && !self.is_archived(version)

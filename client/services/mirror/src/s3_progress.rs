@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 const PROGRESS_STEP_BYTES: usize = 16 << 10;
 const MAX_RESPONSE_BYTES: usize = 32 << 20;
 
-fn stalled(limit: Duration) -> HttpError {
+fn stall_timeout_error(limit: Duration) -> HttpError {
     HttpError::new(
         HttpErrorKind::Timeout,
         std::io::Error::other(format!("no progress for {limit:?}")),
@@ -62,7 +62,7 @@ pub(crate) async fn send_with_stall_timeout(
         if std::mem::replace(&mut position, sending) != sending {
             moved_at = Instant::now();
         } else if moved_at.elapsed() >= limit {
-            return Err(stalled(limit));
+            return Err(stall_timeout_error(limit));
         }
     };
 
@@ -70,7 +70,7 @@ pub(crate) async fn send_with_stall_timeout(
     let mut whole = Vec::new();
     while let Some(frame) = timeout(limit, frames.try_next())
         .await
-        .map_err(|_| stalled(limit))??
+        .map_err(|_| stall_timeout_error(limit))??
     {
         whole.extend_from_slice(&frame);
         if whole.len() > MAX_RESPONSE_BYTES {
@@ -93,11 +93,11 @@ mod tests {
     use super::*;
 
     const MIB: usize = 1 << 20;
-    const LIMIT: Duration = Duration::from_secs(3);
+    const TEST_STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
-    /// Uploads 64 MiB to a server that needs twice `LIMIT` to read them all, and that stops reading
+    /// Uploads 64 MiB to a server that needs twice `TEST_STALL_TIMEOUT` to read them all, and that stops reading
     /// after `max_mib` MiB.
-    async fn upload(max_mib: usize) -> Result<(), HttpErrorKind> {
+    async fn upload_to_slow_server(max_mib: usize) -> Result<(), HttpErrorKind> {
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.set_recv_buffer_size(256 << 10).unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -107,7 +107,7 @@ mod tests {
             let (mut stream, _) = listener.accept().await.unwrap();
             for _ in 0..max_mib {
                 stream.read_exact(&mut vec![0; MIB]).await.unwrap();
-                tokio::time::sleep(LIMIT / 32).await;
+                tokio::time::sleep(TEST_STALL_TIMEOUT / 32).await;
             }
             if max_mib == 64 {
                 stream
@@ -127,14 +127,16 @@ mod tests {
             .body(vec![0; 64 * MIB].into())
             .unwrap();
 
-        let (result, _stream) =
-            tokio::join!(send_with_stall_timeout(&client, request, LIMIT), serving);
+        let (result, _stream) = tokio::join!(
+            send_with_stall_timeout(&client, request, TEST_STALL_TIMEOUT),
+            serving
+        );
         result.map(drop).map_err(|error| error.kind())
     }
 
     #[tokio::test]
     async fn slow_upload_finishes_and_stalled_upload_times_out() {
-        assert_eq!(upload(64).await, Ok(()));
-        assert_eq!(upload(1).await, Err(HttpErrorKind::Timeout));
+        assert_eq!(upload_to_slow_server(64).await, Ok(()));
+        assert_eq!(upload_to_slow_server(1).await, Err(HttpErrorKind::Timeout));
     }
 }

@@ -23,9 +23,9 @@ const STALL_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 pub(crate) struct RawHeaders(pub(crate) hyper::HeaderMap);
 
 #[derive(Debug)]
-pub(crate) struct Connector;
+pub(crate) struct ResponseAdapterConnector;
 
-impl HttpConnector for Connector {
+impl HttpConnector for ResponseAdapterConnector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(HttpClient::new(ResponseAdapter(
             ReqwestConnector::default().connect(&options.clone().with_timeout_disabled())?,

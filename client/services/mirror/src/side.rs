@@ -8,7 +8,7 @@ use wmall_proto::health::MirrorReport;
 
 use crate::cluster::ClusterBucket;
 use crate::object::{
-    Content, DestinationChange, ListingEntry, Object, PrepareOptions, Result, SideStatus,
+    ContentStream, DestinationChange, ListingEntry, Object, PrepareOptions, Result, SideStatus,
     SourceReader, Version,
 };
 use crate::plan::PassRules;
@@ -17,11 +17,11 @@ use crate::s3_history::S3VersionHistory;
 
 /// A bucket, or a directory in one.
 pub struct Side {
-    store: Store,
+    store: BucketBackend,
     pub(crate) label: String,
 }
 
-enum Store {
+enum BucketBackend {
     Cluster(ClusterBucket),
     S3(Box<S3Bucket>),
 }
@@ -44,7 +44,7 @@ impl Side {
         let prefix = with_trailing_slash(prefix);
         let label = format!("{:.8}:{bucket}/{prefix}", client.status().await?.cluster);
         Ok(Self {
-            store: Store::Cluster(ClusterBucket::new(client, bucket, prefix)),
+            store: BucketBackend::Cluster(ClusterBucket::new(client, bucket, prefix)),
             label,
         })
     }
@@ -58,57 +58,63 @@ impl Side {
         let side = S3Bucket::from_env(bucket, with_trailing_slash(prefix))?;
         Ok(Self {
             label: side.label.clone(),
-            store: Store::S3(side.into()),
+            store: BucketBackend::S3(side.into()),
         })
     }
 
     pub(crate) fn is_s3(&self) -> bool {
-        matches!(self.store, Store::S3(_))
+        matches!(self.store, BucketBackend::S3(_))
     }
 
-    pub(crate) async fn report(&self, name: &str, report: MirrorReport) -> Result<()> {
+    pub(crate) async fn send_mirror_report(&self, name: &str, report: MirrorReport) -> Result<()> {
         match &self.store {
-            Store::Cluster(side) => side.report(name, report).await,
-            Store::S3(_) => Ok(()),
+            BucketBackend::Cluster(side) => side.send_mirror_report(name, report).await,
+            BucketBackend::S3(_) => Ok(()),
         }
     }
 
     pub(crate) async fn check_restore_reviewed(&self) -> Result<()> {
         match &self.store {
-            Store::Cluster(side) => side.client.check_reviewed().await,
-            Store::S3(_) => Ok(()),
+            BucketBackend::Cluster(side) => side.client.ensure_metadata_restore_reviewed().await,
+            BucketBackend::S3(_) => Ok(()),
         }
     }
 
     pub(crate) async fn unreconciled_before_ms(&self, mirror: Option<&str>) -> Result<u64> {
         match &self.store {
-            Store::Cluster(side) => side.unreconciled_before_ms(mirror).await,
-            Store::S3(_) => Ok(0),
+            BucketBackend::Cluster(side) => side.unreconciled_before_ms(mirror).await,
+            BucketBackend::S3(_) => Ok(0),
         }
     }
 
     /// Returns the state of a source.
-    pub(crate) async fn status(&self) -> Result<SideStatus> {
+    pub(crate) async fn source_status(&self) -> Result<SideStatus> {
         match &self.store {
-            Store::Cluster(side) => side.source_status().await,
-            Store::S3(side) => side.source_status().await,
+            BucketBackend::Cluster(side) => side.source_status().await,
+            BucketBackend::S3(side) => side.source_status().await,
         }
     }
 
     /// Creates a missing bucket of a cluster, updates the keyring, and returns the state of a destination.
-    pub(crate) async fn prepare(&self, wanted: &PrepareOptions<'_>) -> Result<SideStatus> {
+    pub(crate) async fn prepare_as_destination(
+        &self,
+        wanted: &PrepareOptions<'_>,
+    ) -> Result<SideStatus> {
         match &self.store {
-            Store::Cluster(side) => side.prepare(wanted).await,
-            Store::S3(side) => side.prepare(wanted).await,
+            BucketBackend::Cluster(side) => side.prepare_as_destination(wanted).await,
+            BucketBackend::S3(side) => side.prepare_as_destination(wanted).await,
         }
     }
 
-    pub(crate) async fn is_protected(&self, status: &SideStatus) -> bool {
+    pub(crate) async fn is_protected_by_versioning(&self, status: &SideStatus) -> bool {
         match &self.store {
-            Store::Cluster(_) => status.settings.versioning.protects(&status.settings.rules),
-            Store::S3(side) => matches!(
+            BucketBackend::Cluster(_) => status
+                .settings
+                .versioning
+                .locks_new_objects(&status.settings.rules),
+            BucketBackend::S3(side) => matches!(
                 side.service.versioning().await,
-                Ok(known) if known.versioning.protects(&Default::default())
+                Ok(known) if known.versioning.locks_new_objects(&Default::default())
             ),
         }
     }
@@ -120,45 +126,49 @@ impl Side {
         status: &SideStatus,
     ) -> Result<Option<u64>> {
         match &self.store {
-            Store::S3(side) if !side.is_mirror() => side.count_foreign_versions(status).await,
+            BucketBackend::S3(side) if !side.is_mirror() => {
+                side.count_foreign_versions(status).await
+            }
             _ => Ok(Some(0)),
         }
     }
 
     pub(crate) fn list(&self) -> BoxStream<'_, Result<ListingEntry>> {
         match &self.store {
-            Store::Cluster(side) => side.list(),
-            Store::S3(side) => side.list(),
+            BucketBackend::Cluster(side) => side.list(),
+            BucketBackend::S3(side) => side.list(),
         }
     }
 
     /// Returns a name's versions in a source.
     pub(crate) async fn source_versions(&self, name: &str) -> Result<Vec<Version>> {
         match &self.store {
-            Store::Cluster(side) => side.history(name).await,
-            Store::S3(side) => Ok(S3VersionHistory::of_source(side, name).await?.versions),
+            BucketBackend::Cluster(side) => side.object_versions(name).await,
+            BucketBackend::S3(side) => Ok(S3VersionHistory::of_source(side, name).await?.versions),
         }
     }
 
     /// Returns a name's versions in a destination, without those whose metadata is damaged.
     pub(crate) async fn destination_versions(&self, name: &str) -> Result<Vec<Version>> {
         match &self.store {
-            Store::Cluster(side) => side.history(name).await,
-            Store::S3(side) => Ok(S3VersionHistory::of_destination(side, name).await?.versions),
+            BucketBackend::Cluster(side) => side.object_versions(name).await,
+            BucketBackend::S3(side) => {
+                Ok(S3VersionHistory::of_destination(side, name).await?.versions)
+            }
         }
     }
 
-    pub(crate) async fn read(&self, object: &Object) -> Result<Content<'_>> {
+    pub(crate) async fn read(&self, object: &Object) -> Result<ContentStream<'_>> {
         match &self.store {
-            Store::Cluster(side) => side.read(object).await,
-            Store::S3(side) => Ok(side.read(object)),
+            BucketBackend::Cluster(side) => side.read(object).await,
+            BucketBackend::S3(side) => Ok(side.read(object)),
         }
     }
 
     pub(crate) async fn is_damaged(&self, object: &Object) -> Result<bool> {
         match &self.store {
-            Store::Cluster(side) => side.is_damaged(object).await,
-            Store::S3(_) => Ok(false),
+            BucketBackend::Cluster(side) => side.is_damaged(object).await,
+            BucketBackend::S3(_) => Ok(false),
         }
     }
 
@@ -172,8 +182,8 @@ impl Side {
         source: &Self,
     ) -> Result<()> {
         match &self.store {
-            Store::Cluster(side) => side.repair(name, copy, original, source).await,
-            Store::S3(side) => {
+            BucketBackend::Cluster(side) => side.repair(name, copy, original, source).await,
+            BucketBackend::S3(side) => {
                 side.write(
                     &copy.s3_path.clone().unwrap_or_default(),
                     origin,
@@ -185,7 +195,7 @@ impl Side {
         }
     }
 
-    pub(crate) async fn apply(
+    pub(crate) async fn apply_changes(
         &self,
         rules: &PassRules,
         name: &str,
@@ -193,8 +203,8 @@ impl Side {
         source: &Self,
     ) -> Result<()> {
         match &self.store {
-            Store::Cluster(side) => side.apply(rules, name, changes, source).await,
-            Store::S3(side) => {
+            BucketBackend::Cluster(side) => side.apply_changes(rules, name, changes, source).await,
+            BucketBackend::S3(side) => {
                 S3VersionHistory::of_destination(side, name)
                     .await?
                     .apply(changes, rules.destination.has_history, source)
@@ -205,7 +215,7 @@ impl Side {
 }
 
 impl SourceReader for Side {
-    fn open<'a>(&'a self, object: &'a Object) -> BoxFuture<'a, Result<Content<'a>>> {
+    fn open<'a>(&'a self, object: &'a Object) -> BoxFuture<'a, Result<ContentStream<'a>>> {
         Box::pin(self.read(object))
     }
 }

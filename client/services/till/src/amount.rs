@@ -4,10 +4,10 @@ use std::str::FromStr;
 
 /// Amounts are kept with this many decimals. Further digits cannot change the points, and are
 /// dropped.
-const DECIMALS: usize = 9;
-const MAX_DIGITS: usize = 18;
+const AMOUNT_DECIMALS: usize = 9;
+const MAX_INTEGER_DIGITS: usize = 18;
 /// Maximum points for one sale. The limit catches a barcode in the amount column.
-const MAX_POINTS: i64 = 1_000_000_000;
+const MAX_POINTS_PER_SALE: i64 = 1_000_000_000;
 const CURRENCY_SIGNS: &str = "$£€¥₹₩₽₺₴₪฿￥元円원圆圓₫₱₦＄￡";
 /// Currencies that are written with letters. A list keeps `5k` and `5 kg` from passing as amounts.
 const CURRENCY_WORDS: [&str; 16] = [
@@ -162,10 +162,10 @@ impl<'a> AmountText<'a> {
         let digits = format!("{whole}{fraction}");
         let is_digits = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
         // Count the digits of the fixed-point result: the whole part, adjusted by the exponent,
-        // plus `DECIMALS`.
-        let kept =
-            (whole.len() + DECIMALS).saturating_add_signed(exponent.parse::<i8>().ok()?.into());
-        if !is_grouped || !is_digits || kept > MAX_DIGITS + DECIMALS {
+        // plus `AMOUNT_DECIMALS`.
+        let kept = (whole.len() + AMOUNT_DECIMALS)
+            .saturating_add_signed(exponent.parse::<i8>().ok()?.into());
+        if !is_grouped || !is_digits || kept > MAX_INTEGER_DIGITS + AMOUNT_DECIMALS {
             return None;
         }
 
@@ -187,7 +187,7 @@ pub(crate) fn parse_plain_number(text: &str) -> Option<i128> {
 /// Writes a value with a decimal point, and without trailing zeros.
 pub(crate) fn format_amount(value: i128) -> String {
     let digits = format!("{:010}", value.unsigned_abs());
-    let (whole, fraction) = digits.split_at(digits.len() - DECIMALS);
+    let (whole, fraction) = digits.split_at(digits.len() - AMOUNT_DECIMALS);
     let sign = if value < 0 { "-" } else { "" };
     format!("{sign}{whole}.{fraction}")
         .trim_end_matches('0')
@@ -205,7 +205,7 @@ impl FromStr for Per {
     fn from_str(text: &str) -> Result<Self, String> {
         let is_exact = text
             .split_once('.')
-            .is_none_or(|(_, fraction)| fraction.len() <= DECIMALS);
+            .is_none_or(|(_, fraction)| fraction.len() <= AMOUNT_DECIMALS);
         let per = parse_plain_number(text.trim()).filter(|per| *per > 0 && is_exact);
         per.map(Self).ok_or_else(|| {
             "write a number above 0 with a decimal point and no separators, such as 1.00".into()
@@ -218,7 +218,8 @@ impl Per {
     pub(crate) fn points(self, amount: i128) -> Result<i64, String> {
         let points = i64::try_from(amount / self.0)
             .ok()
-            .filter(|points| (-MAX_POINTS..=MAX_POINTS).contains(points));
-        points.ok_or_else(|| format!("the amount would move more than {MAX_POINTS} points"))
+            .filter(|points| (-MAX_POINTS_PER_SALE..=MAX_POINTS_PER_SALE).contains(points));
+        points
+            .ok_or_else(|| format!("the amount would move more than {MAX_POINTS_PER_SALE} points"))
     }
 }

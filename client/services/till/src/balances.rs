@@ -12,7 +12,7 @@ use wmall_chain_runtime::{explain, result_code};
 use wmall_client::{ChainError, RecordError, Recording};
 
 use crate::amount::format_amount;
-use crate::error::{BadRow, TillError, invalid, quoted};
+use crate::error::{BadRow, TillError, invalid_line_error, quoted_excerpt};
 use crate::findings::{Findings, PREVIEW_ROWS};
 use crate::notation::AmountNotation;
 use crate::profile::Profile;
@@ -24,7 +24,7 @@ const MAX_MEMBERS: usize = 1_000_000;
 /// The largest balance that can be imported: a billion points, as a fixed-point number with nine
 /// decimals.
 const MAX_BALANCE: i128 = 10i128.pow(18);
-const ROW_HINT: &str = "give each member one row with its points";
+const BAD_ROW_HINT: &str = "give each member one row with its points";
 
 /// The header names of the columns `member` and `points`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -118,7 +118,7 @@ async fn check_member_secret_unchanged(till: &Till) -> Result<(), TillError> {
     .await
     {
         Ok(_) => Ok(()),
-        Err(RecordError::Conflict(_)) => Err(invalid(
+        Err(RecordError::Conflict(_)) => Err(invalid_line_error(
             1,
             "opening balances were imported under an earlier member secret, and could count twice",
             "find what is missing with `wmall points connector compare`, and record it with `wmall points import`",
@@ -152,7 +152,7 @@ impl Balances {
             encoding: rows.encoding,
             ..Findings::default()
         };
-        let mut notation = AmountNotation::new(options.decimal, ROW_HINT);
+        let mut notation = AmountNotation::new(options.decimal, BAD_ROW_HINT);
         // The decimal mark may be unknown until the last row, so keep each balance as read with
         // either mark.
         let mut readings = BTreeMap::<String, _>::new();
@@ -164,26 +164,30 @@ impl Balances {
                 .ok_or_record(next.and_then(|(line, [member, points])| {
                     let member = profile
                         .member(&member)
-                        .map_err(|why| invalid(line, why, ROW_HINT))?;
+                        .map_err(|why| invalid_line_error(line, why, BAD_ROW_HINT))?;
                     let Some(member) = member.filter(|member| !is_totals_label(member)) else {
                         return Ok(());
                     };
                     let points = notation.parse_with_both_marks(line, &points)?;
                     match *readings.entry(member.into()).or_insert((line, points)) {
-                        (first, other) if other != points => Err(invalid(
+                        (first, other) if other != points => Err(invalid_line_error(
                             line,
-                            format!("line {first} gives {} other points", quoted(member)),
-                            ROW_HINT,
+                            format!("line {first} gives {} other points", quoted_excerpt(member)),
+                            BAD_ROW_HINT,
                         )),
-                        _ if points.iter().any(|points| points.abs() > MAX_BALANCE) => Err(
-                            invalid(line, "the member has more than a billion points", hint),
-                        ),
+                        _ if points.iter().any(|points| points.abs() > MAX_BALANCE) => {
+                            Err(invalid_line_error(
+                                line,
+                                "the member has more than a billion points",
+                                hint,
+                            ))
+                        }
                         _ => Ok(()),
                     }
                 }))?;
 
             if readings.len() > MAX_MEMBERS {
-                return Err(invalid(
+                return Err(invalid_line_error(
                     1,
                     format!("the file has more than {MAX_MEMBERS} members"),
                     "split it",
@@ -237,7 +241,7 @@ impl Balances {
         for (number, &(line, points)) in self.members.iter().filter(|(_, (_, points))| *points != 0)
         {
             if points % fixed_point_per_base_unit(till) != 0 {
-                return Err(invalid(
+                return Err(invalid_line_error(
                     line,
                     format!(
                         "{} has more decimals than the merchant's points",
@@ -261,13 +265,13 @@ impl Balances {
         check_member_secret_unchanged(till).await?;
         let mut recording = Recording::default();
         for part in groups.chunks(MAX_ENTRIES) {
-            let batch = with_retries(|| till.record_groups(part.to_vec())).await;
+            let batch = with_retries(|| till.record_entry_groups(part.to_vec())).await;
             let batch = batch.map_err(|source| TillError::Ledger {
                 line: part[0].0 as u64,
                 source,
             })?;
 
-            till::add_recording(&mut recording, batch.entries);
+            till::add_entry_counts(&mut recording, batch.entries);
             for (line, code) in batch.rejected {
                 let (reason, hint) = match code {
                     ENTRY_CONFLICT => (

@@ -97,8 +97,10 @@ impl ConnectorState {
         // The number of postponed entries at the front of the queue.
         let mut kept = 0;
         loop {
-            let waiting =
-                queue::with_lock(&self.queue, move |queue| queue.read(kept, MAX_ENTRIES)).await?;
+            let waiting = queue::with_lock(&self.queue, move |queue| {
+                queue.peek_items(kept, MAX_ENTRIES)
+            })
+            .await?;
             let is_postponed = |sale: &&QueuedSale| postponed.contains(sale.sale_reference());
             if let count @ 1.. = waiting.iter().take_while(is_postponed).count() {
                 kept += count;
@@ -111,7 +113,7 @@ impl ConnectorState {
                         && till::fits_in_batch(&waiting[..*at], &waiting[*at])
                 })
                 .count();
-            let batch = self.till.record(&waiting[..count]).await?;
+            let batch = self.till.record_sales(&waiting[..count]).await?;
 
             let rejected = BTreeMap::from_iter(batch.rejected);
             let kept_before = kept;
@@ -185,7 +187,7 @@ impl ConnectorState {
     }
 }
 
-fn respond(status: StatusCode, body: &Value) -> Response {
+fn json_response(status: StatusCode, body: &Value) -> Response {
     (
         status,
         [(header::CONTENT_TYPE, "application/json")],
@@ -195,7 +197,7 @@ fn respond(status: StatusCode, body: &Value) -> Response {
 }
 
 fn error_response(status: StatusCode, code: &str, reason: &str) -> Response {
-    respond(
+    json_response(
         status,
         &json!({ "error": { "code": code, "reason": reason } }),
     )
@@ -207,7 +209,7 @@ async fn receive_webhook(
     body: Bytes,
 ) -> Response {
     let skipped = || {
-        respond(
+        json_response(
             StatusCode::OK,
             &json!({ "status": "skipped", "points": "0" }),
         )
@@ -244,7 +246,7 @@ async fn receive_webhook(
     );
 
     match pushed {
-        Ok(PushOutcome::Stored) => respond(
+        Ok(PushOutcome::Stored) => json_response(
             StatusCode::ACCEPTED,
             &json!({ "status": "queued", "points": points }),
         ),
@@ -266,7 +268,7 @@ async fn receive_webhook(
     }
 }
 
-async fn health(State(shared): State<Arc<ConnectorState>>) -> Response {
+async fn serve_health_check(State(shared): State<Arc<ConnectorState>>) -> Response {
     let sales = queue::with_lock(&shared.queue, |queue| {
         Ok((queue.len(), queue.rejected_count()?))
     })
@@ -302,7 +304,7 @@ async fn health(State(shared): State<Arc<ConnectorState>>) -> Response {
     } else {
         StatusCode::SERVICE_UNAVAILABLE
     };
-    respond(
+    json_response(
         status,
         &json!({ "queued": queued, "notices": notices, "rejected": rejected, "error": error }),
     )
@@ -401,7 +403,7 @@ impl Connector {
     pub async fn run(self) -> io::Result<()> {
         let routes = axum::Router::new()
             .route("/sales", post(receive_webhook))
-            .route("/healthz", get(health));
+            .route("/healthz", get(serve_health_check));
         let routes = routes
             .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
             .with_state(self.shared.clone());

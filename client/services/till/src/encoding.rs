@@ -6,7 +6,7 @@ use std::str::FromStr;
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{GBK, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
-use crate::error::quoted;
+use crate::error::quoted_excerpt;
 
 /// The number of bytes of non-ASCII lines to sample.
 const SAMPLE_BYTES: usize = 256 << 10;
@@ -44,7 +44,7 @@ pub(crate) struct DetectedEncoding {
 
 /// Returns whether the sample looks like Western European text, whose non-ASCII bytes are accented
 /// letters within words or single symbols between words.
-fn is_western(sample: &[u8]) -> bool {
+fn looks_western_european(sample: &[u8]) -> bool {
     let words =
         sample.split(|byte| byte.is_ascii() && !byte.is_ascii_alphabetic() || *byte == 0xa0);
     words.into_iter().all(|word| {
@@ -63,7 +63,7 @@ fn detect_legacy_encoding(sample: &[u8], has_utf_8: bool) -> DetectedEncoding {
     let read =
         |encoding: &'static encoding_rs::Encoding| encoding.decode_without_bom_handling(sample).0;
 
-    if is_western(sample) && read(guess) == read(WINDOWS_1252) {
+    if looks_western_european(sample) && read(guess) == read(WINDOWS_1252) {
         return DetectedEncoding {
             encoding: WINDOWS_1252,
             uncertainty: None,
@@ -110,7 +110,7 @@ fn detect_legacy_encoding(sample: &[u8], has_utf_8: bool) -> DetectedEncoding {
 }
 
 /// Describes the ambiguity if valid UTF-8 text could equally be a few words of GBK, such as 茅台.
-fn gbk_ambiguity(text: &str) -> Option<String> {
+fn describe_utf8_gbk_ambiguity(text: &str) -> Option<String> {
     let word = text
         .split(|c: char| c.is_ascii() && !c.is_ascii_alphabetic())
         .find(|word| word.len() >= 4 && !word.contains(|c: char| c.is_ascii()))?;
@@ -120,13 +120,13 @@ fn gbk_ambiguity(text: &str) -> Option<String> {
     fits.then(|| {
         format!(
             "it has {} in UTF-8, or {} in GBK",
-            quoted(word),
-            quoted(&GBK.decode(word.as_bytes()).0)
+            quoted_excerpt(word),
+            quoted_excerpt(&GBK.decode(word.as_bytes()).0)
         )
     })
 }
 
-pub(crate) fn detect(input: impl Read) -> io::Result<DetectedEncoding> {
+pub(crate) fn detect_encoding(input: impl Read) -> io::Result<DetectedEncoding> {
     let mut input = BufReader::new(input);
     let start = input.fill_buf()?;
     let marked = encoding_rs::Encoding::for_bom(start)
@@ -176,7 +176,7 @@ pub(crate) fn detect(input: impl Read) -> io::Result<DetectedEncoding> {
     Ok(if sample.is_empty() {
         DetectedEncoding {
             encoding: marked.unwrap_or(UTF_8),
-            uncertainty: gbk_ambiguity(&valid),
+            uncertainty: describe_utf8_gbk_ambiguity(&valid),
             is_mixed: false,
         }
     } else {
@@ -204,7 +204,7 @@ pub fn decode_text(bytes: &[u8]) -> io::Result<String> {
         encoding,
         uncertainty: doubt,
         ..
-    } = detect(bytes)?;
+    } = detect_encoding(bytes)?;
     let (text, _, is_malformed) = encoding.decode(bytes);
     if is_malformed || text.contains(|c: char| c.is_control() && !c.is_whitespace()) {
         return Err(invalid("not a text file"));

@@ -58,7 +58,11 @@ pub enum TillError {
     Io(#[from] std::io::Error),
 }
 
-pub(crate) fn invalid(line: u64, why: impl Into<String>, hint: &'static str) -> TillError {
+pub(crate) fn invalid_line_error(
+    line: u64,
+    why: impl Into<String>,
+    hint: &'static str,
+) -> TillError {
     TillError::Invalid {
         line,
         why: why.into(),
@@ -67,7 +71,7 @@ pub(crate) fn invalid(line: u64, why: impl Into<String>, hint: &'static str) -> 
 }
 
 /// Returns the first 40 characters of `text` in quotes, for use in an error message.
-pub(crate) fn quoted(text: &str) -> String {
+pub(crate) fn quoted_excerpt(text: &str) -> String {
     format!("{:?}", text.chars().take(40).collect::<String>())
 }
 
@@ -149,7 +153,7 @@ impl BadRows {
         };
 
         Err(match result {
-            None => invalid(line, reason, hint),
+            None => invalid_line_error(line, reason, hint),
             Some(wmall_chain_runtime::points::ENTRY_CONFLICT) => {
                 TillError::Conflict { line, reference }
             }

@@ -7,12 +7,12 @@ use wmall_chain_runtime::{explain, result_code};
 use wmall_client::{RecordError, Recording};
 
 use crate::amount::{DecimalMark, Per, format_amount};
-use crate::error::{BadRow, BadRows, TillError, invalid, quoted};
+use crate::error::{BadRow, BadRows, TillError, invalid_line_error, quoted_excerpt};
 use crate::findings::{Findings, PREVIEW_ROWS, Totals};
 use crate::notation::AmountNotation;
 use crate::profile::{FileFields, Lines, Profile};
-use crate::receipts::{self, RefundOverlaps, SaleAtLine, SaleRow};
-use crate::repeats::{Spool, SpooledGroups};
+use crate::receipts::{self, DuplicateRefundDetector, SaleAtLine, SaleRow};
+use crate::repeats::{TempFileGroups, TempFileList};
 use crate::rows::{
     ColumnLayout, Columns, RowReader, UNUSED_COLUMN, is_totals_label, normalise_name,
 };
@@ -23,7 +23,7 @@ use crate::till::{self, DAILY_LIMIT_CODE, Till, with_retries};
 const MAX_ROWS: u64 = 10_000_000;
 /// The import stops once this many sales of one batch exceed the daily limit.
 const MAX_DAILY_LIMIT_REJECTIONS: usize = 100;
-const ROW_HINT: &str = "correct the row; docs/guides/till.md lists the accepted forms";
+const BAD_ROW_HINT: &str = "correct the row; docs/guides/till.md lists the accepted forms";
 const COLUMNS_HINT: &str =
     "name the file's columns, such as --columns reference=invoice,member=customer,amount=total";
 
@@ -43,14 +43,14 @@ pub struct ExportOptions {
 }
 
 impl ExportOptions {
-    fn lines(&self) -> Option<Lines> {
+    fn multi_row_receipt_mode(&self) -> Option<Lines> {
         self.lines.or(self.profile.file.as_ref()?.lines)
     }
 
     /// Opens the file, and finds its columns by the names in `columns` or else in the profile.
     fn open(&self, input: impl Read) -> Result<RowReader<7>, TillError> {
         let missing = || {
-            invalid(
+            invalid_line_error(
                 1,
                 "the profile has no section [file]",
                 "add one; docs/guides/till.md has an example",
@@ -98,9 +98,9 @@ impl ExportOptions {
         match layout.names.iter().enumerate().find(|(role, name)| {
             *name != UNUSED_COLUMN && is_needed(*role) && !rows.has_column(*role)
         }) {
-            Some((_, name)) => Err(invalid(
+            Some((_, name)) => Err(invalid_line_error(
                 1,
-                format!("the header has no column {}", quoted(name)),
+                format!("the header has no column {}", quoted_excerpt(name)),
                 "name it in --columns, or leave it out, as in --columns status=none",
             )),
             None => Ok(rows),
@@ -110,13 +110,13 @@ impl ExportOptions {
 
 /// A row that is read before the file's decimal mark is known. Its amount and its refunded amount
 /// each have one value per possible mark.
-type UnresolvedRow = (SaleRow, [[i128; 2]; 2]);
+type RowAwaitingDecimalMark = (SaleRow, [[i128; 2]; 2]);
 
 /// A till export that has been read. Its sales are in a temporary file.
 pub struct Export {
     /// The sales in file order, except that refunds of a specific sale come last. An export may
     /// list its newest row first, and a sale must be recorded before its refund.
-    sales: Spool<SaleAtLine>,
+    sales: TempFileList<SaleAtLine>,
     /// What the export contains.
     pub totals: Totals,
     /// The file's encoding, preview, warnings and bad rows.
@@ -127,7 +127,7 @@ pub struct Export {
     pub not_paid: u64,
 }
 
-fn preview((line, amount, sale): &SaleAtLine) -> String {
+fn format_sale_preview((line, amount, sale): &SaleAtLine) -> String {
     let effect = match &sale.refund {
         Some(Refund::Leaves(_)) if sale.points == 0 => "void".into(),
         Some(Refund::Leaves(kept)) => {
@@ -186,19 +186,19 @@ impl Export {
             ..Findings::default()
         };
         let mut this = Self {
-            sales: Spool::new()?,
+            sales: TempFileList::new()?,
             totals: Totals::default(),
             findings,
             ignored_columns: rows.ignored_columns(),
             not_paid: 0,
         };
 
-        let mut notation = AmountNotation::new(options.file.decimal, ROW_HINT);
-        let mut unresolved = Spool::<UnresolvedRow>::new()?;
+        let mut notation = AmountNotation::new(options.file.decimal, BAD_ROW_HINT);
+        let mut unresolved = TempFileList::<RowAwaitingDecimalMark>::new()?;
         while let Some(next) = rows.next().transpose() {
             this.totals.rows += 1;
             if this.totals.rows > MAX_ROWS {
-                return Err(invalid(
+                return Err(invalid_line_error(
                     MAX_ROWS,
                     format!("the file has more than {MAX_ROWS} rows"),
                     "split it",
@@ -217,7 +217,7 @@ impl Export {
             .bad_rows
             .ok_or_record(notation.decimal_mark_index())?
         {
-            this.join_rows(unresolved, mark, options.lines(), per)?;
+            this.join_rows_into_sales(unresolved, mark, options.multi_row_receipt_mode(), per)?;
         }
         Ok(this)
     }
@@ -230,12 +230,12 @@ impl Export {
         rows: &RowReader<7>,
         options: &ExportOptions,
         notation: &mut AmountNotation,
-    ) -> Result<Option<UnresolvedRow>, TillError> {
+    ) -> Result<Option<RowAwaitingDecimalMark>, TillError> {
         let [receipt, member, amount, status, kind, refunded, sale] = &fields;
-        let bad_row = |why: String| invalid(line, why, ROW_HINT);
+        let bad_row = |why: String| invalid_line_error(line, why, BAD_ROW_HINT);
         let (ignored_hash, has_total_label) = rows.summarise_ignored_columns();
 
-        if options.lines() == Some(Lines::Once) && amount.is_empty() {
+        if options.multi_row_receipt_mode() == Some(Lines::Once) && amount.is_empty() {
             return Ok(None);
         }
         // Skip a spreadsheet's row of totals. It can look like a sale, because the spreadsheet may
@@ -260,15 +260,15 @@ impl Export {
             .into_iter()
             .filter(|(role, _)| rows.has_column(*role))
         {
-            match options.profile.status(text) {
+            match options.profile.parse_sale_status(text) {
                 Ok(Some(known)) => statuses.push(known),
                 _ if member.is_none() => {}
                 Ok(None) => self.findings.warn(format!(
                     "the status {} counts as paid; a --profile can change that",
-                    quoted(text)
+                    quoted_excerpt(text)
                 )),
                 Err(why) => {
-                    return Err(invalid(
+                    return Err(invalid_line_error(
                         line,
                         why,
                         "copy the profile with `wmall points connector profile`, and add the status",
@@ -280,8 +280,9 @@ impl Export {
 
         // The member may be named in another row of the receipt or, for a refund, in the refunded
         // sale.
-        let may_inherit =
-            options.lines() == Some(Lines::Sum) || status == SaleStatus::Refund || !sale.is_empty();
+        let may_inherit = options.multi_row_receipt_mode() == Some(Lines::Sum)
+            || status == SaleStatus::Refund
+            || !sale.is_empty();
         if member.is_none() && (!may_inherit || receipt.is_empty()) {
             if amount.starts_with('-') && !rows.has_column(6) {
                 self.findings.warn("refunds without a member are skipped; if a column names their sale, add --columns sale=HEADER".into());
@@ -331,9 +332,9 @@ impl Export {
     }
 
     /// Combines the rows that share a reference into sales, and adds those sales to `totals`.
-    fn join_rows(
+    fn join_rows_into_sales(
         &mut self,
-        mut unresolved: Spool<UnresolvedRow>,
+        mut unresolved: TempFileList<RowAwaitingDecimalMark>,
         mark: usize,
         lines: Option<Lines>,
         per: Per,
@@ -345,8 +346,8 @@ impl Export {
             ..
         } = self;
 
-        let mut references = SpooledGroups::new()?;
-        let mut members = SpooledGroups::new()?;
+        let mut references = TempFileGroups::new()?;
+        let mut members = TempFileGroups::new()?;
         let mut last_line = 0;
         for row in unresolved.read()? {
             let (mut row, amounts) = row?;
@@ -364,8 +365,8 @@ impl Export {
             Ok(())
         })?;
 
-        let mut ordered = SpooledGroups::new()?;
-        let mut overlaps = RefundOverlaps::new()?;
+        let mut ordered = TempFileGroups::new()?;
+        let mut overlaps = DuplicateRefundDetector::new()?;
         references.for_each(|rows| {
             let rows = Vec::from_iter(rows.iter().map(|(_, row)| row));
             let Some(found) = findings.bad_rows.ok_or_record(receipts::sale_and_refunds_of_rows(&rows, lines, per))? else {
@@ -391,14 +392,14 @@ for placed in found {
             }
             Ok(())
         })?;
-        overlaps.report(findings)?;
+        overlaps.report_as_bad_rows(findings)?;
 
         ordered.for_each(|group| {
             for (_, placed) in group {
-                totals.count(&placed.2);
-                findings
-                    .preview
-                    .extend((findings.preview.len() < PREVIEW_ROWS).then(|| preview(placed)));
+                totals.add_sale(&placed.2);
+                findings.preview.extend(
+                    (findings.preview.len() < PREVIEW_ROWS).then(|| format_sale_preview(placed)),
+                );
                 if placed.2.has_effect() {
                     sales.push(placed)?;
                 }
@@ -466,7 +467,7 @@ for placed in found {
                 return Ok((recording, rejected));
             };
 
-            let batch = with_retries(|| till.record(&sales))
+            let batch = with_retries(|| till.record_sales(&sales))
                 .await
                 .map_err(|source| TillError::Ledger { line, source })?;
             if batch
@@ -523,7 +524,7 @@ for placed in found {
                 });
             }
 
-            till::add_recording(&mut recording, batch.entries);
+            till::add_entry_counts(&mut recording, batch.entries);
             progress(recording);
         }
     }

@@ -38,7 +38,7 @@ pub struct Totals {
 }
 
 impl Totals {
-    pub(crate) fn count(&mut self, sale: &Sale<String>) {
+    pub(crate) fn add_sale(&mut self, sale: &Sale<String>) {
         let awarded = sale.points.max(0).unsigned_abs();
         let reversed = match sale.refund {
             Some(Refund::Leaves(kept)) => awarded.saturating_sub(kept),

@@ -45,7 +45,7 @@ pub use findings::{Findings, Totals};
 pub use formula::{inert, spreadsheet};
 pub use profile::{Lines, Profile};
 pub use report::{Day, Grouping, SalesReport, SalesRow};
-pub use rows::{Columns, cells};
+pub use rows::{Columns, split_line_into_cells};
 pub use sale::member_number;
 pub use terms::{Moment, parse_discount};
 pub use text::FileOptions;

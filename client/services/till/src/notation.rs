@@ -1,7 +1,7 @@
 //! Finds the decimal mark and the currency that all amounts of a file share.
 
 use crate::amount::{AmountText, DecimalMark};
-use crate::error::{TillError, invalid, quoted};
+use crate::error::{TillError, invalid_line_error, quoted_excerpt};
 
 const DECIMAL_MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
 
@@ -47,9 +47,9 @@ impl AmountNotation {
         let written = AmountText::parse(&folded);
         let values = DECIMAL_MARKS.map(|mark| written.as_ref()?.value(mark));
         let Some(written) = written.filter(|_| values != [None; 2]) else {
-            return Err(invalid(
+            return Err(invalid_line_error(
                 line,
-                format!("the amount {} is not a number", quoted(text)),
+                format!("the amount {} is not a number", quoted_excerpt(text)),
                 self.hint,
             ));
         };
@@ -58,9 +58,9 @@ impl AmountNotation {
         if fits == [false; 2] {
             let why = format!(
                 "the amount {} has another decimal mark than earlier rows or --decimal",
-                quoted(text)
+                quoted_excerpt(text)
             );
-            return Err(invalid(
+            return Err(invalid_line_error(
                 line,
                 why,
                 "write all amounts with the same decimal mark",
@@ -73,10 +73,10 @@ impl AmountNotation {
         } else if !written.currency.is_empty() && written.currency != self.currency {
             let why = format!(
                 "the amount {} is not in {}, as earlier rows are",
-                quoted(text),
+                quoted_excerpt(text),
                 self.currency
             );
-            return Err(invalid(
+            return Err(invalid_line_error(
                 line,
                 why,
                 "import each currency from its own file, at its own rate",
@@ -84,7 +84,7 @@ impl AmountNotation {
         }
 
         if values[0] != values[1] && self.ambiguous.is_none() {
-            self.ambiguous = Some((line, quoted(text)));
+            self.ambiguous = Some((line, quoted_excerpt(text)));
         }
         Ok(values.map(Option::unwrap_or_default))
     }
@@ -96,7 +96,7 @@ impl AmountNotation {
                 let why = format!(
                     "the amount {text} is ambiguous: its mark can separate decimals or thousands"
                 );
-                Err(invalid(
+                Err(invalid_line_error(
                     line,
                     why,
                     "state the decimal mark with --decimal point or --decimal comma",

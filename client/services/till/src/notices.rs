@@ -66,7 +66,7 @@ impl QueueItem for Notice {
 /// Returns a notice for each redemption, sale, purchase or burn of the merchant's points in a
 /// transaction receipt. `unsigned` is `None` if the merchant may not see the whole transaction, as
 /// when its points were spent at another merchant.
-fn receipt_notices(
+fn notices_from_receipt(
     program: &Program,
     unsigned: Option<&Unsigned>,
     receipt: &Receipt,
@@ -164,14 +164,17 @@ fn receipt_notices(
 
 /// Returns the notices of an activity entry. If the merchant may see the whole transaction, they
 /// are built from its proof.
-async fn entry_notices(till: &Till, entry: &ActivityEntry) -> Result<Vec<Notice>, BoxError> {
+async fn notices_from_activity_entry(
+    till: &Till,
+    entry: &ActivityEntry,
+) -> Result<Vec<Notice>, BoxError> {
     let receipt: Receipt = decode(&entry.receipt.0)?;
     let reported = entry
         .transaction
         .as_ref()
         .map(|bytes| decode::<Transaction>(&bytes.0))
         .transpose()?;
-    let mut all = receipt_notices(
+    let mut all = notices_from_receipt(
         &till.program,
         reported.as_ref().map(|found| &found.unsigned),
         &receipt,
@@ -186,7 +189,7 @@ async fn entry_notices(till: &Till, entry: &ActivityEntry) -> Result<Vec<Notice>
         let unsigned = transaction
             .ok_or("the validator has not returned the transaction")?
             .unsigned;
-        all = receipt_notices(
+        all = notices_from_receipt(
             &till.program,
             Some(&unsigned),
             &proof.receipt,
@@ -260,7 +263,7 @@ impl Notifier {
         };
 
         // Fail at startup if the file of member numbers is unreadable.
-        this.member_numbers(till).await?;
+        this.member_numbers_by_id(till).await?;
         if !directory.join(CURSOR_FILE).exists() {
             this.save_cursor(till.chain.block(None).await?.height + 1)?;
         }
@@ -328,7 +331,7 @@ impl Notifier {
                     .activity(Feed::Supply(till.program.asset.0), filter, 100)
                     .await?;
                 for entry in &page.entries {
-                    found.push(entry_notices(till, entry).await?);
+                    found.push(notices_from_activity_entry(till, entry).await?);
                 }
                 before = page.next.filter(|next| Some(*next) < before);
             }
@@ -351,7 +354,10 @@ impl Notifier {
 
     /// Reads the file of member numbers, and returns a map from each hashed member id to its member
     /// number.
-    async fn member_numbers(&self, till: &Till) -> Result<BTreeMap<[u8; 16], String>, BoxError> {
+    async fn member_numbers_by_id(
+        &self,
+        till: &Till,
+    ) -> Result<BTreeMap<[u8; 16], String>, BoxError> {
         let Some(path) = self.members_file.clone() else {
             return Ok(BTreeMap::new());
         };
@@ -369,13 +375,13 @@ impl Notifier {
 
     /// Posts the oldest notices. Waits a while if there are none.
     pub(crate) async fn post_queued_notices(&self, till: &Till) -> Result<(), BoxError> {
-        let waiting = queue::with_lock(&self.queue, |queue| queue.read(0, 256)).await?;
+        let waiting = queue::with_lock(&self.queue, |queue| queue.peek_items(0, 256)).await?;
         if waiting.is_empty() {
             tokio::time::sleep(POLL_INTERVAL / 4).await;
             return Ok(());
         }
 
-        let numbers = self.member_numbers(till).await?;
+        let numbers = self.member_numbers_by_id(till).await?;
         for notice in waiting {
             let mut body = json!(notice);
             body["member"] = json!(notice.member_id.and_then(|id| numbers.get(&id.0)));

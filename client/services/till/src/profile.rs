@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::Deserialize;
 
-use crate::error::quoted;
+use crate::error::quoted_excerpt;
 use crate::rows::normalise_name;
 use crate::sale::{SaleStatus, member_number};
 
@@ -47,7 +47,7 @@ impl FromStr for Lines {
 /// The words that a till uses for each status.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Statuses {
+pub(crate) struct StatusWords {
     paid: Vec<String>,
     partly_refunded: Vec<String>,
     refunded: Vec<String>,
@@ -122,7 +122,7 @@ pub struct Profile {
     #[serde(default)]
     guests: Vec<String>,
     #[serde(default)]
-    pub(crate) statuses: Statuses,
+    pub(crate) statuses: StatusWords,
     pub(crate) file: Option<FileFields>,
     pub(crate) webhook: Option<WebhookFields>,
 }
@@ -132,7 +132,7 @@ impl FromStr for Profile {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let mut profile: Self = toml::from_str(text).map_err(|why| why.to_string())?;
-        let Statuses {
+        let StatusWords {
             paid,
             partly_refunded,
             refunded,
@@ -191,13 +191,13 @@ impl Profile {
         if FORMULA_ERRORS.contains(&text) {
             return Err(format!(
                 "the member {} is a spreadsheet's error",
-                quoted(text)
+                quoted_excerpt(text)
             ));
         }
         if text.contains("***") {
             return Err(format!(
                 "the member {} is masked, so several customers may share it",
-                quoted(text)
+                quoted_excerpt(text)
             ));
         }
 
@@ -213,8 +213,8 @@ impl Profile {
 
     /// Translates the till's word for a sale's status. If the profile does not list the word,
     /// returns `None` when `others_are_paid` is set, and an error otherwise.
-    pub(crate) fn status(&self, text: &str) -> Result<Option<SaleStatus>, String> {
-        let Statuses {
+    pub(crate) fn parse_sale_status(&self, text: &str) -> Result<Option<SaleStatus>, String> {
+        let StatusWords {
             paid,
             partly_refunded,
             refunded,
@@ -236,7 +236,7 @@ impl Profile {
         match all.into_iter().find(|(words, _)| words.contains(&word)) {
             None if !others_are_paid => Err(format!(
                 "the profile's [statuses] do not list {}",
-                quoted(text)
+                quoted_excerpt(text)
             )),
             found => Ok(found.map(|(_, status)| status)),
         }

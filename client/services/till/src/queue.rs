@@ -16,7 +16,7 @@ use wmall_runtime::folder::write_durably;
 
 use crate::sale::Sale;
 
-const MAX_QUEUED: usize = 100_000;
+const MAX_QUEUED_ITEMS: usize = 100_000;
 const PENDING_DIR: &str = "pending";
 const REJECTED_DIR: &str = "rejected";
 /// The file that names the queue's format and merchant.
@@ -119,17 +119,17 @@ impl<I: QueueItem> Queue<I> {
     /// Returns the number of rejected items whose files the operator has not deleted.
     pub(crate) fn rejected_count(&self) -> io::Result<usize> {
         Ok(fs::read_dir(self.directory.join(REJECTED_DIR))?
-            .take(MAX_QUEUED)
+            .take(MAX_QUEUED_ITEMS)
             .count())
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    fn pending_file_path(&self, name: &str) -> PathBuf {
         self.directory.join(PENDING_DIR).join(name)
     }
 
     /// Returns a pending item, or `None` if its file is missing or damaged.
     fn load(&self, name: &str) -> io::Result<Option<I>> {
-        match fs::read(self.path(name)) {
+        match fs::read(self.pending_file_path(name)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             bytes => Ok(serde_json::from_slice(&bytes?).ok()),
         }
@@ -143,9 +143,9 @@ impl<I: QueueItem> Queue<I> {
         );
         let is_listed = match self.load(&name)? {
             Some(first) if first != *item => return Ok(PushOutcome::Conflict),
-            _ => self.path(&name).exists() && self.names.contains(&name),
+            _ => self.pending_file_path(&name).exists() && self.names.contains(&name),
         };
-        if !is_listed && self.len() >= MAX_QUEUED {
+        if !is_listed && self.len() >= MAX_QUEUED_ITEMS {
             return Ok(PushOutcome::Full);
         }
 
@@ -158,7 +158,8 @@ impl<I: QueueItem> Queue<I> {
                 &serde_json::to_vec(item)?,
                 0o600,
             )?;
-            fs::File::open(self.path(&name))?.set_modified(std::time::SystemTime::now())?;
+            fs::File::open(self.pending_file_path(&name))?
+                .set_modified(std::time::SystemTime::now())?;
         }
 
         self.names.extend((!is_listed).then_some(name));
@@ -167,7 +168,7 @@ impl<I: QueueItem> Queue<I> {
 
     /// Returns up to `max` items in queue order, starting at index `from`. An item whose file is
     /// damaged is moved to the directory of rejected items instead.
-    pub(crate) fn read(&mut self, from: usize, max: usize) -> io::Result<Vec<I>> {
+    pub(crate) fn peek_items(&mut self, from: usize, max: usize) -> io::Result<Vec<I>> {
         let mut items = Vec::new();
         while items.len() < max
             && let Some(name) = self.names.get(from + items.len())
@@ -183,9 +184,9 @@ impl<I: QueueItem> Queue<I> {
     /// Deletes an item. If a crash undoes the deletion, the item is sent again, and its receiver
     /// ignores the duplicate.
     pub(crate) fn remove(&mut self, index: usize) -> io::Result<()> {
-        self.names
-            .remove(index)
-            .map_or(Ok(()), |name| fs::remove_file(self.path(&name)))
+        self.names.remove(index).map_or(Ok(()), |name| {
+            fs::remove_file(self.pending_file_path(&name))
+        })
     }
 
     /// Moves the item at this index out of the queue, for the operator to inspect.
@@ -193,14 +194,15 @@ impl<I: QueueItem> Queue<I> {
         let name = &self.names[index];
         // Put a hash of the content into the file name, so that rejected items with the same
         // reference do not overwrite each other.
-        let content = blake3::hash(&fs::read(self.path(name)).unwrap_or_default()).to_hex();
+        let content =
+            blake3::hash(&fs::read(self.pending_file_path(name)).unwrap_or_default()).to_hex();
         let rejected_path = self
             .directory
             .join(REJECTED_DIR)
             .join(format!("{}-{name}", &content[..16]));
         tracing::error!(file = %rejected_path.display(), reason, "a sale or a notice was rejected");
-        match fs::rename(self.path(name), rejected_path) {
-            Err(error) if self.path(name).exists() => return Err(error),
+        match fs::rename(self.pending_file_path(name), rejected_path) {
+            Err(error) if self.pending_file_path(name).exists() => return Err(error),
             _ => self.names.remove(index),
         };
         Ok(())

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bincode::{Decode, Encode};
 
 use crate::amount::Per;
-use crate::error::{TillError, invalid};
+use crate::error::{TillError, invalid_line_error};
 use crate::findings::Findings;
 use crate::profile::Lines;
-use crate::repeats::SpooledGroups;
+use crate::repeats::TempFileGroups;
 use crate::sale::{ParsedSale, Refund, Sale, SaleStatus};
 
 const LINES_HINT: &str = "add --lines sum if each row has the amount of one item, or --lines once if each repeats the receipt's total; a refund needs its own reference, or a column `type`";
@@ -28,7 +28,7 @@ pub(crate) type SaleAtLine = (u64, i128, Sale<String>);
 fn merge_rows(rows: &[&SaleRow], lines: Option<Lines>) -> Result<SaleRow, TillError> {
     let mut joined = rows[0].clone();
     let differs = |row: &SaleRow, what| {
-        invalid(
+        invalid_line_error(
             row.line,
             format!("line {} has the same reference {what}", rows[0].line),
             LINES_HINT,
@@ -159,7 +159,7 @@ pub(crate) fn sale_and_refunds_of_rows(
         let amount = says.amount;
         let mut sale = says
             .into_sale(per)
-            .map_err(|why| invalid(line, why, "check the row, --columns and --per"))?;
+            .map_err(|why| invalid_line_error(line, why, "check the row, --columns and --per"))?;
         if let Some(Refund::Of { ordinal, .. }) = &mut sale.refund {
             *ordinal = *counts
                 .entry(sale.points)
@@ -173,11 +173,11 @@ pub(crate) fn sale_and_refunds_of_rows(
 
 /// Finds refunds that a file may report twice: once through the status of the sale's row, and again
 /// as a negative row that does not name the sale. Each value is `(is_refund, line)`.
-pub(crate) struct RefundOverlaps(SpooledGroups<(bool, u64)>);
+pub(crate) struct DuplicateRefundDetector(TempFileGroups<(bool, u64)>);
 
-impl RefundOverlaps {
+impl DuplicateRefundDetector {
     pub(crate) fn new() -> std::io::Result<Self> {
-        SpooledGroups::new().map(Self)
+        TempFileGroups::new().map(Self)
     }
 
     /// Adds a candidate. Call this with the first result of [`sale_and_refunds_of_rows`] for each reference.
@@ -204,7 +204,7 @@ impl RefundOverlaps {
     }
 
     /// Reports each refund that may be a duplicate as a bad row.
-    pub(crate) fn report(self, findings: &mut Findings) -> Result<(), TillError> {
+    pub(crate) fn report_as_bad_rows(self, findings: &mut Findings) -> Result<(), TillError> {
         let hint = "name the column with the refunded sale, as in --columns sale=original; if every refund has a negative row, use --columns status=none,refunded=none";
         self.0.for_each(|rows| {
             let (false, sale) = rows[0].1 else {
@@ -217,7 +217,7 @@ impl RefundOverlaps {
                 );
                 findings
                     .bad_rows
-                    .ok_or_record::<()>(Err(invalid(*line, why, hint)))?;
+                    .ok_or_record::<()>(Err(invalid_line_error(*line, why, hint)))?;
             }
             Ok(())
         })

@@ -17,9 +17,9 @@ pub(crate) fn temporary_file() -> io::Result<File> {
 }
 
 /// A list in a temporary file, which is deleted even if the process is killed.
-pub(crate) struct Spool<T>(BufWriter<File>, PhantomData<T>);
+pub(crate) struct TempFileList<T>(BufWriter<File>, PhantomData<T>);
 
-impl<T: Encode + Decode<()>> Spool<T> {
+impl<T: Encode + Decode<()>> TempFileList<T> {
     pub(crate) fn new() -> io::Result<Self> {
         Ok(Self(BufWriter::new(temporary_file()?), PhantomData))
     }
@@ -46,18 +46,18 @@ impl<T: Encode + Decode<()>> Spool<T> {
 }
 
 /// Values grouped by key, and partitioned over temporary files.
-pub(crate) struct SpooledGroups<V>(Vec<Spool<(u128, V)>>);
+pub(crate) struct TempFileGroups<V>(Vec<TempFileList<(u128, V)>>);
 
-impl<V: Encode + Decode<()> + Ord> SpooledGroups<V> {
+impl<V: Encode + Decode<()> + Ord> TempFileGroups<V> {
     pub(crate) fn new() -> io::Result<Self> {
         (0..PARTITION_COUNT)
-            .map(|_| Spool::new())
+            .map(|_| TempFileList::new())
             .collect::<Result<_, _>>()
             .map(Self)
     }
 
     pub(crate) fn push(&mut self, key: &str, value: V) -> io::Result<()> {
-        let hash = hash(key.as_bytes());
+        let hash = hash_to_u128(key.as_bytes());
         self.0[hash as usize % PARTITION_COUNT].push(&(hash, value))
     }
 
@@ -83,7 +83,7 @@ impl<V: Encode + Decode<()> + Ord> SpooledGroups<V> {
     }
 }
 
-pub(crate) fn hash(bytes: &[u8]) -> u128 {
+pub(crate) fn hash_to_u128(bytes: &[u8]) -> u128 {
     u128::from_le_bytes(
         blake3::hash(bytes)
             .as_bytes()

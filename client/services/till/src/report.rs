@@ -143,7 +143,7 @@ pub struct SalesReport {
     pub rows: Vec<SalesRow>,
 }
 
-fn add_each<const N: usize>(sums: [&mut u64; N], amounts: [u64; N]) {
+fn add_to_sums<const N: usize>(sums: [&mut u64; N], amounts: [u64; N]) {
     sums.into_iter()
         .zip(amounts)
         .for_each(|(sum, amount)| *sum = sum.saturating_add(amount));
@@ -154,7 +154,7 @@ type ReportRows = BTreeMap<(String, String, &'static str), SalesRow>;
 
 /// Splits an order into report rows, as
 /// `(SKU, label, product name, [quantity, returned, sales, refunds])`.
-fn split_order<'a>(
+fn split_order_into_rows<'a>(
     sale: &'a OrderDetails,
     names: &'a BTreeMap<u32, String>,
 ) -> Vec<(&'a str, &'static str, Option<&'a String>, [u64; 4])> {
@@ -269,12 +269,12 @@ impl SalesReport {
                 proceeds: paid,
                 ..
             } = &mut report;
-            add_each(
+            add_to_sums(
                 [orders, sales, refunds, fees, commissions, paid],
                 [1, order.total, order.refunded, fee, commission, proceeds],
             );
 
-            for (sku, label, name, amounts) in split_order(&sale, &names) {
+            for (sku, label, name, amounts) in split_order_into_rows(&sale, &names) {
                 let (sku, label) = if by == Grouping::Day {
                     ("", "")
                 } else {
@@ -282,7 +282,7 @@ impl SalesReport {
                 };
                 let row = rows.entry((day.clone(), sku.into(), label)).or_default();
                 row.name = name.map_or(label, String::as_str).into();
-                add_each(
+                add_to_sums(
                     [
                         &mut row.quantity,
                         &mut row.returned,

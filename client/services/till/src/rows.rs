@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use csv::{ByteRecord, Reader, ReaderBuilder};
 
-use crate::error::{TillError, invalid, quoted};
+use crate::error::{TillError, invalid_line_error, quoted_excerpt};
 use crate::text::{self, FileOptions};
 use crate::workbook::BAD_CELL_MARKER;
 
@@ -148,7 +148,7 @@ fn csv_reader<R: Read>(separator: u8, input: R) -> Reader<R> {
 }
 
 /// Returns a record's fields, without the empty ones at its end.
-fn fields(record: &ByteRecord) -> Vec<String> {
+fn decode_fields(record: &ByteRecord) -> Vec<String> {
     let mut fields: Vec<String> = record.iter().map(text::decode_field).collect();
     while fields.pop_if(|last| last.is_empty()).is_some() {}
     fields
@@ -156,14 +156,14 @@ fn fields(record: &ByteRecord) -> Vec<String> {
 
 /// Splits one line of a file without a header, by the first separator that the line contains. Internal and unstable.
 #[doc(hidden)]
-pub fn cells(line: &str) -> Vec<String> {
+pub fn split_line_into_cells(line: &str) -> Vec<String> {
     let separator = line.bytes().find(|byte| SEPARATORS.contains(byte));
     let mut records = csv_reader(separator.unwrap_or(b','), line.as_bytes()).into_byte_records();
 
     records
         .find_map(Result::ok)
         .as_ref()
-        .map(fields)
+        .map(decode_fields)
         .unwrap_or_default()
 }
 
@@ -182,7 +182,11 @@ fn find_header<const N: usize>(
             (
                 separator,
                 above,
-                Vec::from_iter(fields(&record).iter().map(|name| normalise_name(name))),
+                Vec::from_iter(
+                    decode_fields(&record)
+                        .iter()
+                        .map(|name| normalise_name(name)),
+                ),
             )
         })
     });
@@ -206,13 +210,13 @@ fn find_header<const N: usize>(
         )
     });
     let (separator, above, header) =
-        best.ok_or_else(|| invalid(1, "the file is empty", "export it again"))?;
+        best.ok_or_else(|| invalid_line_error(1, "the file is empty", "export it again"))?;
 
     if missing(&header).is_empty() {
         return Ok((separator, above, header));
     }
 
-    let found = Vec::from_iter(header.iter().take(20).map(|name| quoted(name))).join(", ");
+    let found = Vec::from_iter(header.iter().take(20).map(|name| quoted_excerpt(name))).join(", ");
     let why = format!(
         "no header has the columns {:?}; the closest row has {found}",
         Vec::from_iter(
@@ -221,7 +225,7 @@ fn find_header<const N: usize>(
                 .filter_map(|names| names.split('|').next())
         )
     );
-    Err(invalid(1, why, layout.hint))
+    Err(invalid_line_error(1, why, layout.hint))
 }
 
 /// Reads the rows below the header.
@@ -306,7 +310,7 @@ impl<const N: usize> RowReader<N> {
             .map(|at| &rows.header[*at])
             .find(|name| rows.header.iter().filter(|found| found == name).count() > 1)
         {
-            return Err(invalid(
+            return Err(invalid_line_error(
                 rows.line,
                 format!("two columns are named {name:?}"),
                 "rename one of them",
@@ -335,7 +339,7 @@ impl<const N: usize> RowReader<N> {
 
         if is_quote_open || is_cut_off {
             self.has_ended = true;
-            return Err(invalid(
+            return Err(invalid_line_error(
                 self.line,
                 "a quote is not closed, or the row has more than 1 MiB",
                 QUOTE_HINT,
@@ -354,7 +358,7 @@ impl<const N: usize> RowReader<N> {
             .filter(|(at, _)| !self.positions.contains(&Some(*at)));
         let ignored = Vec::from_iter(ignored.map(|(_, bytes)| text::decode_field(bytes)));
         (
-            crate::repeats::hash(ignored.join("\t").trim_end().as_bytes()) as u64,
+            crate::repeats::hash_to_u128(ignored.join("\t").trim_end().as_bytes()) as u64,
             ignored.iter().any(|text| is_totals_label(text)),
         )
     }
@@ -381,7 +385,7 @@ impl<const N: usize> RowReader<N> {
     /// fields. Reading can continue after an invalid row.
     pub(crate) fn next(&mut self) -> Result<Option<(u64, [String; N])>, TillError> {
         while !self.has_ended && self.read_next_record()? {
-            let fields = fields(&self.record);
+            let fields = decode_fields(&self.record);
             let line = self.line;
             let is_comment = self.record.len() == 1
                 && fields
@@ -413,7 +417,7 @@ impl<const N: usize> RowReader<N> {
                     .next()
                     .filter(|_| !fields.iter().any(|field| is_totals_label(field)))
                 {
-                    return Err(invalid(
+                    return Err(invalid_line_error(
                         line,
                         format!("the cell in column {column:?} {flaw}"),
                         "give each row its own text or number, and save the workbook in a spreadsheet",
@@ -428,7 +432,7 @@ impl<const N: usize> RowReader<N> {
                 .take_if(|_| values.iter().any(|value| !value.is_ascii()))
             {
                 self.has_ended = true;
-                return Err(invalid(
+                return Err(invalid_line_error(
                     line,
                     format!("the file's encoding is uncertain: {doubt}"),
                     ENCODING_HINT,
@@ -437,10 +441,10 @@ impl<const N: usize> RowReader<N> {
             if let Some(value) = values.iter().find(|value| value.contains('\u{fffd}')) {
                 let why = format!(
                     "{} is not valid {}",
-                    quoted(value),
+                    quoted_excerpt(value),
                     self.encoding.unwrap_or_default()
                 );
-                return Err(invalid(line, why, ENCODING_HINT));
+                return Err(invalid_line_error(line, why, ENCODING_HINT));
             }
 
             // A stray quote joins rows into one field, up to the next quote.
@@ -452,7 +456,7 @@ impl<const N: usize> RowReader<N> {
                 .enumerate()
                 .filter(|(at, _)| Some(*at) != self.free_text);
             if checked.any(|(_, field)| field.lines().skip(1).any(is_row)) {
-                return Err(invalid(
+                return Err(invalid_line_error(
                     line,
                     "a quoted field seems to contain the next rows",
                     QUOTE_HINT,
@@ -466,7 +470,7 @@ impl<const N: usize> RowReader<N> {
             let is_uneven = width != first && width.max(first) > self.widths.0;
             if is_uneven && width < first {
                 let why = format!("the row has {width} fields, but the first row has {first}");
-                return Err(invalid(
+                return Err(invalid_line_error(
                     line,
                     why,
                     "quote fields that contain the separator",
@@ -477,7 +481,7 @@ impl<const N: usize> RowReader<N> {
                     "the row has {width} fields, but the header has {}",
                     self.header.len()
                 );
-                return Err(invalid(
+                return Err(invalid_line_error(
                     line,
                     why,
                     "quote fields that contain the separator, and remove rows that are not data",

@@ -6,7 +6,7 @@ use wmall_chain_api::normalise_id;
 use wmall_chain_runtime::payments::MAX_REFERENCE;
 
 use crate::amount::Per;
-use crate::error::quoted;
+use crate::error::quoted_excerpt;
 
 /// What exports contain in place of a missing value.
 const MISSING_VALUE_PLACEHOLDERS: [&str; 7] = ["", "-", "na", "n/a", "nan", "null", "none"];
@@ -24,14 +24,14 @@ pub(crate) fn parse_id<'a>(what: &str, text: &'a str) -> Result<&'a str, String>
     if is_rounded {
         return Err(format!(
             "the {what} {} is a number that a spreadsheet has rounded",
-            quoted(text)
+            quoted_excerpt(text)
         ));
     }
 
     if text.len() > MAX_REFERENCE || text.contains(char::is_control) {
         return Err(format!(
             "the {what} {} has more than {MAX_REFERENCE} bytes, or a control character",
-            quoted(text)
+            quoted_excerpt(text)
         ));
     }
 
@@ -129,7 +129,7 @@ pub(crate) struct ParsedSale {
 }
 
 impl ParsedSale {
-    fn names_another_sale(&self) -> bool {
+    fn refers_to_another_sale(&self) -> bool {
         self.sale
             .as_ref()
             .is_some_and(|sale| *sale != self.reference)
@@ -140,7 +140,7 @@ impl ParsedSale {
             SaleStatus::Refund => true,
             SaleStatus::Paid => self.amount < 0 && self.sale.is_some(),
             SaleStatus::PartlyRefunded | SaleStatus::Refunded => {
-                self.amount < 0 || self.names_another_sale()
+                self.amount < 0 || self.refers_to_another_sale()
             }
             SaleStatus::Unpaid | SaleStatus::Void => false,
         }
@@ -171,7 +171,7 @@ impl ParsedSale {
                     "the sale is partly refunded, but no field has the refunded amount".into(),
                 );
             }
-            _ if self.names_another_sale() && self.amount > 0 => {
+            _ if self.refers_to_another_sale() && self.amount > 0 => {
                 return Err(
                     "it names an earlier sale as a refund does, but its amount is positive".into(),
                 );

@@ -6,9 +6,9 @@ use wmall_ledger::AccountId;
 use crate::queue::{PushOutcome, Queue, QueuedSale};
 use crate::*;
 
-const CLEAN: &str =
+const VALID_EXPORT_CSV: &str =
     "reference,member,amount\nR1,1001,1234.50\nR2,,3.00\nR3,1001,-5.99\nR4,Zoë,0.99\n";
-const TOTALS: Totals = Totals {
+const VALID_EXPORT_TOTALS: Totals = Totals {
     rows: 4,
     without_member: 1,
     duplicates: 0,
@@ -20,7 +20,7 @@ const TOTALS: Totals = Totals {
     points_reversed: 5,
 };
 
-fn read(bytes: &[u8], mark: Option<DecimalMark>) -> Result<Totals, String> {
+fn read_export_totals(bytes: &[u8], mark: Option<DecimalMark>) -> Result<Totals, String> {
     let export = Export::read(bytes, &Columns::default(), mark, "1.00".parse().unwrap());
     export
         .map(|export| export.totals)
@@ -35,59 +35,62 @@ fn ordinary_variations_give_the_same_totals() {
     let german = "sep=;\r\nUmsätze, März\r\n\r\n Amount ;MEMBER;Reference;Note;\r\n1.234,50 €;1001,0;R1;\"a;\r\nb\";\r\n;;;;\r\n\
                   3;NULL;R2\r\n# page 2\r\nAmount;Member;Reference\r\n5,99-;'1001;R3\r\n0,99;Zoë;R4";
     let variations = [
-        CLEAN.into(),
-        format!("\u{feff}{CLEAN}").into_bytes(),
-        CLEAN.replace('\n', "\r").into_bytes(),
-        CLEAN
+        VALID_EXPORT_CSV.into(),
+        format!("\u{feff}{VALID_EXPORT_CSV}").into_bytes(),
+        VALID_EXPORT_CSV.replace('\n', "\r").into_bytes(),
+        VALID_EXPORT_CSV
             .replace("1234.50", "1.2345E+03")
             .replace("0.99", "9.9e-1")
             .into_bytes(),
-        CLEAN.replace(',', " | ").into_bytes(),
-        CLEAN
+        VALID_EXPORT_CSV.replace(',', " | ").into_bytes(),
+        VALID_EXPORT_CSV
             .replace("1234.50", "\"$1,234.50\"")
             .replace("-5.99", "($5.99)")
             .into_bytes(),
-        CLEAN
+        VALID_EXPORT_CSV
             .replace("1234.50", "1\u{a0}234.50 CHF")
             .replace('-', "\u{2212}")
             .replace(",1001,", ",=\"1001\",")
             .into_bytes(),
         utf16(
-            format!("\u{feff}{}", CLEAN.replace(',', "\t")),
+            format!("\u{feff}{}", VALID_EXPORT_CSV.replace(',', "\t")),
             u16::to_le_bytes,
         ),
         utf16(format!("\u{feff}{german}"), u16::to_be_bytes),
-        utf16(CLEAN.into(), u16::to_le_bytes),
+        utf16(VALID_EXPORT_CSV.into(), u16::to_le_bytes),
         encoding_rs::WINDOWS_1252.encode(german).0.into_owned(),
     ];
 
     for bytes in variations {
         assert_eq!(
-            read(&bytes, None),
-            Ok(TOTALS),
+            read_export_totals(&bytes, None),
+            Ok(VALID_EXPORT_TOTALS),
             "{}",
             String::from_utf8_lossy(&bytes)
         );
     }
 
     assert_eq!(
-        read(format!("{CLEAN}R1,1001,1234.5\n").as_bytes(), None),
+        read_export_totals(
+            format!("{VALID_EXPORT_CSV}R1,1001,1234.5\n").as_bytes(),
+            None
+        ),
         Ok(Totals {
             rows: 5,
             duplicates: 1,
-            ..TOTALS
+            ..VALID_EXPORT_TOTALS
         })
     );
 
     assert_eq!(
-        read(
-            format!("{}\nTotal,3004,1232.50", CLEAN.trim_end()).as_bytes(),
+        read_export_totals(
+            format!("{}\nTotal,3004,1232.50", VALID_EXPORT_CSV.trim_end()).as_bytes(),
             None
         ),
         Ok(Totals {
             rows: 5,
             without_member: 2,
-            ..TOTALS
+            ..VALID_EXPORT_TOTALS
         })
     );
 }
@@ -115,8 +118,10 @@ fn bad_row_is_reported_with_its_line() {
 
     for (row, cause) in cases {
         for end in ["\n", "\r\n", "\r"] {
-            let error = read(
-                format!("{CLEAN}\n{row}\n").replace('\n', end).as_bytes(),
+            let error = read_export_totals(
+                format!("{VALID_EXPORT_CSV}\n{row}\n")
+                    .replace('\n', end)
+                    .as_bytes(),
                 None,
             )
             .unwrap_err();
@@ -140,7 +145,9 @@ fn bad_row_is_reported_with_its_line() {
         ),
     ] {
         assert!(
-            read(text.as_bytes(), None).unwrap_err().contains(cause),
+            read_export_totals(text.as_bytes(), None)
+                .unwrap_err()
+                .contains(cause),
             "{text}"
         );
     }
@@ -149,7 +156,7 @@ fn bad_row_is_reported_with_its_line() {
 #[test]
 fn ambiguous_decimal_mark_needs_evidence() {
     let awarded = |rows: &str, mark| {
-        read(format!("reference;member;amount\n{rows}").as_bytes(), mark)
+        read_export_totals(format!("reference;member;amount\n{rows}").as_bytes(), mark)
             .map(|totals| totals.points_awarded)
     };
 
@@ -169,12 +176,12 @@ fn ambiguous_decimal_mark_needs_evidence() {
     );
 
     assert!(
-        read(b"reference,member,amount\n1,1,25.000", None)
+        read_export_totals(b"reference,member,amount\n1,1,25.000", None)
             .unwrap_err()
             .contains("ambiguous")
     );
     assert!(
-        read(b"reference,member,amount\n1,1,\"1,234\"", None)
+        read_export_totals(b"reference,member,amount\n1,1,\"1,234\"", None)
             .unwrap_err()
             .contains("ambiguous")
     );
@@ -222,7 +229,10 @@ fn queue_survives_restart_and_rejects_damaged_files() {
 
     let mut queue = open(merchant).unwrap();
     assert_eq!(
-        (queue.read(0, 9).unwrap(), queue.rejected_count().unwrap()),
+        (
+            queue.peek_items(0, 9).unwrap(),
+            queue.rejected_count().unwrap()
+        ),
         (vec![sale("b", -2)], 1)
     );
 

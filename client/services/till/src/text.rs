@@ -6,14 +6,14 @@ use encoding_rs::{UTF_8, WINDOWS_1252};
 use encoding_rs_io::DecodeReaderBytesBuilder;
 
 use crate::amount::DecimalMark;
-use crate::encoding::{DetectedEncoding, Encoding, detect};
-use crate::error::{TillError, invalid};
+use crate::encoding::{DetectedEncoding, Encoding, detect_encoding};
+use crate::error::{TillError, invalid_line_error};
 use crate::workbook;
 
-const MAX_BYTES: u64 = 8 << 30;
+const MAX_FILE_BYTES: u64 = 8 << 30;
 /// Number of leading bytes that are inspected first. A longer text file must have a line break
 /// within them.
-const PROBE_BYTES: u64 = 4 << 20;
+const INITIAL_SAMPLE_BYTES: u64 = 4 << 20;
 
 /// Format options for a file whose decimal mark, encoding or sheet cannot be detected.
 #[derive(Debug, Clone, Default)]
@@ -34,21 +34,24 @@ pub(crate) fn decode_file(
     options: &FileOptions,
 ) -> Result<(Box<dyn Read>, Option<DetectedEncoding>), TillError> {
     let mut start = Vec::new();
-    input.by_ref().take(PROBE_BYTES).read_to_end(&mut start)?;
+    input
+        .by_ref()
+        .take(INITIAL_SAMPLE_BYTES)
+        .read_to_end(&mut start)?;
 
     let is_workbook = start.starts_with(b"PK\x03\x04");
     if start.starts_with(b"\xd0\xcf\x11\xe0") || start.starts_with(b"\x1f\x8b") {
-        return Err(invalid(
+        return Err(invalid_line_error(
             1,
             "this is an xls workbook, or an encrypted or compressed file",
             "save it as xlsx or CSV",
         ));
     }
-    if start.len() as u64 == PROBE_BYTES
+    if start.len() as u64 == INITIAL_SAMPLE_BYTES
         && !is_workbook
         && !start.iter().any(|byte| b"\r\n".contains(byte))
     {
-        return Err(invalid(
+        return Err(invalid_line_error(
             1,
             "the row has more than 1 MiB",
             "export the file as CSV",
@@ -56,8 +59,12 @@ pub(crate) fn decode_file(
     }
 
     let mut file = crate::repeats::temporary_file()?;
-    if io::copy(&mut start.chain(input).take(MAX_BYTES), &mut file)? == MAX_BYTES {
-        return Err(invalid(1, "the file has more than 8 GiB", "split it"));
+    if io::copy(&mut start.chain(input).take(MAX_FILE_BYTES), &mut file)? == MAX_FILE_BYTES {
+        return Err(invalid_line_error(
+            1,
+            "the file has more than 8 GiB",
+            "split it",
+        ));
     }
     file.rewind()?;
 
@@ -74,7 +81,7 @@ pub(crate) fn decode_file(
             uncertainty: None,
             is_mixed: false,
         }),
-        None => Some(detect(&file)?),
+        None => Some(detect_encoding(&file)?),
     };
     file.rewind()?;
 

@@ -19,7 +19,7 @@ const UNKNOWN_SALE_CODE: u16 = 903;
 pub(crate) const REFUND_EXCEEDS_SALE_CODE: u16 = 904;
 /// The ledger's rejection codes that are caused by one entry of a batch. Any other code means a
 /// problem with the signing key or the merchant, and so affects every entry.
-const PER_ENTRY_CODES: [u16; 6] = [
+const PER_ENTRY_REJECTION_CODES: [u16; 6] = [
     ENTRY_CONFLICT,
     UNKNOWN_SALE_CODE,
     REFUND_EXCEEDS_SALE_CODE,
@@ -257,7 +257,7 @@ impl Till {
     }
 
     /// Records one batch of sales, which must have been assembled with [`fits_in_batch`].
-    pub(crate) async fn record(
+    pub(crate) async fn record_sales(
         &self,
         sales: &[Sale<MemberId>],
     ) -> Result<BatchOutcome, RecordError> {
@@ -280,7 +280,7 @@ impl Till {
             skipped,
             unmatched,
             ..self
-                .record_groups(plans.iter().cloned().enumerate().collect())
+                .record_entry_groups(plans.iter().cloned().enumerate().collect())
                 .await?
         };
 
@@ -314,8 +314,8 @@ impl Till {
             }
         }
 
-        let second = self.record_groups(renamed).await?;
-        add_recording(&mut batch.entries, second.entries);
+        let second = self.record_entry_groups(renamed).await?;
+        add_entry_counts(&mut batch.entries, second.entries);
         batch.rejected.extend(second.rejected);
         batch.rejected.sort_unstable();
         Ok(batch)
@@ -323,7 +323,7 @@ impl Till {
 
     /// Records each numbered group of entries atomically. A rejected batch is bisected to find the
     /// groups that caused the rejection.
-    pub(crate) async fn record_groups(
+    pub(crate) async fn record_entry_groups(
         &self,
         mut groups: Vec<(usize, Vec<Entry>)>,
     ) -> Result<BatchOutcome, RecordError> {
@@ -339,11 +339,15 @@ impl Till {
                 .await
             {
                 Ok(done) => {
-                    add_recording(&mut batch.entries, done);
+                    add_entry_counts(&mut batch.entries, done);
                     continue;
                 }
                 Err(RecordError::Conflict(_)) => ENTRY_CONFLICT,
-                Err(RecordError::Rejected { code, .. }) if PER_ENTRY_CODES.contains(&code) => code,
+                Err(RecordError::Rejected { code, .. })
+                    if PER_ENTRY_REJECTION_CODES.contains(&code) =>
+                {
+                    code
+                }
                 Err(error) => return Err(error),
             };
 
@@ -357,7 +361,7 @@ impl Till {
     }
 }
 
-pub(crate) fn add_recording(sum: &mut Recording, more: Recording) {
+pub(crate) fn add_entry_counts(sum: &mut Recording, more: Recording) {
     sum.recorded += more.recorded;
     sum.repeated += more.repeated;
 }

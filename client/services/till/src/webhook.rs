@@ -20,7 +20,7 @@ const UNUSUAL_CURRENCY_DECIMALS: [(&str, u32); 2] = [
 
 /// Returns the values at a path such as `refunds[].total`, where `[]` stands for each item of a
 /// list. JSON null gives an empty string.
-fn values_at(body: &Value, path: &str) -> Result<Vec<String>, String> {
+fn values_at_json_path(body: &Value, path: &str) -> Result<Vec<String>, String> {
     let mut values = vec![body];
     for step in path.trim_end_matches('?').split('.') {
         values = match step.strip_suffix("[]") {
@@ -46,8 +46,8 @@ fn values_at(body: &Value, path: &str) -> Result<Vec<String>, String> {
 }
 
 /// Returns the one value at a path. It may be absent if the path ends with `?`.
-fn value_at(body: &Value, path: &str) -> Result<String, String> {
-    match &values_at(body, path)?[..] {
+fn value_at_json_path(body: &Value, path: &str) -> Result<String, String> {
+    match &values_at_json_path(body, path)?[..] {
         [one] => Ok(one.clone()),
         [] if path.ends_with('?') => Ok(String::new()),
         _ => Err(format!(
@@ -128,7 +128,7 @@ impl Webhook {
         let Some(path) = path else { return Ok(None) };
         let decimals = match &self.fields.minor_units_of {
             Some(path) => {
-                let currency = value_at(body, path)?.to_uppercase();
+                let currency = value_at_json_path(body, path)?.to_uppercase();
                 UNUSUAL_CURRENCY_DECIMALS
                     .iter()
                     .find(|(all, _)| all.split(' ').any(|code| code == currency))
@@ -137,7 +137,7 @@ impl Webhook {
             None => self.fields.decimals.into(),
         };
 
-        values_at(body, path)?
+        values_at_json_path(body, path)?
             .iter()
             .filter(|text| !text.is_empty())
             .try_fold(None, |sum, text| {
@@ -155,7 +155,7 @@ impl Webhook {
             .map_err(|error| format!("the body is not JSON: {error}"))?;
 
         let has_value = |(path, value): (&String, &String)| {
-            values_at(body, path).is_ok_and(|found| found.contains(value))
+            values_at_json_path(body, path).is_ok_and(|found| found.contains(value))
         };
         if !fields.only.iter().all(has_value) || fields.skip.iter().any(has_value) {
             return Ok(None);
@@ -170,21 +170,24 @@ impl Webhook {
         let status = fields
             .status
             .as_ref()
-            .map(|path| self.profile.status(&value_at(body, path)?))
+            .map(|path| {
+                self.profile
+                    .parse_sale_status(&value_at_json_path(body, path)?)
+            })
             .transpose()?;
         let sale = fields
             .sale
             .as_ref()
-            .map(|path| values_at(body, path))
+            .map(|path| values_at_json_path(body, path))
             .transpose()?
             .unwrap_or_default()
             .concat();
 
         let statement = ParsedSale {
-            reference: parse_reference(&value_at(body, &fields.reference)?)?.into(),
+            reference: parse_reference(&value_at_json_path(body, &fields.reference)?)?.into(),
             member: self
                 .profile
-                .member(&value_at(body, &fields.member)?)?
+                .member(&value_at_json_path(body, &fields.member)?)?
                 .map(Into::into),
             status: status.flatten().unwrap_or(SaleStatus::Paid),
             amount,

@@ -6,7 +6,7 @@ use std::io::{self, BufReader, BufWriter, Read, Write};
 
 use calamine::{DataRef, Reader, SheetVisible, Xlsx};
 
-use crate::error::{TillError, invalid};
+use crate::error::{TillError, invalid_line_error};
 
 /// Maximum unpacked size of a workbook, because `calamine` keeps the workbook's strings in memory.
 const MAX_UNPACKED_BYTES: u64 = 256 << 20;
@@ -19,16 +19,16 @@ pub(crate) const CELL_LINE_BREAK: &str = "\u{2028}";
 /// reason.
 pub(crate) const BAD_CELL_MARKER: char = '\u{1}';
 
-fn unreadable(why: impl std::fmt::Display) -> TillError {
-    invalid(
+fn unreadable_workbook_error(why: impl std::fmt::Display) -> TillError {
+    invalid_line_error(
         1,
         format!("this is not a readable xlsx workbook: {why}"),
         "save it again as xlsx or CSV",
     )
 }
 
-fn too_large() -> TillError {
-    invalid(
+fn workbook_too_large_error() -> TillError {
+    invalid_line_error(
         1,
         "the workbook unpacks to more than 256 MiB",
         "save it as CSV",
@@ -79,11 +79,13 @@ fn uncalculated_formulas(
     workbook: &mut Xlsx<BufReader<File>>,
     sheet: &str,
 ) -> Result<BTreeSet<(u32, u32)>, TillError> {
-    let mut cells = workbook.worksheet_cells_reader(sheet).map_err(unreadable)?;
+    let mut cells = workbook
+        .worksheet_cells_reader(sheet)
+        .map_err(unreadable_workbook_error)?;
     let mut found = BTreeSet::new();
     while let Some(cell) = cells
         .next_cell_with_formula_metadata()
-        .map_err(unreadable)?
+        .map_err(unreadable_workbook_error)?
     {
         match (cell.formula, cell.value) {
             (Some(_), DataRef::Empty) => found.insert(cell.pos),
@@ -95,22 +97,29 @@ fn uncalculated_formulas(
     Ok(found)
 }
 
-fn check_size(file: &File) -> Result<(), TillError> {
-    let mut archive = zip::ZipArchive::new(file).map_err(unreadable)?;
+fn check_unpacked_size(file: &File) -> Result<(), TillError> {
+    let mut archive = zip::ZipArchive::new(file).map_err(unreadable_workbook_error)?;
     let mut left = MAX_UNPACKED_BYTES;
     for index in 0..archive.len() {
-        let mut part = archive.by_index(index).map_err(unreadable)?.take(left);
-        left -= io::copy(&mut part, &mut io::sink()).map_err(unreadable)?;
+        let mut part = archive
+            .by_index(index)
+            .map_err(unreadable_workbook_error)?
+            .take(left);
+        left -= io::copy(&mut part, &mut io::sink()).map_err(unreadable_workbook_error)?;
     }
-    if left == 0 { Err(too_large()) } else { Ok(()) }
+    if left == 0 {
+        Err(workbook_too_large_error())
+    } else {
+        Ok(())
+    }
 }
 
 /// Writes a sheet to a temporary CSV file. If `sheet` is `None`, exactly one visible sheet must
 /// have cells.
 pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError> {
-    check_size(&file)?;
+    check_unpacked_size(&file)?;
 
-    let mut workbook = Xlsx::new(BufReader::new(file)).map_err(unreadable)?;
+    let mut workbook = Xlsx::new(BufReader::new(file)).map_err(unreadable_workbook_error)?;
     let visible = workbook
         .sheets_metadata()
         .iter()
@@ -125,7 +134,7 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
         .iter()
         .find(|name| sheet.map_or(names.len() == 1, |sheet| sheet == *name))
     else {
-        return Err(invalid(
+        return Err(invalid_line_error(
             1,
             format!("the workbook has data in the sheets {names:?}"),
             "choose one with --sheet",
@@ -135,7 +144,7 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
     let formulas = uncalculated_formulas(&mut workbook, name)?;
     let merged = workbook
         .merge_cells_by_sheet_name(name)
-        .map_err(unreadable)?;
+        .map_err(unreadable_workbook_error)?;
     let merged = BTreeSet::from_iter(
         merged
             .iter()
@@ -143,14 +152,19 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
             .map(|area| area.start),
     );
 
-    let mut cells = workbook.worksheet_cells_reader(name).map_err(unreadable)?;
+    let mut cells = workbook
+        .worksheet_cells_reader(name)
+        .map_err(unreadable_workbook_error)?;
     let mut out = BufWriter::new(crate::repeats::temporary_file()?);
     let mut at = (0, 0);
     let mut written = 0;
-    while let Some((cell, style)) = cells.next_cell_with_style_id().map_err(unreadable)? {
+    while let Some((cell, style)) = cells
+        .next_cell_with_style_id()
+        .map_err(unreadable_workbook_error)?
+    {
         let (row, column) = cell.get_position();
         if (row, column) < at || row >= MAX_ROWS || column as usize >= MAX_COLUMNS {
-            return Err(unreadable("its cells are out of order"));
+            return Err(unreadable_workbook_error("its cells are out of order"));
         }
 
         let format = cells
@@ -183,7 +197,7 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
 
         written += (commas.len() + value.len()) as u64;
         if written > MAX_UNPACKED_BYTES {
-            return Err(too_large());
+            return Err(workbook_too_large_error());
         }
     }
 

@@ -10,7 +10,7 @@ use wmall_ledger::json::Decimal;
 use wmall_ledger::{AccountId, DAY_MS};
 
 /// Number of recent days that are checked for alerts.
-pub(crate) const CHECKED_DAYS: u64 = 7;
+pub(crate) const ALERT_WINDOW_DAYS: u64 = 7;
 /// Number of days before each checked day that form its baseline.
 pub(crate) const BASELINE_DAYS: u64 = 28;
 const MIN_BASELINE_SAMPLES: usize = 5;
@@ -162,7 +162,7 @@ impl ShopActivity {
     /// Checks whether `value`, an account's total for one day, is unusually high. If so, returns
     /// the usual daily total, or 0 if `value` was judged by a fixed rule instead. Otherwise returns
     /// `None`.
-    fn exceeded_baseline(
+    fn baseline_if_unusually_high(
         &self,
         kind: AlertKind,
         day: u64,
@@ -197,7 +197,7 @@ impl ShopActivity {
 
     /// Returns the alerts of the last week, newest first.
     pub(crate) fn alerts(&self, now_ms: u64) -> Vec<Alert> {
-        let is_recent = |day: u64| day + CHECKED_DAYS > now_ms / DAY_MS;
+        let is_recent = |day: u64| day + ALERT_WINDOW_DAYS > now_ms / DAY_MS;
         let high = self
             .sums
             .iter()
@@ -208,7 +208,7 @@ impl ShopActivity {
                     kind,
                     account,
                     value,
-                    usual: self.exceeded_baseline(kind, day, account, value)?,
+                    usual: self.baseline_if_unusually_high(kind, day, account, value)?,
                 })
             });
 

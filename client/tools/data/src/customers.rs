@@ -184,7 +184,7 @@ impl Cohort {
 }
 
 /// Returns the calendar month in UTC, counted from January of year 0.
-fn month_of(at_ms: u64) -> usize {
+fn months_since_year_zero(at_ms: u64) -> usize {
     let at = time::UtcDateTime::from_unix_timestamp((at_ms / 1000) as i64)
         .unwrap_or(time::UtcDateTime::MAX);
     at.year() as usize * 12 + usize::from(u8::from(at.month())) - 1
@@ -195,7 +195,7 @@ pub fn cohorts(purchases: &[Purchase], now_ms: u64) -> Vec<Cohort> {
     let visits = BTreeSet::from_iter(
         purchases
             .iter()
-            .map(|one| (month_of(one.at_ms.min(now_ms)), one.buyer)),
+            .map(|one| (months_since_year_zero(one.at_ms.min(now_ms)), one.buyer)),
     );
 
     let mut first_months = BTreeMap::new();
@@ -203,7 +203,8 @@ pub fn cohorts(purchases: &[Purchase], now_ms: u64) -> Vec<Cohort> {
     for (month, buyer) in visits {
         let first = *first_months.entry(buyer).or_insert(month);
         all.entry(first)
-            .or_insert_with(|| vec![0; month_of(now_ms) - first + 1])[month - first] += 1;
+            .or_insert_with(|| vec![0; months_since_year_zero(now_ms) - first + 1])
+            [month - first] += 1;
     }
 
     all.into_iter()

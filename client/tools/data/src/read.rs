@@ -9,7 +9,7 @@ use wmall_chain_runtime::points::{Act, Change, Event};
 use wmall_client::{ChainClient, ChainError};
 use wmall_ledger::{AccountId, DAY_MS, LedgerEvent, Receipt, Transaction, Unsigned, decode};
 
-use crate::alerts::{Alert, AlertKind, BASELINE_DAYS, CHECKED_DAYS, ShopActivity};
+use crate::alerts::{ALERT_WINDOW_DAYS, Alert, AlertKind, BASELINE_DAYS, ShopActivity};
 use crate::customers::Purchase;
 use crate::forecast::RedemptionForecast;
 use crate::funnel::Funnel;
@@ -17,7 +17,7 @@ use crate::funnel::Funnel;
 const MAX_ORDER_LINES: usize = 2_000_000;
 const MAX_PURCHASES: usize = 200_000;
 /// Maximum number of requests for one list.
-const MAX_PAGES: usize = 1000;
+const MAX_PAGES_PER_LIST: usize = 1000;
 const FORECAST_HISTORY_DAYS: u64 = 84;
 
 /// Reads the insights of one merchant. The client needs a token of the merchant, of its staff or of
@@ -135,7 +135,7 @@ impl Insights<'_> {
         })
     }
 
-    /// Visits the orders placed since `since_ms`, newest first. If `MAX_PAGES` is reached, returns
+    /// Visits the orders placed since `since_ms`, newest first. If `MAX_PAGES_PER_LIST` is reached, returns
     /// the time of the oldest order visited.
     async fn visit_orders(
         self,
@@ -144,7 +144,7 @@ impl Insights<'_> {
     ) -> Result<Option<u64>, ChainError> {
         let placed_ms = |order: &Order| order.entered_ms(OrderState::Placed).unwrap_or(0);
         let mut last = None::<Order>;
-        for _ in 0..MAX_PAGES {
+        for _ in 0..MAX_PAGES_PER_LIST {
             let query = Query::Orders {
                 merchant: self.merchant,
                 only_open: false,
@@ -174,7 +174,7 @@ impl Insights<'_> {
         let mut filter = ActivityFilter::default();
         let mut oldest_ms = u64::MAX;
 
-        for _ in 0..MAX_PAGES {
+        for _ in 0..MAX_PAGES_PER_LIST {
             let page = rpc.activity(feed, filter, 100).await?;
             for entry in page.entries {
                 oldest_ms = entry.time_ms;
@@ -276,7 +276,7 @@ impl Insights<'_> {
         let feed_cut = self
             .visit_feed(
                 Feed::Account(merchant.into()),
-                days_ago(CHECKED_DAYS + BASELINE_DAYS),
+                days_ago(ALERT_WINDOW_DAYS + BASELINE_DAYS),
                 visit,
             )
             .await?;
@@ -287,7 +287,7 @@ impl Insights<'_> {
 
         let mut before = None;
         for _ in 0..if self.chain.protocol().await? >= 4 {
-            MAX_PAGES
+            MAX_PAGES_PER_LIST
         } else {
             0
         } {

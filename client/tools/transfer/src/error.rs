@@ -91,16 +91,19 @@ impl TransferError {
         }
     }
 
-    pub(crate) fn hint(mut self, hint: impl Into<String>) -> Self {
+    pub(crate) fn with_hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = hint.into();
         self
     }
 
-    pub(crate) fn local(what: impl Display, why: &dyn std::error::Error) -> Self {
-        Self::new(TransferCode::Local, format!("{what}: {}", with_causes(why)))
+    pub(crate) fn local_io_error(what: impl Display, why: &dyn std::error::Error) -> Self {
+        Self::new(
+            TransferCode::Local,
+            format!("{what}: {}", format_error_chain(why)),
+        )
     }
 
-    pub(crate) fn usage(why: impl Display) -> Self {
+    pub(crate) fn usage_error(why: impl Display) -> Self {
         Self::new(TransferCode::Usage, why.to_string())
     }
 }
@@ -109,14 +112,14 @@ impl From<ClientError> for TransferError {
     fn from(error: ClientError) -> Self {
         let reason = match &error {
             ClientError::Cluster(error) => error.reason.clone(),
-            other => with_causes(other),
+            other => format_error_chain(other),
         };
-        Self::new(error.code(), reason).hint(error.hint())
+        Self::new(error.code(), reason).with_hint(error.hint())
     }
 }
 
 /// Formats an error and its causes on one line.
-pub fn with_causes(error: &dyn std::error::Error) -> String {
+pub fn format_error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {

@@ -8,4 +8,4 @@ pub mod migrate;
 pub mod part_file;
 pub mod tree;
 
-pub use error::{TransferCode, TransferError, with_causes};
+pub use error::{TransferCode, TransferError, format_error_chain};

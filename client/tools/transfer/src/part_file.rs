@@ -22,7 +22,7 @@ use wmall_proto::ChunkId;
 use wmall_runtime::out_file::{MAX_NAME_PREFIX_BYTES, SUFFIX};
 
 /// Smallest file whose interrupted download is kept for a later run.
-pub const MIN_RESUMED_BYTES: u64 = 16 << 20;
+pub const MIN_RESUMABLE_FILE_BYTES: u64 = 16 << 20;
 /// Bytes per write. A download arrives in small parts, and each write is handed to another thread.
 const WRITE_BUFFER_BYTES: usize = 1 << 20;
 
@@ -39,11 +39,11 @@ pub struct PartFile {
 }
 
 /// Returns whether `name` is that of an unfinished output file.
-pub fn is_part_name(name: &str) -> bool {
+pub fn is_part_file_name(name: &str) -> bool {
     name.starts_with('.') && name.ends_with(SUFFIX)
 }
 
-fn part_name(target: &OsStr) -> OsString {
+fn part_file_name(target: &OsStr) -> OsString {
     let bytes = target.as_bytes();
     let mut name = OsString::from(".");
     name.push(OsStr::from_bytes(
@@ -61,7 +61,7 @@ impl PartFile {
     /// links. Returns `None` if another process has locked the part file, or if it is not a regular
     /// file with a single hard link that this user owns.
     pub fn open(directory: OwnedFd, target: &OsStr, size: u64) -> io::Result<Option<Self>> {
-        let name = part_name(target);
+        let name = part_file_name(target);
         let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let open = |flags| rustix::fs::openat(&directory, &name, flags, Mode::from_raw_mode(0o666));
         let (file, created) = match open(flags | OFlags::CREATE | OFlags::EXCL) {
@@ -100,12 +100,12 @@ impl PartFile {
             size,
             published: false,
         };
-        part.copy_mode(0o600)?;
+        part.copy_permissions(0o600)?;
         Ok(Some(part))
     }
 
     /// Gives the part file the permissions of the file that it replaces, plus `extra`.
-    fn copy_mode(&self, extra: u32) -> io::Result<()> {
+    fn copy_permissions(&self, extra: u32) -> io::Result<()> {
         match rustix::fs::statat(&self.directory, &self.target, AtFlags::SYMLINK_NOFOLLOW) {
             Ok(stat) if FileType::from_raw_mode(stat.st_mode).is_file() => Ok(rustix::fs::fchmod(
                 &self.file,
@@ -122,7 +122,7 @@ impl PartFile {
 
     /// Completes the file that `download` refers to, and returns the number of bytes downloaded.
     /// Chunks that are intact in the part file or in `older`, a previous version, are reused.
-    pub async fn fill(
+    pub async fn download_missing_chunks(
         &self,
         download: &Download,
         older: Option<File>,
@@ -179,9 +179,9 @@ impl PartFile {
     }
 
     /// Syncs the file and renames it over the target. The caller syncs the directory.
-    pub fn publish(mut self) -> io::Result<()> {
+    pub fn sync_and_rename_to_target(mut self) -> io::Result<()> {
         self.file.set_len(self.size)?;
-        self.copy_mode(0)?;
+        self.copy_permissions(0)?;
         self.file.sync_all()?;
         rustix::fs::renameat(&self.directory, &self.name, &self.directory, &self.target)?;
         self.published = true;
@@ -193,7 +193,8 @@ impl Drop for PartFile {
     /// Removes an unfinished file that is not worth resuming.
     fn drop(&mut self) {
         if !self.published
-            && (self.size < MIN_RESUMED_BYTES || self.file.metadata().is_ok_and(|m| m.len() == 0))
+            && (self.size < MIN_RESUMABLE_FILE_BYTES
+                || self.file.metadata().is_ok_and(|m| m.len() == 0))
         {
             let _ = rustix::fs::unlinkat(&self.directory, &self.name, AtFlags::empty());
         }
@@ -281,24 +282,27 @@ fn sealed_chunk_id(
 mod tests {
     use super::*;
 
-    const CHUNK: u64 = 64 << 10;
+    const CHUNK_BYTES: u64 = 64 << 10;
 
     #[test]
     fn only_damaged_and_absent_chunks_are_missing() {
-        let content: Vec<u8> = (0..6 * CHUNK - 5).map(|n| (n % 251) as u8).collect();
-        let ids = content.chunks(CHUNK as usize).map(ChunkId::of).collect();
-        let manifest = Manifest::new(content.len() as u64, CHUNK as u32, ids).unwrap();
-        let [part, older] = [4 * CHUNK + 9, 2 * CHUNK].map(|length| {
+        let content: Vec<u8> = (0..6 * CHUNK_BYTES - 5).map(|n| (n % 251) as u8).collect();
+        let ids = content
+            .chunks(CHUNK_BYTES as usize)
+            .map(ChunkId::of)
+            .collect();
+        let manifest = Manifest::new(content.len() as u64, CHUNK_BYTES as u32, ids).unwrap();
+        let [part, older] = [4 * CHUNK_BYTES + 9, 2 * CHUNK_BYTES].map(|length| {
             let file = tempfile::tempfile().unwrap();
             file.write_all_at(&content[..length as usize], 0).unwrap();
             file
         });
-        part.write_all_at(b"damage", CHUNK + 1).unwrap();
+        part.write_all_at(b"damage", CHUNK_BYTES + 1).unwrap();
 
-        let tail = 4 * CHUNK..manifest.size();
+        let tail = 4 * CHUNK_BYTES..manifest.size();
         assert_eq!(
             missing_ranges(&part, None, &manifest, None).unwrap(),
-            [CHUNK..2 * CHUNK, tail.clone()]
+            [CHUNK_BYTES..2 * CHUNK_BYTES, tail.clone()]
         );
 
         assert_eq!(
@@ -315,19 +319,23 @@ mod tests {
     #[test]
     fn sealed_download_resumes() {
         let keys = SealKeys::new([[1; 32]]);
-        let content = vec![7; 5 * CHUNK as usize];
+        let content = vec![7; 5 * CHUNK_BYTES as usize];
         let stored = keys.seal(&content).unwrap();
-        let ids = stored.chunks(2 * CHUNK as usize).map(ChunkId::of).collect();
-        let manifest = Manifest::new(stored.len() as u64, 2 * CHUNK as u32, ids).unwrap();
+        let ids = stored
+            .chunks(2 * CHUNK_BYTES as usize)
+            .map(ChunkId::of)
+            .collect();
+        let manifest = Manifest::new(stored.len() as u64, 2 * CHUNK_BYTES as u32, ids).unwrap();
 
         let part = tempfile::tempfile().unwrap();
         part.write_all_at(&content, 0).unwrap();
-        part.write_all_at(b"damage", 3 * CHUNK).unwrap();
+        part.write_all_at(b"damage", 3 * CHUNK_BYTES).unwrap();
 
-        let missing = missing_ranges(&part, None, &manifest, Some((keys, 5 * CHUNK))).unwrap();
+        let missing =
+            missing_ranges(&part, None, &manifest, Some((keys, 5 * CHUNK_BYTES))).unwrap();
         assert_eq!(
             missing,
-            std::slice::from_ref(&(2 * (CHUNK - 24)..4 * (CHUNK - 24)))
+            std::slice::from_ref(&(2 * (CHUNK_BYTES - 24)..4 * (CHUNK_BYTES - 24)))
         );
     }
 

@@ -8,7 +8,7 @@ use wmall_pages::{Block, Cell, Document};
 use wmall_proto::ErrorCode;
 use wmall_till::TillError;
 
-use crate::language::{is_chinese, word};
+use crate::language::{is_chinese, translate_text};
 
 #[derive(Debug, Clone)]
 pub(crate) struct PageError {
@@ -20,7 +20,7 @@ pub(crate) struct PageError {
 
 pub(crate) type Result<T> = std::result::Result<T, PageError>;
 
-pub(crate) fn invalid(reason: impl ToString) -> PageError {
+pub(crate) fn invalid_input(reason: impl ToString) -> PageError {
     PageError {
         status: StatusCode::BAD_REQUEST,
         code: "invalid",
@@ -61,7 +61,7 @@ pub(crate) fn unavailable(code: &'static str, reason: impl ToString) -> PageErro
 /// Reports `NotFound` as invalid input, for a name that the user typed into a form. Other errors stay as they are.
 pub(crate) fn not_found_as_invalid(error: ChainError) -> PageError {
     if let ChainError::NotFound(why) = error {
-        invalid(why)
+        invalid_input(why)
     } else {
         error.into()
     }
@@ -83,13 +83,14 @@ pub(crate) fn invalid_file(why: TillError) -> PageError {
 
     PageError {
         code: "invalid_file",
-        ..invalid(reason).hint("Nothing was sent. Correct it, and choose any file again.")
+        ..invalid_input(reason)
+            .with_hint("Nothing was sent. Correct it, and choose any file again.")
     }
 }
 
 /// Translates a message and formats it as a sentence, with a capital letter and a full stop.
 pub(crate) fn translate_as_sentence(text: &str) -> String {
-    let text = word(text);
+    let text = translate_text(text);
     if is_chinese() && !text.is_ascii() {
         return text.trim_end_matches(['.', '。']).to_string() + "。";
     }
@@ -102,7 +103,7 @@ pub(crate) fn translate_as_sentence(text: &str) -> String {
 }
 
 impl PageError {
-    pub(crate) fn hint(self, hint: &'static str) -> Self {
+    pub(crate) fn with_hint(self, hint: &'static str) -> Self {
         Self { hint, ..self }
     }
 
@@ -115,7 +116,7 @@ impl PageError {
         ]
     }
 
-    pub(crate) fn document(&self) -> Document {
+    pub(crate) fn to_document(&self) -> Document {
         let title = match self.status {
             StatusCode::NOT_FOUND => "Not found",
             StatusCode::FORBIDDEN | StatusCode::UNAUTHORIZED => "Access denied",
@@ -125,7 +126,7 @@ impl PageError {
         Document::new(title).section("", self.to_page_blocks())
     }
 
-    pub(crate) fn json(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         json!({ "error": { "code": self.code, "reason": self.reason, "hint": self.hint } })
     }
 }
@@ -159,9 +160,9 @@ impl From<ClientError> for PageError {
                 &reason,
                 "Ask the store's operator or the merchant for access.",
             ),
-            ErrorCode::OutOfBounds | ErrorCode::BadRequest => invalid(reason),
+            ErrorCode::OutOfBounds | ErrorCode::BadRequest => invalid_input(reason),
             _ => unavailable(code.as_str(), reason)
-                .hint("Try again in a moment. If this persists, tell the store's operator."),
+                .with_hint("Try again in a moment. If this persists, tell the store's operator."),
         }
     }
 }
@@ -169,7 +170,7 @@ impl From<ClientError> for PageError {
 impl From<MailError> for PageError {
     fn from(error: MailError) -> Self {
         let Some(code) = error.kind() else {
-            return invalid(error);
+            return invalid_input(error);
         };
 
         let hint = match code {
@@ -183,12 +184,12 @@ impl From<MailError> for PageError {
             MailCode::NotDisputed => "Go back to the order.",
             MailCode::BadConfig => return unavailable("bad_config", error),
             _ if error.is_temporary() => return unavailable("unreachable", error),
-            _ => return invalid(error),
+            _ => return invalid_input(error),
         };
         Self {
             code: code.as_str(),
             hint,
-            ..invalid(error)
+            ..invalid_input(error)
         }
     }
 }
@@ -218,13 +219,13 @@ impl From<PlanError> for PageError {
                 };
                 Self {
                     code,
-                    ..invalid(rejection).hint(hint)
+                    ..invalid_input(rejection).with_hint(hint)
                 }
             }
-            PlanError::Draft(why) => invalid(why).hint("Nothing was signed."),
+            PlanError::Draft(why) => invalid_input(why).with_hint("Nothing was signed."),
             PlanError::NonceUsed(error) => error.into(),
             PlanError::Send(failed) => failed.error.into(),
-            _ => invalid(error).hint("Nothing was sent. Start the action again."),
+            _ => invalid_input(error).with_hint("Nothing was sent. Start the action again."),
         }
     }
 }

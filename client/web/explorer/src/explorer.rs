@@ -149,7 +149,11 @@ impl Server {
     }
 
     /// Returns a cookie's text if the cookie is authentic and has not expired.
-    fn cookie<'a>(&self, request: &'a Request, (purpose, _): (&str, u64)) -> Option<&'a str> {
+    fn verified_cookie<'a>(
+        &self,
+        request: &'a Request,
+        (purpose, _): (&str, u64),
+    ) -> Option<&'a str> {
         self.seal.verify(
             purpose,
             request.cookie(&self.cookie_name(purpose)),
@@ -164,9 +168,9 @@ impl Server {
 
     /// Starts a visit as the session's account, or anonymously if there is no valid session. A
     /// session ends when its key is removed from the account.
-    async fn visit(&self, request: &Request) -> Result<Visit<'_>> {
+    async fn start_visit_from_session(&self, request: &Request) -> Result<Visit<'_>> {
         let session = self
-            .cookie(request, SESSION_COOKIE)
+            .verified_cookie(request, SESSION_COOKIE)
             .and_then(|session| session.split_once('.'));
         match session.and_then(|(account, key)| account.parse().ok().zip(key.parse().ok())) {
             Some((account, Hex(key))) if self.key_signs_for_account(&account, &key).await? => {
@@ -179,7 +183,7 @@ impl Server {
     }
 
     fn sign_in_page(&self, request: &Request) -> Reply {
-        let existing = self.cookie(request, CHALLENGE_COOKIE);
+        let existing = self.verified_cookie(request, CHALLENGE_COOKIE);
         let challenge = existing.map_or_else(|| new_challenge(&self.url), Into::into);
         let steps = "Sign this challenge with your key: choose \"Sign in to explorer\" in your wallet, or run \
                      wmall explorer sign --key FILE CHALLENGE. Your key stays on your machine.";
@@ -216,10 +220,10 @@ impl Server {
             )
         };
         let challenge = self
-            .cookie(request, CHALLENGE_COOKIE)
+            .verified_cookie(request, CHALLENGE_COOKIE)
             .ok_or_else(|| failed("this browser has no challenge, or it has expired"))?;
 
-        let signer = check_response(challenge, request.form().await?.text("response"));
+        let signer = check_response(challenge, request.read_form().await?.text("response"));
         let (account, key) =
             signer.ok_or_else(|| failed("this is not a response to this browser's challenge"))?;
         if !self.key_signs_for_account(&account, &key).await? {
@@ -240,7 +244,7 @@ impl Server {
             || origin == self.url
             || origin.split("://").nth(1) == Some(request.header(header::HOST));
 
-        match (request.is_post, &request.segments()[..]) {
+        match (request.is_post, &request.path_segments()[..]) {
             (true, _) if !is_same_origin => Err(denied(
                 "the form was sent from another site",
                 "Open the explorer itself.",
@@ -249,17 +253,15 @@ impl Server {
             (true, ["logout"]) => {
                 Ok(self.with_cookie((SESSION_COOKIE.0, 0), "", Reply::Redirect("/".into())))
             }
-            (true, _) => {
-                Err(not_found("the explorer changes nothing")
-                    .hint("Use a wallet: wmall wallet open."))
-            }
+            (true, _) => Err(not_found("the explorer changes nothing")
+                .with_hint("Use a wallet: wmall wallet open.")),
             (false, ["login"]) => Ok(self.sign_in_page(request)),
             (false, path) => pages::route(visit, path, &request.query).await,
         }
     }
 
     async fn respond(&self, request: &Request) -> Response {
-        if let ["app", path @ ..] = &request.segments()[..] {
+        if let ["app", path @ ..] = &request.path_segments()[..] {
             return self.app.respond(&self.site, request, path).await;
         }
 
@@ -281,7 +283,7 @@ impl Server {
         }
 
         let brand = "Wmall Explorer";
-        let visit = match self.visit(request).await {
+        let visit = match self.start_visit_from_session(request).await {
             Ok(visit) => visit,
             Err(error) => {
                 return request.respond(
@@ -295,7 +297,7 @@ impl Server {
         };
         let mut frame = Frame {
             brand,
-            ..visit.frame()
+            ..visit.page_frame()
         };
 
         if request.path == "/healthz" {

@@ -14,14 +14,14 @@ use tokio::sync::Semaphore;
 use wmall_pages::{Block, Document, Field, Form, Frame, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH};
 use wmall_runtime::Bounded;
 
-use crate::error::{PageError, Result, invalid, unavailable};
+use crate::error::{PageError, Result, invalid_input, unavailable};
 use crate::language::{self, tr};
 
 /// The maximum number of connections, and the lifetime of each.
 pub(crate) const CONNECTION_LIMITS: (usize, Duration) = (2048, Duration::from_secs(600));
-/// Number of requests that are served concurrently. Others wait, within [`TIMEOUT`].
+/// Number of requests that are served concurrently. Others wait, within [`REQUEST_TIMEOUT`].
 const MAX_CONCURRENT_REQUESTS: usize = 16;
-const TIMEOUT: Duration = Duration::from_secs(45);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(45);
 const MAX_FORM_BYTES: usize = 256 << 10;
 const MAX_UPLOAD_BYTES: usize = 64 << 20;
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self' data:; \
@@ -41,16 +41,19 @@ impl Params {
         self.0.get(name).map_or("", |value| value.trim())
     }
 
-    pub(crate) fn optional<T: FromStr<Err: ToString>>(&self, name: &str) -> Result<Option<T>> {
+    pub(crate) fn parse_optional<T: FromStr<Err: ToString>>(
+        &self,
+        name: &str,
+    ) -> Result<Option<T>> {
         let text = Some(self.text(name)).filter(|text| !text.is_empty());
         text.map(T::from_str)
             .transpose()
-            .map_err(|why| invalid(tr!("the field \"{}\" is invalid: {}", name, why)))
+            .map_err(|why| invalid_input(tr!("the field \"{}\" is invalid: {}", name, why)))
     }
 
-    pub(crate) fn get<T: FromStr<Err: ToString>>(&self, name: &str) -> Result<T> {
-        self.optional(name)?
-            .ok_or_else(|| invalid(tr!("the field \"{}\" is empty", name)))
+    pub(crate) fn parse_required<T: FromStr<Err: ToString>>(&self, name: &str) -> Result<T> {
+        self.parse_optional(name)?
+            .ok_or_else(|| invalid_input(tr!("the field \"{}\" is empty", name)))
     }
 
     /// Returns a form that filters a page, with these values in its fields.
@@ -122,7 +125,7 @@ impl Request {
             .map_or("", |(_, value)| value)
     }
 
-    pub(crate) fn segments(&self) -> Vec<&str> {
+    pub(crate) fn path_segments(&self) -> Vec<&str> {
         self.path
             .split('/')
             .filter(|segment| !segment.is_empty())
@@ -130,7 +133,7 @@ impl Request {
     }
 
     /// Reads a body of at most `max` bytes. The first call consumes the body.
-    pub(crate) async fn body(&self, max: usize) -> Result<Bytes> {
+    pub(crate) async fn read_body(&self, max: usize) -> Result<Bytes> {
         let body = self
             .body
             .lock()
@@ -145,7 +148,7 @@ impl Request {
             );
             PageError {
                 status: StatusCode::PAYLOAD_TOO_LARGE,
-                ..invalid(reason)
+                ..invalid_input(reason)
             }
         };
         if self
@@ -161,25 +164,26 @@ impl Request {
             .map_err(|_| too_large())
     }
 
-    pub(crate) async fn form(&self) -> Result<Params> {
-        Ok(Params::parse(&self.body(MAX_FORM_BYTES).await?))
+    pub(crate) async fn read_form(&self) -> Result<Params> {
+        Ok(Params::parse(&self.read_body(MAX_FORM_BYTES).await?))
     }
 
     /// Reads a form that may have one file.
     pub(crate) async fn read_form_with_file(&self) -> Result<(Params, Bytes)> {
         let Ok(boundary) = multer::parse_boundary(self.header(header::CONTENT_TYPE)) else {
-            return Ok((self.form().await?, Bytes::new()));
+            return Ok((self.read_form().await?, Bytes::new()));
         };
 
-        let body = futures_util::stream::iter([io::Result::Ok(self.body(MAX_UPLOAD_BYTES).await?)]);
+        let body =
+            futures_util::stream::iter([io::Result::Ok(self.read_body(MAX_UPLOAD_BYTES).await?)]);
         let mut parts = multer::Multipart::new(body, boundary);
         let mut form = Params::default();
         let mut file = Bytes::new();
 
-        while let Some(part) = parts.next_field().await.map_err(invalid)? {
+        while let Some(part) = parts.next_field().await.map_err(invalid_input)? {
             let name = part.name().unwrap_or_default().to_string();
             let is_file = part.file_name().is_some();
-            match part.bytes().await.map_err(invalid)? {
+            match part.bytes().await.map_err(invalid_input)? {
                 bytes if is_file => file = bytes,
                 bytes => drop(form.0.insert(name, String::from_utf8_lossy(&bytes).into())),
             }
@@ -213,7 +217,7 @@ impl Request {
         match reply {
             Ok(Reply::Page(page)) if is_json => json(page.json()).into_response(),
             Ok(Reply::Page(page)) => {
-                Html(page.html_in(&frame, language::current())).into_response()
+                Html(page.html_in(&frame, language::request_language())).into_response()
             }
             Ok(Reply::Redirect(to)) if is_json => {
                 let (path, query) = to.split_once('?').unwrap_or((&to, ""));
@@ -250,10 +254,14 @@ impl Request {
                 self.respond(Ok(*reply), frame),
             )
                 .into_response(),
-            Err(error) if is_json => (error.status, json(error.json())).into_response(),
+            Err(error) if is_json => (error.status, json(error.to_json())).into_response(),
             Err(error) => (
                 error.status,
-                Html(error.document().html_in(&frame, language::current())),
+                Html(
+                    error
+                        .to_document()
+                        .html_in(&frame, language::request_language()),
+                ),
             )
                 .into_response(),
         }
@@ -319,7 +327,7 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
             }
             STYLE_PATH => ([(header::CONTENT_TYPE, "text/css")], STYLE).into_response(),
             SCRIPT_PATH => ([(header::CONTENT_TYPE, "text/javascript")], SCRIPT).into_response(),
-            _ => tokio::time::timeout(TIMEOUT, limited)
+            _ => tokio::time::timeout(REQUEST_TIMEOUT, limited)
                 .await
                 .unwrap_or_else(|_| {
                     request.respond(

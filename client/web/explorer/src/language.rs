@@ -1,6 +1,6 @@
 //! The language of the request that a task serves. `assets/zh.tsv` has each English text with its Simplified Chinese.
 //!
-//! The page's template translates titles, labels and paragraphs. Code translates the rest: a cell's words with [`word`],
+//! The page's template translates titles, labels and paragraphs. Code translates the rest: a cell's words with [`translate_text`],
 //! and a text that contains values with [`tr`].
 
 use std::collections::BTreeMap;
@@ -25,16 +25,16 @@ pub(crate) fn is_chinese() -> bool {
     IS_CHINESE.try_with(|is| *is).unwrap_or(false)
 }
 
-pub(crate) fn current() -> Language {
+pub(crate) fn request_language() -> Language {
     Language {
         tag: if is_chinese() { "zh-Hans" } else { "en" },
-        translate: word,
+        translate: translate_text,
     }
 }
 
 /// Translates a text into the request's language. A text without a translation is returned
 /// unchanged.
-pub(crate) fn word(english: &str) -> &str {
+pub(crate) fn translate_text(english: &str) -> &str {
     is_chinese()
         .then(|| CHINESE_TRANSLATIONS.get(english).copied())
         .flatten()
@@ -45,7 +45,7 @@ pub(crate) fn word(english: &str) -> &str {
 /// option that matches a known English text, so such a text gets an invisible character (U+2060)
 /// appended.
 pub(crate) fn protect_from_translation(text: &str) -> String {
-    if word(text) == text {
+    if translate_text(text) == text {
         text.into()
     } else {
         format!("{text}\u{2060}")
@@ -55,19 +55,19 @@ pub(crate) fn protect_from_translation(text: &str) -> String {
 /// Translates a message's template, and leaves its arguments unchanged.
 pub(crate) fn translate_message(english: &Message) -> Message {
     Message {
-        template: word(&english.template).to_string().into(),
+        template: translate_text(&english.template).to_string().into(),
         arguments: english.arguments.clone(),
     }
 }
 
 /// Translates a template and fills it in.
-pub(crate) fn fill(template: &str, values: &[String]) -> String {
-    wmall_pages::translation::fill(word(template), values)
+pub(crate) fn translate_and_fill(template: &str, values: &[String]) -> String {
+    wmall_pages::translation::fill_placeholders(translate_text(template), values)
 }
 
 /// Like `format!` with plain `{}`, in the request's language.
 macro_rules! tr {
-    ($template:literal $(, $value:expr)* $(,)?) => { $crate::language::fill($template, &[$(ToString::to_string(&$value)),*]) };
+    ($template:literal $(, $value:expr)* $(,)?) => { $crate::language::translate_and_fill($template, &[$(ToString::to_string(&$value)),*]) };
 }
 pub(crate) use tr;
 
@@ -116,8 +116,8 @@ mod tests {
         IS_CHINESE.sync_scope(true, || {
             assert_eq!(tr!("Order {}", "Orders {}"), "订单 Orders {}");
             assert!(
-                word(&protect_from_translation("Orders")).starts_with("Orders")
-                    && word("Orders") == "订单"
+                translate_text(&protect_from_translation("Orders")).starts_with("Orders")
+                    && translate_text("Orders") == "订单"
             );
         });
     }

@@ -17,13 +17,13 @@ use wmall_chain_runtime::{account_name, wmall};
 use wmall_ledger::json::Decimal;
 use wmall_ledger::{AccountId, AssetId, council};
 
-pub(crate) use self::rpc::{query, query_as, query_if_known};
+pub(crate) use self::rpc::{query, query_as, query_if_supported};
 use crate::error::Result;
 use crate::language::tr;
 
 /// Maximum number of entries loaded for each of assets, members and points programs. The rest are
 /// shown by id.
-const MAX_NAMES: usize = 20_000;
+const MAX_LOADED_NAMES_PER_KIND: usize = 20_000;
 
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Asset {
@@ -37,7 +37,7 @@ pub(crate) struct Asset {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Names {
+pub(crate) struct NameDirectory {
     pub(crate) assets: BTreeMap<AssetId, Asset>,
     pub(crate) members: BTreeMap<AccountId, Member>,
     /// The points programs, by merchant.
@@ -54,15 +54,15 @@ async fn read_all_pages<T, Q: TypedQuery<Response = Vec<T>>>(
     page_from: fn(u32) -> Q,
     id: fn(&T) -> u32,
 ) -> Result<Vec<T>> {
-    const SMALLEST_PAGE: usize = 256;
+    const SMALLEST_PAGE_SIZE: usize = 256;
 
     let mut all = Vec::new();
     loop {
         let from = all.last().map_or(0, |last| id(last).saturating_add(1));
         let page: Vec<T> = query(rpc, page_from(from)).await?;
-        let is_last = page.len() < SMALLEST_PAGE;
+        let is_last = page.len() < SMALLEST_PAGE_SIZE;
         all.extend(page);
-        if is_last || all.len() >= MAX_NAMES {
+        if is_last || all.len() >= MAX_LOADED_NAMES_PER_KIND {
             return Ok(all);
         }
     }
@@ -92,7 +92,7 @@ pub(crate) fn format_with_separators(units: u64, decimals: u8) -> String {
     }
 }
 
-pub(crate) fn point(units: u64) -> String {
+pub(crate) fn format_point_amount(units: u64) -> String {
     format!("{} POINT", format_with_separators(units, POINT_DECIMALS))
 }
 
@@ -104,7 +104,7 @@ pub(crate) fn shorten_id(text: &str) -> String {
     )
 }
 
-impl Names {
+impl NameDirectory {
     pub(crate) async fn load(rpc: &WsClient, now_ms: u64) -> Result<Self> {
         let assets = read_all_pages(
             rpc,
@@ -162,7 +162,7 @@ impl Names {
         )
     }
 
-    pub(crate) fn program_of(&self, asset: AssetId) -> Option<&Program> {
+    pub(crate) fn points_program_of(&self, asset: AssetId) -> Option<&Program> {
         self.programs
             .values()
             .find(|program| program.asset == asset)
@@ -189,7 +189,7 @@ impl Names {
     }
 
     /// Formats an amount of an asset with the asset's symbol, as in `1,250 TEA`.
-    pub(crate) fn amount(&self, asset: AssetId, units: u64) -> String {
+    pub(crate) fn format_amount(&self, asset: AssetId, units: u64) -> String {
         format!(
             "{} {}",
             format_with_separators(units, self.decimals(asset)),
@@ -197,17 +197,17 @@ impl Names {
         )
     }
 
-    /// Like [`Self::amount`], for the points of a merchant.
+    /// Like [`Self::format_amount`], for the points of a merchant.
     pub(crate) fn format_points(&self, merchant: &AccountId, units: u64) -> String {
         let program = self.programs.get(merchant);
         program.map_or_else(
             || tr!("{} units of points", units),
-            |program| self.amount(program.asset, units),
+            |program| self.format_amount(program.asset, units),
         )
     }
 
     /// Returns the name of a member, or of an account of the ledger itself.
-    pub(crate) fn name(&self, account: &AccountId) -> Option<&str> {
+    pub(crate) fn account_name(&self, account: &AccountId) -> Option<&str> {
         let shared = [
             (council(), "the council"),
             (wmall::foundation(), "the foundation"),
@@ -218,13 +218,13 @@ impl Names {
             .map(|(_, name)| name);
         shared_name
             .or(account_name(account))
-            .map(crate::language::word)
+            .map(crate::language::translate_text)
             .or(self.members.get(account).map(|member| member.name.as_str()))
     }
 
     /// Returns a name, or else a shortened address.
     pub(crate) fn name_or_address(&self, account: &AccountId) -> String {
-        self.name(account)
+        self.account_name(account)
             .map_or_else(|| shorten_id(&account.address()), Into::into)
     }
 }

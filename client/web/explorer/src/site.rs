@@ -24,9 +24,9 @@ use wmall_runtime::clock::now_ms;
 
 use crate::cells::account_path;
 use crate::error::{Result, denied, unavailable};
-use crate::language::{tr, word};
-use crate::names::{self, Names, shorten_id};
-use crate::together::{FIRST_MODEL_WAIT, RecommendationCache};
+use crate::language::{tr, translate_text};
+use crate::names::{self, NameDirectory, shorten_id};
+use crate::together::{MAX_WAIT_FOR_FIRST_TRAINING, RecommendationCache};
 
 /// The time between two polls of all validators.
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
@@ -35,7 +35,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(3);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pages show a warning if the validator that serves them is more than this many blocks behind the
 /// chain.
-const MAX_BLOCKS_BEHIND: u64 = 50;
+const LAG_WARNING_THRESHOLD_BLOCKS: u64 = 50;
 
 /// Each validator's address and its status, if it responded.
 pub(crate) type ValidatorStatuses = Vec<(String, Option<StatusView>)>;
@@ -51,14 +51,14 @@ pub(crate) struct Site {
     rpc: Mutex<Option<Arc<WsClient>>>,
     /// The cached names of members and assets, the block height at which they were read, and the
     /// earliest time to read them again.
-    names: tokio::sync::Mutex<Option<(Arc<Names>, u64, Instant)>>,
+    names: tokio::sync::Mutex<Option<(Arc<NameDirectory>, u64, Instant)>>,
     statuses: Mutex<ValidatorStatuses>,
     /// The height of the last transaction that this process sent. Pages must show the chain at this
     /// height or later.
     sent_height: AtomicU64,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -88,8 +88,11 @@ impl Site {
         let Some(service) = self.service.get() else {
             return self.models.suggestions_for(&self.chain, product).await;
         };
-        let found =
-            tokio::time::timeout(2 * FIRST_MODEL_WAIT, service.bought_together(product.id)).await;
+        let found = tokio::time::timeout(
+            2 * MAX_WAIT_FOR_FIRST_TRAINING,
+            service.bought_together(product.id),
+        )
+        .await;
         found.into_iter().flatten().flatten().take(12).collect()
     }
 
@@ -98,29 +101,29 @@ impl Site {
             "Open the wallet with a client configuration that has a certificate for the store.";
         self.store
             .as_ref()
-            .ok_or_else(|| unavailable("bad_config", "this needs the store").hint(hint))
+            .ok_or_else(|| unavailable("bad_config", "this needs the store").with_hint(hint))
     }
 
     /// Polls the validators until the future is dropped.
     pub(crate) async fn poll_validators(&self) -> Infallible {
         loop {
             let all = self.chain.statuses().await.into_iter();
-            *lock(&self.statuses) = all
+            *lock_ignoring_poison(&self.statuses) = all
                 .map(|(address, status)| (address.to_string(), status.ok()))
                 .collect();
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    pub(crate) fn statuses(&self) -> ValidatorStatuses {
-        lock(&self.statuses).clone()
+    pub(crate) fn validator_statuses(&self) -> ValidatorStatuses {
+        lock_ignoring_poison(&self.statuses).clone()
     }
 
     /// Returns the median of the validators' final heights, which a single lying validator cannot
     /// raise.
     fn median_final_height(&self) -> u64 {
         let mut heights = Vec::from_iter(
-            self.statuses()
+            self.validator_statuses()
                 .into_iter()
                 .filter_map(|(_, status)| Some(status?.final_height)),
         );
@@ -140,7 +143,7 @@ impl Site {
         let min_height = self
             .median_final_height()
             .max(self.sent_height.load(Ordering::Relaxed));
-        let known = lock(&self.rpc).clone();
+        let known = lock_ignoring_poison(&self.rpc).clone();
         if let Some(rpc) = known
             && let Ok(Ok(status)) = tokio::time::timeout(STATUS_TIMEOUT, rpc.status()).await
             && !status.is_behind()
@@ -150,7 +153,7 @@ impl Site {
         }
 
         let rpc = Arc::new(self.chain.any_indexed(min_height).await?);
-        *lock(&self.rpc) = Some(rpc.clone());
+        *lock_ignoring_poison(&self.rpc) = Some(rpc.clone());
         let status = rpc.status().await?;
         Ok((rpc, status))
     }
@@ -160,7 +163,7 @@ impl Site {
     /// Two reloads start at least ten times the duration of the earlier one apart, which limits
     /// their cost. This delay is skipped if the cache predates a transaction that this process
     /// sent.
-    async fn names(&self, rpc: &WsClient, height: u64) -> Result<Arc<Names>> {
+    async fn cached_names(&self, rpc: &WsClient, height: u64) -> Result<Arc<NameDirectory>> {
         let mut cached = self.names.lock().await;
         let started = Instant::now();
         if let Some((names, read_at, next)) = &*cached
@@ -170,7 +173,7 @@ impl Site {
             return Ok(names.clone());
         }
 
-        let names = Arc::new(Names::load(rpc, now_ms()).await?);
+        let names = Arc::new(NameDirectory::load(rpc, now_ms()).await?);
         *cached = Some((names.clone(), height, started + started.elapsed() * 10));
         Ok(names)
     }
@@ -193,7 +196,7 @@ impl Site {
             is_auditor,
         };
 
-        let names = self.names(&rpc, status.height).await?;
+        let names = self.cached_names(&rpc, status.height).await?;
         let lag = self
             .median_final_height()
             .saturating_sub(status.final_height);
@@ -218,7 +221,7 @@ pub(crate) struct Visit<'a> {
     /// The number of blocks by which the serving validator's final height is below the median of
     /// all validators.
     pub(crate) lag: u64,
-    pub(crate) names: Arc<Names>,
+    pub(crate) names: Arc<NameDirectory>,
     pub(crate) viewer: Viewer,
     /// Whether this is a wallet, whose pages link to its forms.
     pub(crate) can_sign: bool,
@@ -233,7 +236,7 @@ impl Visit<'_> {
         names::query_as(&self.rpc, "mall", json!(query)).await
     }
 
-    pub(crate) fn require_audience(&self, audience: Audience) -> Result<()> {
+    pub(crate) fn check_viewer_may_see(&self, audience: Audience) -> Result<()> {
         let hint = match self.viewer.accounts.is_empty() {
             true => "Sign in with a key that may see it.",
             false => {
@@ -297,14 +300,14 @@ impl Visit<'_> {
     }
 
     /// Whether the chain has a market for this asset.
-    pub(crate) fn is_traded(&self, asset: AssetId) -> bool {
+    pub(crate) fn has_market_for(&self, asset: AssetId) -> bool {
         self.has_protocol_3()
             && (self.names.wmall_asset_id() == Some(asset)
-                || self.names.program_of(asset).is_some())
+                || self.names.points_program_of(asset).is_some())
     }
 
     /// Returns the merchant accounts that the visitor owns or works for as staff.
-    pub(crate) fn merchants(&self) -> impl Iterator<Item = &AccountId> {
+    pub(crate) fn viewer_merchants(&self) -> impl Iterator<Item = &AccountId> {
         self.viewer
             .accounts
             .iter()
@@ -313,7 +316,7 @@ impl Visit<'_> {
 
     /// Builds the parts that surround every page's content, such as navigation links and site-wide
     /// warnings.
-    pub(crate) fn frame(&self) -> Frame<'static> {
+    pub(crate) fn page_frame(&self) -> Frame<'static> {
         let home = if self.can_sign {
             vec![("Wallet", "/"), ("Chain", "/chain")]
         } else {
@@ -340,7 +343,7 @@ impl Visit<'_> {
                 .then(|| ("Contracts", "/contracts".into())),
         );
         pages.extend(
-            self.merchants()
+            self.viewer_merchants()
                 .next()
                 .map(|merchant| ("Merchant", format!("/merchants/{}", merchant.address()))),
         );
@@ -351,7 +354,7 @@ impl Visit<'_> {
         );
 
         let role = if self.viewer.is_auditor {
-            word(" (auditor)")
+            translate_text(" (auditor)")
         } else {
             ""
         };
@@ -359,7 +362,7 @@ impl Visit<'_> {
             () if self.status.is_stalled() => {
                 Some("The chain has stalled: transactions are waiting for a block.".into())
             }
-            () if self.lag > MAX_BLOCKS_BEHIND || self.status.is_behind() => Some(tr!(
+            () if self.lag > LAG_WARNING_THRESHOLD_BLOCKS || self.status.is_behind() => Some(tr!(
                 "These pages are out of date: the validator that serves them is {} blocks behind.",
                 self.lag
             )),

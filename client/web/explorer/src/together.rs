@@ -12,7 +12,7 @@ use wmall_data::{BoughtTogether, Insights};
 use wmall_ledger::AccountId;
 
 /// How long a page waits for a shop's recommendation model to be trained, if none is cached.
-pub(crate) const FIRST_MODEL_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const MAX_WAIT_FOR_FIRST_TRAINING: Duration = Duration::from_secs(1);
 const MIN_RETRAIN_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_CACHED_SHOPS: usize = 64;
 const MAX_SUGGESTIONS: usize = 6;
@@ -92,7 +92,7 @@ impl RecommendationCache {
                     if known.is_some() {
                         Duration::ZERO
                     } else {
-                        FIRST_MODEL_WAIT
+                        MAX_WAIT_FOR_FIRST_TRAINING
                     },
                     task,
                 )

@@ -6,26 +6,28 @@ use wmall_ledger::{Body, Event, LedgerEvent, Receipt};
 use wmall_pages::{Cell, show_time};
 
 use crate::cells;
-use crate::language::{tr, translate_message, word};
-use crate::names::{Names, format_with_separators};
+use crate::language::{tr, translate_message, translate_text};
+use crate::names::{NameDirectory, format_with_separators};
 
 /// Returns a renderer for the parts of a message, which shows names and symbols instead of ids.
-pub(crate) fn part_renderer(names: &Names) -> impl Fn(&Part) -> Option<String> {
+pub(crate) fn message_part_renderer(names: &NameDirectory) -> impl Fn(&Part) -> Option<String> {
     |part| {
         Some(match part {
             Part::Text(text) => text.clone(),
-            Part::Amount { asset, units } => names.amount(*asset, *units),
+            Part::Amount { asset, units } => names.format_amount(*asset, *units),
             Part::Points { merchant, units } => names.format_points(merchant, *units),
             Part::Quantity {
                 units,
                 decimals,
                 unit,
             } => format!("{} {unit}", format_with_separators(*units, *decimals)),
-            Part::Share(bps) => percent((*bps).into()),
+            Part::Share(bps) => format_bps_as_percent((*bps).into()),
             Part::Account(account) => names.name_or_address(account),
             Part::Asset(asset) => names.assets.get(asset)?.symbol.clone()?,
             Part::Time(ms) => show_time(*ms) + " UTC",
-            Part::Phrase(phrase) => translate_message(phrase).render(&mut part_renderer(names)),
+            Part::Phrase(phrase) => {
+                translate_message(phrase).render(&mut message_part_renderer(names))
+            }
             _ => return None,
         })
     }
@@ -33,9 +35,13 @@ pub(crate) fn part_renderer(names: &Names) -> impl Fn(&Part) -> Option<String> {
 
 /// Describes an action in one sentence. With a receipt, the sentence reports the outcome; without
 /// one, it says what the action asks for.
-pub(crate) fn describe_action(names: &Names, body: &Body, receipt: Option<&Receipt>) -> String {
-    let text =
-        translate_message(&description(body, receipt).sentence).render(&mut part_renderer(names));
+pub(crate) fn describe_action(
+    names: &NameDirectory,
+    body: &Body,
+    receipt: Option<&Receipt>,
+) -> String {
+    let text = translate_message(&description(body, receipt).sentence)
+        .render(&mut message_part_renderer(names));
     match receipt {
         Some(receipt) if first_use(receipt).is_some() => tr!("Repeat without effect: {}", text),
         Some(receipt) if receipt.code != 0 => tr!("Failed: {}", text),
@@ -44,25 +50,31 @@ pub(crate) fn describe_action(names: &Names, body: &Body, receipt: Option<&Recei
 }
 
 /// Returns the details of an action that its one-sentence description omits, such as its memo.
-pub(crate) fn notes(names: &Names, body: &Body) -> impl Iterator<Item = (&'static str, Cell)> {
+pub(crate) fn action_details(
+    names: &NameDirectory,
+    body: &Body,
+) -> impl Iterator<Item = (&'static str, Cell)> {
     description(body, None)
         .notes
         .into_iter()
         .map(|(name, part)| match part {
             Part::Account(account) => (name, names.account_cell(&account)),
-            part => (name, cells::words(part.render(&mut part_renderer(names)))),
+            part => (
+                name,
+                cells::user_text_cell(part.render(&mut message_part_renderer(names))),
+            ),
         })
 }
 
-pub(crate) fn event(names: &Names, event: &Event) -> String {
-    translate_message(&describe_event(event)).render(&mut part_renderer(names))
+pub(crate) fn event_description(names: &NameDirectory, event: &Event) -> String {
+    translate_message(&describe_event(event)).render(&mut message_part_renderer(names))
 }
 
-pub(crate) fn price(price: u64) -> String {
+pub(crate) fn format_point_price(price: u64) -> String {
     format!("{} POINT", format_with_separators(price, PRICE_DECIMALS))
 }
 
-pub(crate) fn percent(bps: u64) -> String {
+pub(crate) fn format_bps_as_percent(bps: u64) -> String {
     format!(
         "{}%",
         format_with_separators(bps, 2).trim_end_matches(".00")
@@ -70,14 +82,14 @@ pub(crate) fn percent(bps: u64) -> String {
 }
 
 /// Describes a scheduled action, or the part of a receipt that the caller may see.
-pub(crate) fn describe_effects(names: &Names, receipt: &Receipt) -> String {
+pub(crate) fn describe_effects(names: &NameDirectory, receipt: &Receipt) -> String {
     let shown = receipt
         .events
         .iter()
         .filter(|event| !matches!(LedgerEvent::of(event), Some(LedgerEvent::Scheduled { .. })));
-    let all = Vec::from_iter(shown.take(3).map(|found| event(names, found)));
+    let all = Vec::from_iter(shown.take(3).map(|found| event_description(names, found)));
     if all.is_empty() {
-        word("No change for this account").into()
+        translate_text("No change for this account").into()
     } else {
         all.join("; ")
     }

@@ -221,13 +221,13 @@ pub struct Language {
 
 #[derive(Template)]
 #[template(path = "document.html")]
-struct Page<'a> {
+struct PageTemplate<'a> {
     frame: &'a Frame<'a>,
     document: &'a Document,
     language: Option<Language>,
 }
 
-impl Page<'_> {
+impl PageTemplate<'_> {
     /// Translates a text into the page's language.
     fn t<'t>(&self, text: &'t str) -> &'t str {
         self.language
@@ -324,7 +324,7 @@ impl Document {
 
     /// Renders the page. All texts are escaped.
     pub fn html(&self, frame: &Frame<'_>) -> String {
-        render(&Page {
+        render(&PageTemplate {
             frame,
             document: self,
             language: None,
@@ -333,7 +333,7 @@ impl Document {
 
     /// Like [`Self::html`], in the reader's language and time zone.
     pub fn html_in(&self, frame: &Frame<'_>, language: Language) -> String {
-        render(&Page {
+        render(&PageTemplate {
             frame,
             document: self,
             language: Some(language),

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use crate::{render, show_time};
 
 /// Size of the drawing area in SVG units.
-const WIDTH: f64 = 1000.0;
-const HEIGHT: f64 = 100.0;
+const PLOT_WIDTH: f64 = 1000.0;
+const PLOT_HEIGHT: f64 = 100.0;
 const DAY_MS: u64 = 86_400_000;
 
 /// How a chart draws its values.
@@ -38,7 +38,7 @@ pub struct Plot {
 
 #[derive(Template)]
 #[template(path = "plot.html")]
-struct Drawing<'a> {
+struct PlotTemplate<'a> {
     plot: &'a Plot,
     summary: String,
     ticks: [String; 2],
@@ -83,18 +83,18 @@ impl Plot {
     fn series_svg_path(&self, position: usize, points: &[(u64, f64)], top: f64) -> String {
         let (from, until) = self.span_ms;
         let x = |ms: u64| {
-            WIDTH * (ms.clamp(from, until.max(from)) - from) as f64
+            PLOT_WIDTH * (ms.clamp(from, until.max(from)) - from) as f64
                 / until.saturating_sub(from).max(1) as f64
         };
         let bar = x(from + DAY_MS) * 0.8 / self.series.len() as f64;
 
         let step = |(at, (ms, value)): (usize, &(u64, f64))| {
             let x = x(*ms);
-            let y = HEIGHT * (1.0 - value / top);
+            let y = PLOT_HEIGHT * (1.0 - value / top);
             match self.shape {
                 Shape::Days => {
                     format!(
-                        "M{:.1} {HEIGHT}V{y:.1}h{bar:.1}V{HEIGHT}z",
+                        "M{:.1} {PLOT_HEIGHT}V{y:.1}h{bar:.1}V{PLOT_HEIGHT}z",
                         x + bar * position as f64
                     )
                 }
@@ -104,7 +104,8 @@ impl Plot {
             }
         };
 
-        let end = (self.shape == Shape::Steps && !points.is_empty()).then(|| format!("H{WIDTH}"));
+        let end =
+            (self.shape == Shape::Steps && !points.is_empty()).then(|| format!("H{PLOT_WIDTH}"));
         points.iter().enumerate().map(step).chain(end).collect()
     }
 
@@ -136,7 +137,7 @@ impl Plot {
                 .collect()
         };
 
-        render(&Drawing {
+        render(&PlotTemplate {
             plot: self,
             summary: Vec::from_iter(self.series.iter().map(describe)).join("; "),
             ticks: [

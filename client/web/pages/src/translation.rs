@@ -16,7 +16,7 @@ pub fn prefers_chinese(header: &str) -> bool {
 
 /// Replaces the `{}` placeholders of a template with `values`. A translation can reorder them by
 /// number, starting at `{0}`.
-pub fn fill(template: &str, values: &[String]) -> String {
+pub fn fill_placeholders(template: &str, values: &[String]) -> String {
     let piece = |(at, piece): (usize, &str)| match piece.split_once('}') {
         Some((number, rest)) => {
             values

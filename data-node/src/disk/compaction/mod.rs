@@ -24,13 +24,14 @@ use wmall_proto::UploadId;
 use wmall_proto::feed::PoolChunk;
 
 use self::policy::{
-    DEAD_RATIO_DEFAULT, SealedSegment, UnprofitableSegments, min_dead_ratio, pick_segment,
+    LowGarbageSegments, MIN_DEAD_RATIO_DEFAULT, SealedSegment, min_dead_ratio, pick_segment,
 };
-use super::bad_piece::must_keep;
+use super::bad_piece::must_keep_bad_piece;
 use super::index::{IndexEntry, IndexReader, PieceState};
 use super::index_writer::{IndexOp, PieceMove};
 use super::piece::{
-    JournalEntry, KIND_COPY, KIND_STAMP, KIND_TOMBSTONE, PieceHeader, Tombstone, header_length,
+    JournalEntry, KIND_COMPACTION_COPY, KIND_RETENTION_STAMP, KIND_TOMBSTONE, PieceHeader,
+    Tombstone, header_length,
 };
 use super::stats::DiskStats;
 
@@ -65,7 +66,7 @@ pub(super) struct Compactor {
     /// Bytes available for segments, excluding the compaction reserve.
     pub(super) usable_bytes: u64,
     /// Segments with too little garbage.
-    pub(super) unprofitable: UnprofitableSegments,
+    pub(super) unprofitable: LowGarbageSegments,
     /// Segments that could not be compacted, each with the time of its next attempt.
     pub(super) postponed: Vec<(u64, Instant)>,
     /// A segment to compact next, whatever its garbage ratio. It is set to the oldest segment when
@@ -139,7 +140,7 @@ impl Compactor {
             let segment = victim.number;
             let _task = wmall_traces::task("compaction", Some(&self.name), None).entered();
 
-            match self.compact(segment, least, stop) {
+            match self.compact_segment(segment, least, stop) {
                 Ok(()) => {
                     self.stats.set_full(false);
                     tracing::info!(
@@ -157,7 +158,7 @@ impl Compactor {
                 Err(SkipReason::OldestFirst(oldest)) => self.forced_next = Some(oldest),
                 Err(SkipReason::Unprofitable(garbage)) => {
                     self.unprofitable
-                        .record(victim, self.oldest_segment(), garbage)
+                        .record_garbage_ratio(victim, self.oldest_segment(), garbage)
                 }
                 Err(error) => {
                     tracing::warn!(
@@ -180,7 +181,7 @@ impl Compactor {
 
     /// Picks the next segment to compact, with the minimum garbage ratio that it must have.
     fn pick_segment(&mut self) -> Option<(SealedSegment, f64)> {
-        if self.stats.failed() || self.journal.fenced().is_some() {
+        if self.stats.has_failed() || self.journal.fenced().is_some() {
             return None;
         }
 
@@ -208,7 +209,7 @@ impl Compactor {
         let used = segments.iter().map(|s| s.size).sum::<u64>() + live_bytes_of(newest);
         let least = min_dead_ratio(
             used as f64 / self.usable_bytes.max(1) as f64,
-            self.stats.full(),
+            self.stats.is_full(),
         );
         let candidates: Vec<SealedSegment> = segments
             .into_iter()
@@ -228,7 +229,7 @@ impl Compactor {
     }
 
     /// Copies a segment's live records and deletes the segment, if its garbage ratio is at least `least`.
-    pub(super) fn compact(
+    pub(super) fn compact_segment(
         &self,
         segment: u64,
         least: f64,
@@ -256,7 +257,7 @@ impl Compactor {
         // compacting, compact the oldest segment first.
         if segment != oldest
             && tombstone_ratio > 0.25
-            && garbage_ratio + tombstone_ratio >= least.max(DEAD_RATIO_DEFAULT)
+            && garbage_ratio + tombstone_ratio >= least.max(MIN_DEAD_RATIO_DEFAULT)
         {
             return Err(SkipReason::OldestFirst(oldest));
         }
@@ -264,7 +265,7 @@ impl Compactor {
             return Err(SkipReason::Unprofitable(garbage_ratio));
         }
 
-        if self.stats.full() {
+        if self.stats.is_full() {
             // On a full disk the copies use up the space reserved for compaction, which comes back
             // only when this segment is deleted. A corrupt piece could prevent that, so verify all
             // pieces before copying any.
@@ -274,11 +275,11 @@ impl Compactor {
         let mut rest = carried.as_slice();
         while !rest.is_empty() {
             let batch;
-            (batch, rest) = rest.split_at(batch_length(rest));
+            (batch, rest) = rest.split_at(next_batch_length(rest));
             let started = Instant::now();
             self.copy_batch(batch)?;
 
-            let pause = if self.stats.full() {
+            let pause = if self.stats.is_full() {
                 Duration::ZERO
             } else {
                 started.elapsed()
@@ -321,7 +322,7 @@ impl Compactor {
             let Some(entry) = JournalEntry::decode(found.kind, found.meta) else {
                 return Err("unknown".into());
             };
-            match self.live_record(&entry, found.position, found.payload_length, oldest) {
+            match self.record_to_copy(&entry, found.position, found.payload_length, oldest) {
                 Ok(Some(live)) => carried.push(live),
                 Ok(None) => {
                     garbage +=
@@ -352,7 +353,7 @@ impl Compactor {
             let in_gap = |at: &Position| {
                 at.segment == segment && gaps.iter().any(|gap| gap.contains(&at.offset))
             };
-            self.recover_from_index(in_gap, &mut carried)?;
+            self.recover_damaged_records_from_index(in_gap, &mut carried)?;
         }
         Ok((carried, garbage))
     }
@@ -363,14 +364,16 @@ impl Compactor {
     ///
     /// The index lacks only the upload id. A synthetic id that starts at the retention timestamp retains the
     /// piece equally long.
-    fn recover_from_index(
+    fn recover_damaged_records_from_index(
         &self,
         is_damaged: impl Fn(&Position) -> bool,
         carried: &mut Vec<LiveRecord>,
     ) -> Result<(), StoreError> {
         let mut after = None;
         loop {
-            let page = self.reader.pieces(after.as_ref(), INDEX_PAGE_SIZE)?;
+            let page = self
+                .reader
+                .list_piece_keys(after.as_ref(), INDEX_PAGE_SIZE)?;
             for key in &page {
                 let Some(IndexEntry {
                     location: located,
@@ -411,12 +414,12 @@ impl Compactor {
     /// Waits until the index writer has applied all operations queued so far.
     fn wait_for_index_writer(&self) -> Result<(), SkipReason> {
         let (sender, done) = mpsc::channel();
-        self.send(IndexOp::EndMoves(Vec::new(), sender))?;
+        self.send_to_index_writer(IndexOp::EndMoves(Vec::new(), sender))?;
         done.recv().map_err(|_| SkipReason::Closing)
     }
 
     /// Returns the record to write in place of `entry`, or `None` if `entry` is garbage.
-    fn live_record(
+    fn record_to_copy(
         &self,
         entry: &JournalEntry,
         position: Position,
@@ -437,18 +440,18 @@ impl Compactor {
                 // A newer record replaced this piece, so the data is garbage. If this record's
                 // upload may still commit, write a stamp so that the piece stays retained for that
                 // upload.
-                self.preserves_retention(&held, header)
+                self.is_needed_for_retention(&held, header)
                     .then_some(LiveRecord::Stamp(*header))
             }
             JournalEntry::Stamp(header) => {
                 let is_needed =
-                    held(header)?.is_some_and(|held| self.preserves_retention(&held, header));
+                    held(header)?.is_some_and(|held| self.is_needed_for_retention(&held, header));
                 is_needed.then_some(LiveRecord::Stamp(*header))
             }
             JournalEntry::Tombstone(tombstone) => {
                 // If the piece was stored again, the newer record wins on every replay. Otherwise the
                 // tombstone is needed as long as an older segment may hold the piece.
-                let absent = self.reader.get(&tombstone.key)?.is_none();
+                let absent = self.reader.piece_location(&tombstone.key)?.is_none();
                 let needed =
                     absent && oldest < position.segment && oldest <= tombstone.up_to.segment;
                 needed.then_some(LiveRecord::Tombstone(*tombstone))
@@ -461,7 +464,7 @@ impl Compactor {
     ///
     /// This is so if the record's upload may still commit, and started at or after the indexed
     /// timestamp. A later start means that the record is about to be indexed.
-    fn preserves_retention(&self, held: &IndexEntry, header: &PieceHeader) -> bool {
+    fn is_needed_for_retention(&self, held: &IndexEntry, header: &PieceHeader) -> bool {
         let started = header.upload.started_ms();
         started >= held.held_until_ms.max(self.stats.upload_fence_ms())
     }
@@ -478,7 +481,7 @@ impl Compactor {
             .collect();
 
         let (sender, answers) = mpsc::channel();
-        self.send(IndexOp::BeginMoves(pieces, sender))?;
+        self.send_to_index_writer(IndexOp::BeginMoves(pieces, sender))?;
         let mut still_in_place = answers.recv().map_err(|_| SkipReason::Closing)?.into_iter();
 
         let mut records = Vec::new();
@@ -492,7 +495,7 @@ impl Compactor {
                         // that is still needed.
                         let held = self.reader.entry(&header.key());
                         match held.map(|held| {
-                            held.is_some_and(|held| self.preserves_retention(&held, header))
+                            held.is_some_and(|held| self.is_needed_for_retention(&held, header))
                         }) {
                             Ok(true) => records.push((None, stamp_record(header))),
                             Ok(false) => {}
@@ -531,19 +534,19 @@ impl Compactor {
 
         let outcome = match failure {
             Some(io_fault) => Err(io_fault),
-            None => self.append(records, &mut moves),
+            None => self.append_copies(records, &mut moves),
         };
 
         // Tell the index writer that the pieces are no longer being moved, even if copying failed.
         // It holds back their tombstones until then.
         let (sender, ended) = mpsc::channel();
-        self.send(IndexOp::EndMoves(moves, sender))?;
+        self.send_to_index_writer(IndexOp::EndMoves(moves, sender))?;
         let _ = ended.recv();
         outcome
     }
 
     /// Appends the copied records and stores their new positions in `moves`.
-    fn append(
+    fn append_copies(
         &self,
         records: Vec<(Option<usize>, Record)>,
         moves: &mut [PieceMove],
@@ -553,9 +556,9 @@ impl Compactor {
             return Ok(());
         }
 
-        let mut positions = self.append_once(records.clone());
+        let mut positions = self.try_append_copies(records.clone());
         if matches!(positions, Err(wmall_journal::AppendError::Full)) && self.ballast.drop_it() {
-            positions = self.append_once(std::mem::take(&mut records));
+            positions = self.try_append_copies(std::mem::take(&mut records));
         }
 
         for (move_index, position) in move_indexes.into_iter().zip(positions?) {
@@ -566,7 +569,7 @@ impl Compactor {
         Ok(())
     }
 
-    fn append_once(
+    fn try_append_copies(
         &self,
         records: Vec<Record>,
     ) -> Result<Vec<Position>, wmall_journal::AppendError> {
@@ -615,7 +618,7 @@ impl Compactor {
 
         let payload = vec![bytes.into()];
         Ok(Some(Record {
-            kind: KIND_COPY,
+            kind: KIND_COMPACTION_COPY,
             meta: header.encode(),
             payload,
             payload_crc: None,
@@ -644,17 +647,17 @@ impl Compactor {
             return Ok(());
         };
 
-        if must_keep(&located, &self.reader, &self.stats)? {
-            self.stats.add_corrupt(header.key());
+        if must_keep_bad_piece(&located, &self.reader, &self.stats)? {
+            self.stats.queue_corrupt_piece(header.key());
             return Err(SkipReason::Bad);
         }
-        self.send(IndexOp::Rotten(header.key(), position))
+        self.send_to_index_writer(IndexOp::Rotten(header.key(), position))
     }
 
     /// Flushes the index, then deletes the segment. All its live records must have been copied.
     pub(super) fn delete_compacted_segment(&self, segment: u64) -> Result<(), SkipReason> {
         let (sender, written) = mpsc::channel();
-        self.send(IndexOp::Barrier(sender))?;
+        self.send_to_index_writer(IndexOp::Barrier(sender))?;
         if !written.recv().map_err(|_| SkipReason::Closing)? {
             return Err(SkipReason::Closing);
         }
@@ -664,24 +667,24 @@ impl Compactor {
         }
 
         self.journal.retire(segment).map_err(SkipReason::Retire)?;
-        self.send(IndexOp::Retired(segment))
+        self.send_to_index_writer(IndexOp::Retired(segment))
     }
 
-    fn send(&self, work: IndexOp) -> Result<(), SkipReason> {
+    fn send_to_index_writer(&self, work: IndexOp) -> Result<(), SkipReason> {
         self.index_ops.send(work).map_err(|_| SkipReason::Closing)
     }
 }
 
 fn stamp_record(header: &PieceHeader) -> Record {
     Record {
-        kind: KIND_STAMP,
+        kind: KIND_RETENTION_STAMP,
         meta: header.encode(),
         ..Record::default()
     }
 }
 
 /// Returns how many of the leading records in `carried` form the next batch; at least one.
-fn batch_length(carried: &[LiveRecord]) -> usize {
+fn next_batch_length(carried: &[LiveRecord]) -> usize {
     let mut bytes = 0;
     let fits = |c: &&LiveRecord| {
         bytes += match c {

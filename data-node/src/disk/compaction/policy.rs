@@ -4,7 +4,7 @@
 //! disk has ample free space, a segment must be half dead to qualify. The threshold drops as the
 //! disk fills, because dead bytes count towards the fill ratio and the capacity warning at 0.70
 //! should reflect live data. At or above the warning level, at most a fraction
-//! [`DEAD_RATIO_AT_WARNING`] of the disk stays dead for longer than compaction takes.
+//! [`MIN_DEAD_RATIO_AT_WARNING`] of the disk stays dead for longer than compaction takes.
 //!
 //! A sealed segment has unused space at its end, where the next piece did not fit. That is not garbage:
 //! copying the same pieces would leave the same gap. A segment found to have too little garbage is therefore
@@ -16,15 +16,15 @@ use wmall_proto::capacity::CapacityLevel;
 
 /// While the disk has ample free space, a segment is compacted only if at least this fraction of
 /// its bytes is dead.
-pub(in crate::disk) const DEAD_RATIO_DEFAULT: f64 = 0.5;
+pub(in crate::disk) const MIN_DEAD_RATIO_DEFAULT: f64 = 0.5;
 /// Disk fill ratio up to which free space counts as ample.
 const LOW_FILL_RATIO: f64 = 0.5;
 /// Once the disk has reached the capacity warning level, a segment is compacted if at least this
 /// fraction of its bytes is dead.
-const DEAD_RATIO_AT_WARNING: f64 = 0.1;
+const MIN_DEAD_RATIO_AT_WARNING: f64 = 0.1;
 /// While the disk is full and rejects puts, a segment is compacted if at least this fraction of its
 /// bytes is dead.
-const DEAD_RATIO_WHEN_FULL: f64 = 0.05;
+const MIN_DEAD_RATIO_WHEN_FULL: f64 = 0.05;
 
 /// A segment that no longer receives appends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,12 +46,12 @@ impl SealedSegment {
 pub(in crate::disk) fn min_dead_ratio(fill: f64, full: bool) -> f64 {
     const WARNING_FILL_RATIO: f64 = CapacityLevel::WARNING_PPM as f64 / 1e6;
     if full {
-        return DEAD_RATIO_WHEN_FULL;
+        return MIN_DEAD_RATIO_WHEN_FULL;
     }
 
     let progress =
         ((fill - LOW_FILL_RATIO) / (WARNING_FILL_RATIO - LOW_FILL_RATIO)).clamp(0.0, 1.0);
-    DEAD_RATIO_DEFAULT + (DEAD_RATIO_AT_WARNING - DEAD_RATIO_DEFAULT) * progress
+    MIN_DEAD_RATIO_DEFAULT + (MIN_DEAD_RATIO_AT_WARNING - MIN_DEAD_RATIO_DEFAULT) * progress
 }
 
 /// Segments that were scanned and had too little garbage to compact.
@@ -60,11 +60,16 @@ pub(in crate::disk) fn min_dead_ratio(fill: f64, full: bool) -> f64 {
 /// the number of the disk's oldest segment (which decides what tombstones are still needed), and
 /// the garbage ratio.
 #[derive(Debug, Default)]
-pub(in crate::disk) struct UnprofitableSegments(BTreeMap<u64, (u64, u64, f64)>);
+pub(in crate::disk) struct LowGarbageSegments(BTreeMap<u64, (u64, u64, f64)>);
 
-impl UnprofitableSegments {
+impl LowGarbageSegments {
     /// Records the garbage ratio that was measured for `segment`.
-    pub(in crate::disk) fn record(&mut self, segment: SealedSegment, oldest: u64, garbage: f64) {
+    pub(in crate::disk) fn record_garbage_ratio(
+        &mut self,
+        segment: SealedSegment,
+        oldest: u64,
+        garbage: f64,
+    ) {
         self.0
             .insert(segment.number, (segment.live_bytes, oldest, garbage));
     }
@@ -90,7 +95,7 @@ impl UnprofitableSegments {
 pub(in crate::disk) fn pick_segment(
     segments: &[SealedSegment],
     oldest: u64,
-    unprofitable: &mut UnprofitableSegments,
+    unprofitable: &mut LowGarbageSegments,
     least: f64,
 ) -> Option<SealedSegment> {
     unprofitable.forget_all_but(segments);
@@ -111,7 +116,7 @@ pub(in crate::disk) fn pick_segment(
 mod tests {
     use super::*;
 
-    fn sealed(number: u64, live_bytes: u64) -> SealedSegment {
+    fn sealed_segment(number: u64, live_bytes: u64) -> SealedSegment {
         SealedSegment {
             number,
             size: 100,
@@ -132,30 +137,34 @@ mod tests {
 
     #[test]
     fn highest_dead_ratio_wins_then_oldest_segment() {
-        let segments = [sealed(3, 60), sealed(4, 10), sealed(7, 10), sealed(8, 100)];
+        let segments = [
+            sealed_segment(3, 60),
+            sealed_segment(4, 10),
+            sealed_segment(7, 10),
+            sealed_segment(8, 100),
+        ];
         let next = |least| {
-            pick_segment(&segments, 3, &mut UnprofitableSegments::default(), least)
-                .map(|s| s.number)
+            pick_segment(&segments, 3, &mut LowGarbageSegments::default(), least).map(|s| s.number)
         };
 
         assert_eq!(next(0.5), Some(4));
         assert_eq!(next(0.95), None);
         assert_eq!(
-            pick_segment(&[], 0, &mut UnprofitableSegments::default(), 0.0),
+            pick_segment(&[], 0, &mut LowGarbageSegments::default(), 0.0),
             None
         );
     }
 
     #[test]
     fn unprofitable_segment_is_skipped_until_a_change() {
-        let mut unprofitable = UnprofitableSegments::default();
-        let segments = [sealed(3, 85), sealed(4, 100)];
+        let mut unprofitable = LowGarbageSegments::default();
+        let segments = [sealed_segment(3, 85), sealed_segment(4, 100)];
         assert_eq!(
             pick_segment(&segments, 3, &mut unprofitable, 0.1),
             Some(segments[0])
         );
 
-        unprofitable.record(segments[0], 3, 0.06);
+        unprofitable.record_garbage_ratio(segments[0], 3, 0.06);
         assert_eq!(
             pick_segment(&segments, 3, &mut unprofitable, 0.1),
             None,
@@ -167,7 +176,7 @@ mod tests {
             "less is worth it now"
         );
 
-        let fewer = [sealed(3, 80), sealed(4, 100)];
+        let fewer = [sealed_segment(3, 80), sealed_segment(4, 100)];
         assert_eq!(
             pick_segment(&fewer, 3, &mut unprofitable, 0.1),
             Some(fewer[0]),

@@ -9,15 +9,15 @@ use wmall_proto::{ChunkId, PoolId};
 use super::{IndexEntry, PieceLocation, PieceState};
 
 /// Key of the journal position up to which records are indexed.
-pub(super) const POSITION_KEY: &[u8] = b"\x01position";
+pub(super) const INDEXED_POSITION_KEY: &[u8] = b"\x01position";
 /// Key of the commit feed position and epoch.
-pub(super) const FEED_KEY: &[u8] = b"\x01feed";
+pub(super) const FEED_POSITION_KEY: &[u8] = b"\x01feed";
 /// Key of the upload fence.
-pub(super) const FENCE_KEY: &[u8] = b"\x01fence";
+pub(super) const UPLOAD_FENCE_KEY: &[u8] = b"\x01fence";
 /// This key exists while the disk has lost pieces without knowing which, and has not told the
 /// metadata nodes yet.
 pub(super) const UNREPORTED_LOSS_KEY: &[u8] = b"\x01loss";
-pub(super) const COUNTS_KEY: &[u8] = b"\x01usage";
+pub(super) const PIECE_COUNTS_KEY: &[u8] = b"\x01usage";
 /// Key prefix of piece entries.
 pub(super) const PIECE_PREFIX: u8 = b'p';
 /// Key prefix that lists staged pieces, so that they can be found without a full scan.
@@ -25,7 +25,7 @@ pub(super) const STAGED_PREFIX: u8 = b's';
 /// Key prefix that lists trash pieces, so that they can be found without a full scan.
 pub(super) const TRASH_PREFIX: u8 = b't';
 /// Key prefix of the live byte count of each segment.
-pub(super) const SEGMENT_PREFIX: u8 = b'u';
+pub(super) const SEGMENT_LIVE_BYTES_PREFIX: u8 = b'u';
 
 pub(super) fn prefixed_key(kind: u8, key: &PoolChunk) -> Vec<u8> {
     let mut out = Vec::with_capacity(35);
@@ -40,7 +40,11 @@ pub(super) fn piece_key(key: &PoolChunk) -> Vec<u8> {
 }
 
 pub(super) fn segment_key(segment: u64) -> Vec<u8> {
-    [&[SEGMENT_PREFIX], segment.to_be_bytes().as_slice()].concat()
+    [
+        &[SEGMENT_LIVE_BYTES_PREFIX],
+        segment.to_be_bytes().as_slice(),
+    ]
+    .concat()
 }
 
 pub(super) fn parse_key(key: &[u8]) -> Option<PoolChunk> {
@@ -51,11 +55,11 @@ pub(super) fn parse_key(key: &[u8]) -> Option<PoolChunk> {
     })
 }
 
-pub(super) fn encode_pair(a: u64, b: u64) -> Vec<u8> {
+pub(super) fn encode_u64_pair(a: u64, b: u64) -> Vec<u8> {
     [a.to_le_bytes(), b.to_le_bytes()].concat()
 }
 
-pub(super) fn decode_pair(bytes: &[u8]) -> Option<(u64, u64)> {
+pub(super) fn decode_u64_pair(bytes: &[u8]) -> Option<(u64, u64)> {
     let (a, rest) = bytes.split_first_chunk::<8>()?;
     Some((
         u64::from_le_bytes(*a),
@@ -69,7 +73,7 @@ const SHARD_FLAG: u8 = 0x80;
 
 pub(super) fn encode_entry(held: &IndexEntry) -> Vec<u8> {
     let located = &held.location;
-    let mut out = encode_pair(located.position.segment, located.position.offset);
+    let mut out = encode_u64_pair(located.position.segment, located.position.offset);
     out.extend_from_slice(&located.length.to_le_bytes());
     out.push(located.slot);
     out.push(
@@ -96,7 +100,7 @@ pub(super) fn encode_entry(held: &IndexEntry) -> Vec<u8> {
 }
 
 pub(super) fn decode_entry(bytes: &[u8]) -> Option<IndexEntry> {
-    let (segment, offset) = decode_pair(bytes.get(..16)?)?;
+    let (segment, offset) = decode_u64_pair(bytes.get(..16)?)?;
     let (&[a, b, c, d, slot, flags], mut tail) = bytes.get(16..)?.split_first_chunk::<6>()?;
 
     let mut shard = None;

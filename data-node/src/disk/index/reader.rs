@@ -7,8 +7,8 @@ use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ChunkId, PoolId};
 
 use super::layout::{
-    FEED_KEY, PIECE_PREFIX, STAGED_PREFIX, TRASH_PREFIX, UNREPORTED_LOSS_KEY, decode_entry,
-    decode_pair, parse_key, piece_key, prefixed_key,
+    FEED_POSITION_KEY, PIECE_PREFIX, STAGED_PREFIX, TRASH_PREFIX, UNREPORTED_LOSS_KEY,
+    decode_entry, decode_u64_pair, parse_key, piece_key, prefixed_key,
 };
 use super::{IndexEntry, PieceLocation, PieceState};
 
@@ -28,7 +28,10 @@ impl IndexReader {
     }
 
     /// Returns a piece's location, unless the piece is absent or trash.
-    pub(crate) fn get(&self, key: &PoolChunk) -> Result<Option<PieceLocation>, StoreError> {
+    pub(crate) fn piece_location(
+        &self,
+        key: &PoolChunk,
+    ) -> Result<Option<PieceLocation>, StoreError> {
         Ok(self
             .entry(key)?
             .map(|h| h.location)
@@ -58,7 +61,7 @@ impl IndexReader {
         limit: usize,
         depth: usize,
     ) -> Result<(Vec<PoolChunk>, Option<PoolChunk>), StoreError> {
-        let Some(mut end) = self.pieces(after, 1)?.pop() else {
+        let Some(mut end) = self.list_piece_keys(after, 1)?.pop() else {
             return Ok((Vec::new(), None));
         };
 
@@ -81,7 +84,7 @@ impl IndexReader {
     }
 
     /// Returns up to `limit` keys of pieces, in any state, that sort after `after`.
-    pub(crate) fn pieces(
+    pub(crate) fn list_piece_keys(
         &self,
         after: Option<&PoolChunk>,
         limit: usize,
@@ -90,7 +93,7 @@ impl IndexReader {
     }
 
     /// Returns up to `limit` keys of pieces of `pool` in an inclusive chunk id range, starting after `after`.
-    pub(crate) fn pieces_between(
+    pub(crate) fn list_piece_keys_in_range(
         &self,
         pool: PoolId,
         (low, high): (ChunkId, ChunkId),
@@ -118,7 +121,10 @@ impl IndexReader {
 
     /// Returns the commit feed position and epoch, or `None` if this index has never followed the feed.
     pub(crate) fn feed_position_and_epoch(&self) -> Result<Option<(u64, u64)>, StoreError> {
-        Ok(self.0.get(FEED_KEY)?.and_then(|b| decode_pair(&b)))
+        Ok(self
+            .0
+            .get(FEED_POSITION_KEY)?
+            .and_then(|b| decode_u64_pair(&b)))
     }
 
     pub(crate) fn flush(&self) {
@@ -126,7 +132,7 @@ impl IndexReader {
     }
 
     /// Marks the index as untrusted, so that the next start rebuilds it.
-    pub(crate) fn distrust(&self) {
+    pub(crate) fn mark_for_rebuild(&self) {
         self.0.distrust();
     }
 

@@ -29,7 +29,7 @@ impl Index {
             Some(held)
                 if held.location.position >= position || held.location.supersedes(header) =>
             {
-                self.put(batch, &header.key(), held);
+                self.put_entry(batch, &header.key(), held);
                 Ok(())
             }
             Some(held) if header.shard.is_some() => {
@@ -74,7 +74,7 @@ impl Index {
         if !trash {
             self.add_to_counts(&held.location);
         }
-        self.put(batch, &header.key(), held);
+        self.put_entry(batch, &header.key(), held);
         Ok(())
     }
 }

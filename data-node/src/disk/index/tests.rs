@@ -4,49 +4,54 @@ use super::super::piece::header_length;
 use super::*;
 use wmall_journal::Journal;
 
-fn key(n: u8) -> PoolChunk {
+fn numbered_chunk_key(n: u8) -> PoolChunk {
     PoolChunk {
         pool: PoolId(1),
         chunk: ChunkId([n; 32]),
     }
 }
 
-fn upload(ms: u64) -> UploadId {
+fn upload_started_at(ms: u64) -> UploadId {
     UploadId::new(ms, [1; 10])
 }
 
-fn header(n: u8, at_ms: u64) -> PieceHeader {
-    let PoolChunk { pool, chunk } = key(n);
+fn replica_header(n: u8, at_ms: u64) -> PieceHeader {
+    let PoolChunk { pool, chunk } = numbered_chunk_key(n);
     PieceHeader {
         pool,
         chunk,
         slot: 0,
-        upload: upload(at_ms),
+        upload: upload_started_at(at_ms),
         row_version: 1,
         shard: None,
     }
 }
 
-fn at(segment: u64, offset: u64) -> Position {
+fn journal_position(segment: u64, offset: u64) -> Position {
     Position { segment, offset }
 }
 
 /// Runs `f` on a new batch and applies the batch.
-fn change<T>(index: &mut Index, f: impl FnOnce(&mut Index, &mut IndexBatch) -> T) -> T {
+fn apply_in_batch<T>(index: &mut Index, f: impl FnOnce(&mut Index, &mut IndexBatch) -> T) -> T {
     let mut batch = IndexBatch::default();
     let out = f(index, &mut batch);
-    index.apply(batch).unwrap();
+    index.write_batch(batch).unwrap();
     out
 }
 
-fn insert(index: &mut Index, n: u8, at_ms: u64, position: Position) {
-    change(index, |i, b| {
-        i.index_record(b, &JournalEntry::Piece(header(n, at_ms)), position, 10)
+fn insert_piece(index: &mut Index, n: u8, at_ms: u64, position: Position) {
+    apply_in_batch(index, |i, b| {
+        i.index_record(
+            b,
+            &JournalEntry::Piece(replica_header(n, at_ms)),
+            position,
+            10,
+        )
     })
     .unwrap();
 }
 
-fn open() -> (tempfile::TempDir, Index) {
+fn open_empty_index() -> (tempfile::TempDir, Index) {
     let directory = tempfile::tempdir().unwrap();
     let (index, from) = Index::open(&directory.path().join("index")).unwrap();
     assert_eq!(from, None);
@@ -55,9 +60,9 @@ fn open() -> (tempfile::TempDir, Index) {
 
 #[test]
 fn rewritten_piece_counts_once_and_keeps_its_state() {
-    let (directory, mut index) = open();
-    insert(&mut index, 3, 5, at(1, 64));
-    insert(&mut index, 3, 6, at(1, 128));
+    let (directory, mut index) = open_empty_index();
+    insert_piece(&mut index, 3, 5, journal_position(1, 64));
+    insert_piece(&mut index, 3, 6, journal_position(1, 128));
     assert_eq!(
         index.counts,
         PieceCounts {
@@ -69,18 +74,25 @@ fn rewritten_piece_counts_once_and_keeps_its_state() {
         index.live_bytes[&1],
         Journal::record_bytes(header_length(None), 10)
     );
-    assert_eq!(index.reader().list_staged(None, 10, 0).unwrap().0, [key(3)]);
+    assert_eq!(
+        index.reader().list_staged(None, 10, 0).unwrap().0,
+        [numbered_chunk_key(3)]
+    );
 
-    change(&mut index, |i, b| {
-        assert!(i.mark_committed(b, &key(3)).unwrap());
+    apply_in_batch(&mut index, |i, b| {
+        assert!(i.mark_committed(b, &numbered_chunk_key(3)).unwrap());
         i.set_feed_position(b, 77, 3);
     });
 
-    insert(&mut index, 3, 7, at(2, 256));
-    let held = index.reader().entry(&key(3)).unwrap().unwrap();
+    insert_piece(&mut index, 3, 7, journal_position(2, 256));
+    let held = index
+        .reader()
+        .entry(&numbered_chunk_key(3))
+        .unwrap()
+        .unwrap();
     assert_eq!(
         (held.location.state, held.location.position),
-        (PieceState::Live, at(2, 256))
+        (PieceState::Live, journal_position(2, 256))
     );
     assert_eq!(held.held_until_ms, 7);
     assert_eq!(
@@ -99,7 +111,7 @@ fn rewritten_piece_counts_once_and_keeps_its_state() {
     index.reader().flush();
     drop(index);
     let (index, from) = Index::open(&directory.path().join("index")).unwrap();
-    assert_eq!(from, Some(at(2, 256)));
+    assert_eq!(from, Some(journal_position(2, 256)));
     assert_eq!(
         (
             index.counts.pieces,
@@ -115,80 +127,114 @@ fn rewritten_piece_counts_once_and_keeps_its_state() {
 
 #[test]
 fn piece_is_kept_until_fence_passes_its_retention() {
-    let (_folder, mut index) = open();
-    insert(&mut index, 1, 5, at(1, 64));
-    assert!(change(&mut index, |i, b| i.mark_committed(b, &key(1))).unwrap());
+    let (_folder, mut index) = open_empty_index();
+    insert_piece(&mut index, 1, 5, journal_position(1, 64));
+    assert!(
+        apply_in_batch(&mut index, |i, b| i
+            .mark_committed(b, &numbered_chunk_key(1)))
+        .unwrap()
+    );
 
     // A newer upload of the same bytes raises the retention timestamp; an older one does not lower it.
     assert!(
-        change(&mut index, |i, b| i.extend_retention(
+        apply_in_batch(&mut index, |i, b| i.extend_retention(
             b,
-            &header(1, 9),
-            at(1, 90)
+            &replica_header(1, 9),
+            journal_position(1, 90)
         ))
         .unwrap()
     );
     assert!(
-        change(&mut index, |i, b| i.extend_retention(
+        apply_in_batch(&mut index, |i, b| i.extend_retention(
             b,
-            &header(1, 4),
-            at(1, 91)
+            &replica_header(1, 4),
+            journal_position(1, 91)
         ))
         .unwrap()
     );
-    let release = |index: &mut Index| change(index, |i, b| i.release_piece(b, &key(1))).unwrap();
+    let release = |index: &mut Index| {
+        apply_in_batch(index, |i, b| i.release_piece(b, &numbered_chunk_key(1))).unwrap()
+    };
     assert_eq!(release(&mut index), None);
     assert_eq!(
-        index.reader().get(&key(1)).unwrap().unwrap().state,
+        index
+            .reader()
+            .piece_location(&numbered_chunk_key(1))
+            .unwrap()
+            .unwrap()
+            .state,
         PieceState::Staged
     );
 
     // The chunk is committed and deleted. Its receipt stays valid until the fence passes the upload.
-    assert!(change(&mut index, |i, b| i.mark_committed(b, &key(1))).unwrap());
-    change(&mut index, |i, b| i.set_fence(b, 9));
+    assert!(
+        apply_in_batch(&mut index, |i, b| i
+            .mark_committed(b, &numbered_chunk_key(1)))
+        .unwrap()
+    );
+    apply_in_batch(&mut index, |i, b| i.advance_upload_fence(b, 9));
     assert_eq!(
         release(&mut index),
         None,
         "the upload of 9 may still commit"
     );
 
-    change(&mut index, |i, b| i.set_fence(b, 10));
-    change(&mut index, |i, b| i.set_fence(b, 8));
+    apply_in_batch(&mut index, |i, b| i.advance_upload_fence(b, 10));
+    apply_in_batch(&mut index, |i, b| i.advance_upload_fence(b, 8));
     assert_eq!(index.fenced_before_ms, 10, "the fence only rises");
-    assert_eq!(release(&mut index), Some(at(1, 64)));
+    assert_eq!(release(&mut index), Some(journal_position(1, 64)));
     assert_eq!(
-        index.reader().get(&key(1)).unwrap(),
+        index
+            .reader()
+            .piece_location(&numbered_chunk_key(1))
+            .unwrap(),
         None,
         "trash is not seen"
     );
-    assert_eq!(index.reader().list_trash(10).unwrap(), [key(1)]);
+    assert_eq!(
+        index.reader().list_trash(10).unwrap(),
+        [numbered_chunk_key(1)]
+    );
     assert_eq!(
         (index.counts, index.live_bytes[&1]),
         (PieceCounts::default(), 0)
     );
     assert!(
-        !change(&mut index, |i, b| i.extend_retention(
+        !apply_in_batch(&mut index, |i, b| i.extend_retention(
             b,
-            &header(1, 11),
-            at(1, 92)
+            &replica_header(1, 11),
+            journal_position(1, 92)
         ))
         .unwrap(),
         "nor promised"
     );
     assert!(
-        !change(&mut index, |i, b| i.mark_committed(b, &key(1))).unwrap(),
+        !apply_in_batch(&mut index, |i, b| i
+            .mark_committed(b, &numbered_chunk_key(1)))
+        .unwrap(),
         "nor committed"
     );
 
     // A piece stored again before the tombstone is durable survives that tombstone.
-    insert(&mut index, 1, 12, at(1, 200));
-    change(&mut index, |i, b| i.apply_tombstone(b, &key(1), at(1, 64))).unwrap();
+    insert_piece(&mut index, 1, 12, journal_position(1, 200));
+    apply_in_batch(&mut index, |i, b| {
+        i.apply_tombstone(b, &numbered_chunk_key(1), journal_position(1, 64))
+    })
+    .unwrap();
     assert_eq!(
-        index.reader().get(&key(1)).unwrap().unwrap().position,
-        at(1, 200)
+        index
+            .reader()
+            .piece_location(&numbered_chunk_key(1))
+            .unwrap()
+            .unwrap()
+            .position,
+        journal_position(1, 200)
     );
-    change(&mut index, |i, b| i.apply_tombstone(b, &key(1), at(1, 200))).unwrap();
-    assert_eq!(index.reader().entry(&key(1)).unwrap(), None);
+    apply_in_batch(&mut index, |i, b| {
+        i.apply_tombstone(b, &numbered_chunk_key(1), journal_position(1, 200))
+    })
+    .unwrap();
+    assert_eq!(index.reader().entry(&numbered_chunk_key(1)).unwrap(), None);
     assert_eq!(
         (index.counts, index.live_bytes[&1]),
         (PieceCounts::default(), 0)
@@ -197,16 +243,23 @@ fn piece_is_kept_until_fence_passes_its_retention() {
 
 #[test]
 fn replacement_of_corrupt_piece_inherits_retention() {
-    let (_folder, mut index) = open();
-    insert(&mut index, 1, 50, at(1, 64));
+    let (_folder, mut index) = open_empty_index();
+    insert_piece(&mut index, 1, 50, journal_position(1, 64));
 
-    let held = index.reader().entry(&key(1)).unwrap().unwrap();
-    change(&mut index, |i, b| i.discard(b, &key(1), held)).unwrap();
-    insert(&mut index, 1, 5, at(1, 200));
+    let held = index
+        .reader()
+        .entry(&numbered_chunk_key(1))
+        .unwrap()
+        .unwrap();
+    apply_in_batch(&mut index, |i, b| {
+        i.mark_as_trash(b, &numbered_chunk_key(1), held)
+    })
+    .unwrap();
+    insert_piece(&mut index, 1, 5, journal_position(1, 200));
     assert_eq!(
         index
             .reader()
-            .entry(&key(1))
+            .entry(&numbered_chunk_key(1))
             .unwrap()
             .unwrap()
             .held_until_ms,
@@ -216,68 +269,98 @@ fn replacement_of_corrupt_piece_inherits_retention() {
 
 #[test]
 fn move_updates_position_and_live_bytes() {
-    let (_folder, mut index) = open();
-    insert(&mut index, 1, 5, at(1, 64));
-    change(&mut index, |i, b| i.mark_committed(b, &key(1))).unwrap();
+    let (_folder, mut index) = open_empty_index();
+    insert_piece(&mut index, 1, 5, journal_position(1, 64));
+    apply_in_batch(&mut index, |i, b| {
+        i.mark_committed(b, &numbered_chunk_key(1))
+    })
+    .unwrap();
 
     assert!(
-        change(&mut index, |i, b| i.record_move(
+        apply_in_batch(&mut index, |i, b| i.record_move(
             b,
-            &key(1),
-            at(1, 64),
-            at(4, 64)
+            &numbered_chunk_key(1),
+            journal_position(1, 64),
+            journal_position(4, 64)
         ))
         .unwrap()
     );
     assert!(
-        !change(&mut index, |i, b| i.record_move(
+        !apply_in_batch(&mut index, |i, b| i.record_move(
             b,
-            &key(1),
-            at(1, 64),
-            at(5, 64)
+            &numbered_chunk_key(1),
+            journal_position(1, 64),
+            journal_position(5, 64)
         ))
         .unwrap()
     );
-    let held = index.reader().entry(&key(1)).unwrap().unwrap();
+    let held = index
+        .reader()
+        .entry(&numbered_chunk_key(1))
+        .unwrap()
+        .unwrap();
     assert_eq!(
         (
             held.location.position,
             held.location.state,
             held.held_until_ms
         ),
-        (at(4, 64), PieceState::Live, 5)
+        (journal_position(4, 64), PieceState::Live, 5)
     );
     assert_eq!((index.live_bytes[&1], index.counts.pieces), (0, 1));
 
     // On replay, a copy changes only the position, and an older copy changes nothing.
-    let copy = JournalEntry::Copy(header(1, 5));
-    change(&mut index, |i, b| i.index_record(b, &copy, at(6, 64), 10)).unwrap();
-    change(&mut index, |i, b| i.index_record(b, &copy, at(5, 64), 10)).unwrap();
-    let held = index.reader().entry(&key(1)).unwrap().unwrap();
+    let copy = JournalEntry::Copy(replica_header(1, 5));
+    apply_in_batch(&mut index, |i, b| {
+        i.index_record(b, &copy, journal_position(6, 64), 10)
+    })
+    .unwrap();
+    apply_in_batch(&mut index, |i, b| {
+        i.index_record(b, &copy, journal_position(5, 64), 10)
+    })
+    .unwrap();
+    let held = index
+        .reader()
+        .entry(&numbered_chunk_key(1))
+        .unwrap()
+        .unwrap();
     assert_eq!(
         (
             held.location.position,
             held.location.state,
             held.held_until_ms
         ),
-        (at(6, 64), PieceState::Live, 5)
+        (journal_position(6, 64), PieceState::Live, 5)
     );
     assert_eq!(index.counts.pieces, 1);
 }
 
 #[test]
 fn stamp_that_precedes_its_moved_piece_survives_a_rebuild() {
-    let (_folder, mut index) = open();
+    let (_folder, mut index) = open_empty_index();
     // The stamp in segment 7 is for a piece that compaction has since moved from segment 3 to segment 9.
-    change(&mut index, |i, b| {
-        i.index_record(b, &JournalEntry::Stamp(header(1, 50)), at(7, 64), 0)
+    apply_in_batch(&mut index, |i, b| {
+        i.index_record(
+            b,
+            &JournalEntry::Stamp(replica_header(1, 50)),
+            journal_position(7, 64),
+            0,
+        )
     })
     .unwrap();
 
     // A tombstone for an earlier record of the piece follows the stamp.
-    change(&mut index, |i, b| i.apply_tombstone(b, &key(1), at(2, 64))).unwrap();
-    change(&mut index, |i, b| {
-        i.index_record(b, &JournalEntry::Copy(header(1, 5)), at(9, 64), 10)
+    apply_in_batch(&mut index, |i, b| {
+        i.apply_tombstone(b, &numbered_chunk_key(1), journal_position(2, 64))
+    })
+    .unwrap();
+    apply_in_batch(&mut index, |i, b| {
+        i.index_record(
+            b,
+            &JournalEntry::Copy(replica_header(1, 5)),
+            journal_position(9, 64),
+            10,
+        )
     })
     .unwrap();
 
@@ -285,7 +368,7 @@ fn stamp_that_precedes_its_moved_piece_survives_a_rebuild() {
     assert_eq!(
         index
             .reader()
-            .entry(&key(1))
+            .entry(&numbered_chunk_key(1))
             .unwrap()
             .unwrap()
             .held_until_ms,
@@ -294,18 +377,18 @@ fn stamp_that_precedes_its_moved_piece_survives_a_rebuild() {
 
     // After replay, a stamp for an absent piece has no effect.
     assert!(
-        !change(&mut index, |i, b| i.extend_retention(
+        !apply_in_batch(&mut index, |i, b| i.extend_retention(
             b,
-            &header(2, 90),
-            at(9, 99)
+            &replica_header(2, 90),
+            journal_position(9, 99)
         ))
         .unwrap()
     );
-    insert(&mut index, 2, 70, at(9, 128));
+    insert_piece(&mut index, 2, 70, journal_position(9, 128));
     assert_eq!(
         index
             .reader()
-            .entry(&key(2))
+            .entry(&numbered_chunk_key(2))
             .unwrap()
             .unwrap()
             .held_until_ms,
@@ -316,21 +399,35 @@ fn stamp_that_precedes_its_moved_piece_survives_a_rebuild() {
 /// A piece was put again while compaction copied its earlier record, which has since been deleted.
 #[test]
 fn copy_keeps_retention_of_its_original() {
-    let (_folder, mut index) = open();
-    insert(&mut index, 1, 20, at(5, 64));
-    change(&mut index, |i, b| {
-        i.index_record(b, &JournalEntry::Copy(header(1, 30)), at(6, 64), 10)
+    let (_folder, mut index) = open_empty_index();
+    insert_piece(&mut index, 1, 20, journal_position(5, 64));
+    apply_in_batch(&mut index, |i, b| {
+        i.index_record(
+            b,
+            &JournalEntry::Copy(replica_header(1, 30)),
+            journal_position(6, 64),
+            10,
+        )
     })
     .unwrap();
-    change(&mut index, |i, b| {
-        i.index_record(b, &JournalEntry::Copy(header(1, 25)), at(4, 64), 10)
+    apply_in_batch(&mut index, |i, b| {
+        i.index_record(
+            b,
+            &JournalEntry::Copy(replica_header(1, 25)),
+            journal_position(4, 64),
+            10,
+        )
     })
     .unwrap();
 
-    let held = index.reader().entry(&key(1)).unwrap().unwrap();
+    let held = index
+        .reader()
+        .entry(&numbered_chunk_key(1))
+        .unwrap()
+        .unwrap();
     assert_eq!(
         (held.location.position, held.held_until_ms),
-        (at(6, 64), 30)
+        (journal_position(6, 64), 30)
     );
 }
 
@@ -343,7 +440,7 @@ fn truncated_entry_does_not_decode() {
     for (shard, row_version) in [(None, 0), (shard, 6)] {
         let state = PieceState::Live;
         let located = PieceLocation {
-            position: at(1, 2),
+            position: journal_position(1, 2),
             length: 3,
             slot: 4,
             shard,
@@ -372,13 +469,13 @@ fn late_write_with_old_row_version_does_not_replace_a_shard() {
         slot,
         row_version,
         shard,
-        ..header(1, 5)
+        ..replica_header(1, 5)
     };
-    let (_folder, mut index) = open();
+    let (_folder, mut index) = open_empty_index();
     let mut enter = |header: PieceHeader, offset: u64| {
-        change(&mut index, |index, batch| {
+        apply_in_batch(&mut index, |index, batch| {
             index
-                .index_piece(batch, &header, at(1, offset), 10)
+                .index_piece(batch, &header, journal_position(1, offset), 10)
                 .unwrap()
         })
     };
@@ -388,16 +485,23 @@ fn late_write_with_old_row_version_does_not_replace_a_shard() {
     assert!(enter(put(1, 2), 24), "its own slot");
     assert!(enter(put(0, 4), 32), "another slot, by a newer row");
     assert_eq!(
-        index.reader().get(&key(1)).unwrap().unwrap().position,
-        at(1, 32)
+        index
+            .reader()
+            .piece_location(&numbered_chunk_key(1))
+            .unwrap()
+            .unwrap()
+            .position,
+        journal_position(1, 32)
     );
 }
 
 #[test]
 fn staged_scan_stops_at_end_of_each_range() {
-    let (_directory, mut index) = open();
-    (1..=4).for_each(|n| insert(&mut index, n, 5, at(1, 64 * u64::from(n))));
-    change(&mut index, |i, b| i.mark_committed(b, &key(2)).unwrap());
+    let (_directory, mut index) = open_empty_index();
+    (1..=4).for_each(|n| insert_piece(&mut index, n, 5, journal_position(1, 64 * u64::from(n))));
+    apply_in_batch(&mut index, |i, b| {
+        i.mark_committed(b, &numbered_chunk_key(2)).unwrap()
+    });
 
     let pages = |limit, depth| {
         let page = |after: Option<PoolChunk>| {
@@ -416,7 +520,20 @@ fn staged_scan_stops_at_end_of_each_range() {
 
     assert_eq!(
         pages(10, 1),
-        [vec![key(1)], vec![], vec![key(3)], vec![key(4)], vec![]]
+        [
+            vec![numbered_chunk_key(1)],
+            vec![],
+            vec![numbered_chunk_key(3)],
+            vec![numbered_chunk_key(4)],
+            vec![]
+        ]
     );
-    assert_eq!(pages(2, 0).concat(), [key(1), key(3), key(4)]);
+    assert_eq!(
+        pages(2, 0).concat(),
+        [
+            numbered_chunk_key(1),
+            numbered_chunk_key(3),
+            numbered_chunk_key(4)
+        ]
+    );
 }

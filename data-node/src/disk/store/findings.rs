@@ -31,13 +31,13 @@ impl DiskStore {
     }
 
     /// Removes and returns up to `limit` pieces that were found corrupt or missing.
-    pub(crate) fn take_corrupt(&self, limit: usize) -> Vec<PoolChunk> {
-        self.stats.take_corrupt(limit)
+    pub(crate) fn take_corrupt_pieces(&self, limit: usize) -> Vec<PoolChunk> {
+        self.stats.take_corrupt_pieces(limit)
     }
 
     /// Records that a shard with a receipt is about to be replaced by a different one.
-    pub(crate) fn record_replaced(&self, key: PoolChunk) {
-        self.stats.record_replaced(key);
+    pub(crate) fn record_replaced_shard(&self, key: PoolChunk) {
+        self.stats.record_replaced_shard(key);
     }
 
     /// Removes and returns up to `limit` shards that may differ from the committed ones.
@@ -46,10 +46,14 @@ impl DiskStore {
     }
 
     /// Requeues problems that could not be reported.
-    pub(crate) fn report_later(&self, corrupt: Vec<PoolChunk>, doubted: Vec<DoubtedPiece>) {
+    pub(crate) fn requeue_unreported_problems(
+        &self,
+        corrupt: Vec<PoolChunk>,
+        doubted: Vec<DoubtedPiece>,
+    ) {
         corrupt
             .into_iter()
-            .for_each(|key| self.stats.add_corrupt(key));
+            .for_each(|key| self.stats.queue_corrupt_piece(key));
         doubted
             .into_iter()
             .for_each(|piece| self.stats.queue_digest_check(piece));

@@ -11,7 +11,7 @@ use crate::disk::index::{PieceLocation, PieceState};
 impl DiskStore {
     /// Returns a piece's location, or `None` if the disk does not hold it.
     pub(crate) fn locate(&self, key: &PoolChunk) -> Result<Option<PieceLocation>, RpcError> {
-        self.fail_on_index_error(self.reader.get(key))
+        self.fail_on_index_error(self.reader.piece_location(key))
             .map_err(RpcError::internal)
     }
 
@@ -59,25 +59,25 @@ impl DiskStore {
         range: (ChunkId, ChunkId),
         slot: u8,
     ) -> Result<Vec<ChunkId>, StoreError> {
-        const PAGE: usize = 1024;
+        const KEYS_PER_PAGE: usize = 1024;
 
         let mut live = Vec::new();
         let mut after = None;
         loop {
-            let page = self.fail_on_index_error(self.reader.pieces_between(
+            let page = self.fail_on_index_error(self.reader.list_piece_keys_in_range(
                 pool,
                 range,
                 after.as_ref(),
-                PAGE,
+                KEYS_PER_PAGE,
             ))?;
             for key in &page {
-                let located = self.fail_on_index_error(self.reader.get(key))?;
+                let located = self.fail_on_index_error(self.reader.piece_location(key))?;
                 if located.is_some_and(|l| l.state == PieceState::Live && l.can_serve_slot(slot)) {
                     live.push(key.chunk);
                 }
             }
 
-            after = page.last().copied().filter(|_| page.len() == PAGE);
+            after = page.last().copied().filter(|_| page.len() == KEYS_PER_PAGE);
             if after.is_none() {
                 return Ok(live);
             }
@@ -91,7 +91,7 @@ impl DiskStore {
         mut after: Option<PoolChunk>,
         limit: usize,
     ) -> Result<(Vec<PoolChunk>, Option<PoolChunk>), StoreError> {
-        const MAX_TIME: std::time::Duration = std::time::Duration::from_millis(50);
+        const MAX_SCAN_DURATION: std::time::Duration = std::time::Duration::from_millis(50);
         const PIECES_PER_SCAN: u64 = 1 << 17;
 
         // Use a chunk id prefix long enough that one index scan covers at most about
@@ -109,7 +109,7 @@ impl DiskStore {
                 depth,
             ))?;
             page.extend(keys);
-            if next.is_none() || page.len() == limit || started.elapsed() >= MAX_TIME {
+            if next.is_none() || page.len() == limit || started.elapsed() >= MAX_SCAN_DURATION {
                 return Ok((page, next));
             }
             after = next;
@@ -117,11 +117,11 @@ impl DiskStore {
     }
 
     /// Returns a page of all pieces, in any state.
-    pub(crate) fn pieces(
+    pub(crate) fn list_pieces(
         &self,
         after: Option<&PoolChunk>,
         limit: usize,
     ) -> Result<Vec<PoolChunk>, StoreError> {
-        self.fail_on_index_error(self.reader.pieces(after, limit))
+        self.fail_on_index_error(self.reader.list_piece_keys(after, limit))
     }
 }

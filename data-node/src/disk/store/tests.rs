@@ -17,9 +17,9 @@ use super::*;
 use crate::disk::PieceHeader;
 use crate::disk::PieceState;
 
-const CLUSTER: ClusterId = ClusterId([1; 16]);
+const TEST_CLUSTER_ID: ClusterId = ClusterId([1; 16]);
 
-fn config(directory: &std::path::Path) -> DiskConfig {
+fn disk_config(directory: &std::path::Path) -> DiskConfig {
     DiskConfig {
         name: "d1".parse().unwrap(),
         path: directory.to_path_buf(),
@@ -28,20 +28,20 @@ fn config(directory: &std::path::Path) -> DiskConfig {
     }
 }
 
-fn open(directory: &std::path::Path) -> Arc<DiskStore> {
-    let disk = DiskStore::open(&config(directory), CLUSTER).unwrap();
+fn open_registered_disk(directory: &std::path::Path) -> Arc<DiskStore> {
+    let disk = DiskStore::open(&disk_config(directory), TEST_CLUSTER_ID).unwrap();
     disk.set_id(DiskId(4));
     Arc::new(disk)
 }
 
-fn upload(ms: u64) -> UploadId {
+fn upload_started_at(ms: u64) -> UploadId {
     UploadId::new(ms, [2; 10])
 }
 
-fn header(content: &[u8], at_ms: u64) -> PieceHeader {
+fn piece_header(content: &[u8], at_ms: u64) -> PieceHeader {
     let pool = PoolId(1);
     let chunk = ChunkId::of(content);
-    let upload = upload(at_ms);
+    let upload = upload_started_at(at_ms);
     PieceHeader {
         pool,
         chunk,
@@ -52,14 +52,14 @@ fn header(content: &[u8], at_ms: u64) -> PieceHeader {
     }
 }
 
-fn key(content: &[u8]) -> PoolChunk {
-    header(content, 0).key()
+fn chunk_key_of(content: &[u8]) -> PoolChunk {
+    piece_header(content, 0).key()
 }
 
 async fn try_put(disk: &DiskStore, content: &[u8], at_ms: u64) -> Result<SignedReceipt, RpcError> {
     let crc = wmall_journal::checksum(content);
     disk.put(
-        header(content, at_ms),
+        piece_header(content, at_ms),
         vec![Bytes::copy_from_slice(content)],
         crc,
         false,
@@ -73,7 +73,7 @@ async fn put(disk: &DiskStore, content: &[u8]) -> SignedReceipt {
 
 fn content_of(disk: &DiskStore, content: &[u8]) -> Vec<u8> {
     let located = disk
-        .locate(&key(content))
+        .locate(&chunk_key_of(content))
         .unwrap()
         .expect("the piece is here");
     disk.read(&located, 0, located.length as usize).unwrap()
@@ -91,14 +91,14 @@ fn wait_idle(disk: &DiskStore) {
     }
 }
 
-fn committed(content: &[u8]) -> FeedItem {
+fn committed_feed_item(content: &[u8]) -> FeedItem {
     FeedItem::Committed {
-        chunk: key(content),
+        chunk: chunk_key_of(content),
         counted: vec![],
     }
 }
 
-fn fenced(before_ms: u64) -> FeedItem {
+fn upload_fence_feed_item(before_ms: u64) -> FeedItem {
     FeedItem::Fenced { before_ms }
 }
 
@@ -107,7 +107,7 @@ async fn index_ahead_of_journal_is_rebuilt() {
     for has_other_damage in [false, true] {
         let directory = tempfile::tempdir().unwrap();
         Superblock::format(directory.path()).unwrap();
-        put(&open(directory.path()), b"first").await;
+        put(&open_registered_disk(directory.path()), b"first").await;
         let segment = directory
             .path()
             .join("segments")
@@ -119,13 +119,13 @@ async fn index_ahead_of_journal_is_rebuilt() {
             .path();
         let earlier = std::fs::read(&segment).unwrap();
 
-        put(&open(directory.path()), b"second").await;
+        put(&open_registered_disk(directory.path()), b"second").await;
         std::fs::write(segment, earlier).unwrap();
         if has_other_damage {
             std::fs::write(directory.path().join("segments/retired"), b"damaged").unwrap();
         }
 
-        let disk = open(directory.path());
+        let disk = open_registered_disk(directory.path());
         assert_eq!(
             (
                 disk.usage().pieces,
@@ -140,13 +140,13 @@ async fn index_ahead_of_journal_is_rebuilt() {
 async fn pieces_survive_loss_of_index() {
     let directory = tempfile::tempdir().unwrap();
     Superblock::format(directory.path()).unwrap();
-    let disk = open(directory.path());
+    let disk = open_registered_disk(directory.path());
     let contents: Vec<Vec<u8>> = (0..50u8).map(|i| vec![i; 1000 + usize::from(i)]).collect();
 
     for content in &contents {
         let receipt = put(&disk, content).await;
         let public = ed25519_zebra::VerificationKey::from(&disk.superblock.key);
-        receipt.verify(&CLUSTER, &public).unwrap();
+        receipt.verify(&TEST_CLUSTER_ID, &public).unwrap();
         assert_eq!(receipt.receipt.length as usize, content.len());
     }
     drop(disk);
@@ -156,11 +156,14 @@ async fn pieces_survive_loss_of_index() {
         if wipe {
             std::fs::remove_dir_all(directory.path().join("index")).unwrap();
         }
-        let disk = open(directory.path());
+        let disk = open_registered_disk(directory.path());
         assert_eq!(disk.usage().pieces, 50, "wiped: {wipe}");
         for content in &contents {
             assert_eq!(&content_of(&disk, content), content);
-            assert_eq!(disk.check(&key(content)).unwrap(), PieceCheck::Good);
+            assert_eq!(
+                disk.check_piece(&chunk_key_of(content)).unwrap(),
+                PieceCheck::Good
+            );
         }
     }
 }
@@ -169,11 +172,14 @@ async fn pieces_survive_loss_of_index() {
 async fn corrupt_piece_is_detected() {
     let directory = tempfile::tempdir().unwrap();
     Superblock::format(directory.path()).unwrap();
-    let disk = open(directory.path());
+    let disk = open_registered_disk(directory.path());
     let content = vec![5u8; 5000];
     put(&disk, &content).await;
-    let located = disk.locate(&key(&content)).unwrap().unwrap();
-    assert_eq!(disk.check(&key(&content)).unwrap(), PieceCheck::Good);
+    let located = disk.locate(&chunk_key_of(&content)).unwrap().unwrap();
+    assert_eq!(
+        disk.check_piece(&chunk_key_of(&content)).unwrap(),
+        PieceCheck::Good
+    );
 
     let path = directory.path().join("segments/0000000000.seg");
     let mut bytes = std::fs::read(&path).unwrap();
@@ -181,9 +187,14 @@ async fn corrupt_piece_is_detected() {
     bytes[at] ^= 1;
     std::fs::write(&path, bytes).unwrap();
 
-    assert_eq!(disk.check(&key(&content)).unwrap(), PieceCheck::Bad);
     assert_eq!(
-        disk.retain_for_upload(header(&content, 2)).await.unwrap(),
+        disk.check_piece(&chunk_key_of(&content)).unwrap(),
+        PieceCheck::Bad
+    );
+    assert_eq!(
+        disk.retain_for_upload(piece_header(&content, 2))
+            .await
+            .unwrap(),
         None,
         "and it is not promised again"
     );
@@ -193,10 +204,10 @@ async fn corrupt_piece_is_detected() {
 async fn full_disk_serves_reads_and_recovers_by_deletion() {
     let directory = tempfile::tempdir().unwrap();
     Superblock::format(directory.path()).unwrap();
-    let mut small = config(directory.path());
+    let mut small = disk_config(directory.path());
     // Space for two segments, each with two 12 MiB pieces, plus the compaction reserve.
     small.max_bytes = 100 << 20;
-    let disk = DiskStore::open(&small, CLUSTER).unwrap();
+    let disk = DiskStore::open(&small, TEST_CLUSTER_ID).unwrap();
     disk.set_id(DiskId(1));
 
     let contents: Vec<Vec<u8>> = (1..=4u8).map(|i| vec![i; 12 << 20]).collect();
@@ -210,9 +221,13 @@ async fn full_disk_serves_reads_and_recovers_by_deletion() {
     assert_eq!(content_of(&disk, &contents[0]), contents[0]);
 
     // Delete three of the four. Compaction copies the survivor into the reserve and frees space.
-    let mut items: Vec<FeedItem> = contents.iter().map(|c| committed(c)).collect();
-    items.push(fenced(2));
-    items.extend(contents[1..].iter().map(|c| FeedItem::Deleted(key(c))));
+    let mut items: Vec<FeedItem> = contents.iter().map(|c| committed_feed_item(c)).collect();
+    items.push(upload_fence_feed_item(2));
+    items.extend(
+        contents[1..]
+            .iter()
+            .map(|c| FeedItem::Deleted(chunk_key_of(c))),
+    );
     disk.apply_feed(items, Some((7, 0)));
 
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(20);
@@ -234,14 +249,14 @@ async fn full_disk_serves_reads_and_recovers_by_deletion() {
 fn locked_and_foreign_directories_are_rejected() {
     let directory = tempfile::tempdir().unwrap();
     assert!(matches!(
-        DiskStore::open(&config(directory.path()), CLUSTER),
+        DiskStore::open(&disk_config(directory.path()), TEST_CLUSTER_ID),
         Err(DiskError::Format(FormatError::NotFormatted(_)))
     ));
 
     Superblock::format(directory.path()).unwrap();
-    let _first = open(directory.path());
+    let _first = open_registered_disk(directory.path());
     assert!(matches!(
-        DiskStore::open(&config(directory.path()), CLUSTER),
+        DiskStore::open(&disk_config(directory.path()), TEST_CLUSTER_ID),
         Err(DiskError::Folder(FolderError::Locked(_)))
     ));
 
@@ -257,7 +272,7 @@ fn locked_and_foreign_directories_are_rejected() {
 async fn deletion_persists_but_spares_retained_pieces() {
     let directory = tempfile::tempdir().unwrap();
     Superblock::format(directory.path()).unwrap();
-    let disk = open(directory.path());
+    let disk = open_registered_disk(directory.path());
     let gone = vec![1u8; 3000];
     let claimed = vec![2u8; 3000];
     let again = vec![3u8; 3000];
@@ -267,28 +282,30 @@ async fn deletion_persists_but_spares_retained_pieces() {
 
     // A second upload gets a receipt for the stored piece, which retains it.
     assert!(
-        disk.retain_for_upload(header(&claimed, 5))
+        disk.retain_for_upload(piece_header(&claimed, 5))
             .await
             .unwrap()
             .is_some()
     );
 
     let all = [&gone, &claimed, &again];
-    let mut items: Vec<FeedItem> = all.iter().map(|c| committed(c)).collect();
-    items.push(fenced(2));
-    items.extend(all.iter().map(|c| FeedItem::Deleted(key(c))));
+    let mut items: Vec<FeedItem> = all.iter().map(|c| committed_feed_item(c)).collect();
+    items.push(upload_fence_feed_item(2));
+    items.extend(all.iter().map(|c| FeedItem::Deleted(chunk_key_of(c))));
     disk.apply_feed(items, Some((10, 0)));
     wait_idle(&disk);
 
     assert_eq!(
-        disk.retain_for_upload(header(&again, 6)).await.unwrap(),
+        disk.retain_for_upload(piece_header(&again, 6))
+            .await
+            .unwrap(),
         None,
         "trash can't be promised"
     );
     try_put(&disk, &again, 6).await.unwrap();
 
     let check = |disk: &DiskStore| {
-        assert_eq!(disk.locate(&key(&gone)).unwrap(), None);
+        assert_eq!(disk.locate(&chunk_key_of(&gone)).unwrap(), None);
         assert_eq!(content_of(disk, &claimed), claimed);
         assert_eq!(content_of(disk, &again), again);
         assert_eq!(disk.usage().pieces, 2);
@@ -300,11 +317,11 @@ async fn deletion_persists_but_spares_retained_pieces() {
         if wipe {
             std::fs::remove_dir_all(directory.path().join("index")).unwrap();
         }
-        check(&open(directory.path()));
+        check(&open_registered_disk(directory.path()));
     }
 
     // The fence passes the uncommitted uploads, so their receipts no longer retain the pieces.
-    let disk = open(directory.path());
+    let disk = open_registered_disk(directory.path());
     disk.apply_feed(vec![FeedItem::Fenced { before_ms: 7 }], Some((11, 0)));
     wait_idle(&disk);
     assert_eq!(
@@ -314,11 +331,11 @@ async fn deletion_persists_but_spares_retained_pieces() {
     );
 
     let known = PiecesKnown {
-        committed: vec![key(&again)],
+        committed: vec![chunk_key_of(&again)],
         fenced_before_ms: 7,
         deletion_held: false,
     };
-    disk.reconcile(vec![key(&claimed), key(&again)], known);
+    disk.queue_commit_statuses(vec![chunk_key_of(&claimed), chunk_key_of(&again)], known);
     wait_idle(&disk);
     assert_eq!(disk.usage().pieces, 1);
     assert_eq!(content_of(&disk, &again), again);
@@ -328,26 +345,39 @@ async fn deletion_persists_but_spares_retained_pieces() {
 #[tokio::test]
 async fn piece_rewritten_during_move_survives_tombstone() {
     let disk = SimDisk::new();
-    let store = simulated(&disk, Arc::default()).unwrap();
-    let content = bytes(1);
+    let store = open_simulated_store(&disk, Arc::default()).unwrap();
+    let content = numbered_piece_content(1);
     try_put(&store, &content, 1).await.unwrap();
-    store.apply_feed(vec![committed(&content), fenced(2)], Some((5, 0)));
+    store.apply_feed(
+        vec![committed_feed_item(&content), upload_fence_feed_item(2)],
+        Some((5, 0)),
+    );
     wait_idle(&store);
 
-    let from = store.locate(&key(&content)).unwrap().unwrap().position;
+    let from = store
+        .locate(&chunk_key_of(&content))
+        .unwrap()
+        .unwrap()
+        .position;
     let (sender, answers) = mpsc::channel();
     store
         .index_ops
-        .send(IndexOp::BeginMoves(vec![(key(&content), from)], sender))
+        .send(IndexOp::BeginMoves(
+            vec![(chunk_key_of(&content), from)],
+            sender,
+        ))
         .unwrap();
     assert_eq!(answers.recv().unwrap(), [true]);
 
-    store.apply_feed(vec![FeedItem::Deleted(key(&content))], Some((6, 0)));
+    store.apply_feed(
+        vec![FeedItem::Deleted(chunk_key_of(&content))],
+        Some((6, 0)),
+    );
     try_put(&store, &content, 20).await.unwrap();
 
     let copy = Record {
-        kind: super::super::piece::KIND_COPY,
-        meta: header(&content, 1).encode(),
+        kind: super::super::piece::KIND_COMPACTION_COPY,
+        meta: piece_header(&content, 1).encode(),
         payload: vec![Bytes::from(content.clone())],
         ..Record::default()
     };
@@ -360,7 +390,7 @@ async fn piece_rewritten_during_move_survives_tombstone() {
 
     let (sender, ended) = mpsc::channel();
     let done = super::super::index_writer::PieceMove {
-        key: key(&content),
+        key: chunk_key_of(&content),
         from,
         to,
     };
@@ -377,13 +407,17 @@ async fn piece_rewritten_during_move_survives_tombstone() {
     );
 
     drop(store);
-    let store = simulated(&disk.killed(), Arc::default()).unwrap();
+    let store = open_simulated_store(&disk.killed(), Arc::default()).unwrap();
     assert_eq!(
         content_of(&store, &content),
         content,
         "and a rebuild finds it"
     );
-    let held = store.reader.entry(&key(&content)).unwrap().unwrap();
+    let held = store
+        .reader
+        .entry(&chunk_key_of(&content))
+        .unwrap()
+        .unwrap();
     assert_eq!(held.held_until_ms, 20);
 }
 
@@ -391,7 +425,7 @@ async fn piece_rewritten_during_move_survives_tombstone() {
 async fn unknown_pieces_are_deleted_unless_on_hold() {
     let directory = tempfile::tempdir().unwrap();
     Superblock::format(directory.path()).unwrap();
-    let disk = open(directory.path());
+    let disk = open_registered_disk(directory.path());
     let known = vec![1u8; 100];
     let unknown = vec![2u8; 100];
     let young = vec![3u8; 100];
@@ -399,21 +433,25 @@ async fn unknown_pieces_are_deleted_unless_on_hold() {
     put(&disk, &unknown).await;
     try_put(&disk, &young, 50).await.unwrap();
 
-    let asked: Vec<PoolChunk> = [&known, &unknown, &young].map(|c| key(c)).to_vec();
-    assert_eq!(disk.pieces(None, 10).unwrap().len(), 3);
+    let asked: Vec<PoolChunk> = [&known, &unknown, &young].map(|c| chunk_key_of(c)).to_vec();
+    assert_eq!(disk.list_pieces(None, 10).unwrap().len(), 3);
     let answer = |deletion_held| PiecesKnown {
-        committed: vec![key(&known)],
+        committed: vec![chunk_key_of(&known)],
         fenced_before_ms: 20,
         deletion_held,
     };
 
-    disk.reconcile(asked.clone(), answer(true));
+    disk.queue_commit_statuses(asked.clone(), answer(true));
     wait_idle(&disk);
     assert_eq!(disk.usage().pieces, 3);
 
-    disk.reconcile(asked, answer(false));
+    disk.queue_commit_statuses(asked, answer(false));
     wait_idle(&disk);
-    let state = |content: &[u8]| disk.locate(&key(content)).unwrap().map(|l| l.state);
+    let state = |content: &[u8]| {
+        disk.locate(&chunk_key_of(content))
+            .unwrap()
+            .map(|l| l.state)
+    };
     assert_eq!(state(&known), Some(PieceState::Live));
     assert_eq!(state(&unknown), None);
     assert_eq!(
@@ -424,7 +462,10 @@ async fn unknown_pieces_are_deleted_unless_on_hold() {
 }
 
 /// Opens a store on a simulated disk, without a compaction thread.
-fn simulated(disk: &SimDisk, index: Arc<MemoryStore>) -> Result<Arc<DiskStore>, DiskError> {
+fn open_simulated_store(
+    disk: &SimDisk,
+    index: Arc<MemoryStore>,
+) -> Result<Arc<DiskStore>, DiskError> {
     let (index, replay_from) = Index::load(index).unwrap();
     let superblock = Superblock {
         incarnation: wmall_proto::Incarnation([7; 16]),
@@ -432,30 +473,30 @@ fn simulated(disk: &SimDisk, index: Arc<MemoryStore>) -> Result<Arc<DiskStore>, 
     };
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
     let nonce = |number| [number as u8; 16];
-    let parts = DiskParts {
+    let parts = DiskStoreComponents {
         superblock,
-        cluster: CLUSTER,
+        cluster: TEST_CLUSTER_ID,
         disk,
         index,
         replay_from,
-        segment_bytes: SEGMENT,
+        segment_bytes: SEGMENT_BYTES,
         nonce,
     };
 
-    let store = DiskStore::assemble(&config(std::path::Path::new("/nowhere")), parts)?;
+    let store = DiskStore::from_components(&disk_config(std::path::Path::new("/nowhere")), parts)?;
     store.set_id(DiskId(1));
     Ok(Arc::new(store))
 }
 
-const SEGMENT: u64 = 4096;
+const SEGMENT_BYTES: u64 = 4096;
 
-fn bytes(n: u8) -> Vec<u8> {
+fn numbered_piece_content(n: u8) -> Vec<u8> {
     vec![n; 900 + usize::from(n)]
 }
 
 /// Outcomes that the store confirmed during the workload.
 #[derive(Default)]
-struct Confirmed {
+struct ConfirmedOutcomes {
     /// Pieces that got a receipt and were not deleted.
     retained: Vec<u8>,
     /// Pieces that were removed from the index, so their tombstones are durable.
@@ -465,26 +506,28 @@ struct Confirmed {
 }
 
 /// Runs a fixed workload that puts, commits, stamps, deletes and rewrites pieces, then compacts segments.
-async fn run_workload(disk: &SimDisk, index: Arc<MemoryStore>) -> Confirmed {
-    let mut confirmed = Confirmed::default();
-    let Ok(store) = simulated(disk, index) else {
+async fn run_workload(disk: &SimDisk, index: Arc<MemoryStore>) -> ConfirmedOutcomes {
+    let mut confirmed = ConfirmedOutcomes::default();
+    let Ok(store) = open_simulated_store(disk, index) else {
         return confirmed;
     };
 
     for n in 0..16u8 {
-        if try_put(&store, &bytes(n), 1).await.is_ok() {
+        if try_put(&store, &numbered_piece_content(n), 1).await.is_ok() {
             confirmed.retained.push(n);
         }
     }
     store.apply_feed(
         (0..14u8)
-            .map(|n| committed(&bytes(n)))
-            .chain([fenced(2)])
+            .map(|n| committed_feed_item(&numbered_piece_content(n)))
+            .chain([upload_fence_feed_item(2)])
             .collect(),
         Some((5, 0)),
     );
     let claimed = matches!(
-        store.retain_for_upload(header(&bytes(4), 9)).await,
+        store
+            .retain_for_upload(piece_header(&numbered_piece_content(4), 9))
+            .await,
         Ok(Some(_))
     );
 
@@ -494,7 +537,7 @@ async fn run_workload(disk: &SimDisk, index: Arc<MemoryStore>) -> Confirmed {
     store.apply_feed(
         deleted
             .iter()
-            .map(|&n| FeedItem::Deleted(key(&bytes(n))))
+            .map(|&n| FeedItem::Deleted(chunk_key_of(&numbered_piece_content(n))))
             .collect(),
         Some((6, 0)),
     );
@@ -504,8 +547,14 @@ async fn run_workload(disk: &SimDisk, index: Arc<MemoryStore>) -> Confirmed {
     confirmed
         .retained
         .retain(|n| (*n == 4 && claimed) || !deleted.contains(n));
-    let gone =
-        |n: &&u8| had.contains(n) && store.reader.entry(&key(&bytes(**n))).unwrap().is_none();
+    let gone = |n: &&u8| {
+        had.contains(n)
+            && store
+                .reader
+                .entry(&chunk_key_of(&numbered_piece_content(**n)))
+                .unwrap()
+                .is_none()
+    };
     confirmed.deleted = deleted
         .iter()
         .filter(|n| **n != 4 && **n != 5)
@@ -513,14 +562,17 @@ async fn run_workload(disk: &SimDisk, index: Arc<MemoryStore>) -> Confirmed {
         .copied()
         .collect();
 
-    if try_put(&store, &bytes(5), 20).await.is_ok() {
+    if try_put(&store, &numbered_piece_content(5), 20)
+        .await
+        .is_ok()
+    {
         confirmed.retained.push(5);
     }
 
     let compactor = store.compactor(Ballast::new("/nowhere".into(), 0, 0));
     for segment in [2, 0, 1, 4] {
         let (_open, stop) = mpsc::channel();
-        if compactor.compact(segment, 0.0, &stop).is_ok() {
+        if compactor.compact_segment(segment, 0.0, &stop).is_ok() {
             confirmed.retired.push(segment);
         }
     }
@@ -531,7 +583,7 @@ async fn run_workload(disk: &SimDisk, index: Arc<MemoryStore>) -> Confirmed {
 /// unusable space at the end of each segment must not trigger further compaction.
 #[tokio::test]
 async fn disk_above_warning_level_is_compacted_once() {
-    let store = simulated(&SimDisk::new(), Arc::default()).unwrap();
+    let store = open_simulated_store(&SimDisk::new(), Arc::default()).unwrap();
     let content = |n: u8| vec![n; 1050];
     for n in 0..30 {
         try_put(&store, &content(n), 1).await.unwrap();
@@ -539,14 +591,14 @@ async fn disk_above_warning_level_is_compacted_once() {
 
     store.apply_feed(
         (0..30)
-            .map(|n| committed(&content(n)))
-            .chain([fenced(2)])
+            .map(|n| committed_feed_item(&content(n)))
+            .chain([upload_fence_feed_item(2)])
             .collect(),
         Some((5, 0)),
     );
     store.apply_feed(
         (0..10)
-            .map(|n| FeedItem::Deleted(key(&content(3 * n))))
+            .map(|n| FeedItem::Deleted(chunk_key_of(&content(3 * n))))
             .collect(),
         Some((6, 0)),
     );
@@ -563,11 +615,11 @@ async fn disk_above_warning_level_is_compacted_once() {
         "the disk has room, and a third is not worth it"
     );
 
-    compactor.usable_bytes = 8 * SEGMENT;
+    compactor.usable_bytes = 8 * SEGMENT_BYTES;
     assert!(compactor.compact_eligible_segments(&stop).is_continue());
     let after = store.journal.segments();
     assert!(after.len() <= 8, "{after:?}");
-    assert_eq!(inventory(&store).len(), 20);
+    assert_eq!(list_and_verify_pieces(&store).len(), 20);
 
     assert!(compactor.compact_eligible_segments(&stop).is_continue());
     assert_eq!(
@@ -578,16 +630,16 @@ async fn disk_above_warning_level_is_compacted_once() {
     let full = &after[..after.len() - 1];
     assert!(
         full.iter()
-            .all(|n| store.stats.live_bytes()[n] < SEGMENT * 9 / 10),
+            .all(|n| store.stats.live_bytes()[n] < SEGMENT_BYTES * 9 / 10),
         "all of them end in what fitted nothing"
     );
 }
 
 /// Returns all pieces in the index, asserting that each is intact.
-fn inventory(store: &DiskStore) -> Vec<PoolChunk> {
-    let keys = store.pieces(None, 1000).unwrap();
+fn list_and_verify_pieces(store: &DiskStore) -> Vec<PoolChunk> {
+    let keys = store.list_pieces(None, 1000).unwrap();
     for key in &keys {
-        assert_eq!(store.check(key).unwrap(), PieceCheck::Good);
+        assert_eq!(store.check_piece(key).unwrap(), PieceCheck::Good);
     }
     keys
 }
@@ -613,18 +665,18 @@ async fn power_cut_in_compaction_keeps_puts_and_deletes() {
             let context = format!("power cut at {at}, {how:?}");
 
             // The index is never trusted after a power cut.
-            let store =
-                simulated(&after, Arc::default()).unwrap_or_else(|e| panic!("{context}: {e:?}"));
-            let present = inventory(&store);
+            let store = open_simulated_store(&after, Arc::default())
+                .unwrap_or_else(|e| panic!("{context}: {e:?}"));
+            let present = list_and_verify_pieces(&store);
             for n in &confirmed.retained {
                 assert!(
-                    present.contains(&key(&bytes(*n))),
+                    present.contains(&chunk_key_of(&numbered_piece_content(*n))),
                     "{context}: {n} was promised and is lost"
                 );
             }
             for n in &confirmed.deleted {
                 assert!(
-                    !present.contains(&key(&bytes(*n))),
+                    !present.contains(&chunk_key_of(&numbered_piece_content(*n))),
                     "{context}: {n} was deleted and is back"
                 );
             }
@@ -636,7 +688,7 @@ async fn power_cut_in_compaction_keeps_puts_and_deletes() {
                 store.stats.live_bytes(),
             );
             drop(store);
-            let store = simulated(&after, Arc::default()).unwrap();
+            let store = open_simulated_store(&after, Arc::default()).unwrap();
             assert_eq!(
                 counts,
                 (
@@ -646,8 +698,8 @@ async fn power_cut_in_compaction_keeps_puts_and_deletes() {
                 ),
                 "{context}"
             );
-            assert_eq!(inventory(&store), present, "{context}");
-            try_put(&store, &bytes(77), 30)
+            assert_eq!(list_and_verify_pieces(&store), present, "{context}");
+            try_put(&store, &numbered_piece_content(77), 30)
                 .await
                 .unwrap_or_else(|e| panic!("{context}: {e}"));
         }
@@ -659,7 +711,7 @@ async fn power_cut_in_compaction_keeps_puts_and_deletes() {
 async fn flipped_segment_byte_is_always_detected() {
     let whole = SimDisk::new();
     let confirmed = run_workload(&whole, Arc::default()).await;
-    let store = simulated(&whole.killed(), Arc::default()).unwrap();
+    let store = open_simulated_store(&whole.killed(), Arc::default()).unwrap();
     let segments = store.journal.segments();
     drop(store);
 
@@ -674,22 +726,22 @@ async fn flipped_segment_byte_is_always_detected() {
     let mut noticed = 0;
     for flip in 0..1000 {
         let segment = segments[rng(segments.len() as u64) as usize];
-        let at = rng(SEGMENT) as usize;
+        let at = rng(SEGMENT_BYTES) as usize;
         let disk = whole.killed();
         disk.flip(&format!("{segment:010}.seg"), at);
         let context = format!("flip {flip}: segment {segment}, byte {at}");
 
-        let store = match simulated(&disk, Arc::default()) {
+        let store = match open_simulated_store(&disk, Arc::default()) {
             Ok(store) => store,
             Err(error) => panic!("{context}: {error:?}"),
         };
         wait_idle(&store);
-        let corrupt = store.take_corrupt(1000);
+        let corrupt = store.take_corrupt_pieces(1000);
 
         for n in &confirmed.retained {
-            let key = key(&bytes(*n));
-            let content = bytes(*n);
-            match store.check(&key).unwrap() {
+            let key = chunk_key_of(&numbered_piece_content(*n));
+            let content = numbered_piece_content(*n);
+            match store.check_piece(&key).unwrap() {
                 PieceCheck::Good => assert_eq!(content_of(&store, &content), content, "{context}"),
                 PieceCheck::Bad => noticed += 1,
                 PieceCheck::Absent => {
@@ -732,10 +784,10 @@ fn flipped_superblock_byte_is_rejected() {
 }
 
 /// Returns the indexed position of every piece.
-fn positions(store: &DiskStore) -> Vec<(PoolChunk, Position)> {
+fn indexed_piece_positions(store: &DiskStore) -> Vec<(PoolChunk, Position)> {
     let place = |key: PoolChunk| (key, store.locate(&key).unwrap().unwrap().position);
     store
-        .pieces(None, 1000)
+        .list_pieces(None, 1000)
         .unwrap()
         .into_iter()
         .map(place)
@@ -758,19 +810,20 @@ async fn kill_in_compaction_leaves_index_consistent() {
         for (how, view) in [("as flushed", Arc::new(view.as_flushed())), ("whole", view)] {
             let context = format!("kill at {at}, view {how}");
             let after = disk.killed();
-            let store = simulated(&after, view).unwrap_or_else(|e| panic!("{context}: {e:?}"));
+            let store =
+                open_simulated_store(&after, view).unwrap_or_else(|e| panic!("{context}: {e:?}"));
             wait_idle(&store);
 
-            let present = inventory(&store);
+            let present = list_and_verify_pieces(&store);
             for n in &confirmed.retained {
                 assert!(
-                    present.contains(&key(&bytes(*n))),
+                    present.contains(&chunk_key_of(&numbered_piece_content(*n))),
                     "{context}: {n} was promised and is lost"
                 );
             }
             for n in &confirmed.deleted {
                 assert!(
-                    !present.contains(&key(&bytes(*n))),
+                    !present.contains(&chunk_key_of(&numbered_piece_content(*n))),
                     "{context}: {n} was deleted and is back"
                 );
             }
@@ -788,13 +841,13 @@ async fn kill_in_compaction_leaves_index_consistent() {
             assert_eq!(wanted, recount, "{context}");
 
             // The index matches one that is rebuilt from the segments alone.
-            let before = positions(&store);
+            let before = indexed_piece_positions(&store);
             drop(store);
-            let rebuilt = simulated(&after.killed(), Arc::default()).unwrap();
+            let rebuilt = open_simulated_store(&after.killed(), Arc::default()).unwrap();
             wait_idle(&rebuilt);
             assert_eq!(
                 before,
-                positions(&rebuilt),
+                indexed_piece_positions(&rebuilt),
                 "{context}: the index is not what a scan of the segments makes"
             );
         }
@@ -811,7 +864,7 @@ fn shard_header(content: &[u8], shard: &[u8], slot: u8, row_version: u64) -> Pie
         slot,
         row_version,
         shard: Some(shard),
-        ..header(content, 5)
+        ..piece_header(content, 5)
     }
 }
 
@@ -834,8 +887,8 @@ async fn put_shard(
 #[tokio::test]
 async fn rebuild_prefers_moved_shard_to_older_slot() {
     let disk = SimDisk::new();
-    let store = simulated(&disk, Arc::default()).unwrap();
-    let content = bytes(1);
+    let store = open_simulated_store(&disk, Arc::default()).unwrap();
+    let content = numbered_piece_content(1);
     let first = vec![2u8; 451];
     let second = vec![3u8; 451];
     let old = shard_header(&content, &first, 0, 3);
@@ -856,10 +909,10 @@ async fn rebuild_prefers_moved_shard_to_older_slot() {
     let late = put_shard(&store, shard_header(&content, &first, 0, 4), &first).await;
     assert_eq!(late.unwrap_err().code, ErrorCode::StaleRow);
 
-    store.apply_feed(vec![committed(&content)], Some((5, 0)));
+    store.apply_feed(vec![committed_feed_item(&content)], Some((5, 0)));
     wait_idle(&store);
     let copy = Record {
-        kind: super::super::piece::KIND_COPY,
+        kind: super::super::piece::KIND_COMPACTION_COPY,
         meta: new.encode(),
         payload: vec![Bytes::from(second.clone())],
         ..Record::default()
@@ -867,13 +920,16 @@ async fn rebuild_prefers_moved_shard_to_older_slot() {
     let to = store.journal.append_and_wait(vec![copy]).unwrap()[0];
     drop(store);
 
-    let store = simulated(&disk.killed(), Arc::default()).unwrap();
-    let located = store.locate(&key(&content)).unwrap().unwrap();
+    let store = open_simulated_store(&disk.killed(), Arc::default()).unwrap();
+    let located = store.locate(&chunk_key_of(&content)).unwrap().unwrap();
     assert_eq!(
         (located.slot, located.position, located.shard),
         (4, to, new.shard)
     );
-    assert_eq!(store.check(&key(&content)).unwrap(), PieceCheck::Good);
+    assert_eq!(
+        store.check_piece(&chunk_key_of(&content)).unwrap(),
+        PieceCheck::Good
+    );
     assert_eq!(store.read(&located, 0, 451).unwrap(), second);
 
     assert!(store.retain_for_upload(new).await.unwrap().is_some());

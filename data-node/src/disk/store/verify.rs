@@ -15,8 +15,8 @@ use wmall_proto::rpc::PieceCheck;
 use wmall_proto::{ErrorCode, RpcError};
 
 use super::{DiskStore, IndexOp, PieceLocation};
-use crate::disk::bad_piece::must_keep;
-use crate::disk::error::out_of_resources;
+use crate::disk::bad_piece::must_keep_bad_piece;
+use crate::disk::error::out_of_resources_error;
 
 /// Maximum number of attempts to read a piece that may be moved between lookup and read.
 pub(crate) const MAX_RELOCATION_RETRIES: usize = 3;
@@ -27,7 +27,7 @@ const PERMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Result of verifying a piece.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Verification {
+pub(crate) enum VerificationResult {
     /// The piece at this location is intact.
     Good(PieceLocation),
     /// The piece at this position is corrupt or unreadable.
@@ -38,14 +38,14 @@ pub(crate) enum Verification {
 
 impl DiskStore {
     /// Reads a whole piece and verifies its hash, retrying if the piece is moved meanwhile. Blocking.
-    pub(crate) fn verify(&self, key: &PoolChunk) -> Result<Verification, RpcError> {
+    pub(crate) fn verify(&self, key: &PoolChunk) -> Result<VerificationResult, RpcError> {
         let mut failed_at = None;
         for _ in 0..MAX_RELOCATION_RETRIES {
             let Some(located) = self.locate(key)? else {
-                return Ok(Verification::Absent);
+                return Ok(VerificationResult::Absent);
             };
             if self.matches_digest(key, &located)? {
-                return Ok(Verification::Good(located));
+                return Ok(VerificationResult::Good(located));
             }
             // Two failures at the same position mean that the piece is bad and was not just moved.
             if failed_at.replace(located.position) == Some(located.position) {
@@ -53,12 +53,12 @@ impl DiskStore {
             }
         }
 
-        Ok(failed_at.map_or(Verification::Absent, Verification::Bad))
+        Ok(failed_at.map_or(VerificationResult::Absent, VerificationResult::Bad))
     }
 
     /// Verifies a piece after evicting it from the page cache, so that it is read from the device. Blocking.
-    pub(crate) fn verify_uncached(&self, key: &PoolChunk) -> Result<Verification, RpcError> {
-        self.forget_cached(key)?;
+    pub(crate) fn verify_uncached(&self, key: &PoolChunk) -> Result<VerificationResult, RpcError> {
+        self.evict_from_page_cache(key)?;
         self.verify(key)
     }
 
@@ -67,7 +67,7 @@ impl DiskStore {
     pub(crate) async fn verify_with_permit(
         self: &Arc<Self>,
         key: PoolChunk,
-    ) -> Result<Verification, RpcError> {
+    ) -> Result<VerificationResult, RpcError> {
         let busy = || {
             let reason = format!(
                 "disk {} is busy with {MAX_CONCURRENT_VERIFICATIONS} concurrent piece verifications",
@@ -92,16 +92,16 @@ impl DiskStore {
     }
 
     /// Verifies a piece and returns whether it is good, bad or absent. Blocking.
-    pub(crate) fn check(&self, key: &PoolChunk) -> Result<PieceCheck, RpcError> {
+    pub(crate) fn check_piece(&self, key: &PoolChunk) -> Result<PieceCheck, RpcError> {
         self.verify(key).map(|look| match look {
-            Verification::Good(_) => PieceCheck::Good,
-            Verification::Bad(_) => PieceCheck::Bad,
-            Verification::Absent => PieceCheck::Absent,
+            VerificationResult::Good(_) => PieceCheck::Good,
+            VerificationResult::Bad(_) => PieceCheck::Bad,
+            VerificationResult::Absent => PieceCheck::Absent,
         })
     }
 
     /// Evicts a piece from the page cache.
-    fn forget_cached(&self, key: &PoolChunk) -> Result<(), RpcError> {
+    fn evict_from_page_cache(&self, key: &PoolChunk) -> Result<(), RpcError> {
         if let Some(located) = self.locate(key)? {
             let segment = located.position.segment;
             let length = located.length as usize;
@@ -120,7 +120,7 @@ impl DiskStore {
             match self.read(located, at, n as usize) {
                 Ok(bytes) => hasher.update(&bytes),
                 Err(error) if IoFault::of(&error) == IoFault::Process => {
-                    return Err(out_of_resources(&error));
+                    return Err(out_of_resources_error(&error));
                 }
                 Err(error) => {
                     tracing::warn!(
@@ -143,11 +143,11 @@ impl DiskStore {
         let Some(located) = self.locate(key)? else {
             return Ok(false);
         };
-        if must_keep(&located, &self.reader, &self.stats).map_err(RpcError::internal)? {
+        if must_keep_bad_piece(&located, &self.reader, &self.stats).map_err(RpcError::internal)? {
             return Ok(false);
         }
 
-        let Verification::Bad(at) = self.verify(key)? else {
+        let VerificationResult::Bad(at) = self.verify(key)? else {
             return Ok(false);
         };
         self.handle_bad_piece(*key, at);
@@ -163,8 +163,8 @@ impl DiskStore {
     pub(crate) fn handle_bad_piece(&self, key: PoolChunk, at: Position) {
         match self.locate(&key) {
             Ok(Some(located)) if located.position != at => {}
-            Ok(Some(located)) => match must_keep(&located, &self.reader, &self.stats) {
-                Ok(true) => self.stats.add_corrupt(key),
+            Ok(Some(located)) => match must_keep_bad_piece(&located, &self.reader, &self.stats) {
+                Ok(true) => self.stats.queue_corrupt_piece(key),
                 Ok(false) => drop(self.index_ops.send(IndexOp::Rotten(key, at))),
                 Err(_) => {}
             },

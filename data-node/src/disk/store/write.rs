@@ -11,11 +11,13 @@ use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::{ErrorCode, RpcError};
 use wmall_traces::Frame;
 
-use super::{DiskStore, Verification};
-use crate::disk::error::{append_failed, disk_failed_error, disk_full_error, disk_stalled_error};
+use super::{DiskStore, VerificationResult};
+use crate::disk::error::{
+    append_error_to_rpc_error, disk_failed_error, disk_full_error, disk_stalled_error,
+};
 use crate::disk::index_writer::IndexOp;
-use crate::disk::piece::{KIND_PIECE, KIND_STAMP, PieceHeader};
-use crate::disk::sign::{PendingReceipt, ShardSignature};
+use crate::disk::piece::{KIND_PIECE, KIND_RETENTION_STAMP, PieceHeader};
+use crate::disk::sign::{PendingReceipt, ShardSigningMode};
 
 /// A verified piece that is ready to be stored.
 pub(crate) struct NewPiece {
@@ -43,7 +45,7 @@ impl DiskStore {
         if let Some(why) = self.journal.fenced() {
             return Err(disk_failed_error(&self.name, &why));
         }
-        if self.stats.failed() {
+        if self.stats.has_failed() {
             return Err(disk_failed_error(&self.name, "its index failed"));
         }
 
@@ -53,7 +55,7 @@ impl DiskStore {
             return Err(disk_stalled_error(&self.name, under_way));
         }
 
-        if self.stats.full() {
+        if self.stats.is_full() {
             Err(disk_full_error(&self.name))
         } else {
             Ok(())
@@ -74,7 +76,7 @@ impl DiskStore {
             crc,
             cold,
         };
-        let mut results = self.put_many(vec![piece], ShardSignature::Single).await;
+        let mut results = self.put_many(vec![piece], ShardSigningMode::Single).await;
         results.pop().unwrap_or_else(|| Err(shutting_down_error()))
     }
 
@@ -82,14 +84,14 @@ impl DiskStore {
     pub(crate) async fn put_many(
         &self,
         pieces: Vec<NewPiece>,
-        shard_signature: ShardSignature,
+        shard_signature: ShardSigningMode,
     ) -> Vec<Result<SignedReceipt, RpcError>> {
         if let Err(error) = self.check_writable() {
             return vec![Err(error); pieces.len()];
         }
 
         #[cfg(feature = "testing")]
-        if crate::injected::active().false_receipts {
+        if crate::injected::active_faults().false_receipts {
             return pieces
                 .iter()
                 .map(|piece| self.signer.sign_receipt(&piece.header, piece.length()))
@@ -142,7 +144,7 @@ impl DiskStore {
         header: PieceHeader,
     ) -> Result<Option<SignedReceipt>, RpcError> {
         // Verify the data first: an index entry alone does not justify a receipt.
-        let Verification::Good(located) = self.verify_with_permit(header.key()).await? else {
+        let VerificationResult::Good(located) = self.verify_with_permit(header.key()).await? else {
             return Ok(None);
         };
         if located.slot != header.slot || !located.matches_header(&header) {
@@ -150,14 +152,14 @@ impl DiskStore {
         }
 
         let record = Record {
-            kind: KIND_STAMP,
+            kind: KIND_RETENTION_STAMP,
             meta: header.encode(),
             ..Record::default()
         };
         let stamp = |mut due: Vec<_>| due.pop().map(|(due, at)| IndexOp::Stamp(due, at));
         self.append(
             vec![(record, header, located.length)],
-            ShardSignature::Single,
+            ShardSigningMode::Single,
             stamp,
         )
         .await
@@ -170,7 +172,7 @@ impl DiskStore {
     async fn append(
         &self,
         entries: Vec<(Record, PieceHeader, u32)>,
-        shard_signature: ShardSignature,
+        shard_signature: ShardSigningMode,
         to_index_op: impl FnOnce(Vec<(PendingReceipt, Position)>) -> Option<IndexOp> + Send + 'static,
     ) -> Vec<Result<Option<SignedReceipt>, RpcError>> {
         let _frame = Frame::enter("write and sync");
@@ -204,8 +206,12 @@ impl DiskStore {
                 if error == AppendError::Full {
                     stats.set_full(true);
                 }
-                due.into_iter()
-                    .for_each(|due| drop(due.sender.send(Err(append_failed(&name, &error)))));
+                due.into_iter().for_each(|due| {
+                    drop(
+                        due.sender
+                            .send(Err(append_error_to_rpc_error(&name, &error))),
+                    )
+                });
             }
         });
 
@@ -233,7 +239,7 @@ impl DiskStore {
         }
 
         match self.verify(&key)? {
-            Verification::Good(seen)
+            VerificationResult::Good(seen)
                 if seen.slot == header.slot && seen.matches_header(&header) =>
             {
                 self.signer.sign_receipt(&header, seen.length).map(Some)

@@ -6,13 +6,13 @@ use wmall_proto::health::Severity;
 use wmall_proto::status::{DiskStatus, Mute, NodeState, NodeStatus};
 use wmall_proto::{DiskId, FileId, Incarnation, Pool, PoolId};
 
-use crate::causes::CAUSES;
-use crate::diagnosis::{Tree, diagnose};
-use crate::progress::Recovery;
-use crate::survey::Survey;
+use crate::causes::POSSIBLE_CAUSES_BY_FINDING;
+use crate::diagnosis::{RootCauseTree, diagnose};
+use crate::progress::RedundancyRecovery;
+use crate::survey::LeaderHealthReports;
 use crate::work::{Activity, EndangeredTally};
 
-fn node(number: u32) -> NodeStatus {
+fn sample_node_status(number: u32) -> NodeStatus {
     let disk = DiskStatus {
         id: DiskId(number),
         name: "disk-1".into(),
@@ -53,10 +53,10 @@ fn node(number: u32) -> NodeStatus {
 }
 
 /// Four nodes with a `3x` pool, of which data-1 does not respond.
-fn one_node_away(state: NodeState) -> Survey {
-    let mut survey = Survey::default();
+fn survey_with_unresponsive_node(state: NodeState) -> LeaderHealthReports {
+    let mut survey = LeaderHealthReports::default();
     let status = &mut survey.status;
-    status.nodes = (1..=4).map(node).collect();
+    status.nodes = (1..=4).map(sample_node_status).collect();
     status.pools = vec![Pool {
         id: PoolId(1),
         name: "3x".parse().unwrap(),
@@ -69,19 +69,19 @@ fn one_node_away(state: NodeState) -> Survey {
     survey
 }
 
-fn trees(survey: &Survey) -> Vec<Tree> {
+fn root_cause_trees(survey: &LeaderHealthReports) -> Vec<RootCauseTree> {
     diagnose(survey, &survey.findings(&[]))
 }
 
-fn roots(survey: &Survey) -> Vec<&'static str> {
-    trees(survey)
+fn root_cause_codes(survey: &LeaderHealthReports) -> Vec<&'static str> {
+    root_cause_trees(survey)
         .iter()
         .map(|tree| tree.root.finding.code)
         .collect()
 }
 
-fn commands(survey: &Survey) -> Vec<String> {
-    trees(survey)
+fn remedy_commands_of_first_cause(survey: &LeaderHealthReports) -> Vec<String> {
+    root_cause_trees(survey)
         .remove(0)
         .root
         .remedies
@@ -93,35 +93,38 @@ fn commands(survey: &Survey) -> Vec<String> {
 /// Findings in a cycle would have no root cause, so none of them would be shown.
 #[test]
 fn causes_have_no_cycle() {
-    fn climb(path: &[&str]) {
-        let rows = CAUSES
+    fn assert_no_cycle_from(path: &[&str]) {
+        let rows = POSSIBLE_CAUSES_BY_FINDING
             .iter()
             .filter(|(consequences, _)| consequences.contains(&path[0]));
         for cause in rows.flat_map(|(_, causes)| *causes) {
             assert!(!path.contains(cause), "{path:?}");
-            climb(&[&[*cause], path].concat());
+            assert_no_cycle_from(&[&[*cause], path].concat());
         }
     }
 
-    CAUSES
+    POSSIBLE_CAUSES_BY_FINDING
         .iter()
         .flat_map(|(codes, _)| *codes)
-        .for_each(|code| climb(&[code]));
+        .for_each(|code| assert_no_cycle_from(&[code]));
 }
 
 #[test]
 fn undrain_is_offered_only_when_it_helps() {
     let restart = "systemctl restart wmall-data-node@data-1";
-    let mut survey = one_node_away(NodeState::Suspect);
+    let mut survey = survey_with_unresponsive_node(NodeState::Suspect);
     survey.status.nodes[3].disks[0].draining = true;
-    assert_eq!(commands(&survey), ["wmall node undrain data-4", restart]);
+    assert_eq!(
+        remedy_commands_of_first_cause(&survey),
+        ["wmall node undrain data-4", restart]
+    );
 
-    survey.status.nodes.push(node(5));
-    assert_eq!(commands(&survey), [restart]);
+    survey.status.nodes.push(sample_node_status(5));
+    assert_eq!(remedy_commands_of_first_cause(&survey), [restart]);
 
     survey.status.nodes.truncate(3);
     assert_eq!(
-        commands(&survey),
+        remedy_commands_of_first_cause(&survey),
         [restart, "wmall capacity plan --lose data-1"]
     );
 }
@@ -130,101 +133,104 @@ fn undrain_is_offered_only_when_it_helps() {
 fn plan_is_offered_when_undrains_leave_too_few_nodes() {
     let restart = "systemctl restart wmall-data-node@data-1";
     let plan = "wmall capacity plan --lose data-1";
-    let mut survey = one_node_away(NodeState::Suspect);
+    let mut survey = survey_with_unresponsive_node(NodeState::Suspect);
     let mut spare = survey.status.nodes.remove(3).disks.remove(0);
     spare.draining = true;
     survey.status.nodes[1].disks.push(spare);
-    assert_eq!(commands(&survey), [restart, plan]);
+    assert_eq!(remedy_commands_of_first_cause(&survey), [restart, plan]);
 
     survey.status.nodes[2].disks[0].draining = true;
     assert_eq!(
-        commands(&survey),
+        remedy_commands_of_first_cause(&survey),
         ["wmall node undrain data-3", restart, plan]
     );
 }
 
 #[test]
 fn plan_leaves_out_a_failed_disk() {
-    let mut survey = one_node_away(NodeState::Up);
+    let mut survey = survey_with_unresponsive_node(NodeState::Up);
     survey.status.nodes.truncate(3);
     survey.status.nodes[0].disks[0].failed = true;
 
     assert_eq!(
-        commands(&survey)[1],
+        remedy_commands_of_first_cause(&survey)[1],
         "wmall capacity plan --lose data-1/disk-1"
     );
 }
 
 #[test]
 fn new_leader_shows_a_running_repair() {
-    let mut survey = one_node_away(NodeState::Suspect);
+    let mut survey = survey_with_unresponsive_node(NodeState::Suspect);
     survey.status.nodes[0].silent_ms = None;
     survey.work.repair_delay_ms = Some(65_000);
     survey.work.down_disks = vec![DiskId(1)];
-    let repairing = Recovery::Repairing { eta_ms: None };
-    assert_eq!(Recovery::of(&survey), repairing);
+    let repairing = RedundancyRecovery::Repairing { eta_ms: None };
+    assert_eq!(RedundancyRecovery::of(&survey), repairing);
 
     // Give the node a second disk. Repair of that disk has to wait for the repair delay, unless the
     // disk is quarantined.
     let mut second = survey.status.nodes[0].disks[0].clone();
     second.id = DiskId(99);
     survey.status.nodes[0].disks.push(second);
-    assert_ne!(Recovery::of(&survey), repairing);
+    assert_ne!(RedundancyRecovery::of(&survey), repairing);
 
     survey.status.nodes[0].disks[1].quarantined = true;
-    assert_eq!(Recovery::of(&survey), repairing);
+    assert_eq!(RedundancyRecovery::of(&survey), repairing);
 }
 
 #[test]
 fn cause_inherits_severity_unless_muted() {
-    let mut survey = one_node_away(NodeState::Down);
+    let mut survey = survey_with_unresponsive_node(NodeState::Down);
     survey.status.capacity.overall_ppm = CapacityReport::NO_ROOM_PPM;
     survey.status.repair.stuck = 6;
-    assert_eq!(roots(&survey), ["NODES_DOWN"]);
-    assert_eq!(trees(&survey)[0].impact(), Some(Severity::Error));
+    assert_eq!(root_cause_codes(&survey), ["NODES_DOWN"]);
+    assert_eq!(
+        root_cause_trees(&survey)[0].worst_unmuted_severity(),
+        Some(Severity::Error)
+    );
 
     survey.status.mutes.push(Mute {
         code: "NODES_DOWN".into(),
         until_ms: 1,
     });
     assert_eq!(
-        roots(&survey),
+        root_cause_codes(&survey),
         ["TOO_FEW_NODES", "CHUNKS_DEGRADED", "NODES_DOWN"]
     );
 }
 
 #[test]
 fn dead_node_hides_no_unrelated_finding() {
-    let mut survey = one_node_away(NodeState::Down);
+    let mut survey = survey_with_unresponsive_node(NodeState::Down);
     survey.status.capacity.level = CapacityLevel::Warning;
     survey.status.capacity.ratio_ppm = 750_000;
-    assert_eq!(roots(&survey), ["NODES_DOWN"]);
+    assert_eq!(root_cause_codes(&survey), ["NODES_DOWN"]);
 
     // A suspect node still counts as capacity. It therefore cannot explain the capacity warning,
     // which is a root cause of its own.
     survey.status.nodes[0].state = NodeState::Suspect;
     survey.status.chunks.lost = 1;
     assert_eq!(
-        roots(&survey),
+        root_cause_codes(&survey),
         ["CHUNKS_LOST", "NODES_DOWN", "CAPACITY_WARNING"]
     );
 
-    let mut rebuilt = one_node_away(NodeState::Down);
+    let mut rebuilt = survey_with_unresponsive_node(NodeState::Down);
     rebuilt.status.nodes[0].disks[0].slots = 0;
-    assert!(roots(&rebuilt).contains(&"CHUNKS_DEGRADED"));
+    assert!(root_cause_codes(&rebuilt).contains(&"CHUNKS_DEGRADED"));
 
     rebuilt.status.nodes[1].disks[0].failed = true;
     rebuilt.status.repair.moving = 1;
-    assert_eq!(roots(&rebuilt), ["DISKS_FAILED", "NODES_DOWN"]);
+    assert_eq!(root_cause_codes(&rebuilt), ["DISKS_FAILED", "NODES_DOWN"]);
 }
 
 #[test]
-fn recovery_waits_then_follows_the_rate() {
-    let mut survey = one_node_away(NodeState::Suspect);
+fn recovery_eta_uses_repair_delay_then_repair_rate() {
+    let mut survey = survey_with_unresponsive_node(NodeState::Suspect);
     survey.work.repair_delay_ms = Some(65_000);
     assert_eq!(
-        Recovery::of(&survey),
-        Recovery::Waiting {
+        RedundancyRecovery::of(&survey),
+        RedundancyRecovery::Waiting {
             starts_in_ms: 60_000
         }
     );
@@ -238,14 +244,14 @@ fn recovery_waits_then_follows_the_rate() {
         })
         .into();
     assert_eq!(
-        Recovery::of(&survey),
-        Recovery::Repairing {
+        RedundancyRecovery::of(&survey),
+        RedundancyRecovery::Repairing {
             eta_ms: Some(30_000)
         }
     );
 
     survey.status.nodes.pop();
-    assert_eq!(Recovery::of(&survey), Recovery::Blocked);
+    assert_eq!(RedundancyRecovery::of(&survey), RedundancyRecovery::Blocked);
 }
 
 #[test]

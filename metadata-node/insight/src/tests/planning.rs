@@ -7,12 +7,12 @@ use wmall_proto::chunk::PieceState;
 use wmall_proto::{DiskId, ErrorCode, PgId, Pool, PoolId, RpcError};
 
 use crate::inventory::{DAY_MS, Inventory, PoolFacts};
-use crate::plan::{PlanOutcome, check, plan};
+use crate::plan::{PlanOutcome, plan, validate_scenario};
 use crate::scenario::Scenario;
 
 const GIB: u64 = 1 << 30;
 
-fn scenario(options: &[(&str, &str)]) -> Result<Scenario, String> {
+fn parse_scenario(options: &[(&str, &str)]) -> Result<Scenario, String> {
     let mut scenario = Scenario::default();
     options
         .iter()
@@ -21,7 +21,7 @@ fn scenario(options: &[(&str, &str)]) -> Result<Scenario, String> {
 }
 
 /// Three zones of one node each. The nodes have 1000, 1000 and 2000 GiB, and each holds 512 GiB.
-fn cluster() -> (Inventory, Snapshot) {
+fn three_zone_cluster() -> (Inventory, Snapshot) {
     let pool = Pool {
         id: PoolId(1),
         name: "3x".parse().unwrap(),
@@ -84,16 +84,16 @@ fn cluster() -> (Inventory, Snapshot) {
     (inventory, snapshot)
 }
 
-fn outcome(options: &[(&str, &str)]) -> Result<PlanOutcome, RpcError> {
-    let (inventory, snapshot) = cluster();
-    let scenario = scenario(options).unwrap();
-    check(&scenario)?;
+fn plan_with_options(options: &[(&str, &str)]) -> Result<PlanOutcome, RpcError> {
+    let (inventory, snapshot) = three_zone_cluster();
+    let scenario = parse_scenario(options).unwrap();
+    validate_scenario(&scenario)?;
     plan(inventory, snapshot, &scenario, &[], &|| true)
 }
 
 #[test]
 fn each_part_has_its_own_alarm_date() {
-    let parts = outcome(&[("grow", "1G")]).unwrap().parts;
+    let parts = plan_with_options(&[("grow", "1G")]).unwrap().parts;
     let days = |alarm_ms: Option<u64>| (alarm_ms.unwrap() - DAY_MS / 2) / DAY_MS;
 
     assert_eq!(days(parts.pools[0].fill.alarm_ms), 700 - 512);
@@ -105,7 +105,7 @@ fn each_part_has_its_own_alarm_date() {
 #[test]
 fn recommended_nodes_are_enough_and_none_is_spare() {
     let growth = [("grow", "1G"), ("until", "400days")];
-    let zones = outcome(&growth)
+    let zones = plan_with_options(&growth)
         .unwrap()
         .parts
         .to_add
@@ -118,7 +118,7 @@ fn recommended_nodes_are_enough_and_none_is_spare() {
         ("1x1000G@zone-1, 1x1000G@zone-2", true),
         ("2x1000G@zone-1", false),
     ] {
-        let forecast = outcome(&[growth[0], ("add", nodes)])
+        let forecast = plan_with_options(&[growth[0], ("add", nodes)])
             .unwrap()
             .whole
             .forecast
@@ -133,7 +133,7 @@ fn recommended_nodes_are_enough_and_none_is_spare() {
 
 #[test]
 fn plan_reports_too_few_nodes_and_lost_data() {
-    let one = outcome(&[("lose-zone", "zone-1")]).unwrap();
+    let one = plan_with_options(&[("lose-zone", "zone-1")]).unwrap();
     assert!(one.whole.capacity.ratio_ppm > 1_000_000);
     assert_eq!(
         one.parts.to_add.unwrap().zones,
@@ -144,13 +144,13 @@ fn plan_reports_too_few_nodes_and_lost_data() {
         Some([128, 0])
     );
 
-    let all = outcome(&[("lose", "data-1, data-2/disk-1, data-3")]).unwrap();
+    let all = plan_with_options(&[("lose", "data-1, data-2/disk-1, data-3")]).unwrap();
     assert_eq!(all.transfers.unwrap().lost_bytes, 512 * GIB);
 }
 
 #[test]
-fn too_few_nodes_reach_no_threshold() {
-    let planned = outcome(&[("lose", "data-1"), ("grow", "1G")]).unwrap();
+fn node_shortage_is_not_forecast_as_full() {
+    let planned = plan_with_options(&[("lose", "data-1"), ("grow", "1G")]).unwrap();
     assert!(!planned.whole.forecast.unwrap().crossings[0].reached);
 }
 
@@ -166,7 +166,7 @@ fn invalid_plans_fail_and_extreme_plans_succeed() {
         (("node-size", "0"), None),
     ] {
         assert_eq!(
-            outcome(&[option]).err().map(|error| error.code),
+            plan_with_options(&[option]).err().map(|error| error.code),
             expected,
             "{option:?}"
         );
@@ -175,10 +175,11 @@ fn invalid_plans_fail_and_extreme_plans_succeed() {
 
 #[test]
 fn notation_variants_parse_alike() {
-    let clean = scenario(&[("add", "2x16T@a"), ("grow", "5G"), ("until", "2030-06-01")]).unwrap();
+    let clean =
+        parse_scenario(&[("add", "2x16T@a"), ("grow", "5G"), ("until", "2030-06-01")]).unwrap();
     assert_eq!(clean.add[0].bytes, 16 << 40);
     assert_eq!(
-        scenario(&[
+        parse_scenario(&[
             ("add", " 2 × 16 TiB @ a，"),
             ("grow", "5g/day"),
             ("until", "2030/6/1 ")
@@ -187,7 +188,7 @@ fn notation_variants_parse_alike() {
     );
 
     for bad in ["2x16T", "x16T@a", "2@a", "2x16Q@a", "2x1T@"] {
-        assert!(scenario(&[("add", bad)]).is_err(), "{bad}");
+        assert!(parse_scenario(&[("add", bad)]).is_err(), "{bad}");
     }
 
     for ambiguous in [
@@ -197,27 +198,27 @@ fn notation_variants_parse_alike() {
         ("node-size", "1,5T"),
         ("grow", "1,5T@3x"),
     ] {
-        assert!(scenario(&[ambiguous]).is_err(), "{ambiguous:?}");
+        assert!(parse_scenario(&[ambiguous]).is_err(), "{ambiguous:?}");
     }
 }
 
 #[test]
 fn pieces_on_a_restarting_node_are_not_lost() {
-    let (inventory, mut snapshot) = cluster();
+    let (inventory, mut snapshot) = three_zone_cluster();
     snapshot.disks.get_mut(&DiskId(3)).unwrap().state = wmall_placement::DiskState::Suspect;
     snapshot
         .groups
         .iter_mut()
         .for_each(|group| group.slots[2].piece = PieceState::Suspect);
 
-    let changes = scenario(&[("lose", "data-1, data-2")]).unwrap();
+    let changes = parse_scenario(&[("lose", "data-1, data-2")]).unwrap();
     let outcome = plan(inventory, snapshot, &changes, &[], &|| true).unwrap();
     assert_eq!(outcome.transfers.unwrap().lost_bytes, 0);
 }
 
 #[test]
 fn growth_override_keeps_other_pools_growing() {
-    let (mut inventory, snapshot) = cluster();
+    let (mut inventory, snapshot) = three_zone_cluster();
     inventory
         .trend
         .get_or_insert_default()
@@ -227,7 +228,7 @@ fn growth_override_keeps_other_pools_growing() {
     cold.bytes = 0;
     inventory.pools.push(cold);
 
-    let changes = scenario(&[("grow", "10@cold")]).unwrap();
+    let changes = parse_scenario(&[("grow", "10@cold")]).unwrap();
     let outcome = plan(inventory, snapshot, &changes, &[], &|| true).unwrap();
     assert_eq!(outcome.whole.forecast.unwrap().growth_per_day, 3030);
 }

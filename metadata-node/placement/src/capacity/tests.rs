@@ -4,7 +4,7 @@
 use super::*;
 use proptest::prelude::*;
 
-fn disks(spec: &[(u32, u64, u64)]) -> Vec<DiskSpace> {
+fn single_disk_nodes(spec: &[(u32, u64, u64)]) -> Vec<DiskSpace> {
     let disk = |(i, &(zone, max_bytes, used_bytes)): (usize, &(u32, u64, u64))| DiskSpace {
         disk: "disk-1".into(),
         node: NodeName::new(format!("data-{}", i + 1)).unwrap(),
@@ -18,7 +18,7 @@ fn disks(spec: &[(u32, u64, u64)]) -> Vec<DiskSpace> {
     spec.iter().enumerate().map(disk).collect()
 }
 
-fn pool(scheme: &str, bytes: u64) -> PoolNeed {
+fn pool_with_bytes(scheme: &str, bytes: u64) -> PoolNeed {
     PoolNeed {
         scheme: scheme.parse().unwrap(),
         bytes,
@@ -27,14 +27,14 @@ fn pool(scheme: &str, bytes: u64) -> PoolNeed {
 
 #[test]
 fn equal_disks_reach_alarm_at_70_percent() {
-    let five = disks(&[
+    let five = single_disk_nodes(&[
         (1, 100, 0),
         (2, 100, 0),
         (3, 100, 0),
         (4, 100, 0),
         (5, 100, 0),
     ]);
-    let at = |bytes| capacity(&five, &[pool("3x", bytes)]);
+    let at = |bytes| capacity(&five, &[pool_with_bytes("3x", bytes)]);
 
     let report = at(116);
     assert_eq!(
@@ -53,12 +53,15 @@ fn equal_disks_reach_alarm_at_70_percent() {
 #[test]
 fn zone_rule_limits_usable_capacity() {
     // With two copies in two zones, the large zone can hold no more than the small one.
-    let uneven = disks(&[(1, 1000, 0), (1, 1000, 0), (2, 100, 0)]);
-    assert_eq!(capacity(&uneven, &[pool("2x", 10)]).total_bytes, 200);
+    let uneven = single_disk_nodes(&[(1, 1000, 0), (1, 1000, 0), (2, 100, 0)]);
+    assert_eq!(
+        capacity(&uneven, &[pool_with_bytes("2x", 10)]).total_bytes,
+        200
+    );
 
     // Three copies on two nodes do not fit at all.
-    let two = disks(&[(1, 1000, 0), (2, 1000, 0)]);
-    let report = capacity(&two, &[pool("3x", 10)]);
+    let two = single_disk_nodes(&[(1, 1000, 0), (2, 1000, 0)]);
+    let report = capacity(&two, &[pool_with_bytes("3x", 10)]);
     assert_eq!(
         (report.total_bytes, report.ratio_ppm),
         (0, CapacityReport::NO_ROOM_PPM)
@@ -70,7 +73,7 @@ fn zone_rule_limits_usable_capacity() {
     );
 
     // Erasure coding uses all the capacity of six nodes in three zones, with two shards per zone.
-    let six = disks(&[
+    let six = single_disk_nodes(&[
         (1, 60, 0),
         (1, 60, 0),
         (2, 60, 0),
@@ -78,14 +81,20 @@ fn zone_rule_limits_usable_capacity() {
         (3, 60, 0),
         (3, 60, 0),
     ]);
-    assert_eq!(capacity(&six, &[pool("rs:4+2", 100)]).total_bytes, 360);
-    assert_eq!(capacity(&six, &[pool("rs:4+2", 100)]).needed_bytes, 150);
+    assert_eq!(
+        capacity(&six, &[pool_with_bytes("rs:4+2", 100)]).total_bytes,
+        360
+    );
+    assert_eq!(
+        capacity(&six, &[pool_with_bytes("rs:4+2", 100)]).needed_bytes,
+        150
+    );
 }
 
 #[test]
 fn report_counts_usage_dead_bytes_and_losses() {
-    let mut four = disks(&[(1, 100, 90), (2, 100, 90), (3, 100, 90), (4, 200, 10)]);
-    let report = capacity(&four, &[pool("2x", 60)]);
+    let mut four = single_disk_nodes(&[(1, 100, 90), (2, 100, 90), (3, 100, 90), (4, 200, 10)]);
+    let report = capacity(&four, &[pool_with_bytes("2x", 60)]);
     // The metadata accounts for 120 bytes and the disks report 280, out of 500 usable.
     assert_eq!(
         (report.overall_ppm, report.held_ppm, report.ratio_ppm),
@@ -100,15 +109,21 @@ fn report_counts_usage_dead_bytes_and_losses() {
     assert_eq!((node.name.as_str(), node.ratio_ppm), ("data-4", 400_000));
 
     four[1].dead_bytes = 30;
-    assert_eq!(capacity(&four, &[pool("2x", 60)]).overall_ppm, 300_000);
+    assert_eq!(
+        capacity(&four, &[pool_with_bytes("2x", 60)]).overall_ppm,
+        300_000
+    );
 
     four[3].counts = false;
-    assert_eq!(capacity(&four, &[pool("2x", 60)]).total_bytes, 300);
+    assert_eq!(
+        capacity(&four, &[pool_with_bytes("2x", 60)]).total_bytes,
+        300
+    );
 }
 
 #[test]
 fn one_full_disk_does_not_stop_writes() {
-    let mut five = disks(&[
+    let mut five = single_disk_nodes(&[
         (1, 100, 10),
         (2, 100, 10),
         (3, 100, 10),
@@ -116,7 +131,7 @@ fn one_full_disk_does_not_stop_writes() {
         (5, 1, 1),
     ]);
     five[4].dead_bytes = u64::MAX;
-    let report = capacity(&five, &[pool("3x", 10)]);
+    let report = capacity(&five, &[pool_with_bytes("3x", 10)]);
     assert_eq!(
         (report.level, report.fullest_ppm),
         (CapacityLevel::Safe, 1_000_000)
@@ -124,12 +139,12 @@ fn one_full_disk_does_not_stop_writes() {
     assert!(report.ratio_ppm < 150_000, "{report:?}");
 
     // Three copies on three nodes need every node, so a full node is treated like a missing one.
-    let mut three = disks(&[(1, 100, 50), (2, 100, 50), (3, 1, 1)]);
+    let mut three = single_disk_nodes(&[(1, 100, 50), (2, 100, 50), (3, 1, 1)]);
     for said in [1, 40, 100] {
         three[2].max_bytes = said;
         three[2].used_bytes = said;
         assert!(
-            capacity(&three, &[pool("3x", 50)]).level < CapacityLevel::WritesStopped,
+            capacity(&three, &[pool_with_bytes("3x", 50)]).level < CapacityLevel::WritesStopped,
             "{said}"
         );
     }
@@ -137,7 +152,7 @@ fn one_full_disk_does_not_stop_writes() {
     three[0].used_bytes = 92;
     three[1].used_bytes = 92;
     assert_eq!(
-        capacity(&three, &[pool("3x", 92)]).level,
+        capacity(&three, &[pool_with_bytes("3x", 92)]).level,
         CapacityLevel::WritesStopped,
         "all are full"
     );
@@ -153,7 +168,7 @@ proptest! {
         said in (any::<u64>(), any::<u64>()),
     ) {
         let plain: Vec<(u32, u64, u64)> = spec.iter().map(|s| (s.0, s.1, s.2)).collect();
-        let mut before = disks(&plain);
+        let mut before = single_disk_nodes(&plain);
         before.iter_mut().zip(&spec).for_each(|(disk, s)| disk.dead_bytes = s.3);
         let need = [PoolNeed { scheme: Scheme::Replicated { copies: width }, bytes: stored }];
         let report = capacity(&before, &need);
@@ -162,7 +177,7 @@ proptest! {
         let counting: Vec<&DiskSpace> = before.iter().collect();
         let room = UsableSpace::of(&counting, &need);
         for liar in 0..before.len() {
-            let share = to_ppm(room.capped_sum(&counting[liar..=liar], |_| u64::MAX), report.total_bytes);
+            let share = to_ppm(room.sum_capped_per_node_and_zone(&counting[liar..=liar], |_| u64::MAX), report.total_bytes);
             let mut after = before.clone();
             (after[liar].used_bytes, after[liar].dead_bytes) = said;
             let moved = capacity(&after, &need);
@@ -179,7 +194,7 @@ proptest! {
         claimed in any::<u64>(),
     ) {
         let spec: Vec<(u32, u64, u64)> = (0..nodes as u32).map(|zone| (zone, 1000, fill * 10)).collect();
-        let before = disks(&spec);
+        let before = single_disk_nodes(&spec);
         let bytes = fill * 10 * nodes as u64 / u64::from(width);
         let need = [PoolNeed { scheme: Scheme::Replicated { copies: width }, bytes }];
 
@@ -201,7 +216,7 @@ proptest! {
         width in 1u8..4,
     ) {
         let spec: Vec<(u32, u64, u64)> = spec.into_iter().map(|(zone, room)| (zone, room, 0)).collect();
-        let all = disks(&spec);
+        let all = single_disk_nodes(&spec);
         let zones: std::collections::BTreeSet<u32> = spec.iter().map(|s| s.0).collect();
         let per_zone = usize::from(width).div_ceil(zones.len());
 

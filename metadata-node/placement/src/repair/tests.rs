@@ -7,17 +7,17 @@ use wmall_proto::{NodeName, PgId, PoolId, ZoneName};
 use super::*;
 use crate::plan::{PlannedMove, Reason, RepairPlan};
 
-const POLICY: Policy = Policy {
+const TEST_REPAIR_POLICY: Policy = Policy {
     together_ms: 1000,
     override_halt: false,
 };
-const BUDGET: Budget = Budget {
+const TEST_MOVE_BUDGET: Budget = Budget {
     to_disk: 8,
     from_disk: 4,
     ..Budget::ALL
 };
 
-fn disk(n: u32, zone: u32) -> DiskFact {
+fn healthy_disk(n: u32, zone: u32) -> DiskFact {
     let candidate = Candidate {
         disk: DiskId(n),
         node: NodeName::new(format!("data-{n}")).unwrap(),
@@ -47,11 +47,11 @@ fn live_slot(disk: u32) -> SlotFact {
 
 /// Builds a cluster with one disk per node and all pieces live. `rows` lists the disk numbers of each replica
 /// set.
-pub(crate) fn cluster(zones: &[u32], rows: &[&[u32]]) -> Snapshot {
+pub(crate) fn healthy_cluster_snapshot(zones: &[u32], rows: &[&[u32]]) -> Snapshot {
     let disks = zones
         .iter()
         .enumerate()
-        .map(|(i, &zone)| disk(i as u32 + 1, zone));
+        .map(|(i, &zone)| healthy_disk(i as u32 + 1, zone));
     let group = |(number, row): (usize, &&[u32])| GroupFact {
         key: (PoolId(1), PgId(number as u32)),
         row_version: 7,
@@ -82,7 +82,7 @@ fn set_disk_state(snapshot: &mut Snapshot, disk: u32, state: DiskState, at_ms: u
 }
 
 /// Applies a plan as the state machine would.
-fn apply(snapshot: &mut Snapshot, plan: &RepairPlan) {
+fn apply_repair_plan(snapshot: &mut Snapshot, plan: &RepairPlan) {
     for planned in &plan.moves {
         let group = snapshot
             .groups
@@ -118,12 +118,12 @@ fn complete_moves(snapshot: &mut Snapshot) {
     }
 }
 
-fn plan(snapshot: &Snapshot) -> RepairPlan {
-    plan_repairs(snapshot, &POLICY, &BUDGET)
+fn plan_with_test_settings(snapshot: &Snapshot) -> RepairPlan {
+    plan_repairs(snapshot, &TEST_REPAIR_POLICY, &TEST_MOVE_BUDGET)
 }
 
 /// Returns each move as (placement group, slot, source disk, destination disk, reason).
-fn moved(plan: &RepairPlan) -> Vec<(u32, u8, u32, u32, Reason)> {
+fn moves_as_tuples(plan: &RepairPlan) -> Vec<(u32, u8, u32, u32, Reason)> {
     plan.moves
         .iter()
         .map(|m| (m.group.1.0, m.slot, m.from.0, m.to.0, m.reason))
@@ -132,35 +132,35 @@ fn moved(plan: &RepairPlan) -> Vec<(u32, u8, u32, u32, Reason)> {
 
 #[test]
 fn down_disk_is_replaced_and_suspect_disk_waits() {
-    let mut c = cluster(&[1, 2, 3, 3, 1], &[&[1, 2, 3], &[1, 2, 4]]);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 3, 1], &[&[1, 2, 3], &[1, 2, 4]]);
     set_disk_state(&mut c, 1, DiskState::Suspect, 0);
     assert_eq!(
-        plan(&c),
+        plan_with_test_settings(&c),
         RepairPlan::default(),
         "margin 1, so there is a grace"
     );
 
     set_disk_state(&mut c, 1, DiskState::Down, 5);
-    let planned = plan(&c);
+    let planned = plan_with_test_settings(&c);
     assert_eq!(
-        moved(&planned),
+        moves_as_tuples(&planned),
         [(0, 0, 1, 5, Reason::Lost), (1, 0, 1, 5, Reason::Lost)]
     );
 
-    apply(&mut c, &planned);
+    apply_repair_plan(&mut c, &planned);
     assert_eq!(
-        plan(&c),
+        plan_with_test_settings(&c),
         RepairPlan::default(),
         "what is on its way is not planned again"
     );
 
     complete_moves(&mut c);
-    assert_eq!(plan(&c), RepairPlan::default());
+    assert_eq!(plan_with_test_settings(&c), RepairPlan::default());
 }
 
 #[test]
 fn margin_zero_skips_grace_and_goes_first() {
-    let mut c = cluster(&[1, 2, 3, 4, 5], &[&[1, 2, 3], &[1, 2, 4], &[1, 4, 5]]);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4, 5], &[&[1, 2, 3], &[1, 2, 4], &[1, 4, 5]]);
     set_disk_state(&mut c, 1, DiskState::Down, 0);
     set_disk_state(&mut c, 2, DiskState::Suspect, 0);
     let tight = Budget {
@@ -169,19 +169,22 @@ fn margin_zero_skips_grace_and_goes_first() {
         ..Budget::ALL
     };
 
-    let planned = plan_repairs(&c, &POLICY, &tight);
+    let planned = plan_repairs(&c, &TEST_REPAIR_POLICY, &tight);
     assert_eq!(planned.moves[0].group.1.0, 0, "one piece left");
     assert_eq!(planned.moves[1].group.1.0, 1, "likewise");
     assert!(planned.waiting[&Reason::Lost] > 0, "{planned:?}");
 
-    let all = plan(&c);
-    assert!(moved(&all).contains(&(2, 0, 1, 3, Reason::Lost)), "{all:?}");
+    let all = plan_with_test_settings(&c);
+    assert!(
+        moves_as_tuples(&all).contains(&(2, 0, 1, 3, Reason::Lost)),
+        "{all:?}"
+    );
 }
 
 /// A placement group that drops to margin zero is repaired immediately, even while many moves are in flight.
 #[test]
 fn budget_is_reserved_for_groups_at_margin_zero() {
-    let mut c = cluster(&[1, 2, 3, 4], &[&[1, 2, 3][..]; 6]);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4], &[&[1, 2, 3][..]; 6]);
     let budget = Budget {
         to_disk: 4,
         from_disk: 4,
@@ -189,20 +192,20 @@ fn budget_is_reserved_for_groups_at_margin_zero() {
     };
 
     set_disk_state(&mut c, 1, DiskState::Down, 0);
-    let first = plan_repairs(&c, &POLICY, &budget);
+    let first = plan_repairs(&c, &TEST_REPAIR_POLICY, &budget);
     assert_eq!((first.moves.len(), first.waiting[&Reason::Lost]), (3, 3));
 
-    apply(&mut c, &first);
+    apply_repair_plan(&mut c, &first);
     assert_eq!(
-        plan_repairs(&c, &POLICY, &budget).moves,
+        plan_repairs(&c, &TEST_REPAIR_POLICY, &budget).moves,
         [],
         "they wait for one another"
     );
 
     set_disk_state(&mut c, 2, DiskState::Suspect, 0);
-    let planned = plan_repairs(&c, &POLICY, &budget);
+    let planned = plan_repairs(&c, &TEST_REPAIR_POLICY, &budget);
     assert_eq!(
-        moved(&planned),
+        moves_as_tuples(&planned),
         [(3, 0, 1, 4, Reason::Lost)],
         "one piece left"
     );
@@ -211,7 +214,7 @@ fn budget_is_reserved_for_groups_at_margin_zero() {
 /// Disks 5 and 6 are on the same node, and all slots of disk 1 must move to them.
 #[test]
 fn bytes_in_flight_are_bounded_per_disk_and_link() {
-    let mut c = cluster(&[1, 2, 3, 4, 5, 5], &[&[1, 2, 3, 4][..]; 24]);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4, 5, 5], &[&[1, 2, 3, 4][..]; 24]);
     let other = c.disks[&DiskId(5)].candidate.node.clone();
     c.disks.get_mut(&DiskId(6)).unwrap().candidate.node = other;
     c.disks.get_mut(&DiskId(1)).unwrap().draining = true;
@@ -221,7 +224,7 @@ fn bytes_in_flight_are_bounded_per_disk_and_link() {
             link_bytes,
             ..Budget::ALL
         };
-        let planned = plan_repairs(c, &POLICY, &budget);
+        let planned = plan_repairs(c, &TEST_REPAIR_POLICY, &budget);
         let mut counts = [5, 6].map(|disk| planned.moves.iter().filter(|m| m.to.0 == disk).count());
         counts.sort_unstable();
         counts
@@ -244,13 +247,13 @@ fn bytes_in_flight_are_bounded_per_disk_and_link() {
         link_bytes: 1600,
         ..Budget::ALL
     };
-    let some = plan_repairs(&c, &POLICY, &budget);
-    apply(&mut c, &some);
+    let some = plan_repairs(&c, &TEST_REPAIR_POLICY, &budget);
+    apply_repair_plan(&mut c, &some);
     assert_eq!(to(&c, u64::MAX, 1600), [0, 0], "what is on its way counts");
 
     // Slots that were moving to the dead disk go to the other one, regardless of the link budget.
     set_disk_state(&mut c, 6, DiskState::Down, 0);
-    let planned = plan_repairs(&c, &POLICY, &budget);
+    let planned = plan_repairs(&c, &TEST_REPAIR_POLICY, &budget);
     let lost = |m: &&PlannedMove| (m.from.0, m.to.0, m.reason) == (6, 5, Reason::Lost);
     assert_eq!(planned.moves.iter().filter(lost).count(), 4, "{planned:?}");
 }
@@ -258,7 +261,7 @@ fn bytes_in_flight_are_bounded_per_disk_and_link() {
 #[test]
 fn lost_slots_ignore_byte_budgets() {
     let rows = [&[&[1, 2, 3][..]; 8][..], &[&[2, 3, 4][..]; 8][..]].concat();
-    let mut c = cluster(&[1, 2, 3, 4, 5], &rows);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4, 5], &rows);
     c.disks.get_mut(&DiskId(4)).unwrap().draining = true;
     let budget = Budget {
         disk_bytes: 400,
@@ -266,17 +269,19 @@ fn lost_slots_ignore_byte_budgets() {
         ..Budget::ALL
     };
 
-    let drained = plan_repairs(&c, &POLICY, &budget);
+    let drained = plan_repairs(&c, &TEST_REPAIR_POLICY, &budget);
     assert!(!drained.moves.is_empty());
 
-    apply(&mut c, &drained);
+    apply_repair_plan(&mut c, &drained);
     assert!(
-        plan_repairs(&c, &POLICY, &budget).moves.is_empty(),
+        plan_repairs(&c, &TEST_REPAIR_POLICY, &budget)
+            .moves
+            .is_empty(),
         "the drain has its part"
     );
 
     set_disk_state(&mut c, 1, DiskState::Down, 0);
-    let planned = plan_repairs(&c, &POLICY, &budget);
+    let planned = plan_repairs(&c, &TEST_REPAIR_POLICY, &budget);
     let lost = planned
         .moves
         .iter()
@@ -291,33 +296,42 @@ fn lost_slots_ignore_byte_budgets() {
 #[test]
 fn suspected_mass_failure_delays_repair() {
     let rows: &[&[u32]] = &[&[1, 2, 3], &[1, 4, 5], &[2, 3, 4], &[3, 4, 5]];
-    let mut c = cluster(&[1, 2, 3, 4, 5], rows);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4, 5], rows);
     set_disk_state(&mut c, 1, DiskState::Suspect, 0);
     set_disk_state(&mut c, 2, DiskState::Suspect, 0);
-    assert_eq!(plan(&c), RepairPlan::default(), "two of five");
+    assert_eq!(
+        plan_with_test_settings(&c),
+        RepairPlan::default(),
+        "two of five"
+    );
 
     let now = c.now_ms;
     set_disk_state(&mut c, 1, DiskState::Down, now);
     assert_eq!(
-        plan(&c),
+        plan_with_test_settings(&c),
         RepairPlan::default(),
         "one of the two was found down a moment before the other"
     );
 
-    set_disk_state(&mut c, 1, DiskState::Down, now - POLICY.together_ms);
+    set_disk_state(
+        &mut c,
+        1,
+        DiskState::Down,
+        now - TEST_REPAIR_POLICY.together_ms,
+    );
     assert!(
-        !plan(&c).moves.is_empty(),
+        !plan_with_test_settings(&c).moves.is_empty(),
         "two losses, one after the other"
     );
 
-    let mut c = cluster(
+    let mut c = healthy_cluster_snapshot(
         &[1, 2, 3, 4, 5, 6, 7, 8, 9],
         &[&[1, 2, 3], &[4, 5, 6], &[7, 8, 9]],
     );
     set_disk_state(&mut c, 1, DiskState::Suspect, 0);
     set_disk_state(&mut c, 2, DiskState::Suspect, 0);
     assert_eq!(
-        plan(&c).moves.len(),
+        plan_with_test_settings(&c).moves.len(),
         1,
         "two of nine, and a group that has one left"
     );
@@ -327,7 +341,7 @@ fn suspected_mass_failure_delays_repair() {
 /// dies. The shards still on disk 1 are enough to rebuild everything.
 #[test]
 fn slot_is_rebuilt_from_source_if_target_dies() {
-    let mut c = cluster(&[1, 2, 3, 4, 5, 6], &[&[4, 2, 3]]);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4, 5, 6], &[&[4, 2, 3]]);
     let group = &mut c.groups[0];
     group.needed = 2;
     group.slots[0].sources = vec![DiskId(1)];
@@ -335,9 +349,9 @@ fn slot_is_rebuilt_from_source_if_target_dies() {
     set_disk_state(&mut c, 4, DiskState::Down, 0);
     set_disk_state(&mut c, 3, DiskState::Down, 5000);
 
-    let planned = plan(&c);
+    let planned = plan_with_test_settings(&c);
     assert!(
-        matches!(moved(&planned)[..], [(0, 0, 4, _, Reason::Lost)]),
+        matches!(moves_as_tuples(&planned)[..], [(0, 0, 4, _, Reason::Lost)]),
         "{planned:?}"
     );
     assert_eq!(
@@ -347,29 +361,33 @@ fn slot_is_rebuilt_from_source_if_target_dies() {
     );
 
     set_disk_state(&mut c, 1, DiskState::Down, 10_000);
-    assert_eq!(plan(&c), RepairPlan::default(), "now it can't be read");
+    assert_eq!(
+        plan_with_test_settings(&c),
+        RepairPlan::default(),
+        "now it can't be read"
+    );
 }
 
 #[test]
 fn unreadable_group_is_not_moved_unless_empty() {
-    let mut c = cluster(&[1, 2, 3, 4, 5], &[&[1, 2]]);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4, 5], &[&[1, 2]]);
     set_disk_state(&mut c, 1, DiskState::Down, 0);
     set_disk_state(&mut c, 2, DiskState::Down, 5000);
-    assert_eq!(plan(&c), RepairPlan::default());
+    assert_eq!(plan_with_test_settings(&c), RepairPlan::default());
 
     // An empty placement group is moved anyway, because it cannot accept new chunks until its slots have
     // moved.
     c.groups[0].slot_bytes = 0;
-    let first = plan(&c);
+    let first = plan_with_test_settings(&c);
     assert_eq!(first.moves.len(), 1, "one of a row at a time");
 
-    apply(&mut c, &first);
-    assert_eq!(plan(&c).moves.len(), 1);
+    apply_repair_plan(&mut c, &first);
+    assert_eq!(plan_with_test_settings(&c).moves.len(), 1);
 }
 
 #[test]
 fn drain_obeys_budget_and_yields_to_lost_slots() {
-    let mut c = cluster(&[1, 2, 3, 4], &[&[1, 2], &[1, 2], &[1, 2], &[3, 4]]);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4], &[&[1, 2], &[1, 2], &[1, 2], &[3, 4]]);
     c.disks.get_mut(&DiskId(1)).unwrap().draining = true;
     let budget = Budget {
         to_disk: 9,
@@ -377,7 +395,7 @@ fn drain_obeys_budget_and_yields_to_lost_slots() {
         ..Budget::ALL
     };
 
-    let planned = plan_repairs(&c, &POLICY, &budget);
+    let planned = plan_repairs(&c, &TEST_REPAIR_POLICY, &budget);
     assert_eq!(planned.moves.len(), 2);
     assert_eq!(planned.waiting[&Reason::Drain], 1);
     assert!(
@@ -388,47 +406,53 @@ fn drain_obeys_budget_and_yields_to_lost_slots() {
     );
 
     set_disk_state(&mut c, 3, DiskState::Down, 0);
-    let planned = plan_repairs(&c, &POLICY, &budget);
+    let planned = plan_repairs(&c, &TEST_REPAIR_POLICY, &budget);
     assert_eq!(planned.moves[0].reason, Reason::Lost, "{planned:?}");
 }
 
 #[test]
 fn only_lost_slots_break_zone_rule_temporarily() {
-    let mut c = cluster(&[1, 2, 3, 3], &[&[1, 2, 3]]);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 3], &[&[1, 2, 3]]);
     c.disks.get_mut(&DiskId(1)).unwrap().draining = true;
     assert_eq!(
-        plan(&c).stuck[&Reason::Drain],
+        plan_with_test_settings(&c).stuck[&Reason::Drain],
         1,
         "only zone 3 has room, and has its share"
     );
 
     set_disk_state(&mut c, 1, DiskState::Down, 0);
-    let planned = plan(&c);
-    assert_eq!(moved(&planned), [(0, 0, 1, 4, Reason::Lost)]);
+    let planned = plan_with_test_settings(&c);
+    assert_eq!(moves_as_tuples(&planned), [(0, 0, 1, 4, Reason::Lost)]);
 
-    apply(&mut c, &planned);
+    apply_repair_plan(&mut c, &planned);
     complete_moves(&mut c);
-    let back = disk(1, 1);
+    let back = healthy_disk(1, 1);
     c.disks.insert(DiskId(1), back);
-    assert_eq!(moved(&plan(&c)), [(0, 2, 3, 1, Reason::ZoneRule)]);
+    assert_eq!(
+        moves_as_tuples(&plan_with_test_settings(&c)),
+        [(0, 2, 3, 1, Reason::ZoneRule)]
+    );
 }
 
 #[test]
 fn full_disk_receives_no_slots() {
-    let mut c = cluster(&[1, 2, 3, 4, 5], &[&[1, 2, 3]]);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4, 5], &[&[1, 2, 3]]);
     c.disks.get_mut(&DiskId(4)).unwrap().free_bytes = 99;
     c.disks.get_mut(&DiskId(5)).unwrap().free_bytes = 0;
 
     // Space that is reserved for lost slots is not available to a drain.
     c.disks.get_mut(&DiskId(1)).unwrap().draining = true;
-    assert_eq!(plan(&c).stuck[&Reason::Drain], 1);
+    assert_eq!(plan_with_test_settings(&c).stuck[&Reason::Drain], 1);
 
     set_disk_state(&mut c, 1, DiskState::Down, 0);
     c.disks.get_mut(&DiskId(4)).unwrap().last_bytes = 99;
-    assert_eq!(moved(&plan(&c)), [(0, 0, 1, 5, Reason::Lost)]);
+    assert_eq!(
+        moves_as_tuples(&plan_with_test_settings(&c)),
+        [(0, 0, 1, 5, Reason::Lost)]
+    );
 
     c.disks.get_mut(&DiskId(5)).unwrap().last_bytes = 0;
-    assert_eq!(plan(&c).stuck[&Reason::Lost], 1);
+    assert_eq!(plan_with_test_settings(&c).stuck[&Reason::Lost], 1);
 }
 
 #[test]
@@ -437,12 +461,12 @@ fn only_simultaneous_failures_halt_repair() {
         .map(|i| (0..3).map(|k| (i + 2 * k) % 8 + 1).collect())
         .collect();
     let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
-    let mut c = cluster(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
+    let mut c = healthy_cluster_snapshot(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
     for d in [1, 3, 5] {
         set_disk_state(&mut c, d, DiskState::Down, u64::from(d) * 100);
     }
 
-    let planned = plan(&c);
+    let planned = plan_with_test_settings(&c);
     assert_eq!(
         (
             planned.halted.as_ref().unwrap().disks.len(),
@@ -453,38 +477,41 @@ fn only_simultaneous_failures_halt_repair() {
 
     let go_on = Policy {
         override_halt: true,
-        ..POLICY
+        ..TEST_REPAIR_POLICY
     };
-    assert!(!plan_repairs(&c, &go_on, &BUDGET).moves.is_empty());
+    assert!(!plan_repairs(&c, &go_on, &TEST_MOVE_BUDGET).moves.is_empty());
 
     set_disk_state(&mut c, 5, DiskState::Down, 10_000);
-    assert!(plan(&c).halted.is_none(), "two, and one later");
+    assert!(
+        plan_with_test_settings(&c).halted.is_none(),
+        "two, and one later"
+    );
 
-    let mut zones = cluster(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
+    let mut zones = healthy_cluster_snapshot(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
     for d in [1, 2] {
         set_disk_state(&mut zones, d, DiskState::Down, 0);
     }
-    assert!(plan(&zones).halted.is_none(), "one zone");
+    assert!(plan_with_test_settings(&zones).halted.is_none(), "one zone");
 
     // In the round in which the grace period ends, `down_since_ms` is not recorded yet. More disks may follow
     // shortly.
-    let mut fresh = cluster(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
+    let mut fresh = healthy_cluster_snapshot(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
     for d in [1, 3, 5] {
         set_disk_state(&mut fresh, d, DiskState::Down, 0);
         fresh.disks.get_mut(&DiskId(d)).unwrap().down_since_ms = None;
     }
-    assert!(plan(&fresh).halted.is_some());
+    assert!(plan_with_test_settings(&fresh).halted.is_some());
 
-    let mut one = cluster(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
+    let mut one = healthy_cluster_snapshot(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
     set_disk_state(&mut one, 1, DiskState::Down, 999_500);
     assert_eq!(
-        plan(&one),
+        plan_with_test_settings(&one),
         RepairPlan::default(),
         "others may follow within a second"
     );
 
     one.now_ms += 1000;
-    assert!(!plan(&one).moves.is_empty());
+    assert!(!plan_with_test_settings(&one).moves.is_empty());
 }
 
 #[test]
@@ -493,14 +520,14 @@ fn new_disk_gets_its_share_with_minimal_moves() {
         .map(|i| (0..3).map(|k| (i + k) % 5 + 1).collect())
         .collect();
     let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
-    let mut c = cluster(&[1, 2, 3, 4, 5], &rows);
-    assert_eq!(plan(&c), RepairPlan::default(), "even");
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4, 5], &rows);
+    assert_eq!(plan_with_test_settings(&c), RepairPlan::default(), "even");
 
-    c.disks.insert(DiskId(6), disk(6, 6));
+    c.disks.insert(DiskId(6), healthy_disk(6, 6));
     c.zones = 6;
     let mut count = 0;
     for _ in 0..100 {
-        let planned = plan(&c);
+        let planned = plan_with_test_settings(&c);
         if planned.moves.is_empty() {
             break;
         }
@@ -509,7 +536,7 @@ fn new_disk_gets_its_share_with_minimal_moves() {
             "{planned:?}"
         );
         count += planned.moves.len();
-        apply(&mut c, &planned);
+        apply_repair_plan(&mut c, &planned);
         complete_moves(&mut c);
     }
 
@@ -520,29 +547,35 @@ fn new_disk_gets_its_share_with_minimal_moves() {
 /// A slot that has the maximum number of sources can only move back to one of them.
 #[test]
 fn slot_with_max_sources_can_only_move_back() {
-    let mut c = cluster(&[1, 2, 3, 4, 5, 6, 7, 8], &[&[1, 2, 3]]);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4, 5, 6, 7, 8], &[&[1, 2, 3]]);
     let slot = &mut c.groups[0].slots[0];
     slot.arriving = true;
     slot.sources = (5..9).map(DiskId).collect();
     set_disk_state(&mut c, 1, DiskState::Down, 0);
 
     assert!(
-        matches!(moved(&plan(&c))[..], [(0, 0, 1, 5..9, Reason::Lost)]),
+        matches!(
+            moves_as_tuples(&plan_with_test_settings(&c))[..],
+            [(0, 0, 1, 5..9, Reason::Lost)]
+        ),
         "{:?}",
-        plan(&c)
+        plan_with_test_settings(&c)
     );
 
     for disk in 5..9 {
         c.disks.get_mut(&DiskId(disk)).unwrap().last_bytes = 0;
     }
-    let planned = plan(&c);
+    let planned = plan_with_test_settings(&c);
     assert_eq!(
-        (moved(&planned), planned.stuck),
+        (moves_as_tuples(&planned), planned.stuck),
         (vec![], BTreeMap::from([(Reason::Lost, 1)]))
     );
 
     c.groups[0].slots[0].sources.pop();
-    assert_eq!(moved(&plan(&c)), [(0, 0, 1, 4, Reason::Lost)]);
+    assert_eq!(
+        moves_as_tuples(&plan_with_test_settings(&c)),
+        [(0, 0, 1, 4, Reason::Lost)]
+    );
 }
 
 /// A disk that just went down may come back, or others may follow. Until that is known, its share is not
@@ -551,7 +584,7 @@ fn slot_with_max_sources_can_only_move_back() {
 fn newly_down_disk_delays_rebalancing() {
     let rows: Vec<Vec<u32>> = (0..40).map(|i| vec![i % 4 + 1, (i + 1) % 4 + 1]).collect();
     let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
-    let mut c = cluster(&[1, 2, 3, 4], &rows);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4], &rows);
     for disk in [2, 3] {
         c.disks.get_mut(&DiskId(disk)).unwrap().candidate.weight = 300;
     }
@@ -559,31 +592,31 @@ fn newly_down_disk_delays_rebalancing() {
 
     let now = c.now_ms;
     set_disk_state(&mut c, 4, DiskState::Down, now - 1);
-    assert_eq!(plan(&c), RepairPlan::default());
+    assert_eq!(plan_with_test_settings(&c), RepairPlan::default());
 
     // Rebalancing is not delayed if the disk's down time lies in the future, as recorded by a
     // leader whose clock was ahead.
     let ahead = Some(now + 3_600_000);
     c.disks.get_mut(&DiskId(4)).unwrap().down_since_ms = ahead;
-    assert!(!plan(&c).moves.is_empty());
+    assert!(!plan_with_test_settings(&c).moves.is_empty());
 
     c.disks.get_mut(&DiskId(4)).unwrap().down_since_ms = Some(now - 1);
-    c.now_ms += POLICY.together_ms;
-    let planned = plan(&c);
+    c.now_ms += TEST_REPAIR_POLICY.together_ms;
+    let planned = plan_with_test_settings(&c);
     assert!(!planned.moves.is_empty() && planned.moves.iter().all(|m| m.reason == Reason::Lost));
 }
 
 #[test]
 fn zero_weight_disk_loses_all_slots() {
-    let mut c = cluster(
+    let mut c = healthy_cluster_snapshot(
         &[1, 2, 3, 4],
         &[&[1, 2], &[2, 1], &[1, 3], &[4, 1], &[3, 4]],
     );
     c.disks.get_mut(&DiskId(1)).unwrap().candidate.weight = 0;
 
     for _ in 0..10 {
-        let planned = plan(&c);
-        apply(&mut c, &planned);
+        let planned = plan_with_test_settings(&c);
+        apply_repair_plan(&mut c, &planned);
         complete_moves(&mut c);
     }
 
@@ -600,13 +633,13 @@ fn zero_weight_disk_loses_all_slots() {
 fn run_until_settled(snapshot: &mut Snapshot) -> usize {
     let mut count = 0;
     for _ in 0..1000 {
-        let planned = plan(snapshot);
+        let planned = plan_with_test_settings(snapshot);
         if planned.moves.is_empty() {
             return count;
         }
 
         count += planned.moves.len();
-        apply(snapshot, &planned);
+        apply_repair_plan(snapshot, &planned);
         complete_moves(snapshot);
     }
     panic!("plans do not come to an end");
@@ -614,20 +647,26 @@ fn run_until_settled(snapshot: &mut Snapshot) -> usize {
 
 #[test]
 fn paused_drain_neither_moves_nor_receives_slots() {
-    let mut c = cluster(&[1, 2, 3, 4], &[&[1, 2, 3]]);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4], &[&[1, 2, 3]]);
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
     first.draining = true;
     first.drain_paused = true;
-    assert_eq!(moved(&plan(&c)), []);
+    assert_eq!(moves_as_tuples(&plan_with_test_settings(&c)), []);
 
     // A disk with a paused drain does not receive lost slots either.
     set_disk_state(&mut c, 2, DiskState::Down, 0);
-    assert_eq!(moved(&plan(&c)), [(0, 1, 2, 4, Reason::Lost)]);
+    assert_eq!(
+        moves_as_tuples(&plan_with_test_settings(&c)),
+        [(0, 1, 2, 4, Reason::Lost)]
+    );
 
     c.disks.get_mut(&DiskId(1)).unwrap().drain_paused = false;
     set_disk_state(&mut c, 2, DiskState::Up, 0);
     complete_moves(&mut c);
-    assert_eq!(moved(&plan(&c)), [(0, 0, 1, 4, Reason::Drain)]);
+    assert_eq!(
+        moves_as_tuples(&plan_with_test_settings(&c)),
+        [(0, 0, 1, 4, Reason::Drain)]
+    );
 }
 
 /// A move to a successor may wait indefinitely for an unavailable piece. That must not block rebalancing of
@@ -635,13 +674,13 @@ fn paused_drain_neither_moves_nor_receives_slots() {
 #[test]
 fn stalled_move_does_not_block_rebalancing() {
     let rows = [&[&[1, 2][..]][..], &[&[3, 2][..]; 30][..]].concat();
-    let mut c = cluster(&[1, 2, 3, 4, 3], &rows);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4, 3], &rows);
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
     first.draining = true;
     first.successor = Some(DiskId(4));
     c.groups[0].slots[1].sources = vec![DiskId(4)];
 
-    let planned = plan(&c);
+    let planned = plan_with_test_settings(&c);
     assert_eq!(
         planned.waiting,
         BTreeMap::from([(Reason::Drain, 1)]),
@@ -653,7 +692,11 @@ fn stalled_move_does_not_block_rebalancing() {
     );
 
     c.groups[0].slots[1].arriving = true;
-    assert_eq!(plan(&c).moves, [], "that ends what is waited for");
+    assert_eq!(
+        plan_with_test_settings(&c).moves,
+        [],
+        "that ends what is waited for"
+    );
 }
 
 #[test]
@@ -662,13 +705,13 @@ fn rebalancing_skips_paused_drain() {
         .map(|i| vec![1 + i % 3, 1 + (i + 1) % 3, 4])
         .collect();
     let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
-    let mut c = cluster(&[1, 1, 1, 1, 1], &rows);
+    let mut c = healthy_cluster_snapshot(&[1, 1, 1, 1, 1], &rows);
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
     first.draining = true;
     first.drain_paused = true;
 
     for _ in 0..50 {
-        let planned = plan(&c);
+        let planned = plan_with_test_settings(&c);
         assert!(
             planned
                 .moves
@@ -679,7 +722,7 @@ fn rebalancing_skips_paused_drain() {
         if planned.moves.is_empty() {
             return;
         }
-        apply(&mut c, &planned);
+        apply_repair_plan(&mut c, &planned);
         complete_moves(&mut c);
     }
     panic!("balance does not end");
@@ -688,12 +731,12 @@ fn rebalancing_skips_paused_drain() {
 #[test]
 fn successor_gets_slots_if_zone_rule_allows() {
     // Disk 4 is an ordinary candidate. Disk 5 is the successor, and is in the same zone as disk 2.
-    let mut c = cluster(&[1, 2, 3, 4, 2], &[&[1, 3, 4], &[1, 2, 3]]);
+    let mut c = healthy_cluster_snapshot(&[1, 2, 3, 4, 2], &[&[1, 3, 4], &[1, 2, 3]]);
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
     first.draining = true;
     first.successor = Some(DiskId(5));
 
-    let planned = moved(&plan(&c));
+    let planned = moves_as_tuples(&plan_with_test_settings(&c));
     assert!(
         planned.contains(&(0, 0, 1, 5, Reason::Drain)),
         "{planned:?}"
@@ -709,21 +752,21 @@ fn successor_gets_slots_if_zone_rule_allows() {
         from_disk: 4,
         ..Budget::ALL
     };
-    let plan = plan_repairs(&c, &POLICY, &full);
+    let plan = plan_repairs(&c, &TEST_REPAIR_POLICY, &full);
     assert_eq!((plan.moves.len(), plan.waiting[&Reason::Drain]), (0, 2));
 }
 
 #[test]
 fn wider_group_goes_first_at_equal_margin() {
     // Both have margin 1: five shards are live where four are needed, and two copies where one is needed.
-    let mut c = cluster(
+    let mut c = healthy_cluster_snapshot(
         &[1, 2, 3, 4, 5, 6, 7, 8],
         &[&[1, 2, 3], &[1, 2, 3, 4, 5, 6]],
     );
     c.groups[1].needed = 4;
     set_disk_state(&mut c, 1, DiskState::Down, 0);
 
-    let planned = moved(&plan(&c));
+    let planned = moves_as_tuples(&plan_with_test_settings(&c));
     assert_eq!(
         planned.iter().map(|m| m.0).collect::<Vec<_>>(),
         [1, 0],

@@ -9,24 +9,27 @@ use wmall_dashboard::{capacity_page, plan_page};
 use wmall_insight::scenario::Scenario;
 use wmall_proto::insight::InsightQuery;
 
-use super::{DashboardState, ErrorPage, Page, Visitor, display_name};
+use super::{DashboardState, ErrorPage, PageResult, RequestCredentials, display_name};
 
 const PLAN_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) async fn usage(State(dashboard): DashboardState, visitor: Visitor) -> Page {
+pub(super) async fn serve_capacity_page(
+    State(dashboard): DashboardState,
+    visitor: RequestCredentials,
+) -> PageResult {
     let reader = display_name(&dashboard.authenticate(&visitor)?);
     let seen = dashboard.latest_status().await?;
     Ok(Html(capacity_page(
-        dashboard.head(&seen, &reader),
+        dashboard.page_head(&seen, &reader),
         &seen.usage,
         &seen.history.records,
     )))
 }
 
-pub(super) async fn plan(
+pub(super) async fn serve_plan_page(
     State(dashboard): DashboardState,
     RawQuery(query): RawQuery,
-    visitor: Visitor,
+    visitor: RequestCredentials,
 ) -> Result<(StatusCode, Html<String>), ErrorPage> {
     let reader = display_name(&dashboard.authenticate(&visitor)?);
     let seen = dashboard.latest_status().await?;
@@ -48,7 +51,7 @@ pub(super) async fn plan(
             let query = InsightQuery::Plan(serde_json::json!(scenario).to_string());
             dashboard
                 .watch
-                .report(query, PLAN_TIMEOUT)
+                .fetch_leader_report(query, PLAN_TIMEOUT)
                 .await
                 .map_err(|error| error.reason)
         }
@@ -62,7 +65,7 @@ pub(super) async fn plan(
     Ok((
         status,
         Html(plan_page(
-            dashboard.head(&seen, &reader),
+            dashboard.page_head(&seen, &reader),
             &seen.usage,
             &fields,
             &outcome,

@@ -20,7 +20,7 @@ pub(super) const TRUNCATE_RECORD_KIND: u8 = 17;
 pub(super) const PURGE_RECORD_KIND: u8 = 18;
 
 /// Size in bytes of the cache of recent entries, which serves replication and applying.
-const CACHE_BYTES: usize = 8 << 20;
+const MAX_ENTRY_CACHE_BYTES: usize = 8 << 20;
 
 /// An error from opening the Raft log.
 #[derive(Debug, thiserror::Error)]
@@ -122,7 +122,7 @@ impl LogIndex {
     /// Evicts the oldest payloads until the cache is within its limit. Entries that are not on disk yet are
     /// never evicted.
     pub(super) fn evict_cached_payloads(&mut self) {
-        while self.cached_bytes > CACHE_BYTES {
+        while self.cached_bytes > MAX_ENTRY_CACHE_BYTES {
             let Some((&at, located)) = self.entries.range_mut(self.evicted_below..).next() else {
                 return;
             };
@@ -135,7 +135,7 @@ impl LogIndex {
         }
     }
 
-    pub(super) fn drop_from(&mut self, at: u64) {
+    pub(super) fn drop_entries_from(&mut self, at: u64) {
         let removed = self.entries.split_off(&at);
         self.cached_bytes -= removed
             .values()
@@ -145,7 +145,7 @@ impl LogIndex {
         self.evicted_below = self.evicted_below.min(at);
     }
 
-    pub(super) fn drop_up_to(&mut self, at: u64) {
+    pub(super) fn drop_entries_up_to(&mut self, at: u64) {
         let kept = self.entries.split_off(&(at + 1));
         let removed = std::mem::replace(&mut self.entries, kept);
         self.cached_bytes -= removed

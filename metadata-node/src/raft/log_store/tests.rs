@@ -9,9 +9,11 @@ use wmall_state::State;
 use super::*;
 use crate::raft::{SnapshotFolder, StateMachineAdapter};
 
-struct Builder;
+struct TestStoreBuilder;
 
-impl StoreBuilder<TypeConfig, LogStore, StateMachineAdapter, tempfile::TempDir> for Builder {
+impl StoreBuilder<TypeConfig, LogStore, StateMachineAdapter, tempfile::TempDir>
+    for TestStoreBuilder
+{
     async fn build(
         &self,
     ) -> Result<(tempfile::TempDir, LogStore, StateMachineAdapter), StorageError<u64>> {
@@ -30,10 +32,10 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachineAdapter, tempfile::TempDir> 
 
 #[test]
 fn openraft_storage_suite_passes() {
-    Suite::test_all(Builder).unwrap();
+    Suite::test_all(TestStoreBuilder).unwrap();
 }
 
-fn entry(term: u64, index: u64, size: usize) -> Entry {
+fn log_entry_of_size(term: u64, index: u64, size: usize) -> Entry {
     let log_id = LogId::new(CommittedLeaderId::new(term, 1), index);
     Entry {
         log_id,
@@ -51,25 +53,38 @@ async fn acknowledged_writes_survive_restart() {
     let folder = tempfile::tempdir().unwrap();
     let open = || LogStore::open(folder.path(), [1; 16], 1, "test").unwrap();
     let mut log = open();
-    assert!(log.is_pristine());
+    assert!(log.has_no_vote_or_entries());
 
     log.save_vote(&Vote::new(3, 1)).await.unwrap();
-    append(&mut log, (1..=6).map(|i| entry(1, i, 100)).collect()).await;
-    log.truncate(entry(1, 5, 0).log_id).await.unwrap();
-    append(&mut log, vec![entry(2, 5, 10)]).await;
-    log.purge(entry(1, 2, 0).log_id).await.unwrap();
+    append(
+        &mut log,
+        (1..=6).map(|i| log_entry_of_size(1, i, 100)).collect(),
+    )
+    .await;
+    log.truncate(log_entry_of_size(1, 5, 0).log_id)
+        .await
+        .unwrap();
+    append(&mut log, vec![log_entry_of_size(2, 5, 10)]).await;
+    log.purge(log_entry_of_size(1, 2, 0).log_id).await.unwrap();
     drop(log);
 
     let mut log = open();
-    assert!(!log.is_pristine());
+    assert!(!log.has_no_vote_or_entries());
     assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new(3, 1)));
     let state = log.get_log_state().await.unwrap();
-    assert_eq!(state.last_purged_log_id, Some(entry(1, 2, 0).log_id));
-    assert_eq!(state.last_log_id, Some(entry(2, 5, 0).log_id));
+    assert_eq!(
+        state.last_purged_log_id,
+        Some(log_entry_of_size(1, 2, 0).log_id)
+    );
+    assert_eq!(state.last_log_id, Some(log_entry_of_size(2, 5, 0).log_id));
     let entries = log.try_get_log_entries(..).await.unwrap();
     assert_eq!(
         entries,
-        vec![entry(1, 3, 100), entry(1, 4, 100), entry(2, 5, 10)]
+        vec![
+            log_entry_of_size(1, 3, 100),
+            log_entry_of_size(1, 4, 100),
+            log_entry_of_size(2, 5, 10)
+        ]
     );
 }
 
@@ -81,8 +96,12 @@ async fn commit_position_survives_restart() {
     let mut log = open();
     assert_eq!(log.read_committed().await.unwrap(), None);
 
-    append(&mut log, (1..=4).map(|i| entry(1, i, 100)).collect()).await;
-    let [third, fourth, fifth] = [3, 4, 5].map(|i| entry(1, i, 0).log_id);
+    append(
+        &mut log,
+        (1..=4).map(|i| log_entry_of_size(1, i, 100)).collect(),
+    )
+    .await;
+    let [third, fourth, fifth] = [3, 4, 5].map(|i| log_entry_of_size(1, i, 0).log_id);
     for (saved, expected) in [(third, Some(third)), (fifth, None), (fourth, Some(fourth))] {
         log.save_committed(Some(saved)).await.unwrap();
         drop(log);
@@ -91,7 +110,7 @@ async fn commit_position_survives_restart() {
     }
 
     log.truncate(fourth).await.unwrap();
-    append(&mut log, vec![entry(2, 4, 10)]).await;
+    append(&mut log, vec![log_entry_of_size(2, 4, 10)]).await;
     assert_eq!(log.read_committed().await.unwrap(), None);
 
     std::fs::write(folder.path().join("committed"), [7; 28]).unwrap();
@@ -104,10 +123,10 @@ async fn vote_survives_segment_retirement() {
     let mut log = LogStore::open(folder.path(), [1; 16], 1, "test").unwrap();
     log.save_vote(&Vote::new(7, 1)).await.unwrap();
     for i in 1..=20 {
-        append(&mut log, vec![entry(1, i, 8 << 20)]).await;
+        append(&mut log, vec![log_entry_of_size(1, i, 8 << 20)]).await;
     }
 
-    log.purge(entry(1, 19, 0).log_id).await.unwrap();
+    log.purge(log_entry_of_size(1, 19, 0).log_id).await.unwrap();
     assert!(log.journal.segments()[0] > 0, "the first segments are gone");
     drop(log);
 
@@ -125,7 +144,11 @@ async fn bit_flip_is_rejected_or_harmless() {
     let mut log = open().unwrap();
     log.save_vote(&Vote::new(3, 2)).await.unwrap();
     for i in 1..=40 {
-        append(&mut log, vec![entry(1, i, 20 + (i as usize * 37) % 200)]).await;
+        append(
+            &mut log,
+            vec![log_entry_of_size(1, i, 20 + (i as usize * 37) % 200)],
+        )
+        .await;
     }
 
     // The journal writes the last batch's sync marker after a short idle period.
@@ -200,15 +223,15 @@ struct LogContents {
 }
 
 #[derive(Debug, Clone)]
-enum Step {
+enum LogOperation {
     Vote(u64),
     Append(u64, std::ops::RangeInclusive<u64>),
     Truncate(u64),
     Purge(u64),
 }
 
-fn steps() -> Vec<Step> {
-    use Step::*;
+fn sample_log_operations() -> Vec<LogOperation> {
+    use LogOperation::*;
     vec![
         Vote(1),
         Append(1, 1..=4),
@@ -251,28 +274,28 @@ async fn run_steps(disk: &SimDisk) -> (LogContents, LogContents) {
         return (acknowledged.clone(), acknowledged);
     };
 
-    for step in steps() {
+    for step in sample_log_operations() {
         let mut next = acknowledged.clone();
         let done = match step {
-            Step::Vote(term) => {
+            LogOperation::Vote(term) => {
                 next.vote = Some(Vote::new(term, 2));
                 log.save_vote(&Vote::new(term, 2)).await.is_ok()
             }
-            Step::Append(term, range) => {
+            LogOperation::Append(term, range) => {
                 let entries: Vec<Entry> = range
-                    .map(|i| entry(term, i, 100 + i as usize * 31))
+                    .map(|i| log_entry_of_size(term, i, 100 + i as usize * 31))
                     .collect();
                 next.entries
                     .extend(entries.iter().map(|e| (e.log_id.index, e.clone())));
                 log.blocking_append(entries).await.is_ok()
             }
-            Step::Truncate(from) => {
+            LogOperation::Truncate(from) => {
                 next.entries.split_off(&from);
                 log.truncate(acknowledged.entries[&from].log_id)
                     .await
                     .is_ok()
             }
-            Step::Purge(up_to) => {
+            LogOperation::Purge(up_to) => {
                 let last = acknowledged.entries[&up_to].log_id;
                 next.entries = next.entries.split_off(&(up_to + 1));
                 next.purged = Some(last);
@@ -435,15 +458,21 @@ async fn non_consecutive_append_is_rejected() {
     let mut log = LogStore::open(folder.path(), [1; 16], 1, "test")
         .unwrap()
         .require_snapshot_before_purge(seen);
-    append(&mut log, (5..=6).map(|i| entry(1, i, 10)).collect()).await;
+    append(
+        &mut log,
+        (5..=6).map(|i| log_entry_of_size(1, i, 10)).collect(),
+    )
+    .await;
 
     use openraft::storage::RaftLogStorageExt;
     for at in [4, 6, 8] {
-        let refused = log.blocking_append(vec![entry(1, at, 10)]).await;
+        let refused = log
+            .blocking_append(vec![log_entry_of_size(1, at, 10)])
+            .await;
         assert!(refused.is_err(), "entry {at} behind entry 6");
     }
 
-    append(&mut log, vec![entry(1, 7, 10)]).await;
+    append(&mut log, vec![log_entry_of_size(1, 7, 10)]).await;
     assert_eq!(
         (
             log.last_index(),
@@ -461,10 +490,19 @@ async fn purge_waits_for_durable_snapshot() {
     let (published, seen) = watch::channel(Some(0));
     let open = || LogStore::open(folder.path(), [1; 16], 1, "test").unwrap();
     let mut log = open().require_snapshot_before_purge(seen);
-    append(&mut log, (1..=9).map(|i| entry(1, i, 10)).collect()).await;
+    append(
+        &mut log,
+        (1..=9).map(|i| log_entry_of_size(1, i, 10)).collect(),
+    )
+    .await;
 
     let mut purging = log.clone();
-    let purge = tokio::spawn(async move { purging.purge(entry(1, 8, 0).log_id).await.is_ok() });
+    let purge = tokio::spawn(async move {
+        purging
+            .purge(log_entry_of_size(1, 8, 0).log_id)
+            .await
+            .is_ok()
+    });
     published.send_replace(Some(7));
     for _ in 0..100 {
         tokio::task::yield_now().await;
@@ -478,11 +516,19 @@ async fn purge_waits_for_durable_snapshot() {
 
     published.send_replace(Some(8));
     assert!(purge.await.unwrap());
-    assert_eq!(log.last_purged_log_id(), Some(entry(1, 8, 0).log_id));
+    assert_eq!(
+        log.last_purged_log_id(),
+        Some(log_entry_of_size(1, 8, 0).log_id)
+    );
 
     // If the state machine has failed, the purge fails instead of hanging.
     let mut purging = log.clone();
-    let purge = tokio::spawn(async move { purging.purge(entry(1, 9, 0).log_id).await.is_ok() });
+    let purge = tokio::spawn(async move {
+        purging
+            .purge(log_entry_of_size(1, 9, 0).log_id)
+            .await
+            .is_ok()
+    });
     published.send_replace(None);
     assert!(!purge.await.unwrap());
 }

@@ -14,12 +14,12 @@ use wmall_state::{Entry, LogId};
 use super::*;
 
 /// Number of users that each entry adds.
-const USERS: u64 = 64;
+const USERS_PER_ENTRY: u64 = 64;
 
 /// Applies an entry that adds users.
-fn apply(state: &State, index: u64) {
+fn apply_entry_adding_users(state: &State, index: u64) {
     let item = |n: u64| {
-        let name = NodeName::new(format!("user-{}", index * USERS + n)).unwrap();
+        let name = NodeName::new(format!("user-{}", index * USERS_PER_ENTRY + n)).unwrap();
         let command = Command::SetScopes(User {
             name,
             scopes: vec!["b:read".parse().unwrap()],
@@ -33,13 +33,13 @@ fn apply(state: &State, index: u64) {
 
     let batch = Batch {
         now_ms: index,
-        items: (0..USERS).map(item).collect(),
+        items: (0..USERS_PER_ENTRY).map(item).collect(),
     };
     let entry = Entry::Commands(codec::encode(&batch).into());
     state.apply(vec![(LogId::new(1, 1, index), entry)]).unwrap();
 }
 
-fn pairs(state: &State) -> BTreeMap<Vec<u8>, Vec<u8>> {
+fn dump_key_value_pairs(state: &State) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let mut pairs = BTreeMap::new();
     let each = |key: &[u8], value: &[u8]| {
         pairs.insert(key.to_vec(), value.to_vec());
@@ -50,22 +50,23 @@ fn pairs(state: &State) -> BTreeMap<Vec<u8>, Vec<u8>> {
 }
 
 /// Returns a directory with two snapshots, the state as of the second, and the metadata of both.
-fn two_snapshots() -> (tempfile::TempDir, State, Meta, Meta) {
+fn directory_with_two_snapshots() -> (tempfile::TempDir, State, RaftSnapshotMeta, RaftSnapshotMeta)
+{
     let folder = tempfile::tempdir().unwrap();
     let state = State::open(Box::<MemoryStore>::default()).unwrap();
     let snapshots = SnapshotFolder::open(folder.path(), [7; 16]).unwrap();
 
-    (1..=4).for_each(|index| apply(&state, index));
+    (1..=4).for_each(|index| apply_entry_adding_users(&state, index));
     let (first, _) = snapshots.save(&state).unwrap();
-    (5..=8).for_each(|index| apply(&state, index));
+    (5..=8).for_each(|index| apply_entry_adding_users(&state, index));
     let (second, _) = snapshots.save(&state).unwrap();
     (folder, state, first, second)
 }
 
 #[test]
 fn truncated_snapshot_is_skipped() {
-    let (folder, state, first, second) = two_snapshots();
-    let expected = pairs(&state);
+    let (folder, state, first, second) = directory_with_two_snapshots();
+    let expected = dump_key_value_pairs(&state);
     let path = folder.path().join(&second.snapshot_id);
     let whole = fs::read(&path).unwrap();
 
@@ -91,14 +92,14 @@ fn truncated_snapshot_is_skipped() {
 
     let restored = State::open(Box::new(MemoryStore::default())).unwrap();
     again.restore(&newest, &restored).unwrap();
-    assert!(pairs(&restored) == expected);
+    assert!(dump_key_value_pairs(&restored) == expected);
 }
 
 /// Flips a thousand single bits, one at a time. The snapshot must be skipped in favour of the previous one,
 /// and must fail verification.
 #[test]
 fn snapshot_with_flipped_bit_is_rejected() {
-    let (folder, _, first, second) = two_snapshots();
+    let (folder, _, first, second) = directory_with_two_snapshots();
     let path = folder.path().join(&second.snapshot_id);
     let mut content = fs::read(&path).unwrap();
 
@@ -128,14 +129,18 @@ fn manual_applying_beside_a_dump_of_many_users() {
     let state = State::open(store("view")).unwrap();
     let put = |index: u64| {
         let begun = Instant::now();
-        apply(&state, index);
+        apply_entry_adding_users(&state, index);
         begun.elapsed()
     };
 
     let begun = Instant::now();
-    let entries = users / USERS;
+    let entries = users / USERS_PER_ENTRY;
     let mut alone: Vec<Duration> = (1..=entries).map(put).collect();
-    println!("{} users in {:?}", entries * USERS, begun.elapsed());
+    println!(
+        "{} users in {:?}",
+        entries * USERS_PER_ENTRY,
+        begun.elapsed()
+    );
 
     let snapshots = SnapshotFolder::open(&folder.path().join("snapshots"), [1; 16]).unwrap();
     let path = folder.path().join("dump");
@@ -163,7 +168,7 @@ fn manual_applying_beside_a_dump_of_many_users() {
         )
     };
     println!(
-        "an entry of {USERS} users alone: {}",
+        "an entry of {USERS_PER_ENTRY} users alone: {}",
         percentiles(&mut alone)
     );
     println!(

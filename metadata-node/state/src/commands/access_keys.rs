@@ -6,17 +6,17 @@ use wmall_proto::identity::{MAX_SCOPES, Scope, User};
 use wmall_proto::rpc::Response;
 use wmall_proto::{ErrorCode, NodeName, RpcError};
 
-use crate::context::{CommandError, Context, Outcome, already_exists_error};
+use crate::context::{CommandError, CommandResult, Context, already_exists_error};
 use crate::txn::decode;
 use crate::{State, keys};
 
 /// Maximum number of keys per user, so that revoking the user can remove them in one step.
 const MAX_KEYS_PER_USER: usize = 256;
 
-pub(crate) type StoredKey = (AccessKey, Secret);
+pub(crate) type AccessKeyWithSecret = (AccessKey, Secret);
 
 impl Context<'_> {
-    pub(crate) fn create_key(&mut self, key: AccessKey, secret: Secret) -> Outcome {
+    pub(crate) fn create_access_key(&mut self, key: AccessKey, secret: Secret) -> CommandResult {
         if key.scopes.len() > MAX_SCOPES {
             let reason = format!("a key can have at most {MAX_SCOPES} scopes");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
@@ -40,7 +40,7 @@ impl Context<'_> {
 
         if self
             .txn
-            .get::<StoredKey>(&keys::access_key_record_key(&key.id))?
+            .get::<AccessKeyWithSecret>(&keys::access_key_record_key(&key.id))?
             .is_some()
         {
             return Err(already_exists_error(format!("access key {}", key.id)).into());
@@ -72,11 +72,11 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    pub(crate) fn remove_key(&mut self, id: &KeyId) -> Outcome {
+    pub(crate) fn remove_access_key(&mut self, id: &KeyId) -> CommandResult {
         let missing = || {
             RpcError::not_found(format!("access key {id}")).hint("`wmall key ls` lists the keys")
         };
-        let (key, _): StoredKey = self
+        let (key, _): AccessKeyWithSecret = self
             .txn
             .get(&keys::access_key_record_key(id))?
             .ok_or_else(missing)?;
@@ -98,11 +98,11 @@ impl Context<'_> {
             .keys_with_prefix(&keys::user_access_keys_prefix(user), MAX_KEYS_PER_USER)?
         {
             if let Some(id) = self.txn.get(&entry)? {
-                self.remove_key(&id)?;
+                self.remove_access_key(&id)?;
             }
         }
 
-        self.remove_rights_of(user)
+        self.remove_user_bucket_rights(user)
     }
 }
 
@@ -112,7 +112,7 @@ impl State {
         let Some(stored) = self.store.get(&keys::access_key_record_key(id))? else {
             return Ok(None);
         };
-        let (key, secret): StoredKey = decode(&stored)?;
+        let (key, secret): AccessKeyWithSecret = decode(&stored)?;
         if key.expires_ms.is_some_and(|at| at <= now_ms) || self.is_access_held()? {
             return Ok(None);
         }
@@ -130,7 +130,7 @@ impl State {
             .store
             .get(&keys::access_key_record_key(id))?
             .as_deref()
-            .map(decode::<StoredKey>)
+            .map(decode::<AccessKeyWithSecret>)
             .transpose()?;
         Ok(stored.map(|(key, _)| key.scopes).unwrap_or_default())
     }

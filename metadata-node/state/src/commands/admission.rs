@@ -23,7 +23,7 @@ const MAX_NODE_WEIGHT_MULTIPLE: u64 = 3;
 const DEFAULT_DISK_WEIGHT: u64 = 100;
 /// When the typical weight of the data nodes is computed, the `1 / OUTLIER_DIVISOR` of them with
 /// the highest weights are ignored as outliers.
-const OUTLIER_DIVISOR: usize = 4;
+const WEIGHT_OUTLIER_SHARE_DIVISOR: usize = 4;
 
 /// Typical weights among the other data nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub(crate) struct TypicalWeights {
 
 impl TypicalWeights {
     /// Computes the typical weights from the disks with non-zero weight on all nodes except `node`.
-    pub(crate) fn excluding(node: &NodeName, topology: &Topology) -> Self {
+    pub(crate) fn from_nodes_except(node: &NodeName, topology: &Topology) -> Self {
         let mut others: BTreeMap<&NodeName, (u64, u64)> = BTreeMap::new();
         for disk in topology
             .disks
@@ -90,7 +90,7 @@ impl TypicalWeights {
 fn max_without_outliers(values: impl Iterator<Item = u64>) -> Option<u64> {
     let mut values: Vec<u64> = values.collect();
     values.sort_unstable();
-    let outliers = values.len() / OUTLIER_DIVISOR;
+    let outliers = values.len() / WEIGHT_OUTLIER_SHARE_DIVISOR;
     values.iter().rev().nth(outliers).copied()
 }
 
@@ -124,7 +124,7 @@ pub(crate) fn new_zone_changes_slot_limit(
 
 /// Rejects a registration with no disks, duplicate disk names, or more disks than a node or the cluster may
 /// have. Call it before registering any of the disks.
-pub(crate) fn check_disks(
+pub(crate) fn check_registration_disks(
     registration: &Registration,
     topology: &Topology,
 ) -> Result<(), RpcError> {
@@ -183,7 +183,7 @@ pub(crate) fn configured_zone(node: &NodeInfo) -> &ZoneName {
 impl State {
     /// Rejects a registration with no disks, duplicate disk names, or too many disks.
     pub fn check_disks(&self, registration: &Registration) -> Result<(), RpcError> {
-        check_disks(registration, &self.read().topology)
+        check_registration_disks(registration, &self.read().topology)
     }
 }
 

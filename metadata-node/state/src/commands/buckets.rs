@@ -6,13 +6,13 @@ use wmall_proto::rpc::Response;
 use wmall_proto::{BucketName, ErrorCode, PoolId, PoolName, RpcError};
 
 use crate::command::Due;
-use crate::context::{CommandError, Context, Outcome, already_exists_error};
+use crate::context::{CommandError, CommandResult, Context, already_exists_error};
 use crate::keys;
 
 /// Maximum number of noncurrent versions deleted per step of a bucket removal. Each may release a whole file.
 const VERSIONS_PER_REMOVAL_STEP: usize = 256;
 /// Upper bound on how long clients cache a bucket's pool, in milliseconds.
-const POOL_CACHE_MS: u64 = 60_000;
+const MAX_CLIENT_POOL_CACHE_MS: u64 = 60_000;
 
 impl Context<'_> {
     pub(crate) fn create_bucket(
@@ -20,13 +20,13 @@ impl Context<'_> {
         name: BucketName,
         pool: &PoolName,
         rules: BucketRules,
-    ) -> Outcome {
+    ) -> CommandResult {
         let pool = self.derived.topology.pool_named(pool).ok_or_else(|| {
             RpcError::not_found(format!("pool named {pool}"))
                 .hint("`wmall pool ls` lists the pools")
         })?;
 
-        let created_ms = self.date_ms();
+        let created_ms = self.new_record_timestamp_ms();
         let bucket = Bucket {
             name,
             pool: pool.id,
@@ -63,7 +63,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    pub(crate) fn bucket(&self, name: &BucketName) -> Result<Bucket, CommandError> {
+    pub(crate) fn require_bucket(&self, name: &BucketName) -> Result<Bucket, CommandError> {
         let missing = || {
             RpcError::new(
                 ErrorCode::NotFound,
@@ -81,12 +81,13 @@ impl Context<'_> {
         name: &BucketName,
         pool: PoolId,
     ) -> Result<Bucket, CommandError> {
-        let bucket = self.bucket(name)?;
+        let bucket = self.require_bucket(name)?;
 
         // Also accept the bucket's previous pool for a while, so that an upload that began before
         // the bucket moved to another pool can still commit.
         let is_previous = |(previous, left_ms): (PoolId, u64)| {
-            previous == pool && left_ms + POOL_CACHE_MS >= self.derived.counters.fenced_before_ms
+            previous == pool
+                && left_ms + MAX_CLIENT_POOL_CACHE_MS >= self.derived.counters.fenced_before_ms
         };
         if bucket.pool == pool
             || self
@@ -102,8 +103,12 @@ impl Context<'_> {
     }
 
     /// Changes a bucket's rules. Others rely on the retention period, so it can only be extended.
-    pub(crate) fn change_bucket(&mut self, name: &BucketName, change: &BucketChange) -> Outcome {
-        let mut bucket = self.bucket(name)?;
+    pub(crate) fn change_bucket_rules(
+        &mut self,
+        name: &BucketName,
+        change: &BucketChange,
+    ) -> CommandResult {
+        let mut bucket = self.require_bucket(name)?;
         let rules = &mut bucket.rules;
         if change
             .retention_ms
@@ -122,15 +127,15 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    pub(crate) fn set_public(&mut self, name: &BucketName, public: bool) -> Outcome {
-        self.bucket(name)?;
+    pub(crate) fn set_bucket_public(&mut self, name: &BucketName, public: bool) -> CommandResult {
+        self.require_bucket(name)?;
         if public
             && self
                 .sharing_settings(name)?
                 .block
                 .is_some_and(|block| block.rejects_public)
         {
-            return Err(super::settings::public_access_blocked(name));
+            return Err(super::settings::public_access_blocked_error(name));
         }
 
         if public {
@@ -148,8 +153,8 @@ impl Context<'_> {
         name: &BucketName,
         replaces: Option<[u8; 32]>,
         keyring: &[u8],
-    ) -> Outcome {
-        let bucket = self.bucket(name)?;
+    ) -> CommandResult {
+        let bucket = self.require_bucket(name)?;
         let current = self.txn.get::<Vec<u8>>(&keys::keyring_key(name))?;
         if current.map(|bytes| blake3::hash(&bytes).into()) != replaces {
             let reason = format!("the keyring of bucket {name} has changed meanwhile");
@@ -171,8 +176,8 @@ impl Context<'_> {
 
     /// Removes a bucket that has no current objects. With `purge`, also deletes its noncurrent versions: the
     /// bucket is hidden immediately, and the versions are deleted in bounded steps.
-    pub(crate) fn remove_bucket(&mut self, name: &BucketName, purge: bool) -> Outcome {
-        let bucket = self.bucket(name)?;
+    pub(crate) fn remove_bucket(&mut self, name: &BucketName, purge: bool) -> CommandResult {
+        let bucket = self.require_bucket(name)?;
         if bucket.objects > 0 {
             let reason = format!("bucket {name} still contains {} objects", bucket.objects);
             return Err(RpcError::new(ErrorCode::NotEmpty, reason)
@@ -230,10 +235,14 @@ impl Context<'_> {
         at_ms: u64,
         name: &BucketName,
     ) -> Result<(), CommandError> {
-        let versions = self
-            .txn
-            .keys_with_prefix(&keys::bucket_trash_prefix(name), VERSIONS_PER_REMOVAL_STEP)?;
-        for (bucket, name, version) in versions.iter().filter_map(|key| keys::parse_trash(key)) {
+        let versions = self.txn.keys_with_prefix(
+            &keys::bucket_noncurrent_versions_prefix(name),
+            VERSIONS_PER_REMOVAL_STEP,
+        )?;
+        for (bucket, name, version) in versions
+            .iter()
+            .filter_map(|key| keys::parse_noncurrent_version_key(key))
+        {
             self.drop_version(&bucket, &name, version)?;
         }
 
@@ -242,8 +251,10 @@ impl Context<'_> {
             VERSIONS_PER_REMOVAL_STEP,
         )?;
         for key in &markers {
-            if let Some(((_, object, _), entry)) = keys::parse_trash(key).zip(self.txn.get(key)?) {
-                self.set_entry_listed(name, &object, entry, false)?;
+            if let Some(((_, object, _), entry)) =
+                keys::parse_noncurrent_version_key(key).zip(self.txn.get(key)?)
+            {
+                self.add_or_remove_history_entry(name, &object, entry, false)?;
                 self.txn
                     .remove(keys::null_version_number_key(name, &object));
             }

@@ -13,7 +13,7 @@ use wmall_proto::versions::{ObjectLock, Properties, VersionId, VersionRef};
 use wmall_proto::{BucketName, ChunkId, DiskId, ErrorCode, ObjectName, PoolId, RpcError, UploadId};
 
 use crate::command::{FileCommit, PromisedChunk};
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::derived::NO_EPOCH;
 use crate::keys;
 use crate::lists::StoredFile;
@@ -61,7 +61,7 @@ impl Context<'_> {
         mut file: FileCommit,
         chunks: Vec<PromisedChunk>,
         annotation: Option<(Purpose, Attributes)>,
-    ) -> Outcome {
+    ) -> CommandResult {
         self.check_upload_fence(&file.upload)?;
 
         // A commit that moves a file to another pool requires that the file still exists. Otherwise
@@ -113,7 +113,11 @@ impl Context<'_> {
             let bucket = self.require_bucket_in_pool(&place.0, file.pool)?;
             let is_charged =
                 |part: &&StagedPart| part.bucket.as_ref().is_some_and(|b| b.1 == bucket.made_at);
-            let staged: u64 = parts.iter().filter(is_charged).map(StagedPart::bytes).sum();
+            let staged: u64 = parts
+                .iter()
+                .filter(is_charged)
+                .map(StagedPart::total_chunk_bytes)
+                .sum();
             self.check_can_store_under_name(place, &file, annotation.as_ref(), staged + shared)?;
         }
 
@@ -137,10 +141,10 @@ impl Context<'_> {
         )?;
 
         if let Some((Purpose::Move { bucket, job }, _)) = annotation {
-            self.complete_move(&file.id, &pools_before, file.pool, bucket, job)?;
+            self.complete_file_move(&file.id, &pools_before, file.pool, bucket, job)?;
         } else if let Some(place) = &file.object {
             if !new_file {
-                self.forget_placement(&file.id, &self.bucket(&place.0)?)?;
+                self.reset_file_to_bucket_pool(&file.id, &self.require_bucket(&place.0)?)?;
             }
             self.store_under_name(place, &file, annotation, shared)?;
         }
@@ -160,7 +164,7 @@ impl Context<'_> {
         chunks: Vec<PromisedChunk>,
         annotation: (Purpose, Attributes),
         properties: Properties,
-    ) -> Outcome {
+    ) -> CommandResult {
         let (Some((bucket, name)), Purpose::Object | Purpose::Completion(_) | Purpose::Copy { .. }) =
             (file.object.clone(), annotation.0)
         else {
@@ -245,7 +249,7 @@ impl Context<'_> {
             attributes,
         )) = annotation
         {
-            return self.store_copy(
+            return self.store_mirrored_version(
                 place,
                 file,
                 origin,
@@ -315,13 +319,13 @@ impl Context<'_> {
 
         let mut stored = match before {
             Some(before) => {
-                self.drop_duplicate_lists(&parts, file.pool, new_in_pool)?;
+                self.drop_duplicate_chunk_lists(&parts, file.pool, new_in_pool)?;
                 before
             }
             None => {
                 self.derived.counters.files += 1;
                 let mut lists = parts;
-                lists.push(self.store_list(&rest));
+                lists.push(self.store_chunk_list(&rest));
                 let record = FileRecord {
                     size: file.size,
                     chunk_size: file.chunk_size,
@@ -329,7 +333,7 @@ impl Context<'_> {
                     pools: Vec::new(),
                     references: 0,
                     pin: Pin::None,
-                    created_ms: self.date_ms(),
+                    created_ms: self.new_record_timestamp_ms(),
                 };
                 StoredFile { record, lists }
             }
@@ -350,7 +354,7 @@ impl Context<'_> {
     /// Discards the chunk lists of the uploaded `parts`, because the file already exists with
     /// identical lists. If the file is new to `pool`, the chunk references that the parts added
     /// there are kept for the file. Otherwise they are released.
-    fn drop_duplicate_lists(
+    fn drop_duplicate_chunk_lists(
         &mut self,
         parts: &[u64],
         pool: PoolId,

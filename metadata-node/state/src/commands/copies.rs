@@ -14,23 +14,24 @@ use super::buckets::check_quota;
 use super::names::ObjectDisposition;
 use crate::command::FileCommit;
 use crate::context::{CommandError, Context, already_exists_error};
-use crate::history::{HistoryEntry, check_retention, highest_origin};
+use crate::history::{HistoryEntry, check_retention, highest_plausible_version_number};
 use crate::keys;
 
 impl Context<'_> {
     /// Returns the lowest origin (the original's time-based version number) that would make a
     /// mirror's copy the latest version of this name.
-    fn min_origin_for_latest(
+    fn min_version_number_to_become_latest(
         &self,
         bucket: &BucketName,
         name: &ObjectName,
     ) -> Result<u64, CommandError> {
         let key = keys::object_key(bucket, name);
         let latest = match self.txn.get::<ObjectRecord>(&key)? {
-            Some(current) => {
-                self.txn
-                    .number_above_history(bucket, name, self.txn.origin(&key, &current)?)?
-            }
+            Some(current) => self.txn.unused_version_number_above_history(
+                bucket,
+                name,
+                self.txn.original_version_number(&key, &current)?,
+            )?,
             None => self
                 .txn
                 .newest_history_entries(bucket, name, 1)?
@@ -50,7 +51,8 @@ impl Context<'_> {
         origin: u64,
         file: Option<FileId>,
     ) -> Result<bool, CommandError> {
-        if !(1..=highest_origin(self.date_ms())).contains(&origin) {
+        if !(1..=highest_plausible_version_number(self.new_record_timestamp_ms())).contains(&origin)
+        {
             let error = RpcError::new(
                 ErrorCode::OutOfBounds,
                 "the original is dated in the future",
@@ -61,8 +63,8 @@ impl Context<'_> {
             return Ok(true);
         }
 
-        let least = self.min_origin_for_latest(bucket, name)?;
-        if least > highest_origin(self.date_ms()) {
+        let least = self.min_version_number_to_become_latest(bucket, name)?;
+        if least > highest_plausible_version_number(self.new_record_timestamp_ms()) {
             let reason = format!(
                 "the version ids of {bucket}/{name} do not follow the clock, so a copy has no place among them"
             );
@@ -73,7 +75,7 @@ impl Context<'_> {
 
         let deleted = self
             .txn
-            .get::<TrashRecord>(&keys::trash_key(bucket, name, origin))?;
+            .get::<TrashRecord>(&keys::noncurrent_version_key(bucket, name, origin))?;
         if origin + 1 == least
             || self
                 .txn
@@ -96,7 +98,7 @@ impl Context<'_> {
         bucket: &BucketName,
         bytes: u64,
     ) -> Result<(), CommandError> {
-        let record = self.bucket(bucket)?;
+        let record = self.require_bucket(bucket)?;
         let entries = record.objects + record.trash + self.txn.bucket_history(bucket)?.markers;
         check_quota(bucket, "objects", entries + 1, record.rules.max_objects)?;
 
@@ -110,7 +112,7 @@ impl Context<'_> {
     }
 
     /// Stores a copy that [`Self::check_copy_version_number`] has accepted.
-    pub(super) fn store_copy(
+    pub(super) fn store_mirrored_version(
         &mut self,
         place: &(BucketName, ObjectName),
         file: &FileCommit,
@@ -124,7 +126,8 @@ impl Context<'_> {
         } else {
             let key = keys::object_key(bucket, name);
             self.set_name_target(place, file.id, file.size, shared)?;
-            self.txn.put(keys::origin_key(&key), &origin);
+            self.txn
+                .put(keys::original_version_number_key(&key), &origin);
             key
         };
 
@@ -142,7 +145,7 @@ impl Context<'_> {
         file: &FileCommit,
         origin: u64,
     ) -> Result<Vec<u8>, CommandError> {
-        let is_latest = origin >= self.min_origin_for_latest(bucket, name)?;
+        let is_latest = origin >= self.min_version_number_to_become_latest(bucket, name)?;
         if is_latest {
             self.make_noncurrent(bucket, name)?;
         }
@@ -156,22 +159,23 @@ impl Context<'_> {
         let object = ObjectRecord {
             file: file.id,
             size: file.size,
-            modified_ms: self.date_ms(),
+            modified_ms: self.new_record_timestamp_ms(),
         };
         let kept = TrashRecord {
             object,
-            removed_ms: self.date_ms(),
+            removed_ms: self.new_record_timestamp_ms(),
             due_ms: KEPT_MS,
         };
-        let mut record = self.bucket(bucket)?;
-        let key = self.add_version(&mut record, name, id, &kept, ObjectDisposition::Kept)?;
+        let mut record = self.require_bucket(bucket)?;
+        let key =
+            self.add_removed_version(&mut record, name, id, &kept, ObjectDisposition::Kept)?;
         self.txn.put(keys::bucket_key(bucket), &record);
-        self.label_version(bucket, &key, id)?;
+        self.assign_id_and_retention_to_version(bucket, &key, id)?;
 
         if !is_latest {
             return Ok(key);
         }
-        self.promote_newest(bucket, name)?;
+        self.make_newest_version_current(bucket, name)?;
         Ok(keys::object_key(bucket, name))
     }
 
@@ -189,13 +193,13 @@ impl Context<'_> {
     }
 
     /// Inserts a mirror's copy of a delete marker as version `origin`.
-    pub(super) fn copy_marker(
+    pub(super) fn store_mirrored_delete_marker(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
         origin: u64,
     ) -> Result<VersionOutcome, CommandError> {
-        let record = self.bucket(bucket)?;
+        let record = self.require_bucket(bucket)?;
         if !self.txn.versioning(bucket)?.is_enabled() {
             let reason = format!("bucket {bucket} does not have versioning enabled");
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).into());
@@ -217,9 +221,9 @@ impl Context<'_> {
         let entry = HistoryEntry {
             number: origin,
             id,
-            marker_ms: Some(self.date_ms()),
+            marker_ms: Some(self.new_record_timestamp_ms()),
         };
-        self.set_entry_listed(bucket, name, entry, true)?;
+        self.add_or_remove_history_entry(bucket, name, entry, true)?;
         Ok(VersionOutcome {
             id: Some(id),
             is_marker: true,

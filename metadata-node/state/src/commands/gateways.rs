@@ -4,14 +4,18 @@ use wmall_kv::StoreError;
 use wmall_proto::rpc::Response;
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
-use crate::context::{Context, Outcome};
+use crate::context::{CommandResult, Context};
 use crate::txn::decode;
 use crate::{State, keys};
 
 const MAX_GATEWAYS: usize = 1024;
 
 impl Context<'_> {
-    pub(crate) fn set_gateway(&mut self, name: &NodeName, is_running: bool) -> Outcome {
+    pub(crate) fn set_gateway_expected_running(
+        &mut self,
+        name: &NodeName,
+        is_running: bool,
+    ) -> CommandResult {
         if !is_running {
             self.txn.remove(keys::gateway_key(name));
         } else if self

@@ -14,16 +14,16 @@ use wmall_proto::rpc::Response;
 use wmall_proto::{ChunkId, DiskId, FileId, PoolId, UploadId};
 
 use crate::command::{CondemnedChunk, Due};
-use crate::context::{Context, Outcome};
+use crate::context::{CommandResult, Context};
 use crate::derived::Derived;
 use crate::file_pools::PoolByBucket;
-use crate::lists::{StoredFile, list_lengths};
+use crate::lists::{StoredFile, chunk_list_lengths};
 use crate::txn::decode;
 use crate::{State, keys};
 
 impl Context<'_> {
     /// Removes expired items. Skips any that are not yet due or no longer scheduled for the given time.
-    pub(crate) fn remove_expired_items(&mut self, items: Vec<(u64, Due)>) -> Outcome {
+    pub(crate) fn remove_expired_items(&mut self, items: Vec<(u64, Due)>) -> CommandResult {
         for (at_ms, what) in items {
             if at_ms > self.now_ms
                 || self
@@ -47,7 +47,7 @@ impl Context<'_> {
                     };
                     file.record.pin = Pin::None;
                     self.txn.put(key, &file);
-                    self.release_if_unused(&id)?;
+                    self.release_file_if_unused(&id)?;
                 }
             }
         }
@@ -69,11 +69,11 @@ impl Context<'_> {
 
         file.record.references = file.record.references.saturating_add_signed(change);
         self.txn.put(key, &file);
-        self.release_if_unused(id)
+        self.release_file_if_unused(id)
     }
 
     /// Removes a file and releases its chunk lists if it has no references and no pin.
-    pub(crate) fn release_if_unused(&mut self, id: &FileId) -> Result<(), StoreError> {
+    pub(crate) fn release_file_if_unused(&mut self, id: &FileId) -> Result<(), StoreError> {
         let key = keys::file_key(id);
         let Some(stored) = self.txn.get::<StoredFile>(&key)? else {
             return Ok(());
@@ -93,7 +93,7 @@ impl Context<'_> {
         }
         lower(&mut self.derived.counters.files, 1);
 
-        for (&list, chunks) in stored.lists.iter().zip(list_lengths(file)) {
+        for (&list, chunks) in stored.lists.iter().zip(chunk_list_lengths(file)) {
             self.discard_chunk_list(list, chunks, &file.pools)?;
         }
         Ok(())
@@ -137,7 +137,7 @@ impl Context<'_> {
     }
 
     /// Clears a chunk's condemned state, if set. Called when the chunk is referenced again or deleted.
-    pub(crate) fn clear_condemned(
+    pub(crate) fn clear_chunk_deletion_mark(
         &mut self,
         pool: PoolId,
         chunk: &ChunkId,
@@ -155,7 +155,7 @@ impl Context<'_> {
     /// Deletes unreferenced chunks. Skips a chunk that has been referenced again since the leader
     /// selected it, even if it is now unreferenced once more. Does nothing while deletion is
     /// suspended.
-    pub(crate) fn delete_chunks(&mut self, chunks: &[CondemnedChunk]) -> Outcome {
+    pub(crate) fn delete_chunks(&mut self, chunks: &[CondemnedChunk]) -> CommandResult {
         if self.derived.counters.deletion_held {
             return Ok(Response::Done);
         }
@@ -177,7 +177,7 @@ impl Context<'_> {
                 self.close_ticket(disk, group, &chunk, |_| true)?;
             }
 
-            self.clear_condemned(pool, &chunk, &mut record);
+            self.clear_chunk_deletion_mark(pool, &chunk, &mut record);
             let count = self.derived.groups.entry(group).or_insert(0);
             lower(count, 1);
             let count = *count;
@@ -187,7 +187,7 @@ impl Context<'_> {
             lower(&mut counters.chunks, 1);
             lower(&mut counters.bytes, u64::from(record.length));
 
-            self.txn.remove(keys::digests_key(pool, &chunk));
+            self.txn.remove(keys::shard_digests_key(pool, &chunk));
             self.txn.remove(key);
             self.feed.push(FeedItem::Deleted(PoolChunk { pool, chunk }));
         }
@@ -197,7 +197,7 @@ impl Context<'_> {
 
     /// Advances the upload fence to `before_ms`. The fence never moves back, and stays put while deletion is
     /// suspended.
-    pub(crate) fn fence_uploads(&mut self, before_ms: u64) -> Outcome {
+    pub(crate) fn advance_upload_fence(&mut self, before_ms: u64) -> CommandResult {
         let counters = &mut self.derived.counters;
         if !counters.deletion_held && before_ms > counters.fenced_before_ms {
             counters.fenced_before_ms = before_ms;
@@ -232,7 +232,7 @@ impl State {
             .store
             .scan(keys::CONDEMNED_CHUNKS_PREFIX, None, limit)?
         {
-            let Some((since, pool, chunk)) = keys::parse_condemned(&key) else {
+            let Some((since, pool, chunk)) = keys::parse_condemned_chunk_key(&key) else {
                 continue;
             };
             if since > up_to_ms {
@@ -256,7 +256,7 @@ impl State {
         let page = self.store.scan(keys::UPLOAD_PARTS_PREFIX, None, limit)?;
         let parts = page
             .iter()
-            .filter_map(|(key, _)| keys::parse_upload_part(key));
+            .filter_map(|(key, _)| keys::parse_upload_part_key(key));
         Ok(parts
             .take_while(|(upload, ..)| upload.started_ms() < before)
             .collect())

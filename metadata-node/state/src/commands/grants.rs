@@ -12,12 +12,12 @@ use wmall_proto::rpc::Response;
 use wmall_proto::{BucketName, FileId};
 
 use super::multipart::StoredMultipart;
-use crate::context::{Context, Outcome};
+use crate::context::{CommandResult, Context};
 use crate::keys;
 
 /// Key prefixes of the records that refer to a file, in scan order: parts, objects and noncurrent
 /// versions.
-const REFERRER_PREFIXES: [u8; 3] = *b"Pox";
+const FILE_REFERRER_KEY_PREFIXES: [u8; 3] = *b"Pox";
 /// Maximum number of records indexed per step.
 const RECORDS_PER_INDEXING_STEP: usize = 1000;
 
@@ -39,7 +39,7 @@ impl Context<'_> {
         self.txn.get(keys::GRANT_POLICY_KEY)
     }
 
-    pub(crate) fn set_grant_enforcement(&mut self, is_wanted: bool) -> Outcome {
+    pub(crate) fn set_grant_enforcement(&mut self, is_wanted: bool) -> CommandResult {
         if is_wanted {
             self.start_reference_index()?;
         }
@@ -66,7 +66,7 @@ impl Context<'_> {
                     is_wanted: false,
                     secret: None,
                     epoch: 0,
-                    cursor: Some(REFERRER_PREFIXES[..1].to_vec()),
+                    cursor: Some(FILE_REFERRER_KEY_PREFIXES[..1].to_vec()),
                 },
             );
         }
@@ -97,7 +97,7 @@ impl Context<'_> {
     /// Updates the index of references to `file`, if that index is maintained. `owner` is the
     /// database key of the referring object, version or part. The reference is added if `exists` is
     /// true, and removed otherwise.
-    pub(crate) fn index_reference(
+    pub(crate) fn update_file_reference_index(
         &mut self,
         bucket: &BucketName,
         owner: &[u8],
@@ -127,7 +127,7 @@ impl Context<'_> {
             Some(b'x') => keys::parse_bucket_name(key)
                 .zip(self.txn.get::<TrashRecord>(key)?.map(|old| old.object.file)),
             _ => {
-                let upload = keys::upload_of_part(key)
+                let upload = keys::upload_id_from_part_key(key)
                     .map(|id| self.txn.get::<StoredMultipart>(&keys::multipart_key(&id)));
                 let bucket = upload.transpose()?.flatten().map(|upload| upload.place.0);
                 bucket.zip(self.txn.get::<Part>(key)?.map(|part| part.file))
@@ -138,7 +138,7 @@ impl Context<'_> {
     /// Sets the secret for read grants if there is none. Then adds the next batch of objects,
     /// versions and parts to the index of file references, which lacks those stored before indexing
     /// began.
-    pub(crate) fn prepare_grants(&mut self, random: &Secret) -> Outcome {
+    pub(crate) fn prepare_grants(&mut self, random: &Secret) -> CommandResult {
         let Some(mut policy) = self.grant_policy()? else {
             return Ok(Response::Done);
         };
@@ -151,12 +151,12 @@ impl Context<'_> {
                 .keys_with_prefix_after(&after[..1], Some(&after), left)?;
             for owner in &owners {
                 if let Some((bucket, file)) = self.bucket_and_file_of_record(owner)? {
-                    self.index_reference(&bucket, owner, &file, true)?;
+                    self.update_file_reference_index(&bucket, owner, &file, true)?;
                 }
             }
 
             left -= owners.len();
-            let next_kind = REFERRER_PREFIXES
+            let next_kind = FILE_REFERRER_KEY_PREFIXES
                 .into_iter()
                 .find(|kind| *kind > after[0])
                 .map(|kind| vec![kind]);

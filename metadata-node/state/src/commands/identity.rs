@@ -10,16 +10,16 @@ use wmall_proto::rpc::Response;
 use wmall_proto::topology::MAX_REVOKED;
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::recent::ChangedPart;
 use crate::txn::decode;
 use crate::{State, keys};
 
 /// Maximum number of unexpired join tokens.
-const MAX_TOKENS: usize = 1024;
+const MAX_JOIN_TOKENS: usize = 1024;
 
 impl Context<'_> {
-    pub(crate) fn create_token(&mut self, token: TokenRecord) -> Outcome {
+    pub(crate) fn create_token(&mut self, token: TokenRecord) -> CommandResult {
         if self.derived.join_tokens.contains_key(&token.id) {
             return Err(RpcError::new(
                 ErrorCode::AlreadyExists,
@@ -36,9 +36,9 @@ impl Context<'_> {
             .filter(|t| t.expires_ms <= now)
             .map(|t| t.id);
         let expired: Vec<TokenId> = expired.collect();
-        if self.derived.join_tokens.len() - expired.len() >= MAX_TOKENS {
+        if self.derived.join_tokens.len() - expired.len() >= MAX_JOIN_TOKENS {
             let reason =
-                format!("the limit of {MAX_TOKENS} unexpired join tokens has been reached");
+                format!("the limit of {MAX_JOIN_TOKENS} unexpired join tokens has been reached");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason)
                 .hint("remove one with `wmall node token rm`")
                 .into());
@@ -58,7 +58,7 @@ impl Context<'_> {
         self.derived.join_tokens.remove(&id);
     }
 
-    pub(crate) fn drop_token(&mut self, id: TokenId) -> Outcome {
+    pub(crate) fn drop_token(&mut self, id: TokenId) -> CommandResult {
         if !self.derived.join_tokens.contains_key(&id) {
             return Err(RpcError::not_found(format!("token {id}"))
                 .hint("`wmall node token ls` lists the tokens")
@@ -70,7 +70,12 @@ impl Context<'_> {
 
     /// Redeems a single-use join token. A retry with the same name and key succeeds, since the response may
     /// have been lost.
-    pub(crate) fn use_token(&mut self, id: TokenId, name: NodeName, key: [u8; 32]) -> Outcome {
+    pub(crate) fn redeem_join_token(
+        &mut self,
+        id: TokenId,
+        name: NodeName,
+        key: [u8; 32],
+    ) -> CommandResult {
         let bad = |why: String| {
             RpcError::new(ErrorCode::BadToken, why)
                 .hint("ask an operator to create a new token with `wmall node token create`")
@@ -185,7 +190,7 @@ impl Context<'_> {
 
     /// Returns the roles in which a name is known, from registrations, joins, tokens, scopes, audited actions
     /// and revocations.
-    fn roles_of(&self, name: &NodeName) -> Result<Vec<Role>, StoreError> {
+    fn known_roles_of_name(&self, name: &NodeName) -> Result<Vec<Role>, StoreError> {
         let mut roles = Vec::new();
         for &role in Role::EVERY {
             let actor = Actor {
@@ -235,7 +240,7 @@ impl Context<'_> {
 
     /// Returns the only role in which `name` is known. Fails if there is none or more than one.
     fn only_role_of(&self, name: &NodeName) -> Result<Role, CommandError> {
-        match self.roles_of(name)?.as_slice() {
+        match self.known_roles_of_name(name)?.as_slice() {
             [role] => Ok(*role),
             [] => Err(RpcError::not_found(format!("known node, user or operator named {name}"))
                 .hint(
@@ -257,12 +262,12 @@ impl Context<'_> {
     ///
     /// A metadata node can issue itself a new certificate, so its name is revoked permanently. With an
     /// explicit `role`, the principal need not be known, since certificates can be issued offline.
-    pub(crate) fn revoke(
+    pub(crate) fn revoke_certificates(
         &mut self,
         name: NodeName,
         role: Option<Role>,
         by: Option<Actor>,
-    ) -> Outcome {
+    ) -> CommandResult {
         let role = match role {
             Some(role) => role,
             None => self.only_role_of(&name)?,
@@ -335,7 +340,7 @@ impl Context<'_> {
 
         match role {
             Role::Client | Role::Validator => self.remove_user_keys_and_rights(&actor.name)?,
-            Role::Gateway => _ = self.set_gateway(&actor.name, false)?,
+            Role::Gateway => _ = self.set_gateway_expected_running(&actor.name, false)?,
             Role::Metadata | Role::Data | Role::Admin | Role::Viewer => {}
         }
 
@@ -360,11 +365,11 @@ impl Context<'_> {
         Ok(Response::Revoked(actor))
     }
 
-    pub(crate) fn set_scopes(&mut self, user: User) -> Outcome {
+    pub(crate) fn set_scopes(&mut self, user: User) -> CommandResult {
         match user.scopes.len() {
             0 => {
                 self.txn.remove(keys::user_key(&user.name));
-                self.remove_rights_of(&user.name)?;
+                self.remove_user_bucket_rights(&user.name)?;
             }
             1..=MAX_SCOPES => self.txn.put(keys::user_key(&user.name), &user),
             many => {

@@ -9,11 +9,11 @@ use wmall_proto::{BucketName, ErrorCode, FileId, RpcError};
 use super::buckets::check_quota;
 use super::names::ObjectDisposition;
 use crate::command::Due;
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::keys;
 
 impl Context<'_> {
-    pub(crate) fn import(&mut self, file: FileId, reference: Reference) -> Outcome {
+    pub(crate) fn import(&mut self, file: FileId, reference: Reference) -> CommandResult {
         let (mut stored, file_key) = self.file_record_and_key(&file)?;
         let size = stored.record.size;
 
@@ -82,7 +82,7 @@ impl Context<'_> {
                     size,
                     modified_ms,
                 };
-                self.add_version(
+                self.add_removed_version(
                     &mut record,
                     &name,
                     VersionId::Null,
@@ -117,7 +117,7 @@ impl Context<'_> {
         id: &FileId,
         file: &FileRecord,
     ) -> Result<Bucket, CommandError> {
-        let bucket = self.bucket(name)?;
+        let bucket = self.require_bucket(name)?;
         if !file.pools.contains(&bucket.pool) {
             return Err(
                 RpcError::not_found(format!("file {id} in the pool of bucket {name}")).into(),

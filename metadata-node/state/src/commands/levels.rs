@@ -5,7 +5,7 @@ use wmall_proto::rpc::{NameCommand, Registration, Response};
 use wmall_proto::versions::{MAX_TAGS, VersionChange, check_tags};
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
-use crate::context::{Context, Outcome};
+use crate::context::{CommandResult, Context};
 use crate::{Derived, State};
 
 impl Context<'_> {
@@ -29,7 +29,7 @@ impl Context<'_> {
 
     /// Raises the feature level if every data node supports it. A node that is down is checked by its last
     /// registration, since it must be able to rejoin.
-    pub(crate) fn raise_feature_level(&mut self, level: u32) -> Outcome {
+    pub(crate) fn raise_feature_level(&mut self, level: u32) -> CommandResult {
         let present = self.derived.counters.feature_level;
         if level == present {
             return Ok(Response::Done);

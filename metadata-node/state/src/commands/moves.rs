@@ -18,14 +18,14 @@ use wmall_proto::topology::{DiskInfo, MAX_MOVING, Topology};
 
 use crate::apply::placement_groups_of_disk;
 use crate::command::SlotMove;
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::keys;
 use crate::recent::ChangedPart;
 
 impl Context<'_> {
     /// Moves slots to other disks. Skips a move whose replica set has changed since it was planned; the next
     /// plan will use the current one.
-    pub(crate) fn move_slots(&mut self, moves: &[SlotMove]) -> Outcome {
+    pub(crate) fn move_slots(&mut self, moves: &[SlotMove]) -> CommandResult {
         let mut moved: BTreeMap<Reason, u64> = BTreeMap::new();
         let rows = self
             .derived
@@ -49,7 +49,7 @@ impl Context<'_> {
         }
 
         for (reason, slots) in moved {
-            self.emit_moves(reason, slots);
+            self.emit_slot_move_event(reason, slots);
         }
         Ok(Response::Done)
     }
@@ -167,7 +167,7 @@ impl Context<'_> {
         self.count_completed_move(disk);
         sources
             .iter()
-            .try_for_each(|source| self.release_source(group, source.disk))
+            .try_for_each(|source| self.release_move_source_disk(group, source.disk))
     }
 
     /// Completes the moves that were held back while deletion was suspended.
@@ -190,7 +190,7 @@ impl Context<'_> {
 
     /// Releases a source from a placement group: closes its tickets and tells it, through the commit feed, to
     /// drop its pieces.
-    fn release_source(&mut self, group: PgKey, disk: DiskId) -> Result<(), CommandError> {
+    fn release_move_source_disk(&mut self, group: PgKey, disk: DiskId) -> Result<(), CommandError> {
         self.drop_tickets(group, disk)?;
 
         let bits = self
@@ -219,7 +219,7 @@ impl Context<'_> {
 
     /// For every slot that is moving away from `disk`, stops counting the pieces on the slot's
     /// previous disks (its sources) towards redundancy.
-    pub(crate) fn distrust_source(&mut self, disk: DiskId) {
+    pub(crate) fn distrust_move_sources(&mut self, disk: DiskId) {
         let topology = self.derived.topology.clone();
         for (&pool, table) in &topology.pools {
             for (number, row) in table.rows.iter().enumerate() {
@@ -250,7 +250,11 @@ impl Context<'_> {
     }
 
     /// Records disks that the leader found to be down or up again, and logs an event for each change.
-    pub(crate) fn record_disks(&mut self, down: &[DiskId], back: &[DiskId]) -> Outcome {
+    pub(crate) fn record_disks_down_or_up(
+        &mut self,
+        down: &[DiskId],
+        back: &[DiskId],
+    ) -> CommandResult {
         let now = self.now_ms;
         for &disk in down {
             if self.change_disk(disk, |d| d.down_since_ms = d.down_since_ms.or(Some(now))) {
@@ -311,7 +315,7 @@ impl Context<'_> {
             .txn
             .keys_between(&keys::disk_tickets_prefix(disk), &low, &high)?
         {
-            if let Some((.., chunk)) = keys::parse_ticket(&key) {
+            if let Some((.., chunk)) = keys::parse_ticket_key(&key) {
                 self.close_ticket(disk, group, &chunk, |_| true)?;
             }
         }
@@ -320,7 +324,7 @@ impl Context<'_> {
 
     /// Marks a disk's clean slots as unverified, so that it rechecks their pieces. Slots that are already
     /// dirty keep their mark.
-    pub(crate) fn mark_unverified(&mut self, disk: DiskId) {
+    pub(crate) fn mark_disk_slots_unverified(&mut self, disk: DiskId) {
         let groups = clean_groups(&self.derived.topology, disk);
         if !groups.is_empty() {
             self.emit_event(EventKind::DiskUnvouched {
@@ -330,13 +334,13 @@ impl Context<'_> {
         }
 
         for group in groups {
-            self.set_dirty(group, disk, Some(UNVERIFIED));
+            self.set_slot_dirty_mark(group, disk, Some(UNVERIFIED));
         }
-        self.distrust_source(disk);
+        self.distrust_move_sources(disk);
     }
 
     /// Marks all slots of a disk dirty as of this entry.
-    pub(crate) fn mark_all_dirty(&mut self, disk: DiskId) {
+    pub(crate) fn mark_disk_slots_dirty(&mut self, disk: DiskId) {
         let groups: Vec<PgKey> = placement_groups_of_disk(&self.derived.topology, disk);
         if !groups.is_empty() {
             self.emit_event(EventKind::DiskUnvouched {
@@ -346,9 +350,9 @@ impl Context<'_> {
         }
 
         for group in groups {
-            self.set_dirty(group, disk, Some(self.index));
+            self.set_slot_dirty_mark(group, disk, Some(self.index));
         }
-        self.distrust_source(disk);
+        self.distrust_move_sources(disk);
     }
 }
 

@@ -12,7 +12,7 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError, UploadId};
 
 use super::buckets::check_quota;
 use crate::command::{Due, FileCommit};
-use crate::context::{CommandError, Context, Outcome, already_exists_error};
+use crate::context::{CommandError, CommandResult, Context, already_exists_error};
 use crate::keys;
 
 /// Maximum number of unfinished uploads per bucket. Their records count towards no quota.
@@ -63,8 +63,8 @@ impl Context<'_> {
         place: BucketAndName,
         id: &UploadId,
         attributes: Attributes,
-    ) -> Outcome {
-        let made_at = self.bucket(&place.0)?.made_at;
+    ) -> CommandResult {
+        let made_at = self.require_bucket(&place.0)?.made_at;
         if self
             .txn
             .get::<StoredMultipart>(&keys::multipart_key(id))?
@@ -116,7 +116,7 @@ impl Context<'_> {
     ) -> Result<StoredMultipart, CommandError> {
         Ok(StoredMultipart::require_unfinished(
             self.txn.get(&keys::multipart_key(id))?,
-            &self.bucket(bucket)?,
+            &self.require_bucket(bucket)?,
             name,
             id,
         )?)
@@ -136,7 +136,7 @@ impl Context<'_> {
         }
         self.require_unfinished_multipart(place, id)?;
 
-        let bucket = self.bucket(&place.0)?;
+        let bucket = self.require_bucket(&place.0)?;
         let replaced = self
             .txn
             .get::<Part>(&keys::multipart_part_key(id, number))?;
@@ -170,22 +170,22 @@ impl Context<'_> {
         if let Some(replaced) = self.txn.get::<Part>(&key)? {
             bytes -= replaced.size;
             self.adjust_file_reference_count(&replaced.file, -1)?;
-            self.index_reference(&place.0, &key, &replaced.file, false)?;
+            self.update_file_reference_index(&place.0, &key, &replaced.file, false)?;
         }
 
-        self.index_reference(&place.0, &key, &file.id, true)?;
+        self.update_file_reference_index(&place.0, &key, &file.id, true)?;
         self.txn.put(
             key,
             &Part {
                 number,
                 file: file.id,
                 size: file.size,
-                modified_ms: self.date_ms(),
+                modified_ms: self.new_record_timestamp_ms(),
                 attributes,
             },
         );
 
-        self.charge_multipart(&mut upload, bytes)?;
+        self.set_multipart_quota_charge(&mut upload, bytes)?;
         self.store_multipart_with_expiry(id, upload, MULTIPART_EXPIRY_MS);
         Ok(())
     }
@@ -203,7 +203,7 @@ impl Context<'_> {
             &upload.place.1,
             id,
         ));
-        self.charge_multipart(&mut upload, 0)?;
+        self.set_multipart_quota_charge(&mut upload, 0)?;
 
         let parts = self
             .txn
@@ -227,7 +227,7 @@ impl Context<'_> {
         for key in parts {
             if let Some(part) = self.txn.get::<Part>(&key)? {
                 self.adjust_file_reference_count(&part.file, -1)?;
-                self.index_reference(&bucket, &key, &part.file, false)?;
+                self.update_file_reference_index(&bucket, &key, &part.file, false)?;
             }
             self.txn.remove(key);
         }
@@ -235,7 +235,7 @@ impl Context<'_> {
     }
 
     /// Sets the bytes that an upload charges to its bucket, unless that bucket has been removed.
-    fn charge_multipart(
+    fn set_multipart_quota_charge(
         &mut self,
         upload: &mut StoredMultipart,
         bytes: u64,

@@ -13,7 +13,7 @@ use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError};
 
 use super::buckets::check_quota;
 use crate::command::Due;
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::history::{HistoryEntry, VersionLabels, check_retention};
 use crate::keys;
 use crate::lists::StoredFile;
@@ -34,7 +34,7 @@ pub(crate) enum ObjectDisposition {
 }
 
 impl Context<'_> {
-    pub(crate) fn apply_name_command(&mut self, command: NameCommand) -> Outcome {
+    pub(crate) fn apply_name_command(&mut self, command: NameCommand) -> CommandResult {
         match command {
             NameCommand::Remove {
                 bucket,
@@ -48,13 +48,13 @@ impl Context<'_> {
                 bucket,
                 name,
                 version,
-            } => self.restore_name(&bucket, &name, version),
-            NameCommand::Unpin { file, purge } => self.unpin(&file, purge),
+            } => self.restore_removed_object(&bucket, &name, version),
+            NameCommand::Unpin { file, purge } => self.unpin_file(&file, purge),
             NameCommand::Version(version, change) => Ok(Response::Version(
                 None,
                 self.change_version(&version, change)?,
             )),
-            NameCommand::Repin(file) => self.repin(&file),
+            NameCommand::Repin(file) => self.restore_file_pin(&file),
             NameCommand::Purge { bucket, versions } => self.purge_versions(&bucket, &versions),
             NameCommand::Import { file, reference } => self.import(file, reference),
             NameCommand::BeginMultipart(bucket, name, id, attributes) => {
@@ -77,13 +77,13 @@ impl Context<'_> {
         size: u64,
         (counted_objects, counted_bytes): (u64, u64),
     ) -> Result<(), CommandError> {
-        let record = self.bucket(bucket)?;
+        let record = self.require_bucket(bucket)?;
         let before: Option<ObjectRecord> = self.txn.get(&keys::object_key(bucket, name))?;
         check_condition(bucket, name, before.as_ref(), condition)?;
         if let Some(old) = before.as_ref().filter(|o| o.file != *file) {
             check_retention(&record, name, old, self.now_ms)?;
         }
-        self.check_replaced_entry(bucket, name)?;
+        self.check_replaced_version_not_retained(bucket, name)?;
 
         // The name's current target stays in the bucket as a noncurrent version, unless it is the same file.
         let is_unversioned = self.txn.versioning(bucket)? == Versioning::Off;
@@ -117,7 +117,7 @@ impl Context<'_> {
             .as_ref()
             != Some(attributes)
         {
-            check_retention(&self.bucket(bucket)?, name, &object, self.now_ms)?;
+            check_retention(&self.require_bucket(bucket)?, name, &object, self.now_ms)?;
         }
         Ok(())
     }
@@ -131,10 +131,14 @@ impl Context<'_> {
     ) -> Result<(), CommandError> {
         self.txn
             .rename::<Attributes>(keys::attributes_key(from), to.map(keys::attributes_key))?;
-        self.txn
-            .rename::<VersionLabels>(keys::labels_key(from), to.map(keys::labels_key))?;
-        self.txn
-            .rename::<u64>(keys::origin_key(from), to.map(keys::origin_key))?;
+        self.txn.rename::<VersionLabels>(
+            keys::version_labels_key(from),
+            to.map(keys::version_labels_key),
+        )?;
+        self.txn.rename::<u64>(
+            keys::original_version_number_key(from),
+            to.map(keys::original_version_number_key),
+        )?;
         Ok(self
             .txn
             .rename::<Vec<u8>>(keys::part_layout_key(from), to.map(keys::part_layout_key))?)
@@ -147,11 +151,11 @@ impl Context<'_> {
         }
 
         let labels = VersionLabels {
-            tags: self.txn.labels(from)?.tags,
-            ..self.txn.labels(to)?
+            tags: self.txn.version_labels(from)?.tags,
+            ..self.txn.version_labels(to)?
         };
         self.txn
-            .put_or_remove_default(keys::labels_key(to), &labels)?;
+            .put_or_remove_default(keys::version_labels_key(to), &labels)?;
 
         let parts: Vec<u8> = self
             .txn
@@ -175,15 +179,16 @@ impl Context<'_> {
         let object = ObjectRecord {
             file,
             size,
-            modified_ms: self.date_ms(),
+            modified_ms: self.new_record_timestamp_ms(),
         };
 
         let mut is_same = false;
         if let Some(old) = self.txn.get::<ObjectRecord>(&key)? {
-            let fate = self.disposition_of_replaced(bucket, name, shared)?;
+            let fate = self.disposition_of_replaced_object(bucket, name, shared)?;
             is_same = old.file == file;
             if is_same && fate != ObjectDisposition::Kept {
-                self.txn.rename::<u64>(keys::origin_key(&key), None)?;
+                self.txn
+                    .rename::<u64>(keys::original_version_number_key(&key), None)?;
                 self.txn.put(key, &object);
                 return Ok(());
             }
@@ -191,23 +196,26 @@ impl Context<'_> {
         }
 
         self.insert_current_object(bucket, name, &object)?;
-        self.label_new_object(bucket, name)?;
+        self.assign_id_and_retention_to_new_object(bucket, name)?;
         // Rewriting the same content keeps the attributes, as it does without versioning, unless
         // the write supplies new ones.
         if is_same && let Some(previous) = self.txn.newest_history_entries(bucket, name, 1)?.pop() {
-            self.copy_attributes(&keys::trash_key(bucket, name, previous.number), &key)?;
+            self.copy_attributes(
+                &keys::noncurrent_version_key(bucket, name, previous.number),
+                &key,
+            )?;
         }
         Ok(())
     }
 
-    fn disposition_of_replaced(
+    fn disposition_of_replaced_object(
         &self,
         bucket: &BucketName,
         name: &ObjectName,
         shared: u64,
     ) -> Result<ObjectDisposition, CommandError> {
         let is_kept = self.txn.versioning(bucket)?.is_enabled()
-            || self.txn.labels(&keys::object_key(bucket, name))?.id != VersionId::Null;
+            || self.txn.version_labels(&keys::object_key(bucket, name))?.id != VersionId::Null;
         Ok(if is_kept {
             ObjectDisposition::Kept
         } else {
@@ -224,13 +232,13 @@ impl Context<'_> {
         object: &ObjectRecord,
     ) -> Result<(), CommandError> {
         let key = keys::object_key(bucket, name);
-        let mut record = self.bucket(bucket)?;
+        let mut record = self.require_bucket(bucket)?;
         record.objects += 1;
         record.bytes += object.size;
         self.derived.counters.objects += 1;
 
         self.adjust_file_reference_count(&object.file, 1)?;
-        self.index_reference(bucket, &key, &object.file, true)?;
+        self.update_file_reference_index(bucket, &key, &object.file, true)?;
         self.txn.put(keys::bucket_key(bucket), &record);
         self.txn.put(key, object);
         Ok(())
@@ -246,9 +254,9 @@ impl Context<'_> {
         fate: ObjectDisposition,
     ) -> Result<(), CommandError> {
         let key = keys::object_key(bucket, name);
-        let mut record = self.bucket(bucket)?;
+        let mut record = self.require_bucket(bucket)?;
 
-        self.index_reference(bucket, &key, &object.file, false)?;
+        self.update_file_reference_index(bucket, &key, &object.file, false)?;
         self.txn.remove(key.clone());
         lower(&mut record.objects, 1);
         lower(&mut record.bytes, object.size);
@@ -265,13 +273,13 @@ impl Context<'_> {
             };
             let removed = TrashRecord {
                 object,
-                removed_ms: self.date_ms(),
+                removed_ms: self.new_record_timestamp_ms(),
                 due_ms,
             };
-            version_key = Some(self.add_version(
+            version_key = Some(self.add_removed_version(
                 &mut record,
                 name,
-                self.txn.labels(&key)?.id,
+                self.txn.version_labels(&key)?.id,
                 &removed,
                 fate,
             )?);
@@ -288,15 +296,15 @@ impl Context<'_> {
         condition: Condition,
         purge: bool,
     ) -> Result<VersionOutcome, CommandError> {
-        let record = self.bucket(bucket)?;
+        let record = self.require_bucket(bucket)?;
         let current = self.require_version(&VersionRef::latest(bucket, name))?;
         check_condition(bucket, name, Some(&current.record), condition)?;
-        self.check_replaced_entry(bucket, name)?;
+        self.check_replaced_version_not_retained(bucket, name)?;
 
         let fate = if purge {
             ObjectDisposition::Purged
         } else {
-            self.disposition_of_replaced(bucket, name, 0)?
+            self.disposition_of_replaced_object(bucket, name, 0)?
         };
         match fate {
             ObjectDisposition::Kept => {
@@ -307,14 +315,14 @@ impl Context<'_> {
 
         self.remove_current_object(bucket, name, current.record, fate)?;
         if purge && self.txn.newest_history_entries(bucket, name, 1)?.is_empty() {
-            self.forget_null_entry(bucket, name)?;
+            self.remove_stale_null_version_number(bucket, name)?;
             return Ok(VersionOutcome::default());
         }
         self.add_delete_marker(bucket, name)
     }
 
     /// Stores a removed version of a name, and returns its key. The caller accounts for its reference to the file.
-    pub(crate) fn add_version(
+    pub(crate) fn add_removed_version(
         &mut self,
         bucket: &mut Bucket,
         name: &ObjectName,
@@ -333,25 +341,27 @@ impl Context<'_> {
                 if fate == ObjectDisposition::Kept
                     && self.has_feature_level(COPY_ORIGINS_LEVEL) =>
             {
-                let origin = self
-                    .txn
-                    .origin(&keys::object_key(&bucket.name, name), &record.object)?;
-                self.txn.number_above_history(&bucket.name, name, origin)?
+                let origin = self.txn.original_version_number(
+                    &keys::object_key(&bucket.name, name),
+                    &record.object,
+                )?;
+                self.txn
+                    .unused_version_number_above_history(&bucket.name, name, origin)?
             }
-            VersionId::Null => self.next_version()?,
+            VersionId::Null => self.allocate_version_number()?,
         };
 
         // One entry may remove several versions of the same name, and each needs its own number.
         while self
             .txn
-            .get::<TrashRecord>(&keys::trash_key(&bucket.name, name, number))?
+            .get::<TrashRecord>(&keys::noncurrent_version_key(&bucket.name, name, number))?
             .is_some()
         {
             number += 1;
         }
 
-        let key = keys::trash_key(&bucket.name, name, number);
-        self.index_reference(&bucket.name, &key, &record.object.file, true)?;
+        let key = keys::noncurrent_version_key(&bucket.name, name, number);
+        self.update_file_reference_index(&bucket.name, &key, &record.object.file, true)?;
         self.txn.put(key.clone(), record);
         bucket.trash += 1;
         bucket.trash_bytes = bucket.trash_bytes.saturating_add(record.object.size);
@@ -369,7 +379,7 @@ impl Context<'_> {
                 &(),
             );
         } else {
-            self.set_entry_listed(
+            self.add_or_remove_history_entry(
                 &bucket.name,
                 name,
                 HistoryEntry {
@@ -383,7 +393,11 @@ impl Context<'_> {
         Ok(key)
     }
 
-    fn purge_versions(&mut self, bucket: &BucketName, versions: &[(ObjectName, u64)]) -> Outcome {
+    fn purge_versions(
+        &mut self,
+        bucket: &BucketName,
+        versions: &[(ObjectName, u64)],
+    ) -> CommandResult {
         if versions.len() > MAX_VERSIONS_PER_PURGE {
             let reason = format!(
                 "{} versions exceed the limit of {MAX_VERSIONS_PER_PURGE}",
@@ -392,7 +406,7 @@ impl Context<'_> {
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
         }
 
-        self.bucket(bucket)?;
+        self.require_bucket(bucket)?;
         for (name, version) in versions {
             if let Some(entry) =
                 self.txn
@@ -415,7 +429,7 @@ impl Context<'_> {
         name: &ObjectName,
         version: u64,
     ) -> Result<(), CommandError> {
-        let key = keys::trash_key(bucket, name, version);
+        let key = keys::noncurrent_version_key(bucket, name, version);
         let Some(trash) = self.txn.get::<TrashRecord>(&key)? else {
             return Ok(());
         };
@@ -424,16 +438,16 @@ impl Context<'_> {
             .txn
             .history_entry(bucket, name, VersionId::Number(version))?
         {
-            self.set_entry_listed(bucket, name, entry, false)?;
+            self.add_or_remove_history_entry(bucket, name, entry, false)?;
         }
 
         self.move_attributes(&key, None)?;
-        let shared = self.shared_bytes(&key)?;
+        let shared = self.bytes_shared_with_successor(&key)?;
         if shared > 0 {
             self.txn.remove(keys::shared_bytes_key(&key));
         }
 
-        self.index_reference(bucket, &key, &trash.object.file, false)?;
+        self.update_file_reference_index(bucket, &key, &trash.object.file, false)?;
         self.txn.remove(key);
         self.txn.remove(keys::expiry_queue_key(
             trash.due_ms,
@@ -449,7 +463,7 @@ impl Context<'_> {
         Ok(self.adjust_file_reference_count(&trash.object.file, -1)?)
     }
 
-    fn unpin(&mut self, id: &FileId, purge: bool) -> Outcome {
+    fn unpin_file(&mut self, id: &FileId, purge: bool) -> CommandResult {
         let (mut stored, key) = self.file_record_and_key(id)?;
         let file = &mut stored.record;
         match file.pin {
@@ -477,11 +491,11 @@ impl Context<'_> {
         }
 
         self.txn.put(key, &stored);
-        self.release_if_unused(id)?;
+        self.release_file_if_unused(id)?;
         Ok(Response::Done)
     }
 
-    fn repin(&mut self, id: &FileId) -> Outcome {
+    fn restore_file_pin(&mut self, id: &FileId) -> CommandResult {
         let (mut stored, key) = self.file_record_and_key(id)?;
         if !matches!(stored.record.pin, Pin::Until(_)) {
             return Err(RpcError::not_found(format!("removed file {id}")).into());

@@ -12,9 +12,10 @@ use wmall_proto::topology::{DiskInfo, NodeInfo, Topology};
 use wmall_proto::{Address, DiskId, ErrorCode, NodeName, Role, RpcError};
 
 use crate::commands::admission::{
-    TypicalWeights, check_disks, configured_zone, disks_of_node, new_zone_changes_slot_limit,
+    TypicalWeights, check_registration_disks, configured_zone, disks_of_node,
+    new_zone_changes_slot_limit,
 };
-use crate::context::{Context, Outcome};
+use crate::context::{CommandResult, Context};
 use crate::recent::ChangedPart;
 use crate::starts::{DuplicateProcess, NO_PROCESS, NodeStarts};
 use crate::{State, keys};
@@ -30,13 +31,13 @@ const OTHER_DUPLICATE_RECORD_INTERVAL_MS: u64 = 15_000;
 impl Context<'_> {
     /// Registers a data node. Known disks keep their IDs. A disk with a new incarnation has lost its data, so
     /// all its slots are marked dirty.
-    pub(crate) fn register(
+    pub(crate) fn register_data_node(
         &mut self,
         registration: Registration,
         replaces: Option<[u8; 16]>,
         older: &[DiskId],
-    ) -> Outcome {
-        check_disks(&registration, &self.derived.topology)?;
+    ) -> CommandResult {
+        check_registration_disks(&registration, &self.derived.topology)?;
         self.check_release(&registration)?;
 
         let registered_process = self
@@ -125,7 +126,7 @@ impl Context<'_> {
 
     /// Handles a disk that is a stale or duplicate copy: marks it unverified and logs an event.
     fn handle_copied_disk(&mut self, disk: DiskId) {
-        self.mark_unverified(disk);
+        self.mark_disk_slots_unverified(disk);
         self.emit_event(EventKind::DiskCopied { disk });
     }
 
@@ -176,7 +177,7 @@ impl Context<'_> {
                 .insert(id, info);
         }
         if is_new_incarnation {
-            self.mark_all_dirty(id);
+            self.mark_disk_slots_dirty(id);
         }
         (id, is_new_incarnation)
     }
@@ -209,7 +210,11 @@ impl Context<'_> {
 
         let others = disks_of_node(topology, node).filter(|d| d.name != disk.name.as_str());
         let of_others = others.map(|d| u64::from(d.weight)).sum();
-        TypicalWeights::excluding(node, topology).grant_weight(disk.weight, of_others, present)
+        TypicalWeights::from_nodes_except(node, topology).grant_weight(
+            disk.weight,
+            of_others,
+            present,
+        )
     }
 
     /// Records a duplicate process of a known node, to be shown in the status.
@@ -217,7 +222,7 @@ impl Context<'_> {
         &mut self,
         node: NodeName,
         address: Option<Address>,
-    ) -> Outcome {
+    ) -> CommandResult {
         let runs_at = self
             .derived
             .topology
@@ -227,7 +232,7 @@ impl Context<'_> {
         let starts = self.derived.starts.get(&node).cloned();
 
         if let Some((known, runs_at)) = starts.zip(runs_at)
-            && known.should_record_clone(address.as_ref(), self.now_ms)
+            && known.should_record_duplicate_process(address.as_ref(), self.now_ms)
         {
             let clone = Some(DuplicateProcess {
                 at_ms: self.now_ms,
@@ -268,7 +273,7 @@ fn disk_named<'a>(topology: &'a Topology, node: &NodeName, name: &str) -> Option
 impl NodeStarts {
     /// Returns whether a duplicate process should be recorded. False if the same one was recorded within
     /// [`SAME_DUPLICATE_RECORD_INTERVAL_MS`], or a different one within [`OTHER_DUPLICATE_RECORD_INTERVAL_MS`].
-    fn should_record_clone(&self, address: Option<&Address>, now_ms: u64) -> bool {
+    fn should_record_duplicate_process(&self, address: Option<&Address>, now_ms: u64) -> bool {
         self.clone.as_ref().is_none_or(|seen| {
             let same = seen.address.as_ref() == address;
             let pause = if same {
@@ -320,7 +325,7 @@ impl State {
         self.read()
             .starts
             .get(node)
-            .is_some_and(|starts| starts.should_record_clone(address, now_ms))
+            .is_some_and(|starts| starts.should_record_duplicate_process(address, now_ms))
     }
 
     /// Returns whether every known disk in a registration has a higher start count than the recorded one.

@@ -17,21 +17,21 @@ use wmall_proto::topology::{DiskInfo, Topology};
 use wmall_proto::{DiskId, ErrorCode, Incarnation, NodeName, RpcError};
 
 use crate::command::Operate;
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::recent::ChangedPart;
 use crate::{State, keys};
 
 /// The maximum number of quarantined disks is the number of disks divided by this value, but at
 /// least one.
-const QUARANTINE_DIVISOR: usize = 4;
+const MAX_QUARANTINED_SHARE_DIVISOR: usize = 4;
 /// Number of usage samples kept: one per hour for thirty days.
-pub(crate) const MAX_SAMPLES: usize = 720;
+pub(crate) const MAX_USAGE_SAMPLES: usize = 720;
 
 impl State {
     /// Validates an operation by running it on a copy of the state. Returns the error that applying it would
     /// give, if any.
     pub fn dry_run(&self, operate: Operate, now_ms: u64) -> Result<(), RpcError> {
-        let mut copy = self.read().copy_for_operations();
+        let mut copy = self.read().copy_for_dry_run();
         let index = copy.counters.topology_version.saturating_add(1);
         let mut context = Context::new(&*self.store, &mut copy, index);
         context.now_ms = now_ms;
@@ -45,7 +45,7 @@ impl State {
 }
 
 impl Context<'_> {
-    pub(crate) fn apply_admin_operation(&mut self, operate: Operate) -> Outcome {
+    pub(crate) fn apply_admin_operation(&mut self, operate: Operate) -> CommandResult {
         match operate {
             Operate::StartJob { based_on, .. } if based_on != self.derived.counters.jobs => {
                 let reason = "another job started while this one was being planned";
@@ -78,7 +78,7 @@ impl Context<'_> {
                 };
                 self.start_job(job)
             }
-            Operate::Undrain { disks, .. } => self.undrain(&disks),
+            Operate::Undrain { disks, .. } => self.undrain_disks(&disks),
             Operate::ChangeJob { number, change } => self.change_job(number, change),
             Operate::EndJobs(numbers) => {
                 numbers
@@ -87,11 +87,11 @@ impl Context<'_> {
                 Ok(Response::Done)
             }
             Operate::SetMaintenance { node, until_ms } => self.set_maintenance(&node, until_ms),
-            Operate::StageWeight { disk, weight } => self.stage_weight(disk, weight),
+            Operate::StageWeight { disk, weight } => self.stage_disk_weight(disk, weight),
             Operate::StageWaiting { node } => self.stage_pending_node_changes(&node),
             Operate::ApplyLayout { version } => self.apply_layout(version),
             Operate::RevertLayout => {
-                self.put_draft(LayoutDraft::default());
+                self.store_layout_draft(LayoutDraft::default());
                 Ok(Response::Done)
             }
             Operate::Mute { code, until_ms } => self.set_health_mute(code, until_ms),
@@ -101,7 +101,7 @@ impl Context<'_> {
         }
     }
 
-    fn known_disk(&self, disk: DiskId) -> Result<&DiskInfo, CommandError> {
+    fn require_disk(&self, disk: DiskId) -> Result<&DiskInfo, CommandError> {
         Ok(self
             .derived
             .topology
@@ -110,7 +110,7 @@ impl Context<'_> {
             .ok_or_else(|| RpcError::not_found(disk))?)
     }
 
-    fn set_maintenance(&mut self, node: &NodeName, until_ms: Option<u64>) -> Outcome {
+    fn set_maintenance(&mut self, node: &NodeName, until_ms: Option<u64>) -> CommandResult {
         let known = self.derived.topology.nodes.get(node);
         let mut info = known
             .ok_or_else(|| RpcError::not_found(format!("data node named {node}")))?
@@ -124,18 +124,18 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    fn set_health_mute(&mut self, code: String, until_ms: Option<u64>) -> Outcome {
+    fn set_health_mute(&mut self, code: String, until_ms: Option<u64>) -> CommandResult {
         match until_ms {
             Some(until_ms) => {
                 let mute = Mute {
                     code: code.clone(),
                     until_ms,
                 };
-                self.txn.put(keys::mute_key(&code), &mute);
+                self.txn.put(keys::health_mute_key(&code), &mute);
                 self.derived.mutes.insert(code, mute);
             }
             None => {
-                self.txn.remove(keys::mute_key(&code));
+                self.txn.remove(keys::health_mute_key(&code));
                 self.derived.mutes.remove(&code);
             }
         }
@@ -143,8 +143,8 @@ impl Context<'_> {
     }
 
     /// Removes a disk from the cluster map if no slot or job uses it. Its ID is never reused.
-    fn forget_disk(&mut self, disk: DiskId) -> Outcome {
-        self.known_disk(disk)?;
+    fn forget_disk(&mut self, disk: DiskId) -> CommandResult {
+        self.require_disk(disk)?;
         if is_in_use(&self.derived.topology, disk) {
             let slots = slots_and_sources(&self.derived.topology, disk);
             let reason = format!(
@@ -190,22 +190,22 @@ impl Context<'_> {
     }
 
     /// Releases a disk from quarantine. Its pieces count again once it has re-verified them.
-    fn release_from_quarantine(&mut self, disk: DiskId) -> Outcome {
-        if self.known_disk(disk)?.quarantined_ms.is_none() {
+    fn release_from_quarantine(&mut self, disk: DiskId) -> CommandResult {
+        if self.require_disk(disk)?.quarantined_ms.is_none() {
             let reason = format!("{disk} is not in quarantine");
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).into());
         }
         self.change_disk(disk, |d| d.quarantined_ms = None);
-        self.mark_unverified(disk);
+        self.mark_disk_slots_unverified(disk);
         Ok(Response::Done)
     }
 
-    pub(crate) fn quarantine(
+    pub(crate) fn quarantine_disk(
         &mut self,
         disk: DiskId,
         incarnation: Incarnation,
         why: String,
-    ) -> Outcome {
+    ) -> CommandResult {
         let now = self.now_ms;
         let may_quarantine =
             |d: &DiskInfo| d.incarnation == incarnation && d.quarantined_ms.is_none();
@@ -218,7 +218,7 @@ impl Context<'_> {
             .values()
             .filter(|d| d.quarantined_ms.is_some())
             .count();
-        if quarantined > 0 && (quarantined + 1) * QUARANTINE_DIVISOR > disks.len() {
+        if quarantined > 0 && (quarantined + 1) * MAX_QUARANTINED_SHARE_DIVISOR > disks.len() {
             return Ok(Response::Done);
         }
 
@@ -231,13 +231,13 @@ impl Context<'_> {
         {
             self.change_disk(disk, |d| d.quarantined_ms = Some(now));
             // The disk must not count as a move source again, even after it is released from quarantine.
-            self.distrust_source(disk);
+            self.distrust_move_sources(disk);
             self.emit_event(EventKind::DiskQuarantined { disk, why });
         }
         Ok(Response::Done)
     }
 
-    pub(crate) fn record_usage(&mut self, sample: UsageSample) -> Outcome {
+    pub(crate) fn record_usage(&mut self, sample: UsageSample) -> CommandResult {
         // Samples carry the leader's time. Ignore one if that clock has gone back.
         if self
             .derived
@@ -251,7 +251,7 @@ impl Context<'_> {
         self.txn.put(keys::usage_sample_key(sample.at_ms), &sample);
         self.derived.samples.push_back(sample);
 
-        while self.derived.samples.len() > MAX_SAMPLES {
+        while self.derived.samples.len() > MAX_USAGE_SAMPLES {
             if let Some(old) = self.derived.samples.pop_front() {
                 self.txn.remove(keys::usage_sample_key(old.at_ms));
                 self.txn.remove(keys::freed_bytes_key(old.at_ms));

@@ -17,19 +17,23 @@ use wmall_proto::{ChunkId, ErrorCode, PoolId, RpcError, UploadId};
 use crate::command::{FileCommit, PartCommit, PromisedChunk};
 use crate::commands::buckets::check_quota;
 use crate::commands::commit::CommitCheck;
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::keys;
 use crate::staged::StagedPart;
 
 /// Maximum number of parts per upload, enough for files of about four million chunks.
-const MAX_PARTS: u32 = 1024;
+const MAX_PARTS_PER_UPLOAD: u32 = 1024;
 
 /// Approximate bytes that a staged part takes in the database: its chunk list, summary and owner record.
 const STAGED_PART_METADATA_BYTES: u64 = MAX_PIECES_PER_COMMIT as u64 * 32 + 200;
 
 impl Context<'_> {
     /// Commits a part: validates and references its chunks, and stages its summary under the upload.
-    pub(crate) fn commit_part(&mut self, part: PartCommit, chunks: Vec<PromisedChunk>) -> Outcome {
+    pub(crate) fn commit_part(
+        &mut self,
+        part: PartCommit,
+        chunks: Vec<PromisedChunk>,
+    ) -> CommandResult {
         let PartCommit {
             owner,
             upload,
@@ -49,7 +53,13 @@ impl Context<'_> {
             ));
         }
 
-        let place = self.admit_part(&owner, upload, pool, number, STAGED_PART_METADATA_BYTES)?;
+        let place = self.check_staged_part_limits(
+            &owner,
+            upload,
+            pool,
+            number,
+            STAGED_PART_METADATA_BYTES,
+        )?;
         let key = keys::upload_part_key(&upload, pool, number);
         let before: Option<StagedPart> = self.txn.get(&key)?;
         self.check_part_fits_quota(&staged, before.as_ref())?;
@@ -64,7 +74,7 @@ impl Context<'_> {
             let occurrences = chunk.occurrences;
             tickets += self.write_chunk(pool, chunk, occurrences)?;
         }
-        staged.list = self.store_list(&chunks.iter().map(|c| c.id).collect());
+        staged.list = self.store_chunk_list(&chunks.iter().map(|c| c.id).collect());
 
         // Add the new references before dropping the old ones, so that no chunk is condemned in between.
         if let Some(before) = before {
@@ -93,14 +103,14 @@ impl Context<'_> {
             return Ok(());
         };
 
-        let bucket = self.bucket(name)?;
+        let bucket = self.require_bucket(name)?;
         let replaced = before
             .filter(|b| b.bucket == staged.bucket)
-            .map_or(0, StagedPart::bytes);
+            .map_or(0, StagedPart::total_chunk_bytes);
         let bytes = bucket
             .all_bytes()
             .saturating_sub(replaced)
-            .saturating_add(staged.bytes());
+            .saturating_add(staged.total_chunk_bytes());
         Ok(check_quota(name, "bytes", bytes, bucket.rules.max_bytes)?)
     }
 
@@ -109,7 +119,7 @@ impl Context<'_> {
     pub(crate) fn staged_parts(&self, file: &FileCommit) -> Result<Vec<StagedPart>, CommandError> {
         let bucket = file.object.as_ref().map(|(bucket, _)| bucket);
         let mut parts = Vec::new();
-        for number in 0..file.parts.min(MAX_PARTS + 1) {
+        for number in 0..file.parts.min(MAX_PARTS_PER_UPLOAD + 1) {
             let stored: Option<StagedPart> =
                 self.txn
                     .get(&keys::upload_part_key(&file.upload, file.pool, number))?;
@@ -161,7 +171,7 @@ impl Context<'_> {
             .get::<Bucket>(&key)?
             .filter(|b| b.made_at == *made_at)
         {
-            bucket.staged_bytes = change(bucket.staged_bytes, part.bytes());
+            bucket.staged_bytes = change(bucket.staged_bytes, part.total_chunk_bytes());
             self.txn.put(key, &bucket);
         }
         Ok(())
@@ -169,7 +179,7 @@ impl Context<'_> {
 
     /// Drops the staged parts of uploads that can no longer commit, because they started before the
     /// upload fence.
-    pub(crate) fn drop_parts(&mut self, parts: &[(UploadId, PoolId, u32)]) -> Outcome {
+    pub(crate) fn drop_parts(&mut self, parts: &[(UploadId, PoolId, u32)]) -> CommandResult {
         for (upload, pool, number) in parts {
             let key = keys::upload_part_key(upload, *pool, *number);
             if upload.started_ms() >= self.derived.counters.fenced_before_ms {
@@ -192,9 +202,9 @@ impl Context<'_> {
 /// `bucket` and `rows_from`.
 fn summarize_part(number: u32, chunks: &[PromisedChunk]) -> Result<StagedPart, RpcError> {
     let bad = |reason: String| Err(RpcError::new(ErrorCode::BadRequest, reason));
-    if number >= MAX_PARTS {
+    if number >= MAX_PARTS_PER_UPLOAD {
         let reason = format!(
-            "part number {number} is out of range; an upload can have at most {MAX_PARTS} parts"
+            "part number {number} is out of range; an upload can have at most {MAX_PARTS_PER_UPLOAD} parts"
         );
         return Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint("use a larger chunk size"));
     }

@@ -8,33 +8,35 @@ use wmall_proto::rpc::Response;
 use wmall_proto::{ChunkId, ErrorCode, FileId, PoolId, RpcError};
 
 use super::operations::{change_job_state, mark_job_ended};
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::file_pools::{
-    check_destination, disk_bytes_in_pools, load_pool_by_bucket, unneeded_pools,
+    check_move_destination, disk_bytes_in_pools, load_pool_by_bucket, unneeded_pools,
 };
 use crate::keys;
-use crate::lists::{StoredFile, list_lengths};
+use crate::lists::{StoredFile, chunk_list_lengths};
 
 /// Maximum number of stored jobs that move objects between pools. At the limit, the oldest finished
 /// job is deleted to make room for a new job.
 const MAX_STORED_MOVE_JOBS: usize = 64;
 
 impl Context<'_> {
-    pub(crate) fn active_moves(&self) -> Result<impl Iterator<Item = MoveJob> + use<>, StoreError> {
+    pub(crate) fn unfinished_move_jobs(
+        &self,
+    ) -> Result<impl Iterator<Item = MoveJob> + use<>, StoreError> {
         Ok(self
             .txn
-            .values::<MoveJob>(keys::MOVE_JOBS_PREFIX)?
+            .values_with_prefix::<MoveJob>(keys::MOVE_JOBS_PREFIX)?
             .into_iter()
             .filter(|stored| !stored.job.state.has_ended()))
     }
 
-    pub(crate) fn start_move(&mut self, request: MoveRequest, plan: MovePlan) -> Outcome {
-        let bucket = self.bucket(&request.bucket)?;
-        let pool = check_destination(&self.derived.topology, &bucket, &request.to)?;
+    pub(crate) fn start_move_job(&mut self, request: MoveRequest, plan: MovePlan) -> CommandResult {
+        let bucket = self.require_bucket(&request.bucket)?;
+        let pool = check_move_destination(&self.derived.topology, &bucket, &request.to)?;
         request.objects.check()?;
 
         if let Some(other) = self
-            .active_moves()?
+            .unfinished_move_jobs()?
             .find(|other| other.request.bucket == bucket.name)
         {
             let number = other.job.number;
@@ -47,7 +49,9 @@ impl Context<'_> {
                 .into());
         }
 
-        let all = self.txn.values::<MoveJob>(keys::MOVE_JOBS_PREFIX)?;
+        let all = self
+            .txn
+            .values_with_prefix::<MoveJob>(keys::MOVE_JOBS_PREFIX)?;
         if all.len() >= MAX_STORED_MOVE_JOBS {
             let full = || {
                 RpcError::new(
@@ -88,7 +92,7 @@ impl Context<'_> {
             state: JobState::Running,
             slots: plan.objects,
             bytes: plan.bytes,
-            created_ms: self.date_ms(),
+            created_ms: self.new_record_timestamp_ms(),
             ended_ms: None,
             ran_ms: 0,
             running_since_ms: Some(self.now_ms),
@@ -106,14 +110,22 @@ impl Context<'_> {
         Ok(Response::Job(number))
     }
 
-    pub(crate) fn change_move(&mut self, mut stored: MoveJob, change: JobChange) -> Outcome {
+    pub(crate) fn change_move_job(
+        &mut self,
+        mut stored: MoveJob,
+        change: JobChange,
+    ) -> CommandResult {
         change_job_state(&mut stored.job, change, self.now_ms)?;
         self.txn.put(keys::move_job_key(stored.job.number), &stored);
         Ok(Response::Done)
     }
 
     /// Saves a running job's position or, with `None`, completes the job.
-    pub(crate) fn advance_move(&mut self, number: u64, cursor: Option<Cursor>) -> Outcome {
+    pub(crate) fn advance_move_job(
+        &mut self,
+        number: u64,
+        cursor: Option<Cursor>,
+    ) -> CommandResult {
         let key = keys::move_job_key(number);
         if let Some(mut stored) = self
             .txn
@@ -132,7 +144,7 @@ impl Context<'_> {
     /// Completes the move of a file that this command has committed to `pool`. Records that the
     /// bucket now uses that pool for the file, and releases the pools that are no longer needed.
     /// `before` lists the file's pools before the commit.
-    pub(crate) fn complete_move(
+    pub(crate) fn complete_file_move(
         &mut self,
         id: &FileId,
         before: &[PoolId],
@@ -182,14 +194,14 @@ impl Context<'_> {
         for (list, chunks) in stored
             .lists
             .iter()
-            .zip(list_lengths(&stored.record))
+            .zip(chunk_list_lengths(&stored.record))
             .filter(|_| !pools.is_empty())
         {
             let ids: Vec<ChunkId> = self
                 .txn
                 .get(&keys::chunk_list_key(*list))?
                 .unwrap_or_default();
-            let copy = self.store_list(&ids);
+            let copy = self.store_chunk_list(&ids);
             self.discard_chunk_list(copy, chunks, pools)?;
         }
 
@@ -200,7 +212,7 @@ impl Context<'_> {
 
     /// Resets a file's placement for `bucket` to the bucket's own pool. Called when the content is
     /// uploaded again.
-    pub(crate) fn forget_placement(
+    pub(crate) fn reset_file_to_bucket_pool(
         &mut self,
         id: &FileId,
         bucket: &Bucket,

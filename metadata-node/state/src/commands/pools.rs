@@ -6,7 +6,7 @@ use wmall_proto::rpc::Response;
 use wmall_proto::topology::PoolTable;
 use wmall_proto::{DiskId, ErrorCode, PgId, Pool, PoolId, PoolName, RpcError, Scheme};
 
-use crate::context::{Context, Outcome, already_exists_error};
+use crate::context::{CommandResult, Context, already_exists_error};
 use crate::keys;
 use crate::recent::ChangedPart;
 
@@ -21,7 +21,7 @@ impl Context<'_> {
         pg_bits: u8,
         rows: Vec<Vec<DiskId>>,
         based_on: u64,
-    ) -> Outcome {
+    ) -> CommandResult {
         let topology = &self.derived.topology;
         if topology.pool_named(&name).is_some() {
             return Err(already_exists_error(format!("a pool named {name}")).into());
@@ -65,7 +65,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    pub(crate) fn remove_pool(&mut self, name: &PoolName) -> Outcome {
+    pub(crate) fn remove_pool(&mut self, name: &PoolName) -> CommandResult {
         let missing = || {
             RpcError::not_found(format!("pool named {name}"))
                 .hint("`wmall pool ls` lists the pools")
@@ -88,7 +88,10 @@ impl Context<'_> {
             );
         }
 
-        for bucket in self.txn.values::<Bucket>(keys::BUCKETS_PREFIX)? {
+        for bucket in self
+            .txn
+            .values_with_prefix::<Bucket>(keys::BUCKETS_PREFIX)?
+        {
             if bucket.pool == id {
                 return in_use(
                     format!("bucket {}", bucket.name),
@@ -109,7 +112,7 @@ impl Context<'_> {
         }
 
         if let Some(active) = self
-            .active_moves()?
+            .unfinished_move_jobs()?
             .find(|active| active.request.to.pool == *name)
         {
             return in_use(

@@ -20,7 +20,7 @@ use crate::LogId;
 use crate::command::CondemnedChunk;
 use crate::command::{Due, FileCommit};
 use crate::commands::commit::CheckedChunk;
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::derived::NO_EPOCH;
 use crate::lists::{StoredFile, count_occurrences};
 use crate::queries::QueryError;
@@ -31,7 +31,7 @@ use crate::{State, keys};
 /// Caps the first Raft log index of a rebuilt state, which is derived from the cluster map's
 /// version. After a restore, that version is based on a timestamp and is very large. Object version
 /// numbers are computed from the log index, and would overflow without the cap.
-const MAX_FIRST_INDEX: u64 = 1 << 32;
+const MAX_FIRST_LOG_INDEX_AFTER_REBUILD: u64 = 1 << 32;
 
 /// The disks that store a piece of each chunk.
 pub type Holders = BTreeMap<(PoolId, ChunkId), Vec<DiskId>>;
@@ -66,8 +66,8 @@ impl FoundPieces<'_> {
         let mut checked = Vec::with_capacity(lengths.len());
         for (chunk, count) in count_occurrences(ids) {
             let length = lengths.get(&chunk).copied().unwrap_or(0);
-            let digests = self.digests(pool, &chunk);
-            let slots = self.slots(pool, &chunk);
+            let digests = self.shard_digests(pool, &chunk);
+            let slots = self.slots_with_pieces(pool, &chunk);
             let found = context.chunk_from_found_pieces(pool, chunk, length, digests, &slots);
             let unknown = || StoreError(format!("the cluster map has no pool number {}", pool.0));
             checked.push(found.ok_or_else(unknown)?.with_occurrences(count));
@@ -76,7 +76,7 @@ impl FoundPieces<'_> {
     }
 
     /// Returns the slots of a chunk's replica set whose disks store a piece.
-    fn slots(&self, pool: PoolId, chunk: &ChunkId) -> Vec<u8> {
+    fn slots_with_pieces(&self, pool: PoolId, chunk: &ChunkId) -> Vec<u8> {
         let disks = self
             .holders
             .get(&(pool, *chunk))
@@ -89,7 +89,7 @@ impl FoundPieces<'_> {
     }
 
     /// Returns the digest of each shard by slot, or an empty list if the pool is not erasure-coded.
-    fn digests(&self, pool: PoolId, chunk: &ChunkId) -> Vec<PieceDigest> {
+    fn shard_digests(&self, pool: PoolId, chunk: &ChunkId) -> Vec<PieceDigest> {
         let scheme = self.map.pools.get(&pool).map(|t| t.pool.scheme);
         let Some(scheme) = scheme.filter(|s| s.is_striped()) else {
             return Vec::new();
@@ -136,7 +136,7 @@ impl State {
     pub fn adopt_map(&self, map: &Topology) -> Result<(), StoreError> {
         let last = self.read().applied.log_id;
         let log_id = last.map_or(
-            LogId::new(1, 0, map.version.min(MAX_FIRST_INDEX) + 1),
+            LogId::new(1, 0, map.version.min(MAX_FIRST_LOG_INDEX_AFTER_REBUILD) + 1),
             |last| LogId {
                 index: last.index + 1,
                 ..last
@@ -220,8 +220,9 @@ impl State {
             match keys::parse_expiry_queue_key(key) {
                 Some((_, Due::Pin(file))) => _ = versions.entry(file).or_default(),
                 Some((_, Due::Trash(bucket, name, version))) => {
-                    if let Some(stored) =
-                        self.store.get(&keys::trash_key(&bucket, &name, version))?
+                    if let Some(stored) = self
+                        .store
+                        .get(&keys::noncurrent_version_key(&bucket, &name, version))?
                     {
                         *versions
                             .entry(decode::<TrashRecord>(&stored)?.object.file)
@@ -279,7 +280,7 @@ impl State {
             .map_or(Pin::Held, |record| record.pin);
         self.adopt_files(&[file], map, holders, shards)?;
 
-        let index = self.read().index();
+        let index = self.read().last_applied_index();
         self.apply_outside_raft(index, |context| {
             let (mut stored, _) = context.file_record_and_key(&id)?;
             if pin == Pin::None && !pins {
@@ -289,7 +290,7 @@ impl State {
             let first_copy = context.derived.counters.next_list + 1;
             context.remove_file_from_pools(&id, stored, left)?;
             // Delete the old chunks now. They have no pieces, and would count as lost.
-            context.release_lists(&Vec::from_iter(
+            context.release_queued_chunk_lists(&Vec::from_iter(
                 first_copy..=context.derived.counters.next_list,
             ))?;
 
@@ -329,7 +330,7 @@ impl State {
         holders: &Holders,
         shards: &Shards,
     ) -> Result<(), StoreError> {
-        let index = self.read().index();
+        let index = self.read().last_applied_index();
         let pieces = FoundPieces {
             map,
             holders,
@@ -349,7 +350,7 @@ impl State {
                         let places = chunk.occurrences;
                         context.write_chunk(*pool, chunk, places)?;
                     }
-                    parts.push(context.store_list(&ids));
+                    parts.push(context.store_chunk_list(&ids));
                 }
 
                 let checked = pieces.validate_pieces(context, *pool, &rest, &rest_lengths)?;
@@ -374,7 +375,7 @@ impl State {
     /// cannot tell whether the chunk was also uploaded on its own. Such derived files can be read by ID, but
     /// hold no reference to the chunk.
     pub fn adopt_derived(&self, chunks: &[(PoolId, ChunkId, u32)]) -> Result<(), StoreError> {
-        let index = self.read().index();
+        let index = self.read().last_applied_index();
         self.apply_outside_raft(index, |context| {
             for (pool, chunk, length) in chunks {
                 if let Some(file) = file_of_one_chunk(*chunk, *length) {
@@ -434,7 +435,7 @@ impl State {
 
         // No data node follows the commit feed during a rebuild.
         context.feed.clear();
-        let changes = context.finish();
+        let changes = context.into_write_batch();
         self.store.apply_owned(changes)
     }
 }
@@ -445,7 +446,11 @@ impl Context<'_> {
     /// An earlier incarnation may have deleted pieces that still have receipts. Every replica set therefore
     /// gets a version that none has had before, so that a receipt's version shows which incarnation it is
     /// from.
-    pub(crate) fn begin_epoch(&mut self, epoch: u64, rows_from: u64) -> Outcome {
+    pub(crate) fn begin_incarnation_after_restore(
+        &mut self,
+        epoch: u64,
+        rows_from: u64,
+    ) -> CommandResult {
         if self.derived.counters.feed_epoch != NO_EPOCH {
             return Ok(Response::Done);
         }
@@ -481,7 +486,7 @@ impl Context<'_> {
 
     /// Resumes deletion after a restore, starts feed epoch `epoch`, and completes the moves that were held
     /// back.
-    pub(crate) fn allow_deletion(&mut self, epoch: u64) -> Outcome {
+    pub(crate) fn allow_deletion(&mut self, epoch: u64) -> CommandResult {
         let counters = &mut self.derived.counters;
         if std::mem::take(&mut counters.deletion_held) {
             counters.feed_epoch = epoch;

@@ -11,7 +11,7 @@ use wmall_proto::rpc::Response;
 use wmall_proto::topology::{MAX_DISKS, MAX_REVOKED};
 use wmall_proto::{NodeName, Role, Topology};
 
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::recent::ChangedPart;
 use crate::{State, keys};
 
@@ -26,7 +26,7 @@ fn lacks_revocation(map: &Topology, revocation: &Revocation) -> bool {
 impl State {
     /// Returns whether access keys and public buckets are on hold after a restore.
     pub fn is_access_held(&self) -> Result<bool, StoreError> {
-        Ok(self.store.get(keys::ACCESS_HELD_KEY)?.is_some())
+        Ok(self.store.get(keys::ACCESS_SUSPENDED_KEY)?.is_some())
     }
 
     /// Returns whether a restore must suspend access until an operator's review: feature level
@@ -55,8 +55,8 @@ impl State {
 }
 
 impl Context<'_> {
-    pub(crate) fn allow_access(&mut self) -> Outcome {
-        self.txn.remove(keys::ACCESS_HELD_KEY.to_vec());
+    pub(crate) fn resume_access_after_restore(&mut self) -> CommandResult {
+        self.txn.remove(keys::ACCESS_SUSPENDED_KEY.to_vec());
         Ok(Response::Done)
     }
 
@@ -67,7 +67,7 @@ impl Context<'_> {
         &mut self,
         node: &NodeName,
         revoked: &Vec<Revocation>,
-    ) -> Outcome {
+    ) -> CommandResult {
         if !self.derived.counters.deletion_held {
             return Ok(Response::Done);
         }

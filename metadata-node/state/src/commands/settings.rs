@@ -6,10 +6,10 @@ use wmall_proto::rpc::Response;
 use wmall_proto::sharing::{Document, MAX_RIGHTS, Right, Setting, Sharing};
 use wmall_proto::{BucketName, ErrorCode, NodeName, RpcError};
 
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::keys;
 
-pub(super) fn public_access_blocked(bucket: &BucketName) -> CommandError {
+pub(super) fn public_access_blocked_error(bucket: &BucketName) -> CommandError {
     RpcError::new(
         ErrorCode::Locked,
         format!("bucket {bucket} blocks public access"),
@@ -23,22 +23,25 @@ impl Context<'_> {
         &mut self,
         bucket: &BucketName,
         setting: Setting,
-    ) -> Outcome {
-        self.bucket(bucket)?;
+    ) -> CommandResult {
+        self.require_bucket(bucket)?;
         match setting {
             Setting::Versioning(versioning) => return self.set_versioning(bucket, versioning),
-            Setting::Lifecycle(rules) => return self.add_rules(bucket, Vec::new(), rules),
+            Setting::Lifecycle(rules) => {
+                return self.add_lifecycle_rules(bucket, Vec::new(), rules);
+            }
             Setting::Cors(text) => self
                 .txn
-                .put_or_remove_default(keys::document_key(bucket, Document::Cors), &text)?,
+                .put_or_remove_default(keys::bucket_document_key(bucket, Document::Cors), &text)?,
             Setting::Tags(text) => self
                 .txn
-                .put_or_remove_default(keys::document_key(bucket, Document::Tags), &text)?,
-            Setting::LifecycleText(text) => self
-                .txn
-                .put_or_remove_default(keys::document_key(bucket, Document::Lifecycle), &text)?,
+                .put_or_remove_default(keys::bucket_document_key(bucket, Document::Tags), &text)?,
+            Setting::LifecycleText(text) => self.txn.put_or_remove_default(
+                keys::bucket_document_key(bucket, Document::Lifecycle),
+                &text,
+            )?,
             Setting::PublicBlock(block) => self.txn.put_or_remove_default(
-                keys::sharing_key(bucket),
+                keys::sharing_settings_key(bucket),
                 &Sharing {
                     block,
                     ..self.sharing_settings(bucket)?
@@ -47,7 +50,7 @@ impl Context<'_> {
             Setting::Policy(rights, text) => {
                 rights
                     .iter()
-                    .try_for_each(|right| self.check_right(bucket, right))?;
+                    .try_for_each(|right| self.validate_bucket_right(bucket, right))?;
                 self.store_rights(bucket, rights, text)?;
             }
             Setting::Right(right) => {
@@ -60,7 +63,7 @@ impl Context<'_> {
 
                 let replaced = rights.extract_if(.., is_same).count();
                 if !right.permissions.is_empty() {
-                    self.check_right(bucket, &right)?;
+                    self.validate_bucket_right(bucket, &right)?;
                     rights.push(right);
                 } else if replaced == 0 {
                     let hint = format!("`wmall bucket rights ls {bucket}` lists the rights");
@@ -77,11 +80,15 @@ impl Context<'_> {
     pub(crate) fn sharing_settings(&self, bucket: &BucketName) -> Result<Sharing, CommandError> {
         Ok(self
             .txn
-            .get(&keys::sharing_key(bucket))?
+            .get(&keys::sharing_settings_key(bucket))?
             .unwrap_or_default())
     }
 
-    fn check_right(&self, bucket: &BucketName, right: &Right) -> Result<(), CommandError> {
+    fn validate_bucket_right(
+        &self,
+        bucket: &BucketName,
+        right: &Right,
+    ) -> Result<(), CommandError> {
         Selection {
             prefix: right.prefix.clone(),
             older_than_ms: 0,
@@ -106,7 +113,7 @@ impl Context<'_> {
             .block
             .is_some_and(|block| block.rejects_rights)
         {
-            Err(public_access_blocked(bucket))
+            Err(public_access_blocked_error(bucket))
         } else {
             Ok(())
         }
@@ -145,17 +152,21 @@ impl Context<'_> {
         }
 
         self.txn
-            .put_or_remove_default(keys::document_key(bucket, Document::Policy), &policy)?;
-        Ok(self
-            .txn
-            .put_or_remove_default(keys::sharing_key(bucket), &Sharing { rights, ..old })?)
+            .put_or_remove_default(keys::bucket_document_key(bucket, Document::Policy), &policy)?;
+        Ok(self.txn.put_or_remove_default(
+            keys::sharing_settings_key(bucket),
+            &Sharing { rights, ..old },
+        )?)
     }
 
     /// Removes a user's rights in all buckets.
-    pub(crate) fn remove_rights_of(&mut self, user: &NodeName) -> Result<(), CommandError> {
+    pub(crate) fn remove_user_bucket_rights(
+        &mut self,
+        user: &NodeName,
+    ) -> Result<(), CommandError> {
         for bucket in self
             .txn
-            .values::<BucketName>(&keys::user_rights_prefix(user))?
+            .values_with_prefix::<BucketName>(&keys::user_rights_prefix(user))?
         {
             let mut rights = self.sharing_settings(&bucket)?.rights;
             rights.retain(|right| right.user.as_ref() != Some(user));

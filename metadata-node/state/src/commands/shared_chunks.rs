@@ -76,7 +76,7 @@ impl Context<'_> {
 
     /// Returns how many bytes of the noncurrent version under `key` are exempt from the bucket's
     /// quota, because it shares them with the object that replaced it.
-    pub(crate) fn shared_bytes(&self, key: &[u8]) -> Result<u64, StoreError> {
+    pub(crate) fn bytes_shared_with_successor(&self, key: &[u8]) -> Result<u64, StoreError> {
         Ok(self.txn.get(&keys::shared_bytes_key(key))?.unwrap_or(0))
     }
 }

@@ -8,7 +8,7 @@ use wmall_proto::rpc::Response;
 use wmall_proto::{ChunkId, DiskId, ErrorCode, Incarnation, PgId, PoolId, RpcError};
 
 use crate::command::FetchedPiece;
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::txn::decode;
 use crate::{State, keys};
 
@@ -18,7 +18,7 @@ const MAX_TICKETS_PER_SLOT: u32 = 1024;
 impl Context<'_> {
     /// Opens a repair ticket, or marks the slot dirty if it has too many. Returns whether a new ticket was
     /// written.
-    pub(crate) fn open_ticket(
+    pub(crate) fn open_repair_ticket(
         &mut self,
         group: PgKey,
         disk: DiskId,
@@ -32,7 +32,7 @@ impl Context<'_> {
 
         let count = self.derived.tickets.entry((disk, group)).or_insert(0);
         if *count >= MAX_TICKETS_PER_SLOT {
-            self.set_dirty(group, disk, Some(ticket.since));
+            self.set_slot_dirty_mark(group, disk, Some(ticket.since));
             self.distrust_source_in_group(group, disk);
             return Ok(false);
         }
@@ -110,7 +110,7 @@ impl Context<'_> {
         pieces: &[FetchedPiece],
         clean: &[(PoolId, PgId)],
         as_of: u64,
-    ) -> Outcome {
+    ) -> CommandResult {
         self.check_disk_incarnation(disk, Some(incarnation))?;
 
         // Reports from a quarantined disk are not trusted.
@@ -151,7 +151,7 @@ impl Context<'_> {
                 .dirty_at(group, disk)
                 .is_some_and(|at| at <= as_of)
             {
-                self.set_dirty(group, disk, None);
+                self.set_slot_dirty_mark(group, disk, None);
                 self.try_complete_move(group, disk)?;
             }
         }
@@ -163,7 +163,7 @@ impl Context<'_> {
         &mut self,
         disk: DiskId,
         chunks: &[(PoolId, ChunkId)],
-    ) -> Outcome {
+    ) -> CommandResult {
         self.check_disk_incarnation(disk, None)?;
 
         let mut opened = 0;
@@ -179,12 +179,12 @@ impl Context<'_> {
                     since: self.index,
                     reason: TicketReason::BadPiece,
                 };
-                opened += u64::from(self.open_ticket(group, disk, chunk, ticket)?);
+                opened += u64::from(self.open_repair_ticket(group, disk, chunk, ticket)?);
             }
         }
 
         if opened > 0 {
-            self.emit_bad_pieces(disk, opened);
+            self.emit_bad_pieces_event(disk, opened);
         }
         Ok(Response::Done)
     }

@@ -6,7 +6,7 @@ use wmall_proto::rpc::{Condition, Response};
 use wmall_proto::versions::VersionId;
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::keys;
 
 /// Maximum number of a name's versions and markers that one command looks at.
@@ -15,13 +15,13 @@ const MAX_HISTORY_ENTRIES_SCANNED: usize = 1000;
 impl Context<'_> {
     /// Makes a removed version the current object. An older version that is still in the history is
     /// copied.
-    pub(super) fn restore_name(
+    pub(super) fn restore_removed_object(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
         version: Option<u64>,
-    ) -> Outcome {
-        self.bucket(bucket)?;
+    ) -> CommandResult {
+        self.require_bucket(bucket)?;
         let current = keys::object_key(bucket, name);
         if self.txn.get::<ObjectRecord>(&current)?.is_some() {
             let reason = format!("object {bucket}/{name} already exists; remove it first");
@@ -42,14 +42,14 @@ impl Context<'_> {
                 .default_version_to_restore(bucket, name)?
                 .ok_or_else(missing)?,
         };
-        let key = keys::trash_key(bucket, name, version);
+        let key = keys::noncurrent_version_key(bucket, name, version);
         let object = self
             .txn
             .get::<TrashRecord>(&key)?
             .ok_or_else(missing)?
             .object;
         if self.has_feature_level(DELETE_MARKER_UNDO_LEVEL)
-            && self.remove_markers_above(bucket, name, version)?
+            && self.restore_by_removing_delete_markers(bucket, name, version)?
         {
             return Ok(Response::Done);
         }
@@ -62,12 +62,12 @@ impl Context<'_> {
         if self.has_feature_level(DELETE_MARKER_UNDO_LEVEL) && !is_in_history {
             // Skip the quota check. The bucket already stores the removed object, so restoring it
             // is allowed even if the quota has since been lowered.
-            self.check_replaced_entry(bucket, name)?;
+            self.check_replaced_version_not_retained(bucket, name)?;
         } else {
             let counted = if is_in_history {
                 (0, 0)
             } else {
-                (1, object.size - self.shared_bytes(&key)?)
+                (1, object.size - self.bytes_shared_with_successor(&key)?)
             };
             self.check_set_name(
                 &place,
@@ -89,7 +89,7 @@ impl Context<'_> {
 
     /// Makes a version current if all newer history entries are delete markers. Returns whether the
     /// version became current.
-    fn remove_markers_above(
+    fn restore_by_removing_delete_markers(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
@@ -112,7 +112,7 @@ impl Context<'_> {
         for marker in &history[..markers] {
             self.remove_history_entry(bucket, name, *marker)?;
         }
-        self.promote_newest(bucket, name)?;
+        self.make_newest_version_current(bucket, name)?;
         Ok(true)
     }
 
@@ -122,9 +122,10 @@ impl Context<'_> {
         bucket: &BucketName,
         name: &ObjectName,
     ) -> Result<Option<u64>, CommandError> {
-        let mut prefix = keys::trash_key(bucket, name, 0);
+        let mut prefix = keys::noncurrent_version_key(bucket, name, 0);
         prefix.truncate(prefix.len() - 8);
-        let number_of = |key: &[u8]| keys::parse_trash(key).map(|(.., number)| number);
+        let number_of =
+            |key: &[u8]| keys::parse_noncurrent_version_key(key).map(|(.., number)| number);
 
         let history = self
             .txn
@@ -139,7 +140,7 @@ impl Context<'_> {
         // While versioning is suspended, a removal takes the version `null` out of the history, so
         // look for it here. A version that was deleted by its id is restored only if the caller
         // names it.
-        let before_kept = keys::trash_key(bucket, name, kept.number - 1);
+        let before_kept = keys::noncurrent_version_key(bucket, name, kept.number - 1);
         let mut newest = None;
         for key in self.txn.keys_with_prefix_after(
             &prefix,
@@ -147,8 +148,8 @@ impl Context<'_> {
             MAX_HISTORY_ENTRIES_SCANNED,
         )? {
             let number = number_of(&key);
-            let is_hidden_null =
-                history[0].id == VersionId::Null && self.txn.labels(&key)?.id == VersionId::Null;
+            let is_hidden_null = history[0].id == VersionId::Null
+                && self.txn.version_labels(&key)?.id == VersionId::Null;
             if number != Some(kept.number)
                 && !is_hidden_null
                 && self.has_feature_level(DELETE_MARKER_UNDO_LEVEL)

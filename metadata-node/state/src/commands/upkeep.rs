@@ -12,16 +12,16 @@ use wmall_proto::versions::{MAX_TAGS, VersionChange, VersionId, VersionRef, chec
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
 use crate::command::Item;
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::expiry::MAX_KEPT_VERSIONS;
-use crate::file_pools::{check_destination, disk_bytes_in_pools};
+use crate::file_pools::{check_move_destination, disk_bytes_in_pools};
 use crate::history::VersionOrMarker;
 use crate::keys;
 
 /// Maximum number of buckets with lifecycle rules, and of buckets with mirrors.
-const MAX_BUCKETS_PER_SETTING: usize = 256;
+const MAX_BUCKETS_WITH_RULES_OR_MIRRORS: usize = 256;
 
-fn check_limit(what: &str, found: usize, limit: usize) -> Result<(), RpcError> {
+fn check_count_within_limit(what: &str, found: usize, limit: usize) -> Result<(), RpcError> {
     if found <= limit {
         Ok(())
     } else {
@@ -43,13 +43,13 @@ fn check_label(what: &str, text: &str) -> Result<(), RpcError> {
 }
 
 impl Context<'_> {
-    pub(crate) fn apply_upkeep_command(&mut self, command: UpkeepCommand) -> Outcome {
+    pub(crate) fn apply_upkeep_command(&mut self, command: UpkeepCommand) -> CommandResult {
         match command {
-            UpkeepCommand::StartMove(request, plan) => self.start_move(request, plan),
+            UpkeepCommand::StartMove(request, plan) => self.start_move_job(request, plan),
             UpkeepCommand::SetRule(bucket, rule) => {
                 let mut others = self.txn.lifecycle_rules(&bucket)?;
                 others.retain(|other| other.id != rule.id);
-                self.add_rules(&bucket, others, vec![rule])
+                self.add_lifecycle_rules(&bucket, others, vec![rule])
             }
             UpkeepCommand::RemoveRule(bucket, id) => {
                 let mut rules = self.txn.lifecycle_rules(&bucket)?;
@@ -62,7 +62,7 @@ impl Context<'_> {
                     .extract_if(.., |rule| rule.id == id)
                     .last()
                     .ok_or_else(missing)?;
-                self.store_for_bucket(
+                self.store_bucket_setting_list(
                     keys::LIFECYCLE_RULES_PREFIX,
                     keys::lifecycle_key(&bucket),
                     rules,
@@ -70,58 +70,58 @@ impl Context<'_> {
             }
             UpkeepCommand::RemovePool(name) => self.remove_pool(&name),
             UpkeepCommand::ReportMirror(bucket, name, report) => {
-                self.report_mirror(bucket, name, report)
+                self.record_mirror_report(bucket, name, report)
             }
         }
     }
 
     /// Stores a bucket's list of settings under `key`, or removes the key if the list is empty.
-    /// Fails if more than `MAX_BUCKETS_PER_SETTING` buckets then have a key under `prefix`.
-    fn store_for_bucket<T: bincode::Encode>(
+    /// Fails if more than `MAX_BUCKETS_WITH_RULES_OR_MIRRORS` buckets then have a key under `prefix`.
+    fn store_bucket_setting_list<T: bincode::Encode>(
         &mut self,
         prefix: &[u8],
         key: Vec<u8>,
         items: Vec<T>,
-    ) -> Outcome {
+    ) -> CommandResult {
         if items.is_empty() {
             self.txn.remove(key)
         } else {
             self.txn.put(key, &items)
         }
 
-        check_limit(
+        check_count_within_limit(
             "buckets with such a setting",
             self.txn
-                .keys_with_prefix(prefix, MAX_BUCKETS_PER_SETTING + 1)?
+                .keys_with_prefix(prefix, MAX_BUCKETS_WITH_RULES_OR_MIRRORS + 1)?
                 .len(),
-            MAX_BUCKETS_PER_SETTING,
+            MAX_BUCKETS_WITH_RULES_OR_MIRRORS,
         )?;
         Ok(Response::Done)
     }
 
     /// Validates `added`, and replaces a bucket's lifecycle rules with `rules` followed by `added`.
-    pub(crate) fn add_rules(
+    pub(crate) fn add_lifecycle_rules(
         &mut self,
         name: &BucketName,
         mut rules: Vec<LifecycleRule>,
         added: Vec<LifecycleRule>,
-    ) -> Outcome {
-        let bucket = self.bucket(name)?;
-        check_limit("rules per bucket", rules.len() + added.len(), MAX_RULES)?;
+    ) -> CommandResult {
+        let bucket = self.require_bucket(name)?;
+        check_count_within_limit("rules per bucket", rules.len() + added.len(), MAX_RULES)?;
 
         for rule in &added {
             check_label("the id of a rule", &rule.id)?;
             rule.objects.check()?;
             check_tags(&rule.filter.tags, MAX_TAGS)?;
             if let RuleVersions::Noncurrent { keep } = rule.filter.versions {
-                check_limit(
+                check_count_within_limit(
                     "exempt noncurrent versions",
                     keep as usize,
                     MAX_KEPT_VERSIONS as usize,
                 )?;
             }
             if let Some(to) = rule.destination() {
-                check_destination(&self.derived.topology, &bucket, to)?;
+                check_move_destination(&self.derived.topology, &bucket, to)?;
                 self.start_reference_index()?;
             } else if rule.objects.older_than_ms == 0
                 && rule.filter.from_ms.is_none()
@@ -137,7 +137,7 @@ impl Context<'_> {
         }
 
         rules.extend(added);
-        self.store_for_bucket(
+        self.store_bucket_setting_list(
             keys::LIFECYCLE_RULES_PREFIX,
             keys::lifecycle_key(name),
             rules,
@@ -150,8 +150,8 @@ impl Context<'_> {
         &mut self,
         bucket: &BucketName,
         items: &[(ObjectName, Item)],
-    ) -> Outcome {
-        let record = self.bucket(bucket)?;
+    ) -> CommandResult {
+        let record = self.require_bucket(bucket)?;
         let rules = if self.derived.counters.deletion_held {
             Vec::new()
         } else {
@@ -190,7 +190,7 @@ impl Context<'_> {
         }
 
         if self.has_feature_level(MIRROR_AWARE_EXPIRY_LEVEL) {
-            self.emit_expiries(bucket.as_str(), sizes_by_rule)?;
+            self.emit_expiry_events(bucket.as_str(), sizes_by_rule)?;
         }
         Ok(Response::Done)
     }
@@ -244,10 +244,10 @@ impl Context<'_> {
         }
 
         for job in self
-            .active_moves()?
+            .unfinished_move_jobs()?
             .filter(|job| job.request.bucket == *bucket)
         {
-            self.change_move(job, JobChange::Cancel)?;
+            self.change_move_job(job, JobChange::Cancel)?;
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use crate::waiting::PartOwner;
 
 impl Context<'_> {
     /// Rejects a part that would exceed the limits on staged parts. A resent part is not counted twice.
-    pub(crate) fn admit_part(
+    pub(crate) fn check_staged_part_limits(
         &self,
         owner: &Actor,
         upload: UploadId,
@@ -28,7 +28,7 @@ impl Context<'_> {
         }
 
         let waiting = waiting.as_ref().unwrap_or(&self.derived.waiting);
-        Ok(waiting.admit(owner, (upload, pool), bytes)?)
+        Ok(waiting.check_part_within_limits(owner, (upload, pool), bytes)?)
     }
 
     /// Charges a staged part to its owner, replacing any earlier charge for the same part.

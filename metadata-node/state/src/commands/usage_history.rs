@@ -5,7 +5,7 @@ use wmall_kv::StoreError;
 use wmall_proto::insight::UsageRecord;
 use wmall_proto::rpc::Response;
 
-use crate::context::{Context, Outcome};
+use crate::context::{CommandResult, Context};
 use crate::txn::Txn;
 use crate::{State, keys};
 
@@ -16,7 +16,7 @@ const DAILY_RECORDS_KEPT: usize = 400;
 const DAY_MS: u64 = 86_400_000;
 
 impl Context<'_> {
-    pub(crate) fn record_history(&mut self, record: &UsageRecord) -> Outcome {
+    pub(crate) fn append_usage_record(&mut self, record: &UsageRecord) -> CommandResult {
         self.txn.put(keys::usage_record_key(record.at_ms), record);
 
         let all = self
@@ -43,6 +43,6 @@ impl State {
     /// Internal and unstable.
     #[doc(hidden)]
     pub fn usage_history(&self) -> Result<Vec<UsageRecord>, StoreError> {
-        Txn::new(&*self.store).values(keys::USAGE_HISTORY_PREFIX)
+        Txn::new(&*self.store).values_with_prefix(keys::USAGE_HISTORY_PREFIX)
     }
 }

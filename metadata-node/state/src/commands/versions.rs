@@ -13,14 +13,19 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
 use super::names::{ObjectDisposition, check_condition};
 use crate::command::Due;
-use crate::context::{CommandError, Context, Outcome};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::history::{
-    BucketHistory, HistoryEntry, StoredVersion, VersionLabels, VersionOrMarker, highest_origin,
+    BucketHistory, HistoryEntry, StoredVersion, VersionLabels, VersionOrMarker,
+    highest_plausible_version_number,
 };
 use crate::keys;
 
 impl Context<'_> {
-    pub(crate) fn set_versioning(&mut self, bucket: &BucketName, wanted: Versioning) -> Outcome {
+    pub(crate) fn set_versioning(
+        &mut self,
+        bucket: &BucketName,
+        wanted: Versioning,
+    ) -> CommandResult {
         let history = self.txn.bucket_history(bucket)?;
         let why = match (history.versioning, wanted) {
             (Versioning::Locking(_), Versioning::Enabled) => return Ok(Response::Done),
@@ -48,14 +53,14 @@ impl Context<'_> {
     /// Issues the next object version number. It is based on the time in microseconds, so that no
     /// number is reused after a restore from a backup. It stays below 2⁵³, so that JSON can
     /// represent it exactly.
-    pub(crate) fn next_version(&mut self) -> Result<u64, StoreError> {
+    pub(crate) fn allocate_version_number(&mut self) -> Result<u64, StoreError> {
         let number = (self.txn.get::<u64>(keys::LAST_VERSION_KEY)?.unwrap_or(0) + 1)
-            .max(self.date_ms().saturating_mul(1000))
+            .max(self.new_record_timestamp_ms().saturating_mul(1000))
             .max((self.index + 1) << 16);
-        let is_runaway =
-            number > highest_origin(self.date_ms()) && self.has_feature_level(COPY_ORIGINS_LEVEL);
+        let is_runaway = number > highest_plausible_version_number(self.new_record_timestamp_ms())
+            && self.has_feature_level(COPY_ORIGINS_LEVEL);
         let number = if is_runaway {
-            self.date_ms() * 1000
+            self.new_record_timestamp_ms() * 1000
         } else {
             number
         };
@@ -65,7 +70,7 @@ impl Context<'_> {
     }
 
     /// Adds an entry to a name's history if `is_listed` is true, and removes it otherwise.
-    pub(crate) fn set_entry_listed(
+    pub(crate) fn add_or_remove_history_entry(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
@@ -99,7 +104,7 @@ impl Context<'_> {
     ///
     /// Until then the position is kept, even if that version is deleted or becomes current again,
     /// so that a listing can continue from it.
-    pub(crate) fn forget_null_entry(
+    pub(crate) fn remove_stale_null_version_number(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
@@ -118,7 +123,7 @@ impl Context<'_> {
 
     /// Returns the history entry that the next write of a name would replace. That happens only
     /// while versioning is suspended, and only to the version with the id `null`.
-    fn replaced_entry(
+    fn entry_replaced_by_next_write(
         &self,
         bucket: &BucketName,
         name: &ObjectName,
@@ -130,14 +135,15 @@ impl Context<'_> {
     }
 
     /// Fails if the next write of a name would replace a noncurrent version that is retained.
-    pub(crate) fn check_replaced_entry(
+    pub(crate) fn check_replaced_version_not_retained(
         &self,
         bucket: &BucketName,
         name: &ObjectName,
     ) -> Result<(), CommandError> {
-        self.replaced_entry(bucket, name)?.map_or(Ok(()), |entry| {
-            self.check_entry_unlocked(bucket, name, entry)
-        })
+        self.entry_replaced_by_next_write(bucket, name)?
+            .map_or(Ok(()), |entry| {
+                self.check_entry_unlocked(bucket, name, entry)
+            })
     }
 
     pub(crate) fn check_entry_unlocked(
@@ -146,28 +152,32 @@ impl Context<'_> {
         name: &ObjectName,
         entry: HistoryEntry,
     ) -> Result<(), CommandError> {
-        let VersionOrMarker::Version(version) = self.txn.locate_entry(bucket, name, entry)? else {
+        let VersionOrMarker::Version(version) =
+            self.txn.locate_history_entry(bucket, name, entry)?
+        else {
             return Ok(());
         };
-        Ok(version.check_unlocked(&self.bucket(bucket)?, name, self.now_ms, false)?)
+        Ok(version.check_unlocked(&self.require_bucket(bucket)?, name, self.now_ms, false)?)
     }
 
     /// Returns the number and the id of a name's next version. The previous version must already be
     /// noncurrent.
-    fn begin_version(
+    fn allocate_version_number_and_id(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
     ) -> Result<(u64, VersionId), CommandError> {
-        if let Some(entry) = self.replaced_entry(bucket, name)? {
+        if let Some(entry) = self.entry_replaced_by_next_write(bucket, name)? {
             self.remove_history_entry(bucket, name, entry)?;
         }
 
-        let mut number = self.next_version()?;
+        let mut number = self.allocate_version_number()?;
         if self.has_feature_level(COPY_ORIGINS_LEVEL) {
             // The history may contain a mirror's copy from a cluster whose clock is ahead. The new
             // version must still get the highest number.
-            number = self.txn.number_above_history(bucket, name, number)?;
+            number = self
+                .txn
+                .unused_version_number_above_history(bucket, name, number)?;
         }
 
         Ok((
@@ -182,7 +192,7 @@ impl Context<'_> {
 
     /// Assigns a version id and the bucket's default retention to a newly written object. Does
     /// nothing if the bucket's versioning is off.
-    pub(crate) fn label_new_object(
+    pub(crate) fn assign_id_and_retention_to_new_object(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
@@ -192,20 +202,21 @@ impl Context<'_> {
         }
 
         let key = keys::object_key(bucket, name);
-        let (number, id) = self.begin_version(bucket, name)?;
-        self.label_version(bucket, &key, id)?;
+        let (number, id) = self.allocate_version_number_and_id(bucket, name)?;
+        self.assign_id_and_retention_to_version(bucket, &key, id)?;
 
         if id == VersionId::Null {
             self.txn.remove(keys::null_version_number_key(bucket, name));
             if self.has_feature_level(COPY_ORIGINS_LEVEL) {
-                self.txn.put(keys::origin_key(&key), &number);
+                self.txn
+                    .put(keys::original_version_number_key(&key), &number);
             }
         }
         Ok(())
     }
 
     /// Gives the new version under `key` an id, and the bucket's default retention.
-    pub(super) fn label_version(
+    pub(super) fn assign_id_and_retention_to_version(
         &mut self,
         bucket: &BucketName,
         key: &[u8],
@@ -222,7 +233,7 @@ impl Context<'_> {
             });
         }
         self.txn
-            .put_or_remove_default(keys::labels_key(key), &labels)
+            .put_or_remove_default(keys::version_labels_key(key), &labels)
     }
 
     /// Adds a delete marker to a name's history. Does nothing if versioning is off.
@@ -235,14 +246,14 @@ impl Context<'_> {
             return Ok(VersionOutcome::default());
         }
 
-        let (number, id) = self.begin_version(bucket, name)?;
-        self.set_entry_listed(
+        let (number, id) = self.allocate_version_number_and_id(bucket, name)?;
+        self.add_or_remove_history_entry(
             bucket,
             name,
             HistoryEntry {
                 number,
                 id,
-                marker_ms: Some(self.date_ms()),
+                marker_ms: Some(self.new_record_timestamp_ms()),
             },
             true,
         )?;
@@ -261,13 +272,15 @@ impl Context<'_> {
         name: &ObjectName,
         entry: HistoryEntry,
     ) -> Result<(), CommandError> {
-        if let VersionOrMarker::Version(version) = self.txn.locate_entry(bucket, name, entry)? {
-            let due_ms = self.period_end_ms(self.bucket(bucket)?.rules.undelete_ms);
+        if let VersionOrMarker::Version(version) =
+            self.txn.locate_history_entry(bucket, name, entry)?
+        {
+            let due_ms = self.period_end_ms(self.require_bucket(bucket)?.rules.undelete_ms);
             self.txn.put(
                 version.key,
                 &TrashRecord {
                     object: version.record,
-                    removed_ms: self.date_ms(),
+                    removed_ms: self.new_record_timestamp_ms(),
                     due_ms,
                 },
             );
@@ -279,7 +292,7 @@ impl Context<'_> {
                 &(),
             );
         }
-        Ok(self.set_entry_listed(bucket, name, entry, false)?)
+        Ok(self.add_or_remove_history_entry(bucket, name, entry, false)?)
     }
 
     /// Fails unless the bucket can lock a version, and the retention ends in the future.
@@ -323,11 +336,13 @@ impl Context<'_> {
             ..lock
         };
         self.txn
-            .put_or_remove_default(keys::labels_key(&version.key), &version.labels)?;
+            .put_or_remove_default(keys::version_labels_key(&version.key), &version.labels)?;
         self.txn
             .put_or_remove_default(keys::part_layout_key(&version.key), &parts)?;
 
-        let expiry = self.txn.expiry(&self.bucket(bucket)?, name, &version)?;
+        let expiry =
+            self.txn
+                .current_object_expiry(&self.require_bucket(bucket)?, name, &version)?;
         Ok(VersionOutcome {
             id: self.txn.reported_version_id(bucket, version.labels.id)?,
             is_marker: false,
@@ -339,7 +354,7 @@ impl Context<'_> {
         &self,
         wanted: &VersionRef,
     ) -> Result<StoredVersion, CommandError> {
-        self.bucket(&wanted.bucket)?;
+        self.require_bucket(&wanted.bucket)?;
         match self.txn.find_version_or_marker(wanted)? {
             Some(VersionOrMarker::Version(version)) => Ok(version),
             _ => Err(RpcError::not_found(format!("object {wanted}")).into()),
@@ -358,7 +373,7 @@ impl Context<'_> {
                 return self.delete_version(wanted, condition, bypass);
             }
             VersionChange::CopyMarker(origin) => {
-                return self.copy_marker(bucket, &wanted.name, origin);
+                return self.store_mirrored_delete_marker(bucket, &wanted.name, origin);
             }
             VersionChange::Tags(tags) => {
                 let mut version = found?;
@@ -390,7 +405,7 @@ impl Context<'_> {
         };
 
         self.txn
-            .put_or_remove_default(keys::labels_key(&version.key), &version.labels)?;
+            .put_or_remove_default(keys::version_labels_key(&version.key), &version.labels)?;
         Ok(VersionOutcome {
             id: self.txn.reported_version_id(bucket, version.labels.id)?,
             ..VersionOutcome::default()
@@ -398,7 +413,7 @@ impl Context<'_> {
     }
 
     /// Makes the newest entry of a history the current object, unless it is a delete marker.
-    pub(super) fn promote_newest(
+    pub(super) fn make_newest_version_current(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
@@ -426,7 +441,7 @@ impl Context<'_> {
         bypass: bool,
     ) -> Result<VersionOutcome, CommandError> {
         let VersionRef { bucket, name, .. } = wanted;
-        let record = self.bucket(bucket)?;
+        let record = self.require_bucket(bucket)?;
         let history = self.txn.bucket_history(bucket)?;
         let found = self.txn.find_version_or_marker(wanted)?;
         let is_marker = matches!(found, Some(VersionOrMarker::Marker(_)));
@@ -437,7 +452,7 @@ impl Context<'_> {
             }
             (_, None) if history.versioning != Versioning::Off => {
                 check_condition(bucket, name, None, condition)?;
-                self.check_replaced_entry(bucket, name)?;
+                self.check_replaced_version_not_retained(bucket, name)?;
                 self.check_history_quota(bucket, 0)?;
                 return self.add_delete_marker(bucket, name);
             }
@@ -461,8 +476,8 @@ impl Context<'_> {
             }
         }
 
-        self.promote_newest(bucket, name)?;
-        self.forget_null_entry(bucket, name)?;
+        self.make_newest_version_current(bucket, name)?;
+        self.remove_stale_null_version_number(bucket, name)?;
         Ok(VersionOutcome {
             id: wanted
                 .version

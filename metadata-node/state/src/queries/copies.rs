@@ -9,19 +9,19 @@ use wmall_proto::{BucketName, FileId, RpcError, Topology, codec};
 
 use super::QueryError;
 use crate::derived::Counters;
-use crate::history::{VersionOrMarker, highest_origin};
+use crate::history::{VersionOrMarker, highest_plausible_version_number};
 use crate::lists::StoredFile;
 use crate::txn::{Txn, decode};
 use crate::{State, keys};
 
 /// A page of records ends after this many bytes.
-const PAGE_BYTES: usize = 512 << 10;
+const VERSION_RECORD_PAGE_BYTES: usize = 512 << 10;
 
 /// Returns `number`, or an origin derived from `written_ms` if `number` is too high to be a
 /// timestamp. The last three digits are kept, to distinguish versions written in the same
 /// millisecond.
-fn plausible_origin(number: u64, written_ms: u64) -> u64 {
-    if number > highest_origin(written_ms) {
+fn plausible_version_number(number: u64, written_ms: u64) -> u64 {
+    if number > highest_plausible_version_number(written_ms) {
         written_ms * 1000 + number % 1000
     } else {
         number
@@ -42,7 +42,7 @@ impl State {
         let mut records = Vec::new();
         let mut bytes = 0;
         for entry in entries {
-            if bytes >= PAGE_BYTES {
+            if bytes >= VERSION_RECORD_PAGE_BYTES {
                 return Ok(QueryReply::VersionRecords(records, true));
             }
             let record = self.version_record(&txn, &listing.bucket, entry)?;
@@ -71,15 +71,15 @@ impl State {
             Some(VersionOrMarker::Marker(marker)) => Some(VersionRecord {
                 name,
                 id,
-                origin: plausible_origin(marker.number, marker.marker_ms.unwrap_or(0)),
+                origin: plausible_version_number(marker.number, marker.marker_ms.unwrap_or(0)),
                 content: None,
                 properties: Properties::default(),
             }),
             Some(VersionOrMarker::Version(version)) => Some(VersionRecord {
                 name,
                 id,
-                origin: plausible_origin(
-                    txn.origin(&version.key, &version.record)?,
+                origin: plausible_version_number(
+                    txn.original_version_number(&version.key, &version.record)?,
                     version.record.modified_ms,
                 ),
                 content: Some(VersionContent {
@@ -108,7 +108,7 @@ impl State {
         let restored_ms = counters.rows_from >> 16;
         Ok(QueryReply::MirrorCoverage(MirrorCoverage {
             continuous_since_ms: self.bucket(bucket)?.created_ms.max(restored_ms),
-            passes: Txn::new(&*self.store).mirror_passes(bucket)?,
+            passes: Txn::new(&*self.store).mirror_pass_start_times(bucket)?,
         }))
     }
 
@@ -119,7 +119,7 @@ impl State {
         &self,
         cursor: &Cursor,
     ) -> Result<(Vec<FileId>, Option<Cursor>), StoreError> {
-        let (pairs, next) = self.page_at(keys::FILES_PREFIX, cursor)?;
+        let (pairs, next) = self.table_page_at_cursor(keys::FILES_PREFIX, cursor)?;
 
         let mut files = Vec::new();
         for (key, value) in &pairs {

@@ -25,7 +25,7 @@ impl State {
         unavailable: &UnavailableDisks,
     ) -> Result<impl FnMut(PoolId, &ChunkId) -> Option<Grade> + use<>, StoreError> {
         let derived = self.read();
-        let ticketed = self.ticketed_slots(&derived)?;
+        let ticketed = self.slots_with_repair_tickets(&derived)?;
         let topology = derived.topology.clone();
         let places = DiskLocations::new(&topology, unavailable);
         let mut rows = BTreeMap::new();
@@ -49,7 +49,7 @@ impl State {
     /// chunk in danger, or worse.
     /// Internal and unstable.
     #[doc(hidden)]
-    pub fn endangered(
+    pub fn for_each_endangered_object(
         &self,
         unavailable: &UnavailableDisks,
         mut found: impl FnMut(Option<(BucketName, ObjectName)>, u64, Grade),
@@ -104,8 +104,9 @@ impl State {
             visit(Some((bucket, entry.name)), entry.record.file)
         })?;
 
-        for_each_pair(store, keys::TRASH_PREFIX, |key, value| {
-            let name = keys::parse_trash(key).map(|(bucket, name, _)| (bucket, name));
+        for_each_pair(store, keys::NONCURRENT_VERSIONS_PREFIX, |key, value| {
+            let name =
+                keys::parse_noncurrent_version_key(key).map(|(bucket, name, _)| (bucket, name));
             visit(name, decode::<TrashRecord>(value)?.object.file)
         })?;
 

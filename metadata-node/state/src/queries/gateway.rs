@@ -11,7 +11,7 @@ use wmall_proto::sharing::{Document, Permission, Right, Sharing};
 use wmall_proto::{BucketName, NodeName, ObjectName, RpcError};
 
 use super::{MAX_ITEMS_PER_PAGE, QueryError};
-use crate::commands::access_keys::StoredKey;
+use crate::commands::access_keys::AccessKeyWithSecret;
 use crate::commands::multipart::StoredMultipart;
 use crate::txn::{Txn, decode};
 use crate::{State, keys};
@@ -38,7 +38,7 @@ impl State {
         bucket: &BucketName,
         name: &ObjectName,
     ) -> Result<QueryReply, QueryError> {
-        let QueryReply::Object { record, pool, file } = self.object(bucket, name)? else {
+        let QueryReply::Object { record, pool, file } = self.look_up_object(bucket, name)? else {
             return Err(
                 RpcError::internal("the reply to an object lookup has the wrong type").into(),
             );
@@ -89,11 +89,14 @@ impl State {
     /// Returns whether a bucket is public. Fails with `NotFound` if it does not exist.
     pub fn is_public(&self, bucket: &BucketName) -> Result<bool, QueryError> {
         self.bucket(bucket)?;
-        Ok(self.counts_as_public(bucket)?)
+        Ok(self.is_public_and_not_blocked(bucket)?)
     }
 
     /// Returns whether a bucket is marked public and no public access block overrides the mark.
-    pub(super) fn counts_as_public(&self, bucket: &BucketName) -> Result<bool, StoreError> {
+    pub(super) fn is_public_and_not_blocked(
+        &self,
+        bucket: &BucketName,
+    ) -> Result<bool, StoreError> {
         Ok(self.store.get(&keys::public_bucket_key(bucket))?.is_some()
             && !self
                 .sharing_settings(bucket)?
@@ -103,7 +106,7 @@ impl State {
 
     pub(super) fn sharing_settings(&self, bucket: &BucketName) -> Result<Sharing, StoreError> {
         Ok(Txn::new(&*self.store)
-            .get(&keys::sharing_key(bucket))?
+            .get(&keys::sharing_settings_key(bucket))?
             .unwrap_or_default())
     }
 
@@ -127,7 +130,7 @@ impl State {
                 })
         });
 
-        if self.counts_as_public(bucket)? {
+        if self.is_public_and_not_blocked(bucket)? {
             rights.push(Right {
                 user: None,
                 prefix: String::new(),
@@ -153,12 +156,12 @@ impl State {
         self.bucket(bucket)?;
         Ok(QueryReply::Document(
             Txn::new(&*self.store)
-                .get(&keys::document_key(bucket, kind))?
+                .get(&keys::bucket_document_key(bucket, kind))?
                 .flatten(),
         ))
     }
 
-    pub(super) fn part_file(
+    pub(super) fn file_of_multipart_part(
         &self,
         bucket: &BucketName,
         Multipart { name, id }: &Multipart,
@@ -184,7 +187,7 @@ impl State {
             after.map(keys::access_key_record_key).as_deref(),
             MAX_ITEMS_PER_PAGE,
         )?;
-        let stored: Vec<StoredKey> = decode_values(&pairs)?;
+        let stored: Vec<AccessKeyWithSecret> = decode_values(&pairs)?;
         Ok(QueryReply::Keys(
             stored.into_iter().map(|(key, ..)| key).collect(),
             more,

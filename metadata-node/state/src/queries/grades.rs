@@ -86,7 +86,7 @@ impl State {
             }
             GradesOf::Disk(_) | GradesOf::Node(_) => {
                 let disks: BTreeSet<DiskId> = match of {
-                    GradesOf::Node(node) => disks_of(topology, node),
+                    GradesOf::Node(node) => disks_of_node(topology, node),
                     GradesOf::Disk(disk) => BTreeSet::from([*disk]),
                     _ => BTreeSet::new(),
                 };
@@ -156,7 +156,7 @@ impl State {
         wanted: impl Fn(PgKey, &PgRow) -> bool,
     ) -> Result<(Arc<Topology>, Vec<GroupTickets>), StoreError> {
         let derived = self.read();
-        let mut ticketed = self.ticketed_slots(&derived)?;
+        let mut ticketed = self.slots_with_repair_tickets(&derived)?;
 
         let mut parts = Vec::new();
         for (&pool, table) in &derived.topology.pools {
@@ -198,7 +198,7 @@ impl State {
             }
         }
 
-        let mut ticketed = self.ticketed_slots(&derived)?;
+        let mut ticketed = self.slots_with_repair_tickets(&derived)?;
         let part = |(key, chunks): (PgKey, BTreeSet<ChunkId>)| {
             let tickets = ticketed.remove(&key).unwrap_or_default().into_iter();
             let ticketed = tickets
@@ -218,11 +218,14 @@ impl State {
         ))
     }
 
-    pub(super) fn ticketed_slots(&self, derived: &Derived) -> Result<TicketedSlots, StoreError> {
+    pub(super) fn slots_with_repair_tickets(
+        &self,
+        derived: &Derived,
+    ) -> Result<TicketedSlots, StoreError> {
         let topology = &derived.topology;
         let mut ticketed = TicketedSlots::new();
         for_each_pair(&*self.store, keys::TICKETS_PREFIX, |key, value| {
-            let Some((disk, pool, chunk)) = keys::parse_ticket(key) else {
+            let Some((disk, pool, chunk)) = keys::parse_ticket_key(key) else {
                 return Ok(());
             };
             let ticket: wmall_proto::chunk::Ticket = decode(value)?;
@@ -252,7 +255,7 @@ impl State {
     }
 }
 
-fn disks_of(topology: &Topology, node: &NodeName) -> BTreeSet<DiskId> {
+fn disks_of_node(topology: &Topology, node: &NodeName) -> BTreeSet<DiskId> {
     topology
         .disks
         .values()
@@ -320,7 +323,7 @@ fn grades_with_worst_node_loss(
 
     let mut worst = grades_view(now, now, None);
     for node in topology.nodes.keys() {
-        let disks = disks_of(topology, node);
+        let disks = disks_of_node(topology, node);
         if disks.iter().all(|d| unavailable.contains(d)) {
             continue;
         }

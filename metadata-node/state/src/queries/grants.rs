@@ -78,7 +78,8 @@ impl State {
     pub fn is_published(&self, file: &FileId, as_object: bool) -> Result<bool, StoreError> {
         let kind = if as_object { "o" } else { "" };
         let publishes = |bucket: &BucketName| {
-            Ok(self.counts_as_public(bucket)? && self.refers_to_file(bucket, kind, file)?)
+            Ok(self.is_public_and_not_blocked(bucket)?
+                && self.refers_to_file(bucket, kind, file)?)
         };
         Ok(!self.is_access_held()? && self.any_referring_bucket(file, publishes)?)
     }

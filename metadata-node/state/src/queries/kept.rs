@@ -29,9 +29,9 @@ const MAX_TRACKED_SHARED_ITEMS: usize = 500_000;
 type KeepReasonAndExpiry = (ChunkKeepReason, u64);
 
 /// The files or chunks for which the scan has seen some, but not all, references.
-struct SharedItems<K>(BTreeMap<K, (u64, KeepReasonAndExpiry)>);
+struct PartialReferenceCounts<K>(BTreeMap<K, (u64, KeepReasonAndExpiry)>);
 
-impl<K: Ord> SharedItems<K> {
+impl<K: Ord> PartialReferenceCounts<K> {
     /// Counts one of an item's `total` references. After the last reference, returns why and until
     /// when the item is kept.
     fn count_reference(
@@ -55,8 +55,8 @@ impl<K: Ord> SharedItems<K> {
 
 struct KeptChunkScan<'a> {
     txn: Txn<'a>,
-    files: SharedItems<FileId>,
-    chunks: SharedItems<(PoolId, ChunkId)>,
+    files: PartialReferenceCounts<FileId>,
+    chunks: PartialReferenceCounts<(PoolId, ChunkId)>,
     found: KeptChunks,
 }
 
@@ -69,13 +69,13 @@ impl KeptChunkScan<'_> {
         let total = record.references + u64::from(record.pin != Pin::None);
         if let Some(reference) = self.files.count_reference(id, total, reference) {
             for list in lists {
-                self.visit_list(list, &record.pools, reference)?;
+                self.visit_chunk_list(list, &record.pools, reference)?;
             }
         }
         Ok(())
     }
 
-    fn visit_list(
+    fn visit_chunk_list(
         &mut self,
         list: u64,
         pools: &[PoolId],
@@ -117,7 +117,8 @@ impl State {
     /// Internal and unstable.
     #[doc(hidden)]
     pub fn all_buckets(&self) -> Result<Vec<Bucket>, StoreError> {
-        let mut all: Vec<Bucket> = Txn::new(&*self.store).values(keys::BUCKETS_PREFIX)?;
+        let mut all: Vec<Bucket> =
+            Txn::new(&*self.store).values_with_prefix(keys::BUCKETS_PREFIX)?;
         all.retain(|bucket| !bucket.removing);
         Ok(all)
     }
@@ -125,41 +126,37 @@ impl State {
     /// Returns the size of the chunks that belong to no current object, by pool and reason.
     /// Internal and unstable.
     #[doc(hidden)]
-    pub fn kept_chunks(&self, upload_grace_ms: u64) -> Result<KeptChunks, StoreError> {
+    pub fn noncurrent_chunk_sizes(&self, upload_grace_ms: u64) -> Result<KeptChunks, StoreError> {
         let store = &*self.store;
         let mut scan = KeptChunkScan {
             txn: Txn::new(store),
-            files: SharedItems(BTreeMap::new()),
-            chunks: SharedItems(BTreeMap::new()),
+            files: PartialReferenceCounts(BTreeMap::new()),
+            chunks: PartialReferenceCounts(BTreeMap::new()),
             found: KeptChunks::new(),
         };
 
         // Scan the condemned chunks first. A chunk can move closer to deletion during the scan, so
         // starting with the stage nearest to deletion avoids counting it twice.
-        for_each_pair(
-            store,
-            keys::CONDEMNED_CHUNKS_PREFIX,
-            |key, _| match keys::parse_condemned(key) {
+        for_each_pair(store, keys::CONDEMNED_CHUNKS_PREFIX, |key, _| {
+            match keys::parse_condemned_chunk_key(key) {
                 Some((since_ms, pool, id)) => {
                     scan.visit_chunk(pool, id, (ChunkKeepReason::Deletion, since_ms))
                 }
                 None => Ok(()),
-            },
-        )?;
+            }
+        })?;
 
         let released = (ChunkKeepReason::Deletion, self.clock().now_ms);
-        for_each_pair(
-            store,
-            keys::RELEASE_QUEUE_PREFIX,
-            |key, value| match keys::parse_release(key) {
+        for_each_pair(store, keys::RELEASE_QUEUE_PREFIX, |key, value| {
+            match keys::parse_release_queue_key(key) {
                 Some(list) => {
-                    scan.visit_list(list, &decode::<QueuedRelease>(value)?.pools, released)
+                    scan.visit_chunk_list(list, &decode::<QueuedRelease>(value)?.pools, released)
                 }
                 None => Ok(()),
-            },
-        )?;
+            }
+        })?;
 
-        for_each_pair(store, keys::TRASH_PREFIX, |_, value| {
+        for_each_pair(store, keys::NONCURRENT_VERSIONS_PREFIX, |_, value| {
             let TrashRecord { object, due_ms, .. } = decode(value)?;
             let reason = if due_ms < KEPT_MS {
                 ChunkKeepReason::Undelete
@@ -189,11 +186,11 @@ impl State {
         )?;
 
         for_each_pair(store, keys::UPLOAD_PARTS_PREFIX, |key, value| {
-            let Some((upload, pool, _)) = keys::parse_upload_part(key) else {
+            let Some((upload, pool, _)) = keys::parse_upload_part_key(key) else {
                 return Ok(());
             };
             let fenced_ms = upload.started_ms().saturating_add(upload_grace_ms);
-            scan.visit_list(
+            scan.visit_chunk_list(
                 decode::<StagedPart>(value)?.list,
                 &[pool],
                 (ChunkKeepReason::Upload, fenced_ms),

@@ -56,14 +56,20 @@ impl State {
             [] => most_urgent_groups(&derived, disk, listing.exclude, unavailable),
             chosen => chosen.to_vec(),
         };
-        let as_of = derived.index();
+        let as_of = derived.last_applied_index();
         let epoch = derived.counters.feed_epoch;
 
         let mut pieces = Vec::new();
         let is_dirty = |group: &&PgKey| derived.topology.dirty_at(**group, disk).is_some();
         let dirty: Vec<PgKey> = groups.iter().filter(is_dirty).copied().collect();
         for &group in &groups {
-            let next = self.list_group(&derived, disk, group, listing.after, &mut pieces)?;
+            let next = self.list_missing_pieces_of_group(
+                &derived,
+                disk,
+                group,
+                listing.after,
+                &mut pieces,
+            )?;
             if next.is_some() {
                 return Ok(Response::Missing {
                     pieces,
@@ -88,7 +94,7 @@ impl State {
 
     /// Appends the disk's missing pieces of one placement group to `pieces`, starting after `after`. Returns
     /// a cursor if the page fills up.
-    fn list_group(
+    fn list_missing_pieces_of_group(
         &self,
         derived: &Derived,
         disk: DiskId,

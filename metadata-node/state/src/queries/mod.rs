@@ -136,7 +136,7 @@ impl State {
                 Err(QueryError::Answer(_)) => self.derived_file(id, *first)?,
                 page => page?,
             })),
-            Query::Object { bucket, name } => self.object(bucket, name),
+            Query::Object { bucket, name } => self.look_up_object(bucket, name),
             Query::Objects {
                 bucket,
                 prefix,
@@ -177,7 +177,7 @@ impl State {
                 after,
                 limit,
             } => self.multipart_parts(bucket, upload, *after, *limit),
-            Query::Buckets { after, limit } => self.buckets(after.as_ref(), *limit),
+            Query::Buckets { after, limit } => self.list_bucket_page(after.as_ref(), *limit),
             // Clients without encryption support send this query before they upload. Rejecting it
             // for a sealed bucket keeps them from storing unencrypted data there.
             Query::Bucket(name) if self.store.get(&keys::keyring_key(name))?.is_some() => {
@@ -212,7 +212,9 @@ impl State {
                 .and(Ok(QueryReply::Sharing(self.sharing_settings(bucket)?))),
             Query::Document(bucket, kind) => self.bucket_document(bucket, *kind),
             Query::Permits(bucket, ..) => self.bucket(bucket).map(|_| QueryReply::WouldSucceed),
-            Query::PartFile(bucket, upload, number) => self.part_file(bucket, upload, *number),
+            Query::PartFile(bucket, upload, number) => {
+                self.file_of_multipart_part(bucket, upload, *number)
+            }
             Query::Users { after, limit } => {
                 let after = after.as_ref().map(keys::user_key);
                 let (pairs, more) = self.scan_page(keys::USERS_PREFIX, after.as_deref(), *limit)?;
@@ -334,7 +336,11 @@ impl State {
         })
     }
 
-    fn object(&self, bucket: &BucketName, name: &ObjectName) -> Result<QueryReply, QueryError> {
+    fn look_up_object(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<QueryReply, QueryError> {
         let settings = self.bucket(bucket)?;
         let stored = self.store.get(&keys::object_key(bucket, name))?;
         let missing = || RpcError::not_found(format!("object {bucket}/{name}"));
@@ -364,7 +370,11 @@ impl State {
 
     /// Returns a page of buckets, skipping those that are being removed. The page is always full if more
     /// follow, because the caller resumes from its last bucket.
-    fn buckets(&self, after: Option<&BucketName>, limit: u32) -> Result<QueryReply, QueryError> {
+    fn list_bucket_page(
+        &self,
+        after: Option<&BucketName>,
+        limit: u32,
+    ) -> Result<QueryReply, QueryError> {
         let mut buckets = Vec::<Bucket>::new();
         let mut after = after.map(keys::bucket_key);
         let wanted = limit.clamp(1, MAX_ITEMS_PER_PAGE) as usize;
@@ -401,7 +411,7 @@ impl State {
     }
 
     /// Returns the page of a table that starts at `cursor`, and the cursor of the next page.
-    fn page_at(
+    fn table_page_at_cursor(
         &self,
         table: &[u8],
         cursor: &Cursor,
@@ -443,15 +453,17 @@ impl State {
         limit: u32,
     ) -> Result<QueryReply, QueryError> {
         self.bucket(bucket)?;
-        let mut start = keys::bucket_trash_prefix(bucket);
+        let mut start = keys::bucket_noncurrent_versions_prefix(bucket);
         start.extend_from_slice(prefix.as_bytes());
-        let after = after.map(|(name, version)| keys::trash_key(bucket, name, *version));
+        let after =
+            after.map(|(name, version)| keys::noncurrent_version_key(bucket, name, *version));
 
         let (pairs, more) = self.scan_page(&start, after.as_deref(), limit)?;
         let mut entries = Vec::with_capacity(pairs.len());
         for (key, value) in pairs {
             let damaged = || StoreError("the key of a noncurrent version is corrupt".into());
-            let (_, name, version) = keys::parse_trash(&key).ok_or_else(damaged)?;
+            let (_, name, version) =
+                keys::parse_noncurrent_version_key(&key).ok_or_else(damaged)?;
             entries.push(TrashEntry {
                 name,
                 version,
@@ -642,6 +654,6 @@ impl State {
     /// Returns the last applied Raft index and the counters as of that index.
     pub fn counters(&self) -> (u64, Counters) {
         let derived = self.read();
-        (derived.index(), derived.counters.clone())
+        (derived.last_applied_index(), derived.counters.clone())
     }
 }

@@ -22,7 +22,7 @@ use wmall_proto::{BucketName, FileId, ObjectName, PoolId};
 use super::{MAX_ITEMS_PER_PAGE, QueryError, object_entry};
 use crate::command::{Due, Item};
 use crate::file_pools::{
-    check_destination, disk_bytes_in_pools, load_pool_by_bucket, unneeded_pools,
+    check_move_destination, disk_bytes_in_pools, load_pool_by_bucket, unneeded_pools,
 };
 use crate::history::HistoryEntry;
 use crate::lists::StoredFile;
@@ -93,13 +93,13 @@ fn shared_prefix(rules: &[LifecycleRule]) -> &str {
 impl State {
     /// Returns the jobs that move objects, oldest first.
     pub fn move_jobs(&self) -> Result<Vec<MoveJob>, StoreError> {
-        Txn::new(&*self.store).values(keys::MOVE_JOBS_PREFIX)
+        Txn::new(&*self.store).values_with_prefix(keys::MOVE_JOBS_PREFIX)
     }
 
     /// Returns the mirrors that have reported.
     pub fn mirrors(&self) -> Result<Vec<MirrorStatus>, StoreError> {
         Ok(Txn::new(&*self.store)
-            .values::<Vec<_>>(keys::MIRRORS_PREFIX)?
+            .values_with_prefix::<Vec<_>>(keys::MIRRORS_PREFIX)?
             .concat())
     }
 
@@ -156,7 +156,7 @@ impl State {
             keys::bucket_multiparts_prefix(bucket.made_at),
             keys::bucket_histories_prefix(name),
             keys::bucket_objects_prefix(name),
-            keys::bucket_trash_prefix(name),
+            keys::bucket_noncurrent_versions_prefix(name),
         ] {
             let room = MAX_ITEMS_PER_PAGE as usize - pairs.len();
             if room > 0 && base.first() >= cursor.0.first() {
@@ -184,8 +184,8 @@ impl State {
                     item: Item::Upload(id),
                     record: None,
                 });
-            } else if let Some((_, object, number)) = keys::parse_trash(key) {
-                if key.starts_with(&keys::bucket_trash_prefix(name)) {
+            } else if let Some((_, object, number)) = keys::parse_noncurrent_version_key(key) {
+                if key.starts_with(&keys::bucket_noncurrent_versions_prefix(name)) {
                     versions.push(ScannedItem {
                         name: object,
                         item: Item::Numbered(number),
@@ -228,7 +228,7 @@ impl State {
         later: &[PoolId],
     ) -> Result<Option<(FileId, DueMove)>, QueryError> {
         let topology = self.topology();
-        let pool = check_destination(&topology, bucket, to)?;
+        let pool = check_move_destination(&topology, bucket, to)?;
 
         let txn = Txn::new(&*self.store);
         let Some(ObjectRecord { file: id, .. }) = version.record else {
@@ -289,7 +289,7 @@ impl State {
         cursor: &Cursor,
     ) -> Result<DuePage, QueryError> {
         let bucket = self.bucket(&request.bucket)?;
-        check_destination(&self.topology(), &bucket, &request.to)?;
+        check_move_destination(&self.topology(), &bucket, &request.to)?;
 
         let (versions, next) = self.scan_items(&bucket, &request.objects.prefix, cursor)?;
         let is_whole = request.objects == Selection::default();
@@ -371,7 +371,7 @@ impl State {
     }
 
     pub(super) fn removed_files(&self, cursor: &Cursor) -> Result<QueryReply, QueryError> {
-        let (pairs, next) = self.page_at(keys::EXPIRY_QUEUE_PREFIX, cursor)?;
+        let (pairs, next) = self.table_page_at_cursor(keys::EXPIRY_QUEUE_PREFIX, cursor)?;
 
         let mut files = Vec::new();
         for (key, _) in &pairs {
@@ -387,7 +387,7 @@ impl State {
     /// cannot expire yet.
     /// Internal and unstable.
     #[doc(hidden)]
-    pub fn awaited_mirror(
+    pub fn mirror_blocking_expiry(
         &self,
         bucket: &BucketName,
         items: &[(ObjectName, Item)],

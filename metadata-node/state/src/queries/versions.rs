@@ -96,7 +96,7 @@ impl State {
             VersionOrMarker::Version(version) => version,
         };
 
-        let expiry = txn.expiry(&bucket, &wanted.name, &version)?;
+        let expiry = txn.current_object_expiry(&bucket, &wanted.name, &version)?;
         let StoredVersion {
             key,
             record,
@@ -162,7 +162,7 @@ impl State {
                 cursor.as_deref(),
                 count,
             )? {
-                let (_, name, _) = keys::parse_trash(&key)
+                let (_, name, _) = keys::parse_noncurrent_version_key(&key)
                     .ok_or_else(|| StoreError("the key of a version is corrupt".into()))?;
                 found.push((name, ScannedVersion::Earlier(decode(&value)?)));
             }
@@ -264,7 +264,7 @@ fn unlisted_current_object(
     }
 
     let key = keys::object_key(&listing.bucket, name);
-    let position = match txn.labels(&key)?.id {
+    let position = match txn.version_labels(&key)?.id {
         VersionId::Number(current) => Some(current),
         VersionId::Null => txn.get(&keys::null_version_number_key(&listing.bucket, name))?,
     };
@@ -283,11 +283,11 @@ fn listing_entry(
     scanned: ScannedVersion,
 ) -> Result<VersionEntry, StoreError> {
     let located = match scanned {
-        ScannedVersion::Earlier(entry) => txn.locate_entry(&bucket.name, &name, entry)?,
+        ScannedVersion::Earlier(entry) => txn.locate_history_entry(&bucket.name, &name, entry)?,
         ScannedVersion::Current(record) => {
             let key = keys::object_key(&bucket.name, &name);
             VersionOrMarker::Version(StoredVersion {
-                labels: txn.labels(&key)?,
+                labels: txn.version_labels(&key)?,
                 key,
                 record,
                 entry: None,

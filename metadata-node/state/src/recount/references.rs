@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use wmall_proto::{ChunkId, FileId, PoolId};
 
-use super::tally::Tally;
+use super::tally::CountComparison;
 
 const LISTS_PER_PAGE: u64 = 64;
 
@@ -15,13 +15,13 @@ const LISTS_PER_PAGE: u64 = 64;
 pub(super) struct ReferenceRecount {
     /// Compares each file's reference count with the objects, noncurrent versions and multipart
     /// parts that refer to it.
-    pub(super) names: Tally<FileId>,
+    pub(super) names: CountComparison<FileId>,
     /// Compares each file's reference count with its entries in the index of references.
-    pub(super) indexed: Tally<FileId>,
-    pub(super) chunks: Tally<(PoolId, ChunkId)>,
+    pub(super) indexed: CountComparison<FileId>,
+    pub(super) chunks: CountComparison<(PoolId, ChunkId)>,
     /// Compares the number and length of each stored chunk list with those expected by the file,
     /// staged part or queued release that owns the list.
-    lists: Tally<(u64, u64)>,
+    lists: CountComparison<(u64, u64)>,
     /// Each distinct set of pools in which the chunks of some chunk list are stored.
     pool_sets: Vec<Vec<PoolId>>,
     /// For each list, the index of its owner's set in `pool_sets` plus one, or 0 if the owner has
@@ -35,7 +35,7 @@ pub(super) struct ReferenceRecount {
 impl ReferenceRecount {
     /// Records that a file, a staged part or a queued release expects chunk list number `list` to
     /// exist, with `length` chunks that are stored in `pools`.
-    pub(super) fn add_owner(&mut self, list: u64, length: u64, pools: &[PoolId]) {
+    pub(super) fn add_list_owner(&mut self, list: u64, length: u64, pools: &[PoolId]) {
         self.lists.add_expected((list, length), 1);
 
         let known = self.pool_sets.iter().position(|set| set == pools);

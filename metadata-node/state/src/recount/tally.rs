@@ -8,7 +8,7 @@ use bincode::Encode;
 /// its key is unknown.
 const MAX_TRACKED_KEYS: usize = 100_000;
 
-pub(super) struct Tally<K> {
+pub(super) struct CountComparison<K> {
     /// The expected and the actual count for each key. `None` once there are too many keys.
     named: Option<BTreeMap<K, [u64; 2]>>,
     /// The wrapping sum, over all keys, of the key's hash times its expected count minus its actual
@@ -16,7 +16,7 @@ pub(super) struct Tally<K> {
     fingerprint: u128,
 }
 
-impl<K> Default for Tally<K> {
+impl<K> Default for CountComparison<K> {
     fn default() -> Self {
         Self {
             named: Some(BTreeMap::new()),
@@ -25,7 +25,7 @@ impl<K> Default for Tally<K> {
     }
 }
 
-impl<K: Ord + Encode> Tally<K> {
+impl<K: Ord + Encode> CountComparison<K> {
     pub(super) fn add_expected(&mut self, key: K, count: u64) {
         self.add(key, count, 0);
     }
@@ -79,7 +79,7 @@ mod tests {
     #[test]
     fn misplaced_reference_is_found_at_any_size() {
         for keys in [10, MAX_TRACKED_KEYS + 10] {
-            let mut tally = Tally::default();
+            let mut tally = CountComparison::default();
             (0..keys).for_each(|key| tally.add_expected(key, 1));
             (0..keys).for_each(|key| tally.add_observed(key));
             assert!(tally.differences("key", usize::to_string).is_empty());

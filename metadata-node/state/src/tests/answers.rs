@@ -29,18 +29,20 @@ fn now_ms(m: &Machine) -> u64 {
     m.index + m.ahead_ms
 }
 
-fn reloaded(m: &Machine, max_bytes: usize) -> Machine {
+fn reload_with_cache_limit(m: &Machine, max_bytes: usize) -> Machine {
     let state = State::open(Box::new(MemoryStore::default())).unwrap();
-    state.load(m.pairs().into_iter().map(Ok)).unwrap();
+    state
+        .load(m.database_contents().into_iter().map(Ok))
+        .unwrap();
     assert_eq!(
-        state.read().answers.requests(),
-        m.state.read().answers.requests()
+        state.read().answers.cached_request_ids(),
+        m.state.read().answers.cached_request_ids()
     );
 
     state
         .write()
         .answers
-        .set_bounds(max_bytes, MIN_CACHE_AGE_MS);
+        .set_size_and_age_limits(max_bytes, MIN_CACHE_AGE_MS);
     Machine {
         state,
         index: m.index,
@@ -58,7 +60,7 @@ proptest! {
         const MAX_BYTES: usize = 1100;
         let mut m = Machine::new();
         m.ahead_ms = 1_000_000;
-        m.state.write().answers.set_bounds(MAX_BYTES, MIN_CACHE_AGE_MS);
+        m.state.write().answers.set_size_and_age_limits(MAX_BYTES, MIN_CACHE_AGE_MS);
 
         let mut all: Vec<RequestId> = Vec::new();
         let mut done: BTreeMap<RequestId, bool> = BTreeMap::new();
@@ -77,7 +79,7 @@ proptest! {
                     continue;
                 }
                 _ => {
-                    m = reloaded(&m, MAX_BYTES);
+                    m = reload_with_cache_limit(&m, MAX_BYTES);
                     continue;
                 }
             };
@@ -97,7 +99,7 @@ proptest! {
             }
 
             prop_assert_eq!(m.state.counters().1.acts, acts + effects);
-            prop_assert!(m.state.read().answers.requests().len() <= 13, "bound and reserve");
+            prop_assert!(m.state.read().answers.cached_request_ids().len() <= 13, "bound and reserve");
         }
     }
 }
@@ -107,7 +109,7 @@ fn cached_responses_and_their_pages_expire() {
     let mut m = Machine::new();
     m.ahead_ms = 1_000_000;
     let pages = |m: &Machine| {
-        m.pairs()
+        m.database_contents()
             .keys()
             .filter(|key| key.starts_with(keys::CACHED_RESPONSES_PREFIX))
             .count()
@@ -151,7 +153,10 @@ fn cached_responses_and_their_pages_expire() {
 fn full_cache_does_not_expire_other_requests() {
     let mut m = Machine::new();
     m.ahead_ms = 1_000_000;
-    m.state.write().answers.set_bounds(1100, MIN_CACHE_AGE_MS);
+    m.state
+        .write()
+        .answers
+        .set_size_and_age_limits(1100, MIN_CACHE_AGE_MS);
     let note = |request| {
         let command = Command::Note { act: "x".into() };
         Envelope {
@@ -164,7 +169,7 @@ fn full_cache_does_not_expire_other_requests() {
     let mut told = Vec::new();
     for n in 0..30 {
         let request = RequestId::new(now_ms(&m) + REQUEST_SKEW_MS, [n; 10]);
-        told.push(code(m.apply(vec![note(request)]).remove(0)));
+        told.push(ok_or_error_code(m.apply(vec![note(request)]).remove(0)));
     }
 
     let accepted = told.iter().take_while(|told| **told == Ok(())).count();
@@ -178,7 +183,7 @@ fn full_cache_does_not_expire_other_requests() {
 
     let other = RequestId::new(now_ms(&m), [99; 10]);
     assert_eq!(
-        code(m.apply(vec![note(other)]).remove(0)),
+        ok_or_error_code(m.apply(vec![note(other)]).remove(0)),
         Err(ErrorCode::Busy),
         "and not too old"
     );
@@ -193,7 +198,7 @@ fn full_cache_does_not_expire_other_requests() {
 
     m.ahead_ms += MIN_CACHE_AGE_MS - 1000;
     assert_eq!(
-        code(m.apply(vec![note(other)]).remove(0)),
+        ok_or_error_code(m.apply(vec![note(other)]).remove(0)),
         Err(ErrorCode::Busy),
         "they are of late still"
     );
@@ -212,7 +217,7 @@ fn future_dated_request_has_to_wait() {
 
     let request = RequestId::new(now_ms(&m) + REQUEST_SKEW_MS + 100, [1; 10]);
     assert_eq!(
-        code(m.apply(vec![operator_action(request)]).remove(0)),
+        ok_or_error_code(m.apply(vec![operator_action(request)]).remove(0)),
         Err(ErrorCode::Busy)
     );
 
@@ -230,13 +235,13 @@ fn future_dated_request_has_to_wait() {
 fn cache_decisions_ignore_error_wording() {
     let decisions = |words: usize, level| {
         let mut cache = crate::answers::ResponseCache::default();
-        cache.set_bounds(5000, 0);
+        cache.set_size_and_age_limits(5000, 0);
         let error = RpcError::new(ErrorCode::NotFound, "word ".repeat(words));
         let encoded = wmall_proto::codec::encode(&Err::<Response, _>(error));
         let decide = |n| {
             cache.insert(n, RequestId::new(n, [0; 10]), &encoded);
             (
-                cache.check_room(false, level).is_ok(),
+                cache.check_within_budget(false, level).is_ok(),
                 cache.eviction_cutoff(1000, level),
             )
         };

@@ -8,12 +8,16 @@ use wmall_proto::pool::BucketChange;
 use wmall_proto::rpc::UpkeepCommand;
 use wmall_proto::versions::{VersionChange, VersionId, Versioning};
 
-use super::garbage::{named, remove, restore};
-use super::versions::{DELETE, change, rule, versioning};
+use super::garbage::{commit_object_command, remove_command, restore_command};
+use super::versions::{
+    DELETE_VERSION, change_version_command, lifecycle_rule, set_versioning_command,
+};
 use super::*;
 
-fn store(content: u64, purpose: Purpose) -> Command {
-    let Command::CommitFile { file, chunks } = named(&[content], "x", Condition::None) else {
+fn store_command(content: u64, purpose: Purpose) -> Command {
+    let Command::CommitFile { file, chunks } =
+        commit_object_command(&[content], "x", Condition::None)
+    else {
         panic!()
     };
     Command::Store {
@@ -25,10 +29,10 @@ fn store(content: u64, purpose: Purpose) -> Command {
 
 /// Builds a command that copies source version `origin` to the object `x`. If `origin` is a
 /// multiple of three, the copied version is a delete marker.
-fn copy(origin: u64) -> Command {
+fn copy_version_command(origin: u64) -> Command {
     match origin % 3 {
-        0 => change("x", None, VersionChange::CopyMarker(origin)),
-        content => store(
+        0 => change_version_command("x", None, VersionChange::CopyMarker(origin)),
+        content => store_command(
             content,
             Purpose::Copy {
                 origin,
@@ -39,107 +43,123 @@ fn copy(origin: u64) -> Command {
 }
 
 impl Machine {
-    fn ids(&mut self) -> Vec<VersionId> {
-        self.walk("", 3, |_, _| {})
+    fn all_version_ids(&mut self) -> Vec<VersionId> {
+        self.visit_all_versions("", 3, |_, _| {})
             .iter()
             .map(|entry| entry.version)
             .collect()
     }
 
-    fn retain(&mut self, ms: u64) {
+    fn set_bucket_retention(&mut self, ms: u64) {
         let change = BucketChange {
             retention_ms: Some(ms),
             ..Default::default()
         };
-        self.run(Command::ChangeBucket { name: b(), change })
-            .unwrap();
+        self.run(Command::ChangeBucket {
+            name: test_bucket_name(),
+            change,
+        })
+        .unwrap();
     }
 }
 
 proptest! {
     #[test]
     fn copies_sort_by_origin(steps in prop::collection::vec((1..9u64, any::<bool>()), 1..30)) {
-        let mut m = Machine::upgraded();
-        m.run(versioning(Versioning::Enabled)).unwrap();
+        let mut m = Machine::at_newest_feature_level();
+        m.run(set_versioning_command(Versioning::Enabled)).unwrap();
 
         let mut origins = std::collections::BTreeSet::new();
         for (origin, adds) in steps {
             if adds {
-                assert_eq!(m.run(copy(origin)).is_ok(), origins.insert(origin));
+                assert_eq!(m.run(copy_version_command(origin)).is_ok(), origins.insert(origin));
             } else if origins.remove(&origin) {
-                m.run(change("x", Some(VersionId::Number(origin)), DELETE)).unwrap();
+                m.run(change_version_command("x", Some(VersionId::Number(origin)), DELETE_VERSION)).unwrap();
             }
-            assert_eq!(m.ids(), Vec::from_iter(origins.iter().rev().copied().map(VersionId::Number)));
+            assert_eq!(m.all_version_ids(), Vec::from_iter(origins.iter().rev().copied().map(VersionId::Number)));
         }
-        m.recount();
+        m.assert_recount_matches();
     }
 }
 
 #[test]
 fn copy_cannot_bypass_retention() {
-    let mut m = Machine::upgraded();
-    m.run(versioning(Versioning::Enabled)).unwrap();
-    m.retain(1000);
-    m.wait(5000);
-    m.run(copy(2)).unwrap();
+    let mut m = Machine::at_newest_feature_level();
+    m.run(set_versioning_command(Versioning::Enabled)).unwrap();
+    m.set_bucket_retention(1000);
+    m.advance_test_clock(5000);
+    m.run(copy_version_command(2)).unwrap();
 
-    for command in [copy(3), copy(4), remove("x", true)] {
-        assert_eq!(code(m.run(command)), Err(ErrorCode::Locked));
+    for command in [
+        copy_version_command(3),
+        copy_version_command(4),
+        remove_command("x", true),
+    ] {
+        assert_eq!(ok_or_error_code(m.run(command)), Err(ErrorCode::Locked));
     }
 }
 
 #[test]
 fn repair_adds_no_file_and_no_name() {
-    let mut m = Machine::upgraded();
+    let mut m = Machine::at_newest_feature_level();
     assert_eq!(
-        code(m.run(store(1, Purpose::Repair))),
+        ok_or_error_code(m.run(store_command(1, Purpose::Repair))),
         Err(ErrorCode::NotFound)
     );
 
     m.put_version("other", 1);
-    m.run(store(1, Purpose::Repair)).unwrap();
-    m.run(remove("other", true)).unwrap();
+    m.run(store_command(1, Purpose::Repair)).unwrap();
+    m.run(remove_command("other", true)).unwrap();
     assert_eq!(m.state.counters().1.files, 0);
 }
 
 #[test]
 fn undelete_skips_a_version_deleted_by_id() {
-    let mut m = Machine::upgraded();
-    m.run(versioning(Versioning::Enabled)).unwrap();
+    let mut m = Machine::at_newest_feature_level();
+    m.run(set_versioning_command(Versioning::Enabled)).unwrap();
     let [first, second] = [1, 2].map(|content| m.put_version("x", content));
-    m.run(remove("x", false)).unwrap();
-    m.run(change("x", Some(second), DELETE)).unwrap();
+    m.run(remove_command("x", false)).unwrap();
+    m.run(change_version_command("x", Some(second), DELETE_VERSION))
+        .unwrap();
 
-    m.run(restore("x")).unwrap();
-    assert_eq!(m.ids(), [first]);
+    m.run(restore_command("x")).unwrap();
+    assert_eq!(m.all_version_ids(), [first]);
 }
 
 #[test]
 fn wall_clock_starts_periods_but_ends_none() {
-    let mut m = Machine::upgraded();
-    m.retain(100);
+    let mut m = Machine::at_newest_feature_level();
+    m.set_bucket_retention(100);
     let at = |m: &mut Machine, wall_ms, command| {
         let items = [Command::WallClock(wall_ms), command].map(|command| Envelope {
             request: None,
             by: None,
             command,
         });
-        code(m.apply(items.into()).remove(1))
+        ok_or_error_code(m.apply(items.into()).remove(1))
     };
-    at(&mut m, 1000, named(&[1], "x", Condition::None)).unwrap();
+    at(
+        &mut m,
+        1000,
+        commit_object_command(&[1], "x", Condition::None),
+    )
+    .unwrap();
 
-    m.wait(1000);
-    assert_eq!(at(&mut m, 9000, remove("x", false)), Err(ErrorCode::Locked));
-    m.wait(100);
-    m.run(remove("x", false)).unwrap();
+    m.advance_test_clock(1000);
+    assert_eq!(
+        at(&mut m, 9000, remove_command("x", false)),
+        Err(ErrorCode::Locked)
+    );
+    m.advance_test_clock(100);
+    m.run(remove_command("x", false)).unwrap();
 }
 
 #[test]
 fn expiry_needs_a_mirror_pass_that_began_after_the_write() {
-    let mut m = Machine::upgraded();
+    let mut m = Machine::at_newest_feature_level();
     let report = |completed_in_ms| {
         Command::Upkeep(UpkeepCommand::ReportMirror(
-            b(),
+            test_bucket_name(),
             "m".into(),
             Some(MirrorReport {
                 max_lag_ms: 1,
@@ -148,8 +168,8 @@ fn expiry_needs_a_mirror_pass_that_began_after_the_write() {
         ))
     };
     m.run(Command::Upkeep(UpkeepCommand::SetRule(
-        b(),
-        rule(Action::Expire, 1, Default::default()),
+        test_bucket_name(),
+        lifecycle_rule(Action::Expire, 1, Default::default()),
     )))
     .unwrap();
 
@@ -181,17 +201,17 @@ fn expiry_needs_a_mirror_pass_that_began_after_the_write() {
 
 #[test]
 fn expiries_within_a_minute_share_a_later_event() {
-    let mut m = Machine::upgraded();
+    let mut m = Machine::at_newest_feature_level();
     m.run(Command::Upkeep(UpkeepCommand::SetRule(
-        b(),
-        rule(Action::Expire, 1, Default::default()),
+        test_bucket_name(),
+        lifecycle_rule(Action::Expire, 1, Default::default()),
     )))
     .unwrap();
     for content in 0..3 {
         m.put_version("x", content);
         m.ids_after_rules(10);
     }
-    m.wait(120_000);
+    m.advance_test_clock(120_000);
     m.run(Command::Tick).unwrap();
 
     let Ok(QueryReply::Events { events, .. }) = m.state.query(
@@ -212,10 +232,13 @@ fn expiries_within_a_minute_share_a_later_event() {
 
 #[test]
 fn version_ids_follow_the_clock_at_any_log_index() {
-    let mut m = Machine::upgraded();
-    m.run(versioning(Versioning::Enabled)).unwrap();
+    let mut m = Machine::at_newest_feature_level();
+    m.run(set_versioning_command(Versioning::Enabled)).unwrap();
     m.index = 1 << 40;
 
     assert_eq!(m.put_version("x", 1), VersionId::Number(m.index * 1000));
-    assert_eq!(code(m.run(copy(1 << 52))), Err(ErrorCode::OutOfBounds));
+    assert_eq!(
+        ok_or_error_code(m.run(copy_version_command(1 << 52))),
+        Err(ErrorCode::OutOfBounds)
+    );
 }

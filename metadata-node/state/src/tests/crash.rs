@@ -7,7 +7,7 @@ use wmall_proto::{ObjectName, Role};
 use super::*;
 
 /// Generates a fixed pseudo-random log with many kinds of command.
-fn history() -> Vec<(LogId, bytes::Bytes)> {
+fn pseudo_random_log() -> Vec<(LogId, bytes::Bytes)> {
     let mut rng = 11u64;
     let mut roll = |sides: u64| {
         rng = rng
@@ -22,17 +22,20 @@ fn history() -> Vec<(LogId, bytes::Bytes)> {
         let command = match roll(13) {
             0..=3 => {
                 let slots: &[u8] = if roll(3) == 0 { &[0, 1] } else { &[0, 1, 2] };
-                let mut put = file(
-                    vec![chunk(roll(12), slots), chunk(roll(12), slots)],
+                let mut put = commit_file_command(
+                    vec![
+                        chunk_with_receipts(roll(12), slots),
+                        chunk_with_receipts(roll(12), slots),
+                    ],
                     Ack::Quorum,
                 );
                 if let Command::CommitFile { file, .. } = &mut put {
-                    file.object = Some((b(), name(roll(5))));
+                    file.object = Some((test_bucket_name(), name(roll(5))));
                 }
                 put
             }
             4 => Command::Name(NameCommand::Remove {
-                bucket: b(),
+                bucket: test_bucket_name(),
                 name: name(roll(5)),
                 condition: Condition::None,
                 purge: roll(2) == 0,
@@ -49,7 +52,7 @@ fn history() -> Vec<(LogId, bytes::Bytes)> {
                 scopes: vec!["b:read".parse().unwrap()],
             }),
             9 => Command::MoveSlots(vec![crate::command::SlotMove {
-                group: (POOL, PgId(0)),
+                group: (REPLICATED_POOL, PgId(0)),
                 slot: roll(3) as u8,
                 to: DiskId(1 + roll(4) as u32),
                 row_version: 1 + roll(5),
@@ -62,8 +65,10 @@ fn history() -> Vec<(LogId, bytes::Bytes)> {
             11 => Command::CloseTickets {
                 disk: DiskId(4),
                 incarnation: Incarnation([4; 16]),
-                pieces: (0..12).map(|n| fetched(roll(3) as u8, id(n))).collect(),
-                clean: vec![(POOL, PgId(0))],
+                pieces: (0..12)
+                    .map(|n| fetched_piece(roll(3) as u8, test_chunk_id(n)))
+                    .collect(),
+                clean: vec![(REPLICATED_POOL, PgId(0))],
                 as_of: u64::MAX,
             },
             _ => Command::CreateToken(TokenRecord {
@@ -100,11 +105,13 @@ fn history() -> Vec<(LogId, bytes::Bytes)> {
 fn initial_state() -> State {
     let m = Machine::new();
     let state = State::open(Box::new(MemoryStore::default())).unwrap();
-    state.load(m.pairs().into_iter().map(Ok)).unwrap();
+    state
+        .load(m.database_contents().into_iter().map(Ok))
+        .unwrap();
     state
 }
 
-fn pairs(state: &State) -> BTreeMap<Vec<u8>, Vec<u8>> {
+fn database_contents(state: &State) -> BTreeMap<Vec<u8>, Vec<u8>> {
     state
         .store
         .scan(b"", None, usize::MAX)
@@ -113,7 +120,7 @@ fn pairs(state: &State) -> BTreeMap<Vec<u8>, Vec<u8>> {
         .collect()
 }
 
-fn apply(state: &State, entries: &[(LogId, bytes::Bytes)]) {
+fn apply_one_by_one(state: &State, entries: &[(LogId, bytes::Bytes)]) {
     for (id, bytes) in entries {
         state
             .apply(vec![(*id, Entry::Commands(bytes.clone()))])
@@ -123,30 +130,35 @@ fn apply(state: &State, entries: &[(LogId, bytes::Bytes)]) {
 
 #[test]
 fn replay_from_any_entry_reaches_the_same_state() {
-    let entries = history();
+    let entries = pseudo_random_log();
     let whole = initial_state();
-    apply(&whole, &entries);
-    let expected = pairs(&whole);
+    apply_one_by_one(&whole, &entries);
+    let expected = database_contents(&whole);
 
     for cut in 0..=entries.len() {
         let before = initial_state();
-        apply(&before, &entries[..cut]);
+        apply_one_by_one(&before, &entries[..cut]);
 
         // Simulate a restart: keep the database and lose the in-memory state.
         let after = State::open(Box::new(MemoryStore::default())).unwrap();
-        after.load(pairs(&before).into_iter().map(Ok)).unwrap();
-        apply(&after, &entries[cut..]);
-        assert!(pairs(&after) == expected, "cut after {cut} entries");
+        after
+            .load(database_contents(&before).into_iter().map(Ok))
+            .unwrap();
+        apply_one_by_one(&after, &entries[cut..]);
+        assert!(
+            database_contents(&after) == expected,
+            "cut after {cut} entries"
+        );
 
         // Applying several entries in one batch gives the same result as applying them one by one.
         let together = initial_state();
-        apply(&together, &entries[..cut]);
+        apply_one_by_one(&together, &entries[..cut]);
         let rest = entries[cut..]
             .iter()
             .map(|(id, bytes)| (*id, Entry::Commands(bytes.clone())));
         together.apply(rest.collect()).unwrap();
         assert!(
-            pairs(&together) == expected,
+            database_contents(&together) == expected,
             "one batch after {cut} entries"
         );
     }

@@ -9,39 +9,48 @@ use super::*;
 use crate::command::{CondemnedChunk, Due};
 
 /// Builds the commit of a file with these chunks as the object `name` in bucket `b`.
-pub(super) fn named(chunks: &[u64], name: &str, condition: Condition) -> Command {
-    let mut command = file(
-        chunks.iter().map(|&n| chunk(n, &[0, 1, 2])).collect(),
+pub(super) fn commit_object_command(chunks: &[u64], name: &str, condition: Condition) -> Command {
+    let mut command = commit_file_command(
+        chunks
+            .iter()
+            .map(|&n| chunk_with_receipts(n, &[0, 1, 2]))
+            .collect(),
         Ack::All,
     );
     if let Command::CommitFile { file, .. } = &mut command {
-        file.object = Some((b(), name.parse().unwrap()));
+        file.object = Some((test_bucket_name(), name.parse().unwrap()));
         file.condition = condition;
     }
     command
 }
 
-pub(super) fn file_of(chunks: &[u64]) -> FileId {
-    match file(chunks.iter().map(|&n| chunk(n, &[])).collect(), Ack::All) {
+pub(super) fn file_id_of_chunks(chunks: &[u64]) -> FileId {
+    match commit_file_command(
+        chunks
+            .iter()
+            .map(|&n| chunk_with_receipts(n, &[]))
+            .collect(),
+        Ack::All,
+    ) {
         Command::CommitFile { file, .. } => file.id,
         other => panic!("{other:?}"),
     }
 }
 
-pub(super) fn remove(name: &str, purge: bool) -> Command {
+pub(super) fn remove_command(name: &str, purge: bool) -> Command {
     let name = name.parse().unwrap();
     let condition = Condition::None;
     Command::Name(NameCommand::Remove {
-        bucket: b(),
+        bucket: test_bucket_name(),
         name,
         condition,
         purge,
     })
 }
 
-pub(super) fn restore(name: &str) -> Command {
+pub(super) fn restore_command(name: &str) -> Command {
     Command::Name(NameCommand::Restore {
-        bucket: b(),
+        bucket: test_bucket_name(),
         name: name.parse().unwrap(),
         version: None,
     })
@@ -49,12 +58,12 @@ pub(super) fn restore(name: &str) -> Command {
 
 impl Machine {
     /// Advances the test clock, which is the Raft index.
-    pub(super) fn wait(&mut self, entries: u64) {
+    pub(super) fn advance_test_clock(&mut self, entries: u64) {
         self.index += entries;
     }
 
     /// Runs one round of garbage collection.
-    pub(super) fn collect(&mut self) {
+    pub(super) fn collect_garbage(&mut self) {
         let due = self.state.due(self.index, 100).unwrap();
         self.run(Command::Expire(due)).unwrap();
         self.release_lists();
@@ -62,11 +71,14 @@ impl Machine {
         self.run(Command::DeleteChunks(condemned)).unwrap();
     }
 
-    pub(super) fn exists(&self, n: u64) -> bool {
-        self.state.chunk_record(POOL, &id(n)).unwrap().is_some()
+    pub(super) fn chunk_exists(&self, n: u64) -> bool {
+        self.state
+            .chunk_record(REPLICATED_POOL, &test_chunk_id(n))
+            .unwrap()
+            .is_some()
     }
 
-    fn feed(&self) -> Vec<FeedItem> {
+    fn all_feed_items(&self) -> Vec<FeedItem> {
         let mut all = Vec::new();
         let mut after = 0;
         loop {
@@ -88,7 +100,7 @@ impl Machine {
     }
 
     /// Recounts all records and asserts that every counter and reference count matches.
-    pub(crate) fn recount(&self) {
+    pub(crate) fn assert_recount_matches(&self) {
         let mut auditor = Auditor::default();
         for (key, value) in self.state.store.scan(b"", None, usize::MAX).unwrap() {
             auditor.take(&key, &value).unwrap();
@@ -101,10 +113,12 @@ impl Machine {
 #[test]
 fn recount_detects_a_missing_record() {
     let mut m = Machine::new();
-    m.run(named(&[1, 2], "x", Condition::None)).unwrap();
-    m.run(named(&[2, 3], "y", Condition::None)).unwrap();
-    m.run(remove("y", true)).unwrap();
-    m.recount();
+    m.run(commit_object_command(&[1, 2], "x", Condition::None))
+        .unwrap();
+    m.run(commit_object_command(&[2, 3], "y", Condition::None))
+        .unwrap();
+    m.run(remove_command("y", true)).unwrap();
+    m.assert_recount_matches();
 
     let pairs = m.state.store.scan(b"", None, usize::MAX).unwrap();
     // Omitting any one counter or counted record must make the recount fail.
@@ -127,37 +141,48 @@ fn recount_detects_a_missing_record() {
 #[test]
 fn undelete_works_only_within_the_grace_period() {
     let mut m = Machine::new();
-    m.run(named(&[1, 2], "x", Condition::None)).unwrap();
-    m.run(named(&[2, 3], "y", Condition::None)).unwrap();
-    m.run(remove("x", false)).unwrap();
-    assert_eq!(code(m.run(remove("x", false))), Err(ErrorCode::NotFound));
-
-    m.wait(50);
-    m.collect();
-    m.recount();
-    m.run(restore("x")).unwrap();
-    m.recount();
-    assert_eq!(code(m.run(restore("x"))), Err(ErrorCode::AlreadyExists));
-
-    m.run(remove("x", false)).unwrap();
-    m.wait(101);
-    m.collect();
-    m.recount();
-    assert_eq!(code(m.run(restore("x"))), Err(ErrorCode::NotFound));
+    m.run(commit_object_command(&[1, 2], "x", Condition::None))
+        .unwrap();
+    m.run(commit_object_command(&[2, 3], "y", Condition::None))
+        .unwrap();
+    m.run(remove_command("x", false)).unwrap();
     assert_eq!(
-        (m.exists(1), m.exists(2), m.exists(3)),
+        ok_or_error_code(m.run(remove_command("x", false))),
+        Err(ErrorCode::NotFound)
+    );
+
+    m.advance_test_clock(50);
+    m.collect_garbage();
+    m.assert_recount_matches();
+    m.run(restore_command("x")).unwrap();
+    m.assert_recount_matches();
+    assert_eq!(
+        ok_or_error_code(m.run(restore_command("x"))),
+        Err(ErrorCode::AlreadyExists)
+    );
+
+    m.run(remove_command("x", false)).unwrap();
+    m.advance_test_clock(101);
+    m.collect_garbage();
+    m.assert_recount_matches();
+    assert_eq!(
+        ok_or_error_code(m.run(restore_command("x"))),
+        Err(ErrorCode::NotFound)
+    );
+    assert_eq!(
+        (m.chunk_exists(1), m.chunk_exists(2), m.chunk_exists(3)),
         (false, true, true),
         "what another file has stays"
     );
-    assert!(m.feed().contains(&FeedItem::Deleted(PoolChunk {
-        pool: POOL,
-        chunk: id(1)
+    assert!(m.all_feed_items().contains(&FeedItem::Deleted(PoolChunk {
+        pool: REPLICATED_POOL,
+        chunk: test_chunk_id(1)
     })));
     assert!(
         m.state
             .query(
                 &Query::File {
-                    id: file_of(&[1, 2]),
+                    id: file_id_of_chunks(&[1, 2]),
                     first: 0
                 },
                 &UnavailableDisks::new()
@@ -169,16 +194,18 @@ fn undelete_works_only_within_the_grace_period() {
 #[test]
 fn overwrite_keeps_a_noncurrent_version() {
     let mut m = Machine::new();
-    m.run(named(&[1], "x", Condition::None)).unwrap();
-    m.run(named(&[2], "x", Condition::None)).unwrap();
-    m.run(remove("x", false)).unwrap();
-    m.recount();
+    m.run(commit_object_command(&[1], "x", Condition::None))
+        .unwrap();
+    m.run(commit_object_command(&[2], "x", Condition::None))
+        .unwrap();
+    m.run(remove_command("x", false)).unwrap();
+    m.assert_recount_matches();
 
     // The newest version is restored first, and the older one remains.
-    m.run(restore("x")).unwrap();
+    m.run(restore_command("x")).unwrap();
     let current_file = |m: &Machine| match m.state.query(
         &Query::Object {
-            bucket: b(),
+            bucket: test_bucket_name(),
             name: "x".parse().unwrap(),
         },
         &UnavailableDisks::new(),
@@ -186,15 +213,15 @@ fn overwrite_keeps_a_noncurrent_version() {
         Ok(QueryReply::Object { record, .. }) => record.file,
         other => panic!("{other:?}"),
     };
-    assert_eq!(current_file(&m), file_of(&[2]));
+    assert_eq!(current_file(&m), file_id_of_chunks(&[2]));
 
-    m.run(remove("x", true)).unwrap();
-    m.run(restore("x")).unwrap();
-    assert_eq!(current_file(&m), file_of(&[1]));
-    m.recount();
+    m.run(remove_command("x", true)).unwrap();
+    m.run(restore_command("x")).unwrap();
+    assert_eq!(current_file(&m), file_id_of_chunks(&[1]));
+    m.assert_recount_matches();
 
     let trash = Query::Trash {
-        bucket: b(),
+        bucket: test_bucket_name(),
         prefix: String::new(),
         after: None,
         limit: 10,
@@ -209,55 +236,66 @@ fn overwrite_keeps_a_noncurrent_version() {
 #[test]
 fn recommitted_condemned_chunk_is_not_deleted() {
     let mut m = Machine::new();
-    m.run(named(&[1], "x", Condition::None)).unwrap();
-    m.run(remove("x", true)).unwrap();
+    m.run(commit_object_command(&[1], "x", Condition::None))
+        .unwrap();
+    m.run(remove_command("x", true)).unwrap();
     let seen = m.state.condemned(m.index, 10).unwrap();
     assert_eq!(seen.len(), 2, "the chunk, and the block of the manifest");
 
     // The chunk is marked for deletion. A commit can clear that mark only if it has receipts for
     // the chunk.
-    let claim = file(vec![chunk(1, &[])], Ack::All);
+    let claim = commit_file_command(vec![chunk_with_receipts(1, &[])], Ack::All);
     assert_eq!(
         m.run(claim.clone()).unwrap(),
-        Response::NeedChunks(vec![id(1)])
+        Response::NeedChunks(vec![test_chunk_id(1)])
     );
-    m.recount();
+    m.assert_recount_matches();
 
-    m.run(named(&[1], "x", Condition::None)).unwrap();
+    m.run(commit_object_command(&[1], "x", Condition::None))
+        .unwrap();
     m.run(Command::DeleteChunks(seen.clone())).unwrap();
-    assert!(m.exists(1), "the proposal came late");
+    assert!(m.chunk_exists(1), "the proposal came late");
     assert!(
         matches!(m.run(claim), Ok(Response::Committed(_))),
         "and now a claim is as good as a receipt"
     );
-    m.recount();
+    m.assert_recount_matches();
 
     // A later entry marks the chunk for deletion again. The delete command was prepared for the
     // first mark, so it has no effect.
-    m.run(remove("x", true)).unwrap();
+    m.run(remove_command("x", true)).unwrap();
     let unpin = NameCommand::Unpin {
-        file: file_of(&[1]),
+        file: file_id_of_chunks(&[1]),
         purge: true,
     };
     m.run(Command::Name(unpin)).unwrap();
     m.run(Command::DeleteChunks(seen)).unwrap();
-    assert!(m.exists(1));
+    assert!(m.chunk_exists(1));
 
-    m.collect();
-    assert!(!m.exists(1));
-    m.recount();
+    m.collect_garbage();
+    assert!(!m.chunk_exists(1));
+    m.assert_recount_matches();
 }
 
 #[test]
 fn chunk_without_receipts_must_be_readable() {
     let mut m = Machine::new();
-    m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
-    let other = || file(vec![chunk(1, &[]), chunk(2, &[0, 1, 2])], Ack::All);
+    m.commit(vec![chunk_with_receipts(1, &[0, 1, 2])], Ack::All)
+        .unwrap();
+    let other = || {
+        commit_file_command(
+            vec![
+                chunk_with_receipts(1, &[]),
+                chunk_with_receipts(2, &[0, 1, 2]),
+            ],
+            Ack::All,
+        )
+    };
 
     for disk in [1, 2] {
         m.run(Command::ReportBad {
             disk: DiskId(disk),
-            chunks: vec![(POOL, id(1))],
+            chunks: vec![(REPLICATED_POOL, test_chunk_id(1))],
         })
         .unwrap();
     }
@@ -268,66 +306,104 @@ fn chunk_without_receipts_must_be_readable() {
 
     m.run(Command::ReportBad {
         disk: DiskId(3),
-        chunks: vec![(POOL, id(1))],
+        chunks: vec![(REPLICATED_POOL, test_chunk_id(1))],
     })
     .unwrap();
-    let another = file(vec![chunk(1, &[]), chunk(3, &[0, 1, 2])], Ack::All);
-    assert_eq!(m.run(another).unwrap(), Response::NeedChunks(vec![id(1)]));
-    assert_eq!(
-        m.run(file(vec![chunk(9, &[])], Ack::All)).unwrap(),
-        Response::NeedChunks(vec![id(9)])
+    let another = commit_file_command(
+        vec![
+            chunk_with_receipts(1, &[]),
+            chunk_with_receipts(3, &[0, 1, 2]),
+        ],
+        Ack::All,
     );
-    m.recount();
+    assert_eq!(
+        m.run(another).unwrap(),
+        Response::NeedChunks(vec![test_chunk_id(1)])
+    );
+    assert_eq!(
+        m.run(commit_file_command(
+            vec![chunk_with_receipts(9, &[])],
+            Ack::All
+        ))
+        .unwrap(),
+        Response::NeedChunks(vec![test_chunk_id(9)])
+    );
+    m.assert_recount_matches();
 }
 
 #[test]
 fn unnamed_files_are_unpinned_by_id() {
     let mut m = Machine::new();
-    m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
-    m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
-    let id = file_of(&[1]);
+    m.commit(vec![chunk_with_receipts(1, &[0, 1, 2])], Ack::All)
+        .unwrap();
+    m.commit(vec![chunk_with_receipts(1, &[0, 1, 2])], Ack::All)
+        .unwrap();
+    let id = file_id_of_chunks(&[1]);
     let unpin = |purge| Command::Name(NameCommand::Unpin { file: id, purge });
 
     m.run(unpin(false)).unwrap();
-    assert_eq!(code(m.run(unpin(false))), Err(ErrorCode::NotFound));
+    assert_eq!(
+        ok_or_error_code(m.run(unpin(false))),
+        Err(ErrorCode::NotFound)
+    );
     m.run(Command::Name(NameCommand::Repin(id))).unwrap();
-    m.recount();
+    m.assert_recount_matches();
 
     m.run(unpin(false)).unwrap();
     // Uploading the same file pins it again and cancels the scheduled expiry.
-    m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
-    m.wait(100_000_000);
-    m.collect();
-    assert!(m.exists(1));
+    m.commit(vec![chunk_with_receipts(1, &[0, 1, 2])], Ack::All)
+        .unwrap();
+    m.advance_test_clock(100_000_000);
+    m.collect_garbage();
+    assert!(m.chunk_exists(1));
 
     m.run(unpin(false)).unwrap();
-    m.wait(100_000_000);
-    m.collect();
-    assert!(!m.exists(1));
-    m.recount();
+    m.advance_test_clock(100_000_000);
+    m.collect_garbage();
+    assert!(!m.chunk_exists(1));
+    m.assert_recount_matches();
 }
 
 #[test]
 fn apply_checks_conditions_retention_and_quotas() {
     let mut m = Machine::new();
-    m.run(named(&[1], "x", Condition::Absent)).unwrap();
-    let failed = Err(ErrorCode::PreconditionFailed);
-    assert_eq!(code(m.run(named(&[2], "x", Condition::Absent))), failed);
-    assert_eq!(
-        code(m.run(named(&[2], "x", Condition::Match(file_of(&[3]))))),
-        failed
-    );
-    assert_eq!(
-        code(m.run(named(&[2], "y", Condition::Match(file_of(&[1]))))),
-        failed
-    );
-
-    m.run(named(&[2], "x", Condition::Match(file_of(&[1]))))
+    m.run(commit_object_command(&[1], "x", Condition::Absent))
         .unwrap();
-    assert!(!m.exists(9));
-    m.recount();
+    let failed = Err(ErrorCode::PreconditionFailed);
+    assert_eq!(
+        ok_or_error_code(m.run(commit_object_command(&[2], "x", Condition::Absent))),
+        failed
+    );
+    assert_eq!(
+        ok_or_error_code(m.run(commit_object_command(
+            &[2],
+            "x",
+            Condition::Match(file_id_of_chunks(&[3]))
+        ))),
+        failed
+    );
+    assert_eq!(
+        ok_or_error_code(m.run(commit_object_command(
+            &[2],
+            "y",
+            Condition::Match(file_id_of_chunks(&[1]))
+        ))),
+        failed
+    );
 
-    let change = |change| Command::ChangeBucket { name: b(), change };
+    m.run(commit_object_command(
+        &[2],
+        "x",
+        Condition::Match(file_id_of_chunks(&[1])),
+    ))
+    .unwrap();
+    assert!(!m.chunk_exists(9));
+    m.assert_recount_matches();
+
+    let change = |change| Command::ChangeBucket {
+        name: test_bucket_name(),
+        change,
+    };
     let quota = BucketChange {
         max_objects: Some(Some(2)),
         ..BucketChange::default()
@@ -335,56 +411,62 @@ fn apply_checks_conditions_retention_and_quotas() {
     m.run(change(quota)).unwrap();
     let over = Err(ErrorCode::QuotaExceeded);
     assert_eq!(
-        code(m.run(named(&[4], "y", Condition::None))),
+        ok_or_error_code(m.run(commit_object_command(&[4], "y", Condition::None))),
         over,
         "what x pointed to counts until it goes"
     );
 
-    m.wait(101);
-    m.collect();
-    m.run(named(&[4], "y", Condition::None)).unwrap();
+    m.advance_test_clock(101);
+    m.collect_garbage();
+    m.run(commit_object_command(&[4], "y", Condition::None))
+        .unwrap();
     assert_eq!(
-        code(m.run(named(&[5], "z", Condition::None))),
+        ok_or_error_code(m.run(commit_object_command(&[5], "z", Condition::None))),
         Err(ErrorCode::QuotaExceeded)
     );
 
     let quota = BucketChange {
         max_objects: Some(None),
-        max_bytes: Some(Some(2 * u64::from(CHUNK))),
+        max_bytes: Some(Some(2 * u64::from(TEST_CHUNK_BYTES))),
         ..BucketChange::default()
     };
     m.run(change(quota)).unwrap();
     assert_eq!(
-        code(m.run(named(&[5], "z", Condition::None))),
+        ok_or_error_code(m.run(commit_object_command(&[5], "z", Condition::None))),
         Err(ErrorCode::QuotaExceeded)
     );
     assert_eq!(
-        code(m.run(named(&[5], "y", Condition::None))),
+        ok_or_error_code(m.run(commit_object_command(&[5], "y", Condition::None))),
         over,
         "what y points to would stay"
     );
 
-    m.run(named(&[4], "y", Condition::None)).unwrap();
-    m.run(remove("y", false)).unwrap();
+    m.run(commit_object_command(&[4], "y", Condition::None))
+        .unwrap();
+    m.run(remove_command("y", false)).unwrap();
     assert_eq!(
-        code(m.run(named(&[5], "y", Condition::None))),
+        ok_or_error_code(m.run(commit_object_command(&[5], "y", Condition::None))),
         over,
         "and so does what was removed"
     );
 
-    m.run(restore("y")).unwrap();
-    m.run(remove("y", true)).unwrap();
-    m.run(named(&[5], "y", Condition::None)).unwrap();
-    m.recount();
+    m.run(restore_command("y")).unwrap();
+    m.run(remove_command("y", true)).unwrap();
+    m.run(commit_object_command(&[5], "y", Condition::None))
+        .unwrap();
+    m.assert_recount_matches();
 
     m.run(change(BucketChange {
         retention_ms: Some(1000),
         ..BucketChange::default()
     }))
     .unwrap();
-    assert_eq!(code(m.run(remove("x", true))), Err(ErrorCode::Locked));
     assert_eq!(
-        code(m.run(named(&[6], "x", Condition::None))),
+        ok_or_error_code(m.run(remove_command("x", true))),
+        Err(ErrorCode::Locked)
+    );
+    assert_eq!(
+        ok_or_error_code(m.run(commit_object_command(&[6], "x", Condition::None))),
         Err(ErrorCode::Locked)
     );
 
@@ -392,11 +474,14 @@ fn apply_checks_conditions_retention_and_quotas() {
         retention_ms: Some(999),
         ..BucketChange::default()
     };
-    assert_eq!(code(m.run(change(shorter))), Err(ErrorCode::Locked));
+    assert_eq!(
+        ok_or_error_code(m.run(change(shorter))),
+        Err(ErrorCode::Locked)
+    );
 
-    m.wait(1000);
-    m.run(remove("x", true)).unwrap();
-    m.recount();
+    m.advance_test_clock(1000);
+    m.run(remove_command("x", true)).unwrap();
+    m.assert_recount_matches();
 }
 
 #[test]
@@ -404,7 +489,7 @@ fn fenced_upload_cannot_commit_and_loses_its_parts() {
     let mut m = Machine::new();
     let numbers: Vec<u64> = (0..MAX_CHUNKS_PER_COMMIT as u64).collect();
     let upload = |ms| UploadId::new(ms, [1; 10]);
-    let part = |ms| super::parts::part(upload(ms), 0, None, &numbers);
+    let part = |ms| super::parts::commit_part_command(upload(ms), 0, None, &numbers);
     m.run(part(50)).unwrap();
     m.run(part(70)).unwrap();
     m.run(part(70)).unwrap();
@@ -416,44 +501,50 @@ fn fenced_upload_cannot_commit_and_loses_its_parts() {
         60,
         "a fence only rises"
     );
-    assert!(m.feed().contains(&FeedItem::Fenced { before_ms: 60 }));
+    assert!(
+        m.all_feed_items()
+            .contains(&FeedItem::Fenced { before_ms: 60 })
+    );
 
-    assert_eq!(code(m.run(part(59))), Err(ErrorCode::UploadFenced));
-    let mut late = file(vec![chunk(1, &[0, 1, 2])], Ack::All);
+    assert_eq!(
+        ok_or_error_code(m.run(part(59))),
+        Err(ErrorCode::UploadFenced)
+    );
+    let mut late = commit_file_command(vec![chunk_with_receipts(1, &[0, 1, 2])], Ack::All);
     if let Command::CommitFile { file, .. } = &mut late {
         file.upload = upload(59);
     }
-    assert_eq!(code(m.run(late)), Err(ErrorCode::UploadFenced));
+    assert_eq!(ok_or_error_code(m.run(late)), Err(ErrorCode::UploadFenced));
 
     let parts = m.state.fenced_parts(10).unwrap();
-    assert_eq!(parts, [(upload(50), POOL, 0)]);
+    assert_eq!(parts, [(upload(50), REPLICATED_POOL, 0)]);
     m.run(Command::DropParts(vec![
-        (upload(50), POOL, 0),
-        (upload(70), POOL, 0),
+        (upload(50), REPLICATED_POOL, 0),
+        (upload(70), REPLICATED_POOL, 0),
     ]))
     .unwrap();
     assert!(
         m.state
             .store
-            .get(&keys::upload_part_key(&upload(50), POOL, 0))
+            .get(&keys::upload_part_key(&upload(50), REPLICATED_POOL, 0))
             .unwrap()
             .is_none()
     );
     assert!(
         m.state
             .store
-            .get(&keys::upload_part_key(&upload(70), POOL, 0))
+            .get(&keys::upload_part_key(&upload(70), REPLICATED_POOL, 0))
             .unwrap()
             .is_some()
     );
     m.assert_same_after_reload();
-    m.recount();
+    m.assert_recount_matches();
 
     m.release_lists();
-    m.recount();
+    m.assert_recount_matches();
     let references = |m: &Machine| {
         m.state
-            .chunk_record(POOL, &id(5))
+            .chunk_record(REPLICATED_POOL, &test_chunk_id(5))
             .unwrap()
             .unwrap()
             .references
@@ -463,7 +554,7 @@ fn fenced_upload_cannot_commit_and_loses_its_parts() {
     // A part that was sent twice counts towards the quota once. It stops counting when its upload
     // has expired and the part is dropped.
     m.run(Command::FenceUploads { before_ms: 71 }).unwrap();
-    m.run(Command::DropParts(vec![(upload(70), POOL, 0)]))
+    m.run(Command::DropParts(vec![(upload(70), REPLICATED_POOL, 0)]))
         .unwrap();
     assert!(
         m.state
@@ -478,8 +569,9 @@ fn fenced_upload_cannot_commit_and_loses_its_parts() {
 #[test]
 fn restore_suspends_deletion_until_allowed() {
     let mut m = Machine::new();
-    m.run(named(&[1], "x", Condition::None)).unwrap();
-    m.run(remove("x", true)).unwrap();
+    m.run(commit_object_command(&[1], "x", Condition::None))
+        .unwrap();
+    m.run(remove_command("x", true)).unwrap();
     let version = m.state.topology().version;
     let position = m.index;
 
@@ -494,7 +586,7 @@ fn restore_suspends_deletion_until_allowed() {
     };
     assert_eq!(behind(&m, 0), (NO_EPOCH, true));
     assert_eq!(
-        code(m.run(named(&[1], "y", Condition::None))),
+        ok_or_error_code(m.run(commit_object_command(&[1], "y", Condition::None))),
         Err(ErrorCode::Busy),
         "in no life yet"
     );
@@ -509,20 +601,20 @@ fn restore_suspends_deletion_until_allowed() {
         rows_from: 1 << 51,
     })
     .unwrap();
-    let row = |m: &Machine| m.state.topology().pools[&POOL].rows[0].version;
+    let row = |m: &Machine| m.state.topology().pools[&REPLICATED_POOL].rows[0].version;
     assert_eq!(row(&m), 1 << 50, "the first leader's word counts");
 
-    let before = named(&[1], "y", Condition::None);
+    let before = commit_object_command(&[1], "y", Condition::None);
     let Ok(Response::NeedChunks(needed)) = m.run(before) else {
         panic!("receipts of a life before count")
     };
-    assert!(needed.contains(&id(1)));
+    assert!(needed.contains(&test_chunk_id(1)));
     assert_eq!(behind(&m, 0), (7, true), "every place of before is void");
     assert_eq!(behind(&m, 7), (7, false));
 
-    m.collect();
+    m.collect_garbage();
     m.run(Command::FenceUploads { before_ms: 60 }).unwrap();
-    assert!(m.exists(1) && m.state.counters().1.fenced_before_ms == 0);
+    assert!(m.chunk_exists(1) && m.state.counters().1.fenced_before_ms == 0);
 
     m.run(Command::AllowDeletion { epoch: 9 }).unwrap();
     assert_eq!(
@@ -531,9 +623,9 @@ fn restore_suspends_deletion_until_allowed() {
         "and now they look through what they were not allowed to delete"
     );
 
-    m.collect();
-    assert!(!m.exists(1));
-    m.recount();
+    m.collect_garbage();
+    assert!(!m.chunk_exists(1));
+    m.assert_recount_matches();
 
     m.run(Command::AllowDeletion { epoch: 11 }).unwrap();
     assert_eq!(behind(&m, 9), (9, false), "which is asked for once");
@@ -550,29 +642,29 @@ proptest::proptest! {
             let name = ["a", "b", "c", "d"][name as usize];
             let chunks = [n, n + 1];
             let _ = match what {
-                0..=2 => m.run(named(&chunks, name, Condition::None)),
-                3 => m.run(file(vec![chunk(n, &[0, 1]), chunk(n + 1, &[])], Ack::Quorum)),
-                4 => m.run(remove(name, n == 0)),
-                5 => m.run(restore(name)),
-                6 => m.run(Command::Name(NameCommand::Unpin { file: file_of(&chunks), purge: n == 1 })),
-                7 => m.run(Command::ReportBad { disk: DiskId(1), chunks: vec![(POOL, id(n))] }),
-                8 => m.run(Command::Name(NameCommand::Repin(file_of(&chunks)))),
+                0..=2 => m.run(commit_object_command(&chunks, name, Condition::None)),
+                3 => m.run(commit_file_command(vec![chunk_with_receipts(n, &[0, 1]), chunk_with_receipts(n + 1, &[])], Ack::Quorum)),
+                4 => m.run(remove_command(name, n == 0)),
+                5 => m.run(restore_command(name)),
+                6 => m.run(Command::Name(NameCommand::Unpin { file: file_id_of_chunks(&chunks), purge: n == 1 })),
+                7 => m.run(Command::ReportBad { disk: DiskId(1), chunks: vec![(REPLICATED_POOL, test_chunk_id(n))] }),
+                8 => m.run(Command::Name(NameCommand::Repin(file_id_of_chunks(&chunks)))),
                 _ => {
-                    m.wait(n * 40);
-                    m.collect();
+                    m.advance_test_clock(n * 40);
+                    m.collect_garbage();
                     Ok(Response::Done)
                 }
             };
-            m.recount();
+            m.assert_recount_matches();
         }
 
         let names: Vec<ObjectName> = ["a", "b", "c", "d"].iter().map(|n| n.parse().unwrap()).collect();
         for name in names {
             if let Ok(QueryReply::Object { file, .. }) =
-                m.state.query(&Query::Object { bucket: b(), name }, &UnavailableDisks::new())
+                m.state.query(&Query::Object { bucket: test_bucket_name(), name }, &UnavailableDisks::new())
             {
                 for chunk in file.chunks {
-                    let record = m.state.chunk_record(POOL, &chunk).unwrap().unwrap();
+                    let record = m.state.chunk_record(REPLICATED_POOL, &chunk).unwrap().unwrap();
                     assert!(record.condemned.is_none());
                 }
             }
@@ -584,8 +676,9 @@ proptest::proptest! {
 fn due_items_are_listed_in_time_order() {
     let mut m = Machine::new();
     for (n, name) in [(1, "x"), (2, "y")] {
-        m.run(named(&[n], name, Condition::None)).unwrap();
-        m.run(remove(name, false)).unwrap();
+        m.run(commit_object_command(&[n], name, Condition::None))
+            .unwrap();
+        m.run(remove_command(name, false)).unwrap();
     }
 
     let due = m.state.due(u64::MAX, 10).unwrap();
@@ -597,17 +690,17 @@ fn due_items_are_listed_in_time_order() {
     );
 
     let gone = CondemnedChunk {
-        pool: POOL,
-        chunk: id(1),
+        pool: REPLICATED_POOL,
+        chunk: test_chunk_id(1),
         at: 1,
     };
     m.run(Command::DeleteChunks(vec![gone])).unwrap();
-    assert!(m.exists(1), "a chunk that nobody condemned");
+    assert!(m.chunk_exists(1), "a chunk that nobody condemned");
 }
 
 fn trash_count(m: &Machine) -> Result<usize, ErrorCode> {
     let query = Query::Trash {
-        bucket: b(),
+        bucket: test_bucket_name(),
         prefix: String::new(),
         after: None,
         limit: 1000,
@@ -639,13 +732,21 @@ fn bucket_count(m: &Machine) -> usize {
 #[test]
 fn bucket_removal_purges_all_versions_or_none() {
     let mut m = Machine::new();
-    let drop = |purge| Command::RemoveBucket { name: b(), purge };
-    m.run(named(&[1], "gone", Condition::None)).unwrap();
-    m.run(remove("gone", false)).unwrap();
-    m.run(named(&[2], "stays", Condition::None)).unwrap();
+    let drop = |purge| Command::RemoveBucket {
+        name: test_bucket_name(),
+        purge,
+    };
+    m.run(commit_object_command(&[1], "gone", Condition::None))
+        .unwrap();
+    m.run(remove_command("gone", false)).unwrap();
+    m.run(commit_object_command(&[2], "stays", Condition::None))
+        .unwrap();
 
-    let before = m.pairs();
-    assert_eq!(code(m.run(drop(true))), Err(ErrorCode::NotEmpty));
+    let before = m.database_contents();
+    assert_eq!(
+        ok_or_error_code(m.run(drop(true))),
+        Err(ErrorCode::NotEmpty)
+    );
     assert_eq!(
         trash_count(&m),
         Ok(1),
@@ -657,10 +758,17 @@ fn bucket_removal_purges_all_versions_or_none() {
             .filter(|(key, _)| !matches!(key[0], b'a' | b'k'))
             .collect()
     };
-    assert_eq!(same(m.pairs()), same(before), "refused without any change");
+    assert_eq!(
+        same(m.database_contents()),
+        same(before),
+        "refused without any change"
+    );
 
-    m.run(remove("stays", false)).unwrap();
-    assert_eq!(code(m.run(drop(false))), Err(ErrorCode::NotEmpty));
+    m.run(remove_command("stays", false)).unwrap();
+    assert_eq!(
+        ok_or_error_code(m.run(drop(false))),
+        Err(ErrorCode::NotEmpty)
+    );
 
     m.run(drop(true)).unwrap();
     assert_eq!(
@@ -675,25 +783,28 @@ fn bucket_removal_purges_all_versions_or_none() {
             .iter()
             .all(|(_, due)| !matches!(due, Due::Bucket(_)))
     );
-    m.recount();
+    m.assert_recount_matches();
 }
 
 #[test]
 fn removed_bucket_is_hidden_then_purged_in_steps() {
     let mut m = Machine::new();
-    m.run(named(&[1], "x", Condition::None)).unwrap();
+    m.run(commit_object_command(&[1], "x", Condition::None))
+        .unwrap();
     for _ in 0..600 {
-        m.run(remove("x", false)).unwrap();
-        m.run(restore("x")).unwrap();
-        m.run(named(&[2], "x", Condition::None)).unwrap();
-        m.run(named(&[1], "x", Condition::None)).unwrap();
+        m.run(remove_command("x", false)).unwrap();
+        m.run(restore_command("x")).unwrap();
+        m.run(commit_object_command(&[2], "x", Condition::None))
+            .unwrap();
+        m.run(commit_object_command(&[1], "x", Condition::None))
+            .unwrap();
     }
-    m.run(remove("x", false)).unwrap();
+    m.run(remove_command("x", false)).unwrap();
     let held = m.state.counters().1.trash;
     assert!(held > 600, "{held}");
 
     m.run(Command::RemoveBucket {
-        name: b(),
+        name: test_bucket_name(),
         purge: true,
     })
     .unwrap();
@@ -707,18 +818,21 @@ fn removed_bucket_is_hidden_then_purged_in_steps() {
         (bucket_count(&m), trash_count(&m)),
         (0, Err(ErrorCode::NotFound))
     );
-    assert_eq!(code(m.run(restore("x"))), Err(ErrorCode::NotFound));
     assert_eq!(
-        code(m.run(named(&[3], "x", Condition::None))),
+        ok_or_error_code(m.run(restore_command("x"))),
+        Err(ErrorCode::NotFound)
+    );
+    assert_eq!(
+        ok_or_error_code(m.run(commit_object_command(&[3], "x", Condition::None))),
         Err(ErrorCode::NotFound)
     );
     let again = Command::CreateBucket {
-        name: b(),
+        name: test_bucket_name(),
         pool: "3x".parse().unwrap(),
         rules: BucketRules::default(),
     };
-    assert_eq!(code(m.run(again.clone())), Err(ErrorCode::Busy));
-    m.recount();
+    assert_eq!(ok_or_error_code(m.run(again.clone())), Err(ErrorCode::Busy));
+    m.assert_recount_matches();
     m.assert_same_after_reload();
 
     let steps = (0..100).take_while(|_| {
@@ -733,11 +847,11 @@ fn removed_bucket_is_hidden_then_purged_in_steps() {
     });
     assert_eq!(steps.count() as u64, held.div_euclid(256));
     assert_eq!(m.state.counters().1.trash, 0);
-    m.recount();
+    m.assert_recount_matches();
 
     m.run(again).unwrap();
     assert_eq!(trash_count(&m), Ok(0));
-    m.recount();
+    m.assert_recount_matches();
 }
 
 #[test]
@@ -746,16 +860,18 @@ fn imports_keep_their_times_and_cannot_undercut_retention() {
     use wmall_proto::rpc::Reference;
 
     let mut m = Machine::new();
-    m.run(named(&[1], "staged", Condition::None)).unwrap();
-    m.run(named(&[2], "other", Condition::None)).unwrap();
+    m.run(commit_object_command(&[1], "staged", Condition::None))
+        .unwrap();
+    m.run(commit_object_command(&[2], "other", Condition::None))
+        .unwrap();
     let import = |n, reference| {
         Command::Name(NameCommand::Import {
-            file: file_of(&[n]),
+            file: file_id_of_chunks(&[n]),
             reference,
         })
     };
     let object = |name: &str| Reference::Object {
-        bucket: b(),
+        bucket: test_bucket_name(),
         name: name.parse().unwrap(),
         modified_ms: 2,
     };
@@ -765,8 +881,8 @@ fn imports_keep_their_times_and_cannot_undercut_retention() {
         m.run(import(1, object("old"))).unwrap();
     }
     let stored = m
-        .pairs()
-        .remove(&crate::keys::object_key(&b(), &name))
+        .database_contents()
+        .remove(&crate::keys::object_key(&test_bucket_name(), &name))
         .unwrap();
     assert_eq!(
         crate::txn::decode::<ObjectRecord>(&stored)
@@ -776,17 +892,17 @@ fn imports_keep_their_times_and_cannot_undercut_retention() {
     );
 
     assert_eq!(
-        code(m.run(import(2, object("old")))),
+        ok_or_error_code(m.run(import(2, object("old")))),
         Err(ErrorCode::PreconditionFailed)
     );
     assert_eq!(
-        code(m.run(import(3, object("absent")))),
+        ok_or_error_code(m.run(import(3, object("absent")))),
         Err(ErrorCode::NotFound)
     );
 
     // A removed version and a pin each keep the file until their own deadline.
     let removed = Reference::Removed {
-        bucket: b(),
+        bucket: test_bucket_name(),
         name,
         modified_ms: 1,
         removed_ms: 2,
@@ -795,27 +911,31 @@ fn imports_keep_their_times_and_cannot_undercut_retention() {
     m.run(import(2, removed)).unwrap();
     m.run(import(2, Reference::Pin(Pin::Until(2000)))).unwrap();
     m.run(import(2, Reference::Pin(Pin::Until(1500)))).unwrap();
-    m.run(remove("other", true)).unwrap();
+    m.run(remove_command("other", true)).unwrap();
 
     for (wait, exists) in [(0, true), (1600, true), (600, false)] {
-        m.wait(wait);
-        m.collect();
-        m.recount();
-        assert_eq!(m.exists(2), exists, "at {}", m.index);
+        m.advance_test_clock(wait);
+        m.collect_garbage();
+        m.assert_recount_matches();
+        assert_eq!(m.chunk_exists(2), exists, "at {}", m.index);
     }
 
     let change = BucketChange {
         retention_ms: Some(1),
         ..BucketChange::default()
     };
-    m.run(Command::ChangeBucket { name: b(), change }).unwrap();
+    m.run(Command::ChangeBucket {
+        name: test_bucket_name(),
+        change,
+    })
+    .unwrap();
     assert_eq!(
-        code(m.run(import(1, object("backdated")))),
+        ok_or_error_code(m.run(import(1, object("backdated")))),
         Err(ErrorCode::Locked)
     );
 
     let purge = NameCommand::Purge {
-        bucket: b(),
+        bucket: test_bucket_name(),
         versions: Vec::new(),
     };
     assert_eq!(

@@ -7,44 +7,49 @@ use wmall_proto::identity::User;
 use wmall_proto::pool::BucketChange;
 use wmall_proto::rpc::NameCommand;
 
-use super::garbage::{named, remove, restore};
+use super::garbage::{commit_object_command, remove_command, restore_command};
 use super::*;
 
-fn with_etag(etag: &str) -> Attributes {
+fn attributes_with_etag(etag: &str) -> Attributes {
     Attributes {
         etag: etag.into(),
         headers: vec![],
     }
 }
 
-fn store(chunks: &[u64], name: &str, purpose: Purpose, etag: &str) -> Command {
-    let Command::CommitFile { file, chunks } = named(chunks, name, Condition::None) else {
+fn store_command(chunks: &[u64], name: &str, purpose: Purpose, etag: &str) -> Command {
+    let Command::CommitFile { file, chunks } = commit_object_command(chunks, name, Condition::None)
+    else {
         panic!()
     };
     Command::Store {
         file,
         chunks,
-        annotation: (purpose, with_etag(etag)),
+        annotation: (purpose, attributes_with_etag(etag)),
     }
 }
 
-fn begin(name: &str, id: UploadId) -> Command {
+fn begin_multipart_command(name: &str, id: UploadId) -> Command {
     Command::Name(NameCommand::BeginMultipart(
-        b(),
+        test_bucket_name(),
         name.parse().unwrap(),
         id,
-        with_etag(""),
+        attributes_with_etag(""),
     ))
 }
 
-fn abort(name: &str, id: UploadId) -> Command {
-    Command::Name(NameCommand::AbortMultipart(b(), name.parse().unwrap(), id))
+fn abort_multipart_command(name: &str, id: UploadId) -> Command {
+    Command::Name(NameCommand::AbortMultipart(
+        test_bucket_name(),
+        name.parse().unwrap(),
+        id,
+    ))
 }
 
 impl Machine {
     fn etag(&self, name: &str) -> Option<String> {
         match self.state.query(
-            &Query::Described(b(), name.parse().unwrap()),
+            &Query::Described(test_bucket_name(), name.parse().unwrap()),
             &UnavailableDisks::new(),
         ) {
             Ok(QueryReply::Described(found)) => found.attributes.map(|attributes| attributes.etag),
@@ -53,36 +58,44 @@ impl Machine {
     }
 
     fn change_rules(&mut self, change: BucketChange) {
-        self.run(Command::ChangeBucket { name: b(), change })
-            .unwrap();
+        self.run(Command::ChangeBucket {
+            name: test_bucket_name(),
+            change,
+        })
+        .unwrap();
     }
 
     fn collect_everything(&mut self) {
         for _ in 0..12 {
-            self.wait(MULTIPART_EXPIRY_MS + 1);
-            self.collect();
+            self.advance_test_clock(MULTIPART_EXPIRY_MS + 1);
+            self.collect_garbage();
         }
     }
 
     /// Returns whether any record of an attribute or a multipart upload is left.
-    fn has_leftovers(&self) -> bool {
-        self.pairs().keys().any(|key| b"AmNP".contains(&key[0]))
+    fn has_attribute_or_multipart_records(&self) -> bool {
+        self.database_contents()
+            .keys()
+            .any(|key| b"AmNP".contains(&key[0]))
     }
 }
 
 #[test]
 fn attributes_follow_their_version() {
     let mut m = Machine::new();
-    m.run(store(&[1], "x", Purpose::Object, "one")).unwrap();
-    m.run(named(&[2], "x", Condition::None)).unwrap();
+    m.run(store_command(&[1], "x", Purpose::Object, "one"))
+        .unwrap();
+    m.run(commit_object_command(&[2], "x", Condition::None))
+        .unwrap();
     assert_eq!(m.etag("x"), None, "the ETag of the old content");
 
-    m.run(remove("x", true)).unwrap();
-    m.run(restore("x")).unwrap();
+    m.run(remove_command("x", true)).unwrap();
+    m.run(restore_command("x")).unwrap();
     assert_eq!(m.etag("x").as_deref(), Some("one"));
 
-    m.run(remove("x", true)).unwrap();
-    m.run(named(&[3], "x", Condition::None)).unwrap();
+    m.run(remove_command("x", true)).unwrap();
+    m.run(commit_object_command(&[3], "x", Condition::None))
+        .unwrap();
     assert_eq!(m.etag("x"), None);
 }
 
@@ -93,21 +106,23 @@ fn retention_protects_attributes() {
         retention_ms: Some(1000),
         ..BucketChange::default()
     });
-    m.run(store(&[1], "x", Purpose::Object, "one")).unwrap();
+    m.run(store_command(&[1], "x", Purpose::Object, "one"))
+        .unwrap();
 
     assert_eq!(
-        code(m.run(store(&[1], "x", Purpose::Object, "one"))),
+        ok_or_error_code(m.run(store_command(&[1], "x", Purpose::Object, "one"))),
         Ok(()),
         "a retry"
     );
     assert_eq!(
-        code(m.run(store(&[1], "x", Purpose::Object, "two"))),
+        ok_or_error_code(m.run(store_command(&[1], "x", Purpose::Object, "two"))),
         Err(ErrorCode::Locked)
     );
 
-    m.run(named(&[1], "y", Condition::None)).unwrap();
+    m.run(commit_object_command(&[1], "y", Condition::None))
+        .unwrap();
     assert_eq!(
-        code(m.run(store(&[1], "y", Purpose::Object, "one"))),
+        ok_or_error_code(m.run(store_command(&[1], "y", Purpose::Object, "one"))),
         Err(ErrorCode::Locked)
     );
 }
@@ -117,63 +132,66 @@ fn parts_count_towards_the_quota_once() {
     let mut m = Machine::new();
     let id = UploadId([7; 16]);
     m.change_rules(BucketChange {
-        max_bytes: Some(Some(2 * u64::from(CHUNK))),
+        max_bytes: Some(Some(2 * u64::from(TEST_CHUNK_BYTES))),
         ..BucketChange::default()
     });
 
-    m.run(begin("x", id)).unwrap();
+    m.run(begin_multipart_command("x", id)).unwrap();
     for (chunk, number) in [(1, 1), (9, 2), (2, 2)] {
-        m.run(store(&[chunk], "x", Purpose::Part(id, number), ""))
+        m.run(store_command(&[chunk], "x", Purpose::Part(id, number), ""))
             .unwrap();
     }
 
     for over in [
-        store(&[3], "x", Purpose::Part(id, 3), ""),
-        named(&[3], "y", Condition::None),
+        store_command(&[3], "x", Purpose::Part(id, 3), ""),
+        commit_object_command(&[3], "y", Condition::None),
     ] {
-        assert_eq!(code(m.run(over)), Err(ErrorCode::QuotaExceeded));
+        assert_eq!(ok_or_error_code(m.run(over)), Err(ErrorCode::QuotaExceeded));
     }
     assert_eq!(
-        code(m.run(store(&[1], "y", Purpose::Part(id, 1), ""))),
+        ok_or_error_code(m.run(store_command(&[1], "y", Purpose::Part(id, 1), ""))),
         Err(ErrorCode::NotFound),
         "another name"
     );
 
-    m.run(store(&[1, 2], "x", Purpose::Completion(id), "both"))
+    m.run(store_command(&[1, 2], "x", Purpose::Completion(id), "both"))
         .unwrap();
-    assert_eq!(code(m.run(abort("x", id))), Err(ErrorCode::NotFound));
+    assert_eq!(
+        ok_or_error_code(m.run(abort_multipart_command("x", id))),
+        Err(ErrorCode::NotFound)
+    );
 
     m.collect_everything();
-    assert_eq!([1, 2, 9].map(|n| m.exists(n)), [true, true, false]);
-    m.recount();
+    assert_eq!([1, 2, 9].map(|n| m.chunk_exists(n)), [true, true, false]);
+    m.assert_recount_matches();
 }
 
 #[test]
 fn abandoned_upload_expires_in_bounded_steps() {
     let mut m = Machine::new();
     let id = UploadId([7; 16]);
-    m.run(begin("x", id)).unwrap();
-    m.wait(MULTIPART_EXPIRY_MS - 1000);
+    m.run(begin_multipart_command("x", id)).unwrap();
+    m.advance_test_clock(MULTIPART_EXPIRY_MS - 1000);
     for n in 1..=600 {
-        m.run(store(&[n.into()], "x", Purpose::Part(id, n), ""))
+        m.run(store_command(&[n.into()], "x", Purpose::Part(id, n), ""))
             .unwrap();
     }
 
-    m.wait(2000);
-    m.collect();
+    m.advance_test_clock(2000);
+    m.collect_garbage();
     assert_eq!(m.state.counters().1.files, 600);
 
-    m.wait(MULTIPART_EXPIRY_MS);
-    m.collect();
+    m.advance_test_clock(MULTIPART_EXPIRY_MS);
+    m.collect_garbage();
     assert_eq!(m.state.counters().1.files, 600 - 256);
     assert_eq!(
-        code(m.run(store(&[1], "x", Purpose::Part(id, 1), ""))),
+        ok_or_error_code(m.run(store_command(&[1], "x", Purpose::Part(id, 1), ""))),
         Err(ErrorCode::NotFound)
     );
-    m.recount();
+    m.assert_recount_matches();
 
     m.collect_everything();
-    assert!(!m.has_leftovers() && !m.exists(600));
+    assert!(!m.has_attribute_or_multipart_records() && !m.chunk_exists(600));
 }
 
 #[test]
@@ -194,48 +212,48 @@ fn random_commands_keep_counters_and_leak_nothing() {
             let id = UploadId([which as u8; 16]);
             let name = ["x", "y"][which as usize % 2];
             let command = match random_below(12) {
-                0 | 1 => begin(name, id),
-                2 | 3 => store(
+                0 | 1 => begin_multipart_command(name, id),
+                2 | 3 => store_command(
                     &chunks[..=random_below(2) as usize],
                     name,
                     Purpose::Part(id, 1 + random_below(3) as u32),
                     "",
                 ),
-                4 => store(&chunks, name, Purpose::Completion(id), "c"),
-                5 => store(&chunks, name, Purpose::Object, "o"),
-                6 => abort(name, id),
-                7 => remove(name, random_below(2) == 0),
-                8 => restore(name),
+                4 => store_command(&chunks, name, Purpose::Completion(id), "c"),
+                5 => store_command(&chunks, name, Purpose::Object, "o"),
+                6 => abort_multipart_command(name, id),
+                7 => remove_command(name, random_below(2) == 0),
+                8 => restore_command(name),
                 9 => Command::RemoveBucket {
-                    name: b(),
+                    name: test_bucket_name(),
                     purge: true,
                 },
                 10 => Command::CreateBucket {
-                    name: b(),
+                    name: test_bucket_name(),
                     pool: "3x".parse().unwrap(),
                     rules: BucketRules::default(),
                 },
                 _ => {
-                    m.wait(random_below(MULTIPART_EXPIRY_MS));
-                    m.collect();
+                    m.advance_test_clock(random_below(MULTIPART_EXPIRY_MS));
+                    m.collect_garbage();
                     continue;
                 }
             };
 
             assert_ne!(
-                code(m.run(command)),
+                ok_or_error_code(m.run(command)),
                 Err(ErrorCode::Internal),
                 "seed {seed}"
             );
-            m.recount();
+            m.assert_recount_matches();
         }
 
         ["x", "y"]
             .into_iter()
-            .for_each(|name| drop(m.run(remove(name, true))));
+            .for_each(|name| drop(m.run(remove_command(name, true))));
         m.collect_everything();
         assert!(
-            !m.has_leftovers() && m.state.counters().1.files == 0,
+            !m.has_attribute_or_multipart_records() && m.state.counters().1.files == 0,
             "seed {seed}"
         );
     }
@@ -257,7 +275,7 @@ fn access_key_ends_on_expiry_removal_or_revocation() {
     };
 
     assert_eq!(
-        code(m.run(create(1, None))),
+        ok_or_error_code(m.run(create(1, None))),
         Err(ErrorCode::NotFound),
         "an unknown user"
     );

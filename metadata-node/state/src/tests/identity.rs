@@ -12,7 +12,7 @@ fn actor(role: Role, name: &str) -> Actor {
     }
 }
 
-fn token(id: u8, role: Role, name: Option<&str>, expires_ms: u64) -> TokenRecord {
+fn join_token_record(id: u8, role: Role, name: Option<&str>, expires_ms: u64) -> TokenRecord {
     TokenRecord {
         id: TokenId([id; 32]),
         role,
@@ -25,7 +25,7 @@ fn token(id: u8, role: Role, name: Option<&str>, expires_ms: u64) -> TokenRecord
     }
 }
 
-fn revoke(name: &str, role: Option<Role>) -> Command {
+fn revoke_command(name: &str, role: Option<Role>) -> Command {
     Command::Revoke {
         name: NodeName::new(name).unwrap(),
         role,
@@ -35,7 +35,7 @@ fn revoke(name: &str, role: Option<Role>) -> Command {
 
 fn use_token(m: &mut Machine, id: u8, name: &str, key: u8) -> Result<(), ErrorCode> {
     let name = NodeName::new(name).unwrap();
-    code(m.run(Command::UseToken {
+    ok_or_error_code(m.run(Command::UseToken {
         id: TokenId([id; 32]),
         name,
         key: [key; 32],
@@ -68,8 +68,13 @@ fn inconsistencies(pairs: &BTreeMap<Vec<u8>, Vec<u8>>) -> Vec<String> {
 #[test]
 fn join_token_admits_only_one_principal() {
     let mut m = Machine::new();
-    m.run(Command::CreateToken(token(1, Role::Data, None, 1_000)))
-        .unwrap();
+    m.run(Command::CreateToken(join_token_record(
+        1,
+        Role::Data,
+        None,
+        1_000,
+    )))
+    .unwrap();
 
     assert_eq!(
         use_token(&mut m, 2, "data-9", 1),
@@ -104,15 +109,20 @@ fn join_token_admits_only_one_principal() {
     );
 
     // A token reserves its name, both before and after it is used.
-    m.run(Command::CreateToken(token(
+    m.run(Command::CreateToken(join_token_record(
         3,
         Role::Data,
         Some("data-7"),
         1_000,
     )))
     .unwrap();
-    m.run(Command::CreateToken(token(4, Role::Data, None, 1_000)))
-        .unwrap();
+    m.run(Command::CreateToken(join_token_record(
+        4,
+        Role::Data,
+        None,
+        1_000,
+    )))
+    .unwrap();
     for name in ["data-7", "data-9"] {
         assert_eq!(
             use_token(&mut m, 4, name, 1),
@@ -122,7 +132,7 @@ fn join_token_admits_only_one_principal() {
     }
 
     // A token created for an existing node's name lets that node rejoin.
-    m.run(Command::CreateToken(token(
+    m.run(Command::CreateToken(join_token_record(
         5,
         Role::Data,
         Some("data-1"),
@@ -131,7 +141,7 @@ fn join_token_admits_only_one_principal() {
     .unwrap();
     assert_eq!(use_token(&mut m, 5, "data-1", 1), Ok(()));
 
-    m.run(Command::CreateToken(token(
+    m.run(Command::CreateToken(join_token_record(
         6,
         Role::Data,
         None,
@@ -145,7 +155,7 @@ fn join_token_admits_only_one_principal() {
     );
 
     // A revoked principal cannot rejoin with its original token, even if the token has not expired.
-    m.run(revoke("data-9", Some(Role::Data))).unwrap();
+    m.run(revoke_command("data-9", Some(Role::Data))).unwrap();
     assert_eq!(
         use_token(&mut m, 1, "data-9", 1),
         Err(ErrorCode::BadToken),
@@ -155,7 +165,7 @@ fn join_token_admits_only_one_principal() {
     m.run(Command::DropToken(TokenId([4; 32]))).unwrap();
     assert_eq!(use_token(&mut m, 4, "data-5", 1), Err(ErrorCode::BadToken));
     assert_eq!(
-        code(m.run(Command::DropToken(TokenId([4; 32])))),
+        ok_or_error_code(m.run(Command::DropToken(TokenId([4; 32])))),
         Err(ErrorCode::NotFound)
     );
     m.assert_same_after_reload();
@@ -165,13 +175,14 @@ fn join_token_admits_only_one_principal() {
 fn revocations_persist_sorted_by_principal() {
     let mut m = Machine::new();
     let version = m.state.topology().version;
-    m.run(revoke("data-2", Some(Role::Data))).unwrap();
+    m.run(revoke_command("data-2", Some(Role::Data))).unwrap();
     let at = m.index;
     let first = m.state.topology().version;
-    m.run(revoke("alice", Some(Role::Client))).unwrap();
+    m.run(revoke_command("alice", Some(Role::Client))).unwrap();
     let second = m.state.topology().version;
     assert!(version < first && first < second);
-    m.run(revoke("metadata-1", Some(Role::Metadata))).unwrap();
+    m.run(revoke_command("metadata-1", Some(Role::Metadata)))
+        .unwrap();
 
     let expected = [
         Revocation {
@@ -198,7 +209,7 @@ fn revocations_persist_sorted_by_principal() {
     assert!(topology.version > version, "everybody reads the map again");
 
     // Revoking again replaces the entry: there is one per principal.
-    m.run(revoke("data-2", Some(Role::Data))).unwrap();
+    m.run(revoke_command("data-2", Some(Role::Data))).unwrap();
     assert_eq!(m.state.topology().revoked.len(), 3);
     assert_eq!(
         m.state.topology().revoked[1].before,
@@ -217,7 +228,7 @@ fn token_sets_scopes_and_renewal_keeps_them() {
 
     let first = TokenRecord {
         scopes: vec!["b:write".parse().unwrap()],
-        ..token(1, Role::Client, Some("alice"), 99)
+        ..join_token_record(1, Role::Client, Some("alice"), 99)
     };
     m.run(Command::CreateToken(first)).unwrap();
     assert_eq!(scopes(&m), [""; 0]);
@@ -226,7 +237,7 @@ fn token_sets_scopes_and_renewal_keeps_them() {
     assert_eq!(scopes(&m), ["b:write"]);
 
     // A token without scopes renews the user's certificate and leaves her scopes unchanged.
-    m.run(Command::CreateToken(token(
+    m.run(Command::CreateToken(join_token_record(
         2,
         Role::Client,
         Some("alice"),
@@ -271,8 +282,13 @@ fn every_action_is_audited_in_a_hash_chain() {
         },
     )]);
     m.run(bucket("nobodys")).unwrap();
-    m.run(Command::CreateToken(token(1, Role::Data, None, 1_000)))
-        .unwrap();
+    m.run(Command::CreateToken(join_token_record(
+        1,
+        Role::Data,
+        None,
+        1_000,
+    )))
+    .unwrap();
     use_token(&mut m, 1, "data-9", 1).unwrap();
     use_token(&mut m, 1, "data-9", 1).unwrap();
 
@@ -312,10 +328,10 @@ fn every_action_is_audited_in_a_hash_chain() {
     };
     assert_eq!(page, lines[1..3]);
     m.assert_same_after_reload();
-    assert_eq!(inconsistencies(&m.pairs()), [""; 0]);
+    assert_eq!(inconsistencies(&m.database_contents()), [""; 0]);
 
     // The recount detects a modified record, a removed record and a truncated log.
-    let pairs = m.pairs();
+    let pairs = m.database_contents();
     let key = |number: u64| {
         pairs
             .keys()
@@ -343,7 +359,7 @@ fn every_action_is_audited_in_a_hash_chain() {
 #[test]
 fn revocation_infers_an_unambiguous_role() {
     let mut m = Machine::new();
-    let revoked = |m: &mut Machine, name: &str| match m.run(revoke(name, None)) {
+    let revoked = |m: &mut Machine, name: &str| match m.run(revoke_command(name, None)) {
         Ok(Response::Revoked(actor)) => Ok(actor.role),
         Ok(other) => panic!("{other:?}"),
         Err(error) => Err(error.code),
@@ -364,14 +380,14 @@ fn revocation_infers_an_unambiguous_role() {
 
     // A name stays known after its token is removed. The name in a token is known even before the
     // token is used.
-    m.run(Command::CreateToken(token(
+    m.run(Command::CreateToken(join_token_record(
         1,
         Role::Client,
         Some("alice"),
         1_000,
     )))
     .unwrap();
-    m.run(Command::CreateToken(token(
+    m.run(Command::CreateToken(join_token_record(
         2,
         Role::Admin,
         Some("root"),
@@ -397,7 +413,7 @@ fn revocation_infers_an_unambiguous_role() {
     .unwrap();
     assert_eq!(revoked(&mut m, "bob"), Err(ErrorCode::BadRequest));
 
-    m.run(Command::CreateToken(token(
+    m.run(Command::CreateToken(join_token_record(
         3,
         Role::Client,
         Some("data-2"),
@@ -424,14 +440,14 @@ fn revocation_infers_an_unambiguous_role() {
 
     // The cluster cannot know a certificate that was issued offline, so an explicit role is accepted as
     // given.
-    let offline = m.run(revoke("offline", Some(Role::Admin))).unwrap();
+    let offline = m.run(revoke_command("offline", Some(Role::Admin))).unwrap();
     assert_eq!(offline, Response::Revoked(actor(Role::Admin, "offline")));
 
     let by = Some(actor(Role::Admin, "ops"));
     m.apply(vec![Envelope {
         request: None,
         by,
-        command: revoke("alice", None),
+        command: revoke_command("alice", None),
     }]);
     assert_eq!(
         audit_records(&m).last().unwrap().act,
@@ -439,6 +455,6 @@ fn revocation_infers_an_unambiguous_role() {
         "the line says what was found"
     );
 
-    assert_eq!(inconsistencies(&m.pairs()), [""; 0]);
+    assert_eq!(inconsistencies(&m.database_contents()), [""; 0]);
     m.assert_same_after_reload();
 }

@@ -19,7 +19,7 @@ fn old_release_registration(i: u8) -> Registration {
     }
 }
 
-fn raise(m: &mut Machine, level: u32) -> Result<(), RpcError> {
+fn raise_feature_level(m: &mut Machine, level: u32) -> Result<(), RpcError> {
     m.run(Command::Operate(Operate::RaiseFeatureLevel(level)))
         .map(|_| ())
 }
@@ -27,7 +27,7 @@ fn raise(m: &mut Machine, level: u32) -> Result<(), RpcError> {
 #[test]
 fn new_level_waits_for_old_nodes_then_rejects_them() {
     let mut m = Machine::new();
-    raise(&mut m, VIEWERS - 1).unwrap();
+    raise_feature_level(&mut m, VIEWERS - 1).unwrap();
     m.register_as(old_release_registration(2), &[]).unwrap();
     assert_eq!(
         m.state.check_role(Role::Viewer).map_err(|e| e.code),
@@ -35,7 +35,7 @@ fn new_level_waits_for_old_nodes_then_rejects_them() {
     );
     assert_eq!(m.state.check_role(Role::Admin), Ok(()));
 
-    let refused = raise(&mut m, VIEWERS).unwrap_err();
+    let refused = raise_feature_level(&mut m, VIEWERS).unwrap_err();
     assert_eq!(refused.code, ErrorCode::Unsafe);
     assert!(
         refused.reason.contains("data-2") && refused.reason.contains("0.0.9"),
@@ -46,8 +46,8 @@ fn new_level_waits_for_old_nodes_then_rejects_them() {
     m.state
         .dry_run(Operate::RaiseFeatureLevel(VIEWERS), 1)
         .unwrap();
-    raise(&mut m, VIEWERS).unwrap();
-    raise(&mut m, VIEWERS).unwrap();
+    raise_feature_level(&mut m, VIEWERS).unwrap();
+    raise_feature_level(&mut m, VIEWERS).unwrap();
     assert_eq!(m.state.check_role(Role::Viewer), Ok(()));
 
     let refused = m.register_as(old_release_registration(3), &[]).unwrap_err();
@@ -59,7 +59,7 @@ fn new_level_waits_for_old_nodes_then_rejects_them() {
     );
 
     assert_eq!(
-        raise(&mut m, VIEWERS - 1).unwrap_err().code,
+        raise_feature_level(&mut m, VIEWERS - 1).unwrap_err().code,
         ErrorCode::PreconditionFailed
     );
     m.assert_same_after_reload();

@@ -8,14 +8,14 @@ use wmall_proto::lifecycle::{Action, Cursor, Destination, LifecycleRule, MoveReq
 use wmall_proto::pool::BucketChange;
 use wmall_proto::rpc::UpkeepCommand;
 
-use super::garbage::{named, remove, restore};
+use super::garbage::{commit_object_command, remove_command, restore_command};
 use super::*;
 use crate::DuePage;
 
-const POOLS: [&str; 3] = ["3x", "cool", "cold"];
-const CONTENTS: u64 = 3;
+const POOL_NAMES: [&str; 3] = ["3x", "cool", "cold"];
+const TEST_FILE_COUNT: u64 = 3;
 
-fn to(pool: &str) -> Destination {
+fn pool_destination(pool: &str) -> Destination {
     Destination {
         pool: pool.parse().unwrap(),
         bytes_per_second: None,
@@ -24,9 +24,9 @@ fn to(pool: &str) -> Destination {
 
 /// Builds the commit of test file number `content` in `pool`. The test files share chunks, and the
 /// last file's chunk list is too long to be released immediately.
-fn commit_of(content: u64, pool: PoolId) -> (FileCommit, Vec<PromisedChunk>) {
+fn test_file_commit(content: u64, pool: PoolId) -> (FileCommit, Vec<PromisedChunk>) {
     let Command::CommitFile { file, chunks } =
-        named(&Vec::from_iter(0..=content * 20), "x", Condition::None)
+        commit_object_command(&Vec::from_iter(0..=content * 20), "x", Condition::None)
     else {
         panic!()
     };
@@ -43,7 +43,7 @@ fn commit_of(content: u64, pool: PoolId) -> (FileCommit, Vec<PromisedChunk>) {
 impl Machine {
     fn with_pools() -> Self {
         let mut m = Self::new();
-        for name in &POOLS[1..] {
+        for name in &POOL_NAMES[1..] {
             let rows = vec![vec![DiskId(1), DiskId(2), DiskId(3)]];
             let based_on = m.state.topology().version;
             m.run(Command::CreatePool {
@@ -65,17 +65,18 @@ impl Machine {
         m
     }
 
-    fn ask(&self, query: Query) -> Option<QueryReply> {
+    fn try_query(&self, query: Query) -> Option<QueryReply> {
         self.state.query(&query, &UnavailableDisks::new()).ok()
     }
 
     fn put_content(&mut self, bucket: &str, name: &str, content: u64) {
-        let Some(QueryReply::Bucket(bucket)) = self.ask(Query::Bucket(bucket.parse().unwrap()))
+        let Some(QueryReply::Bucket(bucket)) =
+            self.try_query(Query::Bucket(bucket.parse().unwrap()))
         else {
             panic!()
         };
 
-        let (file, chunks) = commit_of(content, bucket.pool);
+        let (file, chunks) = test_file_commit(content, bucket.pool);
         self.run(Command::CommitFile {
             file: FileCommit {
                 object: Some((bucket.name, name.parse().unwrap())),
@@ -88,7 +89,7 @@ impl Machine {
 
     fn pools_of_content(&self, content: u64) -> Vec<u16> {
         self.state
-            .pools_of(&commit_of(content, POOL).0.id)
+            .pools_of(&test_file_commit(content, REPLICATED_POOL).0.id)
             .unwrap()
             .iter()
             .map(|pool| pool.0)
@@ -104,11 +105,12 @@ impl Machine {
         let mut moved = 0;
         while let Some(cursor) = next {
             let page = scan(self, &cursor);
-            self.run(Command::ExpireObjects(b(), page.expired)).unwrap();
+            self.run(Command::ExpireObjects(test_bucket_name(), page.expired))
+                .unwrap();
             for (id, due) in page.moves {
                 let pool = self.state.topology().pool_named(&due.to.pool).unwrap().id;
-                let (file, chunks) = (0..CONTENTS)
-                    .map(|content| commit_of(content, pool))
+                let (file, chunks) = (0..TEST_FILE_COUNT)
+                    .map(|content| test_file_commit(content, pool))
                     .find(|(file, _)| file.id == id)
                     .unwrap();
                 self.run(Command::Store {
@@ -137,7 +139,7 @@ impl Machine {
                 prefix: prefix.into(),
                 older_than_ms: 0,
             },
-            to: to(pool),
+            to: pool_destination(pool),
         };
         let Ok(Response::Job(number)) = self.run(Command::Upkeep(UpkeepCommand::StartMove(
             request.clone(),
@@ -165,8 +167,11 @@ impl Machine {
             },
             action,
         };
-        self.run(Command::Upkeep(UpkeepCommand::SetRule(b(), rule)))
-            .unwrap();
+        self.run(Command::Upkeep(UpkeepCommand::SetRule(
+            test_bucket_name(),
+            rule,
+        )))
+        .unwrap();
     }
 
     pub(super) fn apply_rules(&mut self) -> usize {
@@ -174,7 +179,9 @@ impl Machine {
         kinds
             .map(|kind| {
                 self.run_upkeep_pass(|m, cursor| {
-                    m.state.due_by_rules(&b(), kind, m.index, cursor).unwrap()
+                    m.state
+                        .due_by_rules(&test_bucket_name(), kind, m.index, cursor)
+                        .unwrap()
                 })
             })
             .sum()
@@ -182,7 +189,7 @@ impl Machine {
 
     /// Returns whether an object exists, and checks that its pool has its chunks.
     fn is_stored(&self, bucket: BucketName, name: &str) -> bool {
-        let Some(QueryReply::Object { pool, file, .. }) = self.ask(Query::Object {
+        let Some(QueryReply::Object { pool, file, .. }) = self.try_query(Query::Object {
             bucket,
             name: name.parse().unwrap(),
         }) else {
@@ -211,9 +218,11 @@ fn shared_file_leaves_a_pool_with_its_last_bucket() {
     assert_eq!(m.pools_of_content(2), [2, 3]);
 
     assert_eq!(
-        m.run(Command::Upkeep(UpkeepCommand::RemovePool(to("cool").pool)))
-            .unwrap_err()
-            .code,
+        m.run(Command::Upkeep(UpkeepCommand::RemovePool(
+            pool_destination("cool").pool
+        )))
+        .unwrap_err()
+        .code,
         ErrorCode::NotEmpty
     );
 }
@@ -221,7 +230,7 @@ fn shared_file_leaves_a_pool_with_its_last_bucket() {
 #[test]
 fn move_does_not_revive_a_deleted_file() {
     let mut m = Machine::with_pools();
-    let (file, chunks) = commit_of(0, PoolId(2));
+    let (file, chunks) = test_file_commit(0, PoolId(2));
     let annotation = (
         Purpose::Move {
             bucket: 0,
@@ -240,14 +249,14 @@ fn move_does_not_revive_a_deleted_file() {
         .code,
         ErrorCode::NotFound
     );
-    m.recount();
+    m.assert_recount_matches();
 }
 
 #[test]
 fn rules_act_by_age_and_retention_wins() {
     let mut m = Machine::with_pools();
     m.run(Command::ChangeBucket {
-        name: b(),
+        name: test_bucket_name(),
         change: BucketChange {
             retention_ms: Some(5000),
             ..Default::default()
@@ -258,27 +267,30 @@ fn rules_act_by_age_and_retention_wins() {
         .into_iter()
         .for_each(|name| m.put_content("b", name, 0));
 
-    m.add_rule("", 1000, Action::Move(to("cool")));
-    m.add_rule("y", 2000, Action::Move(to("cold")));
+    m.add_rule("", 1000, Action::Move(pool_destination("cool")));
+    m.add_rule("y", 2000, Action::Move(pool_destination("cold")));
     m.add_rule("x", 10, Action::Expire);
 
     for pool in [1, 2, 3, 3, 3] {
         m.apply_rules();
         assert_eq!((m.apply_rules(), m.pools_of_content(0)), (0, vec![pool]));
         m.run(Command::ExpireObjects(
-            b(),
+            test_bucket_name(),
             ["x", "y"]
                 .map(|name| (name.parse().unwrap(), crate::command::Item::Current))
                 .into(),
         ))
         .unwrap();
-        assert!(m.is_stored(b(), "x"));
-        m.wait(1000);
+        assert!(m.is_stored(test_bucket_name(), "x"));
+        m.advance_test_clock(1000);
     }
 
     m.apply_rules();
-    assert_eq!(["x", "y"].map(|name| m.is_stored(b(), name)), [false, true]);
-    m.run(restore("x")).unwrap();
+    assert_eq!(
+        ["x", "y"].map(|name| m.is_stored(test_bucket_name(), name)),
+        [false, true]
+    );
+    m.run(restore_command("x")).unwrap();
 }
 
 proptest! {
@@ -286,30 +298,30 @@ proptest! {
 
     #[test]
     fn any_history_keeps_objects_readable_and_lets_pools_be_emptied(
-        steps in prop::collection::vec((0..8, 0..2usize, 0..2usize, 0..CONTENTS), 1..40),
+        steps in prop::collection::vec((0..8, 0..2usize, 0..2usize, 0..TEST_FILE_COUNT), 1..40),
     ) {
-        run_history(&steps);
+        run_and_check_steps(&steps);
     }
 }
 
-fn run_history(steps: &[(i32, usize, usize, u64)]) {
+fn run_and_check_steps(steps: &[(i32, usize, usize, u64)]) {
     let mut m = Machine::with_pools();
     for &(step, bucket, name, choice) in steps {
         let bucket = ["b", "c"][bucket];
         let name = ["x", "y"][name];
         match step {
             0..=1 => m.put_content(bucket, name, choice),
-            2 => _ = m.run(remove(name, choice == 0)),
-            3 => _ = m.run(restore(name)),
-            4 => m.move_bucket(bucket, name, POOLS[choice as usize], false),
-            5 | 6 => m.move_bucket(bucket, "", POOLS[choice as usize], step == 6),
+            2 => _ = m.run(remove_command(name, choice == 0)),
+            3 => _ = m.run(restore_command(name)),
+            4 => m.move_bucket(bucket, name, POOL_NAMES[choice as usize], false),
+            5 | 6 => m.move_bucket(bucket, "", POOL_NAMES[choice as usize], step == 6),
             _ => {
-                m.wait(60);
-                m.collect();
+                m.advance_test_clock(60);
+                m.collect_garbage();
             }
         }
 
-        m.recount();
+        m.assert_recount_matches();
         for (bucket, name) in [("b", "x"), ("b", "y"), ("c", "x"), ("c", "y")] {
             m.is_stored(bucket.parse().unwrap(), name);
         }
@@ -318,13 +330,15 @@ fn run_history(steps: &[(i32, usize, usize, u64)]) {
     ["b", "c"]
         .into_iter()
         .for_each(|bucket| m.move_bucket(bucket, "", "cold", false));
-    (0..3).for_each(|_| m.collect());
-    for pool in &POOLS[..2] {
-        m.run(Command::Upkeep(UpkeepCommand::RemovePool(to(pool).pool)))
-            .unwrap();
+    (0..3).for_each(|_| m.collect_garbage());
+    for pool in &POOL_NAMES[..2] {
+        m.run(Command::Upkeep(UpkeepCommand::RemovePool(
+            pool_destination(pool).pool,
+        )))
+        .unwrap();
     }
 
-    m.recount();
+    m.assert_recount_matches();
     m.assert_same_after_reload();
 }
 
@@ -341,7 +355,7 @@ fn buckets_read_a_shared_file_from_their_own_pools() {
             bucket: bucket.parse().unwrap(),
             name: "x".parse().unwrap(),
         };
-        let Some(QueryReply::Object { pool, .. }) = m.ask(query) else {
+        let Some(QueryReply::Object { pool, .. }) = m.try_query(query) else {
             panic!()
         };
         m.state.topology().pools[&pool].pool.name.to_string()

@@ -39,8 +39,8 @@ use crate::command::{
     Batch, Command, Envelope, FetchedPiece, FileCommit, PartCommit, Promise, PromisedChunk,
 };
 
-const POOL: PoolId = PoolId(1);
-const CHUNK: u32 = 65_536;
+const REPLICATED_POOL: PoolId = PoolId(1);
+const TEST_CHUNK_BYTES: u32 = 65_536;
 
 /// Returns the user that uploads files in these tests.
 fn user() -> wmall_proto::identity::Actor {
@@ -60,7 +60,7 @@ struct Machine {
 
 impl Machine {
     /// Creates a cluster of four single-disk nodes in two zones, with a `3x` pool of one placement group and
-    /// a bucket `b`.
+    /// a bucket `test_bucket_name`.
     fn new() -> Self {
         let state = State::open(Box::new(MemoryStore::default())).unwrap();
         let mut machine = Self {
@@ -99,7 +99,7 @@ impl Machine {
     }
 
     /// Like `new`, at the newest feature level.
-    fn upgraded() -> Self {
+    fn at_newest_feature_level() -> Self {
         let mut machine = Self::new();
         let level = wmall_proto::Release::own().newest_level;
         machine
@@ -155,7 +155,7 @@ impl Machine {
     }
 
     /// Returns every key-value pair in the database.
-    fn pairs(&self) -> BTreeMap<Vec<u8>, Vec<u8>> {
+    fn database_contents(&self) -> BTreeMap<Vec<u8>, Vec<u8>> {
         self.state
             .store
             .scan(b"", None, usize::MAX)
@@ -167,7 +167,9 @@ impl Machine {
     /// Asserts that the in-memory state equals what a restart would load from the database.
     fn assert_same_after_reload(&self) {
         let fresh = State::open(Box::new(MemoryStore::default())).unwrap();
-        fresh.load(self.pairs().into_iter().map(Ok)).unwrap();
+        fresh
+            .load(self.database_contents().into_iter().map(Ok))
+            .unwrap();
 
         let live = self.state.read();
         let reloaded = fresh.read();
@@ -178,7 +180,7 @@ impl Machine {
     }
 
     fn commit(&mut self, chunks: Vec<PromisedChunk>, ack: Ack) -> Result<Response, RpcError> {
-        self.run(file(chunks, ack))
+        self.run(commit_file_command(chunks, ack))
     }
 
     fn piece_states(&self, chunk: ChunkId) -> Vec<PieceState> {
@@ -193,14 +195,14 @@ impl Machine {
 
     /// Lists everything that a disk is missing. Returns the chunks, the dirty placement groups, and the Raft
     /// index of the first page.
-    fn missing(&self, disk: u32) -> (Vec<ChunkId>, Vec<(PoolId, PgId)>, u64) {
+    fn list_all_missing(&self, disk: u32) -> (Vec<ChunkId>, Vec<(PoolId, PgId)>, u64) {
         let disk = DiskId(disk);
         let mut all = Vec::new();
         let mut seen = Vec::new();
         let mut first = None;
 
         loop {
-            let (pieces, groups, as_of) = self.most_urgent(disk, &seen);
+            let (pieces, groups, as_of) = self.list_most_urgent_repairs(disk, &seen);
             let first = *first.get_or_insert(as_of);
             all.extend(pieces);
             if groups.is_empty() {
@@ -219,7 +221,7 @@ impl Machine {
 
     /// Reads all pages of one listing of a disk's most urgent groups, skipping the excluded groups.
     /// Returns the chunks, the groups and the Raft index.
-    fn most_urgent(
+    fn list_most_urgent_repairs(
         &self,
         disk: DiskId,
         excluded: &[(PoolId, PgId)],
@@ -264,17 +266,23 @@ impl Machine {
 
     /// Reports that a disk has backfilled `pieces` and the `clean` groups, from a listing at Raft
     /// index `as_of`.
-    fn close(&mut self, disk: u32, pieces: &[ChunkId], clean: Vec<(PoolId, PgId)>, as_of: u64) {
+    fn close_tickets(
+        &mut self,
+        disk: u32,
+        pieces: &[ChunkId],
+        clean: Vec<(PoolId, PgId)>,
+        as_of: u64,
+    ) {
         let slot = |c: &ChunkId| {
             self.state
                 .topology()
-                .row_of(POOL, c)
+                .row_of(REPLICATED_POOL, c)
                 .unwrap()
                 .1
                 .slot_of(DiskId(disk))
                 .unwrap()
         };
-        let pieces = pieces.iter().map(|c| fetched(slot(c), *c)).collect();
+        let pieces = pieces.iter().map(|c| fetched_piece(slot(c), *c)).collect();
         let incarnation = self.state.topology().disks[&DiskId(disk)].incarnation;
         let disk = DiskId(disk);
 
@@ -299,7 +307,7 @@ impl Machine {
         }
     }
 
-    fn tickets(&self) -> u64 {
+    fn repair_ticket_count(&self) -> u64 {
         self.state.counters().1.tickets.values().sum()
     }
 }
@@ -326,14 +334,14 @@ fn registration(i: u8, life: u8) -> Registration {
     }
 }
 
-fn id(n: u64) -> ChunkId {
+fn test_chunk_id(n: u64) -> ChunkId {
     ChunkId::of(&n.to_le_bytes())
 }
 
 /// Builds a backfilled replica of `chunk` for `slot`.
-fn fetched(slot: u8, chunk: ChunkId) -> FetchedPiece {
+fn fetched_piece(slot: u8, chunk: ChunkId) -> FetchedPiece {
     FetchedPiece {
-        pool: POOL,
+        pool: REPLICATED_POOL,
         chunk,
         slot,
         digest: chunk.0,
@@ -341,7 +349,7 @@ fn fetched(slot: u8, chunk: ChunkId) -> FetchedPiece {
 }
 
 /// Builds chunk `n` with a receipt for each of `slots`, from the slot's original disk.
-fn chunk(n: u64, slots: &[u8]) -> PromisedChunk {
+fn chunk_with_receipts(n: u64, slots: &[u8]) -> PromisedChunk {
     let promise = |&slot: &u8| Promise {
         slot,
         disk: DiskId(u32::from(slot) + 1),
@@ -349,8 +357,8 @@ fn chunk(n: u64, slots: &[u8]) -> PromisedChunk {
     };
     let promises = slots.iter().map(promise).collect();
     PromisedChunk {
-        id: id(n),
-        length: CHUNK,
+        id: test_chunk_id(n),
+        length: TEST_CHUNK_BYTES,
         row_version: 1,
         digests: vec![],
         promises,
@@ -358,39 +366,39 @@ fn chunk(n: u64, slots: &[u8]) -> PromisedChunk {
 }
 
 /// Builds the blocks of a manifest, each with receipts for all slots.
-fn blocks(manifest: &Manifest) -> Vec<PromisedChunk> {
+fn manifest_blocks_with_receipts(manifest: &Manifest) -> Vec<PromisedChunk> {
     let promised = |block: &Vec<u8>| PromisedChunk {
         id: ChunkId::of(block),
         length: block.len() as u32,
         row_version: 1,
         digests: vec![],
-        promises: chunk(0, &[0, 1, 2]).promises,
+        promises: chunk_with_receipts(0, &[0, 1, 2]).promises,
     };
     manifest.blocks().iter().map(promised).collect()
 }
 
 /// Builds the commit of an unnamed file with these chunks and its root manifest block.
-fn file(mut chunks: Vec<PromisedChunk>, ack: Ack) -> Command {
+fn commit_file_command(mut chunks: Vec<PromisedChunk>, ack: Ack) -> Command {
     let ids: Vec<ChunkId> = chunks.iter().map(|c| c.id).collect();
-    let size = u64::from(CHUNK) * ids.len() as u64;
-    let manifest = Manifest::new(size, CHUNK, ids).unwrap();
+    let size = u64::from(TEST_CHUNK_BYTES) * ids.len() as u64;
+    let manifest = Manifest::new(size, TEST_CHUNK_BYTES, ids).unwrap();
     let file = FileCommit {
         upload: UploadId([1; 16]),
-        pool: POOL,
+        pool: REPLICATED_POOL,
         id: manifest.id(),
         size,
-        chunk_size: CHUNK,
+        chunk_size: TEST_CHUNK_BYTES,
         object: None,
         condition: Condition::None,
         parts: 0,
         ack,
     };
 
-    chunks.extend(blocks(&manifest).pop());
+    chunks.extend(manifest_blocks_with_receipts(&manifest).pop());
     Command::CommitFile { file, chunks }
 }
 
-fn code(answer: Result<Response, RpcError>) -> Result<(), ErrorCode> {
+fn ok_or_error_code(answer: Result<Response, RpcError>) -> Result<(), ErrorCode> {
     answer.map(|_| ()).map_err(|e| e.code)
 }
 
@@ -398,26 +406,32 @@ fn code(answer: Result<Response, RpcError>) -> Result<(), ErrorCode> {
 fn receipts_must_match_the_current_replica_set() {
     let mut m = Machine::new();
     let few = Err(ErrorCode::TooFewReceipts);
-    assert_eq!(code(m.commit(vec![chunk(1, &[0])], Ack::Quorum)), few);
     assert_eq!(
-        code(m.commit(vec![chunk(1, &[0, 2])], Ack::Quorum)),
+        ok_or_error_code(m.commit(vec![chunk_with_receipts(1, &[0])], Ack::Quorum)),
+        few
+    );
+    assert_eq!(
+        ok_or_error_code(m.commit(vec![chunk_with_receipts(1, &[0, 2])], Ack::Quorum)),
         few,
         "both in one zone"
     );
-    assert_eq!(code(m.commit(vec![chunk(1, &[0, 1])], Ack::All)), few);
+    assert_eq!(
+        ok_or_error_code(m.commit(vec![chunk_with_receipts(1, &[0, 1])], Ack::All)),
+        few
+    );
 
-    let mut twice = chunk(1, &[0, 0]);
+    let mut twice = chunk_with_receipts(1, &[0, 0]);
     twice.promises[1].slot = 1;
     assert_eq!(
-        code(m.commit(vec![twice], Ack::Quorum)),
+        ok_or_error_code(m.commit(vec![twice], Ack::Quorum)),
         few,
         "one disk is not two slots"
     );
 
-    let mut old = chunk(1, &[0, 1]);
+    let mut old = chunk_with_receipts(1, &[0, 1]);
     old.promises[1].incarnation = Incarnation([99; 16]);
     assert_eq!(
-        code(m.commit(vec![old], Ack::Quorum)),
+        ok_or_error_code(m.commit(vec![old], Ack::Quorum)),
         few,
         "a promise of a wiped disk"
     );
@@ -429,40 +443,54 @@ fn receipts_must_match_the_current_replica_set() {
         "refusals change nothing"
     );
 
-    assert_eq!(code(m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum)), Ok(()));
-    assert_eq!(code(m.commit(vec![chunk(2, &[0, 1, 2])], Ack::All)), Ok(()));
     assert_eq!(
-        m.piece_states(id(1)),
+        ok_or_error_code(m.commit(vec![chunk_with_receipts(1, &[0, 1])], Ack::Quorum)),
+        Ok(())
+    );
+    assert_eq!(
+        ok_or_error_code(m.commit(vec![chunk_with_receipts(2, &[0, 1, 2])], Ack::All)),
+        Ok(())
+    );
+    assert_eq!(
+        m.piece_states(test_chunk_id(1)),
         [PieceState::Live, PieceState::Live, PieceState::Missing]
     );
-    assert_eq!(m.piece_states(id(2)), [PieceState::Live; 3]);
-    assert_eq!((m.tickets(), m.missing(3).0), (1, vec![id(1)]));
+    assert_eq!(m.piece_states(test_chunk_id(2)), [PieceState::Live; 3]);
+    assert_eq!(
+        (m.repair_ticket_count(), m.list_all_missing(3).0),
+        (1, vec![test_chunk_id(1)])
+    );
 }
 
 #[test]
 fn receipts_close_only_missed_write_tickets() {
     let mut m = Machine::new();
-    m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum).unwrap();
+    m.commit(vec![chunk_with_receipts(1, &[0, 1])], Ack::Quorum)
+        .unwrap();
 
     // Committing the same chunk with all three receipts closes the ticket.
-    m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
-    assert_eq!(m.tickets(), 0);
+    m.commit(vec![chunk_with_receipts(1, &[0, 1, 2])], Ack::All)
+        .unwrap();
+    assert_eq!(m.repair_ticket_count(), 0);
 
     let disk = DiskId(2);
     let reported = [1, 77].map(|n| PoolChunk {
-        pool: POOL,
-        chunk: id(n),
+        pool: REPLICATED_POOL,
+        chunk: test_chunk_id(n),
     });
     assert_eq!(m.state.unreported(disk, &reported).unwrap(), reported[..1]);
 
     m.run(Command::ReportBad {
         disk,
-        chunks: vec![(POOL, id(1)), (POOL, id(77))],
+        chunks: vec![
+            (REPLICATED_POOL, test_chunk_id(1)),
+            (REPLICATED_POOL, test_chunk_id(77)),
+        ],
     })
     .unwrap();
     assert_eq!(
-        m.missing(2).0,
-        [id(1)],
+        m.list_all_missing(2).0,
+        [test_chunk_id(1)],
         "and nothing for a chunk that nobody committed"
     );
     assert!(
@@ -470,33 +498,43 @@ fn receipts_close_only_missed_write_tickets() {
         "who says it again makes no entry"
     );
 
-    m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
+    m.commit(vec![chunk_with_receipts(1, &[0, 1, 2])], Ack::All)
+        .unwrap();
     assert_eq!(
-        m.tickets(),
+        m.repair_ticket_count(),
         1,
         "a receipt from before the rot was found proves nothing"
     );
 
-    m.close(2, &[id(1)], vec![], 0);
-    assert_eq!(m.tickets(), 1, "a ticket from after the listing stays");
-    m.close(2, &[id(1)], vec![], m.index);
-    assert_eq!(m.tickets(), 0);
+    m.close_tickets(2, &[test_chunk_id(1)], vec![], 0);
+    assert_eq!(
+        m.repair_ticket_count(),
+        1,
+        "a ticket from after the listing stays"
+    );
+    m.close_tickets(2, &[test_chunk_id(1)], vec![], m.index);
+    assert_eq!(m.repair_ticket_count(), 0);
 
     let wrong_incarnation = Command::CloseTickets {
         disk,
         incarnation: Incarnation([9; 16]),
-        pieces: vec![fetched(0, id(1))],
+        pieces: vec![fetched_piece(0, test_chunk_id(1))],
         clean: vec![],
         as_of: 0,
     };
-    assert_eq!(code(m.run(wrong_incarnation)), Err(ErrorCode::BadReceipt));
+    assert_eq!(
+        ok_or_error_code(m.run(wrong_incarnation)),
+        Err(ErrorCode::BadReceipt)
+    );
 }
 
 #[test]
 fn wiped_disk_is_dirty_until_backfilled() {
     let mut m = Machine::new();
-    let chunks: Vec<PromisedChunk> = (0..2500).map(|n| chunk(n, &[0, 1, 2])).collect();
-    let Command::CommitFile { chunks, .. } = file(chunks, Ack::All) else {
+    let chunks: Vec<PromisedChunk> = (0..2500)
+        .map(|n| chunk_with_receipts(n, &[0, 1, 2]))
+        .collect();
+    let Command::CommitFile { chunks, .. } = commit_file_command(chunks, Ack::All) else {
         panic!("a file")
     };
     // The manifest block is stored like any other chunk.
@@ -504,38 +542,49 @@ fn wiped_disk_is_dirty_until_backfilled() {
     m.commit(chunks[..2500].to_vec(), Ack::All).unwrap();
 
     m.register(3, 33).unwrap();
-    assert_eq!(m.piece_states(id(7))[2], PieceState::Missing);
-    let (listed, groups, as_of) = m.missing(3);
+    assert_eq!(m.piece_states(test_chunk_id(7))[2], PieceState::Missing);
+    let (listed, groups, as_of) = m.list_all_missing(3);
     expected.sort();
     assert_eq!(listed, expected, "every chunk, once, over all pages");
 
-    m.close(3, &listed, groups, as_of);
-    assert_eq!(m.piece_states(id(7)), [PieceState::Live; 3]);
-    assert!(m.missing(3).0.is_empty());
+    m.close_tickets(3, &listed, groups, as_of);
+    assert_eq!(m.piece_states(test_chunk_id(7)), [PieceState::Live; 3]);
+    assert!(m.list_all_missing(3).0.is_empty());
 }
 
 #[test]
 fn ticket_overflow_sets_and_renews_a_dirty_mark() {
     let mut m = Machine::new();
-    m.commit((0..1024).map(|n| chunk(n, &[0, 1])).collect(), Ack::Quorum)
-        .unwrap();
-    assert_eq!((m.tickets(), m.missing(3).1.len()), (1024, 0));
+    m.commit(
+        (0..1024).map(|n| chunk_with_receipts(n, &[0, 1])).collect(),
+        Ack::Quorum,
+    )
+    .unwrap();
+    assert_eq!(
+        (m.repair_ticket_count(), m.list_all_missing(3).1.len()),
+        (1024, 0)
+    );
 
-    m.commit(vec![chunk(5000, &[0, 1])], Ack::Quorum).unwrap();
-    assert_eq!((m.tickets(), m.missing(3).1.len()), (1024, 1));
-    let (listed, groups, as_of) = m.missing(3);
-    assert!(listed.contains(&id(5000)));
+    m.commit(vec![chunk_with_receipts(5000, &[0, 1])], Ack::Quorum)
+        .unwrap();
+    assert_eq!(
+        (m.repair_ticket_count(), m.list_all_missing(3).1.len()),
+        (1024, 1)
+    );
+    let (listed, groups, as_of) = m.list_all_missing(3);
+    assert!(listed.contains(&test_chunk_id(5000)));
 
     // The disk misses another write during its backfill, so its placement group must stay dirty
     // after `CloseTickets`.
-    m.commit(vec![chunk(6000, &[0, 1])], Ack::Quorum).unwrap();
-    m.close(3, &listed, groups, as_of);
-    assert_eq!(m.tickets(), 0);
+    m.commit(vec![chunk_with_receipts(6000, &[0, 1])], Ack::Quorum)
+        .unwrap();
+    m.close_tickets(3, &listed, groups, as_of);
+    assert_eq!(m.repair_ticket_count(), 0);
 
-    let (listed, groups, as_of) = m.missing(3);
-    assert!(listed.contains(&id(6000)) && groups.len() == 1);
-    m.close(3, &listed, groups, as_of);
-    assert!(m.missing(3).0.is_empty() && m.missing(3).1.is_empty());
+    let (listed, groups, as_of) = m.list_all_missing(3);
+    assert!(listed.contains(&test_chunk_id(6000)) && groups.len() == 1);
+    m.close_tickets(3, &listed, groups, as_of);
+    assert!(m.list_all_missing(3).0.is_empty() && m.list_all_missing(3).1.is_empty());
 }
 
 /// A disk with a large backlog starts with the groups that would lose data after one more failure,
@@ -561,17 +610,17 @@ fn groups_closest_to_data_loss_are_listed_first() {
     m.register(1, 11).unwrap();
     m.register(3, 33).unwrap();
 
-    let (_, first, _) = m.most_urgent(DiskId(1), &[]);
+    let (_, first, _) = m.list_most_urgent_repairs(DiskId(1), &[]);
     assert_eq!(
         first,
-        [(POOL, PgId(0)), (other, PgId(1))],
+        [(REPLICATED_POOL, PgId(0)), (other, PgId(1))],
         "one copy is left of these"
     );
 
-    let (_, second, _) = m.most_urgent(DiskId(1), &first);
+    let (_, second, _) = m.list_most_urgent_repairs(DiskId(1), &first);
     assert_eq!(second, [(other, PgId(0))], "and two of this one");
     let all = [first, second].concat();
-    assert_eq!(m.most_urgent(DiskId(1), &all).1, []);
+    assert_eq!(m.list_most_urgent_repairs(DiskId(1), &all).1, []);
 
     // Groups with no reachable source must not delay the others.
     let unavailable: UnavailableDisks = [DiskId(2), DiskId(3)].into();
@@ -591,7 +640,8 @@ fn groups_closest_to_data_loss_are_listed_first() {
 #[test]
 fn group_with_only_tickets_is_not_listed_as_dirty() {
     let mut m = Machine::new();
-    m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum).unwrap();
+    m.commit(vec![chunk_with_receipts(1, &[0, 1])], Ack::Quorum)
+        .unwrap();
 
     let listed = m
         .state
@@ -637,7 +687,7 @@ fn retried_request_gets_the_first_response() {
         ..item()
     };
     assert_eq!(
-        code(m.apply(vec![other]).remove(0)),
+        ok_or_error_code(m.apply(vec![other]).remove(0)),
         Err(ErrorCode::AlreadyExists)
     );
 }
@@ -646,15 +696,16 @@ fn retried_request_gets_the_first_response() {
 fn staged_parts_are_invisible_until_the_commit() {
     let mut m = Machine::new();
     let all: Vec<PromisedChunk> = (0..MAX_CHUNKS_PER_COMMIT as u64 + 10)
-        .map(|n| chunk(n, &[0, 1, 2]))
+        .map(|n| chunk_with_receipts(n, &[0, 1, 2]))
         .collect();
-    let whole = file(all.clone(), Ack::All);
+    let whole = commit_file_command(all.clone(), Ack::All);
     let Command::CommitFile { file: whole, .. } = whole else {
         panic!("a file")
     };
 
     let ids = all.iter().map(|c| c.id).collect();
-    let blocks = blocks(&Manifest::new(whole.size, CHUNK, ids).unwrap());
+    let blocks =
+        manifest_blocks_with_receipts(&Manifest::new(whole.size, TEST_CHUNK_BYTES, ids).unwrap());
     let (first, rest) = all.split_at(MAX_CHUNKS_PER_COMMIT);
     let first = [first, &blocks[..1]].concat();
     let rest = [rest, &blocks[1..]].concat();
@@ -673,7 +724,7 @@ fn staged_parts_are_invisible_until_the_commit() {
     };
 
     assert_eq!(
-        code(m.run(last(1))),
+        ok_or_error_code(m.run(last(1))),
         Err(ErrorCode::NotFound),
         "the part has not come"
     );
@@ -689,8 +740,11 @@ fn staged_parts_are_invisible_until_the_commit() {
         },
         chunks: first.clone(),
     };
-    assert_eq!(code(m.run(part(PoolId(9)))), Err(ErrorCode::NotFound));
-    m.run(part(POOL)).unwrap();
+    assert_eq!(
+        ok_or_error_code(m.run(part(PoolId(9)))),
+        Err(ErrorCode::NotFound)
+    );
+    m.run(part(REPLICATED_POOL)).unwrap();
     assert!(
         m.state
             .query(
@@ -703,7 +757,7 @@ fn staged_parts_are_invisible_until_the_commit() {
             .is_err()
     );
     assert_eq!(
-        code(m.run(last(0))),
+        ok_or_error_code(m.run(last(0))),
         Err(ErrorCode::BadRequest),
         "another file without its part"
     );
@@ -721,7 +775,7 @@ fn staged_parts_are_invisible_until_the_commit() {
     assert_eq!(ids, all.iter().map(|c| c.id).collect::<Vec<_>>());
 
     assert_eq!(
-        code(m.run(last(1))),
+        ok_or_error_code(m.run(last(1))),
         Err(ErrorCode::NotFound),
         "the part is gone with its commit"
     );
@@ -731,7 +785,7 @@ fn staged_parts_are_invisible_until_the_commit() {
 fn overwrites_update_bucket_and_reference_counts() {
     let mut m = Machine::new();
     let name = |n: u64, object: &str| {
-        let mut command = file(vec![chunk(n, &[0, 1, 2])], Ack::All);
+        let mut command = commit_file_command(vec![chunk_with_receipts(n, &[0, 1, 2])], Ack::All);
         if let Command::CommitFile { file, .. } = &mut command {
             file.object = Some(("b".parse().unwrap(), object.parse().unwrap()));
         }
@@ -742,14 +796,19 @@ fn overwrites_update_bucket_and_reference_counts() {
         m.run(name(n, object)).unwrap();
     }
 
-    let bucket = |m: &Machine| match m.state.query(&Query::Bucket(b()), &UnavailableDisks::new()) {
+    let bucket = |m: &Machine| match m
+        .state
+        .query(&Query::Bucket(test_bucket_name()), &UnavailableDisks::new())
+    {
         Ok(QueryReply::Bucket(bucket)) => (bucket.objects, bucket.bytes),
         other => panic!("{other:?}"),
     };
-    assert_eq!(bucket(&m), (2, 2 * u64::from(CHUNK)));
+    assert_eq!(bucket(&m), (2, 2 * u64::from(TEST_CHUNK_BYTES)));
 
     let references = |m: &Machine, n: u64| {
-        let Command::CommitFile { file, .. } = file(vec![chunk(n, &[])], Ack::All) else {
+        let Command::CommitFile { file, .. } =
+            commit_file_command(vec![chunk_with_receipts(n, &[])], Ack::All)
+        else {
             panic!()
         };
         let id = file.id;
@@ -765,8 +824,8 @@ fn overwrites_update_bucket_and_reference_counts() {
     assert_eq!((references(&m, 1), references(&m, 2)), (1, 2));
 
     assert_eq!(
-        code(m.run(Command::RemoveBucket {
-            name: b(),
+        ok_or_error_code(m.run(Command::RemoveBucket {
+            name: test_bucket_name(),
             purge: true
         })),
         Err(ErrorCode::NotEmpty)
@@ -774,15 +833,18 @@ fn overwrites_update_bucket_and_reference_counts() {
 }
 
 /// Returns the name of the bucket that `Machine::new` creates.
-fn b() -> BucketName {
+fn test_bucket_name() -> BucketName {
     "b".parse().unwrap()
 }
 
 #[test]
 fn dump_loads_into_the_same_state() {
     let mut m = Machine::new();
-    m.commit((0..50).map(|n| chunk(n, &[0, 1])).collect(), Ack::Quorum)
-        .unwrap();
+    m.commit(
+        (0..50).map(|n| chunk_with_receipts(n, &[0, 1])).collect(),
+        Ack::Quorum,
+    )
+    .unwrap();
     m.register(3, 44).unwrap();
 
     let mut pairs = Vec::new();

@@ -7,17 +7,17 @@ use wmall_proto::pg::{PgKey, Source};
 use super::*;
 use crate::command::SlotMove;
 
-const GROUP: PgKey = (POOL, PgId(0));
+const PLACEMENT_GROUP: PgKey = (REPLICATED_POOL, PgId(0));
 
-fn row(m: &Machine) -> wmall_proto::PgRow {
-    m.state.topology().pools[&POOL].rows[0].clone()
+fn current_replica_set(m: &Machine) -> wmall_proto::PgRow {
+    m.state.topology().pools[&REPLICATED_POOL].rows[0].clone()
 }
 
 /// Moves slot 0 to disk `to`.
-fn move_to(m: &mut Machine, to: u32) {
-    let row_version = row(m).version;
+fn move_first_slot_to(m: &mut Machine, to: u32) {
+    let row_version = current_replica_set(m).version;
     let planned = SlotMove {
-        group: GROUP,
+        group: PLACEMENT_GROUP,
         slot: 0,
         to: DiskId(to),
         row_version,
@@ -26,12 +26,12 @@ fn move_to(m: &mut Machine, to: u32) {
     m.run(Command::MoveSlots(vec![planned])).unwrap();
 }
 
-fn close(m: &mut Machine, disk: u32, chunks: &[ChunkId], clean: bool, as_of: u64) {
+fn close_tickets(m: &mut Machine, disk: u32, chunks: &[ChunkId], clean: bool, as_of: u64) {
     m.run(Command::CloseTickets {
         disk: DiskId(disk),
         incarnation: Incarnation([disk as u8; 16]),
-        pieces: chunks.iter().map(|&c| fetched(0, c)).collect(),
-        clean: if clean { vec![GROUP] } else { vec![] },
+        pieces: chunks.iter().map(|&c| fetched_piece(0, c)).collect(),
+        clean: if clean { vec![PLACEMENT_GROUP] } else { vec![] },
         as_of,
     })
     .unwrap();
@@ -39,7 +39,7 @@ fn close(m: &mut Machine, disk: u32, chunks: &[ChunkId], clean: bool, as_of: u64
 
 /// Returns whether the commit feed has a `Released` item for the disk after `place`, an epoch and a Raft
 /// index.
-fn released_since(m: &Machine, disk: u32, place: (u64, u64)) -> bool {
+fn is_disk_released_since(m: &Machine, disk: u32, place: (u64, u64)) -> bool {
     let page = m.state.feed(place, &[DiskId(disk)]).1;
     let wmall_proto::feed::FeedPage::Items { items, .. } = page else {
         panic!("{page:?}")
@@ -49,16 +49,17 @@ fn released_since(m: &Machine, disk: u32, place: (u64, u64)) -> bool {
         .any(|item| matches!(item, FeedItem::Released { .. }))
 }
 
-fn released(m: &Machine, disk: u32) -> bool {
-    released_since(m, disk, (0, 0))
+fn is_disk_released(m: &Machine, disk: u32) -> bool {
+    is_disk_released_since(m, disk, (0, 0))
 }
 
 #[test]
 fn source_counts_until_the_move_completes() {
     let mut m = Machine::new();
-    m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
+    m.commit(vec![chunk_with_receipts(1, &[0, 1, 2])], Ack::All)
+        .unwrap();
 
-    move_to(&mut m, 4);
+    move_first_slot_to(&mut m, 4);
     let moved_at = m.index;
     let source = Source {
         disk: DiskId(1),
@@ -66,7 +67,10 @@ fn source_counts_until_the_move_completes() {
         vouched: true,
     };
     assert_eq!(
-        (row(&m).slots[0], row(&m).sources[0].clone()),
+        (
+            current_replica_set(&m).slots[0],
+            current_replica_set(&m).sources[0].clone()
+        ),
         (DiskId(4), vec![source])
     );
 
@@ -88,39 +92,45 @@ fn source_counts_until_the_move_completes() {
         "what comes from now on is on the new disk only"
     );
 
-    let (mut listed, groups, as_of) = m.missing(4);
+    let (mut listed, groups, as_of) = m.list_all_missing(4);
     listed.sort();
-    assert_eq!((listed.contains(&id(1)), groups), (true, vec![GROUP]));
+    assert_eq!(
+        (listed.contains(&test_chunk_id(1)), groups),
+        (true, vec![PLACEMENT_GROUP])
+    );
 
     // An upload that started before the move has a receipt from the slot's old disk. That receipt
     // counts towards the write quorum, and the new disk gets a repair ticket.
-    let mut before = chunk(2, &[0, 1]);
+    let mut before = chunk_with_receipts(2, &[0, 1]);
     before.promises[0].disk = DiskId(1);
-    assert_eq!(code(m.commit(vec![before], Ack::Quorum)), Ok(()));
+    assert_eq!(
+        ok_or_error_code(m.commit(vec![before], Ack::Quorum)),
+        Ok(())
+    );
     assert_eq!(m.state.work_of(&[DiskId(4), DiskId(1)]), [DiskId(4)]);
 
-    close(&mut m, 4, &[id(1)], true, as_of);
-    assert_eq!(row(&m).dirty_at[0], None);
+    close_tickets(&mut m, 4, &[test_chunk_id(1)], true, as_of);
+    assert_eq!(current_replica_set(&m).dirty_at[0], None);
     assert!(
-        !row(&m).sources[0].is_empty() && !released(&m, 1),
+        !current_replica_set(&m).sources[0].is_empty() && !is_disk_released(&m, 1),
         "a ticket is open"
     );
 
-    let (left, _, as_of) = m.missing(4);
+    let (left, _, as_of) = m.list_all_missing(4);
     let now = m.index;
-    assert!(left.contains(&id(2)) && as_of == now);
-    close(&mut m, 4, &left, false, as_of);
-    assert!(row(&m).sources[0].is_empty());
-    assert!(released(&m, 1));
+    assert!(left.contains(&test_chunk_id(2)) && as_of == now);
+    close_tickets(&mut m, 4, &left, false, as_of);
+    assert!(current_replica_set(&m).sources[0].is_empty());
+    assert!(is_disk_released(&m, 1));
     m.assert_same_after_reload();
 }
 
 #[test]
 fn moves_must_match_the_current_replica_set() {
     let mut m = Machine::new();
-    let version = row(&m).version;
+    let version = current_replica_set(&m).version;
     let planned = |slot, to, row_version| SlotMove {
-        group: GROUP,
+        group: PLACEMENT_GROUP,
         slot,
         to: DiskId(to),
         row_version,
@@ -136,7 +146,7 @@ fn moves_must_match_the_current_replica_set() {
     ];
     m.run(Command::MoveSlots(bad.to_vec())).unwrap();
     assert_eq!(
-        row(&m).version,
+        current_replica_set(&m).version,
         version,
         "stale, itself, a node of the row, unknown disk, unknown slot"
     );
@@ -147,7 +157,10 @@ fn moves_must_match_the_current_replica_set() {
     ]))
     .unwrap();
     assert_eq!(
-        (row(&m).version, row(&m).slots[1]),
+        (
+            current_replica_set(&m).version,
+            current_replica_set(&m).slots[1]
+        ),
         (version + 1, DiskId(2)),
         "one at a time"
     );
@@ -156,23 +169,25 @@ fn moves_must_match_the_current_replica_set() {
 #[test]
 fn source_stops_counting_after_a_wipe_or_a_second_move() {
     let mut m = Machine::new();
-    m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
-    move_to(&mut m, 4);
+    m.commit(vec![chunk_with_receipts(1, &[0, 1, 2])], Ack::All)
+        .unwrap();
+    move_first_slot_to(&mut m, 4);
     m.register(1, 99).unwrap();
-    assert!(!row(&m).sources[0][0].vouched);
-    assert_eq!(m.piece_states(id(1))[0], PieceState::Missing);
+    assert!(!current_replica_set(&m).sources[0][0].vouched);
+    assert_eq!(m.piece_states(test_chunk_id(1))[0], PieceState::Missing);
 
     let mut m = Machine::new();
     m.register(5, 5).unwrap();
-    m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
-    move_to(&mut m, 4);
-    let mut to_new = chunk(2, &[0, 1, 2]);
+    m.commit(vec![chunk_with_receipts(1, &[0, 1, 2])], Ack::All)
+        .unwrap();
+    move_first_slot_to(&mut m, 4);
+    let mut to_new = chunk_with_receipts(2, &[0, 1, 2]);
     to_new.promises[0].disk = DiskId(4);
     to_new.promises[0].incarnation = Incarnation([4; 16]);
     m.commit(vec![to_new], Ack::All).unwrap();
 
-    move_to(&mut m, 5);
-    let sources: Vec<(u32, bool)> = row(&m).sources[0]
+    move_first_slot_to(&mut m, 5);
+    let sources: Vec<(u32, bool)> = current_replica_set(&m).sources[0]
         .iter()
         .map(|s| (s.disk.0, s.vouched))
         .collect();
@@ -181,20 +196,26 @@ fn source_stops_counting_after_a_wipe_or_a_second_move() {
         [(4, false), (1, false)],
         "chunk 2 is on disk 4 and nowhere else"
     );
-    assert!(!released(&m, 4) && !released(&m, 1));
+    assert!(!is_disk_released(&m, 4) && !is_disk_released(&m, 1));
     assert_eq!(m.state.grades(&UnavailableDisks::new()).unwrap().stable, 0);
 }
 
 #[test]
 fn bad_source_piece_is_missing_but_not_backfilled() {
     let mut m = Machine::new();
-    m.commit(vec![chunk(1, &[0, 1, 2]), chunk(2, &[0, 1, 2])], Ack::All)
-        .unwrap();
-    move_to(&mut m, 4);
+    m.commit(
+        vec![
+            chunk_with_receipts(1, &[0, 1, 2]),
+            chunk_with_receipts(2, &[0, 1, 2]),
+        ],
+        Ack::All,
+    )
+    .unwrap();
+    move_first_slot_to(&mut m, 4);
 
     m.run(Command::ReportBad {
         disk: DiskId(1),
-        chunks: vec![(POOL, id(1))],
+        chunks: vec![(REPLICATED_POOL, test_chunk_id(1))],
     })
     .unwrap();
     let grades = m.state.grades(&UnavailableDisks::new()).unwrap();
@@ -205,10 +226,19 @@ fn bad_source_piece_is_missing_but_not_backfilled() {
         "it need not fetch what it gives away"
     );
 
-    let (_, _, as_of) = m.missing(4);
-    close(&mut m, 4, &[id(1), id(2)], true, as_of);
+    let (_, _, as_of) = m.list_all_missing(4);
+    close_tickets(
+        &mut m,
+        4,
+        &[test_chunk_id(1), test_chunk_id(2)],
+        true,
+        as_of,
+    );
     assert_eq!(
-        (m.tickets(), row(&m).sources[0].clone()),
+        (
+            m.repair_ticket_count(),
+            current_replica_set(&m).sources[0].clone()
+        ),
         (0, vec![]),
         "its tickets go with it"
     );
@@ -218,22 +248,25 @@ fn bad_source_piece_is_missing_but_not_backfilled() {
 #[test]
 fn suspended_deletion_keeps_move_sources() {
     let mut m = Machine::new();
-    m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
-    move_to(&mut m, 4);
+    m.commit(vec![chunk_with_receipts(1, &[0, 1, 2])], Ack::All)
+        .unwrap();
+    move_first_slot_to(&mut m, 4);
 
     m.state.begin_again(Membership::default()).unwrap();
     assert!(
-        !row(&m).sources[0][0].vouched,
+        !current_replica_set(&m).sources[0][0].vouched,
         "the move may have ended since"
     );
 
-    let (_, _, as_of) = m.missing(4);
-    close(&mut m, 4, &[id(1)], true, as_of);
-    assert!(!row(&m).sources[0].is_empty());
+    let (_, _, as_of) = m.list_all_missing(4);
+    close_tickets(&mut m, 4, &[test_chunk_id(1)], true, as_of);
+    assert!(!current_replica_set(&m).sources[0].is_empty());
 
     let before = m.index;
     m.run(Command::AllowDeletion { epoch: 7 }).unwrap();
-    assert!(row(&m).sources[0].is_empty() && released_since(&m, 1, (7, before)));
+    assert!(
+        current_replica_set(&m).sources[0].is_empty() && is_disk_released_since(&m, 1, (7, before))
+    );
 }
 
 #[test]
@@ -242,7 +275,8 @@ fn automatic_actions_are_logged_and_old_events_are_pruned() {
     use wmall_proto::event::{EventKind, MAX_EVENTS};
 
     let mut m = Machine::new();
-    m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
+    m.commit(vec![chunk_with_receipts(1, &[0, 1, 2])], Ack::All)
+        .unwrap();
 
     m.run(Command::RecordDisks {
         down: vec![DiskId(1)],
@@ -255,12 +289,12 @@ fn automatic_actions_are_logged_and_old_events_are_pruned() {
     })
     .unwrap();
 
-    move_to(&mut m, 4);
-    let (left, _, as_of) = m.missing(4);
-    close(&mut m, 4, &left, true, as_of);
+    move_first_slot_to(&mut m, 4);
+    let (left, _, as_of) = m.list_all_missing(4);
+    close_tickets(&mut m, 4, &left, true, as_of);
     m.run(Command::ReportBad {
         disk: DiskId(4),
-        chunks: vec![(POOL, id(1))],
+        chunks: vec![(REPLICATED_POOL, test_chunk_id(1))],
     })
     .unwrap();
 
@@ -316,7 +350,7 @@ fn automatic_actions_are_logged_and_old_events_are_pruned() {
     );
 
     let mut auditor = Auditor::default();
-    m.pairs()
+    m.database_contents()
         .iter()
         .for_each(|(key, value)| auditor.take(key, value).unwrap());
     assert_eq!(auditor.finish().troubles, Vec::<String>::new());
@@ -333,10 +367,10 @@ fn move_events_aggregate_and_flush_when_idle() {
         m.ahead_ms = second * 1000;
         let from = *ends.next().unwrap();
         let to = if second % 2 == 0 { 4 } else { 1 };
-        assert_eq!(row(&m).slots[0], DiskId(from));
-        move_to(&mut m, to);
-        let (left, _, as_of) = m.missing(to);
-        close(&mut m, to, &left, true, as_of);
+        assert_eq!(current_replica_set(&m).slots[0], DiskId(from));
+        move_first_slot_to(&mut m, to);
+        let (left, _, as_of) = m.list_all_missing(to);
+        close_tickets(&mut m, to, &left, true, as_of);
     }
 
     let logged_events = |m: &Machine| match m.state.query(
@@ -378,39 +412,42 @@ fn move_events_aggregate_and_flush_when_idle() {
 #[test]
 fn late_receipt_makes_a_released_disk_a_source() {
     let mut m = Machine::new();
-    move_to(&mut m, 4);
-    let (left, _, as_of) = m.missing(4);
-    close(&mut m, 4, &left, true, as_of);
-    assert!(row(&m).sources[0].is_empty());
+    move_first_slot_to(&mut m, 4);
+    let (left, _, as_of) = m.list_all_missing(4);
+    close_tickets(&mut m, 4, &left, true, as_of);
+    assert!(current_replica_set(&m).sources[0].is_empty());
 
     // The upload started while slot 0 was on disk 1, which keeps the piece until the upload is fenced.
     let few = Err(ErrorCode::TooFewReceipts);
-    let mut late = chunk(1, &[0, 1]);
+    let mut late = chunk_with_receipts(1, &[0, 1]);
     late.promises[0].incarnation = Incarnation([77; 16]);
     assert_eq!(
-        code(m.commit(vec![late], Ack::Quorum)),
+        ok_or_error_code(m.commit(vec![late], Ack::Quorum)),
         few,
         "of another life"
     );
 
-    assert_eq!(code(m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum)), Ok(()));
     assert_eq!(
-        row(&m).sources[0]
+        ok_or_error_code(m.commit(vec![chunk_with_receipts(1, &[0, 1])], Ack::Quorum)),
+        Ok(())
+    );
+    assert_eq!(
+        current_replica_set(&m).sources[0]
             .iter()
             .map(|s| (s.disk, s.vouched))
             .collect::<Vec<_>>(),
         [(DiskId(1), false)]
     );
     assert_eq!(
-        m.piece_states(id(1))[0],
+        m.piece_states(test_chunk_id(1))[0],
         PieceState::Missing,
         "it counts where it should be"
     );
 
-    let (left, _, as_of) = m.missing(4);
-    assert!(left.contains(&id(1)));
-    close(&mut m, 4, &left, false, as_of);
-    assert!(row(&m).sources[0].is_empty());
+    let (left, _, as_of) = m.list_all_missing(4);
+    assert!(left.contains(&test_chunk_id(1)));
+    close_tickets(&mut m, 4, &left, false, as_of);
+    assert!(current_replica_set(&m).sources[0].is_empty());
     m.assert_same_after_reload();
 }
 
@@ -418,10 +455,14 @@ fn late_receipt_makes_a_released_disk_a_source() {
 #[test]
 fn failed_disk_counts_again_once_reverified() {
     let mut m = Machine::new();
-    m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
+    m.commit(vec![chunk_with_receipts(1, &[0, 1, 2])], Ack::All)
+        .unwrap();
 
     m.run(Command::MarkUnverified(DiskId(1))).unwrap();
-    assert_eq!(row(&m).dirty_at[0], Some(wmall_proto::pg::UNVERIFIED));
+    assert_eq!(
+        current_replica_set(&m).dirty_at[0],
+        Some(wmall_proto::pg::UNVERIFIED)
+    );
     let g = m.state.grades(&UnavailableDisks::new()).unwrap();
     assert_eq!((g.stable, g.warning), (0, 2));
     let all: UnavailableDisks = [2, 3].map(DiskId).into();
@@ -434,12 +475,12 @@ fn failed_disk_counts_again_once_reverified() {
 
     // `MarkUnverified` is weaker than `MarkDirty`, so it must not replace an existing dirty mark.
     m.run(Command::MarkDirty(DiskId(2))).unwrap();
-    let marked = row(&m).dirty_at[1];
+    let marked = current_replica_set(&m).dirty_at[1];
     m.run(Command::MarkUnverified(DiskId(2))).unwrap();
-    assert_eq!(row(&m).dirty_at[1], marked);
+    assert_eq!(current_replica_set(&m).dirty_at[1], marked);
 
-    let (_, groups, as_of) = m.missing(1);
-    assert_eq!(groups, [GROUP]);
-    close(&mut m, 1, &[], true, as_of);
-    assert_eq!(row(&m).dirty_at[0], None);
+    let (_, groups, as_of) = m.list_all_missing(1);
+    assert_eq!(groups, [PLACEMENT_GROUP]);
+    close_tickets(&mut m, 1, &[], true, as_of);
+    assert_eq!(current_replica_set(&m).dirty_at[0], None);
 }

@@ -31,7 +31,7 @@ impl Machine {
         }
     }
 
-    fn copies_seen(&self) -> usize {
+    fn count_disk_copied_events(&self) -> usize {
         let query = Query::Events {
             first: 1,
             limit: 100,
@@ -55,7 +55,8 @@ impl Machine {
 #[test]
 fn stale_or_duplicate_disk_does_not_count_until_reverified() {
     let mut m = Machine::new();
-    m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
+    m.commit(vec![chunk_with_receipts(1, &[0, 1, 2])], Ack::All)
+        .unwrap();
     let registered = |starts| RegisteredDisk {
         id: DiskId(1),
         starts,
@@ -71,7 +72,7 @@ fn stale_or_duplicate_disk_does_not_count_until_reverified() {
         registered(5),
         "the same process registers again"
     );
-    assert!(m.is_disk_clean(1) && m.copies_seen() == 0);
+    assert!(m.is_disk_clean(1) && m.count_disk_copied_events() == 0);
 
     // The disk is replaced by an older copy of itself.
     assert_eq!(
@@ -79,19 +80,19 @@ fn stale_or_duplicate_disk_does_not_count_until_reverified() {
         registered(6),
         "it goes on above all that any copy has had"
     );
-    assert!(!m.is_disk_clean(1) && m.copies_seen() == 1);
+    assert!(!m.is_disk_clean(1) && m.count_disk_copied_events() == 1);
 
-    let all = m.missing(1);
+    let all = m.list_all_missing(1);
     assert!(!all.0.is_empty() && !all.1.is_empty());
-    m.close(1, &all.0, all.1, all.2);
+    m.close_tickets(1, &all.0, all.1, all.2);
     assert!(m.is_disk_clean(1));
 
     // The older copy of the disk registers again, continuing from the start count that it was
     // assigned. Then the original disk returns, and is now the one that looks stale.
     assert_eq!(m.register_with_starts(1, 12, 7), registered(7));
-    assert!(m.is_disk_clean(1) && m.copies_seen() == 1);
+    assert!(m.is_disk_clean(1) && m.count_disk_copied_events() == 1);
     assert_eq!(m.register_with_starts(1, 13, 6), registered(8));
-    assert!(!m.is_disk_clean(1) && m.copies_seen() == 2);
+    assert!(!m.is_disk_clean(1) && m.count_disk_copied_events() == 2);
 
     // A copy taken while the disk was in use has a plausible start count, but its journal ends too early.
     assert_eq!(
@@ -101,7 +102,7 @@ fn stale_or_duplicate_disk_does_not_count_until_reverified() {
             starts: 2
         }
     );
-    assert!(!m.is_disk_clean(3) && m.copies_seen() == 3);
+    assert!(!m.is_disk_clean(3) && m.count_disk_copied_events() == 3);
 
     // Two processes report the same start count, so the second has a duplicate.
     assert_eq!(
@@ -136,7 +137,7 @@ fn loser_of_a_registration_race_must_retry() {
         replaces: Some([1; 16]),
         older: vec![],
     };
-    assert_eq!(code(m.run(late)), Err(ErrorCode::Busy));
+    assert_eq!(ok_or_error_code(m.run(late)), Err(ErrorCode::Busy));
     assert_eq!(
         m.state.process_of(&NodeName::new("data-1").unwrap()),
         Some([10; 16])
@@ -155,7 +156,7 @@ fn wiping_a_disk_resets_its_start_count() {
     let mut m = Machine::new();
     m.register_with_starts(1, 10, 50);
     m.register(1, 77).unwrap();
-    assert_eq!(m.copies_seen(), 0, "another life is no copy");
+    assert_eq!(m.count_disk_copied_events(), 0, "another life is no copy");
     assert_eq!(
         m.state
             .registered(&registration(1, 77))
@@ -229,14 +230,17 @@ impl Machine {
             .collect()
     }
 
-    fn operate(&mut self, operate: crate::command::Operate) -> Result<Response, ErrorCode> {
+    fn run_operator_command(
+        &mut self,
+        operate: crate::command::Operate,
+    ) -> Result<Response, ErrorCode> {
         self.run(Command::Operate(operate)).map_err(|e| e.code)
     }
 }
 
 #[test]
 fn duplicate_process_is_reported_for_a_day() {
-    const DAY: u64 = 86_400_000;
+    const DAY_MS: u64 = 86_400_000;
     let mut m = Machine::new();
     let node = NodeName::new("data-1").unwrap();
     let at: wmall_proto::Address = "10.0.0.9:7".parse().unwrap();
@@ -256,10 +260,10 @@ fn duplicate_process_is_reported_for_a_day() {
     .unwrap();
     let now_ms = m.state.clones(0)[0].seen_ms;
     assert_eq!(
-        seen(&m, now_ms + DAY - 1),
+        seen(&m, now_ms + DAY_MS - 1),
         [("data-1".to_string(), Some(at.clone()))]
     );
-    assert!(seen(&m, now_ms + DAY).is_empty());
+    assert!(seen(&m, now_ms + DAY_MS).is_empty());
 
     assert!(
         !m.state.is_news(&node, Some(&at), now_ms + 599_999),
@@ -301,13 +305,14 @@ fn large_weight_or_zone_change_needs_approval() {
     let node = NodeName::new("data-5").unwrap();
     // An operator can decline the request.
     let declined_disk = DiskId(5);
-    m.operate(Operate::StageWeight {
+    m.run_operator_command(Operate::StageWeight {
         disk: declined_disk,
         weight: 1,
     })
     .unwrap();
     let version = m.state.draft().version;
-    m.operate(Operate::ApplyLayout { version }).unwrap();
+    m.run_operator_command(Operate::ApplyLayout { version })
+        .unwrap();
     assert_eq!(m.weights("data-5"), [(1, None)]);
 
     m.register_as(registration_in_zone(5, "z1", &[("d", 999_999)]), &[])
@@ -353,7 +358,7 @@ fn large_weight_or_zone_change_needs_approval() {
 
     // The operator applies the layout draft as it was reviewed. Changes that the node requests
     // after the review still need approval.
-    m.operate(Operate::StageWaiting { node: node.clone() })
+    m.run_operator_command(Operate::StageWaiting { node: node.clone() })
         .unwrap();
     let draft = m.state.draft();
     assert_eq!(draft.zones, [(node.clone(), "z0".parse().unwrap())]);
@@ -361,7 +366,7 @@ fn large_weight_or_zone_change_needs_approval() {
         .unwrap();
     assert_eq!(m.state.draft(), draft, "a node changes no draft");
 
-    m.operate(Operate::ApplyLayout {
+    m.run_operator_command(Operate::ApplyLayout {
         version: draft.version,
     })
     .unwrap();
@@ -409,13 +414,14 @@ fn wait_for_layout_token_keeps_weights_pending() {
         .unwrap();
     assert_eq!(m.weights("data-5"), [(0, Some(1))]);
 
-    m.operate(Operate::StageWaiting { node: name.clone() })
+    m.run_operator_command(Operate::StageWaiting { node: name.clone() })
         .unwrap();
     let version = m.state.draft().version;
-    m.operate(Operate::ApplyLayout { version }).unwrap();
+    m.run_operator_command(Operate::ApplyLayout { version })
+        .unwrap();
     assert_eq!(m.weights("data-5"), [(1, None)]);
     assert_eq!(
-        m.operate(Operate::StageWaiting { node: name }),
+        m.run_operator_command(Operate::StageWaiting { node: name }),
         Err(ErrorCode::PreconditionFailed)
     );
     m.assert_same_after_reload();
@@ -448,7 +454,7 @@ fn disk_limits_are_checked_before_registration() {
     };
     let register = |m: &mut Machine, i: u8, names: &[String]| {
         let disks: Vec<(&str, u32)> = names.iter().map(|name| (name.as_str(), 1)).collect();
-        code(m.register_as(registration_in_zone(i, "z1", &disks), &[]))
+        ok_or_error_code(m.register_as(registration_in_zone(i, "z1", &disks), &[]))
     };
 
     assert_eq!(register(&mut m, 5, &names(0, 60)), Ok(()));

@@ -11,7 +11,7 @@ use super::*;
 use crate::command::{Operate, SlotMove};
 
 /// Returns a new machine loaded from a dump of `m`, as after a restart.
-fn reopened(m: &Machine) -> Machine {
+fn reload_from_dump(m: &Machine) -> Machine {
     let mut pairs = Vec::new();
     m.state
         .dump(|key, value| {
@@ -29,11 +29,15 @@ fn reopened(m: &Machine) -> Machine {
     }
 }
 
-fn operate(m: &mut Machine, operate: Operate) -> Result<Response, ErrorCode> {
+fn run_operator_command(m: &mut Machine, operate: Operate) -> Result<Response, ErrorCode> {
     m.run(Command::Operate(operate)).map_err(|e| e.code)
 }
 
-fn drain(m: &mut Machine, disks: &[u32], successor: Option<u32>) -> Result<Response, ErrorCode> {
+fn start_drain_or_replace(
+    m: &mut Machine,
+    disks: &[u32],
+    successor: Option<u32>,
+) -> Result<Response, ErrorCode> {
     let kind = if successor.is_some() {
         JobKind::Replace
     } else {
@@ -42,7 +46,7 @@ fn drain(m: &mut Machine, disks: &[u32], successor: Option<u32>) -> Result<Respo
     let disks = disks.iter().map(|&d| DiskId(d)).collect();
     let successor = successor.map(DiskId);
     let based_on = m.state.counters().1.jobs;
-    operate(
+    run_operator_command(
         m,
         Operate::StartJob {
             kind,
@@ -56,7 +60,7 @@ fn drain(m: &mut Machine, disks: &[u32], successor: Option<u32>) -> Result<Respo
     )
 }
 
-fn disk(m: &Machine, n: u32) -> wmall_proto::topology::DiskInfo {
+fn disk_info(m: &Machine, n: u32) -> wmall_proto::topology::DiskInfo {
     m.state.topology().disks[&DiskId(n)].clone()
 }
 
@@ -100,53 +104,57 @@ fn map_lists_the_members_after_a_restart() {
         members(&m).iter().map(|m| &m.address).collect::<Vec<_>>(),
         [&address]
     );
-    assert_eq!(members(&reopened(&m)), members(&m));
+    assert_eq!(members(&reload_from_dump(&m)), members(&m));
 }
 
 #[test]
 fn job_pauses_resumes_and_ends_once_disks_are_empty() {
     let mut m = Machine::new();
-    assert_eq!(drain(&mut m, &[1], Some(4)), Ok(Response::Job(1)));
-    assert!(disk(&m, 1).draining && disk(&m, 1).successor == Some(DiskId(4)));
+    assert_eq!(
+        start_drain_or_replace(&mut m, &[1], Some(4)),
+        Ok(Response::Job(1))
+    );
+    assert!(disk_info(&m, 1).draining && disk_info(&m, 1).successor == Some(DiskId(4)));
 
     for other in [
-        drain(&mut m, &[1], None),
-        drain(&mut m, &[2], Some(1)),
-        drain(&mut m, &[4], None),
+        start_drain_or_replace(&mut m, &[1], None),
+        start_drain_or_replace(&mut m, &[2], Some(1)),
+        start_drain_or_replace(&mut m, &[4], None),
     ] {
         assert_eq!(other, Err(ErrorCode::AlreadyExists), "a disk is in one job");
     }
 
-    let change =
-        |m: &mut Machine, number, change| operate(m, Operate::ChangeJob { number, change });
+    let change = |m: &mut Machine, number, change| {
+        run_operator_command(m, Operate::ChangeJob { number, change })
+    };
     change(&mut m, 1, JobChange::Pause).unwrap();
-    assert!(disk(&m, 1).drain_paused && disk(&m, 1).draining);
+    assert!(disk_info(&m, 1).drain_paused && disk_info(&m, 1).draining);
     let job = m.state.jobs()[0].clone();
     assert_eq!((job.state, job.running_since_ms), (JobState::Paused, None));
 
     change(&mut m, 1, JobChange::Resume).unwrap();
-    assert!(!disk(&m, 1).drain_paused);
+    assert!(!disk_info(&m, 1).drain_paused);
 
     // The job keeps running until the disk is empty, even if the leader proposes to end it.
-    operate(&mut m, Operate::EndJobs(vec![1])).unwrap();
+    run_operator_command(&mut m, Operate::EndJobs(vec![1])).unwrap();
     assert_eq!(m.state.jobs()[0].state, JobState::Running);
 
     let planned = SlotMove {
-        group: (POOL, PgId(0)),
+        group: (REPLICATED_POOL, PgId(0)),
         slot: 0,
         to: DiskId(4),
         row_version: 1,
         reason: Reason::Drain,
     };
     m.run(Command::MoveSlots(vec![planned])).unwrap();
-    operate(&mut m, Operate::EndJobs(vec![1])).unwrap();
+    run_operator_command(&mut m, Operate::EndJobs(vec![1])).unwrap();
     assert_eq!(
         m.state.jobs()[0].state,
         JobState::Running,
         "it is the source yet"
     );
 
-    let (_, groups, as_of) = m.missing(4);
+    let (_, groups, as_of) = m.list_all_missing(4);
     let clean = Command::CloseTickets {
         disk: DiskId(4),
         incarnation: Incarnation([4; 16]),
@@ -155,11 +163,11 @@ fn job_pauses_resumes_and_ends_once_disks_are_empty() {
         as_of,
     };
     m.run(clean).unwrap();
-    operate(&mut m, Operate::EndJobs(vec![1, 77])).unwrap();
+    run_operator_command(&mut m, Operate::EndJobs(vec![1, 77])).unwrap();
     let job = m.state.jobs()[0].clone();
     assert_eq!((job.state, job.ended_ms), (JobState::Done, Some(m.index)));
     assert!(
-        disk(&m, 1).draining && disk(&m, 1).successor.is_none(),
+        disk_info(&m, 1).draining && disk_info(&m, 1).successor.is_none(),
         "it stays out"
     );
     assert!(events(&m).contains(&EventKind::JobDone {
@@ -178,17 +186,17 @@ fn job_pauses_resumes_and_ends_once_disks_are_empty() {
 
     // Jobs survive a restart.
     let jobs = m.state.jobs();
-    let again = reopened(&m);
+    let again = reload_from_dump(&m);
     assert_eq!(again.state.jobs(), jobs);
 }
 
 #[test]
 fn cancel_and_undrain_stop_a_drain() {
     let mut m = Machine::new();
-    drain(&mut m, &[1, 2], None).unwrap();
+    start_drain_or_replace(&mut m, &[1, 2], None).unwrap();
     let undrain = |m: &mut Machine, disks: &[u32]| {
         let disks = disks.iter().map(|&d| DiskId(d)).collect();
-        operate(
+        run_operator_command(
             m,
             Operate::Undrain {
                 what: "x".into(),
@@ -202,9 +210,9 @@ fn cancel_and_undrain_stop_a_drain() {
         Err(ErrorCode::AlreadyExists),
         "the job is about more"
     );
-    assert!(disk(&m, 1).draining);
+    assert!(disk_info(&m, 1).draining);
 
-    operate(
+    run_operator_command(
         &mut m,
         Operate::ChangeJob {
             number: 1,
@@ -212,13 +220,13 @@ fn cancel_and_undrain_stop_a_drain() {
         },
     )
     .unwrap();
-    assert!(!disk(&m, 1).draining && !disk(&m, 2).draining);
+    assert!(!disk_info(&m, 1).draining && !disk_info(&m, 2).draining);
     assert_eq!(m.state.jobs()[0].state, JobState::Cancelled);
 
-    drain(&mut m, &[1], None).unwrap();
+    start_drain_or_replace(&mut m, &[1], None).unwrap();
     undrain(&mut m, &[1]).unwrap();
     assert_eq!(
-        (m.state.jobs()[1].state, disk(&m, 1).draining),
+        (m.state.jobs()[1].state, disk_info(&m, 1).draining),
         (JobState::Cancelled, false)
     );
 }
@@ -227,7 +235,7 @@ fn cancel_and_undrain_stop_a_drain() {
 fn layout_applies_as_reviewed_and_survives_restart() {
     let mut m = Machine::new();
     let stage = |m: &mut Machine, d, weight| {
-        operate(
+        run_operator_command(
             m,
             Operate::StageWeight {
                 disk: DiskId(d),
@@ -240,7 +248,7 @@ fn layout_applies_as_reviewed_and_survives_restart() {
     assert_eq!(stage(&mut m, 1, 2_000_000), Err(ErrorCode::OutOfBounds));
     assert_eq!(stage(&mut m, 99, 5), Err(ErrorCode::NotFound));
     assert_eq!(
-        operate(&mut m, Operate::ApplyLayout { version: 0 }),
+        run_operator_command(&mut m, Operate::ApplyLayout { version: 0 }),
         Err(ErrorCode::PreconditionFailed)
     );
 
@@ -248,7 +256,7 @@ fn layout_applies_as_reviewed_and_survives_restart() {
     let seen = m.state.draft().version;
     stage(&mut m, 2, 7).unwrap();
     assert_eq!(
-        operate(&mut m, Operate::ApplyLayout { version: seen }),
+        run_operator_command(&mut m, Operate::ApplyLayout { version: seen }),
         Err(ErrorCode::PreconditionFailed)
     );
 
@@ -260,21 +268,25 @@ fn layout_applies_as_reviewed_and_survives_restart() {
     );
 
     let version = m.state.draft().version;
-    operate(&mut m, Operate::ApplyLayout { version }).unwrap();
-    assert_eq!((disk(&m, 1).weight, m.state.draft().weights.len()), (5, 0));
+    run_operator_command(&mut m, Operate::ApplyLayout { version }).unwrap();
+    assert_eq!(
+        (disk_info(&m, 1).weight, m.state.draft().weights.len()),
+        (5, 0)
+    );
 
     m.register(1, 1).unwrap();
-    assert_eq!(disk(&m, 1).weight, 5, "a restart does not undo it");
+    assert_eq!(disk_info(&m, 1).weight, 5, "a restart does not undo it");
 
     stage(&mut m, 1, 9).unwrap();
-    operate(&mut m, Operate::RevertLayout).unwrap();
+    run_operator_command(&mut m, Operate::RevertLayout).unwrap();
     assert_eq!(m.state.draft().weights, []);
 }
 
 #[test]
 fn quarantined_disk_is_untrusted_until_reverified() {
     let mut m = Machine::new();
-    m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
+    m.commit(vec![chunk_with_receipts(1, &[0, 1, 2])], Ack::All)
+        .unwrap();
     let quarantine = |m: &mut Machine, life: u8| {
         let incarnation = Incarnation([life; 16]);
         m.run(Command::Quarantine {
@@ -286,10 +298,14 @@ fn quarantined_disk_is_untrusted_until_reverified() {
     };
 
     quarantine(&mut m, 77);
-    assert_eq!(disk(&m, 1).quarantined_ms, None, "that was another life");
+    assert_eq!(
+        disk_info(&m, 1).quarantined_ms,
+        None,
+        "that was another life"
+    );
 
     quarantine(&mut m, 1);
-    assert_eq!(disk(&m, 1).quarantined_ms, Some(m.index));
+    assert_eq!(disk_info(&m, 1).quarantined_ms, Some(m.index));
     assert!(
         events(&m)
             .iter()
@@ -298,14 +314,15 @@ fn quarantined_disk_is_untrusted_until_reverified() {
 
     // Only two of the three receipts count, and the quarantined disk gets a ticket.
     assert_eq!(
-        code(m.commit(vec![chunk(2, &[0, 1])], Ack::Quorum)),
+        ok_or_error_code(m.commit(vec![chunk_with_receipts(2, &[0, 1])], Ack::Quorum)),
         Err(ErrorCode::TooFewReceipts)
     );
-    m.commit(vec![chunk(2, &[0, 1, 2])], Ack::Quorum).unwrap();
-    assert!(m.missing(1).0.contains(&id(2)));
+    m.commit(vec![chunk_with_receipts(2, &[0, 1, 2])], Ack::Quorum)
+        .unwrap();
+    assert!(m.list_all_missing(1).0.contains(&test_chunk_id(2)));
 
     let release = |m: &mut Machine| {
-        operate(
+        run_operator_command(
             m,
             Operate::Release {
                 what: "x".into(),
@@ -314,7 +331,7 @@ fn quarantined_disk_is_untrusted_until_reverified() {
         )
     };
     release(&mut m).unwrap();
-    assert_eq!(disk(&m, 1).quarantined_ms, None);
+    assert_eq!(disk_info(&m, 1).quarantined_ms, None);
     assert_eq!(
         m.state.grades(&UnavailableDisks::new()).unwrap().stable,
         0,
@@ -325,14 +342,14 @@ fn quarantined_disk_is_untrusted_until_reverified() {
     // Wiping a disk ends its quarantine.
     quarantine(&mut m, 1);
     m.register(1, 42).unwrap();
-    assert_eq!(disk(&m, 1).quarantined_ms, None);
+    assert_eq!(disk_info(&m, 1).quarantined_ms, None);
 }
 
 #[test]
 fn only_an_unused_disk_can_be_forgotten() {
     let mut m = Machine::new();
     let forget = |m: &mut Machine, d| {
-        operate(
+        run_operator_command(
             m,
             Operate::Forget {
                 what: "x".into(),
@@ -344,14 +361,14 @@ fn only_an_unused_disk_can_be_forgotten() {
     assert_eq!(forget(&mut m, 1), Err(ErrorCode::Unsafe));
     assert_eq!(forget(&mut m, 99), Err(ErrorCode::NotFound));
 
-    drain(&mut m, &[4], None).unwrap();
+    start_drain_or_replace(&mut m, &[4], None).unwrap();
     assert_eq!(
         forget(&mut m, 4),
         Err(ErrorCode::Unsafe),
         "a job is about it"
     );
 
-    operate(&mut m, Operate::EndJobs(vec![1])).unwrap();
+    run_operator_command(&mut m, Operate::EndJobs(vec![1])).unwrap();
     forget(&mut m, 4).unwrap();
     let topology = m.state.topology();
     assert_eq!((topology.disks.len(), topology.nodes.len()), (3, 3));
@@ -367,7 +384,7 @@ fn only_an_unused_disk_can_be_forgotten() {
 fn mutes_and_maintenance_survive_a_restart() {
     let mut m = Machine::new();
     let mute = |m: &mut Machine, until_ms| {
-        operate(
+        run_operator_command(
             m,
             Operate::Mute {
                 code: "NODES_DOWN".into(),
@@ -388,7 +405,7 @@ fn mutes_and_maintenance_survive_a_restart() {
         .next()
         .cloned()
         .unwrap_or(node);
-    operate(
+    run_operator_command(
         &mut m,
         Operate::SetMaintenance {
             node: node.clone(),
@@ -398,7 +415,7 @@ fn mutes_and_maintenance_survive_a_restart() {
     .unwrap();
 
     m.register(1, 1).unwrap();
-    let mut m = reopened(&m);
+    let mut m = reload_from_dump(&m);
     assert_eq!(m.state.mutes(0).len(), 1);
     assert_eq!(
         m.state.topology().nodes[&node].maintenance_until_ms,
@@ -429,7 +446,7 @@ fn usage_samples_are_bounded_and_in_time_order() {
         (samples.len(), samples[0].at_ms, samples[719].at_ms),
         (720, 110, 7300)
     );
-    assert_eq!(reopened(&m).state.samples(), samples);
+    assert_eq!(reload_from_dump(&m).state.samples(), samples);
 }
 
 #[test]
@@ -446,7 +463,7 @@ fn history_keeps_thirteen_months_in_bounded_space() {
     }
 
     // The last record came from a clock that was a century ahead.
-    let history = reopened(&m).state.usage_history().unwrap();
+    let history = reload_from_dump(&m).state.usage_history().unwrap();
     let hours = Vec::from_iter(history.iter().map(|record| record.at_ms / HOUR_MS));
     assert_eq!(hours.len(), 448);
     assert!(hours[446] - hours[0] > 397 * 24);
@@ -464,9 +481,9 @@ fn challenges_target_only_pieces_that_the_disk_should_have() {
 
     m.commit(
         vec![
-            chunk(1, &[0, 1, 2]),
-            chunk(2, &[0, 1, 2]),
-            chunk(3, &[1, 2]),
+            chunk_with_receipts(1, &[0, 1, 2]),
+            chunk_with_receipts(2, &[0, 1, 2]),
+            chunk_with_receipts(3, &[1, 2]),
         ],
         Ack::Quorum,
     )
@@ -483,8 +500,11 @@ fn challenges_target_only_pieces_that_the_disk_should_have() {
         assert_eq!((expected.slot, expected.digest), (0, expected.chunk.0));
         seen.insert(expected.chunk);
     }
-    assert!(seen.contains(&id(1)) && seen.contains(&id(2)), "{seen:?}");
-    assert!(!seen.contains(&id(3)), "it has a ticket");
+    assert!(
+        seen.contains(&test_chunk_id(1)) && seen.contains(&test_chunk_id(2)),
+        "{seen:?}"
+    );
+    assert!(!seen.contains(&test_chunk_id(3)), "it has a ticket");
 
     let expected = m.state.sample(DiskId(1), [7; 32]).unwrap().unwrap();
     m.run(Command::MarkDirty(DiskId(1))).unwrap();
@@ -501,9 +521,9 @@ fn range_is_compared_only_while_unchanged() {
     let mut m = Machine::new();
     let outcome = m.commit(
         vec![
-            chunk(1, &[0, 1, 2]),
-            chunk(2, &[0, 1, 2]),
-            chunk(3, &[1, 2]),
+            chunk_with_receipts(1, &[0, 1, 2]),
+            chunk_with_receipts(2, &[0, 1, 2]),
+            chunk_with_receipts(3, &[1, 2]),
         ],
         Ack::Quorum,
     );
@@ -511,7 +531,7 @@ fn range_is_compared_only_while_unchanged() {
 
     let (low, high) = PgId(0).range(0);
     let whole = Range {
-        pool: POOL,
+        pool: REPLICATED_POOL,
         low,
         high,
     };
@@ -532,7 +552,7 @@ fn range_is_compared_only_while_unchanged() {
         panic!()
     };
     assert!(
-        all.len() == 3 && all.contains(&id(1)) && !all.contains(&id(3)),
+        all.len() == 3 && all.contains(&test_chunk_id(1)) && !all.contains(&test_chunk_id(3)),
         "what has a ticket is not expected"
     );
     assert_eq!(query(&m, &all, m.index), RangeVerdict::Same);
@@ -563,10 +583,22 @@ fn range_is_compared_only_while_unchanged() {
 #[test]
 fn grade_queries_predict_the_effect_of_a_loss() {
     let mut m = Machine::new();
-    m.commit(vec![chunk(1, &[0, 1, 2]), chunk(2, &[1, 2])], Ack::Quorum)
-        .unwrap();
-    let size = u64::from(2 * CHUNK);
-    let file = Manifest::new(size, CHUNK, vec![id(1), id(2)]).unwrap().id();
+    m.commit(
+        vec![
+            chunk_with_receipts(1, &[0, 1, 2]),
+            chunk_with_receipts(2, &[1, 2]),
+        ],
+        Ack::Quorum,
+    )
+    .unwrap();
+    let size = u64::from(2 * TEST_CHUNK_BYTES);
+    let file = Manifest::new(
+        size,
+        TEST_CHUNK_BYTES,
+        vec![test_chunk_id(1), test_chunk_id(2)],
+    )
+    .unwrap()
+    .id();
     let grades = |m: &Machine, of| match m.state.query(&Query::Grades(of), &UnavailableDisks::new())
     {
         Ok(QueryReply::Grades(view)) => view,
@@ -578,8 +610,8 @@ fn grade_queries_predict_the_effect_of_a_loss() {
     assert_eq!((now.stable, now.warning), (2, 1));
 
     for of in [
-        GradesOf::Pool(POOL),
-        GradesOf::Group(POOL, PgId(0)),
+        GradesOf::Pool(REPLICATED_POOL),
+        GradesOf::Group(REPLICATED_POOL, PgId(0)),
         GradesOf::Disk(DiskId(2)),
     ] {
         let view = grades(&m, of);

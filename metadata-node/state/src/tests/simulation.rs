@@ -32,12 +32,12 @@ use wmall_proto::{Scheme, Topology};
 use super::*;
 use crate::command::{Operate, SlotMove};
 
-const SIM: PoolId = PoolId(2);
+const SIMULATED_POOL: PoolId = PoolId(2);
 
 struct Rng(u64);
 
 impl Rng {
-    fn roll(&mut self, sides: u64) -> u64 {
+    fn next_below(&mut self, sides: u64) -> u64 {
         self.0 = self
             .0
             .wrapping_mul(6_364_136_223_846_793_005)
@@ -46,7 +46,7 @@ impl Rng {
     }
 
     fn one_in(&mut self, n: u64) -> bool {
-        self.roll(n) == 0
+        self.next_below(n) == 0
     }
 }
 
@@ -122,7 +122,7 @@ struct Sim {
     scheme: Scheme,
     disks: BTreeMap<DiskId, SimDisk>,
     committed: BTreeSet<ChunkId>,
-    replays: replays::Replays,
+    replays: replays::CommitReplayState,
     next_chunk: u64,
     /// An earlier cluster map, for uploads that started under it.
     old_map: Option<std::sync::Arc<Topology>>,
@@ -155,11 +155,11 @@ impl Sim {
         let mut m = Machine::new();
         let mut rng = Rng(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
         let strict = rng.one_in(2);
-        let scheme: Scheme = ["2x", "3x", "rs:2+1", "rs:2+2"][rng.roll(4) as usize]
+        let scheme: Scheme = ["2x", "3x", "rs:2+1", "rs:2+2"][rng.next_below(4) as usize]
             .parse()
             .unwrap();
 
-        let nodes = scheme.width() as u64 + 1 + rng.roll(3);
+        let nodes = scheme.width() as u64 + 1 + rng.next_below(3);
         for i in 5..=nodes {
             m.register(i as u8, i as u8).unwrap();
         }
@@ -168,9 +168,9 @@ impl Sim {
         let candidates: Vec<Candidate> = topology
             .disks
             .values()
-            .map(|d| candidate(&topology, d.id))
+            .map(|d| placement_candidate(&topology, d.id))
             .collect();
-        let pg_bits = rng.roll(3) as u8;
+        let pg_bits = rng.next_below(3) as u8;
         let rows =
             wmall_placement::propose_rows(&candidates, scheme.width(), pg_bits, seed).unwrap();
         let name = "sim".parse().unwrap();
@@ -213,7 +213,7 @@ impl Sim {
             scheme,
             disks,
             committed: BTreeSet::new(),
-            replays: replays::Replays::default(),
+            replays: replays::CommitReplayState::default(),
             next_chunk: 0,
             old_map: None,
             moves: 0,
@@ -246,26 +246,26 @@ impl Sim {
     }
 
     fn any_disk(&mut self) -> DiskId {
-        let n = self.rng.roll(self.disks.len() as u64) as usize;
+        let n = self.rng.next_below(self.disks.len() as u64) as usize;
         *self.disks.keys().nth(n).unwrap()
     }
 
     /// Uploads and commits a chunk, using the current or an earlier cluster map. Some disks miss the write.
     fn put(&mut self) {
         let n = if self.next_chunk > 0 && self.rng.one_in(5) {
-            self.rng.roll(self.next_chunk)
+            self.rng.next_below(self.next_chunk)
         } else {
             self.next_chunk
         };
         self.next_chunk = self.next_chunk.max(n + 1);
-        let chunk = id(n);
+        let chunk = test_chunk_id(n);
 
         let topology = match &self.old_map {
             Some(old) if self.rng.one_in(2) => old.clone(),
             _ => self.m.state.topology(),
         };
-        let (_, row) = topology.row_of(SIM, &chunk).unwrap();
-        let upload = UploadId::new(self.m.index, [self.rng.roll(256) as u8; 10]);
+        let (_, row) = topology.row_of(SIMULATED_POOL, &chunk).unwrap();
+        let upload = UploadId::new(self.m.index, [self.rng.next_below(256) as u8; 10]);
 
         let mut promises = Vec::new();
         let row_version = row.version;
@@ -286,10 +286,10 @@ impl Sim {
         let Command::CommitFile {
             mut file,
             mut chunks,
-        } = file(
+        } = commit_file_command(
             vec![PromisedChunk {
                 id: chunk,
-                length: CHUNK,
+                length: TEST_CHUNK_BYTES,
                 row_version,
                 digests: digests.clone(),
                 promises,
@@ -299,14 +299,14 @@ impl Sim {
         else {
             panic!()
         };
-        file.pool = SIM;
+        file.pool = SIMULATED_POOL;
         file.upload = upload;
         file.object = Some(("s".parse().unwrap(), format!("n{n}").parse().unwrap()));
 
         // Upload the manifest block as another chunk, reusing the same digests.
         let block = chunks[1].id;
         let mut promises = Vec::new();
-        let (_, row) = topology.row_of(SIM, &block).unwrap();
+        let (_, row) = topology.row_of(SIMULATED_POOL, &block).unwrap();
         for (slot, &disk) in row.slots.iter().enumerate() {
             let sim_disk = self.disks.get_mut(&disk).unwrap();
             promises.extend(sim_disk.store_piece(block, upload, slot as u8, disk, row.version));
@@ -322,7 +322,7 @@ impl Sim {
         };
 
         let commit = Command::CommitFile { file, chunks };
-        self.send(commit.clone());
+        self.send_commit(commit.clone());
         self.replays.seen.push((n, commit));
     }
 
@@ -348,16 +348,20 @@ impl Sim {
 
         for item in items {
             match item {
-                FeedItem::Committed { chunk, counted } if chunk.pool == SIM => {
+                FeedItem::Committed { chunk, counted } if chunk.pool == SIMULATED_POOL => {
                     match sim_disk.pieces.get_mut(&chunk.chunk) {
                         Some(piece) => piece.committed = true,
-                        None if counted.contains(&disk) => absent.push((SIM, chunk.chunk)),
+                        None if counted.contains(&disk) => {
+                            absent.push((SIMULATED_POOL, chunk.chunk))
+                        }
                         None => {}
                     }
                 }
-                FeedItem::Deleted(chunk) if chunk.pool == SIM => sim_disk.release(&chunk.chunk),
+                FeedItem::Deleted(chunk) if chunk.pool == SIMULATED_POOL => {
+                    sim_disk.release_piece(&chunk.chunk)
+                }
                 FeedItem::Released {
-                    pool: SIM,
+                    pool: SIMULATED_POOL,
                     pg,
                     pg_bits,
                     disk: released,
@@ -368,7 +372,9 @@ impl Sim {
                         .range(low..=high)
                         .map(|(c, _)| *c)
                         .collect::<Vec<_>>();
-                    of_group.iter().for_each(|chunk| sim_disk.release(chunk));
+                    of_group
+                        .iter()
+                        .for_each(|chunk| sim_disk.release_piece(chunk));
                     removed.extend(
                         of_group
                             .into_iter()
@@ -392,12 +398,12 @@ impl Sim {
                 .unwrap();
         }
         if fenced {
-            self.sweep(disk, |piece| !piece.committed);
+            self.release_uncommitted_pieces(disk, |piece| !piece.committed);
         }
 
         // Every chunk that the disk dropped must still have enough pieces elsewhere.
         for chunk in removed.iter().filter(|c| self.committed.contains(c)) {
-            let left = self.existing(chunk);
+            let left = self.count_existing_pieces(chunk);
             let needed = self.scheme.needed();
             assert!(
                 left >= needed || self.destructive_events > 0,
@@ -408,7 +414,7 @@ impl Sim {
     }
 
     /// Counts a chunk's pieces on all disks, whether up or down. Duplicates of one shard count once.
-    fn existing(&self, chunk: &ChunkId) -> usize {
+    fn count_existing_pieces(&self, chunk: &ChunkId) -> usize {
         let pieces = self.disks.values().filter_map(|d| d.pieces.get(chunk));
         if self.scheme.is_striped() {
             pieces.map(|p| p.slot).collect::<BTreeSet<_>>().len()
@@ -420,9 +426,9 @@ impl Sim {
     /// Counts a chunk's pieces on the disks of its replica set, including disks that a slot is
     /// moving away from. Permanently failed disks are ignored, and duplicates of one shard count
     /// once.
-    fn reachable(&self, chunk: &ChunkId) -> usize {
+    fn count_reachable_pieces(&self, chunk: &ChunkId) -> usize {
         let topology = self.m.state.topology();
-        let (_, row) = topology.row_of(SIM, chunk).unwrap();
+        let (_, row) = topology.row_of(SIMULATED_POOL, chunk).unwrap();
         let is_there = |(slot, disk): &(u8, DiskId)| {
             !self.disks[disk].dead && self.has_piece(*disk, chunk, *slot)
         };
@@ -434,7 +440,7 @@ impl Sim {
         }
     }
 
-    fn has_any(&self, disk: DiskId, chunk: &ChunkId) -> bool {
+    fn has_any_piece_of(&self, disk: DiskId, chunk: &ChunkId) -> bool {
         self.disks[&disk].pieces.contains_key(chunk)
     }
 
@@ -444,13 +450,13 @@ impl Sim {
     }
 
     /// Returns whether `disk` has the piece, or can copy or reconstruct it from disks that are up.
-    fn obtainable(&self, chunk: &ChunkId, disk: DiskId, slot: u8) -> bool {
+    fn can_obtain_piece(&self, chunk: &ChunkId, disk: DiskId, slot: u8) -> bool {
         if self.has_piece(disk, chunk, slot) {
             return true;
         }
 
         let topology = self.m.state.topology();
-        let (_, row) = topology.row_of(SIM, chunk).unwrap();
+        let (_, row) = topology.row_of(SIMULATED_POOL, chunk).unwrap();
         let is_readable =
             |(s, d): &(u8, DiskId)| self.disks[d].alive && self.has_piece(*d, chunk, *s);
         let slots: BTreeSet<u8> = row
@@ -525,9 +531,15 @@ impl Sim {
 
             let mut got = Vec::new();
             for piece in pieces {
-                let group = self.m.state.topology().row_of(SIM, &piece.chunk).unwrap().0;
-                if piece.pool != SIM
-                    || !self.obtainable(&piece.chunk, disk, piece.slot)
+                let group = self
+                    .m
+                    .state
+                    .topology()
+                    .row_of(SIMULATED_POOL, &piece.chunk)
+                    .unwrap()
+                    .0;
+                if piece.pool != SIMULATED_POOL
+                    || !self.can_obtain_piece(&piece.chunk, disk, piece.slot)
                     || self.disks[&disk].full
                     || self.rng.one_in(20)
                 {
@@ -558,7 +570,7 @@ impl Sim {
                     .copied()
                     .unwrap_or(piece.chunk.0);
                 got.push(FetchedPiece {
-                    pool: SIM,
+                    pool: SIMULATED_POOL,
                     chunk: piece.chunk,
                     slot: piece.slot,
                     digest,
@@ -568,7 +580,7 @@ impl Sim {
             if self.rng.one_in(8) {
                 return None;
             }
-            self.close(disk, got, vec![], as_of);
+            self.close_tickets(disk, got, vec![], as_of);
             after = next;
             if after.is_none() {
                 let (_, groups, dirty) = first_page.unwrap_or_default();
@@ -577,13 +589,13 @@ impl Sim {
                     .filter(|g| !failed.contains(*g))
                     .copied()
                     .collect();
-                self.close(disk, vec![], clean, first);
+                self.close_tickets(disk, vec![], clean, first);
                 return Some((groups, failed));
             }
         }
     }
 
-    fn close(
+    fn close_tickets(
         &mut self,
         disk: DiskId,
         pieces: Vec<FetchedPiece>,
@@ -604,7 +616,7 @@ impl Sim {
 
     /// Runs the repair planner and applies its moves, or sometimes delays them if `may_be_late` is
     /// set. Returns whether any move was planned.
-    fn plan(&mut self, may_be_late: bool) -> bool {
+    fn run_repair_planner(&mut self, may_be_late: bool) -> bool {
         let topology = self.m.state.topology();
         let fact = |(id, d): (&DiskId, &SimDisk)| {
             let quarantined_ms = topology.disks[id].quarantined_ms;
@@ -630,7 +642,7 @@ impl Sim {
             (
                 *id,
                 DiskFact {
-                    candidate: candidate(&topology, *id),
+                    candidate: placement_candidate(&topology, *id),
                     state,
                     draining,
                     drain_paused,
@@ -643,7 +655,7 @@ impl Sim {
         };
 
         let mut groups = self.m.state.group_facts(&self.unavailable_disks());
-        groups.retain(|g| g.key.0 == SIM);
+        groups.retain(|g| g.key.0 == SIMULATED_POOL);
         let snapshot = Snapshot {
             disks: self.disks.iter().map(fact).collect(),
             groups,
@@ -691,34 +703,34 @@ impl Sim {
 
     fn step(&mut self) {
         let disk = self.any_disk();
-        match self.rng.roll(32) {
+        match self.rng.next_below(32) {
             0..=6 => self.put(),
-            7..=9 => drop(self.plan(true)),
+            7..=9 => drop(self.run_repair_planner(true)),
             10..=14 => self.backfill(disk),
             15 | 16 => self.follow_feed(disk),
             17 => self.old_map = Some(self.m.state.topology()),
             18 if !self.strict => self.corrupt_piece(disk),
             19 if !self.strict && self.rng.one_in(3) => self.wipe(disk),
             20 | 21 => self.toggle_outage(disk),
-            22 => self.operate(disk),
+            22 => self.start_or_change_job(disk),
             // A failed disk returns and has to re-verify its pieces.
             23 if self.rng.one_in(3) => drop(self.m.run(Command::MarkUnverified(disk)).unwrap()),
-            23 if self.rng.one_in(3) => self.join(),
+            23 if self.rng.one_in(3) => self.add_empty_node(),
             23 if self.rng.one_in(4) => self.fail_permanently(disk),
             23 if self.rng.one_in(3) => self.toggle_full(disk),
             23 if self.rng.one_in(3) => self.quarantine_or_release(disk),
             23 => self.apply_late_moves(),
-            24 | 25 => self.purge(),
+            24 | 25 => self.purge_random_object(),
             26 => self.delete_condemned(),
-            27 => self.fence(),
-            28..=30 => self.replay(),
+            27 => self.advance_upload_fence(),
+            28..=30 => self.replay_earlier_commit(),
             31 if !self.strict => self.snapshot_or_restore(),
             _ => {}
         }
     }
 }
 
-fn candidate(topology: &Topology, disk: DiskId) -> Candidate {
+fn placement_candidate(topology: &Topology, disk: DiskId) -> Candidate {
     let info = &topology.disks[&disk];
     let zone = topology.nodes[&info.node].zone.clone();
     Candidate {
@@ -741,9 +753,9 @@ fn random_histories_keep_invariants_and_heal() {
         let mut sim = Sim::new(seed);
         for _ in 0..80 {
             sim.step();
-            sim.check(seed);
+            sim.check_invariants(seed);
         }
-        sim.heal(seed);
+        sim.repair_all_and_verify(seed);
         [
             sim.moves,
             sim.joins,

@@ -2,10 +2,10 @@
 
 use super::*;
 
-const RS: PoolId = PoolId(2);
+const ERASURE_CODED_POOL: PoolId = PoolId(2);
 
 /// Returns a machine with a second pool, `rs:2+1`, on disks 2, 3 and 4.
-fn machine() -> Machine {
+fn machine_with_erasure_coded_pool() -> Machine {
     let mut m = Machine::new();
     let based_on = m.state.topology().version;
     let rows = vec![vec![DiskId(2), DiskId(3), DiskId(4)]];
@@ -22,8 +22,8 @@ fn machine() -> Machine {
     m
 }
 
-fn digest(n: u64, slot: u8) -> PieceDigest {
-    let mut digest = id(n).0;
+fn test_shard_digest(n: u64, slot: u8) -> PieceDigest {
+    let mut digest = test_chunk_id(n).0;
     digest[31] = slot + 1;
     digest
 }
@@ -34,11 +34,11 @@ fn shard_chunk(n: u64, slots: &[u8]) -> PromisedChunk {
         disk: DiskId(u32::from(slot) + 2),
         incarnation: Incarnation([slot + 2; 16]),
     };
-    let digests = (0..3).map(|slot| digest(n, slot)).collect();
+    let digests = (0..3).map(|slot| test_shard_digest(n, slot)).collect();
     let promises = slots.iter().map(promise).collect();
     PromisedChunk {
-        id: id(n),
-        length: CHUNK,
+        id: test_chunk_id(n),
+        length: TEST_CHUNK_BYTES,
         row_version: 1,
         digests,
         promises,
@@ -46,15 +46,19 @@ fn shard_chunk(n: u64, slots: &[u8]) -> PromisedChunk {
 }
 
 /// Commits a single-chunk file to the erasure-coded pool. Its manifest block has receipts for all slots.
-fn commit(m: &mut Machine, chunk: PromisedChunk, ack: Ack) -> Result<Response, RpcError> {
+fn commit_erasure_coded_file(
+    m: &mut Machine,
+    chunk: PromisedChunk,
+    ack: Ack,
+) -> Result<Response, RpcError> {
     let Command::CommitFile {
         mut file,
         mut chunks,
-    } = file(vec![chunk], ack)
+    } = commit_file_command(vec![chunk], ack)
     else {
         panic!()
     };
-    file.pool = RS;
+    file.pool = ERASURE_CODED_POOL;
 
     let mut block = shard_chunk(1000, &[0, 1, 2]);
     block.id = chunks[1].id;
@@ -63,12 +67,12 @@ fn commit(m: &mut Machine, chunk: PromisedChunk, ack: Ack) -> Result<Response, R
     m.run(Command::CommitFile { file, chunks })
 }
 
-fn close(m: &mut Machine, disk: u32, chunk: ChunkId, digest: PieceDigest) {
+fn close_ticket_with_digest(m: &mut Machine, disk: u32, chunk: ChunkId, digest: PieceDigest) {
     m.run(Command::CloseTickets {
         disk: DiskId(disk),
         incarnation: Incarnation([disk as u8; 16]),
         pieces: vec![FetchedPiece {
-            pool: RS,
+            pool: ERASURE_CODED_POOL,
             chunk,
             slot: disk as u8 - 2,
             digest,
@@ -79,7 +83,7 @@ fn close(m: &mut Machine, disk: u32, chunk: ChunkId, digest: PieceDigest) {
     .unwrap();
 }
 
-fn listed(m: &Machine, disk: u32) -> Vec<(u8, Vec<PieceDigest>)> {
+fn missing_slots_and_digests(m: &Machine, disk: u32) -> Vec<(u8, Vec<PieceDigest>)> {
     match m
         .state
         .list_missing(DiskId(disk), Listing::default(), &UnavailableDisks::new())
@@ -94,79 +98,104 @@ fn listed(m: &Machine, disk: u32) -> Vec<(u8, Vec<PieceDigest>)> {
 
 #[test]
 fn shards_need_a_quorum_and_repairs_a_valid_digest() {
-    let mut m = machine();
+    let mut m = machine_with_erasure_coded_pool();
     let few = Err(ErrorCode::TooFewReceipts);
     assert_eq!(
-        code(commit(&mut m, shard_chunk(1, &[0, 1]), Ack::Quorum)),
+        ok_or_error_code(commit_erasure_coded_file(
+            &mut m,
+            shard_chunk(1, &[0, 1]),
+            Ack::Quorum
+        )),
         few,
         "width 3 has a quorum of 3"
     );
 
     assert_eq!(
-        code(commit(&mut m, shard_chunk(1, &[0, 1, 2]), Ack::Quorum)),
+        ok_or_error_code(commit_erasure_coded_file(
+            &mut m,
+            shard_chunk(1, &[0, 1, 2]),
+            Ack::Quorum
+        )),
         Ok(())
     );
     assert_eq!(
-        m.state.digests(RS, &id(1)).unwrap(),
+        m.state
+            .digests(ERASURE_CODED_POOL, &test_chunk_id(1))
+            .unwrap(),
         shard_chunk(1, &[]).digests
     );
 
     m.run(Command::ReportBad {
         disk: DiskId(3),
-        chunks: vec![(RS, id(1))],
+        chunks: vec![(ERASURE_CODED_POOL, test_chunk_id(1))],
     })
     .unwrap();
-    assert_eq!(listed(&m, 3), [(1, shard_chunk(1, &[]).digests)]);
+    assert_eq!(
+        missing_slots_and_digests(&m, 3),
+        [(1, shard_chunk(1, &[]).digests)]
+    );
 
-    close(&mut m, 3, id(1), digest(1, 2));
-    assert_eq!(m.tickets(), 1, "another slot's piece closes no ticket");
-    close(&mut m, 3, id(1), digest(1, 1));
-    assert_eq!(m.tickets(), 0);
+    close_ticket_with_digest(&mut m, 3, test_chunk_id(1), test_shard_digest(1, 2));
+    assert_eq!(
+        m.repair_ticket_count(),
+        1,
+        "another slot's piece closes no ticket"
+    );
+    close_ticket_with_digest(&mut m, 3, test_chunk_id(1), test_shard_digest(1, 1));
+    assert_eq!(m.repair_ticket_count(), 0);
     m.assert_same_after_reload();
 }
 
 #[test]
 fn digests_are_bound_by_the_first_commit() {
-    let mut m = machine();
+    let mut m = machine_with_erasure_coded_pool();
     let mut other = shard_chunk(1, &[0, 1, 2]);
     other.digests.pop();
     assert_eq!(
-        code(commit(&mut m, other, Ack::Quorum)),
+        ok_or_error_code(commit_erasure_coded_file(&mut m, other, Ack::Quorum)),
         Err(ErrorCode::BadRequest),
         "one a slot"
     );
     assert_eq!(
-        code(m.commit(vec![shard_chunk(1, &[0, 1, 2])], Ack::Quorum)),
+        ok_or_error_code(m.commit(vec![shard_chunk(1, &[0, 1, 2])], Ack::Quorum)),
         Err(ErrorCode::BadRequest),
         "not where there are copies"
     );
 
-    commit(&mut m, shard_chunk(1, &[0, 1, 2]), Ack::All).unwrap();
+    commit_erasure_coded_file(&mut m, shard_chunk(1, &[0, 1, 2]), Ack::All).unwrap();
     let mut other = shard_chunk(1, &[0, 1, 2]);
     other.digests[2][0] ^= 1;
     assert_eq!(
-        code(commit(&mut m, other, Ack::All)),
+        ok_or_error_code(commit_erasure_coded_file(&mut m, other, Ack::All)),
         Err(ErrorCode::BadReceipt)
     );
-    commit(&mut m, shard_chunk(1, &[0, 1, 2]), Ack::All).unwrap();
+    commit_erasure_coded_file(&mut m, shard_chunk(1, &[0, 1, 2]), Ack::All).unwrap();
 }
 
 #[test]
 fn digests_are_recounted_and_deleted_with_the_chunk() {
-    let mut m = machine();
-    commit(&mut m, shard_chunk(1, &[0, 1, 2]), Ack::All).unwrap();
+    let mut m = machine_with_erasure_coded_pool();
+    commit_erasure_coded_file(&mut m, shard_chunk(1, &[0, 1, 2]), Ack::All).unwrap();
     let audit = |m: &Machine, without: &[u8]| {
         let mut auditor = Auditor::default();
-        let pairs = m.pairs();
+        let pairs = m.database_contents();
         let kept = pairs.iter().filter(|(key, _)| key.as_slice() != without);
         kept.for_each(|(key, value)| auditor.take(key, value).unwrap());
         auditor.finish().troubles
     };
 
     assert_eq!(audit(&m, b""), Vec::<String>::new());
-    assert_eq!(audit(&m, &keys::digests_key(RS, &id(1))).len(), 1);
+    assert_eq!(
+        audit(
+            &m,
+            &keys::shard_digests_key(ERASURE_CODED_POOL, &test_chunk_id(1))
+        )
+        .len(),
+        1
+    );
 
-    let Command::CommitFile { file, .. } = file(vec![shard_chunk(1, &[])], Ack::All) else {
+    let Command::CommitFile { file, .. } = commit_file_command(vec![shard_chunk(1, &[])], Ack::All)
+    else {
         panic!()
     };
     m.run(Command::Name(wmall_proto::rpc::NameCommand::Unpin {
@@ -177,12 +206,12 @@ fn digests_are_recounted_and_deleted_with_the_chunk() {
 
     let at = m.index;
     let condemned = |chunk| crate::command::CondemnedChunk {
-        pool: RS,
+        pool: ERASURE_CODED_POOL,
         chunk,
         at,
     };
     let chunks: Vec<_> = m
-        .pairs()
+        .database_contents()
         .keys()
         .filter(|k| k[0] == b's')
         .map(|k| k[3..].try_into().unwrap())
@@ -193,7 +222,7 @@ fn digests_are_recounted_and_deleted_with_the_chunk() {
     .unwrap();
 
     assert!(
-        m.pairs().keys().all(|key| key[0] != b's'),
+        m.database_contents().keys().all(|key| key[0] != b's'),
         "nothing of them is left"
     );
     assert_eq!(audit(&m, b""), Vec::<String>::new());
@@ -201,23 +230,32 @@ fn digests_are_recounted_and_deleted_with_the_chunk() {
 
 #[test]
 fn digest_unknown_after_a_rebuild_is_learned_from_backfill() {
-    let m = machine();
+    let m = machine_with_erasure_coded_pool();
     let map = m.state.topology();
-    let manifest = Manifest::new(u64::from(CHUNK), CHUNK, vec![id(1)]).unwrap();
+    let manifest = Manifest::new(
+        u64::from(TEST_CHUNK_BYTES),
+        TEST_CHUNK_BYTES,
+        vec![test_chunk_id(1)],
+    )
+    .unwrap();
     let block = manifest.block_ids()[0];
     let holders = [
-        (id(1), vec![DiskId(2), DiskId(4)]),
+        (test_chunk_id(1), vec![DiskId(2), DiskId(4)]),
         (block, vec![DiskId(2), DiskId(3), DiskId(4)]),
     ];
     let holders = holders
         .into_iter()
-        .map(|(chunk, disks)| ((RS, chunk), disks))
+        .map(|(chunk, disks)| ((ERASURE_CODED_POOL, chunk), disks))
         .collect();
-    let shards =
-        |n: u64, slots: &[u8]| slots.iter().map(|&s| (s, digest(n, s))).collect::<Vec<_>>();
+    let shards = |n: u64, slots: &[u8]| {
+        slots
+            .iter()
+            .map(|&s| (s, test_shard_digest(n, s)))
+            .collect::<Vec<_>>()
+    };
     let shards = [
-        ((RS, id(1)), shards(1, &[0, 2])),
-        ((RS, block), shards(1000, &[0, 1, 2])),
+        ((ERASURE_CODED_POOL, test_chunk_id(1)), shards(1, &[0, 2])),
+        ((ERASURE_CODED_POOL, block), shards(1000, &[0, 1, 2])),
     ]
     .into_iter()
     .collect();
@@ -225,7 +263,15 @@ fn digest_unknown_after_a_rebuild_is_learned_from_backfill() {
     let state = State::open(Box::new(MemoryStore::default())).unwrap();
     state.adopt_map(&map).unwrap();
     state
-        .adopt_files(&[FoundFile { pool: RS, manifest }], &map, &holders, &shards)
+        .adopt_files(
+            &[FoundFile {
+                pool: ERASURE_CODED_POOL,
+                manifest,
+            }],
+            &map,
+            &holders,
+            &shards,
+        )
         .unwrap();
     let mut m = Machine {
         state,
@@ -234,36 +280,45 @@ fn digest_unknown_after_a_rebuild_is_learned_from_backfill() {
     };
 
     assert_eq!(
-        listed(&m, 3),
+        missing_slots_and_digests(&m, 3),
         [(
             1,
             vec![
-                digest(1, 0),
+                test_shard_digest(1, 0),
                 wmall_proto::chunk::UNKNOWN_DIGEST,
-                digest(1, 2)
+                test_shard_digest(1, 2)
             ]
         )]
     );
 
-    close(&mut m, 3, id(1), digest(1, 1));
+    close_ticket_with_digest(&mut m, 3, test_chunk_id(1), test_shard_digest(1, 1));
     assert_eq!(
-        (m.tickets(), m.state.digests(RS, &id(1)).unwrap()),
+        (
+            m.repair_ticket_count(),
+            m.state
+                .digests(ERASURE_CODED_POOL, &test_chunk_id(1))
+                .unwrap()
+        ),
         (0, shard_chunk(1, &[]).digests)
     );
     assert_eq!(
-        code(commit(&mut m, shard_chunk(1, &[0, 1, 2]), Ack::All)),
+        ok_or_error_code(commit_erasure_coded_file(
+            &mut m,
+            shard_chunk(1, &[0, 1, 2]),
+            Ack::All
+        )),
         Ok(())
     );
 }
 
 #[test]
 fn doubted_shard_is_bad_only_if_its_digest_differs() {
-    let mut m = machine();
-    commit(&mut m, shard_chunk(1, &[0, 1, 2]), Ack::Quorum).unwrap();
+    let mut m = machine_with_erasure_coded_pool();
+    commit_erasure_coded_file(&mut m, shard_chunk(1, &[0, 1, 2]), Ack::Quorum).unwrap();
     let doubted = |n, slot, digest| wmall_proto::rpc::DoubtedPiece {
         key: wmall_proto::feed::PoolChunk {
-            pool: RS,
-            chunk: id(n),
+            pool: ERASURE_CODED_POOL,
+            chunk: test_chunk_id(n),
         },
         slot,
         digest,
@@ -271,16 +326,19 @@ fn doubted_shard_is_bad_only_if_its_digest_differs() {
     let contradicts = |piece| m.state.contradicts(&piece).unwrap();
 
     assert!(
-        !contradicts(doubted(1, 1, digest(1, 1))),
+        !contradicts(doubted(1, 1, test_shard_digest(1, 1))),
         "whatever a caller says of it"
     );
-    assert!(contradicts(doubted(1, 1, digest(1, 2))), "another slot's");
     assert!(
-        !contradicts(doubted(7, 1, digest(7, 1))),
+        contradicts(doubted(1, 1, test_shard_digest(1, 2))),
+        "another slot's"
+    );
+    assert!(
+        !contradicts(doubted(7, 1, test_shard_digest(7, 1))),
         "of a chunk that nobody has committed"
     );
     assert!(
-        !contradicts(doubted(1, 9, digest(1, 1))),
+        !contradicts(doubted(1, 9, test_shard_digest(1, 1))),
         "of a slot that there is not"
     );
 }
@@ -290,10 +348,11 @@ fn bad_piece_events_are_limited_to_one_per_minute() {
     use wmall_proto::event::EventKind;
     let mut m = Machine::new();
     let report = |m: &mut Machine, n| {
-        m.commit(vec![chunk(n, &[0, 1, 2])], Ack::All).unwrap();
+        m.commit(vec![chunk_with_receipts(n, &[0, 1, 2])], Ack::All)
+            .unwrap();
         m.run(Command::ReportBad {
             disk: DiskId(2),
-            chunks: vec![(POOL, id(n))],
+            chunks: vec![(REPLICATED_POOL, test_chunk_id(n))],
         })
         .unwrap();
     };

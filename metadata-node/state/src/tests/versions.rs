@@ -8,26 +8,30 @@ use wmall_proto::rpc::NameCommand;
 use wmall_proto::sharing::Setting;
 use wmall_proto::versions::*;
 
-use super::garbage::{file_of, named, remove, restore};
+use super::garbage::{commit_object_command, file_id_of_chunks, remove_command, restore_command};
 use super::*;
 
-pub(super) const DELETE: VersionChange = VersionChange::Delete {
+pub(super) const DELETE_VERSION: VersionChange = VersionChange::Delete {
     condition: Condition::None,
     bypass: false,
 };
-const BYPASS: VersionChange = VersionChange::Delete {
+const DELETE_WITH_LOCK_BYPASS: VersionChange = VersionChange::Delete {
     condition: Condition::None,
     bypass: true,
 };
 
-pub(super) fn versioning(wanted: Versioning) -> Command {
-    Command::Configure(b(), Setting::Versioning(wanted))
+pub(super) fn set_versioning_command(wanted: Versioning) -> Command {
+    Command::Configure(test_bucket_name(), Setting::Versioning(wanted))
 }
 
-pub(super) fn change(name: &str, version: Option<VersionId>, change: VersionChange) -> Command {
+pub(super) fn change_version_command(
+    name: &str,
+    version: Option<VersionId>,
+    change: VersionChange,
+) -> Command {
     Command::Name(NameCommand::Version(
         VersionRef {
-            bucket: b(),
+            bucket: test_bucket_name(),
             name: name.parse().unwrap(),
             version,
         },
@@ -35,7 +39,11 @@ pub(super) fn change(name: &str, version: Option<VersionId>, change: VersionChan
     ))
 }
 
-pub(super) fn rule(action: Action, older_than_ms: u64, filter: RuleFilter) -> LifecycleRule {
+pub(super) fn lifecycle_rule(
+    action: Action,
+    older_than_ms: u64,
+    filter: RuleFilter,
+) -> LifecycleRule {
     LifecycleRule {
         id: "rule".into(),
         objects: Selection {
@@ -48,7 +56,7 @@ pub(super) fn rule(action: Action, older_than_ms: u64, filter: RuleFilter) -> Li
 }
 
 fn expire_noncurrent(keep: u32) -> LifecycleRule {
-    rule(
+    lifecycle_rule(
         Action::Expire,
         100,
         RuleFilter {
@@ -59,7 +67,7 @@ fn expire_noncurrent(keep: u32) -> LifecycleRule {
 }
 
 impl Machine {
-    fn id_from(&mut self, command: Command) -> VersionId {
+    fn run_and_get_version_id(&mut self, command: Command) -> VersionId {
         let Response::Version(_, outcome) = self.run(command).unwrap() else {
             panic!()
         };
@@ -67,10 +75,12 @@ impl Machine {
     }
 
     pub(super) fn put_version(&mut self, name: &str, content: u64) -> VersionId {
-        let Command::CommitFile { file, chunks } = named(&[content], name, Condition::None) else {
+        let Command::CommitFile { file, chunks } =
+            commit_object_command(&[content], name, Condition::None)
+        else {
             panic!()
         };
-        self.id_from(Command::StoreVersion(
+        self.run_and_get_version_id(Command::StoreVersion(
             file,
             chunks,
             (wmall_proto::attributes::Purpose::Object, Default::default()),
@@ -80,7 +90,7 @@ impl Machine {
 
     /// Lists all versions page by page, and passes each entry to `visit` before the next page is
     /// read.
-    pub(super) fn walk(
+    pub(super) fn visit_all_versions(
         &mut self,
         delimiter: &str,
         limit: u32,
@@ -89,7 +99,7 @@ impl Machine {
         let mut all = Vec::<VersionEntry>::new();
         loop {
             let listing = VersionListing {
-                bucket: b(),
+                bucket: test_bucket_name(),
                 prefix: String::new(),
                 delimiter: delimiter.into(),
                 after: all.last().map(|last| last.name.clone()),
@@ -114,9 +124,9 @@ impl Machine {
     }
 
     pub(super) fn ids_after_rules(&mut self, wait_ms: u64) -> Vec<VersionId> {
-        self.wait(wait_ms);
+        self.advance_test_clock(wait_ms);
         self.apply_rules();
-        self.walk("", 10, |_, _| {})
+        self.visit_all_versions("", 10, |_, _| {})
             .iter()
             .map(|entry| entry.version)
             .collect()
@@ -129,13 +139,13 @@ proptest! {
         steps in prop::collection::vec((0..10, 0..3usize, 0..3u64), 1..40),
         limit in 1..4u32,
     ) {
-        run_history(&steps, limit);
+        compare_with_model_at_both_levels(&steps, limit);
     }
 }
 
 #[test]
 fn new_null_version_is_listed_once_during_deletes() {
-    run_history(
+    compare_with_model_at_both_levels(
         &[
             (7, 0, 1),
             (0, 0, 0),
@@ -148,12 +158,12 @@ fn new_null_version_is_listed_once_during_deletes() {
     );
 }
 
-fn run_history(steps: &[(i32, usize, u64)], limit: u32) {
-    run_history_on(Machine::new(), steps, limit);
-    run_history_on(Machine::upgraded(), steps, limit);
+fn compare_with_model_at_both_levels(steps: &[(i32, usize, u64)], limit: u32) {
+    compare_with_s3_model(Machine::new(), steps, limit);
+    compare_with_s3_model(Machine::at_newest_feature_level(), steps, limit);
 }
 
-fn run_history_on(mut m: Machine, steps: &[(i32, usize, u64)], limit: u32) {
+fn compare_with_s3_model(mut m: Machine, steps: &[(i32, usize, u64)], limit: u32) {
     let mut model = BTreeMap::<&str, Vec<(VersionId, Option<FileId>)>>::new();
     let mut state = Versioning::Off;
 
@@ -162,15 +172,23 @@ fn run_history_on(mut m: Machine, steps: &[(i32, usize, u64)], limit: u32) {
         let stack = model.entry(name).or_default();
         let mut added = None;
         match step {
-            0..=3 => added = Some((m.put_version(name, choice), Some(file_of(&[choice])))),
+            0..=3 => {
+                added = Some((
+                    m.put_version(name, choice),
+                    Some(file_id_of_chunks(&[choice])),
+                ))
+            }
             4 if state != Versioning::Off => {
-                added = Some((m.id_from(change(name, None, DELETE)), None))
+                added = Some((
+                    m.run_and_get_version_id(change_version_command(name, None, DELETE_VERSION)),
+                    None,
+                ))
             }
             5..=6 if !stack.is_empty() => {
-                _ = m.id_from(change(
+                _ = m.run_and_get_version_id(change_version_command(
                     name,
                     Some(stack.remove(choice as usize % stack.len()).0),
-                    DELETE,
+                    DELETE_VERSION,
                 ))
             }
             7..=8 => {
@@ -179,11 +197,11 @@ fn run_history_on(mut m: Machine, steps: &[(i32, usize, u64)], limit: u32) {
                 } else {
                     Versioning::Enabled
                 };
-                m.run(versioning(state)).unwrap();
+                m.run(set_versioning_command(state)).unwrap();
             }
             _ => {
-                m.wait(DEFAULT_UNDELETE_MS + 1);
-                m.collect();
+                m.advance_test_clock(DEFAULT_UNDELETE_MS + 1);
+                m.collect_garbage();
             }
         }
 
@@ -199,85 +217,108 @@ fn run_history_on(mut m: Machine, steps: &[(i32, usize, u64)], limit: u32) {
                 .enumerate()
                 .map(|(at, version)| (name.to_string(), at == 0, *version))
         });
-        let listed = m.walk("", limit, |_, _| {}).into_iter().map(|entry| {
-            let file = if let VersionKind::Object { record, .. } = entry.kind {
-                Some(record.file)
-            } else {
-                None
-            };
-            (
-                entry.name.to_string(),
-                entry.is_latest,
-                (entry.version, file),
-            )
-        });
+        let listed = m
+            .visit_all_versions("", limit, |_, _| {})
+            .into_iter()
+            .map(|entry| {
+                let file = if let VersionKind::Object { record, .. } = entry.kind {
+                    Some(record.file)
+                } else {
+                    None
+                };
+                (
+                    entry.name.to_string(),
+                    entry.is_latest,
+                    (entry.version, file),
+                )
+            });
         assert_eq!(Vec::from_iter(listed), Vec::from_iter(expected));
     }
 
-    m.recount();
+    m.assert_recount_matches();
     let has_directory = model
         .iter()
         .any(|(name, stack)| name.contains('/') && !stack.is_empty());
     assert_eq!(
-        m.walk("/", limit, |_, _| {}).len(),
+        m.visit_all_versions("/", limit, |_, _| {}).len(),
         model.get("a").map_or(0, Vec::len) + usize::from(has_directory)
     );
 
     if steps.len().is_multiple_of(2) {
         let prune = |m: &mut Machine, entry: &VersionEntry| {
             if !entry.is_latest {
-                m.id_from(change(entry.name.as_str(), Some(entry.version), DELETE));
+                m.run_and_get_version_id(change_version_command(
+                    entry.name.as_str(),
+                    Some(entry.version),
+                    DELETE_VERSION,
+                ));
             }
         };
         assert_eq!(
-            m.walk("", limit, prune).len(),
+            m.visit_all_versions("", limit, prune).len(),
             model.values().flatten().count()
         );
     }
 
-    m.walk("", limit, |m, entry| {
-        _ = m.id_from(change(entry.name.as_str(), Some(entry.version), DELETE))
+    m.visit_all_versions("", limit, |m, entry| {
+        _ = m.run_and_get_version_id(change_version_command(
+            entry.name.as_str(),
+            Some(entry.version),
+            DELETE_VERSION,
+        ))
     });
-    assert_eq!(m.walk("", limit, |_, _| {}), []);
+    assert_eq!(m.visit_all_versions("", limit, |_, _| {}), []);
 
     m.run(Command::RemoveBucket {
-        name: b(),
+        name: test_bucket_name(),
         purge: true,
     })
     .unwrap();
-    m.recount();
-    assert!(!m.pairs().keys().any(|key| b"AVXYZx".contains(&key[0])
-        || key.starts_with(b"Eb")
-        || key.starts_with(b"Eo")));
+    m.assert_recount_matches();
+    assert!(
+        !m.database_contents()
+            .keys()
+            .any(|key| b"AVXYZx".contains(&key[0])
+                || key.starts_with(b"Eb")
+                || key.starts_with(b"Eo"))
+    );
 }
 
 #[test]
 fn no_command_deletes_a_version_in_compliance_mode_early() {
     let mut m = Machine::new();
     m.run(Command::ChangeBucket {
-        name: b(),
+        name: test_bucket_name(),
         change: BucketChange {
             undelete_ms: Some(0),
             ..Default::default()
         },
     })
     .unwrap();
-    m.run(versioning(Versioning::Enabled)).unwrap();
-    m.run(versioning(Versioning::Locking(Some(DefaultRetention {
-        mode: LockMode::Compliance,
-        period_ms: 10_000,
-    }))))
+    m.run(set_versioning_command(Versioning::Enabled)).unwrap();
+    m.run(set_versioning_command(Versioning::Locking(Some(
+        DefaultRetention {
+            mode: LockMode::Compliance,
+            period_ms: 10_000,
+        },
+    ))))
     .unwrap();
     let id @ VersionId::Number(number) = m.put_version("x", 1) else {
         panic!()
     };
 
-    assert_eq!(code(m.run(remove("x", true))), Err(ErrorCode::Locked));
-    let marker = m.id_from(change("x", None, DELETE));
+    assert_eq!(
+        ok_or_error_code(m.run(remove_command("x", true))),
+        Err(ErrorCode::Locked)
+    );
+    let marker = m.run_and_get_version_id(change_version_command("x", None, DELETE_VERSION));
     for (command, expected) in [
-        (change("x", Some(id), BYPASS), ErrorCode::Locked),
         (
-            change(
+            change_version_command("x", Some(id), DELETE_WITH_LOCK_BYPASS),
+            ErrorCode::Locked,
+        ),
+        (
+            change_version_command(
                 "x",
                 Some(id),
                 VersionChange::Retain {
@@ -289,83 +330,91 @@ fn no_command_deletes_a_version_in_compliance_mode_early() {
         ),
         (
             Command::Name(NameCommand::Purge {
-                bucket: b(),
+                bucket: test_bucket_name(),
                 versions: vec![("x".parse().unwrap(), number)],
             }),
             ErrorCode::Locked,
         ),
         (
             Command::RemoveBucket {
-                name: b(),
+                name: test_bucket_name(),
                 purge: true,
             },
             ErrorCode::NotEmpty,
         ),
         (
-            versioning(Versioning::Suspended),
+            set_versioning_command(Versioning::Suspended),
             ErrorCode::PreconditionFailed,
         ),
     ] {
-        assert_eq!(code(m.run(command)), Err(expected));
+        assert_eq!(ok_or_error_code(m.run(command)), Err(expected));
     }
 
     m.run(Command::Configure(
-        b(),
+        test_bucket_name(),
         Setting::Lifecycle(vec![
             expire_noncurrent(0),
-            rule(Action::PruneMarkers, 0, Default::default()),
+            lifecycle_rule(Action::PruneMarkers, 0, Default::default()),
         ]),
     ))
     .unwrap();
     assert_eq!(m.ids_after_rules(1000), [marker, id]);
 
     m.run(Command::ExpireObjects(
-        b(),
+        test_bucket_name(),
         vec![("x".parse().unwrap(), crate::command::Item::Numbered(number))],
     ))
     .unwrap();
-    m.collect();
+    m.collect_garbage();
 
-    m.run(change("x", Some(id), VersionChange::Hold(true)))
-        .unwrap();
+    m.run(change_version_command(
+        "x",
+        Some(id),
+        VersionChange::Hold(true),
+    ))
+    .unwrap();
     assert_eq!(m.ids_after_rules(10_000), [marker, id]);
 
-    m.run(change("x", Some(id), VersionChange::Hold(false)))
-        .unwrap();
+    m.run(change_version_command(
+        "x",
+        Some(id),
+        VersionChange::Hold(false),
+    ))
+    .unwrap();
     assert_eq!(m.ids_after_rules(0), [marker]);
     assert_eq!(m.ids_after_rules(0), []);
-    m.recount();
+    m.assert_recount_matches();
 }
 
 #[test]
 fn noncurrent_version_ages_from_its_replacement() {
     let mut m = Machine::new();
-    m.run(versioning(Versioning::Enabled)).unwrap();
+    m.run(set_versioning_command(Versioning::Enabled)).unwrap();
     m.run(Command::Configure(
-        b(),
+        test_bucket_name(),
         Setting::Lifecycle(vec![expire_noncurrent(1)]),
     ))
     .unwrap();
 
     let first = m.put_version("x", 1);
-    m.wait(1000);
+    m.advance_test_clock(1000);
     let [second, third] = [2, 3].map(|content| m.put_version("x", content));
     assert_eq!(m.ids_after_rules(0), [third, second, first]);
     assert_eq!(m.ids_after_rules(100), [third, second]);
 
     let mistake = m.put_version("x", 4);
-    m.id_from(change("x", Some(mistake), DELETE));
-    m.run(remove("x", false)).unwrap();
-    m.run(restore("x")).unwrap();
+    m.run_and_get_version_id(change_version_command("x", Some(mistake), DELETE_VERSION));
+    m.run(remove_command("x", false)).unwrap();
+    m.run(restore_command("x")).unwrap();
     assert!(
-        matches!(&m.walk("", 9, |_, _| {})[0].kind, VersionKind::Object { record, .. } if record.file == file_of(&[3]))
+        matches!(&m.visit_all_versions("", 9, |_, _| {})[0].kind, VersionKind::Object { record, .. } if record.file == file_id_of_chunks(&[3]))
     );
     assert_eq!(
         m.ids_after_rules(0)[2],
         third,
         "a restore keeps the version that it copies"
     );
-    m.recount();
+    m.assert_recount_matches();
 }
 
 #[test]
@@ -419,11 +468,15 @@ fn rule_expires_only_if_every_filter_matches() {
     ] {
         let mut m = Machine::new();
         m.put_version("x", 1);
-        m.run(change("x", None, VersionChange::Tags(tags("a"))))
-            .unwrap();
+        m.run(change_version_command(
+            "x",
+            None,
+            VersionChange::Tags(tags("a")),
+        ))
+        .unwrap();
         m.run(Command::Configure(
-            b(),
-            Setting::Lifecycle(vec![rule(Action::Expire, 1, filter.clone())]),
+            test_bucket_name(),
+            Setting::Lifecycle(vec![lifecycle_rule(Action::Expire, 1, filter.clone())]),
         ))
         .unwrap();
 
@@ -436,20 +489,27 @@ fn rule_aborts_old_uploads_and_keeps_objects() {
     let mut m = Machine::new();
     m.put_version("x", 1);
     m.run(Command::Name(NameCommand::BeginMultipart(
-        b(),
+        test_bucket_name(),
         "x".parse().unwrap(),
         UploadId::new(m.index, [1; 10]),
         Default::default(),
     )))
     .unwrap();
     m.run(Command::Configure(
-        b(),
-        Setting::Lifecycle(vec![rule(Action::AbortUploads, 100, Default::default())]),
+        test_bucket_name(),
+        Setting::Lifecycle(vec![lifecycle_rule(
+            Action::AbortUploads,
+            100,
+            Default::default(),
+        )]),
     ))
     .unwrap();
 
     for (wait_ms, is_open) in [(0, true), (100, false)] {
         assert_eq!(m.ids_after_rules(wait_ms).len(), 1);
-        assert_eq!(m.pairs().keys().any(|key| key[0] == b'N'), is_open);
+        assert_eq!(
+            m.database_contents().keys().any(|key| key[0] == b'N'),
+            is_open
+        );
     }
 }

@@ -49,7 +49,7 @@ pub(super) fn convert_deprecated_key(key: &str, value: Value) -> Result<(&str, V
 }
 
 /// Converts every old key of a file, and returns whether there was one.
-pub(super) fn convert_all(file: &mut Table) -> Result<bool, String> {
+pub(super) fn convert_deprecated_keys(file: &mut Table) -> Result<bool, String> {
     let mut is_changed = false;
     for (old, new, _) in RENAMED_KEYS {
         let (table, old_name, new_name) = match (old.split_once('.'), new.split_once('.')) {

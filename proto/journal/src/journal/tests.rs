@@ -12,14 +12,14 @@ use crate::error::{AppendError, OpenError};
 use crate::options::{Options, Record};
 use crate::sim::{Crash, Fault, SimDisk};
 
-const SEGMENT: u64 = 4096;
+const TEST_SEGMENT_BYTES: u64 = 4096;
 
 fn options() -> Options {
     Options {
         identity: [5; 16],
         nonce: |number| [number as u8 ^ 0x5a; 16],
-        segment_bytes: SEGMENT,
-        max_bytes: 100 * SEGMENT,
+        segment_bytes: TEST_SEGMENT_BYTES,
+        max_bytes: 100 * TEST_SEGMENT_BYTES,
         reserve_bytes: 0,
         queue_bytes: 1 << 20,
         replay_from: None,
@@ -27,7 +27,7 @@ fn options() -> Options {
     }
 }
 
-fn record(n: u32, length: usize) -> Record {
+fn numbered_record(n: u32, length: usize) -> Record {
     let payload = vec![
         Bytes::from(vec![n as u8; length / 2]),
         vec![!n as u8; length - length / 2].into(),
@@ -41,7 +41,7 @@ fn record(n: u32, length: usize) -> Record {
     }
 }
 
-fn number(meta: &[u8]) -> u32 {
+fn record_number_from_meta(meta: &[u8]) -> u32 {
     u32::from_le_bytes(meta.try_into().unwrap())
 }
 
@@ -49,7 +49,7 @@ fn number(meta: &[u8]) -> u32 {
 fn reopen(disk: Arc<dyn Disk>) -> Result<(Journal, Vec<u32>), OpenError> {
     let mut seen = Vec::new();
     let journal = Journal::open(disk, options(), |found| {
-        seen.push(number(found.meta));
+        seen.push(record_number_from_meta(found.meta));
         Ok(())
     })?;
     Ok((journal, seen))
@@ -65,8 +65,8 @@ fn run_workload(disk: Arc<dyn Disk>) -> Vec<u32> {
 
     for n in 0..24u32 {
         let records = vec![
-            record(2 * n, (n as usize * 97) % 900),
-            record(2 * n + 1, 40),
+            numbered_record(2 * n, (n as usize * 97) % 900),
+            numbered_record(2 * n + 1, 40),
         ];
         let sink = acknowledged.clone();
         if n % 3 == 0 {
@@ -94,7 +94,7 @@ fn appends_survive_a_clean_stop(disk: Arc<dyn Disk>) {
     let mut payloads = Vec::new();
     let mut places = Vec::new();
     let journal = Journal::open(disk, options(), |found| {
-        payloads.push((number(found.meta), found.payload_length));
+        payloads.push((record_number_from_meta(found.meta), found.payload_length));
         places.push((found.position, found.payload_offset));
         Ok(())
     })
@@ -108,13 +108,13 @@ fn appends_survive_a_clean_stop(disk: Arc<dyn Disk>) {
     for ((n, length), (position, offset)) in payloads.into_iter().zip(places) {
         let mut bytes = vec![0; length as usize];
         journal.read(position.segment, offset, &mut bytes).unwrap();
-        assert_eq!(bytes, record(n, length as usize).payload.concat());
+        assert_eq!(bytes, numbered_record(n, length as usize).payload.concat());
         assert_eq!(Journal::payload_offset(position, 4), offset);
     }
 }
 
 #[test]
-fn real_disk_conforms() {
+fn file_system_disk_conforms() {
     let directory = tempfile::tempdir().unwrap();
     appends_survive_a_clean_stop(Arc::new(
         RealDisk::open(directory.path().join("j")).unwrap(),
@@ -133,7 +133,9 @@ fn torn_bytes_around_unwritten_range_are_zeroed() {
         };
         Journal::open(disk.clone(), options, |_| Ok(())).unwrap()
     };
-    open().append_and_wait(vec![record(1, 100)]).unwrap();
+    open()
+        .append_and_wait(vec![numbered_record(1, 100)])
+        .unwrap();
     let file = disk.open(&crate::format::segment_name(0)).unwrap();
 
     let offsets = [8 << 10, 48 << 20];
@@ -177,7 +179,7 @@ fn power_cut_loses_no_acknowledged_record() {
 
             // Recovery is idempotent, and the journal accepts appends afterwards.
             journal
-                .append_and_wait(vec![record(seen.len() as u32, 8)])
+                .append_and_wait(vec![numbered_record(seen.len() as u32, 8)])
                 .unwrap();
             drop(journal);
             let (_, again) = reopen(Arc::new(after)).unwrap();
@@ -190,17 +192,19 @@ fn power_cut_loses_no_acknowledged_record() {
 fn io_error_fences_and_is_never_retried() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
-    journal.append_and_wait(vec![record(0, 8)]).unwrap();
+    journal
+        .append_and_wait(vec![numbered_record(0, 8)])
+        .unwrap();
 
     disk.fail_at(disk.operations() + 2, Fault::IoError); // the sync of the next batch
     assert!(matches!(
-        journal.append_and_wait(vec![record(1, 8)]),
+        journal.append_and_wait(vec![numbered_record(1, 8)]),
         Err(AppendError::Fenced(_))
     ));
 
     let before = disk.operations();
     assert!(matches!(
-        journal.append_and_wait(vec![record(2, 8)]),
+        journal.append_and_wait(vec![numbered_record(2, 8)]),
         Err(AppendError::Fenced(_))
     ));
     assert_eq!(
@@ -215,15 +219,19 @@ fn io_error_fences_and_is_never_retried() {
 fn full_disk_rejects_append_and_recovers() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
-    journal.append_and_wait(vec![record(0, 3000)]).unwrap();
+    journal
+        .append_and_wait(vec![numbered_record(0, 3000)])
+        .unwrap();
 
     disk.fail_at(disk.operations() + 1, Fault::Full); // the creation of the next segment
     assert_eq!(
-        journal.append_and_wait(vec![record(1, 3000)]),
+        journal.append_and_wait(vec![numbered_record(1, 3000)]),
         Err(AppendError::Full)
     );
 
-    journal.append_and_wait(vec![record(1, 3000)]).unwrap();
+    journal
+        .append_and_wait(vec![numbered_record(1, 3000)])
+        .unwrap();
     drop(journal);
     assert_eq!(reopen(Arc::new(disk)).unwrap().1, [0, 1]);
 }
@@ -234,19 +242,23 @@ fn full_disk_rejects_append_and_recovers() {
 fn fd_exhaustion_returns_busy_without_fencing() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
-    journal.append_and_wait(vec![record(0, 3000)]).unwrap();
+    journal
+        .append_and_wait(vec![numbered_record(0, 3000)])
+        .unwrap();
 
     disk.fail_at(disk.operations() + 1, Fault::NoFiles); // the creation of the next segment
     assert_eq!(
-        journal.append_and_wait(vec![record(1, 3000)]),
+        journal.append_and_wait(vec![numbered_record(1, 3000)]),
         Err(AppendError::Busy)
     );
     assert_eq!(journal.fenced(), None);
-    journal.append_and_wait(vec![record(1, 3000)]).unwrap();
+    journal
+        .append_and_wait(vec![numbered_record(1, 3000)])
+        .unwrap();
 
     disk.fail_at(disk.operations() + 4, Fault::NoFiles); // the sync of the third segment's headers
     assert!(matches!(
-        journal.append_and_wait(vec![record(2, 3000)]),
+        journal.append_and_wait(vec![numbered_record(2, 3000)]),
         Err(AppendError::Fenced(_))
     ));
 
@@ -258,20 +270,26 @@ fn fd_exhaustion_returns_busy_without_fencing() {
 fn segments_stay_within_their_bound() {
     let disk = SimDisk::new();
     let small = Options {
-        max_bytes: 2 * SEGMENT,
+        max_bytes: 2 * TEST_SEGMENT_BYTES,
         ..options()
     };
     let journal = Journal::open(Arc::new(disk), small, |_| Ok(())).unwrap();
 
     let appended = (0..5)
-        .take_while(|&n| journal.append_and_wait(vec![record(n, 3000)]).is_ok())
+        .take_while(|&n| {
+            journal
+                .append_and_wait(vec![numbered_record(n, 3000)])
+                .is_ok()
+        })
         .count();
     assert_eq!((appended, journal.segments().len()), (2, 2));
     assert_eq!(
-        journal.append_and_wait(vec![record(9, 3000)]),
+        journal.append_and_wait(vec![numbered_record(9, 3000)]),
         Err(AppendError::Full)
     );
-    journal.append_and_wait(vec![record(9, 30)]).unwrap();
+    journal
+        .append_and_wait(vec![numbered_record(9, 30)])
+        .unwrap();
 }
 
 #[test]
@@ -279,7 +297,11 @@ fn corruption_is_not_mistaken_for_a_torn_tail() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     let at: Vec<Position> = (0..4)
-        .map(|n| journal.append_and_wait(vec![record(n, 100)]).unwrap()[0])
+        .map(|n| {
+            journal
+                .append_and_wait(vec![numbered_record(n, 100)])
+                .unwrap()[0]
+        })
         .collect();
     drop(journal);
 
@@ -341,7 +363,9 @@ fn restart_ignores_cached_pages_of_failed_sync() {
 
         // Append another record, then cut the power.
         let next = seen.len() as u32;
-        journal.append_and_wait(vec![record(next, 8)]).unwrap();
+        journal
+            .append_and_wait(vec![numbered_record(next, 8)])
+            .unwrap();
         drop(journal);
         let (_, again) = reopen(Arc::new(after.crash(Crash::Drop, at))).unwrap();
         let expected: Vec<u32> = seen.iter().copied().chain([next]).collect();
@@ -357,7 +381,11 @@ fn open_damaged_skips_only_the_corrupt_record() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     let at: Vec<Position> = (0..12)
-        .map(|n| journal.append_and_wait(vec![record(n, 900)]).unwrap()[0])
+        .map(|n| {
+            journal
+                .append_and_wait(vec![numbered_record(n, 900)])
+                .unwrap()[0]
+        })
         .collect();
     assert_eq!(journal.segments().len(), 3);
     drop(journal);
@@ -377,11 +405,11 @@ fn open_damaged_skips_only_the_corrupt_record() {
                 Arc::new(rotten.clone()),
                 options(),
                 |found| {
-                    seen.push(number(found.meta));
+                    seen.push(record_number_from_meta(found.meta));
                     Ok(())
                 },
                 |damage| match damage {
-                    Damage::Payload(found) => payloads.push(number(found.meta)),
+                    Damage::Payload(found) => payloads.push(record_number_from_meta(found.meta)),
                     Damage::Gap { segment, from, .. } => {
                         assert_eq!(
                             Position {
@@ -410,7 +438,9 @@ fn open_damaged_skips_only_the_corrupt_record() {
                 ),
                 _ => assert_eq!((&seen, gaps), (&others, 1), "{context}"),
             }
-            journal.append_and_wait(vec![record(50, 8)]).unwrap();
+            journal
+                .append_and_wait(vec![numbered_record(50, 8)])
+                .unwrap();
         }
     }
 }
@@ -421,7 +451,9 @@ fn open_damaged_skips_only_the_corrupt_record() {
 fn sync_marker_exposes_corruption_in_the_last_batch() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
-    let at = journal.append_and_wait(vec![record(0, 100)]).unwrap()[0];
+    let at = journal
+        .append_and_wait(vec![numbered_record(0, 100)])
+        .unwrap()[0];
 
     let before = disk.operations();
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
@@ -441,7 +473,9 @@ fn sync_marker_exposes_corruption_in_the_last_batch() {
     // The marker is not replayed, and records after it are.
     let (journal, seen) = reopen(Arc::new(disk.clone())).unwrap();
     assert_eq!(seen, [0]);
-    journal.append_and_wait(vec![record(1, 100)]).unwrap();
+    journal
+        .append_and_wait(vec![numbered_record(1, 100)])
+        .unwrap();
     drop(journal);
     assert_eq!(reopen(Arc::new(disk)).unwrap().1, [0, 1]);
 }
@@ -452,7 +486,9 @@ fn sync_marker_exposes_corruption_in_the_last_batch() {
 fn lost_sync_marker_is_a_torn_tail_not_corruption() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
-    let first = journal.append_and_wait(vec![record(0, 100)]).unwrap()[0];
+    let first = journal
+        .append_and_wait(vec![numbered_record(0, 100)])
+        .unwrap()[0];
 
     let before = disk.operations();
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
@@ -461,12 +497,14 @@ fn lost_sync_marker_is_a_torn_tail_not_corruption() {
         std::thread::yield_now();
     }
 
-    let second = journal.append_and_wait(vec![record(1, 100)]).unwrap()[0];
+    let second = journal
+        .append_and_wait(vec![numbered_record(1, 100)])
+        .unwrap()[0];
     drop(journal);
 
     // Simulate a crash before the second batch's sync, in which the sector with the marker was lost.
     let after = disk.crash(Crash::Drop, 0);
-    let mark = first.offset + record(0, 100).size();
+    let mark = first.offset + numbered_record(0, 100).size();
     let gap = vec![0u8; (second.offset - mark) as usize];
     assert!(!gap.is_empty(), "there is a mark between the two");
     let file = after.open("0000000000.seg").unwrap();
@@ -522,7 +560,7 @@ fn replay_from_position_after_retiring_segments() {
         ..options()
     };
     Journal::open(Arc::new(disk), at, |found| {
-        seen.push(number(found.meta));
+        seen.push(record_number_from_meta(found.meta));
         Ok(())
     })
     .unwrap();
@@ -539,7 +577,10 @@ fn run_workload_with_retirement(disk: Arc<dyn Disk>) -> (Vec<u32>, Vec<u64>) {
     };
 
     for n in 0..14u32 {
-        if journal.append_and_wait(vec![record(n, 1500)]).is_ok() {
+        if journal
+            .append_and_wait(vec![numbered_record(n, 1500)])
+            .is_ok()
+        {
             acknowledged.push(n);
         }
 
@@ -586,7 +627,9 @@ fn power_cut_during_retirement_keeps_live_records() {
                 );
             }
 
-            journal.append_and_wait(vec![record(99, 8)]).unwrap();
+            journal
+                .append_and_wait(vec![numbered_record(99, 8)])
+                .unwrap();
             drop(journal);
             let (_, again) = reopen(Arc::new(after)).unwrap();
             assert_eq!(again.len(), seen.len() + 1, "cut at {at}, {how:?}");
@@ -616,18 +659,22 @@ fn gaps_are_detected_and_reserve_is_enforced() {
     }
 
     let small = Options {
-        max_bytes: 3 * SEGMENT,
-        reserve_bytes: SEGMENT,
+        max_bytes: 3 * TEST_SEGMENT_BYTES,
+        reserve_bytes: TEST_SEGMENT_BYTES,
         ..options()
     };
     let journal = Journal::open(Arc::new(SimDisk::new()), small, |_| Ok(())).unwrap();
     let appended = (0..5)
-        .take_while(|&n| journal.append_and_wait(vec![record(n, 3000)]).is_ok())
+        .take_while(|&n| {
+            journal
+                .append_and_wait(vec![numbered_record(n, 3000)])
+                .is_ok()
+        })
         .count();
     assert_eq!(appended, 2);
 
     let (sender, receiver) = std::sync::mpsc::channel();
-    journal.append_maintenance(vec![record(7, 3000)], move |outcome| {
+    journal.append_maintenance(vec![numbered_record(7, 3000)], move |outcome| {
         let _ = sender.send(outcome.is_ok());
     });
     assert!(receiver.recv().unwrap());
@@ -635,7 +682,7 @@ fn gaps_are_detected_and_reserve_is_enforced() {
     // Once the journal has grown into the space reserved for maintenance, it rejects ordinary
     // appends even if they would fit in the current segment.
     assert!(matches!(
-        journal.append_and_wait(vec![record(8, 10)]),
+        journal.append_and_wait(vec![numbered_record(8, 10)]),
         Err(AppendError::Full)
     ));
 
@@ -644,7 +691,7 @@ fn gaps_are_detected_and_reserve_is_enforced() {
         .scan(
             1,
             |found| {
-                seen.push(number(found.meta));
+                seen.push(record_number_from_meta(found.meta));
                 Ok(())
             },
             |_| {},
@@ -679,7 +726,7 @@ fn retired_list_without_segments_is_corruption() {
 #[test]
 fn oversized_records_are_rejected() {
     let (journal, _) = reopen(Arc::new(SimDisk::new())).unwrap();
-    let large = record(0, SEGMENT as usize);
+    let large = numbered_record(0, TEST_SEGMENT_BYTES as usize);
     assert!(matches!(
         journal.append_and_wait(vec![large]),
         Err(AppendError::TooLarge(_))
@@ -727,15 +774,15 @@ fn cold_records_round_trip() {
     let open = |seen: &mut Vec<u32>| {
         let disk = Arc::new(RealDisk::open(directory.path()).unwrap());
         let found = |found: Found<'_>| {
-            seen.push(number(found.meta));
+            seen.push(record_number_from_meta(found.meta));
             Ok(())
         };
         Journal::open(disk, long.clone(), found).unwrap()
     };
     let records = |n: u32| {
         vec![
-            record(n, 300_000 + 7919 * n as usize),
-            record(n + 1, 5 * n as usize),
+            numbered_record(n, 300_000 + 7919 * n as usize),
+            numbered_record(n + 1, 5 * n as usize),
         ]
     };
 

@@ -30,7 +30,7 @@ struct BufferLimits {
     flush_interval: Duration,
 }
 
-const DEFAULT_LIMITS: BufferLimits = BufferLimits {
+const DEFAULT_BUFFER_LIMITS: BufferLimits = BufferLimits {
     flush_bytes: 1 << 20,
     max_bytes: 6 << 20,
     flush_interval: Duration::from_millis(250),
@@ -169,7 +169,7 @@ impl<S: OnDisk> SharedBuffer<S> {
 impl<S: OnDisk> Buffered<S> {
     /// Wraps `engine` in a buffer of up to 6 MiB, flushed at least every 250 ms.
     pub fn new(engine: S) -> Self {
-        Self::with_limits(engine, DEFAULT_LIMITS)
+        Self::with_limits(engine, DEFAULT_BUFFER_LIMITS)
     }
 
     /// Wraps `engine` in a buffer that holds up to 160 MiB for up to a minute. Suits large values that are

@@ -166,7 +166,7 @@ impl OpenLsmTree {
         self.merger.record_write(bytes);
 
         if bytes >= MEMTABLE_FLUSH_BYTES {
-            self.record_flush(self.ingest(changes))?;
+            self.record_flush(self.write_directly_as_tables(changes))?;
             return self.flush_memtable(&mut last_flush);
         }
 
@@ -189,7 +189,7 @@ impl OpenLsmTree {
 
     /// Writes changes directly as new tables, without copying them to the memtable. The engine flushes
     /// earlier changes first.
-    fn ingest(&self, changes: &Changes) -> lsm_tree::Result<()> {
+    fn write_directly_as_tables(&self, changes: &Changes) -> lsm_tree::Result<()> {
         let mut tables = self.tree.ingestion()?;
         for (key, value) in changes {
             match value {
@@ -486,7 +486,7 @@ mod tests {
     use super::*;
     use crate::view::Buffered;
 
-    fn changes(keys: usize) -> Changes {
+    fn batch_with_key_count(keys: usize) -> Changes {
         (0..keys)
             .map(|n| (format!("k{n:05}").into(), Some(vec![1; 9])))
             .collect()
@@ -496,7 +496,7 @@ mod tests {
     fn lookups_do_not_wait_for_the_engine_lock() {
         let directory = tempfile::tempdir().unwrap();
         let store = Arc::new(LsmStore::create_anew(&directory.path().join("view")).unwrap());
-        store.apply(&changes(3)).unwrap();
+        store.apply(&batch_with_key_count(3)).unwrap();
         store.flush();
 
         let map = store.active_tree();
@@ -545,10 +545,10 @@ mod tests {
     fn tidy_removes_only_the_inactive_tree() {
         let directory = tempfile::tempdir().unwrap();
         let store = LsmStore::create_anew(&directory.path().join("view")).unwrap();
-        store.apply(&changes(2500)).unwrap();
+        store.apply(&batch_with_key_count(2500)).unwrap();
 
         let beside = Store::beside(&store).unwrap();
-        beside.apply(&changes(3)).unwrap();
+        beside.apply(&batch_with_key_count(3)).unwrap();
         drop(beside);
         store.swap_in().unwrap();
         let trees = || fs::read_dir(directory.path().join("view")).unwrap().count();
@@ -606,7 +606,12 @@ mod tests {
             store.flush();
             if n == 10 {
                 store
-                    .apply(&changes(3000).into_keys().map(|key| (key, None)).collect())
+                    .apply(
+                        &batch_with_key_count(3000)
+                            .into_keys()
+                            .map(|key| (key, None))
+                            .collect(),
+                    )
                     .unwrap();
             }
             read.extend(frozen.by_ref().take(100).map(Result::unwrap));
@@ -624,7 +629,7 @@ mod tests {
         let store = LsmStore::create_anew(&directory.path().join("view")).unwrap();
 
         for round in 0..40u8 {
-            let all = changes(2000).into_keys();
+            let all = batch_with_key_count(2000).into_keys();
             store
                 .apply(
                     &all.map(|key| (key, (round != 39).then(|| vec![round; 99])))
@@ -662,7 +667,7 @@ mod tests {
                 (MEMTABLE_FLUSH_BYTES as usize / 50, 1)
             };
             let value = |n: usize| (n % 5 != round % 5).then(|| vec![round as u8; length]);
-            let keys = changes(80)
+            let keys = batch_with_key_count(80)
                 .into_keys()
                 .enumerate()
                 .skip(round)
@@ -680,7 +685,10 @@ mod tests {
                 store = LsmStore::open(&path).unwrap();
             }
             let is_same = |key: &Vec<u8>| store.get(key).unwrap() == model.get(key).unwrap();
-            assert!(changes(80).keys().all(is_same), "round {round}");
+            assert!(
+                batch_with_key_count(80).keys().all(is_same),
+                "round {round}"
+            );
         }
     }
 }

@@ -25,7 +25,7 @@ mod tests {
     use std::fs;
     use wmall_kv::{Changes, MemoryStore, Pair, Store};
 
-    fn conforms(store: &dyn Store) {
+    fn assert_store_conforms(store: &dyn Store) {
         let mut changes = Changes::new();
         for key in ["a1", "a2", "a3", "b1"] {
             changes.insert(key.into(), Some(format!("v-{key}").into()));
@@ -145,7 +145,7 @@ mod tests {
         let [lsm, sled, copy] = ["lsm", "sled", "copy"].map(|name| directory.path().join(name));
         let store = LsmStore::create_anew(&lsm).unwrap();
         store.clear().unwrap();
-        store.apply(&batch_of(1)).unwrap();
+        store.apply(&numbered_test_batch(1)).unwrap();
         store.mark_boot("earlier").unwrap();
         drop(store);
 
@@ -155,7 +155,7 @@ mod tests {
                 .unwrap()
                 .scan(b"", None, 99)
                 .unwrap(),
-            contents_after(1)
+            expected_contents_after_batches(1)
         );
         assert!(LsmStore::open_trusted(&copy).is_none());
 
@@ -168,16 +168,16 @@ mod tests {
 
     #[test]
     fn all_stores_conform() {
-        conforms(&MemoryStore::default());
+        assert_store_conforms(&MemoryStore::default());
 
         let directory = tempfile::tempdir().unwrap();
         let sled = SledStore::create_anew(&directory.path().join("view")).unwrap();
-        conforms(&sled);
-        conforms(&Buffered::new(sled));
+        assert_store_conforms(&sled);
+        assert_store_conforms(&Buffered::new(sled));
 
         let lsm = LsmStore::create_anew(&directory.path().join("lsm")).unwrap();
-        conforms(&lsm);
-        conforms(&Buffered::new(lsm));
+        assert_store_conforms(&lsm);
+        assert_store_conforms(&Buffered::new(lsm));
     }
 
     #[test]
@@ -195,17 +195,17 @@ mod tests {
     }
 
     /// Returns the expected contents after `batches` batches. Each batch stores its number under `position`.
-    fn contents_after(batches: u32) -> Vec<Pair> {
+    fn expected_contents_after_batches(batches: u32) -> Vec<Pair> {
         let mut map = std::collections::BTreeMap::new();
         for batch in 1..=batches {
-            map.extend(batch_of(batch));
+            map.extend(numbered_test_batch(batch));
         }
         map.into_iter()
             .filter_map(|(key, value)| Some((key, value?)))
             .collect()
     }
 
-    fn batch_of(n: u32) -> Changes {
+    fn numbered_test_batch(n: u32) -> Changes {
         let mut changes = Changes::from([(b"position".to_vec(), Some(n.to_le_bytes().to_vec()))]);
         for i in 0..8 {
             let key = format!("key-{:03}", (n * 37 + i * 11) % 200).into_bytes();
@@ -237,25 +237,25 @@ mod tests {
         }
     }
 
-    const BATCHES: u32 = 150;
-    const FLIPS: usize = 1000;
+    const BATCHES_PER_TEST_DATABASE: u32 = 150;
+    const BIT_FLIPS_PER_ENGINE: usize = 1000;
     /// Environment variable that tells a child process of the corruption test the number of the
     /// first bit flip to try.
-    const FIRST_FLIP: &str = "WMALL_FIRST_FLIP";
+    const FIRST_BIT_FLIP_ENV_VAR: &str = "WMALL_FIRST_FLIP";
 
     /// Corrupts a database by flipping one bit at a time. This runs in child processes, because a
     /// corrupt length field can make the database engine abort. After an abort, the database must
     /// be marked for a rebuild, and a new child continues with the next bit flip.
     #[test]
     fn a_flipped_byte_in_a_view_is_never_read_as_something_else() {
-        let Ok(first) = std::env::var(FIRST_FLIP) else {
+        let Ok(first) = std::env::var(FIRST_BIT_FLIP_ENV_VAR) else {
             let directory = tempfile::tempdir().unwrap();
             let mut first = 0;
-            while first < 2 * FLIPS {
+            while first < 2 * BIT_FLIPS_PER_ENGINE {
                 let output = std::process::Command::new(std::env::current_exe().unwrap())
                     .args(["--exact", "--nocapture"])
                     .arg("view::tests::a_flipped_byte_in_a_view_is_never_read_as_something_else")
-                    .env(FIRST_FLIP, first.to_string())
+                    .env(FIRST_BIT_FLIP_ENV_VAR, first.to_string())
                     .current_dir(directory.path())
                     .output()
                     .unwrap();
@@ -286,18 +286,20 @@ mod tests {
         };
 
         let first: usize = first.parse().unwrap();
-        if first < FLIPS {
-            flip_bytes::<SledStore>(first..FLIPS);
+        if first < BIT_FLIPS_PER_ENGINE {
+            check_reads_after_bit_flips::<SledStore>(first..BIT_FLIPS_PER_ENGINE);
         }
-        flip_bytes::<LsmStore>(first.max(FLIPS)..2 * FLIPS);
+        check_reads_after_bit_flips::<LsmStore>(
+            first.max(BIT_FLIPS_PER_ENGINE)..2 * BIT_FLIPS_PER_ENGINE,
+        );
     }
 
     /// Creates a database under `directory`, fills it with the test batches, and returns its path.
-    fn write_view<S: OnDisk>(directory: &std::path::Path) -> std::path::PathBuf {
+    fn write_test_database<S: OnDisk>(directory: &std::path::Path) -> std::path::PathBuf {
         let whole = directory.join("whole");
         let store = S::create_anew(&whole).unwrap();
-        for n in 1..=BATCHES {
-            store.apply(&batch_of(n)).unwrap();
+        for n in 1..=BATCHES_PER_TEST_DATABASE {
+            store.apply(&numbered_test_batch(n)).unwrap();
             if n.is_multiple_of(50) {
                 store.flush();
             }
@@ -307,13 +309,13 @@ mod tests {
 
     /// Flips one bit at a time in a database's files. The database must then either return exactly
     /// what was written up to the last batch that it says it has, or fail and cause a rebuild.
-    fn flip_bytes<S: OnDisk>(flips: std::ops::Range<usize>) {
+    fn check_reads_after_bit_flips<S: OnDisk>(flips: std::ops::Range<usize>) {
         let directory = tempfile::tempdir().unwrap();
-        let whole = write_view::<S>(directory.path());
+        let whole = write_test_database::<S>(directory.path());
         let to = std::path::absolute("view").unwrap();
         let mut refused = 0;
         let mut shorter = 0;
-        let all = flips.len() == FLIPS;
+        let all = flips.len() == BIT_FLIPS_PER_ENGINE;
 
         for flip in flips {
             fs::write("flip", flip.to_string()).unwrap();
@@ -366,11 +368,11 @@ mod tests {
             let position = position.map_or(0, |p| u32::from_le_bytes(p.try_into().unwrap()));
             assert_eq!(
                 pairs,
-                contents_after(position),
+                expected_contents_after_batches(position),
                 "flip {flip}: byte {at} of {}",
                 file.display()
             );
-            shorter += u32::from(position < BATCHES);
+            shorter += u32::from(position < BATCHES_PER_TEST_DATABASE);
         }
 
         assert!(

@@ -265,7 +265,7 @@ mod tests {
     use super::*;
     use crate::view::trust::suspect_marker_path;
 
-    fn trees(store: &SledStore) -> usize {
+    fn count_data_trees(store: &SledStore) -> usize {
         store
             .db
             .tree_names()
@@ -289,10 +289,10 @@ mod tests {
         beside.apply(&changes(3)).unwrap();
         drop(beside);
         store.swap_in().unwrap();
-        assert_eq!(trees(&store), 2);
+        assert_eq!(count_data_trees(&store), 2);
 
         store.tidy();
-        assert_eq!(trees(&store), 1);
+        assert_eq!(count_data_trees(&store), 1);
 
         store.tidy();
         assert_eq!(
@@ -324,7 +324,7 @@ mod tests {
 
         store.tidy();
         drop(store.beside().unwrap());
-        store.trust.fail();
+        store.trust.simulate_failure();
         store.swap_in().unwrap();
         assert!(suspect_marker_path(&view).exists());
     }

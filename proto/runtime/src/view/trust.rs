@@ -233,7 +233,7 @@ impl DatabaseFailureTracker {
     }
 
     #[cfg(test)]
-    pub(super) fn fail(&self) {
+    pub(super) fn simulate_failure(&self) {
         self.failed.set(StoreError("it failed".into())).unwrap();
     }
 }

@@ -7,12 +7,12 @@ use crate::testing::{CERTIFICATE_LIFETIME, DAY, HOUR, TestCluster};
 
 const SKEW_MS: u64 = 3_600_000;
 
-fn ms(time: SystemTime) -> u64 {
+fn to_unix_ms(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
 }
 
 /// Returns a certificate that was issued at hour 100 and is valid for 30 hours.
-fn peer() -> Peer {
+fn sample_peer() -> Peer {
     let hours = |n: u64| n * SKEW_MS;
     Peer {
         cluster: ClusterId([7; 16]),
@@ -27,7 +27,7 @@ fn peer() -> Peer {
 
 #[test]
 fn renewal_is_due_at_two_thirds_or_if_not_yet_valid() {
-    let peer = peer();
+    let peer = sample_peer();
     let hours = |n: u64| n * SKEW_MS;
 
     assert_eq!(peer.due_in(hours(99)), 21 * HOUR);
@@ -62,13 +62,13 @@ fn validity_starts_before_time_of_issue() {
         expires_ms,
         ..
     } = *identity.peer();
-    assert_eq!(issued_ms, ms(now));
-    assert_eq!(begins_ms, seconds(ms(now - HOUR)));
-    assert_eq!(expires_ms, seconds(ms(now + CERTIFICATE_LIFETIME)));
+    assert_eq!(issued_ms, to_unix_ms(now));
+    assert_eq!(begins_ms, seconds(to_unix_ms(now - HOUR)));
+    assert_eq!(expires_ms, seconds(to_unix_ms(now + CERTIFICATE_LIFETIME)));
 
     // Clocks may differ by an hour.
-    assert!(!identity.peer().is_ahead(ms(now - HOUR)));
-    assert!(identity.peer().is_ahead(ms(now - HOUR) - 1000));
+    assert!(!identity.peer().is_ahead(to_unix_ms(now - HOUR)));
+    assert!(identity.peer().is_ahead(to_unix_ms(now - HOUR) - 1000));
 }
 
 /// Creates an identity directory whose current and previous certificates share a key and were issued at
@@ -81,7 +81,7 @@ fn issue_current_and_previous(
     let directory = cluster.issue(Role::Data, "data-1", newest);
     let key = Identity::load(&directory).unwrap().key_pair().unwrap();
     let csr = crate::join::certificate_request(&key).unwrap();
-    let subject = crate::testing::subject(Role::Data, "data-1");
+    let subject = crate::testing::certificate_subject(Role::Data, "data-1");
     let issued = cluster
         .issuer()
         .issue_for_request_at(&csr, &subject, former)
@@ -101,7 +101,7 @@ fn load_falls_back_to_previous_certificate() {
     let now = SystemTime::now();
     let directory = issue_current_and_previous(&cluster, now, now - 20 * DAY);
     let issued = |at: SystemTime| {
-        Identity::load_at_time(&directory, ms(at))
+        Identity::load_at_time(&directory, to_unix_ms(at))
             .unwrap()
             .peer()
             .issued_ms
@@ -110,11 +110,11 @@ fn load_falls_back_to_previous_certificate() {
     // Load the identity at five times: before the newest certificate is valid, while both
     // certificates are valid, after the previous one has expired, after both have expired, and
     // before either is valid.
-    assert_eq!(issued(now - 2 * HOUR), ms(now - 20 * DAY));
-    assert_eq!(issued(now), ms(now));
-    assert_eq!(issued(now + 11 * DAY), ms(now));
-    assert_eq!(issued(now + 31 * DAY), ms(now));
-    assert_eq!(issued(now - 21 * DAY), ms(now));
+    assert_eq!(issued(now - 2 * HOUR), to_unix_ms(now - 20 * DAY));
+    assert_eq!(issued(now), to_unix_ms(now));
+    assert_eq!(issued(now + 11 * DAY), to_unix_ms(now));
+    assert_eq!(issued(now + 31 * DAY), to_unix_ms(now));
+    assert_eq!(issued(now - 21 * DAY), to_unix_ms(now));
 }
 
 #[test]
@@ -130,13 +130,13 @@ fn previous_certificate_of_other_key_is_ignored() {
     )
     .unwrap();
 
-    let early = ms(now - 2 * HOUR);
+    let early = to_unix_ms(now - 2 * HOUR);
     assert_eq!(
         Identity::load_at_time(&directory, early)
             .unwrap()
             .peer()
             .issued_ms,
-        ms(now)
+        to_unix_ms(now)
     );
 
     // Issuing a new identity into the directory removes the previous certificate.

@@ -4,7 +4,7 @@ use wmall_proto::Role;
 use wmall_proto::join::JoinAddress;
 
 use super::*;
-use crate::testing::{HOUR, TestCluster, loopback, subject};
+use crate::testing::{HOUR, TestCluster, certificate_subject, loopback};
 
 /// A join handler that delegates to a closure.
 struct ClosureHandler(Box<dyn Fn(JoinRequest) -> JoinReply + Send + Sync>);
@@ -33,7 +33,7 @@ fn spawn_join_server(
     }
 }
 
-fn token(identity: &Identity, metadata: Vec<JoinAddress>) -> JoinToken {
+fn data_node_join_token(identity: &Identity, metadata: Vec<JoinAddress>) -> JoinToken {
     JoinToken {
         cluster: identity.cluster(),
         ca: identity.ca_fingerprint(),
@@ -44,7 +44,7 @@ fn token(identity: &Identity, metadata: Vec<JoinAddress>) -> JoinToken {
     }
 }
 
-fn rejection(code: ErrorCode, reason: &str, hint: &str) -> JoinReply {
+fn error_reply(code: ErrorCode, reason: &str, hint: &str) -> JoinReply {
     Err(RpcError::new(code, reason).hint(hint))
 }
 
@@ -58,20 +58,20 @@ async fn join_tries_next_member_after_any_error() {
     let issuer = cluster.issuer();
     let metadata = vec![
         spawn_join_server(&ahead, |_| {
-            rejection(ErrorCode::Internal, "it is not asked", "")
+            error_reply(ErrorCode::Internal, "it is not asked", "")
         }),
         spawn_join_server(&wrong, |_| {
-            rejection(ErrorCode::BadToken, "expired by the clock here", "")
+            error_reply(ErrorCode::BadToken, "expired by the clock here", "")
         }),
         spawn_join_server(&healthy, move |request| {
-            issuer.answer(&request.csr, &subject(Role::Data, "data-1"))
+            issuer.answer(&request.csr, &certificate_subject(Role::Data, "data-1"))
         }),
     ];
 
     let name = NodeName::new("data-1").unwrap();
     let joined = join(
         &cluster.directory("joined"),
-        &token(&healthy, metadata),
+        &data_node_join_token(&healthy, metadata),
         &name,
     )
     .await
@@ -84,11 +84,11 @@ async fn leader_rejection_of_token_is_final() {
     let cluster = TestCluster::new();
     let identities = ["metadata-1", "metadata-2", "metadata-3"]
         .map(|name| cluster.identity(Role::Metadata, name));
-    let follows = |_: JoinRequest| rejection(ErrorCode::NotLeader, "does not lead", "metadata-2");
+    let follows = |_: JoinRequest| error_reply(ErrorCode::NotLeader, "does not lead", "metadata-2");
     let metadata = vec![
         spawn_join_server(&identities[0], follows),
         spawn_join_server(&identities[1], |_| {
-            rejection(ErrorCode::BadToken, "the token was used, by data-4", "")
+            error_reply(ErrorCode::BadToken, "the token was used, by data-4", "")
         }),
         spawn_join_server(&identities[2], follows),
     ];
@@ -96,7 +96,7 @@ async fn leader_rejection_of_token_is_final() {
     let name = NodeName::new("data-1").unwrap();
     let refused = join(
         &cluster.directory("refused"),
-        &token(&identities[0], metadata),
+        &data_node_join_token(&identities[0], metadata),
         &name,
     )
     .await;
@@ -117,15 +117,15 @@ async fn forwarded_rejection_is_final_while_another_member_fails() {
     let isolated = cluster.identity(Role::Metadata, "metadata-2");
     let metadata = vec![
         spawn_join_server(&follower, |_| {
-            rejection(ErrorCode::AlreadyExists, "in use", "")
+            error_reply(ErrorCode::AlreadyExists, "in use", "")
         }),
-        spawn_join_server(&isolated, |_| rejection(ErrorCode::NoQuorum, "alone", "")),
+        spawn_join_server(&isolated, |_| error_reply(ErrorCode::NoQuorum, "alone", "")),
     ];
 
     let name = NodeName::new("data-1").unwrap();
     let refused = join(
         &cluster.directory("refused"),
-        &token(&follower, metadata),
+        &data_node_join_token(&follower, metadata),
         &name,
     )
     .await;

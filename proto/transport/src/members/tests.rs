@@ -5,17 +5,17 @@ use wmall_proto::{NodeName, Role};
 
 use super::*;
 use crate::identity::Identity;
-use crate::testing::{FixedResponder, HOUR, STATUS, TestCluster, serve};
+use crate::testing::{FixedResponder, HOUR, STATUS_REQUEST, TestCluster, serve};
 
 /// Much longer than any test takes.
 const LONG_TIMEOUT: Duration = Duration::from_secs(600);
 
-fn rejection(code: ErrorCode, reason: &str) -> Result<Response, RpcError> {
+fn error_response(code: ErrorCode, reason: &str) -> Result<Response, RpcError> {
     Err(RpcError::new(code, reason))
 }
 
 /// Returns a handler that responds with `NotLeader` and a hint that names `leader`.
-fn follower(leader: &str) -> Arc<FixedResponder> {
+fn not_leader_responder(leader: &str) -> Arc<FixedResponder> {
     FixedResponder::new(Err(
         RpcError::new(ErrorCode::NotLeader, "does not lead").hint(leader)
     ))
@@ -78,28 +78,31 @@ async fn members_that_fail_tls_are_skipped() {
 
     // Try every call method, with the failing members first in the list.
     assert_eq!(
-        client_for(&cluster, &addresses).call(&STATUS).await,
+        client_for(&cluster, &addresses).call(&STATUS_REQUEST).await,
         Ok(Response::Done)
     );
 
     let until = client_for(&cluster, &addresses)
-        .call_until(&STATUS, Instant::now() + LONG_TIMEOUT)
+        .call_until(&STATUS_REQUEST, Instant::now() + LONG_TIMEOUT)
         .await;
     assert_eq!(until, Ok(Response::Done));
 
     let any = client_for(&cluster, &addresses);
     for _ in 0..addresses.len() {
         assert_eq!(
-            any.call_any(&STATUS, LONG_TIMEOUT).await,
+            any.call_any(&STATUS_REQUEST, LONG_TIMEOUT).await,
             Ok(Response::Done)
         );
         assert_eq!(
-            any.call_around(&STATUS, LONG_TIMEOUT).await,
+            any.call_around(&STATUS_REQUEST, LONG_TIMEOUT).await,
             Ok(Response::Done)
         );
     }
 
-    assert_eq!(any.call_each(&STATUS).await, Ok(vec![Response::Done]));
+    assert_eq!(
+        any.call_each(&STATUS_REQUEST).await,
+        Ok(vec![Response::Done])
+    );
     assert_eq!(healthy.call_count(), 2 + 2 * addresses.len() + 1);
 }
 
@@ -114,14 +117,14 @@ async fn denial_by_all_members_names_each() {
 
     // All members have rejected the call, so it returns before the deadline.
     let until = members
-        .call_until(&STATUS, Instant::now() + LONG_TIMEOUT)
+        .call_until(&STATUS_REQUEST, Instant::now() + LONG_TIMEOUT)
         .await
         .unwrap_err();
     let around = members
-        .call_around(&STATUS, LONG_TIMEOUT)
+        .call_around(&STATUS_REQUEST, LONG_TIMEOUT)
         .await
         .unwrap_err();
-    let each = members.call_each(&STATUS).await.unwrap_err();
+    let each = members.call_each(&STATUS_REQUEST).await.unwrap_err();
 
     for error in [until, around, each] {
         assert_eq!(error.code, ErrorCode::Denied, "{error}");
@@ -140,7 +143,7 @@ async fn denial_by_all_members_names_each() {
 async fn rejection_outranks_missing_response() {
     let cluster = TestCluster::new();
     let socket = std::net::UdpSocket::bind(crate::testing::loopback()).unwrap();
-    let denies = FixedResponder::new(rejection(
+    let denies = FixedResponder::new(error_response(
         ErrorCode::Denied,
         "this would take the scope b:read",
     ));
@@ -150,7 +153,7 @@ async fn rejection_outranks_missing_response() {
         &[unresponsive_member(&socket, "metadata-1"), second],
     );
 
-    let error = members.call(&STATUS).await.unwrap_err();
+    let error = members.call(&STATUS_REQUEST).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Denied);
     let expected = format!(
         "metadata-1 at {}: no response over UDP; metadata-2: this would take the scope b:read",
@@ -168,17 +171,20 @@ async fn request_error_is_not_retried() {
         ErrorCode::Locked,
     ] {
         let cluster = TestCluster::new();
-        let first = FixedResponder::new(rejection(code, "so it is"));
+        let first = FixedResponder::new(error_response(code, "so it is"));
         let second = FixedResponder::new(Ok(Response::Done));
         let members = start_members(&cluster, &[&first, &second]);
 
-        let expected = rejection(code, "so it is");
-        assert_eq!(members.call(&STATUS).await, expected);
+        let expected = error_response(code, "so it is");
+        assert_eq!(members.call(&STATUS_REQUEST).await, expected);
         let until = members
-            .call_until(&STATUS, Instant::now() + LONG_TIMEOUT)
+            .call_until(&STATUS_REQUEST, Instant::now() + LONG_TIMEOUT)
             .await;
         assert_eq!(until, expected);
-        assert_eq!(members.call_any(&STATUS, LONG_TIMEOUT).await, expected);
+        assert_eq!(
+            members.call_any(&STATUS_REQUEST, LONG_TIMEOUT).await,
+            expected
+        );
         assert_eq!((first.call_count(), second.call_count()), (3, 0));
     }
 }
@@ -193,14 +199,14 @@ async fn member_local_error_tries_next_member() {
     ];
     for code in local_errors {
         let cluster = TestCluster::new();
-        let first = FixedResponder::new(rejection(code, "mine"));
+        let first = FixedResponder::new(error_response(code, "mine"));
         let second = FixedResponder::new(Ok(Response::Done));
         let members = start_members(&cluster, &[&first, &second]);
 
-        assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
+        assert_eq!(members.call(&STATUS_REQUEST).await, Ok(Response::Done));
 
         // The next call starts at the member that responded.
-        assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
+        assert_eq!(members.call(&STATUS_REQUEST).await, Ok(Response::Done));
         assert_eq!((first.call_count(), second.call_count()), (1, 2));
     }
 }
@@ -208,11 +214,14 @@ async fn member_local_error_tries_next_member() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_error_wins_after_one_call_per_member() {
     let cluster = TestCluster::new();
-    let leader = FixedResponder::new(rejection(ErrorCode::Internal, "a defect"));
-    let others = [follower("metadata-2"), follower("metadata-2")];
+    let leader = FixedResponder::new(error_response(ErrorCode::Internal, "a defect"));
+    let others = [
+        not_leader_responder("metadata-2"),
+        not_leader_responder("metadata-2"),
+    ];
     let members = start_members(&cluster, &[&others[0], &leader, &others[1]]);
 
-    let error = members.call(&STATUS).await.unwrap_err();
+    let error = members.call(&STATUS_REQUEST).await.unwrap_err();
     let reason = "metadata-1, metadata-3: does not lead; metadata-2: a defect";
     assert_eq!(error, RpcError::new(ErrorCode::Internal, reason));
     assert_eq!(
@@ -228,14 +237,14 @@ async fn leader_error_wins_after_one_call_per_member() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn busy_leader_ends_the_round() {
     let cluster = TestCluster::new();
-    let full = || FixedResponder::new(rejection(ErrorCode::Busy, "full"));
+    let full = || FixedResponder::new(error_response(ErrorCode::Busy, "full"));
     let leader = full();
-    let other = follower("metadata-1");
-    let third = follower("metadata-1");
+    let other = not_leader_responder("metadata-1");
+    let third = not_leader_responder("metadata-1");
     let leader_first = start_members(&cluster, &[&leader, &other, &third]);
 
     assert_eq!(
-        leader_first.call(&STATUS).await.unwrap_err().code,
+        leader_first.call(&STATUS_REQUEST).await.unwrap_err().code,
         ErrorCode::Busy
     );
     assert_eq!(
@@ -243,13 +252,13 @@ async fn busy_leader_ends_the_round() {
         (1, 1, 0)
     );
 
-    let other = follower("metadata-2");
+    let other = not_leader_responder("metadata-2");
     let leader = full();
-    let third = follower("metadata-2");
+    let third = not_leader_responder("metadata-2");
     let leader_second = start_members(&cluster, &[&other, &leader, &third]);
 
     assert_eq!(
-        leader_second.call(&STATUS).await.unwrap_err().code,
+        leader_second.call(&STATUS_REQUEST).await.unwrap_err().code,
         ErrorCode::Busy
     );
     assert_eq!(
@@ -262,12 +271,12 @@ async fn busy_leader_ends_the_round() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn busy_former_leader_is_skipped() {
     let cluster = TestCluster::new();
-    let former = FixedResponder::new(rejection(ErrorCode::Busy, "full"));
+    let former = FixedResponder::new(error_response(ErrorCode::Busy, "full"));
     let leader = FixedResponder::new(Ok(Response::Done));
-    let follower = follower("metadata-3");
+    let follower = not_leader_responder("metadata-3");
     let members = start_members(&cluster, &[&former, &follower, &leader]);
 
-    assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
+    assert_eq!(members.call(&STATUS_REQUEST).await, Ok(Response::Done));
     assert_eq!(
         (
             former.call_count(),
@@ -281,11 +290,11 @@ async fn busy_former_leader_is_skipped() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hinted_member_is_retried_once() {
     let cluster = TestCluster::new();
-    let first = follower("");
-    let second = follower("metadata-1");
+    let first = not_leader_responder("");
+    let second = not_leader_responder("metadata-1");
     let members = start_members(&cluster, &[&first, &second]);
 
-    let error = members.call(&STATUS).await.unwrap_err();
+    let error = members.call(&STATUS_REQUEST).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::NotLeader);
     assert_eq!((first.call_count(), second.call_count()), (2, 1));
 }
@@ -312,7 +321,7 @@ async fn leader_hint_reveals_unconfigured_address() {
     );
     let first = serve(
         &cluster.identity(Role::Metadata, "metadata-1"),
-        follower(&leader.to_string()),
+        not_leader_responder(&leader.to_string()),
     );
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
 
@@ -322,7 +331,7 @@ async fn leader_hint_reveals_unconfigured_address() {
         vec![first.clone()],
     ] {
         assert_eq!(
-            client_for(&cluster, &seeds).call(&STATUS).await,
+            client_for(&cluster, &seeds).call(&STATUS_REQUEST).await,
             Ok(Response::Done)
         );
     }
@@ -349,7 +358,7 @@ async fn seeds_are_used_if_map_members_do_not_respond() {
 
     members.learn(&[]);
     members.learn(std::slice::from_ref(&other));
-    assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
+    assert_eq!(members.call(&STATUS_REQUEST).await, Ok(Response::Done));
     assert_eq!(
         (responders[0].call_count(), responders[1].call_count()),
         (0, 1)
@@ -357,7 +366,7 @@ async fn seeds_are_used_if_map_members_do_not_respond() {
 
     members.learn(&[unresponsive_member(&socket, "metadata-3")]);
     let until = members
-        .call_until(&STATUS, Instant::now() + LONG_TIMEOUT)
+        .call_until(&STATUS_REQUEST, Instant::now() + LONG_TIMEOUT)
         .await;
     assert_eq!(until, Ok(Response::Done));
     assert_eq!(
@@ -379,7 +388,7 @@ async fn configured_address_backs_up_map_address() {
     let members = client_for(&cluster, &[right]);
 
     members.learn(&[unresponsive_member(&socket, "metadata-1")]);
-    assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
+    assert_eq!(members.call(&STATUS_REQUEST).await, Ok(Response::Done));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -397,7 +406,7 @@ async fn dials_host_names_and_both_address_families() {
     for host in ["localhost", "127.0.0.1", "[::1]"] {
         let member = format!("metadata-1={host}:{port}").parse().unwrap();
         assert_eq!(
-            client_for(&cluster, &[member]).call(&STATUS).await,
+            client_for(&cluster, &[member]).call(&STATUS_REQUEST).await,
             Ok(Response::Done),
             "{host}"
         );
@@ -407,7 +416,7 @@ async fn dials_host_names_and_both_address_families() {
         .parse()
         .unwrap();
     let error = client_for(&cluster, &[nowhere])
-        .call(&STATUS)
+        .call(&STATUS_REQUEST)
         .await
         .unwrap_err();
     assert_eq!(error.code, ErrorCode::Unreachable);
@@ -418,17 +427,17 @@ async fn dials_host_names_and_both_address_families() {
 async fn leader_is_remembered_when_the_member_list_is_reordered() {
     let cluster = TestCluster::new();
     let identity = |name| cluster.identity(Role::Metadata, name);
-    let other = serve(&identity("metadata-1"), follower("metadata-2"));
+    let other = serve(&identity("metadata-1"), not_leader_responder("metadata-2"));
     let leader = serve(
         &identity("metadata-2"),
         FixedResponder::new(Ok(Response::Done)),
     );
     let members = client_for(&cluster, &[other.clone(), leader.clone()]);
-    members.call(&STATUS).await.unwrap();
+    members.call(&STATUS_REQUEST).await.unwrap();
 
     members.learn(&[leader, other]);
     assert_eq!(
-        members.call_once(&STATUS, LONG_TIMEOUT).await,
+        members.call_once(&STATUS_REQUEST, LONG_TIMEOUT).await,
         Ok(Response::Done)
     );
 }

@@ -86,14 +86,14 @@ impl RenewalFixture {
 
     /// Returns the time of issue of the certificate that would be loaded at time `now`.
     fn loaded_issue_time(&self, now: SystemTime) -> u64 {
-        Identity::load_at_time(&self.renewal.folder, ms(now))
+        Identity::load_at_time(&self.renewal.folder, to_unix_ms(now))
             .unwrap()
             .peer()
             .issued_ms
     }
 }
 
-fn ms(time: SystemTime) -> u64 {
+fn to_unix_ms(time: SystemTime) -> u64 {
     time.duration_since(SystemTime::UNIX_EPOCH)
         .unwrap()
         .as_millis() as u64
@@ -115,9 +115,9 @@ async fn renewal_tries_next_member_after_any_error() {
     let now = SystemTime::now();
     assert_eq!(
         fixture.renew_at(now).await.unwrap().peer().issued_ms,
-        ms(now)
+        to_unix_ms(now)
     );
-    assert_eq!(fixture.loaded_issue_time(now), ms(now));
+    assert_eq!(fixture.loaded_issue_time(now), to_unix_ms(now));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -138,14 +138,14 @@ async fn future_certificate_is_used_once_valid() {
 
     // The current certificate stays in use until the new one becomes valid.
     assert_eq!(fixture.loaded_issue_time(now), before);
-    assert_eq!(fixture.loaded_issue_time(ahead), ms(ahead));
+    assert_eq!(fixture.loaded_issue_time(ahead), to_unix_ms(ahead));
 
     // The issuer's clock is corrected.
     assert_eq!(
         fixture.renew_at(now).await.unwrap().peer().issued_ms,
-        ms(now)
+        to_unix_ms(now)
     );
-    assert_eq!(fixture.loaded_issue_time(now), ms(now));
+    assert_eq!(fixture.loaded_issue_time(now), to_unix_ms(now));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -160,7 +160,7 @@ async fn pending_certificate_is_not_replaced_by_a_later_one() {
     fixture.renew_at(first).await.unwrap_err();
     fixture.renew_at(first + HOUR).await.unwrap_err();
     assert_eq!(fixture.loaded_issue_time(now), before);
-    assert_eq!(fixture.loaded_issue_time(now + 3 * HOUR), ms(first));
+    assert_eq!(fixture.loaded_issue_time(now + 3 * HOUR), to_unix_ms(first));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -230,7 +230,7 @@ async fn clock_rollback_restores_previous_certificate() {
 
     // Simulate a renewal that took place while the clock was ahead.
     let csr = certificate_request(&former.key_pair().unwrap()).unwrap();
-    let subject = crate::testing::subject(Role::Metadata, "metadata-1");
+    let subject = crate::testing::certificate_subject(Role::Metadata, "metadata-1");
     let issued = cluster
         .issuer()
         .issue_for_request_at(&csr, &subject, now + 40 * DAY)

@@ -7,11 +7,11 @@ use wmall_proto::{ErrorCode, MetadataAddress, Role};
 
 use crate::endpoint::Endpoint;
 use crate::target::Target;
-use crate::testing::{FixedResponder, STATUS, TestCluster, serve};
+use crate::testing::{FixedResponder, STATUS_REQUEST, TestCluster, serve};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-fn target(member: MetadataAddress) -> Target {
+fn metadata_target(member: MetadataAddress) -> Target {
     Target {
         role: Role::Metadata,
         node: member.name,
@@ -20,8 +20,8 @@ fn target(member: MetadataAddress) -> Target {
 }
 
 /// Starts a server that responds `Done` to every call.
-fn server(cluster: &TestCluster) -> Target {
-    target(serve(
+fn start_server(cluster: &TestCluster) -> Target {
+    metadata_target(serve(
         &cluster.identity(Role::Metadata, "metadata-1"),
         FixedResponder::new(Ok(Response::Done)),
     ))
@@ -30,13 +30,13 @@ fn server(cluster: &TestCluster) -> Target {
 #[tokio::test]
 async fn connection_limit_is_per_principal() {
     let cluster = TestCluster::new();
-    let server = server(&cluster);
+    let server = start_server(&cluster);
     let hoarder = cluster.identity(Role::Client, "hoarder");
 
     let mut held = Vec::new();
     let refused = loop {
         let endpoint = Endpoint::client(&hoarder).unwrap();
-        match endpoint.call(&server, &STATUS, TIMEOUT).await {
+        match endpoint.call(&server, &STATUS_REQUEST, TIMEOUT).await {
             Ok(_) => held.push(endpoint),
             Err(error) => break error,
         }
@@ -53,7 +53,10 @@ async fn connection_limit_is_per_principal() {
         (Role::Metadata, "metadata-2"),
     ] {
         let endpoint = Endpoint::client(&cluster.identity(role, name)).unwrap();
-        endpoint.call(&server, &STATUS, TIMEOUT).await.unwrap();
+        endpoint
+            .call(&server, &STATUS_REQUEST, TIMEOUT)
+            .await
+            .unwrap();
     }
 
     held.pop().unwrap().close().await;
@@ -62,7 +65,7 @@ async fn connection_limit_is_per_principal() {
     loop {
         let again = Endpoint::client(&hoarder)
             .unwrap()
-            .call(&server, &STATUS, TIMEOUT)
+            .call(&server, &STATUS_REQUEST, TIMEOUT)
             .await;
         match again {
             Ok(_) => break,
@@ -74,7 +77,7 @@ async fn connection_limit_is_per_principal() {
 #[tokio::test]
 async fn declared_header_length_reserves_no_memory() {
     let cluster = TestCluster::new();
-    let server = server(&cluster);
+    let server = start_server(&cluster);
     let [byzantine, other] = ["liar", "other"].map(|name| {
         let identity = cluster.identity(Role::Client, name);
         Endpoint::client(&identity).unwrap()

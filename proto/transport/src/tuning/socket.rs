@@ -8,7 +8,7 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 use super::MIN_ADEQUATE_BUFFER_BYTES;
 
 /// Socket buffer size in bytes to request from the kernel.
-const SOCKET_BUFFER: usize = 8 << 20;
+const REQUESTED_SOCKET_BUFFER_BYTES: usize = 8 << 20;
 
 /// A UDP socket with the buffer size that the kernel granted.
 pub(crate) struct Socket {
@@ -22,11 +22,11 @@ pub(crate) fn bind(address: SocketAddr) -> std::io::Result<Socket> {
 
     // The forced variants ignore the sysctl limit but need `CAP_NET_ADMIN`. The normal ones are silently
     // capped.
-    if sockopt::set_socket_recv_buffer_size_force(&socket, SOCKET_BUFFER).is_err() {
-        sockopt::set_socket_recv_buffer_size(&socket, SOCKET_BUFFER)?;
+    if sockopt::set_socket_recv_buffer_size_force(&socket, REQUESTED_SOCKET_BUFFER_BYTES).is_err() {
+        sockopt::set_socket_recv_buffer_size(&socket, REQUESTED_SOCKET_BUFFER_BYTES)?;
     }
-    if sockopt::set_socket_send_buffer_size_force(&socket, SOCKET_BUFFER).is_err() {
-        sockopt::set_socket_send_buffer_size(&socket, SOCKET_BUFFER)?;
+    if sockopt::set_socket_send_buffer_size_force(&socket, REQUESTED_SOCKET_BUFFER_BYTES).is_err() {
+        sockopt::set_socket_send_buffer_size(&socket, REQUESTED_SOCKET_BUFFER_BYTES)?;
     }
 
     let granted =
@@ -34,7 +34,7 @@ pub(crate) fn bind(address: SocketAddr) -> std::io::Result<Socket> {
     if granted < MIN_ADEQUATE_BUFFER_BYTES {
         tracing::warn!(
             granted,
-            wanted = SOCKET_BUFFER,
+            wanted = REQUESTED_SOCKET_BUFFER_BYTES,
             "small UDP buffers; raise net.core.rmem_max and net.core.wmem_max for full speed"
         );
     }

@@ -1,22 +1,22 @@
 //! Takes one cluster that uses every feature through the procedures of docs/guides/recover.md.
 
-use wmall_tests::s3::S3;
+use wmall_tests::s3::S3Client;
 
 use super::*;
 
-const CONTENT: &str = "precious";
+const SAMPLE_CONTENT: &str = "precious";
 
 struct FullDeployment {
     net: ArchivedChain,
-    s3: S3,
+    s3: S3Client,
     /// The ids of the private records.
     records: Vec<String>,
 }
 
 impl FullDeployment {
     /// Runs a command in the test's directory, with the first merchant's key.
-    fn attempt(&self, command: &str) -> Result<String, String> {
-        let mut program = Command::new(wmall_tests::binary());
+    fn try_run(&self, command: &str) -> Result<String, String> {
+        let mut program = Command::new(wmall_tests::wmall_binary_path());
         program
             .current_dir(self.net.cluster.path(""))
             .args(["-q", "--timeout", "60s"])
@@ -37,7 +37,7 @@ impl FullDeployment {
 
     #[track_caller]
     fn run(&self, command: &str) -> String {
-        self.attempt(command)
+        self.try_run(command)
             .unwrap_or_else(|error| panic!("{command}: {error}"))
     }
 
@@ -45,9 +45,9 @@ impl FullDeployment {
         let options =
             "--data 3 --scheme 3x --scheme rs:2+1 --pgs 16 --merchants 1 --channels 1 --gateway";
         let net = ArchivedChain::up(3, &Vec::from_iter(options.split(' ')));
-        net.cluster.write("file", CONTENT.as_bytes());
+        net.cluster.write("file", SAMPLE_CONTENT.as_bytes());
         let mut site = Self {
-            s3: S3::of(&net.cluster, "gateway-1"),
+            s3: S3Client::with_devnet_key(&net.cluster, "gateway-1"),
             net,
             records: Vec::new(),
         };
@@ -65,7 +65,7 @@ impl FullDeployment {
             site.run(command);
         }
 
-        site.s3.put("/web/page", CONTENT.as_bytes());
+        site.s3.put("/web/page", SAMPLE_CONTENT.as_bytes());
         site.records.push(site.run("private put invoices file"));
         site
     }
@@ -73,14 +73,14 @@ impl FullDeployment {
     fn bank_account(&self) -> String {
         self.net
             .cluster
-            .json(&["chain", "key", "show", &self.net.cluster.path("bank.key")])["account"]
+            .run_json(&["chain", "key", "show", &self.net.cluster.path("bank.key")])["account"]
             .as_str()
             .unwrap()
             .into()
     }
 
     fn wait_for_gateway(&self, status: u16) {
-        wait_until("the gateway follows", LONG, || {
+        wait_until("the gateway follows", WAIT_TIMEOUT, || {
             [&self.s3, &self.s3.anonymous()]
                 .iter()
                 .all(|caller| caller.call("GET /web/page").status == status)
@@ -90,13 +90,15 @@ impl FullDeployment {
     fn wait_stable(&self) {
         self.net
             .cluster
-            .wait_status("the disks are verified", LONG, |status| {
-                wmall_tests::status::chunks(status, &["unavailable", "danger"]) == 0
+            .wait_status("the disks are verified", WAIT_TIMEOUT, |status| {
+                wmall_tests::status::count_chunks_with_grades(status, &["unavailable", "danger"])
+                    == 0
             });
     }
 
-    fn rebuild(&self, options: &str) {
-        self.net.each("stop", &self.net.metadata_nodes);
+    fn rebuild_metadata(&self, options: &str) {
+        self.net
+            .control_nodes_concurrently("stop", &self.net.metadata_nodes);
         self.run(&format!(
             "meta rebuild metadata.snap --data data-1={}{options}",
             self.net.cluster.address("data-1")
@@ -109,11 +111,11 @@ impl FullDeployment {
         for id in &self.records {
             assert_eq!(
                 self.run(&format!("private get invoices {id} -O - --key bank.key")),
-                CONTENT
+                SAMPLE_CONTENT
             );
         }
 
-        self.net.grow_past(self.net.last_final_height());
+        self.net.grow_past_height(self.net.last_final_height());
         let channel = "--config net/channels/channel-1.toml chain";
         self.run(&format!(
             "{channel} transfer {} 1 --key net/accounts/operator.key",
@@ -122,10 +124,10 @@ impl FullDeployment {
 
         self.net.allow_deletion();
         self.net.assert_final_blocks_are_readable();
-        wait_until("the channel's archive is whole", LONG, || {
+        wait_until("the channel's archive is whole", WAIT_TIMEOUT, || {
             let status: Value = serde_json::from_str(
                 &self
-                    .attempt(&format!("-o json {channel} status"))
+                    .try_run(&format!("-o json {channel} status"))
                     .unwrap_or_default(),
             )
             .unwrap_or_default();
@@ -150,7 +152,7 @@ impl FullDeployment {
 #[ignore = "test-all"]
 fn every_feature_survives_each_recovery() {
     let mut site = FullDeployment::up();
-    site.net.cluster.user("admin", "mallory", &[]);
+    site.net.cluster.create_user("admin", "mallory", &[]);
     site.net.back_up_metadata();
     std::fs::copy(
         site.net.cluster.path("metadata.snap"),
@@ -165,16 +167,18 @@ fn every_feature_survives_each_recovery() {
     site.run("seal rotate orders");
     let newer = site.run("put file orders/second");
     let read_newer = format!("get {newer} --keys-of orders -O -");
-    site.net.grow_past(60);
+    site.net.grow_past_height(60);
     let is_revoked = |site: &FullDeployment| {
-        site.attempt("--config mallory/client.toml user ls")
+        site.try_run("--config mallory/client.toml user ls")
             .is_err_and(|error| error.contains("denied"))
     };
 
     // A disk and a validator are lost.
-    site.net.cluster.wipe("data-1");
-    site.net.cluster.devnet("kill", "validator-4", &[]);
-    site.net.cluster.devnet("start", "validator-4", &["--wipe"]);
+    site.net.cluster.wipe_data_node("data-1");
+    site.net.cluster.control_node("kill", "validator-4", &[]);
+    site.net
+        .cluster
+        .control_node("start", "validator-4", &["--wipe"]);
     site.wait_stable();
     site.assert_records_and_chains();
 
@@ -185,23 +189,24 @@ fn every_feature_survives_each_recovery() {
     assert!(is_revoked(&site));
     assert_eq!(
         site.run(&format!("private get invoices {} -O -", site.records[0])),
-        CONTENT
+        SAMPLE_CONTENT
     );
-    assert!(site.attempt(&format!("get {newer} -O -")).is_err());
+    assert!(site.try_run(&format!("get {newer} -O -")).is_err());
 
-    site.rebuild(" --backup backup.snap");
+    site.rebuild_metadata(" --backup backup.snap");
     assert!(is_revoked(&site));
     site.review_access();
     site.run("seal restore orders");
     assert_eq!(
         [site.run("get orders/first -O -"), site.run(&read_newer)],
-        [CONTENT; 2]
+        [SAMPLE_CONTENT; 2]
     );
     site.run("private recover invoices --files metadata.files");
     site.assert_records_and_chains();
 
     // The one surviving metadata node becomes the only member.
-    site.net.each("stop", &site.net.metadata_nodes);
+    site.net
+        .control_nodes_concurrently("stop", &site.net.metadata_nodes);
     site.run("--config net/nodes/metadata-1/metadata-node.toml meta recover --from-survivor --yes");
     site.net.metadata_nodes.truncate(1);
     let path = site.net.cluster.node_config("metadata-1");
@@ -209,17 +214,18 @@ fn every_feature_survives_each_recovery() {
     config["members"].as_array_mut().unwrap().truncate(1);
     std::fs::write(path, config.to_string()).unwrap();
 
-    site.net.each("start", &site.net.metadata_nodes);
+    site.net
+        .control_nodes_concurrently("start", &site.net.metadata_nodes);
     site.wait_stable();
     site.review_access();
     site.assert_records_and_chains();
 
     // The metadata is rebuilt without a backup.
-    let buckets = site.net.cluster.json(&["bucket", "ls"]);
-    let users = site.net.cluster.json(&["user", "ls"]);
-    site.rebuild("");
-    wait_until("the level is raised", LONG, || {
-        site.attempt("upgrade finalize").is_ok()
+    let buckets = site.net.cluster.run_json(&["bucket", "ls"]);
+    let users = site.net.cluster.run_json(&["user", "ls"]);
+    site.rebuild_metadata("");
+    wait_until("the level is raised", WAIT_TIMEOUT, || {
+        site.try_run("upgrade finalize").is_ok()
     });
     site.run("user grants on");
 
@@ -252,16 +258,16 @@ fn every_feature_survives_each_recovery() {
     }
 
     site.run("seal restore orders");
-    assert_eq!(site.run(&read_newer), CONTENT);
+    assert_eq!(site.run(&read_newer), SAMPLE_CONTENT);
     site.run("private recover invoices --files metadata.files");
     site.assert_records_and_chains();
     assert!(is_revoked(&site));
 
     // All validators are restored from old copies.
     site.net.back_up_validators();
-    site.net.grow_past(site.net.last_final_height() + 20);
+    site.net.grow_past_height(site.net.last_final_height() + 20);
     site.net.roll_back(&VALIDATORS);
-    site.net.wait_adopted();
+    site.net.wait_until_archive_is_adopted();
     site.net.wait_finding("CHAIN_STOPPED");
     site.net.resume();
     site.assert_records_and_chains();

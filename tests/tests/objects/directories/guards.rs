@@ -5,54 +5,56 @@ use super::*;
 #[test]
 #[ignore = "test-all"]
 fn delete_is_limited_and_can_be_undone() {
-    let cluster = cluster();
+    let cluster = cluster_with_bucket();
     let source = cluster.path("source");
     let sync =
         |options: &[&'static str]| [&["sync", source.as_str(), "b/", "--delete"], options].concat();
-    let stored = || names(&cluster.json(&["ls", "b/区块/"])).len();
+    let stored = || names_in_listing(&cluster.run_json(&["ls", "b/区块/"])).len();
 
-    (0..21).for_each(|n| write(&source, &format!("区块/{n}"), b"block"));
-    write(&source, "LOCK", b"");
+    (0..21).for_each(|n| write_file_under(&source, &format!("区块/{n}"), b"block"));
+    write_file_under(&source, "LOCK", b"");
     cluster.run(&sync(&[]));
     cluster.run(&["rm", "b/区块/20"]);
 
     fs::remove_dir_all(format!("{source}/区块")).unwrap();
     cluster
-        .fails(&sync(&["--max-delete", "100%"]))
+        .run_expecting_failure(&sync(&["--max-delete", "100%"]))
         .expect(5, "unsafe");
 
-    write(&source, "LOG", b"started");
+    write_file_under(&source, "LOG", b"started");
     cluster
-        .fails(&sync(&["--max-delete", "20", "--min-age", "1h"]))
+        .run_expecting_failure(&sync(&["--max-delete", "20", "--min-age", "1h"]))
         .expect(1, "files_failed");
     for options in [
         &[][..],
         &["--max-delete", "19"],
         &["--max-delete", "20", "--require", "mounted"],
     ] {
-        cluster.fails(&sync(options)).expect(5, "unsafe");
+        cluster
+            .run_expecting_failure(&sync(options))
+            .expect(5, "unsafe");
     }
     assert_eq!(stored(), 20);
 
-    let summary = cluster.json(&sync(&["--max-delete", "20", "--require", "LOG"]));
+    let summary = cluster.run_json(&sync(&["--max-delete", "20", "--require", "LOG"]));
     assert_eq!(stored(), 0);
 
     let undo = summary["undo"].as_str().unwrap().replace('\'', "");
     assert_eq!(
-        cluster.json(&Vec::from_iter(undo.split(' ').skip(1)))["restored"],
+        cluster.run_json(&Vec::from_iter(undo.split(' ').skip(1)))["restored"],
         20
     );
-    assert_eq!(cluster.json(&["undelete", "-r", "b/"])["restored"], 1);
+    assert_eq!(cluster.run_json(&["undelete", "-r", "b/"])["restored"], 1);
     assert_eq!(stored(), 21);
 }
 
 #[test]
 #[ignore = "test-all"]
 fn retention_locks_no_half_written_file() {
-    let cluster = cluster();
+    let cluster = cluster_with_bucket();
     let source = cluster.path("source");
     cluster.run(&["bucket", "set", "b", "--retain", "3650d"]);
-    write(&source, "1.era", b"first");
+    write_file_under(&source, "1.era", b"first");
 
     let mut watch = cluster.spawn(&["-o", "json", "sync", &source, "b/", "--watch"]);
     let first = serde_json::Deserializer::from_reader(watch.stdout.take().unwrap())
@@ -60,14 +62,17 @@ fn retention_locks_no_half_written_file() {
         .next();
     watch.kill().unwrap();
     watch.wait().unwrap();
-    assert_eq!(counts(&first.unwrap().unwrap()), [0, 0, 0, 1, 0]);
+    assert_eq!(
+        file_counts_by_outcome(&first.unwrap().unwrap()),
+        [0, 0, 0, 1, 0]
+    );
 
     let writer = File::options()
         .write(true)
         .open(format!("{source}/1.era"))
         .unwrap();
     cluster
-        .fails(&["sync", &source, "b/"])
+        .run_expecting_failure(&["sync", &source, "b/"])
         .expect(1, "files_failed");
 
     writer.write_all_at(b" second", 5).unwrap();
@@ -79,16 +84,16 @@ fn retention_locks_no_half_written_file() {
 #[test]
 #[ignore = "test-all"]
 fn growing_file_is_charged_once_and_can_be_purged() {
-    let cluster = cluster();
+    let cluster = cluster_with_bucket();
     let source = cluster.path("source");
     cluster.run(&["bucket", "set", "b", "--max-bytes", "3M"]);
     let charged_after = |content: &[u8], options: &[&str]| {
-        write(&source, "blk", content);
+        write_file_under(&source, "blk", content);
         cluster.run(&[&["sync", &source, "b/", "--chunk-size", "256K"], options].concat());
-        cluster.json(&["bucket", "show", "b"])[0]["trash_bytes"].clone()
+        cluster.run_json(&["bucket", "show", "b"])[0]["trash_bytes"].clone()
     };
 
-    let content = bytes(1, 2 * MIB + 4);
+    let content = seeded_bytes(1, 2 * MIB + 4);
     assert_eq!(
         [1, 2, 3].map(|tail| charged_after(&content[..2 * MIB + tail], &[])),
         [0, 1, 1 + 2]
@@ -106,20 +111,20 @@ fn growing_file_is_charged_once_and_can_be_purged() {
     cluster.run(&["meta", "snapshot", "verify", &cluster.path("snapshot")]);
 
     cluster
-        .fails(&["rm", "-r", "b/", "--removed"])
+        .run_expecting_failure(&["rm", "-r", "b/", "--removed"])
         .expect(5, "unsafe");
     assert_eq!(
-        cluster.json(&["rm", "-r", "b/", "--removed", "--yes"])["removed"],
+        cluster.run_json(&["rm", "-r", "b/", "--removed", "--yes"])["removed"],
         3
     );
-    let bucket = &cluster.json(&["bucket", "show", "b"])[0];
+    let bucket = &cluster.run_json(&["bucket", "show", "b"])[0];
     assert_eq!([&bucket["objects"], &bucket["trash_bytes"]], [1, 0]);
 }
 
 #[test]
 #[ignore = "test-all"]
 fn no_command_overwrites_or_removes_a_key() {
-    let cluster = cluster();
+    let cluster = cluster_with_bucket();
     let home = cluster.path("home");
     let key = format!("{home}/alice.key");
     let init = [
@@ -140,7 +145,7 @@ fn no_command_overwrites_or_removes_a_key() {
     );
 
     let keys = || {
-        Tree::from_iter(
+        FileContentsByPath::from_iter(
             read_tree(&home)
                 .into_iter()
                 .filter(|(name, _)| name.contains("key")),
@@ -164,7 +169,7 @@ fn no_command_overwrites_or_removes_a_key() {
             "100%",
         ],
     ] {
-        let failed = cluster.fails(command);
+        let failed = cluster.run_expecting_failure(command);
         assert!(format!("{failed:?}").contains(" hold"), "{failed:?}");
         assert!(keys() == before, "{command:?}");
     }

@@ -10,12 +10,12 @@ pub(crate) fn open_positions_of(
     state: Reader<'_>,
     owner: AccountId,
     now_ms: u64,
-) -> Read<OpenPositions> {
+) -> StateReadResult<OpenPositions> {
     let mut listing = PositionCollector::new(state, OwnerFilter::One(owner), now_ms)?;
     for module in Modules::ALL {
         (module.list_positions)(&mut listing)?;
         if let Some(debt) = (module.debt)(&state, &owner, now_ms)? {
-            listing.add_unaudited(owner, debt);
+            listing.add_unaudited_position(owner, debt);
         }
     }
 
@@ -37,7 +37,7 @@ pub(crate) fn open_positions_of(
 pub(crate) fn first_debt(
     context: &Context<'_, '_>,
     account: &AccountId,
-) -> Read<Option<OpenPosition>> {
+) -> StateReadResult<Option<OpenPosition>> {
     let debt = |module: &AnyModule| (module.debt_in_block)(context, account).transpose();
     Modules::ALL.iter().find_map(debt).transpose()
 }
@@ -47,7 +47,7 @@ pub(crate) fn first_debt(
 pub(crate) fn first_underfunded_account(
     state: Reader<'_>,
     members: &[AccountId],
-) -> Read<Option<(AccountId, AssetId)>> {
+) -> StateReadResult<Option<(AccountId, AssetId)>> {
     // Pass 0 as the current time, so that amounts that grow over time are counted only as far as
     // the state has recorded them.
     let mut listing = PositionCollector::new(state, OwnerFilter::All(members), 0)?;

@@ -111,7 +111,7 @@ pub(crate) fn listed_wmall(context: &Context<'_, '_>) -> Outcome<AssetId> {
 }
 
 pub(crate) fn has_council_handed_over(context: &Context<'_, '_>) -> bool {
-    context.is_active(Rule::Association) && context.get(&HANDED_OVER, &()).is_some()
+    context.is_rule_active(Rule::Association) && context.get(&HANDED_OVER, &()).is_some()
 }
 
 /// Pays a fee or a spread in POINT. Once WMALL is listed, the payment is network income, and counts
@@ -123,7 +123,8 @@ pub(crate) fn pay_income(
     merchant: Option<AccountId>,
     units: u64,
 ) -> Outcome {
-    if units == 0 || !context.is_active(Rule::Dividends) || context.get(&LISTED, &()).is_none() {
+    if units == 0 || !context.is_rule_active(Rule::Dividends) || context.get(&LISTED, &()).is_none()
+    {
         return pay_fee(context, from, units);
     }
 
@@ -134,7 +135,7 @@ pub(crate) fn pay_income(
     })
 }
 
-pub(crate) fn wmall_amount_part(units: &u64) -> Part {
+pub(crate) fn describe_wmall_amount(units: &u64) -> Part {
     Part::Quantity {
         units: *units,
         decimals: WMALL_DECIMALS,

@@ -28,7 +28,7 @@ pub(crate) fn pay_fee(context: &mut Context<'_, '_>, from: &AccountId, units: u6
     Ok(())
 }
 
-pub(crate) fn point_amount_part(units: &u64) -> Part {
+pub(crate) fn describe_point_amount(units: &u64) -> Part {
     Part::Quantity {
         units: *units,
         decimals: POINT_DECIMALS,

@@ -9,7 +9,7 @@ pub use super::units::Units;
 use crate::bills::Refund;
 use crate::modules::prelude::*;
 
-pub(super) const NAME: &str = "mall";
+pub(super) const MODULE_NAME: &str = "mall";
 
 /// A variant as its merchant lists it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -331,7 +331,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(MALL_MODULE, self)
+        encode_action_body(MALL_MODULE, self)
     }
 }
 
@@ -349,7 +349,7 @@ pub enum Event {
 impl Event {
     /// Returns the order that a receipt concerns, with its new state.
     pub fn order_in(receipt: &Receipt) -> Option<(u64, OrderState)> {
-        events_in(MALL_MODULE, receipt)
+        module_events_in_receipt(MALL_MODULE, receipt)
             .last()
             .map(|Self::Order { order, state }| (order, state))
     }

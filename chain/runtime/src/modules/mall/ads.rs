@@ -8,12 +8,12 @@ use super::error::Error;
 use super::parameters::{AD_INCOME, AD_PERIOD, AD_PLACES, MIN_BID};
 use super::rules::{MAX_CODE, period_end};
 use super::state::PRODUCT_IDS_BY_CODE;
-use super::words::{normalise_keyword, term_hash, word_term, words};
+use super::words::{normalise_keyword, normalised_words, search_key_for_word, term_hash};
 use super::{catalogue, shops};
 use crate::growth::{self, Heading};
 use crate::members::{self, Member};
 use crate::modules::prelude::*;
-use crate::wmall::{BIDS_ACCOUNT, listed_wmall, treasury, wmall_amount_part};
+use crate::wmall::{BIDS_ACCOUNT, describe_wmall_amount, listed_wmall, treasury};
 
 /// The advertising auctions that take bids or whose advertisements are showing, keyed by a hash of
 /// their target and their start time.
@@ -86,7 +86,9 @@ pub(super) fn normalise_target(target: &Target, protocol: u16) -> Option<Target>
     let word = if Rule::SearchOutsideState.is_active(protocol) {
         normalise_keyword(text)
     } else {
-        <[String; 1]>::try_from(words(text)).ok().map(|[word]| word)
+        <[String; 1]>::try_from(normalised_words(text))
+            .ok()
+            .map(|[word]| word)
     };
     word.filter(|_| is_valid_text(text, MAX_CODE))
         .map(Target::Keyword)
@@ -96,7 +98,7 @@ pub(super) fn normalise_target(target: &Target, protocol: u16) -> Option<Target>
 /// [`normalise_target`].
 fn auction_key(target: &Target, from_ms: u64) -> u128 {
     let term = if let Target::Keyword(word) = target {
-        word_term(word)
+        search_key_for_word(word)
     } else {
         term_hash("banner", b"")
     };
@@ -105,7 +107,7 @@ fn auction_key(target: &Target, from_ms: u64) -> u128 {
 
 /// Returns the position of a member's bid in `AUCTIONS_BY_BIDDER`. The start is shortened to seconds, which is
 /// unambiguous because two auctions of a target start at least ten seconds apart.
-fn bidding_key(member: u32, auction: u128) -> Position {
+fn bidder_index_key(member: u32, auction: u128) -> Position {
     position_in_group(
         member,
         auction >> 64 << 32 | u128::from((auction as u64 / 1000) as u32),
@@ -114,7 +116,7 @@ fn bidding_key(member: u32, auction: u128) -> Position {
 
 fn refund_bid(context: &mut Context<'_, '_>, bid: &Bid, units: u64) -> Outcome {
     let pot = context.pot(BIDS_ACCOUNT);
-    pay(context, &pot, &bid.payer, listed_wmall(context)?, units)?;
+    transfer_if_nonzero(context, &pot, &bid.payer, listed_wmall(context)?, units)?;
     growth::add_to_monthly_statements(context, [(bid.merchant, Heading::BidsReturned, units)])
 }
 
@@ -122,7 +124,7 @@ fn refund_bid(context: &mut Context<'_, '_>, bid: &Bid, units: u64) -> Outcome {
 fn release_bid(context: &mut Context<'_, '_>, at: u128, auction: &Auction, bid: &Bid) -> Outcome {
     context.delete(
         &AUCTIONS_BY_BIDDER,
-        &bidding_key(members::require_member(context, &bid.merchant)?.id, at),
+        &bidder_index_key(members::require_member(context, &bid.merchant)?.id, at),
     );
     refund_bid(context, bid, auction.escrowed_amount(bid))
 }
@@ -185,7 +187,7 @@ pub(super) fn place_bid(
     let lowest = to_beat.map_or(auction.min_bid, |bid| bid.units.saturating_add(1));
     if units < lowest {
         return Err(Error::LowBid {
-            minimum: wmall_amount_part(&lowest),
+            minimum: describe_wmall_amount(&lowest),
         }
         .into());
     }
@@ -206,9 +208,9 @@ pub(super) fn place_bid(
         .try_for_each(|bid| release_bid(context, at, &auction, bid))?;
 
     let pot = context.pot(BIDS_ACCOUNT);
-    pay(context, &payer, &pot, wmall, units)?;
+    transfer_if_nonzero(context, &payer, &pot, wmall, units)?;
     growth::add_to_monthly_statements(context, [(account, Heading::BidsPlaced, units)])?;
-    context.put(&AUCTIONS_BY_BIDDER, &bidding_key(merchant.id, at), &at);
+    context.put(&AUCTIONS_BY_BIDDER, &bidder_index_key(merchant.id, at), &at);
     context.put(&AD_AUCTIONS, &Position(at), &auction);
     Ok(())
 }
@@ -227,7 +229,7 @@ pub(super) fn decide_or_end_auction(context: &mut Context<'_, '_>, at: u128) -> 
             .try_for_each(|bid| release_bid(context, at, &auction, bid));
     }
 
-    if context.is_active(Rule::Freezes) {
+    if context.is_rule_active(Rule::Freezes) {
         let is_frozen =
             |bid: &mut Bid| context.is_suspended(&bid.merchant) || context.is_suspended(&bid.payer);
         for bid in Vec::from_iter(auction.bids.extract_if(.., is_frozen)) {
@@ -256,7 +258,7 @@ pub(super) fn decide_or_end_auction(context: &mut Context<'_, '_>, at: u128) -> 
         refund_bid(context, bid, bid.units.saturating_sub(price))?;
         let pot = context.pot(BIDS_ACCOUNT);
         let income = if auction.is_income { price } else { 0 };
-        pay(context, &pot, &treasury(), listed_wmall(context)?, income)?;
+        transfer_if_nonzero(context, &pot, &treasury(), listed_wmall(context)?, income)?;
         growth::add_to_monthly_statements(
             context,
             [(bid.merchant, Heading::AdvertisingPaid, income)],
@@ -279,13 +281,13 @@ pub(super) fn auctions_of_target(
         state,
         &AD_AUCTIONS,
         auction_key(target, 0)..=auction_key(target, u64::MAX),
-        PAGE,
+        MAX_ITEMS_PER_QUERY_PAGE,
     )
 }
 
 /// Returns the winning bids whose advertisements are now showing for `target`, which must already
 /// be normalised with [`normalise_target`].
-pub(super) fn winners(state: Reader<'_>, target: &Target) -> Result<Vec<Bid>, StateError> {
+pub(super) fn winning_bids(state: Reader<'_>, target: &Target) -> Result<Vec<Bid>, StateError> {
     let running = auctions_of_target(state, target)?
         .into_iter()
         .rfind(|auction| auction.is_decided);
@@ -299,8 +301,8 @@ pub(super) fn auctions_of_member(
     let all = read_page(
         state,
         &AUCTIONS_BY_BIDDER,
-        group_range_from(member, 0),
-        PAGE,
+        key_range_of_group(member, 0),
+        MAX_ITEMS_PER_QUERY_PAGE,
     )?;
     all.into_iter()
         .filter_map(|at| state.get(&AD_AUCTIONS, &Position(at)).transpose())

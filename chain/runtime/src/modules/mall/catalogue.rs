@@ -9,16 +9,16 @@ use super::rules::{
     MAX_ATTRIBUTES, MAX_CODE, MAX_IMAGES, MAX_LISTINGS, MAX_RETURN_DAYS, MAX_TITLE, MAX_VARIANTS,
 };
 use super::state::{
-    Attribute, CATALOGUES, Details, ITEMS, LAST_PRODUCT, PRODUCT_IDS_BY_CODE, PRODUCTS, Product,
-    Ratings, Stock, StoredVariant, listed_item,
+    Attribute, CATALOGUES, Details, LAST_PRODUCT_ID, PRODUCT_IDS_BY_CODE, PRODUCT_VARIANTS,
+    PRODUCTS, Product, Ratings, Stock, StoredVariant, load_listed_variant,
 };
-use super::words::{category_term, words};
+use super::words::{normalised_words, search_key_for_category};
 use super::{index, shops};
 use crate::members::Member;
 use crate::modules::prelude::*;
 use crate::point::MAX_AMOUNT;
 
-const VARIANTS_RULE: &str = "a product has 1 to 32 variants, each with its own SKU";
+const INVALID_VARIANTS_MESSAGE: &str = "a product has 1 to 32 variants, each with its own SKU";
 
 fn check_rules<const N: usize>(rules: [(bool, &'static str); N]) -> Result<(), &'static str> {
     rules
@@ -86,7 +86,7 @@ impl Listing {
                 "a product's name has 1 to 128 bytes, on one line",
             ),
             (
-                is_valid_text(category, MAX_CODE) && !words(category).is_empty(),
+                is_valid_text(category, MAX_CODE) && !normalised_words(category).is_empty(),
                 "a category has a word, and at most 32 bytes",
             ),
             (
@@ -100,7 +100,7 @@ impl Listing {
             (images.len() <= MAX_IMAGES, "a product has at most 4 images"),
             (
                 (1..=MAX_VARIANTS).contains(&count) && skus.len() == count,
-                VARIANTS_RULE,
+                INVALID_VARIANTS_MESSAGE,
             ),
         ])
     }
@@ -118,12 +118,12 @@ fn new_product(
     details: Details,
 ) -> Outcome<Product> {
     let id = context
-        .get(&LAST_PRODUCT, &())
+        .get(&LAST_PRODUCT_ID, &())
         .unwrap_or(0)
         .checked_add(1)
         .ok_or(Code::Overflow)?;
 
-    context.put(&LAST_PRODUCT, &(), &id);
+    context.put(&LAST_PRODUCT_ID, &(), &id);
     context.put(
         &PRODUCT_IDS_BY_CODE,
         &(merchant.account, details.code.clone()),
@@ -154,7 +154,7 @@ fn list_product(
         )
     })?;
 
-    let category = category_term(&details.category);
+    let category = search_key_for_category(&details.category);
     let return_days = details.return_days;
     let mut product = match context.get(
         &PRODUCT_IDS_BY_CODE,
@@ -178,9 +178,9 @@ fn list_product(
         let item = StoredVariant {
             category,
             return_days,
-            ..listed_item(context, &key)?
+            ..load_listed_variant(context, &key)?
         };
-        context.put(&ITEMS, &key, &item);
+        context.put(&PRODUCT_VARIANTS, &key, &item);
     }
 
     for Variant {
@@ -192,7 +192,7 @@ fn list_product(
     } in variants
     {
         let key = (merchant.account, sku);
-        let existing = context.get(&ITEMS, &key);
+        let existing = context.get(&PRODUCT_VARIANTS, &key);
         match &existing {
             Some(StoredVariant {
                 is_listed: true,
@@ -240,10 +240,14 @@ fn list_product(
             category,
             stock,
         };
-        context.put(&ITEMS, &key, &item);
+        context.put(&PRODUCT_VARIANTS, &key, &item);
     }
 
-    require(context, product.skus.len() <= MAX_VARIANTS, VARIANTS_RULE)?;
+    require(
+        context,
+        product.skus.len() <= MAX_VARIANTS,
+        INVALID_VARIANTS_MESSAGE,
+    )?;
     index::save_product(context, &product);
     Ok(())
 }
@@ -272,7 +276,7 @@ pub(super) fn list_products(
     Ok(())
 }
 
-pub(super) fn delist(
+pub(super) fn delist_variants(
     context: &mut Context<'_, '_>,
     merchant: AccountId,
     skus: Vec<String>,
@@ -289,11 +293,11 @@ pub(super) fn delist(
     {
         let item = StoredVariant {
             is_listed: false,
-            ..listed_item(context, &key)?
+            ..load_listed_variant(context, &key)?
         };
         let mut product = load_product(context, item.product)?;
         product.skus.retain(|sku| *sku != key.1);
-        context.put(&ITEMS, &key, &item);
+        context.put(&PRODUCT_VARIANTS, &key, &item);
         index::save_product(context, &product);
     }
     Ok(())

@@ -4,7 +4,7 @@
 use super::error::Error;
 use super::order::{Line, Order};
 use super::policy::{DeliveryMethod, POLICIES};
-use super::promotions::{self, IssuedCoupon, Pricing, not_for_sale};
+use super::promotions::{self, IssuedCoupon, Pricing, not_for_sale_error};
 use crate::members::MEMBERS;
 use crate::modules::prelude::*;
 
@@ -141,16 +141,23 @@ impl Cart {
         merchant: AccountId,
         lines: impl IntoIterator<Item = (String, u32)>,
         choices: Choices,
-    ) -> Read<Self> {
+    ) -> StateReadResult<Self> {
         let shop = state
             .entry(&MEMBERS, &merchant)?
             .map_or(0, |member| member.id);
         let line = |(sku, quantity): (String, u32)| {
-            Ok((sku.clone(), quantity, Pricing::of(state, &(merchant, sku))?))
+            Ok((
+                sku.clone(),
+                quantity,
+                Pricing::load_for_variant(state, &(merchant, sku))?,
+            ))
         };
 
         Ok(Self {
-            lines: lines.into_iter().map(line).collect::<Read<_>>()?,
+            lines: lines
+                .into_iter()
+                .map(line)
+                .collect::<StateReadResult<_>>()?,
             methods: state
                 .entry(&POLICIES, &merchant)?
                 .unwrap_or_default()
@@ -165,7 +172,7 @@ impl Cart {
         let mut charges = Charges::default();
         let mut pricings = Vec::new();
         for (sku, quantity, pricing) in &self.lines {
-            let pricing = pricing.ok_or_else(|| not_for_sale(sku))?;
+            let pricing = pricing.ok_or_else(|| not_for_sale_error(sku))?;
             let value = pricing
                 .price_at(at_ms)
                 .checked_mul((*quantity).into())

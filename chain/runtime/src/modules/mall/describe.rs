@@ -4,8 +4,8 @@ use super::action::{Act, Conversion, Movement, Purchase, Step, StockChange, Targ
 use super::policy::{DeliveryMethod, Policy, Verification};
 use super::promotions::{Coupon, Markdown, SalePrice};
 use crate::modules::prelude::*;
-use crate::point::point_amount_part;
-use crate::wmall::wmall_amount_part;
+use crate::point::describe_point_amount;
+use crate::wmall::describe_wmall_amount;
 
 fn truncated_list(items: impl ExactSizeIterator<Item: Into<Part>>) -> Part {
     const MAX_ITEMS_SHOWN: usize = 5;
@@ -57,8 +57,8 @@ fn describe_step(order: u64, step: &Step) -> Description {
         } => say!(
             "[Close|Closed] order {order} with a refund of {refund} and a penalty of {penalty}",
             order,
-            refund = point_amount_part(refund),
-            penalty = point_amount_part(penalty)
+            refund = describe_point_amount(refund),
+            penalty = describe_point_amount(penalty)
         ),
         Step::Close => say!("[Release|Released] the payment of order {order}", order),
         Step::Rate { sku, stars } => {
@@ -80,15 +80,15 @@ fn describe_purchase(purchase: &Purchase) -> Description {
                        units,
                        limit,
                    }: &Conversion| {
-        let amount = points_of(merchant, units);
+        let amount = describe_merchant_points(merchant, units);
         message!(
             "converting {amount} to at least {limit}",
             amount,
-            limit = point_amount_part(limit)
+            limit = describe_point_amount(limit)
         )
         .into()
     };
-    let price = [point_amount_part(&purchase.max_total)]
+    let price = [describe_point_amount(&purchase.max_total)]
         .into_iter()
         .chain(purchase.convert.iter().map(convert));
 
@@ -127,7 +127,7 @@ fn describe_movement(location: Part, movement: &Movement, goods: Part) -> Descri
 
 fn describe_policy(policy: &Policy) -> Description {
     let method = |DeliveryMethod { name, fee, .. }: &DeliveryMethod| {
-        message!("{name} for {fee}", name, fee = point_amount_part(fee))
+        message!("{name} for {fee}", name, fee = describe_point_amount(fee))
     };
 
     let mut description = say!("Set the shop's policy");
@@ -149,7 +149,7 @@ fn describe_policy(policy: &Policy) -> Description {
     description
 }
 
-fn describe_start(from_ms: u64) -> Part {
+fn describe_start_time(from_ms: u64) -> Part {
     if from_ms == 0 {
         message!("now").into()
     } else {
@@ -169,8 +169,8 @@ fn describe_markdown(Markdown { sku, sale }: &Markdown) -> Message {
     message!(
         "{sku} to {price} from {from} until {until}",
         sku,
-        price = point_amount_part(&price),
-        from = describe_start(from_ms),
+        price = describe_point_amount(&price),
+        from = describe_start_time(from_ms),
         until = Time(until_ms)
     )
 }
@@ -180,12 +180,12 @@ fn describe_coupon(coupon: &Coupon) -> Description {
         "[Issue|Issued] the coupon {code} for {discount} off, from {from} until {until}",
         code = &coupon.code,
         discount = coupon.discount,
-        from = describe_start(coupon.from_ms),
+        from = describe_start_time(coupon.from_ms),
         until = Time(coupon.until_ms)
     );
     description.notes.extend(
         [
-            (coupon.min_total > 0).then(|| ("minimum", point_amount_part(&coupon.min_total))),
+            (coupon.min_total > 0).then(|| ("minimum", describe_point_amount(&coupon.min_total))),
             coupon.max_uses.map(|uses| ("maximum_uses", uses.into())),
             coupon.per_buyer.map(|uses| ("uses_per_buyer", uses.into())),
         ]
@@ -285,7 +285,7 @@ impl Action for Act {
                 let prices = Part::list(
                     [prices.market, prices.category, prices.product]
                         .iter()
-                        .map(point_amount_part),
+                        .map(describe_point_amount),
                 );
                 say!(
                     "[Offer|Offered] reports by market, category and product for {prices}",
@@ -308,12 +308,12 @@ impl Action for Act {
                 "[Buy|Bought] a report by {detail} from {provider} for at most {limit}",
                 detail = Part::from_variant_name(detail),
                 provider,
-                limit = point_amount_part(limit)
+                limit = describe_point_amount(limit)
             )
             .note("account", member),
             Self::Update { order, step } => describe_step(*order, step),
             Self::Refund { order, refund } => {
-                refund.describe(message!("order {order}", order), point_amount_part)
+                refund.describe(message!("order {order}", order), describe_point_amount)
             }
             Self::RefundBill { bill, refund } => {
                 let what = message!("the bill {bill}", bill = &bill.reference);
@@ -337,7 +337,7 @@ impl Action for Act {
                 };
                 say!(
                     "Bid {amount} to advertise {product} with {place}",
-                    amount = wmall_amount_part(units),
+                    amount = describe_wmall_amount(units),
                     product,
                     place
                 )
@@ -347,7 +347,7 @@ impl Action for Act {
                 merchant, limit, ..
             } => say!(
                 "[Buy|Bought] a market report for at most {limit}",
-                limit = point_amount_part(limit)
+                limit = describe_point_amount(limit)
             )
             .note("shop", merchant),
         }

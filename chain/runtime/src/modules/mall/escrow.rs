@@ -4,15 +4,16 @@
 //! therefore fail or exceed the work limit, whatever the merchant has done since the order was placed. Only
 //! `Fault::Suspended` is safe, because the ledger then postpones the action.
 
-use super::action::{Due, Event, NAME};
+use super::action::{Due, Event, MODULE_NAME};
 use super::charges::Charges;
 use super::error::Error;
 use super::inventory::StockBin;
 use super::order::{
     CLOSED_ORDERS, Change, DISPUTED_ORDERS, LINES, Line, OPEN_ORDERS, ORDER_HANDLING, ORDERS,
-    Order, OrderHandling, OrderState, Payout, QUANTITY_BOUGHT, sale_position, shop_order_position,
+    Order, OrderHandling, OrderState, Payout, QUANTITY_BOUGHT, closed_order_index_key,
+    shop_order_index_key,
 };
-use super::state::{ITEMS, Stock};
+use super::state::{PRODUCT_VARIANTS, Stock};
 use super::{promotions, providers, reports, trust};
 use crate::growth::{self, Heading};
 use crate::members::{self, Member};
@@ -36,7 +37,7 @@ pub(super) struct OrderEditor<'c, 'a, 'b> {
 }
 
 /// Moves `units` items from one stock counter to another, such as from `available` to `reserved`.
-pub(super) fn move_units(from: &mut u64, to: &mut u64, units: u32) {
+pub(super) fn move_between_stock_counters(from: &mut u64, to: &mut u64, units: u32) {
     *from = from.saturating_sub(units.into());
     *to = to.saturating_add(units.into());
 }
@@ -50,7 +51,7 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
         let at = Position(id.into());
         let order = context.get(&ORDERS, &at);
         // The lines can be large, so from protocol 4 on they are read only after the authorisation.
-        let early_lines = if !context.is_active(Rule::LateOrderLines) {
+        let early_lines = if !context.is_rule_active(Rule::LateOrderLines) {
             context.get(&LINES, &at)
         } else {
             None
@@ -60,7 +61,7 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
 
         let mut charges = Charges::plain(&order);
         let mut handling = OrderHandling::default();
-        if context.is_active(Rule::ShopPolicies) {
+        if context.is_rule_active(Rule::ShopPolicies) {
             charges = trust::ensure_order_recorded(context, merchant.id, &order);
             handling = context.get(&ORDER_HANDLING, &at).unwrap_or_default();
         }
@@ -89,7 +90,7 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
     /// Whether a party is frozen, which suspends the order's deadline.
     pub(super) fn is_paused(&self) -> bool {
         let parties = [self.order.buyer, self.order.merchant];
-        self.context.is_active(Rule::Freezes)
+        self.context.is_rule_active(Rule::Freezes)
             && parties.iter().any(|party| self.context.is_suspended(party))
     }
 
@@ -126,7 +127,7 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
                     .0
             }
             None => {
-                context.delete(&OPEN_ORDERS, &shop_order_position(merchant.id, order.id));
+                context.delete(&OPEN_ORDERS, &shop_order_index_key(merchant.id, order.id));
                 super::prune::schedule_pruning(context, order.id);
             }
         }
@@ -138,13 +139,13 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
             at_ms: context.time.0,
             note,
         });
-        if deadline_ms.is_none() && context.is_active(Rule::Customers) {
+        if deadline_ms.is_none() && context.is_rule_active(Rule::Customers) {
             trust::record_finished_order(context, merchant.id, order);
         }
 
-        emit(
+        emit_event(
             context,
-            NAME,
+            MODULE_NAME,
             &Event::Order {
                 order: order.id,
                 state,
@@ -153,7 +154,7 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
     }
 
     /// Enters an open state, with the timeout that the parameter `length` sets.
-    pub(super) fn enter_with_timeout(
+    pub(super) fn enter_state_with_timeout(
         &mut self,
         state: OrderState,
         length: &ModuleParameter,
@@ -205,7 +206,7 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
                 variant,
                 location: self.handling.location(at, &self.charges.location),
             };
-            if let Some(item) = self.context.get(&ITEMS, variant) {
+            if let Some(item) = self.context.get(&PRODUCT_VARIANTS, variant) {
                 let mut stock = bin.get(self.context, &item)?;
                 change(&mut stock, units(line));
                 stock.make_up_shortage(self.context, &bin.key());
@@ -226,7 +227,7 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
 
         let escrow = self.context.pot(ESCROW_ACCOUNT);
         let point = point_asset_id(self.context)?;
-        pay(self.context, &escrow, &self.order.buyer, point, units)
+        transfer_if_nonzero(self.context, &escrow, &self.order.buyer, point, units)
     }
 
     /// Subtracts the quantity that `units` selects from what the buyer has bought of each limited
@@ -257,7 +258,7 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
     /// Finishes an order that was not shipped.
     pub(super) fn cancel_unshipped(&mut self, state: OrderState, note: String) -> Outcome {
         self.move_stock(Line::kept, |stock, units| {
-            move_units(&mut stock.reserved, &mut stock.available, units)
+            move_between_stock_counters(&mut stock.reserved, &mut stock.available, units)
         })?;
         self.restore_buyer_limits(Line::kept);
 
@@ -276,13 +277,13 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
     }
 
     /// Refunds the pending return, if there is one.
-    pub(super) fn refund_return(&mut self) -> Outcome {
-        self.refund_returning(self.pending_refund())
+    pub(super) fn refund_pending_return(&mut self) -> Outcome {
+        self.refund_and_mark_returned(self.pending_refund())
     }
 
     /// Refunds `units` of POINT to the buyer, and moves each line's `returning` quantity to
     /// `returned`.
-    pub(super) fn refund_returning(&mut self, units: u64) -> Outcome {
+    pub(super) fn refund_and_mark_returned(&mut self, units: u64) -> Outcome {
         self.restore_buyer_limits(|line| line.returning);
         self.refund(units)?;
         for line in &mut self.lines {
@@ -319,7 +320,7 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
     pub(super) fn close_and_pay_out(&mut self, note: String) -> Outcome {
         self.lines.iter_mut().for_each(|line| line.returning = 0);
         let kept = self.order.kept();
-        if kept > 0 && self.context.is_active(Rule::Freezes) {
+        if kept > 0 && self.context.is_rule_active(Rule::Freezes) {
             ensure(
                 !self.context.is_suspended(&self.order.buyer),
                 Fault::Suspended,
@@ -341,7 +342,7 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
 
         let escrow = self.context.pot(ESCROW_ACCOUNT);
         let point = point_asset_id(self.context)?;
-        pay(self.context, &escrow, &merchant, point, proceeds)?;
+        transfer_if_nonzero(self.context, &escrow, &merchant, point, proceeds)?;
 
         let (second, bps) = self.handling.second_level.unwrap_or((merchant, 0));
         let second_commission = mul_div_floor(commission, bps.into(), BPS);
@@ -352,7 +353,7 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
             ),
             (second, second_commission),
         ] {
-            pay(self.context, &escrow, &to, point, units)?;
+            transfer_if_nonzero(self.context, &escrow, &to, point, units)?;
             growth::add_to_monthly_statements(self.context, [(to, Heading::Commissions, units)])?;
         }
 
@@ -378,14 +379,24 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
         )?;
         self.context.put(
             &CLOSED_ORDERS,
-            &sale_position(self.merchant.id, self.context.time.0, id),
+            &closed_order_index_key(self.merchant.id, self.context.time.0, id),
             &id,
         );
 
         if kept > 0 {
-            reports::count_order(self.context, &self.order.buyer, &self.lines, &self.charges);
-            if self.context.is_active(Rule::DataProviders) {
-                providers::schedule_tally(self.context, &merchant, id, self.order.buyer);
+            reports::add_order_to_category_totals(
+                self.context,
+                &self.order.buyer,
+                &self.lines,
+                &self.charges,
+            );
+            if self.context.is_rule_active(Rule::DataProviders) {
+                providers::schedule_adding_order_to_report(
+                    self.context,
+                    &merchant,
+                    id,
+                    self.order.buyer,
+                );
             }
         }
 

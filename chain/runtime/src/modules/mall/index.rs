@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 
 use super::action::Due;
 use super::state::{PRODUCTS, Product};
-use super::words::{category_term, term_hash, word_term, words};
+use super::words::{normalised_words, search_key_for_category, search_key_for_word, term_hash};
 use crate::modules::prelude::*;
 
-/// The search index. Each key is a term, followed by the [`rank`] of a product.
+/// The search index. Each key is a term, followed by the [`product_sort_key`] of a product.
 const LEGACY_SEARCH_INDEX: Table<Position, ()> = Table::new(MALL_MODULE, "index");
 /// The categories that have ever had a product, by term.
 pub(super) const CATEGORIES: Table<Position, Category> = Table::new(MALL_MODULE, "categories");
@@ -19,9 +19,9 @@ pub(super) const CATEGORIES_BY_SIZE: Table<Position, u64> =
     Table::new(MALL_MODULE, "category-sizes");
 
 /// Maximum number of a product's words that are indexed.
-const MAX_WORDS: usize = 24;
+const MAX_INDEXED_WORDS_PER_PRODUCT: usize = 24;
 /// Number of entries that one scheduled action deletes.
-const DROP_BATCH_SIZE: usize = 1024;
+const INDEX_ENTRIES_PER_DELETION_BATCH: usize = 1024;
 
 /// A category of the storefront.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -35,13 +35,13 @@ pub struct Category {
 
 /// Returns the search index term under which all products of `merchant` are filed. For `None`,
 /// returns the term under which every product of the mall is filed.
-fn shop_term(merchant: Option<&AccountId>) -> u64 {
+fn search_term_for_shop(merchant: Option<&AccountId>) -> u64 {
     term_hash("shop", merchant.map_or(&[], |merchant| &merchant.0))
 }
 
 /// Returns a product's sort key: best rating first, then oldest first. The lower 32 bits are the
 /// product's id.
-pub(super) fn rank(product: &Product) -> u64 {
+pub(super) fn product_sort_key(product: &Product) -> u64 {
     500u64.saturating_sub(product.ratings.score()) << 32 | u64::from(product.id)
 }
 
@@ -56,27 +56,27 @@ fn index_keys_of(product: &Product) -> BTreeSet<u128> {
     for word in [&details.name, &details.code, &details.category]
         .into_iter()
         .chain(values)
-        .flat_map(|text| words(text))
+        .flat_map(|text| normalised_words(text))
     {
-        if terms.len() < MAX_WORDS {
-            terms.insert(word_term(&word));
+        if terms.len() < MAX_INDEXED_WORDS_PER_PRODUCT {
+            terms.insert(search_key_for_word(&word));
         }
     }
 
     terms.extend([
-        category_term(&details.category),
-        shop_term(Some(&product.merchant)),
-        shop_term(None),
+        search_key_for_category(&details.category),
+        search_term_for_shop(Some(&product.merchant)),
+        search_term_for_shop(None),
     ]);
     terms
         .into_iter()
-        .map(|term| index_key(term, rank(product)))
+        .map(|term| index_key(term, product_sort_key(product)))
         .collect()
 }
 
 /// Adds `change` to the number of products in a category.
 fn adjust_category_size(context: &mut Context<'_, '_>, name: &str, change: i32) {
-    let term = category_term(name);
+    let term = search_key_for_category(name);
     let at = Position(term.into());
     let by_size = |products: u32| Position(index_key((!products).into(), term));
 
@@ -107,7 +107,7 @@ pub(super) fn save_product(context: &mut Context<'_, '_>, product: &Product) {
 
     let [old, new] = listed.map(|product| {
         product
-            .filter(|_| !context.is_active(Rule::SearchOutsideState))
+            .filter(|_| !context.is_rule_active(Rule::SearchOutsideState))
             .map(index_keys_of)
             .unwrap_or_default()
     });
@@ -123,17 +123,24 @@ pub(super) fn save_product(context: &mut Context<'_, '_>, product: &Product) {
 }
 
 /// Deletes one batch of index entries, and schedules another batch if more may remain.
-pub(super) fn drop_batch(context: &mut Context<'_, '_>) {
-    let part = context.scan(&LEGACY_SEARCH_INDEX, 0..=u128::MAX, DROP_BATCH_SIZE);
+pub(super) fn delete_legacy_index_batch(context: &mut Context<'_, '_>) {
+    let part = context.scan(
+        &LEGACY_SEARCH_INDEX,
+        0..=u128::MAX,
+        INDEX_ENTRIES_PER_DELETION_BATCH,
+    );
     part.iter()
         .for_each(|(at, ())| context.delete(&LEGACY_SEARCH_INDEX, at));
-    if part.len() == DROP_BATCH_SIZE {
+    if part.len() == INDEX_ENTRIES_PER_DELETION_BATCH {
         context.schedule(context.time, encode(&Due::DropIndex));
     }
 }
 
 /// Whether the index has exactly the keys of these products.
-pub(super) fn is_consistent(state: Reader<'_>, products: &[Product]) -> Result<bool, StateError> {
+pub(super) fn index_matches_products(
+    state: Reader<'_>,
+    products: &[Product],
+) -> Result<bool, StateError> {
     if state.is_active(Rule::SearchOutsideState)? {
         return Ok(true);
     }

@@ -6,15 +6,15 @@ use super::charges::{CHARGES, Charges};
 use super::index;
 use super::inventory::StockBin;
 use super::order::{LINES, OPEN_ORDERS, ORDER_HANDLING, ORDERS, Order};
-use super::state::{ITEMS, PRODUCTS, Stock};
+use super::state::{PRODUCT_VARIANTS, PRODUCTS, Stock};
 
 use crate::modules::prelude::*;
 
 /// Whether the refunds are within the order's total and, if the order is finished, the rest was
 /// paid out exactly.
-fn is_settled(order: &Order) -> bool {
+fn order_amounts_add_up(order: &Order) -> bool {
     let paid = order.payout.map_or(0, |payout| {
-        sum([payout.proceeds, payout.fee, payout.commission])
+        sum_as_u128([payout.proceeds, payout.fee, payout.commission])
     });
     order.refunded <= order.total
         && (order.deadline_ms.is_some() || paid == u128::from(order.kept()))
@@ -35,7 +35,7 @@ pub(super) fn first_violation(state: Reader<'_>) -> Result<Option<String>, State
     for order in iter_values(state, &ORDERS, 0..=u128::MAX) {
         let order = &order?;
         open = open.saturating_add(order.deadline_ms.is_some().into());
-        are_settled &= is_settled(order);
+        are_settled &= order_amounts_add_up(order);
         if !order.awaits_shipping() {
             continue;
         }
@@ -73,7 +73,7 @@ pub(super) fn first_violation(state: Reader<'_>) -> Result<Option<String>, State
             location: &location,
         };
         let stock = state
-            .get(&ITEMS, &key)?
+            .get(&PRODUCT_VARIANTS, &key)?
             .map(|item| bin.get(&state, &item))
             .transpose()?;
         let Stock {
@@ -82,7 +82,7 @@ pub(super) fn first_violation(state: Reader<'_>) -> Result<Option<String>, State
             reserved,
             sold,
         } = stock.unwrap_or_default();
-        if sum([available, reserved, sold]) != received.into() || reserved != ordered {
+        if sum_as_u128([available, reserved, sold]) != received.into() || reserved != ordered {
             return Ok(Some(format!("the stock of {:?} does not add up", key.1)));
         }
     }
@@ -97,7 +97,7 @@ pub(super) fn first_violation(state: Reader<'_>) -> Result<Option<String>, State
             "the index of open orders differs from the orders",
         ),
         (
-            index::is_consistent(state, &products)?,
+            index::index_matches_products(state, &products)?,
             "the search index differs from the products",
         ),
     ];

@@ -6,20 +6,20 @@ use super::error::Error;
 use super::policy::Policy;
 use super::promotions::check_batch_size;
 use super::rules::PAGE_SIZE;
-use super::state::{ITEMS, Stock, StoredVariant, listed_item};
+use super::state::{PRODUCT_VARIANTS, Stock, StoredVariant, load_listed_variant};
 use crate::members::Member;
 use crate::modules::prelude::*;
 
 /// The stock at named locations; see [`StockBin::key`].
-const LOCAL_STOCK: Table<(AccountId, String), Stock> = Table::new(MALL_MODULE, "local-stock");
+const STOCK_BY_LOCATION: Table<(AccountId, String), Stock> = Table::new(MALL_MODULE, "local-stock");
 /// The named locations that have ever had a shop's stock. That stock stays visible after a location is removed.
 const USED_LOCATIONS: Table<AccountId, Vec<String>> = Table::new(MALL_MODULE, "used-locations");
 const MAX_USED_LOCATIONS: usize = 64;
 /// Each shop's log of stock changes, newest first.
 const STOCK_RECORDS: Table<Position, StockRecord> = Table::new(MALL_MODULE, "stock-records");
-const LAST_RECORD: Table<u32, u64> = Table::new(MALL_MODULE, "last-stock-record");
+const LAST_STOCK_RECORD_NUMBER: Table<u32, u64> = Table::new(MALL_MODULE, "last-stock-record");
 /// Number of a shop's records that stay in the state.
-const RETAINED_RECORDS: u64 = 1024;
+const MAX_STOCK_RECORDS_PER_SHOP: u64 = 1024;
 
 /// The stock of one variant at one location.
 pub(super) struct StockBin<'a> {
@@ -42,25 +42,31 @@ impl StockBin<'_> {
         )
     }
 
-    pub(super) fn get(&self, state: &impl StateSource, item: &StoredVariant) -> Read<Stock> {
+    pub(super) fn get(
+        &self,
+        state: &impl StateSource,
+        item: &StoredVariant,
+    ) -> StateReadResult<Stock> {
         Ok(if self.location.is_empty() {
             item.stock
         } else {
-            state.entry(&LOCAL_STOCK, &self.key())?.unwrap_or_default()
+            state
+                .entry(&STOCK_BY_LOCATION, &self.key())?
+                .unwrap_or_default()
         })
     }
 
     pub(super) fn put(&self, context: &mut Context<'_, '_>, item: &StoredVariant, stock: Stock) {
         match self.location {
             "" => context.put(
-                &ITEMS,
+                &PRODUCT_VARIANTS,
                 self.variant,
                 &StoredVariant {
                     stock,
                     ..item.clone()
                 },
             ),
-            _ => context.put(&LOCAL_STOCK, &self.key(), &stock),
+            _ => context.put(&STOCK_BY_LOCATION, &self.key(), &stock),
         }
     }
 
@@ -70,7 +76,7 @@ impl StockBin<'_> {
         context: &mut Context<'_, '_>,
         change: StockChange,
     ) -> Outcome<u64> {
-        let item = listed_item(context, self.variant)?;
+        let item = load_listed_variant(context, self.variant)?;
         let before = self.get(context, &item)?;
         let available = before.available;
 
@@ -136,7 +142,7 @@ fn register_location(
     if location.is_empty() {
         return Ok(());
     }
-    Policy::of(context, merchant).check_location(location)?;
+    Policy::load_for_merchant(context, merchant).check_location(location)?;
 
     let mut used = context.get(&USED_LOCATIONS, merchant).unwrap_or_default();
     if !used.contains(location) {
@@ -151,7 +157,7 @@ fn register_location(
     Ok(())
 }
 
-fn record_position(shop: u32, number: u64) -> Position {
+fn stock_record_key(shop: u32, number: u64) -> Position {
     position_in_group(shop, (!number).into())
 }
 
@@ -175,19 +181,19 @@ impl StockRecord {
 
     /// Numbers and stores the record unless it is empty, and prunes the record that is now too old.
     pub(super) fn save(mut self, context: &mut Context<'_, '_>, shop: u32) {
-        if !context.is_active(Rule::StockRecords) || self.lines.is_empty() {
+        if !context.is_rule_active(Rule::StockRecords) || self.lines.is_empty() {
             return;
         }
 
         self.number = context
-            .get(&LAST_RECORD, &shop)
+            .get(&LAST_STOCK_RECORD_NUMBER, &shop)
             .unwrap_or(0)
             .saturating_add(1);
-        context.put(&LAST_RECORD, &shop, &self.number);
-        context.put(&STOCK_RECORDS, &record_position(shop, self.number), &self);
+        context.put(&LAST_STOCK_RECORD_NUMBER, &shop, &self.number);
+        context.put(&STOCK_RECORDS, &stock_record_key(shop, self.number), &self);
         context.delete(
             &STOCK_RECORDS,
-            &record_position(shop, self.number.saturating_sub(RETAINED_RECORDS)),
+            &stock_record_key(shop, self.number.saturating_sub(MAX_STOCK_RECORDS_PER_SHOP)),
         );
     }
 
@@ -252,11 +258,15 @@ impl StockRecord {
     }
 }
 
-pub(super) fn records(state: Reader<'_>, shop: u32, before: Option<u64>) -> Read<Vec<StockRecord>> {
+pub(super) fn read_stock_records_page(
+    state: Reader<'_>,
+    shop: u32,
+    before: Option<u64>,
+) -> StateReadResult<Vec<StockRecord>> {
     read_page(
         state,
         &STOCK_RECORDS,
-        group_range_from(shop, before.map_or(0, |number| !number.saturating_sub(1))),
+        key_range_of_group(shop, before.map_or(0, |number| !number.saturating_sub(1))),
         PAGE_SIZE,
     )
 }
@@ -279,11 +289,15 @@ pub(super) fn stock_levels(
     state: Reader<'_>,
     merchant: AccountId,
     skus: Vec<String>,
-) -> Read<Vec<LocalStock>> {
+) -> StateReadResult<Vec<LocalStock>> {
     let locations = state.get(&USED_LOCATIONS, &merchant)?.unwrap_or_default();
     let mut all = Vec::new();
-    for variant in skus.into_iter().take(PAGE).map(|sku| (merchant, sku)) {
-        let Some(item) = state.get(&ITEMS, &variant)? else {
+    for variant in skus
+        .into_iter()
+        .take(MAX_ITEMS_PER_QUERY_PAGE)
+        .map(|sku| (merchant, sku))
+    {
+        let Some(item) = state.get(&PRODUCT_VARIANTS, &variant)? else {
             continue;
         };
 

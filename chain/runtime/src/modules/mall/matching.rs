@@ -10,13 +10,13 @@ use unicode_normalization::UnicodeNormalization;
 
 use super::rules::MAX_CODE;
 use super::state::{PRODUCTS, Product};
-use super::words::{category_term, words};
+use super::words::{normalised_words, search_key_for_category};
 use crate::modules::prelude::*;
 
 /// Maximum length of a search in characters.
 pub(super) const MAX_QUERY_CHARS: usize = 256;
 /// Maximum number of words or Chinese characters that count in a search.
-const MAX_WORDS: usize = 16;
+const MAX_QUERY_WORDS: usize = 16;
 /// The term that every product has. It cannot collide with a word, because no word contains `§`.
 const MATCH_ALL_TERM: &str = "§";
 
@@ -36,7 +36,7 @@ pub trait SearchIndex {
 
 /// Reads every product, for callers without an index.
 impl SearchIndex for Reader<'_> {
-    fn find(&self, clauses: &[Clause], from: u64, max: usize) -> Read<Vec<u64>> {
+    fn find(&self, clauses: &[Clause], from: u64, max: usize) -> StateReadResult<Vec<u64>> {
         let matches = |product: &&Product| {
             let terms = product.search_terms();
             clauses
@@ -60,15 +60,15 @@ fn split_into_word_runs(text: &str) -> Vec<Vec<String>> {
     let folded = String::from_iter(text.nfkc().flat_map(char::to_lowercase));
     folded
         .split(super::words::ends_word)
-        .map(words)
+        .map(normalised_words)
         .filter(|run| !run.is_empty())
         .collect()
 }
 
-/// Like `split_into_word_runs`, but truncated to `MAX_QUERY_CHARS` characters and `MAX_WORDS` words.
+/// Like `split_into_word_runs`, but truncated to `MAX_QUERY_CHARS` characters and `MAX_QUERY_WORDS` words.
 fn query_word_runs(text: &str) -> Vec<Vec<String>> {
     let mut all = split_into_word_runs(&String::from_iter(text.chars().take(MAX_QUERY_CHARS)));
-    let mut left = MAX_WORDS;
+    let mut left = MAX_QUERY_WORDS;
     for run in &mut all {
         run.truncate(left);
         left = left.saturating_sub(run.len());
@@ -82,7 +82,7 @@ fn cjk_bigrams(run: &[String]) -> impl Iterator<Item = Vec<String>> {
         .map(|characters| characters.windows(2).map(<[String]>::concat).collect())
 }
 
-fn filter_terms(
+fn category_and_shop_search_terms(
     category: Option<u64>,
     merchant: Option<AccountId>,
 ) -> impl Iterator<Item = String> {
@@ -95,7 +95,7 @@ fn filter_terms(
 impl Product {
     /// Returns the product's place in search results, lowest first. The lower 32 bits are its id.
     pub fn search_rank(&self) -> u64 {
-        super::index::rank(self)
+        super::index::product_sort_key(self)
     }
 
     /// Returns the terms by which a search finds the product. A delisted product has none.
@@ -106,8 +106,8 @@ impl Product {
         }
 
         let mut terms = BTreeSet::from([MATCH_ALL_TERM.into()]);
-        terms.extend(filter_terms(
-            Some(category_term(&details.category)),
+        terms.extend(category_and_shop_search_terms(
+            Some(search_key_for_category(&details.category)),
             Some(self.merchant),
         ));
 
@@ -130,7 +130,8 @@ pub(super) fn query_clauses(
     category: Option<u64>,
     merchant: Option<AccountId>,
 ) -> Vec<Clause> {
-    let mut all = Vec::from_iter(filter_terms(category, merchant).map(|term| vec![term]));
+    let mut all =
+        Vec::from_iter(category_and_shop_search_terms(category, merchant).map(|term| vec![term]));
     for run in query_word_runs(text) {
         for pairs in cjk_bigrams(&run) {
             all.extend(
@@ -152,9 +153,9 @@ pub(super) fn query_clauses(
 /// Returns the keywords that a search contains.
 pub(super) fn keywords(text: &str) -> BTreeSet<String> {
     let mut all = BTreeSet::from_iter(
-        words(&String::from_iter(text.chars().take(MAX_QUERY_CHARS)))
+        normalised_words(&String::from_iter(text.chars().take(MAX_QUERY_CHARS)))
             .into_iter()
-            .take(MAX_WORDS),
+            .take(MAX_QUERY_WORDS),
     );
     for run in query_word_runs(text) {
         all.extend(

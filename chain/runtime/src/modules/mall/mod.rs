@@ -68,12 +68,12 @@ pub use self::storefront::{Offer, OfferedVariant, Results, Search, score};
 pub use self::trust::{Conduct, CreditRating, ShopCustomer};
 use crate::members::{Member, Right, authorize_merchant_or_staff};
 use crate::modules::prelude::*;
-use crate::payments::once_per_reference;
+use crate::payments::run_once_per_reference;
 
 /// Returns a merchant that has a shop, if the sender may change its prices.
 fn authorize_shop_change(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Member> {
     let member = authorize_merchant_or_staff(context, merchant, Right::Finance)?;
-    shops::load(context, merchant).map(|_| member)
+    shops::load_shop(context, merchant).map(|_| member)
 }
 
 /// Returns a merchant, if the sender may change its stock.
@@ -82,14 +82,18 @@ fn authorize_stock_change(context: &Context<'_, '_>, merchant: &AccountId) -> Ou
         .or_else(|_| authorize_merchant_or_staff(context, merchant, Right::Finance))
 }
 
-fn place_once(context: &mut Context<'_, '_>, purchase: Purchase, choices: Choices) -> Outcome {
+fn place_order_unless_duplicate(
+    context: &mut Context<'_, '_>,
+    purchase: Purchase,
+    choices: Choices,
+) -> Outcome {
     // Compare duplicates by merchant and order lines only. A client that retries fetches new prices
     // and encrypts the delivery address again, so the other fields can differ.
     let goods = Body {
         module: MALL_MODULE,
         payload: encode(&(purchase.merchant, &purchase.lines)),
     };
-    once_per_reference(context, &purchase.reference.clone(), &goods, |context| {
+    run_once_per_reference(context, &purchase.reference.clone(), &goods, |context| {
         place::place_order(context, purchase, choices)
     })
 }
@@ -98,7 +102,7 @@ pub(crate) struct Mall;
 
 impl Module for Mall {
     const NUMBER: u16 = MALL_MODULE;
-    const NAME: &'static str = action::NAME;
+    const NAME: &'static str = action::MODULE_NAME;
     const SINCE: u16 = 3;
     const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
@@ -114,15 +118,15 @@ impl Module for Mall {
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         match act {
-            Act::Open(terms) => shops::open(context, terms),
-            Act::Close => shops::close(context),
-            Act::Unstake => shops::unstake(context),
+            Act::Open(terms) => shops::open_shop(context, terms),
+            Act::Close => shops::close_shop(context),
+            Act::Unstake => shops::withdraw_shop_stake(context),
             Act::List { merchant, products } => catalogue::list_products(
                 context,
                 &authorize_merchant_or_staff(context, &merchant, Right::Finance)?,
                 products,
             ),
-            Act::Delist { merchant, skus } => catalogue::delist(
+            Act::Delist { merchant, skus } => catalogue::delist_variants(
                 context,
                 authorize_merchant_or_staff(context, &merchant, Right::Finance)?.account,
                 skus,
@@ -132,7 +136,7 @@ impl Module for Mall {
                 ref sku,
                 change,
                 ref reference,
-            } => once_per_reference(context, reference, &act.body(), |context| {
+            } => run_once_per_reference(context, reference, &act.body(), |context| {
                 let shop = authorize_stock_change(context, &merchant)?;
 
                 let (movement, quantity) = match change {
@@ -152,20 +156,24 @@ impl Module for Mall {
                 ref movement,
                 ref lines,
                 ref reference,
-            } => once_per_reference(context, reference, &act.body(), |context| {
+            } => run_once_per_reference(context, reference, &act.body(), |context| {
                 let shop = authorize_stock_change(context, &merchant)?;
                 StockRecord::new(context, location, movement.clone(), reference)
                     .apply(context, &shop, lines)
             }),
-            Act::Place(purchase) => place_once(context, *purchase, Choices::default()),
-            Act::Checkout { purchase, choices } => place_once(context, *purchase, choices),
+            Act::Place(purchase) => {
+                place_order_unless_duplicate(context, *purchase, Choices::default())
+            }
+            Act::Checkout { purchase, choices } => {
+                place_order_unless_duplicate(context, *purchase, choices)
+            }
             Act::SetPolicy { merchant, policy } => {
                 policy.save(context, &authorize_shop_change(context, &merchant)?.account)
             }
             Act::SetSales {
                 merchant,
                 markdowns,
-            } => promotions::set_sales(
+            } => promotions::set_sale_prices(
                 context,
                 authorize_shop_change(context, &merchant)?.account,
                 markdowns,
@@ -174,7 +182,7 @@ impl Module for Mall {
                 merchant,
                 skus,
                 is_service,
-            } => promotions::set_services(
+            } => promotions::set_variant_service_flags(
                 context,
                 authorize_shop_change(context, &merchant)?.account,
                 skus,
@@ -201,9 +209,9 @@ impl Module for Mall {
                 is_blocked,
             ),
             Act::OfferReports(prices) => providers::set_report_prices(context, prices),
-            Act::ShareSales { provider } => providers::share_sales(
+            Act::ShareSales { provider } => providers::set_shop_data_provider(
                 context,
-                shops::load(context, &context.sender)?.merchant,
+                shops::load_shop(context, &context.sender)?.merchant,
                 provider,
             ),
             Act::BuyProviderReport {
@@ -217,15 +225,15 @@ impl Module for Mall {
                 providers::buy_report(context, &buyer, &provider, until_ms, detail, limit)
             }
             Act::Refund { order, ref refund } => {
-                once_per_reference(context, &refund.reference, &act.body(), |context| {
-                    refunds::refund(context, order, refund)
+                run_once_per_reference(context, &refund.reference, &act.body(), |context| {
+                    refunds::refund_order(context, order, refund)
                 })
             }
             Act::RefundBill {
                 ref bill,
                 ref refund,
-            } => once_per_reference(context, &refund.reference, &act.body(), |context| {
-                crate::bills::refund(context, bill, refund)
+            } => run_once_per_reference(context, &refund.reference, &act.body(), |context| {
+                crate::bills::refund_bill(context, bill, refund)
             }),
             Act::SetRules { merchant, rules } => {
                 context.put(
@@ -235,7 +243,7 @@ impl Module for Mall {
                 );
                 Ok(())
             }
-            Act::Update { order, step } => steps::take_step(context, order, step),
+            Act::Update { order, step } => steps::apply_order_step(context, order, step),
             Act::Bid {
                 merchant,
                 target,
@@ -269,7 +277,7 @@ impl Module for Mall {
                 if from == 0 {
                     context.schedule(context.time, encode(&Due::DropIndex));
                 }
-                prune::migrate(context, from)
+                prune::migrate_legacy_orders_batch(context, from)
             }
             Due::Tally {
                 provider,
@@ -280,11 +288,11 @@ impl Module for Mall {
                 Ok(())
             }
             Due::DropEdition(at) => {
-                providers::drop_edition(context, at);
+                providers::delete_expired_report_batch(context, at);
                 Ok(())
             }
             Due::DropIndex => {
-                index::drop_batch(context);
+                index::delete_legacy_index_batch(context);
                 Ok(())
             }
             Due::Auction(at) => ads::decide_or_end_auction(context, at),
@@ -342,9 +350,13 @@ impl Module for Mall {
         Ok(())
     }
 
-    fn late_disputes(state: Reader<'_>, now_ms: u64) -> Read<usize> {
+    fn late_disputes(state: Reader<'_>, now_ms: u64) -> StateReadResult<usize> {
         let mut deadlines = Vec::new();
-        for (at, _) in state.scan(&order::DISPUTED_ORDERS, 0..=u128::MAX, PAGE)? {
+        for (at, _) in state.scan(
+            &order::DISPUTED_ORDERS,
+            0..=u128::MAX,
+            MAX_ITEMS_PER_QUERY_PAGE,
+        )? {
             deadlines.extend(state.get(&ORDERS, &at)?.and_then(|order| order.deadline_ms));
         }
 

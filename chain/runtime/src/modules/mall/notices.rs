@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::order::{
     CLOSED_ORDERS, MAX_INDEX_KEY_FIELD, OPEN_ORDERS, ORDERS, ORDERS_BY_BUYER, OrderState,
-    SHOP_ORDERS, purchase_position, sale_position,
+    SHOP_ORDERS, buyer_order_index_key, closed_order_index_key,
 };
 use crate::modules::prelude::*;
 
@@ -28,24 +28,39 @@ pub(super) fn order_notices_since(
     account: AccountId,
     shop: u32,
     since_ms: u64,
-) -> Read<Vec<OrderNotice>> {
+) -> StateReadResult<Vec<OrderNotice>> {
     let closed = read_page(
         state,
         &CLOSED_ORDERS,
-        sale_position(shop, since_ms, 0).0
-            ..=sale_position(shop, MAX_INDEX_KEY_FIELD, MAX_INDEX_KEY_FIELD).0,
-        64 * PAGE,
+        closed_order_index_key(shop, since_ms, 0).0
+            ..=closed_order_index_key(shop, MAX_INDEX_KEY_FIELD, MAX_INDEX_KEY_FIELD).0,
+        64 * MAX_ITEMS_PER_QUERY_PAGE,
     )?;
     let ids = [
         read_page(
             state,
             &ORDERS_BY_BUYER,
-            purchase_position(&account, MAX_INDEX_KEY_FIELD).0..=purchase_position(&account, 0).0,
-            PAGE,
+            buyer_order_index_key(&account, MAX_INDEX_KEY_FIELD).0
+                ..=buyer_order_index_key(&account, 0).0,
+            MAX_ITEMS_PER_QUERY_PAGE,
         )?,
-        read_page(state, &SHOP_ORDERS, group_range_from(shop, 0), PAGE)?,
-        closed.into_iter().rev().take(PAGE).collect(),
-        read_page(state, &OPEN_ORDERS, group_range_from(shop, 0), 16 * PAGE)?,
+        read_page(
+            state,
+            &SHOP_ORDERS,
+            key_range_of_group(shop, 0),
+            MAX_ITEMS_PER_QUERY_PAGE,
+        )?,
+        closed
+            .into_iter()
+            .rev()
+            .take(MAX_ITEMS_PER_QUERY_PAGE)
+            .collect(),
+        read_page(
+            state,
+            &OPEN_ORDERS,
+            key_range_of_group(shop, 0),
+            16 * MAX_ITEMS_PER_QUERY_PAGE,
+        )?,
     ];
 
     let mut all = Vec::new();
@@ -65,5 +80,9 @@ pub(super) fn order_notices_since(
     }
 
     all.sort_by_key(|notice| notice.at_ms);
-    Ok(all.into_iter().rev().take(PAGE).collect())
+    Ok(all
+        .into_iter()
+        .rev()
+        .take(MAX_ITEMS_PER_QUERY_PAGE)
+        .collect())
 }

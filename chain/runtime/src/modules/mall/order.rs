@@ -9,16 +9,16 @@ use crate::modules::prelude::*;
 pub const ORDERS: Table<Position, Order> = Table::new(MALL_MODULE, "orders");
 /// The lines of each order, by its number.
 pub const LINES: Table<Position, Vec<Line>> = Table::new(MALL_MODULE, "lines");
-pub(super) const LAST_ORDER: Table<(), u64> = Table::new(MALL_MODULE, "last-order");
-/// The numbers of each buyer's orders; see [`purchase_position`].
+pub(super) const LAST_ORDER_NUMBER: Table<(), u64> = Table::new(MALL_MODULE, "last-order");
+/// The numbers of each buyer's orders; see [`buyer_order_index_key`].
 pub(super) const ORDERS_BY_BUYER: Table<Position, u64> = Table::new(MALL_MODULE, "purchases");
-/// The numbers of each shop's orders; see [`shop_order_position`].
+/// The numbers of each shop's orders; see [`shop_order_index_key`].
 pub(super) const SHOP_ORDERS: Table<Position, u64> = Table::new(MALL_MODULE, "shop-orders");
 /// Like `SHOP_ORDERS`, but only the open orders.
 pub(super) const OPEN_ORDERS: Table<Position, u64> = Table::new(MALL_MODULE, "open");
 /// The numbers of the orders that wait for an arbiter, by number.
 pub(super) const DISPUTED_ORDERS: Table<Position, u64> = Table::new(MALL_MODULE, "disputed");
-/// The numbers of each shop's closed and returned orders; see [`sale_position`].
+/// The numbers of each shop's closed and returned orders; see [`closed_order_index_key`].
 pub(super) const CLOSED_ORDERS: Table<Position, u64> = Table::new(MALL_MODULE, "sales");
 /// The units of a limited variant that a buyer has ordered and kept, by merchant, SKU and buyer.
 pub(super) const QUANTITY_BOUGHT: Table<(AccountId, String, AccountId), u32> =
@@ -59,15 +59,15 @@ fn newest_first_sort_key(order: u64) -> u128 {
     MAX_INDEX_KEY_FIELD.saturating_sub(order).into()
 }
 
-pub(super) fn purchase_position(buyer: &AccountId, order: u64) -> Position {
+pub(super) fn buyer_order_index_key(buyer: &AccountId, order: u64) -> Position {
     Position(u128::from_be_bytes(buyer.prefix()) >> 48 << 48 | newest_first_sort_key(order))
 }
 
-pub(super) fn shop_order_position(member: u32, order: u64) -> Position {
+pub(super) fn shop_order_index_key(member: u32, order: u64) -> Position {
     position_in_group(member, newest_first_sort_key(order))
 }
 
-pub(super) fn sale_position(member: u32, at_ms: u64, order: u64) -> Position {
+pub(super) fn closed_order_index_key(member: u32, at_ms: u64, order: u64) -> Position {
     position_in_group(
         member,
         u128::from(at_ms.min(MAX_INDEX_KEY_FIELD)) << 48

@@ -5,24 +5,25 @@ use std::collections::BTreeMap;
 use super::action::{Conversion, Purchase, Units};
 use super::charges::{Cart, Charges, Choices};
 use super::error::Error;
-use super::escrow::{OrderEditor, move_units};
+use super::escrow::{OrderEditor, move_between_stock_counters};
 use super::inventory::StockBin;
 use super::order::{
-    Delivery, LAST_ORDER, Line, OPEN_ORDERS, ORDER_HANDLING, ORDERS_BY_BUYER, Order, OrderHandling,
-    OrderState, QUANTITY_BOUGHT, SHOP_ORDERS, purchase_position, shop_order_position,
+    Delivery, LAST_ORDER_NUMBER, Line, OPEN_ORDERS, ORDER_HANDLING, ORDERS_BY_BUYER, Order,
+    OrderHandling, OrderState, QUANTITY_BOUGHT, SHOP_ORDERS, buyer_order_index_key,
+    shop_order_index_key,
 };
 use super::parameters::{ACCEPT, FEE};
 use super::policy::{Policy, ShopRules};
 use super::promotions::{self, Pricing};
 use super::refund_tables::COUPON_MINIMUMS;
 use super::rules::MAX_LINES;
-use super::state::listed_item;
+use super::state::load_listed_variant;
 use super::{shops, trust};
-use crate::exchange::Market;
+use crate::exchange::PointsMarket;
 use crate::growth::REFERRERS;
 use crate::members;
 use crate::modules::prelude::*;
-use crate::point::{point_amount_part, point_asset_id};
+use crate::point::{describe_point_amount, point_asset_id};
 use crate::wmall::ESCROW_ACCOUNT;
 
 pub(crate) const MAX_CONVERSIONS: usize = 8;
@@ -35,7 +36,7 @@ pub(crate) fn sell_points(context: &mut Context<'_, '_>, sales: Vec<Conversion>)
              units,
              limit,
          }| {
-            let proceeds = Market::load_for_trade(context, &merchant, false)?
+            let proceeds = PointsMarket::load_for_trade(context, &merchant, false)?
                 .sell_without_event(context, units)?;
             proceeds.check_slippage(context, proceeds.point >= limit)
         },
@@ -64,7 +65,7 @@ pub(super) fn merge_lines(
 }
 
 /// Reserves the stock for one line of an order, and counts it towards the buyer's limit.
-fn reserve_line(
+fn reserve_stock_for_line(
     context: &mut Context<'_, '_>,
     bin: &StockBin<'_>,
     quantity: u32,
@@ -72,7 +73,7 @@ fn reserve_line(
     pricing: Option<&Pricing>,
 ) -> Outcome<Line> {
     let (merchant, sku) = bin.variant;
-    let item = listed_item(context, bin.variant)?;
+    let item = load_listed_variant(context, bin.variant)?;
     let mut stock = bin.get(context, &item)?;
     if stock.available < quantity.into() {
         return Err(Error::OutOfStock {
@@ -102,7 +103,7 @@ fn reserve_line(
 
     let price = pricing.map_or(item.price, |pricing| pricing.price_at(context.time.0));
     price.checked_mul(quantity.into()).ok_or(Code::Overflow)?;
-    move_units(&mut stock.available, &mut stock.reserved, quantity);
+    move_between_stock_counters(&mut stock.available, &mut stock.reserved, quantity);
     bin.put(context, &item, stock);
 
     Ok(Line {
@@ -121,7 +122,7 @@ fn reserve_line(
 
 /// Returns the total, after checking it against `max_total` and each return period against
 /// `min_days`.
-fn agreed_total(
+fn total_within_buyer_terms(
     context: &mut Context<'_, '_>,
     lines: &[Line],
     charges: &Charges,
@@ -136,7 +137,7 @@ fn agreed_total(
             format!("{sku:?} has a return period of only {return_days} days")
         }
         None if total > max_total => {
-            let [total, max] = [total, max_total].map(|units| point_amount_part(&units));
+            let [total, max] = [total, max_total].map(|units| describe_point_amount(&units));
             format!("the total is {total}, which exceeds the maximum of {max}")
         }
         None => return Ok(total),
@@ -152,7 +153,7 @@ fn referrer_of(
     rules: ShopRules,
 ) -> Option<AccountId> {
     match context
-        .is_active(Rule::Growth)
+        .is_rule_active(Rule::Growth)
         .then(|| context.get(&REFERRERS, &context.sender))
         .flatten()
     {
@@ -170,7 +171,7 @@ pub(super) fn place_order(
     purchase: Purchase,
     choices: Choices,
 ) -> Outcome {
-    let rules = ShopRules::of(context, &purchase.merchant);
+    let rules = ShopRules::load_for_merchant(context, &purchase.merchant);
     let referrer = referrer_of(context, &purchase, rules);
     let Purchase {
         merchant,
@@ -210,11 +211,11 @@ pub(super) fn place_order(
         .try_for_each(|referrer| context.check_account(referrer))?;
 
     let wanted = merge_lines(context, lines)?;
-    let policy = Policy::of(context, &merchant);
+    let policy = Policy::load_for_merchant(context, &merchant);
     let person = policy.buyer_id_for_limits(context)?;
     let mut charges = Charges::default();
     let mut pricings = Vec::new();
-    if context.is_active(Rule::ShopPolicies) {
+    if context.is_rule_active(Rule::ShopPolicies) {
         trust::check_not_blocked(context, member.id, person)?;
         (charges, pricings) = Cart::read(context, merchant, wanted.clone(), choices)?
             .compute_charges(context.time.0)?;
@@ -241,7 +242,7 @@ pub(super) fn place_order(
             variant: &(merchant, sku),
             location: handling.location(at, &charges.location),
         };
-        reserve_line(context, &bin, quantity, person, pricings.get(at))
+        reserve_stock_for_line(context, &bin, quantity, person, pricings.get(at))
     });
     let lines = lines.collect::<Result<Vec<_>, _>>()?;
 
@@ -249,17 +250,17 @@ pub(super) fn place_order(
         .iter()
         .map(|line| line.value(line.quantity))
         .try_fold(0, add_checked)?;
-    let total = agreed_total(context, &lines, &charges, max_total, min_return_days)?;
+    let total = total_within_buyer_terms(context, &lines, &charges, max_total, min_return_days)?;
 
     sell_points(context, convert)?;
     let escrow = context.pot(ESCROW_ACCOUNT);
-    let id = add_checked(context.get(&LAST_ORDER, &()).unwrap_or(0), 1)?;
-    pay(context, &buyer, &escrow, point_asset_id(context)?, total)?;
+    let id = add_checked(context.get(&LAST_ORDER_NUMBER, &()).unwrap_or(0), 1)?;
+    transfer_if_nonzero(context, &buyer, &escrow, point_asset_id(context)?, total)?;
 
-    context.put(&LAST_ORDER, &(), &id);
-    context.put(&ORDERS_BY_BUYER, &purchase_position(&buyer, id), &id);
-    context.put(&SHOP_ORDERS, &shop_order_position(member.id, id), &id);
-    context.put(&OPEN_ORDERS, &shop_order_position(member.id, id), &id);
+    context.put(&LAST_ORDER_NUMBER, &(), &id);
+    context.put(&ORDERS_BY_BUYER, &buyer_order_index_key(&buyer, id), &id);
+    context.put(&SHOP_ORDERS, &shop_order_index_key(member.id, id), &id);
+    context.put(&OPEN_ORDERS, &shop_order_index_key(member.id, id), &id);
 
     let order = Order {
         id,
@@ -282,7 +283,7 @@ pub(super) fn place_order(
         timer: 0,
     };
 
-    if context.is_active(Rule::Customers) {
+    if context.is_rule_active(Rule::Customers) {
         trust::record_placed_order(context, member.id, &order, &charges, person);
     }
     if rules.return_voids_coupon
@@ -306,7 +307,7 @@ pub(super) fn place_order(
         charges,
         handling,
     };
-    escrow.enter_with_timeout(OrderState::Placed, &ACCEPT, String::new());
+    escrow.enter_state_with_timeout(OrderState::Placed, &ACCEPT, String::new());
     escrow.save();
     Ok(())
 }

@@ -26,9 +26,9 @@ pub struct ShopRules {
 }
 
 impl ShopRules {
-    pub(super) fn of(context: &Context<'_, '_>, merchant: &AccountId) -> Self {
+    pub(super) fn load_for_merchant(context: &Context<'_, '_>, merchant: &AccountId) -> Self {
         let stored = context
-            .is_active(Rule::ShopRules)
+            .is_rule_active(Rule::ShopRules)
             .then(|| context.get(&SHOP_RULES, merchant));
         stored.flatten().unwrap_or_default()
     }
@@ -36,7 +36,7 @@ impl ShopRules {
 
 /// Maximum number of a shop's delivery methods, and of its named locations.
 pub const MAX_METHODS: usize = 16;
-const MAX_NAME: usize = 64;
+const MAX_NAME_BYTES: usize = 64;
 
 /// A way in which goods reach their buyer. Amounts are in units of POINT.
 #[derive(
@@ -88,7 +88,8 @@ pub struct Policy {
 fn are_valid_names<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> bool {
     let count = names.len();
     count <= MAX_METHODS
-        && BTreeSet::from_iter(names.filter(|name| is_valid_text(name, MAX_NAME))).len() == count
+        && BTreeSet::from_iter(names.filter(|name| is_valid_text(name, MAX_NAME_BYTES))).len()
+            == count
 }
 
 impl Policy {
@@ -104,9 +105,9 @@ impl Policy {
         }
     }
 
-    pub(super) fn of(context: &Context<'_, '_>, merchant: &AccountId) -> Self {
+    pub(super) fn load_for_merchant(context: &Context<'_, '_>, merchant: &AccountId) -> Self {
         context
-            .is_active(Rule::ShopPolicies)
+            .is_rule_active(Rule::ShopPolicies)
             .then(|| context.get(&POLICIES, merchant))
             .flatten()
             .unwrap_or_default()
@@ -167,7 +168,7 @@ impl Policy {
             )?;
             let DeliveryMethod { name, location, .. } = method;
             self.check_location(location).map_err(|unknown| {
-                unknown.with(message!(
+                unknown.with_details(message!(
                     "the method {name} needs the location {location}",
                     name,
                     location

@@ -2,7 +2,7 @@
 
 use super::Mall;
 use super::ads::AD_AUCTIONS;
-use super::order::{MAX_INDEX_KEY_FIELD, OPEN_ORDERS, ORDERS_BY_BUYER, purchase_position};
+use super::order::{MAX_INDEX_KEY_FIELD, OPEN_ORDERS, ORDERS_BY_BUYER, buyer_order_index_key};
 use super::{Act, ORDERS, OrderState, SHOPS, Step};
 use crate::framework::positions::PositionCollector;
 use crate::members::MEMBERS;
@@ -18,7 +18,7 @@ impl Positions for Mall {
         ModuleAccount::for_recorded_payments(BIDS_ACCOUNT, "the bids for advertising"),
     ];
 
-    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> StateReadResult<()> {
         let state = listing.state;
         let Some(point) = state.get(&POINT, &())? else {
             return Ok(());
@@ -26,7 +26,7 @@ impl Positions for Mall {
 
         list_orders(listing, point)?;
         for merchant in listing.accounts() {
-            list_shop(listing, merchant, point)?;
+            list_shop_stake_and_orders(listing, merchant, point)?;
         }
 
         state
@@ -36,7 +36,11 @@ impl Positions for Mall {
 }
 
 /// Lists a shop's stake, and the open orders that it secures.
-fn list_shop(listing: &mut PositionCollector<'_>, merchant: AccountId, point: AssetId) -> Read<()> {
+fn list_shop_stake_and_orders(
+    listing: &mut PositionCollector<'_>,
+    merchant: AccountId,
+    point: AssetId,
+) -> StateReadResult<()> {
     let state = listing.state;
     let Some((shop, member)) = state
         .get(&SHOPS, &merchant)?
@@ -48,7 +52,7 @@ fn list_shop(listing: &mut PositionCollector<'_>, merchant: AccountId, point: As
     // An audit of all owners already counts each order's payment for its buyer, so list a shop's
     // orders only when one owner is queried.
     let open = match listing.owner() {
-        Some(_) => listing.scan(&OPEN_ORDERS, group_range_from(member.id, 0))?,
+        Some(_) => listing.scan(&OPEN_ORDERS, key_range_of_group(member.id, 0))?,
         None => Vec::new(),
     };
 
@@ -67,18 +71,19 @@ fn list_shop(listing: &mut PositionCollector<'_>, merchant: AccountId, point: As
         let description = message!("Order {order} of {buyer}", order = id, buyer = order.buyer);
         let sale =
             OpenPosition::new(description, point, order.kept()).with_due_time(order.deadline_ms);
-        if !listing.add_incoming(sale) {
+        if !listing.add_incoming_payment(sale) {
             break;
         }
     }
     Ok(())
 }
 
-fn list_orders(listing: &mut PositionCollector<'_>, point: AssetId) -> Read<()> {
+fn list_orders(listing: &mut PositionCollector<'_>, point: AssetId) -> StateReadResult<()> {
     let ids = match listing.owner() {
         Some(buyer) => listing.scan(
             &ORDERS_BY_BUYER,
-            purchase_position(&buyer, MAX_INDEX_KEY_FIELD).0..=purchase_position(&buyer, 0).0,
+            buyer_order_index_key(&buyer, MAX_INDEX_KEY_FIELD).0
+                ..=buyer_order_index_key(&buyer, 0).0,
         )?,
         None => listing.scan_all(&OPEN_ORDERS)?,
     };
@@ -113,7 +118,7 @@ fn list_orders(listing: &mut PositionCollector<'_>, point: AssetId) -> Read<()> 
     Ok(())
 }
 
-fn list_bids(listing: &mut PositionCollector<'_>, wmall: AssetId) -> Read<()> {
+fn list_bids(listing: &mut PositionCollector<'_>, wmall: AssetId) -> StateReadResult<()> {
     for (_, auction) in listing.scan_all(&AD_AUCTIONS)? {
         let due_ms = if auction.is_decided {
             auction.until_ms

@@ -4,9 +4,9 @@ use wmall_ledger::TableKey;
 
 use super::error::Error;
 use super::rules::{MAX_BATCH, MAX_CODE};
-use super::state::ITEMS;
+use super::state::PRODUCT_VARIANTS;
 use crate::modules::prelude::*;
-use crate::point::point_amount_part;
+use crate::point::describe_point_amount;
 
 /// The sale price and service flag of each variant, by merchant and SKU.
 pub(super) const VARIANT_EXTRAS: Table<(AccountId, String), VariantExtras> =
@@ -58,10 +58,15 @@ pub struct Pricing {
 }
 
 impl Pricing {
-    pub(super) fn of(state: &impl StateSource, key: &(AccountId, String)) -> Read<Option<Self>> {
+    pub(super) fn load_for_variant(
+        state: &impl StateSource,
+        key: &(AccountId, String),
+    ) -> StateReadResult<Option<Self>> {
         let VariantExtras { sale, is_service } =
             state.entry(&VARIANT_EXTRAS, key)?.unwrap_or_default();
-        let item = state.entry(&ITEMS, key)?.filter(|item| item.is_listed);
+        let item = state
+            .entry(&PRODUCT_VARIANTS, key)?
+            .filter(|item| item.is_listed);
         Ok(item.map(|item| Self {
             list_price: item.price,
             sale,
@@ -83,8 +88,9 @@ impl Pricing {
     }
 }
 
-pub(super) fn not_for_sale(sku: &String) -> Failure {
-    Failure::from(Error::NotForSale).with(message!("the shop does not sell the SKU {sku}", sku))
+pub(super) fn not_for_sale_error(sku: &String) -> Failure {
+    Failure::from(Error::NotForSale)
+        .with_details(message!("the shop does not sell the SKU {sku}", sku))
 }
 
 pub(super) fn check_batch_size(context: &mut Context<'_, '_>, count: usize) -> Outcome {
@@ -95,7 +101,7 @@ pub(super) fn check_batch_size(context: &mut Context<'_, '_>, count: usize) -> O
     )
 }
 
-pub(super) fn set_sales(
+pub(super) fn set_sale_prices(
     context: &mut Context<'_, '_>,
     merchant: AccountId,
     markdowns: Vec<Markdown>,
@@ -107,7 +113,7 @@ pub(super) fn set_sales(
             list_price,
             is_service,
             ..
-        } = Pricing::of(context, &key)?.ok_or(not_for_sale(&key.1))?;
+        } = Pricing::load_for_variant(context, &key)?.ok_or(not_for_sale_error(&key.1))?;
 
         if let Some(sale) = sale {
             let is_lower = (1..list_price).contains(&sale.price);
@@ -132,7 +138,7 @@ pub(super) fn set_sales(
     Ok(())
 }
 
-pub(super) fn set_services(
+pub(super) fn set_variant_service_flags(
     context: &mut Context<'_, '_>,
     merchant: AccountId,
     skus: Vec<String>,
@@ -140,8 +146,8 @@ pub(super) fn set_services(
 ) -> Outcome {
     check_batch_size(context, skus.len())?;
     for key in skus.into_iter().map(|sku| (merchant, sku)) {
-        let sale = Pricing::of(context, &key)?
-            .ok_or(not_for_sale(&key.1))?
+        let sale = Pricing::load_for_variant(context, &key)?
+            .ok_or(not_for_sale_error(&key.1))?
             .sale;
         context.put(&VARIANT_EXTRAS, &key, &VariantExtras { sale, is_service });
     }
@@ -169,7 +175,7 @@ pub enum Discount {
 impl From<Discount> for Part {
     fn from(discount: Discount) -> Self {
         match discount {
-            Discount::Amount(units) => point_amount_part(&units),
+            Discount::Amount(units) => describe_point_amount(&units),
             Discount::Share(bps) => Self::Share(bps),
         }
     }
@@ -207,7 +213,7 @@ pub struct IssuedCoupon {
 
 /// Returns a coupon's position, ignoring white space and the case and width of ASCII characters in
 /// its code.
-fn coupon_position(shop: u32, code: &str) -> Position {
+fn coupon_table_key(shop: u32, code: &str) -> Position {
     let narrow = |letter: char| match u32::from(letter) {
         wide @ 0xff01..=0xff5e => char::from(wide.saturating_sub(0xfee0) as u8),
         _ => letter,
@@ -225,8 +231,8 @@ fn coupon_position(shop: u32, code: &str) -> Position {
 
 /// Adds a coupon, or replaces its terms. Earlier uses still count.
 pub(super) fn set_coupon(context: &mut Context<'_, '_>, shop: u32, coupon: Coupon) -> Outcome {
-    let at = coupon_position(shop, &coupon.code);
-    let is_code = is_valid_text(&coupon.code, MAX_CODE) && at != coupon_position(shop, "");
+    let at = coupon_table_key(shop, &coupon.code);
+    let is_code = is_valid_text(&coupon.code, MAX_CODE) && at != coupon_table_key(shop, "");
     require(
         context,
         is_code,
@@ -255,7 +261,7 @@ pub(super) fn set_coupon(context: &mut Context<'_, '_>, shop: u32, coupon: Coupo
 }
 
 pub(super) fn end_coupon(context: &mut Context<'_, '_>, shop: u32, code: &str) -> Outcome {
-    let at = coupon_position(shop, code);
+    let at = coupon_table_key(shop, code);
     let mut issued = context.get(&COUPONS, &at).ok_or(Error::InvalidCoupon)?;
     issued.coupon.until_ms = issued.coupon.until_ms.min(context.time.0);
     context.put(&COUPONS, &at, &issued);
@@ -266,8 +272,8 @@ pub(super) fn find_coupon(
     state: &impl StateSource,
     shop: u32,
     code: &str,
-) -> Read<Option<IssuedCoupon>> {
-    state.entry(&COUPONS, &coupon_position(shop, code))
+) -> StateReadResult<Option<IssuedCoupon>> {
+    state.entry(&COUPONS, &coupon_table_key(shop, code))
 }
 
 impl IssuedCoupon {
@@ -285,7 +291,7 @@ impl IssuedCoupon {
         ensure(
             goods >= coupon.min_total,
             Error::CouponMinimum {
-                minimum: point_amount_part(&coupon.min_total),
+                minimum: describe_point_amount(&coupon.min_total),
             },
         )?;
 
@@ -308,7 +314,7 @@ pub(super) fn adjust_coupon_uses(
         return Ok(());
     }
 
-    let at = coupon_position(shop, code);
+    let at = coupon_table_key(shop, code);
     let mut issued = context.get(&COUPONS, &at).ok_or(Error::InvalidCoupon)?;
     let buyer_uses = context
         .get(&COUPON_USES, &(at.0, person))
@@ -329,15 +335,15 @@ pub(super) fn adjust_coupon_uses(
     Ok(())
 }
 
-pub(super) fn coupons(
+pub(super) fn read_coupons_page(
     state: Reader<'_>,
     shop: u32,
     after: Option<String>,
-) -> Read<Vec<IssuedCoupon>> {
+) -> StateReadResult<Vec<IssuedCoupon>> {
     read_group_page_after(
         state,
         &COUPONS,
         shop,
-        after.map(|code| coupon_position(shop, &code)),
+        after.map(|code| coupon_table_key(shop, &code)),
     )
 }

@@ -27,8 +27,8 @@ use crate::wmall::pay_income;
 const PROVIDERS: Table<Position, DataProvider> = Table::new(MALL_MODULE, "providers");
 /// The provider of each shop that has opted in.
 pub(super) const PROVIDER_BY_SHOP: Table<AccountId, AccountId> = Table::new(MALL_MODULE, "sharing");
-/// Each data provider's reporting periods with their total sales, keyed by [`edition_key`].
-const EDITIONS: Table<Position, ReportEdition> = Table::new(MALL_MODULE, "editions");
+/// Each data provider's reporting periods with their total sales, keyed by [`report_edition_key`].
+const REPORT_EDITIONS: Table<Position, ReportEdition> = Table::new(MALL_MODULE, "editions");
 /// The sales of each product, by edition and product id.
 const PRODUCT_TURNOVER: Table<Position, Turnover> = Table::new(MALL_MODULE, "tallies");
 /// The most detailed level of a report that a member has bought, and the POINT that it has paid so
@@ -37,9 +37,9 @@ const REPORT_PURCHASES: Table<Position, (Detail, u64)> = Table::new(MALL_MODULE,
 
 /// Maximum number of products tallied separately in a period. Further products are summed under the
 /// id 0.
-const MAX_PRODUCTS: u32 = 16_384;
+const MAX_PRODUCTS_PER_REPORT: u32 = 16_384;
 /// Maximum number of editions in a list of reports.
-const MAX_EDITIONS: usize = 24;
+const MAX_REPORTS_PER_RESPONSE: usize = 24;
 
 /// A member that sells reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -118,11 +118,11 @@ pub struct ReportRow {
 
 /// Returns the position of a provider's period, newest first. The low 32 bits are left free for a
 /// product or member id.
-fn edition_key(provider: u32, until_ms: u64) -> u128 {
+fn report_edition_key(provider: u32, until_ms: u64) -> u128 {
     position_in_group(provider, u128::from(!until_ms) << 32).0
 }
 
-fn edition_range(edition: u128) -> std::ops::RangeInclusive<u128> {
+fn report_edition_key_range(edition: u128) -> std::ops::RangeInclusive<u128> {
     edition..=edition | u128::from(u32::MAX)
 }
 
@@ -143,7 +143,10 @@ pub(super) fn set_report_prices(context: &mut Context<'_, '_>, prices: ReportPri
     Ok(())
 }
 
-fn active_provider(state: &impl StateSource, account: &AccountId) -> Read<Option<Member>> {
+fn active_provider(
+    state: &impl StateSource,
+    account: &AccountId,
+) -> StateReadResult<Option<Member>> {
     let Some(member) = state
         .entry(&MEMBERS, account)?
         .filter(|member| member.status == Status::Active)
@@ -160,7 +163,7 @@ fn require_provider(context: &Context<'_, '_>, account: &AccountId) -> Outcome<M
     active_provider(context, account)?.ok_or(Error::NotProvider.into())
 }
 
-pub(super) fn share_sales(
+pub(super) fn set_shop_data_provider(
     context: &mut Context<'_, '_>,
     merchant: AccountId,
     with: Option<AccountId>,
@@ -179,7 +182,7 @@ pub(super) fn share_sales(
 /// Schedules adding a closing order to its data provider's report, if the shop shares its sales.
 /// This runs as a separate scheduled action, because an order with many lines needs the whole
 /// execution budget of one action.
-pub(super) fn schedule_tally(
+pub(super) fn schedule_adding_order_to_report(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     order: u64,
@@ -209,18 +212,20 @@ pub(super) fn add_order_to_report(
 ) {
     let length_ms = context.parameter(&PROVIDER_PERIOD).saturating_mul(1000);
     let until_ms = period_end(context.time.0, length_ms);
-    let at = edition_key(provider, until_ms);
-    let mut edition = context.get(&EDITIONS, &Position(at)).unwrap_or_else(|| {
-        context.schedule(
-            Time(deadline_after(context, &RETENTION)).plus(length_ms),
-            encode(&Due::DropEdition(at)),
-        );
-        ReportEdition {
-            from_ms: until_ms.saturating_sub(length_ms),
-            until_ms,
-            ..ReportEdition::default()
-        }
-    });
+    let at = report_edition_key(provider, until_ms);
+    let mut edition = context
+        .get(&REPORT_EDITIONS, &Position(at))
+        .unwrap_or_else(|| {
+            context.schedule(
+                Time(deadline_after(context, &RETENTION)).plus(length_ms),
+                encode(&Due::DropEdition(at)),
+            );
+            ReportEdition {
+                from_ms: until_ms.saturating_sub(length_ms),
+                until_ms,
+                ..ReportEdition::default()
+            }
+        });
 
     let buyer = u128::from_be_bytes((at, buyer).suffix()) as u32;
     let lines = context
@@ -238,7 +243,7 @@ pub(super) fn add_order_to_report(
         let own = Position(at | u128::from(line.product));
         let (key, mut tally) = match context.get(&PRODUCT_TURNOVER, &own) {
             Some(known) => (own, known),
-            None if edition.products < MAX_PRODUCTS => {
+            None if edition.products < MAX_PRODUCTS_PER_REPORT => {
                 edition.products = edition.products.saturating_add(1);
                 (
                     own,
@@ -267,15 +272,23 @@ pub(super) fn add_order_to_report(
         context.put(&PRODUCT_TURNOVER, &key, &tally);
     }
 
-    context.put(&EDITIONS, &Position(at), &edition);
+    context.put(&REPORT_EDITIONS, &Position(at), &edition);
 }
 
 /// Deletes a part of an expired edition, and schedules the next part.
-pub(super) fn drop_edition(context: &mut Context<'_, '_>, at: u128) {
-    let tallies = context.scan(&PRODUCT_TURNOVER, edition_range(at), PAGE);
-    let licences = context.scan(&REPORT_PURCHASES, edition_range(at), PAGE);
+pub(super) fn delete_expired_report_batch(context: &mut Context<'_, '_>, at: u128) {
+    let tallies = context.scan(
+        &PRODUCT_TURNOVER,
+        report_edition_key_range(at),
+        MAX_ITEMS_PER_QUERY_PAGE,
+    );
+    let licences = context.scan(
+        &REPORT_PURCHASES,
+        report_edition_key_range(at),
+        MAX_ITEMS_PER_QUERY_PAGE,
+    );
 
-    context.delete(&EDITIONS, &Position(at));
+    context.delete(&REPORT_EDITIONS, &Position(at));
     tallies
         .iter()
         .for_each(|(key, _)| context.delete(&PRODUCT_TURNOVER, key));
@@ -283,7 +296,7 @@ pub(super) fn drop_edition(context: &mut Context<'_, '_>, at: u128) {
         .iter()
         .for_each(|(key, _)| context.delete(&REPORT_PURCHASES, key));
 
-    if tallies.len().max(licences.len()) == PAGE {
+    if tallies.len().max(licences.len()) == MAX_ITEMS_PER_QUERY_PAGE {
         context.schedule(context.time, encode(&Due::DropEdition(at)));
     }
 }
@@ -308,9 +321,9 @@ pub(super) fn buy_report(
         .get(&PROVIDERS, &Position(id.into()))
         .ok_or(Error::NoReport)?
         .prices;
-    let at = edition_key(id, until_ms);
+    let at = report_edition_key(id, until_ms);
     let has_group = context
-        .get(&EDITIONS, &Position(at))
+        .get(&REPORT_EDITIONS, &Position(at))
         .is_some_and(|found| found.total.has_enough_buyers());
     ensure(has_group && until_ms <= context.time.0, Error::NoReport)?;
 
@@ -330,7 +343,7 @@ pub(super) fn buy_report(
     let payer = context.sender;
     let fee = share_by_parameter(context, price, &FEE);
     let proceeds = price.saturating_sub(fee);
-    pay(context, &payer, seller, point_asset_id(context)?, proceeds)?;
+    transfer_if_nonzero(context, &payer, seller, point_asset_id(context)?, proceeds)?;
     pay_income(context, &payer, None, fee)?;
 
     growth::add_to_monthly_statements(
@@ -343,19 +356,23 @@ pub(super) fn buy_report(
     growth::reward_fee_payment(context, *seller, Some(buyer.account), fee)
 }
 
-fn member_id(state: Reader<'_>, account: &AccountId) -> Read<u32> {
+fn member_id(state: Reader<'_>, account: &AccountId) -> StateReadResult<u32> {
     Ok(state.get(&MEMBERS, account)?.map_or(0, |member| member.id))
 }
 
-pub(super) fn list(state: Reader<'_>) -> Read<Vec<DataProvider>> {
+pub(super) fn list_active_providers(state: Reader<'_>) -> StateReadResult<Vec<DataProvider>> {
     let mut active = Vec::new();
-    for provider in read_page(state, &PROVIDERS, 0..=u128::MAX, PAGE)? {
+    for provider in read_page(state, &PROVIDERS, 0..=u128::MAX, MAX_ITEMS_PER_QUERY_PAGE)? {
         active.extend(active_provider(&state, &provider.account)?.map(|_| provider));
     }
     Ok(active)
 }
 
-fn bought_level(state: Reader<'_>, edition: u128, member: &AccountId) -> Read<Option<Detail>> {
+fn purchased_report_detail(
+    state: Reader<'_>,
+    edition: u128,
+    member: &AccountId,
+) -> StateReadResult<Option<Detail>> {
     Ok(state
         .get(
             &REPORT_PURCHASES,
@@ -364,17 +381,17 @@ fn bought_level(state: Reader<'_>, edition: u128, member: &AccountId) -> Read<Op
         .map(|(detail, _)| detail))
 }
 
-pub(super) fn reports(
+pub(super) fn list_provider_reports(
     state: Reader<'_>,
     provider: &AccountId,
     member: &AccountId,
     at_ms: u64,
-) -> Read<Vec<ProviderReport>> {
+) -> StateReadResult<Vec<ProviderReport>> {
     let id = member_id(state, provider)?;
     let all = state.scan(
-        &EDITIONS,
-        edition_key(id, at_ms)..=edition_key(id, 0),
-        MAX_EDITIONS,
+        &REPORT_EDITIONS,
+        report_edition_key(id, at_ms)..=report_edition_key(id, 0),
+        MAX_REPORTS_PER_RESPONSE,
     )?;
     let report = |(
         at,
@@ -385,7 +402,7 @@ pub(super) fn reports(
         Ok(ProviderReport {
             from_ms,
             until_ms,
-            bought: bought_level(state, at.0, member)?,
+            bought: purchased_report_detail(state, at.0, member)?,
         })
     };
 
@@ -396,7 +413,7 @@ pub(super) fn reports(
 }
 
 /// Sales by category and product. A key of 0 stands for all other categories or products.
-type SalesCells = BTreeMap<(u64, u32), Turnover>;
+type SalesByCategoryAndProduct = BTreeMap<(u64, u32), Turnover>;
 
 fn round_to_two_digits(figure: u64) -> u64 {
     let step = 10u64.pow(figure.max(10).ilog10().saturating_sub(1));
@@ -408,8 +425,11 @@ fn round_to_two_digits(figure: u64) -> u64 {
 }
 
 /// Sums the cells that have the same new key.
-fn regroup(cells: SalesCells, key: impl Fn((u64, u32), &Turnover) -> (u64, u32)) -> SalesCells {
-    let mut sums = SalesCells::new();
+fn sum_sales_by_new_key(
+    cells: SalesByCategoryAndProduct,
+    key: impl Fn((u64, u32), &Turnover) -> (u64, u32),
+) -> SalesByCategoryAndProduct {
+    let mut sums = SalesByCategoryAndProduct::new();
     cells
         .iter()
         .for_each(|(old, cell)| sums.entry(key(*old, cell)).or_default().add(cell));
@@ -423,20 +443,20 @@ pub(super) fn report_rows(
     member: &AccountId,
     until_ms: u64,
     detail: Detail,
-) -> Read<Option<Vec<ReportRow>>> {
-    let at = edition_key(member_id(state, provider)?, until_ms);
-    if bought_level(state, at, member)? < Some(detail)
-        || state.get(&EDITIONS, &Position(at))?.is_none()
+) -> StateReadResult<Option<Vec<ReportRow>>> {
+    let at = report_edition_key(member_id(state, provider)?, until_ms);
+    if purchased_report_detail(state, at, member)? < Some(detail)
+        || state.get(&REPORT_EDITIONS, &Position(at))?.is_none()
     {
         return Ok(None);
     }
 
     let tallies = state.scan(
         &PRODUCT_TURNOVER,
-        edition_range(at),
-        MAX_PRODUCTS.saturating_add(1) as usize,
+        report_edition_key_range(at),
+        MAX_PRODUCTS_PER_REPORT.saturating_add(1) as usize,
     )?;
-    let mut cells = SalesCells::from_iter(
+    let mut cells = SalesByCategoryAndProduct::from_iter(
         tallies
             .into_iter()
             .map(|(key, tally)| ((tally.category, key.0 as u32), tally)),
@@ -445,14 +465,14 @@ pub(super) fn report_rows(
     // To protect buyers, merge each product with too few buyers into an "other products" total for
     // its category. If that total has too few buyers, merge it into an "other categories" total.
     // Drop that one if it still has too few.
-    cells = regroup(cells, |key, cell| {
+    cells = sum_sales_by_new_key(cells, |key, cell| {
         if cell.has_enough_buyers() {
             key
         } else {
             (key.0, 0)
         }
     });
-    cells = regroup(cells, |key, cell| {
+    cells = sum_sales_by_new_key(cells, |key, cell| {
         if cell.has_enough_buyers() {
             key
         } else {
@@ -468,7 +488,7 @@ pub(super) fn report_rows(
         .flat_map(|cell| [&mut cell.units, &mut cell.sales])
         .for_each(|figure| *figure = round_to_two_digits(*figure));
 
-    cells = regroup(cells, |key, _| match detail {
+    cells = sum_sales_by_new_key(cells, |key, _| match detail {
         Detail::Market => (0, 0),
         Detail::Category => (key.0, 0),
         Detail::Product => key,

@@ -3,8 +3,8 @@
 use super::action::Due;
 use super::charges::CHARGES;
 use super::order::{
-    CLOSED_ORDERS, LINES, ORDER_HANDLING, ORDERS, ORDERS_BY_BUYER, SHOP_ORDERS, purchase_position,
-    sale_position, shop_order_position,
+    CLOSED_ORDERS, LINES, ORDER_HANDLING, ORDERS, ORDERS_BY_BUYER, SHOP_ORDERS,
+    buyer_order_index_key, closed_order_index_key, shop_order_index_key,
 };
 use super::parameters::RETENTION;
 use super::refund_tables::{COUPON_MINIMUMS, LATE_REFUNDS};
@@ -15,7 +15,7 @@ use crate::modules::prelude::*;
 const MIGRATION_BATCH_SIZE: usize = 64;
 
 pub(super) fn schedule_pruning(context: &mut Context<'_, '_>, order: u64) {
-    if context.is_active(Rule::OrderPruning) {
+    if context.is_rule_active(Rule::OrderPruning) {
         context.schedule(
             Time(deadline_after(context, &RETENTION)),
             encode(&Due::Prune(order)),
@@ -25,7 +25,7 @@ pub(super) fn schedule_pruning(context: &mut Context<'_, '_>, order: u64) {
 
 /// Records the customers of one batch of orders from before protocol 4, schedules the pruning of
 /// the finished orders, and schedules the next batch.
-pub(super) fn migrate(context: &mut Context<'_, '_>, from: u64) -> Outcome {
+pub(super) fn migrate_legacy_orders_batch(context: &mut Context<'_, '_>, from: u64) -> Outcome {
     let page = context.scan(&ORDERS, from.into()..=u64::MAX.into(), MIGRATION_BATCH_SIZE);
     for (_, order) in &page {
         trust::ensure_order_recorded(
@@ -58,17 +58,17 @@ pub(super) fn remove_order(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     context.delete(&LINES, &at);
     context.delete(&CHARGES, &at);
     context.delete(&ORDER_HANDLING, &at);
-    if context.is_active(Rule::ShopRules) {
+    if context.is_rule_active(Rule::ShopRules) {
         context.delete(&LATE_REFUNDS, &at);
         context.delete(&COUPON_MINIMUMS, &at);
     }
 
     trust::record_pruned_order(context, shop, order.buyer)?;
-    context.delete(&ORDERS_BY_BUYER, &purchase_position(&order.buyer, id));
-    context.delete(&SHOP_ORDERS, &shop_order_position(shop, id));
+    context.delete(&ORDERS_BY_BUYER, &buyer_order_index_key(&order.buyer, id));
+    context.delete(&SHOP_ORDERS, &shop_order_index_key(shop, id));
     context.delete(
         &CLOSED_ORDERS,
-        &sale_position(shop, order.history.last().map_or(0, |last| last.at_ms), id),
+        &closed_order_index_key(shop, order.history.last().map_or(0, |last| last.at_ms), id),
     );
     Ok(())
 }

@@ -8,8 +8,8 @@ use super::inventory::{self, LocalStock, StockRecord};
 use super::notices::{self, OrderNotice};
 use super::order::{
     CLOSED_ORDERS, DISPUTED_ORDERS, LINES, Line, MAX_INDEX_KEY_FIELD, OPEN_ORDERS, ORDERS,
-    ORDERS_BY_BUYER, Order, OrderState, SHOP_ORDERS, purchase_position, sale_position,
-    shop_order_position,
+    ORDERS_BY_BUYER, Order, OrderState, SHOP_ORDERS, buyer_order_index_key, closed_order_index_key,
+    shop_order_index_key,
 };
 use super::policy::{POLICIES, Policy};
 use super::promotions::{self, IssuedCoupon, Pricing};
@@ -238,7 +238,7 @@ fn order_if_visible(
     state: Reader<'_>,
     id: u64,
     is_visible: impl Fn(&Order) -> bool,
-) -> Read<Response> {
+) -> StateReadResult<Response> {
     Ok(Response::Order(
         order_details(state, id)?
             .filter(|found| is_visible(&found.order))
@@ -246,11 +246,11 @@ fn order_if_visible(
     ))
 }
 
-fn variants(
+fn read_offered_variants(
     state: Reader<'_>,
     merchant: AccountId,
     skus: Vec<String>,
-) -> Read<Vec<Option<OfferedVariant>>> {
+) -> StateReadResult<Vec<Option<OfferedVariant>>> {
     let policy = state.get(&POLICIES, &merchant)?.unwrap_or_default();
     skus.into_iter()
         .take(MAX_LINES)
@@ -277,7 +277,12 @@ fn closed_orders_in_range(
     let mut all = Vec::new();
     let mut lines = 0usize;
     for id in if first < end {
-        read_page(state, &CLOSED_ORDERS, first.0..=end.0, PAGE)?
+        read_page(
+            state,
+            &CLOSED_ORDERS,
+            first.0..=end.0,
+            MAX_ITEMS_PER_QUERY_PAGE,
+        )?
     } else {
         Vec::new()
     } {
@@ -391,10 +396,10 @@ impl ModuleQuery for Query {
                 Response::Product(OfferReader::new(state, at_ms).offer(id, false)?)
             }
             Self::Variants { merchant, skus } => {
-                Response::Variants(variants(state, merchant, skus)?)
+                Response::Variants(read_offered_variants(state, merchant, skus)?)
             }
             Self::Search(search) => Response::Results(search.run(state, &state)?),
-            Self::Categories => Response::Categories(storefront::categories(state)?),
+            Self::Categories => Response::Categories(storefront::largest_categories(state)?),
             Self::Banners { at_ms } => Response::Offers(storefront::advertised_offers(
                 state,
                 &[Target::Banner],
@@ -404,20 +409,7 @@ impl ModuleQuery for Query {
                 merchant,
                 from,
                 at_ms,
-            } => {
-                let ids = read_page(
-                    state,
-                    &CATALOGUES,
-                    group_range_from(member(merchant)?, from.into()),
-                    PAGE,
-                )?;
-
-                let mut shelf = OfferReader::new(state, at_ms);
-                let all = ids
-                    .into_iter()
-                    .filter_map(|id| shelf.offer(id, true).transpose());
-                Response::Offers(all.collect::<Result<_, _>>()?)
-            }
+            } => Response::Offers(catalogue_page(state, member(merchant)?, from, at_ms)?),
             Self::Order { id, party } => order_if_visible(state, id, |order| {
                 party.is_none_or(|party| [order.buyer, order.merchant].contains(&party))
             })?,
@@ -433,7 +425,7 @@ impl ModuleQuery for Query {
                 let mut all = orders_in_index_range(
                     state,
                     &ORDERS_BY_BUYER,
-                    order_ids_below(before).map(|id| purchase_position(&buyer, id)),
+                    order_ids_below(before).map(|id| buyer_order_index_key(&buyer, id)),
                 )?;
                 // The index key holds only a prefix of the buyer's id, so drop the orders of other
                 // buyers with the same prefix.
@@ -450,7 +442,7 @@ impl ModuleQuery for Query {
                 Response::Orders(orders_in_index_range(
                     state,
                     &index,
-                    order_ids_below(before).map(|id| shop_order_position(member, id)),
+                    order_ids_below(before).map(|id| shop_order_index_key(member, id)),
                 )?)
             }
             Self::Sales {
@@ -463,8 +455,8 @@ impl ModuleQuery for Query {
                 Response::Sales(closed_orders_in_range(
                     state,
                     [
-                        sale_position(member, from_ms, from_order),
-                        sale_position(member, until_ms, 0),
+                        closed_order_index_key(member, from_ms, from_order),
+                        closed_order_index_key(member, until_ms, 0),
                     ],
                 )?)
             }
@@ -481,8 +473,8 @@ impl ModuleQuery for Query {
                 let all = skus
                     .into_iter()
                     .take(MAX_LINES)
-                    .map(|sku| Pricing::of(&state, &(merchant, sku)));
-                Response::Pricing(all.collect::<Read<_>>()?)
+                    .map(|sku| Pricing::load_for_variant(&state, &(merchant, sku)));
+                Response::Pricing(all.collect::<StateReadResult<_>>()?)
             }
             Self::Quote {
                 merchant,
@@ -499,38 +491,42 @@ impl ModuleQuery for Query {
             Self::Coupon { merchant, code } => {
                 Response::Coupon(promotions::find_coupon(&state, member(merchant)?, &code)?)
             }
-            Self::Coupons { merchant, after } => {
-                Response::Coupons(promotions::coupons(state, member(merchant)?, after)?)
-            }
+            Self::Coupons { merchant, after } => Response::Coupons(promotions::read_coupons_page(
+                state,
+                member(merchant)?,
+                after,
+            )?),
             Self::Inventory { merchant, skus } => {
                 Response::Inventory(inventory::stock_levels(state, merchant, skus)?)
             }
-            Self::StockRecords { merchant, before } => {
-                Response::StockRecords(inventory::records(state, member(merchant)?, before)?)
-            }
+            Self::StockRecords { merchant, before } => Response::StockRecords(
+                inventory::read_stock_records_page(state, member(merchant)?, before)?,
+            ),
             Self::ShopRating(merchant) => {
                 Response::Rating(CreditRating::of_shop(state, &merchant)?)
             }
             Self::BuyerRating(buyer) => Response::Rating(CreditRating::of_buyer(state, &buyer)?),
             Self::Customer { merchant, buyer } => {
-                Response::Customer(trust::customer(state, member(merchant)?, buyer)?)
+                Response::Customer(trust::read_shop_customer(state, member(merchant)?, buyer)?)
             }
-            Self::Customers { merchant, after } => {
-                Response::Customers(trust::customers(state, member(merchant)?, after)?)
-            }
+            Self::Customers { merchant, after } => Response::Customers(
+                trust::read_shop_customers_page(state, member(merchant)?, after)?,
+            ),
             Self::Notices { account, since_ms } => Response::Notices(notices::order_notices_since(
                 state,
                 account,
                 member(account)?,
                 since_ms,
             )?),
-            Self::Providers => Response::Providers(providers::list(state)?),
+            Self::Providers => Response::Providers(providers::list_active_providers(state)?),
             Self::Sharing(merchant) => Response::Sharing(state.get(&PROVIDER_BY_SHOP, &merchant)?),
             Self::ProviderReports {
                 provider,
                 member,
                 at_ms,
-            } => Response::ProviderReports(providers::reports(state, &provider, &member, at_ms)?),
+            } => Response::ProviderReports(providers::list_provider_reports(
+                state, &provider, &member, at_ms,
+            )?),
             Self::ProviderReport {
                 provider,
                 member,
@@ -543,7 +539,7 @@ impl ModuleQuery for Query {
                 Response::Auctions(ads::auctions_of_member(state, member(merchant)?)?)
             }
             Self::Reports { merchant, at_ms } => {
-                Response::Reports(reports::list(state, merchant, at_ms)?)
+                Response::Reports(reports::list_market_reports(state, merchant, at_ms)?)
             }
             Self::Report { merchant, until_ms } => {
                 Response::Report(reports::read_report(state, merchant, until_ms)?)
@@ -557,4 +553,20 @@ impl ModuleQuery for Query {
 fn order_ids_below(before: Option<u64>) -> [u64; 2] {
     let highest = before.map_or(MAX_INDEX_KEY_FIELD, |before| before.saturating_sub(1));
     [highest, 0]
+}
+
+/// Returns a page of a shop's products, starting at the product id `from`.
+fn catalogue_page(state: Reader<'_>, shop: u32, from: u32, at_ms: u64) -> Read<Vec<Offer>> {
+    let ids = read_page(
+        state,
+        &CATALOGUES,
+        key_range_of_group(shop, from.into()),
+        MAX_ITEMS_PER_QUERY_PAGE,
+    )?;
+
+    let mut shelf = OfferReader::new(state, at_ms);
+    let all = ids
+        .into_iter()
+        .filter_map(|id| shelf.offer(id, true).transpose());
+    all.collect()
 }

@@ -2,14 +2,14 @@
 
 use super::charges::Charges;
 use super::error::Error;
-use super::escrow::{OrderEditor, move_units};
+use super::escrow::{OrderEditor, move_between_stock_counters};
 use super::order::{Line, OrderState};
 use super::place;
 use super::refund_tables::{COUPON_MINIMUMS, LATE_REFUNDS};
 use crate::bills::Refund;
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
-use crate::point::point_amount_part;
+use crate::point::describe_point_amount;
 use crate::points;
 
 fn total_price(lines: &[Line], units: fn(&Line) -> u32) -> u64 {
@@ -22,7 +22,7 @@ fn total_price(lines: &[Line], units: fn(&Line) -> u32) -> u64 {
 impl Charges {
     /// Returns the refund for the goods that the buyer is now returning, given that `refunded`
     /// units of POINT have already been paid back for this order.
-    fn price_after_refunds(&self, lines: &[Line], refunded: u64) -> u64 {
+    fn return_value_after_earlier_refunds(&self, lines: &[Line], refunded: u64) -> u64 {
         if refunded == self.refund_for(total_price(lines, |line| line.returned)) {
             return self.pending_refund(lines);
         }
@@ -46,7 +46,7 @@ impl Charges {
     /// `minimum` is the coupon's minimum spend, from [`COUPON_MINIMUMS`]. If the goods that the
     /// buyer keeps cost less than that, the buyer loses the discount.
     pub fn refund_of_return(&self, lines: &[Line], refunded: u64, minimum: Option<u64>) -> u64 {
-        let price = self.price_after_refunds(lines, refunded);
+        let price = self.return_value_after_earlier_refunds(lines, refunded);
         let returned = total_price(lines, |line| line.returned.saturating_add(line.returning));
         let kept = self.goods.saturating_sub(returned);
 
@@ -64,7 +64,7 @@ impl Charges {
 impl OrderEditor<'_, '_, '_> {
     /// Returns the refund for the buyer's pending return.
     pub(super) fn pending_refund(&self) -> u64 {
-        if !self.context.is_active(Rule::ShopRules) {
+        if !self.context.is_rule_active(Rule::ShopRules) {
             return self.charges.pending_refund(&self.lines);
         }
 
@@ -100,9 +100,10 @@ impl OrderEditor<'_, '_, '_> {
 
         let left = self.order.total.saturating_sub(refunded);
         refund.amount(
-            self.charges.price_after_refunds(&self.lines, refunded),
+            self.charges
+                .return_value_after_earlier_refunds(&self.lines, refunded),
             left,
-            point_amount_part,
+            describe_point_amount,
         )
     }
 
@@ -112,14 +113,14 @@ impl OrderEditor<'_, '_, '_> {
         let returning = |line: &Line| line.returning;
         match (self.order.awaits_shipping(), restock) {
             (true, true) => self.move_stock(returning, |stock, units| {
-                move_units(&mut stock.reserved, &mut stock.available, units)
+                move_between_stock_counters(&mut stock.reserved, &mut stock.available, units)
             }),
             (true, false) => self.move_stock(returning, |stock, units| {
                 stock.reserved = stock.reserved.saturating_sub(units.into());
                 stock.received = stock.received.saturating_sub(units.into());
             }),
             (false, true) => self.move_stock(returning, |stock, units| {
-                move_units(&mut stock.sold, &mut stock.available, units)
+                move_between_stock_counters(&mut stock.sold, &mut stock.available, units)
             }),
             (false, false) => Ok(()),
         }
@@ -137,7 +138,7 @@ impl OrderEditor<'_, '_, '_> {
         // without the buyer's consent.
         let price = self
             .charges
-            .price_after_refunds(&self.lines, self.order.refunded);
+            .return_value_after_earlier_refunds(&self.lines, self.order.refunded);
         require(
             self.context,
             units >= price,
@@ -146,7 +147,7 @@ impl OrderEditor<'_, '_, '_> {
 
         members::charge_daily_limit(self.context, &self.order.merchant, units)?;
         self.release_stock(refund.restock)?;
-        self.refund_returning(units)?;
+        self.refund_and_mark_returned(units)?;
 
         if self.lines.iter().all(|line| line.kept() == 0) {
             match self.order.awaits_shipping() {
@@ -192,7 +193,7 @@ impl OrderEditor<'_, '_, '_> {
     }
 }
 
-pub(super) fn refund(context: &mut Context<'_, '_>, order: u64, refund: &Refund) -> Outcome {
+pub(super) fn refund_order(context: &mut Context<'_, '_>, order: u64, refund: &Refund) -> Outcome {
     let escrow = OrderEditor::load(context, order, |OrderEditor { context, order, .. }| {
         let acts_for_shop = context.sender != order.buyer
             && members::authorize_merchant_or_staff(context, &order.merchant, Right::Finance)

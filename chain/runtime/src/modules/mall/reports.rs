@@ -31,9 +31,9 @@ const REPORTABLE_PERIODS: Table<Position, (u64, u64)> = Table::new(MALL_MODULE, 
 const PURCHASED_REPORTS: Table<(AccountId, u64), ()> = Table::new(MALL_MODULE, "owned-reports");
 
 /// Maximum number of reports in a list.
-const MAX_REPORTS: usize = 52;
+const MAX_REPORTS_PER_RESPONSE: usize = 52;
 /// Maximum number of product categories in a market report.
-const MAX_GROUPS: usize = 4096;
+const MAX_CATEGORIES_PER_REPORT: usize = 4096;
 
 #[derive(Default, Encode, Decode)]
 struct CategoryTotals {
@@ -72,12 +72,12 @@ pub struct Report {
     pub is_bought: bool,
 }
 
-fn group_key(until_ms: u64, category: u64) -> u128 {
+fn category_totals_key(until_ms: u64, category: u64) -> u128 {
     u128::from(until_ms) << 64 | u128::from(category)
 }
 
 /// Adds the lines of a closing order to the totals of the current period.
-pub(super) fn count_order(
+pub(super) fn add_order_to_category_totals(
     context: &mut Context<'_, '_>,
     buyer: &AccountId,
     lines: &[Line],
@@ -99,7 +99,7 @@ pub(super) fn count_order(
 
     let mut has_group = false;
     for (category, (units, sales)) in categories {
-        let at = group_key(until_ms, category);
+        let at = category_totals_key(until_ms, category);
         let mut totals = context
             .get(&CATEGORY_TOTALS, &Position(at))
             .unwrap_or_default();
@@ -157,7 +157,7 @@ pub(super) fn buy_report(
 }
 
 /// Returns the newest reports that have ended by a time.
-pub(super) fn list(
+pub(super) fn list_market_reports(
     state: Reader<'_>,
     merchant: AccountId,
     at_ms: u64,
@@ -178,7 +178,7 @@ pub(super) fn list(
         state,
         &REPORTABLE_PERIODS,
         (!at_ms).into()..=u64::MAX.into(),
-        MAX_REPORTS,
+        MAX_REPORTS_PER_RESPONSE,
     )?
     .into_iter()
     .map(report)
@@ -201,8 +201,8 @@ pub(super) fn read_report(
     let mut groups = Vec::new();
     for (at, ()) in state.scan(
         &REPORTABLE_CATEGORIES,
-        group_key(until_ms, 0)..=group_key(until_ms, u64::MAX),
-        MAX_GROUPS,
+        category_totals_key(until_ms, 0)..=category_totals_key(until_ms, u64::MAX),
+        MAX_CATEGORIES_PER_REPORT,
     )? {
         let found = state
             .get(&CATEGORIES, &Position((at.0 as u64).into()))?

@@ -11,7 +11,7 @@ use crate::points::load_program;
 use crate::settlement::{DEPOSITS, check_deposit_sufficient, check_good_standing, obstacle};
 use crate::wmall::{STAKES_ACCOUNT, pay_income};
 
-pub(super) fn load(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Shop> {
+pub(super) fn load_shop(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Shop> {
     context.get(&SHOPS, merchant).ok_or(Error::NoShop.into())
 }
 
@@ -20,7 +20,7 @@ pub(super) fn load_shop_taking_orders(
     context: &Context<'_, '_>,
     merchant: &Member,
 ) -> Outcome<Shop> {
-    let shop = load(context, &merchant.account)?;
+    let shop = load_shop(context, &merchant.account)?;
     check_good_standing(context, merchant)?;
     if shop.is_open && shop.stake >= context.parameter(&STAKE) {
         Ok(shop)
@@ -30,7 +30,7 @@ pub(super) fn load_shop_taking_orders(
 }
 
 /// Like [`load_shop_taking_orders`], for queries.
-pub(super) fn is_trading(
+pub(super) fn is_shop_taking_orders(
     state: Reader<'_>,
     merchant: &AccountId,
     at_ms: u64,
@@ -48,7 +48,7 @@ pub(super) fn is_trading(
         && obstacle(&member, deposit.as_ref(), at_ms).is_none())
 }
 
-pub(super) fn open(context: &mut Context<'_, '_>, terms: Terms) -> Outcome {
+pub(super) fn open_shop(context: &mut Context<'_, '_>, terms: Terms) -> Outcome {
     let merchant = context.sender;
     check_good_standing(context, &members::require_member(context, &merchant)?)?;
     require(
@@ -71,11 +71,11 @@ pub(super) fn open(context: &mut Context<'_, '_>, terms: Terms) -> Outcome {
         load_program(context, &merchant)?;
     }
 
-    let (staked, ratings) =
-        load(context, &merchant).map_or((0, Ratings::default()), |shop| (shop.stake, shop.ratings));
+    let (staked, ratings) = load_shop(context, &merchant)
+        .map_or((0, Ratings::default()), |shop| (shop.stake, shop.ratings));
     let stake = staked.max(context.parameter(&STAKE));
     let pot = context.pot(STAKES_ACCOUNT);
-    pay(
+    transfer_if_nonzero(
         context,
         &merchant,
         &pot,
@@ -97,31 +97,31 @@ pub(super) fn open(context: &mut Context<'_, '_>, terms: Terms) -> Outcome {
     Ok(())
 }
 
-pub(super) fn close(context: &mut Context<'_, '_>) -> Outcome {
+pub(super) fn close_shop(context: &mut Context<'_, '_>) -> Outcome {
     let shop = Shop {
         is_open: false,
-        ..load(context, &context.sender)?
+        ..load_shop(context, &context.sender)?
     };
     context.put(&SHOPS, &shop.merchant, &shop);
     Ok(())
 }
 
-pub(super) fn unstake(context: &mut Context<'_, '_>) -> Outcome {
-    let shop = load(context, &context.sender)?;
+pub(super) fn withdraw_shop_stake(context: &mut Context<'_, '_>) -> Outcome {
+    let shop = load_shop(context, &context.sender)?;
     let member = members::require_member(context, &context.sender)?;
     member.check_not_frozen(context)?;
     ensure(
         context
-            .scan(&OPEN_ORDERS, group_range_from(member.id, 0), 1)
+            .scan(&OPEN_ORDERS, key_range_of_group(member.id, 0), 1)
             .is_empty(),
         Error::OpenOrders,
     )?;
-    if context.is_active(Rule::SettleBeforeLeaving) {
+    if context.is_rule_active(Rule::SettleBeforeLeaving) {
         check_deposit_sufficient(context, &member)?;
     }
 
     let pot = context.pot(STAKES_ACCOUNT);
-    pay(
+    transfer_if_nonzero(
         context,
         &pot,
         &shop.merchant,
@@ -141,15 +141,19 @@ pub(super) fn unstake(context: &mut Context<'_, '_>) -> Outcome {
 }
 
 /// Takes a penalty from a shop's stake, and pays it as platform income.
-pub(super) fn penalise(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
-    let shop = load(context, merchant)?;
+pub(super) fn take_penalty_from_stake(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    units: u64,
+) -> Outcome {
+    let shop = load_shop(context, merchant)?;
     let pot = context.pot(STAKES_ACCOUNT);
     require(
         context,
         units <= shop.stake,
         "the penalty exceeds the shop's stake",
     )?;
-    if units > 0 && context.is_active(Rule::Freezes) {
+    if units > 0 && context.is_rule_active(Rule::Freezes) {
         ensure(!context.is_suspended(merchant), Fault::Suspended)?;
     }
 
@@ -171,7 +175,7 @@ pub(super) fn replace_address_key(
     context: &mut Context<'_, '_>,
     notice: &crate::keys::KeyReplaced,
 ) {
-    let Ok(mut shop) = load(context, &notice.account) else {
+    let Ok(mut shop) = load_shop(context, &notice.account) else {
         return;
     };
 

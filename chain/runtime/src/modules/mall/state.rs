@@ -8,7 +8,7 @@ pub const SHOPS: Table<AccountId, Shop> = Table::new(MALL_MODULE, "shops");
 /// The products, by id.
 pub const PRODUCTS: Table<Position, Product> = Table::new(MALL_MODULE, "products");
 /// The variants, by merchant and SKU. A delisted variant stays, because open orders can change its stock.
-pub(super) const ITEMS: Table<(AccountId, String), StoredVariant> =
+pub(super) const PRODUCT_VARIANTS: Table<(AccountId, String), StoredVariant> =
     Table::new(MALL_MODULE, "items");
 /// For each variant, how many items are reserved for orders but were not found by the last stock
 /// count. Needs protocol 4.
@@ -18,7 +18,7 @@ pub(super) const PRODUCT_IDS_BY_CODE: Table<(AccountId, String), u32> =
     Table::new(MALL_MODULE, "codes");
 /// Each shop's products, by member id and product id.
 pub(super) const CATALOGUES: Table<Position, u32> = Table::new(MALL_MODULE, "catalogues");
-pub(super) const LAST_PRODUCT: Table<(), u32> = Table::new(MALL_MODULE, "last-product");
+pub(super) const LAST_PRODUCT_ID: Table<(), u32> = Table::new(MALL_MODULE, "last-product");
 
 /// A BLAKE3 hash: the id of a file in the store, or the digest of a sealed address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -168,8 +168,8 @@ impl Stock {
         on_hand: u32,
     ) {
         self.set_available(u64::from(on_hand).saturating_sub(self.reserved));
-        if context.is_active(Rule::StockRecords) {
-            set_missing(context, key, self.reserved.saturating_sub(on_hand.into()));
+        if context.is_rule_active(Rule::StockRecords) {
+            set_missing_stock(context, key, self.reserved.saturating_sub(on_hand.into()));
         }
     }
 
@@ -180,10 +180,10 @@ impl Stock {
         context: &mut Context<'_, '_>,
         key: &(AccountId, String),
     ) {
-        if context.is_active(Rule::StockRecords)
+        if context.is_rule_active(Rule::StockRecords)
             && let Some(missing) = context.get(&MISSING_STOCK, key)
         {
-            set_missing(
+            set_missing_stock(
                 context,
                 key,
                 missing.saturating_sub(self.available).min(self.reserved),
@@ -208,7 +208,7 @@ pub(super) struct StoredVariant {
     pub(super) stock: Stock,
 }
 
-fn set_missing(context: &mut Context<'_, '_>, key: &(AccountId, String), units: u64) {
+fn set_missing_stock(context: &mut Context<'_, '_>, key: &(AccountId, String), units: u64) {
     if units == 0 {
         context.delete(&MISSING_STOCK, key)
     } else {
@@ -217,11 +217,13 @@ fn set_missing(context: &mut Context<'_, '_>, key: &(AccountId, String), units: 
 }
 
 /// Returns a variant that is for sale.
-pub(super) fn listed_item(
+pub(super) fn load_listed_variant(
     context: &mut Context<'_, '_>,
     key: &(AccountId, String),
 ) -> Outcome<StoredVariant> {
-    let item = context.get(&ITEMS, key).filter(|item| item.is_listed);
+    let item = context
+        .get(&PRODUCT_VARIANTS, key)
+        .filter(|item| item.is_listed);
     item.ok_or_else(|| {
         context.reject(
             Error::NotForSale.into(),

@@ -2,7 +2,7 @@
 
 use super::action::{Step, Units};
 use super::error::Error;
-use super::escrow::{OrderEditor, move_units};
+use super::escrow::{OrderEditor, move_between_stock_counters};
 use super::order::Line;
 use super::order::OrderState::{
     self, Accepted, Closed, Disputed, Placed, Received, Returning, Shipped,
@@ -13,10 +13,10 @@ use super::{catalogue, index, place, shops, trust};
 use crate::members::{self, Right, Role};
 use crate::modules::prelude::*;
 use crate::payments::MAX_MEMO;
-use crate::point::point_amount_part;
+use crate::point::describe_point_amount;
 
 /// Maximum number of returns per order. It bounds the order's history.
-const MAX_RETURNS: usize = 8;
+const MAX_RETURNS_PER_ORDER: usize = 8;
 
 /// Who acts on an order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,7 +112,7 @@ impl OrderEditor<'_, '_, '_> {
                 .handling
                 .second_level
                 .is_none_or(|(account, _)| account != sender)
-            && members::active_member(context, &sender, Role::Arbiter).is_ok();
+            && members::require_active_member(context, &sender, Role::Arbiter).is_ok();
 
         // Reject outsiders first, so that they cannot learn the order's state by simulating a step.
         if !(sender == order.buyer
@@ -124,8 +124,9 @@ impl OrderEditor<'_, '_, '_> {
         }
 
         let is_refund = matches!(step, Step::Refund { .. } | Step::RefundAll { .. });
-        let is_supported =
-            context.is_active(Rule::RefundsWithoutReturn) || !is_refund || order.state == Returning;
+        let is_supported = context.is_rule_active(Rule::RefundsWithoutReturn)
+            || !is_refund
+            || order.state == Returning;
         // Let a frozen buyer cancel with its replacement key, so that it can undo orders placed
         // with the stolen key.
         let is_undo = is_paused
@@ -143,7 +144,10 @@ impl OrderEditor<'_, '_, '_> {
                 format!(
                     "order {} is {state}, so {}",
                     order.id,
-                    describe_allowed_steps(order.state, context.is_active(Rule::PartialRefunds))
+                    describe_allowed_steps(
+                        order.state,
+                        context.is_rule_active(Rule::PartialRefunds)
+                    )
                 ),
             ));
         };
@@ -196,7 +200,7 @@ impl OrderEditor<'_, '_, '_> {
             .count();
         require(
             context,
-            returns < MAX_RETURNS,
+            returns < MAX_RETURNS_PER_ORDER,
             "an order has at most 8 returns",
         )?;
 
@@ -236,7 +240,7 @@ impl OrderEditor<'_, '_, '_> {
 
     /// Refunds the pending return. The rest of the order waits for its return period to end.
     fn complete_return(&mut self) -> Outcome {
-        self.refund_return()?;
+        self.refund_pending_return()?;
         if self.lines.iter().all(|line| line.kept() == 0) {
             return self.close_and_pay_out(String::new());
         }
@@ -251,23 +255,24 @@ impl OrderEditor<'_, '_, '_> {
         let kept = self.order.kept();
         let rule = format!(
             "a refund and a penalty are each at most the {} in escrow",
-            point_amount_part(&kept)
+            describe_point_amount(&kept)
         );
         require(self.context, refund.max(penalty) <= kept, &rule)?;
-        shops::penalise(self.context, &self.order.merchant, penalty)?;
+        shops::take_penalty_from_stake(self.context, &self.order.merchant, penalty)?;
 
         let disputed = Some(self.pending_refund())
             .filter(|units| *units > 0)
             .unwrap_or(kept);
         let loser = match refund {
             _ if penalty > 0 || refund > disputed / 2 => {
-                Some((trust::SHOP_CONDUCT, self.order.merchant))
+                Some((trust::SHOP_TRACK_RECORDS, self.order.merchant))
             }
-            0 if disputed > 0 => Some((trust::BUYER_CONDUCT, self.order.buyer)),
+            0 if disputed > 0 => Some((trust::BUYER_TRACK_RECORDS, self.order.buyer)),
             _ => None,
         };
-        if let Some((table, loser)) = loser.filter(|_| self.context.is_active(Rule::Customers)) {
-            trust::increment_conduct(self.context, &table, &loser, |conduct| {
+        if let Some((table, loser)) = loser.filter(|_| self.context.is_rule_active(Rule::Customers))
+        {
+            trust::increment_conduct_counter(self.context, &table, &loser, |conduct| {
                 &mut conduct.lost_disputes
             });
         }
@@ -275,7 +280,7 @@ impl OrderEditor<'_, '_, '_> {
         self.refund(refund)
     }
 
-    fn rate(&mut self, sku: &str, stars: u8) -> Outcome {
+    fn rate_product(&mut self, sku: &str, stars: u8) -> Outcome {
         let Self {
             context,
             order,
@@ -302,7 +307,7 @@ impl OrderEditor<'_, '_, '_> {
         }
 
         let mut product = catalogue::load_product(context, id)?;
-        let shop = shops::load(context, &order.merchant)?;
+        let shop = shops::load_shop(context, &order.merchant)?;
         product.ratings = product.ratings.with_rating(stars);
         index::save_product(context, &product);
         context.put(
@@ -317,7 +322,7 @@ impl OrderEditor<'_, '_, '_> {
     }
 }
 
-pub(super) fn take_step(context: &mut Context<'_, '_>, order: u64, step: Step) -> Outcome {
+pub(super) fn apply_order_step(context: &mut Context<'_, '_>, order: u64, step: Step) -> Outcome {
     let mut escrow = OrderEditor::load(context, order, |escrow| escrow.authorize(&step))?;
 
     let note = step.note().to_string();
@@ -339,20 +344,20 @@ pub(super) fn take_step(context: &mut Context<'_, '_>, order: u64, step: Step) -
         }
         Step::Accept => {
             escrow.context.appoint(escrow.order.buyer);
-            escrow.enter_with_timeout(Accepted, &SHIP, note);
+            escrow.enter_state_with_timeout(Accepted, &SHIP, note);
         }
         Step::Reject { .. } => escrow.cancel_unshipped(OrderState::Rejected, note)?,
         Step::Cancel => escrow.cancel_unshipped(OrderState::Cancelled, note)?,
         Step::Ship { .. } => {
             escrow.move_stock(Line::kept, |stock, units| {
-                move_units(&mut stock.reserved, &mut stock.sold, units)
+                move_between_stock_counters(&mut stock.reserved, &mut stock.sold, units)
             })?;
-            escrow.enter_with_timeout(Shipped, &DELIVERY, note);
+            escrow.enter_state_with_timeout(Shipped, &DELIVERY, note);
         }
         Step::Receive => escrow.mark_received(),
         Step::Return { lines, .. } => {
             escrow.announce_return(lines)?;
-            escrow.enter_with_timeout(Returning, &REFUND, note);
+            escrow.enter_state_with_timeout(Returning, &REFUND, note);
         }
 
         Step::WithdrawReturn => {
@@ -377,13 +382,15 @@ pub(super) fn take_step(context: &mut Context<'_, '_>, order: u64, step: Step) -
             if restock {
                 escrow.move_stock(
                     |line| line.returning,
-                    |stock, units| move_units(&mut stock.sold, &mut stock.available, units),
+                    |stock, units| {
+                        move_between_stock_counters(&mut stock.sold, &mut stock.available, units)
+                    },
                 )?;
             }
 
             escrow.complete_return()?;
         }
-        Step::Dispute { .. } => escrow.enter_with_timeout(Disputed, &ARBITRATION, note),
+        Step::Dispute { .. } => escrow.enter_state_with_timeout(Disputed, &ARBITRATION, note),
         Step::Rule {
             refund, penalty, ..
         } => escrow
@@ -391,7 +398,7 @@ pub(super) fn take_step(context: &mut Context<'_, '_>, order: u64, step: Step) -
             .and_then(|()| escrow.close_and_pay_out(note))?,
         Step::Close if escrow.is_paused() => return Err(Fault::Suspended.into()),
         Step::Close => escrow.close_and_pay_out(note)?,
-        Step::Rate { sku, stars } => escrow.rate(&sku, stars)?,
+        Step::Rate { sku, stars } => escrow.rate_product(&sku, stars)?,
     }
 
     escrow.save();
@@ -410,7 +417,7 @@ pub(super) fn handle_order_timeout(context: &mut Context<'_, '_>, order: u64) ->
         Shipped => escrow.mark_received(),
         // A frozen shop could not dispute the return, so an arbiter gets to decide.
         Returning if escrow.context.is_suspended(&escrow.order.merchant) => {
-            escrow.enter_with_timeout(Disputed, &ARBITRATION, "the shop is suspended".into())
+            escrow.enter_state_with_timeout(Disputed, &ARBITRATION, "the shop is suspended".into())
         }
         Returning => escrow.complete_return()?,
         // Without a ruling, the party that raised the dispute loses it.

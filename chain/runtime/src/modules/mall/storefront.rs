@@ -11,8 +11,8 @@ use super::matching::{MAX_QUERY_CHARS, SearchIndex, keywords, query_clauses};
 use super::policy::{POLICIES, Policy};
 use super::promotions::{Pricing, VARIANT_EXTRAS, VariantExtras};
 use super::rules::PAGE_SIZE;
-use super::state::{ITEMS, PRODUCTS, Product, Ratings, Stock, StoredVariant};
-use super::words::category_term;
+use super::state::{PRODUCT_VARIANTS, PRODUCTS, Product, Ratings, Stock, StoredVariant};
+use super::words::search_key_for_category;
 use super::{ads, shops};
 use crate::modules::prelude::*;
 
@@ -105,7 +105,10 @@ pub(super) fn offered_variant(
     at_ms: Option<u64>,
     with_stock: bool,
 ) -> Result<Option<OfferedVariant>, StateError> {
-    let Some(item) = state.get(&ITEMS, &key)?.filter(|item| item.is_listed) else {
+    let Some(item) = state
+        .get(&PRODUCT_VARIANTS, &key)?
+        .filter(|item| item.is_listed)
+    else {
         return Ok(None);
     };
 
@@ -194,7 +197,7 @@ impl<'a> OfferReader<'a> {
 
         let is_trading = match self.is_trading.entry(product.merchant) {
             Entry::Occupied(known) => *known.get(),
-            Entry::Vacant(new) => *new.insert(shops::is_trading(
+            Entry::Vacant(new) => *new.insert(shops::is_shop_taking_orders(
                 self.state,
                 &product.merchant,
                 self.at_ms,
@@ -218,7 +221,7 @@ pub(super) fn advertised_offers(
 ) -> Result<Vec<Offer>, StateError> {
     let mut bids = targets
         .iter()
-        .map(|target| ads::winners(state, target))
+        .map(|target| ads::winning_bids(state, target))
         .collect::<Result<Vec<_>, _>>()?
         .concat();
     bids.sort_by_key(|bid| Reverse(bid.units));
@@ -245,18 +248,18 @@ impl Search {
     ///
     /// Returns [`StateError`] if the state or the index cannot be read.
     pub fn run(&self, state: Reader<'_>, index: &dyn SearchIndex) -> Result<Results, StateError> {
-        let category = self
-            .category
-            .as_ref()
-            .map(|name| category_term(&String::from_iter(name.chars().take(MAX_QUERY_CHARS))));
+        let category = self.category.as_ref().map(|name| {
+            search_key_for_category(&String::from_iter(name.chars().take(MAX_QUERY_CHARS)))
+        });
 
         let targets = Vec::from_iter(keywords(&self.text).into_iter().map(Target::Keyword));
         let mut offers = advertised_offers(state, &targets, self.at_ms)?;
         offers.retain(|Offer { product, .. }| {
             self.merchant
                 .is_none_or(|merchant| merchant == product.merchant)
-                && category
-                    .is_none_or(|category| category == category_term(&product.details.category))
+                && category.is_none_or(|category| {
+                    category == search_key_for_category(&product.details.category)
+                })
         });
         offers.sort_by_key(|offer| {
             (
@@ -302,7 +305,7 @@ impl Search {
 }
 
 /// Returns the largest categories, by name.
-pub(super) fn categories(state: Reader<'_>) -> Result<Vec<Category>, StateError> {
+pub(super) fn largest_categories(state: Reader<'_>) -> Result<Vec<Category>, StateError> {
     let mut all = Vec::new();
     for term in read_page(
         state,

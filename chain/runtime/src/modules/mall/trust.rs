@@ -11,9 +11,10 @@ const CUSTOMERS: Table<Position, CustomerRecord> = Table::new(MALL_MODULE, "cust
 /// The buyer accounts and pseudonyms that a shop has blocked from ordering, by the shop's member
 /// id.
 const BLOCKED_BUYERS: Table<(u32, AccountId), ()> = Table::new(MALL_MODULE, "blocked");
-pub(super) const BUYER_CONDUCT: Table<AccountId, Conduct> =
+pub(super) const BUYER_TRACK_RECORDS: Table<AccountId, Conduct> =
     Table::new(MALL_MODULE, "buyer-conduct");
-pub(super) const SHOP_CONDUCT: Table<AccountId, Conduct> = Table::new(MALL_MODULE, "shop-conduct");
+pub(super) const SHOP_TRACK_RECORDS: Table<AccountId, Conduct> =
+    Table::new(MALL_MODULE, "shop-conduct");
 
 /// Minimum units of POINT, after refunds, for an order to raise credit ratings.
 const MIN_RATED_ORDER_AMOUNT: u64 = 10_000;
@@ -76,25 +77,27 @@ impl CreditRating {
         }
     }
 
-    pub(super) fn of_buyer(state: Reader<'_>, buyer: &AccountId) -> Read<Self> {
+    pub(super) fn of_buyer(state: Reader<'_>, buyer: &AccountId) -> StateReadResult<Self> {
         Ok(Self::new(
-            state.get(&BUYER_CONDUCT, buyer)?.unwrap_or_default(),
+            state.get(&BUYER_TRACK_RECORDS, buyer)?.unwrap_or_default(),
             &[],
         ))
     }
 
-    pub(super) fn of_shop(state: Reader<'_>, merchant: &AccountId) -> Read<Self> {
+    pub(super) fn of_shop(state: Reader<'_>, merchant: &AccountId) -> StateReadResult<Self> {
         let id = state.get(&MEMBERS, merchant)?.map_or(0, |member| member.id);
         let shortfalls = state.get(&RECENT_SHORTFALLS, &id)?.unwrap_or_default();
         Ok(Self::new(
-            state.get(&SHOP_CONDUCT, merchant)?.unwrap_or_default(),
+            state
+                .get(&SHOP_TRACK_RECORDS, merchant)?
+                .unwrap_or_default(),
             &shortfalls,
         ))
     }
 }
 
 /// Adds 1 to a count of a party's conduct.
-pub(super) fn increment_conduct(
+pub(super) fn increment_conduct_counter(
     context: &mut Context<'_, '_>,
     table: &Table<AccountId, Conduct>,
     party: &AccountId,
@@ -142,7 +145,7 @@ pub struct ShopCustomer {
     pub is_blocked: bool,
 }
 
-fn customer_position(shop: u32, buyer: &AccountId) -> Position {
+fn customer_table_key(shop: u32, buyer: &AccountId) -> Position {
     position_in_group(shop, u128::from_be_bytes(buyer.prefix()))
 }
 
@@ -151,7 +154,7 @@ fn is_blocked(
     shop: u32,
     buyer: AccountId,
     person: AccountId,
-) -> Read<bool> {
+) -> StateReadResult<bool> {
     Ok(state
         .entry(&BLOCKED_BUYERS, &(shop, buyer))?
         .or(state.entry(&BLOCKED_BUYERS, &(shop, person))?)
@@ -177,7 +180,7 @@ pub(super) fn set_buyer_blocked(
     is_blocked: bool,
 ) -> Outcome {
     let customer = context
-        .get(&CUSTOMERS, &customer_position(shop, &buyer))
+        .get(&CUSTOMERS, &customer_table_key(shop, &buyer))
         .ok_or(Error::NotCustomer)?;
     for key in [(shop, buyer), (shop, customer.person)] {
         if is_blocked {
@@ -198,7 +201,7 @@ pub(super) fn record_placed_order(
     person: AccountId,
 ) {
     let account = order.buyer;
-    let at = customer_position(shop, &account);
+    let at = customer_table_key(shop, &account);
     let new = CustomerRecord {
         account,
         person,
@@ -226,7 +229,7 @@ pub(super) fn record_placed_order(
 }
 
 pub(super) fn record_finished_order(context: &mut Context<'_, '_>, shop: u32, order: &Order) {
-    let at = customer_position(shop, &order.buyer);
+    let at = customer_table_key(shop, &order.buyer);
     let Some(mut customer) = context.get(&CUSTOMERS, &at) else {
         return;
     };
@@ -238,16 +241,16 @@ pub(super) fn record_finished_order(context: &mut Context<'_, '_>, shop: u32, or
         && customer.credited < MAX_RATED_ORDERS_PER_CUSTOMER
     {
         customer.credited = customer.credited.saturating_add(1);
-        increment_conduct(context, &BUYER_CONDUCT, &order.buyer, |conduct| {
+        increment_conduct_counter(context, &BUYER_TRACK_RECORDS, &order.buyer, |conduct| {
             &mut conduct.closed
         });
-        increment_conduct(context, &SHOP_CONDUCT, &order.merchant, |conduct| {
+        increment_conduct_counter(context, &SHOP_TRACK_RECORDS, &order.merchant, |conduct| {
             &mut conduct.closed
         });
     }
 
     if was(OrderState::Accepted) && was(OrderState::Expired) {
-        increment_conduct(context, &SHOP_CONDUCT, &order.merchant, |conduct| {
+        increment_conduct_counter(context, &SHOP_TRACK_RECORDS, &order.merchant, |conduct| {
             &mut conduct.unshipped
         });
     }
@@ -281,7 +284,7 @@ pub(super) fn record_pruned_order(
     shop: u32,
     buyer: AccountId,
 ) -> Outcome {
-    let at = customer_position(shop, &buyer);
+    let at = customer_table_key(shop, &buyer);
     let Some(mut customer) = context.get(&CUSTOMERS, &at) else {
         return Ok(());
     };
@@ -294,7 +297,11 @@ pub(super) fn record_pruned_order(
     Ok(())
 }
 
-fn customer_view(state: Reader<'_>, shop: u32, customer: CustomerRecord) -> Read<ShopCustomer> {
+fn customer_view(
+    state: Reader<'_>,
+    shop: u32,
+    customer: CustomerRecord,
+) -> StateReadResult<ShopCustomer> {
     let CustomerRecord {
         account,
         person,
@@ -317,29 +324,29 @@ fn customer_view(state: Reader<'_>, shop: u32, customer: CustomerRecord) -> Read
     })
 }
 
-pub(super) fn customer(
+pub(super) fn read_shop_customer(
     state: Reader<'_>,
     shop: u32,
     buyer: AccountId,
-) -> Read<Option<ShopCustomer>> {
+) -> StateReadResult<Option<ShopCustomer>> {
     let found = state
-        .get(&CUSTOMERS, &customer_position(shop, &buyer))?
+        .get(&CUSTOMERS, &customer_table_key(shop, &buyer))?
         .filter(|found| found.account == buyer);
     found
         .map(|found| customer_view(state, shop, found))
         .transpose()
 }
 
-pub(super) fn customers(
+pub(super) fn read_shop_customers_page(
     state: Reader<'_>,
     shop: u32,
     after: Option<AccountId>,
-) -> Read<Vec<ShopCustomer>> {
+) -> StateReadResult<Vec<ShopCustomer>> {
     let all = read_group_page_after(
         state,
         &CUSTOMERS,
         shop,
-        after.map(|buyer| customer_position(shop, &buyer)),
+        after.map(|buyer| customer_table_key(shop, &buyer)),
     )?;
     all.into_iter()
         .map(|found| customer_view(state, shop, found))

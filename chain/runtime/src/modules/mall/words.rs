@@ -33,7 +33,7 @@ pub(super) fn ends_word(letter: char) -> bool {
 
 /// Returns the words of a text, in lower case and without accents or a plural `s`. Chinese and Japanese are written
 /// without spaces, so each of their characters is a word.
-pub fn words(text: &str) -> Vec<String> {
+pub fn normalised_words(text: &str) -> Vec<String> {
     let mut spaced = String::new();
     for letter in text.chars() {
         match letter {
@@ -66,10 +66,10 @@ pub(super) fn normalise_keyword(text: &str) -> Option<String> {
         _ => letter,
     };
     let text = String::from_iter(text.chars().map(narrow));
-    let words = words(&text);
+    let words = normalised_words(&text);
     let is_joined = text
         .split(ends_word)
-        .filter(|part| !self::words(part).is_empty())
+        .filter(|part| !self::normalised_words(part).is_empty())
         .count()
         == 1;
     is_joined.then(|| words.concat())
@@ -84,12 +84,12 @@ pub(super) fn term_hash(kind: &str, text: &[u8]) -> u64 {
     hash.first_chunk().copied().map_or(0, u64::from_be_bytes)
 }
 
-pub(super) fn word_term(word: &str) -> u64 {
+pub(super) fn search_key_for_word(word: &str) -> u64 {
     term_hash("word", word.as_bytes())
 }
 
-pub(super) fn category_term(category: &str) -> u64 {
-    term_hash("category", words(category).join(" ").as_bytes())
+pub(super) fn search_key_for_category(category: &str) -> u64 {
+    term_hash("category", normalised_words(category).join(" ").as_bytes())
 }
 
 #[cfg(test)]
@@ -106,7 +106,7 @@ mod tests {
             ("绿茶，tea", "绿 茶 tea"),
             (" - ", ""),
         ] {
-            assert_eq!(super::words(text).join(" "), expected);
+            assert_eq!(super::normalised_words(text).join(" "), expected);
         }
     }
 }

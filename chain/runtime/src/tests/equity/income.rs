@@ -13,34 +13,35 @@ fn noon_utc_ms(year: i32, month: u8, day: u8) -> u64 {
 }
 
 impl Chain {
-    fn dividends(&self, who: u8) -> u64 {
+    fn accrued_dividends(&self, who: u8) -> u64 {
         Reader(&self.state)
-            .accrued(&account(who), Time(self.time()))
+            .accrued(&account(who), Time(self.last_block_time_ms()))
             .unwrap()
     }
 
-    fn claimable(&self, who: u8) -> u64 {
-        self.ask::<rewards::Earnings>("rewards", json!({ "earnings": account(who) }))
+    fn claimable_rewards(&self, who: u8) -> u64 {
+        self.query_module::<rewards::Earnings>("rewards", json!({ "earnings": account(who) }))
             .claimable
     }
 }
 
 #[test]
 fn allocations_release_monthly_across_leap_year() {
-    let mut chain = Chain::unlisted();
-    chain.pass_until(noon_utc_ms(2027, 8, 31) - 1);
+    let mut chain = Chain::with_unlisted_wmall();
+    chain.advance_time_to(noon_utc_ms(2027, 8, 31) - 1);
     assert_eq!(
         (
-            chain.equity().earning,
-            chain.code(FOUNDER, Equity::List.body())
+            chain.equity_overview().earning,
+            chain.send_for_result_code(FOUNDER, Equity::List.body())
         ),
         (0, Code::NotCouncil as u16)
     );
 
     chain.now -= 1;
-    chain.ok(COUNCIL, Equity::List.body());
+    chain.send_ok(COUNCIL, Equity::List.body());
     assert_eq!(
-        [Equity::List.body(), create_wmall()].map(|again| chain.code(COUNCIL, again)),
+        [Equity::List.body(), create_wmall()]
+            .map(|again| chain.send_for_result_code(COUNCIL, again)),
         [1303, 1301]
     );
 
@@ -48,8 +49,9 @@ fn allocations_release_monthly_across_leap_year() {
         .map(account)
         .into_iter()
         .chain([foundation()]);
-    let balances =
-        |chain: &Chain| Vec::from_iter(accounts.clone().map(|id| chain.held(&id, WMALL)));
+    let balances = |chain: &Chain| {
+        Vec::from_iter(accounts.clone().map(|id| chain.account_balance(&id, WMALL)))
+    };
     let table = |month: u64| {
         let [large, small] =
             [150, 100].map(|millions| millions * 1_000_000 * ONE_WMALL * (month / 3).min(12) / 12);
@@ -72,19 +74,22 @@ fn allocations_release_monthly_across_leap_year() {
         let february = if year == 2028 { 29 } else { 28 };
         let day = [31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][usize::from(number) - 1];
 
-        chain.pass_until(noon_utc_ms(year, number, day) - 9);
+        chain.advance_time_to(noon_utc_ms(year, number, day) - 9);
         chain.now = noon_utc_ms(year, number, day) - 2 - chain.sequence;
-        chain.wait(1);
+        chain.run_empty_block_after(1);
         assert_eq!(
             balances(&chain),
             table(month - 1),
             "just before month {month}"
         );
 
-        chain.pass(1);
+        chain.advance_time(1);
         assert_eq!(balances(&chain), table(month), "month {month}");
         assert_eq!(
-            (chain.equity().earning, chain.burnt()),
+            (
+                chain.equity_overview().earning,
+                chain.check_supply_and_count_burnt_wmall()
+            ),
             (table(month).iter().sum(), 0)
         );
     }
@@ -95,9 +100,12 @@ fn allocations_release_monthly_across_leap_year() {
         units: 1,
     }
     .body();
-    assert_eq!(chain.code(COUNCIL, issue), Code::NotIssuer as u16);
+    assert_eq!(
+        chain.send_for_result_code(COUNCIL, issue),
+        Code::NotIssuer as u16
+    );
 
-    chain.ok(
+    chain.send_ok(
         FOUNDER,
         Act::Burn {
             asset: WMALL,
@@ -105,21 +113,25 @@ fn allocations_release_monthly_across_leap_year() {
         }
         .body(),
     );
-    assert_eq!(chain.burnt(), 7);
+    assert_eq!(chain.check_supply_and_count_burnt_wmall(), 7);
 }
 
 #[test]
 fn validator_rewards_follow_attendance_for_ten_years() {
-    let mut chain = Chain::listed(&[ALICE]);
-    let listed_ms = chain.equity().listed_ms.unwrap();
+    let mut chain = Chain::with_listed_wmall(&[ALICE]);
+    let listed_ms = chain.equity_overview().listed_ms.unwrap();
     let total = 100_000_000 * ONE_WMALL;
-    for running in [&SEATS[..], &SEATS[..3], &SEATS[..1]] {
+    for running in [
+        &GENESIS_VALIDATORS[..],
+        &GENESIS_VALIDATORS[..3],
+        &GENESIS_VALIDATORS[..1],
+    ] {
         chain.answer_roll_call(running);
-        chain.pass(HOUR);
+        chain.advance_time(HOUR);
     }
 
-    chain.pass(DAY);
-    let paid = SEATS.map(|who| chain.has(who, WMALL));
+    chain.advance_time(DAY);
+    let paid = GENESIS_VALIDATORS.map(|who| chain.balance_of(who, WMALL));
     let day = total / 3652;
     assert_eq!(paid.iter().sum::<u64>(), day);
     assert!(
@@ -129,52 +141,61 @@ fn validator_rewards_follow_attendance_for_ten_years() {
         "{paid:?}"
     );
 
-    chain.pass_until(months_after(listed_ms, 120) - 2 * HOUR);
-    chain.answer_roll_call(&SEATS);
-    (0..2).for_each(|_| chain.pass(HOUR));
+    chain.advance_time_to(months_after(listed_ms, 120) - 2 * HOUR);
+    chain.answer_roll_call(&GENESIS_VALIDATORS);
+    (0..2).for_each(|_| chain.advance_time(HOUR));
     assert_eq!(
-        SEATS.map(|who| chain.has(who, WMALL)).iter().sum::<u64>(),
+        GENESIS_VALIDATORS
+            .map(|who| chain.balance_of(who, WMALL))
+            .iter()
+            .sum::<u64>(),
         total
     );
 }
 
 #[test]
 fn dividends_are_time_weighted_and_within_income() {
-    let mut chain = Chain::listed(&[ALICE, TEA]);
-    chain.ok(TEA, lock(4_000_000));
-    chain.ok(BOB, withdraw(900_000, "a"));
-    chain.ok(GATEWAY, Reserve::Pay { withdrawal: 1 }.body());
-    chain.ok(FINANCE, give(income_account(), POINT, 959_100));
+    let mut chain = Chain::with_listed_wmall(&[ALICE, TEA_SHOP]);
+    chain.send_ok(TEA_SHOP, lock_wmall_action(4_000_000));
+    chain.send_ok(BOB, withdraw(900_000, "a"));
+    chain.send_ok(GATEWAY, Reserve::Pay { withdrawal: 1 }.body());
+    chain.send_ok(
+        FINANCE_STAFF,
+        transfer_asset_action(income_account(), POINT, 959_100),
+    );
     assert_eq!(
-        (chain.equity().unsplit, chain.held(&fee_pot(), POINT)),
+        (
+            chain.equity_overview().unsplit,
+            chain.account_balance(&fee_pot(), POINT)
+        ),
         (960_000, 0)
     );
 
     // Dividends depend on how long WMALL is held. Bob holds half of all WMALL twice: first for only
     // the second in which the income is split, and then for an hour.
     let all = 5_000_000 * ONE_WMALL;
-    chain.pass_until(chain.equity().listed_ms.unwrap() + DAY - 500);
+    chain.advance_time_to(chain.equity_overview().listed_ms.unwrap() + DAY - 500);
     for (held_ms, earned) in [(1000, 2), (HOUR, 10_002)] {
-        chain.ok(ALICE, give(account(BOB), WMALL, all));
-        (0..2).for_each(|_| chain.pass(held_ms / 2));
-        chain.ok(BOB, give(account(ALICE), WMALL, all));
+        chain.send_ok(ALICE, transfer_asset_action(account(BOB), WMALL, all));
+        (0..2).for_each(|_| chain.advance_time(held_ms / 2));
+        chain.send_ok(BOB, transfer_asset_action(account(ALICE), WMALL, all));
         assert!(
-            (earned - 2..=earned).contains(&chain.dividends(BOB)),
+            (earned - 2..=earned).contains(&chain.accrued_dividends(BOB)),
             "{}",
-            chain.dividends(BOB)
+            chain.accrued_dividends(BOB)
         );
     }
 
-    chain.pass(DAY);
-    let expected = [(ALICE, 229_998), (TEA, 240_000), (BOB, 10_001)];
+    chain.advance_time(DAY);
+    let expected = [(ALICE, 229_998), (TEA_SHOP, 240_000), (BOB, 10_001)];
     for (who, units) in expected {
-        let before = chain.has(who, POINT);
+        let before = chain.balance_of(who, POINT);
         assert_eq!(
-            [0; 2].map(|_| chain.code(who, Equity::Claim.body())),
+            [0; 2].map(|_| chain.send_for_result_code(who, Equity::Claim.body())),
             [0, 1304]
         );
         assert!(
-            (chain.has(who, POINT) - before).abs_diff(units) <= 2,
+            (chain.balance_of(who, POINT) - before).abs_diff(units) <= 2,
             "{who}"
         );
     }
@@ -184,7 +205,7 @@ fn dividends_are_time_weighted_and_within_income() {
         treasury_point,
         buyback_funds,
         ..
-    } = chain.equity();
+    } = chain.equity_overview();
     assert_eq!(
         (income.dividends, buyback_funds, treasury_point),
         (480_000, 192_000, 288_000)
@@ -201,7 +222,7 @@ fn wash_trading_is_never_profitable() {
         (10_000, 0, 0),
         (3333, 3333, 5000),
     ] {
-        let mut chain = Chain::listed(&[TEA]);
+        let mut chain = Chain::with_listed_wmall(&[TEA_SHOP]);
         let changes = [
             ("equity.dividend_bps", dividend),
             ("equity.buyback_bps", buyback),
@@ -210,45 +231,53 @@ fn wash_trading_is_never_profitable() {
         ];
         changes
             .into_iter()
-            .for_each(|(name, value)| chain.ok(COUNCIL, set(name, value)));
-        chain.ok(
+            .for_each(|(name, value)| chain.send_ok(COUNCIL, set_parameter_action(name, value)));
+        chain.send_ok(
             COUNCIL,
             Decision::Membership {
-                keys: SEATS.map(public).into(),
+                keys: GENESIS_VALIDATORS.map(test_public_key).into(),
                 joining: vec![],
             }
             .body(),
         );
-        chain.ok(COUNCIL, admit(18, Role::Community));
-        chain.ok(
+        chain.send_ok(COUNCIL, admit_member(18, Role::Community));
+        chain.send_ok(
             COUNCIL,
             Rewards::SetBudget(Budget {
-                trade: FUNDS,
+                trade: STARTING_FUNDS,
                 storage: 0,
             })
             .body(),
         );
-        chain.ok(BOB, give(treasury(), POINT, FUNDS));
-        chain.pass(1);
-        chain.ok(
-            TEA,
+        chain.send_ok(
+            BOB,
+            transfer_asset_action(treasury(), POINT, STARTING_FUNDS),
+        );
+        chain.advance_time(1);
+        chain.send_ok(
+            TEA_SHOP,
             Rewards::Join {
                 community: Some(account(18)),
             }
             .body(),
         );
 
-        chain.ok(TEA, set_mode(TEA, FeeMode::Spread));
-        for body in [buy(TEA, 5000), sell(TEA, 5000), buy(TEA, 3), sell(TEA, 3)] {
-            chain.ok(ALICE, body);
+        chain.send_ok(TEA_SHOP, set_mode(TEA_SHOP, FeeMode::Spread));
+        for body in [
+            buy(TEA_SHOP, 5000),
+            sell(TEA_SHOP, 5000),
+            buy(TEA_SHOP, 3),
+            sell(TEA_SHOP, 3),
+        ] {
+            chain.send_ok(ALICE, body);
         }
-        let paid = FUNDS - chain.has(ALICE, POINT);
+        let paid = STARTING_FUNDS - chain.balance_of(ALICE, POINT);
 
-        (0..3).for_each(|_| chain.pass(30 * DAY));
-        let rewards = chain.claimable(TEA) + chain.claimable(18);
-        let income = chain.equity().income;
+        (0..3).for_each(|_| chain.advance_time(30 * DAY));
+        let rewards = chain.claimable_rewards(TEA_SHOP) + chain.claimable_rewards(18);
+        let income = chain.equity_overview().income;
         assert_eq!(
-            (rewards > 0, chain.claimable(18) > 0),
+            (rewards > 0, chain.claimable_rewards(18) > 0),
             (dividend < 10_000, community > 0)
         );
         assert!(
@@ -260,8 +289,8 @@ fn wash_trading_is_never_profitable() {
 
 #[test]
 fn trade_budget_is_shared_in_proportion_to_fees() {
-    let mut chain = Chain::listed(&[BOB]);
-    chain.ok(
+    let mut chain = Chain::with_listed_wmall(&[BOB]);
+    chain.send_ok(
         COUNCIL,
         Rewards::SetBudget(Budget {
             trade: 200,
@@ -272,29 +301,38 @@ fn trade_budget_is_shared_in_proportion_to_fees() {
 
     // These purchases pay fees of 3,000 and 999 units. Four fifths of each fee count towards the
     // rewards.
-    for (merchant, units) in [(TEA, 6000), (NOODLE, 54_000)] {
-        chain.ok(merchant, set_mode(merchant, FeeMode::Spread));
-        chain.ok(ALICE, buy(merchant, units));
+    for (merchant, units) in [(TEA_SHOP, 6000), (NOODLE_SHOP, 54_000)] {
+        chain.send_ok(merchant, set_mode(merchant, FeeMode::Spread));
+        chain.send_ok(ALICE, buy(merchant, units));
     }
 
-    chain.pass(DAY);
-    assert_eq!(chain.code(TEA, Rewards::Claim.body()), 1400);
-    chain.pass(30 * DAY);
-    assert_eq!([TEA, NOODLE].map(|who| chain.claimable(who)), [150, 50]);
-
-    let before = chain.has(TEA, POINT);
+    chain.advance_time(DAY);
     assert_eq!(
-        [0; 2].map(|_| chain.code(TEA, Rewards::Claim.body())),
+        chain.send_for_result_code(TEA_SHOP, Rewards::Claim.body()),
+        1400
+    );
+    chain.advance_time(30 * DAY);
+    assert_eq!(
+        [TEA_SHOP, NOODLE_SHOP].map(|who| chain.claimable_rewards(who)),
+        [150, 50]
+    );
+
+    let before = chain.balance_of(TEA_SHOP, POINT);
+    assert_eq!(
+        [0; 2].map(|_| chain.send_for_result_code(TEA_SHOP, Rewards::Claim.body())),
         [0, 1400]
     );
-    assert_eq!(chain.has(TEA, POINT), before + 150);
+    assert_eq!(chain.balance_of(TEA_SHOP, POINT), before + 150);
 }
 
 #[test]
 fn storage_rewards_need_attestors_and_verified_bytes() {
-    let mut chain = Chain::listed(&[ALICE]);
-    chain.ok(BOB, give(treasury(), POINT, FUNDS));
-    chain.ok(
+    let mut chain = Chain::with_listed_wmall(&[ALICE]);
+    chain.send_ok(
+        BOB,
+        transfer_asset_action(treasury(), POINT, STARTING_FUNDS),
+    );
+    chain.send_ok(
         COUNCIL,
         Rewards::SetBudget(Budget {
             trade: 0,
@@ -302,7 +340,7 @@ fn storage_rewards_need_attestors_and_verified_bytes() {
         })
         .body(),
     );
-    chain.ok(
+    chain.send_ok(
         COUNCIL,
         Rewards::SetAttestors(Attestors {
             accounts: [1, 2, 3].map(account).into(),
@@ -316,20 +354,20 @@ fn storage_rewards_need_attestors_and_verified_bytes() {
         let signature =
             Ed25519Signer(key(signer)).sign(&Registration::message(&id, &account(disk), signed_ms));
         Rewards::Register(vec![Registration {
-            disk: public(disk),
+            disk: test_public_key(disk),
             account: account(disk),
             signed_ms,
             signature,
         }])
         .body()
     };
-    (50..55).for_each(|disk| chain.ok(BOB, register(disk, disk, 5)));
+    (50..55).for_each(|disk| chain.send_ok(BOB, register(disk, disk, 5)));
     for bad in [
         register(50, 50, 5),
         register(50, 51, 6),
-        register(50, 50, NOW + DAY),
+        register(50, 50, START_TIME_MS + DAY),
     ] {
-        assert_eq!(chain.code(BOB, bad), 1403);
+        assert_eq!(chain.send_for_result_code(BOB, bad), 1403);
     }
 
     let node = |disk: u8,
@@ -338,7 +376,7 @@ fn storage_rewards_need_attestors_and_verified_bytes() {
                 availability_bps| {
         NodeFigures {
             node: format!("data-{disk}"),
-            disk: public(disk),
+            disk: test_public_key(disk),
             unprotected_bytes,
             single_bytes: 0,
             double_bytes,
@@ -365,31 +403,31 @@ fn storage_rewards_need_attestors_and_verified_bytes() {
         .body()
     };
 
-    assert_eq!(chain.code(1, report(1, &honest)), 1402);
-    chain.pass(30 * DAY);
-    assert_eq!(chain.code(4, report(1, &honest)), 1401);
+    assert_eq!(chain.send_for_result_code(1, report(1, &honest)), 1402);
+    chain.advance_time(30 * DAY);
+    assert_eq!(chain.send_for_result_code(4, report(1, &honest)), 1401);
 
     [(1, &honest), (2, &inflated), (2, &inflated)]
         .into_iter()
-        .for_each(|(who, nodes)| chain.ok(who, report(1, nodes)));
-    chain.pass(30 * DAY);
+        .for_each(|(who, nodes)| chain.send_ok(who, report(1, nodes)));
+    chain.advance_time(30 * DAY);
     assert_eq!(
-        Vec::from_iter((50..56).map(|disk| chain.claimable(disk))),
+        Vec::from_iter((50..56).map(|disk| chain.claimable_rewards(disk))),
         [4000, 1000, 4000, 0, 0, 0]
     );
     assert_eq!(
         chain
-            .ask::<Vec<NodeReward>>("rewards", json!({ "nodes": { "period": 1 } }))
+            .query_module::<Vec<NodeReward>>("rewards", json!({ "nodes": { "period": 1 } }))
             .len(),
         5
     );
 
-    chain.ok(2, report(2, &inflated));
+    chain.send_ok(2, report(2, &inflated));
     assert_eq!(rewards::is_unattested(Reader(&chain.state)), Ok(false));
-    chain.pass(30 * DAY);
+    chain.advance_time(30 * DAY);
     assert_eq!(
         (
-            chain.claimable(51),
+            chain.claimable_rewards(51),
             rewards::is_unattested(Reader(&chain.state))
         ),
         (1000, Ok(true))
@@ -398,9 +436,12 @@ fn storage_rewards_need_attestors_and_verified_bytes() {
 
 #[test]
 fn largest_reports_are_paid_within_work_limit() {
-    let mut chain = Chain::listed(&[ALICE]);
-    chain.ok(BOB, give(treasury(), POINT, FUNDS));
-    chain.ok(
+    let mut chain = Chain::with_listed_wmall(&[ALICE]);
+    chain.send_ok(
+        BOB,
+        transfer_asset_action(treasury(), POINT, STARTING_FUNDS),
+    );
+    chain.send_ok(
         COUNCIL,
         Rewards::SetBudget(Budget {
             trade: 0,
@@ -408,7 +449,7 @@ fn largest_reports_are_paid_within_work_limit() {
         })
         .body(),
     );
-    chain.ok(
+    chain.send_ok(
         COUNCIL,
         Rewards::SetAttestors(Attestors {
             accounts: (0..7).map(account).collect(),
@@ -426,7 +467,7 @@ fn largest_reports_are_paid_within_work_limit() {
         let signature = signer
             .sign(&Registration::message(&chain.id, &account, signed_ms))
             .to_bytes();
-        chain.ok(
+        chain.send_ok(
             BOB,
             Rewards::Register(vec![Registration {
                 disk,
@@ -451,7 +492,7 @@ fn largest_reports_are_paid_within_work_limit() {
         });
     }
 
-    chain.pass(30 * DAY);
+    chain.advance_time(30 * DAY);
     for who in 0..7 {
         let transaction = chain.signed_by(
             who,
@@ -462,11 +503,11 @@ fn largest_reports_are_paid_within_work_limit() {
             .body(),
         );
         assert!(Transaction::check(&encode(&transaction), &chain.id, &Zip215).is_ok());
-        assert_eq!(chain.one(transaction), Ok((0, 0)));
+        assert_eq!(chain.run_single_transaction(transaction), Ok((0, 0)));
     }
 
-    chain.pass(30 * DAY);
-    let paid: Vec<NodeReward> = chain.ask("rewards", json!({ "nodes": { "period": 1 } }));
+    chain.advance_time(30 * DAY);
+    let paid: Vec<NodeReward> = chain.query_module("rewards", json!({ "nodes": { "period": 1 } }));
     assert_eq!(
         Vec::from_iter(paid.iter().map(|node| node.reward)),
         [1; 400]

@@ -6,20 +6,20 @@ use std::collections::BTreeSet;
 
 use crate::tests::fixtures::association::*;
 
-const TRADERS: [u8; 4] = [TEA, NOODLE, ALICE, BOB];
+const TRADERS: [u8; 4] = [TEA_SHOP, NOODLE_SHOP, ALICE, BOB];
 /// The model's number for the income account. The next two numbers stand for other module accounts.
-const INCOME: u8 = 100;
-const BUYBACK: u8 = 101;
-const TREASURY: u8 = 102;
+const MODEL_INCOME_ACCOUNT: u8 = 100;
+const MODEL_BUYBACK_ACCOUNT: u8 = 101;
+const MODEL_TREASURY_ACCOUNT: u8 = 102;
 /// The model's number for all beneficiaries of vesting together.
-const VESTED: u8 = 103;
+const MODEL_VESTING_ACCOUNT: u8 = 103;
 /// The divisor that converts a trade to units of POINT: the WMALL units times the price, divided by
 /// this.
-const SCALE: i128 = 10_000_000_000;
-const WHOLE: i128 = ONE_WMALL as i128;
-const DAILY_LIMIT: i128 = 4 * WHOLE;
-/// The number of operation kinds that `Model::apply` accepts.
-const OPERATION_KINDS: u8 = 14;
+const PRICE_DIVISOR: i128 = 10_000_000_000;
+const UNITS_PER_WMALL: i128 = ONE_WMALL as i128;
+const DAILY_LIMIT: i128 = 4 * UNITS_PER_WMALL;
+/// The number of operation kinds that `Model::apply_operation` accepts.
+const OPERATION_KIND_COUNT: u8 = 14;
 
 #[derive(Clone, Copy)]
 struct Order {
@@ -74,16 +74,16 @@ struct Model {
     accrued: BTreeMap<u8, f64>,
 }
 
-fn cost(units: i128, price: i128) -> i128 {
-    (units * price + SCALE - 1) / SCALE
+fn cost_rounded_up(units: i128, price: i128) -> i128 {
+    (units * price + PRICE_DIVISOR - 1) / PRICE_DIVISOR
 }
 
-fn with_commission(value: i128, bps: i128) -> i128 {
+fn amount_plus_commission(value: i128, bps: i128) -> i128 {
     value + value * bps / 10_000
 }
 
 /// Returns the clearing price of an auction, and the units that each order trades.
-fn clear(orders: &[Order]) -> Option<(i128, Vec<i128>)> {
+fn clearing_price_and_fills(orders: &[Order]) -> Option<(i128, Vec<i128>)> {
     let merit = |price: i128| {
         let side = |is_bid| {
             let accepts = |order: &&Order| {
@@ -167,21 +167,21 @@ impl Model {
 
     /// Changes a balance. Returns `None`, without undoing the change, if the balance becomes
     /// negative.
-    fn add(&mut self, who: u8, asset: AssetId, units: i128) -> Option<()> {
+    fn adjust_balance(&mut self, who: u8, asset: AssetId, units: i128) -> Option<()> {
         let balance = self.balances.entry((who, asset)).or_default();
         *balance += units;
         (*balance >= 0).then_some(())
     }
 
     fn pay(&mut self, from: u8, to: u8, asset: AssetId, units: i128) -> Option<()> {
-        self.add(from, asset, -units)
-            .and(self.add(to, asset, units))
+        self.adjust_balance(from, asset, -units)
+            .and(self.adjust_balance(to, asset, units))
     }
 
-    fn weight(&self, who: u8) -> i128 {
+    fn voting_weight(&self, who: u8) -> i128 {
         self.locked
             .get(&who)
-            .map_or(0, |units| (units / WHOLE).isqrt())
+            .map_or(0, |units| (units / UNITS_PER_WMALL).isqrt())
     }
 
     /// Returns the mean auction price over the current hour and the 24 hours before it, or `None`
@@ -193,7 +193,7 @@ impl Model {
                 .filter(|(at, ..)| at / HOUR + 24 >= self.now / HOUR)
         };
         let units: i128 = recent().map(|(.., units)| units).sum();
-        (units >= WHOLE).then(|| {
+        (units >= UNITS_PER_WMALL).then(|| {
             recent()
                 .map(|(_, price, units)| price * units)
                 .sum::<i128>()
@@ -217,7 +217,7 @@ impl Model {
     fn close_orders(&mut self, is_over: impl Fn(usize, &Order) -> bool) {
         for (index, order) in std::mem::take(&mut self.orders).into_iter().enumerate() {
             if is_over(index, &order) {
-                self.add(
+                self.adjust_balance(
                     order.who,
                     if order.is_bid { POINT } else { WMALL },
                     order.held,
@@ -230,49 +230,55 @@ impl Model {
 
     fn run_auction(&mut self) -> Option<()> {
         let mut all = self.orders.clone();
-        let held = self.balance(BUYBACK, POINT);
+        let held = self.balance(MODEL_BUYBACK_ACCOUNT, POINT);
         let price = self
             .reference_price()
             .map(|mean| mean * 102 / 100)
             .filter(|_| held > 0);
         all.extend(price.map(|price| Order {
-            who: BUYBACK,
+            who: MODEL_BUYBACK_ACCOUNT,
             is_bid: true,
             price,
-            units: held * SCALE / price,
+            units: held * PRICE_DIVISOR / price,
             bps: 0,
             held,
             until: 0,
         }));
 
-        let (price, fills) = clear(&all)?;
+        let (price, fills) = clearing_price_and_fills(&all)?;
         self.trades
             .push((self.now, price, fills.iter().sum::<i128>() / 2));
 
         for (order, units) in all.iter_mut().zip(fills).filter(|(_, units)| *units > 0) {
             let value = if order.is_bid {
-                cost(units, price)
+                cost_rounded_up(units, price)
             } else {
-                units * price / SCALE
+                units * price / PRICE_DIVISOR
             };
             let commission = value * order.bps / 10_000;
-            self.add(BROKER, POINT, commission);
-            self.add(INCOME, POINT, if order.is_bid { value } else { -value });
+            self.adjust_balance(BROKER, POINT, commission);
+            self.adjust_balance(
+                MODEL_INCOME_ACCOUNT,
+                POINT,
+                if order.is_bid { value } else { -value },
+            );
 
             order.units -= units;
-            if order.who == BUYBACK {
-                self.add(BUYBACK, POINT, -value);
+            if order.who == MODEL_BUYBACK_ACCOUNT {
+                self.adjust_balance(MODEL_BUYBACK_ACCOUNT, POINT, -value);
                 self.burnt += units;
             } else if order.is_bid {
-                self.add(order.who, WMALL, units);
+                self.adjust_balance(order.who, WMALL, units);
                 order.held -= value + commission;
-                if with_commission(cost(order.units, order.price), order.bps) > order.held {
-                    order.units = order
-                        .units
-                        .min(order.held * 10_000 / (10_000 + order.bps) * SCALE / order.price);
+                if amount_plus_commission(cost_rounded_up(order.units, order.price), order.bps)
+                    > order.held
+                {
+                    order.units = order.units.min(
+                        order.held * 10_000 / (10_000 + order.bps) * PRICE_DIVISOR / order.price,
+                    );
                 }
             } else {
-                self.add(order.who, POINT, value - commission);
+                self.adjust_balance(order.who, POINT, value - commission);
                 order.held -= units;
             }
         }
@@ -284,18 +290,29 @@ impl Model {
         Some(())
     }
 
-    fn run(&mut self, due: ScheduledEvent) {
+    fn run_scheduled_event(&mut self, due: ScheduledEvent) {
         let now = self.now;
         match due {
             ScheduledEvent::Auction => _ = self.run_auction(),
             ScheduledEvent::Split => {
-                let units = self.balance(INCOME, POINT);
-                self.add(INCOME, POINT, -(units / 2));
-                self.pay(INCOME, BUYBACK, POINT, units / 5);
-                self.pay(INCOME, TREASURY, POINT, units - units / 2 - units / 5);
+                let units = self.balance(MODEL_INCOME_ACCOUNT, POINT);
+                self.adjust_balance(MODEL_INCOME_ACCOUNT, POINT, -(units / 2));
+                self.pay(
+                    MODEL_INCOME_ACCOUNT,
+                    MODEL_BUYBACK_ACCOUNT,
+                    POINT,
+                    units / 5,
+                );
+                self.pay(
+                    MODEL_INCOME_ACCOUNT,
+                    MODEL_TREASURY_ACCOUNT,
+                    POINT,
+                    units - units / 2 - units / 5,
+                );
                 self.pending_dividends = (self.pending_dividends.0 + (units / 2) as f64, now + DAY);
 
-                if self.balance(BUYBACK, POINT) > 0 && self.orders.iter().any(|order| !order.is_bid)
+                if self.balance(MODEL_BUYBACK_ACCOUNT, POINT) > 0
+                    && self.orders.iter().any(|order| !order.is_bid)
                 {
                     self.schedule_auction();
                 }
@@ -322,24 +339,30 @@ impl Model {
                 };
 
                 let has_quorum = sum(true) + sum(false) >= quorum;
-                self.add(
-                    if has_quorum { proposer } else { TREASURY },
+                self.adjust_balance(
+                    if has_quorum {
+                        proposer
+                    } else {
+                        MODEL_TREASURY_ACCOUNT
+                    },
                     WMALL,
-                    1000 * WHOLE,
+                    1000 * UNITS_PER_WMALL,
                 );
                 self.queue.extend(
                     (has_quorum && sum(true) > sum(false))
                         .then_some((until + 2 * DAY, ScheduledEvent::Spend(units))),
                 );
             }
-            ScheduledEvent::Spend(units) if self.balance(TREASURY, POINT) >= units => {
-                _ = self.pay(TREASURY, BOB, POINT, units)
+            ScheduledEvent::Spend(units)
+                if self.balance(MODEL_TREASURY_ACCOUNT, POINT) >= units =>
+            {
+                _ = self.pay(MODEL_TREASURY_ACCOUNT, BOB, POINT, units)
             }
             ScheduledEvent::Spend(_) => {}
         }
     }
 
-    fn advance(&mut self, now: u64) {
+    fn advance_time(&mut self, now: u64) {
         let earning = |who: u8| {
             let unlocking = self
                 .unlocks
@@ -350,7 +373,8 @@ impl Model {
         };
         let shares = TRADERS.map(earning);
         let (pending, until) = self.pending_dividends;
-        let total = (shares.iter().sum::<i128>() + self.balance(VESTED, WMALL)) as f64;
+        let total =
+            (shares.iter().sum::<i128>() + self.balance(MODEL_VESTING_ACCOUNT, WMALL)) as f64;
         let released = if now >= until {
             pending
         } else {
@@ -365,39 +389,41 @@ impl Model {
         let vested = Allocation::ALL[..7]
             .iter()
             .map(|allocation| i128::from(allocation.due(self.listed, now)));
-        self.balances
-            .insert((VESTED, WMALL), vested.sum::<i128>() - 10_000_000 * WHOLE);
+        self.balances.insert(
+            (MODEL_VESTING_ACCOUNT, WMALL),
+            vested.sum::<i128>() - 10_000_000 * UNITS_PER_WMALL,
+        );
 
         self.close_orders(|_, order| order.until <= now);
         for (who, units, _) in Vec::from_iter(self.unlocks.extract_if(.., |unlock| unlock.2 <= now))
         {
-            self.add(who, WMALL, units);
+            self.adjust_balance(who, WMALL, units);
         }
 
         self.queue.sort_by_key(|(at, _)| *at);
         let count = self.queue.partition_point(|(at, _)| *at <= now);
         Vec::from_iter(self.queue.drain(..count))
             .into_iter()
-            .for_each(|(_, due)| self.run(due));
+            .for_each(|(_, due)| self.run_scheduled_event(due));
     }
 
-    fn place(&mut self, order: Order) -> Option<()> {
+    fn place_order(&mut self, order: Order) -> Option<()> {
         let is_allowed = self
             .orders
             .iter()
             .filter(|open| open.who == order.who)
             .count()
             < 16;
-        (is_allowed && order.units * order.price / SCALE >= 10_000).then_some(())?;
+        (is_allowed && order.units * order.price / PRICE_DIVISOR >= 10_000).then_some(())?;
 
         let held = if order.is_bid {
-            with_commission(cost(order.units, order.price), order.bps)
+            amount_plus_commission(cost_rounded_up(order.units, order.price), order.bps)
         } else {
             order.units
         };
         self.orders.push(Order { held, ..order });
         self.schedule_auction();
-        self.add(order.who, if order.is_bid { POINT } else { WMALL }, -held)
+        self.adjust_balance(order.who, if order.is_bid { POINT } else { WMALL }, -held)
     }
 
     fn trade_with_treasury(&mut self, who: u8, is_bid: bool, units: i128) -> Option<()> {
@@ -410,14 +436,22 @@ impl Model {
         (*used <= DAILY_LIMIT).then_some(())?;
 
         let (buyer, seller, value) = match is_bid {
-            true => (who, TREASURY, cost(units, mean * 102 / 100)),
-            false => (TREASURY, who, units * (mean * 98 / 100) / SCALE),
+            true => (
+                who,
+                MODEL_TREASURY_ACCOUNT,
+                cost_rounded_up(units, mean * 102 / 100),
+            ),
+            false => (
+                MODEL_TREASURY_ACCOUNT,
+                who,
+                units * (mean * 98 / 100) / PRICE_DIVISOR,
+            ),
         };
         self.pay(buyer, seller, POINT, value)
             .and(self.pay(seller, buyer, WMALL, units))
     }
 
-    fn lock(&mut self, who: u8, units: i128) -> Option<()> {
+    fn set_locked_wmall(&mut self, who: u8, units: i128) -> Option<()> {
         let locked = self.locked.insert(who, units).unwrap_or(0);
         if units < locked {
             self.unlocks.push((
@@ -426,8 +460,8 @@ impl Model {
                 (self.now + 28 * DAY).max(self.votes_until),
             ));
         }
-        self.add(who, WMALL, (locked - units).min(0))
-            .filter(|()| who <= NOODLE)
+        self.adjust_balance(who, WMALL, (locked - units).min(0))
+            .filter(|()| who <= NOODLE_SHOP)
     }
 
     fn propose(&mut self, proposer: u8, units: i128) -> Option<()> {
@@ -437,7 +471,8 @@ impl Model {
             .filter(|open| open.proposer == proposer && open.until > self.now)
             .count();
         let until = self.now + 7 * DAY;
-        let quorum = ((self.weight(TEA) + self.weight(NOODLE) + 4) / 5).max(1);
+        let quorum =
+            ((self.voting_weight(TEA_SHOP) + self.voting_weight(NOODLE_SHOP) + 4) / 5).max(1);
 
         self.queue
             .push((until, ScheduledEvent::Tally(self.proposals.len())));
@@ -449,12 +484,17 @@ impl Model {
             ..SpendProposal::default()
         });
         self.votes_until = self.votes_until.max(until);
-        self.add(proposer, WMALL, -1000 * WHOLE)
-            .filter(|()| proposer <= NOODLE && open < 4)
+        self.adjust_balance(proposer, WMALL, -1000 * UNITS_PER_WMALL)
+            .filter(|()| proposer <= NOODLE_SHOP && open < 4)
     }
 
     /// Applies a random operation. Returns its signers and body, and whether the chain must accept it.
-    fn apply(&mut self, chain: &Chain, kind: u8, random: [u8; 32]) -> (Vec<u8>, Body, Option<()>) {
+    fn apply_operation(
+        &mut self,
+        chain: &Chain,
+        kind: u8,
+        random: [u8; 32],
+    ) -> (Vec<u8>, Body, Option<()>) {
         let [who, other] = [0, 1].map(|next| TRADERS[(usize::from(random[2]) + next) % 4]);
         let is_bid = random[3].is_multiple_of(2);
         let units = i128::from(random[4]) * 20_011 + 50_000;
@@ -494,11 +534,11 @@ impl Model {
                         reference: String::new(),
                     }
                     .body(),
-                    self.place(order),
+                    self.place_order(order),
                 )
             }
             5 => {
-                let last = chain.orders(who).pop();
+                let last = chain.open_market_orders(who).pop();
                 let is_last_order = |order: &Order| {
                     order.who == who && Some(order.until) == last.map(|last| last.until_ms)
                 };
@@ -537,8 +577,8 @@ impl Model {
                 return (vec![who, other], body, outcome);
             }
             7 => (
-                give(income_account(), POINT, amount / 50),
-                self.pay(who, INCOME, POINT, units / 50),
+                transfer_asset_action(income_account(), POINT, amount / 50),
+                self.pay(who, MODEL_INCOME_ACCOUNT, POINT, units / 50),
             ),
             8 => {
                 let limit = if is_bid { u64::MAX } else { 0 };
@@ -574,7 +614,8 @@ impl Model {
                 self.accrued.insert(who, self.accrued[&who] - units as f64);
                 (
                     Equity::Claim.body(),
-                    self.add(who, POINT, units.into()).filter(|()| units > 0),
+                    self.adjust_balance(who, POINT, units.into())
+                        .filter(|()| units > 0),
                 )
             }
             10 => (
@@ -582,7 +623,7 @@ impl Model {
                     units: amount * 99_999,
                 }
                 .body(),
-                self.lock(who, units * 99_999),
+                self.set_locked_wmall(who, units * 99_999),
             ),
             11 => {
                 let spend = Equity::Spend {
@@ -597,7 +638,7 @@ impl Model {
                 )
             }
             12 => {
-                let weight = self.weight(who);
+                let weight = self.voting_weight(who);
                 let now = self.now;
                 let id = self.proposals.len();
                 let approves = random[5] > 60;
@@ -618,7 +659,7 @@ impl Model {
                         units: amount,
                     }
                     .body(),
-                    self.add(who, WMALL, -units),
+                    self.adjust_balance(who, WMALL, -units),
                 )
             }
         };
@@ -628,9 +669,9 @@ impl Model {
 
     fn accounts() -> impl Iterator<Item = (u8, AccountId, AssetId)> {
         let module_owned = [
-            (INCOME, income_account()),
-            (BUYBACK, pot(15, "buyback")),
-            (TREASURY, treasury()),
+            (MODEL_INCOME_ACCOUNT, income_account()),
+            (MODEL_BUYBACK_ACCOUNT, pot(15, "buyback")),
+            (MODEL_TREASURY_ACCOUNT, treasury()),
         ];
         let all = TRADERS
             .into_iter()
@@ -643,8 +684,8 @@ impl Model {
 
 #[test]
 fn random_histories_match_the_model() {
-    let mut founded = Chain::listed(&TRADERS).upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
-    founded = founded.with("market.min_volume", ONE_WMALL);
+    let mut founded = Chain::with_listed_wmall(&TRADERS).upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
+    founded = founded.with_module_parameter("market.min_volume", ONE_WMALL);
 
     // The histories pay income directly, because fees would need a model of the points protocol too.
     let marks = wmall_ledger::Table::<Position, u32>::new(0, "module-accounts");
@@ -655,7 +696,7 @@ fn random_histories_match_the_model() {
 
     let mut seen = BTreeSet::new();
     let [subscription_limit, redemption_limit] = [DAILY_LIMIT as u64; 2];
-    founded.ok(
+    founded.send_ok(
         COUNCIL,
         Market::SetOffer(Offer {
             subscription_limit,
@@ -665,35 +706,35 @@ fn random_histories_match_the_model() {
         })
         .body(),
     );
-    founded.ok(COUNCIL, Gov::HandOver.body());
+    founded.send_ok(COUNCIL, Gov::HandOver.body());
 
-    for seed in 0..u64::from(histories() / 25) {
+    for seed in 0..u64::from(random_history_count() / 25) {
         let mut chain = founded.copy();
-        let listed = founded.equity().listed_ms.unwrap();
+        let listed = founded.equity_overview().listed_ms.unwrap();
         let balances = Model::accounts()
-            .map(|(who, id, asset)| ((who, asset), chain.held(&id, asset).into()))
+            .map(|(who, id, asset)| ((who, asset), chain.account_balance(&id, asset).into()))
             .collect();
         let mut model = Model {
-            now: chain.time(),
+            now: chain.last_block_time_ms(),
             listed,
             balances,
             queue: vec![(listed + DAY, ScheduledEvent::Split)],
             ..Model::default()
         };
-        model.run(ScheduledEvent::Election);
+        model.run_scheduled_event(ScheduledEvent::Election);
 
         for step in 0..600u64 {
             let random = *blake3::hash(&encode(&(seed, step))).as_bytes();
             chain.now += [MINUTE, MINUTE, HOUR, 7 * HOUR, DAY, 3 * DAY]
                 .get(usize::from(random[0] % 20))
                 .unwrap_or(&0);
-            model.advance(chain.time() + 1);
-            chain.wait(1);
-            model.advance(chain.time() + 1);
+            model.advance_time(chain.last_block_time_ms() + 1);
+            chain.run_empty_block_after(1);
+            model.advance_time(chain.last_block_time_ms() + 1);
 
-            let kind = random[1] % OPERATION_KINDS;
+            let kind = random[1] % OPERATION_KIND_COUNT;
             let mut next = model.clone();
-            let (signers, body, outcome) = next.apply(&chain, kind, random);
+            let (signers, body, outcome) = next.apply_operation(&chain, kind, random);
             let code = chain.run_with_signers(&signers, body);
             let place = format!("seed {seed}, step {step}, kind {kind}");
             assert_eq!(code == 0, outcome.is_some(), "{place}: code {code}");
@@ -704,22 +745,25 @@ fn random_histories_match_the_model() {
 
             for (who, id, asset) in Model::accounts() {
                 assert_eq!(
-                    i128::from(chain.held(&id, asset)),
+                    i128::from(chain.account_balance(&id, asset)),
                     model.balance(who, asset),
                     "{place}: {asset} of {who}"
                 );
             }
 
-            let equity::Overview { supply, income, .. } = chain.equity();
+            let equity::Overview { supply, income, .. } = chain.equity_overview();
             assert_eq!(i128::from(WMALL_SUPPLY - supply), model.burnt, "{place}");
             assert!(income.claimed <= income.dividends);
         }
-        assert_eq!(i128::from(chain.burnt()), model.burnt);
+        assert_eq!(
+            i128::from(chain.check_supply_and_count_burnt_wmall()),
+            model.burnt
+        );
     }
 
     assert_eq!(
         seen.len(),
-        usize::from(OPERATION_KINDS),
+        usize::from(OPERATION_KIND_COUNT),
         "only these operations ever succeeded: {seen:?}"
     );
 }

@@ -1,17 +1,17 @@
 //! Payments into contracts and into the modules' own accounts.
 
-use super::contracts::{call, deploy_promotion, deploy_stamp_card, send};
+use super::contracts::{contract_call, contract_call_action, deploy_promotion, deploy_stamp_card};
 use crate::contracts::{self, Act as Contracts, Funds, account_of};
 use crate::tests::fixtures::upgrades::*;
 
 #[test]
 fn module_accounts_reject_unrecoverable_funds() {
     let mut chain = Chain::with_shops().upgraded();
-    chain.ok(TEA, deploy_stamp_card());
+    chain.send_ok(TEA_SHOP, deploy_stamp_card());
     let mut chain = chain.upgraded_to(5);
-    chain.ok(TEA, deploy_stamp_card());
+    chain.send_ok(TEA_SHOP, deploy_stamp_card());
 
-    for (to, name) in crate::modules::accounts::all()
+    for (to, name) in crate::modules::accounts::module_account_ids_and_names()
         .into_iter()
         .chain([(account_of(2), "a new contract")])
     {
@@ -20,9 +20,9 @@ fn module_accounts_reject_unrecoverable_funds() {
         } else {
             "module_account"
         };
-        let at_ms = chain.time() + DAY;
+        let at_ms = chain.last_block_time_ms() + DAY;
         for body in [
-            give(to, POINT, 1),
+            transfer_asset_action(to, POINT, 1),
             Act::Schedule {
                 asset: POINT,
                 to,
@@ -31,13 +31,17 @@ fn module_accounts_reject_unrecoverable_funds() {
             }
             .body(),
         ] {
-            assert_eq!(chain.outcome(ALICE, ALICE, body), expected, "{name}");
+            assert_eq!(
+                chain.send_for_result_name(ALICE, ALICE, body),
+                expected,
+                "{name}"
+            );
         }
     }
 
     chain.fails(
-        TEA,
-        award(TEA, "a", Customer::Account(account_of(2)), 1),
+        TEA_SHOP,
+        award(TEA_SHOP, "a", Customer::Account(account_of(2)), 1),
         "module_account",
     );
     chain.fails(
@@ -52,35 +56,38 @@ fn module_accounts_reject_unrecoverable_funds() {
     );
 
     // A contract deployed before the upgrade still accepts transfers, but earns no dividends.
-    chain.ok(TEA, give(account_of(1), WMALL, 1_000_000 * ONE_WMALL));
+    chain.send_ok(
+        TEA_SHOP,
+        transfer_asset_action(account_of(1), WMALL, 1_000_000 * ONE_WMALL),
+    );
     chain.buy_and_close(ALICE, &[("pot", 2)]);
-    (0..3).for_each(|_| chain.pass(DAY));
+    (0..3).for_each(|_| chain.advance_time(DAY));
     let accrued = |id| {
         Reader(&chain.state)
-            .accrued(&id, Time(chain.time()))
+            .accrued(&id, Time(chain.last_block_time_ms()))
             .unwrap()
     };
-    assert!(accrued(account(TEA)) > 0 && accrued(account_of(1)) == 0);
+    assert!(accrued(account(TEA_SHOP)) > 0 && accrued(account_of(1)) == 0);
 }
 
 #[test]
 fn owner_sees_payers_and_returns_only_their_payments() {
-    let mut chain = latest();
-    chain.ok(TEA, deploy_promotion());
-    let fund = || send(call(1, "fund", &[], 100), 80_000, "");
-    [TEA, NOODLE]
+    let mut chain = protocol_5_chain_with_shops();
+    chain.send_ok(TEA_SHOP, deploy_promotion());
+    let fund = || contract_call_action(contract_call(1, "fund", &[], 100), 80_000, "");
+    [TEA_SHOP, NOODLE_SHOP]
         .into_iter()
-        .for_each(|who| chain.ok(who, fund()));
+        .for_each(|who| chain.send_ok(who, fund()));
 
     let buying = chain.signed_by(
         ALICE,
-        send(
-            call(1, "buy", &[&account(TEA).address()], 100),
+        contract_call_action(
+            contract_call(1, "buy", &[&account(TEA_SHOP).address()], 100),
             80_000,
             "sale-17",
         ),
     );
-    let Outcome::Done(receipt) = chain.run(vec![buying]).outcomes.remove(0) else {
+    let Outcome::Done(receipt) = chain.execute_block(vec![buying]).outcomes.remove(0) else {
         panic!("skipped")
     };
 
@@ -92,7 +99,7 @@ fn owner_sees_payers_and_returns_only_their_payments() {
         .own_part(&receipt);
         contracts::Event::of(&part).any(|event| matches!(event, contracts::Event::Paid { payer, reference, .. } if payer == account(ALICE) && reference == "sale-17"))
     };
-    assert_eq!([TEA, BOB].map(seen_by), [true, false]);
+    assert_eq!([TEA_SHOP, BOB].map(seen_by), [true, false]);
 
     let funds = |units| Funds {
         asset: POINT,
@@ -107,43 +114,46 @@ fn owner_sees_payers_and_returns_only_their_payments() {
         .body()
     };
 
-    chain.fails(TEA, give_back(NOODLE, 100), "contract_enabled");
+    chain.fails(TEA_SHOP, give_back(NOODLE_SHOP, 100), "contract_enabled");
     chain.fails(
-        NOODLE,
+        NOODLE_SHOP,
         Contracts::Stop { contract: 1 }.body(),
         "not_contract_owner",
     );
 
-    chain.ok(TEA, Contracts::Stop { contract: 1 }.body());
-    chain.fails(NOODLE, fund(), "contract_disabled");
+    chain.send_ok(TEA_SHOP, Contracts::Stop { contract: 1 }.body());
+    chain.fails(NOODLE_SHOP, fund(), "contract_disabled");
 
     // The contract has already forwarded Alice's payment, so it cannot be returned.
-    chain.fails(TEA, give_back(ALICE, 1), "above_payments");
-    chain.fails(TEA, give_back(TEA, 101), "above_payments");
-    chain.ok(TEA, give_back(TEA, 100));
-    chain.fails(TEA, give_back(TEA, 1), "above_payments");
+    chain.fails(TEA_SHOP, give_back(ALICE, 1), "above_payments");
+    chain.fails(TEA_SHOP, give_back(TEA_SHOP, 101), "above_payments");
+    chain.send_ok(TEA_SHOP, give_back(TEA_SHOP, 100));
+    chain.fails(TEA_SHOP, give_back(TEA_SHOP, 1), "above_payments");
 
-    let before = chain.has(NOODLE, POINT);
+    let before = chain.balance_of(NOODLE_SHOP, POINT);
     let release = Contracts::Release {
         contract: 1,
-        to: account(NOODLE),
+        to: account(NOODLE_SHOP),
         funds: funds(100),
     }
     .body();
-    chain.fails(TEA, release.clone(), "not_council");
-    chain.ok(COUNCIL, release);
-    assert_eq!(chain.has(NOODLE, POINT), before + 100);
+    chain.fails(TEA_SHOP, release.clone(), "not_council");
+    chain.send_ok(COUNCIL, release);
+    assert_eq!(chain.balance_of(NOODLE_SHOP, POINT), before + 100);
 }
 
 #[test]
 fn payers_share_what_a_contract_has_spent() {
-    let mut chain = latest();
-    chain.ok(TEA, deploy_promotion());
-    [TEA, NOODLE]
-        .into_iter()
-        .for_each(|who| chain.ok(who, send(call(1, "fund", &[], 1000), 80_000, "")));
+    let mut chain = protocol_5_chain_with_shops();
+    chain.send_ok(TEA_SHOP, deploy_promotion());
+    [TEA_SHOP, NOODLE_SHOP].into_iter().for_each(|who| {
+        chain.send_ok(
+            who,
+            contract_call_action(contract_call(1, "fund", &[], 1000), 80_000, ""),
+        )
+    });
 
-    chain.ok(
+    chain.send_ok(
         COUNCIL,
         Contracts::SetEnabled {
             contract: 1,
@@ -156,7 +166,7 @@ fn payers_share_what_a_contract_has_spent() {
         asset: POINT,
         units,
     };
-    chain.ok(
+    chain.send_ok(
         COUNCIL,
         Contracts::Release {
             contract: 1,
@@ -174,8 +184,8 @@ fn payers_share_what_a_contract_has_spent() {
         }
         .body()
     };
-    chain.fails(TEA, give_back(TEA, 401), "above_payments");
-    chain.ok(TEA, give_back(TEA, 400));
-    chain.fails(TEA, give_back(TEA, 1), "above_payments");
-    chain.ok(TEA, give_back(NOODLE, 400));
+    chain.fails(TEA_SHOP, give_back(TEA_SHOP, 401), "above_payments");
+    chain.send_ok(TEA_SHOP, give_back(TEA_SHOP, 400));
+    chain.fails(TEA_SHOP, give_back(TEA_SHOP, 1), "above_payments");
+    chain.send_ok(TEA_SHOP, give_back(NOODLE_SHOP, 400));
 }

@@ -16,24 +16,24 @@ macro_rules! code {
     };
 }
 
-fn texts(all: &[&str]) -> Vec<String> {
+fn to_owned_strings(all: &[&str]) -> Vec<String> {
     all.iter().map(ToString::to_string).collect()
 }
 
-fn deploy(code: &[u8], arguments: &[&str]) -> Body {
+fn deploy_contract_action(code: &[u8], arguments: &[&str]) -> Body {
     Contracts::Deploy {
         name: "集点卡".into(),
         code: code.into(),
-        arguments: texts(arguments),
+        arguments: to_owned_strings(arguments),
     }
     .body()
 }
 
-pub(crate) fn call(contract: u32, method: &str, arguments: &[&str], units: u64) -> Call {
+pub(crate) fn contract_call(contract: u32, method: &str, arguments: &[&str], units: u64) -> Call {
     Call {
         contract,
         method: method.into(),
-        arguments: texts(arguments),
+        arguments: to_owned_strings(arguments),
         funds: (units > 0).then_some(Funds {
             asset: POINT,
             units,
@@ -41,7 +41,7 @@ pub(crate) fn call(contract: u32, method: &str, arguments: &[&str], units: u64) 
     }
 }
 
-pub(crate) fn send(call: Call, limit: u64, reference: &str) -> Body {
+pub(crate) fn contract_call_action(call: Call, limit: u64, reference: &str) -> Body {
     Contracts::Call {
         call,
         limit,
@@ -51,30 +51,32 @@ pub(crate) fn send(call: Call, limit: u64, reference: &str) -> Body {
 }
 
 pub(crate) fn deploy_stamp_card() -> Body {
-    deploy(code!("stamp-card"), &["10", "2", "20"])
+    deploy_contract_action(code!("stamp-card"), &["10", "2", "20"])
 }
 
 pub(crate) fn deploy_promotion() -> Body {
-    deploy(
+    deploy_contract_action(
         code!("joint-promotion"),
-        &[&account(NOODLE).address(), "100", "10", "366"],
+        &[&account(NOODLE_SHOP).address(), "100", "10", "366"],
     )
 }
 
 impl Chain {
     /// Simulates a call without sending a transaction.
-    fn trial(&self, who: u8, call: &Call) -> Trial {
-        self.ask(
+    fn simulate_contract_call(&self, who: u8, call: &Call) -> Trial {
+        self.query_module(
             "contracts",
-            json!({ "try": { "call": call, "caller": account(who), "at_ms": self.time() } }),
+            json!({ "try": { "call": call, "caller": account(who), "at_ms": self.last_block_time_ms() } }),
         )
     }
 
     /// Returns a chain with the contracts `stamp-card` (number 1) and `misbehave` (number 2).
     fn with_contracts() -> Self {
-        let mut chain = Self::consortium().upgraded().with("ledger.restricted", 1);
-        chain.ok(TEA, deploy_stamp_card());
-        chain.ok(NOODLE, deploy(code!("misbehave"), &[]));
+        let mut chain = Self::consortium()
+            .upgraded()
+            .with_module_parameter("ledger.restricted", 1);
+        chain.send_ok(TEA_SHOP, deploy_stamp_card());
+        chain.send_ok(NOODLE_SHOP, deploy_contract_action(code!("misbehave"), &[]));
         chain
     }
 }
@@ -82,16 +84,16 @@ impl Chain {
 #[test]
 fn contract_awards_only_as_staff_within_limit() {
     let mut chain = Chain::with_contracts();
-    let buy = |reference| send(call(1, "buy", &[], 10), 60_000, reference);
-    (0..2).for_each(|_| chain.ok(ALICE, buy("a")));
+    let buy = |reference| contract_call_action(contract_call(1, "buy", &[], 10), 60_000, reference);
+    (0..2).for_each(|_| chain.send_ok(ALICE, buy("a")));
     chain.fails(ALICE, buy(""), "contract_not_till");
 
     // The caller's own rights do not pass to the contract.
-    chain.ok(TEA, buy(""));
-    chain.fails(TEA, buy(""), "contract_not_till");
+    chain.send_ok(TEA_SHOP, buy(""));
+    chain.fails(TEA_SHOP, buy(""), "contract_not_till");
 
-    chain.ok(
-        TEA,
+    chain.send_ok(
+        TEA_SHOP,
         Membership::Delegate {
             account: account_of(1),
             right: Right::Till,
@@ -99,11 +101,11 @@ fn contract_awards_only_as_staff_within_limit() {
         }
         .body(),
     );
-    (0..2).for_each(|_| chain.ok(ALICE, buy("")));
+    (0..2).for_each(|_| chain.send_ok(ALICE, buy("")));
     chain.fails(ALICE, buy(""), "daily_limit");
     assert_eq!(
-        [POINT, asset(TEA)].map(|asset| chain.has(ALICE, asset)),
-        [FUNDS - 30, 20]
+        [POINT, points_asset_of(TEA_SHOP)].map(|asset| chain.balance_of(ALICE, asset)),
+        [STARTING_FUNDS - 30, 20]
     );
 
     let switch = |is_enabled| {
@@ -113,13 +115,13 @@ fn contract_awards_only_as_staff_within_limit() {
         }
         .body()
     };
-    chain.fails(TEA, switch(false), "not_council");
-    chain.ok(COUNCIL, switch(false));
+    chain.fails(TEA_SHOP, switch(false), "not_council");
+    chain.send_ok(COUNCIL, switch(false));
     chain.fails(BOB, buy(""), "contract_disabled");
-    chain.ok(COUNCIL, switch(true));
-    chain.ok(BOB, buy(""));
+    chain.send_ok(COUNCIL, switch(true));
+    chain.send_ok(BOB, buy(""));
 
-    chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
+    chain.send_ok(COUNCIL, set_status(TEA_SHOP, Status::Suspended));
     chain.fails(BOB, buy(""), "contract_disabled");
 
     let key = SLOTS.key(&slot_position(
@@ -135,70 +137,83 @@ fn contract_awards_only_as_staff_within_limit() {
         .unwrap()
     };
     assert_eq!(
-        [TEA, ALICE, BOB, NOODLE].map(may_prove),
+        [TEA_SHOP, ALICE, BOB, NOODLE_SHOP].map(may_prove),
         [true, true, false, false]
     );
 
     let listed = |who| {
         chain
-            .ask::<Vec<Value>>(
+            .query_module::<Vec<Value>>(
                 "contracts",
                 json!({ "slots": { "contract": 1, "owner": account(who) } }),
             )
             .len()
     };
-    assert_eq!([TEA, NOODLE].map(listed), [6, 0]);
+    assert_eq!([TEA_SHOP, NOODLE_SHOP].map(listed), [6, 0]);
 }
 
 #[test]
 fn faulty_contract_fails_only_its_transaction() {
     let mut chain = Chain::with_contracts();
     for (call, result) in [
-        (call(2, "spin", &[], 5), "over_limit"),
-        (call(2, "read", &[], 0), "over_limit"),
-        (call(2, "fill", &[], 0), "over_limit"),
-        (call(2, "recurse", &[], 0), "contract_trapped"),
-        (call(2, "grow", &[], 0), "contract_trapped"),
-        (call(2, "escape", &[], 0), "contract_trapped"),
+        (contract_call(2, "spin", &[], 5), "over_limit"),
+        (contract_call(2, "read", &[], 0), "over_limit"),
+        (contract_call(2, "fill", &[], 0), "over_limit"),
+        (contract_call(2, "recurse", &[], 0), "contract_trapped"),
+        (contract_call(2, "grow", &[], 0), "contract_trapped"),
+        (contract_call(2, "escape", &[], 0), "contract_trapped"),
         (
-            call(2, "overdraw", &[&account(BOB).address()], 0),
+            contract_call(2, "overdraw", &[&account(BOB).address()], 0),
             "insufficient_balance",
         ),
-        (call(2, "peek", &["size"], 5), "unwanted_funds"),
-        (call(2, "peek", &["a\0b"], 0), "out_of_bounds"),
-        (call(1, "init", &["1", "1", "999"], 0), "unknown_method"),
-        (call(3, "buy", &[], 5), "unknown_contract"),
+        (contract_call(2, "peek", &["size"], 5), "unwanted_funds"),
+        (contract_call(2, "peek", &["a\0b"], 0), "out_of_bounds"),
+        (
+            contract_call(1, "init", &["1", "1", "999"], 0),
+            "unknown_method",
+        ),
+        (contract_call(3, "buy", &[], 5), "unknown_contract"),
     ] {
         assert_eq!(
-            crate::result_code(chain.trial(ALICE, &call).code).name,
+            crate::result_code(chain.simulate_contract_call(ALICE, &call).code).name,
             result
         );
-        chain.fails(ALICE, send(call, 200_000, ""), result);
+        chain.fails(ALICE, contract_call_action(call, 200_000, ""), result);
     }
 
-    assert_eq!(chain.has(ALICE, POINT), FUNDS);
+    assert_eq!(chain.balance_of(ALICE, POINT), STARTING_FUNDS);
     assert_eq!(
-        ["spun", "size"].map(|key| chain.trial(ALICE, &call(2, "peek", &[key], 0)).output),
+        ["spun", "size"].map(|key| chain
+            .simulate_contract_call(ALICE, &contract_call(2, "peek", &[key], 0))
+            .output),
         ["", ""]
     );
 
-    chain.fails(TEA, deploy(&code!("misbehave")[..200], &[]), "invalid_code");
-    chain.fails(TILL, deploy(&[], &[]), "not_member");
+    chain.fails(
+        TEA_SHOP,
+        deploy_contract_action(&code!("misbehave")[..200], &[]),
+        "invalid_code",
+    );
+    chain.fails(TILL, deploy_contract_action(&[], &[]), "not_member");
 }
 
 #[test]
 fn call_pays_for_limit_and_trial_work_is_exact() {
     let mut chain = Chain::with_contracts();
-    chain.ok(GATEWAY, attest(CAROL, 1, "first"));
+    chain.send_ok(GATEWAY, attest_gateway_deposit(CAROL, 1, "first"));
 
-    let stamps = call(1, "stamps", &[], 0);
-    let work = chain.trial(CAROL, &stamps).work;
-    chain.fails(CAROL, send(stamps.clone(), work - 1, ""), "over_limit");
-    chain.ok(CAROL, send(stamps.clone(), work, ""));
+    let stamps = contract_call(1, "stamps", &[], 0);
+    let work = chain.simulate_contract_call(CAROL, &stamps).work;
+    chain.fails(
+        CAROL,
+        contract_call_action(stamps.clone(), work - 1, ""),
+        "over_limit",
+    );
+    chain.send_ok(CAROL, contract_call_action(stamps.clone(), work, ""));
 
     let before = chain.allowance(CAROL);
-    let expensive = send(stamps, MAX_LIMIT, "repeated");
-    (0..4).for_each(|_| chain.ok(CAROL, expensive.clone()));
+    let expensive = contract_call_action(stamps, MAX_LIMIT, "repeated");
+    (0..4).for_each(|_| chain.send_ok(CAROL, expensive.clone()));
     assert_eq!((before, before - chain.allowance(CAROL)), (253, 4 * 61 + 1));
 
     let unpayable = chain.signed_by(CAROL, expensive.clone());
@@ -206,7 +221,7 @@ fn call_pays_for_limit_and_trial_work_is_exact() {
         &Modules,
         &chain.state,
         &unpayable,
-        wmall_rbft::Time(chain.time()),
+        wmall_rbft::Time(chain.last_block_time_ms()),
     );
     assert_eq!(admission, Ok(Some(Skipped::NotPermitted)));
     chain.fails(CAROL, expensive, "no_allowance");
@@ -214,9 +229,12 @@ fn call_pays_for_limit_and_trial_work_is_exact() {
 
 #[test]
 fn poll_damps_weights_and_refunds_on_failure() {
-    let mut chain = Chain::listed(&[TEA, NOODLE, BROKER]).upgraded();
-    chain.ok(TEA, deploy(code!("ranked-choice"), &[]));
-    chain.ok(TEA, deploy(code!("misbehave"), &[]));
+    let mut chain = Chain::with_listed_wmall(&[TEA_SHOP, NOODLE_SHOP, BROKER]).upgraded();
+    chain.send_ok(
+        TEA_SHOP,
+        deploy_contract_action(code!("ranked-choice"), &[]),
+    );
+    chain.send_ok(TEA_SHOP, deploy_contract_action(code!("misbehave"), &[]));
     let approve = |contract, is_approved| {
         Contracts::SetApproved {
             contract,
@@ -226,13 +244,13 @@ fn poll_damps_weights_and_refunds_on_failure() {
     };
 
     chain.fails(COUNCIL, approve(2, true), "not_script");
-    chain.ok(COUNCIL, approve(1, true));
-    chain.ok(COUNCIL, Gov::HandOver.body());
+    chain.send_ok(COUNCIL, approve(1, true));
+    chain.send_ok(COUNCIL, Gov::HandOver.body());
 
-    // `TEA` has most of the locked WMALL, but only 50 of the total voting weight of 110.
-    [(TEA, 2500), (NOODLE, 1225), (BROKER, 625)]
+    // `TEA_SHOP` has most of the locked WMALL, but only 50 of the total voting weight of 110.
+    [(TEA_SHOP, 2500), (NOODLE_SHOP, 1225), (BROKER, 625)]
         .into_iter()
-        .for_each(|(who, whole)| chain.ok(who, lock(whole)));
+        .for_each(|(who, whole)| chain.send_ok(who, lock_wmall_action(whole)));
 
     let poll = |electorate| {
         let motion = Motion {
@@ -242,7 +260,7 @@ fn poll_damps_weights_and_refunds_on_failure() {
         Gov::ProposePoll {
             motion,
             script: 1,
-            options: texts(&["甲", "b", "c"]),
+            options: to_owned_strings(&["甲", "b", "c"]),
         }
         .body()
     };
@@ -254,23 +272,23 @@ fn poll_damps_weights_and_refunds_on_failure() {
         .body()
     };
 
-    chain.fails(TEA, poll(Electorate::Seats), "out_of_bounds");
-    (0..3).for_each(|_| chain.ok(TEA, poll(Electorate::Weight)));
-    chain.fails(TEA, vote(1, true), "wrong_ballot");
-    chain.fails(TEA, cast(1, "4"), "contract_rejected");
+    chain.fails(TEA_SHOP, poll(Electorate::Seats), "out_of_bounds");
+    (0..3).for_each(|_| chain.send_ok(TEA_SHOP, poll(Electorate::Weight)));
+    chain.fails(TEA_SHOP, vote(1, true), "wrong_ballot");
+    chain.fails(TEA_SHOP, cast(1, "4"), "contract_rejected");
 
     for (who, proposal, ballot) in [
-        (TEA, 1, "3"),
-        (TEA, 1, "2"),
-        (NOODLE, 1, "1"),
+        (TEA_SHOP, 1, "3"),
+        (TEA_SHOP, 1, "2"),
+        (NOODLE_SHOP, 1, "1"),
         (BROKER, 1, "3，1"),
-        (TEA, 2, "2"),
+        (TEA_SHOP, 2, "2"),
     ] {
-        chain.ok(who, cast(proposal, ballot));
+        chain.send_ok(who, cast(proposal, ballot));
     }
 
-    chain.pass(10 * DAY);
-    let polls: Vec<(u64, gov::Poll)> = chain.ask("gov", json!({ "polls": { "from": 1 } }));
+    chain.advance_time(10 * DAY);
+    let polls: Vec<(u64, gov::Poll)> = chain.query_module("gov", json!({ "polls": { "from": 1 } }));
     let results = polls
         .iter()
         .map(|(id, poll)| (chain.proposal(*id).stage, poll.turnout, poll.winner));
@@ -283,22 +301,25 @@ fn poll_damps_weights_and_refunds_on_failure() {
         ]
     );
 
-    let before = chain.has(TEA, WMALL);
-    chain.ok(TEA, poll(Electorate::Weight));
-    chain.resolve(vec![approve(1, false)], &SEATS[..3]);
-    chain.fails(TEA, poll(Electorate::Weight), "script_not_approved");
-    chain.pass(10 * DAY);
+    let before = chain.balance_of(TEA_SHOP, WMALL);
+    chain.send_ok(TEA_SHOP, poll(Electorate::Weight));
+    chain.run_validator_proposal(vec![approve(1, false)], &GENESIS_VALIDATORS[..3]);
+    chain.fails(TEA_SHOP, poll(Electorate::Weight), "script_not_approved");
+    chain.advance_time(10 * DAY);
     assert_eq!(
-        (chain.proposal(4).stage, chain.has(TEA, WMALL)),
+        (chain.proposal(4).stage, chain.balance_of(TEA_SHOP, WMALL)),
         (Stage::Failed, before)
     );
 }
 
 #[test]
 fn ranked_choice_counts_max_ballots_within_limit() {
-    let mut chain = Chain::listed(&[TEA]).upgraded();
-    chain.ok(TEA, deploy(code!("ranked-choice"), &[]));
-    chain.ok(
+    let mut chain = Chain::with_listed_wmall(&[TEA_SHOP]).upgraded();
+    chain.send_ok(
+        TEA_SHOP,
+        deploy_contract_action(code!("ranked-choice"), &[]),
+    );
+    chain.send_ok(
         COUNCIL,
         Contracts::SetApproved {
             contract: 1,
@@ -306,12 +327,12 @@ fn ranked_choice_counts_max_ballots_within_limit() {
         }
         .body(),
     );
-    chain.ok(COUNCIL, Gov::HandOver.body());
+    chain.send_ok(COUNCIL, Gov::HandOver.body());
 
     let options = Vec::from_iter((1..=9).map(|number| number.to_string()));
     let motion = Motion::new("title", "", Vec::new()).unwrap();
-    chain.ok(
-        TEA,
+    chain.send_ok(
+        TEA_SHOP,
         Gov::ProposePoll {
             motion,
             script: 1,
@@ -341,7 +362,7 @@ fn ranked_choice_counts_max_ballots_within_limit() {
         .state
         .insert(gov::POLLS.key(&Position(1)), encode(&poll));
 
-    chain.pass(8 * DAY);
+    chain.advance_time(8 * DAY);
     assert_eq!(
         Reader(&chain.state)
             .get(&gov::POLLS, &Position(1))

@@ -12,8 +12,8 @@ use crate::payments::{Act as Pay, Note, Referenced};
 use crate::tests::*;
 use crate::{Served, Statement, issuers};
 
-pub(crate) const FEES: FeeRule = FeeRule {
-    asset: POINTS,
+pub(crate) const FLAT_FEE_RULE: FeeRule = FeeRule {
+    asset: POINTS_ASSET_ID,
     base: 1,
     per_byte: 0,
     per_leaf: 0,
@@ -28,11 +28,11 @@ pub(crate) fn protocol_2_genesis(fees: FeeRule) -> Genesis {
     }
 }
 
-fn sections(value: serde_json::Value) -> Sections {
+fn genesis_sections_from_json(value: serde_json::Value) -> Sections {
     serde_json::from_value(value).unwrap()
 }
 
-fn note(reference: &str) -> Note {
+fn payment_note(reference: &str) -> Note {
     Note {
         memo: "tea".into(),
         reference: reference.into(),
@@ -41,26 +41,26 @@ fn note(reference: &str) -> Note {
 
 fn pay(to: u8, units: u64, reference: &str) -> Body {
     Pay::Transfer {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         to: account(to),
         units,
-        note: note(reference),
+        note: payment_note(reference),
     }
     .body()
 }
 
 fn hold(to: u8, units: u64, duration_ms: u64) -> Body {
     Pay::Hold {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         to: account(to),
         units,
         duration_ms,
-        note: note(""),
+        note: payment_note(""),
     }
     .body()
 }
 
-fn create(symbol: &str, cap: Option<u64>, freezable: bool) -> Body {
+fn create_asset_action(symbol: &str, cap: Option<u64>, freezable: bool) -> Body {
     let terms = AssetTerms {
         symbol: symbol.into(),
         cap,
@@ -75,21 +75,21 @@ fn create(symbol: &str, cap: Option<u64>, freezable: bool) -> Body {
 }
 
 /// Returns one of the actions that move points, chosen by `kind`.
-pub(crate) fn any_act((to, units, kind): (u8, u64, u8), now: u64) -> Body {
+pub(crate) fn payment_action_of_kind((to, units, kind): (u8, u64, u8), now: u64) -> Body {
     match kind {
         0 => Act::Issue {
-            asset: POINTS,
+            asset: POINTS_ASSET_ID,
             to: account(to),
             units,
         }
         .body(),
         1 => Act::Burn {
-            asset: POINTS,
+            asset: POINTS_ASSET_ID,
             units,
         }
         .body(),
         2 | 3 => Act::Schedule {
-            asset: POINTS,
+            asset: POINTS_ASSET_ID,
             to: account(to),
             units,
             at_ms: now + units % 7,
@@ -97,10 +97,10 @@ pub(crate) fn any_act((to, units, kind): (u8, u64, u8), now: u64) -> Body {
         .body(),
         4 => pay(to, units % 2 + 1, &(units % 3).to_string()),
         5 => Pay::Issue {
-            asset: POINTS,
+            asset: POINTS_ASSET_ID,
             to: account(to),
             units,
-            note: note(""),
+            note: payment_note(""),
         }
         .body(),
         6 | 7 => hold(to, units, units % 7),
@@ -116,7 +116,7 @@ pub(crate) fn any_act((to, units, kind): (u8, u64, u8), now: u64) -> Body {
 
 impl Chain {
     /// Signs `body` with the sender's next nonce plus `ahead`.
-    pub(crate) fn sign_next(
+    pub(crate) fn sign_with_next_nonce(
         &self,
         sender: AccountId,
         ahead: u64,
@@ -127,38 +127,40 @@ impl Chain {
             .account(&sender)
             .unwrap()
             .map_or(0, |known| known.nonce(0).unwrap());
-        signed(
+        sign_transaction(
             Unsigned {
                 sender,
                 max_fee: 50,
-                ..self.act(0, nonce + ahead, body)
+                ..self.unsigned_transaction(0, nonce + ahead, body)
             },
             signers,
         )
     }
 
     pub(crate) fn send(&mut self, who: u8, body: Body) -> u16 {
-        self.one(self.sign_next(account(who), 0, &[who], body))
+        self.run_single_transaction(self.sign_with_next_nonce(account(who), 0, &[who], body))
             .unwrap()
             .0
     }
 
-    pub(crate) fn decision(&self, act: &Decision) -> Transaction {
-        self.sign_next(council(), 0, &[30, 31], act.body())
+    pub(crate) fn signed_council_decision(&self, act: &Decision) -> Transaction {
+        self.sign_with_next_nonce(council(), 0, &[30, 31], act.body())
     }
 
-    fn decide(&mut self, act: &Decision) -> u16 {
-        self.one(self.decision(act)).unwrap().0
+    fn run_council_decision(&mut self, act: &Decision) -> u16 {
+        self.run_single_transaction(self.signed_council_decision(act))
+            .unwrap()
+            .0
     }
 
     /// Builds the decision to upgrade to `protocol`, with signed support from the validators in
     /// `announcing`.
-    pub(crate) fn upgrade(&self, protocol: u16, announcing: &[u8]) -> Decision {
+    pub(crate) fn upgrade_decision(&self, protocol: u16, announcing: &[u8]) -> Decision {
         let sign = |who: &u8| {
             Support::sign(
                 &self.id,
                 protocol,
-                (public(*who), &Ed25519Signer(key(*who))),
+                (test_public_key(*who), &Ed25519Signer(key(*who))),
             )
         };
         Decision::Upgrade {
@@ -174,12 +176,12 @@ impl Chain {
 
 #[test]
 fn upgrade_needs_all_validators_and_new_epoch() {
-    let mut chain = Chain::free();
+    let mut chain = Chain::without_fees();
     let permit = Decision::Permit {
         account: account(1),
         permitted: true,
     };
-    let Decision::Upgrade { mut support, .. } = chain.upgrade(2, &[20, 21, 22, 23]) else {
+    let Decision::Upgrade { mut support, .. } = chain.upgrade_decision(2, &[20, 21, 22, 23]) else {
         unreachable!()
     };
     support[3].newest = 3;
@@ -190,18 +192,18 @@ fn upgrade_needs_all_validators_and_new_epoch() {
         support,
     };
     for early in [
-        chain.upgrade(2, &[20, 21, 22]),
-        chain.upgrade(3, &[20, 21, 22, 23]),
+        chain.upgrade_decision(2, &[20, 21, 22]),
+        chain.upgrade_decision(3, &[20, 21, 22, 23]),
         forged,
         permit.clone(),
     ] {
-        assert_eq!(chain.decide(&early), Code::Malformed as u16);
+        assert_eq!(chain.run_council_decision(&early), Code::Malformed as u16);
     }
 
-    let upgrade = chain.upgrade(2, &[20, 21, 22, 23]);
+    let upgrade = chain.upgrade_decision(2, &[20, 21, 22, 23]);
     assert_eq!(chain.send(1, upgrade.body()), Code::Malformed as u16);
     assert_eq!(
-        (chain.decide(&upgrade), chain.protocol()),
+        (chain.run_council_decision(&upgrade), chain.protocol()),
         (0, (1, Some(2)))
     );
 
@@ -226,20 +228,29 @@ fn upgrade_needs_all_validators_and_new_epoch() {
     assert_eq!(
         (
             chain.send(1, pay(2, 5, "a")),
-            chain.decide(&permit),
+            chain.run_council_decision(&permit),
             chain.protocol()
         ),
         (0, 0, (2, None))
     );
-    assert_eq!(chain.decide(&chain.upgrade(3, &[20, 21, 22])), 400);
-    assert_eq!(chain.decide(&chain.upgrade(3, &[20, 21, 22, 23])), 0);
+    assert_eq!(
+        chain.run_council_decision(&chain.upgrade_decision(3, &[20, 21, 22])),
+        400
+    );
+    assert_eq!(
+        chain.run_council_decision(&chain.upgrade_decision(3, &[20, 21, 22, 23])),
+        0
+    );
 
     // This release accepts an upgrade to a protocol that it does not know, and stops once that
     // protocol starts.
     let unknown = NEWEST_PROTOCOL + 1;
     for protocol in 4..=unknown {
         chain.epoch.0 += 1;
-        assert_eq!(chain.decide(&chain.upgrade(protocol, &[20, 21, 22, 23])), 0);
+        assert_eq!(
+            chain.run_council_decision(&chain.upgrade_decision(protocol, &[20, 21, 22, 23])),
+            0
+        );
     }
 
     let sequence = Sequence(chain.sequence + 1);
@@ -247,7 +258,7 @@ fn upgrade_needs_all_validators_and_new_epoch() {
     let block = Block {
         sequence,
         epoch: Epoch(chain.epoch.0 + 1),
-        time: Time(NOW + 99),
+        time: Time(START_TIME_MS + 99),
         parent: none,
         proposal: none,
         transactions: vec![],
@@ -270,13 +281,13 @@ fn upgrade_needs_all_validators_and_new_epoch() {
 
 #[test]
 fn reference_counts_once_per_sender() {
-    let mut chain = Chain::of(&protocol_2_genesis(FeeRule::FREE));
+    let mut chain = Chain::from_genesis(&protocol_2_genesis(FeeRule::FREE));
     assert_eq!(chain.send(1, pay(2, 5000, "a")), Code::TooLittle as u16);
 
     let [first, retry] =
-        [0, 1].map(|ahead| chain.sign_next(account(1), ahead, &[1], pay(2, 5, "a")));
+        [0, 1].map(|ahead| chain.sign_with_next_nonce(account(1), ahead, &[1], pay(2, 5, "a")));
     let id = first.unsigned.id();
-    let Outcome::Done(repeated) = chain.run(vec![first, retry]).outcomes.remove(1) else {
+    let Outcome::Done(repeated) = chain.execute_block(vec![first, retry]).outcomes.remove(1) else {
         unreachable!()
     };
     assert_eq!(
@@ -310,7 +321,7 @@ fn reference_counts_once_per_sender() {
 
 #[test]
 fn hold_is_captured_voided_or_expires_once() {
-    let mut chain = Chain::of(&protocol_2_genesis(FeeRule::FREE));
+    let mut chain = Chain::from_genesis(&protocol_2_genesis(FeeRule::FREE));
     for duration in [500, 500, 9] {
         assert_eq!(chain.send(1, hold(2, 100, duration)), 0);
     }
@@ -336,8 +347,16 @@ fn hold_is_captured_voided_or_expires_once() {
         [870, 1030, 100]
     );
 
-    assert_eq!(chain.run(vec![]).wake_at, Some(Time(NOW + 12)));
-    let done = chain.run(vec![chain.sign_next(account(2), 0, &[2], capture(3, 1))]);
+    assert_eq!(
+        chain.execute_block(vec![]).wake_at,
+        Some(Time(START_TIME_MS + 12))
+    );
+    let done = chain.execute_block(vec![chain.sign_with_next_nonce(
+        account(2),
+        0,
+        &[2],
+        capture(3, 1),
+    )]);
     let [Outcome::Done(late), Outcome::Done(expiry)] = &done.outcomes[..] else {
         panic!("{done:?}")
     };
@@ -358,7 +377,7 @@ fn hold_is_captured_voided_or_expires_once() {
 
 #[test]
 fn asset_terms_bind_every_module() {
-    let mut chain = Chain::of(&protocol_2_genesis(FeeRule::FREE));
+    let mut chain = Chain::from_genesis(&protocol_2_genesis(FeeRule::FREE));
     let issue = |units| {
         Act::Issue {
             asset: TEA,
@@ -385,25 +404,37 @@ fn asset_terms_bind_every_module() {
         to: account(3),
         units: 1,
         duration_ms: 900,
-        note: note(""),
+        note: payment_note(""),
     }
     .body();
     let frozen = Fault::Frozen as u16;
 
     let steps = [
-        (1, create("TEA", Some(10), true), 0),
-        (2, create("TEA", None, false), Fault::SymbolTaken as u16),
-        (2, create("POINTS", None, false), Fault::SymbolTaken as u16),
-        (2, create("tea", None, false), Fault::BadSymbol as u16),
+        (1, create_asset_action("TEA", Some(10), true), 0),
+        (
+            2,
+            create_asset_action("TEA", None, false),
+            Fault::SymbolTaken as u16,
+        ),
+        (
+            2,
+            create_asset_action("POINTS", None, false),
+            Fault::SymbolTaken as u16,
+        ),
+        (
+            2,
+            create_asset_action("tea", None, false),
+            Fault::BadSymbol as u16,
+        ),
         (1, issue(11), Fault::AboveCap as u16),
         (1, issue(10), 0),
         (2, reserve.clone(), 0),
         (2, freeze(TEA, true), Code::NotIssuer as u16),
-        (0, freeze(POINTS, true), 600),
+        (0, freeze(POINTS_ASSET_ID, true), 600),
         (
             0,
             issuers::Act::SetSymbol {
-                asset: POINTS,
+                asset: POINTS_ASSET_ID,
                 symbol: "NEW".into(),
             }
             .body(),
@@ -449,28 +480,28 @@ fn asset_terms_bind_every_module() {
 
 #[test]
 fn account_ids_in_table_ranges_are_rejected() {
-    let mut chain = Chain::of(&protocol_2_genesis(FeeRule::FREE));
+    let mut chain = Chain::from_genesis(&protocol_2_genesis(FeeRule::FREE));
     let tables = [
-        wmall_ledger::asset_key(POINTS),
+        wmall_ledger::asset_key(POINTS_ASSET_ID),
         Table::<(), u8>::new(99, "future").key(&()),
     ];
 
     for to in tables.map(AccountId) {
         for act in [
             Act::Transfer {
-                asset: POINTS,
+                asset: POINTS_ASSET_ID,
                 outputs: vec![(to, 1)],
             },
             Act::Issue {
-                asset: POINTS,
+                asset: POINTS_ASSET_ID,
                 to,
                 units: 1,
             },
             Act::Schedule {
-                asset: POINTS,
+                asset: POINTS_ASSET_ID,
                 to,
                 units: 1,
-                at_ms: NOW + 500,
+                at_ms: START_TIME_MS + 500,
             },
         ] {
             assert_eq!(chain.send(0, act.body()), Fault::ReservedAccount as u16);
@@ -480,20 +511,24 @@ fn account_ids_in_table_ranges_are_rejected() {
 
 #[test]
 fn restricted_chain_needs_fee_sponsor_or_permit() {
-    let restricted = sections(json!({ "ledger": { "restricted": 1 } }));
-    let mut chain = Chain::launched(&protocol_2_genesis(FeeRule::FREE), &restricted);
+    let restricted = genesis_sections_from_json(json!({ "ledger": { "restricted": 1 } }));
+    let mut chain =
+        Chain::from_genesis_and_sections(&protocol_2_genesis(FeeRule::FREE), &restricted);
     let record = Record {
         topic: "t".into(),
         data: vec![],
     }
     .body();
     let assert_skipped = |chain: &mut Chain, body: Body| {
-        let transaction = chain.sign_next(account(10), 0, &[10], body);
+        let transaction = chain.sign_with_next_nonce(account(10), 0, &[10], body);
         assert_eq!(
-            would_skip(&Modules, &chain.state, &transaction, Time(NOW)),
+            would_skip(&Modules, &chain.state, &transaction, Time(START_TIME_MS)),
             Ok(Some(Skipped::NotPermitted))
         );
-        assert_eq!(chain.one(transaction), Err(Skipped::NotPermitted));
+        assert_eq!(
+            chain.run_single_transaction(transaction),
+            Err(Skipped::NotPermitted)
+        );
     };
 
     assert_eq!(
@@ -505,9 +540,12 @@ fn restricted_chain_needs_fee_sponsor_or_permit() {
 
     let sponsored = Unsigned {
         fee_payer: Some(account(1)),
-        ..chain.act(10, 0, transfer(1, 1))
+        ..chain.unsigned_transaction(10, 0, transfer(1, 1))
     };
-    assert_eq!(chain.one(signed(sponsored, &[1, 10])), Ok((0, 0)));
+    assert_eq!(
+        chain.run_single_transaction(sign_transaction(sponsored, &[1, 10])),
+        Ok((0, 0))
+    );
     assert_eq!(
         (
             chain.send(10, transfer(1, 1)),
@@ -516,11 +554,11 @@ fn restricted_chain_needs_fee_sponsor_or_permit() {
         (0, Fault::NotPermitted as u16)
     );
     assert_skipped(&mut chain, record.clone());
-    assert_skipped(&mut chain, create("TEA", None, false));
+    assert_skipped(&mut chain, create_asset_action("TEA", None, false));
 
     for permitted in [true, false] {
         assert_eq!(
-            chain.decide(&Decision::Permit {
+            chain.run_council_decision(&Decision::Permit {
                 account: account(10),
                 permitted
             }),
@@ -528,7 +566,12 @@ fn restricted_chain_needs_fee_sponsor_or_permit() {
         );
         assert_eq!(
             chain
-                .one(chain.sign_next(account(10), 0, &[10], record.clone()))
+                .run_single_transaction(chain.sign_with_next_nonce(
+                    account(10),
+                    0,
+                    &[10],
+                    record.clone()
+                ))
                 .is_ok(),
             permitted
         );
@@ -541,7 +584,7 @@ fn restricted_chain_needs_fee_sponsor_or_permit() {
             ("ledger.other", 0),
             ("ledger.restricted", 0)
         ]
-        .map(|(name, value)| chain.decide(&set(name, value))),
+        .map(|(name, value)| chain.run_council_decision(&set(name, value))),
         [18, 18, 0]
     );
     assert_skipped(&mut chain, record.clone());
@@ -549,22 +592,23 @@ fn restricted_chain_needs_fee_sponsor_or_permit() {
     chain.epoch = Epoch(1);
     assert_eq!(chain.send(10, record.clone()), 0);
 
-    let mut chain = Chain::launched(&protocol_2_genesis(FEES), &restricted);
+    let mut chain =
+        Chain::from_genesis_and_sections(&protocol_2_genesis(FLAT_FEE_RULE), &restricted);
     assert_eq!(
         (chain.send(1, transfer(10, 9)), chain.send(10, record)),
         (0, 0)
     );
 
     let spend = |units| Decision::SpendFees {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         to: account(11),
         units,
     };
     assert_eq!(chain.send(1, spend(1).body()), Code::NotCouncil as u16);
     assert_eq!(
         (
-            chain.decide(&spend(4)),
-            chain.decide(&spend(3)),
+            chain.run_council_decision(&spend(4)),
+            chain.run_council_decision(&spend(3)),
             chain.balance(&account(11))
         ),
         (20, 0, 3)
@@ -581,7 +625,7 @@ fn invalid_section_errors_name_the_location() {
             "[modules.payments]: unknown field `days`",
         ),
         (
-            json!({ "council": { "permits": [wmall_ledger::show_key(&public(1))] } }),
+            json!({ "council": { "permits": [wmall_ledger::show_key(&test_public_key(1))] } }),
             "a public key",
         ),
         (
@@ -590,8 +634,8 @@ fn invalid_section_errors_name_the_location() {
         ),
     ] {
         let error = crate::launch(
-            &protocol_2_genesis(FEES),
-            &sections(section),
+            &protocol_2_genesis(FLAT_FEE_RULE),
+            &genesis_sections_from_json(section),
             &BTreeMap::new(),
         )
         .unwrap_err()
@@ -601,8 +645,8 @@ fn invalid_section_errors_name_the_location() {
 
     assert!(
         crate::launch(
-            &genesis(FEES),
-            &sections(json!({ "ledger": { "restricted": 1 } })),
+            &genesis(FLAT_FEE_RULE),
+            &genesis_sections_from_json(json!({ "ledger": { "restricted": 1 } })),
             &BTreeMap::new()
         )
         .is_err()
@@ -611,20 +655,20 @@ fn invalid_section_errors_name_the_location() {
 
 /// Rebuilds an account's statement from `history`, and verifies it against the account's current
 /// holding.
-fn statement(
+fn rebuild_and_verify_statement(
     chain: &Chain,
     owner: AccountId,
     history: &[Served],
 ) -> Result<Vec<crate::Change>, crate::BadStatement> {
     let none = Holding {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         balance: 0,
         entries: 0,
         head: [0; 32],
     };
     let holding = |state: &BTreeMap<_, _>| {
         Reader(state)
-            .holding(&owner, POINTS)
+            .holding(&owner, POINTS_ASSET_ID)
             .unwrap()
             .unwrap_or(none)
     };
@@ -639,7 +683,11 @@ fn statement(
                 .any(|event| event.accounts().contains(&owner))
     };
 
-    let mut statement = Statement::new(owner, POINTS, holding(&genesis(FEES).state().unwrap()));
+    let mut statement = Statement::new(
+        owner,
+        POINTS_ASSET_ID,
+        holding(&genesis(FLAT_FEE_RULE).state().unwrap()),
+    );
     statement.add_all(history.iter().filter(is_indexed).cloned().collect())?;
     statement.finish(Time(chain.now + chain.sequence), &holding(&chain.state))
 }
@@ -653,22 +701,22 @@ proptest! {
         acts in proptest::collection::vec((0u8..3, (0u8..3, 0u64..300, 0u8..13)), 1..60),
         upgraded_at in 0usize..6,
     ) {
-        let mut chain = Chain::of(&if upgraded_at == 0 { protocol_2_genesis(FEES) } else { genesis(FEES) });
+        let mut chain = Chain::from_genesis(&if upgraded_at == 0 { protocol_2_genesis(FLAT_FEE_RULE) } else { genesis(FLAT_FEE_RULE) });
         let mut history = Vec::new();
 
         for (number, block) in (1..).zip(acts.chunks(5)) {
             if number == upgraded_at {
-                prop_assert_eq!(chain.decide(&chain.upgrade(2, &[20, 21, 22, 23])), 0);
+                prop_assert_eq!(chain.run_council_decision(&chain.upgrade_decision(2, &[20, 21, 22, 23])), 0);
                 chain.epoch = Epoch(1);
             }
 
             let time = Time(chain.now + chain.sequence + 1);
             let transactions = Vec::from_iter(block.iter().enumerate().map(|(at, (from, act))| {
                 let ahead = block[..at].iter().filter(|(earlier, _)| earlier == from).count() as u64;
-                chain.sign_next(account(*from), ahead, &[*from], any_act(*act, time.0))
+                chain.sign_with_next_nonce(account(*from), ahead, &[*from], payment_action_of_kind(*act, time.0))
             }));
             let mut sent = transactions.clone().into_iter();
-            for outcome in chain.run(transactions).outcomes {
+            for outcome in chain.execute_block(transactions).outcomes {
                 if let (transaction, Outcome::Done(receipt)) = (sent.next(), outcome) {
                     prop_assert!(receipt.events.iter().all(|event| crate::decode_event(event).is_some()));
                     history.push(Served { time, transaction, receipt });
@@ -678,12 +726,12 @@ proptest! {
 
         let pots = [fee_pot(), held(), pot(1, "scheduled")].into_iter().filter(|_| upgraded_at == 0);
         for id in (0..3).map(account).chain(pots) {
-            prop_assert!(statement(&chain, id, &history).is_ok(), "{id}");
+            prop_assert!(rebuild_and_verify_statement(&chain, id, &history).is_ok(), "{id}");
         }
 
         // A transfer that was scheduled under protocol 1 can also be derived without its receipt.
         let omitted = history.iter().rposition(|served| served.transaction.is_some() || upgraded_at == 0);
         let omitted = history.remove(omitted.unwrap());
-        prop_assert!((0..3).any(|who| statement(&chain, account(who), &history).is_err()), "{omitted:?}");
+        prop_assert!((0..3).any(|who| rebuild_and_verify_statement(&chain, account(who), &history).is_err()), "{omitted:?}");
     }
 }

@@ -7,14 +7,14 @@ use wmall_ledger::{
 use super::assets_and_payments::protocol_2_genesis;
 use crate::tests::*;
 
-const OWN: Table<Position, u8> = Table::new(99, "own");
+const ROGUE_MODULE_TABLE: Table<Position, u8> = Table::new(99, "own");
 
 type Action = fn(&mut Context<'_, '_>);
 
 /// Runs one function as every module's action, and ignores its errors.
-struct Rogue(Action);
+struct MisbehavingRuntime(Action);
 
-impl Runtime for Rogue {
+impl Runtime for MisbehavingRuntime {
     fn run(&self, _: &Transaction, context: &mut Context<'_, '_>) -> Result<(), u16> {
         self.0(context);
         Ok(())
@@ -31,8 +31,8 @@ impl Runtime for Rogue {
 }
 
 /// Returns the result codes of a block with one transaction of `module`, which accounts 1 and 2 sign.
-fn codes(chain: &mut Chain, module: u16, action: Action) -> Vec<u16> {
-    let transaction = chain.sign_next(
+fn run_for_result_codes(chain: &mut Chain, module: u16, action: Action) -> Vec<u16> {
+    let transaction = chain.sign_with_next_nonce(
         account(1),
         0,
         &[1, 2],
@@ -50,31 +50,31 @@ fn codes(chain: &mut Chain, module: u16, action: Action) -> Vec<u16> {
         }
     };
     chain
-        .run_with(&Rogue(action), vec![transaction])
+        .execute_block_with_runtime(&MisbehavingRuntime(action), vec![transaction])
         .outcomes
         .into_iter()
         .map(code)
         .collect()
 }
 
-fn take(context: &mut Context<'_, '_>, from: AccountId) {
-    let _ = context.transfer((&from, &account(4)), POINTS, 1);
+fn try_to_take_one_point(context: &mut Context<'_, '_>, from: AccountId) {
+    let _ = context.transfer((&from, &account(4)), POINTS_ASSET_ID, 1);
 }
 
 #[test]
 fn module_cannot_write_foreign_tables_or_debit_non_signers() {
-    let mut chain = Chain::of(&protocol_2_genesis(FeeRule::FREE));
+    let mut chain = Chain::from_genesis(&protocol_2_genesis(FeeRule::FREE));
     let forbidden: [Action; 11] = [
-        |context| take(context, account(3)),
-        |context| take(context, held()),
-        |context| take(context, pot(1, "scheduled")),
+        |context| try_to_take_one_point(context, account(3)),
+        |context| try_to_take_one_point(context, held()),
+        |context| try_to_take_one_point(context, pot(1, "scheduled")),
         |context| {
             context.sender = account(3);
-            take(context, account(3));
+            try_to_take_one_point(context, account(3));
         },
-        |context| _ = context.burn(&account(3), POINTS, 1),
-        |context| _ = context.issue(&account(1), POINTS, 1),
-        |context| _ = context.spend_fees(&account(1), POINTS, 0),
+        |context| _ = context.burn(&account(3), POINTS_ASSET_ID, 1),
+        |context| _ = context.issue(&account(1), POINTS_ASSET_ID, 1),
+        |context| _ = context.spend_fees(&account(1), POINTS_ASSET_ID, 0),
         |context| _ = context.change_seats(sorted_keys(0..4)),
         |context| _ = context.set_keys(sorted_keys(5..6), 1),
         |context| context.write(0, "asset-count", &[], &9u32),
@@ -82,7 +82,7 @@ fn module_cannot_write_foreign_tables_or_debit_non_signers() {
     ];
     for (number, action) in forbidden.into_iter().enumerate() {
         assert_eq!(
-            codes(&mut chain, 99, action),
+            run_for_result_codes(&mut chain, 99, action),
             [Fault::Forbidden as u16],
             "action {number}"
         );
@@ -90,34 +90,36 @@ fn module_cannot_write_foreign_tables_or_debit_non_signers() {
 
     let allowed: Action = |context| {
         let pot = context.pot("own");
-        context.transfer((&account(2), &pot), POINTS, 1).unwrap();
-        take(context, pot);
+        context
+            .transfer((&account(2), &pot), POINTS_ASSET_ID, 1)
+            .unwrap();
+        try_to_take_one_point(context, pot);
 
         let terms = HoldTerms {
             payer: account(1),
             payee: account(4),
-            asset: POINTS,
+            asset: POINTS_ASSET_ID,
             units: 7,
-            until_ms: NOW + 900,
+            until_ms: START_TIME_MS + 900,
         };
         assert_eq!(context.place_hold(terms), Ok(1));
 
         [3, 1, 2]
             .iter()
-            .for_each(|at| context.put(&OWN, &Position(*at), &0));
-        context.delete(&OWN, &Position(2));
+            .for_each(|at| context.put(&ROGUE_MODULE_TABLE, &Position(*at), &0));
+        context.delete(&ROGUE_MODULE_TABLE, &Position(2));
         assert_eq!(
-            context.scan(&OWN, 0..=9, 5),
+            context.scan(&ROGUE_MODULE_TABLE, 0..=9, 5),
             [(Position(1), 0), (Position(3), 0)]
         );
 
         let cancelled = context.schedule_cancellable(context.time, vec![]);
         assert!(context.cancel(cancelled) && !context.cancel(cancelled));
     };
-    assert_eq!(codes(&mut chain, 99, allowed), [0]);
+    assert_eq!(run_for_result_codes(&mut chain, 99, allowed), [0]);
 
     assert_eq!(
-        codes(&mut chain, 98, |context| assert_eq!(
+        run_for_result_codes(&mut chain, 98, |context| assert_eq!(
             context.capture(1, 7),
             Err(Fault::UnknownHold.into())
         )),
@@ -125,14 +127,17 @@ fn module_cannot_write_foreign_tables_or_debit_non_signers() {
     );
 
     assert_eq!(
-        codes(&mut chain, 99, |context| context
+        run_for_result_codes(&mut chain, 99, |context| context
             .schedule(context.time, vec![])),
         [0]
     );
 
     // A scheduled action has no signers, and leaves a receipt.
     assert_eq!(
-        codes(&mut chain, 99, |context| take(context, account(1))),
+        run_for_result_codes(&mut chain, 99, |context| try_to_take_one_point(
+            context,
+            account(1)
+        )),
         [0, Fault::Forbidden as u16]
     );
     assert_eq!(chain.balance(&account(4)), 1002);
@@ -140,13 +145,13 @@ fn module_cannot_write_foreign_tables_or_debit_non_signers() {
 
 #[test]
 fn work_is_limited_per_transaction_and_per_block() {
-    let mut chain = Chain::of(&protocol_2_genesis(FeeRule::FREE));
+    let mut chain = Chain::from_genesis(&protocol_2_genesis(FeeRule::FREE));
     let endless: Action = |context| {
-        context.put(&OWN, &Position(0), &0);
-        while context.get(&OWN, &Position(0)).is_some() {}
+        context.put(&ROGUE_MODULE_TABLE, &Position(0), &0);
+        while context.get(&ROGUE_MODULE_TABLE, &Position(0)).is_some() {}
     };
     let next = |ahead| {
-        chain.sign_next(
+        chain.sign_with_next_nonce(
             account(1),
             ahead,
             &[1],
@@ -159,8 +164,11 @@ fn work_is_limited_per_transaction_and_per_block() {
 
     let fitting = (BLOCK_WORK / TRANSACTION_WORK) as usize;
     let mut transactions: Vec<_> = (0..=fitting as u64).map(next).collect();
-    transactions.push(chain.decision(&crate::council::Act::ModuleParameters(vec![])));
-    let outcomes = chain.run_with(&Rogue(endless), transactions).outcomes;
+    transactions
+        .push(chain.signed_council_decision(&crate::council::Act::ModuleParameters(vec![])));
+    let outcomes = chain
+        .execute_block_with_runtime(&MisbehavingRuntime(endless), transactions)
+        .outcomes;
 
     let is_cut_off = |outcome: &Outcome| matches!(outcome, Outcome::Done(r) if r.code == Fault::OutOfWork as u16);
     assert!(outcomes[..fitting].iter().all(is_cut_off));
@@ -168,14 +176,21 @@ fn work_is_limited_per_transaction_and_per_block() {
         outcomes[fitting..],
         [Outcome::Skipped(_, Skipped::BlockFull), Outcome::Done(_)]
     ));
-    assert!(!chain.state.contains_key(&OWN.key(&Position(0))));
+    assert!(
+        !chain
+            .state
+            .contains_key(&ROGUE_MODULE_TABLE.key(&Position(0)))
+    );
 
     // The transaction itself costs 256 units of work.
     assert_eq!(
-        codes(&mut chain, 99, |context| _ =
+        run_for_result_codes(&mut chain, 99, |context| _ =
             context.charge(TRANSACTION_WORK - 256)),
         [0]
     );
     let too_much: Action = |context| _ = context.charge(TRANSACTION_WORK - 255);
-    assert_eq!(codes(&mut chain, 99, too_much), [Fault::OutOfWork as u16]);
+    assert_eq!(
+        run_for_result_codes(&mut chain, 99, too_much),
+        [Fault::OutOfWork as u16]
+    );
 }

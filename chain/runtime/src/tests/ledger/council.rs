@@ -7,19 +7,19 @@ use crate::council::{Act, Ready};
 use crate::duties::Act as Duty;
 use crate::tests::*;
 
-fn ready(chain: &Chain, epoch: u64, who: u8) -> Ready {
+fn signed_readiness_statement(chain: &Chain, epoch: u64, who: u8) -> Ready {
     let address = format!("validator-{who}:7500");
     Ready::sign(
         &chain.id,
         Epoch(epoch),
         address,
-        (public(who), &Ed25519Signer(key(who))),
+        (test_public_key(who), &Ed25519Signer(key(who))),
     )
 }
 
-fn membership(keys: &[u8], joining: Vec<Ready>) -> Body {
+fn change_validator_set_action(keys: &[u8], joining: Vec<Ready>) -> Body {
     Act::Membership {
-        keys: keys.iter().map(|who| public(*who)).collect(),
+        keys: keys.iter().map(|who| test_public_key(*who)).collect(),
         joining,
     }
     .body()
@@ -27,14 +27,14 @@ fn membership(keys: &[u8], joining: Vec<Ready>) -> Body {
 
 #[test]
 fn council_sets_the_validators_of_the_next_epoch() {
-    let mut chain = Chain::free();
+    let mut chain = Chain::without_fees();
     let mut nonce = 0;
     let mut ask = |chain: &mut Chain, body: Body, by: &[u8]| {
         let unsigned = Unsigned {
             sender: council(),
-            ..chain.act(0, nonce, body)
+            ..chain.unsigned_transaction(0, nonce, body)
         };
-        let done = chain.run(vec![signed(unsigned, by)]);
+        let done = chain.execute_block(vec![sign_transaction(unsigned, by)]);
         nonce += u64::from(matches!(done.outcomes[0], Outcome::Done(_)));
         (done.outcomes[0].clone(), done.change)
     };
@@ -44,15 +44,19 @@ fn council_sets_the_validators_of_the_next_epoch() {
     };
 
     let wanted = [20, 21, 22, 25];
-    let wrong_epoch = ready(&chain, 1, 25);
-    let joining = vec![ready(&chain, 0, 25)];
+    let wrong_epoch = signed_readiness_statement(&chain, 1, 25);
+    let joining = vec![signed_readiness_statement(&chain, 0, 25)];
     assert_eq!(
-        code(ask(&mut chain, membership(&wanted, joining.clone()), &[30])),
+        code(ask(
+            &mut chain,
+            change_validator_set_action(&wanted, joining.clone()),
+            &[30]
+        )),
         Err(Skipped::NotAllowed),
         "one of three is too few"
     );
 
-    let mut bad_address = ready(&chain, 0, 25);
+    let mut bad_address = signed_readiness_statement(&chain, 0, 25);
     bad_address = Ready::sign(
         &chain.id,
         Epoch(0),
@@ -66,33 +70,48 @@ fn council_sets_the_validators_of_the_next_epoch() {
         (&wanted[..3], vec![], Code::OutOfBounds),
         (&[20, 21, 22, 22], vec![], Code::OutOfBounds),
     ] {
-        let found = code(ask(&mut chain, membership(keys, joining), &[30, 32]));
+        let found = code(ask(
+            &mut chain,
+            change_validator_set_action(keys, joining),
+            &[30, 32],
+        ));
         assert_eq!(found, Ok((expected as u16, false)), "{expected:?}");
     }
 
-    let stranger = membership(&wanted, joining.clone());
+    let stranger = change_validator_set_action(&wanted, joining.clone());
     assert_eq!(
-        chain.one(signed(chain.act(1, 0, stranger), &[1])),
+        chain.run_single_transaction(sign_transaction(
+            chain.unsigned_transaction(1, 0, stranger),
+            &[1]
+        )),
         Ok((Code::NotCouncil as u16, 0))
     );
 
-    let (outcome, change) = ask(&mut chain, membership(&wanted, joining.clone()), &[30, 32]);
+    let (outcome, change) = ask(
+        &mut chain,
+        change_validator_set_action(&wanted, joining.clone()),
+        &[30, 32],
+    );
     let asked = Sequence(chain.sequence);
     let change = change.unwrap();
     assert!(matches!(outcome, Outcome::Done(receipt) if receipt.code == 0));
     assert_eq!(
         (change.asked(), change.keys()),
-        (asked, &wanted.map(public)[..])
+        (asked, &wanted.map(test_public_key)[..])
     );
 
     // Only one change is allowed per epoch, and every block reports it until the epoch ends.
-    let again = ask(&mut chain, membership(&[20, 21, 22, 23], vec![]), &[30, 32]);
+    let again = ask(
+        &mut chain,
+        change_validator_set_action(&[20, 21, 22, 23], vec![]),
+        &[30, 32],
+    );
     assert_eq!(again.1.as_ref(), Some(&change));
     assert_eq!(code(again), Ok((Code::ChangeDue as u16, true)));
 
     // Parameters take effect with the next epoch, and the last ones set apply.
     let fees = |base| FeeRule {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         base,
         per_byte: 0,
         per_leaf: 0,
@@ -142,12 +161,15 @@ fn council_sets_the_validators_of_the_next_epoch() {
         );
     }
     assert_eq!(
-        chain.one(signed(chain.act(1, 1, transfer(2, 5)), &[1])),
+        chain.run_single_transaction(sign_transaction(
+            chain.unsigned_transaction(1, 1, transfer(2, 5)),
+            &[1]
+        )),
         Ok((0, 0))
     );
 
     // The checkpoint has the pending change and the root over all blocks.
-    let done = chain.run(vec![]);
+    let done = chain.execute_block(vec![]);
     let place = (state_root(&chain.state), chain.state.len() as u64);
     let checkpoint = Checkpoint::behind(&done.header, &chain.state, place).unwrap();
     assert_eq!(
@@ -165,9 +187,12 @@ fn council_sets_the_validators_of_the_next_epoch() {
 
     // In the next epoch no change is pending, and the new fees apply.
     chain.epoch = Epoch(1);
-    assert_eq!(chain.run(vec![]).change, None);
+    assert_eq!(chain.execute_block(vec![]).change, None);
     assert_eq!(
-        chain.one(signed(chain.act(1, 2, transfer(2, 5)), &[1])),
+        chain.run_single_transaction(sign_transaction(
+            chain.unsigned_transaction(1, 2, transfer(2, 5)),
+            &[1]
+        )),
         Err(Skipped::CannotPay { fee: 2 })
     );
 
@@ -177,15 +202,18 @@ fn council_sets_the_validators_of_the_next_epoch() {
         let mut later = Chain {
             epoch: Epoch(epoch),
             state: chain.state.clone(),
-            ..Chain::free()
+            ..Chain::without_fees()
         };
-        let body = membership(&[20, 21, 22, 26], vec![ready(&chain, 0, 26)]);
+        let body = change_validator_set_action(
+            &[20, 21, 22, 26],
+            vec![signed_readiness_statement(&chain, 0, 26)],
+        );
         let unsigned = Unsigned {
             sender: council(),
-            ..chain.act(0, nonce, body)
+            ..chain.unsigned_transaction(0, nonce, body)
         };
         assert_eq!(
-            later.one(signed(unsigned, &[30, 32])),
+            later.run_single_transaction(sign_transaction(unsigned, &[30, 32])),
             Ok((expected, 0)),
             "in epoch {epoch}"
         );
@@ -195,7 +223,7 @@ fn council_sets_the_validators_of_the_next_epoch() {
 #[test]
 fn validator_system_transactions_are_free() {
     let mut chain = Chain::new(FeeRule {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         base: 1,
         per_byte: 0,
         per_leaf: 0,
@@ -203,7 +231,10 @@ fn validator_system_transactions_are_free() {
     let mut nonces = BTreeMap::<u8, u64>::new();
     let mut emit = |chain: &mut Chain, who: u8, duty: Duty| {
         let nonce = nonces.entry(who).or_default();
-        let done = chain.run(vec![signed(chain.act(who, *nonce, duty.body()), &[who])]);
+        let done = chain.execute_block(vec![sign_transaction(
+            chain.unsigned_transaction(who, *nonce, duty.body()),
+            &[who],
+        )]);
         *nonce += u64::from(matches!(done.outcomes[0], Outcome::Done(_)));
         (done.outcomes[0].clone(), done.change)
     };
@@ -268,7 +299,7 @@ fn validator_system_transactions_are_free() {
     assert_eq!(code((outcome, change.clone())), Ok((0, 0)));
     assert_eq!(
         change.unwrap().keys(),
-        (20..24).map(public).collect::<Vec<_>>()
+        (20..24).map(test_public_key).collect::<Vec<_>>()
     );
     let late = emit(&mut chain, 22, Duty::Rejoin { nonce: Nonce(6) });
     assert_eq!(code(late), Ok((Code::ChangeDue as u16, 0)));

@@ -4,34 +4,34 @@ use wmall_ledger::DUE_AT_ONCE;
 
 use crate::evm::{Attestation, OpenTransfer};
 use crate::mall::OrderState;
-use crate::tests::fixtures::shops::{order, purchase, raise_dispute, step};
+use crate::tests::fixtures::shops::{order, order_step_action, purchase, raise_dispute};
 use crate::tests::fixtures::upgrades::*;
 
-const MERCHANTS: [u8; 2] = [TEA, NOODLE];
+const MERCHANTS: [u8; 2] = [TEA_SHOP, NOODLE_SHOP];
 
 impl Chain {
-    fn recover(&mut self, who: u8) {
-        self.ok(
+    fn recover_account_key(&mut self, who: u8) {
+        self.send_ok(
             COUNCIL,
             crate::recovery::Act::Recover {
                 account: account(who),
-                key: public(NEW_KEY),
+                key: test_public_key(NEW_KEY),
             }
             .body(),
         );
-        self.pass(4 * DAY);
+        self.advance_time(4 * DAY);
     }
 
-    fn resume(&mut self, who: u8) {
-        self.ok(COUNCIL, set_status(who, Status::Active));
-        (0..3).for_each(|_| self.pass(2));
+    fn reactivate_member(&mut self, who: u8) {
+        self.send_ok(COUNCIL, set_status(who, Status::Active));
+        (0..3).for_each(|_| self.advance_time(2));
     }
 }
 
 #[test]
 fn timers_wait_for_the_end_of_their_own_freeze() {
-    let mut chain = latest();
-    let at_ms = chain.time() + DAY;
+    let mut chain = protocol_5_chain_with_shops();
+    let at_ms = chain.last_block_time_ms() + DAY;
     let schedule = |to| {
         Act::Schedule {
             asset: POINT,
@@ -44,48 +44,53 @@ fn timers_wait_for_the_end_of_their_own_freeze() {
 
     let count = DUE_AT_ONCE as u64 + 10;
     let all = (0..count).map(|ahead| {
-        signed(
+        sign_transaction(
             Unsigned {
                 valid_until_ms: at_ms,
                 ..chain
-                    .sign_next(account(TEA), ahead, &[TEA], schedule(ALICE))
+                    .sign_with_next_nonce(account(TEA_SHOP), ahead, &[TEA_SHOP], schedule(ALICE))
                     .unsigned
             },
-            &[TEA],
+            &[TEA_SHOP],
         )
     });
-    chain.run(all.collect());
-    chain.ok(NOODLE, schedule(BOB));
+    chain.execute_block(all.collect());
+    chain.send_ok(NOODLE_SHOP, schedule(BOB));
 
     MERCHANTS
         .into_iter()
-        .for_each(|who| chain.ok(COUNCIL, set_status(who, Status::Suspended)));
-    chain.pass(2 * DAY);
-    let received = |chain: &Chain| [ALICE, BOB].map(|who| chain.has(who, POINT) - FUNDS);
+        .for_each(|who| chain.send_ok(COUNCIL, set_status(who, Status::Suspended)));
+    chain.advance_time(2 * DAY);
+    let received =
+        |chain: &Chain| [ALICE, BOB].map(|who| chain.balance_of(who, POINT) - STARTING_FUNDS);
     assert_eq!(received(&chain), [0, 0]);
 
-    chain.resume(TEA);
+    chain.reactivate_member(TEA_SHOP);
     assert_eq!(received(&chain), [count, 0]);
-    chain.resume(NOODLE);
+    chain.reactivate_member(NOODLE_SHOP);
     assert_eq!(received(&chain), [count, 1]);
 }
 
 #[test]
 fn new_key_disputes_shipped_order_after_deadline() {
-    let mut chain = latest();
-    chain.ok(NOODLE, order(purchase(&[("mug", 1)])));
-    chain.fulfil(1);
-    chain.ok(COUNCIL, set_status(NOODLE, Status::Suspended));
-    chain.pass(60 * DAY);
+    let mut chain = protocol_5_chain_with_shops();
+    chain.send_ok(NOODLE_SHOP, order(purchase(&[("mug", 1)])));
+    chain.accept_and_ship_order(1);
+    chain.send_ok(COUNCIL, set_status(NOODLE_SHOP, Status::Suspended));
+    chain.advance_time(60 * DAY);
     assert_eq!(chain.order(1).order.state, OrderState::Shipped);
 
-    chain.recover(NOODLE);
+    chain.recover_account_key(NOODLE_SHOP);
     assert_eq!(
-        chain.outcome(NOODLE, NEW_KEY, give(account(BOB), POINT, 1)),
+        chain.send_for_result_name(
+            NOODLE_SHOP,
+            NEW_KEY,
+            transfer_asset_action(account(BOB), POINT, 1)
+        ),
         "suspended"
     );
     assert_eq!(
-        chain.outcome(NOODLE, NEW_KEY, step(1, raise_dispute())),
+        chain.send_for_result_name(NOODLE_SHOP, NEW_KEY, order_step_action(1, raise_dispute())),
         "ok"
     );
 }
@@ -93,55 +98,73 @@ fn new_key_disputes_shipped_order_after_deadline() {
 #[test]
 fn upgrade_keeps_a_new_key_and_freezes_the_points() {
     let mut chain = Chain::with_shops().upgraded();
-    chain.ok(TEA, award(TEA, "theft", wallet(ALICE), 100));
+    chain.send_ok(
+        TEA_SHOP,
+        award(TEA_SHOP, "theft", wallet_customer(ALICE), 100),
+    );
     MERCHANTS
         .into_iter()
-        .for_each(|who| chain.ok(COUNCIL, set_status(who, Status::Suspended)));
-    chain.recover(TEA);
+        .for_each(|who| chain.send_ok(COUNCIL, set_status(who, Status::Suspended)));
+    chain.recover_account_key(TEA_SHOP);
 
     let mut chain = chain.upgraded_to(5);
-    chain.fails(ALICE, give(account(BOB), asset(TEA), 100), "suspended");
-    chain.fails(NOODLE, give(account(BOB), POINT, 1), "Suspended");
+    chain.fails(
+        ALICE,
+        transfer_asset_action(account(BOB), points_asset_of(TEA_SHOP), 100),
+        "suspended",
+    );
+    chain.fails(
+        NOODLE_SHOP,
+        transfer_asset_action(account(BOB), POINT, 1),
+        "Suspended",
+    );
 
-    let reversal = record(
-        TEA,
+    let reversal = record_till_entry(
+        TEA_SHOP,
         "undo",
         Change::Reverse {
             sale: "theft".into(),
             units: None,
         },
     );
-    assert_eq!(chain.outcome(TEA, NEW_KEY, reversal), "ok");
-    assert_eq!(chain.has(ALICE, asset(TEA)), 0);
+    assert_eq!(
+        chain.send_for_result_name(TEA_SHOP, NEW_KEY, reversal),
+        "ok"
+    );
+    assert_eq!(chain.balance_of(ALICE, points_asset_of(TEA_SHOP)), 0);
 }
 
 #[test]
 fn freeze_survives_admission_and_extends_claims() {
-    let mut chain = latest();
-    chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
-    chain.ok(COUNCIL, admit(TEA, Role::Merchant));
-    chain.fails(TEA, give(account(BOB), POINT, 1), "Suspended");
-    chain.resume(TEA);
+    let mut chain = protocol_5_chain_with_shops();
+    chain.send_ok(COUNCIL, set_status(TEA_SHOP, Status::Suspended));
+    chain.send_ok(COUNCIL, admit_member(TEA_SHOP, Role::Merchant));
+    chain.fails(
+        TEA_SHOP,
+        transfer_asset_action(account(BOB), POINT, 1),
+        "Suspended",
+    );
+    chain.reactivate_member(TEA_SHOP);
 
-    chain.ok(TEA, award(TEA, "a", wallet(ALICE), 100));
-    chain.ok(TEA, Membership::Leave.body());
-    chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
-    (0..7).for_each(|_| chain.pass(31 * DAY));
-    chain.resume(TEA);
+    chain.send_ok(TEA_SHOP, award(TEA_SHOP, "a", wallet_customer(ALICE), 100));
+    chain.send_ok(TEA_SHOP, Membership::Leave.body());
+    chain.send_ok(COUNCIL, set_status(TEA_SHOP, Status::Suspended));
+    (0..7).for_each(|_| chain.advance_time(31 * DAY));
+    chain.reactivate_member(TEA_SHOP);
 
     chain.fails(
-        TEA,
-        take_excess(TEA, REQUIRED_DEPOSIT),
+        TEA_SHOP,
+        withdraw_excess_deposit(TEA_SHOP, REQUIRED_DEPOSIT),
         "below_required_deposit",
     );
-    chain.ok(ALICE, sell(TEA, 100));
+    chain.send_ok(ALICE, sell(TEA_SHOP, 100));
 }
 
 #[test]
 fn bridge_ignores_approvals_for_frozen_sender() {
-    let mut chain = Chain::bridged().upgraded_to(5);
+    let mut chain = Chain::with_evm_bridge().upgraded_to(5);
     let transfer = chain.send_to_evm(90).unwrap().id;
-    chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
+    chain.send_ok(COUNCIL, set_status(TEA_SHOP, Status::Suspended));
     chain.attest(
         &[50, 51, 52],
         &[Attestation::Approve {
@@ -151,7 +174,7 @@ fn bridge_ignores_approvals_for_frozen_sender() {
     );
 
     let open = chain
-        .ask::<Vec<OpenTransfer>>("evm", json!({ "open": { "from": 0 } }))
+        .query_module::<Vec<OpenTransfer>>("evm", json!({ "open": { "from": 0 } }))
         .remove(0);
     assert!(open.is_frozen && open.votes.is_empty());
 }
@@ -161,11 +184,12 @@ fn new_key_cancels_a_withdrawal_and_takes_back_a_budget() {
     use crate::credentials::{Act as Credentials, Allowance, Issuer, PurposeTerms};
     use crate::reserve::Act as Reserve;
 
-    let mut chain = latest().with("reserve.withdrawal_deadline_s", 30 * DAY / 1000);
+    let mut chain = protocol_5_chain_with_shops()
+        .with_module_parameter("reserve.withdrawal_deadline_s", 30 * DAY / 1000);
     let key = wmall_proofs::credential::IssuerKey::of_seed(&[9; 32])
         .unwrap()
         .public();
-    chain.ok(
+    chain.send_ok(
         ARBITER,
         Credentials::Found(Issuer {
             key,
@@ -173,13 +197,13 @@ fn new_key_cancels_a_withdrawal_and_takes_back_a_budget() {
         })
         .body(),
     );
-    let before = chain.has(TEA, POINT);
+    let before = chain.balance_of(TEA_SHOP, POINT);
 
     let gateway = account(GATEWAY);
     let terms = PurposeTerms {
         issuer: account(ARBITER),
         requires: vec![None],
-        until_ms: chain.time() + 20 * DAY,
+        until_ms: chain.last_block_time_ms() + 20 * DAY,
         options: Vec::new(),
         allowance: Some(Allowance {
             asset: POINT,
@@ -187,8 +211,8 @@ fn new_key_cancels_a_withdrawal_and_takes_back_a_budget() {
             budget: 1000,
         }),
     };
-    chain.ok(
-        TEA,
+    chain.send_ok(
+        TEA_SHOP,
         Reserve::Withdraw {
             gateway,
             units: 50_000,
@@ -196,8 +220,8 @@ fn new_key_cancels_a_withdrawal_and_takes_back_a_budget() {
         }
         .body(),
     );
-    chain.ok(
-        TEA,
+    chain.send_ok(
+        TEA_SHOP,
         Credentials::Open {
             name: "theft".into(),
             terms,
@@ -211,15 +235,18 @@ fn new_key_cancels_a_withdrawal_and_takes_back_a_budget() {
         withdrawal: 1,
     }
     .body();
-    assert_ne!(chain.outcome(TEA, TEA, cancel.clone()), "ok");
+    assert_ne!(
+        chain.send_for_result_name(TEA_SHOP, TEA_SHOP, cancel.clone()),
+        "ok"
+    );
 
-    chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
-    chain.recover(TEA);
+    chain.send_ok(COUNCIL, set_status(TEA_SHOP, Status::Suspended));
+    chain.recover_account_key(TEA_SHOP);
 
-    assert_eq!(chain.outcome(TEA, NEW_KEY, cancel), "ok");
+    assert_eq!(chain.send_for_result_name(TEA_SHOP, NEW_KEY, cancel), "ok");
     assert_eq!(
-        chain.outcome(
-            TEA,
+        chain.send_for_result_name(
+            TEA_SHOP,
             NEW_KEY,
             Credentials::ReturnBudget {
                 name: "theft".into()
@@ -228,52 +255,58 @@ fn new_key_cancels_a_withdrawal_and_takes_back_a_budget() {
         ),
         "ok"
     );
-    assert_eq!(chain.has(TEA, POINT), before);
+    assert_eq!(chain.balance_of(TEA_SHOP, POINT), before);
 }
 
 #[test]
 fn new_key_cancels_a_transfer_of_its_frozen_points() {
-    let mut chain = latest();
-    chain.ok(TEA, award(TEA, "own", wallet(TEA), 100));
-    let at_ms = chain.time() + DAY;
+    let mut chain = protocol_5_chain_with_shops();
+    chain.send_ok(
+        TEA_SHOP,
+        award(TEA_SHOP, "own", wallet_customer(TEA_SHOP), 100),
+    );
+    let at_ms = chain.last_block_time_ms() + DAY;
     let later = crate::assets::Act::Schedule {
-        asset: asset(TEA),
+        asset: points_asset_of(TEA_SHOP),
         to: account(BOB),
         units: 100,
         at_ms,
     };
-    let later = chain.signed_by(TEA, later.body());
+    let later = chain.signed_by(TEA_SHOP, later.body());
     let transaction = later.unsigned.id();
-    chain.run(vec![later]);
+    chain.execute_block(vec![later]);
 
-    chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
-    chain.recover(TEA);
+    chain.send_ok(COUNCIL, set_status(TEA_SHOP, Status::Suspended));
+    chain.recover_account_key(TEA_SHOP);
 
     assert_eq!(
-        chain.outcome(
-            TEA,
+        chain.send_for_result_name(
+            TEA_SHOP,
             NEW_KEY,
             crate::assets::Act::Cancel { transaction, at_ms }.body()
         ),
         "ok"
     );
 
-    chain.resume(TEA);
-    assert_eq!([TEA, BOB].map(|who| chain.has(who, asset(TEA))), [100, 0]);
+    chain.reactivate_member(TEA_SHOP);
+    assert_eq!(
+        [TEA_SHOP, BOB].map(|who| chain.balance_of(who, points_asset_of(TEA_SHOP))),
+        [100, 0]
+    );
 }
 
 #[test]
 fn dispute_keeps_time_for_a_ruling_after_a_freeze() {
-    let mut chain = latest();
-    chain.ok(NOODLE, order(purchase(&[("mug", 1)])));
-    chain.fulfil(1);
-    chain.ok(NOODLE, step(1, raise_dispute()));
+    let mut chain = protocol_5_chain_with_shops();
+    chain.send_ok(NOODLE_SHOP, order(purchase(&[("mug", 1)])));
+    chain.accept_and_ship_order(1);
+    chain.send_ok(NOODLE_SHOP, order_step_action(1, raise_dispute()));
 
-    chain.ok(COUNCIL, set_status(NOODLE, Status::Suspended));
-    chain.pass(20 * DAY);
-    chain.resume(NOODLE);
+    chain.send_ok(COUNCIL, set_status(NOODLE_SHOP, Status::Suspended));
+    chain.advance_time(20 * DAY);
+    chain.reactivate_member(NOODLE_SHOP);
     assert_eq!(chain.order(1).order.state, OrderState::Disputed);
 
-    chain.pass(15 * DAY);
+    chain.advance_time(15 * DAY);
     assert_eq!(chain.order(1).order.state, OrderState::Closed);
 }

@@ -12,9 +12,9 @@ use crate::council::{Act, Ready};
 use crate::tests::*;
 
 /// Builds the checkpoint after the last block, signed by the keys in `by` as validators 0, 1 and so on.
-pub(crate) fn certify(chain: &Chain, done: &Executed, by: &[u8]) -> CertifiedCheckpoint {
+pub(crate) fn certify_last_block(chain: &Chain, done: &Executed, by: &[u8]) -> CertifiedCheckpoint {
     let place = (state_root(&chain.state), chain.state.len() as u64);
-    endorse(
+    sign_checkpoint(
         chain,
         Checkpoint::behind(&done.header, &chain.state, place).unwrap(),
         by,
@@ -22,7 +22,11 @@ pub(crate) fn certify(chain: &Chain, done: &Executed, by: &[u8]) -> CertifiedChe
 }
 
 /// Certifies `checkpoint` with the keys in `by` as validators 0, 1 and so on.
-pub(crate) fn endorse(chain: &Chain, checkpoint: Checkpoint, by: &[u8]) -> CertifiedCheckpoint {
+pub(crate) fn sign_checkpoint(
+    chain: &Chain,
+    checkpoint: Checkpoint,
+    by: &[u8],
+) -> CertifiedCheckpoint {
     let Checkpoint {
         epoch, sequence, ..
     } = checkpoint;
@@ -46,15 +50,20 @@ pub(crate) fn endorse(chain: &Chain, checkpoint: Checkpoint, by: &[u8]) -> Certi
 #[test]
 fn light_client_verifies_finality_from_the_genesis() {
     let genesis = genesis(FeeRule::FREE);
-    let mut chain = Chain::of(&genesis);
+    let mut chain = Chain::from_genesis(&genesis);
     let mut client = LightClient::new(&genesis).unwrap();
     let check = |client: &LightClient, found: &FinalReceipt| client.check_receipt(found, &Zip215);
 
-    chain.run(vec![]);
+    chain.execute_block(vec![]);
     let sent = (0..5)
-        .map(|nonce| signed(chain.act(1, nonce, transfer(2, nonce)), &[1]))
+        .map(|nonce| {
+            sign_transaction(
+                chain.unsigned_transaction(1, nonce, transfer(2, nonce)),
+                &[1],
+            )
+        })
         .collect();
-    let done = chain.run(sent);
+    let done = chain.execute_block(sent);
     let receipts: Vec<Receipt> = done
         .outcomes
         .iter()
@@ -65,7 +74,7 @@ fn light_client_verifies_finality_from_the_genesis() {
         .collect();
     let hashes: Vec<Digest> = receipts.iter().map(Receipt::hash).collect();
 
-    let last = chain.run(vec![]);
+    let last = chain.execute_block(vec![]);
     let proof = |index: u32, checkpoint: CertifiedCheckpoint| FinalReceipt {
         receipt: receipts[index as usize].clone(),
         index,
@@ -75,7 +84,7 @@ fn light_client_verifies_finality_from_the_genesis() {
         checkpoint,
     };
 
-    let first = proof(0, certify(&chain, &last, &[20, 21, 22, 23]));
+    let first = proof(0, certify_last_block(&chain, &last, &[20, 21, 22, 23]));
     assert_eq!(
         (first.receipt.code, check(&client, &first)),
         (Code::OutOfBounds as u16, Ok(()))
@@ -105,7 +114,7 @@ fn light_client_verifies_finality_from_the_genesis() {
         NotProven::UnknownEpoch(Epoch(1))
     );
 
-    let strangers = proof(0, certify(&chain, &last, &[5, 6, 7, 8]));
+    let strangers = proof(0, certify_last_block(&chain, &last, &[5, 6, 7, 8]));
     assert!(matches!(
         check(&client, &strangers),
         Err(NotProven::Certificate(_))
@@ -116,26 +125,26 @@ fn light_client_verifies_finality_from_the_genesis() {
         &chain.id,
         Epoch(0),
         "there:1".into(),
-        (public(25), &Ed25519Signer(key(25))),
+        (test_public_key(25), &Ed25519Signer(key(25))),
     );
-    let keys = [25, 20, 21, 22].map(public).to_vec();
+    let keys = [25, 20, 21, 22].map(test_public_key).to_vec();
     let change = Act::Membership {
         keys,
         joining: vec![ready],
     }
     .body();
-    let done = chain.run(vec![signed(
+    let done = chain.execute_block(vec![sign_transaction(
         Unsigned {
             sender: council(),
-            ..chain.act(0, 0, change)
+            ..chain.unsigned_transaction(0, 0, change)
         },
         &[30, 31],
     )]);
-    let announcement = certify(&chain, &done, &[20, 21, 22, 23]);
+    let announcement = certify_last_block(&chain, &done, &[20, 21, 22, 23]);
 
     chain.epoch = Epoch(1);
-    let done = chain.run(vec![]);
-    let later = certify(&chain, &done, &[25, 20, 21, 22]);
+    let done = chain.execute_block(vec![]);
+    let later = certify_last_block(&chain, &done, &[25, 20, 21, 22]);
     assert_eq!(
         client.check(&later, &Zip215),
         Err(NotProven::UnknownEpoch(Epoch(1)))
@@ -148,8 +157,8 @@ fn light_client_verifies_finality_from_the_genesis() {
     let mut forged = announcement.checkpoint.clone();
     forged.next = forged
         .next
-        .map(|(end, _)| (end, [5, 6, 7, 8].map(public).to_vec()));
-    let forged = endorse(&chain, forged, &[20, 21, 22, 23]);
+        .map(|(end, _)| (end, [5, 6, 7, 8].map(test_public_key).to_vec()));
+    let forged = sign_checkpoint(&chain, forged, &[20, 21, 22, 23]);
     assert_eq!(
         client.follow(&forged, &Zip215),
         Err(NotProven::OtherValidators(Epoch(1)))
@@ -157,9 +166,9 @@ fn light_client_verifies_finality_from_the_genesis() {
 
     // Once a further epoch is known, those keys are no longer trusted at all.
     let mut ends = later.checkpoint.clone();
-    ends.next = Some((Sequence(50), [20, 21, 22, 23].map(public).to_vec()));
+    ends.next = Some((Sequence(50), [20, 21, 22, 23].map(test_public_key).to_vec()));
     client
-        .follow(&endorse(&chain, ends, &[25, 20, 21, 22]), &Zip215)
+        .follow(&sign_checkpoint(&chain, ends, &[25, 20, 21, 22]), &Zip215)
         .unwrap();
     assert_eq!(check(&client, &first), Err(NotProven::OldEpoch(Epoch(0))));
 }
@@ -167,13 +176,13 @@ fn light_client_verifies_finality_from_the_genesis() {
 #[test]
 fn light_client_verifies_ordered_transactions() {
     let genesis = genesis(FeeRule::FREE);
-    let chain = Chain::of(&genesis);
+    let chain = Chain::from_genesis(&genesis);
     let client = LightClient::new(&genesis).unwrap();
 
     let sent: Vec<Transaction> = (0..3)
-        .map(|n| signed(chain.act(1, n, transfer(2, 5)), &[1]))
+        .map(|n| sign_transaction(chain.unsigned_transaction(1, n, transfer(2, 5)), &[1]))
         .collect();
-    let origin = public(20);
+    let origin = test_public_key(20);
     let payload = join_batch(&sent);
     let epoch = Epoch(0);
     let sequence = Sequence(4);
@@ -181,7 +190,7 @@ fn light_client_verifies_ordered_transactions() {
     let proposal = Proposal {
         epoch,
         sequence,
-        time_ms: NOW,
+        time_ms: START_TIME_MS,
         batches,
     };
 
@@ -236,7 +245,7 @@ fn light_client_verifies_ordered_transactions() {
         NotProven::Transaction
     );
     assert_eq!(
-        tamper(&|found| found.origin = public(21)),
+        tamper(&|found| found.origin = test_public_key(21)),
         NotProven::Transaction
     );
     assert!(matches!(
@@ -244,7 +253,10 @@ fn light_client_verifies_ordered_transactions() {
         NotProven::Certificate(_)
     ));
     assert_eq!(
-        check(&good, &signed(chain.act(1, 3, transfer(2, 5)), &[1])),
+        check(
+            &good,
+            &sign_transaction(chain.unsigned_transaction(1, 3, transfer(2, 5)), &[1])
+        ),
         Err(NotProven::Transaction)
     );
 }

@@ -6,50 +6,59 @@ use crate::tests::fixtures::upgrades::*;
 
 #[test]
 fn election_keeps_the_rules_of_its_start() {
-    let mut chain = latest();
-    chain.ok(TEA, lock(1_000_000));
-    chain.ok(NOODLE, lock(4_000_000));
-    chain.ok(COUNCIL, Gov::HandOver.body());
+    let mut chain = protocol_5_chain_with_shops();
+    chain.send_ok(TEA_SHOP, lock_wmall_action(1_000_000));
+    chain.send_ok(NOODLE_SHOP, lock_wmall_action(4_000_000));
+    chain.send_ok(COUNCIL, Gov::HandOver.body());
 
     let signer = Ed25519Signer(key(24));
     let node = Node::sign(
         &chain.id,
-        &account(TEA),
+        &account(TEA_SHOP),
         "tea:7500".into(),
-        (public(24), &signer),
+        (test_public_key(24), &signer),
     );
-    chain.ok(TEA, Gov::Stand(node).body());
+    chain.send_ok(TEA_SHOP, Gov::Stand(node).body());
 
-    chain.ok(
+    chain.send_ok(
         20,
         propose(
             Electorate::Seats,
-            vec![set("gov.voting_s", 10), set("gov.delay_s", 0)],
+            vec![
+                set_parameter_action("gov.voting_s", 10),
+                set_parameter_action("gov.delay_s", 0),
+            ],
         ),
     );
-    (20..23).for_each(|seat| chain.ok(seat, vote(1, true)));
-    chain.pass(10 * DAY);
-    chain.pass(1);
-    chain.pass_until(chain.association().election.unwrap().next_ms);
+    (20..23).for_each(|seat| chain.send_ok(seat, vote(1, true)));
+    chain.advance_time(10 * DAY);
+    chain.advance_time(1);
+    chain.advance_time_to(chain.association().election.unwrap().next_ms);
 
-    let stricter = vec![set("gov.turnout_bps", 6000), set("gov.max_weight", 1)];
-    assert_eq!(chain.resolve(stricter, &SEATS), Stage::Executed);
-    chain.ok(
-        TEA,
+    let stricter = vec![
+        set_parameter_action("gov.turnout_bps", 6000),
+        set_parameter_action("gov.max_weight", 1),
+    ];
+    assert_eq!(
+        chain.run_validator_proposal(stricter, &GENESIS_VALIDATORS),
+        Stage::Executed
+    );
+    chain.send_ok(
+        TEA_SHOP,
         Gov::Elect {
-            candidates: vec![account(TEA)],
+            candidates: vec![account(TEA_SHOP)],
         }
         .body(),
     );
     assert_eq!(
         chain.association().election.unwrap().votes,
-        [(account(TEA), 1000)]
+        [(account(TEA_SHOP), 1000)]
     );
 
-    chain.pass(8 * DAY);
+    chain.advance_time(8 * DAY);
     assert_eq!(
         Reader(&chain.state).get(&RANKING, &()).unwrap(),
-        Some(vec![account(TEA)])
+        Some(vec![account(TEA_SHOP)])
     );
 }
 

@@ -5,11 +5,14 @@ use crate::tests::*;
 
 #[test]
 fn each_failure_has_its_own_result_code() {
-    let mut chain = Chain::free();
+    let mut chain = Chain::without_fees();
     let done = Ok((0, 0));
     let code = |code: Code| Ok((code as u16, 0));
     assert_eq!(
-        chain.one(signed(chain.act(1, 0, transfer(2, 5)), &[1])),
+        chain.run_single_transaction(sign_transaction(
+            chain.unsigned_transaction(1, 0, transfer(2, 5)),
+            &[1]
+        )),
         done
     );
     assert_eq!(
@@ -19,45 +22,60 @@ fn each_failure_has_its_own_result_code() {
 
     // A used nonce, a nonce gap, and an independent lane.
     assert_eq!(
-        chain.one(signed(chain.act(1, 0, transfer(2, 5)), &[1])),
+        chain.run_single_transaction(sign_transaction(
+            chain.unsigned_transaction(1, 0, transfer(2, 5)),
+            &[1]
+        )),
         Err(Skipped::Used)
     );
     assert_eq!(
-        chain.one(signed(chain.act(1, 2, transfer(2, 5)), &[1])),
+        chain.run_single_transaction(sign_transaction(
+            chain.unsigned_transaction(1, 2, transfer(2, 5)),
+            &[1]
+        )),
         Err(Skipped::Gap { next: 1 })
     );
     let other_lane = Unsigned {
         lane: 15,
-        ..chain.act(1, 0, transfer(2, 5))
+        ..chain.unsigned_transaction(1, 0, transfer(2, 5))
     };
-    assert_eq!(chain.one(signed(other_lane, &[1])), done);
+    assert_eq!(
+        chain.run_single_transaction(sign_transaction(other_lane, &[1])),
+        done
+    );
 
     // Expired, or expiring too far in the future.
-    for until in [NOW, NOW + 86_400_000 + 100] {
+    for until in [START_TIME_MS, START_TIME_MS + 86_400_000 + 100] {
         let late = Unsigned {
             valid_until_ms: until,
-            ..chain.act(1, 1, transfer(2, 5))
+            ..chain.unsigned_transaction(1, 1, transfer(2, 5))
         };
-        assert_eq!(chain.one(signed(late, &[1])), Err(Skipped::Expired));
+        assert_eq!(
+            chain.run_single_transaction(sign_transaction(late, &[1])),
+            Err(Skipped::Expired)
+        );
     }
 
     // An unauthorized signer.
     assert_eq!(
-        chain.one(signed(chain.act(1, 1, transfer(2, 5)), &[2])),
+        chain.run_single_transaction(sign_transaction(
+            chain.unsigned_transaction(1, 1, transfer(2, 5)),
+            &[2]
+        )),
         Err(Skipped::NotAllowed)
     );
 
     // Invalid bodies: each consumes a nonce and has no other effect.
     let to_many = |count| {
         Act::Transfer {
-            asset: POINTS,
+            asset: POINTS_ASSET_ID,
             outputs: vec![(account(3), 1); count],
         }
         .body()
     };
     let rising = |count| {
         Vec::from_iter(std::collections::BTreeSet::from_iter(
-            (0..count).map(public),
+            (0..count).map(test_public_key),
         ))
     };
     let many_keys = |count| {
@@ -84,7 +102,7 @@ fn each_failure_has_its_own_result_code() {
         ),
         (
             Act::Transfer {
-                asset: POINTS,
+                asset: POINTS_ASSET_ID,
                 outputs: vec![(account(2), 900), (account(3), 900)],
             }
             .body(),
@@ -92,7 +110,7 @@ fn each_failure_has_its_own_result_code() {
         ),
         (
             Act::Issue {
-                asset: POINTS,
+                asset: POINTS_ASSET_ID,
                 to: account(1),
                 units: 1,
             }
@@ -101,7 +119,7 @@ fn each_failure_has_its_own_result_code() {
         ),
         (
             Act::Burn {
-                asset: POINTS,
+                asset: POINTS_ASSET_ID,
                 units: 0,
             }
             .body(),
@@ -125,7 +143,7 @@ fn each_failure_has_its_own_result_code() {
         ),
         (
             SetKeys {
-                keys: vec![public(2), public(2)],
+                keys: vec![test_public_key(2), test_public_key(2)],
                 threshold: 1,
             }
             .body(),
@@ -133,7 +151,7 @@ fn each_failure_has_its_own_result_code() {
         ),
         (
             SetKeys {
-                keys: vec![public(2)],
+                keys: vec![test_public_key(2)],
                 threshold: 2,
             }
             .body(),
@@ -158,7 +176,10 @@ fn each_failure_has_its_own_result_code() {
     let before = chain.balance(&account(1));
     for (nonce, (body, expected)) in (1..).zip(bad) {
         assert_eq!(
-            chain.one(signed(chain.act(1, nonce, body), &[1])),
+            chain.run_single_transaction(sign_transaction(
+                chain.unsigned_transaction(1, nonce, body),
+                &[1]
+            )),
             code(expected),
             "{expected:?}"
         );
@@ -167,31 +188,43 @@ fn each_failure_has_its_own_result_code() {
 
     // A transfer to self leaves the balance unchanged. An issue that would overflow fails.
     assert_eq!(
-        chain.one(signed(chain.act(3, 0, transfer(3, 10)), &[3])),
+        chain.run_single_transaction(sign_transaction(
+            chain.unsigned_transaction(3, 0, transfer(3, 10)),
+            &[3]
+        )),
         done
     );
     assert_eq!(chain.balance(&account(3)), 1000);
     let most = Act::Issue {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         to: account(0),
         units: u64::MAX,
     }
     .body();
     assert_eq!(
-        chain.one(signed(chain.act(0, 0, most), &[0])),
+        chain.run_single_transaction(sign_transaction(
+            chain.unsigned_transaction(0, 0, most),
+            &[0]
+        )),
         code(Code::Overflow)
     );
 
     // The maximum numbers of outputs and keys are accepted.
     for (nonce, body) in (0..).zip([to_many(256), many_keys(16)]) {
-        assert_eq!(chain.one(signed(chain.act(2, nonce, body), &[2])), done);
+        assert_eq!(
+            chain.run_single_transaction(sign_transaction(
+                chain.unsigned_transaction(2, nonce, body),
+                &[2]
+            )),
+            done
+        );
     }
 }
 
 #[test]
 fn scheduled_transfer_runs_in_first_due_block() {
     let mut chain = Chain::new(FeeRule {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         base: 0,
         per_byte: 0,
         per_leaf: 1,
@@ -199,7 +232,7 @@ fn scheduled_transfer_runs_in_first_due_block() {
     let at = |chain: &Chain, blocks: u64| chain.now + chain.sequence + blocks;
     let later = |units, at_ms| {
         Act::Schedule {
-            asset: POINTS,
+            asset: POINTS_ASSET_ID,
             to: account(2),
             units,
             at_ms,
@@ -216,7 +249,10 @@ fn scheduled_transfer_runs_in_first_due_block() {
         later(5, at(&chain, 0)),
         later(5, u64::MAX),
     ]) {
-        let found = chain.one(signed(cheap(chain.act(1, nonce, bad)), &[1]));
+        let found = chain.run_single_transaction(sign_transaction(
+            cheap(chain.unsigned_transaction(1, nonce, bad)),
+            &[1],
+        ));
         assert_eq!(found.unwrap().0, Code::OutOfBounds as u16);
     }
 
@@ -224,12 +260,16 @@ fn scheduled_transfer_runs_in_first_due_block() {
     let count = DUE_AT_ONCE as u64 + 10;
     let due = at(&chain, 5);
     let act = |nonce| {
-        signed(
-            cheap(chain.act(3, nonce, later(1, due + u64::from(nonce < count - 1)))),
+        sign_transaction(
+            cheap(chain.unsigned_transaction(
+                3,
+                nonce,
+                later(1, due + u64::from(nonce < count - 1)),
+            )),
             &[3],
         )
     };
-    let done = chain.run((0..count).map(act).collect());
+    let done = chain.execute_block((0..count).map(act).collect());
     assert_eq!(done.wake_at, Some(Time(due)));
     assert_eq!(
         (
@@ -240,7 +280,7 @@ fn scheduled_transfer_runs_in_first_due_block() {
     );
 
     while chain.now + chain.sequence + 1 < due {
-        assert_eq!(chain.run(vec![]).wake_at, Some(Time(due)));
+        assert_eq!(chain.execute_block(vec![]).wake_at, Some(Time(due)));
     }
     let waits = [
         (1, Some(due + 1)),
@@ -250,11 +290,15 @@ fn scheduled_transfer_runs_in_first_due_block() {
     for (given, next) in waits {
         // Transactions in the same block can already spend the credited units.
         let nonce = waits.iter().position(|wait| wait.0 == given).unwrap() as u64;
-        let spent = signed(
-            cheap(chain.act(2, nonce, transfer(4, 1000 * u64::from(nonce == 0) + 1))),
+        let spent = sign_transaction(
+            cheap(chain.unsigned_transaction(
+                2,
+                nonce,
+                transfer(4, 1000 * u64::from(nonce == 0) + 1),
+            )),
             &[2],
         );
-        let done = chain.run(vec![spent]);
+        let done = chain.execute_block(vec![spent]);
         assert!(
             matches!(&done.outcomes[0], Outcome::Done(receipt) if receipt.code != 16),
             "{nonce}"
@@ -269,44 +313,54 @@ fn scheduled_transfer_runs_in_first_due_block() {
 #[test]
 fn estimated_fee_equals_charged_fee() {
     let mut chain = Chain::new(FeeRule {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         base: 0,
         per_byte: 1,
         per_leaf: 20,
     });
 
     for (nonce, body) in (0..).zip([transfer(11, 5), transfer(11, 5), transfer(2, 5000)]) {
-        let mut draft = signed(chain.act(1, nonce + 7, body.clone()), &[1]);
+        let mut draft =
+            sign_transaction(chain.unsigned_transaction(1, nonce + 7, body.clone()), &[1]);
         draft.signatures[0].signature = [0; 64];
-        let place = (Sequence(chain.sequence + 1), Time(NOW + 50));
+        let place = (Sequence(chain.sequence + 1), Time(START_TIME_MS + 50));
         let told = estimate(&Modules, &chain.state, &draft, place)
             .unwrap()
             .unwrap();
 
         let max_fee = told.fee;
-        let sent = signed(
+        let sent = sign_transaction(
             Unsigned {
                 max_fee,
-                ..chain.act(1, nonce, body)
+                ..chain.unsigned_transaction(1, nonce, body)
             },
             &[1],
         );
-        assert_eq!(chain.one(sent), Ok((told.code, told.fee)));
+        assert_eq!(
+            chain.run_single_transaction(sent),
+            Ok((told.code, told.fee))
+        );
     }
 
-    let poor = signed(chain.act(12, 0, transfer(1, 1)), &[12]);
-    let place = (Sequence(chain.sequence + 1), Time(NOW + 50));
+    let poor = sign_transaction(chain.unsigned_transaction(12, 0, transfer(1, 1)), &[12]);
+    let place = (Sequence(chain.sequence + 1), Time(START_TIME_MS + 50));
     let told = estimate(&Modules, &chain.state, &poor, place).unwrap();
     assert!(matches!(told, Err(Skipped::CannotPay { .. })), "{told:?}");
 }
 
 #[test]
 fn multisig_account_enforces_its_threshold() {
-    let mut chain = Chain::free();
-    let mut keys = vec![public(5), public(6), public(7)];
+    let mut chain = Chain::without_fees();
+    let mut keys = vec![test_public_key(5), test_public_key(6), test_public_key(7)];
     keys.sort_unstable();
     let shared = SetKeys { keys, threshold: 2 }.body();
-    assert_eq!(chain.one(signed(chain.act(1, 0, shared), &[1])), Ok((0, 0)));
+    assert_eq!(
+        chain.run_single_transaction(sign_transaction(
+            chain.unsigned_transaction(1, 0, shared),
+            &[1]
+        )),
+        Ok((0, 0))
+    );
 
     for (by, expected) in [
         (&[1][..], Err(Skipped::NotAllowed)),
@@ -315,7 +369,10 @@ fn multisig_account_enforces_its_threshold() {
         (&[5, 7], Ok((0, 0))),
     ] {
         assert_eq!(
-            chain.one(signed(chain.act(1, 1, transfer(2, 5)), by)),
+            chain.run_single_transaction(sign_transaction(
+                chain.unsigned_transaction(1, 1, transfer(2, 5)),
+                by
+            )),
             expected,
             "{by:?}"
         );
@@ -325,7 +382,7 @@ fn multisig_account_enforces_its_threshold() {
 #[test]
 fn fee_payer_is_charged_even_if_the_body_fails() {
     let mut chain = Chain::new(FeeRule {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         base: 10,
         per_byte: 0,
         per_leaf: 100,
@@ -337,11 +394,17 @@ fn fee_payer_is_charged_even_if_the_body_fails() {
 
     // The sender's first transaction also pays for adding its account to the state.
     assert_eq!(
-        chain.one(signed(with(chain.act(1, 0, transfer(2, 5)), 109), &[1])),
+        chain.run_single_transaction(sign_transaction(
+            with(chain.unsigned_transaction(1, 0, transfer(2, 5)), 109),
+            &[1]
+        )),
         Err(Skipped::CannotPay { fee: 110 })
     );
     assert_eq!(
-        chain.one(signed(with(chain.act(1, 0, transfer(2, 5)), 110), &[1])),
+        chain.run_single_transaction(sign_transaction(
+            with(chain.unsigned_transaction(1, 0, transfer(2, 5)), 110),
+            &[1]
+        )),
         Ok((0, 110))
     );
     assert_eq!(
@@ -350,38 +413,50 @@ fn fee_payer_is_charged_even_if_the_body_fails() {
     );
 
     // A failed body pays only the minimum fee.
-    let failed = chain.one(signed(with(chain.act(1, 1, transfer(2, 5000)), 500), &[1]));
+    let failed = chain.run_single_transaction(sign_transaction(
+        with(chain.unsigned_transaction(1, 1, transfer(2, 5000)), 500),
+        &[1],
+    ));
     assert_eq!(failed, Ok((Code::TooLittle as u16, 10)));
 
     // A body that adds more keys than `max_fee` covers has no effect.
     let newcomer = transfer(11, 5);
     assert_eq!(
-        chain.one(signed(with(chain.act(1, 2, newcomer.clone()), 50), &[1])),
+        chain.run_single_transaction(sign_transaction(
+            with(chain.unsigned_transaction(1, 2, newcomer.clone()), 50),
+            &[1]
+        )),
         Ok((1, 10))
     );
     assert_eq!(
-        chain.one(signed(with(chain.act(1, 3, newcomer), 200), &[1])),
+        chain.run_single_transaction(sign_transaction(
+            with(chain.unsigned_transaction(1, 3, newcomer), 200),
+            &[1]
+        )),
         Ok((0, 110))
     );
 
     // A separate fee payer must sign too.
     let paid = Unsigned {
         fee_payer: Some(account(4)),
-        ..with(chain.act(1, 4, transfer(2, 5)), 500)
+        ..with(chain.unsigned_transaction(1, 4, transfer(2, 5)), 500)
     };
     assert_eq!(
-        chain.one(signed(paid.clone(), &[1])),
+        chain.run_single_transaction(sign_transaction(paid.clone(), &[1])),
         Err(Skipped::NotAllowed)
     );
     let before = chain.balance(&account(4));
-    assert_eq!(chain.one(signed(paid, &[1, 4])), Ok((0, 10)));
+    assert_eq!(
+        chain.run_single_transaction(sign_transaction(paid, &[1, 4])),
+        Ok((0, 10))
+    );
     assert_eq!(chain.balance(&account(4)), before - 10);
 }
 
 #[test]
 fn invalid_transactions_fail_stateless_checks() {
-    let chain = Chain::free();
-    let good = signed(chain.act(1, 0, transfer(2, 5)), &[1, 2]);
+    let chain = Chain::without_fees();
+    let good = sign_transaction(chain.unsigned_transaction(1, 0, transfer(2, 5)), &[1, 2]);
     let check =
         |transaction: &Transaction| Transaction::check(&encode(transaction), &chain.id, &Zip215);
     assert_eq!(check(&good), Ok(good.clone()));
@@ -394,7 +469,7 @@ fn invalid_transactions_fail_stateless_checks() {
     let mut with_extra_signature = good.clone();
     let id = with_extra_signature.unsigned.id();
     with_extra_signature.signatures.push(Signed {
-        key: public(3),
+        key: test_public_key(3),
         signature: key(3).sign(&id.0).to_bytes(),
     });
     with_extra_signature.signatures.sort_by_key(|s| s.key);
@@ -405,21 +480,27 @@ fn invalid_transactions_fail_stateless_checks() {
     assert_eq!(check(&forged), Err(Rejected::Signature(0)));
 
     let foreign = Chain::new(FeeRule {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         base: 1,
         per_byte: 0,
         per_leaf: 0,
     });
     assert_eq!(
-        check(&signed(foreign.act(1, 0, transfer(2, 5)), &[1])),
+        check(&sign_transaction(
+            foreign.unsigned_transaction(1, 0, transfer(2, 5)),
+            &[1]
+        )),
         Err(Rejected::OtherChain)
     );
 
     let lane = Unsigned {
         lane: 16,
-        ..chain.act(1, 0, transfer(2, 5))
+        ..chain.unsigned_transaction(1, 0, transfer(2, 5))
     };
-    assert_eq!(check(&signed(lane, &[1])), Err(Rejected::Lane(16)));
+    assert_eq!(
+        check(&sign_transaction(lane, &[1])),
+        Err(Rejected::Lane(16))
+    );
 
     let mut long = encode(&good);
     long.push(0);
@@ -436,7 +517,7 @@ fn invalid_transactions_fail_stateless_checks() {
 
 #[test]
 fn account_proof_is_complete_and_bound_to_its_state() {
-    let mut chain = Chain::free();
+    let mut chain = Chain::without_fees();
     for nonce in 0..5 {
         let create = Act::Create {
             name: format!("voucher {nonce}"),
@@ -444,7 +525,10 @@ fn account_proof_is_complete_and_bound_to_its_state() {
         }
         .body();
         chain
-            .one(signed(chain.act(1, nonce, create), &[1]))
+            .run_single_transaction(sign_transaction(
+                chain.unsigned_transaction(1, nonce, create),
+                &[1],
+            ))
             .unwrap();
         let issue = Act::Issue {
             asset: AssetId(nonce as u32 + 1),
@@ -454,9 +538,11 @@ fn account_proof_is_complete_and_bound_to_its_state() {
         .body();
         let issue = Unsigned {
             lane: 1,
-            ..chain.act(1, nonce, issue)
+            ..chain.unsigned_transaction(1, nonce, issue)
         };
-        chain.one(signed(issue, &[1])).unwrap();
+        chain
+            .run_single_transaction(sign_transaction(issue, &[1]))
+            .unwrap();
     }
 
     let pairs: Vec<_> = chain.state.clone().into_iter().collect();
@@ -484,9 +570,12 @@ fn account_proof_is_complete_and_bound_to_its_state() {
     alias.0[31] ^= 1;
     let as_alias = Unsigned {
         sender: alias,
-        ..chain.act(1, 5, transfer(2, 1))
+        ..chain.unsigned_transaction(1, 5, transfer(2, 1))
     };
-    assert_eq!(chain.one(signed(as_alias, &[1])), Err(Skipped::NotAllowed));
+    assert_eq!(
+        chain.run_single_transaction(sign_transaction(as_alias, &[1])),
+        Err(Skipped::NotAllowed)
+    );
 
     // An unknown account is proven to be empty.
     let nobody = AccountId([200; 32]);
@@ -507,7 +596,7 @@ fn account_proof_is_complete_and_bound_to_its_state() {
 }
 
 /// Applies writes to the pages as a validator does, and returns the new root.
-fn root_by_pages(
+fn update_trie_pages_and_get_root(
     pages: &mut BTreeMap<wmall_ledger::PageId, Vec<u8>>,
     writes: &wmall_ledger::Writes,
 ) -> Digest {
@@ -523,7 +612,7 @@ fn root_by_pages(
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(histories()))]
+    #![proptest_config(ProptestConfig::with_cases(random_history_count()))]
 
     /// Runs random transfers, issues and burns, several per block. The balances must match a simple model,
     /// and the root of the pages must match `build_trie` over all leaves.
@@ -531,18 +620,18 @@ proptest! {
     fn random_histories_agree_with_a_naive_model(
         acts in proptest::collection::vec((0u8..10, 0u8..12, 0u64..1500, 0u8..8), 1..60),
     ) {
-        let mut chain = Chain::free();
+        let mut chain = Chain::without_fees();
         let mut model: BTreeMap<u8, u64> = (0..10).map(|who| (who, 1000)).collect();
         let mut nonces = BTreeMap::<u8, u64>::new();
         let mut pages = BTreeMap::new();
-        root_by_pages(&mut pages, &chain.state.iter().map(|(key, value)| (*key, Some(value.clone()))).collect());
+        update_trie_pages_and_get_root(&mut pages, &chain.state.iter().map(|(key, value)| (*key, Some(value.clone()))).collect());
 
         for block in acts.chunks(7) {
             let mut transactions = Vec::new();
             for &(from, to, units, kind) in block {
                 let (body, possible) = match kind {
-                    0 => (Act::Issue { asset: POINTS, to: account(to), units }.body(), from == 0 && units > 0),
-                    1 => (Act::Burn { asset: POINTS, units }.body(), units > 0 && model[&from] >= units),
+                    0 => (Act::Issue { asset: POINTS_ASSET_ID, to: account(to), units }.body(), from == 0 && units > 0),
+                    1 => (Act::Burn { asset: POINTS_ASSET_ID, units }.body(), units > 0 && model[&from] >= units),
                     _ => (transfer(to, units), units > 0 && model[&from] >= units),
                 };
                 if possible {
@@ -554,20 +643,20 @@ proptest! {
                     }
                 }
                 let nonce = nonces.entry(from).or_default();
-                transactions.push(signed(chain.act(from, *nonce, body), &[from]));
+                transactions.push(sign_transaction(chain.unsigned_transaction(from, *nonce, body), &[from]));
                 *nonce += 1;
             }
 
-            let done = chain.run(transactions);
+            let done = chain.execute_block(transactions);
             prop_assert!(done.outcomes.iter().all(|o| matches!(o, Outcome::Done(_))));
-            prop_assert_eq!(root_by_pages(&mut pages, &done.writes), state_root(&chain.state));
+            prop_assert_eq!(update_trie_pages_and_get_root(&mut pages, &done.writes), state_root(&chain.state));
         }
 
         for (who, units) in model {
             let pairs = Vec::from_iter(chain.state.clone());
 let id = account(who);
             let (_, holdings) = prove(&pairs, &id).verify(&state_root(&chain.state), &id).unwrap();
-            prop_assert_eq!(AccountProof::balance(&holdings, POINTS), units);
+            prop_assert_eq!(AccountProof::balance(&holdings, POINTS_ASSET_ID), units);
         }
     }
 }
@@ -584,12 +673,13 @@ fn admission_and_execution_require_the_same_fee() {
     let unsigned = Unsigned {
         max_fee: 10,
         fee_payer: Some(account(1)),
-        ..chain.act(11, 0, transfer(2, 5))
+        ..chain.unsigned_transaction(11, 0, transfer(2, 5))
     };
-    let transaction = signed(unsigned, &[1, 11]);
+    let transaction = sign_transaction(unsigned, &[1, 11]);
 
     let expected =
-        wmall_ledger::would_skip(&Modules, &chain.state, &transaction, Time(NOW)).unwrap();
+        wmall_ledger::would_skip(&Modules, &chain.state, &transaction, Time(START_TIME_MS))
+            .unwrap();
     assert_eq!(expected, Some(Skipped::CannotPay { fee: 11 }));
-    assert_eq!(chain.one(transaction).err(), expected);
+    assert_eq!(chain.run_single_transaction(transaction).err(), expected);
 }

@@ -9,9 +9,10 @@ use crate::exchange::RATES;
 use crate::mall::{Act as Mall, ORDERS, Order, OrderState, Purchase, Step, Target};
 use crate::payments::{Act as Payments, Note};
 use crate::reserve::WITHDRAWALS;
-use crate::tests::extensions::contracts::{call, send};
+use crate::tests::extensions::contracts::{contract_call, contract_call_action};
 use crate::tests::fixtures::shops::{
-    bid, open_shop, order, purchase, raise_dispute, ruling, send_back, ship, step,
+    advertising_bid_action, arbiter_ruling_step, open_shop, order, order_step_action, purchase,
+    raise_dispute, return_goods_step, ship,
 };
 
 /// An action that the model is about to send.
@@ -24,7 +25,7 @@ pub(super) struct PlannedAction {
 }
 
 /// Returns an action that the ledger may reject.
-pub(super) fn attempt(sender: u8, body: Body) -> Option<PlannedAction> {
+pub(super) fn action_that_may_fail(sender: u8, body: Body) -> Option<PlannedAction> {
     Some(PlannedAction {
         sender,
         body,
@@ -33,15 +34,19 @@ pub(super) fn attempt(sender: u8, body: Body) -> Option<PlannedAction> {
 }
 
 /// Returns an action that must succeed unless `sender` or one of `others` is frozen.
-pub(super) fn duty(sender: u8, body: Body, others: &[AccountId]) -> Option<PlannedAction> {
+pub(super) fn action_that_must_succeed(
+    sender: u8,
+    body: Body,
+    others: &[AccountId],
+) -> Option<PlannedAction> {
     Some(PlannedAction {
         sender,
         body,
-        duty_parties: Some(others.iter().map(party).collect()),
+        duty_parties: Some(others.iter().map(party_number_of_account).collect()),
     })
 }
 
-pub(super) fn party(id: &AccountId) -> u8 {
+pub(super) fn party_number_of_account(id: &AccountId) -> u8 {
     PARTIES
         .into_iter()
         .find(|who| account(*who) == *id)
@@ -52,51 +57,68 @@ pub(super) fn party(id: &AccountId) -> u8 {
 /// state determines the parties.
 pub(super) type ActionBuilder = fn(&mut World, u8) -> Option<PlannedAction>;
 
-pub(super) const KINDS: &[(&str, ActionBuilder)] = &[
+pub(super) const ACTION_BUILDERS: &[(&str, ActionBuilder)] = &[
     ("transfer", |world, who| {
-        attempt(who, give(world.pick_other_party(who), POINT, 1000))
+        action_that_may_fail(
+            who,
+            transfer_asset_action(world.pick_other_party(who), POINT, 1000),
+        )
     }),
     ("transfer points", |world, who| {
-        let (merchant, units) = world.points_of(who)?;
-        attempt(
+        let (merchant, units) = world.pick_points_held_by(who)?;
+        action_that_may_fail(
             who,
-            give(world.pick_other_party(who), asset(merchant), units),
+            transfer_asset_action(
+                world.pick_other_party(who),
+                points_asset_of(merchant),
+                units,
+            ),
         )
     }),
     ("transfer to the treasury", |world, who| {
-        attempt(who, give(world.module_account(), POINT, 1))
+        action_that_may_fail(
+            who,
+            transfer_asset_action(world.pick_module_account(), POINT, 1),
+        )
     }),
     ("schedule", |world, who| {
-        attempt(who, world.schedule(who, POINT, 2000))
+        action_that_may_fail(who, world.scheduled_transfer_action(who, POINT, 2000))
     }),
     ("schedule points", |world, who| {
-        let (merchant, units) = world.points_of(who)?;
-        attempt(who, world.schedule(who, asset(merchant), units))
+        let (merchant, units) = world.pick_points_held_by(who)?;
+        action_that_may_fail(
+            who,
+            world.scheduled_transfer_action(who, points_asset_of(merchant), units),
+        )
     }),
     ("hold", |world, who| {
-        attempt(who, hold(world.pick_other_party(who)))
+        action_that_may_fail(who, hold(world.pick_other_party(who)))
     }),
     ("capture", |world, _| {
         let (hold, terms) = world.pick_open_hold()?;
-        duty(
-            party(&terms.payee),
+        action_that_must_succeed(
+            party_number_of_account(&terms.payee),
             Payments::Capture { hold, units: 500 }.body(),
             &[terms.payer],
         )
     }),
     ("void", |world, _| {
         let (hold, terms) = world.pick_open_hold()?;
-        duty(party(&terms.payee), Payments::Void { hold }.body(), &[])
+        action_that_must_succeed(
+            party_number_of_account(&terms.payee),
+            Payments::Void { hold }.body(),
+            &[],
+        )
     }),
     ("award", |world, who| {
         let merchant = world.pick_merchant();
-        attempt(merchant, world.award(merchant, who, 3000))
+        action_that_may_fail(merchant, world.award(merchant, who, 3000))
     }),
     ("reverse", |world, _| {
         let (merchant, sale) = world.pick(&world.awards.clone())?;
-        attempt(
+        action_that_may_fail(
             merchant,
-            record(
+            record_till_entry(
                 merchant,
                 &world.next_reference(),
                 Change::Reverse {
@@ -107,45 +129,49 @@ pub(super) const KINDS: &[(&str, ActionBuilder)] = &[
         )
     }),
     ("buy", |world, who| {
-        attempt(who, buy(world.pick_merchant(), 500))
+        action_that_may_fail(who, buy(world.pick_merchant(), 500))
     }),
     ("sell", |world, who| {
-        let (merchant, units) = world.points_of(who)?;
-        attempt(who, sell(merchant, units.min(200)))
+        let (merchant, units) = world.pick_points_held_by(who)?;
+        action_that_may_fail(who, sell(merchant, units.min(200)))
     }),
     ("mint", |world, who| {
-        let (merchant, units) = world.points_of(who)?;
-        attempt(who, mint(merchant, units.min(10)))
+        let (merchant, units) = world.pick_points_held_by(who)?;
+        action_that_may_fail(who, mint_against_points(merchant, units.min(10)))
     }),
     ("post rate", |world, _| {
         let merchant = world.pick_merchant();
         let percent = world.pick(&[85, 100, 115])?;
-        attempt(
+        action_that_may_fail(
             merchant,
-            set_rate(merchant, world.price(merchant) * percent / 100, 80 * DAY),
+            set_rate(
+                merchant,
+                world.current_points_price(merchant) * percent / 100,
+                80 * DAY,
+            ),
         )
     }),
     ("deposit", |world, _| {
         let merchant = world.pick_merchant();
-        attempt(merchant, deposit(merchant, 100_000))
+        action_that_may_fail(merchant, deposit(merchant, 100_000))
     }),
     ("take excess", |world, _| {
         let merchant = world.pick_merchant();
-        attempt(merchant, take_excess(merchant, 20_000))
+        action_that_may_fail(merchant, withdraw_excess_deposit(merchant, 20_000))
     }),
     ("attest", |world, who| {
-        attempt(
+        action_that_may_fail(
             world.pick(&GATEWAYS)?,
-            attest(who, FUNDS, &world.next_reference()),
+            attest_gateway_deposit(who, STARTING_FUNDS, &world.next_reference()),
         )
     }),
     ("withdraw", |world, who| {
-        attempt(who, world.withdrawal(10_000))
+        action_that_may_fail(who, world.withdrawal_action(10_000))
     }),
     ("pay withdrawal", |world, _| {
         let (gateway, open) = world.pick_open_withdrawal()?;
         world.is_active(gateway).then_some(())?;
-        duty(
+        action_that_must_succeed(
             gateway,
             Reserve::Pay {
                 withdrawal: open.id,
@@ -156,7 +182,7 @@ pub(super) const KINDS: &[(&str, ActionBuilder)] = &[
     }),
     ("decline withdrawal", |world, _| {
         let (gateway, open) = world.pick_open_withdrawal()?;
-        duty(
+        action_that_must_succeed(
             gateway,
             Reserve::Decline {
                 withdrawal: open.id,
@@ -166,42 +192,42 @@ pub(super) const KINDS: &[(&str, ActionBuilder)] = &[
         )
     }),
     ("open shop", |world, _| {
-        attempt(world.pick_merchant(), open_shop())
+        action_that_may_fail(world.pick_merchant(), open_shop())
     }),
     ("order", |world, who| {
-        attempt(who, place_order(world.pick_merchant()))
+        action_that_may_fail(who, place_order(world.pick_merchant()))
     }),
     ("accept", |world, _| {
-        world.shop_step(&[OrderState::Placed], Step::Accept)
+        world.plan_shop_order_step(&[OrderState::Placed], Step::Accept)
     }),
     ("ship", |world, _| {
-        world.shop_step(&[OrderState::Accepted], ship())
+        world.plan_shop_order_step(&[OrderState::Accepted], ship())
     }),
     ("receive", |world, _| {
-        world.buyer_step(&[OrderState::Shipped], Step::Receive)
+        world.plan_buyer_order_step(&[OrderState::Shipped], Step::Receive)
     }),
     ("return", |world, _| {
-        world.buyer_step(&[OrderState::Received], send_back(&[("pot", 1)]))
+        world.plan_buyer_order_step(&[OrderState::Received], return_goods_step(&[("pot", 1)]))
     }),
     ("refund return", |world, _| {
-        world.shop_step(&[OrderState::Returning], Step::Refund { restock: true })
+        world.plan_shop_order_step(&[OrderState::Returning], Step::Refund { restock: true })
     }),
     ("dispute", |world, _| {
-        world.buyer_step(
+        world.plan_buyer_order_step(
             &[OrderState::Shipped, OrderState::Received],
             raise_dispute(),
         )
     }),
     ("rule", |world, _| {
-        let order = world.pick_order_in(&[OrderState::Disputed])?;
-        duty(
+        let order = world.pick_order_in_state(&[OrderState::Disputed])?;
+        action_that_must_succeed(
             ARBITER,
-            step(order.id, ruling(order.kept() / 2, 0)),
+            order_step_action(order.id, arbiter_ruling_step(order.kept() / 2, 0)),
             &[order.buyer, order.merchant],
         )
     }),
     ("close", |world, _| {
-        world.buyer_step(&[OrderState::Shipped, OrderState::Received], Step::Close)
+        world.plan_buyer_order_step(&[OrderState::Shipped, OrderState::Received], Step::Close)
     }),
     ("refund open order", |world, _| {
         world.refund_order(&[OrderState::Accepted, OrderState::Shipped])
@@ -216,7 +242,7 @@ pub(super) const KINDS: &[(&str, ActionBuilder)] = &[
             units: 20,
             in_points: world.random_below(2) == 0,
         };
-        attempt(
+        action_that_may_fail(
             who,
             Bills::Pay {
                 bill,
@@ -228,8 +254,8 @@ pub(super) const KINDS: &[(&str, ActionBuilder)] = &[
     }),
     ("refund bill", |world, _| {
         let bill = world.pick(&world.paid_bills.clone())?;
-        attempt(
-            party(&bill.merchant),
+        action_that_may_fail(
+            party_number_of_account(&bill.merchant),
             Mall::RefundBill {
                 bill,
                 refund: partial_refund(),
@@ -238,32 +264,41 @@ pub(super) const KINDS: &[(&str, ActionBuilder)] = &[
         )
     }),
     ("bid for WMALL", |_, who| {
-        attempt(who, place(terms(Side::Buy, 100, 101)))
+        action_that_may_fail(
+            who,
+            place_limit_order(wmall_order_terms(Side::Buy, 100, 101)),
+        )
     }),
     ("offer WMALL", |_, who| {
-        attempt(who, place(terms(Side::Sell, 100, 100)))
+        action_that_may_fail(
+            who,
+            place_limit_order(wmall_order_terms(Side::Sell, 100, 100)),
+        )
     }),
     ("offer points", |world, who| {
-        let (merchant, units) = world.points_of(who)?;
-        let price = world.price(merchant) * 1000;
-        attempt(
+        let (merchant, units) = world.pick_points_held_by(who)?;
+        let price = world.current_points_price(merchant) * 1000;
+        action_that_may_fail(
             who,
-            place(Terms {
-                asset: asset(merchant),
+            place_limit_order(Terms {
+                asset: points_asset_of(merchant),
                 units,
                 price,
-                ..terms(Side::Sell, 0, 0)
+                ..wmall_order_terms(Side::Sell, 0, 0)
             }),
         )
     }),
     ("lock", |world, _| {
-        attempt(world.pick(&MEMBERS)?, lock(world.random_below(1000) as u64))
+        action_that_may_fail(
+            world.pick(&MEMBERS)?,
+            lock_wmall_action(world.random_below(1000) as u64),
+        )
     }),
     ("advertise", |world, _| {
         let merchant = world.pick_merchant();
-        attempt(
+        action_that_may_fail(
             merchant,
-            bid(
+            advertising_bid_action(
                 merchant,
                 &Target::Keyword(world.next_reference()),
                 "pot",
@@ -271,11 +306,13 @@ pub(super) const KINDS: &[(&str, ActionBuilder)] = &[
             ),
         )
     }),
-    ("open budget", |world, who| attempt(who, world.budget())),
+    ("open budget", |world, who| {
+        action_that_may_fail(who, world.open_funded_purpose_action())
+    }),
     ("pay contract", |world, _| {
-        attempt(
+        action_that_may_fail(
             world.pick_merchant(),
-            send(call(1, "fund", &[], 100), 80_000, ""),
+            contract_call_action(contract_call(1, "fund", &[], 100), 80_000, ""),
         )
     }),
     ("shield", World::shield),
@@ -294,7 +331,7 @@ pub(super) const KINDS: &[(&str, ActionBuilder)] = &[
     ("expire on EVM", World::expire_on_evm),
     ("burn on EVM", World::burn_on_evm),
     ("propose", World::propose_text),
-    ("stand", World::stand),
+    ("stand", World::stand_for_election),
     ("close position", |world, who| {
         let actions = Vec::from_iter(
             world
@@ -303,7 +340,7 @@ pub(super) const KINDS: &[(&str, ActionBuilder)] = &[
                 .filter_map(|position| position.action),
         );
         let action = world.pick(&actions).filter(|action| action.module != 24)?;
-        attempt(who, action.body())
+        action_that_may_fail(who, action.body())
     }),
 ];
 
@@ -348,14 +385,15 @@ impl World {
 
     /// Returns the treasury. Under the run's last protocol, returns a random module account half of
     /// the time instead.
-    fn module_account(&mut self) -> AccountId {
+    fn pick_module_account(&mut self) -> AccountId {
         let all = Vec::from_iter(
-            crate::modules::accounts::all()
+            crate::modules::accounts::module_account_ids_and_names()
                 .into_iter()
                 .map(|(id, _)| id),
         );
 
-        let is_stray = self.random_below(2) == 0 && self.chain.version() == self.last_protocol;
+        let is_stray =
+            self.random_below(2) == 0 && self.chain.protocol_version() == self.last_protocol;
         if is_stray {
             self.pick(&all).unwrap()
         } else {
@@ -363,26 +401,36 @@ impl World {
         }
     }
 
-    pub(super) fn price(&self, merchant: u8) -> u64 {
+    pub(super) fn current_points_price(&self, merchant: u8) -> u64 {
         let rate = self
             .state()
             .get(&RATES, &account(merchant))
             .unwrap()
             .unwrap();
-        rate.at(self.chain.time()).price
+        rate.at(self.chain.last_block_time_ms()).price
     }
 
     /// Picks a merchant whose points the party holds. Returns the merchant and half of the party's
     /// balance.
-    fn points_of(&mut self, who: u8) -> Option<(u8, u64)> {
-        let all = MERCHANTS.map(|merchant| (merchant, self.chain.has(who, asset(merchant)) / 2));
+    fn pick_points_held_by(&mut self, who: u8) -> Option<(u8, u64)> {
+        let all = MERCHANTS.map(|merchant| {
+            (
+                merchant,
+                self.chain.balance_of(who, points_asset_of(merchant)) / 2,
+            )
+        });
         self.pick(&Vec::from_iter(
             all.into_iter().filter(|(_, units)| *units > 10),
         ))
     }
 
-    pub(super) fn schedule(&mut self, who: u8, asset: AssetId, units: u64) -> Body {
-        let at_ms = self.chain.time() + self.pick(&[HOUR, 2 * DAY, 9 * DAY]).unwrap();
+    pub(super) fn scheduled_transfer_action(
+        &mut self,
+        who: u8,
+        asset: AssetId,
+        units: u64,
+    ) -> Body {
+        let at_ms = self.chain.last_block_time_ms() + self.pick(&[HOUR, 2 * DAY, 9 * DAY]).unwrap();
         Act::Schedule {
             asset,
             to: self.pick_other_party(who),
@@ -393,10 +441,10 @@ impl World {
     }
 
     pub(super) fn award(&mut self, merchant: u8, to: u8, units: u64) -> Body {
-        award(merchant, &self.next_reference(), wallet(to), units)
+        award(merchant, &self.next_reference(), wallet_customer(to), units)
     }
 
-    pub(super) fn withdrawal(&mut self, units: u64) -> Body {
+    pub(super) fn withdrawal_action(&mut self, units: u64) -> Body {
         let gateway = account(self.pick(&GATEWAYS).unwrap());
         Reserve::Withdraw {
             gateway,
@@ -406,11 +454,11 @@ impl World {
         .body()
     }
 
-    pub(super) fn budget(&mut self) -> Body {
+    pub(super) fn open_funded_purpose_action(&mut self) -> Body {
         let terms = PurposeTerms {
             issuer: account(ARBITER),
             requires: vec![None],
-            until_ms: self.chain.time() + 20 * DAY,
+            until_ms: self.chain.last_block_time_ms() + 20 * DAY,
             options: Vec::new(),
             allowance: Some(Allowance {
                 asset: POINT,
@@ -451,7 +499,7 @@ impl World {
         Some((gateway, open))
     }
 
-    pub(super) fn orders_in(&self, states: &[OrderState]) -> Vec<Order> {
+    pub(super) fn orders_in_state(&self, states: &[OrderState]) -> Vec<Order> {
         let all = self
             .state()
             .scan(&ORDERS, 0..=u128::MAX, usize::MAX)
@@ -462,24 +510,35 @@ impl World {
             .collect()
     }
 
-    fn pick_order_in(&mut self, states: &[OrderState]) -> Option<Order> {
-        self.pick(&self.orders_in(states))
+    fn pick_order_in_state(&mut self, states: &[OrderState]) -> Option<Order> {
+        self.pick(&self.orders_in_state(states))
     }
 
-    fn shop_step(&mut self, states: &[OrderState], next: Step) -> Option<PlannedAction> {
-        let order = self.pick_order_in(states)?;
-        duty(party(&order.merchant), step(order.id, next), &[order.buyer])
+    fn plan_shop_order_step(&mut self, states: &[OrderState], next: Step) -> Option<PlannedAction> {
+        let order = self.pick_order_in_state(states)?;
+        action_that_must_succeed(
+            party_number_of_account(&order.merchant),
+            order_step_action(order.id, next),
+            &[order.buyer],
+        )
     }
 
-    fn buyer_step(&mut self, states: &[OrderState], next: Step) -> Option<PlannedAction> {
-        let order = self.pick_order_in(states)?;
-        attempt(party(&order.buyer), step(order.id, next))
+    fn plan_buyer_order_step(
+        &mut self,
+        states: &[OrderState],
+        next: Step,
+    ) -> Option<PlannedAction> {
+        let order = self.pick_order_in_state(states)?;
+        action_that_may_fail(
+            party_number_of_account(&order.buyer),
+            order_step_action(order.id, next),
+        )
     }
 
     fn refund_order(&mut self, states: &[OrderState]) -> Option<PlannedAction> {
-        let order = self.pick_order_in(states)?;
-        attempt(
-            party(&order.merchant),
+        let order = self.pick_order_in_state(states)?;
+        action_that_may_fail(
+            party_number_of_account(&order.merchant),
             Mall::Refund {
                 order: order.id,
                 refund: partial_refund(),
@@ -490,9 +549,9 @@ impl World {
 
     /// Sends a random action. Prefers kinds that have rarely succeeded, and kinds that create the
     /// state that other kinds need.
-    pub(super) fn act(&mut self) {
+    pub(super) fn send_random_action(&mut self) {
         for _ in 0..20 {
-            let drawn = [(); 2].map(|()| self.pick(KINDS).unwrap());
+            let drawn = [(); 2].map(|()| self.pick(ACTION_BUILDERS).unwrap());
             let successes =
                 |(kind, _): &(&str, ActionBuilder)| self.successes.get(kind).copied().unwrap_or(0);
             let (kind, build) = match drawn.into_iter().min_by_key(successes).unwrap() {
@@ -512,14 +571,17 @@ impl World {
                             "shield",
                         ])
                         .unwrap();
-                    *KINDS.iter().find(|(kind, _)| *kind == preparation).unwrap()
+                    *ACTION_BUILDERS
+                        .iter()
+                        .find(|(kind, _)| *kind == preparation)
+                        .unwrap()
                 }
                 rarest => rarest,
             };
 
             let who = self.pick(&PARTIES).unwrap();
             let action = build(self, who)
-                .filter(|deed| crate::check(&deed.body, self.chain.version()).is_ok());
+                .filter(|deed| crate::check(&deed.body, self.chain.protocol_version()).is_ok());
 
             // Under protocol 4, a frozen account may still pay once its key has been replaced. That
             // is intended, so it is not a violation.
@@ -529,7 +591,7 @@ impl World {
                     .is_some_and(|freeze| freeze.has_new_key)
             };
             if let Some(action) =
-                action.filter(|deed| self.chain.version() > 4 || !is_trusted(deed))
+                action.filter(|deed| self.chain.protocol_version() > 4 || !is_trusted(deed))
             {
                 return self.send_and_check(kind, action);
             }

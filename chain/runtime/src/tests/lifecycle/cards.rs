@@ -60,7 +60,9 @@ impl World {
         }
 
         let wrong_receipt = rekey(vec![(card_id(old, 0), card_id(new, 1))]);
-        if self.chain.version() == self.last_protocol && self.send(who, wrong_receipt) == "ok" {
+        if self.chain.protocol_version() == self.last_protocol
+            && self.send(who, wrong_receipt) == "ok"
+        {
             self.record_violation(Violation::CardsMerged, who);
             // The merged cards cannot be moved apart again.
             self.secrets.insert(who, new + 1);

@@ -1,6 +1,6 @@
 //! The checks that run after each block, when a member leaves, and at the end of a run.
 
-use super::actions::{ActionBuilder, party};
+use super::actions::{ActionBuilder, party_number_of_account};
 use super::*;
 use crate::Statement;
 use crate::bills::Act as Bills;
@@ -13,11 +13,12 @@ type Holdings = BTreeMap<(u8, AssetId), u64>;
 
 impl World {
     /// Returns a party's balance, including the funds that modules hold for it.
-    fn wealth(&self, who: u8, asset: AssetId) -> u64 {
+    fn balance_including_module_funds(&self, who: u8, asset: AssetId) -> u64 {
         let held = self.positions(who).into_iter().filter(|position| {
             position.asset == asset && !position.is_debt && !position.is_incoming
         });
-        let visible = self.chain.has(who, asset) + held.map(|position| position.units).sum::<u64>();
+        let visible =
+            self.chain.balance_of(who, asset) + held.map(|position| position.units).sum::<u64>();
 
         match asset {
             POINT => visible + self.hidden_units(who) - self.units_sent_to_channel(who),
@@ -28,12 +29,19 @@ impl World {
     pub(super) fn frozen_holdings(&self) -> Holdings {
         let mut all = Holdings::new();
         for &who in self.frozen.keys() {
-            all.extend([POINT, WMALL].map(|asset| ((who, asset), self.wealth(who, asset))));
+            all.extend([POINT, WMALL].map(|asset| {
+                (
+                    (who, asset),
+                    self.balance_including_module_funds(who, asset),
+                )
+            }));
             if MERCHANTS.contains(&who) {
-                all.extend(
-                    PARTIES
-                        .map(|holder| ((holder, asset(who)), self.chain.has(holder, asset(who)))),
-                );
+                all.extend(PARTIES.map(|holder| {
+                    (
+                        (holder, points_asset_of(who)),
+                        self.chain.balance_of(holder, points_asset_of(who)),
+                    )
+                }));
             }
         }
         all
@@ -99,22 +107,25 @@ impl World {
         // The merchant owes its customers nothing for earlier prices.
         if body.module == 11
             && MERCHANTS.contains(&sender)
-            && self.chain.version() == self.last_protocol
+            && self.chain.protocol_version() == self.last_protocol
         {
-            self.prices
-                .push((sender, self.price(sender), self.chain.time()));
+            self.prices.push((
+                sender,
+                self.current_points_price(sender),
+                self.chain.last_block_time_ms(),
+            ));
         }
     }
 
     /// Returns the POINT that the parties' points of a merchant are worth at a price.
     fn value_of_points(&self, merchant: u8, price: u64) -> u64 {
         let units = PARTIES
-            .map(|who| self.chain.has(who, asset(merchant)))
+            .map(|who| self.chain.balance_of(who, points_asset_of(merchant)))
             .into_iter()
             .sum();
         let decimals = self
             .state()
-            .asset(asset(merchant))
+            .asset(points_asset_of(merchant))
             .unwrap()
             .unwrap()
             .decimals;
@@ -137,29 +148,31 @@ impl World {
         }
 
         let is_recent = |(merchant, _, at_ms): &&(u8, u64, u64)| {
-            *merchant == who && self.chain.time() < at_ms + 30 * DAY
+            *merchant == who && self.chain.last_block_time_ms() < at_ms + 30 * DAY
         };
         let price = self
             .prices
             .iter()
             .filter(is_recent)
             .map(|(_, price, _)| *price)
-            .fold(self.price(who), u64::max);
+            .fold(self.current_points_price(who), u64::max);
 
         let owed = self.value_of_points(who, price);
-        if self.chain.deposit(who).open.closing < owed || price > self.price(who) && owed > 0 {
+        if self.chain.deposit(who).open.closing < owed
+            || price > self.current_points_price(who) && owed > 0
+        {
             self.record_violation(
                 Violation::MerchantLeftShort,
                 format!("{who} owes {owed} at {price}"),
             );
         }
 
-        self.try_to_take_back(who);
+        self.try_to_reclaim_awards_and_stake(who);
     }
 
     /// Has a departed merchant try to reverse its awards and withdraw its stake at its customers'
     /// expense.
-    pub(super) fn try_to_take_back(&mut self, who: u8) {
+    pub(super) fn try_to_reclaim_awards_and_stake(&mut self, who: u8) {
         for (_, sale) in self
             .awards
             .clone()
@@ -168,7 +181,7 @@ impl World {
             .filter(|(merchant, _)| *merchant == who)
             .take(2)
         {
-            let reversal = record(
+            let reversal = record_till_entry(
                 who,
                 &self.next_reference(),
                 Change::Reverse { sale, units: None },
@@ -178,8 +191,8 @@ impl World {
             }
         }
 
-        let is_short =
-            self.chain.deposit(who).open.closing < self.value_of_points(who, self.price(who));
+        let is_short = self.chain.deposit(who).open.closing
+            < self.value_of_points(who, self.current_points_price(who));
         let mut offered = self
             .positions(who)
             .into_iter()
@@ -239,7 +252,9 @@ impl World {
                 .unwrap()
                 .unwrap();
             assert!(
-                statement.finish(Time(self.chain.time()), &closing).is_ok(),
+                statement
+                    .finish(Time(self.chain.last_block_time_ms()), &closing)
+                    .is_ok(),
                 "party {who}"
             );
         }
@@ -252,7 +267,7 @@ impl World {
                 .into_iter()
                 .filter_map(|position| position.action)
             {
-                if crate::check(&action.body(), self.chain.version()).is_ok() {
+                if crate::check(&action.body(), self.chain.protocol_version()).is_ok() {
                     self.send(who, action.body());
                 }
             }
@@ -260,7 +275,7 @@ impl World {
     }
 
     /// Unshields all notes, and returns all funds from both bridges. These positions have no closing action.
-    fn bring_money_back(&mut self) {
+    fn recall_shielded_and_bridged_funds(&mut self) {
         let steps: [ActionBuilder; 5] = [
             Self::unshield,
             |world, _| world.settle_with_channel(false),
@@ -269,7 +284,7 @@ impl World {
             Self::burn_on_evm,
         ];
         for step in steps {
-            for _ in 0..STEPS {
+            for _ in 0..STEPS_PER_RUN {
                 let Some(action) = step(self, ALICE) else {
                     break;
                 };
@@ -280,14 +295,18 @@ impl World {
 
     fn sell_all_points(&mut self) {
         for merchant in MERCHANTS {
-            let owed = self.value_of_points(merchant, self.price(merchant));
-            let funds = attest(merchant, 2 * owed + FUNDS, &self.next_reference());
+            let owed = self.value_of_points(merchant, self.current_points_price(merchant));
+            let funds =
+                attest_gateway_deposit(merchant, 2 * owed + STARTING_FUNDS, &self.next_reference());
             self.send_ok(GATEWAY, funds);
-            self.send_ok(merchant, deposit(merchant, 2 * owed + FUNDS));
-            self.send_ok(merchant, set_rate(merchant, self.price(merchant), DAY));
+            self.send_ok(merchant, deposit(merchant, 2 * owed + STARTING_FUNDS));
+            self.send_ok(
+                merchant,
+                set_rate(merchant, self.current_points_price(merchant), DAY),
+            );
 
             for who in PARTIES {
-                let units = self.chain.has(who, asset(merchant));
+                let units = self.chain.balance_of(who, points_asset_of(merchant));
                 let result = self.send(who, sell(merchant, units));
                 if !["ok", "trade_too_small"].contains(&result.as_str()) {
                     self.record_violation(
@@ -303,16 +322,16 @@ impl World {
     /// money.
     pub(super) fn cash_out(&mut self) {
         for who in MEMBERS {
-            self.resume(who);
+            self.reactivate_member(who);
         }
         for who in MEMBERS {
             self.admit_again(who);
         }
 
-        self.bring_money_back();
+        self.recall_shielded_and_bridged_funds();
         for _ in 0..5 {
             self.close_positions();
-            self.pass(15 * DAY);
+            self.advance_time(15 * DAY);
         }
 
         self.sell_all_points();
@@ -321,11 +340,11 @@ impl World {
         }
 
         for _ in 0..8 {
-            self.pass(31 * DAY);
+            self.advance_time(31 * DAY);
             for merchant in MERCHANTS {
                 let write_off = Reserve::WriteOff {
                     merchant: account(merchant),
-                    units: CEILING,
+                    units: BASKET_MINT_CEILING,
                     reference: String::new(),
                 };
                 self.send(merchant, write_off.body());
@@ -358,7 +377,7 @@ impl World {
             .scan(&GATEWAY_BOOKS, 0..=u128::MAX, usize::MAX)
             .unwrap()
         {
-            let units = (self.chain.has(who, POINT) * 1000 / 1001).min(books.attested);
+            let units = (self.chain.balance_of(who, POINT) * 1000 / 1001).min(books.attested);
             let withdrawal = Reserve::Withdraw {
                 gateway: books.account,
                 units,
@@ -371,7 +390,7 @@ impl World {
                     .unwrap()
                     .remove(0);
                 self.send_ok(
-                    party(&books.account),
+                    party_number_of_account(&books.account),
                     Reserve::Pay {
                         withdrawal: open.id,
                     }
@@ -380,10 +399,10 @@ impl World {
             }
         }
 
-        if self.chain.has(who, POINT) > 1 {
+        if self.chain.balance_of(who, POINT) > 1 {
             self.record_violation(
                 Violation::CannotCashOut,
-                format!("{who} keeps {} units", self.chain.has(who, POINT)),
+                format!("{who} keeps {} units", self.chain.balance_of(who, POINT)),
             );
         }
     }

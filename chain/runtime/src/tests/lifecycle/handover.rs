@@ -1,6 +1,6 @@
 //! The council's handover, after which each of its decisions needs a proposal.
 
-use super::actions::{PlannedAction, attempt};
+use super::actions::{PlannedAction, action_that_may_fail};
 use super::*;
 
 impl World {
@@ -13,18 +13,21 @@ impl World {
 
     /// Proposes a council decision, and has the validators vote for it. Returns "ok" if it was
     /// executed.
-    pub(super) fn resolve(&mut self, decision: Body) -> String {
-        let result = self.send(SEATS[0], propose(Electorate::Seats, vec![decision]));
+    pub(super) fn decide_by_validator_vote(&mut self, decision: Body) -> String {
+        let result = self.send(
+            GENESIS_VALIDATORS[0],
+            propose(Electorate::Seats, vec![decision]),
+        );
         if result != "ok" {
             return result;
         }
 
         let id = self.chain.association().proposals;
-        for seat in &SEATS[..3] {
+        for seat in &GENESIS_VALIDATORS[..3] {
             self.send_ok(*seat, vote(id, true));
         }
         let due_ms = self.chain.proposal(id).due_ms;
-        self.pass(due_ms.saturating_sub(self.chain.time()) + 1);
+        self.advance_time(due_ms.saturating_sub(self.chain.last_block_time_ms()) + 1);
 
         match self.chain.proposal(id).stage {
             Stage::Executed => "ok".into(),
@@ -35,11 +38,14 @@ impl World {
     /// Builds a proposal without measures. Nobody votes on it, so its deposit is at stake.
     pub(super) fn propose_text(&mut self, who: u8) -> Option<PlannedAction> {
         (self.is_handed_over() && MEMBERS.contains(&who)).then_some(())?;
-        attempt(who, propose(Electorate::Weight, Vec::new()))
+        action_that_may_fail(who, propose(Electorate::Weight, Vec::new()))
     }
 
-    pub(super) fn stand(&mut self, who: u8) -> Option<PlannedAction> {
+    pub(super) fn stand_for_election(&mut self, who: u8) -> Option<PlannedAction> {
         (self.is_handed_over() && MEMBERS.contains(&who)).then_some(())?;
-        attempt(who, Gov::Stand(self.chain.node(who, 200 + who)).body())
+        action_that_may_fail(
+            who,
+            Gov::Stand(self.chain.signed_candidate_node(who, 200 + who)).body(),
+        )
     }
 }

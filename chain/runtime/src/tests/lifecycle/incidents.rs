@@ -10,14 +10,14 @@ use crate::recovery::Act as Recovery;
 /// state.
 type Incident = fn(&mut World, u8) -> Option<()>;
 
-pub(super) const KINDS: &[(&str, Incident)] = &[
-    ("rotate", World::rotate),
+pub(super) const INCIDENT_KINDS: &[(&str, Incident)] = &[
+    ("rotate", World::rotate_member_key),
     ("replace member secret", World::replace_secret),
-    ("steal and suspend", World::steal),
-    ("recover", World::recover),
-    ("resume", World::resume),
-    ("leave", World::leave),
-    ("revoke", World::revoke),
+    ("steal and suspend", World::simulate_key_theft),
+    ("recover", World::recover_from_key_theft),
+    ("resume", World::reactivate_member),
+    ("leave", World::leave_consortium),
+    ("revoke", World::revoke_member),
     ("admit again", World::admit_again),
     ("successor", World::start_successor_chain),
 ];
@@ -26,7 +26,7 @@ impl World {
     /// Runs a random incident, preferring kinds that have rarely succeeded.
     pub(super) fn run_incident(&mut self) {
         for _ in 0..20 {
-            let drawn = [(); 2].map(|()| self.pick(KINDS).unwrap());
+            let drawn = [(); 2].map(|()| self.pick(INCIDENT_KINDS).unwrap());
             let (kind, incident) = drawn
                 .into_iter()
                 .min_by_key(|(kind, _)| self.successes.get(kind))
@@ -43,16 +43,19 @@ impl World {
     /// Upgrades to the run's last protocol, possibly while a member is frozen. Discards the
     /// violations found under earlier protocols.
     pub(super) fn upgrade(&mut self) {
-        while self.chain.version() < self.last_protocol {
+        while self.chain.protocol_version() < self.last_protocol {
             self.send_ok(
                 COUNCIL,
-                self.chain.upgrade(self.chain.version() + 1, &SEATS).body(),
+                self.chain
+                    .upgrade_decision(self.chain.protocol_version() + 1, &GENESIS_VALIDATORS)
+                    .body(),
             );
-            self.pass(1);
+            self.advance_time(1);
             self.violations.clear();
             self.stolen_awards.clear();
 
-            let memberships = Vec::from_iter(self.frozen.keys().map(|who| self.membership(*who)));
+            let memberships =
+                Vec::from_iter(self.frozen.keys().map(|who| self.membership_snapshot(*who)));
             for (freeze, membership) in self.frozen.values_mut().zip(memberships) {
                 freeze.membership = membership;
             }
@@ -72,14 +75,14 @@ impl World {
         self.last_key
     }
 
-    fn rotate(&mut self, who: u8) -> Option<()> {
+    fn rotate_member_key(&mut self, who: u8) -> Option<()> {
         (!self.frozen.contains_key(&who)).then_some(())?;
         let key = self.new_key();
 
         self.send_ok(
             who,
             Recovery::Rotate {
-                key: public(key),
+                key: test_public_key(key),
                 reader_key: [9; 32],
                 address_key: [9; 32],
             }
@@ -91,50 +94,54 @@ impl World {
 
     /// Returns the data that a freeze must not change: whether the member is revoked, its roles and
     /// its staff's rights.
-    fn membership(&self, who: u8) -> Value {
+    fn membership_snapshot(&self, who: u8) -> Value {
         let member = self.member(who);
         let staff: Vec<crate::members::Staff> = self
             .chain
-            .ask("members", json!({ "all_staff": account(who) }));
+            .query_module("members", json!({ "all_staff": account(who) }));
         let rights = Vec::from_iter(staff.iter().map(|staff| (staff.account, staff.right)));
         json!([member.status == Status::Revoked, member.roles, rights])
     }
 
     /// Has a thief misuse the member's key, and then has the council suspend the member.
-    fn steal(&mut self, who: u8) -> Option<()> {
+    fn simulate_key_theft(&mut self, who: u8) -> Option<()> {
         self.frozen.is_empty().then_some(())?;
 
         let thefts = [
-            hold(account(ACCOMPLICE)),
-            self.schedule(who, POINT, 5000),
-            self.withdrawal(30_000),
-            self.budget(),
+            hold(account(THIEF_ACCOUNT)),
+            self.scheduled_transfer_action(who, POINT, 5000),
+            self.withdrawal_action(30_000),
+            self.open_funded_purpose_action(),
             self.send_to_evm(who)?.body,
-            place(terms(Side::Sell, 100, 5000)),
+            place_limit_order(wmall_order_terms(Side::Sell, 100, 5000)),
         ];
         for body in thefts {
             self.send(who, body);
         }
 
-        let shop = if who == NOODLE { TEA } else { NOODLE };
+        let shop = if who == NOODLE_SHOP {
+            TEA_SHOP
+        } else {
+            NOODLE_SHOP
+        };
         if self.send(who, place_order(shop)) == "ok" {
-            let order = self.orders_in(&[OrderState::Placed]).pop()?;
+            let order = self.orders_in_state(&[OrderState::Placed]).pop()?;
             self.send(
                 shop,
-                crate::tests::fixtures::shops::step(order.id, Step::Accept),
+                crate::tests::fixtures::shops::order_step_action(order.id, Step::Accept),
             );
         }
 
         if MERCHANTS.contains(&who) {
-            let debt = self.chain.card(who, wallet(ACCOMPLICE)).debt;
-            let body = self.award(who, ACCOMPLICE, 100_000);
+            let debt = self.chain.card(who, wallet_customer(THIEF_ACCOUNT)).debt;
+            let body = self.award(who, THIEF_ACCOUNT, 100_000);
             if self.send(who, body) == "ok" {
                 self.stolen_awards
                     .insert(who, (format!("r{}", self.last_reference), debt));
             }
         }
 
-        let membership = self.membership(who);
+        let membership = self.membership_snapshot(who);
         self.send_ok(COUNCIL, set_status(who, Status::Suspended));
         self.frozen.insert(
             who,
@@ -145,13 +152,16 @@ impl World {
         );
 
         if MERCHANTS.contains(&who) {
-            self.send(ACCOMPLICE, give(account(BOB), asset(who), 100_000));
+            self.send(
+                THIEF_ACCOUNT,
+                transfer_asset_action(account(BOB), points_asset_of(who), 100_000),
+            );
         }
         Some(())
     }
 
     /// Replaces the key of a frozen member, and undoes the thief's pending actions.
-    fn recover(&mut self, who: u8) -> Option<()> {
+    fn recover_from_key_theft(&mut self, who: u8) -> Option<()> {
         self.frozen.get(&who).filter(|freeze| !freeze.has_new_key)?;
         let key = self.new_key();
 
@@ -159,37 +169,36 @@ impl World {
             COUNCIL,
             Recovery::Recover {
                 account: account(who),
-                key: public(key),
+                key: test_public_key(key),
             }
             .body(),
         );
-        self.pass(2 * MINUTE);
+        self.advance_time(2 * MINUTE);
         self.keys.insert(who, key);
         self.frozen.get_mut(&who)?.has_new_key = true;
 
         if let Some((sale, before)) = self.stolen_awards.remove(&who) {
-            let reversal = record(
+            let reversal = record_till_entry(
                 who,
                 &self.next_reference(),
                 Change::Reverse { sale, units: None },
             );
             if self.send(who, reversal) != "ok"
-                || self.chain.card(who, wallet(ACCOMPLICE)).debt > before
+                || self.chain.card(who, wallet_customer(THIEF_ACCOUNT)).debt > before
             {
                 self.record_violation(Violation::TheftNotUndone, "an award");
             }
         }
 
         // The points of a frozen merchant stay where they are, and a shipped order needs its buyer or an arbiter.
-        let undoable = self
-            .positions(who)
-            .into_iter()
-            .filter(|position| position.is_outgoing && position.asset != asset(who.min(NOODLE)));
+        let undoable = self.positions(who).into_iter().filter(|position| {
+            position.is_outgoing && position.asset != points_asset_of(who.min(NOODLE_SHOP))
+        });
         for position in Vec::from_iter(undoable) {
             let Some(action) = &position.action else {
                 continue;
             };
-            if crate::check(&action.body(), self.chain.version()).is_err()
+            if crate::check(&action.body(), self.chain.protocol_version()).is_err()
                 || self.send(who, action.body()) != "ok"
             {
                 self.record_violation(
@@ -200,7 +209,7 @@ impl World {
         }
 
         if self
-            .orders_in(&[OrderState::Placed, OrderState::Accepted])
+            .orders_in_state(&[OrderState::Placed, OrderState::Accepted])
             .iter()
             .any(|order| order.buyer == account(who))
         {
@@ -210,9 +219,9 @@ impl World {
         Some(())
     }
 
-    pub(super) fn resume(&mut self, who: u8) -> Option<()> {
+    pub(super) fn reactivate_member(&mut self, who: u8) -> Option<()> {
         if !self.frozen.get(&who)?.has_new_key {
-            self.recover(who);
+            self.recover_from_key_theft(who);
         }
         let freeze = self.frozen.remove(&who)?;
 
@@ -221,7 +230,7 @@ impl World {
         let state = self.state();
         let staff: Vec<crate::members::Staff> = self
             .chain
-            .ask("members", json!({ "all_staff": account(who) }));
+            .query_module("members", json!({ "all_staff": account(who) }));
         let have_permits = staff.iter().all(|staff| {
             state
                 .get(&wmall_ledger::PERMITS, &staff.account)
@@ -229,17 +238,21 @@ impl World {
                 .is_some()
         });
 
-        if self.membership(who) != freeze.membership
+        if self.membership_snapshot(who) != freeze.membership
             || !have_permits
             || self.chain.positions(who).is_frozen
         {
             self.record_violation(
                 Violation::ResumeChangedMembership,
-                format!("{} became {}", freeze.membership, self.membership(who)),
+                format!(
+                    "{} became {}",
+                    freeze.membership,
+                    self.membership_snapshot(who)
+                ),
             );
         }
 
-        self.pass(1);
+        self.advance_time(1);
         Some(())
     }
 
@@ -253,7 +266,7 @@ impl World {
     }
 
     /// Leaves at once if the ledger allows that, and otherwise after settling the debts that can be paid.
-    fn leave(&mut self, who: u8) -> Option<()> {
+    fn leave_consortium(&mut self, who: u8) -> Option<()> {
         self.may_depart(who).then_some(())?;
 
         if self.send(who, Membership::Leave.body()) != "ok" {
@@ -270,7 +283,7 @@ impl World {
                 .max()
                 .filter(|_| self.frozen.is_empty())
             {
-                self.pass(due_ms - self.chain.time());
+                self.advance_time(due_ms - self.chain.last_block_time_ms());
             }
             self.pay_debts(who);
             (self.send(who, Membership::Leave.body()) == "ok").then_some(())?;
@@ -287,14 +300,14 @@ impl World {
             .filter(|position| position.is_debt)
         {
             if let Some(action) = debt.action {
-                let funds = attest(who, debt.units, &self.next_reference());
+                let funds = attest_gateway_deposit(who, debt.units, &self.next_reference());
                 self.send(GATEWAY, funds);
                 self.send(who, action.body());
             }
         }
     }
 
-    fn revoke(&mut self, who: u8) -> Option<()> {
+    fn revoke_member(&mut self, who: u8) -> Option<()> {
         // Revoke only while there have been no more revocations than voluntary departures. Both
         // need `may_depart`, and leaving succeeds less often, so revocations would otherwise crowd
         // it out.
@@ -303,12 +316,12 @@ impl World {
         self.send_ok(COUNCIL, set_status(who, Status::Revoked));
 
         // A revoked member can be frozen too.
-        if self.random_below(2) == 0 && self.steal(who).is_some() {
+        if self.random_below(2) == 0 && self.simulate_key_theft(who).is_some() {
             self.count_success("steal and suspend");
         }
 
         if MERCHANTS.contains(&who) && self.frozen.is_empty() {
-            self.try_to_take_back(who);
+            self.try_to_reclaim_awards_and_stake(who);
         }
         Some(())
     }
@@ -316,7 +329,7 @@ impl World {
     pub(super) fn admit_again(&mut self, who: u8) -> Option<()> {
         (self.member(who).status == Status::Revoked && !self.frozen.contains_key(&who))
             .then_some(())?;
-        self.send_ok(COUNCIL, admit(who, self.member(who).roles[0]));
+        self.send_ok(COUNCIL, admit_member(who, self.member(who).roles[0]));
         Some(())
     }
 
@@ -324,11 +337,11 @@ impl World {
         self.check_statements();
         let before = PARTIES.map(|who| self.chain.positions(who));
 
-        self.chain.succeed(20..24);
+        self.chain.continue_as_successor_chain(20..24);
         assert_eq!(PARTIES.map(|who| self.chain.positions(who)), before);
         self.open_statements();
 
-        if self.chain.bridge().is_halted {
+        if self.chain.evm_bridge_state().is_halted {
             self.send_ok(COUNCIL, crate::evm::Act::Halt { is_halted: false }.body());
         }
         Some(())

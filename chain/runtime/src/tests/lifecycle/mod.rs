@@ -19,21 +19,29 @@ use wmall_ledger::{Holding, NEWEST_PROTOCOL, Receipt};
 use crate::credentials::{Act as Credentials, Issuer};
 use crate::tests::extensions::contracts::deploy_promotion;
 use crate::tests::fixtures::association::*;
-use crate::tests::fixtures::shops::{list, product};
+use crate::tests::fixtures::shops::{list_products_action, single_variant_listing};
 use crate::tests::fixtures::upgrades::{CAROL, DAVE};
 use crate::{OpenPosition, OpenPositions, Served};
 
 const SECOND_GATEWAY: u8 = DAVE;
 /// The thief's own account.
-const ACCOMPLICE: u8 = CAROL;
-const MERCHANTS: [u8; 2] = [TEA, NOODLE];
+const THIEF_ACCOUNT: u8 = CAROL;
+const MERCHANTS: [u8; 2] = [TEA_SHOP, NOODLE_SHOP];
 const GATEWAYS: [u8; 2] = [GATEWAY, SECOND_GATEWAY];
-const MEMBERS: [u8; 4] = [TEA, NOODLE, GATEWAY, SECOND_GATEWAY];
-const PARTIES: [u8; 7] = [TEA, NOODLE, GATEWAY, SECOND_GATEWAY, ALICE, BOB, ACCOMPLICE];
+const MEMBERS: [u8; 4] = [TEA_SHOP, NOODLE_SHOP, GATEWAY, SECOND_GATEWAY];
+const PARTIES: [u8; 7] = [
+    TEA_SHOP,
+    NOODLE_SHOP,
+    GATEWAY,
+    SECOND_GATEWAY,
+    ALICE,
+    BOB,
+    THIEF_ACCOUNT,
+];
 const FEE_ASSET: AssetId = AssetId(0);
-const STEPS: usize = 1800;
+const STEPS_PER_RUN: usize = 1800;
 /// How often each kind of action and of incident must succeed in a run.
-const MIN_SUCCESSES: usize = 3;
+const MIN_SUCCESSES_PER_KIND: usize = 3;
 
 /// A guarantee that the ledger has violated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -88,7 +96,7 @@ struct World {
     violations: BTreeMap<Violation, String>,
 }
 
-fn first_chain() -> Chain {
+fn set_up_initial_chain() -> Chain {
     let mut chain = Chain::with_shops().upgraded();
     for (name, value) in [
         ("ledger.restricted", 1),
@@ -100,35 +108,44 @@ fn first_chain() -> Chain {
         ("mall.ad_income", 1),
         ("mall.ad_period_s", 86_400),
     ] {
-        chain = chain.with(name, value);
+        chain = chain.with_module_parameter(name, value);
     }
 
-    chain.ok(COUNCIL, admit(SECOND_GATEWAY, Role::Gateway));
+    chain.send_ok(COUNCIL, admit_member(SECOND_GATEWAY, Role::Gateway));
     for who in PARTIES {
-        chain.ok(GATEWAY, attest(who, 50 * FUNDS, &format!("capital {who}")));
+        chain.send_ok(
+            GATEWAY,
+            attest_gateway_deposit(who, 50 * STARTING_FUNDS, &format!("capital {who}")),
+        );
     }
 
-    for (who, code) in [(TEA, "mug"), (NOODLE, "bowl")] {
-        chain.ok(
+    for (who, code) in [(TEA_SHOP, "mug"), (NOODLE_SHOP, "bowl")] {
+        chain.send_ok(
             who,
-            list(
+            list_products_action(
                 who,
                 vec![
-                    product(code, 10_000, 100_000),
-                    product("pot", 25_050, 100_000),
+                    single_variant_listing(code, 10_000, 100_000),
+                    single_variant_listing("pot", 25_050, 100_000),
                 ],
             ),
         );
     }
     for who in [GATEWAY, SECOND_GATEWAY, ALICE, BOB] {
-        chain.ok(TEA, give(account(who), WMALL, 100_000 * ONE_WMALL));
+        chain.send_ok(
+            TEA_SHOP,
+            transfer_asset_action(account(who), WMALL, 100_000 * ONE_WMALL),
+        );
     }
-    chain.ok(SECOND_GATEWAY, attest(ALICE, FUNDS, "first"));
+    chain.send_ok(
+        SECOND_GATEWAY,
+        attest_gateway_deposit(ALICE, STARTING_FUNDS, "first"),
+    );
 
     let key = wmall_proofs::credential::IssuerKey::of_seed(&[0; 32])
         .unwrap()
         .public();
-    chain.ok(
+    chain.send_ok(
         ARBITER,
         Credentials::Found(Issuer {
             key,
@@ -137,8 +154,8 @@ fn first_chain() -> Chain {
         .body(),
     );
 
-    chain.ok(TEA, deploy_promotion());
-    notes::enable(&mut chain);
+    chain.send_ok(TEA_SHOP, deploy_promotion());
+    notes::enable_shielded_point(&mut chain);
     bridges::connect(&mut chain);
 
     chain
@@ -148,7 +165,7 @@ impl World {
     fn new(seed: u64, last_protocol: u16) -> Self {
         let has_fees = seed % 2 == 1;
         let mut world = Self {
-            chain: first_chain(),
+            chain: set_up_initial_chain(),
             random: TestRng::from_seed(
                 RngAlgorithm::ChaCha,
                 blake3::hash(&seed.to_le_bytes()).as_bytes(),
@@ -178,10 +195,10 @@ impl World {
     }
 
     fn charge_fees(&mut self) {
-        let others = [ARBITER, TILL, FINANCE]
+        let others = [ARBITER, TILL, FINANCE_STAFF]
             .into_iter()
-            .chain(SEATS)
-            .chain(crate::tests::extensions::evm::HONEST);
+            .chain(GENESIS_VALIDATORS)
+            .chain(crate::tests::extensions::evm::HONEST_SIGNERS);
         for who in PARTIES.into_iter().chain(others) {
             self.send_ok(
                 0,
@@ -194,16 +211,16 @@ impl World {
             );
         }
 
-        self.send_ok(COUNCIL, set("fees.base", 1));
+        self.send_ok(COUNCIL, set_parameter_action("fees.base", 1));
         self.send_ok(
             COUNCIL,
             Decision::Membership {
-                keys: SEATS.map(public).into(),
+                keys: GENESIS_VALIDATORS.map(test_public_key).into(),
                 joining: Vec::new(),
             }
             .body(),
         );
-        self.pass(1);
+        self.advance_time(1);
     }
 
     fn random_below(&mut self, count: usize) -> usize {
@@ -248,11 +265,11 @@ impl World {
     }
 
     /// Runs a block with at most one transaction, and checks it. Returns the name of the transaction's result.
-    fn run(&mut self, sent: Option<Transaction>) -> String {
+    fn run_and_check_block(&mut self, sent: Option<Transaction>) -> String {
         let before = self.frozen_holdings();
         let done = self
             .chain
-            .run_unchecked(&Modules, Vec::from_iter(sent.clone()));
+            .execute_block_unchecked(&Modules, Vec::from_iter(sent.clone()));
 
         let mut result = String::new();
         for (index, outcome) in done.outcomes.into_iter().enumerate() {
@@ -271,8 +288,11 @@ impl World {
                         }
                         .into();
                     }
-                    self.history
-                        .push((Time(self.chain.time()), transaction, receipt));
+                    self.history.push((
+                        Time(self.chain.last_block_time_ms()),
+                        transaction,
+                        receipt,
+                    ));
                 }
                 Outcome::Skipped(_, why) => result = format!("{why:?}"),
             }
@@ -284,16 +304,16 @@ impl World {
 
     fn send(&mut self, who: u8, body: Body) -> String {
         if who == COUNCIL && self.is_handed_over() {
-            return self.resolve(body);
+            return self.decide_by_validator_vote(body);
         }
 
         let mut sent = self.chain.signed_by(who, body);
         if who != COUNCIL {
             sent.unsigned.max_fee = 1 << 20;
-            self.prove(&mut sent.unsigned);
-            sent = signed(sent.unsigned, &[*self.keys.get(&who).unwrap_or(&who)]);
+            self.attach_range_proof(&mut sent.unsigned);
+            sent = sign_transaction(sent.unsigned, &[*self.keys.get(&who).unwrap_or(&who)]);
         }
-        self.run(Some(sent))
+        self.run_and_check_block(Some(sent))
     }
 
     #[track_caller]
@@ -303,28 +323,28 @@ impl World {
     }
 
     /// Lets time pass, in a new epoch if one has been requested, until no scheduled action is due.
-    fn pass(&mut self, ms: u64) {
+    fn advance_time(&mut self, ms: u64) {
         self.chain.epoch.0 += u64::from(self.state().seats().unwrap().next.is_some());
         self.chain.now += ms - 1;
-        self.run(None);
+        self.run_and_check_block(None);
         while self
             .state()
             .wake_at()
             .unwrap()
-            .is_some_and(|at| at.0 <= self.chain.time())
+            .is_some_and(|at| at.0 <= self.chain.last_block_time_ms())
         {
-            self.run(None);
+            self.run_and_check_block(None);
         }
     }
 
     fn run_to_end(mut self) -> Self {
-        for step in 0..STEPS {
-            if step == STEPS / 5 {
+        for step in 0..STEPS_PER_RUN {
+            if step == STEPS_PER_RUN / 5 {
                 self.upgrade();
             }
             // Skip the handover under protocol 4. Some decisions fail there, and the model would
             // mistake them for failed timers.
-            if step == STEPS / 2 && self.last_protocol > 4 {
+            if step == STEPS_PER_RUN / 2 && self.last_protocol > 4 {
                 self.send_ok(COUNCIL, Gov::HandOver.body());
             }
 
@@ -332,9 +352,9 @@ impl World {
                 0 | 1 => self.run_incident(),
                 2 => {
                     let pause = self.pick(&[MINUTE, MINUTE, HOUR, DAY, 4 * DAY]).unwrap();
-                    self.pass(pause);
+                    self.advance_time(pause);
                 }
-                _ => self.act(),
+                _ => self.send_random_action(),
             }
         }
 
@@ -346,9 +366,9 @@ impl World {
 
 impl Chain {
     pub(super) fn positions(&self, who: u8) -> OpenPositions {
-        self.ask(
+        self.query_module(
             "members",
-            json!({ "positions": { "account": account(who), "at_ms": self.time() } }),
+            json!({ "positions": { "account": account(who), "at_ms": self.last_block_time_ms() } }),
         )
     }
 }
@@ -369,15 +389,15 @@ fn money_stays_safe_through_any_lifecycle() {
         let world = World::new(seed, NEWEST_PROTOCOL).run_to_end();
         assert_eq!(world.violations, BTreeMap::new(), "seed {seed}");
 
-        let kinds = actions::KINDS
+        let kinds = actions::ACTION_BUILDERS
             .iter()
             .map(|(kind, _)| kind)
-            .chain(incidents::KINDS.iter().map(|(kind, _)| kind));
+            .chain(incidents::INCIDENT_KINDS.iter().map(|(kind, _)| kind));
         let rare = Vec::from_iter(kinds.filter(|kind| {
             world
                 .successes
                 .get(*kind)
-                .is_none_or(|count| *count < MIN_SUCCESSES)
+                .is_none_or(|count| *count < MIN_SUCCESSES_PER_KIND)
         }));
         assert!(
             rare.is_empty(),

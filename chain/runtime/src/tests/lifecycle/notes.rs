@@ -2,15 +2,19 @@
 
 use wmall_proofs::amount::{self, Opening};
 
-use super::actions::{PlannedAction, attempt, duty, party};
+use super::actions::{
+    PlannedAction, action_that_may_fail, action_that_must_succeed, party_number_of_account,
+};
 use super::*;
 use crate::shielded::{Act as Shielded, HiddenNote, Move, NOTES};
-use crate::tests::privacy::shielded::{opening, register, unproven_move};
+use crate::tests::privacy::shielded::{
+    commitment_opening, move_without_range_proof, register_reader_key,
+};
 
-const UNITS: u64 = 700;
+const SHIELDED_NOTE_AMOUNT: u64 = 700;
 
-pub(super) fn enable(chain: &mut Chain) {
-    chain.ok(
+pub(super) fn enable_shielded_point(chain: &mut Chain) {
+    chain.send_ok(
         COUNCIL,
         Shielded::Enable {
             asset: POINT,
@@ -18,10 +22,12 @@ pub(super) fn enable(chain: &mut Chain) {
         }
         .body(),
     );
-    PARTIES.into_iter().for_each(|who| register(chain, who));
+    PARTIES
+        .into_iter()
+        .for_each(|who| register_reader_key(chain, who));
 }
 
-fn in_point(action: Move) -> Body {
+fn shielded_point_action(action: Move) -> Body {
     Shielded::Move(Move {
         asset: POINT,
         ..action
@@ -43,50 +49,62 @@ impl World {
             .unspent_notes()
             .into_iter()
             .filter(|note| note.output.owner == account(who));
-        own.count() as u64 * UNITS
+        own.count() as u64 * SHIELDED_NOTE_AMOUNT
     }
 
     fn new_note(&mut self, owner: u8) -> (u8, Opening) {
-        let note = opening(UNITS, self.notes.len() as u64);
+        let note = commitment_opening(SHIELDED_NOTE_AMOUNT, self.notes.len() as u64);
         self.notes.insert(note.commitment(), note);
         (owner, note)
     }
 
     /// Returns the owner of a note, and the input that spends it.
-    fn any_note(&mut self) -> Option<(u8, (u64, Opening))> {
+    fn pick_spendable_note(&mut self) -> Option<(u8, (u64, Opening))> {
         let note = self.pick(&self.unspent_notes())?;
         Some((
-            party(&note.output.owner),
+            party_number_of_account(&note.output.owner),
             (note.id, self.notes[&note.output.commitment]),
         ))
     }
 
     pub(super) fn shield(&mut self, who: u8) -> Option<PlannedAction> {
-        attempt(
+        action_that_may_fail(
             who,
-            in_point(unproven_move(&[], (UNITS, 0), &[self.new_note(who)])),
+            shielded_point_action(move_without_range_proof(
+                &[],
+                (SHIELDED_NOTE_AMOUNT, 0),
+                &[self.new_note(who)],
+            )),
         )
     }
 
     pub(super) fn pay_hidden(&mut self, to: u8) -> Option<PlannedAction> {
-        let (owner, input) = self.any_note()?;
-        attempt(
+        let (owner, input) = self.pick_spendable_note()?;
+        action_that_may_fail(
             owner,
-            in_point(unproven_move(&[input], (0, 0), &[self.new_note(to)])),
+            shielded_point_action(move_without_range_proof(
+                &[input],
+                (0, 0),
+                &[self.new_note(to)],
+            )),
         )
     }
 
     pub(super) fn unshield(&mut self, _: u8) -> Option<PlannedAction> {
-        let (owner, input) = self.any_note()?;
-        duty(
+        let (owner, input) = self.pick_spendable_note()?;
+        action_that_must_succeed(
             owner,
-            in_point(unproven_move(&[input], (0, UNITS), &[])),
+            shielded_point_action(move_without_range_proof(
+                &[input],
+                (0, SHIELDED_NOTE_AMOUNT),
+                &[],
+            )),
             &[],
         )
     }
 
     /// Adds the range proof of a hidden payment.
-    pub(super) fn prove(&self, unsigned: &mut Unsigned) {
+    pub(super) fn attach_range_proof(&self, unsigned: &mut Unsigned) {
         if let Some(Shielded::Move(action)) = Shielded::of(&unsigned.body) {
             let outputs = Vec::from_iter(
                 action

@@ -7,30 +7,46 @@ use crate::tests::fixtures::upgrades::*;
 #[test]
 fn bought_points_stay_covered_in_claim_period() {
     let mut chain = Chain::consortium().upgraded();
-    chain.ok(ALICE, buy(TEA, 9000));
-    chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 5000));
-    chain.fails(CAROL, sell(TEA, 5000), "empty_deposit");
+    chain.send_ok(ALICE, buy(TEA_SHOP, 9000));
+    chain.send_ok(
+        TEA_SHOP,
+        award(TEA_SHOP, "gift", wallet_customer(CAROL), 5000),
+    );
+    chain.fails(CAROL, sell(TEA_SHOP, 5000), "empty_deposit");
 
-    chain.ok(TEA, Membership::Leave.body());
-    (0..5).for_each(|_| chain.pass(30 * DAY));
-    chain.fails(TEA, take_excess(TEA, 1), "below_required_deposit");
-    chain.copy().ok(ALICE, sell(TEA, 9000));
+    chain.send_ok(TEA_SHOP, Membership::Leave.body());
+    (0..5).for_each(|_| chain.advance_time(30 * DAY));
+    chain.fails(
+        TEA_SHOP,
+        withdraw_excess_deposit(TEA_SHOP, 1),
+        "below_required_deposit",
+    );
+    chain.copy().send_ok(ALICE, sell(TEA_SHOP, 9000));
 
-    (0..2).for_each(|_| chain.pass(30 * DAY));
-    chain.ok(TEA, take_excess(TEA, chain.deposit(TEA).open.closing));
+    (0..2).for_each(|_| chain.advance_time(30 * DAY));
+    chain.send_ok(
+        TEA_SHOP,
+        withdraw_excess_deposit(TEA_SHOP, chain.deposit(TEA_SHOP).open.closing),
+    );
 }
 
 #[test]
 fn liabilities_and_required_deposit_track_points() {
     let mut chain = Chain::consortium().upgraded();
-    chain.ok(TEA, award(TEA, "first", wallet(ALICE), 1000));
-    chain.pass(30 * DAY);
+    chain.send_ok(
+        TEA_SHOP,
+        award(TEA_SHOP, "first", wallet_customer(ALICE), 1000),
+    );
+    chain.advance_time(30 * DAY);
 
-    chain.ok(TEA, award(TEA, "sale", wallet(ALICE), 90_000));
-    chain.ok(
-        TEA,
-        record(
-            TEA,
+    chain.send_ok(
+        TEA_SHOP,
+        award(TEA_SHOP, "sale", wallet_customer(ALICE), 90_000),
+    );
+    chain.send_ok(
+        TEA_SHOP,
+        record_till_entry(
+            TEA_SHOP,
             "refund",
             Change::Reverse {
                 sale: "sale".into(),
@@ -39,21 +55,21 @@ fn liabilities_and_required_deposit_track_points() {
         ),
     );
     for body in [
-        buy(TEA, 50),
-        redeem(30, "lunch"),
-        sell(TEA, 20),
+        buy(TEA_SHOP, 50),
+        redeem_tea_points(30, "lunch"),
+        sell(TEA_SHOP, 20),
         Act::Burn {
-            asset: asset(TEA),
+            asset: points_asset_of(TEA_SHOP),
             units: 3,
         }
         .body(),
     ] {
-        chain.ok(ALICE, body);
+        chain.send_ok(ALICE, body);
     }
 
-    chain.pass(30 * DAY);
+    chain.advance_time(30 * DAY);
     let owed = Reader(&chain.state)
-        .get(&LIABILITIES, &statement_position(TEA.into(), 2))
+        .get(&LIABILITIES, &statement_position(TEA_SHOP.into(), 2))
         .unwrap()
         .unwrap();
     assert_eq!(
@@ -69,7 +85,7 @@ fn liabilities_and_required_deposit_track_points() {
         [1000, 90_000, 50, 30, 20, 7, 3]
     );
     assert_eq!(
-        [owed.closing, owed.value, chain.deposit(TEA).required],
+        [owed.closing, owed.value, chain.deposit(TEA_SHOP).required],
         [90_990, 9_099_000, 912_630]
     );
 }
@@ -77,52 +93,56 @@ fn liabilities_and_required_deposit_track_points() {
 #[test]
 fn defaulted_listing_is_liquidated_and_written_off() {
     let mut chain = Chain::consortium().upgraded();
-    let listing =
-        |chain: &Chain| crate::reserve::basket(Reader(&chain.state), chain.time()).unwrap()[0];
+    let listing = |chain: &Chain| {
+        crate::reserve::basket(Reader(&chain.state), chain.last_block_time_ms()).unwrap()[0]
+    };
     let liquidate = Reserve::Liquidate {
-        merchant: account(TEA),
+        merchant: account(TEA_SHOP),
     }
     .body();
 
-    chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 750));
-    [mint(TEA, 250), sell(TEA, 500)]
+    chain.send_ok(
+        TEA_SHOP,
+        award(TEA_SHOP, "gift", wallet_customer(CAROL), 750),
+    );
+    [mint_against_points(TEA_SHOP, 250), sell(TEA_SHOP, 500)]
         .into_iter()
-        .for_each(|body| chain.ok(CAROL, body));
+        .for_each(|body| chain.send_ok(CAROL, body));
     chain.fails(BOB, liquidate.clone(), "not_in_default");
 
-    chain.ok(COUNCIL, set_status(TEA, Status::Revoked));
+    chain.send_ok(COUNCIL, set_status(TEA_SHOP, Status::Revoked));
     assert_eq!(
         [listing(&chain).value, listing(&chain).listing.minted],
         [9850, 20_000]
     );
 
-    chain.ok(BOB, liquidate);
+    chain.send_ok(BOB, liquidate);
     assert_eq!(listing(&chain).listing.minted, 10_200);
 
-    chain.ok(
+    chain.send_ok(
         BOB,
         Reserve::WriteOff {
-            merchant: account(TEA),
-            units: FUNDS,
+            merchant: account(TEA_SHOP),
+            units: STARTING_FUNDS,
             reference: String::new(),
         }
         .body(),
     );
-    assert_eq!(chain.has(BOB, POINT), FUNDS - 10_200);
-    assert_eq!(listing(&chain).listing.merchant, account(NOODLE));
+    assert_eq!(chain.balance_of(BOB, POINT), STARTING_FUNDS - 10_200);
+    assert_eq!(listing(&chain).listing.merchant, account(NOODLE_SHOP));
 }
 
 #[test]
 fn pending_award_cannot_be_sold_before_refund() {
     let mut chain = Chain::consortium().upgraded();
-    chain.ok(TEA, Points::SetPending { seconds: 3600 }.body());
+    chain.send_ok(TEA_SHOP, Points::SetPending { seconds: 3600 }.body());
     for (sale, units) in [("whole", None), ("part", Some(40))] {
-        chain.ok(TILL, award(TEA, sale, wallet(CAROL), 50));
-        chain.fails(CAROL, sell(TEA, 1), "insufficient_balance");
-        chain.ok(
+        chain.send_ok(TILL, award(TEA_SHOP, sale, wallet_customer(CAROL), 50));
+        chain.fails(CAROL, sell(TEA_SHOP, 1), "insufficient_balance");
+        chain.send_ok(
             TILL,
-            record(
-                TEA,
+            record_till_entry(
+                TEA_SHOP,
                 &format!("refund {sale}"),
                 Change::Reverse {
                     sale: sale.into(),
@@ -132,11 +152,11 @@ fn pending_award_cannot_be_sold_before_refund() {
         );
     }
 
-    chain.pass(HOUR);
+    chain.advance_time(HOUR);
     assert_eq!(
         [
-            chain.has(CAROL, asset(TEA)),
-            chain.card(TEA, wallet(CAROL)).debt
+            chain.balance_of(CAROL, points_asset_of(TEA_SHOP)),
+            chain.card(TEA_SHOP, wallet_customer(CAROL)).debt
         ],
         [10, 0]
     );
@@ -144,7 +164,7 @@ fn pending_award_cannot_be_sold_before_refund() {
 
 #[test]
 fn upgrade_reconciles_and_forbids_point_burns() {
-    let mut chain = Chain::unlisted();
+    let mut chain = Chain::with_unlisted_wmall();
     let burn = Act::Burn {
         asset: POINT,
         units: 5,
@@ -153,12 +173,15 @@ fn upgrade_reconciles_and_forbids_point_burns() {
 
     let both = vec![
         chain.signed_by(ALICE, burn.clone()),
-        chain.signed_by(COUNCIL, chain.upgrade(4, &SEATS).body()),
+        chain.signed_by(
+            COUNCIL,
+            chain.upgrade_decision(4, &GENESIS_VALIDATORS).body(),
+        ),
     ];
-    chain.run_unchecked(&Modules, both);
+    chain.execute_block_unchecked(&Modules, both);
     assert!(crate::check_invariants(&chain.state).is_err());
 
-    chain.pass(1);
+    chain.advance_time(1);
     chain.fails(ALICE, burn, "backed_asset");
 }
 
@@ -169,47 +192,53 @@ fn bridged_wmall_earns_no_dividends() {
         Side::Lock,
     };
 
-    let mut chain = Chain::listed(&[TEA]);
-    let earning = chain.equity().earning;
+    let mut chain = Chain::with_listed_wmall(&[TEA_SHOP]);
+    let earning = chain.equity_overview().earning;
     let send = Send {
         peer: [1; 32],
-        to: account(TEA),
+        to: account(TEA_SHOP),
         units: 500,
         timeout_ms: DAY,
         reference: String::new(),
     }
     .body();
-    chain.ok(
+    chain.send_ok(
         COUNCIL,
         Connect {
             peer: [1; 32],
             epoch: 0,
-            validators: SEATS.map(public).into(),
+            validators: GENESIS_VALIDATORS.map(test_public_key).into(),
             side: Lock { asset: WMALL },
         }
         .body(),
     );
 
-    chain.ok(TEA, send.clone());
+    chain.send_ok(TEA_SHOP, send.clone());
     let mut chain = chain.upgraded();
-    chain.ok(TEA, send);
-    assert_eq!(chain.equity().earning, earning - 1000);
+    chain.send_ok(TEA_SHOP, send);
+    assert_eq!(chain.equity_overview().earning, earning - 1000);
 }
 
 #[test]
 fn neither_a_new_rate_nor_a_gift_uncovers_bought_points() {
     let mut chain = Chain::consortium().upgraded();
-    chain.ok(TEA, award(TEA, "other", wallet(DAVE), 5000));
-    [buy(TEA, 1000), give(account(CAROL), asset(TEA), 1000)]
-        .into_iter()
-        .for_each(|body| chain.ok(ALICE, body));
-    chain.ok(BOB, buy(TEA, 6000));
-    chain.copy().ok(CAROL, sell(TEA, 1000));
+    chain.send_ok(
+        TEA_SHOP,
+        award(TEA_SHOP, "other", wallet_customer(DAVE), 5000),
+    );
+    [
+        buy(TEA_SHOP, 1000),
+        transfer_asset_action(account(CAROL), points_asset_of(TEA_SHOP), 1000),
+    ]
+    .into_iter()
+    .for_each(|body| chain.send_ok(ALICE, body));
+    chain.send_ok(BOB, buy(TEA_SHOP, 6000));
+    chain.copy().send_ok(CAROL, sell(TEA_SHOP, 1000));
 
-    chain.ok(TEA, set_rate(TEA, PRICES[0] * 6 / 5, DAY));
-    chain.pass(HOUR);
+    chain.send_ok(TEA_SHOP, set_rate(TEA_SHOP, MERCHANT_RATES[0] * 6 / 5, DAY));
+    chain.advance_time(HOUR);
     let strict = crate::exchange::Act::Sell {
-        merchant: account(TEA),
+        merchant: account(TEA_SHOP),
         units: 6000,
         limit: u64::MAX,
         reference: String::new(),
@@ -219,64 +248,69 @@ fn neither_a_new_rate_nor_a_gift_uncovers_bought_points() {
             .failure_reason(BOB, strict.body())
             .contains("purchase price")
     );
-    assert_eq!(chain.failure_reason(BOB, sell(TEA, 6000)), "");
+    assert_eq!(chain.failure_reason(BOB, sell(TEA_SHOP, 6000)), "");
 
-    chain.ok(BOB, sell(TEA, 6000));
+    chain.send_ok(BOB, sell(TEA_SHOP, 6000));
     assert_eq!(
-        chain.has(BOB, POINT),
-        FUNDS,
+        chain.balance_of(BOB, POINT),
+        STARTING_FUNDS,
         "the deposit returns the purchase price if it cannot pay the rise"
     );
 
-    chain.ok(CAROL, sell(TEA, 1000));
-    assert_eq!(chain.has(CAROL, POINT), 120_000);
+    chain.send_ok(CAROL, sell(TEA_SHOP, 1000));
+    assert_eq!(chain.balance_of(CAROL, POINT), 120_000);
 }
 
 #[test]
 fn points_bought_before_the_upgrade_are_covered() {
     let mut chain = Chain::consortium();
-    chain.ok(ALICE, buy(TEA, 9000));
+    chain.send_ok(ALICE, buy(TEA_SHOP, 9000));
     let mut chain = chain.upgraded();
-    [30, 3].into_iter().for_each(|days| chain.pass(days * DAY));
-    chain.ok(ALICE, sell(TEA, 8900));
+    [30, 3]
+        .into_iter()
+        .for_each(|days| chain.advance_time(days * DAY));
+    chain.send_ok(ALICE, sell(TEA_SHOP, 8900));
 }
 
 #[test]
 fn repeated_liquidation_preserves_holders_share() {
     let mut chain = Chain::consortium().upgraded();
-    chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 2500));
-    chain.ok(CAROL, mint(TEA, 250));
-    chain.ok(COUNCIL, set_status(TEA, Status::Revoked));
+    chain.send_ok(
+        TEA_SHOP,
+        award(TEA_SHOP, "gift", wallet_customer(CAROL), 2500),
+    );
+    chain.send_ok(CAROL, mint_against_points(TEA_SHOP, 250));
+    chain.send_ok(COUNCIL, set_status(TEA_SHOP, Status::Revoked));
 
     (0..5).for_each(|_| {
-        _ = chain.code(
+        _ = chain.send_for_result_code(
             BOB,
             Reserve::Liquidate {
-                merchant: account(TEA),
+                merchant: account(TEA_SHOP),
             }
             .body(),
         )
     });
-    assert!((54_000..54_200).contains(&chain.deposit(TEA).open.closing));
+    assert!((54_000..54_200).contains(&chain.deposit(TEA_SHOP).open.closing));
 }
 
 #[test]
 fn cover_follows_scheduled_transfers_and_captured_holds() {
     let mut chain = Chain::consortium().upgraded();
-    chain.ok(ALICE, buy(TEA, 9000));
+    chain.send_ok(ALICE, buy(TEA_SHOP, 9000));
 
-    let asset = asset(TEA);
-    chain.ok(
+    let asset = points_asset_of(TEA_SHOP);
+    chain.send_ok(
         ALICE,
         Act::Schedule {
             asset,
             to: account(CAROL),
             units: 4000,
-            at_ms: chain.time() + 5,
+            at_ms: chain.last_block_time_ms() + 5,
         }
         .body(),
     );
-    chain.ok(
+    chain.send_ok(
         ALICE,
         Payment::Hold {
             asset,
@@ -288,8 +322,8 @@ fn cover_follows_scheduled_transfers_and_captured_holds() {
         .body(),
     );
 
-    chain.pass(10);
-    chain.ok(
+    chain.advance_time(10);
+    chain.send_ok(
         DAVE,
         Payment::Capture {
             hold: 1,
@@ -298,32 +332,35 @@ fn cover_follows_scheduled_transfers_and_captured_holds() {
         .body(),
     );
 
-    chain.ok(CAROL, sell(TEA, 4000));
-    chain.ok(DAVE, sell(TEA, 4000));
+    chain.send_ok(CAROL, sell(TEA_SHOP, 4000));
+    chain.send_ok(DAVE, sell(TEA_SHOP, 4000));
 }
 
 #[test]
 fn fees_on_other_trades_do_not_uncover_bought_points() {
     let mut chain = Chain::consortium().upgraded();
-    chain.ok(ALICE, buy(TEA, 3000));
+    chain.send_ok(ALICE, buy(TEA_SHOP, 3000));
     for _ in 0..20 {
-        if chain.code(BOB, buy(TEA, 9000)) == 0 {
-            chain.ok(BOB, sell(TEA, 9000));
+        if chain.send_for_result_code(BOB, buy(TEA_SHOP, 9000)) == 0 {
+            chain.send_ok(BOB, sell(TEA_SHOP, 9000));
         }
     }
 
-    chain.fails(BOB, buy(TEA, 9000), "empty_deposit");
-    chain.ok(ALICE, sell(TEA, 3000));
+    chain.fails(BOB, buy(TEA_SHOP, 9000), "empty_deposit");
+    chain.send_ok(ALICE, sell(TEA_SHOP, 3000));
 }
 
 #[test]
 fn cover_follows_swap_until_card_redeems_points() {
     let mut chain = Chain::consortium().upgraded();
-    chain.ok(TEA, award(TEA, "other", wallet(DAVE), 9000));
-    chain.ok(ALICE, buy(TEA, 5000));
+    chain.send_ok(
+        TEA_SHOP,
+        award(TEA_SHOP, "other", wallet_customer(DAVE), 9000),
+    );
+    chain.send_ok(ALICE, buy(TEA_SHOP, 5000));
 
     let give = market::Quantity {
-        asset: asset(TEA),
+        asset: points_asset_of(TEA_SHOP),
         units: 5000,
     };
     let take = market::Quantity {
@@ -343,25 +380,25 @@ fn cover_follows_swap_until_card_redeems_points() {
         ),
         0
     );
-    chain.copy().ok(BOB, sell(TEA, 5000));
+    chain.copy().send_ok(BOB, sell(TEA_SHOP, 5000));
 
-    chain.ok(TEA, offer_link(TEA, 1, BOB));
-    chain.ok(BOB, accept_link(TEA));
-    chain.ok(
+    chain.send_ok(TEA_SHOP, offer_link(TEA_SHOP, 1, BOB));
+    chain.send_ok(BOB, accept_link(TEA_SHOP));
+    chain.send_ok(
         BOB,
         Points::Return {
-            merchant: account(TEA),
+            merchant: account(TEA_SHOP),
             units: 5000,
             reference: String::new(),
         }
         .body(),
     );
-    chain.fails(DAVE, sell(TEA, 2000), "empty_deposit");
+    chain.fails(DAVE, sell(TEA_SHOP, 2000), "empty_deposit");
 
-    chain.ok(
-        TEA,
-        record(
-            TEA,
+    chain.send_ok(
+        TEA_SHOP,
+        record_till_entry(
+            TEA_SHOP,
             "lunch",
             Change::Redeem {
                 member: MemberId([1; 16]),
@@ -369,68 +406,77 @@ fn cover_follows_swap_until_card_redeems_points() {
             },
         ),
     );
-    chain.ok(DAVE, sell(TEA, 2000));
+    chain.send_ok(DAVE, sell(TEA_SHOP, 2000));
 
-    chain.ok(TEA, offer_link(TEA, 1, CAROL));
-    [accept_link(TEA), sell(TEA, 3000)]
+    chain.send_ok(TEA_SHOP, offer_link(TEA_SHOP, 1, CAROL));
+    [accept_link(TEA_SHOP), sell(TEA_SHOP, 3000)]
         .into_iter()
-        .for_each(|body| chain.ok(CAROL, body));
+        .for_each(|body| chain.send_ok(CAROL, body));
 }
 
 #[test]
 fn points_bought_from_the_basket_take_over_its_cover() {
     let mut chain = Chain::consortium().upgraded();
-    chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 750));
-    chain.ok(CAROL, mint(TEA, 250));
+    chain.send_ok(
+        TEA_SHOP,
+        award(TEA_SHOP, "gift", wallet_customer(CAROL), 750),
+    );
+    chain.send_ok(CAROL, mint_against_points(TEA_SHOP, 250));
 
-    chain.ok(
+    chain.send_ok(
         BOB,
         Reserve::Redeem {
-            merchant: account(TEA),
+            merchant: account(TEA_SHOP),
             units: 200,
-            limit: FUNDS,
+            limit: STARTING_FUNDS,
             reference: String::new(),
         }
         .body(),
     );
-    chain.fails(CAROL, sell(TEA, 500), "empty_deposit");
-    chain.ok(BOB, sell(TEA, 200));
+    chain.fails(CAROL, sell(TEA_SHOP, 500), "empty_deposit");
+    chain.send_ok(BOB, sell(TEA_SHOP, 200));
 }
 
 #[test]
 fn only_basket_keeps_cover_after_claim_period() {
     let mut chain = Chain::consortium().upgraded();
-    chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 250));
-    chain.ok(CAROL, mint(TEA, 250));
-    chain.ok(ALICE, buy(TEA, 300));
+    chain.send_ok(
+        TEA_SHOP,
+        award(TEA_SHOP, "gift", wallet_customer(CAROL), 250),
+    );
+    chain.send_ok(CAROL, mint_against_points(TEA_SHOP, 250));
+    chain.send_ok(ALICE, buy(TEA_SHOP, 300));
 
-    chain.ok(TEA, Membership::Leave.body());
-    (0..7).for_each(|_| chain.pass(30 * DAY));
-    if let excess @ 1.. = chain.deposit(TEA).open.closing - 20_000 {
-        chain.ok(TEA, take_excess(TEA, excess));
+    chain.send_ok(TEA_SHOP, Membership::Leave.body());
+    (0..7).for_each(|_| chain.advance_time(30 * DAY));
+    if let excess @ 1.. = chain.deposit(TEA_SHOP).open.closing - 20_000 {
+        chain.send_ok(TEA_SHOP, withdraw_excess_deposit(TEA_SHOP, excess));
     }
-    chain.fails(ALICE, sell(TEA, 100), "empty_deposit");
+    chain.fails(ALICE, sell(TEA_SHOP, 100), "empty_deposit");
 
-    chain.ok(
+    chain.send_ok(
         BOB,
         Reserve::Liquidate {
-            merchant: account(TEA),
+            merchant: account(TEA_SHOP),
         }
         .body(),
     );
-    assert!(chain.deposit(TEA).open.closing < 200);
+    assert!(chain.deposit(TEA_SHOP).open.closing < 200);
 }
 
 #[test]
 fn reversal_keeps_cover_of_points_outside_wallet() {
     let mut chain = Chain::consortium().upgraded();
-    chain.ok(TEA, award(TEA, "other", wallet(DAVE), 9000));
-    chain.ok(TEA, offer_link(TEA, 1, ALICE));
-    [accept_link(TEA), buy(TEA, 5000)]
+    chain.send_ok(
+        TEA_SHOP,
+        award(TEA_SHOP, "other", wallet_customer(DAVE), 9000),
+    );
+    chain.send_ok(TEA_SHOP, offer_link(TEA_SHOP, 1, ALICE));
+    [accept_link(TEA_SHOP), buy(TEA_SHOP, 5000)]
         .into_iter()
-        .for_each(|body| chain.ok(ALICE, body));
+        .for_each(|body| chain.send_ok(ALICE, body));
 
-    let asset = asset(TEA);
+    let asset = points_asset_of(TEA_SHOP);
     let hold = Payment::Hold {
         asset,
         to: account(BOB),
@@ -439,8 +485,8 @@ fn reversal_keeps_cover_of_points_outside_wallet() {
         note: Default::default(),
     }
     .body();
-    let refund = record(
-        TEA,
+    let refund = record_till_entry(
+        TEA_SHOP,
         "refund",
         Change::Reverse {
             sale: "sale".into(),
@@ -450,7 +496,7 @@ fn reversal_keeps_cover_of_points_outside_wallet() {
 
     for outside in [
         Points::Return {
-            merchant: account(TEA),
+            merchant: account(TEA_SHOP),
             units: 5000,
             reference: String::new(),
         }
@@ -459,27 +505,30 @@ fn reversal_keeps_cover_of_points_outside_wallet() {
             asset,
             to: account(BOB),
             units: 5000,
-            at_ms: chain.time() + HOUR,
+            at_ms: chain.last_block_time_ms() + HOUR,
         }
         .body(),
         hold.clone(),
     ] {
         let mut chain = chain.copy();
-        chain.ok(ALICE, outside);
-        chain.ok(TEA, award(TEA, "sale", wallet(ALICE), 2000));
-        chain.ok(TEA, refund.clone());
-        chain.fails(DAVE, sell(TEA, 2000), "empty_deposit");
+        chain.send_ok(ALICE, outside);
+        chain.send_ok(
+            TEA_SHOP,
+            award(TEA_SHOP, "sale", wallet_customer(ALICE), 2000),
+        );
+        chain.send_ok(TEA_SHOP, refund.clone());
+        chain.fails(DAVE, sell(TEA_SHOP, 2000), "empty_deposit");
     }
 
-    chain.ok(ALICE, hold);
-    chain.ok(TEA, award(TEA, "one", wallet(ALICE), 1));
-    chain.ok(
+    chain.send_ok(ALICE, hold);
+    chain.send_ok(TEA_SHOP, award(TEA_SHOP, "one", wallet_customer(ALICE), 1));
+    chain.send_ok(
         ALICE,
         Act::Schedule {
             asset,
             to: account(BOB),
             units: 1,
-            at_ms: chain.time() + 9 * DAY,
+            at_ms: chain.last_block_time_ms() + 9 * DAY,
         }
         .body(),
     );
@@ -487,24 +536,24 @@ fn reversal_keeps_cover_of_points_outside_wallet() {
     for is_voided in [true, false] {
         let mut chain = chain.copy();
         if is_voided {
-            chain.ok(BOB, Payment::Void { hold: 1 }.body())
+            chain.send_ok(BOB, Payment::Void { hold: 1 }.body())
         } else {
-            chain.pass(2 * HOUR)
+            chain.advance_time(2 * HOUR)
         }
 
-        chain.ok(
+        chain.send_ok(
             ALICE,
             Points::Return {
-                merchant: account(TEA),
+                merchant: account(TEA_SHOP),
                 units: 2000,
                 reference: String::new(),
             }
             .body(),
         );
-        chain.ok(
-            TEA,
-            record(
-                TEA,
+        chain.send_ok(
+            TEA_SHOP,
+            record_till_entry(
+                TEA_SHOP,
                 "lunch",
                 Change::Redeem {
                     member: MemberId([1; 16]),
@@ -512,6 +561,6 @@ fn reversal_keeps_cover_of_points_outside_wallet() {
                 },
             ),
         );
-        chain.ok(DAVE, sell(TEA, 2000));
+        chain.send_ok(DAVE, sell(TEA_SHOP, 2000));
     }
 }

@@ -17,10 +17,10 @@ macro_rules! need {
 mod cover;
 
 /// The model's number for the account that collects fees.
-const FEE_HOLDER: u8 = 0;
+const MODEL_FEE_ACCOUNT: u8 = 0;
 /// The model's asset number for POINT. A merchant's points have the merchant's number.
-const MONEY: u8 = 0;
-const OPERATION_KINDS: u8 = 26;
+const MODEL_POINT_ASSET: u8 = 0;
+const OPERATION_KIND_COUNT: u8 = 26;
 
 /// One random operation. `who` is Alice or Bob, and `small` selects a member number, a reference or a variant.
 #[derive(Debug, Clone, Copy)]
@@ -33,7 +33,7 @@ struct Operation {
 }
 
 #[derive(Clone, Default)]
-struct Holder {
+struct ModelCard {
     balance: i64,
     debt: i64,
     forwarded: i64,
@@ -75,10 +75,10 @@ struct Shop {
     /// The merchant's points in the reserve's basket, and the POINT minted against them.
     basket: (i64, i64),
     /// The points that each wallet has bought, and what it has paid for them.
-    lots: BTreeMap<u8, cover::Lot>,
+    lots: BTreeMap<u8, cover::BoughtPoints>,
     /// The cards, by holder. Keys 0 to 2 are member numbers; a wallet's key is its owner's account
     /// number.
-    holders: BTreeMap<u8, Holder>,
+    holders: BTreeMap<u8, ModelCard>,
     offers: BTreeMap<u8, u8>,
     links: BTreeMap<u8, u8>,
     /// The holder, the units awarded and the units left of each sale.
@@ -98,31 +98,36 @@ struct Model {
     till_awards: BTreeMap<u64, i64>,
 }
 
-fn ceil(dividend: i128, divisor: i128) -> i64 {
+fn divide_rounding_up(dividend: i128, divisor: i128) -> i64 {
     ((dividend + divisor - 1) / divisor) as i64
 }
 
 impl Model {
-    fn of(chain: &Chain) -> Self {
+    fn from_chain(chain: &Chain) -> Self {
         let mut model = Self {
-            attested: 5 * FUNDS as i64,
+            attested: 5 * STARTING_FUNDS as i64,
             ..Self::default()
         };
-        for who in [TEA, NOODLE, ALICE, BOB] {
+        for who in [TEA_SHOP, NOODLE_SHOP, ALICE, BOB] {
             model.balances.insert(
-                (who, MONEY),
-                (FUNDS - if who <= NOODLE { REQUIRED_DEPOSIT } else { 0 }) as i64,
+                (who, MODEL_POINT_ASSET),
+                (STARTING_FUNDS
+                    - if who <= NOODLE_SHOP {
+                        REQUIRED_DEPOSIT
+                    } else {
+                        0
+                    }) as i64,
             );
         }
 
-        for merchant in [TEA, NOODLE] {
+        for merchant in [TEA_SHOP, NOODLE_SHOP] {
             // The fixture posts the exchange rate one block (1 ms) after opening the deposit, so
             // the rate's validity counts from `joined + 1`.
             let joined = chain.deposit(merchant).open.from_ms;
             let deposit = REQUIRED_DEPOSIT as i64;
             let prices = vec![(
                 0,
-                PRICES[usize::from(merchant) - 1] as i64,
+                MERCHANT_RATES[usize::from(merchant) - 1] as i64,
                 joined + 1 + 60 * DAY,
             )];
             let closes_at = joined + 30 * DAY;
@@ -147,7 +152,7 @@ impl Model {
         self.shops.get_mut(&merchant).unwrap()
     }
 
-    fn holder(&mut self, merchant: u8, holder: u8) -> &mut Holder {
+    fn holder(&mut self, merchant: u8, holder: u8) -> &mut ModelCard {
         self.shop(merchant).holders.entry(holder).or_default()
     }
 
@@ -155,7 +160,7 @@ impl Model {
         self.balances.get(&(who, asset)).copied().unwrap_or(0)
     }
 
-    fn add(&mut self, who: u8, asset: u8, units: i64) -> Option<()> {
+    fn adjust_balance(&mut self, who: u8, asset: u8, units: i64) -> Option<()> {
         let balance = self.balances.entry((who, asset)).or_default();
         *balance += units;
         (*balance >= 0).then_some(())
@@ -175,7 +180,7 @@ impl Model {
 
     /// Returns the price of one unit, scaled by `bps`, as a numerator and a denominator. Returns
     /// `None` if the merchant's points cannot be traded.
-    fn price(
+    fn unit_price_fraction(
         &self,
         merchant: u8,
         is_cost: bool,
@@ -198,7 +203,7 @@ impl Model {
 
         Some((
             (price * bps).into(),
-            if merchant == TEA {
+            if merchant == TEA_SHOP {
                 100_000_000
             } else {
                 10_000_000_000
@@ -206,7 +211,7 @@ impl Model {
         ))
     }
 
-    fn worth(
+    fn value_of_points(
         &self,
         merchant: u8,
         units: i64,
@@ -214,9 +219,10 @@ impl Model {
         is_cost: bool,
         needs_standing: bool,
     ) -> Option<i64> {
-        let (numerator, denominator) = self.price(merchant, is_cost, needs_standing, bps)?;
+        let (numerator, denominator) =
+            self.unit_price_fraction(merchant, is_cost, needs_standing, bps)?;
         Some(if is_cost {
-            ceil(numerator * i128::from(units), denominator)
+            divide_rounding_up(numerator * i128::from(units), denominator)
         } else {
             (numerator * i128::from(units) / denominator) as i64
         })
@@ -232,11 +238,11 @@ impl Model {
 
     /// Buys `units` of points, or sells them if `units` is negative. Returns the POINT that the
     /// consumer pays or receives.
-    fn trade(&mut self, merchant: u8, who: u8, units: i64) -> Option<i64> {
+    fn trade_points(&mut self, merchant: u8, who: u8, units: i64) -> Option<i64> {
         let sign = units.signum();
         let is_buy = units > 0;
-        let mut value = self.worth(merchant, units.abs(), 10_000, is_buy, is_buy)?;
-        let mut money = self.worth(
+        let mut value = self.value_of_points(merchant, units.abs(), 10_000, is_buy, is_buy)?;
+        let mut money = self.value_of_points(
             merchant,
             units.abs(),
             10_000 + sign * self.spread(merchant),
@@ -249,10 +255,10 @@ impl Model {
         }
         need!(money > 0);
 
-        let reserved = self.reserved(merchant);
-        self.add(who, merchant, units)?;
-        self.add(who, MONEY, -sign * money)?;
-        self.add(FEE_HOLDER, MONEY, (money - value).abs())?;
+        let reserved = self.deposit_reserved_for_buyers(merchant);
+        self.adjust_balance(who, merchant, units)?;
+        self.adjust_balance(who, MODEL_POINT_ASSET, -sign * money)?;
+        self.adjust_balance(MODEL_FEE_ACCOUNT, MODEL_POINT_ASSET, (money - value).abs())?;
 
         let shop = self.shop(merchant);
         let before = shop.settled_volume * 30 / 10_000;
@@ -269,23 +275,23 @@ impl Model {
 
         let deposit = self.shop(merchant).deposit;
         if is_buy {
-            need!(deposit >= reserved + self.with_fee(merchant, value));
-            self.add_lot(
+            need!(deposit >= reserved + self.amount_plus_merchant_fee(merchant, value));
+            self.add_bought_points(
                 merchant,
                 who,
-                cover::Lot {
+                cover::BoughtPoints {
                     points: units,
                     paid: value,
                 },
             );
-        } else if self.take_lot(merchant, who, -units).paid < value {
-            need!(deposit >= self.reserved(merchant));
+        } else if self.remove_bought_points(merchant, who, -units).paid < value {
+            need!(deposit >= self.deposit_reserved_for_buyers(merchant));
         }
 
         Some(money)
     }
 
-    fn award(&mut self, merchant: u8, holder: u8, units: i64) -> Option<()> {
+    fn award_points(&mut self, merchant: u8, holder: u8, units: i64) -> Option<()> {
         need!(self.is_in_good_standing(merchant));
         let found = self.holder(merchant, holder);
         let rest = (units - found.debt).max(0);
@@ -294,7 +300,7 @@ impl Model {
         match (holder >= ALICE).then_some(holder).or(found.wallet) {
             Some(wallet) => {
                 found.forwarded += rest;
-                self.add(wallet, merchant, rest)
+                self.adjust_balance(wallet, merchant, rest)
             }
             None => {
                 found.balance += rest;
@@ -303,7 +309,7 @@ impl Model {
         }
     }
 
-    fn reverse(&mut self, merchant: u8, holder: u8, units: i64) -> Option<()> {
+    fn reverse_award(&mut self, merchant: u8, holder: u8, units: i64) -> Option<()> {
         let found = self.holder(merchant, holder).clone();
         let (wallet, limit) = if holder >= ALICE {
             (Some(holder), units)
@@ -320,15 +326,15 @@ impl Model {
         let balance = found.balance - held;
         let debt = found.debt + units - held - taken;
         let forwarded = found.forwarded - taken;
-        *self.holder(merchant, holder) = Holder {
+        *self.holder(merchant, holder) = ModelCard {
             balance,
             debt,
             forwarded,
             ..found
         };
 
-        self.add(wallet.unwrap_or(ALICE), merchant, -taken)?;
-        self.trim_lot(merchant, holder, held + taken);
+        self.adjust_balance(wallet.unwrap_or(ALICE), merchant, -taken)?;
+        self.cap_bought_points_at_balance(merchant, holder, held + taken);
         Some(())
     }
 
@@ -352,9 +358,9 @@ impl Model {
         found.offered = found.offered.filter(|to| *to != who);
 
         if let Some(former) = former {
-            self.move_lot(merchant, former, who, units);
+            self.move_bought_points(merchant, former, who, units);
         }
-        self.add(who, merchant, units)
+        self.adjust_balance(who, merchant, units)
     }
 
     fn post_rate(&mut self, merchant: u8, price: i64, valid: u64) -> Option<()> {
@@ -381,7 +387,7 @@ impl Model {
     }
 
     fn pay_statement(&mut self, merchant: u8, index: usize, refund: i64) -> Option<()> {
-        let cover = self.cover(merchant);
+        let cover = self.deposit_required_for_points(merchant);
         let shop = self.shop(merchant);
         let kept = if shop.is_suspended {
             i64::MAX
@@ -395,13 +401,13 @@ impl Model {
         let payout = sheet.proceeds().min(shop.deposit + refund - kept).max(0);
         need!(refund <= fee);
 
-        self.add(FEE_HOLDER, MONEY, fee - refund)?;
-        self.add(merchant, MONEY, payout)?;
+        self.adjust_balance(MODEL_FEE_ACCOUNT, MODEL_POINT_ASSET, fee - refund)?;
+        self.adjust_balance(merchant, MODEL_POINT_ASSET, payout)?;
         self.change_deposit(merchant, refund - payout)
     }
 
     fn close_period(&mut self, merchant: u8) {
-        let cover = self.cover(merchant);
+        let cover = self.deposit_required_for_points(merchant);
         let now = self.now;
         let shop = self.shop(merchant);
         let last = shop.statements.last_mut().unwrap();
@@ -415,7 +421,7 @@ impl Model {
             .map(|sheet| sheet.volume)
             .chain([REQUIRED_DEPOSIT as i64; 2])
             .take(3);
-        shop.required = ceil(recent.sum::<i64>().into(), 3)
+        shop.required = divide_rounding_up(recent.sum::<i64>().into(), 3)
             .max(MIN_DEPOSIT as i64)
             .max(cover);
         shop.cover_by =
@@ -429,7 +435,7 @@ impl Model {
     }
 
     /// Moves to the time of the next block. A payment always falls due before the next period ends.
-    fn advance(&mut self, now: u64) {
+    fn advance_time(&mut self, now: u64) {
         self.now = now;
         for (id, (who, units, fee, _)) in self
             .withdrawals
@@ -438,10 +444,10 @@ impl Model {
             .filter(|(_, open)| open.3 <= now)
         {
             self.withdrawals.remove(&id);
-            self.add(who, MONEY, units + fee);
+            self.adjust_balance(who, MODEL_POINT_ASSET, units + fee);
         }
 
-        for merchant in [TEA, NOODLE] {
+        for merchant in [TEA_SHOP, NOODLE_SHOP] {
             let last = self.shop(merchant).statements.len().checked_sub(2);
             if let Some(last) = last.filter(|last| {
                 let sheet = &self.shops[&merchant].statements[*last];
@@ -457,7 +463,7 @@ impl Model {
 
     /// Applies an operation of the points module. If the operation is rejected, the caller discards
     /// the changed model.
-    fn apply_points(
+    fn apply_points_operation(
         &mut self,
         Operation {
             kind,
@@ -477,13 +483,13 @@ impl Model {
                 self.shop(merchant)
                     .sales
                     .insert(small, (holder, units, units));
-                self.award(merchant, holder, units)
+                self.award_points(merchant, holder, units)
             }
             2 => {
                 let today = self.till_awards.entry(self.now / DAY).or_default();
                 *today += units;
-                need!(*today <= STAFF_LIMIT as i64 && merchant == TEA);
-                self.award(merchant, member, units)
+                need!(*today <= STAFF_LIMIT as i64 && merchant == TEA_SHOP);
+                self.award_points(merchant, member, units)
             }
             3 => {
                 let sale = self.shop(merchant).sales.get_mut(&small)?;
@@ -491,22 +497,22 @@ impl Model {
                 let units = if who == ALICE { sale.2 } else { units };
                 sale.2 -= units;
                 need!(units > 0 && sale.2 >= 0);
-                self.reverse(merchant, holder, units)
+                self.reverse_award(merchant, holder, units)
             }
-            4 => self.reverse(merchant, member, units),
+            4 => self.reverse_award(merchant, member, units),
             5 => {
                 self.holder(merchant, member).balance -= units;
-                self.trim_lot(merchant, member, units);
+                self.cap_bought_points_at_balance(merchant, member, units);
                 (self.holder(merchant, member).balance >= 0).then_some(())
             }
             6 => {
-                self.take_lot(merchant, who, units);
-                self.add(who, merchant, -units)
+                self.remove_bought_points(merchant, who, units);
+                self.adjust_balance(who, merchant, -units)
             }
             7 => {
-                self.move_lot(merchant, who, ALICE + BOB - who, units);
-                self.add(who, merchant, -units)
-                    .and(self.add(ALICE + BOB - who, merchant, units))
+                self.move_bought_points(merchant, who, ALICE + BOB - who, units);
+                self.adjust_balance(who, merchant, -units)
+                    .and(self.adjust_balance(ALICE + BOB - who, merchant, units))
             }
             8 => {
                 self.holder(merchant, member).offered = Some(who);
@@ -520,12 +526,12 @@ impl Model {
                 need!(found.wallet == Some(who));
                 found.balance += units;
                 found.forwarded = (found.forwarded - units).max(0);
-                self.add(who, merchant, -units)
+                self.adjust_balance(who, merchant, -units)
             }
         }
     }
 
-    fn apply_reserve(
+    fn apply_reserve_operation(
         &mut self,
         Operation {
             kind,
@@ -539,56 +545,56 @@ impl Model {
         match kind {
             11 => {
                 self.attested += units;
-                self.add(who, MONEY, units)
+                self.adjust_balance(who, MODEL_POINT_ASSET, units)
             }
             12 => {
                 let units = units * 50;
                 let claimed = self.withdrawals.values().map(|open| open.1).sum::<i64>();
-                let fee = ceil(units.into(), 1000);
+                let fee = divide_rounding_up(units.into(), 1000);
                 need!(claimed + units <= self.attested);
                 self.last_withdrawal += 1;
                 self.withdrawals
                     .insert(self.last_withdrawal, (who, units, fee, self.now + 3 * DAY));
-                self.add(who, MONEY, -units - fee)
+                self.adjust_balance(who, MODEL_POINT_ASSET, -units - fee)
             }
             13 => {
                 let (holder, units, fee, _) = self.withdrawals.remove(&self.last_withdrawal)?;
                 if small % 2 == 0 {
-                    return self.add(holder, MONEY, units + fee);
+                    return self.adjust_balance(holder, MODEL_POINT_ASSET, units + fee);
                 }
                 self.attested -= units;
-                self.add(FEE_HOLDER, MONEY, fee)
+                self.adjust_balance(MODEL_FEE_ACCOUNT, MODEL_POINT_ASSET, fee)
             }
             14 => {
-                let new = self.worth(merchant, units, 8000, false, true)?;
+                let new = self.value_of_points(merchant, units, 8000, false, true)?;
                 need!(
-                    self.worth(merchant, points, 10_000, false, true)? >= minted
+                    self.value_of_points(merchant, points, 10_000, false, true)? >= minted
                         && new > 0
-                        && minted + new <= CEILING as i64
+                        && minted + new <= BASKET_MINT_CEILING as i64
                 );
 
                 self.shop(merchant).basket = (points + units, minted + new);
-                self.take_lot(merchant, who, units);
-                self.add(who, merchant, -units)?;
+                self.remove_bought_points(merchant, who, units);
+                self.adjust_balance(who, merchant, -units)?;
 
-                let value = self.worth(merchant, points + units, 10_000, false, true)?;
-                need!(value.min(self.unreserved(merchant)) >= minted + new);
-                self.add(who, MONEY, new)
+                let value = self.value_of_points(merchant, points + units, 10_000, false, true)?;
+                need!(value.min(self.unreserved_deposit(merchant)) >= minted + new);
+                self.adjust_balance(who, MODEL_POINT_ASSET, new)
             }
             _ => {
                 need!(units <= points);
                 let cost = self
-                    .worth(merchant, units, 10_000, true, false)?
-                    .max(ceil((minted * units).into(), points.into()));
+                    .value_of_points(merchant, units, 10_000, true, false)?
+                    .max(divide_rounding_up((minted * units).into(), points.into()));
 
                 self.shop(merchant).basket = (points - units, (minted - cost).max(0));
-                self.add(FEE_HOLDER, MONEY, (cost - minted).max(0))?;
-                self.add(who, MONEY, -cost)
-                    .and(self.add(who, merchant, units))?;
-                self.adopt_lot(
+                self.adjust_balance(MODEL_FEE_ACCOUNT, MODEL_POINT_ASSET, (cost - minted).max(0))?;
+                self.adjust_balance(who, MODEL_POINT_ASSET, -cost)
+                    .and(self.adjust_balance(who, merchant, units))?;
+                self.reserve_deposit_for_basket_purchase(
                     merchant,
                     who,
-                    cover::Lot {
+                    cover::BoughtPoints {
                         points: units,
                         paid: cost.min(minted),
                     },
@@ -598,7 +604,7 @@ impl Model {
         }
     }
 
-    fn apply(&mut self, operation: Operation) -> Option<()> {
+    fn apply_operation(&mut self, operation: Operation) -> Option<()> {
         let Operation {
             kind,
             merchant,
@@ -614,15 +620,19 @@ impl Model {
         need!(!self.shop(merchant).is_suspended || matches!(kind, 11..=13 | 24..));
 
         match kind {
-            ..=10 => return self.apply_points(operation),
-            11..=15 => return self.apply_reserve(operation),
-            16 => _ = self.trade(merchant, who, -units)?,
-            17 => _ = self.trade(merchant, who, units)?,
+            ..=10 => return self.apply_points_operation(operation),
+            11..=15 => return self.apply_reserve_operation(operation),
+            16 => _ = self.trade_points(merchant, who, -units)?,
+            17 => _ = self.trade_points(merchant, who, units)?,
             18 => {
-                let (numerator, denominator) =
-                    self.price(3 - merchant, true, true, 10_000 + self.spread(3 - merchant))?;
-                let money = self.trade(merchant, who, -units)?;
-                self.trade(
+                let (numerator, denominator) = self.unit_price_fraction(
+                    3 - merchant,
+                    true,
+                    true,
+                    10_000 + self.spread(3 - merchant),
+                )?;
+                let money = self.trade_points(merchant, who, -units)?;
+                self.trade_points(
                     3 - merchant,
                     who,
                     (i128::from(money) * denominator / numerator) as i64,
@@ -638,10 +648,10 @@ impl Model {
                 self.shop(merchant).is_spread = small % 2 == 0;
             }
             21 => self
-                .add(merchant, MONEY, -units * 100)
+                .adjust_balance(merchant, MODEL_POINT_ASSET, -units * 100)
                 .and(self.change_deposit(merchant, units * 100))?,
             22 => {
-                let cover = self.cover(merchant);
+                let cover = self.deposit_required_for_points(merchant);
                 let shop = self.shop(merchant);
                 let unpaid: i64 = shop
                     .statements
@@ -650,7 +660,7 @@ impl Model {
                     .map(PeriodStatement::proceeds)
                     .sum();
                 need!(shop.deposit - units * 100 >= cover.max(shop.required + unpaid));
-                self.add(merchant, MONEY, units * 100)
+                self.adjust_balance(merchant, MODEL_POINT_ASSET, units * 100)
                     .and(self.change_deposit(merchant, -units * 100))?;
             }
             23 => {
@@ -670,7 +680,7 @@ impl Model {
     }
 
     /// Returns the sender and the body of an operation. `step` makes references unique.
-    fn transaction(&self, operation: Operation, step: usize) -> (u8, Body) {
+    fn transaction_for_operation(&self, operation: Operation, step: usize) -> (u8, Body) {
         let Operation {
             kind,
             merchant,
@@ -687,7 +697,10 @@ impl Model {
         let period = self.shops[&merchant].statements.len() as u32 - 1;
 
         match kind {
-            0 => (merchant, award(merchant, &sale, wallet(who), units)),
+            0 => (
+                merchant,
+                award(merchant, &sale, wallet_customer(who), units),
+            ),
             1 => (
                 merchant,
                 award(merchant, &sale, Customer::Member(member), units),
@@ -695,7 +708,7 @@ impl Model {
             2 => (TILL, award(merchant, &new, Customer::Member(member), units)),
             3 => (
                 merchant,
-                record(
+                record_till_entry(
                     merchant,
                     &new,
                     Change::Reverse {
@@ -706,11 +719,11 @@ impl Model {
             ),
             4 => (
                 merchant,
-                record(merchant, &new, Change::Deduct { member, units }),
+                record_till_entry(merchant, &new, Change::Deduct { member, units }),
             ),
             5 => (
                 merchant,
-                record(merchant, &new, Change::Redeem { member, units }),
+                record_till_entry(merchant, &new, Change::Redeem { member, units }),
             ),
             6 => (
                 who,
@@ -724,7 +737,7 @@ impl Model {
             7 => (
                 who,
                 Act::Transfer {
-                    asset: asset(merchant),
+                    asset: points_asset_of(merchant),
                     outputs: vec![(account(ALICE + BOB - who), units)],
                 }
                 .body(),
@@ -732,13 +745,14 @@ impl Model {
             8 => (merchant, offer_link(merchant, small % 3, who)),
             9 => (who, accept_link(merchant)),
             10 => (who, return_points(merchant, units)),
-            11 => (GATEWAY, attest(who, units, &new)),
+            11 => (GATEWAY, attest_gateway_deposit(who, units, &new)),
             12 => (who, withdraw(units * 50, &new)),
             13 if small % 2 == 0 => (GATEWAY, Reserve::Decline { withdrawal }.body()),
             13 => (GATEWAY, Reserve::Pay { withdrawal }.body()),
             14..=18 => (
                 who,
-                [mint, unmint, sell, buy, convert][usize::from(kind) - 14](merchant, units),
+                [mint_against_points, redeem_from_basket, sell, buy, convert]
+                    [usize::from(kind) - 14](merchant, units),
             ),
             19 => (
                 merchant,
@@ -760,9 +774,12 @@ impl Model {
                 ),
             ),
             21 => (merchant, deposit(merchant, units * 100)),
-            22 => (merchant, take_excess(merchant, units * 100)),
-            23 => (merchant, dispute(merchant, period)),
-            24 => (ARBITER, rule(merchant, period, units / 10)),
+            22 => (merchant, withdraw_excess_deposit(merchant, units * 100)),
+            23 => (merchant, dispute_statement(merchant, period)),
+            24 => (
+                ARBITER,
+                rule_on_statement_dispute(merchant, period, units / 10),
+            ),
             _ => (
                 COUNCIL,
                 set_status(
@@ -777,15 +794,15 @@ impl Model {
         }
     }
 
-    fn assert_matches(&self, chain: &Chain) {
+    fn assert_matches_chain(&self, chain: &Chain) {
         for (&(who, of), units) in &self.balances {
-            let id = if who == FEE_HOLDER {
+            let id = if who == MODEL_FEE_ACCOUNT {
                 fee_pot()
             } else {
                 account(who)
             };
             assert_eq!(
-                chain.held(&id, asset(of)) as i64,
+                chain.account_balance(&id, points_asset_of(of)) as i64,
                 *units,
                 "asset {of} of {who}"
             );
@@ -819,7 +836,7 @@ impl Model {
                 let card = chain.card(
                     *merchant,
                     if *who >= ALICE {
-                        wallet(*who)
+                        wallet_customer(*who)
                     } else {
                         member_number(*who)
                     },
@@ -838,26 +855,26 @@ fn new_price(
         merchant, units, ..
     }: Operation,
 ) -> u64 {
-    PRICES[usize::from(merchant) - 1] * (70 + units as u64 % 7 * 10) / 100
+    MERCHANT_RATES[usize::from(merchant) - 1] * (70 + units as u64 % 7 * 10) / 100
 }
 
 #[test]
 fn random_histories_match_the_model() {
-    let histories = u64::from(histories() / 16);
+    let histories = u64::from(random_history_count() / 16);
     let founded = Chain::consortium().upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
     let mut seen = BTreeSet::new();
 
     for seed in 0..histories {
         let mut chain = founded.copy();
-        let mut model = Model::of(&founded);
+        let mut model = Model::from_chain(&founded);
         for step in 0..500 {
             let random = *blake3::hash(&encode(&(seed, step as u64))).as_bytes();
             chain.now += [HOUR, DAY, 4 * DAY, 12 * DAY]
                 .get(usize::from(random[0] % 24))
                 .unwrap_or(&0);
 
-            let kind = random[1] % OPERATION_KINDS;
-            let merchant = TEA + random[2] % 2;
+            let kind = random[1] % OPERATION_KIND_COUNT;
+            let merchant = TEA_SHOP + random[2] % 2;
             let who = ALICE + random[3] % 2;
             let units = 1 + i64::from(random[5]) * i64::from(random[6] % 4) / 3;
             let operation = Operation {
@@ -868,11 +885,11 @@ fn random_histories_match_the_model() {
                 units,
             };
 
-            model.advance(chain.time() + 1);
-            let (sender, body) = model.transaction(operation, step);
+            model.advance_time(chain.last_block_time_ms() + 1);
+            let (sender, body) = model.transaction_for_operation(operation, step);
             let mut next = model.clone();
-            let is_accepted = next.apply(operation).is_some();
-            let result = chain.outcome(sender, sender, body);
+            let is_accepted = next.apply_operation(operation).is_some();
+            let result = chain.send_for_result_name(sender, sender, body);
             assert_eq!(
                 result == "ok",
                 is_accepted,
@@ -883,13 +900,13 @@ fn random_histories_match_the_model() {
                 model = next;
                 seen.insert(kind);
             }
-            model.assert_matches(&chain);
+            model.assert_matches_chain(&chain);
         }
     }
 
     assert_eq!(
         seen.len(),
-        usize::from(OPERATION_KINDS),
+        usize::from(OPERATION_KIND_COUNT),
         "only these operations ever succeeded: {seen:?}"
     );
 }

@@ -4,61 +4,74 @@ use wmall_ledger::{Fault, PERMITS};
 
 use crate::tests::fixtures::consortium::*;
 
-#[test]
-fn every_action_succeeds_for_exactly_its_roles() {
-    let mut chain = Chain::consortium();
-    let everyone = [
-        TEA, NOODLE, GATEWAY, ARBITER, TILL, FINANCE, ALICE, BROKER, MAKER, COUNCIL,
-    ];
-
-    // Everyone gets funds, points and a link, so that only the role can make an action fail.
-    for who in everyone {
+/// Gives everyone funds, points and a link, so that only the role can make an action fail.
+fn fund_and_link(chain: &mut Chain, everyone: &[u8]) {
+    for &who in everyone {
         let id = if who == COUNCIL {
             council()
         } else {
             account(who)
         };
         let member = MemberId([who; 16]);
-        chain.ok(
+        chain.send_ok(
             GATEWAY,
             Reserve::Attest {
                 to: id,
-                units: FUNDS,
+                units: STARTING_FUNDS,
                 reference: who.to_string(),
             }
             .body(),
         );
-        chain.ok(
-            TEA,
-            award(TEA, &who.to_string(), Customer::Member(member), 100),
+        chain.send_ok(
+            TEA_SHOP,
+            award(TEA_SHOP, &who.to_string(), Customer::Member(member), 100),
         );
-        chain.ok(
-            TEA,
+        chain.send_ok(
+            TEA_SHOP,
             Points::OfferLink {
-                merchant: account(TEA),
+                merchant: account(TEA_SHOP),
                 member,
                 account: id,
             }
             .body(),
         );
-        chain.ok(who, accept_link(TEA));
+        chain.send_ok(who, accept_link(TEA_SHOP));
     }
+}
 
-    chain.ok(ALICE, mint(TEA, 5));
-    chain.ok(ALICE, return_points(TEA, 5));
-    chain.ok(TEA, deposit(TEA, 10));
-    chain.wait(30 * DAY);
-    chain.ok(NOODLE, dispute(NOODLE, 1));
-    chain.ok(ALICE, withdraw(10, "open"));
+#[test]
+fn every_action_succeeds_for_exactly_its_roles() {
+    let mut chain = Chain::consortium();
+    let everyone = [
+        TEA_SHOP,
+        NOODLE_SHOP,
+        GATEWAY,
+        ARBITER,
+        TILL,
+        FINANCE_STAFF,
+        ALICE,
+        BROKER,
+        MARKET_MAKER,
+        COUNCIL,
+    ];
+
+    fund_and_link(&mut chain, &everyone);
+
+    chain.send_ok(ALICE, mint_against_points(TEA_SHOP, 5));
+    chain.send_ok(ALICE, return_points(TEA_SHOP, 5));
+    chain.send_ok(TEA_SHOP, deposit(TEA_SHOP, 10));
+    chain.run_empty_block_after(30 * DAY);
+    chain.send_ok(NOODLE_SHOP, dispute_statement(NOODLE_SHOP, 1));
+    chain.send_ok(ALICE, withdraw(10, "open"));
 
     let member = MemberId([ALICE; 16]);
-    let tea = account(TEA);
+    let tea = account(TEA_SHOP);
     let council = &[COUNCIL][..];
-    let till = &[TEA, TILL][..];
-    let finance = &[TEA, FINANCE][..];
+    let till = &[TEA_SHOP, TILL][..];
+    let finance = &[TEA_SHOP, FINANCE_STAFF][..];
     let table: [(Body, &[u8]); 27] = [
-        (admit(BOB, Role::Broker), council),
-        (set_status(TEA, Status::Suspended), council),
+        (admit_member(BOB, Role::Broker), council),
+        (set_status(TEA_SHOP, Status::Suspended), council),
         (
             Membership::Delegate {
                 account: account(BOB),
@@ -66,19 +79,19 @@ fn every_action_succeeds_for_exactly_its_roles() {
                 daily_limit: 1,
             }
             .body(),
-            &[TEA, NOODLE],
+            &[TEA_SHOP, NOODLE_SHOP],
         ),
         (
             Membership::Dismiss {
                 account: account(TILL),
             }
             .body(),
-            &[TEA],
+            &[TEA_SHOP],
         ),
-        (award(TEA, "new", wallet(BOB), 1), till),
+        (award(TEA_SHOP, "new", wallet_customer(BOB), 1), till),
         (
-            record(
-                TEA,
+            record_till_entry(
+                TEA_SHOP,
                 "new",
                 Change::Reverse {
                     sale: ALICE.to_string(),
@@ -88,14 +101,14 @@ fn every_action_succeeds_for_exactly_its_roles() {
             till,
         ),
         (
-            record(TEA, "new", Change::Deduct { member, units: 1 }),
+            record_till_entry(TEA_SHOP, "new", Change::Deduct { member, units: 1 }),
             till,
         ),
         (
-            record(TEA, "new", Change::Redeem { member, units: 1 }),
+            record_till_entry(TEA_SHOP, "new", Change::Redeem { member, units: 1 }),
             till,
         ),
-        (offer_link(TEA, 99, BOB), till),
+        (offer_link(TEA_SHOP, 99, BOB), till),
         (
             Points::Redeem {
                 merchant: tea,
@@ -105,8 +118,8 @@ fn every_action_succeeds_for_exactly_its_roles() {
             .body(),
             &everyone,
         ),
-        (accept_link(TEA), &everyone),
-        (return_points(TEA, 1), &everyone),
+        (accept_link(TEA_SHOP), &everyone),
+        (return_points(TEA_SHOP, 1), &everyone),
         (
             Reserve::List {
                 merchant: tea,
@@ -116,27 +129,27 @@ fn every_action_succeeds_for_exactly_its_roles() {
             .body(),
             council,
         ),
-        (attest(BOB, 1, "new"), &[GATEWAY]),
+        (attest_gateway_deposit(BOB, 1, "new"), &[GATEWAY]),
         (withdraw(1, "new"), &everyone),
         (Reserve::Pay { withdrawal: 1 }.body(), &[GATEWAY]),
         (Reserve::Decline { withdrawal: 1 }.body(), &[GATEWAY]),
-        (mint(TEA, 1), &everyone),
-        (unmint(TEA, 1), &everyone),
-        (set_rate(TEA, PRICES[0], DAY), finance),
-        (set_mode(TEA, FeeMode::Spread), finance),
-        (sell(TEA, 1), &everyone),
-        (buy(TEA, 1), &everyone),
-        (convert(TEA, 1), &everyone),
-        (deposit(TEA, 1), finance),
-        (take_excess(TEA, 1), finance),
-        (dispute(TEA, 1), finance),
+        (mint_against_points(TEA_SHOP, 1), &everyone),
+        (redeem_from_basket(TEA_SHOP, 1), &everyone),
+        (set_rate(TEA_SHOP, MERCHANT_RATES[0], DAY), finance),
+        (set_mode(TEA_SHOP, FeeMode::Spread), finance),
+        (sell(TEA_SHOP, 1), &everyone),
+        (buy(TEA_SHOP, 1), &everyone),
+        (convert(TEA_SHOP, 1), &everyone),
+        (deposit(TEA_SHOP, 1), finance),
+        (withdraw_excess_deposit(TEA_SHOP, 1), finance),
+        (dispute_statement(TEA_SHOP, 1), finance),
     ];
 
     let succeeding = |chain: &Chain, body: &Body| {
         Vec::from_iter(
             everyone
                 .into_iter()
-                .filter(|who| chain.copy().code(*who, body.clone()) == 0),
+                .filter(|who| chain.copy().send_for_result_code(*who, body.clone()) == 0),
         )
     };
     for (body, expected) in &table {
@@ -147,31 +160,40 @@ fn every_action_succeeds_for_exactly_its_roles() {
             crate::describe(body)
         );
     }
-    assert_eq!(succeeding(&chain, &rule(NOODLE, 1, 0)), [ARBITER]);
+    assert_eq!(
+        succeeding(&chain, &rule_on_statement_dispute(NOODLE_SHOP, 1, 0)),
+        [ARBITER]
+    );
 
     let roles = vec![Role::Merchant, Role::Arbiter];
-    chain.ok(
+    chain.send_ok(
         COUNCIL,
         Membership::Admit {
-            account: account(NOODLE),
+            account: account(NOODLE_SHOP),
             name: "both".into(),
             roles,
             deposit: 0,
         }
         .body(),
     );
-    assert_eq!(chain.code(NOODLE, rule(NOODLE, 1, 0)), 1206);
+    assert_eq!(
+        chain.send_for_result_code(NOODLE_SHOP, rule_on_statement_dispute(NOODLE_SHOP, 1, 0)),
+        1206
+    );
 
-    let mut chain = Chain::bare(json!({}));
+    let mut chain = Chain::without_members(json!({}));
     assert_eq!(succeeding(&chain, &founding_transactions()[0].1), council);
 
     founding_transactions()
         .into_iter()
         .take(7)
-        .for_each(|(who, body)| chain.ok(who, body));
-    assert_eq!(succeeding(&chain, &create_points("NEW", 0)), [TEA, NOODLE]);
+        .for_each(|(who, body)| chain.send_ok(who, body));
     assert_eq!(
-        chain.code(
+        succeeding(&chain, &create_points("NEW", 0)),
+        [TEA_SHOP, NOODLE_SHOP]
+    );
+    assert_eq!(
+        chain.send_for_result_code(
             COUNCIL,
             Reserve::Open {
                 symbol: "OTHER".into()
@@ -185,12 +207,12 @@ fn every_action_succeeds_for_exactly_its_roles() {
 #[test]
 fn merchant_cannot_issue_its_points_directly() {
     let issue = Act::Issue {
-        asset: asset(TEA),
-        to: account(TEA),
+        asset: points_asset_of(TEA_SHOP),
+        to: account(TEA_SHOP),
         units: 1,
     };
     assert_eq!(
-        Chain::consortium().code(TEA, issue.body()),
+        Chain::consortium().send_for_result_code(TEA_SHOP, issue.body()),
         Code::NotIssuer as u16
     );
 }
@@ -199,26 +221,41 @@ fn merchant_cannot_issue_its_points_directly() {
 fn staff_have_a_daily_limit_and_retries_do_not_count() {
     let mut chain = Chain::consortium();
     for _ in 0..2 {
-        chain.ok(TILL, award(TEA, "a", member_number(1), STAFF_LIMIT));
+        chain.send_ok(TILL, award(TEA_SHOP, "a", member_number(1), STAFF_LIMIT));
     }
-    assert_eq!(chain.code(TILL, award(TEA, "b", member_number(1), 1)), 804);
-    assert_eq!(chain.code(TILL, offer_link(TEA, 1, BOB)), 804);
-
-    chain.ok(FINANCE, deposit(TEA, 1000));
-    assert_eq!(chain.code(FINANCE, take_excess(TEA, STAFF_LIMIT + 1)), 804);
-    chain.ok(FINANCE, take_excess(TEA, STAFF_LIMIT));
     assert_eq!(
-        chain.has(TEA, POINT),
-        FUNDS - REQUIRED_DEPOSIT + STAFF_LIMIT
+        chain.send_for_result_code(TILL, award(TEA_SHOP, "b", member_number(1), 1)),
+        804
+    );
+    assert_eq!(
+        chain.send_for_result_code(TILL, offer_link(TEA_SHOP, 1, BOB)),
+        804
     );
 
-    chain.wait(DAY);
-    chain.ok(TILL, award(TEA, "b", member_number(1), 1));
+    chain.send_ok(FINANCE_STAFF, deposit(TEA_SHOP, 1000));
+    assert_eq!(
+        chain.send_for_result_code(
+            FINANCE_STAFF,
+            withdraw_excess_deposit(TEA_SHOP, STAFF_LIMIT + 1)
+        ),
+        804
+    );
+    chain.send_ok(
+        FINANCE_STAFF,
+        withdraw_excess_deposit(TEA_SHOP, STAFF_LIMIT),
+    );
+    assert_eq!(
+        chain.balance_of(TEA_SHOP, POINT),
+        STARTING_FUNDS - REQUIRED_DEPOSIT + STAFF_LIMIT
+    );
+
+    chain.run_empty_block_after(DAY);
+    chain.send_ok(TILL, award(TEA_SHOP, "b", member_number(1), 1));
 }
 
 #[test]
 fn members_and_staff_have_permits_until_they_are_revoked() {
-    let mut chain = Chain::bare(json!({ "ledger": { "restricted": 1 } }));
+    let mut chain = Chain::without_members(json!({ "ledger": { "restricted": 1 } }));
     let shop = 40;
     let till = 41;
     let customer = 42;
@@ -231,10 +268,10 @@ fn members_and_staff_have_permits_until_they_are_revoked() {
 
     founding_transactions()
         .into_iter()
-        .for_each(|(who, body)| chain.ok(who, body));
-    chain.ok(COUNCIL, admit(shop, Role::Merchant));
+        .for_each(|(who, body)| chain.send_ok(who, body));
+    chain.send_ok(COUNCIL, admit_member(shop, Role::Merchant));
     for who in [till, ALICE] {
-        chain.ok(
+        chain.send_ok(
             shop,
             Membership::Delegate {
                 account: account(who),
@@ -244,12 +281,15 @@ fn members_and_staff_have_permits_until_they_are_revoked() {
             .body(),
         );
     }
-    chain.ok(TEA, award(TEA, "a", wallet(customer), 5));
+    chain.send_ok(TEA_SHOP, award(TEA_SHOP, "a", wallet_customer(customer), 5));
 
-    let alone = chain.signed_by(customer, sell(TEA, 5));
-    assert_eq!(chain.one(alone.clone()), Err(Skipped::NotPermitted));
+    let alone = chain.signed_by(customer, sell(TEA_SHOP, 5));
+    assert_eq!(
+        chain.run_single_transaction(alone.clone()),
+        Err(Skipped::NotPermitted)
+    );
 
-    let sponsored = signed(
+    let sponsored = sign_transaction(
         Unsigned {
             fee_payer: Some(account(till)),
             ..alone.unsigned
@@ -257,25 +297,34 @@ fn members_and_staff_have_permits_until_they_are_revoked() {
         &[customer, till],
     );
     assert_eq!(
-        (chain.one(sponsored), chain.has(customer, POINT)),
+        (
+            chain.run_single_transaction(sponsored),
+            chain.balance_of(customer, POINT)
+        ),
         (Ok((0, 0)), 500)
     );
 
-    chain.ok(COUNCIL, set_status(shop, Status::Revoked));
+    chain.send_ok(COUNCIL, set_status(shop, Status::Revoked));
     // Alice keeps her permit, because the genesis granted it.
     assert_eq!(
         [shop, till, ALICE].map(|who| has_permit(&chain, who)),
         [false, false, true]
     );
-    assert_eq!(chain.code(COUNCIL, set_status(shop, Status::Active)), 802);
-    assert_eq!(chain.code(ALICE, award(shop, "b", wallet(BOB), 1)), 803);
+    assert_eq!(
+        chain.send_for_result_code(COUNCIL, set_status(shop, Status::Active)),
+        802
+    );
+    assert_eq!(
+        chain.send_for_result_code(ALICE, award(shop, "b", wallet_customer(BOB), 1)),
+        803
+    );
 }
 
 /// Runs a function as the action of an unauthorised module, and forwards its calls to the real
 /// modules.
-struct Intruder(fn(&mut wmall_ledger::Context<'_, '_>));
+struct UnauthorisedModuleRuntime(fn(&mut wmall_ledger::Context<'_, '_>));
 
-impl wmall_ledger::Runtime for Intruder {
+impl wmall_ledger::Runtime for UnauthorisedModuleRuntime {
     fn run(&self, _: &Transaction, context: &mut wmall_ledger::Context<'_, '_>) -> Result<(), u16> {
         self.0(context);
         Ok(())
@@ -302,18 +351,24 @@ impl wmall_ledger::Runtime for Intruder {
 #[test]
 fn another_module_cannot_reclaim_issue_or_post() {
     let mut chain = Chain::consortium();
-    chain.ok(TEA, award(TEA, "a", wallet(BOB), 5));
+    chain.send_ok(TEA_SHOP, award(TEA_SHOP, "a", wallet_customer(BOB), 5));
 
     let intruders = [
-        Intruder(|context| _ = context.reclaim(&account(BOB), asset(TEA), 1)),
-        Intruder(|context| _ = context.allow_reclaim(POINTS)),
-        Intruder(|context| _ = context.set_permit(&account(BOB), true)),
-        Intruder(|context| _ = crate::points::issue_bought(context, &account(TEA), 1)),
-        Intruder(|context| _ = crate::members::charge_daily_limit(context, &account(TEA), 1)),
-        Intruder(|context| {
+        UnauthorisedModuleRuntime(|context| {
+            _ = context.reclaim(&account(BOB), points_asset_of(TEA_SHOP), 1)
+        }),
+        UnauthorisedModuleRuntime(|context| _ = context.allow_reclaim(POINTS_ASSET_ID)),
+        UnauthorisedModuleRuntime(|context| _ = context.set_permit(&account(BOB), true)),
+        UnauthorisedModuleRuntime(|context| {
+            _ = crate::points::issue_bought_points(context, &account(TEA_SHOP), 1)
+        }),
+        UnauthorisedModuleRuntime(|context| {
+            _ = crate::members::charge_daily_limit(context, &account(TEA_SHOP), 1)
+        }),
+        UnauthorisedModuleRuntime(|context| {
             let posting = crate::settlement::DepositPosting {
                 points: 0,
-                merchant: account(TEA),
+                merchant: account(TEA_SHOP),
                 kind: LineKind::PointsSold,
                 units: 1,
                 fee_bps: 0,
@@ -330,7 +385,9 @@ fn another_module_cannot_reclaim_issue_or_post() {
                 payload: Vec::new(),
             },
         );
-        let outcomes = chain.run_with(intruder, vec![transaction]).outcomes;
+        let outcomes = chain
+            .execute_block_with_runtime(intruder, vec![transaction])
+            .outcomes;
         assert!(
             matches!(&outcomes[0], Outcome::Done(done) if done.code == Fault::Forbidden as u16),
             "{number}"

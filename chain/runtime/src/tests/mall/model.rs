@@ -17,9 +17,9 @@ macro_rules! need {
     };
 }
 
-const OPERATION_KINDS: u8 = 17;
+const OPERATION_KIND_COUNT: u8 = 17;
 /// The SKU, the return period and the limit per buyer of each product.
-const GOODS: [(&str, u64, Option<i64>); 3] =
+const TEST_PRODUCTS: [(&str, u64, Option<i64>); 3] =
     [("mug", 7, None), ("pot", 0, None), ("rare", 30, Some(4))];
 const WEEK: u64 = 7 * DAY;
 
@@ -33,7 +33,7 @@ struct Operation {
     amounts: [i64; 3],
 }
 
-/// An order in the model. The arrays have one element per product in `GOODS`.
+/// An order in the model. The arrays have one element per product in `TEST_PRODUCTS`.
 #[derive(Clone)]
 struct ModelOrder {
     buyer: u8,
@@ -69,7 +69,7 @@ struct Model {
 }
 
 impl Model {
-    fn add(&mut self, who: u8, asset: AssetId, units: i64) -> Option<()> {
+    fn adjust_balance(&mut self, who: u8, asset: AssetId, units: i64) -> Option<()> {
         let balance = self.balances.entry((who, asset)).or_default();
         *balance += units;
         (*balance >= 0).then_some(())
@@ -82,10 +82,10 @@ impl Model {
         }
         (0..3)
             .filter(|good| units[*good] > 0)
-            .for_each(|good| self.cover_missing(good));
+            .for_each(|good| self.make_up_stock_shortage(good));
     }
 
-    fn cover_missing(&mut self, good: usize) {
+    fn make_up_stock_shortage(&mut self, good: usize) {
         let [available, reserved, _] = self.stock[good];
         let covered = available.min(self.missing[good]);
         self.stock[good][0] -= covered;
@@ -107,16 +107,16 @@ impl Model {
         deal.kept = [0, 1, 2].map(|good| deal.kept[good] - units[good]);
         deal.returning = [0; 3];
         deal.escrow -= value;
-        self.add(buyer, POINT, value);
+        self.adjust_balance(buyer, POINT, value);
     }
 
-    fn abandon(&mut self, at: usize, state: OrderState) {
+    fn cancel_unshipped_order(&mut self, at: usize, state: OrderState) {
         self.move_stock(self.deals[at].kept, 1, 0);
         self.refund(at, self.deals[at].kept);
         self.enter_state(at, state, None);
     }
 
-    fn close(&mut self, at: usize) {
+    fn close_order(&mut self, at: usize) {
         let ModelOrder {
             buyer,
             escrow,
@@ -126,11 +126,11 @@ impl Model {
         } = self.deals[at];
 
         let commission = if has_referrer { escrow / 20 } else { 0 };
-        self.add(REFERRER, POINT, commission);
-        self.add(TEA, POINT, escrow - commission - escrow / 50);
-        self.add(
+        self.adjust_balance(REFERRER, POINT, commission);
+        self.adjust_balance(TEA_SHOP, POINT, escrow - commission - escrow / 50);
+        self.adjust_balance(
             buyer,
-            asset(TEA),
+            points_asset_of(TEA_SHOP),
             if self.is_suspended {
                 0
             } else {
@@ -142,7 +142,7 @@ impl Model {
         self.enter_state(at, if kept == [0; 3] { Returned } else { Closed }, None);
     }
 
-    fn receive(&mut self, at: usize) {
+    fn mark_order_received(&mut self, at: usize) {
         let deal = &mut self.deals[at];
         if let Some(since) = deal.returning_since.take() {
             deal.received = deal.received.map(|start| start + self.now - since);
@@ -150,18 +150,18 @@ impl Model {
 
         match (0..3)
             .filter(|good| deal.kept[*good] > 0)
-            .map(|good| GOODS[good].1)
+            .map(|good| TEST_PRODUCTS[good].1)
             .max()
         {
             Some(days) => {
                 deal.state = Received;
                 deal.deadline = *deal.received.get_or_insert(self.now) + days * DAY;
             }
-            None => self.close(at),
+            None => self.close_order(at),
         }
     }
 
-    fn advance(&mut self, now: u64) {
+    fn advance_time(&mut self, now: u64) {
         self.now = now;
         let is_suspended = self.is_suspended;
         let is_paused =
@@ -175,13 +175,13 @@ impl Model {
         while let Some(at) = next_due(&self.deals) {
             match self.deals[at].state {
                 Returning if is_suspended => self.enter_state(at, Disputed, Some(14)),
-                Placed | Accepted => self.abandon(at, Expired),
+                Placed | Accepted => self.cancel_unshipped_order(at, Expired),
                 state => {
                     self.refund(at, self.deals[at].returning);
                     if state == Shipped || self.deals[at].returning_since.is_some() {
-                        self.receive(at)
+                        self.mark_order_received(at)
                     } else {
-                        self.close(at)
+                        self.close_order(at)
                     }
                 }
             }
@@ -194,25 +194,25 @@ impl Model {
             .filter(|(from, _)| *from <= now)
         {
             for (who, units) in
-                bids.extract_if(.., |bid| is_suspended && !has_started && bid.0 == TEA)
+                bids.extract_if(.., |bid| is_suspended && !has_started && bid.0 == TEA_SHOP)
             {
-                self.add(who, WMALL, units);
+                self.adjust_balance(who, WMALL, units);
             }
             for (place, (who, units)) in bids.iter().enumerate() {
                 let price = bids.get(place + 1).map_or(ONE_WMALL as i64, |next| next.1);
-                self.add(*who, WMALL, if has_started { 0 } else { units - price });
-                self.add(*who, WMALL, if from + WEEK <= now { price } else { 0 });
+                self.adjust_balance(*who, WMALL, if has_started { 0 } else { units - price });
+                self.adjust_balance(*who, WMALL, if from + WEEK <= now { price } else { 0 });
             }
             self.auctions.insert(from, (bids, true));
         }
         self.auctions.retain(|from, _| now < from + WEEK);
     }
 
-    fn is_trading(&self) -> bool {
-        !self.is_suspended && self.stake >= STAKE as i64
+    fn is_shop_taking_orders(&self) -> bool {
+        !self.is_suspended && self.stake >= SHOP_STAKE as i64
     }
 
-    fn place(
+    fn place_order(
         &mut self,
         Operation {
             who,
@@ -227,7 +227,11 @@ impl Model {
             .filter(|deal| deal.buyer == who)
             .map(|deal| deal.kept[2])
             .sum();
-        need!(self.is_trading() && amounts != [0; 3] && rare + amounts[2] <= GOODS[2].2?);
+        need!(
+            self.is_shop_taking_orders()
+                && amounts != [0; 3]
+                && rare + amounts[2] <= TEST_PRODUCTS[2].2?
+        );
         need!((0..3).all(|good| amounts[good] <= self.stock[good][0]));
 
         let prices = self.prices;
@@ -247,10 +251,10 @@ impl Model {
             returns: 0,
             unrated: amounts.map(|units| units > 0),
         });
-        self.add(who, POINT, -escrow)
+        self.adjust_balance(who, POINT, -escrow)
     }
 
-    fn step(
+    fn apply_order_step(
         &mut self,
         Operation {
             kind,
@@ -267,16 +271,16 @@ impl Model {
 
         match (kind, deal.state) {
             (1, Placed) => self.enter_state(at, Accepted, Some(7)),
-            (2, Placed | Accepted) => self.abandon(at, Rejected),
-            (3, Placed) => self.abandon(at, Cancelled),
+            (2, Placed | Accepted) => self.cancel_unshipped_order(at, Rejected),
+            (3, Placed) => self.cancel_unshipped_order(at, Cancelled),
             (4, Accepted) => {
                 self.move_stock(deal.kept, 1, 2);
                 self.enter_state(at, Shipped, Some(14));
             }
-            (5, Shipped) => self.receive(at),
+            (5, Shipped) => self.mark_order_received(at),
             (6, Received) => {
                 let allowed = [0, 1, 2].map(|good| {
-                    if self.now < deal.received.unwrap() + GOODS[good].1 * DAY {
+                    if self.now < deal.received.unwrap() + TEST_PRODUCTS[good].1 * DAY {
                         deal.kept[good]
                     } else {
                         0
@@ -295,7 +299,7 @@ impl Model {
                 }
                 self.move_stock(if small > 0 { deal.returning } else { [0; 3] }, 2, 0);
                 self.refund(at, deal.returning);
-                self.receive(at);
+                self.mark_order_received(at);
             }
             (8, Shipped | Received | Returning) => self.enter_state(at, Disputed, Some(14)),
             (9, Disputed) => {
@@ -304,17 +308,17 @@ impl Model {
                 need!(refund.max(penalty) <= deal.escrow);
                 self.deals[at].escrow = deal.escrow - refund;
                 self.stake -= penalty;
-                self.add(deal.buyer, POINT, refund);
-                self.close(at);
+                self.adjust_balance(deal.buyer, POINT, refund);
+                self.close_order(at);
             }
-            (10, Shipped | Received | Returning | Disputed) => self.close(at),
+            (10, Shipped | Received | Returning | Disputed) => self.close_order(at),
             (11, Closed) => need!(std::mem::take(&mut self.deals[at].unrated[small])),
             _ => return None,
         }
         Some(())
     }
 
-    fn apply(&mut self, operation: Operation) -> Option<()> {
+    fn apply_operation(&mut self, operation: Operation) -> Option<()> {
         let Operation {
             kind,
             who,
@@ -324,10 +328,10 @@ impl Model {
         } = operation;
 
         match kind {
-            0 => return self.place(operation),
-            1..=11 => return self.step(operation),
+            0 => return self.place_order(operation),
+            1..=11 => return self.apply_order_step(operation),
             12 => {
-                need!(self.is_trading());
+                need!(self.is_shop_taking_orders());
                 self.prices[small] = new_price(operation);
                 self.stock[small][0] = (amounts[0] * 5 - self.stock[small][1]).max(0);
                 self.missing[small] = (self.stock[small][1] - amounts[0] * 5).max(0);
@@ -339,17 +343,18 @@ impl Model {
                     -amounts[0]
                 };
                 need!(self.stock[small][0] >= 0 && !self.is_suspended);
-                self.cover_missing(small);
+                self.make_up_stock_shortage(small);
             }
             14 => {
                 need!(!self.is_suspended);
-                let missing = STAKE as i64 - std::mem::replace(&mut self.stake, STAKE as i64);
-                self.add(TEA, POINT, -missing)?;
+                let missing =
+                    SHOP_STAKE as i64 - std::mem::replace(&mut self.stake, SHOP_STAKE as i64);
+                self.adjust_balance(TEA_SHOP, POINT, -missing)?;
             }
             15 => {
-                let merchant = who - ALICE + TEA;
+                let merchant = who - ALICE + TEA_SHOP;
                 let units = new_bid(operation);
-                need!(merchant == NOODLE || self.is_trading());
+                need!(merchant == NOODLE_SHOP || self.is_shop_taking_orders());
 
                 let (bids, _) = self
                     .auctions
@@ -365,14 +370,14 @@ impl Model {
                     bids.partition_point(|bid| bid.1 >= units),
                     (merchant, units),
                 );
-                self.add(merchant, WMALL, before - units)?;
+                self.adjust_balance(merchant, WMALL, before - units)?;
             }
             _ => self.is_suspended = amounts[..2] == [0, 0],
         }
         Some(())
     }
 
-    fn transaction(&self, operation: Operation) -> (u8, Body) {
+    fn transaction_for_operation(&self, operation: Operation) -> (u8, Body) {
         let Operation {
             kind,
             who,
@@ -388,11 +393,11 @@ impl Model {
         let lines = |of: i64| {
             Vec::from_iter(
                 (0..3)
-                    .map(|good| (GOODS[good].0, (amounts[good] / of) as u32))
+                    .map(|good| (TEST_PRODUCTS[good].0, (amounts[good] / of) as u32))
                     .filter(|line| line.1 > 0),
             )
         };
-        let sku = GOODS[small].0;
+        let sku = TEST_PRODUCTS[small].0;
         let units = amounts[0] as u32;
 
         let (sender, next) = match kind {
@@ -407,27 +412,32 @@ impl Model {
             }
             1 => (TILL, Step::Accept),
             2 => (
-                TEA,
+                TEA_SHOP,
                 Step::Reject {
                     reason: String::new(),
                 },
             ),
             3 => (buyer, Step::Cancel),
-            4 => (TEA, ship()),
+            4 => (TEA_SHOP, ship()),
             5 => (buyer, Step::Receive),
-            6 => (buyer, send_back(&lines(2))),
-            7 => (FINANCE, Step::Refund { restock: small > 0 }),
+            6 => (buyer, return_goods_step(&lines(2))),
+            7 => (FINANCE_STAFF, Step::Refund { restock: small > 0 }),
             8 => (
-                if state == Returning { TEA } else { buyer },
+                if state == Returning { TEA_SHOP } else { buyer },
                 raise_dispute(),
             ),
             9 => (
                 ARBITER,
-                ruling(amounts[0] as u64 * 9000, amounts[1] as u64 * 700),
+                arbiter_ruling_step(amounts[0] as u64 * 9000, amounts[1] as u64 * 700),
             ),
             10 => (buyer, Step::Close),
-            11 => (buyer, rate(sku, units as u8 + 1)),
-            12 => return (FINANCE, listing(small, new_price(operation), units * 5)),
+            11 => (buyer, rate_product_step(sku, units as u8 + 1)),
+            12 => {
+                return (
+                    FINANCE_STAFF,
+                    list_test_product_action(small, new_price(operation), units * 5),
+                );
+            }
             13 => {
                 let change = if who == ALICE {
                     StockChange::Add(units * 4 + 1)
@@ -437,7 +447,7 @@ impl Model {
                 return (
                     TILL,
                     Mall::Stock {
-                        merchant: account(TEA),
+                        merchant: account(TEA_SHOP),
                         sku: sku.into(),
                         change,
                         reference: String::new(),
@@ -445,12 +455,12 @@ impl Model {
                     .body(),
                 );
             }
-            14 => return (TEA, open_shop()),
+            14 => return (TEA_SHOP, open_shop()),
             15 => {
                 return (
-                    who - ALICE + TEA,
-                    bid(
-                        who - ALICE + TEA,
+                    who - ALICE + TEA_SHOP,
+                    advertising_bid_action(
+                        who - ALICE + TEA_SHOP,
                         &Target::Banner,
                         "mug",
                         new_bid(operation) as u64,
@@ -461,7 +471,7 @@ impl Model {
                 return (
                     COUNCIL,
                     set_status(
-                        TEA,
+                        TEA_SHOP,
                         if amounts[..2] == [0, 0] {
                             Status::Suspended
                         } else {
@@ -471,28 +481,28 @@ impl Model {
                 );
             }
         };
-        (sender, step(at as u64 + 1, next))
+        (sender, order_step_action(at as u64 + 1, next))
     }
 
-    fn assert_matches(&self, chain: &Chain) {
+    fn assert_matches_chain(&self, chain: &Chain) {
         for (&(who, asset), units) in &self.balances {
             assert_eq!(
-                chain.has(who, asset) as i64,
+                chain.balance_of(who, asset) as i64,
                 *units,
                 "asset {asset} of {who}"
             );
         }
 
         assert_eq!(
-            chain.escrow() as i64,
+            chain.mall_escrow_balance() as i64,
             self.deals.iter().map(|deal| deal.escrow).sum::<i64>()
         );
         assert_eq!(
-            chain.held(&pot(17, "stakes"), POINT) as i64,
-            self.stake + STAKE as i64
+            chain.account_balance(&pot(17, "stakes"), POINT) as i64,
+            self.stake + SHOP_STAKE as i64
         );
 
-        for ((sku, ..), counts) in GOODS.iter().zip(self.stock) {
+        for ((sku, ..), counts) in TEST_PRODUCTS.iter().zip(self.stock) {
             let [available, reserved, sold] = counts.map(|units| units as u64);
             assert_eq!(
                 chain.stock(sku),
@@ -527,36 +537,39 @@ fn new_bid(Operation { amounts, .. }: Operation) -> i64 {
     amounts[0] * ONE_WMALL as i64 + amounts[1]
 }
 
-fn listing(good: usize, price: i64, stock: u32) -> Body {
-    let (sku, days, limit) = GOODS[good];
-    let mut listing = product(sku, price as u64, stock);
+fn list_test_product_action(good: usize, price: i64, stock: u32) -> Body {
+    let (sku, days, limit) = TEST_PRODUCTS[good];
+    let mut listing = single_variant_listing(sku, price as u64, stock);
     listing.details.return_days = days as u16;
     listing.variants[0].limit = limit.map(|limit| limit as u32);
-    list(TEA, vec![listing])
+    list_products_action(TEA_SHOP, vec![listing])
 }
 
 #[test]
 fn random_histories_match_the_model() {
     let mut base = Chain::with_shops().upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
     let mut seen = BTreeSet::new();
-    (0..3).for_each(|good| base.ok(TEA, listing(good, 5000, 20)));
-    base.ok(NOODLE, list(NOODLE, vec![product("mug", 1, 1)]));
+    (0..3).for_each(|good| base.send_ok(TEA_SHOP, list_test_product_action(good, 5000, 20)));
+    base.send_ok(
+        NOODLE_SHOP,
+        list_products_action(NOODLE_SHOP, vec![single_variant_listing("mug", 1, 1)]),
+    );
 
-    let holdings = [TEA, NOODLE, ALICE, BOB, REFERRER]
+    let holdings = [TEA_SHOP, NOODLE_SHOP, ALICE, BOB, REFERRER]
         .into_iter()
-        .flat_map(|who| [POINT, WMALL, asset(TEA)].map(|asset| (who, asset)));
+        .flat_map(|who| [POINT, WMALL, points_asset_of(TEA_SHOP)].map(|asset| (who, asset)));
     let balances = holdings
-        .map(|(who, asset)| ((who, asset), base.has(who, asset) as i64))
+        .map(|(who, asset)| ((who, asset), base.balance_of(who, asset) as i64))
         .collect();
     let first = Model {
-        stake: STAKE as i64,
+        stake: SHOP_STAKE as i64,
         prices: [5000; 3],
         stock: [[20, 0, 0]; 3],
         balances,
         ..Model::default()
     };
 
-    for seed in 0..u64::from(histories() / 16) {
+    for seed in 0..u64::from(random_history_count() / 16) {
         let mut chain = base.copy();
         let mut model = first.clone();
         for number in 0..500u64 {
@@ -567,9 +580,9 @@ fn random_histories_match_the_model() {
 
             // Run an empty block first, because a block with a transaction runs only a few of the
             // scheduled actions that are due.
-            model.advance(chain.time() + 1);
-            chain.wait(1);
-            model.advance(chain.time() + 1);
+            model.advance_time(chain.last_block_time_ms() + 1);
+            chain.run_empty_block_after(1);
+            model.advance_time(chain.last_block_time_ms() + 1);
 
             let order = model
                 .deals
@@ -591,17 +604,17 @@ fn random_histories_match_the_model() {
             let small = usize::from(random[5] % 3);
             let amounts = [6, 7, 8].map(|at| i64::from(random[at] % 4));
             let operation = Operation {
-                kind: kind.unwrap_or(random[9] % OPERATION_KINDS),
+                kind: kind.unwrap_or(random[9] % OPERATION_KIND_COUNT),
                 who,
                 order,
                 small,
                 amounts,
             };
 
-            let (sender, body) = model.transaction(operation);
+            let (sender, body) = model.transaction_for_operation(operation);
             let mut next = model.clone();
-            let is_accepted = next.apply(operation).is_some();
-            let result = chain.outcome(sender, sender, body);
+            let is_accepted = next.apply_operation(operation).is_some();
+            let result = chain.send_for_result_name(sender, sender, body);
             assert_eq!(
                 result == "ok",
                 is_accepted,
@@ -612,13 +625,13 @@ fn random_histories_match_the_model() {
                 model = next;
                 seen.insert(operation.kind);
             }
-            model.assert_matches(&chain);
+            model.assert_matches_chain(&chain);
         }
     }
 
     assert_eq!(
         seen.len(),
-        usize::from(OPERATION_KINDS),
+        usize::from(OPERATION_KIND_COUNT),
         "only these operations ever succeeded: {seen:?}"
     );
 }

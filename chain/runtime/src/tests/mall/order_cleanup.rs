@@ -7,51 +7,61 @@ use crate::tests::fixtures::upgrades::*;
 fn shop_can_refund_in_every_open_state() {
     let mut chain = Chain::with_shops().upgraded();
     let steps = [
-        (TEA, Step::Accept),
-        (TEA, ship()),
+        (TEA_SHOP, Step::Accept),
+        (TEA_SHOP, ship()),
         (ALICE, Step::Receive),
-        (ALICE, send_back(&[("mug", 1)])),
+        (ALICE, return_goods_step(&[("mug", 1)])),
         (ALICE, Step::WithdrawReturn),
         (ALICE, raise_dispute()),
     ];
 
     for (who, body) in [(ALICE, order(purchase(&[("mug", 3)])))]
         .into_iter()
-        .chain(steps.map(|(who, next)| (who, step(1, next))))
+        .chain(steps.map(|(who, next)| (who, order_step_action(1, next))))
     {
-        chain.ok(who, body);
+        chain.send_ok(who, body);
         let mut refunded = chain.copy();
         refunded.fails(
             TILL,
-            step(1, Step::RefundAll { restock: true }),
+            order_step_action(1, Step::RefundAll { restock: true }),
             "not_party",
         );
-        refunded.ok(FINANCE, step(1, Step::RefundAll { restock: true }));
+        refunded.send_ok(
+            FINANCE_STAFF,
+            order_step_action(1, Step::RefundAll { restock: true }),
+        );
         assert_eq!(
-            [refunded.has(ALICE, POINT), refunded.stock("mug").available],
-            [FUNDS, 10]
+            [
+                refunded.balance_of(ALICE, POINT),
+                refunded.stock("mug").available
+            ],
+            [STARTING_FUNDS, 10]
         );
     }
 
     assert_eq!(
-        [0, 8 * DAY].map(|ms| crate::late_disputes(&chain.state, chain.time() + ms).unwrap()),
+        [0, 8 * DAY]
+            .map(|ms| crate::late_disputes(&chain.state, chain.last_block_time_ms() + ms).unwrap()),
         [0, 1]
     );
 
-    chain.ok(TEA, step(1, Step::Refund { restock: false }));
+    chain.send_ok(
+        TEA_SHOP,
+        order_step_action(1, Step::Refund { restock: false }),
+    );
     assert_eq!(chain.order(1).order.state, OrderState::Returned);
 }
 
 #[test]
 fn rejected_order_returns_only_counted_stock() {
     let mut chain = Chain::with_shops().upgraded();
-    chain.ok(ALICE, order(purchase(&[("mug", 5)])));
+    chain.send_ok(ALICE, order(purchase(&[("mug", 5)])));
 
     for change in [StockChange::Set(1), StockChange::Add(2)] {
-        chain.ok(
-            TEA,
+        chain.send_ok(
+            TEA_SHOP,
             Mall::Stock {
-                merchant: account(TEA),
+                merchant: account(TEA_SHOP),
                 sku: "mug".into(),
                 change,
                 reference: String::new(),
@@ -61,9 +71,9 @@ fn rejected_order_returns_only_counted_stock() {
     }
     assert_eq!(chain.stock("mug").available, 0);
 
-    chain.ok(
-        TEA,
-        step(
+    chain.send_ok(
+        TEA_SHOP,
+        order_step_action(
             1,
             Step::Reject {
                 reason: String::new(),
@@ -77,11 +87,13 @@ fn rejected_order_returns_only_counted_stock() {
 fn finished_orders_are_pruned_after_retention() {
     let mut chain = Chain::with_shops();
     chain.buy_and_close(ALICE, &[("mug", 1)]);
-    let mut chain = chain.upgraded().with("mall.retention_s", 10);
+    let mut chain = chain
+        .upgraded()
+        .with_module_parameter("mall.retention_s", 10);
 
     let keys = chain.state.len();
     chain.buy_and_close(ALICE, &[("mug", 1)]);
-    chain.pass(10_000);
+    chain.advance_time(10_000);
     assert!(
         chain.state.len() <= keys + 1,
         "only the merchant's totals are new"
@@ -89,6 +101,6 @@ fn finished_orders_are_pruned_after_retention() {
 
     let first = |chain: &Chain| Reader(&chain.state).get(&ORDERS, &Position(1)).unwrap();
     assert!(first(&chain).is_some());
-    chain.pass(400 * DAY);
+    chain.advance_time(400 * DAY);
     assert_eq!(first(&chain), None);
 }

@@ -6,13 +6,13 @@ use crate::settlement::Line;
 use crate::tests::fixtures::shops::*;
 use crate::{Sight, Viewer};
 
-const TOTAL: u64 = 2 * 10_000 + 25_050;
+const ORDER_TOTAL: u64 = 2 * 10_000 + 25_050;
 
 /// Returns one chain per order state, with order 1 in that state. `Disputed` appears twice: first
 /// raised by the buyer, then by the merchant.
 fn chains_in_every_state() -> Vec<(OrderState, Chain)> {
     let mut placed = Chain::with_shops();
-    placed.ok(
+    placed.send_ok(
         ALICE,
         order(Purchase {
             referrer: Some(account(REFERRER)),
@@ -24,28 +24,28 @@ fn chains_in_every_state() -> Vec<(OrderState, Chain)> {
         let mut chain = chain.copy();
         steps
             .iter()
-            .for_each(|(who, next)| chain.ok(*who, step(1, next.clone())));
+            .for_each(|(who, next)| chain.send_ok(*who, order_step_action(1, next.clone())));
         chain
     };
 
-    let accepted = after(&placed, &[(TEA, Step::Accept)]);
-    let shipped = after(&accepted, &[(TEA, ship())]);
+    let accepted = after(&placed, &[(TEA_SHOP, Step::Accept)]);
+    let shipped = after(&accepted, &[(TEA_SHOP, ship())]);
     let received = after(&shipped, &[(ALICE, Step::Receive)]);
-    let returning = after(&received, &[(ALICE, send_back(&[("mug", 1)]))]);
+    let returning = after(&received, &[(ALICE, return_goods_step(&[("mug", 1)]))]);
     let mut expired = placed.copy();
-    expired.pass(3 * DAY);
+    expired.advance_time(3 * DAY);
 
     vec![
         (Disputed, after(&shipped, &[(ALICE, raise_dispute())])),
-        (Disputed, after(&returning, &[(TEA, raise_dispute())])),
+        (Disputed, after(&returning, &[(TEA_SHOP, raise_dispute())])),
         (Closed, after(&received, &[(ALICE, Step::Close)])),
         (
             Returned,
             after(
                 &received,
                 &[
-                    (ALICE, send_back(&[])),
-                    (TEA, Step::Refund { restock: true }),
+                    (ALICE, return_goods_step(&[])),
+                    (TEA_SHOP, Step::Refund { restock: true }),
                 ],
             ),
         ),
@@ -54,7 +54,7 @@ fn chains_in_every_state() -> Vec<(OrderState, Chain)> {
             after(
                 &placed,
                 &[(
-                    TEA,
+                    TEA_SHOP,
                     Step::Reject {
                         reason: String::new(),
                     },
@@ -74,9 +74,9 @@ fn chains_in_every_state() -> Vec<(OrderState, Chain)> {
 #[test]
 fn every_step_is_tried_in_every_state_by_every_role() {
     let buyer = &[ALICE][..];
-    let shop = &[TEA, TILL][..];
+    let shop = &[TEA_SHOP, TILL][..];
     let arbiter = &[ARBITER][..];
-    let cashier = &[TEA, FINANCE][..];
+    let cashier = &[TEA_SHOP, FINANCE_STAFF][..];
     let allowed = [
         (Step::Accept, vec![(Placed, shop, Accepted)]),
         (
@@ -88,7 +88,10 @@ fn every_step_is_tried_in_every_state_by_every_role() {
         (Step::Cancel, vec![(Placed, buyer, Cancelled)]),
         (ship(), vec![(Accepted, shop, Shipped)]),
         (Step::Receive, vec![(Shipped, buyer, Received)]),
-        (send_back(&[("pot", 1)]), vec![(Received, buyer, Returning)]),
+        (
+            return_goods_step(&[("pot", 1)]),
+            vec![(Received, buyer, Returning)],
+        ),
         (
             Step::Refund { restock: true },
             vec![(Returning, cashier, Received)],
@@ -101,23 +104,32 @@ fn every_step_is_tried_in_every_state_by_every_role() {
                 (Returning, cashier, Disputed),
             ],
         ),
-        (ruling(5, 5), vec![(Disputed, arbiter, Closed)]),
+        (arbiter_ruling_step(5, 5), vec![(Disputed, arbiter, Closed)]),
         (
             Step::Close,
             [Shipped, Received, Returning, Disputed]
                 .map(|from| (from, buyer, Closed))
                 .into(),
         ),
-        (rate("mug", 4), vec![(Closed, buyer, Closed)]),
+        (rate_product_step("mug", 4), vec![(Closed, buyer, Closed)]),
     ];
 
     for (state, base) in chains_in_every_state() {
         assert_eq!(base.order(1).order.state, state);
         for (next, rules) in &allowed {
             for who in [
-                ALICE, BOB, REFERRER, TEA, TILL, FINANCE, NOODLE, ARBITER, GATEWAY, COUNCIL,
+                ALICE,
+                BOB,
+                REFERRER,
+                TEA_SHOP,
+                TILL,
+                FINANCE_STAFF,
+                NOODLE_SHOP,
+                ARBITER,
+                GATEWAY,
+                COUNCIL,
             ] {
-                let is_party = [ALICE, TEA, TILL, FINANCE].contains(&who)
+                let is_party = [ALICE, TEA_SHOP, TILL, FINANCE_STAFF].contains(&who)
                     || (who, state) == (ARBITER, Disputed);
                 let expected = match rules.iter().find(|rule| rule.0 == state) {
                     Some((_, may, to)) if may.contains(&who) => (0, *to),
@@ -126,7 +138,7 @@ fn every_step_is_tried_in_every_state_by_every_role() {
                 };
 
                 let mut chain = base.copy();
-                let code = chain.code(who, step(1, next.clone()));
+                let code = chain.send_for_result_code(who, order_step_action(1, next.clone()));
                 assert_eq!(
                     (code, chain.order(1).order.state),
                     expected,
@@ -142,15 +154,18 @@ fn every_open_state_has_its_deadline_and_default_outcome() {
     let mut disputes = [(14, Closed, 0), (14, Received, 10_000)].into_iter();
     for (state, mut chain) in chains_in_every_state() {
         let (days, next, refunded) = match state {
-            Placed => (3, Expired, TOTAL),
-            Accepted => (7, Expired, TOTAL),
+            Placed => (3, Expired, ORDER_TOTAL),
+            Accepted => (7, Expired, ORDER_TOTAL),
             Shipped => (14, Received, 0),
             Received => (7, Closed, 0),
             Returning => (14, Received, 10_000),
             Disputed => disputes.next().unwrap(),
             _ => {
                 assert_eq!(
-                    (chain.order(1).order.deadline_ms, chain.escrow()),
+                    (
+                        chain.order(1).order.deadline_ms,
+                        chain.mall_escrow_balance()
+                    ),
                     (None, 0)
                 );
                 continue;
@@ -158,53 +173,81 @@ fn every_open_state_has_its_deadline_and_default_outcome() {
         };
 
         // Nothing that the council or the merchant does can keep the money in escrow.
-        let deadline = chain.time() + days * DAY;
-        chain.ok(
-            TEA,
+        let deadline = chain.last_block_time_ms() + days * DAY;
+        chain.send_ok(
+            TEA_SHOP,
             Mall::Delist {
-                merchant: account(TEA),
+                merchant: account(TEA_SHOP),
                 skus: vec!["mug".into()],
             }
             .body(),
         );
-        assert_eq!(chain.code(TEA, Mall::Unstake.body()), 1711);
-        chain.ok(COUNCIL, set_status(TEA, Status::Revoked));
-
-        chain.pass_until(deadline - 1);
-        assert_eq!((chain.order(1).order.state, chain.escrow()), (state, TOTAL));
-        chain.pass(1);
         assert_eq!(
-            (chain.order(1).order.state, chain.has(ALICE, POINT)),
-            (next, FUNDS - TOTAL + refunded)
+            chain.send_for_result_code(TEA_SHOP, Mall::Unstake.body()),
+            1711
+        );
+        chain.send_ok(COUNCIL, set_status(TEA_SHOP, Status::Revoked));
+
+        chain.advance_time_to(deadline - 1);
+        assert_eq!(
+            (chain.order(1).order.state, chain.mall_escrow_balance()),
+            (state, ORDER_TOTAL)
+        );
+        chain.advance_time(1);
+        assert_eq!(
+            (chain.order(1).order.state, chain.balance_of(ALICE, POINT)),
+            (next, STARTING_FUNDS - ORDER_TOTAL + refunded)
         );
 
-        chain.pass(7 * DAY);
-        assert_eq!((chain.escrow(), chain.has(ALICE, asset(TEA))), (0, 0));
-        chain.ok(TEA, Mall::Unstake.body());
+        chain.advance_time(7 * DAY);
+        assert_eq!(
+            (
+                chain.mall_escrow_balance(),
+                chain.balance_of(ALICE, points_asset_of(TEA_SHOP))
+            ),
+            (0, 0)
+        );
+        chain.send_ok(TEA_SHOP, Mall::Unstake.body());
     }
 }
 
 #[test]
 fn closing_divides_the_payment_and_adds_to_the_statement() {
     let (_, mut chain) = chains_in_every_state().pop().unwrap();
-    let before = chain.has(TEA, POINT);
-    let income = chain.held(&income_account(), POINT);
+    let before = chain.balance_of(TEA_SHOP, POINT);
+    let income = chain.account_balance(&income_account(), POINT);
 
-    chain.ok(FINANCE, step(1, Step::Refund { restock: false }));
-    let closing = chain.signed_by(ALICE, step(1, Step::Close));
-    let Outcome::Done(receipt) = chain.run(vec![closing.clone()]).outcomes.remove(0) else {
+    chain.send_ok(
+        FINANCE_STAFF,
+        order_step_action(1, Step::Refund { restock: false }),
+    );
+    let closing = chain.signed_by(ALICE, order_step_action(1, Step::Close));
+    let Outcome::Done(receipt) = chain
+        .execute_block(vec![closing.clone()])
+        .outcomes
+        .remove(0)
+    else {
         panic!()
     };
 
     // The platform's fee is 2% of 3.505 POINT, and the referrer's commission is 5%. Both are
     // rounded down.
-    assert_eq!(chain.held(&income_account(), POINT) - income, 701);
     assert_eq!(
-        (chain.has(REFERRER, POINT), chain.has(TEA, POINT) - before),
+        chain.account_balance(&income_account(), POINT) - income,
+        701
+    );
+    assert_eq!(
+        (
+            chain.balance_of(REFERRER, POINT),
+            chain.balance_of(TEA_SHOP, POINT) - before
+        ),
         (1752, 35_050 - 701 - 1752)
     );
     assert_eq!(
-        (chain.has(ALICE, asset(TEA)), chain.stock("mug").sold),
+        (
+            chain.balance_of(ALICE, points_asset_of(TEA_SHOP)),
+            chain.stock("mug").sold
+        ),
         (105, 2)
     );
 
@@ -219,9 +262,9 @@ fn closing_divides_the_payment_and_adds_to_the_statement() {
 
     for (who, may) in [
         (ALICE, true),
-        (TEA, true),
+        (TEA_SHOP, true),
         (REFERRER, false),
-        (NOODLE, false),
+        (NOODLE_SHOP, false),
     ] {
         assert_eq!(
             viewer(who).may_prove(&mall::LINES.key(&Position(1)), Reader(&chain.state)),
@@ -229,7 +272,7 @@ fn closing_divides_the_payment_and_adds_to_the_statement() {
         );
         assert_eq!(
             chain
-                .mall::<Option<WholeOrder>>(Query::Order {
+                .query_mall::<Option<WholeOrder>>(Query::Order {
                     id: 1,
                     party: Some(account(who))
                 })
@@ -239,28 +282,35 @@ fn closing_divides_the_payment_and_adds_to_the_statement() {
     }
 
     assert_eq!(
-        chain.deposit(TEA).open.total(LineKind::Sales),
+        chain.deposit(TEA_SHOP).open.total(LineKind::Sales),
         0,
         "the open statement is public"
     );
 
-    let pending: Vec<Line> = chain.ask("settlement", json!({ "sales": account(TEA) }));
-    chain.pass(30 * DAY);
-    let period = chain.closed_statement(TEA, 1).unwrap().period;
+    let pending: Vec<Line> =
+        chain.query_module("settlement", json!({ "sales": account(TEA_SHOP) }));
+    chain.advance_time(30 * DAY);
+    let period = chain.closed_statement(TEA_SHOP, 1).unwrap().period;
     assert_eq!(
         Vec::from_iter(pending.iter().map(Line::signed)),
         [45_050, -10_000, -701, -1752, -32_597]
     );
     assert_eq!((&period.lines[1..], period.net()), (&pending[..], 0));
 
-    chain.pass(30 * DAY);
-    assert_eq!(chain.closed_statement(TEA, 2).unwrap().period.lines, []);
+    chain.advance_time(30 * DAY);
+    assert_eq!(
+        chain.closed_statement(TEA_SHOP, 2).unwrap().period.lines,
+        []
+    );
 }
 
 #[test]
 fn one_of_a_hundred_buyers_gets_the_last_item() {
     let mut chain = Chain::with_shops();
-    chain.ok(TEA, list(TEA, vec![product("last", 1, 1)]));
+    chain.send_ok(
+        TEA_SHOP,
+        list_products_action(TEA_SHOP, vec![single_variant_listing("last", 1, 1)]),
+    );
 
     let all = chain
         .new_buyers(100)
@@ -273,10 +323,10 @@ fn one_of_a_hundred_buyers_gets_the_last_item() {
             panic!()
         }
     };
-    let codes = Vec::from_iter(chain.run(all).outcomes.into_iter().map(code));
+    let codes = Vec::from_iter(chain.execute_block(all).outcomes.into_iter().map(code));
     assert_eq!(codes, [&[0][..], &[1703; 99]].concat());
     assert_eq!(
-        (chain.stock("last"), chain.escrow()),
+        (chain.stock("last"), chain.mall_escrow_balance()),
         (
             Stock {
                 received: 1,
@@ -292,10 +342,13 @@ fn one_of_a_hundred_buyers_gets_the_last_item() {
 #[test]
 fn order_converts_points_within_buyer_limits() {
     let mut chain = Chain::with_shops();
-    chain.ok(TEA, award(TEA, "a", wallet(REFERRER), 150));
+    chain.send_ok(
+        TEA_SHOP,
+        award(TEA_SHOP, "a", wallet_customer(REFERRER), 150),
+    );
     let sale = |units, limit| {
         vec![mall::Conversion {
-            merchant: account(TEA),
+            merchant: account(TEA_SHOP),
             units,
             limit,
         }]
@@ -344,21 +397,21 @@ fn order_converts_points_within_buyer_limits() {
         ),
         (
             Purchase {
-                lines: units(&[("mug", 0)]),
+                lines: sku_quantities(&[("mug", 0)]),
                 ..valid.clone()
             },
             Code::OutOfBounds as u16,
         ),
         (
             Purchase {
-                lines: units(&[("mug", u32::MAX), ("mug", 2)]),
+                lines: sku_quantities(&[("mug", u32::MAX), ("mug", 2)]),
                 ..valid.clone()
             },
             Code::Overflow as u16,
         ),
         (
             Purchase {
-                lines: units(&[("cup", 1)]),
+                lines: sku_quantities(&[("cup", 1)]),
                 ..valid.clone()
             },
             1702,
@@ -372,13 +425,13 @@ fn order_converts_points_within_buyer_limits() {
         ),
     ] {
         assert_eq!(
-            chain.code(REFERRER, order(flawed.clone())),
+            chain.send_for_result_code(REFERRER, order(flawed.clone())),
             code,
             "{flawed:?}"
         );
     }
 
-    chain.ok(
+    chain.send_ok(
         REFERRER,
         order(Purchase {
             max_total: 10_000,
@@ -386,7 +439,7 @@ fn order_converts_points_within_buyer_limits() {
             ..valid.clone()
         }),
     );
-    chain.ok(
+    chain.send_ok(
         REFERRER,
         order(Purchase {
             address: Some(mall::FileHash([1; 32])),
@@ -395,10 +448,10 @@ fn order_converts_points_within_buyer_limits() {
     );
 
     assert_eq!(
-        chain.code(
+        chain.send_for_result_code(
             REFERRER,
             order(Purchase {
-                lines: units(&[("pot", 1)]),
+                lines: sku_quantities(&[("pot", 1)]),
                 ..valid
             })
         ),
@@ -406,9 +459,9 @@ fn order_converts_points_within_buyer_limits() {
     );
     assert_eq!(
         [
-            chain.has(REFERRER, POINT),
-            chain.has(REFERRER, asset(TEA)),
-            chain.escrow()
+            chain.balance_of(REFERRER, POINT),
+            chain.balance_of(REFERRER, points_asset_of(TEA_SHOP)),
+            chain.mall_escrow_balance()
         ],
         [2000, 30, 10_000]
     );
@@ -417,45 +470,63 @@ fn order_converts_points_within_buyer_limits() {
 #[test]
 fn conflict_of_interest_blocks_order_steps() {
     let mut chain = Chain::with_shops();
-    [ARBITER, TILL]
-        .into_iter()
-        .for_each(|who| chain.ok(GATEWAY, attest(who, FUNDS, &who.to_string())));
+    [ARBITER, TILL].into_iter().for_each(|who| {
+        chain.send_ok(
+            GATEWAY,
+            attest_gateway_deposit(who, STARTING_FUNDS, &who.to_string()),
+        )
+    });
 
     assert_eq!(
-        chain.code(TEA, order(purchase(&[("mug", 1)]))),
+        chain.send_for_result_code(TEA_SHOP, order(purchase(&[("mug", 1)]))),
         Code::OutOfBounds as u16
     );
 
     for (id, buyer, referrer) in [(1, ARBITER, None), (2, TILL, Some(account(ARBITER)))] {
-        chain.ok(
+        chain.send_ok(
             buyer,
             order(Purchase {
                 referrer,
                 ..purchase(&[("mug", 1)])
             }),
         );
-        assert_eq!(chain.code(buyer, step(id, Step::Accept)), 1707);
+        assert_eq!(
+            chain.send_for_result_code(buyer, order_step_action(id, Step::Accept)),
+            1707
+        );
 
-        chain.fulfil(id);
-        chain.ok(buyer, step(id, raise_dispute()));
-        assert_eq!(chain.code(ARBITER, step(id, ruling(1, 0))), 1707);
+        chain.accept_and_ship_order(id);
+        chain.send_ok(buyer, order_step_action(id, raise_dispute()));
+        assert_eq!(
+            chain.send_for_result_code(ARBITER, order_step_action(id, arbiter_ruling_step(1, 0))),
+            1707
+        );
     }
 }
 
 #[test]
 fn hiring_an_arbiter_does_not_disqualify_it() {
     let (_, mut chain) = chains_in_every_state().remove(0);
-    chain.ok(TEA, hire(ARBITER, Right::Till, 0));
-    chain.ok(ARBITER, step(1, ruling(TOTAL, 1)));
+    chain.send_ok(TEA_SHOP, grant_staff_right(ARBITER, Right::Till, 0));
+    chain.send_ok(
+        ARBITER,
+        order_step_action(1, arbiter_ruling_step(ORDER_TOTAL, 1)),
+    );
 }
 
 #[test]
 fn refund_counts_against_staff_daily_limit() {
     let (_, mut chain) = chains_in_every_state().pop().unwrap();
     for (daily_limit, code) in [(9999, 804), (10_000, 0)] {
-        chain.ok(TEA, hire(FINANCE, Right::Finance, daily_limit));
+        chain.send_ok(
+            TEA_SHOP,
+            grant_staff_right(FINANCE_STAFF, Right::Finance, daily_limit),
+        );
         assert_eq!(
-            chain.code(FINANCE, step(1, Step::Refund { restock: true })),
+            chain.send_for_result_code(
+                FINANCE_STAFF,
+                order_step_action(1, Step::Refund { restock: true })
+            ),
             code
         );
     }
@@ -464,8 +535,8 @@ fn refund_counts_against_staff_daily_limit() {
 #[test]
 fn only_placing_an_order_needs_a_permit() {
     let (_, mut chain) = chains_in_every_state().remove(9);
-    chain.ok(COUNCIL, set("ledger.restricted", 1));
-    chain.ok(
+    chain.send_ok(COUNCIL, set_parameter_action("ledger.restricted", 1));
+    chain.send_ok(
         COUNCIL,
         Decision::Permit {
             account: account(ALICE),
@@ -475,50 +546,64 @@ fn only_placing_an_order_needs_a_permit() {
     );
     chain.epoch = Epoch(chain.epoch.0 + 1);
 
-    assert_eq!(chain.code(ALICE, order(purchase(&[("mug", 1)]))), 7);
-    [Step::Receive, raise_dispute(), Step::Close, rate("mug", 1)]
-        .into_iter()
-        .for_each(|next| chain.ok(ALICE, step(1, next)));
+    assert_eq!(
+        chain.send_for_result_code(ALICE, order(purchase(&[("mug", 1)]))),
+        7
+    );
+    [
+        Step::Receive,
+        raise_dispute(),
+        Step::Close,
+        rate_product_step("mug", 1),
+    ]
+    .into_iter()
+    .for_each(|next| chain.send_ok(ALICE, order_step_action(1, next)));
 }
 
 #[test]
 fn late_step_is_rejected_before_the_expiry_runs() {
     let mut chain = Chain::with_shops();
-    chain.ok(TEA, list(TEA, vec![product("pin", 1, 300)]));
+    chain.send_ok(
+        TEA_SHOP,
+        list_products_action(TEA_SHOP, vec![single_variant_listing("pin", 1, 300)]),
+    );
     let buyers = chain.new_buyers(100);
     for _ in 0..3 {
         let all = buyers
             .clone()
             .map(|who| chain.signed_by(who, order(purchase(&[("pin", 1)]))))
             .collect();
-        chain.run(all);
+        chain.execute_block(all);
     }
 
     chain.now += 3 * DAY;
     assert_eq!(
         (
-            chain.code(TEA, step(300, Step::Accept)),
+            chain.send_for_result_code(TEA_SHOP, order_step_action(300, Step::Accept)),
             chain.order(300).order.state
         ),
         (1708, Placed)
     );
 
-    chain.pass(1);
-    assert_eq!((chain.escrow(), chain.stock("pin").available), (0, 300));
+    chain.advance_time(1);
+    assert_eq!(
+        (chain.mall_escrow_balance(), chain.stock("pin").available),
+        (0, 300)
+    );
 }
 
 /// Every line has the longest texts, a limit and its own category, which makes each step as costly as it can be.
 #[test]
 fn longest_order_fits_and_reaches_default_outcomes() {
-    run_the_longest_order(Chain::with_shops(), |_, _| {});
+    run_order_with_max_lines(Chain::with_shops(), |_, _| {});
 }
 
 /// Takes an order with the maximum number of lines through its steps and deadlines. Calls `prepare`
 /// with each batch of SKUs before the order is placed.
-pub(crate) fn run_the_longest_order(mut chain: Chain, prepare: fn(&mut Chain, &[String])) {
+pub(crate) fn run_order_with_max_lines(mut chain: Chain, prepare: fn(&mut Chain, &[String])) {
     let skus = Vec::from_iter((0..mall::MAX_LINES).map(|number| format!("{number:032}")));
     let costly = |sku: &String| {
-        let mut listing = product(sku, 1, 9);
+        let mut listing = single_variant_listing(sku, 1, 9);
         listing.details.category = sku.clone();
         listing.variants[0].name = sku.clone();
         listing.variants[0].limit = Some(9);
@@ -526,9 +611,11 @@ pub(crate) fn run_the_longest_order(mut chain: Chain, prepare: fn(&mut Chain, &[
     };
     let listings = Vec::from_iter(
         skus.chunks(mall::MAX_LISTINGS)
-            .map(|some| list(TEA, some.iter().map(costly).collect())),
+            .map(|some| list_products_action(TEA_SHOP, some.iter().map(costly).collect())),
     );
-    listings.into_iter().for_each(|body| chain.ok(TEA, body));
+    listings
+        .into_iter()
+        .for_each(|body| chain.send_ok(TEA_SHOP, body));
     skus.chunks(mall::MAX_BATCH)
         .for_each(|some| prepare(&mut chain, some));
 
@@ -542,31 +629,33 @@ pub(crate) fn run_the_longest_order(mut chain: Chain, prepare: fn(&mut Chain, &[
         encode(&chain.signed_by(ALICE, longest.clone())).len()
             < wmall_ledger::MAX_TRANSACTION - 1024
     );
-    chain.ok(ALICE, longest);
+    chain.send_ok(ALICE, longest);
 
     let mut expired = chain.copy();
-    expired.pass(3 * DAY);
+    expired.advance_time(3 * DAY);
     assert_eq!(expired.order(1).order.state, Expired);
 
-    chain.fulfil(1);
+    chain.accept_and_ship_order(1);
     for (who, next) in [
         (ALICE, Step::Receive),
-        (ALICE, send_back(&lines(1))),
-        (TEA, Step::Refund { restock: true }),
+        (ALICE, return_goods_step(&lines(1))),
+        (TEA_SHOP, Step::Refund { restock: true }),
     ] {
-        chain.ok(who, step(1, next));
+        chain.send_ok(who, order_step_action(1, next));
     }
 
-    chain.ok(ALICE, step(1, send_back(&lines(1))));
-    chain.ok(TEA, step(1, raise_dispute()));
-    [14, 7].into_iter().for_each(|days| chain.pass(days * DAY));
+    chain.send_ok(ALICE, order_step_action(1, return_goods_step(&lines(1))));
+    chain.send_ok(TEA_SHOP, order_step_action(1, raise_dispute()));
+    [14, 7]
+        .into_iter()
+        .for_each(|days| chain.advance_time(days * DAY));
     assert_eq!(
         (chain.order(1).order.state, chain.order(1).order.refunded),
         (Closed, 2800)
     );
 
     assert_eq!(
-        chain.code(ALICE, order(purchase(&[("mug", 1); 1401]))),
+        chain.send_for_result_code(ALICE, order(purchase(&[("mug", 1); 1401]))),
         Code::OutOfBounds as u16
     );
 }
@@ -574,10 +663,16 @@ pub(crate) fn run_the_longest_order(mut chain: Chain, prepare: fn(&mut Chain, &[
 #[test]
 fn overflowing_award_does_not_block_closing() {
     let mut chain = Chain::with_shops();
-    chain.ok(TEA, award(TEA, "all", wallet(BOB), u64::MAX - 1));
+    chain.send_ok(
+        TEA_SHOP,
+        award(TEA_SHOP, "all", wallet_customer(BOB), u64::MAX - 1),
+    );
     let id = chain.buy_and_close(ALICE, &[("mug", 1)]);
     assert_eq!(
-        (chain.order(id).order.payout.unwrap().points, chain.escrow()),
+        (
+            chain.order(id).order.payout.unwrap().points,
+            chain.mall_escrow_balance()
+        ),
         (0, 0)
     );
 }

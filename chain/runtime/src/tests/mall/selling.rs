@@ -15,24 +15,24 @@ use crate::mall::{
 };
 use crate::tests::fixtures::shops::*;
 
-const PROVIDER: u8 = 19;
+const DATA_PROVIDER: u8 = 19;
 /// The beneficiaries of the community and marketing allocations.
-const FUNDERS: [(u8, Pool); 2] = [(12, Pool::Community), (15, Pool::Marketing)];
+const REWARD_POOL_FUNDERS: [(u8, Pool); 2] = [(12, Pool::Community), (15, Pool::Marketing)];
 const REPORT_PRICES: ReportPrices = ReportPrices {
     market: 1000,
     category: 5000,
     product: 20_000,
 };
 
-fn policy(policy: Policy) -> Body {
+fn set_policy_action(policy: Policy) -> Body {
     Mall::SetPolicy {
-        merchant: account(TEA),
+        merchant: account(TEA_SHOP),
         policy,
     }
     .body()
 }
 
-fn pick_up() -> DeliveryMethod {
+fn pickup_delivery_method() -> DeliveryMethod {
     DeliveryMethod {
         name: "自提".into(),
         is_pickup: true,
@@ -41,13 +41,13 @@ fn pick_up() -> DeliveryMethod {
     }
 }
 
-fn inventory(location: &str, movement: Movement, lines: &[(&str, u32)]) -> Body {
-    let merchant = account(TEA);
+fn change_stock_action(location: &str, movement: Movement, lines: &[(&str, u32)]) -> Body {
+    let merchant = account(TEA_SHOP);
     Mall::Inventory {
         merchant,
         location: location.into(),
         movement,
-        lines: units(lines),
+        lines: sku_quantities(lines),
         reference: String::new(),
     }
     .body()
@@ -55,8 +55,8 @@ fn inventory(location: &str, movement: Movement, lines: &[(&str, u32)]) -> Body 
 
 fn buy_report(until_ms: u64, detail: Detail) -> Body {
     Mall::BuyProviderReport {
-        member: account(NOODLE),
-        provider: account(PROVIDER),
+        member: account(NOODLE_SHOP),
+        provider: account(DATA_PROVIDER),
         until_ms,
         detail,
         limit: u64::MAX,
@@ -66,13 +66,13 @@ fn buy_report(until_ms: u64, detail: Detail) -> Body {
 
 fn admit_provider(is_admitted: bool) -> Body {
     Membership::SetDataProvider {
-        account: account(PROVIDER),
+        account: account(DATA_PROVIDER),
         is_admitted,
     }
     .body()
 }
 
-fn invited_by(referrer: u8) -> Body {
+fn accept_invitation_from(referrer: u8) -> Body {
     Growth::Accept {
         referrer: account(referrer),
     }
@@ -80,26 +80,26 @@ fn invited_by(referrer: u8) -> Body {
 }
 
 impl Chain {
-    /// Returns a chain on which `TEA` shares its sales with a data provider, and the `FUNDERS` have
+    /// Returns a chain on which `TEA_SHOP` shares its sales with a data provider, and the `REWARD_POOL_FUNDERS` have
     /// WMALL.
     fn with_data_provider() -> Self {
         let mut chain = Self::with_shops().upgraded();
-        chain.ok(COUNCIL, admit(PROVIDER, Role::Holder));
-        chain.ok(COUNCIL, admit_provider(true));
-        chain.ok(PROVIDER, Mall::OfferReports(REPORT_PRICES).body());
-        chain.ok(
-            TEA,
+        chain.send_ok(COUNCIL, admit_member(DATA_PROVIDER, Role::Holder));
+        chain.send_ok(COUNCIL, admit_provider(true));
+        chain.send_ok(DATA_PROVIDER, Mall::OfferReports(REPORT_PRICES).body());
+        chain.send_ok(
+            TEA_SHOP,
             Mall::ShareSales {
-                provider: Some(account(PROVIDER)),
+                provider: Some(account(DATA_PROVIDER)),
             }
             .body(),
         );
 
-        let outputs = FUNDERS
+        let outputs = REWARD_POOL_FUNDERS
             .map(|(who, _)| (account(who), 100_000 * ONE_WMALL))
             .into();
-        chain.ok(
-            NOODLE,
+        chain.send_ok(
+            NOODLE_SHOP,
             Act::Transfer {
                 asset: WMALL,
                 outputs,
@@ -110,16 +110,19 @@ impl Chain {
     }
 
     /// Places, accepts, ships and closes an order for each buyer, with one block per step.
-    fn sell_to(&mut self, all: impl Iterator<Item = (u8, Vec<(&'static str, u32)>)>) {
+    fn complete_order_for_each_buyer(
+        &mut self,
+        all: impl Iterator<Item = (u8, Vec<(&'static str, u32)>)>,
+    ) {
         let all = Vec::from_iter(all);
         let placed = all
             .iter()
             .map(|(who, lines)| self.signed_by(*who, order(purchase(lines))))
             .collect();
-        self.run(placed);
+        self.execute_block(placed);
 
         let id = |who| {
-            self.mall::<Vec<mall::Order>>(Query::Purchases {
+            self.query_mall::<Vec<mall::Order>>(Query::Purchases {
                 buyer: account(who),
                 before: None,
             })[0]
@@ -128,44 +131,44 @@ impl Chain {
         let orders = Vec::from_iter(all.iter().map(|(who, _)| (*who, id(*who))));
 
         for next in [Step::Accept, ship()] {
-            let first = self.signed_by(TEA, open_shop()).unsigned;
+            let first = self.signed_by(TEA_SHOP, open_shop()).unsigned;
             let steps = orders.iter().zip(first.nonce..).map(|((_, id), nonce)| {
-                signed(
+                sign_transaction(
                     Unsigned {
                         nonce,
-                        body: step(*id, next.clone()),
+                        body: order_step_action(*id, next.clone()),
                         ..first.clone()
                     },
-                    &[TEA],
+                    &[TEA_SHOP],
                 )
             });
-            self.run(steps.collect());
+            self.execute_block(steps.collect());
         }
 
         let closed = orders
             .iter()
-            .map(|(who, id)| self.signed_by(*who, step(*id, Step::Close)))
+            .map(|(who, id)| self.signed_by(*who, order_step_action(*id, Step::Close)))
             .collect();
-        self.run(closed);
-        self.pass(1);
+        self.execute_block(closed);
+        self.advance_time(1);
     }
 
     fn provider_reports(&self) -> Vec<ProviderReport> {
-        self.mall(Query::ProviderReports {
-            provider: account(PROVIDER),
-            member: account(NOODLE),
+        self.query_mall(Query::ProviderReports {
+            provider: account(DATA_PROVIDER),
+            member: account(NOODLE_SHOP),
             at_ms: u64::MAX,
         })
     }
 
-    fn contributor(&self, who: u8) -> Contributor {
-        self.ask("growth", json!({ "account": account(who) }))
+    fn query_growth_contributor(&self, who: u8) -> Contributor {
+        self.query_module("growth", json!({ "account": account(who) }))
     }
 
     /// Returns the sum of the lines under `heading` in all of an account's statements.
     fn statement_total(&self, who: u8, heading: Heading) -> u64 {
         let lines = self
-            .contributor(who)
+            .query_growth_contributor(who)
             .statements
             .into_iter()
             .flat_map(|statement| statement.lines);
@@ -179,19 +182,19 @@ impl Chain {
 #[test]
 fn longest_order_fits_with_protocol_4_features() {
     let mut chain = Chain::with_data_provider();
-    chain.ok(
-        TEA,
-        policy(Policy {
-            methods: vec![pick_up()],
+    chain.send_ok(
+        TEA_SHOP,
+        set_policy_action(Policy {
+            methods: vec![pickup_delivery_method()],
             locations: vec!["门店".into()],
             ..Policy::default()
         }),
     );
 
-    super::orders::run_the_longest_order(chain, |chain, skus| {
-        chain.ok(
-            TEA,
-            inventory(
+    super::orders::run_order_with_max_lines(chain, |chain, skus| {
+        chain.send_ok(
+            TEA_SHOP,
+            change_stock_action(
                 "门店",
                 Movement::Count,
                 &Vec::from_iter(skus.iter().map(|sku| (sku.as_str(), 9))),
@@ -205,10 +208,10 @@ fn longest_order_fits_with_protocol_4_features() {
                 sale: None,
             })
             .collect();
-        chain.ok(
-            TEA,
+        chain.send_ok(
+            TEA_SHOP,
             Mall::SetSales {
-                merchant: account(TEA),
+                merchant: account(TEA_SHOP),
                 markdowns,
             }
             .body(),
@@ -219,7 +222,7 @@ fn longest_order_fits_with_protocol_4_features() {
 #[test]
 fn shop_settings_need_merchant_or_finance_staff() {
     let mut chain = Chain::with_data_provider();
-    let merchant = account(TEA);
+    let merchant = account(TEA_SHOP);
     let coupon = Coupon {
         code: "A".into(),
         discount: Discount::Share(1),
@@ -229,7 +232,7 @@ fn shop_settings_need_merchant_or_finance_staff() {
         max_uses: None,
         per_buyer: None,
     };
-    chain.ok(ALICE, order(purchase(&[("mug", 1)])));
+    chain.send_ok(ALICE, order(purchase(&[("mug", 1)])));
 
     for act in [
         Mall::SetPolicy {
@@ -261,49 +264,56 @@ fn shop_settings_need_merchant_or_finance_staff() {
     ] {
         assert!(crate::check(&act.body(), 3).is_err());
         assert_eq!(
-            [NOODLE, TILL, FINANCE].map(|who| chain.code(who, act.body()) == 0),
+            [NOODLE_SHOP, TILL, FINANCE_STAFF]
+                .map(|who| chain.send_for_result_code(who, act.body()) == 0),
             [false, false, true]
         );
     }
 
     chain.fails(
-        TEA,
-        inventory("attic", Movement::Receipt, &[("mug", 1)]),
+        TEA_SHOP,
+        change_stock_action("attic", Movement::Receipt, &[("mug", 1)]),
         "unknown_location",
     );
     chain.fails(
-        TEA,
+        TEA_SHOP,
         Mall::ShareSales {
-            provider: Some(account(NOODLE)),
+            provider: Some(account(NOODLE_SHOP)),
         }
         .body(),
         "not_data_provider",
     );
-    chain.fails(PROVIDER, admit_provider(true), "not_council");
+    chain.fails(DATA_PROVIDER, admit_provider(true), "not_council");
     assert_ne!(
-        chain.code(ALICE, inventory("", Movement::Receipt, &[("mug", 1)])),
+        chain.send_for_result_code(
+            ALICE,
+            change_stock_action("", Movement::Receipt, &[("mug", 1)])
+        ),
         0
     );
 
-    chain.ok(
-        TEA,
-        policy(Policy {
+    chain.send_ok(
+        TEA_SHOP,
+        set_policy_action(Policy {
             locations: vec!["attic".into()],
             ..Policy::default()
         }),
     );
-    chain.ok(
+    chain.send_ok(
         TILL,
-        inventory("", Movement::MoveTo("attic".into()), &[("mug", 2)]),
+        change_stock_action("", Movement::MoveTo("attic".into()), &[("mug", 2)]),
     );
-    chain.ok(TEA, policy(Policy::default()));
-    chain.ok(
+    chain.send_ok(TEA_SHOP, set_policy_action(Policy::default()));
+    chain.send_ok(
         TILL,
-        inventory("attic", Movement::MoveTo(String::new()), &[("mug", 2)]),
+        change_stock_action("attic", Movement::MoveTo(String::new()), &[("mug", 2)]),
     );
-    chain.ok(TILL, inventory("", Movement::Count, &[("mug", 7)]));
+    chain.send_ok(
+        TILL,
+        change_stock_action("", Movement::Count, &[("mug", 7)]),
+    );
 
-    let records: Vec<StockRecord> = chain.mall(Query::StockRecords {
+    let records: Vec<StockRecord> = chain.query_mall(Query::StockRecords {
         merchant,
         before: None,
     });
@@ -323,7 +333,7 @@ fn extra_accounts_evade_no_buyer_limit_or_block() {
     let key = IssuerKey::of_seed(&[3; 32]).unwrap();
     let issuer = account(GATEWAY);
     let purpose = PurposeId {
-        owner: account(TEA),
+        owner: account(TEA_SHOP),
         name: "buyers".into(),
     };
     let requires = vec![Some("yes".to_string())];
@@ -335,7 +345,7 @@ fn extra_accounts_evade_no_buyer_limit_or_block() {
         allowance: None,
     };
     let verify = |is_anonymous| {
-        policy(Policy {
+        set_policy_action(Policy {
             verification: Some(Verification {
                 purpose: purpose.clone(),
                 is_anonymous,
@@ -344,10 +354,10 @@ fn extra_accounts_evade_no_buyer_limit_or_block() {
         })
     };
 
-    let mut limited = product("rare", 100, 9);
+    let mut limited = single_variant_listing("rare", 100, 9);
     limited.variants[0].limit = Some(1);
-    chain.ok(TEA, list(TEA, vec![limited]));
-    chain.ok(
+    chain.send_ok(TEA_SHOP, list_products_action(TEA_SHOP, vec![limited]));
+    chain.send_ok(
         GATEWAY,
         Credentials::Found(Issuer {
             key: key.public(),
@@ -355,8 +365,8 @@ fn extra_accounts_evade_no_buyer_limit_or_block() {
         })
         .body(),
     );
-    chain.ok(
-        TEA,
+    chain.send_ok(
+        TEA_SHOP,
         Credentials::Open {
             name: "buyers".into(),
             terms,
@@ -364,32 +374,32 @@ fn extra_accounts_evade_no_buyer_limit_or_block() {
         .body(),
     );
     let buy = |sku| order(purchase(&[(sku, 1)]));
-    let week = week_of(chain.time());
+    let week = week_of(chain.last_block_time_ms());
 
-    chain.ok(TEA, verify(false));
+    chain.send_ok(TEA_SHOP, verify(false));
     let plain = |(who, value): (u8, &str)| WeeklyCertificate {
         holder: account(who),
         week,
         values: vec![value.into()],
         signature: Vec::new(),
     };
-    chain.ok(
+    chain.send_ok(
         GATEWAY,
         Credentials::Certify {
             certificates: [(ALICE, "yes"), (BOB, "no")].map(plain).into(),
         }
         .body(),
     );
-    chain.ok(ALICE, buy("mug"));
-    [BOB, NOODLE]
+    chain.send_ok(ALICE, buy("mug"));
+    [BOB, NOODLE_SHOP]
         .into_iter()
         .for_each(|who| chain.fails(who, buy("mug"), "not_verified"));
 
     let mut later = chain.copy();
-    later.pass(7 * DAY);
+    later.advance_time(7 * DAY);
     later.fails(ALICE, buy("mug"), "not_verified");
 
-    chain.ok(TEA, verify(true));
+    chain.send_ok(TEA_SHOP, verify(true));
     chain.fails(ALICE, buy("mug"), "not_verified");
 
     let (secret, request) = credential::request().unwrap();
@@ -425,44 +435,53 @@ fn extra_accounts_evade_no_buyer_limit_or_block() {
             .signed_by(who, Credentials::Enrol(shown).body())
             .unsigned;
         crate::add_proof(&mut unsigned, |binding| Ok(show(binding)?.1)).unwrap();
-        assert_eq!(chain.one(signed(unsigned, &[who])).unwrap().0, 0);
+        assert_eq!(
+            chain
+                .run_single_transaction(sign_transaction(unsigned, &[who]))
+                .unwrap()
+                .0,
+            0
+        );
     };
 
     enrol(&mut chain, ALICE);
-    chain.ok(ALICE, buy("rare"));
+    chain.send_ok(ALICE, buy("rare"));
     enrol(&mut chain, BOB);
     chain.fails(BOB, buy("rare"), "buyer_limit");
-    chain.ok(ALICE, step(2, Step::Cancel));
-    chain.ok(BOB, buy("rare"));
+    chain.send_ok(ALICE, order_step_action(2, Step::Cancel));
+    chain.send_ok(BOB, buy("rare"));
 
-    chain.ok(
-        TEA,
+    chain.send_ok(
+        TEA_SHOP,
         Mall::Block {
-            merchant: account(TEA),
+            merchant: account(TEA_SHOP),
             buyer: account(BOB),
             is_blocked: true,
         }
         .body(),
     );
-    enrol(&mut chain, NOODLE);
-    chain.fails(NOODLE, buy("mug"), "buyer_blocked");
+    enrol(&mut chain, NOODLE_SHOP);
+    chain.fails(NOODLE_SHOP, buy("mug"), "buyer_blocked");
 }
 
 #[test]
 fn ratings_count_pre_upgrade_orders_once() {
     let mut chain = Chain::with_shops();
     chain.buy_and_close(ALICE, &[("mug", 1)]);
-    chain.ok(ALICE, order(purchase(&[("mug", 1)])));
-    chain.ok(TEA, step(2, Step::Accept));
+    chain.send_ok(ALICE, order(purchase(&[("mug", 1)])));
+    chain.send_ok(TEA_SHOP, order_step_action(2, Step::Accept));
 
     let mut chain = chain.upgraded();
-    chain.pass(31 * DAY);
-    chain.ok(TEA, award(TEA, "large", wallet(BOB), 100_000));
-    chain.pass(31 * DAY);
+    chain.advance_time(31 * DAY);
+    chain.send_ok(
+        TEA_SHOP,
+        award(TEA_SHOP, "large", wallet_customer(BOB), 100_000),
+    );
+    chain.advance_time(31 * DAY);
 
     let customers = |chain: &Chain| {
-        chain.mall::<Vec<ShopCustomer>>(Query::Customers {
-            merchant: account(TEA),
+        chain.query_mall::<Vec<ShopCustomer>>(Query::Customers {
+            merchant: account(TEA_SHOP),
             after: None,
         })
     };
@@ -479,7 +498,7 @@ fn ratings_count_pre_upgrade_orders_once() {
         conduct,
         covered_periods,
         short_periods,
-    } = chain.mall(Query::ShopRating(account(TEA)));
+    } = chain.query_mall(Query::ShopRating(account(TEA_SHOP)));
     assert_eq!(
         [
             conduct.closed,
@@ -491,16 +510,16 @@ fn ratings_count_pre_upgrade_orders_once() {
     );
     assert_eq!(score, 100 * (5 + 2) / (10 + 2 + 2 + 5));
 
-    chain.pass(400 * DAY);
+    chain.advance_time(400 * DAY);
     assert_eq!(customers(&chain), []);
 }
 
 #[test]
 fn report_levels_reveal_no_group_under_20_buyers() {
     let mut chain = Chain::with_data_provider();
-    let mut goods = ["mug", "pot", "cup", "oolong"].map(|sku| product(sku, 100, 99));
+    let mut goods = ["mug", "pot", "cup", "oolong"].map(|sku| single_variant_listing(sku, 100, 99));
     goods[3].details.category = "Tea".into();
-    chain.ok(TEA, list(TEA, goods.into()));
+    chain.send_ok(TEA_SHOP, list_products_action(TEA_SHOP, goods.into()));
     let basket = |who: u8| {
         (
             who,
@@ -513,30 +532,34 @@ fn report_levels_reveal_no_group_under_20_buyers() {
     };
 
     chain.new_buyers(20);
-    chain.sell_to((100..119).map(basket));
+    chain.complete_order_for_each_buyer((100..119).map(basket));
     assert_eq!(chain.provider_reports(), []);
 
-    chain.sell_to(
+    chain.complete_order_for_each_buyer(
         [
             (119, vec![("mug", 1), ("cup", 2)]),
             (100, vec![("oolong", 1)]),
         ]
         .into_iter(),
     );
-    chain.ok(TEA, Mall::ShareSales { provider: None }.body());
+    chain.send_ok(TEA_SHOP, Mall::ShareSales { provider: None }.body());
     chain.buy_and_close(ALICE, &[("oolong", 1), ("mug", 1)]);
 
     let until_ms = chain.provider_reports()[0].until_ms;
-    chain.fails(NOODLE, buy_report(until_ms, Detail::Market), "no_report");
-    chain.pass_until(until_ms);
+    chain.fails(
+        NOODLE_SHOP,
+        buy_report(until_ms, Detail::Market),
+        "no_report",
+    );
+    chain.advance_time_to(until_ms);
     let rows = |chain: &Chain, detail| {
         let query = Query::ProviderReport {
-            provider: account(PROVIDER),
-            member: account(NOODLE),
+            provider: account(DATA_PROVIDER),
+            member: account(NOODLE_SHOP),
             until_ms,
             detail,
         };
-        let rows = chain.mall::<Option<Vec<ReportRow>>>(query)?;
+        let rows = chain.query_mall::<Option<Vec<ReportRow>>>(query)?;
         Some(json!(Vec::from_iter(rows.into_iter().map(|row| (
             row.category,
             row.product,
@@ -544,7 +567,7 @@ fn report_levels_reveal_no_group_under_20_buyers() {
         )))))
     };
 
-    chain.ok(NOODLE, buy_report(until_ms, Detail::Category));
+    chain.send_ok(NOODLE_SHOP, buy_report(until_ms, Detail::Category));
     assert_eq!(
         rows(&chain, Detail::Market),
         Some(json!([[null, null, 60]]))
@@ -555,20 +578,20 @@ fn report_levels_reveal_no_group_under_20_buyers() {
     );
     assert_eq!(rows(&chain, Detail::Product), None);
 
-    chain.ok(NOODLE, buy_report(until_ms, Detail::Product));
+    chain.send_ok(NOODLE_SHOP, buy_report(until_ms, Detail::Product));
     assert_eq!(
         rows(&chain, Detail::Product),
         Some(json!([["Gifts", null, 40], ["Gifts", "mug", 20]]))
     );
     assert_eq!(
         [
-            chain.has(PROVIDER, POINT),
-            chain.statement_total(PROVIDER, Heading::ReportsSold)
+            chain.balance_of(DATA_PROVIDER, POINT),
+            chain.statement_total(DATA_PROVIDER, Heading::ReportsSold)
         ],
         [19_600; 2]
     );
 
-    chain.pass(440 * DAY);
+    chain.advance_time(440 * DAY);
     assert_eq!(
         (chain.provider_reports(), rows(&chain, Detail::Market)),
         (vec![], None)
@@ -584,13 +607,13 @@ fn self_trading_loses_even_if_price_rises() {
         marketing: units,
         rate_bps: 9000,
         half_life_ms: 999 * DAY,
-        price: TICK,
+        price: PRICE_TICK,
     };
 
-    chain.fails(TEA, Growth::Start(campaign).body(), "not_council");
-    chain.ok(COUNCIL, Growth::Start(campaign).body());
-    FUNDERS.into_iter().for_each(|(who, pool)| {
-        chain.ok(
+    chain.fails(TEA_SHOP, Growth::Start(campaign).body(), "not_council");
+    chain.send_ok(COUNCIL, Growth::Start(campaign).body());
+    REWARD_POOL_FUNDERS.into_iter().for_each(|(who, pool)| {
+        chain.send_ok(
             who,
             Growth::Fund {
                 pool,
@@ -601,32 +624,36 @@ fn self_trading_loses_even_if_price_rises() {
         )
     });
 
-    chain.ok(COUNCIL, admit(REFERRER, Role::Community));
-    chain.ok(
-        TEA,
+    chain.send_ok(COUNCIL, admit_member(REFERRER, Role::Community));
+    chain.send_ok(
+        TEA_SHOP,
         Rewards::Join {
             community: Some(account(REFERRER)),
         }
         .body(),
     );
-    chain.ok(ALICE, invited_by(BOB));
+    chain.send_ok(ALICE, accept_invitation_from(BOB));
 
-    let earned =
-        |chain: &Chain| [TEA, ALICE, BOB, REFERRER].map(|who| chain.contributor(who).claimable);
+    let earned = |chain: &Chain| {
+        [TEA_SHOP, ALICE, BOB, REFERRER].map(|who| chain.query_growth_contributor(who).claimable)
+    };
     for ticks in [1, 50] {
-        chain.ok(TEA, place(terms(Side::Sell, 10_000, ticks)));
+        chain.send_ok(
+            TEA_SHOP,
+            place_limit_order(wmall_order_terms(Side::Sell, 10_000, ticks)),
+        );
         let commission = Some(Commission {
             broker: account(BROKER),
             bps: 10,
         });
-        chain.ok(
+        chain.send_ok(
             BOB,
-            place(Terms {
+            place_limit_order(Terms {
                 commission,
-                ..terms(Side::Buy, 10_000, ticks)
+                ..wmall_order_terms(Side::Buy, 10_000, ticks)
             }),
         );
-        chain.pass(MINUTE);
+        chain.advance_time(MINUTE);
 
         let before: u64 = earned(&chain).iter().sum();
         let id = chain.buy_and_close(ALICE, &[("pot", 5)]);
@@ -640,12 +667,14 @@ fn self_trading_loses_even_if_price_rises() {
             "{reward} of {fee}"
         );
 
-        chain.pass(2 * DAY);
-        let overview: crate::growth::GrowthOverview =
-            chain.ask("growth", json!({ "overview": { "at_ms": chain.time() } }));
+        chain.advance_time(2 * DAY);
+        let overview: crate::growth::GrowthOverview = chain.query_module(
+            "growth",
+            json!({ "overview": { "at_ms": chain.last_block_time_ms() } }),
+        );
         assert_eq!(
             (overview.price, overview.community.spent),
-            (ticks * TICK, 0),
+            (ticks * PRICE_TICK, 0),
             "the price stays, and one fee is hidden"
         );
     }
@@ -654,13 +683,13 @@ fn self_trading_loses_even_if_price_rises() {
     assert_eq!(
         [
             chain.statement_total(BROKER, Heading::Brokerage),
-            chain.has(BROKER, POINT)
+            chain.balance_of(BROKER, POINT)
         ],
         [510; 2]
     );
 
-    chain.ok(NOODLE, set_mode(NOODLE, FeeMode::Spread));
-    chain.ok(BOB, buy(NOODLE, 10_000));
+    chain.send_ok(NOODLE_SHOP, set_mode(NOODLE_SHOP, FeeMode::Spread));
+    chain.send_ok(BOB, buy(NOODLE_SHOP, 10_000));
     assert!(
         chain.statement_total(BOB, Heading::ActivityRewards) > 0,
         "a spread is a fee"
@@ -670,13 +699,22 @@ fn self_trading_loses_even_if_price_rises() {
 #[test]
 fn advertiser_statements_account_for_every_bid() {
     let mut chain = Chain::with_data_provider();
-    let before = chain.has(TEA, WMALL);
+    let before = chain.balance_of(TEA_SHOP, WMALL);
     for month in 1..=3 {
-        chain.ok(TEA, bid(TEA, &Target::Banner, "mug", 5 * ONE_WMALL));
-        assert_eq!(chain.contributor(TEA).statements.len(), month);
-        let held = chain.statement_total(TEA, Heading::BidsPlaced)
-            - chain.statement_total(TEA, Heading::BidsReturned);
-        assert_eq!([held, before - chain.has(TEA, WMALL)], [5 * ONE_WMALL; 2]);
-        chain.pass(31 * DAY);
+        chain.send_ok(
+            TEA_SHOP,
+            advertising_bid_action(TEA_SHOP, &Target::Banner, "mug", 5 * ONE_WMALL),
+        );
+        assert_eq!(
+            chain.query_growth_contributor(TEA_SHOP).statements.len(),
+            month
+        );
+        let held = chain.statement_total(TEA_SHOP, Heading::BidsPlaced)
+            - chain.statement_total(TEA_SHOP, Heading::BidsReturned);
+        assert_eq!(
+            [held, before - chain.balance_of(TEA_SHOP, WMALL)],
+            [5 * ONE_WMALL; 2]
+        );
+        chain.advance_time(31 * DAY);
     }
 }

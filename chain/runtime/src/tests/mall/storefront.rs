@@ -3,8 +3,8 @@
 use crate::mall::{Auction, Category, Group, Report, Results, Search};
 use crate::tests::fixtures::shops::*;
 
-fn named(code: &str, name: &str, category: &str) -> Listing {
-    let mut listing = product(code, 100, 100);
+fn listing_with_name_and_category(code: &str, name: &str, category: &str) -> Listing {
+    let mut listing = single_variant_listing(code, 100, 100);
     listing.details.name = name.into();
     listing.details.category = category.into();
     listing
@@ -13,11 +13,11 @@ fn named(code: &str, name: &str, category: &str) -> Listing {
 impl Chain {
     /// Returns the product codes on all pages of a search. Advertised products are marked with an
     /// asterisk.
-    fn find(&self, mut search: Search) -> Vec<String> {
+    fn search_product_codes(&self, mut search: Search) -> Vec<String> {
         let mut codes = Vec::new();
         loop {
-            let Results { offers, next } = self.mall(Query::Search(Search {
-                at_ms: self.time(),
+            let Results { offers, next } = self.query_mall(Query::Search(Search {
+                at_ms: self.last_block_time_ms(),
                 ..search.clone()
             }));
             codes.extend(
@@ -33,31 +33,31 @@ impl Chain {
         }
     }
 
-    fn find_text(&self, text: &str) -> Vec<String> {
-        self.find(Search {
+    fn search_product_codes_by_text(&self, text: &str) -> Vec<String> {
+        self.search_product_codes(Search {
             text: text.into(),
             ..Search::default()
         })
     }
 
     fn set_parameter(&mut self, name: &str, value: u64) {
-        self.ok(COUNCIL, set(name, value));
-        self.ok(
+        self.send_ok(COUNCIL, set_parameter_action(name, value));
+        self.send_ok(
             COUNCIL,
             Decision::Membership {
-                keys: SEATS.map(public).into(),
+                keys: GENESIS_VALIDATORS.map(test_public_key).into(),
                 joining: vec![],
             }
             .body(),
         );
-        self.pass(1);
+        self.advance_time(1);
     }
 }
 
 #[test]
 fn only_the_right_keys_change_a_shop() {
     let base = Chain::with_shops();
-    let merchant = account(TEA);
+    let merchant = account(TEA_SHOP);
     let restock = Mall::Stock {
         merchant,
         sku: "mug".into(),
@@ -66,23 +66,37 @@ fn only_the_right_keys_change_a_shop() {
     };
 
     for (body, may) in [
-        (open_shop(), &[TEA, NOODLE][..]),
-        (Mall::Unstake.body(), &[TEA, NOODLE]),
-        (list(TEA, vec![product("cup", 1, 1)]), &[TEA, FINANCE]),
+        (open_shop(), &[TEA_SHOP, NOODLE_SHOP][..]),
+        (Mall::Unstake.body(), &[TEA_SHOP, NOODLE_SHOP]),
+        (
+            list_products_action(TEA_SHOP, vec![single_variant_listing("cup", 1, 1)]),
+            &[TEA_SHOP, FINANCE_STAFF],
+        ),
         (
             Mall::Delist {
                 merchant,
                 skus: vec!["mug".into()],
             }
             .body(),
-            &[TEA, FINANCE],
+            &[TEA_SHOP, FINANCE_STAFF],
         ),
-        (restock.body(), &[TEA, FINANCE, TILL]),
-        (bid(TEA, &Target::Banner, "mug", ONE_WMALL), &[TEA]),
+        (restock.body(), &[TEA_SHOP, FINANCE_STAFF, TILL]),
+        (
+            advertising_bid_action(TEA_SHOP, &Target::Banner, "mug", ONE_WMALL),
+            &[TEA_SHOP],
+        ),
     ] {
-        for who in [TEA, NOODLE, FINANCE, TILL, ALICE, ARBITER, COUNCIL] {
+        for who in [
+            TEA_SHOP,
+            NOODLE_SHOP,
+            FINANCE_STAFF,
+            TILL,
+            ALICE,
+            ARBITER,
+            COUNCIL,
+        ] {
             assert_eq!(
-                base.copy().code(who, body.clone()) == 0,
+                base.copy().send_for_result_code(who, body.clone()) == 0,
                 may.contains(&who),
                 "{} by {who}",
                 crate::describe(&body)
@@ -94,13 +108,16 @@ fn only_the_right_keys_change_a_shop() {
 #[test]
 fn listing_updates_product_and_keeps_variants() {
     let mut chain = Chain::with_shops();
-    chain.ok(ALICE, order(purchase(&[("mug", 3)])));
+    chain.send_ok(ALICE, order(purchase(&[("mug", 3)])));
 
-    let mut large = named("mug", "Mug", "Kitchen");
+    let mut large = listing_with_name_and_category("mug", "Mug", "Kitchen");
     large.variants[0].sku = "mug-xl".into();
     large.details.return_days = 30;
-    chain.ok(TEA, list(TEA, vec![large.clone()]));
-    chain.ok(
+    chain.send_ok(
+        TEA_SHOP,
+        list_products_action(TEA_SHOP, vec![large.clone()]),
+    );
+    chain.send_ok(
         BOB,
         order(Purchase {
             min_return_days: 30,
@@ -109,7 +126,10 @@ fn listing_updates_product_and_keeps_variants() {
     );
     assert_eq!(chain.order(1).lines[0].return_days, 7);
 
-    chain.ok(TEA, list(TEA, vec![product("mug", 5, 6)]));
+    chain.send_ok(
+        TEA_SHOP,
+        list_products_action(TEA_SHOP, vec![single_variant_listing("mug", 5, 6)]),
+    );
     assert_eq!(
         chain.stock("mug"),
         Stock {
@@ -121,26 +141,32 @@ fn listing_updates_product_and_keeps_variants() {
     );
 
     large.details.code = "other".into();
-    assert_eq!(chain.code(TEA, list(TEA, vec![large.clone()])), 1714);
-    chain.ok(
-        TEA,
+    assert_eq!(
+        chain.send_for_result_code(
+            TEA_SHOP,
+            list_products_action(TEA_SHOP, vec![large.clone()])
+        ),
+        1714
+    );
+    chain.send_ok(
+        TEA_SHOP,
         Mall::Delist {
-            merchant: account(TEA),
+            merchant: account(TEA_SHOP),
             skus: vec!["mug-xl".into()],
         }
         .body(),
     );
-    chain.ok(TEA, list(TEA, vec![large]));
+    chain.send_ok(TEA_SHOP, list_products_action(TEA_SHOP, vec![large]));
     assert_eq!(chain.stock("mug-xl").reserved, 1);
 
     for flawed in [
-        product("", 1, 1),
-        product("a\n", 1, 1),
-        product("free", 0, 1),
-        named("a", "A", "--"),
+        single_variant_listing("", 1, 1),
+        single_variant_listing("a\n", 1, 1),
+        single_variant_listing("free", 0, 1),
+        listing_with_name_and_category("a", "A", "--"),
     ] {
         assert_eq!(
-            chain.code(TEA, list(TEA, vec![flawed])),
+            chain.send_for_result_code(TEA_SHOP, list_products_action(TEA_SHOP, vec![flawed])),
             Code::OutOfBounds as u16
         );
     }
@@ -154,29 +180,35 @@ fn search_matches_a_plain_filter_and_follows_ratings() {
             .map(|(of, word)| if number.is_multiple_of(of) { word } else { "-" })
             .join(" ")
     };
-    for (merchant, numbers) in [(TEA, 0..60), (NOODLE, 60..120)] {
+    for (merchant, numbers) in [(TEA_SHOP, 0..60), (NOODLE_SHOP, 60..120)] {
         let listing = |number| {
-            named(
+            listing_with_name_and_category(
                 &format!("p{number}"),
                 &name(number),
                 ["Home & Garden", "home garden", "Toys"][number as usize % 3],
             )
         };
-        chain.ok(merchant, list(merchant, numbers.map(listing).collect()));
+        chain.send_ok(
+            merchant,
+            list_products_action(merchant, numbers.map(listing).collect()),
+        );
     }
 
     let codes = |holds: fn(&u32) -> bool| {
         Vec::from_iter((0..120).filter(holds).map(|number| format!("p{number}")))
     };
-    assert_eq!(chain.find_text("RED"), codes(|number| number % 2 == 0));
     assert_eq!(
-        chain.find_text("cup, big red"),
+        chain.search_product_codes_by_text("RED"),
+        codes(|number| number % 2 == 0)
+    );
+    assert_eq!(
+        chain.search_product_codes_by_text("cup, big red"),
         codes(|number| number % 30 == 0)
     );
     assert_eq!(
         (
-            chain.find_text("red teapot").len(),
-            chain.find_text("").len()
+            chain.search_product_codes_by_text("red teapot").len(),
+            chain.search_product_codes_by_text("").len()
         ),
         (0, 122)
     );
@@ -184,17 +216,17 @@ fn search_matches_a_plain_filter_and_follows_ratings() {
     let filtered = Search {
         text: "red".into(),
         category: Some("toys".into()),
-        merchant: Some(account(NOODLE)),
+        merchant: Some(account(NOODLE_SHOP)),
         ..Search::default()
     };
     assert_eq!(
-        chain.find(filtered),
+        chain.search_product_codes(filtered),
         codes(|number| number % 6 == 2 && *number >= 60)
     );
 
     let categories = [("Gifts", 2), ("Home & Garden", 80), ("Toys", 40)];
     assert_eq!(
-        chain.mall::<Vec<Category>>(Query::Categories),
+        chain.query_mall::<Vec<Category>>(Query::Categories),
         categories.map(|(name, products)| Category {
             name: name.into(),
             products
@@ -203,54 +235,68 @@ fn search_matches_a_plain_filter_and_follows_ratings() {
 
     let id = chain.buy_and_close(ALICE, &[("p0", 1), ("p30", 1)]);
     for (next, code) in [
-        (rate("p0", 6), 18),
-        (rate("p1", 5), 18),
-        (rate("p0", 1), 0),
-        (rate("p0", 5), 1710),
-        (rate("p30", 5), 0),
+        (rate_product_step("p0", 6), 18),
+        (rate_product_step("p1", 5), 18),
+        (rate_product_step("p0", 1), 0),
+        (rate_product_step("p0", 5), 1710),
+        (rate_product_step("p30", 5), 0),
     ] {
-        assert_eq!(chain.code(ALICE, step(id, next)), code);
+        assert_eq!(
+            chain.send_for_result_code(ALICE, order_step_action(id, next)),
+            code
+        );
     }
-    assert_eq!(chain.find_text("cup big red"), ["p30", "p60", "p90", "p0"]);
+    assert_eq!(
+        chain.search_product_codes_by_text("cup big red"),
+        ["p30", "p60", "p90", "p0"]
+    );
 
-    chain.ok(NOODLE, Mall::Close.body());
-    chain.ok(
-        TEA,
+    chain.send_ok(NOODLE_SHOP, Mall::Close.body());
+    chain.send_ok(
+        TEA_SHOP,
         Mall::Delist {
-            merchant: account(TEA),
+            merchant: account(TEA_SHOP),
             skus: vec!["p30".into()],
         }
         .body(),
     );
-    assert_eq!(chain.find_text("cup big red"), ["p0"]);
+    assert_eq!(chain.search_product_codes_by_text("cup big red"), ["p0"]);
 }
 
 #[test]
 fn chinese_search_and_ads_need_no_state_index() {
     let mut chain = Chain::with_shops();
     let long = "明前特级正宗杭州西湖龙井浓香型高山春季手工炒制罐装送长辈礼盒绿茶";
-    chain.ok(
-        TEA,
-        list(
-            TEA,
+    chain.send_ok(
+        TEA_SHOP,
+        list_products_action(
+            TEA_SHOP,
             vec![
-                named("table", "绿色茶几", "家具"),
-                named("cable", "ＵＳＢ线 ŁÓDŹ", "家具"),
+                listing_with_name_and_category("table", "绿色茶几", "家具"),
+                listing_with_name_and_category("cable", "ＵＳＢ线 ŁÓDŹ", "家具"),
             ],
         ),
     );
-    chain.ok(
-        TEA,
-        list(
-            TEA,
+    chain.send_ok(
+        TEA_SHOP,
+        list_products_action(
+            TEA_SHOP,
             (0..64)
-                .map(|number| named(&format!("p{number}"), &long[..69], "礼品"))
+                .map(|number| {
+                    listing_with_name_and_category(&format!("p{number}"), &long[..69], "礼品")
+                })
                 .collect(),
         ),
     );
 
     let mut chain = chain.upgraded();
-    chain.ok(TEA, list(TEA, vec![named("green", long, "饮料")]));
+    chain.send_ok(
+        TEA_SHOP,
+        list_products_action(
+            TEA_SHOP,
+            vec![listing_with_name_and_category("green", long, "饮料")],
+        ),
+    );
     for (text, code) in [
         ("绿茶", "green"),
         ("龙井绿茶", "green"),
@@ -259,15 +305,23 @@ fn chinese_search_and_ads_need_no_state_index() {
         ("usb łódź", "cable"),
         ("Ｕsb线", "cable"),
     ] {
-        assert_eq!(chain.find_text(text), [code], "{text}");
+        assert_eq!(chain.search_product_codes_by_text(text), [code], "{text}");
     }
 
-    let on = |keyword: &str| bid(TEA, &Target::Keyword(keyword.into()), "mug", ONE_WMALL);
-    assert_eq!(chain.code(TEA, on("绿 茶")), Code::OutOfBounds as u16);
-    chain.ok(TEA, on("绿茶"));
-    chain.pass(7 * DAY);
-    assert_eq!(chain.find_text("龙井绿茶"), ["mug*", "green"]);
-    assert_eq!(chain.find_text("茶几"), ["table"]);
+    let on = |keyword: &str| {
+        advertising_bid_action(TEA_SHOP, &Target::Keyword(keyword.into()), "mug", ONE_WMALL)
+    };
+    assert_eq!(
+        chain.send_for_result_code(TEA_SHOP, on("绿 茶")),
+        Code::OutOfBounds as u16
+    );
+    chain.send_ok(TEA_SHOP, on("绿茶"));
+    chain.advance_time(7 * DAY);
+    assert_eq!(
+        chain.search_product_codes_by_text("龙井绿茶"),
+        ["mug*", "green"]
+    );
+    assert_eq!(chain.search_product_codes_by_text("茶几"), ["table"]);
 
     let index = wmall_ledger::Table::<Position, ()>::new(17, "index");
     assert!(!chain.state.keys().any(|key| index.contains(key)));
@@ -279,21 +333,22 @@ fn winners_pay_the_next_bid_and_rank_by_bid_and_rating() {
         let mut chain = Chain::with_shops();
         let keyword = Target::Keyword("MUGS".into());
         chain.set_parameter("mall.ad_income", is_income.into());
-        chain.ok(
-            NOODLE,
-            list(
-                NOODLE,
+        chain.send_ok(
+            NOODLE_SHOP,
+            list_products_action(
+                NOODLE_SHOP,
                 vec![
-                    named("bowl", "Bowl", "Gifts"),
-                    named("plain", "Plain mug", "Gifts"),
+                    listing_with_name_and_category("bowl", "Bowl", "Gifts"),
+                    listing_with_name_and_category("plain", "Plain mug", "Gifts"),
                 ],
             ),
         );
         let id = chain.buy_and_close(ALICE, &[("mug", 1)]);
-        chain.ok(ALICE, step(id, rate("mug", 5)));
+        chain.send_ok(ALICE, order_step_action(id, rate_product_step("mug", 5)));
 
         let balances = |chain: &Chain| {
-            [account(TEA), account(NOODLE), treasury()].map(|of| chain.held(&of, WMALL) as i64)
+            [account(TEA_SHOP), account(NOODLE_SHOP), treasury()]
+                .map(|of| chain.account_balance(&of, WMALL) as i64)
         };
         let before = balances(&chain);
         let change = |chain: &Chain| {
@@ -306,31 +361,51 @@ fn winners_pay_the_next_bid_and_rank_by_bid_and_rating() {
         };
 
         assert_eq!(
-            chain.code(
-                TEA,
-                bid(TEA, &Target::Keyword("big mug".into()), "mug", ONE_WMALL)
+            chain.send_for_result_code(
+                TEA_SHOP,
+                advertising_bid_action(
+                    TEA_SHOP,
+                    &Target::Keyword("big mug".into()),
+                    "mug",
+                    ONE_WMALL
+                )
             ),
             18
         );
         assert_eq!(
-            chain.code(TEA, bid(TEA, &keyword, "mug", ONE_WMALL - 1)),
+            chain.send_for_result_code(
+                TEA_SHOP,
+                advertising_bid_action(TEA_SHOP, &keyword, "mug", ONE_WMALL - 1)
+            ),
             1712
         );
 
-        chain.ok(TEA, bid(TEA, &keyword, "mug", 40 * ONE_WMALL));
-        chain.ok(TEA, bid(TEA, &keyword, "mug", 95 * ONE_WMALL));
+        chain.send_ok(
+            TEA_SHOP,
+            advertising_bid_action(TEA_SHOP, &keyword, "mug", 40 * ONE_WMALL),
+        );
+        chain.send_ok(
+            TEA_SHOP,
+            advertising_bid_action(TEA_SHOP, &keyword, "mug", 95 * ONE_WMALL),
+        );
         assert_eq!(
-            chain.code(TEA, bid(TEA, &keyword, "mug", 50 * ONE_WMALL)),
+            chain.send_for_result_code(
+                TEA_SHOP,
+                advertising_bid_action(TEA_SHOP, &keyword, "mug", 50 * ONE_WMALL)
+            ),
             1712
         );
-        chain.ok(NOODLE, bid(NOODLE, &keyword, "bowl", 100 * ONE_WMALL));
+        chain.send_ok(
+            NOODLE_SHOP,
+            advertising_bid_action(NOODLE_SHOP, &keyword, "bowl", 100 * ONE_WMALL),
+        );
         assert_eq!(
-            (change(&chain), chain.find_text("mug")),
+            (change(&chain), chain.search_product_codes_by_text("mug")),
             (vec![-95, -100, 0], vec!["mug".into(), "plain".into()])
         );
 
         let auction = chain
-            .mall::<Vec<Auction>>(Query::Bids(account(TEA)))
+            .query_mall::<Vec<Auction>>(Query::Bids(account(TEA_SHOP)))
             .remove(0);
         assert_eq!(
             (auction.from_ms, auction.until_ms),
@@ -338,20 +413,23 @@ fn winners_pay_the_next_bid_and_rank_by_bid_and_rating() {
             "1970-01-05 was a Monday"
         );
 
-        chain.pass_until(auction.from_ms);
+        chain.advance_time_to(auction.from_ms);
         let paid = vec![-1, -95, if is_income { 96 } else { 0 }];
         // Ads rank by bid times rating, and 95 × 3.33 exceeds 100 × 3.00.
         assert_eq!(
-            (change(&chain), chain.find_text("mug").join(" ")),
+            (
+                change(&chain),
+                chain.search_product_codes_by_text("mug").join(" ")
+            ),
             (paid.clone(), "mug* bowl* plain".into())
         );
 
-        chain.pass_until(auction.until_ms);
+        chain.advance_time_to(auction.until_ms);
         assert_eq!(change(&chain), if is_income { paid } else { vec![0; 3] });
         assert_eq!(
             (
-                chain.find_text("mug").join(" "),
-                chain.mall::<Vec<Auction>>(Query::Bids(account(TEA)))
+                chain.search_product_codes_by_text("mug").join(" "),
+                chain.query_mall::<Vec<Auction>>(Query::Bids(account(TEA_SHOP)))
             ),
             ("mug plain".into(), vec![])
         );
@@ -362,48 +440,66 @@ fn winners_pay_the_next_bid_and_rank_by_bid_and_rating() {
 fn bid_below_price_setter_is_returned_at_once() {
     let mut chain = Chain::with_shops();
     chain.set_parameter("mall.ad_places", 1);
-    chain.ok(COUNCIL, admit(BOB, Role::Merchant));
-    chain.ok(GATEWAY, attest(BOB, STAKE, "stake"));
-    chain.ok(TEA, give(account(BOB), WMALL, 9 * ONE_WMALL));
+    chain.send_ok(COUNCIL, admit_member(BOB, Role::Merchant));
+    chain.send_ok(GATEWAY, attest_gateway_deposit(BOB, SHOP_STAKE, "stake"));
+    chain.send_ok(
+        TEA_SHOP,
+        transfer_asset_action(account(BOB), WMALL, 9 * ONE_WMALL),
+    );
     [
         deposit(BOB, REQUIRED_DEPOSIT),
         create_points("BOB", 0),
         open_shop(),
     ]
     .into_iter()
-    .for_each(|body| chain.ok(BOB, body));
+    .for_each(|body| chain.send_ok(BOB, body));
 
-    for (who, whole) in [(BOB, 2), (NOODLE, 3), (TEA, 3)] {
-        chain.ok(who, list(who, vec![product("ad", 1, 1)]));
-        chain.ok(who, bid(who, &Target::Banner, "ad", whole * ONE_WMALL));
+    for (who, whole) in [(BOB, 2), (NOODLE_SHOP, 3), (TEA_SHOP, 3)] {
+        chain.send_ok(
+            who,
+            list_products_action(who, vec![single_variant_listing("ad", 1, 1)]),
+        );
+        chain.send_ok(
+            who,
+            advertising_bid_action(who, &Target::Banner, "ad", whole * ONE_WMALL),
+        );
     }
     assert_eq!(
         (
-            chain.has(BOB, WMALL),
-            chain.code(BOB, bid(BOB, &Target::Banner, "ad", 3 * ONE_WMALL))
+            chain.balance_of(BOB, WMALL),
+            chain.send_for_result_code(
+                BOB,
+                advertising_bid_action(BOB, &Target::Banner, "ad", 3 * ONE_WMALL)
+            )
         ),
         (9 * ONE_WMALL, 1712)
     );
 
-    chain.pass(5 * DAY);
-    let banners: Vec<mall::Offer> = chain.mall(Query::Banners {
-        at_ms: chain.time(),
+    chain.advance_time(5 * DAY);
+    let banners: Vec<mall::Offer> = chain.query_mall(Query::Banners {
+        at_ms: chain.last_block_time_ms(),
     });
     assert_eq!(
         Vec::from_iter(banners.iter().map(|offer| offer.product.merchant)),
-        [account(NOODLE)]
+        [account(NOODLE_SHOP)]
     );
-    assert_eq!(chain.held(&pot(17, "bids"), WMALL), 3 * ONE_WMALL);
+    assert_eq!(
+        chain.account_balance(&pot(17, "bids"), WMALL),
+        3 * ONE_WMALL
+    );
 }
 
 #[test]
 fn report_sells_after_period_and_hides_small_groups() {
     let mut chain = Chain::with_shops();
-    chain.ok(
-        TEA,
-        list(
-            TEA,
-            vec![named("kite", "Kite", "Toys"), named("hat", "Hat", "Hats")],
+    chain.send_ok(
+        TEA_SHOP,
+        list_products_action(
+            TEA_SHOP,
+            vec![
+                listing_with_name_and_category("kite", "Kite", "Toys"),
+                listing_with_name_and_category("hat", "Hat", "Hats"),
+            ],
         ),
     );
 
@@ -416,7 +512,7 @@ fn report_sells_after_period_and_hides_small_groups() {
     chain.buy_and_close(buyers.end - 1, &[("hat", 1)]);
     chain.buy_and_close(buyers.start, &[("kite", 1)]);
 
-    let merchant = account(NOODLE);
+    let merchant = account(NOODLE_SHOP);
     let until_ms = 4 * DAY;
     let buy = |limit| {
         Mall::BuyReport {
@@ -426,26 +522,28 @@ fn report_sells_after_period_and_hides_small_groups() {
         }
         .body()
     };
-    let read =
-        |chain: &Chain| chain.mall::<Option<Vec<Group>>>(Query::Report { merchant, until_ms });
-    assert_eq!(chain.code(NOODLE, buy(u64::MAX)), 1713);
+    let read = |chain: &Chain| {
+        chain.query_mall::<Option<Vec<Group>>>(Query::Report { merchant, until_ms })
+    };
+    assert_eq!(chain.send_for_result_code(NOODLE_SHOP, buy(u64::MAX)), 1713);
 
-    chain.pass_until(until_ms);
-    let offered: Vec<Report> = chain.mall(Query::Reports {
+    chain.advance_time_to(until_ms);
+    let offered: Vec<Report> = chain.query_mall(Query::Reports {
         merchant,
-        at_ms: chain.time(),
+        at_ms: chain.last_block_time_ms(),
     });
     assert_eq!(
         (offered.len(), offered[0].price, read(&chain)),
         (1, 500_000, None)
     );
 
-    let before = chain.has(NOODLE, POINT);
+    let before = chain.balance_of(NOODLE_SHOP, POINT);
     assert_eq!(
-        [499_999, 500_000, 500_000].map(|limit| chain.code(NOODLE, buy(limit))),
+        [499_999, 500_000, 500_000]
+            .map(|limit| chain.send_for_result_code(NOODLE_SHOP, buy(limit))),
         [1705, 0, 0]
     );
-    assert_eq!(before - chain.has(NOODLE, POINT), 500_000);
+    assert_eq!(before - chain.balance_of(NOODLE_SHOP, POINT), 500_000);
     assert_eq!(
         read(&chain),
         Some(vec![Group {

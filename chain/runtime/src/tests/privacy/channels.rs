@@ -6,21 +6,21 @@ use wmall_rbft::Time;
 
 use super::shielded::protocol_3_genesis;
 use crate::channels::{Act, CLAIMED, OUTBOX, PEERS, Side};
-use crate::tests::ledger::light_client::certify;
+use crate::tests::ledger::light_client::certify_last_block;
 use crate::tests::*;
 
 const VALIDATORS: [u8; 4] = [20, 21, 22, 23];
 /// The asset on the main chain, and its voucher on the side chain.
-const ASSETS: [AssetId; 2] = [POINTS, AssetId(1)];
+const BRIDGED_ASSET_BY_CHAIN: [AssetId; 2] = [POINTS_ASSET_ID, AssetId(1)];
 
 /// A certified state, from which a relay can take proofs at any later time.
-struct Snapshot(CertifiedCheckpoint, Vec<(Key, Vec<u8>)>);
+struct CertifiedState(CertifiedCheckpoint, Vec<(Key, Vec<u8>)>);
 
-impl Snapshot {
-    fn of(chain: &mut Chain, by: &[u8]) -> Self {
-        let done = chain.run(Vec::new());
+impl CertifiedState {
+    fn capture(chain: &mut Chain, by: &[u8]) -> Self {
+        let done = chain.execute_block(Vec::new());
         Self(
-            certify(chain, &done, by),
+            certify_last_block(chain, &done, by),
             chain.state.clone().into_iter().collect(),
         )
     }
@@ -34,15 +34,15 @@ impl Snapshot {
     }
 }
 
-fn decide(chain: &mut Chain, body: Body) -> u16 {
+fn run_as_council(chain: &mut Chain, body: Body) -> u16 {
     let keys = protocol_3_genesis(FeeRule::FREE).council;
     let members: Vec<u8> = (0..99)
-        .filter(|who| keys.keys.contains(&public(*who)))
+        .filter(|who| keys.keys.contains(&test_public_key(*who)))
         .take(keys.threshold.into())
         .collect();
 
     chain
-        .one(chain.sign_next(council(), 0, &members, body))
+        .run_single_transaction(chain.sign_with_next_nonce(council(), 0, &members, body))
         .unwrap()
         .0
 }
@@ -51,7 +51,7 @@ fn connect(chain: &mut Chain, peer: ChainId, side: Side) {
     let connect = Act::Connect {
         peer: peer.0.0,
         epoch: 0,
-        validators: VALIDATORS.map(public).into(),
+        validators: VALIDATORS.map(test_public_key).into(),
         side,
     }
     .body();
@@ -59,26 +59,32 @@ fn connect(chain: &mut Chain, peer: ChainId, side: Side) {
     assert_eq!(
         [
             chain.send(1, connect.clone()),
-            decide(chain, connect.clone())
+            run_as_council(chain, connect.clone())
         ],
         [24, 0]
     );
     if Reader(&chain.state).protocol().unwrap().0 < 4 {
-        assert_eq!(decide(chain, connect), 18);
+        assert_eq!(run_as_council(chain, connect), 18);
     }
 }
 
 /// Returns a chain under protocol 3. Each `number` gives a different chain id.
 pub(crate) fn numbered_chain(number: u64) -> Chain {
-    Chain::of(&Genesis {
-        time: Time(NOW - number),
+    Chain::from_genesis(&Genesis {
+        time: Time(START_TIME_MS - number),
         ..protocol_3_genesis(FeeRule::FREE)
     })
 }
 
 fn connected_chains() -> [Chain; 2] {
     let [mut main, mut side] = [numbered_chain(0), numbered_chain(1)];
-    connect(&mut main, side.id, Side::Lock { asset: POINTS });
+    connect(
+        &mut main,
+        side.id,
+        Side::Lock {
+            asset: POINTS_ASSET_ID,
+        },
+    );
     connect(
         &mut side,
         main.id,
@@ -105,7 +111,13 @@ pub(crate) fn send(peer: ChainId, to: u8, units: u64, timeout_ms: u64) -> Body {
 fn dishonest_side_chain_cannot_exceed_locked_funds() {
     let [mut main, mut side] = connected_chains();
     let mut third = numbered_chain(2);
-    connect(&mut main, third.id, Side::Lock { asset: POINTS });
+    connect(
+        &mut main,
+        third.id,
+        Side::Lock {
+            asset: POINTS_ASSET_ID,
+        },
+    );
     connect(
         &mut third,
         main.id,
@@ -123,7 +135,7 @@ fn dishonest_side_chain_cannot_exceed_locked_funds() {
         [0, 0]
     );
 
-    let sent = Snapshot::of(&mut main, &VALIDATORS);
+    let sent = CertifiedState::capture(&mut main, &VALIDATORS);
     let peer = main.id.0.0;
     let claim = |id: u64| {
         Act::Claim {
@@ -148,7 +160,7 @@ fn dishonest_side_chain_cannot_exceed_locked_funds() {
     side.state
         .insert(OUTBOX.key(&Position(0)), encode(&transfer));
 
-    let proof = Snapshot::of(&mut side, &VALIDATORS).proof(&OUTBOX.key(&Position(0)));
+    let proof = CertifiedState::capture(&mut side, &VALIDATORS).proof(&OUTBOX.key(&Position(0)));
     assert_eq!(
         main.send(
             9,
@@ -167,40 +179,40 @@ fn dishonest_side_chain_cannot_exceed_locked_funds() {
 fn retired_validators_are_no_longer_trusted() {
     let [mut main, mut side] = connected_chains();
     assert_eq!(main.send(1, send(side.id, 1, 10, 999)), 0);
-    let old = Snapshot::of(&mut main, &VALIDATORS);
+    let old = CertifiedState::capture(&mut main, &VALIDATORS);
 
     let peer = main.id.0.0;
     let next = [30, 31, 32, 33];
     let endorsed = |change: &dyn Fn(&mut wmall_ledger::Checkpoint), by: &[u8]| {
         let mut checkpoint = old.0.checkpoint.clone();
         change(&mut checkpoint);
-        Snapshot(
-            crate::tests::ledger::light_client::endorse(&main, checkpoint, by),
+        CertifiedState(
+            crate::tests::ledger::light_client::sign_checkpoint(&main, checkpoint, by),
             old.1.clone(),
         )
     };
     let end = |by| {
         endorsed(
-            &|end| end.next = Some((end.sequence, next.map(public).into())),
+            &|end| end.next = Some((end.sequence, next.map(test_public_key).into())),
             by,
         )
     };
     let new = endorsed(
         &|new| {
             new.epoch = Epoch(1);
-            new.validators = next.map(public).into();
+            new.validators = next.map(test_public_key).into();
         },
         &next,
     );
 
-    let follow = |end: &Snapshot| {
+    let follow = |end: &CertifiedState| {
         Act::Follow {
             peer,
             checkpoint: encode(&end.0),
         }
         .body()
     };
-    let claim = |from: &Snapshot| {
+    let claim = |from: &CertifiedState| {
         Act::Claim {
             peer,
             id: 0,
@@ -235,7 +247,7 @@ struct ModelTransfer {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(histories() / 10))]
+    #![proptest_config(ProptestConfig::with_cases(random_history_count() / 10))]
 
     #[test]
     fn bridge_conserves_value_with_faulty_relays(
@@ -244,15 +256,15 @@ proptest! {
         let mut chains = connected_chains();
         let mut balances = [[1000u64; 3], [0; 3]];
 let mut sent = [Vec::<ModelTransfer>::new(), Vec::new()];
-        let mut snapshots = chains.each_mut().map(|chain| vec![Snapshot::of(chain, &VALIDATORS)]);
+        let mut snapshots = chains.each_mut().map(|chain| vec![CertifiedState::capture(chain, &VALIDATORS)]);
 
         for (here, kind, who, units, pick) in steps {
             let there = 1 - here;
 let ids = chains.each_ref().map(|chain| chain.id);
 
             // Most proofs are fresh, some are old, and some are signed by the wrong keys or are for another key.
-            snapshots[there].push(Snapshot::of(&mut chains[there], &VALIDATORS));
-            let forged = Snapshot::of(&mut chains[there], &[30, 31, 32, 33]);
+            snapshots[there].push(CertifiedState::capture(&mut chains[there], &VALIDATORS));
+            let forged = CertifiedState::capture(&mut chains[there], &[30, 31, 32, 33]);
             let back = if pick % 3 == 0 { pick % snapshots[there].len() } else { 0 };
             let snapshot = if units % 7 == 0 { &forged } else { snapshots[there].iter().nth_back(back).unwrap() };
             let proof_of = |key: &Key| {
@@ -303,10 +315,10 @@ let timeout_ms = 2 + 3 * pick as u64;
                 }
             }
 
-            let held = |at: usize, who: u8| Reader(&chains[at].state).holding(&account(who), ASSETS[at]).unwrap().map_or(0, |held| held.balance);
+            let held = |at: usize, who: u8| Reader(&chains[at].state).holding(&account(who), BRIDGED_ASSET_BY_CHAIN[at]).unwrap().map_or(0, |held| held.balance);
             prop_assert_eq!([0, 1].map(|at| [0, 1, 2].map(|who| held(at, who))), balances);
             let in_flight: u64 = sent.iter().flatten().filter(|one| !one.is_claimed && !one.is_settled).map(|one| one.units).sum();
-            let vouchers = Reader(&chains[1].state).asset(ASSETS[1]).unwrap().unwrap().supply;
+            let vouchers = Reader(&chains[1].state).asset(BRIDGED_ASSET_BY_CHAIN[1]).unwrap().unwrap().supply;
             let locked = Reader(&chains[0].state).get(&PEERS, &ids[1].0.0).unwrap().unwrap().locked;
             prop_assert_eq!(locked, vouchers + in_flight);
         }
@@ -318,14 +330,14 @@ fn bridge_binds_asset_pauses_and_follows_successor() {
     use crate::channels::BOUND_OUTBOX;
 
     let [mut main, mut side] = [0, 1].map(|age| {
-        Chain::of(&Genesis {
+        Chain::from_genesis(&Genesis {
             version: Genesis::version_for(4),
-            time: Time(NOW - age),
+            time: Time(START_TIME_MS - age),
             ..protocol_3_genesis(FeeRule::FREE)
         })
     });
     let peer = main.id.0.0;
-    let validators = || VALIDATORS.map(public).to_vec();
+    let validators = || VALIDATORS.map(test_public_key).to_vec();
     let vouchers = |of, symbol: &str| {
         Act::Connect {
             peer,
@@ -341,13 +353,15 @@ fn bridge_binds_asset_pauses_and_follows_successor() {
     };
 
     assert_eq!(
-        decide(
+        run_as_council(
             &mut main,
             Act::Connect {
                 peer: side.id.0.0,
                 epoch: 0,
                 validators: validators(),
-                side: Side::Lock { asset: POINTS }
+                side: Side::Lock {
+                    asset: POINTS_ASSET_ID
+                }
             }
             .body()
         ),
@@ -359,7 +373,8 @@ fn bridge_binds_asset_pauses_and_follows_successor() {
         Act::Claim {
             peer: main.id.0.0,
             id: 0,
-            proof: Snapshot::of(main, &VALIDATORS).proof(&BOUND_OUTBOX.key(&Position(0))),
+            proof: CertifiedState::capture(main, &VALIDATORS)
+                .proof(&BOUND_OUTBOX.key(&Position(0))),
         }
         .body()
     };
@@ -367,24 +382,27 @@ fn bridge_binds_asset_pauses_and_follows_successor() {
     for (decision, code) in [
         (vouchers(AssetId(7), "WRONG"), 1807),
         (pause(true), 1806),
-        (vouchers(POINTS, "RIGHT"), 1806),
+        (vouchers(POINTS_ASSET_ID, "RIGHT"), 1806),
         (pause(false), 0),
     ] {
         assert_eq!(
-            [decide(&mut side, decision), side.send(9, claim(&mut main))],
+            [
+                run_as_council(&mut side, decision),
+                side.send(9, claim(&mut main))
+            ],
             [0, code]
         );
     }
 
     assert_eq!(
-        decide(&mut side, vouchers(AssetId(7), "AGAIN")),
+        run_as_council(&mut side, vouchers(AssetId(7), "AGAIN")),
         18,
         "vouchers are outstanding"
     );
 
-    main.succeed(20..24);
+    main.continue_as_successor_chain(20..24);
     assert_eq!(
-        decide(
+        run_as_council(
             &mut side,
             Act::Repoint {
                 peer,
@@ -404,7 +422,7 @@ fn bridge_binds_asset_pauses_and_follows_successor() {
         [1802, 0]
     );
 
-    let proven = Snapshot::of(&mut side, &VALIDATORS);
+    let proven = CertifiedState::capture(&mut side, &VALIDATORS);
     let proof = encode(&vec![proven.proof(&CLAIMED.key(&(main.id.0.0, 0)))]);
     assert_eq!(main.send(9, Act::Settle { id: 0, proof }.body()), 18);
     assert_eq!(
@@ -436,7 +454,8 @@ fn bridge_binds_asset_pauses_and_follows_successor() {
         0
     );
 
-    let proof = Snapshot::of(&mut main, &VALIDATORS).proof(&CLAIMED.key(&(side.id.0.0, 0)));
+    let proof =
+        CertifiedState::capture(&mut main, &VALIDATORS).proof(&CLAIMED.key(&(side.id.0.0, 0)));
     assert_eq!(side.send(9, Act::Settle { id: 0, proof }.body()), 0);
     assert_eq!([1, 2].map(|who| main.balance(&account(who))), [990, 1010]);
 }

@@ -10,7 +10,7 @@ use crate::credentials::{
 };
 use crate::tests::*;
 
-fn poll(name: &str) -> PurposeId {
+fn poll_purpose_id(name: &str) -> PurposeId {
     PurposeId {
         owner: account(1),
         name: name.into(),
@@ -50,10 +50,10 @@ fn enrolment(
     credential: &Credential,
     change: fn(&mut Enrol),
 ) -> Unsigned {
-    let context = poll("menu").context(&chain.id.0.0);
+    let context = poll_purpose_id("menu").context(&chain.id.0.0);
     let show = |binding: &_| credential.show(binding, &context, &[0, 1]);
     let mut enrol = Enrol {
-        purpose: poll("menu"),
+        purpose: poll_purpose_id("menu"),
         issuer: account(0),
         issuer_key: credential.issuer_key.clone(),
         week: wmall_ledger::decode(&credential.messages[0]).unwrap(),
@@ -67,7 +67,7 @@ fn enrolment(
     change(&mut enrol);
 
     let mut unsigned = chain
-        .sign_next(account(session), 0, &[session], Act::Enrol(enrol).body())
+        .sign_with_next_nonce(account(session), 0, &[session], Act::Enrol(enrol).body())
         .unsigned;
     crate::add_proof(&mut unsigned, |binding| Ok(show(binding)?.1)).unwrap();
     unsigned
@@ -75,7 +75,7 @@ fn enrolment(
 
 fn enrol(chain: &mut Chain, session: u8, credential: &Credential, change: fn(&mut Enrol)) -> u16 {
     chain
-        .one(signed(
+        .run_single_transaction(sign_transaction(
             enrolment(chain, session, credential, change),
             &[session],
         ))
@@ -85,7 +85,7 @@ fn enrol(chain: &mut Chain, session: u8, credential: &Credential, change: fn(&mu
 
 #[test]
 fn holder_counts_once_across_sessions_and_weeks() {
-    let mut chain = Chain::of(&protocol_3_genesis(FeeRule::FREE));
+    let mut chain = Chain::from_genesis(&protocol_3_genesis(FeeRule::FREE));
     let [alice, bob] = [(); 2].map(|()| credential::request().unwrap());
     let issuer = Issuer {
         key: IssuerKey::of_seed(&[0; 32]).unwrap().public(),
@@ -132,7 +132,7 @@ fn holder_counts_once_across_sessions_and_weeks() {
         until_ms: end_of_week(1),
         options: vec!["tea".into(), "noodles".into()],
         allowance: Some(Allowance {
-            asset: POINTS,
+            asset: POINTS_ASSET_ID,
             units: 30,
             budget: 100,
         }),
@@ -157,7 +157,7 @@ fn holder_counts_once_across_sessions_and_weeks() {
     let bad_proof = Fault::BadProof as u16;
     let vote = || {
         Act::Vote {
-            purpose: poll("menu"),
+            purpose: poll_purpose_id("menu"),
             option: 1,
         }
         .body()
@@ -176,7 +176,8 @@ fn holder_counts_once_across_sessions_and_weeks() {
         bad_proof
     );
     assert_eq!(
-        enrol(&mut chain, 10, &gold, |enrol| enrol.purpose = poll("other")),
+        enrol(&mut chain, 10, &gold, |enrol| enrol.purpose =
+            poll_purpose_id("other")),
         bad_proof
     );
 
@@ -185,7 +186,13 @@ fn holder_counts_once_across_sessions_and_weeks() {
         nonce: 0,
         ..enrolment(&chain, 10, &gold, |_| ())
     };
-    assert_eq!(chain.one(signed(stolen, &[11])).unwrap().0, bad_proof);
+    assert_eq!(
+        chain
+            .run_single_transaction(sign_transaction(stolen, &[11]))
+            .unwrap()
+            .0,
+        bad_proof
+    );
 
     assert_eq!(
         [
@@ -199,8 +206,8 @@ fn holder_counts_once_across_sessions_and_weeks() {
 
     let pay = || {
         Act::Pay {
-            purpose: poll("menu"),
-            asset: POINTS,
+            purpose: poll_purpose_id("menu"),
+            asset: POINTS_ASSET_ID,
             units: 10,
             reference: String::new(),
         }
@@ -231,7 +238,7 @@ fn holder_counts_once_across_sessions_and_weeks() {
     chain.now = end_of_week(1);
     assert_eq!(chain.send(11, vote()), 2003);
     let purpose = Reader(&chain.state)
-        .get(&PURPOSES, &poll("menu"))
+        .get(&PURPOSES, &poll_purpose_id("menu"))
         .unwrap()
         .unwrap();
     assert_eq!((purpose.enrolled, purpose.votes), (1, vec![0, 1]));

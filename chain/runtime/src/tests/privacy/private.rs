@@ -2,13 +2,13 @@
 
 use wmall_ledger::Reader;
 
-use super::shielded::{protocol_3_genesis, register};
+use super::shielded::{protocol_3_genesis, register_reader_key};
 use crate::private::{Act, RECORDS, record_position};
 use crate::tests::*;
 
 #[test]
 fn only_members_commit_and_purge_keeps_commitment() {
-    let mut chain = Chain::of(&protocol_3_genesis(FeeRule::FREE));
+    let mut chain = Chain::from_genesis(&protocol_3_genesis(FeeRule::FREE));
     let collection = || String::from("invoices");
     let id = [7; 32];
     let create = Act::Create {
@@ -33,7 +33,7 @@ fn only_members_commit_and_purge_keeps_commitment() {
         chain.send(1, Act::Register { key: [0; 32] }.body()),
         Code::OutOfBounds as u16
     );
-    (1..4).for_each(|who| register(&mut chain, who));
+    (1..4).for_each(|who| register_reader_key(&mut chain, who));
 
     let steps = [
         (1, &create, 0),

@@ -16,7 +16,7 @@ pub(crate) fn protocol_3_genesis(fees: FeeRule) -> Genesis {
     }
 }
 
-pub(crate) fn register(chain: &mut Chain, who: u8) {
+pub(crate) fn register_reader_key(chain: &mut Chain, who: u8) {
     assert_eq!(
         chain.send(
             who,
@@ -27,11 +27,11 @@ pub(crate) fn register(chain: &mut Chain, who: u8) {
 }
 
 fn shielded_chain(fees: FeeRule) -> Chain {
-    let mut chain = Chain::of(&protocol_3_genesis(fees));
-    (0..4).for_each(|who| register(&mut chain, who));
+    let mut chain = Chain::from_genesis(&protocol_3_genesis(fees));
+    (0..4).for_each(|who| register_reader_key(&mut chain, who));
 
     let enable = Act::Enable {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         auditor: None,
     }
     .body();
@@ -42,7 +42,7 @@ fn shielded_chain(fees: FeeRule) -> Chain {
     chain
 }
 
-pub(crate) fn opening(units: u64, seed: u64) -> Opening {
+pub(crate) fn commitment_opening(units: u64, seed: u64) -> Opening {
     Opening {
         units,
         seed: blake3::hash(&seed.to_le_bytes()).into(),
@@ -51,7 +51,7 @@ pub(crate) fn opening(units: u64, seed: u64) -> Opening {
 
 /// Builds a `Move` without its range proof. `spend` pairs note ids with openings, and `outputs`
 /// pairs owners with openings.
-pub(crate) fn unproven_move(
+pub(crate) fn move_without_range_proof(
     spend: &[(u64, Opening)],
     (shield, unshield): (u64, u64),
     outputs: &[(u8, Opening)],
@@ -66,7 +66,7 @@ pub(crate) fn unproven_move(
     let openings = Vec::from_iter(outputs.iter().map(|one| one.1));
 
     Move {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         spend: spend.iter().map(|(id, _)| *id).collect(),
         shield,
         outputs: outputs.iter().map(output).collect(),
@@ -79,11 +79,16 @@ pub(crate) fn unproven_move(
 }
 
 /// Returns the sender's next transaction, with a proof for `outputs`.
-fn proven(chain: &Chain, by: &[u8], action: Move, outputs: &[(u8, Opening)]) -> Transaction {
+fn transaction_with_range_proof(
+    chain: &Chain,
+    by: &[u8],
+    action: Move,
+    outputs: &[(u8, Opening)],
+) -> Transaction {
     let mut unsigned = Unsigned {
         max_fee: 900,
         ..chain
-            .sign_next(account(by[0]), 0, by, Act::Move(action).body())
+            .sign_with_next_nonce(account(by[0]), 0, by, Act::Move(action).body())
             .unsigned
     };
 
@@ -92,10 +97,10 @@ fn proven(chain: &Chain, by: &[u8], action: Move, outputs: &[(u8, Opening)]) -> 
         amount::prove(binding, &openings, [0; 32])
     })
     .unwrap();
-    signed(unsigned, by)
+    sign_transaction(unsigned, by)
 }
 
-fn send(
+fn send_shielded_transfer(
     chain: &mut Chain,
     who: u8,
     spend: &[(u64, Opening)],
@@ -103,10 +108,10 @@ fn send(
     outputs: &[(u8, Opening)],
 ) -> u16 {
     chain
-        .one(proven(
+        .run_single_transaction(transaction_with_range_proof(
             chain,
             &[who],
-            unproven_move(spend, public, outputs),
+            move_without_range_proof(spend, public, outputs),
             outputs,
         ))
         .unwrap()
@@ -116,37 +121,58 @@ fn send(
 #[test]
 fn forged_actions_change_nothing() {
     let mut chain = shielded_chain(FeeRule::FREE);
-    let note = opening(100, 0);
-    assert_eq!(send(&mut chain, 1, &[], (100, 0), &[(1, note)]), 0);
-
-    let pay = [(2, opening(60, 1)), (1, opening(40, 2))];
+    let note = commitment_opening(100, 0);
     assert_eq!(
-        send(&mut chain, 1, &[(0, note), (0, note)], (0, 100), &pay),
+        send_shielded_transfer(&mut chain, 1, &[], (100, 0), &[(1, note)]),
+        0
+    );
+
+    let pay = [
+        (2, commitment_opening(60, 1)),
+        (1, commitment_opening(40, 2)),
+    ];
+    assert_eq!(
+        send_shielded_transfer(&mut chain, 1, &[(0, note), (0, note)], (0, 100), &pay),
         2101,
         "a note spent twice in one action"
     );
     assert_eq!(
-        send(&mut chain, 2, &[(0, note)], (0, 0), &pay),
+        send_shielded_transfer(&mut chain, 2, &[(0, note)], (0, 0), &pay),
         2101,
         "another account's note"
     );
     assert_eq!(
-        send(&mut chain, 1, &[(0, opening(200, 0))], (0, 100), &pay),
+        send_shielded_transfer(
+            &mut chain,
+            1,
+            &[(0, commitment_opening(200, 0))],
+            (0, 100),
+            &pay
+        ),
         2102,
         "the state has the commitment"
     );
     assert_eq!(
-        send(
+        send_shielded_transfer(
             &mut chain,
             1,
             &[(0, note)],
             (0, 0),
-            &[(1, opening(u64::MAX, 1)), (1, opening(101, 2))]
+            &[
+                (1, commitment_opening(u64::MAX, 1)),
+                (1, commitment_opening(101, 2))
+            ]
         ),
         2102
     );
     assert_eq!(
-        send(&mut chain, 1, &[(0, note)], (0, 0), &[(7, opening(100, 1))]),
+        send_shielded_transfer(
+            &mut chain,
+            1,
+            &[(0, note)],
+            (0, 0),
+            &[(7, commitment_opening(100, 1))]
+        ),
         1900
     );
 
@@ -158,36 +184,42 @@ fn forged_actions_change_nothing() {
         |unsigned| unsigned.body.payload[60] ^= 1,
     ];
     for change in changes {
-        let mut unsigned = proven(
+        let mut unsigned = transaction_with_range_proof(
             &chain,
             &[1],
-            unproven_move(&[(0, note)], (0, 0), &pay),
+            move_without_range_proof(&[(0, note)], (0, 0), &pay),
             &pay,
         )
         .unsigned;
         change(&mut unsigned);
-        assert_eq!(chain.one(signed(unsigned, &[1])), Ok((BAD_PROOF, 0)));
+        assert_eq!(
+            chain.run_single_transaction(sign_transaction(unsigned, &[1])),
+            Ok((BAD_PROOF, 0))
+        );
     }
 
-    let good = proven(
+    let good = transaction_with_range_proof(
         &chain,
         &[1],
-        unproven_move(&[(0, note)], (0, 0), &pay),
+        move_without_range_proof(&[(0, note)], (0, 0), &pay),
         &pay,
     );
     assert_eq!(
-        [chain.one(good.clone()), chain.one(good)],
+        [
+            chain.run_single_transaction(good.clone()),
+            chain.run_single_transaction(good)
+        ],
         [Ok((0, 0)), Err(Skipped::Used)]
     );
     assert_eq!(
-        send(&mut chain, 1, &[(0, note)], (0, 0), &pay),
+        send_shielded_transfer(&mut chain, 1, &[(0, note)], (0, 0), &pay),
         2101,
         "a note spent again"
     );
 
     assert_eq!(
         (
-            send(&mut chain, 2, &[(1, pay[0].1)], (0, 60), &[]),
+            send_shielded_transfer(&mut chain, 2, &[(1, pay[0].1)], (0, 60), &[]),
             chain.balance(&account(2))
         ),
         (0, 1060)
@@ -197,19 +229,25 @@ fn forged_actions_change_nothing() {
 #[test]
 fn forged_proof_cannot_overdraw_the_pool() {
     let mut chain = shielded_chain(FeeRule::FREE);
-    let forged = opening(500, 1);
+    let forged = commitment_opening(500, 1);
     assert_eq!(
-        send(&mut chain, 1, &[], (100, 0), &[(1, opening(100, 0))]),
+        send_shielded_transfer(
+            &mut chain,
+            1,
+            &[],
+            (100, 0),
+            &[(1, commitment_opening(100, 0))]
+        ),
         0
     );
     assert_eq!(
-        chain.one(
-            chain.sign_next(
+        chain.run_single_transaction(
+            chain.sign_with_next_nonce(
                 account(3),
                 0,
                 &[3],
                 crate::assets::Act::Transfer {
-                    asset: POINTS,
+                    asset: POINTS_ASSET_ID,
                     outputs: vec![(pot(21, "pool"), 900)]
                 }
                 .body()
@@ -224,18 +262,21 @@ fn forged_proof_cannot_overdraw_the_pool() {
         .remove(0);
     note.output.commitment = forged.commitment();
     chain.state.insert(NOTES.key(&at), encode(&note));
-    assert_eq!(send(&mut chain, 1, &[(0, forged)], (0, 500), &[]), 2104);
+    assert_eq!(
+        send_shielded_transfer(&mut chain, 1, &[(0, forged)], (0, 500), &[]),
+        2104
+    );
 }
 
 #[test]
 fn auditor_must_sign() {
     let mut chain = shielded_chain(FeeRule::FREE);
-    let outputs = [(1, opening(5, 0))];
+    let outputs = [(1, commitment_opening(5, 0))];
     assert_eq!(
         chain.send(
             0,
             Act::Enable {
-                asset: POINTS,
+                asset: POINTS_ASSET_ID,
                 auditor: Some(account(3))
             }
             .body()
@@ -245,13 +286,21 @@ fn auditor_must_sign() {
 
     let mut audited = Move {
         auditor: Some(account(3)),
-        ..unproven_move(&[], (5, 0), &outputs)
+        ..move_without_range_proof(&[], (5, 0), &outputs)
     };
     audited.outputs[0].for_auditor = vec![0; SEALED_BYTES];
-    assert_eq!(send(&mut chain, 1, &[], (5, 0), &outputs), 2103);
+    assert_eq!(
+        send_shielded_transfer(&mut chain, 1, &[], (5, 0), &outputs),
+        2103
+    );
     let codes = [&[1][..], &[1, 2], &[1, 3]].map(|by| {
         chain
-            .one(proven(&chain, by, audited.clone(), &outputs))
+            .run_single_transaction(transaction_with_range_proof(
+                &chain,
+                by,
+                audited.clone(),
+                &outputs,
+            ))
             .unwrap()
             .0
     });
@@ -261,7 +310,7 @@ fn auditor_must_sign() {
         chain.send(
             0,
             Act::Enable {
-                asset: POINTS,
+                asset: POINTS_ASSET_ID,
                 auditor,
             }
             .body(),
@@ -277,29 +326,40 @@ fn auditor_must_sign() {
 #[test]
 fn proofs_are_limited_per_block_and_pay_by_weight() {
     let mut chain = shielded_chain(FeeRule {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         base: 1,
         per_byte: 0,
         per_leaf: 0,
     });
-    let outputs = [(1, opening(5, 0))];
-    let good = proven(&chain, &[1], unproven_move(&[], (5, 0), &outputs), &outputs);
-    assert_eq!(chain.one(good), Ok((0, 17)));
+    let outputs = [(1, commitment_opening(5, 0))];
+    let good = transaction_with_range_proof(
+        &chain,
+        &[1],
+        move_without_range_proof(&[], (5, 0), &outputs),
+        &outputs,
+    );
+    assert_eq!(chain.run_single_transaction(good), Ok((0, 17)));
 
     let mut chain = shielded_chain(FeeRule::FREE);
-    let junk = Act::Move(unproven_move(&[], (5, 0), &[outputs[0]; 4])).body();
+    let junk = Act::Move(move_without_range_proof(&[], (5, 0), &[outputs[0]; 4])).body();
     let fitting = u64::from(BLOCK_PROOF_WEIGHT / 64);
 
     // Skipped transactions use up the budget for verifying proofs in advance, but do not keep other
     // transactions out of the block.
-    let skipped =
-        (0..fitting).map(|ahead| chain.sign_next(account(3), ahead + 1, &[3], junk.clone()));
-    let good = proven(&chain, &[1], unproven_move(&[], (5, 0), &outputs), &outputs);
-    let paying = (0..fitting).map(|ahead| chain.sign_next(account(2), ahead, &[2], junk.clone()));
+    let skipped = (0..fitting)
+        .map(|ahead| chain.sign_with_next_nonce(account(3), ahead + 1, &[3], junk.clone()));
+    let good = transaction_with_range_proof(
+        &chain,
+        &[1],
+        move_without_range_proof(&[], (5, 0), &outputs),
+        &outputs,
+    );
+    let paying =
+        (0..fitting).map(|ahead| chain.sign_with_next_nonce(account(2), ahead, &[2], junk.clone()));
     let transactions: Vec<_> = skipped
         .chain([good])
         .chain(paying)
-        .chain([chain.sign_next(account(0), 0, &[0], transfer(1, 1))])
+        .chain([chain.sign_with_next_nonce(account(0), 0, &[0], transfer(1, 1))])
         .collect();
     let block = Block {
         sequence: Sequence(99),
@@ -326,7 +386,7 @@ fn proofs_are_limited_per_block_and_pay_by_weight() {
         Outcome::Skipped(_, why) => Err(*why),
     };
     let codes: Vec<_> = chain
-        .run(block.transactions)
+        .execute_block(block.transactions)
         .outcomes
         .iter()
         .skip(fitting as usize)
@@ -344,7 +404,7 @@ fn proofs_are_limited_per_block_and_pay_by_weight() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(histories() / 50))]
+    #![proptest_config(ProptestConfig::with_cases(random_history_count() / 50))]
 
     #[test]
     fn random_histories_conserve_value(steps in prop::collection::vec((0..4u8, 0..4u8, any::<u8>(), 0..300u64, 0..8u8), 15..25)) {
@@ -359,11 +419,11 @@ let mut public = [1000u64; 4];
             let shield = if spend.is_empty() || kind == 1 { units + 1 } else { 0 };
             let available = shield + spend.iter().map(|one| one.1.units).sum::<u64>();
             let (paid, unshield) = if kind < 5 { (units % (available + 1), 0) } else { (0, units % (available + 1)) };
-            let outputs = [(to, opening(paid, seed)), (who, opening(available - paid - unshield + u64::from(kind == 2), seed + 1))];
+            let outputs = [(to, commitment_opening(paid, seed)), (who, commitment_opening(available - paid - unshield + u64::from(kind == 2), seed + 1))];
             let is_valid = kind != 2 && shield <= public[usize::from(who)]
                 && spend.iter().all(|(id, _)| matches!(notes[*id as usize], (owner, _, true) if owner == who));
 
-            prop_assert_eq!(send(&mut chain, who, &spend, (shield, unshield), &outputs) == 0, is_valid);
+            prop_assert_eq!(send_shielded_transfer(&mut chain, who, &spend, (shield, unshield), &outputs) == 0, is_valid);
             if is_valid {
                 spend.iter().for_each(|(id, _)| notes[*id as usize].2 = false);
                 notes.extend(outputs.map(|(owner, opening)| (owner, opening, true)));

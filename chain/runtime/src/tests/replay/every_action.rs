@@ -4,14 +4,17 @@
 use proptest::prelude::Rng;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 
-use super::recorded::samples;
+use super::recorded::recorded_transactions_by_action;
 use crate::tests::fixtures::upgrades::*;
 
 #[test]
 fn any_sequence_of_actions_keeps_the_invariants() {
-    let samples = samples();
+    let samples = recorded_transactions_by_action();
     let open = Chain::with_shops().upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
-    let starts = [open.copy().with("ledger.restricted", 1), open];
+    let starts = [
+        open.copy().with_module_parameter("ledger.restricted", 1),
+        open,
+    ];
 
     #[expect(
         clippy::disallowed_methods,
@@ -48,7 +51,7 @@ fn any_sequence_of_actions_keeps_the_invariants() {
 
             chain.now += [0, 0, 0, MINUTE, HOUR, 3 * DAY][below(6)];
             let sent = chain.signed_by(who, body.clone());
-            let done = chain.run_unchecked(&Modules, vec![sent]);
+            let done = chain.execute_block_unchecked(&Modules, vec![sent]);
             succeeded += usize::from(
                 matches!(&done.outcomes[0], Outcome::Done(receipt) if receipt.code == 0),
             );

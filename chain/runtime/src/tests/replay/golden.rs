@@ -22,7 +22,7 @@ struct GoldenChain {
 /// Executes a block, and starts the next epoch if one is due. Also returns the checkpoint digest if
 /// the block ends a checkpoint interval.
 fn run_block(chain: &mut Chain, transactions: Vec<Transaction>) -> (Executed, Option<String>) {
-    let done = chain.run(transactions);
+    let done = chain.execute_block(transactions);
     let place = (state_root(&chain.state), chain.state.len() as u64);
     let checkpoint = Checkpoint::behind(&done.header, &chain.state, place).unwrap();
     let config = checkpoint.parameters.config();
@@ -49,7 +49,7 @@ fn run_block(chain: &mut Chain, transactions: Vec<Transaction>) -> (Executed, Op
 /// Replays a chain, and compares its checkpoint digests with the recorded ones.
 fn replay(bytes: &[u8], expected: &str) -> Chain {
     let GoldenChain { genesis, blocks } = decode(bytes).unwrap();
-    let mut chain = Chain::of(&genesis);
+    let mut chain = Chain::from_genesis(&genesis);
     let mut found = Vec::new();
 
     for transactions in blocks {
@@ -88,17 +88,17 @@ fn golden_chains_replay_to_the_same_checkpoints() {
     );
 }
 
-/// Generates the golden chain. `save` does not overwrite a recorded file.
+/// Generates the golden chain. `save_golden_chain` does not overwrite a recorded file.
 #[test]
 #[ignore = "manual: writes the files that the test above reads"]
 fn manual_make_the_golden_chain() {
     let genesis = genesis(FeeRule {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         base: 1,
         per_byte: 0,
         per_leaf: 2,
     });
-    let mut chain = Chain::of(&genesis);
+    let mut chain = Chain::from_genesis(&genesis);
     let mut state = 1u64;
     let mut roll = |sides: u64| {
         state = state
@@ -120,9 +120,9 @@ fn manual_make_the_golden_chain() {
                 sender,
                 max_fee: 40,
                 fee_payer: payer,
-                ..chain.act(0, *nonce, body)
+                ..chain.unsigned_transaction(0, *nonce, body)
             };
-            transactions.push(signed(unsigned, by));
+            transactions.push(sign_transaction(unsigned, by));
             *nonce += 1;
         };
 
@@ -143,7 +143,7 @@ fn manual_make_the_golden_chain() {
                 }
                 .body(),
                 2 => Act::Burn {
-                    asset: POINTS,
+                    asset: POINTS_ASSET_ID,
                     units,
                 }
                 .body(),
@@ -172,9 +172,9 @@ fn manual_make_the_golden_chain() {
                 &chain.id,
                 Epoch(0),
                 "validator-25:7500".into(),
-                (public(25), &signer),
+                (test_public_key(25), &signer),
             );
-            let keys = [20, 25, 22, 23].map(public).to_vec();
+            let keys = [20, 25, 22, 23].map(test_public_key).to_vec();
             add(
                 council(),
                 Some(account(0)),
@@ -189,7 +189,7 @@ fn manual_make_the_golden_chain() {
 
         if sequence == 31 {
             let fees = FeeRule {
-                asset: POINTS,
+                asset: POINTS_ASSET_ID,
                 base: 2,
                 per_byte: 0,
                 per_leaf: 1,
@@ -225,7 +225,7 @@ fn manual_make_the_golden_chain() {
         }
     }
 
-    save(
+    save_golden_chain(
         ["chain.bin", "checkpoints.txt"],
         &GoldenChain { genesis, blocks },
         &checkpoints,
@@ -236,7 +236,7 @@ fn manual_make_the_golden_chain() {
     clippy::disallowed_methods,
     reason = "the files are for the repository, and no part of the ledger"
 )]
-fn save([name, digests]: [&str; 2], golden: &GoldenChain, checkpoints: &[String]) {
+fn save_golden_chain([name, digests]: [&str; 2], golden: &GoldenChain, checkpoints: &[String]) {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden");
     assert!(!directory.join(name).exists(), "{name} is frozen");
 
@@ -251,12 +251,12 @@ fn save([name, digests]: [&str; 2], golden: &GoldenChain, checkpoints: &[String]
 #[ignore = "manual: writes the files that the test above reads"]
 fn manual_make_the_golden_chain_of_acts() {
     let genesis = genesis(FeeRule {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         base: 1,
         per_byte: 0,
         per_leaf: 0,
     });
-    let mut chain = Chain::of(&genesis);
+    let mut chain = Chain::from_genesis(&genesis);
     let mut blocks = Vec::new();
     let mut checkpoints = Vec::new();
     let mut duties = BTreeMap::<u8, u64>::new();
@@ -265,7 +265,7 @@ fn manual_make_the_golden_chain_of_acts() {
         let lane = ((sequence - 1) % 16) as u8;
         let at_ms = chain.now + sequence + 7;
         let later = Act::Schedule {
-            asset: POINTS,
+            asset: POINTS_ASSET_ID,
             to: account(2),
             units: 2,
             at_ms,
@@ -274,13 +274,16 @@ fn manual_make_the_golden_chain_of_acts() {
         let unsigned = Unsigned {
             lane,
             max_fee: 40,
-            ..chain.act(1, (sequence - 1) / 16, later)
+            ..chain.unsigned_transaction(1, (sequence - 1) / 16, later)
         };
-        let mut transactions = vec![signed(unsigned, &[1])];
+        let mut transactions = vec![sign_transaction(unsigned, &[1])];
 
         let mut add_duty = |who: u8, duty: Duty| {
             let nonce = duties.entry(who).or_default();
-            transactions.push(signed(chain.act(who, *nonce, duty.body()), &[who]));
+            transactions.push(sign_transaction(
+                chain.unsigned_transaction(who, *nonce, duty.body()),
+                &[who],
+            ));
             *nonce += 1;
         };
         if sequence.is_multiple_of(5) {
@@ -320,7 +323,7 @@ fn manual_make_the_golden_chain_of_acts() {
     }
 
     assert!(chain.balance(&account(2)) > 1000, "units have come");
-    save(
+    save_golden_chain(
         ["acts.bin", "acts.txt"],
         &GoldenChain { genesis, blocks },
         &checkpoints,
@@ -334,12 +337,12 @@ fn manual_make_the_golden_chain_of_protocol_2() {
     use crate::issuers::Act as Issuer;
 
     let genesis = genesis(FeeRule {
-        asset: POINTS,
+        asset: POINTS_ASSET_ID,
         base: 1,
         per_byte: 0,
         per_leaf: 1,
     });
-    let mut chain = Chain::of(&genesis);
+    let mut chain = Chain::from_genesis(&genesis);
     let mut blocks = Vec::new();
     let mut checkpoints = Vec::new();
 
@@ -348,19 +351,19 @@ fn manual_make_the_golden_chain_of_protocol_2() {
             let [to, units, kind, ..] = *blake3::hash(&[sequence as u8, who]).as_bytes();
             let body = match (sequence % 4, who) {
                 (0, 1) => crate::payments::Act::Hold {
-                    asset: POINTS,
+                    asset: POINTS_ASSET_ID,
                     to: account(2),
                     units: 9,
                     duration_ms: 3,
                     note: Default::default(),
                 }
                 .body(),
-                _ => crate::tests::ledger::assets_and_payments::any_act(
+                _ => crate::tests::ledger::assets_and_payments::payment_action_of_kind(
                     (to % 3, (units % 40).into(), kind % 13),
                     chain.now + sequence,
                 ),
             };
-            chain.sign_next(account(who), 0, &[who], body)
+            chain.sign_with_next_nonce(account(who), 0, &[who], body)
         };
         let mut transactions: Vec<_> = (0..2).map(act).collect();
 
@@ -380,7 +383,7 @@ fn manual_make_the_golden_chain_of_protocol_2() {
                 crate::payments::Act::Capture { hold, units: 4 },
                 crate::payments::Act::Void { hold },
             ];
-            transactions.push(chain.sign_next(
+            transactions.push(chain.sign_with_next_nonce(
                 account(2),
                 0,
                 &[2],
@@ -448,11 +451,13 @@ fn manual_make_the_golden_chain_of_protocol_2() {
             ),
             _ => None,
         };
-        transactions.extend(issuer_action.map(|body| chain.sign_next(account(5), 0, &[5], body)));
+        transactions.extend(
+            issuer_action.map(|body| chain.sign_with_next_nonce(account(5), 0, &[5], body)),
+        );
 
         let decision = match sequence {
-            4 => Some(chain.upgrade(2, &[20, 21, 22])),
-            5 => Some(chain.upgrade(2, &[20, 21, 22, 23])),
+            4 => Some(chain.upgrade_decision(2, &[20, 21, 22])),
+            5 => Some(chain.upgrade_decision(2, &[20, 21, 22, 23])),
             55 => Some(Decision::ModuleParameters(vec![(
                 "ledger.restricted".into(),
                 1,
@@ -462,7 +467,7 @@ fn manual_make_the_golden_chain_of_protocol_2() {
                 permitted: true,
             }),
             57 => Some(Decision::SpendFees {
-                asset: POINTS,
+                asset: POINTS_ASSET_ID,
                 to: account(7),
                 units: 20,
             }),
@@ -472,13 +477,13 @@ fn manual_make_the_golden_chain_of_protocol_2() {
             }),
             _ => None,
         };
-        transactions.extend(decision.map(|act| chain.decision(&act)));
+        transactions.extend(decision.map(|act| chain.signed_council_decision(&act)));
 
         blocks.push(transactions.clone());
         checkpoints.extend(run_block(&mut chain, transactions).1);
     }
 
-    save(
+    save_golden_chain(
         ["protocol-2.bin", "protocol-2.txt"],
         &GoldenChain { genesis, blocks },
         &checkpoints,

@@ -23,7 +23,7 @@ use crate::framework::registry::Registry;
 use crate::tests::*;
 
 /// The BLAKE3 hash of each released protocol's file. These files never change.
-const RELEASED: [(u16, &str); 3] = [
+const RELEASED_RECORDING_HASHES: [(u16, &str); 3] = [
     (
         2,
         "3b9828183bfa02e4bfdeacd9df0c1816b42f160ab5d99296a557bc8515ffd949",
@@ -44,7 +44,7 @@ const MAX_BYTES_PER_CASE: usize = 24_000;
 const MAX_FILE_BYTES: usize = 1_000_000;
 /// The weight of a successful action; other cases weigh 1. This priority makes all successful
 /// actions fit into the file.
-const SUCCESS_WEIGHT: usize = 16;
+const SUCCESSFUL_ACTION_COVERAGE_WEIGHT: usize = 16;
 
 /// A behaviour that a block exercises. `variant` is the index in the module's `Act` or `Due`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,7 +68,9 @@ enum CoverageCase {
 impl CoverageCase {
     fn weight(&self) -> usize {
         match self {
-            Self::Action { code: 0, .. } | Self::Scheduled { code: 0, .. } => SUCCESS_WEIGHT,
+            Self::Action { code: 0, .. } | Self::Scheduled { code: 0, .. } => {
+                SUCCESSFUL_ACTION_COVERAGE_WEIGHT
+            }
             _ => 1,
         }
     }
@@ -116,21 +118,23 @@ impl PackedRecordings {
     }
 }
 
-fn variant_of(payload: &[u8], variants: u32) -> u32 {
+fn encoded_variant_index(payload: &[u8], variants: u32) -> u32 {
     payload
         .first_chunk()
         .filter(|_| variants > 1)
         .map_or(0, |index| u32::from_le_bytes(*index))
 }
 
-fn add_fields(path: &str, value: &Value, cases: &mut BTreeSet<CoverageCase>) {
+fn add_json_field_coverage(path: &str, value: &Value, cases: &mut BTreeSet<CoverageCase>) {
     match value {
         Value::Object(fields) => {
-            fields
-                .iter()
-                .for_each(|(name, value)| add_fields(&format!("{path}.{name}"), value, cases));
+            fields.iter().for_each(|(name, value)| {
+                add_json_field_coverage(&format!("{path}.{name}"), value, cases)
+            });
         }
-        Value::Array(items) => items.iter().for_each(|item| add_fields(path, item, cases)),
+        Value::Array(items) => items
+            .iter()
+            .for_each(|item| add_json_field_coverage(path, item, cases)),
         Value::Null | Value::Bool(_) => {
             cases.extend([CoverageCase::Field(format!("{path}={value}"))])
         }
@@ -157,7 +161,7 @@ impl Runtime for ObservedRuntime {
         if let Ok(module) = crate::framework::registry::find_module(act.module) {
             self.0.borrow_mut().insert(CoverageCase::Scheduled {
                 module: module.name,
-                variant: variant_of(&act.payload, (module.due_variants)()),
+                variant: encoded_variant_index(&act.payload, (module.due_variants)()),
                 code: result.err().unwrap_or(0),
             });
         }
@@ -218,11 +222,15 @@ impl Runtime for ObservedRuntime {
 }
 
 /// Adds each `CoverageCase` that a receipt exercises. `body` is `None` for a scheduled action.
-fn add_cases(body: Option<&Body>, receipt: &Receipt, cases: &mut BTreeSet<CoverageCase>) {
+fn add_receipt_coverage(
+    body: Option<&Body>,
+    receipt: &Receipt,
+    cases: &mut BTreeSet<CoverageCase>,
+) {
     if let Some(body) = body
         && let Ok(module) = crate::framework::registry::find_module(body.module)
     {
-        let variant = variant_of(&body.payload, (module.act_variants)());
+        let variant = encoded_variant_index(&body.payload, (module.act_variants)());
         cases.insert(CoverageCase::Action {
             module: module.name,
             variant,
@@ -243,14 +251,14 @@ fn add_cases(body: Option<&Body>, receipt: &Receipt, cases: &mut BTreeSet<Covera
 
     let events = receipt.events.iter().filter_map(crate::decode_event);
     for (module, value) in events.chain(body.and_then(crate::decode_act)) {
-        add_fields(module, &value, cases);
+        add_json_field_coverage(module, &value, cases);
     }
 }
 
 /// Returns the new cases of each block, and stops before the first block whose hash differs from the recorded hash.
 /// Only blocks that run under `protocol` have cases.
 fn replay(recording: &Recording, protocol: u16) -> Vec<BTreeSet<CoverageCase>> {
-    let mut chain = Chain::launched(
+    let mut chain = Chain::from_genesis_and_sections(
         &recording.genesis,
         &serde_json::from_str(&recording.sections).unwrap(),
     );
@@ -265,12 +273,12 @@ fn replay(recording: &Recording, protocol: u16) -> Vec<BTreeSet<CoverageCase>> {
         let runtime = ObservedRuntime::default();
         chain.epoch = block.epoch;
         chain.now = block.time.0 - chain.sequence - 1;
-        let done = chain.run_unchecked(&runtime, block.transactions.clone());
+        let done = chain.execute_block_unchecked(&runtime, block.transactions.clone());
 
         let mut cases = runtime.0.into_inner();
         for (index, outcome) in done.outcomes.iter().enumerate() {
             if let Outcome::Done(receipt) = outcome {
-                add_cases(
+                add_receipt_coverage(
                     block
                         .transactions
                         .get(index)
@@ -318,7 +326,7 @@ fn replay_protocol(protocol: u16) -> BTreeSet<CoverageCase> {
 
 #[test]
 fn recordings_of_released_protocols_are_unchanged() {
-    for (protocol, hash) in RELEASED {
+    for (protocol, hash) in RELEASED_RECORDING_HASHES {
         assert_eq!(
             blake3::hash(&std::fs::read(recording_path(protocol)).unwrap()).to_string(),
             hash
@@ -374,11 +382,13 @@ fn recorded_chains_replay_and_cover_every_action() {
 fn manual_select_recordings() {
     let protocol = std::env::var("WMALL_PROTOCOL").unwrap().parse().unwrap();
     assert!(
-        RELEASED.iter().all(|(released, _)| *released != protocol),
+        RELEASED_RECORDING_HASHES
+            .iter()
+            .all(|(released, _)| *released != protocol),
         "protocol {protocol} is released"
     );
 
-    let files = recorder::directory()
+    let files = recorder::recordings_directory()
         .read_dir()
         .unwrap()
         .map(|entry| entry.unwrap().path());
@@ -417,7 +427,7 @@ fn manual_select_recordings() {
         }
 
         lengths.insert(best, length);
-        let larger = pack(&recordings, &lengths);
+        let larger = encode_recording_prefixes(&recordings, &lengths);
         if larger.len() > MAX_FILE_BYTES {
             break;
         }
@@ -448,7 +458,10 @@ fn manual_select_recordings() {
 
 /// Encodes a file with prefixes of some recordings. `lengths` maps a recording's index to its
 /// number of blocks.
-fn pack(recordings: &[Recording], lengths: &BTreeMap<usize, usize>) -> Vec<u8> {
+fn encode_recording_prefixes(
+    recordings: &[Recording],
+    lengths: &BTreeMap<usize, usize>,
+) -> Vec<u8> {
     let mut selected = PackedRecordings::default();
     for (chain, length) in lengths {
         let mut recording = recordings[*chain].clone();
@@ -459,7 +472,7 @@ fn pack(recordings: &[Recording], lengths: &BTreeMap<usize, usize>) -> Vec<u8> {
 }
 
 /// Returns the recorded transactions of each action in the registry.
-pub(crate) fn samples() -> Vec<Vec<Transaction>> {
+pub(crate) fn recorded_transactions_by_action() -> Vec<Vec<Transaction>> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
     for protocol in 3..=NEWEST_PROTOCOL {
         let packed: PackedRecordings =
@@ -474,7 +487,7 @@ pub(crate) fn samples() -> Vec<Vec<Transaction>> {
                 let variants = (crate::framework::registry::find_module(body.module)
                     .unwrap()
                     .act_variants)();
-                all.entry((body.module, variant_of(&body.payload, variants)))
+                all.entry((body.module, encoded_variant_index(&body.payload, variants)))
                     .or_default()
                     .push(sent);
             }

@@ -14,9 +14,9 @@ use bincode::{Decode, Encode};
 use crate::tests::*;
 
 /// A recording ends before the first block with more transactions than this.
-const MAX_TRANSACTIONS: usize = 32;
+const MAX_TRANSACTIONS_PER_RECORDED_BLOCK: usize = 32;
 /// A recording ends after this many blocks.
-const MAX_BLOCKS: usize = 400;
+const MAX_BLOCKS_PER_RECORDING: usize = 400;
 
 #[derive(Clone, Encode, Decode)]
 pub(in crate::tests) struct RecordedBlock {
@@ -37,12 +37,12 @@ pub(in crate::tests) struct Recording {
 }
 
 /// Returns the protocol that is being recorded, if any.
-pub(crate) fn protocol() -> Option<u16> {
+pub(crate) fn protocol_being_recorded() -> Option<u16> {
     std::env::var("WMALL_RECORD").ok()?.parse().ok()
 }
 
 /// Returns the directory to which all test chains are saved.
-pub(crate) fn directory() -> PathBuf {
+pub(crate) fn recordings_directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/recordings")
 }
 
@@ -55,7 +55,7 @@ impl Recorder {
         sections: &Sections,
         state: &BTreeMap<Key, Vec<u8>>,
     ) -> Self {
-        Self(protocol().map(|_| Recording {
+        Self(protocol_being_recorded().map(|_| Recording {
             genesis: genesis.clone(),
             sections: serde_json::to_string(sections).unwrap(),
             first_root: state_root(state),
@@ -71,7 +71,9 @@ impl Recorder {
             transactions,
             ..
         } = block;
-        if transactions.len() > MAX_TRANSACTIONS || recording.blocks.len() == MAX_BLOCKS {
+        if transactions.len() > MAX_TRANSACTIONS_PER_RECORDED_BLOCK
+            || recording.blocks.len() == MAX_BLOCKS_PER_RECORDING
+        {
             return self.save();
         }
 
@@ -89,8 +91,12 @@ impl Recorder {
         };
 
         let bytes = encode(&recording);
-        std::fs::create_dir_all(directory()).unwrap();
-        std::fs::write(directory().join(blake3::hash(&bytes).to_string()), bytes).unwrap();
+        std::fs::create_dir_all(recordings_directory()).unwrap();
+        std::fs::write(
+            recordings_directory().join(blake3::hash(&bytes).to_string()),
+            bytes,
+        )
+        .unwrap();
     }
 }
 

@@ -57,7 +57,7 @@ pub(crate) fn parse_account(text: &str) -> Result<AccountArg, String> {
 
 /// Formats an account for display: its address or, for one of the ledger's built-in accounts, its
 /// name in parentheses.
-pub(crate) fn address(id: impl Into<Hex>) -> String {
+pub(crate) fn format_account(id: impl Into<Hex>) -> String {
     let id = AccountId(id.into().0);
     account_name(&id).map_or_else(
         || id.address(),
@@ -143,6 +143,6 @@ pub(crate) fn parse_key(text: &str) -> Result<Hex, String> {
 }
 
 /// Loads a key file, to sign for `account`. With `None`, the key signs for its own account.
-pub(crate) fn load_key_for(file: &Path, account: Option<AccountId>) -> Outcome<KeyFile> {
+pub(crate) fn load_key_for_account(file: &Path, account: Option<AccountId>) -> Outcome<KeyFile> {
     load_key_file(file).map(|key| key.for_account(account.unwrap_or(key.account())))
 }

@@ -45,7 +45,7 @@ pub(super) async fn run(
             units,
             execute: args,
         } => {
-            execute(
+            sign_and_send_transaction(
                 context,
                 chain,
                 Act::Sponsor {

@@ -13,7 +13,7 @@ pub(crate) use wmall_chain_api::show_amount;
 
 /// Maximum number of assets whose symbols one command looks up. Further ones are shown by id.
 const MAX_ASSET_LOOKUPS: usize = 64;
-const CONCURRENT_LOOKUPS: usize = 4;
+const MAX_CONCURRENT_ASSET_LOOKUPS: usize = 4;
 
 /// An asset, given by its id or its symbol.
 #[derive(Debug, Clone)]
@@ -41,17 +41,17 @@ pub(crate) fn parse_symbol(text: &str) -> Result<String, String> {
 }
 
 impl AssetArg {
-    pub(crate) async fn info(&self, chain: &ChainClient) -> Outcome<AssetInfo> {
+    pub(crate) async fn fetch_info(&self, chain: &ChainClient) -> Outcome<AssetInfo> {
         Ok(match self {
             Self::Id(id) => chain.asset(*id).await?,
             Self::Symbol(symbol) => chain.asset_by_symbol(symbol).await?,
         })
     }
 
-    pub(crate) async fn id(&self, chain: &ChainClient) -> Outcome<AssetId> {
+    pub(crate) async fn resolve_id(&self, chain: &ChainClient) -> Outcome<AssetId> {
         match self {
             Self::Id(id) => Ok(*id),
-            Self::Symbol(_) => Ok(self.info(chain).await?.id),
+            Self::Symbol(_) => Ok(self.fetch_info(chain).await?.id),
         }
     }
 }
@@ -80,15 +80,15 @@ fn parse_units(text: &str) -> Result<u64, String> {
 
 impl AmountArgs {
     /// Returns the asset's id, and the quantity in units.
-    pub(crate) async fn resolve(
+    pub(crate) async fn resolve_asset_and_units(
         &self,
         chain: &ChainClient,
         asset: &AssetArg,
     ) -> Outcome<(AssetId, u64)> {
         let Some(amount) = &self.amount else {
-            return Ok((asset.id(chain).await?, self.units.unwrap_or(0)));
+            return Ok((asset.resolve_id(chain).await?, self.units.unwrap_or(0)));
         };
-        let info = asset.info(chain).await?;
+        let info = asset.fetch_info(chain).await?;
         Ok((info.id, parse_amount(amount, info.asset.decimals)?))
     }
 }
@@ -113,7 +113,7 @@ impl AssetLabels {
             .take(MAX_ASSET_LOOKUPS);
         let found: Vec<_> = stream::iter(assets)
             .map(|id| chain.asset(id))
-            .buffered(CONCURRENT_LOOKUPS)
+            .buffered(MAX_CONCURRENT_ASSET_LOOKUPS)
             .collect()
             .await;
         Self(
@@ -142,7 +142,10 @@ impl AssetLabels {
         let lookups = stream::iter(&merchants)
             .take(MAX_ASSET_LOOKUPS)
             .map(|merchant| chain.points(merchant));
-        let programs: Vec<_> = lookups.buffered(CONCURRENT_LOOKUPS).collect().await;
+        let programs: Vec<_> = lookups
+            .buffered(MAX_CONCURRENT_ASSET_LOOKUPS)
+            .collect()
+            .await;
         let points = BTreeMap::from_iter(
             programs
                 .iter()
@@ -164,7 +167,7 @@ impl AssetLabels {
 
     /// Describes what a transaction body asks the chain to do, with asset symbols and decimal
     /// amounts.
-    pub(crate) async fn describe(chain: &ChainClient, body: &Body) -> String {
+    pub(crate) async fn describe_transaction_body(chain: &ChainClient, body: &Body) -> String {
         Self::render(chain, |style| description(body, None).render(style)).await
     }
 
@@ -193,7 +196,7 @@ impl AssetLabels {
 }
 
 /// Converts a planner error to a failure, formatting its amounts with symbols and decimals.
-pub(crate) async fn failure_with_amounts(chain: &ChainClient, mut error: PlanError) -> Failure {
+pub(crate) async fn planner_error_to_failure(chain: &ChainClient, mut error: PlanError) -> Failure {
     if let PlanError::Rejected(rejection) = &mut error {
         rejection.reason = AssetLabels::render(chain, |style| rejection.render(style)).await;
     }

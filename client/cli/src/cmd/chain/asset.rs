@@ -8,10 +8,10 @@ use wmall_chain_runtime::{issuers, payments};
 use wmall_ledger::AssetTerms;
 use wmall_ledger::json::MaybeDecimal;
 
-use super::account::{Recipient, address};
+use super::account::{Recipient, format_account};
 use super::amount::{AmountArgs, AssetArg, parse_amount, parse_symbol, show_amount};
-use super::payment::{NoteArgs, pay};
-use super::transaction::{ExecuteArgs, execute};
+use super::payment::{PaymentNoteArgs, send_payment};
+use super::transaction::{ExecuteArgs, sign_and_send_transaction};
 use crate::cmd::prelude::*;
 
 #[derive(Debug, Subcommand)]
@@ -47,7 +47,7 @@ pub(crate) enum AssetCommand {
         #[command(flatten)]
         amount: AmountArgs,
         #[command(flatten)]
-        note: NoteArgs,
+        note: PaymentNoteArgs,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -110,7 +110,7 @@ pub(crate) struct AssetSummary {
     issuer: Hex,
 }
 
-const COLUMNS: &[&str] = &[
+const ASSET_TABLE_COLUMNS: &[&str] = &[
     "id",
     "symbol",
     "name",
@@ -122,7 +122,7 @@ const COLUMNS: &[&str] = &[
 ];
 
 impl AssetSummary {
-    fn row(&self) -> Vec<String> {
+    fn table_row(&self) -> Vec<String> {
         vec![
             self.id.to_string(),
             self.symbol
@@ -130,13 +130,13 @@ impl AssetSummary {
                 .unwrap_or("-")
                 .escape_debug()
                 .to_string(),
-            printable(&self.name),
+            sanitize_for_terminal(&self.name),
             self.decimals.to_string(),
             show_amount(self.supply, self.decimals),
             self.cap
                 .map_or("-".into(), |cap| show_amount(cap, self.decimals)),
             if self.freezable { "yes" } else { "no" }.into(),
-            address(self.issuer),
+            format_account(self.issuer),
         ]
     }
 }
@@ -169,7 +169,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCo
                     freezable,
                 },
             };
-            execute(context, chain, act.body(), &args).await
+            sign_and_send_transaction(context, chain, act.body(), &args).await
         }
         AssetCommand::Issue {
             asset,
@@ -178,25 +178,25 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCo
             note,
             execute,
         } => {
-            let (asset, units) = amount.resolve(chain, &asset).await?;
+            let (asset, units) = amount.resolve_asset_and_units(chain, &asset).await?;
             let to = to.checked_account_id(chain).await?;
 
             let act = payments::Act::Issue {
                 asset,
                 to,
                 units,
-                note: note.note(),
+                note: note.to_payment_note(),
             };
             let plain = assets::Act::Issue { asset, to, units };
-            pay(context, chain, &act, Some(plain.body()), &execute).await
+            send_payment(context, chain, &act, Some(plain.body()), &execute).await
         }
         AssetCommand::Burn {
             asset,
             amount,
             execute: args,
         } => {
-            let (asset, units) = amount.resolve(chain, &asset).await?;
-            execute(
+            let (asset, units) = amount.resolve_asset_and_units(chain, &asset).await?;
+            sign_and_send_transaction(
                 context,
                 chain,
                 assets::Act::Burn { asset, units }.body(),
@@ -212,7 +212,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCo
             unfreeze,
             execute: args,
         } => {
-            let asset = asset.id(chain).await?;
+            let asset = asset.resolve_id(chain).await?;
             let act = match (issuer, freeze.or(unfreeze)) {
                 (Some(issuer), _) => issuers::Act::SetIssuer {
                     asset,
@@ -228,7 +228,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCo
                     symbol: symbol.unwrap_or_default(),
                 },
             };
-            execute(context, chain, act.body(), &args).await
+            sign_and_send_transaction(context, chain, act.body(), &args).await
         }
         AssetCommand::Ls => {
             let fetch = async |from| {
@@ -236,21 +236,21 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCo
                     .run_query(queries::Assets { from }.decoded_as())
                     .await?)
             };
-            PagedListing::new(context.format, COLUMNS)
+            PagedListing::new(context.format, ASSET_TABLE_COLUMNS)
                 .print_all_by_id(
                     fetch,
                     |asset: &AssetSummary| asset.id.into(),
-                    AssetSummary::row,
+                    AssetSummary::table_row,
                 )
                 .await
         }
         AssetCommand::Show { asset } => {
-            let shown: AssetSummary = serde_json::from_value(json!(asset.info(chain).await?))
+            let shown: AssetSummary = serde_json::from_value(json!(asset.fetch_info(chain).await?))
                 .map_err(malformed_asset_failure)?;
             context.format.print(&shown, |shown| {
-                COLUMNS
+                ASSET_TABLE_COLUMNS
                     .iter()
-                    .zip(shown.row())
+                    .zip(shown.table_row())
                     .map(|(name, value)| format!("{name:<11}{value}\n"))
                     .collect()
             })

@@ -9,7 +9,7 @@ use wmall_ledger::{Transaction, decode, show_key};
 use super::account::{AccountArg, SignArgs, account_id_of, load_key_file, parse_account};
 use super::amount::{AssetArg, AssetLabels};
 use super::council::{self, CouncilCommand};
-use super::genesis::{GenesisCommand, genesis};
+use super::genesis::{GenesisCommand, run_genesis_command};
 use super::history::{self, HistoryArgs};
 use super::hold::{self, HoldCommand};
 use super::init::{self, ChainInitArgs};
@@ -240,14 +240,14 @@ pub(crate) enum ChainCommand {
 }
 
 impl Context {
-    pub(crate) fn chain(&self) -> Outcome<ChainClient> {
+    pub(crate) fn chain_client(&self) -> Outcome<ChainClient> {
         let config = self.client_config()?;
         let chain = config.chain.as_ref().ok_or_else(|| {
             Failure::usage("the client configuration has no chain")
                 .hint("add a `[chain]` section; see docs/configuration.md")
         })?;
 
-        let client = ChainClient::new(chain, self.chain_timeout())?;
+        let client = ChainClient::new(chain, self.finality_timeout())?;
         let file = self.per_chain_file_path(&client, "verified-epochs")?;
         Ok(client.with_epoch_file(&file))
     }
@@ -257,27 +257,27 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
     // These commands do not use the configured chain client.
     match command {
         ChainCommand::Key(command) => return key::run_key_command(context, command).await,
-        ChainCommand::Token(args) => return token::create(context, args),
+        ChainCommand::Token(args) => return token::create_rpc_token(context, args),
         ChainCommand::Init(args) => return init::init(context, args, None).await,
-        ChainCommand::Genesis(command) => return genesis(context, command),
+        ChainCommand::Genesis(command) => return run_genesis_command(context, command),
         ChainCommand::Verify(args) => return verify::run(context, args),
         _ => {}
     }
 
-    let chain = context.chain()?;
+    let chain = context.chain_client()?;
     match command {
         ChainCommand::Council(command) => council::run(context, &chain, command).await,
         ChainCommand::Ready { key, address, out } => {
-            council::write_ready_statement(&chain, &load_key_file(&key)?, &address, &out).await
+            council::write_readiness_statement(&chain, &load_key_file(&key)?, &address, &out).await
         }
         ChainCommand::Audit { from, to, trust } => {
-            export::audit(context, &chain, from, to, trust).await
+            export::audit_block_range(context, &chain, from, to, trust).await
         }
-        ChainCommand::Export { height, dir } => export::export(&chain, height, &dir).await,
+        ChainCommand::Export { height, dir } => export::export_block(&chain, height, &dir).await,
         ChainCommand::Recovery(command) => super::recovery::run(context, &chain, command).await,
         ChainCommand::Allowance(command) => super::allowance::run(context, &chain, command).await,
         ChainCommand::Positions { account } => {
-            super::positions::list(context, &chain, account_id_of(account)?).await
+            super::positions::list_open_positions(context, &chain, account_id_of(account)?).await
         }
         ChainCommand::Close { id, execute } => {
             super::positions::close_position(context, &chain, &id, &execute).await
@@ -285,19 +285,25 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
         ChainCommand::Cancel { id, execute } => {
             payment::cancel_scheduled_transfer(context, &chain, id, &execute).await
         }
-        ChainCommand::Status => status::status(context, &chain).await,
+        ChainCommand::Status => status::print_chain_status(context, &chain).await,
         ChainCommand::Seats => print_validator_seats(context, &chain).await,
         ChainCommand::Transfer(args) => payment::transfer(context, &chain, args).await,
         ChainCommand::Hold(command) => hold::run(context, &chain, command).await,
         ChainCommand::Reference { sender, reference } => {
-            payment::show_reference(context, &chain, account_id_of(sender)?, &reference).await
+            payment::show_transaction_by_reference(
+                context,
+                &chain,
+                account_id_of(sender)?,
+                &reference,
+            )
+            .await
         }
         ChainCommand::Record {
             topic,
             file,
             execute,
         } => {
-            transaction::execute(
+            transaction::sign_and_send_transaction(
                 context,
                 &chain,
                 Record {
@@ -310,7 +316,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
             .await
         }
         ChainCommand::Ingest { sign, check, files } => {
-            ingest(context, &chain, &load_key_file(&sign.key)?, check, &files).await
+            ingest_files(context, &chain, &load_key_file(&sign.key)?, check, &files).await
         }
         ChainCommand::Draft(command) => super::draft::run(context, &chain, command).await,
         ChainCommand::Submit {
@@ -322,27 +328,29 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
                 Failure::usage(format!("{} is not a transaction: {}", file.display(), e.0))
             })?;
 
-            council::check_signed(&transaction)?;
+            council::check_enough_signatures(&transaction)?;
             council::check_enough_validators_running(&chain, &transaction.unsigned.body, force)
                 .await?;
-            council::check_upgrade(&chain, &transaction.unsigned.body).await?;
+            council::check_validators_support_upgrade(&chain, &transaction.unsigned.body).await?;
             council::print_parameter_changes(&chain, &transaction.unsigned.body).await?;
 
-            transaction::submit(context, &chain, &transaction, &args).await
+            transaction::submit_signed_transaction(context, &chain, &transaction, &args).await
         }
         ChainCommand::Account { account } => show_account(context, &chain, account).await,
-        ChainCommand::History(args) => history::history(context, &chain, args).await,
+        ChainCommand::History(args) => {
+            history::print_transaction_history(context, &chain, args).await
+        }
         ChainCommand::Statement { account, asset } => {
-            history::statement(
+            history::print_balance_statement(
                 context,
                 &chain,
                 account_id_of(account)?,
-                asset.id(&chain).await?,
+                asset.resolve_id(&chain).await?,
             )
             .await
         }
         ChainCommand::Tx { id, out } => {
-            transaction::show(context, &chain, id, out.as_deref()).await
+            transaction::show_transaction(context, &chain, id, out.as_deref()).await
         }
         ChainCommand::Block { height } => {
             let block = chain.block(height).await?;
@@ -363,7 +371,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
                         .iter()
                         .map(|id| vec!["transaction".into(), id.to_string()]),
                 );
-                table(&["", "block"], rows)
+                format_table(&["", "block"], rows)
             })
         }
         ChainCommand::Init(_)
@@ -384,7 +392,7 @@ fn read_record(file: &Path) -> Outcome<Vec<u8>> {
             "{} is larger than a record's limit of {MAX_DATA} bytes; nothing was sent",
             file.display()
         );
-        return Err(Failure::check("no_effect", reason)
+        return Err(Failure::with_error_code("no_effect", reason)
             .hint("`wmall chain ingest` splits a large file into records"));
     }
 
@@ -392,7 +400,7 @@ fn read_record(file: &Path) -> Outcome<Vec<u8>> {
 }
 
 /// Ingests the files. With `check`, reads each one back and compares it.
-async fn ingest(
+async fn ingest_files(
     context: &Context,
     chain: &ChainClient,
     key: &KeyFile,
@@ -421,7 +429,7 @@ async fn ingest(
                 format!("{first}-{last}"),
             ]
         };
-        table(
+        format_table(
             &["topic", "bytes", "parts", "sent", "blocks"],
             all.iter().map(row),
         )
@@ -440,7 +448,7 @@ async fn print_validator_seats(context: &Context, chain: &ChainClient) -> Outcom
                 if seat.connected { "yes" } else { "no" }.into(),
             ]
         };
-        table(
+        format_table(
             &["seat", "key", "address", "connected"],
             view.seats.iter().map(row),
         )
@@ -506,7 +514,7 @@ async fn show_account(context: &Context, chain: &ChainClient, account: AccountAr
             ]
         };
         let head = format!("{}, as of block {}\n\n", proven.address, proven.height);
-        head + &table(
+        head + &format_table(
             &["asset", "units", "changes", "balance"],
             proven.holdings.iter().map(row),
         )

@@ -87,7 +87,7 @@ pub(crate) fn read_draft(chain: &ChainClient, file: &Path) -> Outcome<Transactio
 }
 
 /// Returns a hint on who must add a draft's missing signatures, and with which command.
-pub(crate) fn how_to_sign(unsigned: &Unsigned) -> &'static str {
+pub(crate) fn missing_signatures_hint(unsigned: &Unsigned) -> &'static str {
     match shielded::Act::of(&unsigned.body) {
         Some(shielded::Act::Move(action)) if action.auditor.is_some() => {
             "the auditor signs it with `wmall hidden audit --sign`, and anyone else with `wmall chain draft sign`"
@@ -96,14 +96,14 @@ pub(crate) fn how_to_sign(unsigned: &Unsigned) -> &'static str {
     }
 }
 
-async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Outcome {
+async fn print_draft(context: &Context, chain: &ChainClient, draft: &Transaction) -> Outcome {
     let unsigned = &draft.unsigned;
     let (module, action) = decode_act(&unsigned.body).unzip();
     let shown = Draft {
         id: unsigned.id().into(),
         sender: unsigned.sender,
         fee_payer: unsigned.fee_payer.unwrap_or(unsigned.sender),
-        summary: AssetLabels::describe(chain, &unsigned.body).await,
+        summary: AssetLabels::describe_transaction_body(chain, &unsigned.body).await,
         module,
         action,
         max_fee: unsigned.max_fee,
@@ -137,12 +137,12 @@ async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Ou
         let facts = [
             ("sender", shown.sender.address()),
             ("action", shown.summary.clone()),
-            ("in full", printable(&action)),
+            ("in full", sanitize_for_terminal(&action)),
             (
                 "fee",
                 format!("at most {fee}, paid by {}", shown.fee_payer.address()),
             ),
-            ("expires", time(shown.valid_until_ms)),
+            ("expires", format_timestamp(shown.valid_until_ms)),
         ];
         let signers = shown
             .signed_by
@@ -156,7 +156,7 @@ async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Ou
 
         let count = shown.signed_by.len();
         let next = if count < shown.needed.into() {
-            how_to_sign(unsigned)
+            missing_signatures_hint(unsigned)
         } else {
             "send it with `chain submit`"
         };
@@ -168,7 +168,7 @@ async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Ou
 }
 
 /// Signs a draft as one of its parties, shows it, and saves it.
-pub(super) async fn sign(
+pub(super) async fn sign_draft(
     context: &Context,
     chain: &ChainClient,
     draft: Transaction,
@@ -181,15 +181,17 @@ pub(super) async fn sign(
         .await?
         .sign(key)?;
 
-    show(context, chain, &signed).await?;
+    print_draft(context, chain, &signed).await?;
     replace_file_atomically(file, &encode(&signed))
 }
 
 pub(super) async fn run(context: &Context, chain: &ChainClient, command: DraftCommand) -> Outcome {
     match command {
-        DraftCommand::Show { file } => show(context, chain, &read_draft(chain, &file)?).await,
+        DraftCommand::Show { file } => {
+            print_draft(context, chain, &read_draft(chain, &file)?).await
+        }
         DraftCommand::Sign { sign: args, file } => {
-            sign(
+            sign_draft(
                 context,
                 chain,
                 read_draft(chain, &file)?,

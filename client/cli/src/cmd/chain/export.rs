@@ -42,11 +42,11 @@ fn write_unless_key_file(path: &Path, bytes: &[u8]) -> Outcome {
         .map_err(|e| Failure::local(format!("cannot write {}", path.display()), &e))
 }
 
-fn bad_proof(why: impl ToString) -> Failure {
-    Failure::check("bad_proof", why.to_string())
+fn bad_proof_failure(why: impl ToString) -> Failure {
+    Failure::with_error_code("bad_proof", why.to_string())
 }
 
-pub(crate) async fn export(chain: &ChainClient, height: u64, dir: &Path) -> Outcome {
+pub(crate) async fn export_block(chain: &ChainClient, height: u64, dir: &Path) -> Outcome {
     let (block, epochs) = chain.export(height).await?;
     create_directory(dir)?;
     write_unless_key_file(&dir.join(block_file_name(height)), &encode(&block))?;
@@ -81,7 +81,7 @@ pub(crate) fn load_genesis(
 
 /// Builds a light client for epoch `until` by following the last checkpoint of each earlier epoch. Later
 /// checkpoints, which a newer export to the same directory may have added, are ignored.
-fn light_client(
+fn light_client_for_epoch(
     context: &Context,
     trust: &TrustRoot,
     epochs: &[CertifiedCheckpoint],
@@ -90,16 +90,17 @@ fn light_client(
     let (mut client, from) = match &trust.checkpoint {
         Some(file) => {
             let (chain, known): (Digest, CertifiedCheckpoint) =
-                decode(&read(file)?).map_err(bad_proof)?;
+                decode(&read(file)?).map_err(bad_proof_failure)?;
             let epoch = known.checkpoint.epoch;
             (
-                LightClient::trusting(ChainId(chain), &known.checkpoint).map_err(bad_proof)?,
+                LightClient::trusting(ChainId(chain), &known.checkpoint)
+                    .map_err(bad_proof_failure)?,
                 epoch.0,
             )
         }
         None => {
             let genesis = load_genesis(context, trust.genesis.as_deref())?;
-            (LightClient::new(&genesis).map_err(bad_proof)?, 0)
+            (LightClient::new(&genesis).map_err(bad_proof_failure)?, 0)
         }
     };
 
@@ -107,12 +108,12 @@ fn light_client(
         .iter()
         .filter(|end| (from..until.0).contains(&end.checkpoint.epoch.0))
     {
-        client.follow(end, &Zip215).map_err(bad_proof)?;
+        client.follow(end, &Zip215).map_err(bad_proof_failure)?;
     }
     Ok(client)
 }
 
-pub(crate) fn verify(
+pub(crate) fn verify_exported_block(
     context: &Context,
     height: u64,
     from: &Path,
@@ -121,15 +122,16 @@ pub(crate) fn verify(
     save: Option<&Path>,
 ) -> Outcome {
     let found: FinalBlock =
-        decode(&read(&from.join(block_file_name(height)))?).map_err(bad_proof)?;
+        decode(&read(&from.join(block_file_name(height)))?).map_err(bad_proof_failure)?;
     let epochs: Vec<CertifiedCheckpoint> =
-        decode(&read(&from.join(EPOCHS_FILE))?).map_err(bad_proof)?;
+        decode(&read(&from.join(EPOCHS_FILE))?).map_err(bad_proof_failure)?;
 
-    let client = light_client(context, trust, &epochs, found.checkpoint.checkpoint.epoch)?;
-    found.check(&client, &Zip215).map_err(bad_proof)?;
+    let client =
+        light_client_for_epoch(context, trust, &epochs, found.checkpoint.checkpoint.epoch)?;
+    found.check(&client, &Zip215).map_err(bad_proof_failure)?;
     let header = &found.block.header;
     if header.sequence.0 != height {
-        return Err(bad_proof(format!(
+        return Err(bad_proof_failure(format!(
             "the file contains block {}, not the requested block",
             header.sequence
         )));
@@ -141,7 +143,9 @@ pub(crate) fn verify(
             let receipt = receipts.iter().find(|receipt| Hex::from(receipt.id) == id);
             Some(
                 receipt
-                    .ok_or_else(|| bad_proof(format!("transaction {id} is not in the block")))?
+                    .ok_or_else(|| {
+                        bad_proof_failure(format!("transaction {id} is not in the block"))
+                    })?
                     .code,
             )
         }
@@ -170,7 +174,7 @@ pub(crate) fn verify(
     })
 }
 
-pub(crate) async fn audit(
+pub(crate) async fn audit_block_range(
     context: &Context,
     chain: &ChainClient,
     from: u64,
@@ -180,7 +184,7 @@ pub(crate) async fn audit(
     let trusted = match trust {
         Some(file) => Some(
             decode::<(Digest, CertifiedCheckpoint)>(&read(&file)?)
-                .map_err(bad_proof)?
+                .map_err(bad_proof_failure)?
                 .1
                 .checkpoint,
         ),
@@ -222,7 +226,7 @@ pub(crate) async fn audit(
             context.print_notice("a validator reports that the invariants of all modules hold")
         }
         Ok(Some(broken)) => {
-            return Err(Failure::check(
+            return Err(Failure::with_error_code(
                 "corrupt",
                 format!("the blocks are verified, but the books are wrong: {broken}"),
             )

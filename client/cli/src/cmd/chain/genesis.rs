@@ -110,7 +110,7 @@ pub(crate) struct VerifiedGenesis {
     buckets: Vec<BucketName>,
 }
 
-pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
+pub(crate) fn run_genesis_command(context: &Context, command: GenesisCommand) -> Outcome {
     let failed = |e: &dyn std::error::Error| Failure::local("cannot use the genesis", e);
     match command {
         GenesisCommand::New {

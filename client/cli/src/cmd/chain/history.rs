@@ -7,17 +7,17 @@ use wmall_chain_runtime::records::Record;
 use wmall_chain_runtime::{Description, Part, Style, contracts, description};
 use wmall_ledger::{Receipt, Transaction, decode};
 
-pub(crate) use self::statements::{Statement, statement};
-use super::account::{AccountArg, account_id_of, address, parse_account};
+pub(crate) use self::statements::{Statement, print_balance_statement};
+use super::account::{AccountArg, account_id_of, format_account, parse_account};
 use super::amount::AssetLabels;
-use super::receipt::describe_repeat;
+use super::receipt::describe_duplicate_payment;
 use crate::cmd::prelude::*;
 use crate::format::Format;
 
 /// Selects the account or topic whose transactions are listed.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
-pub(crate) struct SubjectArgs {
+pub(crate) struct AccountOrTopicArgs {
     /// Address, id or key file of the account.
     #[arg(value_parser = parse_account)]
     pub(crate) account: Option<AccountArg>,
@@ -30,7 +30,7 @@ pub(crate) struct SubjectArgs {
 #[derive(Debug, Args)]
 pub(crate) struct HistoryArgs {
     #[command(flatten)]
-    pub(crate) subject: SubjectArgs,
+    pub(crate) subject: AccountOrTopicArgs,
     /// Keep running, and print new transactions as they become final.
     #[arg(short, long, conflicts_with = "limit")]
     pub(crate) follow: bool,
@@ -155,21 +155,21 @@ impl HistoryEntry {
         })
     }
 
-    fn row(&self, style: &mut Style<'_>) -> Vec<String> {
+    fn table_row(&self, style: &mut Style<'_>) -> Vec<String> {
         let (sender, summary) = match (&self.description, &self.contract_payment) {
-            (Some(action), _) => (address(self.sender), action.render(style)),
-            (None, Some(payment)) => (address(payment.payer), payment.render(style)),
+            (Some(action), _) => (format_account(self.sender), action.render(style)),
+            (None, Some(payment)) => (format_account(payment.payer), payment.render(style)),
             (None, None) => ("-".into(), REDACTED_ACTION_TEXT.into()),
         };
         let outcome = match (self.code, self.repeats) {
             (0, None) => summary,
-            (0, Some(first)) => format!("{summary}: {}", describe_repeat(first)),
+            (0, Some(first)) => format!("{summary}: {}", describe_duplicate_payment(first)),
             (code, _) => format!("{summary}: failed, {}", wmall_chain_runtime::explain(code)),
         };
 
         vec![
             self.height.to_string(),
-            time(self.time_ms),
+            format_timestamp(self.time_ms),
             self.id.to_string(),
             sender,
             outcome,
@@ -177,7 +177,11 @@ impl HistoryEntry {
     }
 }
 
-pub(crate) async fn history(context: &Context, chain: &ChainClient, args: HistoryArgs) -> Outcome {
+pub(crate) async fn print_transaction_history(
+    context: &Context,
+    chain: &ChainClient,
+    args: HistoryArgs,
+) -> Outcome {
     let subject = match (args.subject.account, args.subject.topic) {
         (Some(account), _) => Subject::Account(account_id_of(account)?.into()),
         (None, topic) => Subject::Topic(topic.unwrap_or_default()),
@@ -187,7 +191,7 @@ pub(crate) async fn history(context: &Context, chain: &ChainClient, args: Histor
         index: 0,
     };
     if args.follow {
-        return follow(context, chain, subject, from).await;
+        return follow_transaction_history(context, chain, subject, from).await;
     }
 
     let mut all = Vec::new();
@@ -207,11 +211,11 @@ pub(crate) async fn history(context: &Context, chain: &ChainClient, args: Histor
         .iter()
         .filter(|_| matches!(context.format, Format::Table));
     let rows = AssetLabels::render(chain, |style| {
-        Vec::from_iter(shown.clone().map(|entry| entry.row(style)))
+        Vec::from_iter(shown.clone().map(|entry| entry.table_row(style)))
     })
     .await;
     context.format.print(&all, |_| {
-        table(&["block", "time", "transaction", "sender", "act"], rows)
+        format_table(&["block", "time", "transaction", "sender", "act"], rows)
     })?;
 
     if more {
@@ -224,7 +228,7 @@ pub(crate) async fn history(context: &Context, chain: &ChainClient, args: Histor
 }
 
 /// Prints transactions as they become final, one per line.
-async fn follow(
+async fn follow_transaction_history(
     context: &Context,
     chain: &ChainClient,
     subject: Subject,
@@ -235,7 +239,7 @@ async fn follow(
         let entry = HistoryEntry::new(&entry?)?;
         match context.format {
             Format::Table => line(
-                &AssetLabels::render(chain, |style| entry.row(style))
+                &AssetLabels::render(chain, |style| entry.table_row(style))
                     .await
                     .join("  "),
             )?,
@@ -245,7 +249,7 @@ async fn follow(
 
     let last = following.resume_at().height;
     Err(
-        Failure::check("cut_off", "the validator closed the connection").hint(format!(
+        Failure::with_error_code("cut_off", "the validator closed the connection").hint(format!(
             "resume from the last block shown with --first {last}"
         )),
     )

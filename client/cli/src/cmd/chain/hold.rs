@@ -4,10 +4,10 @@ use serde::Deserialize;
 use wmall_chain_runtime::payments::{Act, OpenHold};
 use wmall_chain_runtime::queries::{self, TypedQuery};
 
-use super::account::{AccountArg, Recipient, account_id_of, address, parse_account};
+use super::account::{AccountArg, Recipient, account_id_of, format_account, parse_account};
 use super::amount::{AmountArgs, AssetArg, AssetLabels};
-use super::payment::{NoteArgs, pay};
-use super::transaction::{ExecuteArgs, execute};
+use super::payment::{PaymentNoteArgs, send_payment};
+use super::transaction::{ExecuteArgs, sign_and_send_transaction};
 use crate::cmd::prelude::*;
 
 #[derive(Debug, Subcommand)]
@@ -28,7 +28,7 @@ pub(crate) enum HoldCommand {
         #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "1day")]
         ttl: Duration,
         #[command(flatten)]
-        note: NoteArgs,
+        note: PaymentNoteArgs,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -80,7 +80,7 @@ pub(crate) struct ListedHold {
     until_ms: u64,
 }
 
-async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> Outcome {
+async fn list_open_holds(context: &Context, chain: &ChainClient, account: Option<Hex>) -> Outcome {
     let mut listing = PagedListing::new(
         context.format,
         &["hold", "amount", "payer", "payee", "expires"],
@@ -126,9 +126,9 @@ async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> O
             vec![
                 hold.id.to_string(),
                 amount,
-                address(hold.payer),
-                address(hold.payee),
-                time(hold.until_ms),
+                format_account(hold.payer),
+                format_account(hold.payee),
+                format_timestamp(hold.until_ms),
             ]
         })?;
 
@@ -149,10 +149,10 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
             note,
             execute,
         } => {
-            let (asset, units) = amount.resolve(chain, &asset).await?;
+            let (asset, units) = amount.resolve_asset_and_units(chain, &asset).await?;
             let to = to.checked_account_id(chain).await?;
             let duration_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
-            pay(
+            send_payment(
                 context,
                 chain,
                 &Act::Hold {
@@ -160,7 +160,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
                     to,
                     units,
                     duration_ms,
-                    note: note.note(),
+                    note: note.to_payment_note(),
                 },
                 None,
                 &execute,
@@ -178,28 +178,34 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
                     units: None,
                     amount: None,
                 } => terms.units,
-                amount => amount.resolve(chain, &AssetArg::Id(terms.asset)).await?.1,
+                amount => {
+                    amount
+                        .resolve_asset_and_units(chain, &AssetArg::Id(terms.asset))
+                        .await?
+                        .1
+                }
             };
 
             if units > terms.units {
                 let held = AssetLabels::fetch(chain, [terms.asset])
                     .await
                     .format_amount(terms.asset, terms.units);
-                return Err(Failure::check(
+                return Err(Failure::with_error_code(
                     "no_effect",
                     format!("hold {hold} has only {held}; nothing was sent"),
                 )
                 .hint("leave out the amount to capture all of it"));
             }
 
-            execute(context, chain, Act::Capture { hold, units }.body(), &args).await
+            sign_and_send_transaction(context, chain, Act::Capture { hold, units }.body(), &args)
+                .await
         }
         HoldCommand::Void {
             hold,
             execute: args,
-        } => execute(context, chain, Act::Void { hold }.body(), &args).await,
+        } => sign_and_send_transaction(context, chain, Act::Void { hold }.body(), &args).await,
         HoldCommand::Ls { account } => {
-            list(
+            list_open_holds(
                 context,
                 chain,
                 account.map(account_id_of).transpose()?.map(Into::into),
@@ -214,7 +220,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
             context.format.print(&OpenHold { id, terms }, |_| {
                 let payer = terms.payer.address();
                 let payee = terms.payee.address();
-                let until = time(terms.until_ms);
+                let until = format_timestamp(terms.until_ms);
                 format!(
                     "hold     {id}\namount   {amount}\npayer    {payer}\npayee    {payee}\nexpires  {until}"
                 )

@@ -45,7 +45,7 @@ pub(crate) struct ChainInitArgs {
 /// Smallest number of validators that tolerates one faulty validator.
 const MIN_VALIDATORS: usize = 4;
 /// Validity of the validators' join tokens. It is short because they are used immediately.
-const TOKEN_TTL: Duration = Duration::from_secs(600);
+const JOIN_TOKEN_TTL: Duration = Duration::from_secs(600);
 
 fn chain_creation_failure(error: impl Error + 'static) -> Failure {
     Failure::local("cannot create the chain", &error)
@@ -281,7 +281,7 @@ async fn register_store_user(
     let role = Role::Validator;
     let name_of_token = Some(name.clone());
     let token = store
-        .create_token(role, name_of_token, scopes.to_vec(), TOKEN_TTL, false)
+        .create_token(role, name_of_token, scopes.to_vec(), JOIN_TOKEN_TTL, false)
         .await?;
     wmall_transport::join(&identity, &token, name).await?;
     Ok(())

@@ -93,7 +93,7 @@ pub(crate) async fn run_key_command(context: &Context, command: KeyCommand) -> O
         } => {
             let key = load_key_file(&file)?;
             key.seal(&out, &passphrase.read(true)?)
-                .map_err(seal_failure)?;
+                .map_err(encrypted_key_failure)?;
             context.print_notice(format!("created {}", out.display()));
             key
         }
@@ -106,7 +106,7 @@ pub(crate) async fn run_key_command(context: &Context, command: KeyCommand) -> O
             // Earlier releases treated a byte order mark in the passphrase file as part of the passphrase.
             let key = KeyFile::unseal(&file, &passphrase)
                 .or_else(|_| KeyFile::unseal(&file, &format!("\u{feff}{passphrase}")));
-            let key = key.map_err(seal_failure)?;
+            let key = key.map_err(encrypted_key_failure)?;
 
             key.save(&out)
                 .map_err(|e| Failure::local("cannot write the key file", &e))?;
@@ -126,9 +126,9 @@ pub(crate) async fn run_key_command(context: &Context, command: KeyCommand) -> O
     })
 }
 
-fn seal_failure(error: SealError) -> Failure {
+fn encrypted_key_failure(error: SealError) -> Failure {
     match error {
-        SealError::Passphrase(_) => Failure::check("denied", error.to_string()),
+        SealError::Passphrase(_) => Failure::with_error_code("denied", error.to_string()),
         SealError::File(error) => Failure::local("cannot use the encrypted key file", &error),
     }
 }

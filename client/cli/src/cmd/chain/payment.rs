@@ -10,7 +10,7 @@ use crate::cmd::prelude::*;
 
 /// The text that accompanies a payment. It needs protocol 2.
 #[derive(Debug, Args)]
-pub(crate) struct NoteArgs {
+pub(crate) struct PaymentNoteArgs {
     /// Text of up to 256 bytes to publish with the payment.
     #[arg(long, value_name = "TEXT")]
     memo: Option<String>,
@@ -20,8 +20,8 @@ pub(crate) struct NoteArgs {
     reference: Option<String>,
 }
 
-impl NoteArgs {
-    pub(crate) fn note(self) -> Note {
+impl PaymentNoteArgs {
+    pub(crate) fn to_payment_note(self) -> Note {
         Note {
             memo: self.memo.unwrap_or_default(),
             reference: self.reference.unwrap_or_default(),
@@ -42,7 +42,7 @@ pub(crate) struct TransferArgs {
     #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with_all = ["memo", "reference"])]
     after: Option<Duration>,
     #[command(flatten)]
-    note: NoteArgs,
+    note: PaymentNoteArgs,
     #[command(flatten)]
     execute: ExecuteArgs,
 }
@@ -52,7 +52,10 @@ pub(crate) async fn transfer(
     chain: &ChainClient,
     args: TransferArgs,
 ) -> Outcome {
-    let (asset, units) = args.amount.resolve(chain, &args.asset).await?;
+    let (asset, units) = args
+        .amount
+        .resolve_asset_and_units(chain, &args.asset)
+        .await?;
     let to = args.to.checked_account_id(chain).await?;
 
     let plain = match args.after {
@@ -74,10 +77,10 @@ pub(crate) async fn transfer(
         asset,
         to,
         units,
-        note: args.note.note(),
+        note: args.note.to_payment_note(),
     };
 
-    pay(context, chain, &act, Some(plain.body()), &args.execute).await
+    send_payment(context, chain, &act, Some(plain.body()), &args.execute).await
 }
 
 /// Sends the payment `act`, unless the sender has already used its reference, the id that prevents
@@ -85,7 +88,7 @@ pub(crate) async fn transfer(
 ///
 /// `plain` is the same payment in a form that has no note (memo and reference). If it is given and
 /// the note is empty, it is sent instead, because that form also works under protocol 1.
-pub(crate) async fn pay(
+pub(crate) async fn send_payment(
     context: &Context,
     chain: &ChainClient,
     act: &Act,
@@ -96,11 +99,11 @@ pub(crate) async fn pay(
     if !note.reference.is_empty()
         && !args.is_draft()
         && let Some(first) = chain
-            .reference(&args.key()?.account(), &note.reference)
+            .reference(&args.load_signing_key()?.account(), &note.reference)
             .await?
     {
         if first.content == act.content() {
-            return transaction::print_repeated(context, chain, &first).await;
+            return transaction::print_original_of_duplicate(context, chain, &first).await;
         }
 
         let why = format!(
@@ -113,7 +116,7 @@ pub(crate) async fn pay(
     let body = plain
         .filter(|_| note == Note::default())
         .unwrap_or_else(|| act.body());
-    transaction::execute(context, chain, body, args)
+    transaction::sign_and_send_transaction(context, chain, body, args)
         .await
         .map_err(|failure| match failure.code() {
             "timeout" if !note.reference.is_empty() => {
@@ -126,14 +129,14 @@ pub(crate) async fn pay(
 /// Prints the transaction that used the payment reference `reference`. Looks first for a payment by
 /// `sender`. If `sender` is a merchant, also looks for an award, reversal or redemption of its
 /// loyalty points.
-pub(crate) async fn show_reference(
+pub(crate) async fn show_transaction_by_reference(
     context: &Context,
     chain: &ChainClient,
     sender: AccountId,
     reference: &str,
 ) -> Outcome {
     let unused = || {
-        Failure::check(
+        Failure::with_error_code(
             "not_found",
             format!("no final transaction of this sender has the reference {reference:?}"),
         )
@@ -153,7 +156,7 @@ pub(crate) async fn show_reference(
             .map(|first| (first.transaction, first.height))
             .ok_or_else(unused)?,
     };
-    transaction::print_first_use(context, chain, id.into(), height, false).await
+    transaction::print_first_use_of_reference(context, chain, id.into(), height, false).await
 }
 
 /// Runs `chain cancel`.
@@ -171,7 +174,7 @@ pub(crate) async fn cancel_scheduled_transfer(
         Some(_) => None,
         // The transaction may be on a predecessor chain or no longer indexed, so look for the
         // transfer among the account's positions.
-        None => super::positions::closing_actions(chain, args)
+        None => super::positions::fetch_position_closing_actions(chain, args)
             .await
             .into_iter()
             .flatten()
@@ -182,13 +185,13 @@ pub(crate) async fn cancel_scheduled_transfer(
     };
 
     let Some(at_ms) = due_ms else {
-        return Err(Failure::check(
+        return Err(Failure::with_error_code(
             "not_found",
             format!("transaction {id} is not a final scheduled transfer"),
         )
         .hint("`wmall chain positions` lists your scheduled transfers"));
     };
-    transaction::execute(
+    transaction::sign_and_send_transaction(
         context,
         chain,
         Cancel {

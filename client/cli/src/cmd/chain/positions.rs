@@ -8,7 +8,7 @@ use super::prelude::*;
 /// Returns the id by which `wmall chain close` selects the action that ends a position. The id is a
 /// 128-bit hash of the action, so a validator cannot make the user sign a different action from the
 /// one that was listed.
-fn id_of_action(action: &ClosingAction) -> String {
+fn closing_action_id(action: &ClosingAction) -> String {
     let hash = blake3::hash(&wmall_ledger::encode(&action.body()));
     hash.to_hex()[..32].into()
 }
@@ -23,7 +23,7 @@ pub(crate) struct ShownPositions {
     ids: Vec<Option<String>>,
 }
 
-pub(super) async fn describe(chain: &ChainClient, open: &OpenPositions) -> String {
+pub(super) async fn format_open_positions(chain: &ChainClient, open: &OpenPositions) -> String {
     let row = |position: &OpenPosition, style: &mut wmall_chain_runtime::Style<'_>| {
         let kind = match position {
             OpenPosition { is_debt: true, .. } => "debt",
@@ -46,14 +46,14 @@ pub(super) async fn describe(chain: &ChainClient, open: &OpenPositions) -> Strin
 
         vec![
             kind.into(),
-            printable(&position.description.render(style)),
+            sanitize_for_terminal(&position.description.render(style)),
             amount.render(style),
-            position.due_ms.map(time).unwrap_or_default(),
-            printable(&step.unwrap_or_default()),
+            position.due_ms.map(format_timestamp).unwrap_or_default(),
+            sanitize_for_terminal(&step.unwrap_or_default()),
             position
                 .action
                 .as_ref()
-                .map(id_of_action)
+                .map(closing_action_id)
                 .unwrap_or_default(),
         ]
     };
@@ -62,7 +62,7 @@ pub(super) async fn describe(chain: &ChainClient, open: &OpenPositions) -> Strin
     })
     .await;
 
-    let mut text = table(
+    let mut text = format_table(
         &[
             "kind",
             "position",
@@ -82,14 +82,18 @@ pub(super) async fn describe(chain: &ChainClient, open: &OpenPositions) -> Strin
     text
 }
 
-pub(super) async fn list(context: &Context, chain: &ChainClient, account: AccountId) -> Outcome {
+pub(super) async fn list_open_positions(
+    context: &Context,
+    chain: &ChainClient,
+    account: AccountId,
+) -> Outcome {
     let open = chain.positions(&account).await?;
-    let text = describe(chain, &open).await;
+    let text = format_open_positions(chain, &open).await;
 
     let ids = open
         .positions
         .iter()
-        .map(|position| position.action.as_ref().map(id_of_action))
+        .map(|position| position.action.as_ref().map(closing_action_id))
         .collect();
     context
         .format
@@ -98,11 +102,11 @@ pub(super) async fn list(context: &Context, chain: &ChainClient, account: Accoun
 
 /// Returns the actions with which the sending account can end its open positions, such as
 /// cancelling an order or withdrawing a stake.
-pub(super) async fn closing_actions(
+pub(super) async fn fetch_position_closing_actions(
     chain: &ChainClient,
     args: &ExecuteArgs,
 ) -> Outcome<impl Iterator<Item = ClosingAction> + use<>> {
-    let open = chain.positions(&args.key()?.account()).await?;
+    let open = chain.positions(&args.load_signing_key()?.account()).await?;
     Ok(open
         .positions
         .into_iter()
@@ -115,16 +119,16 @@ pub(super) async fn close_position(
     id: &str,
     args: &ExecuteArgs,
 ) -> Outcome {
-    let action = closing_actions(chain, args)
+    let action = fetch_position_closing_actions(chain, args)
         .await?
-        .find(|action| id_of_action(action).eq_ignore_ascii_case(id.trim()));
+        .find(|action| closing_action_id(action).eq_ignore_ascii_case(id.trim()));
     let action = action.ok_or_else(|| {
-        Failure::check(
+        Failure::with_error_code(
             "not_found",
             format!("no position of this account has the step {id:?}"),
         )
         .hint("an earlier `chain close` or a deadline may have ended it; `wmall chain positions` lists the steps")
     })?;
 
-    execute(context, chain, action.body(), args).await
+    sign_and_send_transaction(context, chain, action.body(), args).await
 }

@@ -8,14 +8,14 @@ use wmall_chain_runtime::records::Record;
 use wmall_chain_runtime::{decode_act, description, explain, first_use, mall, points, result_code};
 use wmall_ledger::{Event, FinalReceipt, HoldState, LedgerEvent, Unsigned};
 
-use super::account::address;
+use super::account::format_account;
 use super::amount::AssetLabels;
 use crate::cmd::prelude::*;
 use crate::format::Format;
 
 /// Module number of `members`, the first module of the loyalty points protocol. The text form of a
 /// receipt omits the raw events of this and all higher-numbered modules.
-const FIRST_POINTS_MODULE: u16 = 8;
+const FIRST_LOYALTY_MODULE_NUMBER: u16 = 8;
 
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Done {
@@ -60,7 +60,7 @@ pub(crate) struct Done {
 
 /// Describes a transaction that moved no funds because the earlier transaction `first` had already
 /// used the same payment reference.
-pub(crate) fn describe_repeat(first: Hex) -> String {
+pub(crate) fn describe_duplicate_payment(first: Hex) -> String {
     format!("not paid again, because {first} has used the reference")
 }
 
@@ -76,20 +76,24 @@ fn describe_event(event: &Event, labels: &AssetLabels) -> (&'static str, String)
             format!(
                 "{} from {} to {}",
                 labels.format_amount(asset, units),
-                address(from),
-                address(to)
+                format_account(from),
+                format_account(to)
             ),
         ),
         Some(LedgerEvent::Issue { asset, to, units }) => (
             "issue",
-            format!("{} to {}", labels.format_amount(asset, units), address(to)),
+            format!(
+                "{} to {}",
+                labels.format_amount(asset, units),
+                format_account(to)
+            ),
         ),
         Some(LedgerEvent::Burn { asset, from, units }) => (
             "burn",
             format!(
                 "{} of {}",
                 labels.format_amount(asset, units),
-                address(from)
+                format_account(from)
             ),
         ),
         Some(LedgerEvent::Fee { asset, from, units }) => (
@@ -97,7 +101,7 @@ fn describe_event(event: &Event, labels: &AssetLabels) -> (&'static str, String)
             format!(
                 "{} from {}",
                 labels.format_amount(asset, units),
-                address(from)
+                format_account(from)
             ),
         ),
         Some(LedgerEvent::Hold {
@@ -108,16 +112,17 @@ fn describe_event(event: &Event, labels: &AssetLabels) -> (&'static str, String)
             "hold",
             format!(
                 "{hold} for {}, until {}",
-                address(terms.payee),
-                time(terms.until_ms)
+                format_account(terms.payee),
+                format_timestamp(terms.until_ms)
             ),
         ),
         Some(LedgerEvent::Hold { hold, state, .. }) => {
             ("hold", format!("{hold} {state:?}").to_lowercase())
         }
-        Some(LedgerEvent::Scheduled { by, at_ms, .. }) => {
-            ("scheduled", format!("by {by} for {}", time(at_ms)))
-        }
+        Some(LedgerEvent::Scheduled { by, at_ms, .. }) => (
+            "scheduled",
+            format!("by {by} for {}", format_timestamp(at_ms)),
+        ),
         _ => (
             "event",
             format!("{:?}: {}", event.topic, DecodedEvent::from(event).data),
@@ -135,17 +140,17 @@ fn describe_contract_event(event: contracts::Event) -> Option<(&'static str, Str
             ),
         ),
         contracts::Event::Emitted { topic, text, .. } => {
-            ("event", printable(&format!("{topic}: {text}")))
+            ("event", sanitize_for_terminal(&format!("{topic}: {text}")))
         }
         contracts::Event::Returned { output, .. } if !output.is_empty() => {
-            ("output", printable(&output))
+            ("output", sanitize_for_terminal(&output))
         }
         _ => return None,
     })
 }
 
 /// Prints a final receipt. Returns an error if the transaction failed, in which case only its fee was paid.
-pub(crate) async fn print(
+pub(crate) async fn print_receipt(
     context: &Context,
     chain: &ChainClient,
     proof: &FinalReceipt,
@@ -219,11 +224,12 @@ pub(crate) async fn print(
             .into_iter()
             .chain(action.clone().map(|action| ("action", action)));
 
-        // Omit the raw events of the modules from `FIRST_POINTS_MODULE` on, because they repeat
+        // Omit the raw events of the modules from `FIRST_LOYALTY_MODULE_NUMBER` on, because they repeat
         // what the action and the ledger's own events (module 0) already show. Debts of points are
         // new information, so they get their own lines.
         let is_shown = |event: &&Event| {
-            event.module == 0 || event.module < FIRST_POINTS_MODULE && done.repeats.is_none()
+            event.module == 0
+                || event.module < FIRST_LOYALTY_MODULE_NUMBER && done.repeats.is_none()
         };
         let debts = debts
             .iter()
@@ -235,7 +241,7 @@ pub(crate) async fn print(
             .map(|event| describe_event(event, &labels));
         let events = done
             .repeats
-            .map(|first| ("repeat", describe_repeat(first)))
+            .map(|first| ("repeat", describe_duplicate_payment(first)))
             .into_iter()
             .chain(events)
             .chain(debts);

@@ -3,7 +3,7 @@
 use wmall_chain_runtime::recovery::{Act, Guardians, Protection};
 use wmall_ledger::show_key;
 
-use super::account::{address, parse_key};
+use super::account::{format_account, parse_key};
 use super::prelude::*;
 
 #[derive(Debug, Subcommand)]
@@ -46,7 +46,7 @@ pub(crate) enum RecoveryCommand {
         #[arg(value_parser = parse_key)]
         new_key: Hex,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Cancel all requests to replace your key.
     #[command(after_help = "wmall chain recovery object --key alice.key")]
@@ -73,8 +73,8 @@ pub(super) async fn rotate_account_key(
     out: &Path,
     args: &ExecuteArgs,
 ) -> Outcome {
-    let chain = context.chain()?;
-    let old = args.key()?;
+    let chain = context.chain_client()?;
+    let old = args.load_signing_key()?;
     let keys = chain
         .keys_of(&old.account())
         .await?
@@ -130,10 +130,10 @@ pub(super) async fn rotate_account_key(
         );
     }
 
-    execute(context, &chain, chain.rotation(&new), args).await
+    sign_and_send_transaction(context, &chain, chain.rotation(&new), args).await
 }
 
-fn describe(
+fn describe_guardians_and_requests(
     Protection {
         guardians,
         requests,
@@ -161,12 +161,12 @@ fn describe(
         let by = if request.by == wmall_ledger::council() {
             "the council".into()
         } else {
-            address(request.by)
+            format_account(request.by)
         };
         let due = request
             .due_ms
             .map_or("when enough guardians agree".into(), |at_ms| {
-                format!("at {}", time(at_ms))
+                format!("at {}", format_timestamp(at_ms))
             });
         (
             "request",
@@ -193,7 +193,10 @@ pub(super) async fn run(
             let guardian = guardian.map(account_id_of).transpose()?;
             let protection = match chain.protection(&account).await {
                 Err(refused @ wmall_client::ChainError::Refused(_)) => {
-                    let guarded = chain.guarded(&account, guardian).await.unwrap_or_default();
+                    let guarded = chain
+                        .recovery_settings_for_guardian(&account, guardian)
+                        .await
+                        .unwrap_or_default();
                     guarded.ok_or_else(|| {
                         Failure::from(refused)
                             .hint("a guardian adds --guardian with its own address")
@@ -201,7 +204,9 @@ pub(super) async fn run(
                 }
                 own => own?,
             };
-            return context.format.print(&protection, describe);
+            return context
+                .format
+                .print(&protection, describe_guardians_and_requests);
         }
         RecoveryCommand::Decide {
             account,
@@ -252,5 +257,5 @@ pub(super) async fn run(
         }
     };
 
-    execute(context, chain, act.body(), &args).await
+    sign_and_send_transaction(context, chain, act.body(), &args).await
 }

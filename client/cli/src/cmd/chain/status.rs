@@ -33,7 +33,7 @@ struct ValidatorStatus {
 }
 
 /// Describes a validator's state, including its progress if it is catching up.
-fn describe_state(status: &StatusView) -> String {
+fn describe_validator_state(status: &StatusView) -> String {
     let Some(step) = &status.progress else {
         let why = status
             .archive_error
@@ -54,7 +54,7 @@ fn describe_state(status: &StatusView) -> String {
     )
 }
 
-pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
+pub(crate) async fn print_chain_status(context: &Context, chain: &ChainClient) -> Outcome {
     let all = chain.statuses().await;
     let responses: Vec<&StatusView> = all
         .iter()
@@ -127,7 +127,7 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
             Some(s) => vec![
                 s.name.clone(),
                 s.seat.map_or("-".into(), |seat| seat.to_string()),
-                describe_state(s),
+                describe_validator_state(s),
                 s.height.to_string(),
                 s.final_height.to_string(),
                 s.first_block.to_string(),
@@ -162,7 +162,7 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
             .iter()
             .fold(String::new(), |all, problem| all + "\n" + problem);
         let gap = if problems.is_empty() { "" } else { "\n" };
-        head + &table(columns, status.validators.iter().map(row)) + gap + &problems
+        head + &format_table(columns, status.validators.iter().map(row)) + gap + &problems
     })?;
 
     status

@@ -5,7 +5,7 @@ use wmall_chain_api::{Token, TokenRole};
 use crate::cmd::prelude::*;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum Role {
+enum RpcTokenRole {
     /// Blocks, assets, rates and coverage. Sessions of anonymous credentials can share such a token.
     Visitor,
     /// Also the account given with --account.
@@ -27,13 +27,13 @@ pub(crate) struct TokenArgs {
     operator: bool,
     /// What the token may see.
     #[arg(long, value_enum, default_value = "auditor")]
-    role: Role,
+    role: RpcTokenRole,
     /// Address of the holder's or staff member's own account.
     #[arg(long)]
     account: Option<AccountId>,
 }
 
-pub(super) fn create(context: &Context, args: TokenArgs) -> Outcome {
+pub(super) fn create_rpc_token(context: &Context, args: TokenArgs) -> Outcome {
     let TokenArgs {
         file,
         name,
@@ -43,10 +43,10 @@ pub(super) fn create(context: &Context, args: TokenArgs) -> Outcome {
     } = args;
     let role = match (role, account) {
         _ if operator => TokenRole::Operator,
-        (Role::Visitor, None) => TokenRole::Visitor,
-        (Role::Auditor, None) => TokenRole::Auditor,
-        (Role::Holder, Some(account)) => TokenRole::Holder(account),
-        (Role::Staff, Some(account)) => TokenRole::Staff(account),
+        (RpcTokenRole::Visitor, None) => TokenRole::Visitor,
+        (RpcTokenRole::Auditor, None) => TokenRole::Auditor,
+        (RpcTokenRole::Holder, Some(account)) => TokenRole::Holder(account),
+        (RpcTokenRole::Staff, Some(account)) => TokenRole::Staff(account),
         _ => {
             return Err(Failure::usage(
                 "--account is needed for the roles holder and staff, and only for them",

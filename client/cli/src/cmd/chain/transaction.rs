@@ -8,8 +8,8 @@ use wmall_chain_runtime::records::Record;
 use wmall_client::{Acknowledged, Plan, PlanError, Provable};
 use wmall_ledger::{Transaction, Unsigned};
 
-use super::account::{SignArgs, load_key_file, load_key_for};
-use super::amount::failure_with_amounts;
+use super::account::{SignArgs, load_key_file, load_key_for_account};
+use super::amount::planner_error_to_failure;
 use super::{draft, receipt};
 use crate::cmd::prelude::*;
 
@@ -19,14 +19,14 @@ pub(crate) struct SendArgs {
     /// Stage to wait for. `ordered`: the transaction is in a committed block, but its result is not known
     /// yet. `final`: its result is proven.
     #[arg(long, value_enum, default_value = "final")]
-    pub(crate) until: Until,
+    pub(crate) until: WaitUntilStage,
     /// Send the transaction without simulating it first. If it fails, its fee is still paid.
     #[arg(long)]
     pub(crate) skip_simulation: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Until {
+pub(crate) enum WaitUntilStage {
     Ordered,
     Final,
 }
@@ -64,8 +64,8 @@ pub(crate) struct ExecuteArgs {
 
 impl ExecuteArgs {
     /// Loads the key, as a signer of the sending account.
-    pub(crate) fn key(&self) -> Outcome<KeyFile> {
-        load_key_for(&self.sign.key, self.as_account)
+    pub(crate) fn load_signing_key(&self) -> Outcome<KeyFile> {
+        load_key_for_account(&self.sign.key, self.as_account)
     }
 
     fn sponsor(&self) -> Outcome<Option<KeyFile>> {
@@ -110,7 +110,7 @@ pub(crate) struct Unexecuted {
 }
 
 fn stage_to_wait_for(args: &SendArgs) -> Stage {
-    if args.until == Until::Ordered {
+    if args.until == WaitUntilStage::Ordered {
         Stage::Ordered
     } else {
         Stage::Final
@@ -138,12 +138,14 @@ pub(crate) async fn simulate_and_plan(
     }
 
     match chain
-        .planner(&args.key()?)
+        .planner(&args.load_signing_key()?)
         .sponsor(args.sponsor()?.as_ref())
         .plan(action)
         .await
     {
-        Err(rejected @ PlanError::Rejected(_)) => Err(failure_with_amounts(chain, rejected).await),
+        Err(rejected @ PlanError::Rejected(_)) => {
+            Err(planner_error_to_failure(chain, rejected).await)
+        }
         // Ignore other errors: the send that follows retries, and reports why no validator accepts
         // the transaction.
         planned => Ok(planned.ok()),
@@ -151,29 +153,29 @@ pub(crate) async fn simulate_and_plan(
 }
 
 /// Signs and sends a new transaction.
-pub(crate) async fn execute(
+pub(crate) async fn sign_and_send_transaction(
     context: &Context,
     chain: &ChainClient,
     body: Body,
     args: &ExecuteArgs,
 ) -> Outcome {
-    execute_proven(context, chain, body.into(), args).await
+    sign_and_send_provable_action(context, chain, body.into(), args).await
 }
 
-/// Like [`execute`], for an action that may need a proof.
-pub(crate) async fn execute_proven(
+/// Like [`sign_and_send_transaction`], for an action that may need a proof.
+pub(crate) async fn sign_and_send_provable_action(
     context: &Context,
     chain: &ChainClient,
     action: Provable,
     args: &ExecuteArgs,
 ) -> Outcome {
-    let key = args.key()?;
+    let key = args.load_signing_key()?;
     if let Some(file) = &args.draft {
         draft::check_safe_to_overwrite::<Transaction>(file)?;
         let draft = chain
             .draft_proven(key.account(), args.fee_payer, &action)
             .await?;
-        return draft::sign(context, chain, draft, &key, file).await;
+        return draft::sign_draft(context, chain, draft, &key, file).await;
     }
 
     let sponsor = args.sponsor()?;
@@ -193,7 +195,7 @@ pub(crate) async fn execute_proven(
     };
 
     let unsigned = planner.unsigned(action.body);
-    print_acknowledged(
+    print_acknowledged_transaction(
         context,
         chain,
         executed.id,
@@ -205,7 +207,7 @@ pub(crate) async fn execute_proven(
 }
 
 /// Sends a transaction that is already signed.
-pub(crate) async fn submit(
+pub(crate) async fn submit_signed_transaction(
     context: &Context,
     chain: &ChainClient,
     transaction: &Transaction,
@@ -220,16 +222,16 @@ pub(crate) async fn submit(
             chain.check(&transaction.unsigned, &signers).await
         && !is_pending_or_in_block(chain, id).await
     {
-        return Err(failure_with_amounts(chain, rejected).await);
+        return Err(planner_error_to_failure(chain, rejected).await);
     }
 
     let sent = chain
         .send_draft(transaction, stage_to_wait_for(args))
         .await?;
-    print_acknowledged(context, chain, id, &transaction.unsigned, &sent, args).await
+    print_acknowledged_transaction(context, chain, id, &transaction.unsigned, &sent, args).await
 }
 
-async fn print_acknowledged(
+async fn print_acknowledged_transaction(
     context: &Context,
     chain: &ChainClient,
     id: Hex,
@@ -238,20 +240,22 @@ async fn print_acknowledged(
     args: &SendArgs,
 ) -> Outcome {
     match acknowledged {
-        Acknowledged::Ordered(height) => print_ordered(context, id, *height),
+        Acknowledged::Ordered(height) => print_ordered_transaction(context, id, *height),
         // With `--until ordered`, report a successful transaction as ordered even if it is already
         // final, so that the output has the form that the user asked for.
-        Acknowledged::Final(proof) if args.until == Until::Ordered && proof.receipt.code == 0 => {
-            print_ordered(context, id, proof.header.sequence.0)
+        Acknowledged::Final(proof)
+            if args.until == WaitUntilStage::Ordered && proof.receipt.code == 0 =>
+        {
+            print_ordered_transaction(context, id, proof.header.sequence.0)
         }
         Acknowledged::Final(proof) => match Referenced::repeated_by(&proof.receipt) {
-            Some(first) => print_repeated(context, chain, &first).await,
-            None => receipt::print(context, chain, proof, Some(unsigned), false).await,
+            Some(first) => print_original_of_duplicate(context, chain, &first).await,
+            None => receipt::print_receipt(context, chain, proof, Some(unsigned), false).await,
         },
     }
 }
 
-fn print_ordered(context: &Context, id: Hex, height: u64) -> Outcome {
+fn print_ordered_transaction(context: &Context, id: Hex, height: u64) -> Outcome {
     let ordered = Ordered {
         id,
         height,
@@ -265,7 +269,7 @@ fn print_ordered(context: &Context, id: Hex, height: u64) -> Outcome {
 
 /// Reports a duplicate payment by printing the result of the earlier transaction that used the same
 /// payment reference.
-pub(crate) async fn print_repeated(
+pub(crate) async fn print_original_of_duplicate(
     context: &Context,
     chain: &ChainClient,
     first: &Referenced,
@@ -273,13 +277,13 @@ pub(crate) async fn print_repeated(
     context.print_notice(
         "note: the reference was used before; this is the first result, and nothing was paid or changed again",
     );
-    print_first_use(context, chain, first.transaction.into(), first.height, true).await
+    print_first_use_of_reference(context, chain, first.transaction.into(), first.height, true).await
 }
 
 /// Prints the receipt of the transaction that first used a reference. A successor chain does not
 /// have its predecessor's receipts, so for an inherited transaction only the id and height are
 /// printed.
-pub(crate) async fn print_first_use(
+pub(crate) async fn print_first_use_of_reference(
     context: &Context,
     chain: &ChainClient,
     id: Hex,
@@ -301,7 +305,7 @@ pub(crate) async fn print_first_use(
     }
 
     let (proof, transaction) = chain.receipt_in_block(id, height).await?;
-    receipt::print(
+    receipt::print_receipt(
         context,
         chain,
         &proof,
@@ -313,7 +317,7 @@ pub(crate) async fn print_first_use(
 
 /// Runs `chain tx`. Fails if the transaction failed, was dropped, has expired or is unknown. With `save`, also
 /// writes a record's data to that file.
-pub(crate) async fn show(
+pub(crate) async fn show_transaction(
     context: &Context,
     chain: &ChainClient,
     id: Hex,
@@ -334,7 +338,7 @@ pub(crate) async fn show(
             .and_then(|unsigned| Record::of(&unsigned.body))
             .filter(|_| is_stored);
         let not_a_record = || {
-            Failure::check(
+            Failure::with_error_code(
                 "not_found",
                 format!("transaction {id} is not a final record; nothing was saved"),
             )
@@ -368,8 +372,10 @@ pub(crate) async fn show(
     }
 
     match (&status.receipt, status.height) {
-        (Some(proof), _) => return receipt::print(context, chain, proof, unsigned, false).await,
-        (None, Some(height)) => return print_ordered(context, id, height),
+        (Some(proof), _) => {
+            return receipt::print_receipt(context, chain, proof, unsigned, false).await;
+        }
+        (None, Some(height)) => return print_ordered_transaction(context, id, height),
         (None, None) => {}
     }
 
@@ -396,13 +402,13 @@ pub(crate) async fn show(
     // paying again, the user should therefore check `chain statement`, whose result is proven.
     let hint = "pay again only after the transaction's expiry time, and only if `wmall chain statement` does not \
          show the payment";
-    Err(Failure::check(code, format!("transaction {id} {why}")).hint(hint))
+    Err(Failure::with_error_code(code, format!("transaction {id} {why}")).hint(hint))
 }
 
 fn describe_unexecuted(shown: &Unexecuted) -> String {
     let until = |verb: &str| {
         shown.valid_until_ms.map_or_else(String::new, |ms| {
-            format!("; {verb} {}", time(ms.saturating_add(999)))
+            format!("; {verb} {}", format_timestamp(ms.saturating_add(999)))
         })
     };
 

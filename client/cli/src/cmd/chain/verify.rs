@@ -53,7 +53,7 @@ pub(crate) enum Verified {
 
 /// Appends one line for each text, number or flag in `value`. Account ids become addresses.
 fn append_json_fields_as_lines(path: &str, value: &Value, out: &mut String) {
-    const ACCOUNT_FIELDS: [&str; 8] = [
+    const ACCOUNT_ID_FIELD_NAMES: [&str; 8] = [
         "account",
         "merchant",
         "issuer",
@@ -74,7 +74,7 @@ fn append_json_fields_as_lines(path: &str, value: &Value, out: &mut String) {
     let is_account = path
         .rsplit('.')
         .next()
-        .is_some_and(|name| ACCOUNT_FIELDS.contains(&name));
+        .is_some_and(|name| ACCOUNT_ID_FIELD_NAMES.contains(&name));
 
     match value {
         Value::Object(fields) => fields
@@ -93,7 +93,7 @@ fn append_json_fields_as_lines(path: &str, value: &Value, out: &mut String) {
     }
 }
 
-fn describe(
+fn describe_proven_claim(
     Proven {
         claim,
         height,
@@ -114,7 +114,7 @@ fn describe(
     };
     let mut text = format!(
         "proven at block {height}, {}: {}{absent}\n",
-        time(*time_ms),
+        format_timestamp(*time_ms),
         kind.map_or("", String::as_str)
     );
 
@@ -132,8 +132,8 @@ fn check_file(context: &Context, file: &Path, genesis: Option<&Path>) -> Outcome
         .and_then(|file| file.take(MAX_PROOF_FILE_BYTES).read_to_end(&mut bytes));
     read.map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
 
-    let claims = verify_proof_file(&bytes, &genesis).map_err(|why| bad_proof(file, why))?;
-    let text = Vec::from_iter(claims.iter().map(describe)).join("\n")
+    let claims = verify_proof_file(&bytes, &genesis).map_err(|why| bad_proof_failure(file, why))?;
+    let text = Vec::from_iter(claims.iter().map(describe_proven_claim)).join("\n")
         + "\nall claims are proven; amounts are in base units";
     context
         .format
@@ -151,7 +151,7 @@ pub(super) fn run(context: &Context, args: VerifyArgs) -> Outcome {
         save,
     } = args;
     match height.zip(from) {
-        Some((height, from)) => export::verify(
+        Some((height, from)) => export::verify_exported_block(
             context,
             height,
             &from,
@@ -166,12 +166,12 @@ pub(super) fn run(context: &Context, args: VerifyArgs) -> Outcome {
     }
 }
 
-pub(crate) fn bad_proof(file: &Path, why: wmall_client::ChainError) -> Failure {
+pub(crate) fn bad_proof_failure(file: &Path, why: wmall_client::ChainError) -> Failure {
     let why = if let wmall_client::ChainError::NotProven(why) = why {
         why
     } else {
         why.to_string()
     };
-    Failure::check("bad_proof", format!("{}: {why}", file.display()))
+    Failure::with_error_code("bad_proof", format!("{}: {why}", file.display()))
         .hint("get the file again, and check that the genesis is that of its chain")
 }

@@ -10,7 +10,7 @@ use wmall_proto::identity::AuditRecord;
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::format::Format;
-use crate::output::{table, time};
+use crate::output::{format_table, format_timestamp};
 
 /// Interval between polls for new audit log entries.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -41,15 +41,15 @@ pub(crate) enum AuditCommand {
 
 /// Lists the audit log from entry `--first` onwards. Also fetches the preceding entry, so that the first one
 /// shown can be verified against it.
-pub(crate) async fn audit(context: &Context, args: &AuditArgs) -> Result<(), Failure> {
+pub(crate) async fn run_audit_command(context: &Context, args: &AuditArgs) -> Result<(), Failure> {
     if let Some(AuditCommand::Verify { file }) = &args.command {
-        return verify(file);
+        return verify_audit_log_file(file);
     }
 
     let first = args.first.max(1);
     let store = context.connect().await?;
     if args.follow {
-        return follow(context, &store, first).await;
+        return follow_audit_log(context, &store, first).await;
     }
 
     let mut lines = Vec::new();
@@ -76,7 +76,7 @@ pub(crate) async fn audit(context: &Context, args: &AuditArgs) -> Result<(), Fai
     }
 
     context.format.print(&lines, |all| {
-        table(
+        format_table(
             &["no", "time", "who", "refused", "what"],
             all.iter().map(audit_row),
         )
@@ -84,7 +84,7 @@ pub(crate) async fn audit(context: &Context, args: &AuditArgs) -> Result<(), Fai
 }
 
 /// Prints the entries from `first` onwards, then polls for new ones until stdout is closed.
-async fn follow(context: &Context, store: &Client, first: u64) -> Result<(), Failure> {
+async fn follow_audit_log(context: &Context, store: &Client, first: u64) -> Result<(), Failure> {
     let mut next = first.saturating_sub(1).max(1);
     let mut last = None::<AuditRecord>;
     let mut shown = first.saturating_sub(1);
@@ -112,7 +112,7 @@ async fn follow(context: &Context, store: &Client, first: u64) -> Result<(), Fai
 fn audit_row(line: &AuditRecord) -> Vec<String> {
     vec![
         line.number.to_string(),
-        time(line.at_ms),
+        format_timestamp(line.at_ms),
         line.by
             .as_ref()
             .map_or_else(|| "-".into(), ToString::to_string),
@@ -123,7 +123,7 @@ fn audit_row(line: &AuditRecord) -> Vec<String> {
 }
 
 /// Verifies the hash chain of the entries in a JSON Lines file.
-fn verify(file: &Path) -> Result<(), Failure> {
+fn verify_audit_log_file(file: &Path) -> Result<(), Failure> {
     let failed = |why: &dyn std::error::Error| Failure::local(file.display(), why);
     let text = wmall_runtime::text::read(file).map_err(|e| failed(&e))?;
     let lines: Result<Vec<AuditRecord>, _> = text.lines().map(serde_json::from_str).collect();
@@ -135,7 +135,7 @@ fn verify(file: &Path) -> Result<(), Failure> {
             "lines {} to {} form an unbroken hash chain",
             first.number, last.number
         )),
-        _ => Err(Failure::check(
+        _ => Err(Failure::with_error_code(
             "not_found",
             format!("{} contains no audit log entries", file.display()),
         )),
@@ -158,7 +158,7 @@ fn check_hash_chain(lines: &[AuditRecord]) -> Result<(), Failure> {
             let reason = format!(
                 "the audit log's hash chain is broken: line {number} does not match the previous line"
             );
-            Err(Failure::check("corrupt", reason)
+            Err(Failure::with_error_code("corrupt", reason)
                 .hint("compare the log with a metadata backup: `wmall meta snapshot verify`"))
         }
         None => Ok(()),

@@ -11,10 +11,10 @@ use wmall_proto::insight::{InsightQuery, UsageRecord};
 
 use super::growth::ChainGrowth;
 use super::insight::{describe_tables, fetch_report};
-use super::scenario::{ScenarioArgs, needs_upgrade_error};
+use super::scenario::{CapacityScenarioArgs, needs_upgrade_error};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::{format_bytes, format_capacity_ratio, format_forecast_date, table};
+use crate::output::{format_bytes, format_capacity_ratio, format_forecast_date, format_table};
 
 /// Maximum number of disks that a table shows, starting with the fullest. JSON output lists all
 /// disks.
@@ -23,11 +23,11 @@ const MAX_DISKS_IN_TABLE: usize = 12;
 #[derive(Debug, Subcommand)]
 pub(crate) enum CapacityCommand {
     /// Forecast when the cluster will be full, and which data nodes to add.
-    Forecast(ScenarioArgs),
+    Forecast(CapacityScenarioArgs),
     /// Preview how full the cluster would be after some changes, and how much data would move.
     ///
     /// Nothing is changed.
-    Plan(ScenarioArgs),
+    Plan(CapacityScenarioArgs),
     /// List the usage of the last 13 months. JSON also has the pools and the largest buckets.
     History,
 }
@@ -52,15 +52,17 @@ pub(crate) struct WithChain {
     chain: Option<ChainGrowth>,
 }
 
-pub(crate) async fn capacity(
+pub(crate) async fn run_capacity_command(
     context: &Context,
     command: Option<CapacityCommand>,
 ) -> Result<(), Failure> {
     let store = context.connect().await?;
     let result = match command {
-        None => show(context, &store).await,
-        Some(CapacityCommand::Forecast(changes)) => forecast(context, &store, changes).await,
-        Some(CapacityCommand::Plan(changes)) => plan(context, &store, changes).await,
+        None => show_capacity(context, &store).await,
+        Some(CapacityCommand::Forecast(changes)) => {
+            print_capacity_forecast(context, &store, changes).await
+        }
+        Some(CapacityCommand::Plan(changes)) => print_capacity_plan(context, &store, changes).await,
         Some(CapacityCommand::History) => print_usage_history(context, &store).await,
     };
     store.close().await;
@@ -73,7 +75,7 @@ async fn fetch_usage(store: &Client) -> Result<Usage, Failure> {
         .unwrap_or_default())
 }
 
-async fn show(context: &Context, store: &Client) -> Result<(), Failure> {
+async fn show_capacity(context: &Context, store: &Client) -> Result<(), Failure> {
     let shown = ShownCapacity {
         report: store.status().await?.capacity,
         usage: fetch_usage(store).await?,
@@ -81,11 +83,11 @@ async fn show(context: &Context, store: &Client) -> Result<(), Failure> {
     context
         .format
         .print(&shown, |ShownCapacity { report, usage }| {
-            describe(report)
+            describe_capacity_report(report)
                 + &describe_pools_zones_and_disks(&usage.parts)
                 + &describe_tables([
-                    tables::accounts(&usage.accounts),
-                    tables::buckets(&usage.buckets),
+                    tables::space_breakdown_table(&usage.accounts),
+                    tables::bucket_usage_table(&usage.buckets),
                 ])
         })
 }
@@ -100,13 +102,17 @@ async fn print_usage_history(context: &Context, store: &Client) -> Result<(), Fa
             true => {
                 "no history yet: usage is recorded once an hour, from feature level 8 on".into()
             }
-            false => describe_tables([tables::history(records)])
+            false => describe_tables([tables::usage_history_table(records)])
                 .trim_start_matches('\n')
                 .into(),
         })
 }
 
-async fn plan(context: &Context, store: &Client, changes: ScenarioArgs) -> Result<(), Failure> {
+async fn print_capacity_plan(
+    context: &Context,
+    store: &Client,
+    changes: CapacityScenarioArgs,
+) -> Result<(), Failure> {
     let outcome = changes.evaluate(store).await?;
     let now = store.status().await?;
 
@@ -124,7 +130,7 @@ async fn plan(context: &Context, store: &Client, changes: ScenarioArgs) -> Resul
             "{}current ratio {}; with the planned changes:\n{}\n\n{}{}\n\n{}",
             String::from_iter(harms),
             format_capacity_ratio(now.capacity.ratio_ppm),
-            describe(&outcome.whole.capacity),
+            describe_capacity_report(&outcome.whole.capacity),
             Vec::from_iter(transfers).join("\n"),
             describe_pools_zones_and_disks(&outcome.parts),
             describe_forecast(outcome.whole.forecast.as_ref(), now.now_ms),
@@ -132,10 +138,14 @@ async fn plan(context: &Context, store: &Client, changes: ScenarioArgs) -> Resul
     })
 }
 
-async fn forecast(context: &Context, store: &Client, changes: ScenarioArgs) -> Result<(), Failure> {
+async fn print_capacity_forecast(
+    context: &Context,
+    store: &Client,
+    changes: CapacityScenarioArgs,
+) -> Result<(), Failure> {
     let mut status = store.status().await?;
     let mut harms = Vec::new();
-    let is_plain = changes == ScenarioArgs::default();
+    let is_plain = changes == CapacityScenarioArgs::default();
     let parts = if is_plain {
         fetch_usage(store).await?.parts
     } else {
@@ -153,7 +163,7 @@ async fn forecast(context: &Context, store: &Client, changes: ScenarioArgs) -> R
     harms.iter().for_each(|harm| eprintln!("warning: {harm}"));
 
     // The store's forecast is still useful if the chain cannot be queried.
-    let chain = ChainGrowth::read(context, store, &status)
+    let chain = ChainGrowth::measure(context, store, &status)
         .await
         .unwrap_or_else(|failure| {
             eprintln!("cannot determine the chain's growth: {}", failure.reason());
@@ -186,9 +196,9 @@ fn describe_pools_zones_and_disks(parts: &Parts) -> String {
     };
     advice
         + &describe_tables([
-            tables::pools(parts),
-            tables::zones(parts),
-            tables::disks(parts, MAX_DISKS_IN_TABLE),
+            tables::pool_usage_table(parts),
+            tables::zone_usage_table(parts),
+            tables::disk_usage_table(parts, MAX_DISKS_IN_TABLE),
         ])
         + &rest
 }
@@ -226,14 +236,14 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
     format!(
         "growth  {} of disk space per day{basis}\n\n{}",
         per_day(forecast.growth_per_day),
-        table(
+        format_table(
             &["ratio", "expected (50%)", "early (10%)"],
             forecast.crossings.iter().map(row)
         )
     )
 }
 
-fn describe(report: &CapacityReport) -> String {
+fn describe_capacity_report(report: &CapacityReport) -> String {
     if report.lacks_nodes() {
         let fill = format_capacity_ratio(report.held_ppm);
         return format!(

@@ -1,4 +1,4 @@
-//! Moves data off nodes and disks: `drain`, `undrain` and `replace`.
+//! Moves data off nodes and disks: `drain_node_or_disk`, `undrain` and `replace_node_or_disk`.
 
 use wmall_client::Client;
 use wmall_proto::job::Operation;
@@ -6,7 +6,7 @@ use wmall_proto::node_or_disk::NodeOrDisk;
 use wmall_proto::status::DrainView;
 
 use super::job;
-use crate::cmd::consent::{self, Consent};
+use crate::cmd::consent::{self, ConfirmationArgs};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
 use crate::exit::Failure;
@@ -16,7 +16,7 @@ use crate::output::format_bytes;
 #[derive(Debug, clap::Args)]
 pub(crate) struct DrainArgs {
     #[command(flatten)]
-    pub(crate) consent: Consent,
+    pub(crate) consent: ConfirmationArgs,
     /// Wait until all data has been moved, for at most TIME (one day if no value is given). The job keeps
     /// running if the wait times out.
     #[arg(long, value_parser = parse_duration, value_name = "TIME", num_args = 0..=1)]
@@ -24,7 +24,7 @@ pub(crate) struct DrainArgs {
     pub(crate) wait: Option<std::time::Duration>,
 }
 
-pub(crate) async fn drain(
+pub(crate) async fn drain_node_or_disk(
     context: &Context,
     place: NodeOrDisk,
     args: DrainArgs,
@@ -49,7 +49,7 @@ pub(crate) async fn drain(
     Ok(())
 }
 
-pub(crate) async fn replace(
+pub(crate) async fn replace_node_or_disk(
     context: &Context,
     old: NodeOrDisk,
     new: NodeOrDisk,

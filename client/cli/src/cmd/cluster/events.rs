@@ -9,7 +9,7 @@ use wmall_proto::event::Event;
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::format::Format;
-use crate::output::{line, table, time};
+use crate::output::{format_table, format_timestamp, line};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct EventsArgs {
@@ -25,12 +25,15 @@ pub(crate) struct EventsArgs {
 }
 
 /// Number of events per request, which is the metadata nodes' limit.
-const PAGE_SIZE: u32 = 1000;
+const EVENTS_PER_REQUEST: u32 = 1000;
 /// Interval between polls for new events.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Prints the most recent events, or those from `--first` onwards. With `--follow`, then polls for new ones.
-pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), Failure> {
+pub(crate) async fn run_events_command(
+    context: &Context,
+    args: &EventsArgs,
+) -> Result<(), Failure> {
     let store = context.connect().await?;
     let limit = args.limit as usize;
     let map = store.topology();
@@ -42,8 +45,8 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
             next,
         } = fetch_latest_events(&store, limit).await?;
         if args.follow {
-            print_each(context, &store.topology(), &lines)?;
-            return follow(context, &store, next).await;
+            print_events_individually(context, &store.topology(), &lines)?;
+            return follow_event_log(context, &store, next).await;
         }
 
         store.close().await;
@@ -57,7 +60,7 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
     };
 
     if args.follow {
-        return follow(context, &store, first).await;
+        return follow_event_log(context, &store, first).await;
     }
 
     let mut lines = Vec::new();
@@ -65,7 +68,7 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
     let mut more = true;
     while more && lines.len() < limit {
         let page;
-        (page, more) = store.events(next, PAGE_SIZE).await?;
+        (page, more) = store.events(next, EVENTS_PER_REQUEST).await?;
         next = page.last().map_or(next, |e| e.number + 1);
         lines.extend(page);
     }
@@ -101,7 +104,7 @@ pub(crate) async fn fetch_latest_events(
         next: 1,
     };
     loop {
-        let (page, more) = store.events(latest.next, PAGE_SIZE).await?;
+        let (page, more) = store.events(latest.next, EVENTS_PER_REQUEST).await?;
         latest.next = page.last().map_or(latest.next, |e| e.number + 1);
         latest.lines.extend(page);
 
@@ -115,10 +118,10 @@ pub(crate) async fn fetch_latest_events(
 }
 
 /// Prints the events from number `next` onwards, then polls for new ones until stdout is closed.
-async fn follow(context: &Context, store: &Client, mut next: u64) -> Result<(), Failure> {
+async fn follow_event_log(context: &Context, store: &Client, mut next: u64) -> Result<(), Failure> {
     loop {
-        let (lines, more) = store.events(next, PAGE_SIZE).await?;
-        print_each(context, &store.topology(), &lines)?;
+        let (lines, more) = store.events(next, EVENTS_PER_REQUEST).await?;
+        print_events_individually(context, &store.topology(), &lines)?;
         next = lines.last().map_or(next, |e| e.number + 1);
         if !more {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -128,22 +131,26 @@ async fn follow(context: &Context, store: &Client, mut next: u64) -> Result<(), 
 
 fn print_table(context: &Context, map: &Topology, lines: &[Event]) -> Result<(), Failure> {
     let rows = |all: &&[Event]| {
-        table(
+        format_table(
             &["no", "time", "kind", "what"],
-            all.iter().map(|e| row(map, e).to_vec()),
+            all.iter().map(|e| event_row(map, e).to_vec()),
         )
     };
     context.format.print(&lines, rows)
 }
 
-fn print_each(context: &Context, map: &Topology, lines: &[Event]) -> Result<(), Failure> {
+fn print_events_individually(
+    context: &Context,
+    map: &Topology,
+    lines: &[Event],
+) -> Result<(), Failure> {
     lines.iter().try_for_each(|event| match context.format {
-        Format::Table => line(&row(map, event).join("  ")),
+        Format::Table => line(&event_row(map, event).join("  ")),
         format => format.print(event, |_| String::new()),
     })
 }
 
-fn row(map: &Topology, event: &Event) -> [String; 4] {
+fn event_row(map: &Topology, event: &Event) -> [String; 4] {
     let name_of = |id| {
         map.disks
             .get(&id)
@@ -151,8 +158,8 @@ fn row(map: &Topology, event: &Event) -> [String; 4] {
     };
     [
         event.number.to_string(),
-        time(event.at_ms),
+        format_timestamp(event.at_ms),
         event.what.as_str().to_string(),
-        wmall_insight::words::event(&event.what, name_of),
+        wmall_insight::words::describe_event(&event.what, name_of),
     ]
 }

@@ -16,7 +16,7 @@ use crate::exit::Failure;
 const INDEXING_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Switch {
+pub(crate) enum GrantEnforcementArg {
     /// Enforce grants, once the existing objects are indexed.
     On,
     /// Let any user read any file whose CID it knows.
@@ -29,11 +29,16 @@ pub(crate) struct GrantStatus {
     grants: Enforcement,
 }
 
-pub(super) async fn run(context: &Context, setting: Option<Switch>) -> Result<(), Failure> {
+pub(super) async fn run(
+    context: &Context,
+    setting: Option<GrantEnforcementArg>,
+) -> Result<(), Failure> {
     let store = context.connect().await?;
     let started = Instant::now();
     if let Some(setting) = setting {
-        store.enforce_grants(setting == Switch::On).await?;
+        store
+            .enforce_grants(setting == GrantEnforcementArg::On)
+            .await?;
     }
 
     let mut grants = store.enforcement().await?;

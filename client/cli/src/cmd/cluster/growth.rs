@@ -11,15 +11,15 @@ use wmall_rbft::Sequence;
 
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::{format_bytes, format_capacity_ratio, format_forecast_date, table};
+use crate::output::{format_bytes, format_capacity_ratio, format_forecast_date, format_table};
 
 /// Number of most recent archive segments from which the chain's growth rate is measured.
-const MEASURED_SEGMENTS: u64 = 100;
+const SEGMENTS_PER_GROWTH_MEASUREMENT: u64 = 100;
 const PAGE_SIZE: u32 = 1000;
 /// Milliseconds per day.
 const DAY_MS: u128 = 86_400_000;
 /// Forecast horizon in days. Later dates are not reported.
-const HORIZON_DAYS: u128 = 100 * 365;
+const FORECAST_HORIZON_DAYS: u128 = 100 * 365;
 
 /// Growth rate of a chain's archive.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -67,7 +67,7 @@ impl ChainCrossing {
         let left = (needed * u128::from(ratio_ppm) / present).saturating_sub(needed);
         let ms = (left * DAY_MS).checked_div(u128::from(per_day));
         let reached = present_ppm >= ratio_ppm;
-        let within_horizon = ms.filter(|ms| !reached && *ms < HORIZON_DAYS * DAY_MS);
+        let within_horizon = ms.filter(|ms| !reached && *ms < FORECAST_HORIZON_DAYS * DAY_MS);
         Self {
             ratio_ppm,
             reached,
@@ -79,7 +79,7 @@ impl ChainCrossing {
 impl ChainGrowth {
     /// Measures the growth of the configured chain. Returns `None` if no chain is configured, or if the chain
     /// has no archive or no sealed segments yet.
-    pub(crate) async fn read(
+    pub(crate) async fn measure(
         context: &Context,
         store: &Client,
         status: &ClusterStatus,
@@ -87,14 +87,16 @@ impl ChainGrowth {
         let Some(config) = context.client_config()?.chain else {
             return Ok(None);
         };
-        let chain = ChainClient::new(&config, context.chain_timeout())?;
+        let chain = ChainClient::new(&config, context.finality_timeout())?;
         let Some(rule) = chain.genesis().archive else {
             return Ok(None);
         };
 
         let name = long_bucket(&chain.genesis().id()).map_err(Failure::usage)?;
         let height = chain.block(None).await?.height;
-        let from = Sequence(height.saturating_sub(MEASURED_SEGMENTS.saturating_mul(rule.blocks)));
+        let from = Sequence(
+            height.saturating_sub(SEGMENTS_PER_GROWTH_MEASUREMENT.saturating_mul(rule.blocks)),
+        );
         let after = ArchiveName::before(Kind::Segment, from).map_err(Failure::usage)?;
         let prefix = Kind::Segment.prefix().to_string();
         let (entries, _) = store
@@ -184,7 +186,7 @@ impl ChainGrowth {
             format_bytes(self.bytes_per_day),
             format_bytes(self.bytes_per_block),
             self.blocks,
-            table(&["ratio", "if only the chain grows"], rows)
+            format_table(&["ratio", "if only the chain grows"], rows)
         )
     }
 }

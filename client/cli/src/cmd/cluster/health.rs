@@ -7,8 +7,8 @@ use wmall_chain_api::StatusView;
 use wmall_client::{
     ChainClient, ChainError, Client, MAILBOX_FAILING, chain_health, harm_of_deletion,
 };
-use wmall_insight::diagnosis::{Tree, diagnose};
-use wmall_insight::survey::Survey;
+use wmall_insight::diagnosis::{RootCauseTree, diagnose};
+use wmall_insight::survey::LeaderHealthReports;
 use wmall_mail::ServiceUrl;
 use wmall_proto::health::{Finding, Severity, keep_deletion_held, worst};
 use wmall_proto::job::Operation;
@@ -17,11 +17,11 @@ use wmall_proto::release::WIDE_AREA;
 use wmall_proto::status::ClusterStatus;
 use wmall_proto::{Address, BucketName};
 
-use super::insight::{describe_finding_trees, fetch_cluster_survey};
+use super::insight::{describe_findings_by_cause, fetch_status_and_reports};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
 use crate::exit::Failure;
-use crate::output::printable;
+use crate::output::sanitize_for_terminal;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum HealthCommand {
@@ -51,12 +51,12 @@ pub(crate) async fn run(
         );
         let (answers, of_chain, of_mailbox) = tokio::join!(
             validator_statuses(context),
-            chain_findings(context),
-            mailbox_findings(mailbox)
+            chain_health_findings(context),
+            mailbox_health_findings(mailbox)
         );
         return print_health_report(
             context,
-            &Survey::default(),
+            &LeaderHealthReports::default(),
             &[chain_health(&answers?), of_chain, of_mailbox].concat(),
         );
     }
@@ -76,22 +76,22 @@ pub(crate) async fn run(
         return Ok(());
     }
 
-    let survey = fetch_cluster_survey(&store).await?;
+    let survey = fetch_status_and_reports(&store).await?;
     let (answers, of_chain, of_mailbox) = tokio::join!(
         validator_statuses(context),
-        chain_findings(context),
-        mailbox_findings(mailbox)
+        chain_health_findings(context),
+        mailbox_health_findings(mailbox)
     );
-    let findings = all_findings(&store, &survey, &answers?, [of_chain, of_mailbox].concat());
+    let findings = all_health_findings(&store, &survey, &answers?, [of_chain, of_mailbox].concat());
     store.close().await;
 
     print_health_report(context, &survey, &findings)
 }
 
 /// Returns the findings about the store and the validators, together with the findings in `others`.
-pub(super) fn all_findings(
+pub(super) fn all_health_findings(
     store: &Client,
-    survey: &Survey,
+    survey: &LeaderHealthReports,
     statuses: &[(Address, Result<StatusView, ChainError>)],
     others: Vec<Finding>,
 ) -> Vec<Finding> {
@@ -109,14 +109,14 @@ pub(super) fn all_findings(
 
 fn print_health_report(
     context: &Context,
-    survey: &Survey,
+    survey: &LeaderHealthReports,
     findings: &[Finding],
 ) -> Result<(), Failure> {
     let trees = diagnose(survey, findings);
-    let all = Vec::from_iter(trees.iter().flat_map(Tree::all));
+    let all = Vec::from_iter(trees.iter().flat_map(RootCauseTree::all));
     context.format.print(&all, |all| match all.is_empty() {
         true => "healthy: nothing needs attention".into(),
-        false => describe_finding_trees(&trees),
+        false => describe_findings_by_cause(&trees),
     })?;
 
     match worst(findings) {
@@ -135,7 +135,7 @@ pub(crate) async fn validator_statuses(
     let Some(chain) = context.client_config()?.chain else {
         return Ok(Vec::new());
     };
-    Ok(match ChainClient::new(&chain, context.chain_timeout()) {
+    Ok(match ChainClient::new(&chain, context.finality_timeout()) {
         Ok(client) => client.statuses().await,
         // Report this as a finding, so that a broken chain configuration does not hide the store's findings.
         Err(error) => chain
@@ -164,7 +164,7 @@ pub(crate) async fn store_network_status(
 /// Returns the links between the validators. A broken configuration yields no links;
 /// [`validator_statuses`] reports the error.
 pub(crate) async fn chain_network_status(context: &Context) -> NetworkStatus {
-    let Ok(chain) = context.chain() else {
+    let Ok(chain) = context.chain_client() else {
         return NetworkStatus::default();
     };
     chain.links().await.status()
@@ -179,7 +179,7 @@ pub(crate) async fn deletion_risk_to_archive(
     if !statuses.is_empty() {
         return Ok(harm_of_deletion(statuses, store.topology().version));
     }
-    Ok(archive_bucket(store).await?.map(|bucket| {
+    Ok(find_archive_bucket(store).await?.map(|bucket| {
         format!(
             "bucket {bucket} contains a chain's archive, which cannot be checked because the configuration has \
              no `[chain]` section"
@@ -188,7 +188,7 @@ pub(crate) async fn deletion_risk_to_archive(
 }
 
 /// Returns a bucket that holds a chain's archive.
-pub(super) async fn archive_bucket(store: &Client) -> Result<Option<BucketName>, Failure> {
+pub(super) async fn find_archive_bucket(store: &Client) -> Result<Option<BucketName>, Failure> {
     Ok(store
         .buckets()
         .await?
@@ -199,22 +199,22 @@ pub(super) async fn archive_bucket(store: &Client) -> Result<Option<BucketName>,
 
 /// Returns the health findings about the network links between validators, and about overdue or
 /// failed actions on the ledger.
-async fn chain_findings(context: &Context) -> Vec<Finding> {
-    let Ok(chain) = context.chain() else {
+async fn chain_health_findings(context: &Context) -> Vec<Finding> {
+    let Ok(chain) = context.chain_client() else {
         return Vec::new();
     };
     let (links, backlog) = tokio::join!(chain.links(), chain.backlog_findings());
     [links.status().findings(&CHAIN_NETWORK), backlog].concat()
 }
 
-async fn mailbox_findings(service: Option<ServiceUrl>) -> Vec<Finding> {
+async fn mailbox_health_findings(service: Option<ServiceUrl>) -> Vec<Finding> {
     let Some(service) = service else {
         return Vec::new();
     };
     Vec::from_iter(service.check().await.err().map(|failed| Finding {
         code: MAILBOX_FAILING,
         severity: Severity::Warning,
-        what: printable(&failed.reason),
+        what: sanitize_for_terminal(&failed.reason),
         advice: "read the explorer's /healthz/mail and its log",
         muted: false,
     }))

@@ -11,12 +11,12 @@ use wmall_proto::identity::{Scope, TokenId, TokenRecord, User};
 use wmall_proto::join::JoinToken;
 use wmall_proto::{NodeName, Role};
 
-use super::grants::{self, Switch};
+use super::grants::{self, GrantEnforcementArg};
 use crate::cmd::context::Context;
 use crate::cmd::nodes::join;
 use crate::cmd::parse::parse_duration;
 use crate::exit::Failure;
-use crate::output::{table, time};
+use crate::output::{format_table, format_timestamp};
 
 /// The role that a certificate grants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -104,7 +104,7 @@ pub(crate) enum UserCommand {
     /// earlier releases cannot read while grants are on.
     Grants {
         /// The new setting.
-        setting: Option<Switch>,
+        setting: Option<GrantEnforcementArg>,
     },
     /// Join the cluster as a user, with a token.
     ///
@@ -154,7 +154,7 @@ pub(crate) async fn run_token_command(
             store.close().await;
 
             context.format.print(&tokens, |all| {
-                table(
+                format_table(
                     &["id", "role", "name", "scopes", "expires", "by", "used"],
                     all.iter().map(token_row),
                 )
@@ -171,7 +171,7 @@ pub(crate) async fn run_token_command(
                 })
                 .map(|t| t.id);
             let found = found.ok_or_else(|| {
-                Failure::check("not_found", format!("there is no token {id}"))
+                Failure::with_error_code("not_found", format!("there is no token {id}"))
                     .hint("`wmall node token ls`")
             })?;
 
@@ -191,7 +191,7 @@ async fn create_join_token(
     wait_for_layout: bool,
 ) -> Result<(), Failure> {
     if wait_for_layout && role != Role::Data {
-        return Err(Failure::check(
+        return Err(Failure::with_error_code(
             "bad_request",
             "only data nodes are part of the layout".to_string(),
         )
@@ -230,7 +230,7 @@ fn token_row(token: &TokenRecord) -> Vec<String> {
         token.role.to_string(),
         or_dash(token.name.as_ref().map(ToString::to_string)),
         describe_scopes(&token.scopes),
-        time(token.expires_ms),
+        format_timestamp(token.expires_ms),
         or_dash(token.created_by.as_ref().map(|by| by.name.to_string())),
         or_dash(token.used.as_ref().map(|(name, _)| name.to_string())),
     ]
@@ -245,7 +245,7 @@ fn describe_scopes(scopes: &[Scope]) -> String {
     }
 }
 
-pub(crate) async fn revoke(
+pub(crate) async fn revoke_identity(
     context: &Context,
     name: NodeName,
     role: Option<Role>,
@@ -280,7 +280,7 @@ pub(crate) async fn run_user_command(
             store.close().await;
 
             context.format.print(&users, |all| {
-                table(
+                format_table(
                     &["user", "scopes"],
                     all.iter()
                         .map(|u| vec![u.name.to_string(), describe_scopes(&u.scopes)]),
@@ -299,7 +299,7 @@ pub(crate) async fn run_user_command(
 }
 
 /// Prints a sign-in link for each dashboard, one per line.
-pub(crate) async fn dashboard(context: &Context) -> Result<(), Failure> {
+pub(crate) async fn print_dashboard_sign_in_links(context: &Context) -> Result<(), Failure> {
     let store = context.connect().await?;
     let links = store.dashboards().await?;
     store.close().await;

@@ -3,8 +3,8 @@
 
 use serde::de::DeserializeOwned;
 use wmall_client::{Client, ClientError};
-use wmall_insight::diagnosis::Tree;
-use wmall_insight::survey::Survey;
+use wmall_insight::diagnosis::RootCauseTree;
+use wmall_insight::survey::LeaderHealthReports;
 use wmall_insight::tables::Table;
 use wmall_proto::RpcError;
 use wmall_proto::health::{Finding, Severity};
@@ -12,7 +12,7 @@ use wmall_proto::insight::InsightQuery;
 use wmall_proto::release::{GATEWAYS, GUARDED_RESTORES, LIFECYCLE, WIDE_AREA};
 
 use crate::exit::Failure;
-use crate::output::{printable, table};
+use crate::output::{format_table, sanitize_for_terminal};
 
 /// Fetches a report from the leader. Returns `None` if the cluster runs a release without this
 /// report.
@@ -21,7 +21,7 @@ pub(super) async fn fetch_report<T: DeserializeOwned>(
     query: InsightQuery,
 ) -> Result<Option<T>, Failure> {
     let parsed = store
-        .insight(query)
+        .operator_report_json(query)
         .await?
         .map(|json| serde_json::from_str(&json));
     Ok(parsed.transpose().map_err(RpcError::internal)?)
@@ -39,7 +39,9 @@ async fn call_if_supported<T: Default>(
 }
 
 /// Fetches the cluster's status, and the additional reports that its feature level supports.
-pub(super) async fn fetch_cluster_survey(store: &Client) -> Result<Survey, Failure> {
+pub(super) async fn fetch_status_and_reports(
+    store: &Client,
+) -> Result<LeaderHealthReports, Failure> {
     let status = store.status().await?;
     let level = status.feature_level;
     let (gateways, network, upkeep, is_access_held, work) = tokio::try_join!(
@@ -50,7 +52,7 @@ pub(super) async fn fetch_cluster_survey(store: &Client) -> Result<Survey, Failu
         Box::pin(fetch_report(store, InsightQuery::Work)),
     )?;
 
-    Ok(Survey {
+    Ok(LeaderHealthReports {
         status,
         gateways,
         network,
@@ -65,7 +67,7 @@ pub(super) fn describe_tables(all: impl IntoIterator<Item = Table>) -> String {
     let describe = |Table { columns, rows }| {
         format!(
             "\n\n{}",
-            table(&Vec::from_iter(columns.iter().map(String::as_str)), rows)
+            format_table(&Vec::from_iter(columns.iter().map(String::as_str)), rows)
         )
     };
     all.into_iter()
@@ -74,7 +76,7 @@ pub(super) fn describe_tables(all: impl IntoIterator<Item = Table>) -> String {
         .collect()
 }
 
-fn severity(finding: &Finding) -> &'static str {
+fn severity_label(finding: &Finding) -> &'static str {
     match finding.severity {
         _ if finding.muted => "muted",
         Severity::Error => "error",
@@ -82,8 +84,8 @@ fn severity(finding: &Finding) -> &'static str {
     }
 }
 
-pub(super) fn describe_finding_trees(trees: &[Tree]) -> String {
-    let describe = |tree: &Tree| {
+pub(super) fn describe_findings_by_cause(trees: &[RootCauseTree]) -> String {
+    let describe = |tree: &RootCauseTree| {
         let mut lines = Vec::new();
         for one in tree.all() {
             let Finding { code, what, .. } = &one.finding;
@@ -93,8 +95,8 @@ pub(super) fn describe_finding_trees(trees: &[Tree]) -> String {
                 .map_or(String::new(), |depth| "  ".repeat(depth) + "└ ");
             lines.push(format!(
                 "{:<8} {branch}{code}: {}",
-                severity(&one.finding),
-                printable(what)
+                severity_label(&one.finding),
+                sanitize_for_terminal(what)
             ));
         }
 
@@ -103,7 +105,10 @@ pub(super) fn describe_finding_trees(trees: &[Tree]) -> String {
                 .command
                 .as_ref()
                 .map_or(String::new(), |command| format!(": `{command}`"));
-            lines.push(format!("try      {}{command}", printable(&remedy.purpose)));
+            lines.push(format!(
+                "try      {}{command}",
+                sanitize_for_terminal(&remedy.purpose)
+            ));
         }
         lines.join("\n")
     };

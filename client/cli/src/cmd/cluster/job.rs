@@ -7,11 +7,11 @@ use wmall_client::Client;
 use wmall_insight::progress::JobProgress;
 use wmall_proto::job::{JobChange, JobKind, JobState, JobView, Operation};
 
-use super::insight::fetch_cluster_survey;
+use super::insight::fetch_status_and_reports;
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
 use crate::exit::Failure;
-use crate::output::{format_bytes, printable, table, time};
+use crate::output::{format_bytes, format_table, format_timestamp, sanitize_for_terminal};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum JobCommand {
@@ -61,7 +61,7 @@ pub(crate) async fn run(context: &Context, command: JobCommand) -> Result<(), Fa
 
     let job = match command {
         JobCommand::Ls => {
-            let survey = fetch_cluster_survey(&store).await?;
+            let survey = fetch_status_and_reports(&store).await?;
             let jobs = Vec::from_iter(
                 store
                     .jobs()
@@ -81,21 +81,24 @@ pub(crate) async fn run(context: &Context, command: JobCommand) -> Result<(), Fa
 
     let job = job_progress(&store, job).await;
     store.close().await;
-    context.format.print(&job, describe)
+    context.format.print(&job, describe_job)
 }
 
 /// Returns a job's progress. If the leader responds, this includes the reason why a stalled job is
 /// not advancing.
 pub(crate) async fn job_progress(store: &Client, view: JobView) -> JobProgress {
-    JobProgress::of(view, &fetch_cluster_survey(store).await.unwrap_or_default())
+    JobProgress::of(
+        view,
+        &fetch_status_and_reports(store).await.unwrap_or_default(),
+    )
 }
 
-async fn progress_and_state(store: &Client, view: JobView) -> String {
+async fn describe_job_progress_and_state(store: &Client, view: JobView) -> String {
     let job = job_progress(store, view).await;
     format!(
         "{}; {}",
         describe_progress(&job.view),
-        printable(&job.state())
+        sanitize_for_terminal(&job.state())
     )
 }
 
@@ -114,7 +117,7 @@ pub(crate) async fn wait_for_job(
         match view.job.state {
             JobState::Done => return Ok(view),
             JobState::Cancelled => {
-                return Err(Failure::check(
+                return Err(Failure::with_error_code(
                     "cancelled",
                     format!("job {number} was cancelled"),
                 ));
@@ -125,7 +128,7 @@ pub(crate) async fn wait_for_job(
         if started.elapsed() >= limit {
             let reason = format!(
                 "timed out waiting for job {number}: {}",
-                progress_and_state(store, view).await
+                describe_job_progress_and_state(store, view).await
             );
             return Err(Failure::still_running(reason)
                 .hint(format!("keep waiting with `wmall job watch {number}`")));
@@ -133,7 +136,10 @@ pub(crate) async fn wait_for_job(
 
         if last_report.elapsed() >= PROGRESS_INTERVAL && !context.quiet {
             last_report = Instant::now();
-            eprintln!("job {number}: {}", progress_and_state(store, view).await);
+            eprintln!(
+                "job {number}: {}",
+                describe_job_progress_and_state(store, view).await
+            );
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -171,31 +177,31 @@ fn job_table(jobs: &[JobProgress]) -> String {
             v.job.number.to_string(),
             v.job.kind.as_str().into(),
             v.job.what.clone(),
-            printable(&job.state()),
+            sanitize_for_terminal(&job.state()),
             format!("{}.{}%", permille / 10, permille % 10),
             v.eta_ms.map_or_else(|| "-".into(), format_duration_ms),
-            time(v.job.created_ms),
+            format_timestamp(v.job.created_ms),
         ]
     };
-    table(
+    format_table(
         &["job", "kind", "what", "state", "done", "left", "begun"],
         jobs.iter().map(row),
     )
 }
 
-pub(crate) fn describe(explained: &JobProgress) -> String {
+pub(crate) fn describe_job(explained: &JobProgress) -> String {
     let view = &explained.view;
     let job = &view.job;
-    let ended = job.ended_ms.map_or_else(|| "-".into(), time);
+    let ended = job.ended_ms.map_or_else(|| "-".into(), format_timestamp);
     format!(
         "job       {} ({} {})\nstate     {}\nprogress  {}\nbytes     {} in total (estimated)\nbegun     \
          {}\nended     {ended}",
         job.number,
         job.kind.as_str(),
         job.what,
-        printable(&explained.state()),
+        sanitize_for_terminal(&explained.state()),
         describe_progress(view),
         format_bytes(job.bytes),
-        time(job.created_ms),
+        format_timestamp(job.created_ms),
     )
 }

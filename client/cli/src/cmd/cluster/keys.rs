@@ -12,9 +12,9 @@ use wmall_proto::access_key::{AccessKey, ImportedKey, KeyId};
 use wmall_proto::identity::Scope;
 
 use crate::cmd::context::Context;
-use crate::cmd::parse::{parse_duration, parse_object};
+use crate::cmd::parse::{parse_bucket_and_object_name, parse_duration};
 use crate::exit::Failure;
-use crate::output::{line, table, time};
+use crate::output::{format_table, format_timestamp, line};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
@@ -138,12 +138,13 @@ pub(crate) async fn run_key_command(context: &Context, command: KeyCommand) -> R
                         .map_or(key.id.to_string(), |name| format!("{name} ({})", key.id)),
                     key.user.to_string(),
                     scopes,
-                    time(key.created_ms),
-                    key.expires_ms.map_or_else(|| "never".into(), time),
+                    format_timestamp(key.created_ms),
+                    key.expires_ms
+                        .map_or_else(|| "never".into(), format_timestamp),
                 ]
             };
             context.format.print(&keys, |keys| {
-                table(
+                format_table(
                     &["id", "user", "scopes", "created", "expires"],
                     keys.iter().map(row),
                 )
@@ -169,9 +170,10 @@ pub(crate) struct ShareArgs {
     ttl: Duration,
 }
 
-pub(crate) fn share(args: &ShareArgs) -> Result<(), Failure> {
+pub(crate) fn print_presigned_url(args: &ShareArgs) -> Result<(), Failure> {
     let (bucket, Some(name)) =
-        parse_object(args.object.trim_start_matches("s3://")).map_err(Failure::usage)?
+        parse_bucket_and_object_name(args.object.trim_start_matches("s3://"))
+            .map_err(Failure::usage)?
     else {
         return Err(Failure::usage("name one object, as BUCKET/NAME"));
     };

@@ -7,10 +7,10 @@ use wmall_proto::job::Operation;
 use wmall_proto::layout::{LayoutChange, LayoutDisk, LayoutView};
 use wmall_proto::node_or_disk::NodeOrDisk;
 
-use crate::cmd::consent::{self, Consent};
+use crate::cmd::consent::{self, ConfirmationArgs};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::{format_bytes, table};
+use crate::output::{format_bytes, format_table};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LayoutCommand {
@@ -39,7 +39,7 @@ pub(crate) enum LayoutCommand {
         #[arg(long, value_name = "N")]
         draft: u64,
         #[command(flatten)]
-        consent: Consent,
+        consent: ConfirmationArgs,
     },
     /// Discard the draft.
     Revert,
@@ -53,7 +53,7 @@ pub(crate) async fn run(context: &Context, command: LayoutCommand) -> Result<(),
         LayoutCommand::Accept { node } => Some(LayoutChange::Accept { node }),
         LayoutCommand::Apply { draft, consent } => {
             let change = LayoutChange::Apply { version: draft };
-            let what = describe(&store.layout().await?);
+            let what = describe_layout(&store.layout().await?);
             let given =
                 consent::should_proceed(consent, &store, &Operation::Layout(change.clone()), &what)
                     .await?;
@@ -67,18 +67,21 @@ pub(crate) async fn run(context: &Context, command: LayoutCommand) -> Result<(),
     }
     let view = store.layout().await?;
     store.close().await;
-    context.format.print(&view, describe)
+    context.format.print(&view, describe_layout)
 }
 
 /// Formats a current value, followed by the value that the node has requested if that awaits approval.
-fn with_pending_value(there: String, requested: Option<&impl std::fmt::Display>) -> String {
+fn format_current_and_pending_value(
+    there: String,
+    requested: Option<&impl std::fmt::Display>,
+) -> String {
     requested.map_or_else(
         || there.clone(),
         |asked| format!("{there} (requested: {asked})"),
     )
 }
 
-fn describe(view: &LayoutView) -> String {
+fn describe_layout(view: &LayoutView) -> String {
     let change = |before: String, after: String| {
         if before == after {
             before
@@ -90,11 +93,11 @@ fn describe(view: &LayoutView) -> String {
     let disk = |d: &LayoutDisk| {
         vec![
             format!("{}/{}", d.node, d.name),
-            with_pending_value(
+            format_current_and_pending_value(
                 change(d.zone.to_string(), d.draft_zone.to_string()),
                 d.waiting_zone.as_ref(),
             ),
-            with_pending_value(
+            format_current_and_pending_value(
                 change(d.weight.to_string(), d.draft_weight.to_string()),
                 d.waiting_weight.as_ref(),
             ),
@@ -113,7 +116,7 @@ fn describe(view: &LayoutView) -> String {
         "outgoing",
         "why unused",
     ];
-    let disks = table(&columns, view.disks.iter().map(disk));
+    let disks = format_table(&columns, view.disks.iter().map(disk));
 
     let zone = |(zone, incoming, outgoing): &(wmall_proto::ZoneName, u64, u64)| {
         vec![
@@ -122,7 +125,7 @@ fn describe(view: &LayoutView) -> String {
             format_bytes(*outgoing),
         ]
     };
-    let zones = table(
+    let zones = format_table(
         &["zone", "incoming", "outgoing"],
         view.zones.iter().map(zone),
     );

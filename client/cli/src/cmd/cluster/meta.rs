@@ -14,7 +14,7 @@ use crate::cmd::context::Context;
 use crate::cmd::nodes::node_config;
 use crate::cmd::render::describe_snapshot;
 use crate::exit::Failure;
-use crate::output::{format_bytes, table, time};
+use crate::output::{format_bytes, format_table, format_timestamp};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MetaCommand {
@@ -142,7 +142,7 @@ pub(crate) enum MemberCommand {
 
 pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), Failure> {
     match command {
-        MetaCommand::Snapshot(command) => snapshot(context, command).await,
+        MetaCommand::Snapshot(command) => run_snapshot_command(context, command).await,
         MetaCommand::Member(command) => run_member_command(context, command).await,
         MetaCommand::Rebuild {
             file,
@@ -151,7 +151,7 @@ pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), F
             map_of,
             without_silent,
         } => {
-            rebuild(
+            rebuild_snapshot_from_data_nodes(
                 context,
                 &file,
                 backup.as_deref(),
@@ -161,10 +161,12 @@ pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), F
             )
             .await
         }
-        MetaCommand::Recover(args) => super::recover::recover(context, &args).await,
-        MetaCommand::Review => super::restored::allow_access(context, true).await,
+        MetaCommand::Recover(args) => super::recover::recover_metadata_node(context, &args).await,
+        MetaCommand::Review => {
+            super::restored::review_and_allow_gateway_access(context, true).await
+        }
         MetaCommand::AllowAccess { dry_run } => {
-            super::restored::allow_access(context, dry_run).await
+            super::restored::review_and_allow_gateway_access(context, dry_run).await
         }
         MetaCommand::AllowDeletion {
             force,
@@ -189,20 +191,22 @@ pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), F
 }
 
 fn old_snapshot_format_failure(file: &Path) -> Failure {
-    Failure::old_format(file).hint(format!(
+    Failure::obsolete_data_format(file).hint(format!(
         "restore it with the old binary, {}",
         wmall_proto::release::MIGRATE_HINT
     ))
 }
 
-async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Failure> {
+async fn run_snapshot_command(context: &Context, command: SnapshotCommand) -> Result<(), Failure> {
     match command {
         SnapshotCommand::Save {
             file,
             local: true,
             from: None,
         } => super::recover::save_stopped_member_snapshot(context, &file).await,
-        SnapshotCommand::Save { file, from, .. } => save(context, &file, from.as_ref()).await,
+        SnapshotCommand::Save { file, from, .. } => {
+            download_metadata_snapshot(context, &file, from.as_ref()).await
+        }
         SnapshotCommand::Verify { file } => {
             let failed = |e| match e {
                 SnapshotError::Format1 { .. } => old_snapshot_format_failure(&file),
@@ -213,7 +217,7 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
 
             match summary.audit.troubles.len() {
                 0 => Ok(()),
-                n => Err(Failure::check(
+                n => Err(Failure::with_error_code(
                     "inconsistent",
                     format!(
                         "the snapshot is inconsistent: recounting its records found {n} differences"
@@ -259,11 +263,11 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
                         s.member.clone(),
                         kind.into(),
                         format_bytes(s.bytes),
-                        time(s.written_ms),
+                        format_timestamp(s.written_ms),
                         s.name.clone(),
                     ]
                 };
-                table(
+                format_table(
                     &["member", "kind", "size", "written", "file"],
                     all.iter().map(row),
                 )
@@ -274,7 +278,7 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
 
 /// Downloads a snapshot from the leader, or from the member `from`. The file appears under its name only once
 /// it is complete, verified and synced.
-async fn save(
+async fn download_metadata_snapshot(
     context: &Context,
     file: &Path,
     from: Option<&wmall_proto::NodeName>,
@@ -300,7 +304,7 @@ async fn save(
 
 /// Rebuilds a snapshot from the data nodes. No metadata node is contacted: the client configuration only
 /// supplies the caller's identity.
-async fn rebuild(
+async fn rebuild_snapshot_from_data_nodes(
     context: &Context,
     file: &Path,
     backup: Option<&Path>,
@@ -390,7 +394,7 @@ async fn run_member_command(context: &Context, command: MemberCommand) -> Result
                         matched,
                     ]
                 };
-                table(
+                format_table(
                     &["id", "name", "address", "role", "log"],
                     all.iter().map(row),
                 )

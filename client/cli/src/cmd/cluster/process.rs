@@ -10,19 +10,19 @@ use wmall_client::{ChainClient, ChainError, Client, harm_of_stop};
 use wmall_proto::{Address, NodeName, RpcError};
 
 use crate::cmd::context::Context;
-use crate::cmd::render::format_grades;
+use crate::cmd::render::format_redundancy_grades;
 use crate::exit::Failure;
 
 /// Timeout for refreshing the cluster map from the leader when a name is not in the cached map.
 const MAP_REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The configured validators and their status responses.
-struct Validators {
+struct ConfiguredValidators {
     client: ChainClient,
     statuses: Vec<(Address, Result<StatusView, ChainError>)>,
 }
 
-impl Validators {
+impl ConfiguredValidators {
     /// Queries the status of every configured validator. Reports `name` as not found if no chain is
     /// configured.
     async fn query(context: &Context, name: &NodeName) -> Result<Self, Failure> {
@@ -30,7 +30,7 @@ impl Validators {
             .client_config()?
             .chain
             .ok_or_else(|| node_not_found(name))?;
-        let client = ChainClient::new(&chain, context.chain_timeout())?;
+        let client = ChainClient::new(&chain, context.finality_timeout())?;
         Ok(Self {
             statuses: client.statuses().await,
             client,
@@ -74,7 +74,7 @@ pub(crate) async fn change_node_settings(
     let validators = if is_in_cluster_map(&store, &name) {
         None
     } else {
-        Some(Validators::query(context, &name).await?)
+        Some(ConfiguredValidators::query(context, &name).await?)
     };
 
     for (key, value) in &settings {
@@ -93,7 +93,10 @@ pub(crate) async fn change_node_settings(
     Ok(())
 }
 
-pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Result<(), Failure> {
+pub(crate) async fn check_nodes_ok_to_stop(
+    context: &Context,
+    names: Vec<NodeName>,
+) -> Result<(), Failure> {
     let store = context.connect().await?;
     // Get the current map from the leader: a lagging member may not know a node that has just joined.
     store.current_topology().await?;
@@ -106,11 +109,11 @@ pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Resul
     let view = store.stop_view(nodes).await;
     store.close().await;
     let view = view?;
-    check_quorum_without(context, &others).await?;
+    check_quorum_without_validators(context, &others).await?;
 
     context.format.print(&view, |view| {
-        let now = format_grades(&view.now);
-        let without = format_grades(&view.without);
+        let now = format_redundancy_grades(&view.now);
+        let without = format_redundancy_grades(&view.without);
         let chain = if others.is_empty() {
             ""
         } else {
@@ -131,12 +134,15 @@ pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Resul
 }
 
 /// Fails if the chain would lose its quorum without the named validators.
-async fn check_quorum_without(context: &Context, names: &[NodeName]) -> Result<(), Failure> {
+async fn check_quorum_without_validators(
+    context: &Context,
+    names: &[NodeName],
+) -> Result<(), Failure> {
     let Some(first) = names.first() else {
         return Ok(());
     };
 
-    let validators = Validators::query(context, first).await?;
+    let validators = ConfiguredValidators::query(context, first).await?;
     names
         .iter()
         .try_for_each(|name| validators.address_of(name).map(drop))?;

@@ -36,13 +36,16 @@ pub(crate) async fn save_stopped_member_snapshot(
     )?)
     .await?;
     if !context.quiet && survivor.standing().past_applied > 0 {
-        eprintln!("{}", describe_unapplied(survivor.standing()));
+        eprintln!("{}", describe_unapplied_log_entries(survivor.standing()));
     }
     let summary = survivor.save(file).await?;
     context.format.print(&summary, describe_snapshot)
 }
 
-pub(crate) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(), Failure> {
+pub(crate) async fn recover_metadata_node(
+    context: &Context,
+    args: &RecoverArgs,
+) -> Result<(), Failure> {
     if !args.from_survivor {
         let why = "specify the source of the recovery; --from-survivor is the only one supported";
         return Err(Failure::usage(why)
@@ -53,7 +56,7 @@ pub(crate) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(),
     let survivor = Survivor::open(&node_config::load_metadata_node_config(path)?).await?;
     survivor.may_recover()?;
 
-    let what = describe_losses(survivor.standing());
+    let what = describe_recovery_losses(survivor.standing());
     if args.dry_run {
         return context.format.print(survivor.standing(), |_| what);
     }
@@ -77,7 +80,7 @@ pub(crate) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(),
 
 /// Describes where this metadata node's Raft log ends, and what would be lost by recovering from
 /// it.
-fn describe_losses(standing: &Standing) -> String {
+fn describe_recovery_losses(standing: &Standing) -> String {
     let Standing {
         member,
         id,
@@ -105,12 +108,12 @@ fn describe_losses(standing: &Standing) -> String {
          that the other members acknowledged would be lost permanently.{elections}\nIf another member has \
          survived too, recover from the one whose last entry has the higher term, then the higher \
          index.\nThe other members must never be started with their old data directories again.",
-        describe_unapplied(standing),
+        describe_unapplied_log_entries(standing),
         names.collect::<Vec<_>>().join(", ")
     )
 }
 
-fn describe_unapplied(standing: &Standing) -> String {
+fn describe_unapplied_log_entries(standing: &Standing) -> String {
     let Standing {
         applied,
         past_applied,

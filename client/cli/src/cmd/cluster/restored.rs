@@ -15,7 +15,7 @@ use wmall_proto::versions::Versioning;
 use crate::cmd::context::Context;
 use crate::cmd::render::{describe_lifecycle_effect, format_versioning};
 use crate::exit::Failure;
-use crate::output::{table, time};
+use crate::output::{format_table, format_timestamp};
 
 pub(super) const RESTORE_WARNING: &str = "warning: scopes, access keys, public buckets, rights, retention, locks, lifecycle rules, jobs and, below feature level 7, \
     revocations are as in the snapshot; review them with `wmall meta review`, and repeat later changes";
@@ -195,7 +195,7 @@ impl RestoreReview<'_> {
         for (file, due_ms) in self.store.removed_files().await? {
             let state = format!(
                 "has no name, and expires at {} unless it is undeleted",
-                time(due_ms)
+                format_timestamp(due_ms)
             );
             self.add("removed file", file, state);
         }
@@ -224,7 +224,10 @@ impl RestoreReview<'_> {
 
 /// Prints the settings that a metadata restore has reverted, for the operator to review. A restore
 /// also suspends access through gateways, which this then allows again, unless `dry_run` is set.
-pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(), Failure> {
+pub(super) async fn review_and_allow_gateway_access(
+    context: &Context,
+    dry_run: bool,
+) -> Result<(), Failure> {
     let store = context.connect().await?;
     let level = store.status().await?.feature_level;
 
@@ -242,7 +245,7 @@ pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(),
 
     let all = review.items;
     context.format.print(&all, |all| {
-        table(
+        format_table(
             &["kind", "name", "state"],
             all.iter()
                 .map(|one| vec![one.kind.into(), one.name.clone(), one.state.clone()]),

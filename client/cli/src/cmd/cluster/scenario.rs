@@ -14,7 +14,7 @@ use super::insight::fetch_report;
 use crate::exit::Failure;
 
 #[derive(Debug, Default, PartialEq, Args)]
-pub(crate) struct ScenarioArgs {
+pub(crate) struct CapacityScenarioArgs {
     /// Data nodes to add, such as 2x16T@hall-a for two nodes of 16 TiB each in zone hall-a. Repeatable.
     #[arg(long, value_name = "NxBYTES@ZONE")]
     add: Vec<NewHardware<ZoneName>>,
@@ -54,7 +54,7 @@ pub(super) fn needs_upgrade_error() -> RpcError {
 
 /// Converts the scenario to a `CapacityPlan`, which metadata nodes before release 0.4.0 understand.
 /// Returns `None` if the scenario does more than add and remove nodes.
-fn as_node_plan(mut scenario: Scenario) -> Option<CapacityPlan> {
+fn to_legacy_capacity_plan(mut scenario: Scenario) -> Option<CapacityPlan> {
     let add = scenario.add.drain(..).map(|new| NewNodes {
         count: new.count,
         bytes: new.bytes,
@@ -71,7 +71,7 @@ fn as_node_plan(mut scenario: Scenario) -> Option<CapacityPlan> {
     (scenario == Scenario::default()).then_some(plan)
 }
 
-impl ScenarioArgs {
+impl CapacityScenarioArgs {
     pub(super) async fn evaluate(self, store: &Client) -> Result<PlanOutcome, Failure> {
         let scenario = Scenario {
             add: self.add,
@@ -92,7 +92,7 @@ impl ScenarioArgs {
 
         // The metadata nodes run an older release, which can only plan to add and remove nodes.
         let whole = store
-            .plan_capacity(as_node_plan(scenario).ok_or_else(needs_upgrade_error)?)
+            .plan_capacity(to_legacy_capacity_plan(scenario).ok_or_else(needs_upgrade_error)?)
             .await?;
         Ok(PlanOutcome {
             whole,

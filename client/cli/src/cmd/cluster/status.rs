@@ -2,8 +2,8 @@
 
 use wmall_chain_api::StatusView;
 use wmall_client::{ChainError, Client};
-use wmall_insight::diagnosis::{Diagnosed, Tree, diagnose};
-use wmall_insight::progress::{JobProgress, MirrorLag, Recovery};
+use wmall_insight::diagnosis::{Diagnosed, RootCauseTree, diagnose};
+use wmall_insight::progress::{JobProgress, MirrorLag, RedundancyRecovery};
 use wmall_insight::tables::{self, Table};
 use wmall_insight::work::{Activity, Endangered};
 use wmall_proto::Address;
@@ -11,13 +11,13 @@ use wmall_proto::health::{GatewayTraffic, heard};
 use wmall_proto::status::ClusterStatus;
 use wmall_runtime::live::BY_HAND;
 
-use super::health::{all_findings, validator_statuses};
-use super::insight::{describe_finding_trees, describe_tables, fetch_cluster_survey};
+use super::health::{all_health_findings, validator_statuses};
+use super::insight::{describe_findings_by_cause, describe_tables, fetch_status_and_reports};
 use crate::cmd::context::Context;
 use crate::cmd::render::node_table;
 use crate::exit::Failure;
 use crate::format::Format;
-use crate::output::{format_bytes, printable, table};
+use crate::output::{format_bytes, format_table, sanitize_for_terminal};
 
 /// The state of the cluster.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -30,7 +30,7 @@ pub(crate) struct ShownStatus {
     /// chain's are not included; `wmall health` reports those too.
     findings: Vec<Diagnosed>,
     /// Progress towards full redundancy.
-    recovery: Recovery,
+    recovery: RedundancyRecovery,
     /// Up to 100 buckets that have chunks of grade `danger` or worse. Empty unless the caller is an
     /// operator.
     endangered: Vec<Endangered>,
@@ -43,30 +43,30 @@ pub(crate) struct ShownStatus {
     activity: Vec<Activity>,
 }
 
-pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
+pub(crate) async fn print_cluster_status(context: &Context) -> Result<(), Failure> {
     let store = context.connect().await?;
-    let (survey, gateways) = tokio::join!(fetch_cluster_survey(&store), store.traffic());
+    let (survey, gateways) = tokio::join!(fetch_status_and_reports(&store), store.traffic());
     let survey = survey?;
 
     // Only table output shows changed settings and validator statuses. Skip fetching them for other
     // formats, so that scripts do not wait for the validators.
     let (changed, validators) = match context.format {
         Format::Table => (
-            changed_settings(&store, &survey.status).await,
+            describe_changed_settings(&store, &survey.status).await,
             validator_statuses(context).await?,
         ),
         _ => Default::default(),
     };
     let trees = diagnose(
         &survey,
-        &all_findings(&store, &survey, &validators, Vec::new()),
+        &all_health_findings(&store, &survey, &validators, Vec::new()),
     );
     store.close().await;
 
     let shown = ShownStatus {
         gateways: gateways?,
-        findings: trees.iter().flat_map(Tree::all).cloned().collect(),
-        recovery: Recovery::of(&survey),
+        findings: trees.iter().flat_map(RootCauseTree::all).cloned().collect(),
+        recovery: RedundancyRecovery::of(&survey),
         active_jobs: JobProgress::all(&survey),
         mirrors: MirrorLag::all(&survey),
         endangered: survey.work.endangered,
@@ -82,14 +82,14 @@ pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
             .map(|gateway| gateway.cells(format_bytes).to_vec());
         let tables = describe_tables([
             Table::new(&GatewayTraffic::COLUMNS.join("|"), gateways),
-            tables::mirrors(&shown.mirrors),
+            tables::mirror_lag_table(&shown.mirrors),
             validator_table(&validators),
         ]);
         format!(
             "{halt}{}{}\n\n{}{tables}{changed}",
             shown.status.summary,
             describe_problems_and_recovery(shown, &trees),
-            describe(shown)
+            describe_cluster_status(shown)
         )
     })
 }
@@ -107,8 +107,8 @@ fn chain_halt_reason(statuses: &ValidatorStatuses) -> Option<String> {
 fn validator_table(statuses: &ValidatorStatuses) -> Table {
     let rows = statuses.iter().map(|(address, status)| match status {
         Ok(status) => vec![
-            printable(&status.name),
-            printable(&status.state),
+            sanitize_for_terminal(&status.name),
+            sanitize_for_terminal(&status.state),
             status.final_height.to_string(),
             status
                 .final_height
@@ -120,23 +120,23 @@ fn validator_table(statuses: &ValidatorStatuses) -> Table {
     Table::new("validator|state|final height|not archived", rows)
 }
 
-fn describe_problems_and_recovery(shown: &ShownStatus, trees: &[Tree]) -> String {
+fn describe_problems_and_recovery(shown: &ShownStatus, trees: &[RootCauseTree]) -> String {
     let mut text = String::new();
-    if shown.recovery != Recovery::Complete {
+    if shown.recovery != RedundancyRecovery::Complete {
         text += &format!("\n{}", shown.recovery.describe());
     }
     if !trees.is_empty() {
-        text += &format!("\n\n{}", describe_finding_trees(trees));
+        text += &format!("\n\n{}", describe_findings_by_cause(trees));
     }
     text + &describe_tables([
-        tables::endangered(&shown.endangered),
-        tables::jobs(&shown.active_jobs),
+        tables::endangered_buckets_table(&shown.endangered),
+        tables::job_progress_table(&shown.active_jobs),
     ])
 }
 
 /// Returns a table of the settings that were changed at run time and differ from the nodes' configuration
 /// files, or an empty string if there are none.
-async fn changed_settings(store: &Client, status: &ClusterStatus) -> String {
+async fn describe_changed_settings(store: &Client, status: &ClusterStatus) -> String {
     // Query only responsive nodes, so that the command does not wait for one that is down.
     let changed: Vec<&str> = heard(status)
         .filter_map(|(name, _, facts)| (facts.changed_settings > 0).then_some(name))
@@ -165,11 +165,11 @@ async fn changed_settings(store: &Client, status: &ClusterStatus) -> String {
         });
     format!(
         "\n\n{}",
-        table(&["node", "settings that differ from its file"], rows)
+        format_table(&["node", "settings that differ from its file"], rows)
     )
 }
 
-fn describe(
+fn describe_cluster_status(
     ShownStatus {
         status, activity, ..
     }: &ShownStatus,
@@ -229,7 +229,7 @@ format!("traffic   {read}/s read, {written}/s written, {repaired}/s repaired, {s
             ""
         },
         status.cluster,
-        table(
+        format_table(
             &["metadata node", "address", "role", "log", "heard"],
             members
         ),

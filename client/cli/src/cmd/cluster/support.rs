@@ -29,16 +29,16 @@ pub(crate) enum SupportCommand {
 }
 
 /// Number of recent events included in a bundle.
-const MAX_EVENTS: usize = 1000;
+const MAX_EVENTS_IN_BUNDLE: usize = 1000;
 
 /// A support bundle that is being assembled in memory.
-struct Bundle {
+struct SupportBundle {
     tar: tar::Builder<Vec<u8>>,
     /// Parts that could not be collected, each with the reason.
     missing: Vec<String>,
 }
 
-impl Bundle {
+impl SupportBundle {
     fn add(&mut self, name: &str, bytes: &[u8]) -> Result<(), Failure> {
         let mut header = tar::Header::new_gnu();
         header.set_size(bytes.len() as u64);
@@ -94,15 +94,15 @@ impl Bundle {
 /// Writes the bundle. Parts that cannot be collected are listed in `about.json` and do not fail the command.
 pub(crate) async fn write_support_bundle(context: &Context, path: &Path) -> Result<(), Failure> {
     // Do not require a connection: a bundle is needed most when the cluster does not respond.
-    let store = context.open().await?;
-    let mut bundle = Bundle {
+    let store = context.open_store_client().await?;
+    let mut bundle = SupportBundle {
         tar: tar::Builder::new(Vec::new()),
         missing: Vec::new(),
     };
 
     let (status, events, jobs, layout) = tokio::join!(
         store.status(),
-        fetch_latest_events(&store, MAX_EVENTS),
+        fetch_latest_events(&store, MAX_EVENTS_IN_BUNDLE),
         store.jobs(),
         store.layout()
     );
@@ -121,7 +121,7 @@ pub(crate) async fn write_support_bundle(context: &Context, path: &Path) -> Resu
     store.close().await;
 
     if let Some(chain) = context.client_config()?.chain {
-        let chain = ChainClient::new(&chain, context.chain_timeout())?;
+        let chain = ChainClient::new(&chain, context.finality_timeout())?;
         let (statuses, reports) = tokio::join!(chain.statuses(), chain.reports());
         let entry_name =
             |validator: &Address| format!("validators/{}", validator.to_string().replace(':', "-"));

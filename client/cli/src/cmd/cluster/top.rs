@@ -13,18 +13,18 @@ use wmall_proto::status::{ClusterStatus, NodeState, NodeStatus};
 
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::{format_bytes, printable, table};
+use crate::output::{format_bytes, format_table, sanitize_for_terminal};
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
-const MAX_FINDINGS: usize = 8;
+const MAX_HEALTH_FINDINGS_SHOWN: usize = 8;
 const GAUGE_WIDTH_CHARS: usize = 40;
 
 /// Switches to the alternate screen and hides the cursor.
-const ENTER_SCREEN: &str = "\x1b[?1049h\x1b[?25l";
-const LEAVE_SCREEN: &str = "\x1b[?25h\x1b[?1049l";
-const CURSOR_HOME: &str = "\x1b[H";
-const ERASE_LINE: &str = "\x1b[2K";
-const ERASE_BELOW: &str = "\x1b[J";
+const ANSI_ENTER_ALTERNATE_SCREEN: &str = "\x1b[?1049h\x1b[?25l";
+const ANSI_LEAVE_ALTERNATE_SCREEN: &str = "\x1b[?25h\x1b[?1049l";
+const ANSI_CURSOR_HOME: &str = "\x1b[H";
+const ANSI_ERASE_LINE: &str = "\x1b[2K";
+const ANSI_ERASE_BELOW: &str = "\x1b[J";
 
 /// Shows the status until the user presses `q`, Escape or Ctrl-C.
 pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
@@ -38,16 +38,18 @@ pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
     let status = store.status().await?;
 
     let failed = |e: io::Error| Failure::local("cannot draw on this terminal", &e);
-    terminal.write_str(ENTER_SCREEN).map_err(failed)?;
+    terminal
+        .write_str(ANSI_ENTER_ALTERNATE_SCREEN)
+        .map_err(failed)?;
     // Keys are read on another thread, so that the user can quit even while the leader does not
     // respond.
     let outcome = tokio::select! {
         biased;
-        outcome = refresh(&terminal, &store, status) => outcome,
+        outcome = run_refresh_loop(&terminal, &store, status) => outcome,
         quit = wmall_tasks::blocking(wait_for_quit) => quit.map_err(io::Error::other).flatten(),
     };
 
-    let restored = terminal.write_str(LEAVE_SCREEN);
+    let restored = terminal.write_str(ANSI_LEAVE_ALTERNATE_SCREEN);
     store.close().await;
     outcome.and(restored).map_err(failed)
 }
@@ -63,7 +65,11 @@ fn wait_for_quit() -> io::Result<()> {
 
 /// Redraws the screen until writing to the terminal fails. If a request fails, the previous status
 /// stays on the screen.
-async fn refresh(terminal: &Term, store: &Client, mut status: ClusterStatus) -> io::Result<()> {
+async fn run_refresh_loop(
+    terminal: &Term,
+    store: &Client,
+    mut status: ClusterStatus,
+) -> io::Result<()> {
     let mut received = Instant::now();
     let mut failure = None;
     loop {
@@ -87,31 +93,36 @@ async fn refresh(terminal: &Term, store: &Client, mut status: ClusterStatus) -> 
 fn draw(terminal: &Term, lines: &[String]) -> io::Result<()> {
     let (rows, columns) = terminal.size();
     let width = usize::from(columns.saturating_sub(1));
-    let clip = |line: &String| format!("{ERASE_LINE}{}", truncate_str(line, width, "…"));
+    let clip = |line: &String| format!("{ANSI_ERASE_LINE}{}", truncate_str(line, width, "…"));
     let visible = Vec::from_iter(lines.iter().take(rows.into()).map(clip));
 
     terminal.write_str(&format!(
-        "{CURSOR_HOME}{}{ERASE_BELOW}",
+        "{ANSI_CURSOR_HOME}{}{ANSI_ERASE_BELOW}",
         visible.join("\r\n")
     ))
 }
 
 fn render_screen_lines(status: &ClusterStatus, failure: Option<String>) -> Vec<String> {
     let notice = match failure {
-        Some(failure) => style(printable(&failure)).red().to_string(),
+        Some(failure) => style(sanitize_for_terminal(&failure)).red().to_string(),
         None => style("press q to quit").dim().to_string(),
     };
     let sections = [
-        vec![style(printable(&status.summary)).bold().to_string(), notice],
-        ratio_gauge(&status.capacity),
-        vec![chunk_counts(status)],
-        findings_list(&health(status)),
+        vec![
+            style(sanitize_for_terminal(&status.summary))
+                .bold()
+                .to_string(),
+            notice,
+        ],
+        render_capacity_gauge(&status.capacity),
+        vec![render_chunk_counts(status)],
+        render_health_findings(&health(status)),
         node_table(&status.nodes),
     ];
     sections.join(&String::new())
 }
 
-fn ratio_gauge(capacity: &CapacityReport) -> Vec<String> {
+fn render_capacity_gauge(capacity: &CapacityReport) -> Vec<String> {
     let color = match capacity.level {
         CapacityLevel::Safe => Style::new().green(),
         CapacityLevel::Warning => Style::new().yellow(),
@@ -119,7 +130,7 @@ fn ratio_gauge(capacity: &CapacityReport) -> Vec<String> {
     };
     let ratio = capacity.ratio_ppm as f64 / 1e6;
     let filled = "█".repeat((ratio.min(1.0) * GAUGE_WIDTH_CHARS as f64) as usize);
-    let bar = color.apply_to(format!("{filled:░<GAUGE_COLUMNS$}"));
+    let bar = color.apply_to(format!("{filled:░<GAUGE_WIDTH_CHARS$}"));
 
     vec![
         "completeness ratio (how full), warning at 0.70".into(),
@@ -127,7 +138,7 @@ fn ratio_gauge(capacity: &CapacityReport) -> Vec<String> {
     ]
 }
 
-fn chunk_counts(status: &ClusterStatus) -> String {
+fn render_chunk_counts(status: &ClusterStatus) -> String {
     let counts = Grade::ALL.map(|grade| {
         let count = status.chunks.get(grade);
         let text = style(format!("{count} {}", grade.as_str()));
@@ -149,7 +160,7 @@ fn chunk_counts(status: &ClusterStatus) -> String {
     )
 }
 
-fn findings_list(findings: &[Finding]) -> Vec<String> {
+fn render_health_findings(findings: &[Finding]) -> Vec<String> {
     if findings.is_empty() {
         return vec![style("nothing needs attention").green().to_string()];
     }
@@ -160,13 +171,17 @@ fn findings_list(findings: &[Finding]) -> Vec<String> {
             Severity::Warning => style(&finding.code).yellow(),
             Severity::Error => style(&finding.code).red(),
         };
-        format!("{code} {}", printable(&finding.what))
+        format!("{code} {}", sanitize_for_terminal(&finding.what))
     };
-    findings.iter().take(MAX_FINDINGS).map(line).collect()
+    findings
+        .iter()
+        .take(MAX_HEALTH_FINDINGS_SHOWN)
+        .map(line)
+        .collect()
 }
 
 fn node_table(nodes: &[NodeStatus]) -> Vec<String> {
-    let text = table(
+    let text = format_table(
         &["node", "zone", "state", "used", "missing"],
         nodes.iter().map(node_row),
     );

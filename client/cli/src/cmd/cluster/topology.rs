@@ -12,11 +12,13 @@ use wmall_proto::node_or_disk::NodeOrDisk;
 use wmall_proto::status::DiskStatus;
 use wmall_proto::{NodeName, RpcError};
 
-pub(crate) use self::placement_groups::{Group, PgCommand, run_placement_group_command};
+pub(crate) use self::placement_groups::{
+    Group, PlacementGroupCommand, run_placement_group_command,
+};
 use super::drain::{self, DrainArgs};
 use super::identity::{self, RoleName, TokenCommand};
 use super::process;
-use crate::cmd::consent::{self, Consent};
+use crate::cmd::consent::{self, ConfirmationArgs};
 use crate::cmd::context::Context;
 use crate::cmd::equity::storage::{self, RewardCommand};
 use crate::cmd::parse::{parse_duration, parse_setting};
@@ -70,7 +72,7 @@ pub(crate) enum NodeCommand {
         #[arg(long)]
         force: bool,
         #[command(flatten)]
-        consent: Consent,
+        consent: ConfirmationArgs,
     },
     /// Change settings of a running node or validator.
     ///
@@ -144,7 +146,7 @@ pub(crate) enum DiskCommand {
         /// Disk to remove, as NODE/DISK.
         disk: NodeOrDisk,
         #[command(flatten)]
-        consent: Consent,
+        consent: ConfirmationArgs,
     },
 }
 
@@ -168,10 +170,12 @@ pub(crate) async fn run_node_command(
     command: NodeCommand,
 ) -> Result<(), Failure> {
     match command {
-        NodeCommand::Rewards(command) => storage::run(context, &context.chain()?, command).await,
+        NodeCommand::Rewards(command) => {
+            storage::run(context, &context.chain_client()?, command).await
+        }
         NodeCommand::Token(command) => identity::run_token_command(context, command).await,
         NodeCommand::Drain { name, args } => {
-            drain::drain(context, NodeOrDisk::node(name), args).await
+            drain::drain_node_or_disk(context, NodeOrDisk::node(name), args).await
         }
         NodeCommand::Undrain { name } => drain::undrain(context, NodeOrDisk::node(name)).await,
         NodeCommand::Maintenance {
@@ -206,12 +210,12 @@ pub(crate) async fn run_node_command(
             process::change_node_settings(context, name, settings).await
         }
         NodeCommand::Revoke { name, role } => {
-            identity::revoke(context, name, role.map(Into::into)).await
+            identity::revoke_identity(context, name, role.map(Into::into)).await
         }
         NodeCommand::Ls => context
             .format
             .print(&fetch_status(context).await?.nodes, |all| node_table(all)),
-        NodeCommand::OkToStop { names } => process::ok_to_stop(context, names).await,
+        NodeCommand::OkToStop { names } => process::check_nodes_ok_to_stop(context, names).await,
         NodeCommand::Show { name } => {
             let store = context.connect().await?;
             let status = store.status().await?;
@@ -240,7 +244,7 @@ pub(crate) async fn run_node_command(
 async fn confirm_and_run_operation(
     context: &Context,
     operation: Operation,
-    what: Option<(Consent, String)>,
+    what: Option<(ConfirmationArgs, String)>,
 ) -> Result<(), Failure> {
     let store = context.connect().await?;
     let given = match &what {
@@ -302,9 +306,11 @@ pub(crate) async fn run_disk_command(
                 )
             })
         }
-        DiskCommand::Drain { disk, args } => drain::drain(context, disk, args).await,
+        DiskCommand::Drain { disk, args } => drain::drain_node_or_disk(context, disk, args).await,
         DiskCommand::Undrain { disk } => drain::undrain(context, disk).await,
-        DiskCommand::Replace { old, with, args } => drain::replace(context, old, with, args).await,
+        DiskCommand::Replace { old, with, args } => {
+            drain::replace_node_or_disk(context, old, with, args).await
+        }
         DiskCommand::Release { disk } => {
             confirm_and_run_operation(context, Operation::Release(disk), None).await
         }

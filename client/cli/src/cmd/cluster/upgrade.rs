@@ -11,10 +11,10 @@ use wmall_proto::release::LEVELS;
 use wmall_proto::status::{ClusterStatus, NodeState};
 use wmall_proto::{Address, NodeName, Release};
 
-use crate::cmd::consent::{self, Consent};
+use crate::cmd::consent::{self, ConfirmationArgs};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::{line, table};
+use crate::output::{format_table, line};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UpgradeCommand {
@@ -29,16 +29,16 @@ pub(crate) enum UpgradeCommand {
     /// After this, the cluster cannot be rolled back to the earlier release.
     Finalize {
         #[command(flatten)]
-        consent: Consent,
+        consent: ConfirmationArgs,
     },
 }
 
 pub(crate) async fn run(context: &Context, command: UpgradeCommand) -> Result<(), Failure> {
     let store = context.connect().await?;
     let outcome = match command {
-        UpgradeCommand::Status => status(context, &store).await,
-        UpgradeCommand::Preflight => preflight(context, &store).await,
-        UpgradeCommand::Finalize { consent } => finalize(context, &store, consent).await,
+        UpgradeCommand::Status => print_upgrade_status(context, &store).await,
+        UpgradeCommand::Preflight => run_upgrade_preflight_checks(context, &store).await,
+        UpgradeCommand::Finalize { consent } => finalize_upgrade(context, &store, consent).await,
     };
     store.close().await;
     outcome
@@ -72,7 +72,7 @@ async fn fetch_validator_releases(context: &Context) -> Result<Vec<Process>, Fai
         return Ok(Vec::new());
     };
 
-    let statuses = ChainClient::new(&chain, context.chain_timeout())?
+    let statuses = ChainClient::new(&chain, context.finality_timeout())?
         .statuses()
         .await;
     let process = |(address, status): (Address, Result<StatusView, _>)| {
@@ -112,7 +112,7 @@ async fn unchecked_validators_warning(
     }
     // Ignore errors, because a user with the viewer role may run this command but may not list
     // buckets.
-    let archive = super::health::archive_bucket(store)
+    let archive = super::health::find_archive_bucket(store)
         .await
         .unwrap_or_default();
     Ok(archive.map(|bucket| {
@@ -123,7 +123,7 @@ async fn unchecked_validators_warning(
 }
 
 impl Releases {
-    fn of(status: &ClusterStatus, validators: Vec<Process>) -> Self {
+    fn from_cluster_status(status: &ClusterStatus, validators: Vec<Process>) -> Self {
         let members = status.members.iter().map(|member| Process {
             name: member.name.clone(),
             role: "metadata node",
@@ -154,7 +154,7 @@ impl Releases {
     }
 
     /// Returns the names of the validators that do not report support for feature level `level`.
-    fn validators_lacking_level(&self, level: u32) -> Vec<String> {
+    fn validators_lacking_feature_level(&self, level: u32) -> Vec<String> {
         let lacks = |process: &&Process| {
             let knows = process
                 .release
@@ -180,7 +180,7 @@ impl Releases {
             };
             vec![process.name.clone(), process.role.into(), release, levels]
         };
-        let all = table(
+        let all = format_table(
             &["process", "", "release", "feature levels"],
             self.processes.iter().map(row),
         );
@@ -188,10 +188,12 @@ impl Releases {
         let level = self.feature_level;
         let next = match self.known_by_all {
             None => "a process has not reported its release yet".into(),
-            Some(known) if known > level && !self.validators_lacking_level(known).is_empty() => {
+            Some(known)
+                if known > level && !self.validators_lacking_feature_level(known).is_empty() =>
+            {
                 format!(
                     "level {known} needs an upgrade of {}",
-                    self.validators_lacking_level(known).join(", ")
+                    self.validators_lacking_feature_level(known).join(", ")
                 )
             }
             Some(known) if known > level => {
@@ -211,8 +213,8 @@ impl Releases {
     }
 }
 
-async fn status(context: &Context, store: &Client) -> Result<(), Failure> {
-    let releases = Releases::of(
+async fn print_upgrade_status(context: &Context, store: &Client) -> Result<(), Failure> {
+    let releases = Releases::from_cluster_status(
         &store.status().await?,
         fetch_validator_releases(context).await?,
     );
@@ -234,7 +236,7 @@ pub(crate) struct PreflightCheck {
     is_needed: bool,
 }
 
-async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
+async fn run_upgrade_preflight_checks(context: &Context, store: &Client) -> Result<(), Failure> {
     let status = store.status().await?;
     let mut checks = evaluate_preflight_checks(&status, fetch_validator_releases(context).await?);
     if let Some(why) = unchecked_validators_warning(context, store).await? {
@@ -280,7 +282,7 @@ async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
                 check.problem.clone().unwrap_or_default(),
             ]
         };
-        table(&["", "condition", "problem"], checks.iter().map(row))
+        format_table(&["", "condition", "problem"], checks.iter().map(row))
     })?;
 
     match checks.iter().filter(|check| check.is_needed && check.problem.is_some()).count() {
@@ -327,8 +329,8 @@ fn evaluate_preflight_checks(
         .iter()
         .any(|backup| backup.age_ms <= backup.every_ms && backup.failed.is_none());
 
-    let releases = Releases::of(status, validators);
-    let lagging = releases.validators_lacking_level(status.feature_level);
+    let releases = Releases::from_cluster_status(status, validators);
+    let lagging = releases.validators_lacking_feature_level(status.feature_level);
     let unfinished = releases
         .known_by_all
         .is_some_and(|known| known > status.feature_level);
@@ -379,8 +381,12 @@ fn evaluate_preflight_checks(
     ]
 }
 
-async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result<(), Failure> {
-    let releases = Releases::of(
+async fn finalize_upgrade(
+    context: &Context,
+    store: &Client,
+    consent: ConfirmationArgs,
+) -> Result<(), Failure> {
+    let releases = Releases::from_cluster_status(
         &store.status().await?,
         fetch_validator_releases(context).await?,
     );
@@ -400,7 +406,7 @@ async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result
 
     // The metadata nodes check their own releases and those of the data nodes. They do not track validators,
     // so check those here.
-    let old = releases.validators_lacking_level(level);
+    let old = releases.validators_lacking_feature_level(level);
     if !old.is_empty() {
         let reason = format!(
             "these validators do not report support for feature level {level}: {}",

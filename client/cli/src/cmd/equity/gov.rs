@@ -4,14 +4,14 @@ use wmall_chain_runtime::gov::{Act, Association, Contender, Node};
 use wmall_ledger::{decode, encode, show_key};
 use wmall_proto::Address;
 
-use super::proposals::{self, MotionArgs};
+use super::proposals::{self, ProposalMotionArgs};
 use super::units::{format_wmall, parse_wmall};
 use crate::cmd::chain::draft::check_safe_to_overwrite;
 use crate::cmd::chain::prelude::*;
 use crate::cmd::loyalty::merchant::MerchantArg;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Choice {
+pub(crate) enum VoteChoice {
     Yes,
     No,
 }
@@ -88,7 +88,7 @@ pub(crate) enum GovCommand {
     #[command(after_help = "wmall gov propose decision.bin --title Admission --key shop.key")]
     Propose {
         #[command(flatten)]
-        motion: MotionArgs,
+        motion: ProposalMotionArgs,
         /// Id of an approved voting script that picks one of the options.
         #[arg(long, value_name = "CONTRACT", requires = "option")]
         script: Option<u32>,
@@ -110,7 +110,7 @@ pub(crate) enum GovCommand {
         /// Id of the proposal.
         proposal: u64,
         /// Whether you approve.
-        choice: Choice,
+        choice: VoteChoice,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -132,13 +132,13 @@ pub(crate) enum GovCommand {
         /// Name of the group. Omit it to take the member out of its group.
         group: Option<String>,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft the council decision that hands its powers to the association. This cannot be undone.
     #[command(after_help = "wmall gov hand-over --out decision.bin")]
     HandOver {
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft a measure that cancels a passed proposal. It applies as soon as two thirds of the seats agree.
     #[command(after_help = "wmall gov cancel 7 --out measure")]
@@ -146,13 +146,13 @@ pub(crate) enum GovCommand {
         /// Number of the proposal.
         proposal: u64,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
 }
 
 fn describe_association(association: &Association) -> String {
     let since = association.since_ms.map_or("the council".into(), |ms| {
-        format!("the association, since {}", time(ms))
+        format!("the association, since {}", format_timestamp(ms))
     });
     let election = association.election.iter().flat_map(|election| {
         let state = if election.until_ms > wmall_runtime::clock::now_ms() {
@@ -166,10 +166,10 @@ fn describe_association(association: &Association) -> String {
                 format!(
                     "number {} {state} {}",
                     election.number,
-                    time(election.until_ms)
+                    format_timestamp(election.until_ms)
                 ),
             ),
-            ("next", time(election.next_ms)),
+            ("next", format_timestamp(election.next_ms)),
         ]
     });
 
@@ -218,14 +218,14 @@ fn describe_association(association: &Association) -> String {
             .into_iter()
             .chain(election)
         ),
-        table(
+        format_table(
             &["member", "seat", "state", "votes", "rank", "node"],
             association.contenders.iter().map(row)
         )
     )
 }
 
-fn read_node_statement(file: &Path) -> Outcome<Node> {
+fn read_node_readiness_statement(file: &Path) -> Outcome<Node> {
     decode(&read(file)?).map_err(|_| {
         Failure::usage(format!("{} is not a node's statement", file.display()))
             .hint("create it with `wmall gov ready`")
@@ -238,13 +238,15 @@ async fn show_voting_power(
     member: &MerchantArg,
 ) -> Outcome {
     context.format.print(
-        &chain.voting_power(&member.account(chain).await?).await?,
+        &chain
+            .voting_power(&member.resolve_account(chain).await?)
+            .await?,
         |power| {
             let lock = &power.lock;
             let unlocking = format!(
                 "{} WMALL, until {}",
                 format_wmall(lock.unlocking),
-                time(lock.unlock_ms)
+                format_timestamp(lock.unlock_ms)
             );
             let more = [
                 (lock.unlocking > 0).then_some(("unlocking", unlocking)),
@@ -267,8 +269,12 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
                 .print(&chain.association().await?, describe_association);
         }
         GovCommand::Power { member } => return show_voting_power(context, chain, &member).await,
-        GovCommand::Proposals { id: None } => return proposals::list(context, chain).await,
-        GovCommand::Proposals { id: Some(id) } => return proposals::show(context, chain, id).await,
+        GovCommand::Proposals { id: None } => {
+            return proposals::list_proposals(context, chain).await;
+        }
+        GovCommand::Proposals { id: Some(id) } => {
+            return proposals::show_proposal(context, chain, id).await;
+        }
         GovCommand::Cancel { proposal, out } => {
             return draft_and_save_decision(context, chain, Act::Cancel { proposal }.body(), &out)
                 .await;
@@ -278,7 +284,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
         }
         GovCommand::Group { member, group, out } => {
             let act = Act::SetGroup {
-                member: member.account(chain).await?,
+                member: member.resolve_account(chain).await?,
                 group: group.unwrap_or_default().trim().into(),
             };
             return draft_and_save_decision(context, chain, act.body(), &out).await;
@@ -312,14 +318,20 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
             return Ok(());
         }
         GovCommand::Lock { total, execute } => (Act::Lock { units: total }, execute),
-        GovCommand::Stand { file, execute } => (Act::Stand(read_node_statement(&file)?), execute),
-        GovCommand::Follow { file, execute } => (Act::Follow(read_node_statement(&file)?), execute),
+        GovCommand::Stand { file, execute } => {
+            (Act::Stand(read_node_readiness_statement(&file)?), execute)
+        }
+        GovCommand::Follow { file, execute } => {
+            (Act::Follow(read_node_readiness_statement(&file)?), execute)
+        }
         GovCommand::Retire { execute } => (Act::Retire, execute),
         GovCommand::Elect {
             candidates,
             execute,
         } => {
-            let accounts = candidates.iter().map(|candidate| candidate.account(chain));
+            let accounts = candidates
+                .iter()
+                .map(|candidate| candidate.resolve_account(chain));
             (
                 Act::Elect {
                     candidates: futures_util::future::try_join_all(accounts).await?,
@@ -361,11 +373,11 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
         } => (
             Act::Vote {
                 proposal,
-                approves: choice == Choice::Yes,
+                approves: choice == VoteChoice::Yes,
             },
             execute,
         ),
     };
 
-    execute(context, chain, act.body(), &args).await
+    sign_and_send_transaction(context, chain, act.body(), &args).await
 }

@@ -4,7 +4,7 @@ use wmall_chain_runtime::growth::{Act, Campaign, Contributor, Fund, GrowthOvervi
 
 use super::units::{format_price, format_wmall, parse_price, parse_wmall, trimmed};
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::parse_percent;
+use crate::cmd::loyalty::merchant::parse_percent_as_bps;
 use crate::cmd::mall::message::MailboxArgs;
 
 #[derive(Debug, Subcommand)]
@@ -57,13 +57,13 @@ pub(crate) enum GrowthCommand {
         #[arg(long, value_name = "POINT", value_parser = parse_price)]
         price: u64,
         /// The first rate, in percent of what the treasury keeps of a fee. At most 90.
-        #[arg(long, value_name = "PERCENT", value_parser = parse_percent, default_value = "90")]
+        #[arg(long, value_name = "PERCENT", value_parser = parse_percent_as_bps, default_value = "90")]
         rate: u16,
         /// Time in which the rate falls by half.
         #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "365days")]
         half_life: Duration,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// As the beneficiary of an allocation, pay WMALL into its pool.
     #[command(after_help = "wmall growth fund community --amount 1000000 --key community.key")]
@@ -136,7 +136,7 @@ fn describe_overview(found: &GrowthOverview) -> String {
 
     format!(
         "{terms}\n{}\n\nThe pools are shown in steps of 1% of their budgets.",
-        table(&["pool", "budget", "spent", "balance", "available"], rows)
+        format_table(&["pool", "budget", "spent", "balance", "available"], rows)
     )
 }
 
@@ -158,7 +158,7 @@ fn describe_contributor(found: &Contributor) -> String {
     let rows = found.statements.iter().flat_map(|statement| {
         statement.lines.iter().map(|line| {
             vec![
-                printable(&statement.month),
+                sanitize_for_terminal(&statement.month),
                 variant_name(line.heading),
                 line.count.to_string(),
                 line.amount().to_string(),
@@ -168,12 +168,12 @@ fn describe_contributor(found: &Contributor) -> String {
 
     format!(
         "{head}\n{}",
-        table(&["month", "line", "count", "amount"], rows)
+        format_table(&["month", "line", "count", "amount"], rows)
     )
 }
 
 pub(crate) async fn run(context: &Context, command: GrowthCommand) -> Outcome {
-    let chain = &context.chain()?;
+    let chain = &context.chain_client()?;
     let (act, args) = match command {
         GrowthCommand::Show => {
             return context
@@ -236,5 +236,5 @@ pub(crate) async fn run(context: &Context, command: GrowthCommand) -> Outcome {
         GrowthCommand::Reclaim { pool, execute } => (Act::Reclaim { pool }, execute),
     };
 
-    execute(context, chain, act.body(), &args).await
+    sign_and_send_transaction(context, chain, act.body(), &args).await
 }

@@ -7,7 +7,7 @@ use wmall_client::Trade;
 
 use super::units::{format_price, format_wmall, parse_price, parse_wmall, trimmed};
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{parse_percent, parse_point};
+use crate::cmd::loyalty::merchant::{parse_percent_as_bps, parse_point_amount};
 
 #[derive(Debug, Args)]
 pub(crate) struct OrderArgs {
@@ -26,7 +26,7 @@ pub(crate) struct OrderArgs {
     #[arg(long, value_name = "ACCOUNT", requires = "commission")]
     broker: Option<Recipient>,
     /// The broker's commission, in percent.
-    #[arg(long, value_name = "PERCENT", value_parser = parse_percent, requires = "broker")]
+    #[arg(long, value_name = "PERCENT", value_parser = parse_percent_as_bps, requires = "broker")]
     commission: Option<u16>,
     /// Your own id for the order. It counts once, so running the command again is safe.
     #[arg(
@@ -46,7 +46,7 @@ pub(crate) struct TreasuryArgs {
     #[arg(long, value_parser = parse_wmall)]
     amount: u64,
     /// The most POINT to pay, or the least to receive. [default: at the current price]
-    #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+    #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
     limit: Option<u64>,
     /// Your own id for the trade. It counts once, so running the command again is safe.
     #[arg(
@@ -142,7 +142,7 @@ pub(crate) enum MarketCommand {
         #[arg(long, value_name = "PRICE", value_parser = parse_price)]
         ceiling: u64,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
 }
 
@@ -163,8 +163,10 @@ async fn place_order(
         execute: args,
     } = args;
 
-    let info = asset.info(chain).await?;
-    let broker = super::shares::check_recipients(chain, broker).await?.pop();
+    let info = asset.fetch_info(chain).await?;
+    let broker = super::shares::checked_recipient_account_ids(chain, broker)
+        .await?
+        .pop();
     let commission = broker
         .zip(commission)
         .map(|(broker, bps)| Commission { broker, bps });
@@ -177,7 +179,7 @@ async fn place_order(
     };
     let valid_for_ms = valid_for.as_millis().try_into().unwrap_or(u64::MAX);
 
-    execute(
+    sign_and_send_transaction(
         context,
         chain,
         Act::Place {
@@ -205,7 +207,7 @@ async fn trade_with_treasury(
     } = args;
     let trade = Trade::Treasury(side);
     let limit = limit.unwrap_or(chain.price(trade, units).await?);
-    execute(context, chain, trade.body(units, limit, reference), &args).await
+    sign_and_send_transaction(context, chain, trade.body(units, limit, reference), &args).await
 }
 
 /// Parses the two values of `--give` or `--take`: an amount, then an asset.
@@ -213,7 +215,7 @@ async fn parse_quantity(chain: &ChainClient, words: &[String]) -> Outcome<Quanti
     let info = words[1]
         .parse::<AssetArg>()
         .map_err(Failure::usage)?
-        .info(chain)
+        .fetch_info(chain)
         .await?;
     Ok(Quantity {
         asset: info.id,
@@ -221,7 +223,7 @@ async fn parse_quantity(chain: &ChainClient, words: &[String]) -> Outcome<Quanti
     })
 }
 
-fn describe_book(book: &Book, decimals: u8) -> String {
+fn describe_order_book(book: &Book, decimals: u8) -> String {
     let level = |side: &'static str| {
         move |level: &Level| {
             vec![
@@ -240,7 +242,7 @@ fn describe_book(book: &Book, decimals: u8) -> String {
 
     let auction = |auction: &Auction| {
         vec![
-            time(auction.time_ms),
+            format_timestamp(auction.time_ms),
             format_price(auction.price),
             trimmed(auction.units, decimals),
         ]
@@ -248,13 +250,13 @@ fn describe_book(book: &Book, decimals: u8) -> String {
 
     format!(
         "{}\n\n{}\n\n{}",
-        table(&["side", "price", "amount"], levels),
-        table(
+        format_table(&["side", "price", "amount"], levels),
+        format_table(
             &["auction", "price", "amount"],
             book.auctions.iter().rev().take(10).map(auction)
         ),
         book.auction_ms
-            .map(|at_ms| format!("the next auction is at {}", time(at_ms)))
+            .map(|at_ms| format!("the next auction is at {}", format_timestamp(at_ms)))
             .unwrap_or_default()
     )
 }
@@ -270,7 +272,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
         MarketCommand::Cancel {
             order,
             execute: args,
-        } => execute(context, chain, Act::Cancel { order }.body(), &args).await,
+        } => sign_and_send_transaction(context, chain, Act::Cancel { order }.body(), &args).await,
         MarketCommand::Orders { account } => {
             let orders = chain.orders(&account_id_of(account)?).await?;
             let labels =
@@ -288,21 +290,21 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
                     variant_name(terms.side),
                     left,
                     format_price(terms.price),
-                    time(*until_ms),
+                    format_timestamp(*until_ms),
                 ]
             };
 
             context.format.print(&orders, |all| {
-                table(
+                format_table(
                     &["id", "side", "left", "price", "expires"],
                     all.iter().map(row),
                 )
             })
         }
         MarketCommand::Book { asset } => {
-            let info = asset.info(chain).await?;
+            let info = asset.fetch_info(chain).await?;
             context.format.print(&chain.book(info.id).await?, |book| {
-                describe_book(book, info.asset.decimals)
+                describe_order_book(book, info.asset.decimals)
             })
         }
         MarketCommand::Swap { execute: args, .. } if !args.is_draft() => {
@@ -325,7 +327,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
                 take,
                 reference,
             };
-            execute(context, chain, act.body(), &args).await
+            sign_and_send_transaction(context, chain, act.body(), &args).await
         }
         MarketCommand::Treasury => {
             let quotes = [

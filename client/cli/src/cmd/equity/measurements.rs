@@ -13,7 +13,7 @@ type DiskKey = [u8; 32];
 
 /// One disk's measurements, added up over all the samples taken in a reward period.
 #[derive(Debug, Default, Encode, Decode)]
-struct DiskSums {
+struct DiskSampleTotals {
     node: String,
     samples: u64,
     /// The number of samples in which the disk was available.
@@ -28,9 +28,9 @@ struct DiskSums {
 }
 
 #[derive(Debug, Default, Encode, Decode)]
-struct PeriodSums {
+struct RewardPeriodTotals {
     samples: u64,
-    disks: BTreeMap<DiskKey, DiskSums>,
+    disks: BTreeMap<DiskKey, DiskSampleTotals>,
 }
 
 /// How many storage challenges (checks that a disk still has its data) each disk has passed and
@@ -40,16 +40,16 @@ type ChallengeCounts = BTreeMap<DiskKey, (u64, u64)>;
 /// The disk measurements that an attestor has collected for the storage rewards. They are saved in
 /// its state file.
 #[derive(Debug, Default, Encode, Decode)]
-pub(super) struct Measurements {
+pub(super) struct StorageMeasurements {
     /// The sums of the current reward period and of the previous one, by period number.
-    periods: BTreeMap<u32, PeriodSums>,
+    periods: BTreeMap<u32, RewardPeriodTotals>,
     /// The metadata leader's cumulative challenge counters as of the last sample, with the sample's
     /// `tally` id. A new leader counts from zero under a new id, so counters are comparable only if
     /// their ids match.
     last_counts: Option<(u64, ChallengeCounts)>,
 }
 
-impl Measurements {
+impl StorageMeasurements {
     /// Adds a sample of the disks' measurements to a reward period. Discards the totals of all
     /// earlier periods except the one directly before it.
     pub(super) fn add_sample(&mut self, period: u32, sample: &Holdings) {
@@ -79,10 +79,13 @@ impl Measurements {
                     .unwrap_or_default(),
             };
 
-            let disk_sums = sums.disks.entry(disk.key).or_insert_with(|| DiskSums {
-                node: disk.node.to_string(),
-                ..DiskSums::default()
-            });
+            let disk_sums = sums
+                .disks
+                .entry(disk.key)
+                .or_insert_with(|| DiskSampleTotals {
+                    node: disk.node.to_string(),
+                    ..DiskSampleTotals::default()
+                });
             disk_sums.samples += 1;
             disk_sums.available += u64::from(disk.is_available);
             disk_sums
@@ -111,14 +114,14 @@ impl Measurements {
             .iter()
             .for_each(|disk| nodes.entry(&disk.1.node).or_default().push(disk));
 
-        let figures = |(node, disks): (&String, Vec<(&DiskKey, &DiskSums)>)| {
+        let figures = |(node, disks): (&String, Vec<(&DiskKey, &DiskSampleTotals)>)| {
             let trusted = || {
                 disks
                     .iter()
                     .map(|(_, disk)| *disk)
                     .filter(|disk| !disk.was_quarantined)
             };
-            let sum = |of: fn(&DiskSums) -> u64| trusted().map(of).sum::<u64>();
+            let sum = |of: fn(&DiskSampleTotals) -> u64| trusted().map(of).sum::<u64>();
             let [unprotected_bytes, single_bytes, double_bytes] = [0, 1, 2].map(|class| {
                 let total: u128 = trusted()
                     .filter(|disk| disk.challenges.0 > 0)
@@ -152,7 +155,7 @@ mod tests {
 
     #[test]
     fn only_verified_bytes_count_across_a_change_of_leader() {
-        let mut measurements = Measurements::default();
+        let mut measurements = StorageMeasurements::default();
         for (step, (tally, passed)) in [(1, 100), (1, 103), (2, 2), (2, 4)].into_iter().enumerate()
         {
             // Disk 1 is quarantined once, disk 2 is never challenged, and disk 0 is down once.

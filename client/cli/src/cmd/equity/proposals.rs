@@ -11,12 +11,12 @@ use wmall_chain_runtime::wmall::Electorate;
 use wmall_ledger::{Transaction, Unsigned, council};
 
 use super::units::format_wmall;
-use crate::cmd::chain::council::examine_decision;
+use crate::cmd::chain::council::compare_decision_with_chain;
 use crate::cmd::chain::draft::read_draft;
 use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Args)]
-pub(crate) struct MotionArgs {
+pub(crate) struct ProposalMotionArgs {
     /// Decision files, as written by commands with --out, such as `member admit`. They need no signatures. Without any,
     /// the proposal is plain text.
     #[arg(value_name = "DECISION")]
@@ -47,7 +47,7 @@ pub(crate) struct ShownProposal {
     poll: Option<Poll>,
 }
 
-impl MotionArgs {
+impl ProposalMotionArgs {
     pub(super) async fn build_motion(self, chain: &ChainClient) -> Outcome<Motion> {
         let decisions = self
             .decisions
@@ -55,7 +55,7 @@ impl MotionArgs {
             .map(|file| read_draft(chain, file).map(|draft| draft.unsigned.body));
         let decisions: Vec<_> = decisions.collect::<Result<_, _>>()?;
         for decision in &decisions {
-            crate::cmd::chain::council::check_upgrade(chain, decision).await?;
+            crate::cmd::chain::council::check_validators_support_upgrade(chain, decision).await?;
         }
 
         match Motion::new(&self.title, &self.text, decisions) {
@@ -98,7 +98,7 @@ fn describe_votes(proposal: &Proposal, poll: Option<&Poll>) -> String {
     }
 }
 
-pub(super) async fn list(context: &Context, chain: &ChainClient) -> Outcome {
+pub(super) async fn list_proposals(context: &Context, chain: &ChainClient) -> Outcome {
     let polls = RefCell::new(BTreeMap::new());
     let fetch = async |from| {
         if chain.protocol().await? >= 4 {
@@ -114,11 +114,11 @@ pub(super) async fn list(context: &Context, chain: &ChainClient) -> Outcome {
     };
 
     let row = |one: &Proposal| {
-        let title = printable(&one.motion.title);
+        let title = sanitize_for_terminal(&one.motion.title);
         vec![
             one.id.to_string(),
             variant_name(one.stage),
-            time(one.until_ms),
+            format_timestamp(one.until_ms),
             describe_votes(one, polls.borrow().get(&one.id)),
             title,
         ]
@@ -131,14 +131,14 @@ pub(super) async fn list(context: &Context, chain: &ChainClient) -> Outcome {
     listing.print_all_by_id(fetch, |one| one.id, row).await
 }
 
-pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Outcome {
+pub(super) async fn show_proposal(context: &Context, chain: &ChainClient, id: u64) -> Outcome {
     let proposal = chain.proposal(id).await?;
 
     let mut actions = Vec::new();
     for body in proposal.motion.measures.iter().map(Measure::body) {
         let (module, action) = decode_act(&body).unzip();
         let unsigned = Unsigned::new(&chain.genesis().id(), council(), 0, 0, body);
-        let (_, summary) = examine_decision(
+        let (_, summary) = compare_decision_with_chain(
             chain,
             &Transaction {
                 unsigned,
@@ -201,12 +201,13 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Out
                 ),
                 ("stage", variant_name(proposal.stage)),
                 ("votes", describe_votes(proposal, poll.as_ref())),
-                ("vote ends", time(proposal.until_ms)),
-                ("due", time(proposal.due_ms)),
+                ("vote ends", format_timestamp(proposal.until_ms)),
+                ("due", format_timestamp(proposal.due_ms)),
             ];
             let measures = Vec::from_iter(actions.iter().filter_map(|one| one["summary"].as_str()))
                 .join("\n\n");
-            let text = Vec::from_iter(proposal.motion.text.lines().map(printable)).join("\n");
+            let text =
+                Vec::from_iter(proposal.motion.text.lines().map(sanitize_for_terminal)).join("\n");
 
             format!(
                 "{}\n{measures}\n\n{text}",

@@ -9,7 +9,7 @@ use super::units::format_wmall;
 use crate::cmd::chain::account::parse_key;
 use crate::cmd::chain::amount::parse_symbol;
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{format_point, parse_point};
+use crate::cmd::loyalty::merchant::{format_point_amount, parse_point_amount};
 
 #[derive(Debug, Args)]
 pub(crate) struct CommitteeArgs {
@@ -85,13 +85,13 @@ pub(crate) enum EquityCommand {
         #[command(flatten)]
         committee: CommitteeArgs,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft the council decision that declares the listing, from which the releases count.
     #[command(after_help = "wmall equity list --out decision.bin")]
     List {
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft a decision that pays from the treasury.
     #[command(after_help = "wmall equity spend $ACCOUNT --amount 500 --out decision.bin")]
@@ -105,7 +105,7 @@ pub(crate) enum EquityCommand {
         #[arg(long, default_value = "POINT")]
         asset: AssetArg,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft a decision that replaces the keys of the foundation's committee.
     #[command(after_help = "wmall equity committee --committee $KEY --out decision.bin")]
@@ -113,19 +113,19 @@ pub(crate) enum EquityCommand {
         #[command(flatten)]
         committee: CommitteeArgs,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft a decision that sets the budgets of the rewards per period.
     #[command(after_help = "wmall equity budget --trade 1000 --storage 500 --out decision.bin")]
     Budget {
         /// POINT for merchants and communities.
-        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
         trade: u64,
         /// POINT for data nodes.
-        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
         storage: u64,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft a decision that replaces the accounts which report on the store.
     #[command(after_help = "wmall equity attestors $ACCOUNT --out decision.bin")]
@@ -137,7 +137,7 @@ pub(crate) enum EquityCommand {
         #[arg(long, value_name = "N")]
         threshold: Option<u8>,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
 }
 
@@ -164,7 +164,7 @@ pub(crate) struct Claimable {
     community: Option<AccountId>,
 }
 
-fn majority(count: usize) -> u8 {
+fn majority_threshold(count: usize) -> u8 {
     u8::try_from(count / 2 + 1).unwrap_or(u8::MAX)
 }
 
@@ -174,13 +174,13 @@ impl From<CommitteeArgs> for Committee {
             args.keys.iter().map(|key| key.0),
         ));
         Self {
-            threshold: args.threshold.unwrap_or(majority(keys.len())),
+            threshold: args.threshold.unwrap_or(majority_threshold(keys.len())),
             keys,
         }
     }
 }
 
-fn describe(
+fn describe_equity(
     ShownEquity {
         equity,
         next_release_ms,
@@ -198,39 +198,42 @@ fn describe(
                 format_wmall(equity.earning)
             ),
         ),
-        ("listed", equity.listed_ms.map_or("not yet".into(), time)),
+        (
+            "listed",
+            equity.listed_ms.map_or("not yet".into(), format_timestamp),
+        ),
         (
             "release",
-            next_release_ms.map_or("none is scheduled".into(), time),
+            next_release_ms.map_or("none is scheduled".into(), format_timestamp),
         ),
         (
             "income",
             format!(
                 "{} POINT since the last split",
-                format_point(equity.unsplit)
+                format_point_amount(equity.unsplit)
             ),
         ),
         (
             "dividends",
             format!(
                 "{} POINT so far, {} claimed",
-                format_point(income.dividends),
-                format_point(income.claimed)
+                format_point_amount(income.dividends),
+                format_point_amount(income.claimed)
             ),
         ),
         (
             "buyback",
             format!(
                 "{} POINT so far, {} unspent",
-                format_point(income.buyback),
-                format_point(equity.buyback_funds)
+                format_point_amount(income.buyback),
+                format_point_amount(equity.buyback_funds)
             ),
         ),
         (
             "treasury",
             format!(
                 "{} POINT and {} WMALL in {}",
-                format_point(equity.treasury_point),
+                format_point_amount(equity.treasury_point),
                 format_wmall(equity.treasury_wmall),
                 wmall_chain_runtime::wmall::treasury().address()
             ),
@@ -239,8 +242,8 @@ fn describe(
             "budgets",
             format!(
                 "{} POINT for trade, {} for storage",
-                format_point(budget.trade),
-                format_point(budget.storage)
+                format_point_amount(budget.trade),
+                format_point_amount(budget.storage)
             ),
         ),
     ]);
@@ -267,20 +270,20 @@ fn describe(
     };
     let attestors = &rewards.attestors.accounts;
     let attestors = (!attestors.is_empty()).then(|| {
-        table(
+        format_table(
             &["attestor", "reported on the last period"],
             attestors.iter().map(attestor),
         )
     });
 
-    let grants = table(
+    let grants = format_table(
         &["allocation", "total", "released", "account"],
         equity.grants.iter().map(grant),
     );
     format!("{head}\n{grants}\n\n{}", attestors.unwrap_or_default())
 }
 
-async fn show(context: &Context, chain: &ChainClient) -> Outcome {
+async fn show_equity(context: &Context, chain: &ChainClient) -> Outcome {
     let equity = chain.equity().await?;
     let now_ms = wmall_runtime::clock::now_ms();
     let next = |listed_ms| {
@@ -295,7 +298,7 @@ async fn show(context: &Context, chain: &ChainClient) -> Outcome {
         equity,
         rewards: chain.rewards().await?,
     };
-    context.format.print(&shown, describe)
+    context.format.print(&shown, describe_equity)
 }
 
 async fn show_earnings(context: &Context, chain: &ChainClient, account: &AccountId) -> Outcome {
@@ -314,14 +317,14 @@ async fn show_earnings(context: &Context, chain: &ChainClient, account: &Account
             .map(|account| ("community", account.address()));
         format_fields(
             amounts
-                .map(|(name, units)| (name, format!("{} POINT", format_point(units))))
+                .map(|(name, units)| (name, format!("{} POINT", format_point_amount(units))))
                 .into_iter()
                 .chain(community),
         )
     })
 }
 
-pub(super) async fn check_recipients(
+pub(super) async fn checked_recipient_account_ids(
     chain: &ChainClient,
     recipients: impl IntoIterator<Item = Recipient>,
 ) -> Outcome<Vec<AccountId>> {
@@ -335,7 +338,7 @@ pub(super) async fn check_recipients(
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityCommand) -> Outcome {
     let (decision, out) = match command {
-        EquityCommand::Show => return show(context, chain).await,
+        EquityCommand::Show => return show_equity(context, chain).await,
         EquityCommand::Earnings { account } => {
             return show_earnings(context, chain, &account_id_of(account)?).await;
         }
@@ -348,14 +351,14 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityC
             } else {
                 Act::Claim.body()
             };
-            return execute(context, chain, body, &args).await;
+            return sign_and_send_transaction(context, chain, body, &args).await;
         }
         EquityCommand::Community {
             account,
             execute: args,
         } => {
-            let community = check_recipients(chain, account).await?.pop();
-            return execute(
+            let community = checked_recipient_account_ids(chain, account).await?.pop();
+            return sign_and_send_transaction(
                 context,
                 chain,
                 rewards::Act::Join { community }.body(),
@@ -395,7 +398,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityC
             out,
         } => {
             let to = to.checked_account_id(chain).await?;
-            let info = asset.info(chain).await?;
+            let info = asset.fetch_info(chain).await?;
             (
                 Act::Spend {
                     asset: info.id,
@@ -422,10 +425,10 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityC
             threshold,
             out,
         } => {
-            let threshold = threshold.unwrap_or(majority(accounts.len()));
+            let threshold = threshold.unwrap_or(majority_threshold(accounts.len()));
             (
                 rewards::Act::SetAttestors(Attestors {
-                    accounts: check_recipients(chain, accounts).await?,
+                    accounts: checked_recipient_account_ids(chain, accounts).await?,
                     threshold,
                 })
                 .body(),

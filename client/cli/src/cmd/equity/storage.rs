@@ -6,11 +6,11 @@ use wmall_chain_runtime::rewards::{Act, NodeReward, Registration};
 use wmall_data_node::{Config, Superblock};
 use wmall_proto::NodeName;
 
-use self::attestor::Attestor;
-use super::measurements::Measurements;
+use self::attestor::StorageAttestor;
+use super::measurements::StorageMeasurements;
 use super::units::trimmed;
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::format_point;
+use crate::cmd::loyalty::merchant::format_point_amount;
 use crate::output::format_bytes;
 
 #[derive(Debug, Subcommand)]
@@ -61,7 +61,7 @@ pub(crate) struct NodePeriod {
 }
 
 /// Signs a registration of the payout `account` with the key of each of the data node's disks.
-fn sign_registrations(
+fn sign_payout_registrations(
     chain: &ChainClient,
     account: AccountId,
     node_config: &Path,
@@ -120,8 +120,8 @@ async fn show_rewards(context: &Context, chain: &ChainClient, name: Option<NodeN
                        },
                }: &NodePeriod| {
         vec![
-            format!("{period}, to {}", time(*until_ms)),
-            printable(&figures.node),
+            format!("{period}, to {}", format_timestamp(*until_ms)),
+            sanitize_for_terminal(&figures.node),
             [
                 figures.unprotected_bytes,
                 figures.single_bytes,
@@ -135,7 +135,7 @@ async fn show_rewards(context: &Context, chain: &ChainClient, name: Option<NodeN
                 u64::from(figures.passed) + u64::from(figures.failed)
             ),
             format!("{}%", trimmed(figures.availability_bps.into(), 2)),
-            format_point(*reward),
+            format_point_amount(*reward),
             account.map_or("none; see `node payout`".into(), |account| {
                 account.address()
             }),
@@ -153,7 +153,7 @@ async fn show_rewards(context: &Context, chain: &ChainClient, name: Option<NodeN
     ];
     context
         .format
-        .print(&all, |all| table(&columns, all.iter().map(row)))
+        .print(&all, |all| format_table(&columns, all.iter().map(row)))
 }
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: RewardCommand) -> Outcome {
@@ -163,18 +163,18 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: RewardC
             node_config,
             execute: args,
         } => {
-            let all = sign_registrations(
+            let all = sign_payout_registrations(
                 chain,
                 account.checked_account_id(chain).await?,
                 &node_config,
             )?;
-            execute(context, chain, Act::Register(all).body(), &args).await
+            sign_and_send_transaction(context, chain, Act::Register(all).body(), &args).await
         }
         RewardCommand::Rewards { name } => show_rewards(context, chain, name).await,
         RewardCommand::Attest { sign, state, every } => {
             let key = load_key_file(&sign.key)?;
-            let measurements = Measurements::default();
-            Attestor {
+            let measurements = StorageMeasurements::default();
+            StorageAttestor {
                 context,
                 chain,
                 key,

@@ -4,12 +4,12 @@ use wmall_chain_runtime::contracts::{Act, CODE, Call, Contract, Funds, Slot, acc
 use wmall_chain_runtime::queries;
 use wmall_client::ChainError;
 
-use super::project::{self, Example};
-use super::scenario::{self, read_code};
+use super::project::{self, ExampleContract};
+use super::scenario::{self, read_contract_code};
 use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Args)]
-pub(crate) struct CallArgs {
+pub(crate) struct ContractCallArgs {
     /// Id of the contract.
     contract: u32,
     /// Name of the method.
@@ -25,14 +25,14 @@ pub(crate) struct CallArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct DecisionArgs {
+pub(crate) struct ContractDecisionArgs {
     /// Id of the contract.
     contract: u32,
     /// Draft the opposite decision.
     #[arg(long)]
     undo: bool,
     #[command(flatten)]
-    out: DecisionFile,
+    out: DecisionFileArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -44,7 +44,7 @@ pub(crate) enum ContractCommand {
         directory: PathBuf,
         /// The contract to start from.
         #[arg(long, value_enum, default_value = "stamp-card")]
-        example: Example,
+        example: ExampleContract,
     },
     /// Run a project's test on a ledger in memory. It needs no cluster.
     #[command(after_help = "wmall contract test stamps")]
@@ -75,7 +75,7 @@ pub(crate) enum ContractCommand {
     #[command(after_help = "wmall contract call 1 buy --pay 5.00 --key alice.key")]
     Call {
         #[command(flatten)]
-        call: CallArgs,
+        call: ContractCallArgs,
         /// The work to pay for, up to 2000000. [default: that of a trial run, with a margin]
         #[arg(long)]
         limit: Option<u64>,
@@ -89,7 +89,7 @@ pub(crate) enum ContractCommand {
     #[command(after_help = "wmall contract query 1 stamps --caller alice.key")]
     Query {
         #[command(flatten)]
-        call: CallArgs,
+        call: ContractCallArgs,
         /// Address or key file of the account that the contract sees as its caller.
         #[arg(long, value_name = "ACCOUNT", value_parser = parse_account)]
         caller: Option<AccountArg>,
@@ -139,14 +139,14 @@ pub(crate) enum ContractCommand {
         #[command(flatten)]
         payout: PayoutArgs,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft a decision that stops all calls of a contract. Its state and its funds stay.
     #[command(after_help = "wmall contract disable 1 --out decision.bin")]
-    Disable(DecisionArgs),
+    Disable(ContractDecisionArgs),
     /// Draft a decision that lets proposals name a contract as their voting script.
     #[command(after_help = "wmall contract approve 2 --out decision.bin")]
-    Approve(DecisionArgs),
+    Approve(ContractDecisionArgs),
 }
 
 /// A contract and its account.
@@ -174,7 +174,7 @@ pub(crate) struct PayoutArgs {
 }
 
 async fn parse_funds(chain: &ChainClient, asset: &AssetArg, amount: &str) -> Outcome<Funds> {
-    let info = asset.info(chain).await?;
+    let info = asset.fetch_info(chain).await?;
     Ok(Funds {
         asset: info.id,
         units: parse_amount(amount, info.asset.decimals)?,
@@ -192,7 +192,7 @@ impl PayoutArgs {
     }
 }
 
-impl CallArgs {
+impl ContractCallArgs {
     async fn resolve(self, chain: &ChainClient) -> Outcome<Call> {
         let funds = match &self.pay {
             Some(amount) => Some(parse_funds(chain, &self.asset, amount).await?),
@@ -207,7 +207,7 @@ impl CallArgs {
     }
 }
 
-async fn show(
+async fn show_contract(
     context: &Context,
     chain: &ChainClient,
     id: u32,
@@ -218,7 +218,7 @@ async fn show(
 
     let mut balance = None;
     if let Some(asset) = asset {
-        let info = asset.info(chain).await?;
+        let info = asset.fetch_info(chain).await?;
         let units: String = chain
             .run_query(queries::ContractBalance {
                 contract: id,
@@ -272,7 +272,7 @@ async fn show(
     )
 }
 
-async fn show_state(
+async fn show_contract_state(
     context: &Context,
     chain: &ChainClient,
     id: u32,
@@ -280,7 +280,12 @@ async fn show_state(
 ) -> Outcome {
     let owner = chain.contract(id).await?.owner;
     let mut listing = PagedListing::new(context.format, &["key", "value"]);
-    let row = |slot: &Slot| vec![printable(&slot.key), printable(&slot.value)];
+    let row = |slot: &Slot| {
+        vec![
+            sanitize_for_terminal(&slot.key),
+            sanitize_for_terminal(&slot.value),
+        ]
+    };
 
     if let Some(key) = key {
         let value = chain
@@ -322,7 +327,7 @@ async fn show_state(
 pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome {
     match command {
         ContractCommand::New { directory, example } => {
-            project::create(context, &directory, example)
+            project::create_contract_project(context, &directory, example)
         }
         ContractCommand::Test { path, code } => scenario::run(context, path, code),
         ContractCommand::Deploy {
@@ -333,10 +338,10 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
         } => {
             let act = Act::Deploy {
                 name: name.trim().into(),
-                code: read_code(&file)?,
+                code: read_contract_code(&file)?,
                 arguments,
             };
-            execute(context, &context.chain()?, act.body(), &args).await
+            sign_and_send_transaction(context, &context.chain_client()?, act.body(), &args).await
         }
         ContractCommand::Call {
             call,
@@ -344,7 +349,7 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
             reference,
             execute: args,
         } => {
-            let chain = &context.chain()?;
+            let chain = &context.chain_client()?;
             let call = call.resolve(chain).await?;
             let reference = reference.unwrap_or_default();
 
@@ -357,15 +362,15 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
                 .body(),
                 None => {
                     chain
-                        .contract_call(call, args.key()?.account(), reference)
+                        .contract_call(call, args.load_signing_key()?.account(), reference)
                         .await?
                 }
             };
 
-            execute(context, chain, body, &args).await
+            sign_and_send_transaction(context, chain, body, &args).await
         }
         ContractCommand::Query { call, caller } => {
-            let chain = &context.chain()?;
+            let chain = &context.chain_client()?;
             let trial = chain
                 .try_contract(
                     &call.resolve(chain).await?,
@@ -374,23 +379,23 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
                 .await?;
             context
                 .format
-                .print(&trial, |trial| printable(&trial.output))
+                .print(&trial, |trial| sanitize_for_terminal(&trial.output))
         }
         ContractCommand::Show {
             contract,
             asset,
             save,
-        } => show(context, &context.chain()?, contract, asset, save).await,
+        } => show_contract(context, &context.chain_client()?, contract, asset, save).await,
         ContractCommand::State { contract, name } => {
-            show_state(context, &context.chain()?, contract, name).await
+            show_contract_state(context, &context.chain_client()?, contract, name).await
         }
         ContractCommand::Ls => {
-            let chain = context.chain()?;
+            let chain = context.chain_client()?;
             let fetch = async |from| Ok(chain.run_query(queries::Contracts { from }).await?);
             let row = |one: &Contract| {
                 vec![
                     one.id.to_string(),
-                    printable(&one.name),
+                    sanitize_for_terminal(&one.name),
                     one.state().into(),
                     one.owner.address(),
                 ]
@@ -403,9 +408,9 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
             contract,
             execute: args,
         } => {
-            execute(
+            sign_and_send_transaction(
                 context,
-                &context.chain()?,
+                &context.chain_client()?,
                 Act::Stop { contract }.body(),
                 &args,
             )
@@ -415,9 +420,9 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
             payout,
             execute: args,
         } => {
-            let chain = &context.chain()?;
+            let chain = &context.chain_client()?;
             let (contract, to, funds) = payout.resolve(chain).await?;
-            execute(
+            sign_and_send_transaction(
                 context,
                 chain,
                 Act::Return {
@@ -431,7 +436,7 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
             .await
         }
         ContractCommand::Release { payout, out } => {
-            let chain = &context.chain()?;
+            let chain = &context.chain_client()?;
             let (contract, to, funds) = payout.resolve(chain).await?;
             draft_and_save_decision(
                 context,
@@ -446,14 +451,14 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
             )
             .await
         }
-        ContractCommand::Disable(DecisionArgs {
+        ContractCommand::Disable(ContractDecisionArgs {
             contract,
             undo,
             out,
         }) => {
             draft_and_save_decision(
                 context,
-                &context.chain()?,
+                &context.chain_client()?,
                 Act::SetEnabled {
                     contract,
                     is_enabled: undo,
@@ -463,14 +468,14 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
             )
             .await
         }
-        ContractCommand::Approve(DecisionArgs {
+        ContractCommand::Approve(ContractDecisionArgs {
             contract,
             undo,
             out,
         }) => {
             draft_and_save_decision(
                 context,
-                &context.chain()?,
+                &context.chain_client()?,
                 Act::SetApproved {
                     contract,
                     is_approved: !undo,

@@ -8,17 +8,19 @@ use wmall_evm::{At, Role, TokenContract, VaultContract, Wallet, bridge, overview
 use wmall_ledger::TransactionId;
 
 use super::evm_daemon::{self, InitArgs, VaultArgs};
-use super::evm_options::{self, EvmNodeArgs, KeyCommand, MandateArgs, WalletArgs, parse_hash};
+use super::evm_options::{
+    self, BridgeCommitteeArgs, EvmNodeArgs, KeyCommand, WalletArgs, parse_hash,
+};
 use super::evm_status::{self, Crossing};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::{format_wmall, parse_wmall};
-use crate::cmd::loyalty::merchant::{format_point, parse_point};
+use crate::cmd::loyalty::merchant::{format_point_amount, parse_point_amount};
 use crate::cmd::nodes::role::RoleCommand;
 
 #[derive(Debug, Args)]
 pub(crate) struct StablecoinArgs {
     /// The amount of POINT.
-    #[arg(long, value_parser = parse_point)]
+    #[arg(long, value_parser = parse_point_amount)]
     amount: u64,
     /// Address of the gateway. [default: the only one with a vault]
     #[arg(long, value_name = "ACCOUNT")]
@@ -112,14 +114,14 @@ pub(crate) enum EvmCommand {
     )]
     Deploy {
         #[command(flatten)]
-        mandate: MandateArgs,
+        mandate: BridgeCommitteeArgs,
         /// Draft the decision again, for the token that this EVM transaction has created.
         #[arg(long, value_name = "HASH", value_parser = parse_hash)]
         deployment: Option<Hex>,
         #[command(flatten)]
         wallet: WalletArgs,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft a decision that replaces the committee or its limits.
     #[command(
@@ -127,9 +129,9 @@ pub(crate) enum EvmCommand {
     )]
     Committee {
         #[command(flatten)]
-        mandate: MandateArgs,
+        mandate: BridgeCommitteeArgs,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft a decision that stops the ledger's side of the bridge, whatever the committee says.
     #[command(after_help = "wmall evm halt --out decision.bin")]
@@ -138,7 +140,7 @@ pub(crate) enum EvmCommand {
         #[arg(long)]
         undo: bool,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Give WMALL away for good, to back tokens that the signers report as unbacked.
     #[command(after_help = "wmall evm cover --amount 250 --key alice.key")]
@@ -198,7 +200,7 @@ impl StablecoinArgs {
         };
 
         if chain.member(&gateway).await?.status != Status::Active {
-            return Err(Failure::check(
+            return Err(Failure::with_error_code(
                 "refused",
                 "the gateway has left, or is suspended or revoked",
             )
@@ -209,14 +211,14 @@ impl StablecoinArgs {
     }
 }
 
-async fn deploy_token_and_draft_appointment(
+async fn deploy_token_and_draft_committee_decision(
     context: &Context,
     wallet: &Wallet,
-    mandate: MandateArgs,
+    mandate: BridgeCommitteeArgs,
     deployment: Option<Hex>,
     out: &Path,
 ) -> Outcome {
-    let chain = &context.chain()?;
+    let chain = &context.chain_client()?;
     let ledger_id = chain.genesis().id().0.0;
     let mandate = mandate.into_mandate(1);
     let appoint = |token| {
@@ -262,14 +264,14 @@ async fn deploy_token_and_draft_appointment(
 
 /// Runs `wmall evm cover`, which gives up `units` of the sender's WMALL to back ERC-20 tokens that
 /// have no WMALL locked for them. Fails if less than `units` is unbacked.
-async fn back_unbacked_tokens(
+async fn provide_wmall_for_unbacked_tokens(
     context: &Context,
     units: u64,
     node: &EvmNodeArgs,
     args: &ExecuteArgs,
 ) -> Outcome {
-    let chain = &context.chain()?;
-    let status = TokenContract::open(&node.node()?, &bridge(chain).await?.token)
+    let chain = &context.chain_client()?;
+    let status = TokenContract::open(&node.required_node()?, &bridge(chain).await?.token)
         .await?
         .status(At::Finalized)
         .await?;
@@ -282,30 +284,38 @@ async fn back_unbacked_tokens(
         .hint("`wmall evm status` reports any unbacked amount"));
     }
 
-    execute(context, chain, Act::Cover { units }.body(), args).await
+    sign_and_send_transaction(context, chain, Act::Cover { units }.body(), args).await
 }
 
-async fn relay(context: &Context, wallet: &Wallet, id: Option<Hex>) -> Outcome {
-    let summary =
-        wmall_evm::relay(&context.chain()?, wallet, id.map(|id| TransactionId(id.0))).await?;
+async fn relay_transfers_to_evm(context: &Context, wallet: &Wallet, id: Option<Hex>) -> Outcome {
+    let summary = wmall_evm::relay(
+        &context.chain_client()?,
+        wallet,
+        id.map(|id| TransactionId(id.0)),
+    )
+    .await?;
     context.format.print(&summary, |done| {
         format!("{} sent, {} waiting", done.sent, done.waiting)
     })?;
 
     match summary.problems.is_empty() {
         true => Ok(()),
-        false => Err(Failure::check("evm_reverted", summary.problems.join("; "))
-            .hint("run it again; a transfer is refunded after its deadline")),
+        false => Err(
+            Failure::with_error_code("evm_reverted", summary.problems.join("; "))
+                .hint("run it again; a transfer is refunded after its deadline"),
+        ),
     }
 }
 
 pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
     match command {
         EvmCommand::Status(node) => {
-            evm_status::status(context, &context.chain()?, node.optional_node()?).await
+            evm_status::print_evm_status(context, &context.chain_client()?, node.optional_node()?)
+                .await
         }
         EvmCommand::Show { id, node } => {
-            evm_status::show(context, &context.chain()?, &node, id).await
+            evm_status::show_cross_chain_transfer(context, &context.chain_client()?, &node, id)
+                .await
         }
         EvmCommand::Send {
             to,
@@ -321,17 +331,17 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
                 timeout_s,
                 reference: reference.unwrap_or_default(),
             };
-            execute(context, &context.chain()?, act.body(), &args).await
+            sign_and_send_transaction(context, &context.chain_client()?, act.body(), &args).await
         }
         EvmCommand::Return { to, amount, wallet } => {
-            let chain = &context.chain()?;
+            let chain = &context.chain_client()?;
             let wallet = wallet.load_evm_wallet(context)?;
             let to = to.checked_account_id(chain).await?;
 
             let bridge = bridge(chain).await?;
             if bridge.open_mandate().is_none() {
                 let why = format!("the bridge is {}, so nothing was burnt", bridge.state());
-                return Err(Failure::check("refused", why)
+                return Err(Failure::with_error_code("refused", why)
                     .hint("wait until `wmall evm status` shows it as open"));
             }
 
@@ -349,7 +359,7 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             node,
             execute: args,
         } => {
-            let chain = &context.chain()?;
+            let chain = &context.chain_client()?;
             let vault = cash.active_gateway_vault(chain).await?;
             if let Some(node) = node.optional_node()? {
                 VaultContract::open(&node, &vault)
@@ -364,10 +374,10 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
                 units: cash.amount,
                 reference: withdrawal_reference(to, &reference),
             };
-            execute(context, chain, act.body(), &args).await
+            sign_and_send_transaction(context, chain, act.body(), &args).await
         }
         EvmCommand::Deposit { to, cash, wallet } => {
-            let chain = &context.chain()?;
+            let chain = &context.chain_client()?;
             let wallet = wallet.load_evm_wallet(context)?;
             let to = to.checked_account_id(chain).await?;
             let vault =
@@ -376,18 +386,18 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             Crossing::awaiting_finality(
                 &vault.deposit(&wallet, to, cash.amount).await?,
                 to,
-                format!("{} POINT", format_point(cash.amount)),
+                format!("{} POINT", format_point_amount(cash.amount)),
             )
             .print(context)
         }
         EvmCommand::Relay { id, wallet } => {
-            relay(context, &wallet.load_evm_wallet(context)?, id).await
+            relay_transfers_to_evm(context, &wallet.load_evm_wallet(context)?, id).await
         }
         EvmCommand::Cover {
             amount,
             node,
             execute,
-        } => back_unbacked_tokens(context, amount, &node, &execute).await,
+        } => provide_wmall_for_unbacked_tokens(context, amount, &node, &execute).await,
         EvmCommand::Key(command) => evm_options::run_key_command(context, command),
         EvmCommand::Deploy {
             mandate,
@@ -395,7 +405,7 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             wallet,
             out,
         } => {
-            deploy_token_and_draft_appointment(
+            deploy_token_and_draft_committee_decision(
                 context,
                 &wallet.load_evm_wallet(context)?,
                 mandate,
@@ -405,7 +415,7 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             .await
         }
         EvmCommand::Committee { mandate, out } => {
-            let chain = &context.chain()?;
+            let chain = &context.chain_client()?;
             let bridge = bridge(chain).await?;
             let old = bridge.mandate.ok_or_else(|| {
                 Failure::usage("no committee is in office yet")
@@ -427,7 +437,7 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
         EvmCommand::Halt { undo, out } => {
             draft_and_save_decision(
                 context,
-                &context.chain()?,
+                &context.chain_client()?,
                 Act::Halt { is_halted: !undo }.body(),
                 &out,
             )

@@ -13,7 +13,7 @@ use wmall_runtime::OpsConfig;
 use super::evm_options::{EvmIdentity, EvmNodeArgs};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::files::{create_directory, write_secret};
-use crate::cmd::loyalty::merchant::{format_point, parse_point};
+use crate::cmd::loyalty::merchant::{format_point_amount, parse_point_amount};
 use crate::cmd::nodes::role::{self, RoleCommand};
 use crate::cmd::nodes::show_config::show_config;
 
@@ -47,20 +47,20 @@ pub(crate) struct VaultArgs {
     #[arg(long, value_name = "0xADDRESS")]
     owner: EvmAddress,
     /// The POINT that the daemon can pay per UTC day, and the largest deposit.
-    #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+    #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
     daily_limit: u64,
     /// The smallest deposit or withdrawal in POINT. The gateway pays the gas of each withdrawal.
-    #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+    #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
     minimum: u64,
 }
 
-fn init(context: &Context, args: InitArgs) -> Outcome {
+fn init_daemon_directory(context: &Context, args: InitArgs) -> Outcome {
     let file = args.dir.join("evm.toml");
     if file.exists() {
         context.print_notice(format!("{} exists, and was not changed", file.display()));
     } else {
         // Validate the node's URL before writing any file.
-        args.node.node()?;
+        args.node.required_node()?;
 
         let mut config = Config::default();
         config.allow_plain_http = args.node.allow_plain_http;
@@ -112,7 +112,7 @@ fn open_daemon(context: &Context) -> Outcome<Daemon> {
     let config = Config::load(file)
         .map_err(|why| Failure::from(why).hint("--config names the daemon's evm.toml"))?;
 
-    let chain = context.with_config(config.client.clone()).chain();
+    let chain = context.with_config(config.client.clone()).chain_client();
     let chain = chain.map_err(|failure| {
         failure.hint("`client` in evm.toml names the client configuration for the ledger")
     })?;
@@ -124,7 +124,7 @@ pub(super) async fn run(context: &Context, role: Role, command: RoleCommand<Init
         RoleCommand::Init(args) if args.relay && role != Role::Signer => {
             Err(Failure::usage("only a signer relays").hint("omit --relay"))
         }
-        RoleCommand::Init(args) => init(context, args),
+        RoleCommand::Init(args) => init_daemon_directory(context, args),
         RoleCommand::ShowConfig => show_config::<Config>(context),
         RoleCommand::CheckConfig => {
             open_daemon(context).and_then(|_| line("the configuration and its keys are valid"))
@@ -213,7 +213,7 @@ pub(super) async fn deploy_vault(context: &Context, args: VaultArgs) -> Outcome 
     {
         let why = format!(
             "the ledger credits at most {} POINT for one deposit",
-            format_point(max.value)
+            format_point_amount(max.value)
         );
         return Err(Failure::usage(why).hint("lower --daily-limit"));
     }

@@ -30,7 +30,7 @@ impl EvmNodeArgs {
             .transpose()
     }
 
-    pub(super) fn node(&self) -> Outcome<Node> {
+    pub(super) fn required_node(&self) -> Outcome<Node> {
         self.optional_node()?.ok_or_else(|| {
             Failure::usage("this needs an EVM node")
                 .hint("give its URL with --rpc or WMALL_EVM_RPC")
@@ -52,7 +52,7 @@ pub(crate) struct WalletArgs {
 
 impl WalletArgs {
     pub(super) fn load_evm_wallet(&self, context: &Context) -> Outcome<Wallet> {
-        let mut wallet = Wallet::new(self.node.node()?, EvmKey::load(&self.evm_key)?);
+        let mut wallet = Wallet::new(self.node.required_node()?, EvmKey::load(&self.evm_key)?);
         wallet.max_fee_gwei = self.max_fee_gwei;
         wallet.timeout = context.timeout.unwrap_or(wallet.timeout);
         Ok(wallet)
@@ -60,7 +60,7 @@ impl WalletArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct MandateArgs {
+pub(crate) struct BridgeCommitteeArgs {
     /// The 4 to 21 signers, each as `evm signer init` has printed it.
     #[arg(value_name = "ACCOUNT:0xADDRESS", required = true, value_parser = parse_signer)]
     signers: Vec<Signatory>,
@@ -92,7 +92,7 @@ pub(super) fn parse_hash(text: &str) -> Result<Hex, &'static str> {
         .map_err(|_| "an id is 64 hexadecimal digits")
 }
 
-impl MandateArgs {
+impl BridgeCommitteeArgs {
     pub(super) fn into_mandate(mut self, number: u64) -> Mandate {
         self.signers.sort_by_key(|signer| signer.address);
         Mandate {

@@ -14,7 +14,7 @@ use wmall_ledger::{LedgerEvent, TransactionId};
 use super::evm_options::EvmNodeArgs;
 use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::format_wmall;
-use crate::cmd::loyalty::merchant::format_point;
+use crate::cmd::loyalty::merchant::format_point_amount;
 
 /// The state of the bridge and the vaults, on the ledger and on the EVM chain.
 #[derive(Serialize, JsonSchema)]
@@ -66,7 +66,7 @@ pub(crate) struct Crossing {
     deadline_ms: Option<u64>,
 }
 
-fn committee_fields(label: &'static str, mandate: &Mandate) -> Vec<(&'static str, String)> {
+fn bridge_committee_fields(label: &'static str, mandate: &Mandate) -> Vec<(&'static str, String)> {
     let Mandate {
         number,
         signers,
@@ -92,7 +92,7 @@ fn committee_fields(label: &'static str, mandate: &Mandate) -> Vec<(&'static str
         .collect()
 }
 
-fn describe(
+fn describe_evm_status(
     EvmStatus {
         ledger,
         token,
@@ -134,13 +134,13 @@ fn describe(
             bridge
                 .mandate
                 .iter()
-                .flat_map(|mandate| committee_fields("committee", mandate)),
+                .flat_map(|mandate| bridge_committee_fields("committee", mandate)),
         );
         rows.extend(
             bridge
                 .next
                 .iter()
-                .flat_map(|mandate| committee_fields("appointed", mandate)),
+                .flat_map(|mandate| bridge_committee_fields("appointed", mandate)),
         );
     }
 
@@ -163,9 +163,9 @@ fn describe(
                 "limits",
                 format!(
                     "{} to {} POINT; it holds {}",
-                    format_point(one.minimum),
-                    format_point(one.daily_limit),
-                    format_point(one.balance)
+                    format_point_amount(one.minimum),
+                    format_point_amount(one.daily_limit),
+                    format_point_amount(one.balance)
                 ),
             ));
         }
@@ -181,7 +181,11 @@ fn describe(
     )
 }
 
-pub(super) async fn status(context: &Context, chain: &ChainClient, node: Option<Node>) -> Outcome {
+pub(super) async fn print_evm_status(
+    context: &Context,
+    chain: &ChainClient,
+    node: Option<Node>,
+) -> Outcome {
     let mut shown = EvmStatus {
         ledger: overview(chain).await?,
         token: None,
@@ -225,7 +229,7 @@ pub(super) async fn status(context: &Context, chain: &ChainClient, node: Option<
         }
     }
 
-    context.format.print(&shown, describe)
+    context.format.print(&shown, describe_evm_status)
 }
 
 async fn transfer_to_evm_status(
@@ -294,7 +298,7 @@ impl Crossing {
             ];
             format_fields(
                 head.into_iter()
-                    .chain(one.deadline_ms.map(|ms| ("deadline", time(ms)))),
+                    .chain(one.deadline_ms.map(|ms| ("deadline", format_timestamp(ms)))),
             )
         })
     }
@@ -338,7 +342,11 @@ async fn burn_or_deposit_status(
             };
             return Ok(Some(Crossing {
                 state,
-                ..Crossing::awaiting_finality(mined, to, format!("{} POINT", format_point(units)))
+                ..Crossing::awaiting_finality(
+                    mined,
+                    to,
+                    format!("{} POINT", format_point_amount(units)),
+                )
             }));
         }
     }
@@ -388,7 +396,10 @@ async fn stablecoin_withdrawal_status(
         CrossingState::Delivered
     } else if vault.is_paid(payout, At::Latest).await? {
         CrossingState::AwaitsFinality
-    } else if chain.run_query_from(proof.header.sequence.0, query).await? {
+    } else if chain
+        .run_query_at_min_height(proof.header.sequence.0, query)
+        .await?
+    {
         CrossingState::Refunded
     } else {
         CrossingState::AwaitsGateway
@@ -399,12 +410,12 @@ async fn stablecoin_withdrawal_status(
         id,
         state,
         to,
-        amount: format!("{} POINT", format_point(units)),
+        amount: format!("{} POINT", format_point_amount(units)),
         deadline_ms: None,
     }))
 }
 
-pub(super) async fn show(
+pub(super) async fn show_cross_chain_transfer(
     context: &Context,
     chain: &ChainClient,
     node: &EvmNodeArgs,
@@ -416,12 +427,12 @@ pub(super) async fn show(
             .print(context);
     }
 
-    let node = &node.node()?;
+    let node = &node.required_node()?;
     if let Some(bridge) = overview(chain).await?.bridge
         && let Ok(token) = TokenContract::open(node, &bridge.token).await
         && token.is_minted(TransactionId(id.0), At::Latest).await?
     {
-        return Err(Failure::check(
+        return Err(Failure::with_error_code(
             "not_found",
             "the token has minted this transfer, but the ledger lacks it",
         )
@@ -432,7 +443,7 @@ pub(super) async fn show(
         Some(mined) => burn_or_deposit_status(chain, node, &mined).await?,
         None => stablecoin_withdrawal_status(chain, node, id).await?,
     };
-    let not_found = Failure::check(
+    let not_found = Failure::with_error_code(
         "not_found",
         "no block of either chain has a transfer, a burn, a deposit or a withdrawal with this id",
     );

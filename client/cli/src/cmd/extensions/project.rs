@@ -4,7 +4,7 @@ use crate::cmd::files::create_directory;
 use crate::cmd::prelude::*;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-pub(crate) enum Example {
+pub(crate) enum ExampleContract {
     StampCard,
     JointPromotion,
     RankedChoice,
@@ -23,11 +23,15 @@ macro_rules! example {
     };
 }
 
-pub(super) fn create(context: &Context, directory: &Path, example: Example) -> Outcome {
+pub(super) fn create_contract_project(
+    context: &Context,
+    directory: &Path,
+    example: ExampleContract,
+) -> Outcome {
     let (contract, scenario) = match example {
-        Example::StampCard => example!("stamp-card"),
-        Example::JointPromotion => example!("joint-promotion"),
-        Example::RankedChoice => example!("ranked-choice"),
+        ExampleContract::StampCard => example!("stamp-card"),
+        ExampleContract::JointPromotion => example!("joint-promotion"),
+        ExampleContract::RankedChoice => example!("ranked-choice"),
     };
     let files = [
         ("contract.ts", contract),

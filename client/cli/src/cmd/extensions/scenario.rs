@@ -11,19 +11,19 @@ use crate::cmd::chain::prelude::*;
 use crate::cmd::files::read_at_most;
 
 /// The id of the contract under test, which is the first to be deployed in the sandbox.
-const CONTRACT_ID: u32 = 1;
+const CONTRACT_UNDER_TEST_ID: u32 = 1;
 const TEST_FILE_FORMAT_HINT: &str = "docs/guides/contracts.md describes the test file";
 
 /// The content of a test file.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Scenario {
+struct ContractTestScenario {
     #[serde(default)]
     merchants: Vec<String>,
     daily_limit: Option<u64>,
     #[serde(default)]
     init: Vec<ScenarioValue>,
-    call: Vec<Step>,
+    call: Vec<ScenarioCall>,
 }
 
 /// An argument or expected output. A string `@name` stands for the address of that account.
@@ -37,7 +37,7 @@ enum ScenarioValue {
 /// One `[[call]]` of a test file, with its expected results.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Step {
+struct ScenarioCall {
     #[serde(default, with = "wmall_runtime::human::duration")]
     wait: u64,
     caller: Option<String>,
@@ -68,7 +68,7 @@ pub(crate) struct TestedCall {
 
 fn account_by_name(sandbox: &mut Sandbox, name: &str) -> Outcome<AccountId> {
     Ok(if name == "contract" {
-        account_of(CONTRACT_ID)
+        account_of(CONTRACT_UNDER_TEST_ID)
     } else {
         sandbox.account(name)?.account()
     })
@@ -110,12 +110,12 @@ fn parse_funds(sandbox: &Sandbox, text: &str) -> Outcome<(Funds, u8)> {
     ))
 }
 
-impl Step {
+impl ScenarioCall {
     fn run(self, sandbox: &mut Sandbox) -> Outcome<TestedCall> {
         sandbox.wait(self.wait)?;
 
         let call = Call {
-            contract: CONTRACT_ID,
+            contract: CONTRACT_UNDER_TEST_ID,
             method: self.method.clone(),
             arguments: self
                 .arguments
@@ -208,7 +208,7 @@ impl Step {
     }
 }
 
-pub(super) fn read_code(file: &Path) -> Outcome<Vec<u8>> {
+pub(super) fn read_contract_code(file: &Path) -> Outcome<Vec<u8>> {
     read_at_most(file, MAX_CODE as u64).map_err(|failure| {
         if file.exists() {
             failure
@@ -220,7 +220,7 @@ pub(super) fn read_code(file: &Path) -> Outcome<Vec<u8>> {
 
 /// Deploys `code` in a new sandbox, and makes the calls of the test `file`.
 fn run_scenario(file: &Path, code: &Path) -> Outcome<Vec<TestedCall>> {
-    let mut scenario: Scenario = wmall_runtime::config::load_file(file)
+    let mut scenario: ContractTestScenario = wmall_runtime::config::load_file(file)
         .map_err(|why| Failure::usage(why).hint(TEST_FILE_FORMAT_HINT))?;
 
     let sandbox = &mut Sandbox::new()?;
@@ -231,7 +231,7 @@ fn run_scenario(file: &Path, code: &Path) -> Outcome<Vec<TestedCall>> {
         sandbox
             .merchant(
                 name,
-                account_of(CONTRACT_ID),
+                account_of(CONTRACT_UNDER_TEST_ID),
                 scenario.daily_limit.unwrap_or(u64::MAX),
             )
             .map_err(|why| {
@@ -250,13 +250,13 @@ fn run_scenario(file: &Path, code: &Path) -> Outcome<Vec<TestedCall>> {
         &owner,
         Act::Deploy {
             name: "test".into(),
-            code: read_code(code)?,
+            code: read_contract_code(code)?,
             arguments,
         }
         .body(),
     )?;
 
-    let run = |(number, step): (u32, Step)| {
+    let run = |(number, step): (u32, ScenarioCall)| {
         step.run(sandbox).map_err(|why| {
             Failure::usage(format!(
                 "{}, call {number}: {}",
@@ -286,14 +286,14 @@ pub(super) fn run(context: &Context, path: PathBuf, code: Option<PathBuf>) -> Ou
         let work = one.work.map(|work| work.to_string()).unwrap_or_default();
         vec![
             number.to_string(),
-            printable(&one.method),
+            sanitize_for_terminal(&one.method),
             work,
-            printable(&verdict),
-            printable(&one.result),
+            sanitize_for_terminal(&verdict),
+            sanitize_for_terminal(&one.result),
         ]
     };
     context.format.print(&results, |all| {
-        table(
+        format_table(
             &["call", "method", "work", "test", "result"],
             (1..).zip(all).map(row),
         )
@@ -305,7 +305,7 @@ pub(super) fn run(context: &Context, path: PathBuf, code: Option<PathBuf>) -> Ou
         .count()
     {
         0 => Ok(()),
-        failed => Err(Failure::check(
+        failed => Err(Failure::with_error_code(
             "mismatch",
             format!("{failed} of {} calls differ from the test", results.len()),
         )

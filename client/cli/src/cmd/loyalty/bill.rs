@@ -3,7 +3,7 @@
 use wmall_chain_runtime::bills::{Bill, Refund};
 use wmall_chain_runtime::mall::Act;
 
-use super::merchant::{MerchantActionArgs, parse_point};
+use super::merchant::{MerchantActionArgs, parse_point_amount};
 use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Args)]
@@ -31,11 +31,11 @@ pub(super) async fn refund_bill(
     chain: &ChainClient,
     args: RefundBillArgs,
 ) -> Outcome {
-    let merchant = args.acting.merchant(chain).await?;
+    let merchant = args.acting.resolve_merchant(chain).await?;
     let decimals = chain.points(&merchant).await?.decimals;
     let parse = |amount: &str| match args.in_points {
         true => parse_amount(amount, decimals),
-        false => parse_point(amount).map_err(Failure::usage),
+        false => parse_point_amount(amount).map_err(Failure::usage),
     };
 
     let bill = Bill {
@@ -49,7 +49,7 @@ pub(super) async fn refund_bill(
         reference: args.reference.unwrap_or_default(),
         ..Refund::default()
     };
-    execute(
+    sign_and_send_transaction(
         context,
         chain,
         Act::RefundBill { bill, refund }.body(),

@@ -9,8 +9,8 @@ use wmall_till::{
 };
 
 use super::till::{
-    FileFormatArgs, SourceArgs, TillArgs, describe_file_preview, import_failure, open_input,
-    report_findings,
+    FileFormatArgs, ImportSourceArgs, TillArgs, describe_file_preview, import_failure, open_input,
+    report_import_problems,
 };
 use crate::cmd::chain::prelude::*;
 
@@ -29,14 +29,14 @@ pub(crate) enum ConnectorCommand {
     #[command(after_help = "wmall points connector opening balances.csv --key shop.key")]
     Opening {
         #[command(flatten)]
-        balances: BalancesArgs,
+        balances: BalancesFileArgs,
         /// Show how the file is read, without contacting the chain.
         #[arg(long)]
         dry_run: bool,
     },
     /// Compare the balances of the merchant's own system with the ledger. Fails if they differ.
     #[command(after_help = "wmall points connector compare balances.csv --key shop.key")]
-    Compare(BalancesArgs),
+    Compare(BalancesFileArgs),
     /// Print a built-in source profile, to start your own.
     #[command(after_help = "wmall points connector profile woocommerce")]
     Profile {
@@ -73,13 +73,13 @@ pub(crate) struct ConnectorArgs {
     #[arg(long, value_name = "FILE", requires = "notify_url")]
     members: Option<PathBuf>,
     #[command(flatten)]
-    source: SourceArgs,
+    source: ImportSourceArgs,
     #[command(flatten)]
     till: TillArgs,
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct BalancesArgs {
+pub(crate) struct BalancesFileArgs {
     /// CSV or xlsx file with the columns member and points, or `-` for stdin.
     file: PathBuf,
     /// Other names of the columns, such as member=card,points=balance.
@@ -96,15 +96,15 @@ pub(crate) struct BalancesArgs {
     till: TillArgs,
 }
 
-impl BalancesArgs {
-    fn read(&self, context: &Context) -> Outcome<Balances> {
+impl BalancesFileArgs {
+    fn read_balances_file(&self, context: &Context) -> Outcome<Balances> {
         let read = Balances::inspect(
             open_input(&self.file)?,
             &self.columns,
             &self.format.options(),
         );
         let balances = read.map_err(|error| import_failure(&self.file, error))?;
-        report_findings(context, &self.file, &balances.findings).map(|()| balances)
+        report_import_problems(context, &self.file, &balances.findings).map(|()| balances)
     }
 }
 
@@ -121,8 +121,12 @@ pub(crate) struct OpeningBalances {
     findings: Findings,
 }
 
-async fn import_opening_balances(context: &Context, args: BalancesArgs, dry_run: bool) -> Outcome {
-    let mut balances = args.read(context)?;
+async fn import_opening_balances(
+    context: &Context,
+    args: BalancesFileArgs,
+    dry_run: bool,
+) -> Outcome {
+    let mut balances = args.read_balances_file(context)?;
 
     let mut recorded = None;
     if !dry_run {
@@ -132,7 +136,7 @@ async fn import_opening_balances(context: &Context, args: BalancesArgs, dry_run:
                 .map_err(|error| import_failure(&args.file, error))?
                 .recorded,
         );
-        report_findings(context, &args.file, &balances.findings)?;
+        report_import_problems(context, &args.file, &balances.findings)?;
     }
 
     let (members, points) = balances.totals();
@@ -156,9 +160,9 @@ async fn import_opening_balances(context: &Context, args: BalancesArgs, dry_run:
     )
 }
 
-async fn compare_balances_with_ledger(context: &Context, args: BalancesArgs) -> Outcome {
+async fn compare_balances_with_ledger(context: &Context, args: BalancesFileArgs) -> Outcome {
     let comparison = args
-        .read(context)?
+        .read_balances_file(context)?
         .compare(&args.till.open_till(context).await?)
         .await?;
 
@@ -194,7 +198,7 @@ async fn compare_balances_with_ledger(context: &Context, args: BalancesArgs) -> 
     if comparison.differences.is_empty() && comparison.unlisted.is_none() {
         return Ok(());
     }
-    Err(Failure::check("mismatch", "the file and the ledger differ")
+    Err(Failure::with_error_code("mismatch", "the file and the ledger differ")
         .hint("export the balances while the connector's queue is empty, and check its rejected sales"))
 }
 
@@ -223,7 +227,7 @@ async fn run_connector(context: &Context, args: ConnectorArgs) -> Outcome {
     } = args;
 
     let mut source = Source::default();
-    source.profile = args.source.profile()?;
+    source.profile = args.source.load_import_profile()?;
     source.public_url = args.public_url;
     source.notify_url = args.notify_url;
     source.members = args.members;

@@ -5,13 +5,13 @@ use clap::builder::NonEmptyStringValueParser;
 use wmall_chain_runtime::points::{Act, Change, Customer, Entry, MemberId, Program};
 
 use super::merchant::{
-    MerchantActionArgs, MerchantArg, SecretArgs, parse_member_number, resolve_points_program,
+    MemberSecretArgs, MerchantActionArgs, MerchantArg, parse_member_number, resolve_points_program,
 };
 use crate::cmd::chain::prelude::*;
 
 /// The options of an award, a reversal or a redemption.
 #[derive(Debug, Args)]
-pub(crate) struct EntryArgs {
+pub(crate) struct PointsChangeArgs {
     /// The customer's number in the merchant's own system.
     #[arg(long, value_name = "NUMBER", value_parser = parse_member_number)]
     member: Option<String>,
@@ -19,18 +19,18 @@ pub(crate) struct EntryArgs {
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     reference: String,
     #[command(flatten)]
-    secret: SecretArgs,
+    secret: MemberSecretArgs,
     #[command(flatten)]
     acting: MerchantActionArgs,
 }
 
-impl EntryArgs {
+impl PointsChangeArgs {
     /// Returns the merchant's points program, and the hashed id of `--member` if it is given.
     async fn program_and_member_id(
         &self,
         chain: &ChainClient,
     ) -> Outcome<(Program, Option<MemberId>)> {
-        let program = self.acting.program(chain).await?;
+        let program = self.acting.fetch_points_program(chain).await?;
         let Some(number) = &self.member else {
             return Ok((program, None));
         };
@@ -39,7 +39,7 @@ impl EntryArgs {
             program,
             Some(
                 self.secret
-                    .load_verified(&program, Some(&self.acting.key()?))?
+                    .load_verified(&program, Some(&self.acting.load_signing_key()?))?
                     .exact_member(number),
             ),
         ))
@@ -59,7 +59,7 @@ impl EntryArgs {
                 change,
             }],
         };
-        execute(context, chain, act.body(), &self.acting.execute).await
+        sign_and_send_transaction(context, chain, act.body(), &self.acting.execute).await
     }
 }
 
@@ -78,7 +78,7 @@ pub(crate) enum CustomerCommand {
         #[arg(long)]
         points: String,
         #[command(flatten)]
-        entry: EntryArgs,
+        entry: PointsChangeArgs,
     },
     /// Take points back for a refund. Missing points become a debt that later awards pay first.
     #[command(group = ArgGroup::new("customer").args(["sale", "member"]).required(true))]
@@ -93,7 +93,7 @@ pub(crate) enum CustomerCommand {
         #[arg(long, required_unless_present = "sale")]
         points: Option<String>,
         #[command(flatten)]
-        entry: EntryArgs,
+        entry: PointsChangeArgs,
     },
     /// Spend points on goods: your own at --merchant, or as a till those of --member.
     #[command(
@@ -104,14 +104,14 @@ pub(crate) enum CustomerCommand {
         #[arg(long)]
         points: String,
         #[command(flatten)]
-        entry: EntryArgs,
+        entry: PointsChangeArgs,
     },
     /// Show the balance and debt of a member number or a wallet, verified by proofs.
     #[command(after_help = "wmall points balance --key shop.key --member 1001")]
     Balance(BalanceArgs),
     /// Link a member number to a wallet, and move points between them.
     #[command(subcommand)]
-    Link(LinkCommand),
+    Link(WalletLinkCommand),
 }
 
 #[derive(Debug, Args)]
@@ -130,11 +130,11 @@ pub(crate) struct BalanceArgs {
     #[arg(long, value_name = "FILE", env = "WMALL_KEY")]
     key: Option<PathBuf>,
     #[command(flatten)]
-    secret: SecretArgs,
+    secret: MemberSecretArgs,
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum LinkCommand {
+pub(crate) enum WalletLinkCommand {
     /// As a merchant or its till, offer a member number to a customer's wallet.
     #[command(after_help = "wmall points link offer --key shop.key --member 1001 $ACCOUNT")]
     Offer {
@@ -144,7 +144,7 @@ pub(crate) enum LinkCommand {
         #[arg(long, value_name = "NUMBER", value_parser = parse_member_number)]
         member: String,
         #[command(flatten)]
-        secret: SecretArgs,
+        secret: MemberSecretArgs,
         #[command(flatten)]
         acting: MerchantActionArgs,
     },
@@ -245,18 +245,22 @@ async fn show_balance(context: &Context, chain: &ChainClient, args: BalanceArgs)
     )
 }
 
-async fn run_link_command(context: &Context, chain: &ChainClient, command: LinkCommand) -> Outcome {
+async fn run_link_command(
+    context: &Context,
+    chain: &ChainClient,
+    command: WalletLinkCommand,
+) -> Outcome {
     let (act, args) = match command {
-        LinkCommand::Offer {
+        WalletLinkCommand::Offer {
             account,
             member,
             secret,
             acting,
         } => {
-            let program = acting.program(chain).await?;
+            let program = acting.fetch_points_program(chain).await?;
             let account = account.checked_account_id(chain).await?;
             let member = secret
-                .load_verified(&program, Some(&acting.key()?))?
+                .load_verified(&program, Some(&acting.load_signing_key()?))?
                 .member(&member);
             (
                 Act::OfferLink {
@@ -267,13 +271,13 @@ async fn run_link_command(context: &Context, chain: &ChainClient, command: LinkC
                 acting.execute,
             )
         }
-        LinkCommand::Accept { merchant, execute } => (
+        WalletLinkCommand::Accept { merchant, execute } => (
             Act::AcceptLink {
-                merchant: merchant.account(chain).await?,
+                merchant: merchant.resolve_account(chain).await?,
             },
             execute,
         ),
-        LinkCommand::Return {
+        WalletLinkCommand::Return {
             merchant,
             points,
             reference,
@@ -281,7 +285,7 @@ async fn run_link_command(context: &Context, chain: &ChainClient, command: LinkC
         } => {
             let Program {
                 merchant, decimals, ..
-            } = merchant.program(chain).await?;
+            } = merchant.fetch_points_program(chain).await?;
             (
                 Act::Return {
                     merchant,
@@ -293,7 +297,7 @@ async fn run_link_command(context: &Context, chain: &ChainClient, command: LinkC
         }
     };
 
-    execute(context, chain, act.body(), &args).await
+    sign_and_send_transaction(context, chain, act.body(), &args).await
 }
 
 pub(crate) async fn run(
@@ -360,7 +364,7 @@ pub(crate) async fn run(
                 units,
                 reference: entry.reference,
             };
-            execute(context, chain, act.body(), &entry.acting.execute).await
+            sign_and_send_transaction(context, chain, act.body(), &entry.acting.execute).await
         }
         CustomerCommand::Balance(args) => show_balance(context, chain, args).await,
         CustomerCommand::Link(command) => run_link_command(context, chain, command).await,

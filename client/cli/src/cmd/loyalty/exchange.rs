@@ -5,7 +5,7 @@ use wmall_chain_runtime::point::POINT_DECIMALS;
 use wmall_chain_runtime::points::Program;
 use wmall_client::{DEFAULT_SLIPPAGE_BPS, Trade};
 
-use super::merchant::{MerchantActionArgs, MerchantArg, parse_percent};
+use super::merchant::{MerchantActionArgs, MerchantArg, parse_percent_as_bps};
 use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -23,7 +23,7 @@ pub(crate) struct TradeArgs {
     #[arg(long)]
     pub(crate) points: String,
     /// How much worse than the current quote the result may be, in percent. [default: 0.5]
-    #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
+    #[arg(long, value_name = "PERCENT", value_parser = parse_percent_as_bps)]
     slippage: Option<u16>,
     /// The least to receive, or the most to pay, instead of --slippage.
     #[arg(long, value_name = "AMOUNT", conflicts_with = "slippage")]
@@ -48,7 +48,7 @@ impl TradeArgs {
         merchant: MerchantArg,
         trade: impl FnOnce(AccountId) -> Trade,
     ) -> Outcome {
-        let program = merchant.program(chain).await?;
+        let program = merchant.fetch_points_program(chain).await?;
         let trade = trade(program.merchant);
         let units = parse_amount(&self.points, program.decimals)?;
 
@@ -61,7 +61,7 @@ impl TradeArgs {
             (Some(limit), _) => parse_amount(limit, POINT_DECIMALS)?,
         };
 
-        execute(
+        sign_and_send_transaction(
             context,
             chain,
             trade.body(units, limit, self.reference.unwrap_or_default()),
@@ -149,7 +149,7 @@ async fn show_quote(
 ) -> Outcome {
     let side = async |side: &MerchantArg| match side {
         MerchantArg::Symbol(symbol) if symbol == "POINT" => Ok(None),
-        side => side.program(chain).await.map(Some),
+        side => side.fetch_points_program(chain).await.map(Some),
     };
     let from = side(&sides[0]).await?;
     let to = side(&sides[1]).await?;
@@ -208,14 +208,14 @@ pub(crate) async fn run(
             valid,
             acting,
         } => {
-            let merchant = acting.merchant(chain).await?;
+            let merchant = acting.resolve_merchant(chain).await?;
             let price = parse_amount(&price, PRICE_DECIMALS)?;
             let act = Act::SetRate {
                 merchant,
                 price,
                 valid_for_ms: valid.as_millis().try_into().unwrap_or(u64::MAX),
             };
-            execute(context, chain, act.body(), &acting.execute).await?;
+            sign_and_send_transaction(context, chain, act.body(), &acting.execute).await?;
 
             if let Some(next) = chain
                 .rate(&merchant)
@@ -227,7 +227,7 @@ pub(crate) async fn run(
             {
                 context.print_notice(format!(
                     "note: the new rate applies from {}",
-                    time(next.from_ms)
+                    format_timestamp(next.from_ms)
                 ));
             }
             Ok(())
@@ -239,10 +239,10 @@ pub(crate) async fn run(
                 FeeMode::Spread
             };
             let act = Act::SetMode {
-                merchant: acting.merchant(chain).await?,
+                merchant: acting.resolve_merchant(chain).await?,
                 mode,
             };
-            execute(context, chain, act.body(), &acting.execute).await
+            sign_and_send_transaction(context, chain, act.body(), &acting.execute).await
         }
         ExchangeCommand::Sell { merchant, trade } => {
             trade.run(context, chain, merchant, Trade::Sell).await
@@ -251,7 +251,7 @@ pub(crate) async fn run(
             trade.run(context, chain, merchant, Trade::Buy).await
         }
         ExchangeCommand::Convert { from, to, trade } => {
-            let to = to.program(chain).await?.merchant;
+            let to = to.fetch_points_program(chain).await?.merchant;
             trade
                 .run(context, chain, from, |from| Trade::Convert { from, to })
                 .await

@@ -4,11 +4,11 @@
 use wmall_chain_runtime::members::{Act, Member, Right, Role, Staff, Status};
 use wmall_chain_runtime::queries;
 
-use super::merchant::{MerchantArg, format_point, parse_point};
+use super::merchant::{MerchantArg, format_point_amount, parse_point_amount};
 use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-pub(crate) enum RoleArg {
+pub(crate) enum MemberRoleArg {
     Merchant,
     Gateway,
     #[value(alias = "market_maker")]
@@ -19,22 +19,22 @@ pub(crate) enum RoleArg {
     Community,
 }
 
-impl From<RoleArg> for Role {
-    fn from(role: RoleArg) -> Self {
+impl From<MemberRoleArg> for Role {
+    fn from(role: MemberRoleArg) -> Self {
         match role {
-            RoleArg::Merchant => Self::Merchant,
-            RoleArg::Gateway => Self::Gateway,
-            RoleArg::MarketMaker => Self::MarketMaker,
-            RoleArg::Broker => Self::Broker,
-            RoleArg::Arbiter => Self::Arbiter,
-            RoleArg::Holder => Self::Holder,
-            RoleArg::Community => Self::Community,
+            MemberRoleArg::Merchant => Self::Merchant,
+            MemberRoleArg::Gateway => Self::Gateway,
+            MemberRoleArg::MarketMaker => Self::MarketMaker,
+            MemberRoleArg::Broker => Self::Broker,
+            MemberRoleArg::Arbiter => Self::Arbiter,
+            MemberRoleArg::Holder => Self::Holder,
+            MemberRoleArg::Community => Self::Community,
         }
     }
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-pub(crate) enum RightArg {
+pub(crate) enum StaffRightArg {
     /// Award, reverse and redeem points, and offer links.
     Till,
     /// Move the deposit, dispute statements and manage the shop.
@@ -44,11 +44,11 @@ pub(crate) enum RightArg {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct StatusArgs {
+pub(crate) struct MemberStatusChangeArgs {
     /// Address of the member, or the symbol of its points.
     member: MerchantArg,
     #[command(flatten)]
-    out: DecisionFile,
+    out: DecisionFileArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -65,22 +65,22 @@ pub(crate) enum MemberCommand {
         name: String,
         /// Kind of business. Repeatable.
         #[arg(long = "role", value_name = "ROLE", required = true)]
-        roles: Vec<RoleArg>,
+        roles: Vec<MemberRoleArg>,
         /// POINT that a merchant must deposit to join: one period's expected volume. The chain's minimum also applies.
-        #[arg(long, value_name = "AMOUNT", value_parser = parse_point, default_value = "0")]
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount, default_value = "0")]
         deposit: u64,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft a council decision that freezes a member's account, staff, deposit and points.
     #[command(after_help = "wmall member suspend TEA --out decision.bin")]
-    Suspend(StatusArgs),
+    Suspend(MemberStatusChangeArgs),
     /// Draft a council decision that ends a suspension.
     #[command(after_help = "wmall member resume TEA --out decision.bin")]
-    Resume(StatusArgs),
+    Resume(MemberStatusChangeArgs),
     /// Draft a council decision that ends a membership, and removes the member's staff.
     #[command(after_help = "wmall member revoke $ACCOUNT --out decision.bin")]
-    Revoke(StatusArgs),
+    Revoke(MemberStatusChangeArgs),
     /// List the members, as one validator reports them.
     #[command(after_help = "wmall member ls")]
     Ls,
@@ -112,7 +112,7 @@ pub(crate) enum StaffCommand {
         account: Recipient,
         /// What the key may do.
         #[arg(long)]
-        right: RightArg,
+        right: StaffRightArg,
         /// Limit per UTC day: points moved for `till`, and POINT withdrawn for `finance`.
         #[arg(long, value_name = "AMOUNT", required_if_eq_any = [("right", "till"), ("right", "finance")])]
         daily_limit: Option<String>,
@@ -135,13 +135,13 @@ pub(crate) enum StaffCommand {
     },
 }
 
-const COLUMNS: &[&str] = &["id", "name", "roles", "status", "account"];
+const MEMBER_TABLE_COLUMNS: &[&str] = &["id", "name", "roles", "status", "account"];
 
 /// Returns the accounts of the frozen members. A member's status alone does not show this, because
 /// a revoked member may or may not be frozen.
 async fn frozen_accounts(chain: &ChainClient) -> Outcome<Vec<AccountId>> {
     Ok(chain
-        .query_if_known(queries::FrozenMembers {})
+        .run_query_if_supported(queries::FrozenMembers {})
         .await?
         .unwrap_or_default())
 }
@@ -151,7 +151,7 @@ fn member_row(member: &Member, frozen: &[AccountId]) -> Vec<String> {
         Status::Revoked if frozen.contains(&member.account) => "revoked, frozen".into(),
         status => variant_name(status),
     };
-    let name = printable(&member.name);
+    let name = sanitize_for_terminal(&member.name);
     let roles = Vec::from_iter(member.roles.iter().map(variant_name));
 
     vec![
@@ -192,12 +192,12 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
             .await;
         }
         MemberCommand::Leave { execute: args } => {
-            return execute(context, chain, Act::Leave.body(), &args).await;
+            return sign_and_send_transaction(context, chain, Act::Leave.body(), &args).await;
         }
         MemberCommand::Ls => {
             let fetch = async |from| Ok(chain.run_query(queries::Members { from }).await?);
             let frozen = frozen_accounts(chain).await?;
-            return PagedListing::new(context.format, COLUMNS)
+            return PagedListing::new(context.format, MEMBER_TABLE_COLUMNS)
                 .print_all_by_id(
                     fetch,
                     |one: &Member| one.id.into(),
@@ -206,16 +206,21 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
                 .await;
         }
         MemberCommand::Show { member } => {
-            let member = chain.member(&member.account(chain).await?).await?;
+            let member = chain.member(&member.resolve_account(chain).await?).await?;
             let frozen = frozen_accounts(chain).await?;
             return context.format.print(&member, |member| {
-                format_fields(COLUMNS.iter().copied().zip(member_row(member, &frozen)))
+                format_fields(
+                    MEMBER_TABLE_COLUMNS
+                        .iter()
+                        .copied()
+                        .zip(member_row(member, &frozen)),
+                )
             });
         }
         MemberCommand::Staff(command) => return run_staff_command(context, chain, command).await,
     };
 
-    let account = args.member.account(chain).await?;
+    let account = args.member.resolve_account(chain).await?;
     if status == Status::Active {
         warn_of_pending_key_replacement(chain, &account).await;
     }
@@ -231,14 +236,14 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
 /// The ledger still allows ending the suspension, because that is the only way to withdraw a
 /// mistaken replacement.
 async fn warn_of_pending_key_replacement(chain: &ChainClient, account: &AccountId) {
-    const RISK: &str = "if this decision takes effect before that, the old key can pay again, \
+    const OLD_KEY_RISK_WARNING: &str = "if this decision takes effect before that, the old key can pay again, \
                         and can cancel the recovery";
 
-    let Ok(found) = chain.guarded(account, None).await else {
+    let Ok(found) = chain.recovery_settings_for_guardian(account, None).await else {
         // Once the association has taken over from the council, the proposer's RPC token may lack
         // the right to see key recovery requests. Print a general warning in that case.
         return eprintln!(
-            "warning: if the member's key is being replaced, check when the new key applies; {RISK}"
+            "warning: if the member's key is being replaced, check when the new key applies; {OLD_KEY_RISK_WARNING}"
         );
     };
 
@@ -248,8 +253,8 @@ async fn warn_of_pending_key_replacement(chain: &ChainClient, account: &AccountI
         .find(|request| request.by == wmall_ledger::council());
     if let Some(due_ms) = council_request.and_then(|request| request.due_ms) {
         eprintln!(
-            "warning: the member's new key applies only at {}; {RISK}",
-            time(due_ms)
+            "warning: the member's new key applies only at {}; {OLD_KEY_RISK_WARNING}",
+            format_timestamp(due_ms)
         );
     }
 }
@@ -268,13 +273,16 @@ async fn run_staff_command(
         } => {
             let daily_limit = daily_limit.unwrap_or_default();
             let (right, daily_limit) = match right {
-                RightArg::Finance => (
+                StaffRightArg::Finance => (
                     Right::Finance,
-                    parse_point(&daily_limit).map_err(Failure::usage)?,
+                    parse_point_amount(&daily_limit).map_err(Failure::usage)?,
                 ),
-                RightArg::Rates => (Right::Rates, 0),
-                RightArg::Till => {
-                    let decimals = chain.points(&args.key()?.account()).await?.decimals;
+                StaffRightArg::Rates => (Right::Rates, 0),
+                StaffRightArg::Till => {
+                    let decimals = chain
+                        .points(&args.load_signing_key()?.account())
+                        .await?
+                        .decimals;
                     (Right::Till, parse_amount(&daily_limit, decimals)?)
                 }
             };
@@ -284,13 +292,13 @@ async fn run_staff_command(
                 right,
                 daily_limit,
             };
-            execute(context, chain, act.body(), &args).await
+            sign_and_send_transaction(context, chain, act.body(), &args).await
         }
         StaffCommand::Rm {
             account,
             execute: args,
         } => {
-            execute(
+            sign_and_send_transaction(
                 context,
                 chain,
                 Act::Dismiss {
@@ -302,9 +310,11 @@ async fn run_staff_command(
             .await
         }
         StaffCommand::Ls { merchant } => {
-            let merchant = merchant.account(chain).await?;
+            let merchant = merchant.resolve_account(chain).await?;
             // Fall back to `Staff` if the validator does not know the `AllStaff` query.
-            let all: Vec<Staff> = match chain.query_if_known(queries::AllStaff { merchant }).await?
+            let all: Vec<Staff> = match chain
+                .run_query_if_supported(queries::AllStaff { merchant })
+                .await?
             {
                 Some(all) => all,
                 None => chain.run_query(queries::Staff { merchant }).await?,
@@ -323,7 +333,7 @@ async fn run_staff_command(
                     if staff.right == Right::Till {
                         show_amount(units, decimals)
                     } else {
-                        format_point(units)
+                        format_point_amount(units)
                     }
                 };
                 let used = if staff.day == today { staff.used } else { 0 };
@@ -336,7 +346,7 @@ async fn run_staff_command(
             };
 
             context.format.print(&all, |all| {
-                table(
+                format_table(
                     &["account", "right", "daily limit", "used today"],
                     all.iter().map(row),
                 )

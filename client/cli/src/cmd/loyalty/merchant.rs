@@ -25,15 +25,15 @@ impl std::str::FromStr for MerchantArg {
 }
 
 impl MerchantArg {
-    pub(crate) async fn account(&self, chain: &ChainClient) -> Outcome<AccountId> {
+    pub(crate) async fn resolve_account(&self, chain: &ChainClient) -> Outcome<AccountId> {
         match self {
             Self::Symbol(symbol) => Ok(chain.merchant_by_symbol(symbol).await?),
             Self::Account(account) => account_id_of(account.clone()),
         }
     }
 
-    pub(crate) async fn program(&self, chain: &ChainClient) -> Outcome<Program> {
-        Ok(chain.points(&self.account(chain).await?).await?)
+    pub(crate) async fn fetch_points_program(&self, chain: &ChainClient) -> Outcome<Program> {
+        Ok(chain.points(&self.resolve_account(chain).await?).await?)
     }
 }
 
@@ -44,7 +44,7 @@ pub(crate) async fn resolve_merchant_account(
     key: Option<&KeyFile>,
 ) -> Outcome<AccountId> {
     match (named, key) {
-        (Some(named), _) => named.account(chain).await,
+        (Some(named), _) => named.resolve_account(chain).await,
         (None, Some(key)) => Ok(key.account()),
         (None, None) => {
             Err(Failure::usage("no merchant is given")
@@ -78,28 +78,38 @@ pub(crate) struct MerchantActionArgs {
 }
 
 impl MerchantActionArgs {
-    pub(crate) fn key(&self) -> Outcome<KeyFile> {
-        self.execute.key()
+    pub(crate) fn load_signing_key(&self) -> Outcome<KeyFile> {
+        self.execute.load_signing_key()
     }
 
-    pub(crate) async fn merchant(&self, chain: &ChainClient) -> Outcome<AccountId> {
-        resolve_merchant_account(chain, self.merchant.as_ref(), Some(&self.key()?)).await
+    pub(crate) async fn resolve_merchant(&self, chain: &ChainClient) -> Outcome<AccountId> {
+        resolve_merchant_account(
+            chain,
+            self.merchant.as_ref(),
+            Some(&self.load_signing_key()?),
+        )
+        .await
     }
 
-    pub(crate) async fn program(&self, chain: &ChainClient) -> Outcome<Program> {
-        resolve_points_program(chain, self.merchant.as_ref(), Some(&self.key()?)).await
+    pub(crate) async fn fetch_points_program(&self, chain: &ChainClient) -> Outcome<Program> {
+        resolve_points_program(
+            chain,
+            self.merchant.as_ref(),
+            Some(&self.load_signing_key()?),
+        )
+        .await
     }
 }
 
 /// The option that gives a staff key the secret for member numbers.
 #[derive(Debug, Default, Args)]
-pub(crate) struct SecretArgs {
+pub(crate) struct MemberSecretArgs {
     /// File from `wmall points secret`. [default: derived from --key, which must then be the merchant's]
     #[arg(long, value_name = "FILE", env = "WMALL_MEMBER_SECRET")]
     member_secret: Option<PathBuf>,
 }
 
-impl SecretArgs {
+impl MemberSecretArgs {
     /// Loads the member secret, with which the merchant hashes its customers' member numbers. Fails
     /// unless it matches the fingerprint that the merchant's points program has on the chain.
     pub(crate) fn load_verified(
@@ -113,7 +123,7 @@ impl SecretArgs {
                 None => "member numbers need the merchant's key or its member secret, and after `points rotate-secret` \
                          the new secret".into(),
             };
-            Failure::check("wrong_secret", why).hint(
+            Failure::with_error_code("wrong_secret", why).hint(
                 "pass --member-secret with the file from the last `wmall points rotate-secret` or, if there was none, from \
                  `wmall points secret`; if it is lost, run `wmall points rotate-secret --lost-secret`",
             )
@@ -140,12 +150,12 @@ pub(crate) fn parse_member_number(text: &str) -> Result<String, String> {
 }
 
 /// Parses an amount of POINT.
-pub(crate) fn parse_point(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_point_amount(text: &str) -> Result<u64, String> {
     parse_amount(text, POINT_DECIMALS).map_err(|failure| failure.reason().into())
 }
 
 /// Parses a percentage below 100 into basis points.
-pub(crate) fn parse_percent(text: &str) -> Result<u16, String> {
+pub(crate) fn parse_percent_as_bps(text: &str) -> Result<u16, String> {
     let bps = parse_amount(text.trim_end_matches('%'), 2)
         .ok()
         .filter(|bps| *bps < 10_000);
@@ -154,7 +164,7 @@ pub(crate) fn parse_percent(text: &str) -> Result<u16, String> {
 }
 
 /// Formats units of POINT.
-pub(crate) fn format_point(units: impl Into<i128>) -> String {
+pub(crate) fn format_point_amount(units: impl Into<i128>) -> String {
     let units = units.into();
     let sign = if units < 0 { "-" } else { "" };
     format!(

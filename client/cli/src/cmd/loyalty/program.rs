@@ -10,7 +10,7 @@ use wmall_chain_runtime::settlement::obstacle;
 
 use super::connector::{self, ConnectorCommand};
 use super::customers::{self, CustomerCommand};
-use super::merchant::{MerchantArg, SecretArgs, format_point};
+use super::merchant::{MemberSecretArgs, MerchantArg, format_point_amount};
 use super::till::{self, ImportArgs};
 use crate::cmd::chain::amount::parse_symbol;
 use crate::cmd::chain::prelude::*;
@@ -74,7 +74,7 @@ pub(crate) enum PointsCommand {
     #[command(
         after_help = "wmall points rotate-secret members.txt --key shop.key -O member-2.secret"
     )]
-    RotateSecret(super::secret::RotateArgs),
+    RotateSecret(super::secret::RotateSecretArgs),
     /// Refund a bill that a customer has paid at a till, or a part of it, in what was paid.
     #[command(
         after_help = "wmall points refund-bill till-1-0042 --total 4.50 --amount 1.20 --reference cold-tea --key shop.key"
@@ -188,16 +188,16 @@ impl MerchantPoints {
                 .filter(|next| next.from_ms > now)
                 .map(Into::into),
             mode: rate.map(|rate| rate.mode),
-            deposit: deposit.map(|deposit| format_point(deposit.open.closing)),
-            required: deposit.map(|deposit| format_point(deposit.required.max(cover))),
-            excess: deposit.map(|deposit| format_point(deposit.excess_over(cover))),
+            deposit: deposit.map(|deposit| format_point_amount(deposit.open.closing)),
+            required: deposit.map(|deposit| format_point_amount(deposit.required.max(cover))),
+            excess: deposit.map(|deposit| format_point_amount(deposit.excess_over(cover))),
             cover_by_ms: deposit.and_then(|deposit| deposit.cover_by_ms),
             blocked,
             liability,
         })
     }
 
-    fn row(&self) -> Vec<String> {
+    fn table_row(&self) -> Vec<String> {
         let rate = self.rate.as_ref().map_or("-".into(), |rate| {
             rate.price.clone() + if self.is_stale { " (stale)" } else { "" }
         });
@@ -244,14 +244,22 @@ impl MerchantPoints {
             (
                 "rate",
                 Some(self.rate.as_ref().map_or("none".into(), |rate| {
-                    format!("{} POINT, {expiry} {}", rate.price, time(rate.until_ms))
+                    format!(
+                        "{} POINT, {expiry} {}",
+                        rate.price,
+                        format_timestamp(rate.until_ms)
+                    )
                 })),
             ),
             (
                 "next rate",
-                self.next_rate
-                    .as_ref()
-                    .map(|rate| format!("{} POINT from {}", rate.price, time(rate.from_ms))),
+                self.next_rate.as_ref().map(|rate| {
+                    format!(
+                        "{} POINT from {}",
+                        rate.price,
+                        format_timestamp(rate.from_ms)
+                    )
+                }),
             ),
             ("fee mode", self.mode.map(variant_name)),
             (
@@ -268,13 +276,13 @@ impl MerchantPoints {
             ),
             (
                 "liability",
-                with_point_unit(&self.liability.map(|owed| format_point(owed.value))),
+                with_point_unit(&self.liability.map(|owed| format_point_amount(owed.value))),
             ),
             (
                 "claims until",
                 self.liability
                     .and_then(|owed| owed.claim_until_ms)
-                    .map(time),
+                    .map(format_timestamp),
             ),
             ("deposit", with_point_unit(&self.deposit)),
             ("required", with_point_unit(&self.required)),
@@ -282,7 +290,7 @@ impl MerchantPoints {
             (
                 "shortfall",
                 self.cover_by_ms
-                    .map(|by| format!("must be covered by {}", time(by))),
+                    .map(|by| format!("must be covered by {}", format_timestamp(by))),
             ),
             ("no awards", self.blocked.clone()),
         ];
@@ -294,7 +302,7 @@ impl MerchantPoints {
     }
 }
 
-async fn list(context: &Context, chain: &ChainClient) -> Outcome {
+async fn list_points_programs(context: &Context, chain: &ChainClient) -> Outcome {
     let fetch = async |from| {
         let page: Vec<Program> = chain.run_query(queries::Programs { from }).await?;
         stream::iter(page)
@@ -309,7 +317,7 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
         .print_all_by_id(
             fetch,
             |shown: &MerchantPoints| shown.asset.into(),
-            MerchantPoints::row,
+            MerchantPoints::table_row,
         )
         .await
 }
@@ -323,10 +331,10 @@ pub(crate) async fn run(context: &Context, command: PointsCommand) -> Outcome {
             execute: args,
         } => {
             let name = name.unwrap_or_else(|| symbol.clone());
-            let fingerprint = MemberSecret::of(&args.key()?).fingerprint();
-            execute(
+            let fingerprint = MemberSecret::of(&args.load_signing_key()?).fingerprint();
+            sign_and_send_transaction(
                 context,
-                &context.chain()?,
+                &context.chain_client()?,
                 Act::Create {
                     symbol,
                     name,
@@ -343,41 +351,42 @@ pub(crate) async fn run(context: &Context, command: PointsCommand) -> Outcome {
             execute: args,
         } => {
             let seconds = period.as_secs().try_into().unwrap_or(u32::MAX);
-            execute(
+            sign_and_send_transaction(
                 context,
-                &context.chain()?,
+                &context.chain_client()?,
                 Act::SetPending { seconds }.body(),
                 &args,
             )
             .await
         }
         PointsCommand::RefundBill(args) => {
-            super::bill::refund_bill(context, &context.chain()?, args).await
+            super::bill::refund_bill(context, &context.chain_client()?, args).await
         }
         PointsCommand::RotateSecret(args) => {
-            super::secret::rotate_member_secret(context, &context.chain()?, args).await
+            super::secret::rotate_member_secret(context, &context.chain_client()?, args).await
         }
-        PointsCommand::Ls => list(context, &context.chain()?).await,
+        PointsCommand::Ls => list_points_programs(context, &context.chain_client()?).await,
         PointsCommand::Show { merchant } => {
-            let chain = context.chain()?;
+            let chain = context.chain_client()?;
             context.format.print(
-                &MerchantPoints::fetch(&chain, merchant.program(&chain).await?).await?,
+                &MerchantPoints::fetch(&chain, merchant.fetch_points_program(&chain).await?)
+                    .await?,
                 MerchantPoints::describe,
             )
         }
         PointsCommand::Customer(command) => {
-            customers::run(context, &context.chain()?, command).await
+            customers::run(context, &context.chain_client()?, command).await
         }
-        PointsCommand::Import(args) => till::import(context, args).await,
+        PointsCommand::Import(args) => till::import_sales_file(context, args).await,
         PointsCommand::Connector(command) => connector::run(context, command).await,
         PointsCommand::Secret { sign, out } => {
             let key = load_key_file(&sign.key)?;
-            let chain = context.chain()?;
+            let chain = context.chain_client()?;
 
             // The member secret is derived from the given key, so verify it against the chain
             // before saving it. Any key other than the merchant's gives a secret with which no
             // customer can be found.
-            SecretArgs::default()
+            MemberSecretArgs::default()
                 .load_verified(&chain.points(&key.account()).await?, Some(&key))?
                 .save(&out)
                 .map_err(|e| Failure::local("cannot save the secret", &e))?;

@@ -6,15 +6,15 @@ use wmall_chain_runtime::reserve::{Act, Backing, Gateway, Valued, Withdrawal};
 use wmall_client::Trade;
 
 use super::exchange::TradeArgs;
-use super::merchant::{MerchantArg, format_point, parse_percent, parse_point};
+use super::merchant::{MerchantArg, format_point_amount, parse_percent_as_bps, parse_point_amount};
 use crate::cmd::chain::amount::parse_symbol;
 use crate::cmd::chain::prelude::*;
 
 /// The options of a deposit or a withdrawal of money.
 #[derive(Debug, Args)]
-pub(crate) struct MoneyArgs {
+pub(crate) struct DepositOrWithdrawalArgs {
     /// Amount of POINT, such as 12.50.
-    #[arg(long, value_parser = parse_point)]
+    #[arg(long, value_parser = parse_point_amount)]
     amount: u64,
     /// Your own id for the payment. It counts once, so running the command again is safe.
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
@@ -35,7 +35,7 @@ pub(crate) enum ReserveCommand {
         #[arg(long, default_value = "POINT", value_parser = parse_symbol)]
         symbol: String,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft a council decision that accepts a merchant's points in the basket, or changes their terms.
     #[command(
@@ -45,13 +45,13 @@ pub(crate) enum ReserveCommand {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantArg,
         /// The most POINT that can be outstanding against these points.
-        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
         ceiling: u64,
         /// The share of their value that a deposit does not mint, in percent.
-        #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
+        #[arg(long, value_name = "PERCENT", value_parser = parse_percent_as_bps)]
         haircut: u16,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// As a gateway, mint POINT for money that you have received.
     #[command(
@@ -61,7 +61,7 @@ pub(crate) enum ReserveCommand {
         /// Address or id of the account that has paid.
         account: Recipient,
         #[command(flatten)]
-        money: MoneyArgs,
+        money: DepositOrWithdrawalArgs,
     },
     /// Ask a gateway for money. The amount and a fee are held until it pays, declines or misses the deadline.
     #[command(
@@ -72,7 +72,7 @@ pub(crate) enum ReserveCommand {
         #[arg(value_parser = parse_account)]
         gateway: AccountArg,
         #[command(flatten)]
-        money: MoneyArgs,
+        money: DepositOrWithdrawalArgs,
     },
     /// List a gateway's open withdrawals, as one validator reports them.
     #[command(after_help = "wmall reserve withdrawals gateway.key")]
@@ -138,7 +138,7 @@ pub(crate) enum ReserveCommand {
         #[arg(long)]
         reference: String,
         /// The amount of POINT that was really paid. It can be 0.
-        #[arg(long, value_parser = parse_point)]
+        #[arg(long, value_parser = parse_point_amount)]
         amount: u64,
         #[command(flatten)]
         execute: ExecuteArgs,
@@ -154,10 +154,10 @@ pub(crate) enum ReserveCommand {
         #[arg(long)]
         reference: String,
         /// The amount of POINT that was really paid. It can be 0.
-        #[arg(long, value_parser = parse_point)]
+        #[arg(long, value_parser = parse_point_amount)]
         amount: u64,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft a council decision that moves a revoked gateway's money to another gateway.
     #[command(after_help = "wmall reserve move $ACCOUNT $ACCOUNT --amount 5000 --out decision")]
@@ -167,10 +167,10 @@ pub(crate) enum ReserveCommand {
         /// Address of the gateway that has received the money.
         to: AccountId,
         /// Amount of POINT.
-        #[arg(long, value_parser = parse_point)]
+        #[arg(long, value_parser = parse_point_amount)]
         amount: u64,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Sell the basket's points of a revoked or overdue merchant against its deposit.
     #[command(after_help = "wmall reserve liquidate TEA --key shop.key")]
@@ -188,7 +188,7 @@ pub(crate) enum ReserveCommand {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantArg,
         /// The most POINT to burn.
-        #[arg(long, value_parser = parse_point)]
+        #[arg(long, value_parser = parse_point_amount)]
         amount: u64,
         /// Makes a retry safe.
         #[arg(long)]
@@ -198,12 +198,12 @@ pub(crate) enum ReserveCommand {
     },
 }
 
-fn describe_backing(backing: &Backing, labels: &AssetLabels) -> String {
+fn describe_reserve_backing(backing: &Backing, labels: &AssetLabels) -> String {
     let gateway = |gateway: &Gateway| {
         vec![
             gateway.account.address(),
-            format_point(gateway.attested),
-            format_point(gateway.pending),
+            format_point_amount(gateway.attested),
+            format_point_amount(gateway.pending),
         ]
     };
     let holding = |Valued { listing, value }: &Valued| {
@@ -215,9 +215,9 @@ fn describe_backing(backing: &Backing, labels: &AssetLabels) -> String {
         };
         vec![
             labels.format_amount(listing.asset, listing.points),
-            format_point(*value),
-            format_point(listing.minted),
-            format_point(listing.ceiling),
+            format_point_amount(*value),
+            format_point_amount(listing.minted),
+            format_point_amount(listing.ceiling),
             format!("{haircut}%"),
             state.into(),
         ]
@@ -230,12 +230,14 @@ fn describe_backing(backing: &Backing, labels: &AssetLabels) -> String {
     ];
     format!(
         "{}\n{}\n\n{}",
-        format_fields(totals.map(|(name, units)| (name, format!("{} POINT", format_point(units))))),
-        table(
+        format_fields(
+            totals.map(|(name, units)| (name, format!("{} POINT", format_point_amount(units))))
+        ),
+        format_table(
             &["gateway", "attested", "being withdrawn"],
             backing.gateways.iter().map(gateway)
         ),
-        table(
+        format_table(
             &[
                 "in the basket",
                 "value",
@@ -260,10 +262,10 @@ pub(crate) struct ShownBacking {
     unreachable: Vec<Gateway>,
 }
 
-async fn show(context: &Context, chain: &ChainClient) -> Outcome {
+async fn show_reserve_backing(context: &Context, chain: &ChainClient) -> Outcome {
     let backing = chain.backing().await?;
     let unreachable = chain
-        .query_if_known(queries::UnreachableGateways {})
+        .run_query_if_supported(queries::UnreachableGateways {})
         .await?
         .unwrap_or_default();
     let labels =
@@ -278,11 +280,11 @@ async fn show(context: &Context, chain: &ChainClient) -> Outcome {
             let warning = |gateway: &Gateway| {
                 format!(
                     "\n\n{} POINT are out of reach: the gateway {} may not pay out",
-                    format_point(gateway.attested),
+                    format_point_amount(gateway.attested),
                     gateway.account.address()
                 )
             };
-            describe_backing(&shown.backing, &labels)
+            describe_reserve_backing(&shown.backing, &labels)
                 + &String::from_iter(shown.unreachable.iter().map(warning))
         },
     )
@@ -317,9 +319,9 @@ async fn list_withdrawals(
         let reference = reference.escape_debug().to_string();
         vec![
             id.to_string(),
-            format_point(*units),
-            format_point(*fee),
-            time(*until_ms),
+            format_point_amount(*units),
+            format_point_amount(*fee),
+            format_timestamp(*until_ms),
             reference,
             holder.address(),
         ]
@@ -338,7 +340,7 @@ pub(crate) async fn run(
 ) -> Outcome {
     let (act, args) = match command {
         ReserveCommand::Show => {
-            return show(context, chain).await;
+            return show_reserve_backing(context, chain).await;
         }
         ReserveCommand::Open { symbol, out } => {
             return draft_and_save_decision(context, chain, Act::Open { symbol }.body(), &out)
@@ -351,7 +353,7 @@ pub(crate) async fn run(
             out,
         } => {
             let act = Act::List {
-                merchant: merchant.account(chain).await?,
+                merchant: merchant.resolve_account(chain).await?,
                 ceiling,
                 haircut_bps: haircut,
             };
@@ -363,7 +365,7 @@ pub(crate) async fn run(
         ReserveCommand::Attest {
             account,
             money:
-                MoneyArgs {
+                DepositOrWithdrawalArgs {
                     amount,
                     reference,
                     execute,
@@ -379,7 +381,7 @@ pub(crate) async fn run(
         ReserveCommand::Withdraw {
             gateway,
             money:
-                MoneyArgs {
+                DepositOrWithdrawalArgs {
                     amount,
                     reference,
                     execute,
@@ -445,7 +447,7 @@ pub(crate) async fn run(
         }
         ReserveCommand::Liquidate { merchant, execute } => (
             Act::Liquidate {
-                merchant: merchant.account(chain).await?,
+                merchant: merchant.resolve_account(chain).await?,
             },
             execute,
         ),
@@ -455,7 +457,7 @@ pub(crate) async fn run(
             reference,
             execute,
         } => {
-            let merchant = merchant.account(chain).await?;
+            let merchant = merchant.resolve_account(chain).await?;
             (
                 Act::WriteOff {
                     merchant,
@@ -492,5 +494,5 @@ pub(crate) async fn run(
         }
     };
 
-    execute(context, chain, act.body(), &args).await
+    sign_and_send_transaction(context, chain, act.body(), &args).await
 }

@@ -13,11 +13,11 @@ use wmall_chain_runtime::queries;
 use wmall_client::{ChainError, PlanError};
 
 use super::member_list::read_member_numbers;
-use super::merchant::SecretArgs;
+use super::merchant::MemberSecretArgs;
 use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Args)]
-pub(crate) struct RotateArgs {
+pub(crate) struct RotateSecretArgs {
     /// Text file with all member numbers, one per line. The chain does not know them.
     members: PathBuf,
     /// File to create for the new secret. Give the same file again to continue, or to move further numbers.
@@ -27,14 +27,18 @@ pub(crate) struct RotateArgs {
     #[arg(long, conflicts_with = "member_secret")]
     lost_secret: bool,
     #[command(flatten)]
-    secret: SecretArgs,
+    secret: MemberSecretArgs,
     #[command(flatten)]
     sign: SignArgs,
 }
 
 /// Returns whether a transaction ran on this chain, rather than at the same height on a predecessor
 /// chain.
-async fn ran_on_this_chain(chain: &ChainClient, transaction: Hex, height: u64) -> Outcome<bool> {
+async fn was_executed_on_this_chain(
+    chain: &ChainClient,
+    transaction: Hex,
+    height: u64,
+) -> Outcome<bool> {
     if chain.genesis().predecessor.is_none() {
         return Ok(true);
     }
@@ -51,7 +55,7 @@ async fn secret_rotation_height(chain: &ChainClient, merchant: &AccountId) -> Ou
     let query = queries::SecretRotation {
         merchant: *merchant,
     };
-    Ok(chain.query_if_known(query).await?.flatten())
+    Ok(chain.run_query_if_supported(query).await?.flatten())
 }
 
 /// Returns the id of the customer's card on which the sale with this reference was booked. Card ids
@@ -59,7 +63,7 @@ async fn secret_rotation_height(chain: &ChainClient, merchant: &AccountId) -> Ou
 ///
 /// `rotation` is the block height at which the secret was replaced. Fails for a later sale, whose
 /// card is already under the new secret.
-async fn card_of_sale(
+async fn customer_card_id_of_sale(
     chain: &ChainClient,
     merchant: &AccountId,
     reference: &str,
@@ -74,7 +78,7 @@ async fn card_of_sale(
     }) = sale
     else {
         let why = format!("no sale to a member number has the reference {reference:?}");
-        return Err(Failure::check("not_found", why)
+        return Err(Failure::with_error_code("not_found", why)
             .hint("copy the reference from the customer's receipt; nothing was changed"));
     };
 
@@ -82,7 +86,7 @@ async fn card_of_sale(
     // to a member number under the new secret. A sale on a predecessor chain is exempt, since that
     // chain's heights cannot be compared with `rotation`.
     let is_later = rotation.is_some_and(|rotation| height > rotation)
-        && ran_on_this_chain(chain, transaction.into(), height).await?;
+        && was_executed_on_this_chain(chain, transaction.into(), height).await?;
     if is_later {
         let why = format!("the sale {reference:?} was booked after the secret was replaced");
         return Err(
@@ -95,7 +99,7 @@ async fn card_of_sale(
 
 /// A customer's member number, with the ids that the old and the new member secret derive from it.
 /// The customer's balance ("card") must move from the old id to the new one.
-struct CardMove<'a> {
+struct CustomerCardMove<'a> {
     number: &'a str,
     from: MemberId,
     to: MemberId,
@@ -103,14 +107,14 @@ struct CardMove<'a> {
 
 /// Moves a batch of customer balances ("cards") to their ids under the new member secret. If the
 /// ledger rejects the batch because of one card, the error names that customer's member number.
-async fn move_cards(
+async fn move_cards_to_new_secret(
     chain: &ChainClient,
     key: &KeyFile,
     secret: &MemberSecret,
-    batch: &[CardMove<'_>],
+    batch: &[CustomerCardMove<'_>],
 ) -> Outcome {
     let planner = chain.planner(key);
-    let action = |cards: &[CardMove<'_>]| {
+    let action = |cards: &[CustomerCardMove<'_>]| {
         let moves = cards.iter().map(|card| (card.from, card.to)).collect();
         Act::Rekey {
             fingerprint: secret.fingerprint(),
@@ -139,7 +143,7 @@ async fn move_cards(
 pub(super) async fn rotate_member_secret(
     context: &Context,
     chain: &ChainClient,
-    args: RotateArgs,
+    args: RotateSecretArgs,
 ) -> Outcome {
     let key = load_key_file(&args.sign.key)?;
     let numbers = read_member_numbers(&args.members, args.lost_secret)?;
@@ -153,7 +157,7 @@ pub(super) async fn rotate_member_secret(
         false => MemberSecret::of(&KeyFile::generate().map_err(|error| failed(&error))?),
     };
 
-    let has_cards = describe_unlisted_cards(chain, &key.account(), std::iter::empty())
+    let has_cards = describe_unmoved_customer_cards(chain, &key.account(), std::iter::empty())
         .await?
         .is_some();
     let old_secret = match args.secret.load_unverified(Some(&key))? {
@@ -190,7 +194,7 @@ pub(super) async fn rotate_member_secret(
         let from = match (&old_secret, reference) {
             (Some(old), _) => old.exact_member(number),
             (None, Some(reference)) => {
-                card_of_sale(chain, &key.account(), reference, rotation).await?
+                customer_card_id_of_sale(chain, &key.account(), reference, rotation).await?
             }
             (None, None) => continue,
         };
@@ -207,7 +211,7 @@ pub(super) async fn rotate_member_secret(
             .hint("check both receipts; nothing was changed"));
         }
 
-        moves.push(CardMove {
+        moves.push(CustomerCardMove {
             number,
             from,
             to: new_secret.exact_member(number),
@@ -225,10 +229,10 @@ pub(super) async fn rotate_member_secret(
         .chunks(MAX_ENTRIES)
         .chain(moves.is_empty().then_some(&[][..]))
     {
-        move_cards(chain, &key, &new_secret, batch).await?;
+        move_cards_to_new_secret(chain, &key, &new_secret, batch).await?;
     }
 
-    let rest = describe_unlisted_cards(
+    let rest = describe_unmoved_customer_cards(
         chain,
         &key.account(),
         numbers.keys().map(|number| new_secret.exact_member(number)),
@@ -248,7 +252,7 @@ pub(super) async fn rotate_member_secret(
     }
 
     if let Some(why) = rest {
-        return Err(Failure::check("not_found", why).hint(
+        return Err(Failure::with_error_code("not_found", why).hint(
             "the new secret is in force; keep the old one, complete the file, and run the same command again. Sales \
              during the command can also cause this",
         ));
@@ -267,7 +271,7 @@ pub(super) async fn rotate_member_secret(
 /// the cards moved to the new secret. Returns `None` if there are none.
 ///
 /// They are computed by subtracting the moved cards from the merchant's totals.
-async fn describe_unlisted_cards(
+async fn describe_unmoved_customer_cards(
     chain: &ChainClient,
     merchant: &AccountId,
     moved: impl Iterator<Item = MemberId>,

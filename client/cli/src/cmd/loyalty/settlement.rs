@@ -8,17 +8,17 @@ use wmall_chain_runtime::settlement::{Act, Deposit, Statement};
 use wmall_client::StatementProof;
 use wmall_ledger::{decode, encode};
 
-use super::merchant::{MerchantActionArgs, MerchantArg, parse_point};
+use super::merchant::{MerchantActionArgs, MerchantArg, parse_point_amount};
 use super::statement::ShownSettlement;
 use crate::cmd::chain::prelude::*;
 
 /// The first bytes of a proof file.
-const PROOF_MAGIC: &[u8] = b"wmall statement proof 1\n";
+const PROOF_FILE_MAGIC: &[u8] = b"wmall statement proof 1\n";
 
 #[derive(Debug, Args)]
 pub(crate) struct DepositTransferArgs {
     /// Amount of POINT, such as 12.50.
-    #[arg(long, value_parser = parse_point)]
+    #[arg(long, value_parser = parse_point_amount)]
     amount: u64,
     /// Your own id for the payment. It counts once, so running the command again is safe.
     #[arg(long, value_name = "TEXT")]
@@ -100,7 +100,7 @@ pub(crate) enum SettlementCommand {
         #[arg(long, value_name = "N")]
         period: u32,
         /// The part of the statement's fee to return to the deposit, in POINT; 0 rejects the objection.
-        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
         refund: u64,
         /// The explanation, in up to 256 bytes. It is public.
         #[arg(long, value_name = "TEXT")]
@@ -112,23 +112,29 @@ pub(crate) enum SettlementCommand {
 
 /// Returns a merchant's member record and deposit. Fails if the merchant has not made a deposit
 /// yet.
-async fn member_and_deposit(
+async fn fetch_member_and_deposit(
     chain: &ChainClient,
     merchant: &MerchantArg,
 ) -> Outcome<(Member, Deposit)> {
-    let member = chain.member(&merchant.account(chain).await?).await?;
+    let member = chain
+        .member(&merchant.resolve_account(chain).await?)
+        .await?;
     let missing = || {
-        Failure::check("not_found", "the merchant has no statements")
+        Failure::with_error_code("not_found", "the merchant has no statements")
             .hint("it joins with `wmall settlement deposit`")
     };
     let deposit = chain.deposit(&member).await?.ok_or_else(missing)?;
     Ok((member, deposit))
 }
 
-async fn list(context: &Context, chain: &ChainClient, merchant: &MerchantArg) -> Outcome {
-    let (member, deposit) = member_and_deposit(chain, merchant).await?;
+async fn list_statements(
+    context: &Context,
+    chain: &ChainClient,
+    merchant: &MerchantArg,
+) -> Outcome {
+    let (member, deposit) = fetch_member_and_deposit(chain, merchant).await?;
 
-    let mut listing = PagedListing::new(context.format, ShownSettlement::COLUMNS);
+    let mut listing = PagedListing::new(context.format, ShownSettlement::TABLE_COLUMNS);
     let mut from = 1;
     while from < deposit.open.number {
         let query = queries::Statements {
@@ -140,14 +146,14 @@ async fn list(context: &Context, chain: &ChainClient, merchant: &MerchantArg) ->
 
         listing.print_page(
             &Vec::from_iter(page.iter().map(ShownSettlement::from)),
-            ShownSettlement::row,
+            ShownSettlement::table_row,
         )?;
         from = page.last().map_or(u32::MAX, |last| last.period.number + 1);
     }
 
     listing.print_page(
         &[ShownSettlement::from(&deposit.open)],
-        ShownSettlement::row,
+        ShownSettlement::table_row,
     )?;
     listing.end()
 }
@@ -157,14 +163,14 @@ fn proof_path(file: &Path) -> PathBuf {
 }
 
 /// Renders a statement in the format that the file's name calls for.
-fn render(file: &Path, shown: &ShownSettlement) -> Outcome<Vec<u8>> {
+fn render_statement(file: &Path, shown: &ShownSettlement) -> Outcome<Vec<u8>> {
     let rendered = match file
         .extension()
         .unwrap_or_default()
         .to_ascii_lowercase()
         .to_str()
     {
-        Some("csv") => shown.csv(),
+        Some("csv") => shown.to_csv(),
         Some("json") => serde_json::to_string_pretty(shown)
             .map(|text| (text + "\n").into_bytes())
             .map_err(Into::into),
@@ -178,7 +184,7 @@ fn render(file: &Path, shown: &ShownSettlement) -> Outcome<Vec<u8>> {
     rendered.map_err(|e| Failure::local("cannot format the statement", &e))
 }
 
-async fn export(
+async fn export_statement(
     context: &Context,
     chain: &ChainClient,
     merchant: &MerchantArg,
@@ -186,17 +192,19 @@ async fn export(
     with_points: bool,
     out: &Path,
 ) -> Outcome {
-    let (member, Deposit { open, .. }) = member_and_deposit(chain, merchant).await?;
+    let (member, Deposit { open, .. }) = fetch_member_and_deposit(chain, merchant).await?;
     let period = period.unwrap_or(open.number.saturating_sub(1).max(1));
     if period >= open.number {
         let hint = format!(
             "period {} closes at {}; `wmall settlement show` shows it now",
             open.number,
-            time(open.until_ms)
+            format_timestamp(open.until_ms)
         );
-        return Err(
-            Failure::check("not_found", format!("statement {period} is not closed yet")).hint(hint),
-        );
+        return Err(Failure::with_error_code(
+            "not_found",
+            format!("statement {period} is not closed yet"),
+        )
+        .hint(hint));
     }
 
     let proof = chain.statement_proof(&member, period).await?;
@@ -205,7 +213,7 @@ async fn export(
     } else {
         None
     };
-    let content = render(
+    let content = render_statement(
         out,
         &verify_statement(chain.genesis(), &proof, liability_proof.as_ref())?.0,
     )?;
@@ -220,7 +228,7 @@ async fn export(
     replace_file_atomically(
         &proof_path(out),
         &[
-            PROOF_MAGIC,
+            PROOF_FILE_MAGIC,
             &encode(&proof),
             &liability_proof.as_ref().map(encode).unwrap_or_default(),
         ]
@@ -236,20 +244,21 @@ async fn export(
     Ok(())
 }
 
-fn verify(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
+fn verify_exported_statement(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
     let genesis = match genesis {
         Some(directory) => GenesisFiles::new(&directory)
             .load()
             .map_err(|e| Failure::bad_config(&directory, &e))?,
         None => context
-            .chain()
+            .chain_client()
             .map_err(|failure| failure.hint("name the genesis with --genesis"))?
             .genesis()
             .clone(),
     };
 
     let corrupt = |why: String| {
-        Failure::check("corrupt", why).hint("get the original files, or export the statement again")
+        Failure::with_error_code("corrupt", why)
+            .hint("get the original files, or export the statement again")
     };
     let decode_with_liability = |bytes: &[u8]| {
         decode(bytes)
@@ -257,7 +266,7 @@ fn verify(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
             .map(|(proof, liability_proof)| (proof, Some(liability_proof)))
     };
     let proof: Option<(StatementProof, Option<StatementProof>)> = read(&proof_path(file))?
-        .strip_prefix(PROOF_MAGIC)
+        .strip_prefix(PROOF_FILE_MAGIC)
         .and_then(|bytes| {
             decode_with_liability(bytes).or_else(|| Some((decode(bytes).ok()?, None)))
         });
@@ -271,7 +280,7 @@ fn verify(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
     let (shown, height) = verify_statement(&genesis, &proof, liability_proof.as_ref())
         .map_err(|error| corrupt(format!("the proof is not valid for this chain: {error}")))?;
 
-    let expected = String::from_utf8_lossy(&render(file, &shown)?)
+    let expected = String::from_utf8_lossy(&render_statement(file, &shown)?)
         .trim_start_matches('\u{feff}')
         .to_string();
     let found = wmall_runtime::text::read(file)
@@ -294,23 +303,28 @@ fn verify(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
 
 pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcome {
     let chain = match command {
-        SettlementCommand::Verify { file, genesis } => return verify(context, &file, genesis),
-        _ => &context.chain()?,
+        SettlementCommand::Verify { file, genesis } => {
+            return verify_exported_statement(context, &file, genesis);
+        }
+        _ => &context.chain_client()?,
     };
 
     let (act, args) = match command {
         SettlementCommand::Verify { .. } => return Ok(()),
-        SettlementCommand::Ls { merchant } => return list(context, chain, &merchant).await,
+        SettlementCommand::Ls { merchant } => {
+            return list_statements(context, chain, &merchant).await;
+        }
         SettlementCommand::Export {
             merchant,
             period,
             out,
             points,
         } => {
-            return export(context, chain, &merchant, period, points, &out).await;
+            return export_statement(context, chain, &merchant, period, points, &out).await;
         }
         SettlementCommand::Show { merchant, period } => {
-            let (member, Deposit { mut open, .. }) = member_and_deposit(chain, &merchant).await?;
+            let (member, Deposit { mut open, .. }) =
+                fetch_member_and_deposit(chain, &merchant).await?;
             let shown = match period.filter(|period| *period != open.number) {
                 Some(period) => {
                     let liability_proof = chain.liability_proof(&member, period).await?;
@@ -331,7 +345,7 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
                         .await;
                     open.lines.extend(sales.unwrap_or_default());
                     ShownSettlement::from(&open)
-                        .with_liability(chain.liability(&member).await.ok().flatten())
+                        .with_points_liability(chain.liability(&member).await.ok().flatten())
                 }
             };
 
@@ -340,13 +354,13 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
         SettlementCommand::Disputes => {
             let disputed: Vec<Statement> = chain.run_query(queries::DisputedStatements {}).await?;
             let row = |(shown, statement): (&ShownSettlement, &Statement)| {
-                [shown.row(), vec![statement.period.merchant.address()]].concat()
+                [shown.table_row(), vec![statement.period.merchant.address()]].concat()
             };
             return context.format.print(
                 &Vec::from_iter(disputed.iter().map(ShownSettlement::from)),
                 |all| {
-                    table(
-                        &[ShownSettlement::COLUMNS, &["account"]].concat(),
+                    format_table(
+                        &[ShownSettlement::TABLE_COLUMNS, &["account"]].concat(),
                         all.iter().zip(&disputed).map(row),
                     )
                 },
@@ -357,7 +371,7 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
             reference,
             acting,
         }) => {
-            let merchant = acting.merchant(chain).await?;
+            let merchant = acting.resolve_merchant(chain).await?;
             let reference = reference.unwrap_or_default();
             (
                 Act::Deposit {
@@ -373,7 +387,7 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
             reference,
             acting,
         }) => {
-            let merchant = acting.merchant(chain).await?;
+            let merchant = acting.resolve_merchant(chain).await?;
             let reference = reference.unwrap_or_default();
             (
                 Act::Withdraw {
@@ -390,7 +404,7 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
             acting,
         } => (
             Act::Dispute {
-                merchant: acting.merchant(chain).await?,
+                merchant: acting.resolve_merchant(chain).await?,
                 period,
                 reason,
             },
@@ -404,7 +418,7 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
             execute,
         } => (
             Act::Rule {
-                merchant: merchant.account(chain).await?,
+                merchant: merchant.resolve_account(chain).await?,
                 period,
                 refund,
                 reason,
@@ -413,7 +427,7 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
         ),
     };
 
-    execute(context, chain, act.body(), &args).await
+    sign_and_send_transaction(context, chain, act.body(), &args).await
 }
 
 /// Verifies the proof of a closed statement, and the proof of its points liability if given.
@@ -428,7 +442,7 @@ fn verify_statement(
         .map(|liability_proof| proof.verify_liability(genesis, liability_proof))
         .transpose()?;
     Ok((
-        ShownSettlement::from(&statement).with_liability(liability),
+        ShownSettlement::from(&statement).with_points_liability(liability),
         height,
     ))
 }

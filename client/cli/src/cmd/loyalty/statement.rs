@@ -6,7 +6,7 @@
 use wmall_chain_runtime::settlement::{Liability, LineKind, Period, Statement};
 use wmall_till::{inert, spreadsheet};
 
-use super::merchant::format_point;
+use super::merchant::format_point_amount;
 use crate::cmd::chain::prelude::*;
 
 /// One line of a merchant's settlement statement: the number and total amount of one kind of credit
@@ -57,7 +57,7 @@ impl From<&Period> for ShownSettlement {
         let lines = period.lines.iter().map(|line| ShownSettlementLine {
             kind: line.kind,
             count: line.count,
-            amount: format_point(line.signed()),
+            amount: format_point_amount(line.signed()),
         });
 
         Self {
@@ -67,10 +67,10 @@ impl From<&Period> for ShownSettlement {
             state: "open",
             from_ms: period.from_ms,
             until_ms: period.until_ms,
-            opening: format_point(period.opening),
+            opening: format_point_amount(period.opening),
             lines: lines.collect(),
-            closing: format_point(period.closing),
-            net: format_point(period.net()),
+            closing: format_point_amount(period.closing),
+            net: format_point_amount(period.net()),
             hash: None,
             pay_at_ms: None,
             paid: None,
@@ -103,28 +103,30 @@ impl From<&Statement> for ShownSettlement {
             },
             hash: Some(Hex(*hash)),
             pay_at_ms: paid.is_none().then_some(*pay_at_ms),
-            paid: paid.map(format_point),
+            paid: paid.map(format_point_amount),
             dispute: dispute.clone(),
             ruling: ruling.as_ref().map(|ruling| ruling.reason.clone()),
-            refund: ruling.as_ref().map(|ruling| format_point(ruling.refund)),
+            refund: ruling
+                .as_ref()
+                .map(|ruling| format_point_amount(ruling.refund)),
             ..period.into()
         }
     }
 }
 
 impl ShownSettlement {
-    pub(crate) const COLUMNS: &[&str] = &[
+    pub(crate) const TABLE_COLUMNS: &[&str] = &[
         "merchant", "period", "from", "until", "net", "state", "dispute",
     ];
 
-    pub(crate) fn row(&self) -> Vec<String> {
+    pub(crate) fn table_row(&self) -> Vec<String> {
         let [name, dispute] =
-            [&self.name, self.dispute.as_deref().unwrap_or_default()].map(printable);
+            [&self.name, self.dispute.as_deref().unwrap_or_default()].map(sanitize_for_terminal);
         vec![
             name,
             self.period.to_string(),
-            time(self.from_ms),
-            time(self.until_ms),
+            format_timestamp(self.from_ms),
+            format_timestamp(self.until_ms),
             self.net.clone(),
             self.state.into(),
             dispute,
@@ -152,13 +154,13 @@ impl ShownSettlement {
             .into_iter()
             .chain(lines)
             .chain(totals)
-            .chain(self.liability_rows())
+            .chain(self.points_liability_rows())
     }
 
     fn status_fields(&self) -> impl Iterator<Item = (&'static str, String)> {
         let all = [
             ("state", Some(self.state.into())),
-            ("due", self.pay_at_ms.map(time)),
+            ("due", self.pay_at_ms.map(format_timestamp)),
             ("hash", self.hash.map(|hash| hash.to_string())),
             ("dispute", self.dispute.clone()),
             ("ruling", self.ruling.clone()),
@@ -178,18 +180,18 @@ impl ShownSettlement {
                 format!(
                     "{}, from {} until {}",
                     self.period,
-                    time(self.from_ms),
-                    time(self.until_ms)
+                    format_timestamp(self.from_ms),
+                    format_timestamp(self.until_ms)
                 ),
             ),
         ];
 
         format_fields(head.into_iter().chain(self.status_fields()))
             + "\n"
-            + &table(&["item", "count", "point"], self.amount_rows())
+            + &format_table(&["item", "count", "point"], self.amount_rows())
     }
 
-    pub(crate) fn csv(&self) -> std::io::Result<Vec<u8>> {
+    pub(crate) fn to_csv(&self) -> std::io::Result<Vec<u8>> {
         let mut out = spreadsheet();
         out.write_record([
             "merchant", "name", "period", "from", "until", "item", "count", "amount", "text",
@@ -199,8 +201,8 @@ impl ShownSettlement {
             self.merchant.address(),
             inert(&self.name),
             self.period.to_string(),
-            time(self.from_ms),
-            time(self.until_ms),
+            format_timestamp(self.from_ms),
+            format_timestamp(self.until_ms),
         ];
         let figures = self
             .amount_rows()
@@ -215,7 +217,7 @@ impl ShownSettlement {
         out.into_inner().map_err(csv::IntoInnerError::into_error)
     }
 
-    pub(crate) fn with_liability(self, liability: Option<Liability>) -> Self {
+    pub(crate) fn with_points_liability(self, liability: Option<Liability>) -> Self {
         Self { liability, ..self }
     }
 
@@ -224,7 +226,7 @@ impl ShownSettlement {
     /// There is one row per kind of movement, with the points in base units in the `count` column.
     /// Two rows in POINT follow: the value of the outstanding points (`liability`), and the deposit
     /// needed to back them (`cover`).
-    fn liability_rows(&self) -> Vec<Vec<String>> {
+    fn points_liability_rows(&self) -> Vec<Vec<String>> {
         let Some(owed) = self.liability else {
             return Vec::new();
         };
@@ -233,7 +235,7 @@ impl ShownSettlement {
             .movements()
             .map(|(item, units)| vec![format!("units_{item}"), units.to_string(), String::new()]);
         let values = [("liability", owed.value), ("cover", owed.cover)]
-            .map(|(item, units)| vec![item.into(), String::new(), format_point(units)]);
+            .map(|(item, units)| vec![item.into(), String::new(), format_point_amount(units)]);
         units.into_iter().chain(values).collect()
     }
 }

@@ -9,14 +9,14 @@ use wmall_till::{
     Profile, Till, TillError, Totals,
 };
 
-use super::merchant::{MerchantArg, SecretArgs, resolve_points_program};
+use super::merchant::{MemberSecretArgs, MerchantArg, resolve_points_program};
 use crate::cmd::chain::prelude::*;
 
 const RETRY_HINT: &str = "run the same command again; rows that are recorded will not count twice";
 
 /// The options that the importer and the connector share.
 #[derive(Debug, Args)]
-pub(crate) struct SourceArgs {
+pub(crate) struct ImportSourceArgs {
     /// Amount of a sale that earns one point, such as 1.00. The remainder earns nothing.
     #[arg(long, value_name = "AMOUNT")]
     pub(super) per: Per,
@@ -25,8 +25,8 @@ pub(crate) struct SourceArgs {
     profile: PathBuf,
 }
 
-impl SourceArgs {
-    pub(super) fn profile(&self) -> Outcome<Profile> {
+impl ImportSourceArgs {
+    pub(super) fn load_import_profile(&self) -> Outcome<Profile> {
         let name = self.profile.display().to_string();
         let text = Profile::built_in(&name).map_or_else(
             || wmall_runtime::text::read(&self.profile),
@@ -34,7 +34,7 @@ impl SourceArgs {
         );
 
         text.map_err(|why| why.to_string()).and_then(|text| text.parse()).map_err(|why| {
-    Failure::check("bad_config", format!("the profile {name} cannot be used: {}", why.trim_end()))
+    Failure::with_error_code("bad_config", format!("the profile {name} cannot be used: {}", why.trim_end()))
       .hint("name woocommerce, shopify or square, or start a file with `wmall points connector profile default`")
   })
     }
@@ -74,7 +74,7 @@ pub(crate) struct TillArgs {
     #[arg(long, env = "WMALL_MERCHANT")]
     merchant: Option<MerchantArg>,
     #[command(flatten)]
-    secret: SecretArgs,
+    secret: MemberSecretArgs,
 }
 
 impl TillArgs {
@@ -85,7 +85,7 @@ impl TillArgs {
         };
         let key = load_key_file(self.key.as_deref().ok_or_else(missing)?)?;
 
-        let chain = context.chain()?;
+        let chain = context.chain_client()?;
         let program = resolve_points_program(&chain, self.merchant.as_ref(), Some(&key)).await?;
         Ok(Till {
             secret: self.secret.load_verified(&program, Some(&key))?,
@@ -131,7 +131,7 @@ pub(crate) struct ImportArgs {
     #[command(flatten)]
     format: FileFormatArgs,
     #[command(flatten)]
-    source: SourceArgs,
+    source: ImportSourceArgs,
     /// Show how the file is read, and all its bad rows, without contacting the chain.
     #[arg(long)]
     dry_run: bool,
@@ -198,9 +198,9 @@ pub(crate) fn import_failure(file: &Path, error: TillError) -> Failure {
     let why = format!("{}, {error}", file.display());
     match error {
         TillError::Invalid { hint, .. } => {
-            Failure::check("invalid_file", format!("{why}; nothing was sent")).hint(hint)
+            Failure::with_error_code("invalid_file", format!("{why}; nothing was sent")).hint(hint)
         }
-        TillError::Conflict { .. } => Failure::check("reference_used", why).hint(
+        TillError::Conflict { .. } => Failure::with_error_code("reference_used", why).hint(
             "use the --per and --columns of the first import, or give the row a new reference",
         ),
         TillError::Ledger {
@@ -249,7 +249,11 @@ pub(crate) fn describe_file_preview(findings: &Findings) -> String {
 }
 
 /// Prints an import's warnings. Fails with a list of the bad rows, if there are any.
-pub(crate) fn report_findings(context: &Context, file: &Path, findings: &Findings) -> Outcome {
+pub(crate) fn report_import_problems(
+    context: &Context,
+    file: &Path,
+    findings: &Findings,
+) -> Outcome {
     let bad = &findings.bad_rows;
     // With JSON output, a failure must be the only text on stderr, so the warnings are omitted.
     if bad.count == 0 || context.format != crate::format::Format::Json {
@@ -285,7 +289,7 @@ pub(crate) fn report_findings(context: &Context, file: &Path, findings: &Finding
     let hints = std::collections::BTreeSet::from_iter(bad.rows.iter().map(|row| row.hint));
     let failure = match first.result {
         Some(code) => Failure::from_result_code(code, why),
-        None => Failure::check("invalid_file", why),
+        None => Failure::with_error_code("invalid_file", why),
     };
     Err(failure.hint(Vec::from_iter(hints).join("; ")))
 }
@@ -300,12 +304,12 @@ pub(crate) fn open_input(file: &Path) -> Outcome<Box<dyn Read>> {
     })
 }
 
-pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
+pub(crate) async fn import_sales_file(context: &Context, args: ImportArgs) -> Outcome {
     let failed = |error| import_failure(&args.file, error);
     let input = open_input(&args.file)?;
 
     let mut options = ExportOptions::default();
-    options.profile = args.source.profile()?;
+    options.profile = args.source.load_import_profile()?;
     options.columns = args.columns.unwrap_or_default();
     options.lines = args.lines;
     options.file = args.format.options();
@@ -322,7 +326,7 @@ pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
         ));
     }
     if args.dry_run || export.findings.bad_rows.count > 0 {
-        report_findings(context, &args.file, &export.findings)?;
+        report_import_problems(context, &args.file, &export.findings)?;
     }
 
     let totals = export.totals;
@@ -343,7 +347,7 @@ pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
 
         let (recording, rejected) = result.map_err(failed)?;
         export.findings.bad_rows = rejected;
-        report_findings(context, &args.file, &export.findings)?;
+        report_import_problems(context, &args.file, &export.findings)?;
         sent = Some(recording);
     }
 

@@ -8,7 +8,7 @@ use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg};
 
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
-pub(crate) struct TargetArgs {
+pub(crate) struct AdPlacementArgs {
     /// The paid places in the search results for this word.
     #[arg(long, value_name = "WORD")]
     keyword: Option<String>,
@@ -17,8 +17,8 @@ pub(crate) struct TargetArgs {
     banner: bool,
 }
 
-impl From<TargetArgs> for Target {
-    fn from(args: TargetArgs) -> Self {
+impl From<AdPlacementArgs> for Target {
+    fn from(args: AdPlacementArgs) -> Self {
         args.keyword.map_or(Self::Banner, Self::Keyword)
     }
 }
@@ -31,7 +31,7 @@ pub(crate) enum AdsCommand {
         /// The product's code in your catalogue.
         product: String,
         #[command(flatten)]
-        target: TargetArgs,
+        target: AdPlacementArgs,
         /// The most WMALL to pay. A winner pays the next-highest bid.
         #[arg(long, value_parser = parse_wmall)]
         amount: u64,
@@ -40,7 +40,7 @@ pub(crate) enum AdsCommand {
     },
     /// Show the running and the open auction of a keyword or the banners, as one validator reports them.
     #[command(after_help = "wmall ads show --banner")]
-    Show(TargetArgs),
+    Show(AdPlacementArgs),
     /// List the auctions in which a merchant has a bid, as one validator reports them.
     #[command(after_help = "wmall ads ls TEA")]
     Ls {
@@ -57,8 +57,8 @@ fn bid_rows(auction: &Auction) -> impl Iterator<Item = Vec<String>> {
             _ if place < auction.places.into() => "leading".into(),
             _ => "outbid".into(),
         };
-        let target = printable(&auction.target.to_string());
-        let period = [auction.from_ms, auction.until_ms].map(time);
+        let target = sanitize_for_terminal(&auction.target.to_string());
+        let period = [auction.from_ms, auction.until_ms].map(format_timestamp);
 
         [
             &[target][..],
@@ -83,22 +83,22 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AdsComm
             acting,
         } => {
             let act = Act::Bid {
-                merchant: acting.merchant(chain).await?,
+                merchant: acting.resolve_merchant(chain).await?,
                 target: target.into(),
                 product,
                 units: amount,
             };
-            return execute(context, chain, act.body(), &acting.execute).await;
+            return sign_and_send_transaction(context, chain, act.body(), &acting.execute).await;
         }
         AdsCommand::Show(target) => Query::Auctions(target.into()),
-        AdsCommand::Ls { merchant } => Query::Bids(merchant.account(chain).await?),
+        AdsCommand::Ls { merchant } => Query::Bids(merchant.resolve_account(chain).await?),
     };
 
     let all: Vec<Auction> = chain.mall(query).await?;
     let columns = [
         "target", "from", "until", "merchant", "product", "bid", "state",
     ];
-    context
-        .format
-        .print(&all, |all| table(&columns, all.iter().flat_map(bid_rows)))
+    context.format.print(&all, |all| {
+        format_table(&columns, all.iter().flat_map(bid_rows))
+    })
 }

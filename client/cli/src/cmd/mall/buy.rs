@@ -8,17 +8,17 @@ use wmall_mail::Mailbox;
 use super::message::{MailboxArgs, read_text_file};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::chain::transaction::simulate_and_plan;
-use crate::cmd::loyalty::merchant::{MerchantArg, parse_point};
+use crate::cmd::loyalty::merchant::{MerchantArg, parse_point_amount};
 
 #[derive(Debug, Args)]
-pub(crate) struct PlaceArgs {
+pub(crate) struct PlaceOrderArgs {
     /// The shop: the symbol of the merchant's points, or its address.
     shop: MerchantArg,
     /// What to buy. The quantity is 1 unless given.
     #[arg(required = true, value_name = "SKU[=QUANTITY]", value_parser = parse_sku_and_quantity)]
     lines: Vec<Units>,
     /// The most POINT to pay. [default: the total at the current prices]
-    #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+    #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
     max_total: Option<u64>,
     /// Sell these points for POINT in the same transaction, such as TEA=500. Repeatable.
     #[arg(long, value_name = "SYMBOL=POINTS")]
@@ -77,14 +77,14 @@ fn read_delivery_address(file: &Path) -> Outcome<String> {
     read_text_file(file).map_err(|failure| failure.hint(hint))
 }
 
-async fn parse_conversion(chain: &ChainClient, text: &str) -> Outcome<PayWith> {
+async fn parse_points_to_convert(chain: &ChainClient, text: &str) -> Outcome<PayWith> {
     let (symbol, points) = text
         .split_once('=')
         .ok_or_else(|| Failure::usage("write --convert SYMBOL=POINTS, such as TEA=500"))?;
     let program = symbol
         .parse::<MerchantArg>()
         .map_err(Failure::usage)?
-        .program(chain)
+        .fetch_points_program(chain)
         .await?;
 
     Ok(PayWith {
@@ -96,10 +96,10 @@ async fn parse_conversion(chain: &ChainClient, text: &str) -> Outcome<PayWith> {
 pub(super) async fn place_order(
     context: &Context,
     chain: &ChainClient,
-    args: PlaceArgs,
+    args: PlaceOrderArgs,
 ) -> Outcome {
-    let buyer = args.execute.key()?.account();
-    let shop = chain.shop(&args.shop.account(chain).await?).await?;
+    let buyer = args.execute.load_signing_key()?.account();
+    let shop = chain.shop(&args.shop.resolve_account(chain).await?).await?;
 
     let mut checkout = Checkout::default();
     checkout.lines = args.lines;
@@ -110,7 +110,9 @@ pub(super) async fn place_order(
     checkout.max_total = args.max_total;
     checkout.reference = args.reference;
     for text in &args.convert {
-        checkout.pay_with.push(parse_conversion(chain, text).await?);
+        checkout
+            .pay_with
+            .push(parse_points_to_convert(chain, text).await?);
     }
     if let Some(referrer) = args.referrer {
         checkout.referrer = Some(referrer.checked_account_id(chain).await?);
@@ -129,7 +131,7 @@ pub(super) async fn place_order(
         simulate_and_plan(chain, body.clone(), &args.execute).await?;
         match &args.mailbox.url {
             Some(service) => {
-                Mailbox::new(service, chain, &args.execute.key()?)
+                Mailbox::new(service, chain, &args.execute.load_signing_key()?)
                     .put_address(order.shop.merchant, &sealed)
                     .await?
             }
@@ -142,5 +144,5 @@ pub(super) async fn place_order(
         context.print_notice("note: a pick-up or a service needs no address, so yours is not sent");
     }
 
-    execute(context, chain, body, &args.execute).await
+    sign_and_send_transaction(context, chain, body, &args.execute).await
 }

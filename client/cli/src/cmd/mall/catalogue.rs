@@ -7,9 +7,9 @@ use wmall_proto::{BucketName, FileId};
 use wmall_till::{Catalogue, CatalogueColumns, CatalogueTotals, Findings, Updated};
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantArg, format_point, resolve_merchant_account};
+use crate::cmd::loyalty::merchant::{MerchantArg, format_point_amount, resolve_merchant_account};
 use crate::cmd::loyalty::till::{
-    FileFormatArgs, describe_file_preview, import_failure, open_input, report_findings,
+    FileFormatArgs, describe_file_preview, import_failure, open_input, report_import_problems,
 };
 
 /// The maximum number of result pages that one search requests.
@@ -101,7 +101,10 @@ impl ImportedCatalogue {
             (*stock > 0).then(|| {
                 (
                     "stock",
-                    format!("{stock} units, worth {} POINT", format_point(*stock_value)),
+                    format!(
+                        "{stock} units, worth {} POINT",
+                        format_point_amount(*stock_value)
+                    ),
                 )
             }),
             Some(("products", products)),
@@ -136,19 +139,20 @@ pub(super) async fn import_catalogue(context: &Context, args: ImportArgs) -> Out
     {
         context.print_notice(describe_file_preview(&catalogue.findings));
     }
-    report_findings(context, &args.file, &catalogue.findings)?;
+    report_import_problems(context, &args.file, &catalogue.findings)?;
 
     let mut products = None;
     if let Some(key) = args.key.filter(|_| !args.dry_run) {
         let key = load_key_file(&key)?;
-        let chain = context.chain()?;
+        let chain = context.chain_client()?;
         let merchant = resolve_merchant_account(&chain, args.merchant.as_ref(), Some(&key)).await?;
         if chain.table_entry(&SHOPS, &merchant).await?.is_none() {
             let hint = "the merchant runs `wmall mall open`, and its staff add --merchant";
-            return Err(
-                Failure::check("not_found", format!("{} has no shop", merchant.address()))
-                    .hint(hint),
-            );
+            return Err(Failure::with_error_code(
+                "not_found",
+                format!("{} has no shop", merchant.address()),
+            )
+            .hint(hint));
         }
 
         let store = match args.bucket.filter(|_| catalogue.needs_store) {
@@ -194,7 +198,9 @@ pub(super) async fn list_products(
     chain: &ChainClient,
     merchant: &MerchantArg,
 ) -> Outcome {
-    let all = chain.catalogue(merchant.account(chain).await?).await?;
+    let all = chain
+        .catalogue(merchant.resolve_account(chain).await?)
+        .await?;
     context.format.print(&all, |all| {
         let rows = all.iter().flat_map(
             |Offer {
@@ -204,13 +210,16 @@ pub(super) async fn list_products(
                     let details = &product.details;
                     let stock = variant.stock.unwrap_or_default();
                     let texts = [&variant.sku, &details.code, &details.name, &variant.name]
-                        .map(|text| printable(text));
+                        .map(|text| sanitize_for_terminal(text));
                     let counts = [stock.available, stock.reserved, stock.sold]
                         .map(|units| units.to_string());
                     [
                         &[product.id.to_string()][..],
                         &texts,
-                        &[format_point(variant.price), format_purchase_limit(variant)],
+                        &[
+                            format_point_amount(variant.price),
+                            format_purchase_limit(variant),
+                        ],
                         &counts,
                     ]
                     .concat()
@@ -218,7 +227,7 @@ pub(super) async fn list_products(
             },
         );
 
-        table(
+        format_table(
             &[
                 "id",
                 "sku",
@@ -242,7 +251,7 @@ pub(super) async fn search_products(
     args: SearchArgs,
 ) -> Outcome {
     let merchant = match &args.shop {
-        Some(shop) => Some(shop.account(chain).await?),
+        Some(shop) => Some(shop.resolve_account(chain).await?),
         None => None,
     };
     let mut search = Search {
@@ -282,19 +291,19 @@ pub(super) fn offers_table(all: &[Offer]) -> String {
             .map(|variant| variant.price)
             .min()
             .unwrap_or(0);
-        let [name, category] =
-            [&product.details.name, &product.details.category].map(|text| printable(text));
+        let [name, category] = [&product.details.name, &product.details.category]
+            .map(|text| sanitize_for_terminal(text));
         vec![
             product.id.to_string(),
             name,
             category,
-            format_point(price),
+            format_point_amount(price),
             format_rating(product.ratings),
             bid.map_or("", |_| "paid").into(),
         ]
     };
 
-    table(
+    format_table(
         &["id", "name", "category", "from", "rating", "place"],
         all.iter().map(row),
     )
@@ -309,7 +318,7 @@ pub(super) async fn fetch_offer(chain: &ChainClient, id: u32) -> Outcome<Offer> 
         .await?;
 
     offer.ok_or_else(|| {
-        Failure::check("not_found", format!("there is no product {id}"))
+        Failure::with_error_code("not_found", format!("there is no product {id}"))
             .hint("`wmall mall search` prints the ids")
     })
 }
@@ -333,16 +342,16 @@ fn pricing_note(pricing: Pricing) -> String {
             Some(_) => {
                 format!(
                     "on sale until {}, list price {}",
-                    time(sale.until_ms),
-                    format_point(pricing.list_price)
+                    format_timestamp(sale.until_ms),
+                    format_point_amount(pricing.list_price)
                 )
             }
             None => {
                 format!(
                     "{} from {} until {}",
-                    format_point(sale.price),
-                    time(sale.from_ms),
-                    time(sale.until_ms)
+                    format_point_amount(sale.price),
+                    format_timestamp(sale.from_ms),
+                    format_timestamp(sale.until_ms)
                 )
             }
         });
@@ -407,9 +416,9 @@ pub(super) async fn show_product(context: &Context, chain: &ChainClient, id: u32
 
             let row = |(one, pricing): (&OfferedVariant, &Option<Pricing>)| {
                 vec![
-                    printable(&one.sku),
-                    printable(&one.name),
-                    format_point(one.price),
+                    sanitize_for_terminal(&one.sku),
+                    sanitize_for_terminal(&one.name),
+                    format_point_amount(one.price),
                     one.available.to_string(),
                     format_purchase_limit(one),
                     pricing.map(pricing_note).unwrap_or_default(),
@@ -418,7 +427,7 @@ pub(super) async fn show_product(context: &Context, chain: &ChainClient, id: u32
             format!(
                 "{}\n{}",
                 format_fields(all),
-                table(
+                format_table(
                     &["sku", "variant", "price", "available", "limit", "note"],
                     variants.iter().zip(pricing).map(row)
                 )

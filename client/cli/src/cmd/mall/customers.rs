@@ -3,7 +3,7 @@
 use wmall_chain_runtime::mall::{Act, CreditRating, Query, ShopCustomer};
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg, format_point};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg, format_point_amount};
 
 #[derive(Debug, Args)]
 pub(crate) struct CustomerArgs {
@@ -48,7 +48,7 @@ pub(super) async fn show_rating(
     // `field_count` is the number of rating fields to print. A buyer gets only the first three,
     // because the others apply only to shops.
     let (query, field_count) = match (args.shop, args.buyer) {
-        (Some(shop), _) => (Query::ShopRating(shop.account(chain).await?), 6),
+        (Some(shop), _) => (Query::ShopRating(shop.resolve_account(chain).await?), 6),
         (_, Some(buyer)) => (Query::BuyerRating(account_id_of(buyer)?), 3),
         _ => return Err(Failure::usage("give --shop or --buyer")),
     };
@@ -81,7 +81,7 @@ pub(super) async fn run(
         CustomerCommand::Block(args) => (true, args),
         CustomerCommand::Unblock(args) => (false, args),
         CustomerCommand::Ls { merchant } => {
-            let merchant = merchant.account(chain).await?;
+            let merchant = merchant.resolve_account(chain).await?;
             let fetch = async |last: Option<ShopCustomer>| {
                 Ok(chain
                     .mall(Query::Customers {
@@ -95,8 +95,8 @@ pub(super) async fn run(
                 vec![
                     one.account.address(),
                     one.orders.to_string(),
-                    format_point(one.spent),
-                    time(one.last_ms),
+                    format_point_amount(one.spent),
+                    format_timestamp(one.last_ms),
                     one.score.to_string(),
                     state.into(),
                 ]
@@ -119,9 +119,9 @@ pub(super) async fn run(
     };
 
     let act = Act::Block {
-        merchant: acting.merchant(chain).await?,
+        merchant: acting.resolve_merchant(chain).await?,
         buyer,
         is_blocked,
     };
-    execute(context, chain, act.body(), &acting.execute).await
+    sign_and_send_transaction(context, chain, act.body(), &acting.execute).await
 }

@@ -9,7 +9,7 @@ use wmall_data::{
 use super::catalogue::{fetch_offer, offers_table};
 use super::providers::{self, ProviderCommand};
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantArg, format_point};
+use crate::cmd::loyalty::merchant::{MerchantArg, format_point_amount};
 use crate::cmd::parse::parse_bucket;
 
 #[derive(Debug, Args)]
@@ -90,7 +90,7 @@ pub(crate) enum DataCommand {
     Report(ProviderCommand),
 }
 
-fn gap_warning(gap: &ExportGap) -> String {
+fn format_export_gap_warning(gap: &ExportGap) -> String {
     let last = gap
         .last_height
         .map_or("the last".into(), |height| height.to_string());
@@ -111,7 +111,7 @@ fn gap_warning(gap: &ExportGap) -> String {
 async fn export_tables(context: &Context, chain: &ChainClient, args: ExportArgs) -> Outcome {
     let scope = match (args.account, args.shop) {
         (Some(account), _) => Scope::Account(account_id_of(account)?),
-        (_, Some(shop)) => Scope::Account(shop.account(chain).await?),
+        (_, Some(shop)) => Scope::Account(shop.resolve_account(chain).await?),
         _ => Scope::Everything,
     };
 
@@ -137,24 +137,23 @@ async fn export_tables(context: &Context, chain: &ChainClient, args: ExportArgs)
                     _ => "use the account's token, and a validator with a complete index or --from",
                 })
             }
-            ExportError::Damaged => Failure::check("corrupt", failed.to_string())
+            ExportError::Damaged => Failure::with_error_code("corrupt", failed.to_string())
                 .hint("restore the whole export from a backup, or start a new one"),
             ExportError::Future { .. } => Failure::usage(failed.to_string()).hint("lower --from"),
             ExportError::Chain(why) => why.into(),
             ExportError::Store(why) => why.into(),
             ExportError::Local(why) => Failure::local("cannot write the export", &why)
                 .hint("correct that, and run the command again"),
-            ExportError::Busy => {
-                Failure::check("locked", failed.to_string()).hint("wait until it has finished")
-            }
-            ExportError::Foreign => Failure::check("not_empty", failed.to_string())
+            ExportError::Busy => Failure::with_error_code("locked", failed.to_string())
+                .hint("wait until it has finished"),
+            ExportError::Foreign => Failure::with_error_code("not_empty", failed.to_string())
                 .hint("choose an empty directory or prefix"),
-            _ => Failure::check("not_found", failed.to_string())
+            _ => Failure::with_error_code("not_found", failed.to_string())
                 .hint("try again; if this persists, start a new export"),
         })?;
 
     for gap in &exported.gaps {
-        eprintln!("{}", gap_warning(gap));
+        eprintln!("{}", format_export_gap_warning(gap));
     }
     if let Some(why) = &exported.opening_error {
         eprintln!(
@@ -182,7 +181,7 @@ fn warn_if_truncated<T>(context: &Context, Recent { result, cut_ms, .. }: Recent
     if let Some(at_ms) = cut_ms {
         context.print_notice(format!(
             "warning: the activity before {} is left out, because there is too much or the validator's index is short",
-            time(at_ms)
+            format_timestamp(at_ms)
         ));
     }
     result
@@ -200,7 +199,7 @@ async fn show_redemption_forecast(context: &Context, insights: Insights<'_>) -> 
 
             let rows = found.days.iter().map(|day| {
                 vec![
-                    format!("{:.10}", time(day.day_ms)),
+                    format!("{:.10}", format_timestamp(day.day_ms)),
                     show_amount(day.units, decimals),
                 ]
             });
@@ -212,7 +211,10 @@ async fn show_redemption_forecast(context: &Context, insights: Insights<'_>) -> 
                 None => "not known yet".into(),
             };
 
-            format!("{}\n\nerror: {error}", table(&["day", "points"], rows))
+            format!(
+                "{}\n\nerror: {error}",
+                format_table(&["day", "points"], rows)
+            )
         },
     )
 }
@@ -228,7 +230,7 @@ async fn list_alerts(context: &Context, insights: Insights<'_>) -> Outcome {
         let [value, usual] = [alert.value, alert.usual]
             .map(|units| show_amount(units, alert.kind.decimals(decimals)));
         vec![
-            format!("{:.10}", time(alert.day_ms)),
+            format!("{:.10}", format_timestamp(alert.day_ms)),
             variant_name(alert.kind),
             alert.account.address(),
             value,
@@ -236,7 +238,7 @@ async fn list_alerts(context: &Context, insights: Insights<'_>) -> Outcome {
         ]
     };
     context.format.print(&all, |all| {
-        table(
+        format_table(
             &["day", "alert", "account", "value", "usual"],
             all.iter().map(row),
         )
@@ -247,7 +249,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
     let insights_for = async |shop: ShopArgs| {
         Outcome::Ok(Insights {
             chain,
-            merchant: shop.merchant.account(chain).await?,
+            merchant: shop.merchant.resolve_account(chain).await?,
         })
     };
     let purchases = async |shop| {
@@ -266,12 +268,12 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
                     variant_name(one.segment),
                     one.customers.to_string(),
                     one.orders.to_string(),
-                    format_point(one.spent),
+                    format_point_amount(one.spent),
                 ]
             };
 
             context.format.print(&all, |all| {
-                table(
+                format_table(
                     &["segment", "customers", "orders", "spent"],
                     all.iter().map(row),
                 )
@@ -287,14 +289,14 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
                     one.account.address(),
                     one.days.to_string(),
                     one.orders.to_string(),
-                    format_point(one.spent),
+                    format_point_amount(one.spent),
                     scores,
                     variant_name(one.segment),
                 ]
             };
 
             context.format.print(&all, |all| {
-                table(
+                format_table(
                     &["customer", "days", "orders", "spent", "r f v", "segment"],
                     all.iter().map(row),
                 )
@@ -312,7 +314,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
                             .collect(),
                     ]
                 });
-                table(
+                format_table(
                     &["first month", "customers", "ordered in each later month"],
                     rows,
                 )
@@ -328,7 +330,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
                         format!("{percent}%"),
                     ]
                 });
-                table(&["reached", "orders", "share"], rows)
+                format_table(&["reached", "orders", "share"], rows)
             },
         ),
         DataCommand::Forecast(shop) => {

@@ -7,7 +7,7 @@ use crate::cmd::chain::prelude::*;
 use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg};
 
 #[derive(Debug, Args)]
-pub(crate) struct MovementArgs {
+pub(crate) struct StockMovementArgs {
     /// Up to 256 variants.
     #[arg(required = true, value_name = "SKU=QUANTITY")]
     lines: Vec<Units>,
@@ -32,13 +32,13 @@ pub(crate) enum InventoryCommand {
     #[command(
         after_help = "wmall mall inventory receive MUG=50 --location Soho --reference note-7 --key shop.key"
     )]
-    Receive(MovementArgs),
+    Receive(StockMovementArgs),
     /// Record the units on hand, including those reserved for orders that are not shipped.
     #[command(after_help = "wmall mall inventory count MUG=48 --location Soho --key shop.key")]
-    Count(MovementArgs),
+    Count(StockMovementArgs),
     /// Record available units that are lost or damaged.
     #[command(after_help = "wmall mall inventory write-off MUG=1 --key shop.key")]
-    WriteOff(MovementArgs),
+    WriteOff(StockMovementArgs),
     /// Move available units to another location.
     #[command(after_help = "wmall mall inventory move MUG=5 --to Soho --key shop.key")]
     Move {
@@ -51,7 +51,7 @@ pub(crate) enum InventoryCommand {
         )]
         to: String,
         #[command(flatten)]
-        args: MovementArgs,
+        args: StockMovementArgs,
     },
     /// List the stock by location, as one validator reports it.
     #[command(after_help = "wmall mall inventory ls TEA")]
@@ -107,7 +107,7 @@ async fn list_stock(
                  ..
              }| {
                 [
-                    &[printable(sku), format_location(location)][..],
+                    &[sanitize_for_terminal(sku), format_location(location)][..],
                     &[stock.available, stock.reserved, stock.sold].map(|units| units.to_string()),
                 ]
                 .concat()
@@ -128,7 +128,7 @@ fn stock_record_row(record: &StockRecord) -> Vec<String> {
     let lines = record.lines.iter().take(MAX_SHOWN_LINES).map(|line| {
         format!(
             "{}={} (had {})",
-            printable(&line.sku),
+            sanitize_for_terminal(&line.sku),
             line.quantity,
             line.before
         )
@@ -144,10 +144,10 @@ fn stock_record_row(record: &StockRecord) -> Vec<String> {
     .join(", ");
 
     vec![
-        time(record.at_ms),
+        format_timestamp(record.at_ms),
         kind,
         format_location(&record.location),
-        printable(&record.reference),
+        sanitize_for_terminal(&record.reference),
         record.by.address(),
         lines,
     ]
@@ -160,7 +160,7 @@ pub(super) async fn run(
 ) -> Outcome {
     let (
         movement,
-        MovementArgs {
+        StockMovementArgs {
             lines,
             location,
             reference,
@@ -172,10 +172,10 @@ pub(super) async fn run(
         InventoryCommand::WriteOff(args) => (Movement::WriteOff, args),
         InventoryCommand::Move { to, args } => (Movement::MoveTo(to), args),
         InventoryCommand::Ls { merchant, skus } => {
-            return list_stock(context, chain, merchant.account(chain).await?, skus).await;
+            return list_stock(context, chain, merchant.resolve_account(chain).await?, skus).await;
         }
         InventoryCommand::Records { merchant } => {
-            let merchant = merchant.account(chain).await?;
+            let merchant = merchant.resolve_account(chain).await?;
             let fetch = async |last: Option<StockRecord>| {
                 Ok(chain
                     .mall(Query::StockRecords {
@@ -195,11 +195,11 @@ pub(super) async fn run(
     };
 
     let act = Act::Inventory {
-        merchant: acting.merchant(chain).await?,
+        merchant: acting.resolve_merchant(chain).await?,
         location,
         movement,
         lines,
         reference,
     };
-    execute(context, chain, act.body(), &acting.execute).await
+    sign_and_send_transaction(context, chain, act.body(), &acting.execute).await
 }

@@ -69,7 +69,7 @@ impl StaffArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct RelationArgs {
+pub(crate) struct CorrespondentArgs {
     /// An address, or the symbol of a merchant's points.
     account: MerchantArg,
     #[command(flatten)]
@@ -131,13 +131,13 @@ pub(crate) enum MessageCommand {
     },
     /// Let a shop or another account write to you.
     #[command(after_help = "wmall message follow TEA --key alice.key")]
-    Follow(RelationArgs),
+    Follow(CorrespondentArgs),
     /// Reject all messages of an account.
     #[command(after_help = "wmall message block TEA --key alice.key")]
-    Block(RelationArgs),
+    Block(CorrespondentArgs),
     /// Neither follow nor block an account.
     #[command(visible_aliases = ["unfollow", "unblock"], after_help = "wmall message reset TEA --key alice.key")]
-    Reset(RelationArgs),
+    Reset(CorrespondentArgs),
     /// List whom you follow and block.
     #[command(after_help = "wmall message contacts --key alice.key")]
     Contacts(MailboxOwnerArgs),
@@ -164,7 +164,7 @@ pub(super) fn read_text_file(file: &Path) -> Outcome<String> {
 
 pub(super) fn printable_lines(text: &str) -> impl Iterator<Item = String> {
     text.lines()
-        .map(|line| printable(&line.replace('\t', "    ")))
+        .map(|line| sanitize_for_terminal(&line.replace('\t', "    ")))
 }
 
 pub(super) fn load_address_secret(file: Option<&Path>) -> Outcome<Option<AddressSecret>> {
@@ -179,7 +179,7 @@ async fn resolve_thread(
     order: Option<u64>,
 ) -> Outcome<Option<Thread>> {
     Ok(match with {
-        Some(other) => Some(Thread::With(other.account(chain).await?)),
+        Some(other) => Some(Thread::With(other.resolve_account(chain).await?)),
         None => order.map(Thread::Order),
     })
 }
@@ -208,7 +208,7 @@ fn describe_letter(letter: &Letter) -> String {
 
     format!(
         "{}{order}{warning}\nfrom {}{author}\nto   {}\n{text}",
-        time(letter.sent_ms),
+        format_timestamp(letter.sent_ms),
         letter.from.address(),
         letter.to.address()
     )
@@ -250,7 +250,13 @@ pub(crate) async fn run(
 
     let owner = match &command {
         Register(args) => {
-            return execute(context, chain, Mailbox::registration(&args.key()?), args).await;
+            return sign_and_send_transaction(
+                context,
+                chain,
+                Mailbox::registration(&args.load_signing_key()?),
+                args,
+            )
+            .await;
         }
         Send { owner, .. }
         | Ls { owner, .. }
@@ -275,8 +281,8 @@ pub(crate) async fn run(
         }
     }
 
-    let relate = async |args: &RelationArgs, relation, done: &str| {
-        let other = args.account.account(chain).await?;
+    let relate = async |args: &CorrespondentArgs, relation, done: &str| {
+        let other = args.account.resolve_account(chain).await?;
         mailbox.relate(other, relation).await?;
         context.print_notice(format!("you {done} {}", other.address()));
         Ok(())
@@ -332,7 +338,7 @@ pub(crate) async fn run(
         Reset(args) => relate(args, Relation::Neutral, "neither follow nor block").await,
         Contacts(_) => context.format.print(&mailbox.contacts().await?, |found| {
             let lists = [("followed", &found.following), ("blocked", &found.blocked)];
-            table(
+            format_table(
                 &["account", "state"],
                 lists.into_iter().flat_map(|(state, all)| {
                     all.iter().map(move |one| vec![one.address(), state.into()])

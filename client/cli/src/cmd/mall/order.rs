@@ -11,11 +11,11 @@ use wmall_chain_runtime::mall::{
 use wmall_chain_runtime::mall::{LATE_REFUNDS, LateRefunds};
 
 pub(crate) use self::address::DeliveryAddress;
-use self::address::{forget_address, load_mailbox_login, show_address};
-use super::buy::{PlaceArgs, parse_sku_and_quantity, place_order};
+use self::address::{delete_delivery_address, load_mailbox_login, show_address};
+use super::buy::{PlaceOrderArgs, parse_sku_and_quantity, place_order};
 use super::message::{MailboxArgs, load_address_secret};
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantArg, format_point, parse_point};
+use crate::cmd::loyalty::merchant::{MerchantArg, format_point_amount, parse_point_amount};
 
 #[derive(Debug, Args)]
 pub(crate) struct OrderStepArgs {
@@ -45,7 +45,7 @@ pub(crate) enum OrderCommand {
     #[command(
         after_help = "wmall order place TEA GREEN-100=2 MUG --address home.txt --convert TEA=500 --key alice.key"
     )]
-    Place(Box<PlaceArgs>),
+    Place(Box<PlaceOrderArgs>),
     /// Show an order with its lines and history, proven.
     #[command(after_help = "wmall order show 7")]
     Show {
@@ -129,7 +129,7 @@ pub(crate) enum OrderCommand {
         #[arg(value_name = "SKU[=QUANTITY]", value_parser = parse_sku_and_quantity, conflicts_with = "all")]
         lines: Vec<Units>,
         /// POINT to refund, instead of the price of the goods.
-        #[arg(long, value_parser = parse_point, conflicts_with = "all")]
+        #[arg(long, value_parser = parse_point_amount, conflicts_with = "all")]
         amount: Option<u64>,
         /// Your own id for a refund of goods or of an amount. It counts once, so running the command again is safe.
         #[arg(long, value_name = "TEXT")]
@@ -161,10 +161,10 @@ pub(crate) enum OrderCommand {
         #[command(flatten)]
         args: OrderStepArgs,
         /// POINT that the buyer gets back, including that of any disputed return. The merchant gets the rest.
-        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
         refund: u64,
         /// POINT that the shop loses of its stake.
-        #[arg(long, value_name = "AMOUNT", value_parser = parse_point, default_value = "0")]
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount, default_value = "0")]
         penalty: u64,
         /// The explanation. It stays on the ledger.
         #[arg(long, value_name = "TEXT")]
@@ -244,8 +244,8 @@ fn describe_order(
             "total",
             format!(
                 "{} POINT, of which {} are refunded",
-                format_point(order.total),
-                format_point(order.refunded)
+                format_point_amount(order.total),
+                format_point_amount(order.refunded)
             ),
         ),
     ];
@@ -257,14 +257,18 @@ fn describe_order(
             format!(
                 "{}, for {}",
                 method.trim(),
-                format_point(charges.delivery_fee)
+                format_point_amount(charges.delivery_fee)
             ),
         ));
         all.extend((!charges.location.is_empty()).then(|| ("location", charges.location.clone())));
         all.extend((!charges.coupon.is_empty()).then(|| {
             (
                 "coupon",
-                format!("{}, {} off", charges.coupon, format_point(charges.discount)),
+                format!(
+                    "{}, {} off",
+                    charges.coupon,
+                    format_point_amount(charges.discount)
+                ),
             )
         }));
     }
@@ -272,7 +276,11 @@ fn describe_order(
     all.extend(order.deadline_ms.map(|at_ms| {
         (
             "deadline",
-            format!("{}; then {}", time(at_ms), order.default_outcome()),
+            format!(
+                "{}; then {}",
+                format_timestamp(at_ms),
+                order.default_outcome()
+            ),
         )
     }));
     all.extend(
@@ -282,7 +290,7 @@ fn describe_order(
     );
     all.extend(order.payout.map(|paid| {
         let [proceeds, fee, commission] =
-            [paid.proceeds, paid.fee, paid.commission].map(format_point);
+            [paid.proceeds, paid.fee, paid.commission].map(format_point_amount);
         (
             "paid",
             format!("{proceeds} to the merchant, {fee} as the fee, {commission} as commission"),
@@ -291,11 +299,15 @@ fn describe_order(
 
     let line = |line: &Line| {
         let counts = [line.quantity, line.returning, line.returned].map(|units| units.to_string());
-        let return_by = order
-            .return_by_ms(line)
-            .map_or_else(|| format!("{} days after receipt", line.return_days), time);
+        let return_by = order.return_by_ms(line).map_or_else(
+            || format!("{} days after receipt", line.return_days),
+            format_timestamp,
+        );
         [
-            &[printable(&line.sku), format_point(line.price)][..],
+            &[
+                sanitize_for_terminal(&line.sku),
+                format_point_amount(line.price),
+            ][..],
             &counts,
             &[
                 return_by,
@@ -309,12 +321,12 @@ fn describe_order(
 
     let history = order.history.iter().map(|change| {
         vec![
-            time(change.at_ms),
+            format_timestamp(change.at_ms),
             variant_name(change.state),
-            printable(&change.note),
+            sanitize_for_terminal(&change.note),
         ]
     });
-    let lines = table(
+    let lines = format_table(
         &[
             "sku",
             "price",
@@ -330,7 +342,7 @@ fn describe_order(
     format!(
         "{}\n{lines}\n\n{}",
         format_fields(all),
-        table(&["time", "state", "note"], history)
+        format_table(&["time", "state", "note"], history)
     )
 }
 
@@ -362,7 +374,7 @@ async fn show_order(context: &Context, chain: &ChainClient, id: u64) -> Outcome 
             let late = shown.late_refunds.as_ref().map(|late| {
                 format!(
                     "\n\nAfter the closing, the shop has refunded another {} POINT.",
-                    format_point(late.units)
+                    format_point_amount(late.units)
                 )
             });
             describe_order(&shown.details) + &late.unwrap_or_default()
@@ -383,7 +395,7 @@ async fn list_orders(
             before: None,
         },
         (_, Some(shop)) => Query::Orders {
-            merchant: shop.account(chain).await?,
+            merchant: shop.resolve_account(chain).await?,
             only_open,
             before: None,
         },
@@ -403,13 +415,13 @@ async fn list_orders(
                 order.history.first().map(|first| first.at_ms),
                 order.deadline_ms,
             ]
-            .map(|at| at.map(time).unwrap_or_default());
+            .map(|at| at.map(format_timestamp).unwrap_or_default());
             vec![
                 order.id.to_string(),
                 placed,
                 variant_name(order.state),
-                format_point(order.total),
-                format_point(order.refunded),
+                format_point_amount(order.total),
+                format_point_amount(order.refunded),
                 deadline,
             ]
         })?;
@@ -504,7 +516,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
             key,
             mailbox,
         } => {
-            return forget_address(
+            return delete_delivery_address(
                 context,
                 chain,
                 order,
@@ -523,14 +535,14 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
 
             let row = |one: &OrderNotice| {
                 vec![
-                    time(one.at_ms),
+                    format_timestamp(one.at_ms),
                     one.order.to_string(),
                     variant_name(one.state),
-                    printable(&one.note),
+                    sanitize_for_terminal(&one.note),
                 ]
             };
             return context.format.print(&all, |all| {
-                table(&["time", "order", "state", "note"], all.iter().map(row))
+                format_table(&["time", "order", "state", "note"], all.iter().map(row))
             });
         }
         OrderCommand::Accept(args) => (args, Step::Accept),
@@ -559,7 +571,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
                 reference: reference.unwrap_or_default(),
             };
             let act = refund_action(chain, args.order, refund, all).await?;
-            return execute(context, chain, act.body(), &args.execute).await;
+            return sign_and_send_transaction(context, chain, act.body(), &args.execute).await;
         }
         OrderCommand::Dispute { args, reason } => (args, Step::Dispute { reason }),
         OrderCommand::Rule {
@@ -579,7 +591,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
         OrderCommand::Rate { args, sku, stars } => (args, Step::Rate { sku, stars }),
     };
 
-    execute(
+    sign_and_send_transaction(
         context,
         chain,
         Act::Update {

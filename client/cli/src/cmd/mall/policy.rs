@@ -8,7 +8,7 @@ use wmall_chain_runtime::mall::{SHOP_RULES, ShopRules};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::trimmed;
 use crate::cmd::loyalty::merchant::{
-    MerchantActionArgs, MerchantArg, format_point, parse_percent, parse_point,
+    MerchantActionArgs, MerchantArg, format_point_amount, parse_percent_as_bps, parse_point_amount,
 };
 
 #[derive(Debug, Subcommand)]
@@ -27,10 +27,10 @@ pub(crate) enum PolicyCommand {
         /// The name that buyers choose.
         name: String,
         /// POINT per order.
-        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
         fee: Option<u64>,
         /// The price of the goods, after any coupon, from which there is no fee.
-        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
         free_from: Option<u64>,
         /// The buyer collects the goods.
         #[arg(long)]
@@ -96,7 +96,7 @@ pub(crate) enum PolicyCommand {
     #[command(after_help = "wmall mall policy second-level 20 --key shop.key")]
     SecondLevel {
         /// Percent of the commission, from 0 to 50.
-        #[arg(value_parser = parse_percent)]
+        #[arg(value_parser = parse_percent_as_bps)]
         percent: u16,
         #[command(flatten)]
         acting: MerchantActionArgs,
@@ -108,7 +108,7 @@ pub(super) fn format_location(location: &str) -> String {
     if location.is_empty() {
         "(main)".into()
     } else {
-        printable(location)
+        sanitize_for_terminal(location)
     }
 }
 
@@ -133,7 +133,7 @@ pub(crate) struct ShownPolicy {
 }
 
 async fn show_policy(context: &Context, chain: &ChainClient, merchant: &MerchantArg) -> Outcome {
-    let merchant = merchant.account(chain).await?;
+    let merchant = merchant.resolve_account(chain).await?;
     let policy = chain.shop_policy(&merchant).await?;
     let rules = fetch_shop_rules(chain, &merchant).await?;
 
@@ -161,7 +161,7 @@ async fn show_policy(context: &Context, chain: &ChainClient, merchant: &Merchant
         buyers = format!(
             "holders certified by {issuer}{values}, {how} the purpose {:?} of {owner}; nobody after {}",
             purpose.name,
-            time(terms.until_ms)
+            format_timestamp(terms.until_ms)
         );
     }
 
@@ -219,16 +219,16 @@ async fn show_policy(context: &Context, chain: &ChainClient, merchant: &Merchant
             let row = |one: &DeliveryMethod| {
                 let kind = if one.is_pickup { "pickup" } else { "shipping" };
                 vec![
-                    printable(&one.name),
+                    sanitize_for_terminal(&one.name),
                     kind.into(),
-                    format_point(one.fee),
-                    one.free_from.map(format_point).unwrap_or_default(),
+                    format_point_amount(one.fee),
+                    one.free_from.map(format_point_amount).unwrap_or_default(),
                     format_location(&one.location),
                 ]
             };
             format!(
                 "{head}\n{}",
-                table(
+                format_table(
                     &["method", "kind", "fee", "free from", "location"],
                     methods.iter().map(row)
                 )
@@ -238,7 +238,7 @@ async fn show_policy(context: &Context, chain: &ChainClient, merchant: &Merchant
 }
 
 fn remove_policy_entry<T>(items: &mut Vec<T>, is_match: impl Fn(&T) -> bool) -> Outcome {
-    let missing = Failure::check("not_found", "the policy has nothing with this name")
+    let missing = Failure::with_error_code("not_found", "the policy has nothing with this name")
         .hint("see `wmall mall policy show`");
     items.remove(items.iter().position(is_match).ok_or(missing)?);
     Ok(())
@@ -254,7 +254,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
             only_invited_referrers,
             acting,
         } => {
-            let merchant = acting.merchant(chain).await?;
+            let merchant = acting.resolve_merchant(chain).await?;
             let current = fetch_shop_rules(chain, &merchant).await?;
             let rules = ShopRules {
                 return_voids_coupon: return_voids_coupon.unwrap_or(current.return_voids_coupon),
@@ -262,7 +262,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
                     .unwrap_or(current.only_invited_referrers),
             };
 
-            return execute(
+            return sign_and_send_transaction(
                 context,
                 chain,
                 Act::SetRules { merchant, rules }.body(),
@@ -276,7 +276,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
         | SecondLevel { acting, .. } => acting,
     };
 
-    let merchant = acting.merchant(chain).await?;
+    let merchant = acting.resolve_merchant(chain).await?;
     let mut policy = chain.shop_policy(&merchant).await?;
 
     match command {
@@ -359,7 +359,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
         Show { .. } | Rules { .. } | Location { .. } => {}
     }
 
-    execute(
+    sign_and_send_transaction(
         context,
         chain,
         Act::SetPolicy { merchant, policy }.body(),

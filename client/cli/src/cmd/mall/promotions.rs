@@ -6,10 +6,12 @@ use wmall_chain_runtime::mall::{Act, Coupon, Discount, IssuedCoupon, Markdown, Q
 use wmall_till::{Moment, parse_discount};
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg, format_point, parse_point};
+use crate::cmd::loyalty::merchant::{
+    MerchantActionArgs, MerchantArg, format_point_amount, parse_point_amount,
+};
 
 #[derive(Debug, Args)]
-pub(crate) struct SaleArgs {
+pub(crate) struct SalePriceArgs {
     /// Up to 256 variants with their sale prices. With --end, only their SKUs.
     #[arg(required = true, value_name = "SKU=PRICE")]
     prices: Vec<String>,
@@ -34,7 +36,7 @@ pub(crate) struct CouponArgs {
     #[arg(long, value_parser = parse_discount)]
     discount: Option<Discount>,
     /// The lowest price of the goods.
-    #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+    #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
     min_total: Option<u64>,
     /// The first day, or a time such as 2027-11-11T20:00+08:00. Without an offset it is in UTC. [default: now]
     #[arg(long, value_name = "DAY")]
@@ -109,7 +111,7 @@ pub(crate) enum CouponCommand {
 pub(super) async fn set_sale_prices(
     context: &Context,
     chain: &ChainClient,
-    args: SaleArgs,
+    args: SalePriceArgs,
 ) -> Outcome {
     let markdown = |text: String| {
         let Some(until) = args.to else {
@@ -126,7 +128,7 @@ pub(super) async fn set_sale_prices(
         Ok(Markdown {
             sku: sku.trim().into(),
             sale: Some(SalePrice {
-                price: parse_point(price.trim())?,
+                price: parse_point_amount(price.trim())?,
                 from_ms,
                 until_ms: until.end_ms,
             }),
@@ -141,10 +143,10 @@ pub(super) async fn set_sale_prices(
         .map_err(Failure::usage)?;
 
     let act = Act::SetSales {
-        merchant: args.acting.merchant(chain).await?,
+        merchant: args.acting.resolve_merchant(chain).await?,
         markdowns,
     };
-    execute(context, chain, act.body(), &args.acting.execute).await
+    sign_and_send_transaction(context, chain, act.body(), &args.acting.execute).await
 }
 
 fn coupon_row(IssuedCoupon { coupon, uses, .. }: &IssuedCoupon) -> Vec<String> {
@@ -153,16 +155,16 @@ fn coupon_row(IssuedCoupon { coupon, uses, .. }: &IssuedCoupon) -> Vec<String> {
     let from = if coupon.from_ms == 0 {
         String::new()
     } else {
-        time(coupon.from_ms)
+        format_timestamp(coupon.from_ms)
     };
     let discount = Part::from(coupon.discount).to_string();
 
     vec![
-        printable(&coupon.code),
+        sanitize_for_terminal(&coupon.code),
         discount,
-        format_point(coupon.min_total),
+        format_point_amount(coupon.min_total),
         from,
-        time(coupon.until_ms),
+        format_timestamp(coupon.until_ms),
         uses.to_string(),
         max_uses,
         per_buyer,
@@ -176,7 +178,7 @@ pub(super) async fn run_coupon_command(
 ) -> Outcome {
     let (act, acting) = match command {
         CouponCommand::Set(args) => {
-            let merchant = args.acting.merchant(chain).await?;
+            let merchant = args.acting.resolve_merchant(chain).await?;
             let known: Option<IssuedCoupon> = chain
                 .mall(Query::Coupon {
                     merchant,
@@ -194,13 +196,13 @@ pub(super) async fn run_coupon_command(
         }
         CouponCommand::End { code, acting } => (
             Act::EndCoupon {
-                merchant: acting.merchant(chain).await?,
+                merchant: acting.resolve_merchant(chain).await?,
                 code,
             },
             acting,
         ),
         CouponCommand::Ls { merchant } => {
-            let merchant = merchant.account(chain).await?;
+            let merchant = merchant.resolve_account(chain).await?;
             let fetch = async |last: Option<IssuedCoupon>| {
                 Ok(chain
                     .mall(Query::Coupons {
@@ -226,5 +228,5 @@ pub(super) async fn run_coupon_command(
         }
     };
 
-    execute(context, chain, act.body(), &acting.execute).await
+    sign_and_send_transaction(context, chain, act.body(), &acting.execute).await
 }

@@ -6,7 +6,9 @@ use wmall_chain_runtime::mall::{
 use wmall_chain_runtime::members;
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg, format_point, parse_point};
+use crate::cmd::loyalty::merchant::{
+    MerchantActionArgs, MerchantArg, format_point_amount, parse_point_amount,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct ReportSelectorArgs {
@@ -33,7 +35,7 @@ pub(crate) enum ProviderCommand {
         #[arg(long)]
         remove: bool,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// As a data provider, set the price of each level in POINT.
     #[command(
@@ -41,13 +43,13 @@ pub(crate) enum ProviderCommand {
     )]
     Offer {
         /// One total.
-        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
         market: u64,
         /// A row per category.
-        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
         category: u64,
         /// A row per product.
-        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
         product: u64,
         #[command(flatten)]
         execute: ExecuteArgs,
@@ -80,7 +82,7 @@ pub(crate) enum ProviderCommand {
         #[command(flatten)]
         which: ReportSelectorArgs,
         /// The most POINT to pay. [default: the current price]
-        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
         max_price: Option<u64>,
         #[command(flatten)]
         acting: MerchantActionArgs,
@@ -110,7 +112,7 @@ impl ReportSelectorArgs {
         self.id
             .or(all.first().map(|newest| newest.until_ms))
             .ok_or_else(|| {
-                Failure::check("not_found", "this provider has no report")
+                Failure::with_error_code("not_found", "this provider has no report")
                     .hint("a report appears after a period with 20 buyers")
             })
     }
@@ -135,7 +137,7 @@ async fn show_provider_report(
         })
         .await?;
     let rows = rows.ok_or_else(|| {
-        Failure::check(
+        Failure::with_error_code(
             "not_found",
             "the member has not bought this level of the report",
         )
@@ -143,24 +145,25 @@ async fn show_provider_report(
     })?;
 
     let name = |name: &Option<String>, level| {
-        printable(
-            name.as_deref()
-                .unwrap_or(if detail < level { "(all)" } else { "(others)" }),
-        )
+        sanitize_for_terminal(name.as_deref().unwrap_or(if detail < level {
+            "(all)"
+        } else {
+            "(others)"
+        }))
     };
     let row = |row: &ReportRow| {
         vec![
             name(&row.category, Detail::Category),
             name(&row.product, Detail::Product),
             row.units.to_string(),
-            format_point(row.sales),
+            format_point_amount(row.sales),
         ]
     };
 
     context
         .print_notice("note: figures are rounded, and groups of fewer than 20 buyers are left out");
     context.format.print(&rows, |all| {
-        table(
+        format_table(
             &["category", "product", "units", "sales"],
             all.iter().map(row),
         )
@@ -180,13 +183,13 @@ pub(super) async fn run(
                        }: &DataProvider| {
                 vec![
                     account.address(),
-                    format_point(prices.market),
-                    format_point(prices.category),
-                    format_point(prices.product),
+                    format_point_amount(prices.market),
+                    format_point_amount(prices.category),
+                    format_point_amount(prices.product),
                 ]
             };
             return context.format.print(&providers.await?, |all| {
-                table(
+                format_table(
                     &["provider", "market", "category", "product"],
                     all.iter().map(row),
                 )
@@ -204,7 +207,7 @@ pub(super) async fn run(
             return draft_and_save_decision(context, chain, act.body(), &out).await;
         }
         ProviderCommand::Ls { merchant, provider } => {
-            let member = merchant.account(chain).await?;
+            let member = merchant.resolve_account(chain).await?;
             let all: Vec<ProviderReport> = chain
                 .mall(Query::ProviderReports {
                     provider,
@@ -216,18 +219,23 @@ pub(super) async fn run(
             let row = |one: &ProviderReport| {
                 vec![
                     one.until_ms.to_string(),
-                    time(one.from_ms),
-                    time(one.until_ms),
+                    format_timestamp(one.from_ms),
+                    format_timestamp(one.until_ms),
                     one.bought.map(variant_name).unwrap_or_default(),
                 ]
             };
             return context.format.print(&all, |all| {
-                table(&["id", "from", "until", "bought"], all.iter().map(row))
+                format_table(&["id", "from", "until", "bought"], all.iter().map(row))
             });
         }
         ProviderCommand::Show { merchant, which } => {
-            return show_provider_report(context, chain, merchant.account(chain).await?, which)
-                .await;
+            return show_provider_report(
+                context,
+                chain,
+                merchant.resolve_account(chain).await?,
+                which,
+            )
+            .await;
         }
         ProviderCommand::Offer {
             market,
@@ -253,7 +261,7 @@ pub(super) async fn run(
             let ReportSelectorArgs {
                 provider, detail, ..
             } = which;
-            let member = acting.merchant(chain).await?;
+            let member = acting.resolve_merchant(chain).await?;
             let price = providers
                 .await?
                 .iter()
@@ -274,5 +282,5 @@ pub(super) async fn run(
         }
     };
 
-    execute(context, chain, act.body(), &args).await
+    sign_and_send_transaction(context, chain, act.body(), &args).await
 }

@@ -4,10 +4,10 @@ use wmall_chain_runtime::mall::{Act, Group, Query, Report};
 use wmall_till::{Day, Grouping, SalesReport, SalesRow};
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg, format_point};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg, format_point_amount};
 
 #[derive(Debug, Args)]
-pub(crate) struct SalesArgs {
+pub(crate) struct SalesReportArgs {
     /// Symbol of the merchant's points, or its address.
     merchant: MerchantArg,
     /// First day in UTC, such as 2026-01-31. [default: 29 days before the last]
@@ -50,7 +50,11 @@ pub(crate) enum ReportCommand {
     },
 }
 
-pub(super) async fn show_sales(context: &Context, chain: &ChainClient, args: SalesArgs) -> Outcome {
+pub(super) async fn show_sales(
+    context: &Context,
+    chain: &ChainClient,
+    args: SalesReportArgs,
+) -> Outcome {
     let days = Day::range(args.from, args.to, now_ms());
     if days.is_empty() {
         return Err(
@@ -58,8 +62,13 @@ pub(super) async fn show_sales(context: &Context, chain: &ChainClient, args: Sal
         );
     }
 
-    let report =
-        SalesReport::read(chain, args.merchant.account(chain).await?, days, args.by).await?;
+    let report = SalesReport::read(
+        chain,
+        args.merchant.resolve_account(chain).await?,
+        days,
+        args.by,
+    )
+    .await?;
 
     if let Some(file) = &args.out {
         replace_file_atomically(
@@ -82,15 +91,16 @@ pub(super) async fn show_sales(context: &Context, chain: &ChainClient, args: Sal
              proceeds,
              rows,
          }| {
-            let row = |row: &SalesRow| {
-                let counts = [row.quantity, row.returned].map(|units| units.to_string());
-                [
-                    &[&row.day, &row.sku, &row.name].map(|text| printable(text))[..],
+            let row =
+                |row: &SalesRow| {
+                    let counts = [row.quantity, row.returned].map(|units| units.to_string());
+                    [
+                    &[&row.day, &row.sku, &row.name].map(|text| sanitize_for_terminal(text))[..],
                     &counts,
-                    &[format_point(row.sales), format_point(row.refunds)],
+                    &[format_point_amount(row.sales), format_point_amount(row.refunds)],
                 ]
                 .concat()
-            };
+                };
 
             let amounts = [
                 ("sales", sales),
@@ -101,11 +111,11 @@ pub(super) async fn show_sales(context: &Context, chain: &ChainClient, args: Sal
             ];
             let totals = [("orders", orders.to_string())]
                 .into_iter()
-                .chain(amounts.map(|(name, units)| (name, format_point(*units))));
+                .chain(amounts.map(|(name, units)| (name, format_point_amount(*units))));
 
             format!(
                 "{}\n\n{}",
-                table(
+                format_table(
                     &[
                         "day", "sku", "name", "quantity", "returned", "sales", "refunds"
                     ],
@@ -128,7 +138,7 @@ async fn find_report(chain: &ChainClient, merchant: AccountId, id: Option<u64>) 
         .await?;
 
     all.into_iter().find(|report| id.is_none_or(|id| id == report.until_ms)).ok_or_else(|| {
-        Failure::check("not_found", "there is no such report").hint(
+        Failure::with_error_code("not_found", "there is no such report").hint(
             "a report appears after a period in which a category had 20 buyers; see `wmall mall report ls`",
         )
     })
@@ -138,7 +148,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: ReportC
     match command {
         ReportCommand::Ls { merchant } => {
             let query = Query::Reports {
-                merchant: merchant.account(chain).await?,
+                merchant: merchant.resolve_account(chain).await?,
                 at_ms: now_ms(),
             };
             let row = |Report {
@@ -149,30 +159,30 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: ReportC
                        }: &Report| {
                 vec![
                     until_ms.to_string(),
-                    time(*from_ms),
-                    time(*until_ms),
+                    format_timestamp(*from_ms),
+                    format_timestamp(*until_ms),
                     if *is_bought {
                         "bought".into()
                     } else {
-                        format_point(*price)
+                        format_point_amount(*price)
                     },
                 ]
             };
 
             let all: Vec<Report> = chain.mall(query).await?;
             context.format.print(&all, |all| {
-                table(&["id", "from", "until", "price"], all.iter().map(row))
+                format_table(&["id", "from", "until", "price"], all.iter().map(row))
             })
         }
         ReportCommand::Buy { id, acting } => {
-            let merchant = acting.merchant(chain).await?;
+            let merchant = acting.resolve_merchant(chain).await?;
             let Report {
                 until_ms,
                 price: limit,
                 ..
             } = find_report(chain, merchant, id).await?;
 
-            execute(
+            sign_and_send_transaction(
                 context,
                 chain,
                 Act::BuyReport {
@@ -186,12 +196,12 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: ReportC
             .await
         }
         ReportCommand::Show { merchant, id } => {
-            let merchant = merchant.account(chain).await?;
+            let merchant = merchant.resolve_account(chain).await?;
             let until_ms = find_report(chain, merchant, id).await?.until_ms;
             let groups: Option<Vec<Group>> =
                 chain.mall(Query::Report { merchant, until_ms }).await?;
             let groups = groups.ok_or_else(|| {
-                Failure::check("not_found", "the merchant has not bought this report")
+                Failure::with_error_code("not_found", "the merchant has not bought this report")
                     .hint(format!("run `wmall mall report buy {until_ms}`"))
             })?;
 
@@ -202,14 +212,14 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: ReportC
                            sales,
                        }: &Group| {
                 vec![
-                    printable(category),
+                    sanitize_for_terminal(category),
                     buyers.to_string(),
                     units.to_string(),
-                    format_point(*sales),
+                    format_point_amount(*sales),
                 ]
             };
             context.format.print(&groups, |all| {
-                table(
+                format_table(
                     &["category", "buyers", "units", "sales"],
                     all.iter().map(row),
                 )

@@ -8,11 +8,13 @@ use super::catalogue::{self, ImportArgs, SearchArgs, format_rating};
 use super::customers::{self, CustomerCommand, RatingArgs};
 use super::inventory::{self, InventoryCommand};
 use super::policy::{self, PolicyCommand};
-use super::promotions::{self, CouponCommand, SaleArgs};
-use super::reports::{self, ReportCommand, SalesArgs};
+use super::promotions::{self, CouponCommand, SalePriceArgs};
+use super::reports::{self, ReportCommand, SalesReportArgs};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::trimmed;
-use crate::cmd::loyalty::merchant::{MerchantActionArgs, MerchantArg, format_point, parse_percent};
+use crate::cmd::loyalty::merchant::{
+    MerchantActionArgs, MerchantArg, format_point_amount, parse_percent_as_bps,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct OpenShopArgs {
@@ -23,7 +25,7 @@ pub(crate) struct OpenShopArgs {
     #[arg(long)]
     new_address_key: bool,
     /// Commission for referrers, in percent of an order. A new shop pays none.
-    #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
+    #[arg(long, value_name = "PERCENT", value_parser = parse_percent_as_bps)]
     referral: Option<u16>,
     /// The merchant's points that a buyer earns per POINT spent. A new shop awards none.
     #[arg(long, value_name = "POINTS")]
@@ -34,7 +36,7 @@ pub(crate) struct OpenShopArgs {
 
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
-pub(crate) struct StockArgs {
+pub(crate) struct StockChangeArgs {
     /// Number of units that have arrived.
     #[arg(long, value_name = "N")]
     add: Option<u32>,
@@ -93,7 +95,7 @@ pub(crate) enum MallCommand {
         /// The variant's SKU.
         sku: String,
         #[command(flatten)]
-        change: StockArgs,
+        change: StockChangeArgs,
         /// Your own id for the change. It counts once, so running the command again is safe.
         #[arg(
             long,
@@ -125,7 +127,7 @@ pub(crate) enum MallCommand {
     },
     /// Sum a shop's closed orders by day and product.
     #[command(after_help = "wmall mall sales TEA --from 2026-01-01 --by product -O sales.csv")]
-    Sales(SalesArgs),
+    Sales(SalesReportArgs),
     /// Buy and read reports on the sales of all shops by category.
     #[command(subcommand)]
     Report(ReportCommand),
@@ -136,7 +138,7 @@ pub(crate) enum MallCommand {
     #[command(
         after_help = "wmall mall sale MUG=9.90 --from 2027-11-11+08:00 --to 2027-11-12+08:00 --key shop.key"
     )]
-    Sale(SaleArgs),
+    Sale(SalePriceArgs),
     /// Mark variants as services, which need no delivery.
     #[command(after_help = "wmall mall service TASTING --key shop.key")]
     Service {
@@ -175,7 +177,7 @@ async fn check_address_bucket(context: &Context, name: &BucketName) -> Outcome {
             let hint = format!("create it with `wmall bucket create {name} --undelete 0s`");
             return Err(Failure::from(missing).hint(hint));
         }
-        Ok(bucket) if store.versioning(name.clone()).await?.keeps_deleted(&bucket.rules) => context.print_notice(
+        Ok(bucket) if store.versioning(name.clone()).await?.keeps_deleted_objects(&bucket.rules) => context.print_notice(
             format!("warning: {name} has an undelete period, retention or versioning, so deleted addresses remain there"),
         ),
         _ => {}
@@ -185,7 +187,7 @@ async fn check_address_bucket(context: &Context, name: &BucketName) -> Outcome {
 }
 
 async fn open_shop(context: &Context, chain: &ChainClient, args: OpenShopArgs) -> Outcome {
-    let key = args.execute.key()?;
+    let key = args.execute.load_signing_key()?;
     if let Some(bucket) = &args.address_bucket {
         check_address_bucket(context, bucket).await?;
     }
@@ -215,11 +217,11 @@ async fn open_shop(context: &Context, chain: &ChainClient, args: OpenShopArgs) -
             None => earn,
         },
     };
-    execute(context, chain, Act::Open(terms).body(), &args.execute).await
+    sign_and_send_transaction(context, chain, Act::Open(terms).body(), &args.execute).await
 }
 
 async fn show_shop(context: &Context, chain: &ChainClient, merchant: &MerchantArg) -> Outcome {
-    let shop = chain.shop(&merchant.account(chain).await?).await?;
+    let shop = chain.shop(&merchant.resolve_account(chain).await?).await?;
     let earned = match shop.terms.earn {
         0 => "nothing".into(),
         units => {
@@ -240,7 +242,7 @@ async fn show_shop(context: &Context, chain: &ChainClient, merchant: &MerchantAr
         (true, missing) => {
             format!(
                 "takes no orders until `wmall mall open` adds {} POINT to its stake",
-                format_point(missing)
+                format_point_amount(missing)
             )
         }
     };
@@ -257,7 +259,7 @@ async fn show_shop(context: &Context, chain: &ChainClient, merchant: &MerchantAr
             format_fields([
                 ("merchant", merchant.address()),
                 ("state", state.clone()),
-                ("stake", format!("{} POINT", format_point(*stake))),
+                ("stake", format!("{} POINT", format_point_amount(*stake))),
                 ("rating", format_rating(*ratings)),
                 ("buyers earn", earned),
                 (
@@ -278,11 +280,15 @@ async fn show_shop(context: &Context, chain: &ChainClient, merchant: &MerchantAr
 }
 
 pub(crate) async fn run(context: &Context, command: MallCommand) -> Outcome {
-    let chain = || context.chain();
+    let chain = || context.chain_client();
     match command {
         MallCommand::Open(args) => open_shop(context, &chain()?, args).await,
-        MallCommand::Close(args) => execute(context, &chain()?, Act::Close.body(), &args).await,
-        MallCommand::Unstake(args) => execute(context, &chain()?, Act::Unstake.body(), &args).await,
+        MallCommand::Close(args) => {
+            sign_and_send_transaction(context, &chain()?, Act::Close.body(), &args).await
+        }
+        MallCommand::Unstake(args) => {
+            sign_and_send_transaction(context, &chain()?, Act::Unstake.body(), &args).await
+        }
         MallCommand::Shop { merchant } => show_shop(context, &chain()?, &merchant).await,
         MallCommand::Secret { out, sign } => {
             let saved = AddressSecret::of(&load_key_file(&sign.key)?).save(&out);
@@ -300,7 +306,7 @@ pub(crate) async fn run(context: &Context, command: MallCommand) -> Outcome {
         }
         MallCommand::Stock {
             sku,
-            change: StockArgs { add, remove, set },
+            change: StockChangeArgs { add, remove, set },
             reference,
             acting,
         } => {
@@ -311,31 +317,31 @@ pub(crate) async fn run(context: &Context, command: MallCommand) -> Outcome {
             let change = change.unwrap_or(StockChange::Set(set.unwrap_or(0)));
 
             let act = Act::Stock {
-                merchant: acting.merchant(&chain).await?,
+                merchant: acting.resolve_merchant(&chain).await?,
                 sku,
                 change,
                 reference,
             };
-            execute(context, &chain, act.body(), &acting.execute).await
+            sign_and_send_transaction(context, &chain, act.body(), &acting.execute).await
         }
         MallCommand::Delist { skus, acting } => {
             let chain = chain()?;
             let act = Act::Delist {
-                merchant: acting.merchant(&chain).await?,
+                merchant: acting.resolve_merchant(&chain).await?,
                 skus,
             };
-            execute(context, &chain, act.body(), &acting.execute).await
+            sign_and_send_transaction(context, &chain, act.body(), &acting.execute).await
         }
         MallCommand::Policy(command) => policy::run(context, &chain()?, command).await,
         MallCommand::Sale(args) => promotions::set_sale_prices(context, &chain()?, args).await,
         MallCommand::Service { skus, off, acting } => {
             let chain = chain()?;
             let act = Act::SetServices {
-                merchant: acting.merchant(&chain).await?,
+                merchant: acting.resolve_merchant(&chain).await?,
                 skus,
                 is_service: !off,
             };
-            execute(context, &chain, act.body(), &acting.execute).await
+            sign_and_send_transaction(context, &chain, act.body(), &acting.execute).await
         }
         MallCommand::Coupon(command) => {
             promotions::run_coupon_command(context, &chain()?, command).await

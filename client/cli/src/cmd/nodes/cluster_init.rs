@@ -34,11 +34,11 @@ pub(crate) enum ClusterCommand {
     /// Issue a certificate offline with the cluster CA's key.
     ///
     /// Use this for a node or user that can no longer renew its certificate.
-    Issue(ClusterIssueArgs),
+    Issue(IssueCertificateArgs),
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct ClusterIssueArgs {
+pub(crate) struct IssueCertificateArgs {
     /// Directory created by `cluster init`, which contains the CA.
     #[arg(long)]
     pub(crate) dir: PathBuf,
@@ -149,9 +149,9 @@ fn default_join_address(address: &Address) -> Address {
 /// Returns the secondary port that `init` configures for a process: `port` plus 1000, or minus 1000 if that
 /// would overflow.
 pub(crate) fn secondary_port(port: u16) -> u16 {
-    const PORT_OFFSET: u16 = 1000;
-    port.checked_add(PORT_OFFSET)
-        .unwrap_or_else(|| port - PORT_OFFSET)
+    const SECONDARY_PORT_OFFSET: u16 = 1000;
+    port.checked_add(SECONDARY_PORT_OFFSET)
+        .unwrap_or_else(|| port - SECONDARY_PORT_OFFSET)
 }
 
 /// Backs up the keys and certificates in the `identity` directory before a new identity overwrites
@@ -176,7 +176,7 @@ fn back_up_identity(identity: &std::path::Path) -> Result<(), Failure> {
 }
 
 /// Issues a certificate offline, with the CA in the directory of `cluster init`.
-fn issue_certificate(args: &ClusterIssueArgs) -> Result<(), Failure> {
+fn issue_certificate(args: &IssueCertificateArgs) -> Result<(), Failure> {
     let failed = |e| Failure::local("cannot issue the certificate", &e);
     let issuer = Issuer::load(&args.dir.join("ca")).map_err(failed)?;
     let role = Role::from(args.role);

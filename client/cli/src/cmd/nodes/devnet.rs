@@ -14,7 +14,7 @@ use crate::cmd::chain::account::{AccountArg, account_id_of, parse_account};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_bytes, parse_duration, parse_pg_count_log2};
 use crate::exit::Failure;
-use crate::output::{line, table};
+use crate::output::{format_table, line};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DevnetCommand {
@@ -253,7 +253,7 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
             dir,
             account,
             staff,
-        } => add_party(context, &dir, &name, account, staff),
+        } => add_devnet_participant(context, &dir, &name, account, staff),
         DevnetCommand::Kill(node) => {
             Ok(Devnet::open(&node.dir, &current_executable()?)?.kill(&node.node)?)
         }
@@ -266,7 +266,7 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
         DevnetCommand::Status { dir } => {
             let nodes = Devnet::open(&dir, &current_executable()?)?.nodes();
             context.format.print(&nodes, |nodes| {
-                table(
+                format_table(
                     &["node", "role", "address", "http", "pid", "running"],
                     nodes.iter().map(node_row),
                 )
@@ -365,7 +365,7 @@ async fn wait_for_signal() -> Result<(), Failure> {
     Ok(())
 }
 
-fn add_party(
+fn add_devnet_participant(
     context: &Context,
     dir: &Path,
     name: &str,

@@ -6,7 +6,7 @@ use wmall_gateway::{Config, ConfigFile};
 use wmall_proto::Role;
 use wmall_runtime::tls::{Tls, TlsFiles};
 
-use super::join::{JoinArgs, JoiningNode, print_joined, write_config};
+use super::join::{JoinArgs, JoiningNode, print_join_confirmation, write_config};
 use super::node_config;
 use super::role::{self, RoleCommand};
 use super::show_config::show_config;
@@ -74,7 +74,7 @@ async fn init_gateway(args: GatewayJoinArgs) -> Result<(), Failure> {
     joining.ensure_identity().await?;
     let file = joining.dir.join("gateway.toml");
     write_config(&file, config.to_text())?;
-    print_joined(&joining.name, "gateway", &file)
+    print_join_confirmation(&joining.name, "gateway", &file)
 }
 
 pub(crate) async fn run_gateway_command(

@@ -86,7 +86,7 @@ pub(crate) struct MetadataJoinArgs {
 }
 
 /// Timeout for a new metadata node to fetch the cluster CA's certificate and key from the other members.
-const FETCH_ISSUER_TIMEOUT: Duration = Duration::from_secs(15);
+const FETCH_CLUSTER_CA_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Validated arguments common to all joining nodes.
 pub(super) struct JoiningNode {
@@ -175,13 +175,13 @@ async fn load_or_obtain_identity(
     name: &NodeName,
 ) -> Result<Identity, Failure> {
     match existing_identity(identity_dir, token, name)? {
-        Some(saved) if !has_expired(&saved) => Ok(saved),
+        Some(saved) if !is_certificate_expired(&saved) => Ok(saved),
         Some(_) => Ok(wmall_transport::join_again(identity_dir, token, name).await?),
         None => Ok(wmall_transport::join(identity_dir, token, name).await?),
     }
 }
 
-fn has_expired(identity: &Identity) -> bool {
+fn is_certificate_expired(identity: &Identity) -> bool {
     identity
         .peer()
         .remaining(wmall_runtime::clock::now_ms())
@@ -205,7 +205,7 @@ async fn enrol_user(
         // Provisioning scripts rerun `user init` long after the join token has expired. That is not
         // an error while the saved certificate is still valid.
         Err(JoinError::Refused(error))
-            if error.code == ErrorCode::BadToken && !has_expired(&saved) =>
+            if error.code == ErrorCode::BadToken && !is_certificate_expired(&saved) =>
         {
             eprintln!("warning: the certificate was not renewed: {}", error.reason);
             Ok("has joined, with its existing certificate")
@@ -265,7 +265,7 @@ pub(crate) async fn join_as_data_node(args: DataJoinArgs) -> Result<(), Failure>
         Err(error) => return Err(Failure::node_stopped("data-node init", &error)),
     }
 
-    print_joined(&joining.name, "data-node", &file)
+    print_join_confirmation(&joining.name, "data-node", &file)
 }
 
 pub(crate) async fn join_as_metadata_node(args: MetadataJoinArgs) -> Result<(), Failure> {
@@ -311,7 +311,7 @@ pub(crate) async fn join_as_metadata_node(args: MetadataJoinArgs) -> Result<(), 
 
     let own_identity = joining.ensure_identity().await?;
     if !Issuer::exists(&identity_dir) {
-        fetch_issuer(&own_identity, &joining.token, &identity_dir).await?;
+        fetch_and_save_cluster_ca(&own_identity, &joining.token, &identity_dir).await?;
     }
 
     let file = joining.dir.join("metadata-node.toml");
@@ -320,7 +320,7 @@ pub(crate) async fn join_as_metadata_node(args: MetadataJoinArgs) -> Result<(), 
         .await
         .map_err(|e| Failure::from_metadata_init_error(&e))?;
 
-    print_joined(&joining.name, "metadata-node", &file)?;
+    print_join_confirmation(&joining.name, "metadata-node", &file)?;
     line(&format!(
         "then add it to the cluster: wmall meta member add {member} --id {id}"
     ))
@@ -328,7 +328,7 @@ pub(crate) async fn join_as_metadata_node(args: MetadataJoinArgs) -> Result<(), 
 
 /// Fetches and saves the cluster CA's certificate and key, which a metadata node needs in order to issue
 /// certificates. Authenticates to the other members with the node's new identity.
-async fn fetch_issuer(
+async fn fetch_and_save_cluster_ca(
     own_identity: &Identity,
     token: &JoinToken,
     identity_dir: &Path,
@@ -337,12 +337,12 @@ async fn fetch_issuer(
         Endpoint::client(own_identity).map_err(|e| Failure::local("cannot open a socket", &e))?;
     let members = Members::new(endpoint.clone(), &token.addresses());
     let answer = members
-        .call_around(&MetadataRequest::Issuer.into(), FETCH_ISSUER_TIMEOUT)
+        .call_around(&MetadataRequest::Issuer.into(), FETCH_CLUSTER_CA_TIMEOUT)
         .await;
     endpoint.close().await;
 
     let Response::Issuer { certificate, key } = answer? else {
-        return Err(Failure::check(
+        return Err(Failure::with_error_code(
             "internal",
             "the metadata node sent an unexpected response type",
         ));
@@ -400,7 +400,11 @@ pub(crate) fn write_config(file: &Path, text: Result<String, ConfigError>) -> Re
     written.map_err(|e| Failure::local(format!("cannot write {}", file.display()), &e))
 }
 
-pub(super) fn print_joined(name: &NodeName, role: &str, file: &Path) -> Result<(), Failure> {
+pub(super) fn print_join_confirmation(
+    name: &NodeName,
+    role: &str,
+    file: &Path,
+) -> Result<(), Failure> {
     line(&format!(
         "{name} has joined; start it: wmall --config {} {role} run",
         file.display()

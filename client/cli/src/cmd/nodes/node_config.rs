@@ -30,7 +30,7 @@ pub(crate) fn load_data_node_config(file: &Path) -> Result<wmall_data_node::Conf
 
 pub(crate) fn reject_format_1_metadata(data_dir: &Path) -> Result<(), Failure> {
     if wmall_metadata_node::is_format_1(data_dir) {
-        Err(Failure::old_format(data_dir))
+        Err(Failure::obsolete_data_format(data_dir))
     } else {
         Ok(())
     }
@@ -38,7 +38,7 @@ pub(crate) fn reject_format_1_metadata(data_dir: &Path) -> Result<(), Failure> {
 
 pub(crate) fn reject_format_1_disk(disk: &Path) -> Result<(), Failure> {
     if wmall_data_node::is_format_1(disk) {
-        Err(Failure::old_format(disk))
+        Err(Failure::obsolete_data_format(disk))
     } else {
         Ok(())
     }

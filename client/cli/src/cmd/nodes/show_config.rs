@@ -8,7 +8,7 @@ use wmall_runtime::config::{Origin, Setting, load_file, settings};
 
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::table;
+use crate::output::format_table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
@@ -23,7 +23,7 @@ pub(crate) enum ConfigCommand {
 /// Prints the configuration of any role. The role is inferred from the file's keys, so that errors come from
 /// the right parser.
 pub(crate) fn show_config_of_any_role(context: &Context, with_origin: bool) -> Result<(), Failure> {
-    let file = context.config_file()?;
+    let file = context.client_config_path()?;
     let table: toml::Table = load_file(&file)?;
 
     let has = |keys: &[&str]| keys.iter().any(|key| table.contains_key(*key));
@@ -60,7 +60,7 @@ fn print_settings(context: &Context, all: &[Setting], with_origin: bool) -> Resu
     };
 
     context.format.print(&all, |all| {
-        table(
+        format_table(
             &["setting", "value", "from"][..columns],
             all.iter().map(row),
         )

@@ -17,9 +17,9 @@ use super::lifecycle::{self, LifecycleCommand, MoveArgs};
 use super::rights::{self, RightsCommand};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{Quota, parse_duration, parse_quota, parse_quota_bytes, parse_retention};
-use crate::cmd::render::{format_grades, format_versioning};
+use crate::cmd::render::{format_redundancy_grades, format_versioning};
 use crate::exit::Failure;
-use crate::output::{format_bytes, table, time};
+use crate::output::{format_bytes, format_table, format_timestamp};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BucketCommand {
@@ -119,7 +119,7 @@ fn rules_from_args(args: &BucketRuleArgs) -> BucketRules {
     }
 }
 
-fn change_from_args(args: &BucketRuleArgs) -> BucketChange {
+fn bucket_change_from_args(args: &BucketRuleArgs) -> BucketChange {
     BucketChange {
         retention_ms: args.retain.map(saturating_millis),
         undelete_ms: args.undelete.map(saturating_millis),
@@ -179,10 +179,10 @@ pub(crate) async fn run_bucket_command(
                 store.set_public(name.clone(), public).await?;
             }
             if public.or(versioning).is_none()
-                || change_from_args(&rules) != BucketChange::default()
+                || bucket_change_from_args(&rules) != BucketChange::default()
             {
                 store
-                    .change_bucket(name.clone(), change_from_args(&rules))
+                    .change_bucket(name.clone(), bucket_change_from_args(&rules))
                     .await?;
             }
 
@@ -216,7 +216,7 @@ pub(crate) async fn run_bucket_command(
             let counts = store.bucket_grades(name).await?;
             store.close().await;
             return context.format.print(&counts, |counts| {
-                format!("objects: {}", format_grades(counts))
+                format!("objects: {}", format_redundancy_grades(counts))
             });
         }
         BucketCommand::Show { name } => vec![store.bucket(name).await?],
@@ -245,7 +245,7 @@ async fn print_buckets(
             .map_or_else(|| b.pool.0.to_string(), |t| t.pool.name.to_string())
     };
     context.format.print(&buckets, |buckets| {
-        table(
+        format_table(
             &[
                 "name",
                 "pool",
@@ -302,7 +302,7 @@ async fn print_buckets(
                         trash,
                         retain,
                         undelete,
-                        time(b.created_ms),
+                        format_timestamp(b.created_ms),
                         public,
                         format_versioning(*versioning),
                     ]
@@ -333,7 +333,7 @@ async fn fetch_bucket_settings(
     buckets: Vec<Bucket>,
     with_rights: bool,
 ) -> Result<Vec<ShownBucket>, ClientError> {
-    const MAX_CONCURRENT_BUCKETS: usize = 16;
+    const MAX_CONCURRENT_BUCKET_LOOKUPS: usize = 16;
     let may_be_public = store.supports_gateways().await?;
 
     let fetch = |bucket: Bucket| async move {
@@ -367,7 +367,7 @@ async fn fetch_bucket_settings(
 
     stream::iter(buckets)
         .map(fetch)
-        .buffered(MAX_CONCURRENT_BUCKETS)
+        .buffered(MAX_CONCURRENT_BUCKET_LOOKUPS)
         .try_collect()
         .await
 }
@@ -384,7 +384,7 @@ fn warn_about_retention(args: &BucketRuleArgs) {
 
     let end = match wmall_runtime::clock::now_ms().saturating_add(retention_ms) {
         end if end > MAX_PRINTABLE_DATE_MS => "forever".into(),
-        end => format!("until {}", time(end)),
+        end => format!("until {}", format_timestamp(end)),
     };
     eprintln!("an object written now is locked {end}; retention cannot be shortened");
 }

@@ -12,7 +12,7 @@ use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_chunk_id, parse_source};
 use crate::cmd::render::format_grades_view;
 use crate::exit::Failure;
-use crate::output::{format_bytes, table};
+use crate::output::{format_bytes, format_table};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FileCommand {
@@ -83,7 +83,7 @@ pub(crate) async fn run_file_command(
             v.merkle_root,
             v.pool,
             format_grades_view(&v.grades),
-            table(&["chunk", "cid"], rows)
+            format_table(&["chunk", "cid"], rows)
         )
     })
 }
@@ -127,6 +127,6 @@ fn describe_chunk(view: &ChunkView) -> String {
         view.record.references,
         view.pool.0,
         view.grade.as_str(),
-        table(&["slot", "node", "disk", "state"], rows)
+        format_table(&["slot", "node", "disk", "state"], rows)
     )
 }

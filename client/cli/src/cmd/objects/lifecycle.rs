@@ -12,14 +12,14 @@ use wmall_proto::lifecycle::{
 use wmall_proto::{BucketName, PoolName};
 use wmall_runtime::human::show_ms;
 
-use crate::cmd::cluster::job::{describe, job_progress, wait_for_job};
-use crate::cmd::consent::{self, Consent};
+use crate::cmd::cluster::job::{describe_job, job_progress, wait_for_job};
+use crate::cmd::consent::{self, ConfirmationArgs};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_bucket, parse_bytes, parse_duration};
 use crate::cmd::render::format_fields;
 use crate::cmd::render::{describe_lifecycle_action, describe_lifecycle_effect};
 use crate::exit::Outcome;
-use crate::output::{format_bytes, table};
+use crate::output::{format_bytes, format_table};
 
 #[derive(Debug, Args)]
 pub(crate) struct ObjectSelectionArgs {
@@ -38,7 +38,7 @@ pub(crate) struct ObjectSelectionArgs {
 }
 
 impl ObjectSelectionArgs {
-    fn selection(&self) -> Selection {
+    fn to_selection(&self) -> Selection {
         let older_than_ms = self
             .older_than
             .unwrap_or_default()
@@ -51,7 +51,7 @@ impl ObjectSelectionArgs {
         }
     }
 
-    fn destination(&self, pool: PoolName) -> Destination {
+    fn move_destination(&self, pool: PoolName) -> Destination {
         Destination {
             pool,
             bytes_per_second: self.rate,
@@ -90,7 +90,7 @@ pub(crate) enum LifecycleCommand {
         #[arg(long, conflicts_with = "rate", requires = "older_than")]
         expire: bool,
         #[command(flatten)]
-        consent: Consent,
+        consent: ConfirmationArgs,
     },
     /// List a bucket's rules.
     Ls {
@@ -183,8 +183,8 @@ fn describe_forecast(forecast: &MoveForecast) -> String {
 
 pub(super) async fn start_move(context: &Context, store: &Client, args: MoveArgs) -> Outcome {
     let request = MoveRequest {
-        objects: args.objects.selection(),
-        to: args.objects.destination(args.pool),
+        objects: args.objects.to_selection(),
+        to: args.objects.move_destination(args.pool),
         bucket: args.objects.name,
     };
 
@@ -208,7 +208,7 @@ pub(super) async fn start_move(context: &Context, store: &Client, args: MoveArgs
     };
     context
         .format
-        .print(&job_progress(store, job).await, describe)
+        .print(&job_progress(store, job).await, describe_job)
 }
 
 pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCommand) -> Outcome {
@@ -221,15 +221,15 @@ pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCom
             ..
         } => {
             let action = pool.map_or(Action::Expire, |pool| {
-                Action::Move(objects.destination(pool))
+                Action::Move(objects.move_destination(pool))
             });
             let rule = LifecycleRule {
                 id,
-                objects: objects.selection(),
+                objects: objects.to_selection(),
                 action,
                 filter: RuleFilter::default(),
             };
-            set_rule(context, store, objects.name, rule, consent).await?;
+            set_lifecycle_rule(context, store, objects.name, rule, consent).await?;
         }
         LifecycleCommand::Rm { name, id } => {
             store.remove_rule(name, id.clone()).await?;
@@ -254,7 +254,7 @@ pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCom
             context
                 .format
                 .print(&store.lifecycle(name).await?, |rules| {
-                    table(
+                    format_table(
                         &["id", "prefix", "older than", "action", "rate"],
                         rules.iter().map(row),
                     )
@@ -266,12 +266,12 @@ pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCom
 
 /// Sets a lifecycle rule. At a terminal, first asks for confirmation if the rule may remove
 /// existing objects.
-async fn set_rule(
+async fn set_lifecycle_rule(
     context: &Context,
     store: &Client,
     bucket: BucketName,
     rule: LifecycleRule,
-    consent: Consent,
+    consent: ConfirmationArgs,
 ) -> Outcome {
     let plan: Option<RulePlan> = store.plan_rule(&bucket, &rule).await?;
     let mut effect = describe_lifecycle_effect(&rule, plan);

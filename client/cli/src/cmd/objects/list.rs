@@ -7,7 +7,7 @@ use wmall_proto::{BucketName, ObjectName};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_bucket;
 use crate::exit::Failure;
-use crate::output::{PagedListing, format_bytes, time};
+use crate::output::{PagedListing, format_bytes, format_timestamp};
 
 /// Number of entries per request, which is the metadata nodes' limit.
 const PAGE_SIZE: u64 = 1000;
@@ -114,7 +114,7 @@ fn object_row(entry: &ListEntry) -> Vec<String> {
         ListEntry::Object(ObjectEntry { name, record }) => {
             vec![
                 format_bytes(record.size),
-                time(record.modified_ms),
+                format_timestamp(record.modified_ms),
                 name.to_string(),
                 record.file.to_string(),
             ]
@@ -166,11 +166,11 @@ async fn ls_removed(
 
 fn removed_version_row(entry: &TrashEntry) -> Vec<String> {
     let object = &entry.record.object;
-    let removed = time(entry.record.removed_ms);
+    let removed = format_timestamp(entry.record.removed_ms);
     let due = if entry.record.due_ms == KEPT_MS {
         "kept".into()
     } else {
-        time(entry.record.due_ms)
+        format_timestamp(entry.record.due_ms)
     };
     let version = entry.version.to_string();
     let name = entry.name.to_string();
@@ -221,7 +221,11 @@ async fn ls_versions(
 fn format_object_lock(lock: &ObjectLock) -> String {
     let retention = lock.retention.map(|retention| match retention.until_ms {
         KEPT_MS => format!("{} forever", retention.mode.as_str()),
-        until_ms => format!("{} until {}", retention.mode.as_str(), time(until_ms)),
+        until_ms => format!(
+            "{} until {}",
+            retention.mode.as_str(),
+            format_timestamp(until_ms)
+        ),
     });
     let all = Vec::from_iter(
         retention
@@ -242,7 +246,7 @@ fn version_row(entry: &VersionEntry) -> Vec<String> {
     match &entry.kind {
         VersionKind::Object { record, lock, .. } => vec![
             format_bytes(record.size),
-            time(record.modified_ms),
+            format_timestamp(record.modified_ms),
             version,
             latest,
             format_object_lock(lock),
@@ -252,7 +256,7 @@ fn version_row(entry: &VersionEntry) -> Vec<String> {
         VersionKind::DeleteMarker { modified_ms } => {
             vec![
                 "-".into(),
-                time(*modified_ms),
+                format_timestamp(*modified_ms),
                 version,
                 latest,
                 "-".into(),

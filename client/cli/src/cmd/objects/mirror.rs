@@ -11,13 +11,13 @@ use wmall_proto::{BucketName, PoolName, RpcError};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_bucket, parse_duration};
 use crate::exit::{Failure, Outcome};
-use crate::output::{format_bytes, printable};
+use crate::output::{format_bytes, sanitize_for_terminal};
 
 const MIN_WATCH_INTERVAL: Duration = Duration::from_secs(1);
 const DEFAULT_MAX_LAG: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
-enum IfNewerArg {
+enum NewerDestinationPolicyArg {
     /// Keep it, and report the object as failed.
     Fail,
     /// Keep it. Use this to copy objects back after a metadata restore.
@@ -69,7 +69,7 @@ pub(crate) struct MirrorArgs {
     repair: bool,
     /// What to do with data in DEST that is newer than SOURCE, or that SOURCE may have forgotten.
     #[arg(long, value_enum, default_value = "fail", value_name = "ACTION")]
-    if_newer: IfNewerArg,
+    if_newer: NewerDestinationPolicyArg,
     /// Count what would be copied and removed, and change nothing.
     #[arg(long)]
     dry_run: bool,
@@ -139,9 +139,9 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
     options.verify = args.verify;
     options.repair = args.repair;
     options.if_newer = match args.if_newer {
-        IfNewerArg::Fail => IfNewer::Fail,
-        IfNewerArg::Keep => IfNewer::Keep,
-        IfNewerArg::Replace => IfNewer::Replace,
+        NewerDestinationPolicyArg::Fail => IfNewer::Fail,
+        NewerDestinationPolicyArg::Keep => IfNewer::Keep,
+        NewerDestinationPolicyArg::Replace => IfNewer::Replace,
     };
     options.dry_run = args.dry_run;
     options.pool = args.pool.clone();
@@ -185,7 +185,7 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
 
     // An error in the first pass ends the command even with `--watch`, because the arguments may be
     // wrong.
-    let mut outcome = report_pass(context, &mirror.pass().await?, &args);
+    let mut outcome = print_mirror_summary(context, &mirror.pass().await?, &args);
     if !args.watch {
         return outcome;
     }
@@ -199,7 +199,7 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
         tokio::time::sleep(args.interval.max(MIN_WATCH_INTERVAL)).await;
         outcome = match mirror.pass().await {
             Ok(summary) if has_nothing_to_report(&summary) && !has_failed => Ok(()),
-            Ok(summary) => report_pass(context, &summary, &args),
+            Ok(summary) => print_mirror_summary(context, &summary, &args),
             Err(error) => Err(error.into()),
         };
     }
@@ -225,12 +225,12 @@ async fn restore_chain(context: &Context, mut mirrors: [Mirror; 2], args: &Mirro
 
     let mut summary = mirrors[0].pass().await?;
     summary += mirrors[1].pass().await?;
-    report_pass(context, &summary, args)
+    print_mirror_summary(context, &summary, args)
 }
 
 /// Prints what one run of the mirror copied, removed and skipped. Returns an error if any object
 /// failed.
-fn report_pass(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) -> Outcome {
+fn print_mirror_summary(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) -> Outcome {
     let MirrorSummary {
         copied,
         unchanged,
@@ -242,14 +242,13 @@ fn report_pass(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) ->
     let size = format_bytes(summary.bytes);
     let note = if args.dry_run { "dry run: " } else { "" };
 
-    let failures = summary
-        .failures
-        .iter()
-        .map(|failure| printable(&format!("{}: {}", failure.name, failure.reason)) + "\n");
+    let failures = summary.failures.iter().map(|failure| {
+        sanitize_for_terminal(&format!("{}: {}", failure.name, failure.reason)) + "\n"
+    });
     let kept = summary
         .kept
         .iter()
-        .map(|name| printable(name) + ": kept, because DEST has newer data\n");
+        .map(|name| sanitize_for_terminal(name) + ": kept, because DEST has newer data\n");
     let details = String::from_iter(failures.chain(kept));
 
     let mut rest =
@@ -273,13 +272,13 @@ fn report_pass(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) ->
     }
 
     Err(
-        Failure::check("incomplete", format!("{failed} object(s) failed"))
+        Failure::with_error_code("incomplete", format!("{failed} object(s) failed"))
             .hint(failure_hint(summary, args)),
     )
 }
 
 fn failure_hint(summary: &MirrorSummary, args: &MirrorArgs) -> String {
-    if summary.newer == 0 || !matches!(args.if_newer, IfNewerArg::Fail) {
+    if summary.newer == 0 || !matches!(args.if_newer, NewerDestinationPolicyArg::Fail) {
         return "fix the causes above, and the next pass retries; \
                 `--verify` on the mirror that wrote a damaged copy repairs it"
             .into();

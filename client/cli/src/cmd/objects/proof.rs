@@ -36,7 +36,7 @@ pub(crate) async fn create_proof(
 
     let count = manifest.chunks().len();
     let proof = manifest.prove(chunk).ok_or_else(|| {
-        Failure::check(
+        Failure::with_error_code(
             "not_found",
             format!("there is no chunk {chunk}: the file has {count} chunks, numbered from 0"),
         )
@@ -61,7 +61,7 @@ pub(crate) struct VerifyProofArgs {
 pub(crate) fn verify_proof(proof: &Path, cid: FileId, data: Option<&Path>) -> Result<(), Failure> {
     let text = read_file_within_limit(proof, MAX_PROOF_BYTES)?;
     let parsed: InclusionProof = serde_json::from_slice(&text).map_err(|e| {
-        Failure::check(
+        Failure::with_error_code(
             "bad_proof",
             format!("{} is not a valid proof: {e}", proof.display()),
         )
@@ -74,7 +74,7 @@ pub(crate) fn verify_proof(proof: &Path, cid: FileId, data: Option<&Path>) -> Re
         ),
         None => parsed.verify(cid),
     };
-    verdict.map_err(|e| Failure::check("bad_proof", e.to_string()))?;
+    verdict.map_err(|e| Failure::with_error_code("bad_proof", e.to_string()))?;
 
     let what = if data.is_some() {
         "the bytes are"
@@ -96,7 +96,7 @@ fn read_file_within_limit(path: &Path, limit: u64) -> Result<Vec<u8>, Failure> {
             "{} is too large: {length} bytes, but the limit is {limit}",
             path.display()
         );
-        return Err(Failure::check("out_of_bounds", why));
+        return Err(Failure::with_error_code("out_of_bounds", why));
     }
 
     std::fs::read(path).map_err(failed)

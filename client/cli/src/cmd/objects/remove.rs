@@ -107,7 +107,7 @@ pub(crate) struct UndeleteArgs {
     #[arg(long, short, conflicts_with = "former")]
     recursive: bool,
     /// With -r, consider only these versions, as a removal or `wmall ls --removed` prints them. LAST is optional.
-    #[arg(long, value_parser = parse_versions, value_name = "FIRST-LAST", requires = "recursive")]
+    #[arg(long, value_parser = parse_version_range, value_name = "FIRST-LAST", requires = "recursive")]
     versions: Option<RangeInclusive<u64>>,
     /// With -r, list what would be restored, and change nothing.
     #[arg(long, requires = "recursive")]
@@ -118,7 +118,7 @@ pub(crate) struct UndeleteArgs {
 }
 
 /// Parses `FIRST-LAST`, the open-ended `FIRST-`, or a single version.
-fn parse_versions(text: &str) -> Result<RangeInclusive<u64>, std::num::ParseIntError> {
+fn parse_version_range(text: &str) -> Result<RangeInclusive<u64>, std::num::ParseIntError> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     Ok(first.parse()?..=if last.is_empty() {
         u64::MAX

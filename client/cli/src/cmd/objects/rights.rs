@@ -8,10 +8,10 @@ use wmall_proto::{BucketName, NodeName};
 
 use crate::cmd::context::Context;
 use crate::exit::{Failure, Outcome};
-use crate::output::table;
+use crate::output::format_table;
 
 #[derive(Debug, Args)]
-pub(crate) struct RightArgs {
+pub(crate) struct AccessRightArgs {
     /// Name of the bucket.
     name: BucketName,
     /// The user whose access keys have the right.
@@ -33,7 +33,7 @@ pub(crate) enum RightsCommand {
     /// Give a right, or replace the one with the same user and prefix.
     Set {
         #[command(flatten)]
-        right: RightArgs,
+        right: AccessRightArgs,
         /// What the right allows.
         #[arg(required = true, value_delimiter = ',', value_parser = permission_parser())]
         permissions: Vec<Permission>,
@@ -44,7 +44,7 @@ pub(crate) enum RightsCommand {
         name: BucketName,
     },
     /// Remove a right.
-    Rm(RightArgs),
+    Rm(AccessRightArgs),
 }
 
 fn permission_parser() -> impl TypedValueParser<Value = Permission> {
@@ -86,7 +86,7 @@ pub(super) async fn run(context: &Context, store: &Client, command: RightsComman
             return context
                 .format
                 .print(&store.sharing(name).await?.rights, |rights| {
-                    table(
+                    format_table(
                         &["user", "names", "permissions"],
                         rights.iter().map(access_right_row),
                     )

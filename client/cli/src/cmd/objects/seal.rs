@@ -28,11 +28,11 @@ pub(crate) enum SealCommand {
         bucket: BucketName,
     },
     /// As the owner, let more readers decrypt and write a bucket's objects.
-    Add(ReaderArgs),
+    Add(BucketReadersArgs),
     /// As the owner, remove readers, and rotate the key.
     ///
     /// A removed reader may have kept the earlier keys. Remove its scope on the bucket too, and run `seal reencrypt`.
-    Rm(ReaderArgs),
+    Rm(BucketReadersArgs),
     /// As the owner, seal new objects with a new key. Existing objects keep theirs.
     Rotate {
         /// Name of the bucket.
@@ -61,7 +61,7 @@ pub(crate) enum SealCommand {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct ReaderArgs {
+pub(crate) struct BucketReadersArgs {
     /// Name of the bucket.
     bucket: BucketName,
     /// Public reader keys, as `wmall seal key` prints them.
@@ -108,7 +108,7 @@ fn load_or_create_reader_key(identity_dir: &Path) -> Result<ReaderKey, Failure> 
 }
 
 fn own_identity_dir(context: &Context) -> Result<PathBuf, Failure> {
-    Ok(ClientConfig::load_for_store(&context.config_file()?)?.identity_dir)
+    Ok(ClientConfig::load_for_store(&context.client_config_path()?)?.identity_dir)
 }
 
 pub(super) async fn seal_bucket(

@@ -15,7 +15,7 @@ use wmall_proto::{ErrorCode, FileId, ObjectName, PoolName, RpcError, Scheme};
 pub(crate) use self::download::{GetArgs, get};
 use super::tree::{self, parse_remote_prefix};
 use crate::cmd::context::Context;
-use crate::cmd::parse::{parse_bytes, parse_file_id, parse_object};
+use crate::cmd::parse::{parse_bucket_and_object_name, parse_bytes, parse_file_id};
 use crate::exit::Failure;
 use crate::format::Format;
 use crate::output;
@@ -128,7 +128,8 @@ async fn put_single_file(
 ) -> Result<(), Failure> {
     let stdin = path.as_os_str() == "-";
     let parse = |text| {
-        parse_object(text).map_err(|why| Failure::usage(format!("invalid value {text:?}: {why}")))
+        parse_bucket_and_object_name(text)
+            .map_err(|why| Failure::usage(format!("invalid value {text:?}: {why}")))
     };
     let object = match target.map(parse).transpose()? {
         Some((bucket, Some(name))) if !name.as_str().ends_with('/') => Some((bucket, name)),

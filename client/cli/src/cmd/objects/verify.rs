@@ -39,7 +39,7 @@ pub(crate) async fn verify(context: &Context, source: &Source, deep: bool) -> Re
                 "no damage was found, but {} pieces could not be checked",
                 report.pieces_unasked
             );
-            return Err(Failure::check("verify_incomplete", why).hint(
+            return Err(Failure::with_error_code("verify_incomplete", why).hint(
                 "`wmall status` shows which data nodes do not respond; verify again when they are back",
             ));
         }
@@ -50,7 +50,7 @@ pub(crate) async fn verify(context: &Context, source: &Source, deep: bool) -> Re
         "{} chunks unreadable, {} pieces bad",
         report.unreadable, report.pieces_bad
     );
-    Err(Failure::check("verify_failed", why)
+    Err(Failure::with_error_code("verify_failed", why)
         .hint("`wmall chunk show` lists the disks that store a chunk"))
 }
 

@@ -13,7 +13,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct PeerArgs {
+pub(crate) struct PeerChainArgs {
     /// Client configuration of the other chain, such as channels/NAME.toml.
     #[arg(long, value_name = "FILE")]
     peer: PathBuf,
@@ -28,7 +28,7 @@ pub(crate) enum BridgeCommand {
     )]
     Connect {
         #[command(flatten)]
-        peer: PeerArgs,
+        peer: PeerChainArgs,
         /// On the asset's own chain: the asset to lock.
         #[arg(long, group = "side", value_name = "ASSET")]
         lock: Option<AssetArg>,
@@ -39,7 +39,7 @@ pub(crate) enum BridgeCommand {
         #[arg(long, requires = "vouchers")]
         symbol: Option<String>,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Lock an amount, or burn vouchers, for an account on the other chain.
     #[command(
@@ -47,7 +47,7 @@ pub(crate) enum BridgeCommand {
     )]
     Send {
         #[command(flatten)]
-        peer: PeerArgs,
+        peer: PeerChainArgs,
         /// Address or id of the recipient.
         to: Recipient,
         #[command(flatten)]
@@ -65,7 +65,7 @@ pub(crate) enum BridgeCommand {
     #[command(after_help = "wmall bridge relay --peer channels/tea.toml --watch --key relay.key")]
     Relay {
         #[command(flatten)]
-        peer: PeerArgs,
+        peer: PeerChainArgs,
         /// Keep running, and relay new transfers as they appear.
         #[arg(long)]
         watch: bool,
@@ -79,25 +79,25 @@ pub(crate) enum BridgeCommand {
     #[command(after_help = "wmall bridge pause --peer channels/tea.toml --out decision")]
     Pause {
         #[command(flatten)]
-        peer: PeerArgs,
+        peer: PeerChainArgs,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft a council decision that ends the pause of a bridge.
     #[command(after_help = "wmall bridge resume --peer channels/tea.toml --out decision")]
     Resume {
         #[command(flatten)]
-        peer: PeerArgs,
+        peer: PeerChainArgs,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft a council decision that points a bridge at the peer's successor. Funds and open transfers carry over.
     #[command(after_help = "wmall bridge repoint --peer successor.toml --out decision")]
     Repoint {
         #[command(flatten)]
-        peer: PeerArgs,
+        peer: PeerChainArgs,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
 }
 
@@ -173,8 +173,10 @@ async fn relay_transfers(
             Ok(done) if !watch && done.failed == 0 => return print(&done),
             Ok(done) if !watch => {
                 print(&done)?;
-                return Err(Failure::check("refused", "some transfers are still open")
-                    .hint("run it again; a transfer is refunded after its deadline"));
+                return Err(
+                    Failure::with_error_code("refused", "some transfers are still open")
+                        .hint("run it again; a transfer is refunded after its deadline"),
+                );
             }
             Err(failure) if !watch => return Err(failure),
             Ok(Relay {
@@ -247,18 +249,18 @@ async fn list_bridges(context: &Context, chain: &ChainClient) -> Outcome {
             short(pending.peer),
             amount.unwrap_or_default(),
             pending.to.address(),
-            time(pending.deadline_ms),
+            format_timestamp(pending.deadline_ms),
         ]
     };
 
     context.format.print(&shown, |Bridges { peers, open, .. }| {
-        let peers = table(&["peer", "epoch", "this chain"], peers.iter().map(peer_row));
+        let peers = format_table(&["peer", "epoch", "this chain"], peers.iter().map(peer_row));
         if open.is_empty() {
             peers
         } else {
             format!(
                 "{peers}\n\n{}",
-                table(
+                format_table(
                     &["transfer", "peer", "amount", "to", "deadline"],
                     open.iter().map(transfer_row)
                 )
@@ -268,7 +270,7 @@ async fn list_bridges(context: &Context, chain: &ChainClient) -> Outcome {
 }
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeCommand) -> Outcome {
-    let open_peer = |args: PeerArgs| match context.with_config(args.peer).chain()? {
+    let open_peer = |args: PeerChainArgs| match context.with_config(args.peer).chain_client()? {
         peer if peer.genesis().id() == chain.genesis().id() => {
             Err(Failure::usage("--peer names this chain itself")
                 .hint("give the other chain's configuration"))
@@ -333,7 +335,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
             let peer = other.genesis().id().0.0;
             let to = to.checked_account_id(chain).await?;
             let (_, units) = amount
-                .resolve(chain, &AssetArg::Id(chain.peer(&peer).await?.asset))
+                .resolve_asset_and_units(chain, &AssetArg::Id(chain.peer(&peer).await?.asset))
                 .await?;
 
             // Check that the other chain has connected to this one. Other errors are ignored,
@@ -345,7 +347,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
             }
 
             let timeout_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
-            execute(
+            sign_and_send_transaction(
                 context,
                 chain,
                 Act::Send {
@@ -387,12 +389,12 @@ async fn side(
         return Ok(Side::Lock {
             asset: lock
                 .ok_or_else(|| Failure::usage("give --lock or --vouchers"))?
-                .id(chain)
+                .resolve_id(chain)
                 .await?,
         });
     };
 
-    let info = asset.info(peer).await?;
+    let info = asset.fetch_info(peer).await?;
     if let Ok(known) = peer.peer(&chain.genesis().id().0.0).await
         && known.asset != info.id
     {

@@ -60,7 +60,7 @@ pub(crate) enum ChannelCommand {
         #[arg(value_parser = parse_key)]
         validator: Hex,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// List this client's channels, and their members.
     #[command(after_help = "wmall channel ls")]
@@ -89,14 +89,14 @@ struct Member {
 }
 
 fn channels_dir(context: &Context) -> Outcome<PathBuf> {
-    Ok(context.config_file()?.with_file_name("channels"))
+    Ok(context.client_config_path()?.with_file_name("channels"))
 }
 
 fn channel_config_path(context: &Context, name: &str) -> Outcome<PathBuf> {
     Ok(channels_dir(context)?.join(format!("{name}.toml")))
 }
 
-fn setup_failure(error: &dyn std::error::Error) -> Failure {
+fn channel_setup_failure(error: &dyn std::error::Error) -> Failure {
     Failure::local("cannot set up the channel", error)
 }
 
@@ -112,7 +112,7 @@ fn save_channel_config(
     let main_config = context.client_config()?;
     if !file.exists() {
         let [identity_dir, genesis] = [&main_config.identity_dir, genesis]
-            .map(|path| std::path::absolute(path).map_err(|e| setup_failure(&e)));
+            .map(|path| std::path::absolute(path).map_err(|e| channel_setup_failure(&e)));
         let validators = validators
             .iter()
             .map(|validator| init::rpc_address(&validator.address).into())
@@ -145,8 +145,13 @@ fn save_channel_config(
 fn check_channel_name_available(context: &Context, name: &str, genesis: &GenesisFiles) -> Outcome {
     let file = channel_config_path(context, name)?;
     if file.exists()
-        && Some(context.with_config(file.clone()).chain()?.genesis().id())
-            != genesis.load().ok().map(|new| new.id())
+        && Some(
+            context
+                .with_config(file.clone())
+                .chain_client()?
+                .genesis()
+                .id(),
+        ) != genesis.load().ok().map(|new| new.id())
     {
         return Err(Failure::usage(format!(
             "{} is that of another channel named {name}",
@@ -167,8 +172,8 @@ async fn join_channel(
     epoch: Option<u64>,
 ) -> Outcome {
     let files = GenesisFiles::new(genesis);
-    let id = files.load().map_err(|e| setup_failure(&e))?.id();
-    let sections = files.sections().map_err(|e| setup_failure(&e))?;
+    let id = files.load().map_err(|e| channel_setup_failure(&e))?.id();
+    let sections = files.sections().map_err(|e| channel_setup_failure(&e))?;
     let name = channel_name(&sections).and_then(|name| NodeName::new(name).ok());
     let name = name.ok_or_else(|| {
         Failure::usage(format!(
@@ -182,7 +187,7 @@ async fn join_channel(
     let user = init::store_user_name(Some(name), &validator.name)?;
     check_channel_name_available(context, name, &files)?;
     let file = dir.join("validator.toml");
-    if copy.exists() && copy.load().map_err(|e| setup_failure(&e))?.id() != id
+    if copy.exists() && copy.load().map_err(|e| channel_setup_failure(&e))?.id() != id
         || file.exists() && !copy.exists()
     {
         return Err(
@@ -195,7 +200,7 @@ async fn join_channel(
         Ok::<_, Failure>(
             context
                 .with_config(channel_config_path(context, name)?)
-                .chain()?
+                .chain_client()?
                 .validators()
                 .await?
                 .epoch,
@@ -211,7 +216,7 @@ async fn join_channel(
 
     let scope = |bucket: Result<_, _>| {
         Ok::<_, Failure>(Scope {
-            bucket: Some(bucket.map_err(|e| setup_failure(&e))?),
+            bucket: Some(bucket.map_err(|e| channel_setup_failure(&e))?),
             access: Access::Write,
         })
     };
@@ -247,7 +252,8 @@ async fn join_channel(
     }
     let config = Config::load(&file)?;
     if !config.raw.key.exists() {
-        wmall_chain::init(&config, InitOptions::default()).map_err(|e| setup_failure(&e))?;
+        wmall_chain::init(&config, InitOptions::default())
+            .map_err(|e| channel_setup_failure(&e))?;
     }
 
     let key = load_key_file(&config.raw.key)?;
@@ -295,7 +301,7 @@ async fn read_channel(context: &Context, config: PathBuf) -> Channel {
     };
 
     let read = async {
-        let chain = context.with_config(config).chain()?;
+        let chain = context.with_config(config).chain_client()?;
         shown.chain = Some(chain.genesis().id().0.into());
         let validators = chain.validators().await?;
         shown.epoch = Some(validators.epoch);
@@ -348,7 +354,7 @@ async fn list_channels(context: &Context) -> Outcome {
     };
 
     context.format.print(&channels, |channels| {
-        table(
+        format_table(
             &["channel", "epoch", "validator", "address"],
             channels.iter().flat_map(rows),
         )
@@ -377,7 +383,7 @@ pub(crate) async fn run(context: &Context, command: ChannelCommand) -> Outcome {
         } => {
             let file = channel_config_path(context, name.as_str())?;
             if !file.exists() {
-                return Err(Failure::check(
+                return Err(Failure::with_error_code(
                     "not_found",
                     format!("this client has no channel {name}"),
                 )
@@ -391,7 +397,7 @@ pub(crate) async fn run(context: &Context, command: ChannelCommand) -> Outcome {
                 force: false,
                 out,
             };
-            council::run(&channel, &channel.chain()?, seats).await?;
+            council::run(&channel, &channel.chain_client()?, seats).await?;
 
             context.print_notice(format!(
                 "sign and submit it with `--config {}`; then revoke the member's store identity, RPC tokens and entries in `followers.allow`",

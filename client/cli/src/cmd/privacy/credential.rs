@@ -9,14 +9,14 @@ use wmall_client::CredentialFile;
 
 use super::hidden::AssetPaymentArgs;
 use crate::cmd::chain::prelude::*;
-use crate::cmd::chain::transaction::execute_proven;
+use crate::cmd::chain::transaction::sign_and_send_provable_action;
 use crate::cmd::files::{read_at_most, write_secret};
 
 const MAX_CREDENTIAL_FILE_BYTES: u64 = 64 << 10;
 const MAX_HOLDERS_PER_CERTIFICATION: usize = 64;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct PurposeArgs {
+pub(crate) struct CredentialPurposeArgs {
     /// The purpose's owner: an address, id or key file.
     #[arg(value_parser = parse_account)]
     owner: AccountArg,
@@ -124,7 +124,7 @@ pub(crate) enum CredentialCommand {
     )]
     Enrol {
         #[command(flatten)]
-        purpose: PurposeArgs,
+        purpose: CredentialPurposeArgs,
         /// File that `fetch` has written.
         #[arg(long, value_name = "FILE")]
         credential: PathBuf,
@@ -137,7 +137,7 @@ pub(crate) enum CredentialCommand {
     )]
     Pay {
         #[command(flatten)]
-        purpose: PurposeArgs,
+        purpose: CredentialPurposeArgs,
         #[command(flatten)]
         payment: AssetPaymentArgs,
     },
@@ -145,7 +145,7 @@ pub(crate) enum CredentialCommand {
     #[command(after_help = "wmall credential vote $ACCOUNT menu tea --key session.key")]
     Vote {
         #[command(flatten)]
-        purpose: PurposeArgs,
+        purpose: CredentialPurposeArgs,
         /// The option, as `show_purpose` lists it.
         option: String,
         #[command(flatten)]
@@ -153,7 +153,7 @@ pub(crate) enum CredentialCommand {
     },
     /// Show a purpose's terms and votes, verified by a proof.
     #[command(after_help = "wmall credential show $ACCOUNT menu")]
-    Show(PurposeArgs),
+    Show(CredentialPurposeArgs),
 }
 
 /// A purpose: a context, such as an offer or a poll, in which each credential holder has one
@@ -165,7 +165,7 @@ pub(crate) struct ShownPurpose {
     attributes: Vec<String>,
 }
 
-impl PurposeArgs {
+impl CredentialPurposeArgs {
     fn into_purpose_id(self) -> Outcome<PurposeId> {
         Ok(PurposeId {
             owner: account_id_of(self.owner)?,
@@ -200,7 +200,7 @@ fn attribute_values(issuer: &Issuer, given: &[(String, String)]) -> Outcome<Vec<
     Ok(values)
 }
 
-async fn certification_body(
+async fn build_certify_holders_action(
     chain: &ChainClient,
     key: wmall_chain_api::KeyFile,
     holders: Vec<AccountArg>,
@@ -240,7 +240,11 @@ async fn certification_body(
     Ok(Act::Certify { certificates }.body())
 }
 
-async fn open_purpose(context: &Context, chain: &ChainClient, args: OpenPurposeArgs) -> Outcome {
+async fn open_credential_purpose(
+    context: &Context,
+    chain: &ChainClient,
+    args: OpenPurposeArgs,
+) -> Outcome {
     let OpenPurposeArgs {
         name,
         issuer,
@@ -256,7 +260,7 @@ async fn open_purpose(context: &Context, chain: &ChainClient, args: OpenPurposeA
     let issuer = account_id_of(issuer)?;
     let allowance = match allowance.zip(budget) {
         Some((units, budget)) => {
-            let info = asset.info(chain).await?;
+            let info = asset.fetch_info(chain).await?;
             let [units, budget] =
                 [units, budget].map(|amount| parse_amount(&amount, info.asset.decimals));
             Some(Allowance {
@@ -277,7 +281,7 @@ async fn open_purpose(context: &Context, chain: &ChainClient, args: OpenPurposeA
         allowance,
     };
 
-    execute(context, chain, Act::Open { name, terms }.body(), &args).await
+    sign_and_send_transaction(context, chain, Act::Open { name, terms }.body(), &args).await
 }
 
 async fn fetch_credential(
@@ -294,7 +298,7 @@ async fn fetch_credential(
         context.print_notice(format!(
             "saved {:?}, valid until {}",
             certificate.values,
-            time(end_of_week(certificate.week))
+            format_timestamp(end_of_week(certificate.week))
         ));
     }
     Ok(())
@@ -323,7 +327,7 @@ async fn enrol_pseudonym(
             .hint("use a fresh key from `wmall chain key new`; the purpose's owner can pay with --fee-payer and --draft"));
     }
 
-    execute_proven(
+    sign_and_send_provable_action(
         context,
         chain,
         chain.enrolment(&credential, purpose).await?,
@@ -339,13 +343,15 @@ async fn show_purpose(context: &Context, chain: &ChainClient, id: &PurposeId) ->
     let terms = &purpose.terms;
     let mut lines = vec![
         format!("issuer     {}", terms.issuer.address()),
-        format!("closes     {}", time(terms.until_ms)),
+        format!("closes     {}", format_timestamp(terms.until_ms)),
     ];
     let required = attributes
         .iter()
         .zip(&terms.requires)
         .filter_map(|(name, value)| Some((name, value.as_ref()?)));
-    lines.extend(required.map(|(name, value)| printable(&format!("requires   {name}={value}"))));
+    lines.extend(
+        required.map(|(name, value)| sanitize_for_terminal(&format!("requires   {name}={value}"))),
+    );
 
     if let Some(Allowance {
         asset,
@@ -367,7 +373,9 @@ async fn show_purpose(context: &Context, chain: &ChainClient, id: &PurposeId) ->
             .options
             .iter()
             .zip(&purpose.votes)
-            .map(|(option, votes)| printable(&format!("votes      {votes} for {option}"))),
+            .map(|(option, votes)| {
+                sanitize_for_terminal(&format!("votes      {votes} for {option}"))
+            }),
     );
 
     context.format.print(
@@ -386,14 +394,14 @@ fn chain_client_for_command(
     context: &Context,
     command: &CredentialCommand,
 ) -> Outcome<ChainClient> {
-    let chain = context.chain()?;
+    let chain = context.chain_client()?;
     let session = match command {
         CredentialCommand::Enrol { execute, .. }
         | CredentialCommand::Vote { execute, .. }
         | CredentialCommand::Pay {
             payment: AssetPaymentArgs { execute, .. },
             ..
-        } => execute.key().ok(),
+        } => execute.load_signing_key().ok(),
         _ => None,
     };
 
@@ -411,9 +419,12 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
         CredentialCommand::Issuer {
             attributes,
             execute,
-        } => (chain.found_issuer(&execute.key()?, attributes)?, execute),
+        } => (
+            chain.found_issuer(&execute.load_signing_key()?, attributes)?,
+            execute,
+        ),
         CredentialCommand::Apply { issuer, execute } => (
-            chain.application(&execute.key()?, account_id_of(issuer)?)?,
+            chain.application(&execute.load_signing_key()?, account_id_of(issuer)?)?,
             execute,
         ),
         CredentialCommand::Certify {
@@ -423,9 +434,9 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
             plain,
             execute,
         } => (
-            certification_body(
+            build_certify_holders_action(
                 chain,
-                execute.key()?,
+                execute.load_signing_key()?,
                 holders,
                 &set,
                 week_of(now_ms()) + u64::from(next_week),
@@ -444,7 +455,7 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
                     execute,
                 },
         } => {
-            let (asset, units) = amount.resolve(chain, &asset).await?;
+            let (asset, units) = amount.resolve_asset_and_units(chain, &asset).await?;
             (
                 Act::Pay {
                     purpose: purpose.into_purpose_id()?,
@@ -484,7 +495,9 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
         CredentialCommand::ReturnBudget { name, execute } => {
             (Act::ReturnBudget { name }.body(), execute)
         }
-        CredentialCommand::Open(args) => return open_purpose(context, chain, args).await,
+        CredentialCommand::Open(args) => {
+            return open_credential_purpose(context, chain, args).await;
+        }
         CredentialCommand::Enrol {
             purpose,
             credential,
@@ -504,5 +517,5 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
         }
     };
 
-    execute(context, chain, body, &args).await
+    sign_and_send_transaction(context, chain, body, &args).await
 }

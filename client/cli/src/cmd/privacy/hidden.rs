@@ -7,11 +7,11 @@ use wmall_chain_runtime::shielded::{Act, Pool};
 use wmall_client::{AuditedNote, OwnNote, Payment, SigningAs};
 use wmall_ledger::encode;
 
-use super::private::ensure_registered;
+use super::private::ensure_reader_key_registered;
 use crate::cmd::chain::amount::AmountArgs;
 use crate::cmd::chain::draft::read_draft;
 use crate::cmd::chain::prelude::*;
-use crate::cmd::chain::transaction::{execute_proven, print_repeated};
+use crate::cmd::chain::transaction::{print_original_of_duplicate, sign_and_send_provable_action};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct AssetPaymentArgs {
@@ -86,7 +86,7 @@ pub(crate) enum HiddenCommand {
 /// An account's hidden balance.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "HiddenBalance")]
-pub(crate) struct Balance {
+pub(crate) struct HiddenBalance {
     #[serde(with = "Decimal")]
     units: u64,
     notes: Vec<OwnNote>,
@@ -96,7 +96,7 @@ pub(crate) struct Balance {
 /// The amounts in the draft of a hidden payment, as decrypted by the asset's auditor.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "HiddenAudit")]
-pub(crate) struct Audit {
+pub(crate) struct HiddenPaymentAudit {
     sender: AccountId,
     asset: AssetId,
     #[serde(with = "Decimal")]
@@ -113,8 +113,11 @@ async fn send_hidden_payment(
     payment: Payment,
     args: AssetPaymentArgs,
 ) -> Outcome {
-    let key = args.execute.key()?;
-    let (asset, units) = args.amount.resolve(chain, &args.asset).await?;
+    let key = args.execute.load_signing_key()?;
+    let (asset, units) = args
+        .amount
+        .resolve_asset_and_units(chain, &args.asset)
+        .await?;
     if units == 0 || args.execute.shared_account().is_some() {
         return Err(Failure::usage(
             "a hidden payment moves at least 1 unit, for the key's own account",
@@ -153,14 +156,14 @@ async fn send_hidden_payment(
                 "warning: the first payment's hidden amount cannot be compared with this one"
             );
         }
-        return print_repeated(context, chain, &first).await;
+        return print_original_of_duplicate(context, chain, &first).await;
     }
 
     if payment == Payment::Shield && args.execute.sender_and_fee_payer_accounts()?.len() == 1 {
-        ensure_registered(context, chain, &key).await?;
+        ensure_reader_key_registered(context, chain, &key).await?;
     }
 
-    execute_proven(
+    sign_and_send_provable_action(
         context,
         chain,
         chain
@@ -186,8 +189,8 @@ async fn show_hidden_balance(
         .fold(0u64, |sum, note| sum.saturating_add(note.units));
 
     context.format.print(
-        &Balance { units, notes, pool },
-        |Balance { notes, .. }| {
+        &HiddenBalance { units, notes, pool },
+        |HiddenBalance { notes, .. }| {
             let row = |note: &OwnNote| {
                 vec![
                     note.id.to_string(),
@@ -195,7 +198,7 @@ async fn show_hidden_balance(
                     note.from.address(),
                 ]
             };
-            let notes = table(&["note", "amount", "from"], notes.iter().map(row));
+            let notes = format_table(&["note", "amount", "from"], notes.iter().map(row));
             format!(
                 "{notes}\nhidden balance: {}, of {} in the pool",
                 labels.format_amount(asset, units),
@@ -230,7 +233,7 @@ async fn audit_payment_draft(
 
     let asset = action.asset;
     let labels = AssetLabels::fetch(chain, [action.asset]).await;
-    let shown = Audit {
+    let shown = HiddenPaymentAudit {
         sender,
         asset,
         shield: action.shield,
@@ -241,7 +244,7 @@ async fn audit_payment_draft(
 
     context.format.print(
         &shown,
-        |Audit {
+        |HiddenPaymentAudit {
              shield,
              unshield,
              notes,
@@ -295,7 +298,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HiddenC
                 chain.reader_of(auditor).await?;
             }
 
-            let asset = asset.id(chain).await?;
+            let asset = asset.resolve_id(chain).await?;
             let body = Act::Enable { asset, auditor }.body();
             match out {
                 Some(out) => draft_and_save_decision(context, chain, body, &out).await,
@@ -303,7 +306,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HiddenC
                     Failure::usage("only the council can allow hidden amounts of POINT")
                         .hint("draft its decision with --out FILE"),
                 ),
-                None => execute(context, chain, body, &args).await,
+                None => sign_and_send_transaction(context, chain, body, &args).await,
             }
         }
         HiddenCommand::Shield(args) => {
@@ -325,7 +328,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HiddenC
             show_hidden_balance(
                 context,
                 chain,
-                asset.id(chain).await?,
+                asset.resolve_id(chain).await?,
                 &load_key_file(&sign.key)?,
             )
             .await

@@ -8,7 +8,7 @@ use wmall_proto::{BucketName, FileId};
 
 use crate::cmd::chain::export::load_genesis;
 use crate::cmd::chain::prelude::*;
-use crate::cmd::chain::verify::bad_proof;
+use crate::cmd::chain::verify::bad_proof_failure;
 use crate::cmd::files::{read_at_most, write_secret};
 
 #[derive(Debug, clap::Args)]
@@ -125,7 +125,7 @@ pub(crate) enum PrivateCommand {
 /// The id of a private record that has just been stored.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "StoredRecord")]
-pub(crate) struct Stored {
+pub(crate) struct StoredRecord {
     id: Hex,
 }
 
@@ -146,7 +146,7 @@ fn reader_key_registration(key: &KeyFile) -> wmall_ledger::Body {
 }
 
 /// Registers the account's reader key on the chain, unless it is already registered.
-pub(super) async fn ensure_registered(
+pub(super) async fn ensure_reader_key_registered(
     context: &Context,
     chain: &ChainClient,
     key: &KeyFile,
@@ -170,7 +170,7 @@ impl CollectionSession {
     async fn open(context: &Context, args: CollectionArgs) -> Outcome<Self> {
         Ok(Self {
             key: load_key_file(&args.sign.key)?,
-            chain: context.chain()?,
+            chain: context.chain_client()?,
             store: context.connect().await?,
             collection: args.collection,
         })
@@ -202,7 +202,7 @@ impl CollectionSession {
             .hint("use a bucket from `wmall bucket create NAME --undelete 0s`"));
         }
 
-        ensure_registered(context, &self.chain, &self.key).await?;
+        ensure_reader_key_registered(context, &self.chain, &self.key).await?;
         self.run_action(|collection| Act::Create {
             collection,
             bucket: bucket.to_string(),
@@ -246,7 +246,7 @@ impl CollectionSession {
             .contains(&account)
             != is_member
         {
-            return Err(Failure::check(
+            return Err(Failure::with_error_code(
                 "stale",
                 "the validators do not show the change of members yet",
             )
@@ -273,7 +273,7 @@ impl CollectionSession {
         }
 
         if failed > 0 {
-            return Err(Failure::check(
+            return Err(Failure::with_error_code(
                 "corrupt",
                 format!("{failed} records may still have their earlier readers"),
             )
@@ -296,7 +296,7 @@ impl CollectionSession {
             .iter()
             .for_each(|id| eprintln!("record {} was not found", Hex(*id)));
         if !missing.is_empty() {
-            return Err(Failure::check("not_found", format!("records that cannot be read: {}", missing.len()))
+            return Err(Failure::with_error_code("not_found", format!("records that cannot be read: {}", missing.len()))
                 .hint("start all data nodes, use the owner's key, and pass the list of `wmall meta rebuild` as --files"));
         }
 
@@ -329,7 +329,9 @@ impl CollectionSession {
 
         context
             .format
-            .print(&Stored { id: Hex(id) }, |stored| stored.id.to_string())
+            .print(&StoredRecord { id: Hex(id) }, |stored| {
+                stored.id.to_string()
+            })
     }
 }
 
@@ -362,8 +364,8 @@ async fn list_records(context: &Context, chain: &ChainClient, name: &str) -> Out
             vec![
                 Hex(record.id).to_string(),
                 record.author.address(),
-                time(record.time_ms),
-                record.purged_ms.map_or("-".into(), time),
+                format_timestamp(record.time_ms),
+                record.purged_ms.map_or("-".into(), format_timestamp),
             ]
         })?;
 
@@ -383,7 +385,7 @@ fn verify_disclosure(
     let genesis = load_genesis(context, genesis)?;
     let bytes = read_at_most(file, 2 * MAX_PRIVATE_BYTES)?;
     let (record, content) =
-        Disclosure::verify(&bytes, &genesis).map_err(|why| bad_proof(file, why))?;
+        Disclosure::verify(&bytes, &genesis).map_err(|why| bad_proof_failure(file, why))?;
 
     out.map_or(Ok(()), |out| write_secret(out, content))?;
     if out == Some(Path::new("-")) {
@@ -392,7 +394,7 @@ fn verify_disclosure(
 
     context.format.print(&record, |record| {
         let author = record.author.address();
-        let when = time(record.time_ms);
+        let when = format_timestamp(record.time_ms);
         format!(
             "proven: {author} committed to these {} bytes at {when}, as record {} of {}",
             content.len(),
@@ -409,9 +411,9 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
         )
         .hint("register an account with a single key")),
         PrivateCommand::Register(args) => {
-            execute(
+            sign_and_send_transaction(
                 context,
-                &context.chain()?,
+                &context.chain_client()?,
                 reader_key_registration(&load_key_file(&args.sign.key)?),
                 &args,
             )
@@ -503,7 +505,7 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
                 .await
         }
         PrivateCommand::Ls { collection } => {
-            list_records(context, &context.chain()?, &collection).await
+            list_records(context, &context.chain_client()?, &collection).await
         }
         PrivateCommand::Verify { file, genesis, out } => {
             verify_disclosure(context, &file, genesis.as_deref(), out.as_deref())

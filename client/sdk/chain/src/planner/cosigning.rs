@@ -43,7 +43,7 @@ pub struct CheckedDraft {
     signer: PublicKey,
 }
 
-fn require(condition: bool, otherwise: InvalidDraft) -> Result<(), InvalidDraft> {
+fn ensure_draft_condition(condition: bool, otherwise: InvalidDraft) -> Result<(), InvalidDraft> {
     if condition { Ok(()) } else { Err(otherwise) }
 }
 
@@ -70,23 +70,23 @@ impl Planner<'_> {
             && unsigned.fee_payer.is_none()
             && has_decisions(&unsigned.body);
 
-        require(
+        ensure_draft_condition(
             decode_act(&unsigned.body).is_some(),
             InvalidDraft::UnknownAction,
         )?;
-        require(is_decision || !is_council, InvalidDraft::NoDecision)?;
-        require(
+        ensure_draft_condition(is_decision || !is_council, InvalidDraft::NoDecision)?;
+        ensure_draft_condition(
             unsigned.chain == self.chain.genesis().id().0.0,
             InvalidDraft::OtherChain,
         )?;
-        require(
+        ensure_draft_condition(
             unsigned.valid_until_ms >= wmall_base::clock::now_ms(),
             InvalidDraft::Expired,
         )?;
-        require(is_intact, InvalidDraft::InvalidSignature)?;
+        ensure_draft_condition(is_intact, InvalidDraft::InvalidSignature)?;
 
         match role {
-            SigningAs::Party => require(
+            SigningAs::Party => ensure_draft_condition(
                 self.signs_for_any_party(&draft).await?,
                 InvalidDraft::NotParty,
             )?,
@@ -116,11 +116,11 @@ impl Planner<'_> {
             return Err(InvalidDraft::NotAuditor.into());
         };
 
-        require(
+        ensure_draft_condition(
             !self.signs_for_any_party(draft).await?,
             InvalidDraft::SpendsOwnFunds,
         )?;
-        require(
+        ensure_draft_condition(
             action.auditor == Some(self.key.account()),
             InvalidDraft::NotAuditor,
         )?;
@@ -164,13 +164,13 @@ impl Planner<'_> {
                 .council
                 .keys
                 .contains(&self.key.public());
-            return require(
+            return ensure_draft_condition(
                 is_founder || role == SigningAs::LaterCouncil,
                 InvalidDraft::CouncilUnknown,
             );
         };
 
-        require(
+        ensure_draft_condition(
             members.contains(&self.key.public()),
             InvalidDraft::NotOnCouncil,
         )?;
@@ -179,7 +179,7 @@ impl Planner<'_> {
             .signatures
             .iter()
             .all(|signed| members.contains(&signed.key));
-        require(
+        ensure_draft_condition(
             are_members && draft.unsigned.signatures >= needed,
             InvalidDraft::OtherCouncil,
         )
@@ -199,9 +199,9 @@ impl CheckedDraft {
     /// [`InvalidDraft::NotParty`] if the draft was checked for another key, and
     /// [`InvalidDraft::Complete`] if a further signature would make the draft invalid.
     pub fn sign(mut self, key: &KeyFile) -> Result<Transaction, InvalidDraft> {
-        require(key.public() == self.signer, InvalidDraft::NotParty)?;
+        ensure_draft_condition(key.public() == self.signer, InvalidDraft::NotParty)?;
         key.add_to(&mut self.draft);
-        require(
+        ensure_draft_condition(
             self.draft.signatures.len() <= self.draft.unsigned.signatures.into(),
             InvalidDraft::Complete,
         )?;

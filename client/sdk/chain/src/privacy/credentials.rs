@@ -25,7 +25,7 @@ fn proof_error_to_refusal(why: ProofError) -> ChainError {
     ChainError::Refused(why.to_string())
 }
 
-fn signed_messages(week: u64, values: &[String]) -> Vec<Vec<u8>> {
+fn certificate_messages_to_sign(week: u64, values: &[String]) -> Vec<Vec<u8>> {
     messages(week, values.iter().map(Some))
         .into_iter()
         .flatten()
@@ -80,7 +80,7 @@ impl CredentialFile {
         Credential {
             issuer_key: self.issuer_key.clone(),
             header: header(&self.chain, &self.issuer),
-            messages: signed_messages(certificate.week, &certificate.values),
+            messages: certificate_messages_to_sign(certificate.week, &certificate.values),
             signature: certificate.signature.clone(),
             secret: self.secret,
         }
@@ -204,7 +204,11 @@ impl ChainClient {
             )
         })?;
 
-        let signature = issuer.sign(&request, &header, &signed_messages(week, &values));
+        let signature = issuer.sign(
+            &request,
+            &header,
+            &certificate_messages_to_sign(week, &values),
+        );
         let signature =
             signature.map_err(|why| ChainError::Refused(format!("{}: {why}", holder.address())))?;
         Ok(WeeklyCertificate {

@@ -70,22 +70,22 @@ pub enum Payment {
     Unshield,
 }
 
-fn encryption_info(commitment: &[u8; 32]) -> Vec<u8> {
+fn note_hpke_info(commitment: &[u8; 32]) -> Vec<u8> {
     [&b"wmall 2026 note v1"[..], commitment].concat()
 }
 
-fn seal_opening(reader: ReaderId, opening: &Opening) -> Result<Vec<u8>, ChainError> {
+fn encrypt_note_opening(reader: ReaderId, opening: &Opening) -> Result<Vec<u8>, ChainError> {
     let message = [&opening.units.to_le_bytes()[..], &opening.seed].concat();
     reader
-        .seal_message(&encryption_info(&opening.commitment()), &message)
+        .seal_message(&note_hpke_info(&opening.commitment()), &message)
         .ok_or_else(|| ChainError::Refused(format!("cannot encrypt to {reader}")))
 }
 
 /// Decrypts a note's opening. Returns `None` unless `sealed` is encrypted to `key` and matches the
 /// commitment.
-fn unseal_opening(key: &KeyFile, commitment: &[u8; 32], sealed: &[u8]) -> Option<Opening> {
+fn decrypt_note_opening(key: &KeyFile, commitment: &[u8; 32], sealed: &[u8]) -> Option<Opening> {
     let message = key.lineage().find_map(|key| {
-        ReaderKey::of_account(&key).open_message(&encryption_info(commitment), sealed)
+        ReaderKey::of_account(&key).open_message(&note_hpke_info(commitment), sealed)
     })?;
     let (units, seed) = message.split_first_chunk()?;
     Some(Opening {
@@ -134,7 +134,8 @@ impl AuditedNote {
         let audit = |output: &Output| {
             Some(Self {
                 owner: output.owner,
-                units: unseal_opening(auditor, &output.commitment, &output.for_auditor)?.units,
+                units: decrypt_note_opening(auditor, &output.commitment, &output.for_auditor)?
+                    .units,
             })
         };
         action.outputs.iter().map(audit).collect()
@@ -144,7 +145,7 @@ impl AuditedNote {
 /// Returns the blinding seed for the note that gives the sender their change in a hidden payment.
 /// The seed consists of `random`, four bytes that mark this format, and a hash of `paid`. The
 /// sender can therefore later confirm from the seed how much was paid.
-fn seed_for_change(random: [u8; 20], paid: u64) -> [u8; 32] {
+fn change_note_blinding_seed(random: [u8; 20], paid: u64) -> [u8; 32] {
     let mark = blake3::derive_key("wmall 2026 change seed v1", &random);
     let amount = blake3::keyed_hash(&mark, &paid.to_le_bytes());
     let seed = [&random, &mark[..4], &amount.as_bytes()[..8]].concat();
@@ -195,9 +196,9 @@ impl ChainClient {
             .take();
         let change = serde_json::from_value::<Vec<Output>>(outputs).ok()?.pop()?;
 
-        let seed = unseal_opening(key, &change.commitment, &change.for_owner)?.seed;
-        let expected = seed_for_change(*seed.first_chunk()?, units);
-        // `seed_for_change` writes 20 random bytes and then a 4-byte format marker. If the marker
+        let seed = decrypt_note_opening(key, &change.commitment, &change.for_owner)?.seed;
+        let expected = change_note_blinding_seed(*seed.first_chunk()?, units);
+        // `change_note_blinding_seed` writes 20 random bytes and then a 4-byte format marker. If the marker
         // differs, the seed was made in another way, and says nothing about the amount.
         (seed[..24] == expected[..24]).then_some(seed == expected)
     }
@@ -250,7 +251,7 @@ impl ChainClient {
 
             let opened = page.into_iter().filter_map(|note| {
                 Some((
-                    unseal_opening(key, &note.output.commitment, &note.output.for_owner)?,
+                    decrypt_note_opening(key, &note.output.commitment, &note.output.for_owner)?,
                     note,
                 ))
             });
@@ -325,7 +326,7 @@ impl ChainClient {
 
         let mut openings = Vec::new();
         let mut outputs = Vec::new();
-        let change_seed = seed_for_change(random::bytes(), units);
+        let change_seed = change_note_blinding_seed(random::bytes(), units);
         for (owner, units) in amounts {
             let opening = Opening {
                 units,
@@ -336,7 +337,7 @@ impl ChainClient {
                 },
             };
             let registered = self.reader_of(&owner).await?;
-            let for_owner = seal_opening(
+            let for_owner = encrypt_note_opening(
                 if owner == sender {
                     ReaderKey::of_account(key).id()
                 } else {
@@ -345,7 +346,7 @@ impl ChainClient {
                 &opening,
             )?;
             let for_auditor = audit_key
-                .map(|reader| seal_opening(reader, &opening))
+                .map(|reader| encrypt_note_opening(reader, &opening))
                 .transpose()?
                 .unwrap_or_default();
             outputs.push(Output {
@@ -398,24 +399,27 @@ mod tests {
             units: 7,
             seed: [1; 32],
         };
-        let sealed = seal_opening(ReaderKey::of_account(&reader).id(), &opening).unwrap();
+        let sealed = encrypt_note_opening(ReaderKey::of_account(&reader).id(), &opening).unwrap();
         let commitment = opening.commitment();
 
         assert_eq!(
-            (sealed.len(), unseal_opening(&reader, &commitment, &sealed)),
+            (
+                sealed.len(),
+                decrypt_note_opening(&reader, &commitment, &sealed)
+            ),
             (wmall_chain_runtime::shielded::SEALED_BYTES, Some(opening))
         );
         assert_eq!(
-            unseal_opening(&KeyFile::generate().unwrap(), &commitment, &sealed),
+            decrypt_note_opening(&KeyFile::generate().unwrap(), &commitment, &sealed),
             None
         );
 
         let inflated = ReaderKey::of_account(&reader).id().seal_message(
-            &encryption_info(&commitment),
+            &note_hpke_info(&commitment),
             &[&700u64.to_le_bytes()[..], &[1; 32]].concat(),
         );
         assert_eq!(
-            unseal_opening(&reader, &commitment, &inflated.unwrap()),
+            decrypt_note_opening(&reader, &commitment, &inflated.unwrap()),
             None
         );
     }

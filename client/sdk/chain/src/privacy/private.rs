@@ -535,7 +535,7 @@ impl<'a> PrivateRecords<'a> {
     }
 
     /// Stores a record again so that `audience` can read it, re-encrypting the file if necessary.
-    async fn regrant_record(
+    async fn update_record_readers(
         &self,
         id: &[u8; 32],
         opened: DecryptedRecord,
@@ -600,7 +600,7 @@ impl<'a> PrivateRecords<'a> {
                 let update = async {
                     let opened = self.read_file(id).await?;
                     let condition = Condition::Match(opened.id);
-                    self.regrant_record(id, opened, &audience, why, condition)
+                    self.update_record_readers(id, opened, &audience, why, condition)
                         .await
                 };
                 match update.await {

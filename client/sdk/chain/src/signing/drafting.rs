@@ -5,7 +5,7 @@ use wmall_client_light::{ChainError, failed};
 use wmall_ledger::{AccountId, Body, MAX_VALID_MS, Signed, Transaction, Unsigned, council, encode};
 
 use super::{
-    EXPIRY_SLOTS, MIN_VALIDITY_MS, Provable, estimate_next_block_time, unique_expiry_time,
+    EXPIRY_OFFSET_COUNT, MIN_VALIDITY_MS, Provable, estimate_next_block_time, unique_expiry_time,
 };
 use crate::ChainClient;
 
@@ -42,7 +42,7 @@ impl ChainClient {
         let until = unique_expiry_time(
             estimate_next_block_time(&client).await? + MAX_VALID_MS
                 - MIN_VALIDITY_MS
-                - EXPIRY_SLOTS,
+                - EXPIRY_OFFSET_COUNT,
         );
         let unsigned = Unsigned::new(&self.network.genesis.id(), council(), nonce, until, body);
         Ok(Transaction {
@@ -93,7 +93,7 @@ impl ChainClient {
     ) -> Result<Transaction, ChainError> {
         const DRAFT_NONCE_LANE: u8 = 15;
         const ASSUMED_NEW_STATE_KEYS: u64 = 8;
-        const ASSUMED_WORK_UNITS: u32 = 2;
+        const WORK_UNITS_FOR_FEE_ESTIMATE: u32 = 2;
 
         let mut signatures = 0u8;
         for account in std::collections::BTreeSet::from_iter(
@@ -123,7 +123,7 @@ impl ChainClient {
         let until = unique_expiry_time(
             estimate_next_block_time(&client).await? + MAX_VALID_MS
                 - MIN_VALIDITY_MS
-                - EXPIRY_SLOTS,
+                - EXPIRY_OFFSET_COUNT,
         );
         let unsigned = Unsigned::new(
             &self.network.genesis.id(),
@@ -147,7 +147,7 @@ impl ChainClient {
             signatures,
             lane: DRAFT_NONCE_LANE,
             max_fee: fees
-                .with_proof(ASSUMED_WORK_UNITS)
+                .with_proof(WORK_UNITS_FOR_FEE_ESTIMATE)
                 .fee(bytes, ASSUMED_NEW_STATE_KEYS)
                 .saturating_mul(2),
             ..unsigned

@@ -169,7 +169,7 @@ impl ClientInner {
 
 /// Returns whether a result needs no retry: it is a success, or an error that another metadata node
 /// or a later attempt would also return.
-fn is_conclusive<T>(result: &Result<T, RpcError>) -> bool {
+fn needs_no_retry<T>(result: &Result<T, RpcError>) -> bool {
     !result.as_ref().is_err_and(|error| error.code.is_own_view())
 }
 
@@ -178,7 +178,7 @@ async fn send_writes(store: Arc<ClientInner>, calls: Vec<(Write, WaitingCaller<W
     match store.send_batch(MetadataRequest::WriteBatch(writes)).await {
         Ok(Response::Written(results)) if results.len() == callers.len() => {
             for (caller, result) in callers.into_iter().zip(results) {
-                caller.reply(if is_conclusive(&result) {
+                caller.reply(if needs_no_retry(&result) {
                     WriteAttempt::Final(result)
                 } else {
                     WriteAttempt::Uncertain
@@ -256,9 +256,12 @@ fn reply_to_lookups<I: Send + 'static, T: Send + 'static>(
         .iter()
         .filter_map(|(_, result)| object(result.as_ref().ok()?));
     let small = objects.filter(|found| (1..=MAX_PIECE_BYTES as u64).contains(&found.record.size));
-    store
-        .queues
-        .expect_after_lookups(queue, lookups.len(), small.count(), started.elapsed());
+    store.queues.expect_calls_after_lookup_batch(
+        queue,
+        lookups.len(),
+        small.count(),
+        started.elapsed(),
+    );
 
     // A batched lookup may return only the start of a chunk list. Repeat such a lookup
     // individually, which returns more of the list together with the name. Fetching the rest later
@@ -266,7 +269,7 @@ fn reply_to_lookups<I: Send + 'static, T: Send + 'static>(
     let is_truncated =
         |found: &ResolvedObject| (found.file.chunks.len() as u64) < found.file.record.chunk_count();
     for (caller, result) in lookups {
-        if is_conclusive(&result)
+        if needs_no_retry(&result)
             && !result
                 .as_ref()
                 .ok()

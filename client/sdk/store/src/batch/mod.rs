@@ -16,12 +16,12 @@ use crate::combiner::{Combiner, JoinOutcome, WaitingCaller};
 use crate::store::ClientInner;
 
 /// Timeout for asking whether the cluster accepts batches.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const BATCH_SUPPORT_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to cache whether the cluster accepts batches. That can change with an upgrade, or with
 /// a restore of older metadata.
 const BATCH_SUPPORT_CACHE_TTL: Duration = Duration::from_secs(60);
 /// How long batching stays off after an inconclusive probe.
-const PROBE_RETRY_DELAY: Duration = Duration::from_secs(2);
+const BATCH_SUPPORT_PROBE_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 impl ClientInner {
     /// Adds a call of `bytes` bytes to `queue`, unless the call should run alone. `send` sends the
@@ -69,7 +69,10 @@ impl ClientInner {
         let probe = MetadataRequest::Resolve(Vec::new()).into();
         let answer = self
             .members
-            .open(&self.wrap_for_authorisation(&probe), PROBE_TIMEOUT)
+            .open(
+                &self.wrap_for_authorisation(&probe),
+                BATCH_SUPPORT_PROBE_TIMEOUT,
+            )
             .await;
 
         // An older release cannot decode the request, and answers `BadRequest`.
@@ -79,7 +82,7 @@ impl ClientInner {
         self.queues.cache_batch_support(
             answer.is_ok(),
             if inconclusive {
-                PROBE_RETRY_DELAY
+                BATCH_SUPPORT_PROBE_RETRY_DELAY
             } else {
                 BATCH_SUPPORT_CACHE_TTL
             },

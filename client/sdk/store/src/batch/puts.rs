@@ -24,7 +24,7 @@ struct PlacedChunk {
 
 impl ClientInner {
     /// Returns whether all responsive nodes of the chunk's replica set accept shards in a batch.
-    fn accepts_coded_batch(&self, put: &SmallPut) -> bool {
+    fn nodes_accept_batched_shards(&self, put: &SmallPut) -> bool {
         let topology = self.map.topology();
         topology
             .row_of(put.pool, &put.chunk)
@@ -41,7 +41,7 @@ impl ClientInner {
         self: &Arc<Self>,
         put: SmallPut,
     ) -> JoinOutcome<BatchPutOutcome> {
-        if !self.map.is_replicated(put.pool) && !self.accepts_coded_batch(&put) {
+        if !self.map.is_replicated(put.pool) && !self.nodes_accept_batched_shards(&put) {
             return JoinOutcome::Single { _in_flight: None };
         }
         let bytes = put.bytes.len();
@@ -145,7 +145,7 @@ async fn send_put_group(store: &ClientInner, group: Vec<PlacedChunk>) {
 
     store
         .queues
-        .expect_after_puts(results.iter().flatten().count(), started.elapsed());
+        .expect_calls_after_put_batch(results.iter().flatten().count(), started.elapsed());
     for (chunk, result) in group.into_iter().zip(results) {
         let Ok(outcome) = result else { continue };
         for failure in &outcome.failures {

@@ -16,7 +16,7 @@ use wmall_proto::{ChunkId, ErrorCode, RpcError};
 use wmall_transport::{Body, Target, progress};
 
 use crate::combiner::{JoinOutcome, WaitingCaller};
-use crate::grants::attach_passes;
+use crate::grants::attach_read_passes;
 use crate::queues::SmallRead;
 use crate::store::{ClientInner, unexpected_response};
 
@@ -166,7 +166,7 @@ async fn read_pieces_from_node(
     group: Vec<PieceRead>,
 ) -> Result<(), RpcError> {
     let requests = group.iter().map(|piece| piece.request.clone()).collect();
-    let request = attach_passes(
+    let request = attach_read_passes(
         group.iter().filter_map(|piece| piece.pass),
         DataRequest::ReadBatch(requests),
     );

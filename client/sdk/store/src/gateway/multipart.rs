@@ -21,13 +21,13 @@ impl Client {
             .inner
             .bucket_storage(&bucket)
             .await?
-            .seal_attributes(attributes)?;
+            .encrypt_attributes(attributes)?;
 
         // Lifecycle rules measure the upload's age from this time. A lagging cluster clock must not
         // make the upload expire early.
         let started_ms = self.inner.map.now_ms().max(wmall_base::clock::now_ms());
         let id = UploadId::new(started_ms, wmall_base::random::bytes());
-        self.send_name_command(NameCommand::BeginMultipart(bucket, name, id, attributes))
+        self.send_namespace_command(NameCommand::BeginMultipart(bucket, name, id, attributes))
             .await
             .map(|()| id)
     }
@@ -38,7 +38,7 @@ impl Client {
         bucket: BucketName,
         upload: Multipart,
     ) -> Result<(), ClientError> {
-        self.send_name_command(NameCommand::AbortMultipart(bucket, upload.name, upload.id))
+        self.send_namespace_command(NameCommand::AbortMultipart(bucket, upload.name, upload.id))
             .await
     }
 
@@ -98,9 +98,9 @@ impl Client {
                     };
                     storage.convert_to_plaintext_size(&mut part.size);
                     part.attributes = storage
-                        .open_attributes(std::mem::take(&mut part.attributes), Some(subject))?;
+                        .decrypt_attributes(std::mem::take(&mut part.attributes), Some(subject))?;
                 }
-                Ok((storage.open_attributes(attributes, None)?, parts, more))
+                Ok((storage.decrypt_attributes(attributes, None)?, parts, more))
             }
             _ => Err(unexpected_response().into()),
         }

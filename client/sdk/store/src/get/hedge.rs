@@ -14,7 +14,7 @@ use wmall_transport::collect;
 use wmall_transport::progress::{self, Progress};
 
 use crate::combiner::JoinOutcome;
-use crate::grants::{ChunkOrigin, attach_passes};
+use crate::grants::{ChunkPositionInFile, attach_read_passes};
 use crate::latency::MAX_HEDGE_DELAY;
 use crate::map::SlotTarget;
 use crate::queues::SmallRead;
@@ -42,12 +42,17 @@ pub(crate) struct WantedPiece {
     pub(crate) length: u32,
     /// Expected digest of the piece, or `None` if the caller verifies it.
     pub(crate) digest: Option<[u8; 32]>,
-    pub(crate) origin: ChunkOrigin,
+    pub(crate) origin: ChunkPositionInFile,
 }
 
 impl WantedPiece {
     /// Describes a whole replica, whose digest is the chunk id.
-    pub(crate) fn replica(pool: PoolId, chunk: ChunkId, origin: ChunkOrigin, length: u32) -> Self {
+    pub(crate) fn replica(
+        pool: PoolId,
+        chunk: ChunkId,
+        origin: ChunkPositionInFile,
+        length: u32,
+    ) -> Self {
         Self {
             pool,
             chunk,
@@ -64,7 +69,7 @@ impl ClientInner {
     pub(crate) async fn fetch_small_chunk(
         self: &Arc<Self>,
         pool: PoolId,
-        (chunk, origin): (ChunkId, ChunkOrigin),
+        (chunk, origin): (ChunkId, ChunkPositionInFile),
         length: u32,
     ) -> Result<Vec<Bytes>, RpcError> {
         let pass = self.read_pass_for(origin).await?;
@@ -89,7 +94,7 @@ impl ClientInner {
     pub(crate) async fn fetch_chunk(
         self: &Arc<Self>,
         mut pool: PoolId,
-        (chunk, origin): (ChunkId, ChunkOrigin),
+        (chunk, origin): (ChunkId, ChunkPositionInFile),
         length: u32,
     ) -> Result<Vec<Bytes>, RpcError> {
         let begun = self.running_clock.now();
@@ -166,7 +171,11 @@ impl ClientInner {
 
     /// Returns the next pool after `pool` that stores the chunk's file. Returns the file's first
     /// pool if `pool` is its last or no longer stores it.
-    async fn next_pool_storing_file(&self, origin: ChunkOrigin, pool: PoolId) -> Option<PoolId> {
+    async fn next_pool_storing_file(
+        &self,
+        origin: ChunkPositionInFile,
+        pool: PoolId,
+    ) -> Option<PoolId> {
         let pools = self
             .file_page(origin.file, u64::MAX)
             .await
@@ -311,7 +320,7 @@ impl ClientInner {
             slot: number,
             digest,
         };
-        let check = attach_passes(
+        let check = attach_read_passes(
             self.grants.cached_pass(wanted.origin),
             DataRequest::CheckPiece(check),
         );
@@ -345,7 +354,7 @@ impl ClientInner {
             // The extra byte reveals a piece that is too long.
             length: length.saturating_add(1),
         };
-        let read = attach_passes(pass, DataRequest::ReadPiece(read));
+        let read = attach_read_passes(pass, DataRequest::ReadPiece(read));
 
         let call = self
             .endpoint

@@ -26,7 +26,7 @@ use wmall_transport::progress;
 pub(crate) use hedge::WantedPiece;
 
 use crate::error::ClientError;
-use crate::grants::ChunkOrigin;
+use crate::grants::ChunkPositionInFile;
 use crate::seal::{KEY_ID_BYTES, Opener, SealKeys, content_size};
 use crate::store::{Client, ClientInner, Progress, unexpected_response};
 
@@ -86,7 +86,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As [`Client::manifest`]. Also `RangeOutOfBounds` if `range` is empty or starts at or after the end of
+    /// As [`Client::manifest_with_size`]. Also `RangeOutOfBounds` if `range` is empty or starts at or after the end of
     /// the file. Unreadable chunks are reported by [`Download::next`].
     ///
     /// # Examples
@@ -252,7 +252,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As [`Client::manifest`].
+    /// As [`Client::manifest_with_size`].
     pub async fn complete_manifest(
         &self,
         page: FilePage,
@@ -522,7 +522,7 @@ impl Download {
         match fetched {
             Ok(parts) => {
                 self.start_chunk_fetches();
-                self.ready = slice_parts(parts, within);
+                self.ready = slice_across_buffers(parts, within);
             }
             Err(error) => self.failure = Some(error),
         }
@@ -568,7 +568,7 @@ impl Download {
 
             let store = self.store.clone();
             let pool = self.pool;
-            let chunk = ChunkOrigin::chunk_with_origin(&self.manifest, slice.number);
+            let chunk = ChunkPositionInFile::chunk_id_and_position(&self.manifest, slice.number);
             let length = self.manifest.chunk_length(slice.number);
             let is_small = self.is_small();
             let fetch = async move {
@@ -589,7 +589,7 @@ impl Download {
 }
 
 /// Returns the bytes in range `within` of the concatenated `parts`, without copying.
-fn slice_parts(parts: Vec<Bytes>, within: Range<usize>) -> VecDeque<Bytes> {
+fn slice_across_buffers(parts: Vec<Bytes>, within: Range<usize>) -> VecDeque<Bytes> {
     let mut at = 0;
     let mut out = VecDeque::with_capacity(parts.len());
     for part in parts {
@@ -609,14 +609,14 @@ mod tests {
 
     use super::*;
 
-    fn manifest(size: u64) -> Manifest {
+    fn manifest_with_size(size: u64) -> Manifest {
         let count = size.div_ceil(65_536);
         let chunks = (0..count).map(|i| ChunkId::of(&i.to_le_bytes())).collect();
         Manifest::new(size, 65_536, chunks).unwrap()
     }
 
-    fn plan(size: u64, range: Range<u64>) -> Vec<(usize, Range<usize>)> {
-        chunk_slices(&manifest(size), range)
+    fn chunk_slices_for_range(size: u64, range: Range<u64>) -> Vec<(usize, Range<usize>)> {
+        chunk_slices(&manifest_with_size(size), range)
             .into_iter()
             .map(|c| (c.number, c.within))
             .collect()
@@ -624,14 +624,20 @@ mod tests {
 
     #[test]
     fn range_splits_into_chunk_slices() {
-        assert_eq!(plan(200_000, 0..200_000).len(), 4);
+        assert_eq!(chunk_slices_for_range(200_000, 0..200_000).len(), 4);
         assert_eq!(
-            plan(200_000, 65_535..65_537),
+            chunk_slices_for_range(200_000, 65_535..65_537),
             [(0, 65_535..65_536), (1, 0..1)]
         );
-        assert_eq!(plan(200_000, 70_000..70_010), [(1, 4464..4474)]);
-        assert_eq!(plan(200_000, 196_608..200_000), [(3, 0..3392)]);
-        assert_eq!(plan(0, 0..0), []);
+        assert_eq!(
+            chunk_slices_for_range(200_000, 70_000..70_010),
+            [(1, 4464..4474)]
+        );
+        assert_eq!(
+            chunk_slices_for_range(200_000, 196_608..200_000),
+            [(3, 0..3392)]
+        );
+        assert_eq!(chunk_slices_for_range(0, 0..0), []);
     }
 
     #[test]
@@ -657,7 +663,7 @@ mod tests {
         let whole: Vec<u8> = (0..100).collect();
         let parts: Vec<Bytes> = whole.chunks(7).map(Bytes::copy_from_slice).collect();
         for (start, end) in [(0, 100), (0, 1), (6, 8), (7, 14), (99, 100), (20, 80)] {
-            let clipped: Vec<u8> = slice_parts(parts.clone(), start..end)
+            let clipped: Vec<u8> = slice_across_buffers(parts.clone(), start..end)
                 .into_iter()
                 .flat_map(|b| b.to_vec())
                 .collect();

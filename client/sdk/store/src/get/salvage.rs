@@ -16,7 +16,7 @@ use wmall_transport::progress;
 
 use super::hedge::{SLOT_READ_TIMEOUT, WantedPiece};
 use crate::error::ClientError;
-use crate::grants::ChunkOrigin;
+use crate::grants::ChunkPositionInFile;
 use crate::map::SlotTarget;
 use crate::store::{Client, ClientInner, Progress};
 
@@ -57,7 +57,7 @@ impl Client {
                     .and_then(|grant| grant.pass(0));
             }
 
-            let chunk = ChunkOrigin::chunk_with_origin(manifest, number);
+            let chunk = ChunkPositionInFile::chunk_id_and_position(manifest, number);
             let length = manifest.chunk_length(number);
             for part in self.inner.find_chunk(chunk, length, pass).await? {
                 writer.write_all(&part).await.map_err(failed)?;
@@ -75,7 +75,7 @@ impl ClientInner {
     /// disks.
     async fn find_chunk(
         &self,
-        (chunk, origin): (ChunkId, ChunkOrigin),
+        (chunk, origin): (ChunkId, ChunkPositionInFile),
         length: u32,
         pass: Option<Pass>,
     ) -> Result<Vec<Bytes>, RpcError> {

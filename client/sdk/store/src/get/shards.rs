@@ -18,7 +18,7 @@ use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress::{Progress, inherit};
 
 use super::hedge::{SLOT_READ_TIMEOUT, WantedPiece};
-use crate::grants::ChunkOrigin;
+use crate::grants::ChunkPositionInFile;
 use crate::map::SlotTarget;
 use crate::store::{ClientInner, unexpected_response};
 
@@ -27,7 +27,7 @@ struct ShardRead {
     scheme: Scheme,
     pool: PoolId,
     chunk: ChunkId,
-    origin: ChunkOrigin,
+    origin: ChunkPositionInFile,
     length: u32,
     /// The bytes of each shard, indexed by slot. Not verified on arrival.
     pieces: Vec<Option<Vec<Bytes>>>,
@@ -143,7 +143,7 @@ impl ClientInner {
         scheme: Scheme,
         pool: PoolId,
         chunk: ChunkId,
-        origin: ChunkOrigin,
+        origin: ChunkPositionInFile,
         length: u32,
     ) -> Result<Vec<Bytes>, RpcError> {
         let pieces = vec![None; scheme.width()];
@@ -344,7 +344,7 @@ mod tests {
         let digests = None;
         let doubted = false;
         let from = vec![None; scheme.width()];
-        let origin = ChunkOrigin {
+        let origin = ChunkPositionInFile {
             file: wmall_proto::FileId([0; 32]),
             number: 0,
         };

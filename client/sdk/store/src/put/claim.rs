@@ -20,11 +20,11 @@ use super::chunk::{ChunkPut, ChunkReceipts};
 use crate::map::SlotTarget;
 
 /// Timeout for a data node to verify a stored piece and sign a receipt. After it, the chunk is sent instead.
-const CLAIM_TIMEOUT: Duration = Duration::from_secs(3);
+const STORED_PIECE_RECEIPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl ChunkPut {
     /// Sends a chunk only to the slots that lack it. Also returns whether nothing had to be sent.
-    pub(super) async fn claim_or_send(
+    pub(super) async fn upload_unless_already_stored(
         &self,
         id: ChunkId,
         bytes: Bytes,
@@ -72,7 +72,7 @@ impl ChunkPut {
                 shard,
             };
             let piece = shards.get(usize::from(slot.slot)).unwrap_or(&bytes);
-            self.claim_piece(slot.clone(), request, piece)
+            self.request_receipt_for_stored_piece(slot.clone(), request, piece)
         };
 
         // Ask one node whether it already has the chunk, and ask the others only if it does. Most
@@ -116,7 +116,7 @@ impl ChunkPut {
 
     /// Returns the slot's receipt if the slot stores the piece. Any error counts as "not stored",
     /// including the error from an older release that does not know the call.
-    async fn claim_piece(
+    async fn request_receipt_for_stored_piece(
         &self,
         slot: SlotTarget,
         request: PutRequest,
@@ -124,7 +124,9 @@ impl ChunkPut {
     ) -> Vec<SignedReceipt> {
         let endpoint = &self.store.endpoint;
         let plain = DataRequest::ClaimPiece(request.clone()).into();
-        let mut response = endpoint.call(&slot.target, &plain, CLAIM_TIMEOUT).await;
+        let mut response = endpoint
+            .call(&slot.target, &plain, STORED_PIECE_RECEIPT_TIMEOUT)
+            .await;
 
         // A node that enforces read grants denies the claim until the client proves that it has the
         // piece's bytes. It does so only if it stores the piece, so waiting for the denial avoids
@@ -138,7 +140,7 @@ impl ChunkPut {
                 .call(
                     &slot.target,
                     &Request::Proven(proof, request),
-                    CLAIM_TIMEOUT,
+                    STORED_PIECE_RECEIPT_TIMEOUT,
                 )
                 .await;
         }

@@ -216,7 +216,7 @@ impl Client {
 
         let (last, size) = chunker.finish();
         if let Some(chunk) = last {
-            upload.send_last(chunk).await?;
+            upload.upload_last_chunk(chunk).await?;
         }
         upload.finish(size, chunk_size, options).await
     }

@@ -57,15 +57,15 @@ impl SlotRefusals {
 mod tests {
     use super::*;
 
-    fn error(code: ErrorCode) -> RpcError {
+    fn rpc_error_with_code(code: ErrorCode) -> RpcError {
         RpcError::new(code, "no")
     }
 
     #[test]
     fn refusal_is_final_when_every_slot_has_refused() {
-        let denied = error(ErrorCode::Denied);
-        let full = error(ErrorCode::DiskFull);
-        let timeout = error(ErrorCode::Timeout);
+        let denied = rpc_error_with_code(ErrorCode::Denied);
+        let full = rpc_error_with_code(ErrorCode::DiskFull);
+        let timeout = rpc_error_with_code(ErrorCode::Timeout);
         let mut refusals = SlotRefusals::default();
         let verdict =
             |r: &SlotRefusals, slots: &[u8]| r.final_error(slots.iter().copied()).map(|e| e.code);

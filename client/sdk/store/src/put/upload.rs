@@ -117,7 +117,7 @@ impl Upload {
     }
 
     /// Lowers the limit on the bytes in flight. `bytes` must be at least the chunk size.
-    pub(super) fn with_window(self, bytes: usize) -> Self {
+    pub(super) fn with_max_bytes_in_flight(self, bytes: usize) -> Self {
         Self {
             window: Arc::new(Semaphore::new(bytes)),
             ..self
@@ -163,11 +163,11 @@ impl Upload {
         self.ids.push(id);
 
         let claim = self.may_claim && bytes.len() >= MIN_DEDUP_BYTES;
-        let put = self.chunk_put();
+        let put = self.new_chunk_put();
         let putting = async move {
             let _permit = permit;
             let (commit, claimed) = match claim {
-                true => put.claim_or_send(id, bytes).await?,
+                true => put.upload_unless_already_stored(id, bytes).await?,
                 false => (put.upload_chunk(id, bytes).await?, false),
             };
             Ok(DurableChunk {
@@ -209,14 +209,14 @@ impl Upload {
     }
 
     /// Uploads the file's last chunk. If it is small and the only one, it may share a batch with other files.
-    pub(super) async fn send_last(&mut self, bytes: Bytes) -> Result<(), ClientError> {
+    pub(super) async fn upload_last_chunk(&mut self, bytes: Bytes) -> Result<(), ClientError> {
         if !self.ids.is_empty() || bytes.len() > MAX_PIECE_BYTES {
             return self.start_chunk_upload(bytes).await;
         }
 
         let id = ChunkId::of(&bytes);
         self.ids.push(id);
-        let commit = self.chunk_put().upload_small_chunk(id, bytes).await;
+        let commit = self.new_chunk_put().upload_small_chunk(id, bytes).await;
         self.record_durable_chunk(Ok(commit.map(|commit| DurableChunk {
             number: 0,
             commit,
@@ -224,7 +224,7 @@ impl Upload {
         })))
     }
 
-    fn chunk_put(&self) -> ChunkPut {
+    fn new_chunk_put(&self) -> ChunkPut {
         ChunkPut {
             store: self.store.clone(),
             upload: self.id,
@@ -425,7 +425,7 @@ impl Upload {
         &self,
         block: Vec<u8>,
     ) -> impl Future<Output = Result<ChunkCommit, RpcError>> + use<> {
-        let put = self.chunk_put();
+        let put = self.new_chunk_put();
         async move { put.upload_chunk(ChunkId::of(&block), block.into()).await }
     }
 

@@ -136,7 +136,7 @@ impl Client {
             &options,
             false,
         )
-        .with_window(MAX_BYTES_IN_FLIGHT);
+        .with_max_bytes_in_flight(MAX_BYTES_IN_FLIGHT);
 
         Ok(ObjectWriter {
             client: self.clone(),
@@ -288,7 +288,7 @@ impl ObjectWriter {
         }
 
         if let (Some(chunk), _) = self.chunker.finish() {
-            self.upload.send_last(chunk).await?;
+            self.upload.upload_last_chunk(chunk).await?;
         }
 
         self.upload.keys = self.storage.keys()?;

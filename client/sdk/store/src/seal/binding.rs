@@ -11,7 +11,7 @@ use super::keys::{KEY_ID_BYTES, SealKey, SealKeys};
 
 /// Name of the header that holds the binding. It is not a valid HTTP header name, so no gateway
 /// sends or accepts it.
-const BINDING_HEADER: &str = "wmall binding";
+const NAME_BINDING_MAC_HEADER: &str = "wmall binding";
 
 /// Identifies an object, or a part of a multipart upload, for its binding: the MAC that ties sealed
 /// content to its bucket and name.
@@ -52,7 +52,7 @@ impl SealKeys {
     ) -> Result<Attributes, RpcError> {
         attributes
             .headers
-            .retain(|(name, _)| name != BINDING_HEADER);
+            .retain(|(name, _)| name != NAME_BINDING_MAC_HEADER);
         attributes.etag = BASE64_NOPAD.encode(&self.seal(attributes.etag.as_bytes())?);
         for (_, value) in &mut attributes.headers {
             *value = self.seal(value)?;
@@ -62,7 +62,7 @@ impl SealKeys {
             let mac = subject.mac(self.current()?, &attributes);
             attributes
                 .headers
-                .push((BINDING_HEADER.into(), self.seal(mac.as_bytes())?));
+                .push((NAME_BINDING_MAC_HEADER.into(), self.seal(mac.as_bytes())?));
         }
         Ok(attributes)
     }
@@ -76,7 +76,7 @@ impl SealKeys {
     ) -> Result<Attributes, RpcError> {
         let binding = attributes
             .headers
-            .extract_if(.., |(name, _)| name == BINDING_HEADER)
+            .extract_if(.., |(name, _)| name == NAME_BINDING_MAC_HEADER)
             .last();
         let bound_by = binding.zip(subject).and_then(|((_, sealed), subject)| {
             let key = self.find_usable_key(sealed.get(..KEY_ID_BYTES)?).ok()?;
@@ -97,7 +97,7 @@ impl SealKeys {
 
         attributes
             .headers
-            .extend(bound_by.map(|id| (BINDING_HEADER.into(), id.into())));
+            .extend(bound_by.map(|id| (NAME_BINDING_MAC_HEADER.into(), id.into())));
         Ok(attributes)
     }
 
@@ -107,7 +107,7 @@ impl SealKeys {
         // that made it. A removed reader still knows earlier keys, and could otherwise use one to
         // forge a binding for newer content.
         let bound = attributes.and_then(|attributes| {
-            self.restricted_to_key(attributes.header(BINDING_HEADER)?)
+            self.restricted_to_key(attributes.header(NAME_BINDING_MAC_HEADER)?)
                 .ok()
         });
         bound.unwrap_or_else(|| self.for_unbound_object())
@@ -165,7 +165,7 @@ mod tests {
             }
         ));
 
-        for headers in [vec![], vec![(BINDING_HEADER.into(), vec![]); 2]] {
+        for headers in [vec![], vec![(NAME_BINDING_MAC_HEADER.into(), vec![]); 2]] {
             assert!(!opens(
                 &Attributes {
                     headers,

@@ -13,7 +13,7 @@ use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, Nonce, UnboundKey};
 use bytes::Bytes;
 use wmall_proto::{ErrorCode, RpcError};
 
-use super::keys::{KEY_ID_BYTES, KeyId, SealKey, SealKeys, UNDECRYPTABLE};
+use super::keys::{DECRYPTION_ERROR_PREFIX, KEY_ID_BYTES, KeyId, SealKey, SealKeys};
 
 /// Stored size of every segment but the last, in bytes. It divides the usual chunk sizes.
 pub const SEGMENT: usize = 64 << 10;
@@ -44,7 +44,7 @@ pub fn content_size(stored: u64) -> Result<u64, RpcError> {
 fn damaged_content_error() -> RpcError {
     RpcError::new(
         ErrorCode::Corrupt,
-        format!("{UNDECRYPTABLE}: it was altered, or was stored without encryption"),
+        format!("{DECRYPTION_ERROR_PREFIX}: it was altered, or was stored without encryption"),
     )
     .hint("`wmall get CID` downloads the stored bytes")
 }
@@ -335,7 +335,7 @@ impl Opener {
 mod tests {
     use super::*;
 
-    fn content(size: usize) -> Vec<u8> {
+    fn sample_plaintext(size: usize) -> Vec<u8> {
         (0..size).map(|at| (at % 251) as u8).collect()
     }
 
@@ -350,7 +350,7 @@ mod tests {
             SEGMENT_PAYLOAD_BYTES + 1,
             3 * SEGMENT_PAYLOAD_BYTES,
         ] {
-            let content = content(size);
+            let content = sample_plaintext(size);
             let mut streamed = Vec::new();
             let stored = keys.seal(&content).unwrap();
             keys.reader(&content[..])
@@ -392,7 +392,9 @@ mod tests {
     #[test]
     fn altered_moved_and_cut_segments_are_rejected() {
         let keys = SealKeys::new([[1; 32]]);
-        let stored = keys.seal(&content(2 * SEGMENT_PAYLOAD_BYTES + 5)).unwrap();
+        let stored = keys
+            .seal(&sample_plaintext(2 * SEGMENT_PAYLOAD_BYTES + 5))
+            .unwrap();
         let swapped = [
             &stored[SEGMENT..2 * SEGMENT],
             &stored[..SEGMENT],

@@ -21,7 +21,7 @@ impl<F: Fn(&Stanza) -> UnwrapStanzaResult> Identity for ClosureIdentity<F> {
     }
 }
 
-fn each_stanza(file: &[u8], visit: impl Fn(&Stanza)) {
+fn for_each_age_stanza(file: &[u8], visit: impl Fn(&Stanza)) {
     let visitor = ClosureIdentity(|stanza: &Stanza| {
         visit(stanza);
         None
@@ -66,7 +66,7 @@ impl FileKey {
     pub fn of(file: &[u8], reader: &ReaderKey) -> Option<Self> {
         let identity = reader.age_identity()?;
         let found = Cell::new(None);
-        each_stanza(file, |stanza| {
+        for_each_age_stanza(file, |stanza| {
             if let Some(Ok(key)) = identity.unwrap_stanza(stanza) {
                 found.set(Some(*key.expose_secret()));
             }
@@ -78,7 +78,7 @@ impl FileKey {
     /// given the file's key separately are not counted.
     pub fn direct_readers(file: &[u8]) -> usize {
         let count = Cell::new(0);
-        each_stanza(file, |stanza| {
+        for_each_age_stanza(file, |stanza| {
             count.set(count.get() + usize::from(stanza.tag == "X25519"))
         });
         count.get()

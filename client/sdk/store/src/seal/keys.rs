@@ -12,7 +12,7 @@ use wmall_proto::marks::Mark;
 use wmall_proto::{ErrorCode, RpcError};
 
 /// Prefix of the reason in every decryption error.
-pub(crate) const UNDECRYPTABLE: Mark = Mark::UNDECRYPTABLE;
+pub(crate) const DECRYPTION_ERROR_PREFIX: Mark = Mark::UNDECRYPTABLE;
 pub(crate) const KEY_ID_BYTES: usize = 8;
 
 pub(super) type KeyId = [u8; KEY_ID_BYTES];
@@ -115,13 +115,13 @@ impl SealKeys {
 
     pub(super) fn find_usable_key(&self, id: &[u8]) -> Result<&SealKey, RpcError> {
         let key = self.keys.iter().find(|key| key.id == id).ok_or_else(|| {
-            RpcError::new(ErrorCode::Denied, format!("{UNDECRYPTABLE} with any key that this client has"))
+            RpcError::new(ErrorCode::Denied, format!("{DECRYPTION_ERROR_PREFIX} with any key that this client has"))
                 .hint("check the keyring with `wmall seal show`; `wmall get CID` downloads the stored bytes")
         })?;
 
         if key.needs_binding && self.lacks_binding {
             let reason = format!(
-                "{UNDECRYPTABLE}: nothing shows that a reader stored it under this name, so it may be swapped or spliced"
+                "{DECRYPTION_ERROR_PREFIX}: nothing shows that a reader stored it under this name, so it may be swapped or spliced"
             );
             return Err(RpcError::new(ErrorCode::Corrupt, reason)
                 .hint("`wmall ls --removed` lists earlier versions; `wmall get CID --keys-of BUCKET` skips this check"));

@@ -14,6 +14,6 @@ pub use self::file_key::FileKey;
 pub use self::keyring::Keyring;
 pub use self::keys::SealKeys;
 pub(crate) use self::keys::{
-    KEY_ID_BYTES, UNDECRYPTABLE, derive_bound_twin_key, derive_strict_keyring_marker,
+    DECRYPTION_ERROR_PREFIX, KEY_ID_BYTES, derive_bound_twin_key, derive_strict_keyring_marker,
 };
 pub use self::reader::{ReaderId, ReaderKey};

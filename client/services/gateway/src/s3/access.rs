@@ -9,7 +9,7 @@ use super::write::{self, is_public_acl};
 use crate::context::{RequestContext, bucket_name, version_ref};
 use crate::error::{IntoS3, not_configured, replace_code};
 
-const ALL_USERS: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
+const ALL_USERS_GROUP_URI: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
 
 pub(super) async fn put_bucket_policy(
     call: &RequestContext,
@@ -143,7 +143,7 @@ fn acl_grants(call: &RequestContext, is_public: bool) -> Vec<dto::Grant> {
             "Group",
             "READ",
             dto::Owner::default(),
-            Some(ALL_USERS.into()),
+            Some(ALL_USERS_GROUP_URI.into()),
         )
     });
     public

@@ -30,7 +30,7 @@ const MAX_OBJECT_BYTES: u64 = 5 << 40;
 const MAX_CONCURRENT_MANIFEST_FETCHES: usize = 16;
 
 /// Returns the upload's attributes and the parts that the request lists.
-async fn chosen_parts(
+async fn look_up_requested_parts(
     call: &RequestContext,
     upload: &MultipartUploadRef,
     listed: &[dto::CompletedPart],
@@ -106,7 +106,7 @@ async fn commit_object_from_parts(
     etag: &str,
     headers: &http::HeaderMap,
 ) -> S3Result<(FileId, VersionOutcome, Attributes)> {
-    let (mut stored, parts) = chosen_parts(call, upload, listed).await?;
+    let (mut stored, parts) = look_up_requested_parts(call, upload, listed).await?;
 
     let algorithm = checksum_algorithm_of(&stored)?;
     let full =
@@ -127,7 +127,7 @@ async fn commit_object_from_parts(
         ))
     });
 
-    for name in digests::ALGORITHMS {
+    for name in digests::CHECKSUM_ALGORITHMS {
         // A checksum of the parts' checksums ends in `-N`, where N is the number of parts. The
         // client may omit that suffix.
         let agrees = |given: &str| {
@@ -158,7 +158,9 @@ async fn commit_object_from_parts(
     let mut initial = http::HeaderMap::new();
     stored
         .headers
-        .extract_if(.., |(name, _)| properties::HEADERS.contains(&name.as_str()))
+        .extract_if(.., |(name, _)| {
+            properties::TAG_AND_LOCK_HEADERS.contains(&name.as_str())
+        })
         .for_each(|(name, value)| attributes::append_header(&mut initial, &name, value));
     let mut properties = properties::from_request(&initial)?;
     properties.parts = crate::parts::encode(&parts, &sums.unwrap_or_default());

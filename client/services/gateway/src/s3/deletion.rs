@@ -13,9 +13,9 @@ use crate::attributes::etag_of;
 use crate::conditions::{HttpValidators, header};
 use crate::context::{RequestContext, parse_bucket_and_key, version_ref};
 use crate::error::IntoS3;
-use crate::properties::millis;
+use crate::properties::timestamp_to_unix_ms;
 
-const MAX_DELETIONS: usize = 1000;
+const MAX_DELETIONS_PER_REQUEST: usize = 1000;
 /// Number of deletions of one `DeleteObjects` request that run concurrently. The store client
 /// combines concurrent deletions into one batch.
 const CONCURRENT_DELETIONS: usize = 128;
@@ -31,7 +31,7 @@ async fn deletion_condition(
     let seconds = target
         .last_modified_time
         .clone()
-        .map(|at| millis(at) / 1000);
+        .map(|at| timestamp_to_unix_ms(at) / 1000);
     if (etags, seconds, target.size) == (None, None, None) {
         return Ok(Condition::None);
     }
@@ -154,10 +154,10 @@ pub(super) async fn delete_objects(
         ..
     } = request.input;
 
-    if list.objects.len() > MAX_DELETIONS {
+    if list.objects.len() > MAX_DELETIONS_PER_REQUEST {
         return Err(s3_error!(
             MalformedXML,
-            "one request can delete at most {MAX_DELETIONS} objects"
+            "one request can delete at most {MAX_DELETIONS_PER_REQUEST} objects"
         ));
     }
     check_bucket(call, &bucket).await?;

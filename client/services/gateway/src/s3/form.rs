@@ -27,7 +27,7 @@ use crate::{accepted, properties, xml};
 /// Maximum size of the fields that precede the file, in bytes.
 const MAX_FIELD_BYTES: u64 = 64 << 10;
 const MAX_FIELDS: usize = 128;
-const FIELDS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
+const FORM_FIELDS_READ_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 /// Allowance for bytes of the uploaded file that the form parser buffers while it is still reading
 /// the fields before the file.
 const READ_AHEAD_BYTES: u64 = 192 << 10;
@@ -93,7 +93,7 @@ impl FormFields {
 
         let region = &call.gateway.region;
         let is_valid = match scoped {
-            None => crate::signature_v2::is_valid(
+            None => crate::signature_v2::is_valid_signature(
                 &session.secret,
                 policy.as_bytes(),
                 self.require("signature")?,
@@ -130,7 +130,7 @@ impl FormFields {
     fn check_policy(&self) -> S3Result<RangeInclusive<u64>> {
         let policy = PostPolicy::from_base64(self.require("policy")?)
             .map_err(|why| s3_error!(InvalidPolicyDocument, "{why}"))?;
-        if properties::millis(policy.expiration) <= wmall_runtime::clock::now_ms() {
+        if properties::timestamp_to_unix_ms(policy.expiration) <= wmall_runtime::clock::now_ms() {
             return Err(s3_error!(AccessDenied, "the policy has expired"));
         }
 
@@ -203,7 +203,7 @@ impl FormFields {
             }
         }
 
-        crate::guard::check_features(&headers)?;
+        crate::guard::reject_oversized_or_unsupported_headers(&headers)?;
         accepted::check_parameters_and_headers("PutObject", &http::Uri::default(), &headers)
             .map(|()| headers)
     }
@@ -248,7 +248,7 @@ impl FormFields {
             Some("200") => StatusCode::OK,
             Some("201") => {
                 let mut all = [("Location", location)].into_iter().chain(results);
-                *response.body_mut() = xml::write(|out| {
+                *response.body_mut() = xml::serialize_to_string(|out| {
                     out.element("PostResponse", |out| {
                         all.try_for_each(|(name, value)| out.content(name, value))
                     })
@@ -338,7 +338,7 @@ pub(crate) async fn upload(
                 crate::memory::NEW_REQUEST_TIMEOUT,
             )
             .await?;
-        let reading = tokio::time::timeout(FIELDS_TIMEOUT, read_fields(&mut form));
+        let reading = tokio::time::timeout(FORM_FIELDS_READ_TIMEOUT, read_fields(&mut form));
         reading
             .await
             .map_err(|_| s3_error!(RequestTimeout, "the fields of the form arrive too slowly"))??
@@ -362,11 +362,13 @@ pub(crate) async fn upload(
     let sizes = fields.check_policy()?;
 
     let headers = fields.to_put_object_headers()?;
-    let mut stored = attributes::from_request(&headers)?;
-    let mut properties = write::admit_object(call, &to, &headers).await?;
+    let mut stored = attributes::from_request_headers(&headers)?;
+    let mut properties = write::check_object_write_request(call, &to, &headers).await?;
     if let Some(tagging) = fields.get("tagging") {
-        properties.tags =
-            properties::parse_tags(xml::read::<dto::Tagging>(tagging)?.tag_set, MAX_TAGS)?;
+        properties.tags = properties::parse_tags(
+            xml::parse_document::<dto::Tagging>(tagging)?.tag_set,
+            MAX_TAGS,
+        )?;
     }
 
     let options = write::put_options(&to, Default::default());

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use s3s::{S3Result, s3_error};
 
 use crate::digests::Digests;
-use crate::memory::{Lease, MemoryShare};
+use crate::memory::{MemoryLease, MemoryShare};
 
 /// How many bytes of a request body are collected before they are handed to a background thread for
 /// hashing.
@@ -17,7 +17,7 @@ const BYTES_PER_HASH_JOB: usize = 512 << 10;
 /// receive buffer in memory.
 const MIN_BYTES_COUNTED_PER_BUFFER: usize = 16 << 10;
 /// Memory for the receive buffers of the running job and of the next job.
-const LEASE_BYTES: u64 = 8 * BYTES_PER_HASH_JOB as u64;
+const BACKGROUND_HASHING_MEMORY_BYTES: u64 = 8 * BYTES_PER_HASH_JOB as u64;
 
 pub(super) struct BodyHasher {
     /// `None` while the running job owns the digests.
@@ -28,10 +28,10 @@ pub(super) struct BodyHasher {
     received: usize,
     /// Memory for background hashing. It is `None` at the start of a body or when no memory is
     /// spare, and each part is then hashed immediately.
-    lease: Option<Lease>,
+    lease: Option<MemoryLease>,
 }
 
-fn hash(mut digests: Digests, parts: &[Bytes]) -> Digests {
+fn add_buffers_to_digests(mut digests: Digests, parts: &[Bytes]) -> Digests {
     parts.iter().for_each(|part| digests.update(part));
     digests
 }
@@ -53,14 +53,14 @@ impl BodyHasher {
         self.waiting_bytes += part.len().max(MIN_BYTES_COUNTED_PER_BUFFER);
         self.waiting.push(part.clone());
         if self.lease.is_none() && self.received > BYTES_PER_HASH_JOB {
-            self.lease = memory.try_take_spare(LEASE_BYTES);
+            self.lease = memory.try_take_spare(BACKGROUND_HASHING_MEMORY_BYTES);
         }
 
         if self.lease.is_none() {
             self.release_memory().await?;
         } else if self.waiting_bytes >= BYTES_PER_HASH_JOB {
             let (digests, parts) = self.take_digests_and_unhashed_parts().await?;
-            let job = wmall_tasks::blocking(move || hash(digests, &parts));
+            let job = wmall_tasks::blocking(move || add_buffers_to_digests(digests, &parts));
             self.job = Some(job.map(Result::ok).boxed());
         }
         Ok(())
@@ -89,6 +89,6 @@ impl BodyHasher {
     pub(super) async fn finish(&mut self) -> S3Result<Digests> {
         let (digests, parts) = self.take_digests_and_unhashed_parts().await?;
         self.lease = None;
-        Ok(hash(digests, &parts))
+        Ok(add_buffers_to_digests(digests, &parts))
     }
 }

@@ -21,7 +21,7 @@ use crate::conditions::header;
 use crate::context::RequestContext;
 use crate::digests::Digests;
 use crate::error::{IntoS3, sha256_mismatch};
-use crate::memory::{Lease, RUNNING_TRANSFER_TIMEOUT};
+use crate::memory::{MemoryLease, RUNNING_TRANSFER_TIMEOUT};
 
 /// Maximum size of one `PutObject` or part, in bytes.
 pub(super) const MAX_PUT_BYTES: u64 = 5 << 30;
@@ -33,7 +33,7 @@ pub(super) struct BodyWriter<'a> {
     pub(super) received: u64,
     caller: &'a Caller,
     hasher: BodyHasher,
-    lease: Lease,
+    lease: MemoryLease,
     /// The memory with which this upload can finish.
     assured_bytes: u64,
     /// Whether the upload has already waited for `assured_bytes`. From then on, its lease never
@@ -67,7 +67,7 @@ impl<'a> BodyWriter<'a> {
     }
 
     pub(super) async fn write(&mut self, bytes: &Bytes) -> S3Result {
-        self.caller.pace(bytes.len()).await?;
+        self.caller.throttle_bandwidth(bytes.len()).await?;
 
         let needed = self.writer.memory_after(bytes.len()) as u64;
         if !self.lease.resize(if self.is_assured {

@@ -12,7 +12,7 @@ use super::reply::{Reply, apply_bucket_setting, reply};
 use crate::attributes::system_time_from_ms;
 use crate::context::{RequestContext, bucket_name};
 use crate::error::{IntoS3, not_configured, replace_code};
-use crate::properties::{self, DAY_MS, pool_of, storage_class};
+use crate::properties::{self, DAY_MS, pool_for_storage_class, storage_class};
 use crate::xml;
 
 /// The only supported value of `x-amz-transition-default-minimum-object-size`. With it, a
@@ -37,7 +37,7 @@ fn transition_minimum_size(
         .then(|| TRANSITION_MINIMUM_128K.to_string().into())
 }
 
-fn non_negative(number: impl Into<i64>) -> S3Result<u64> {
+fn require_non_negative(number: impl Into<i64>) -> S3Result<u64> {
     u64::try_from(number.into()).map_err(|_| {
         s3_error!(
             InvalidArgument,
@@ -75,8 +75,14 @@ fn parse_filter(rule: &dto::LifecycleRule) -> S3Result<(String, RuleFilter)> {
     let filter = RuleFilter {
         is_disabled: rule.status.as_str() == "Disabled",
         tags: properties::parse_tags(all.tags.unwrap_or_default(), MAX_TAGS)?,
-        larger_than: all.object_size_greater_than.map(non_negative).transpose()?,
-        smaller_than: all.object_size_less_than.map(non_negative).transpose()?,
+        larger_than: all
+            .object_size_greater_than
+            .map(require_non_negative)
+            .transpose()?,
+        smaller_than: all
+            .object_size_less_than
+            .map(require_non_negative)
+            .transpose()?,
         has_bare_prefix: rule.prefix.is_some(),
         ..RuleFilter::default()
     };
@@ -91,7 +97,7 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
 
     let mut rules = Vec::new();
     let mut add = |action, versions, days: Option<i32>, date: Option<dto::Timestamp>| {
-        let from_ms = date.map(properties::millis);
+        let from_ms = date.map(properties::timestamp_to_unix_ms);
         if days.is_some() == from_ms.is_some()
             || from_ms.is_some_and(|ms| !ms.is_multiple_of(DAY_MS))
         {
@@ -111,7 +117,7 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
 
         let objects = Selection {
             prefix: prefix.clone(),
-            older_than_ms: non_negative(days.unwrap_or(0))? * DAY_MS,
+            older_than_ms: require_non_negative(days.unwrap_or(0))? * DAY_MS,
         };
         rules.push(LifecycleRule {
             id: id.into(),
@@ -127,7 +133,7 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
     };
 
     let move_to = |class: Option<dto::TransitionStorageClass>| {
-        pool_of(class.as_ref().map_or("", |class| class.as_str())).map(|pool| {
+        pool_for_storage_class(class.as_ref().map_or("", |class| class.as_str())).map(|pool| {
             Action::Move(Destination {
                 pool,
                 bytes_per_second: None,
@@ -135,7 +141,8 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
         })
     };
     let noncurrent = |keep: Option<i32>| {
-        non_negative(keep.unwrap_or(0)).map(|keep| RuleVersions::Noncurrent { keep: keep as u32 })
+        require_non_negative(keep.unwrap_or(0))
+            .map(|keep| RuleVersions::Noncurrent { keep: keep as u32 })
     };
 
     let expiration = rule.expiration.unwrap_or_default();
@@ -433,7 +440,9 @@ pub(super) async fn put_bucket_lifecycle_configuration(
 
     // Also store the client's XML, so that it can be returned as written. This fails below feature
     // level 8, which is harmless: equivalent XML is then generated from the rules.
-    let text = Setting::LifecycleText(Some(xml::write(|out| written.serialize(out))?));
+    let text = Setting::LifecycleText(Some(xml::serialize_to_string(|out| {
+        written.serialize(out)
+    })?));
     let _ = apply_bucket_setting::<()>(call, &input.bucket, text).await;
     reply(dto::PutBucketLifecycleConfigurationOutput {
         transition_default_minimum_object_size,
@@ -467,7 +476,7 @@ pub(super) async fn get_bucket_lifecycle_configuration(
         .document(bucket_name(&request.input.bucket)?, Document::Lifecycle)
         .await;
     let written = match text {
-        Ok(Some(text)) => xml::read::<dto::BucketLifecycleConfiguration>(&text)?.rules,
+        Ok(Some(text)) => xml::parse_document::<dto::BucketLifecycleConfiguration>(&text)?.rules,
         _ => Vec::new(),
     };
     reply(dto::GetBucketLifecycleConfigurationOutput {

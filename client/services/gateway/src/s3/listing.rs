@@ -15,7 +15,7 @@ use crate::presign::encode_path;
 use crate::properties::storage_class;
 use crate::xml;
 
-const MAX_KEYS: i32 = 1000;
+const MAX_KEYS_PER_PAGE: i32 = 1000;
 
 /// The parameters that all listings have.
 struct ListingParams {
@@ -78,7 +78,7 @@ impl ListingParams {
         limit: Option<i32>,
         encoding: Option<&dto::EncodingType>,
     ) -> S3Result<Self> {
-        let limit = limit.unwrap_or(MAX_KEYS);
+        let limit = limit.unwrap_or(MAX_KEYS_PER_PAGE);
         if limit < 0 || encoding.is_some_and(|encoding| encoding.as_str() != "url") {
             return Err(s3_error!(
                 InvalidArgument,
@@ -158,7 +158,8 @@ impl ListingParams {
                         owner,
                         version_id,
                     };
-                    page.history += &xml::write(|out| out.content("DeleteMarker", &marker))?;
+                    page.history +=
+                        &xml::serialize_to_string(|out| out.content("DeleteMarker", &marker))?;
                 }
                 VersionKind::Object {
                     record,
@@ -178,7 +179,8 @@ impl ListingParams {
                         ..Default::default()
                     };
                     if self.with_history {
-                        page.history += &xml::write(|out| out.content("Version", &version))?;
+                        page.history +=
+                            &xml::serialize_to_string(|out| out.content("Version", &version))?;
                     } else {
                         page.versions.push(version);
                     }
@@ -312,7 +314,9 @@ pub(super) async fn list_object_versions(
         encoding_type: input.encoding_type,
         ..Default::default()
     });
-    response.extensions.insert(xml::ExtraChildren(page.history));
+    response
+        .extensions
+        .insert(xml::ExtraXmlChildren(page.history));
     Ok(response)
 }
 

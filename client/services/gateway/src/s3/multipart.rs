@@ -79,7 +79,7 @@ impl MultipartUploadRef {
 
     /// Checks that the caller may upload the part `number`. Returns the `Purpose` with which to
     /// commit the part, and the upload's checksum algorithm.
-    async fn admit_part(
+    async fn check_part_upload_allowed(
         &self,
         call: &RequestContext,
         number: i32,
@@ -115,12 +115,12 @@ pub(super) async fn create_multipart_upload(
 ) -> S3Result<S3Response<dto::CreateMultipartUploadOutput>> {
     let S3Request { input, headers, .. } = request;
     let to = parse_bucket_and_key(&input.bucket, &input.key)?;
-    let mut stored = attributes::from_request(&headers)?;
-    write::admit_object(call, &to, &headers).await?;
+    let mut stored = attributes::from_request_headers(&headers)?;
+    write::check_object_write_request(call, &to, &headers).await?;
 
     // `CompleteMultipartUpload` reads the tags and the lock from these stored headers.
     stored.headers.extend(
-        properties::HEADERS
+        properties::TAG_AND_LOCK_HEADERS
             .into_iter()
             .filter_map(|name| Some((name.into(), headers.get(name)?.as_bytes().into()))),
     );
@@ -175,7 +175,9 @@ pub(super) async fn upload_part(
         ..
     } = request;
     let upload = MultipartUploadRef::parse(&input.bucket, &input.key, &input.upload_id)?;
-    let (purpose, algorithm) = upload.admit_part(call, input.part_number).await?;
+    let (purpose, algorithm) = upload
+        .check_part_upload_allowed(call, input.part_number)
+        .await?;
 
     let options = write::put_options(&upload.to, Condition::None);
     let mut stored = Attributes::default();
@@ -212,7 +214,9 @@ pub(super) async fn upload_part_copy(
 ) -> S3Result<S3Response<dto::UploadPartCopyOutput>> {
     let S3Request { input, headers, .. } = request;
     let upload = MultipartUploadRef::parse(&input.bucket, &input.key, &input.upload_id)?;
-    let (purpose, algorithm) = upload.admit_part(call, input.part_number).await?;
+    let (purpose, algorithm) = upload
+        .check_part_upload_allowed(call, input.part_number)
+        .await?;
     let (_, source) = write::look_up_copy_source(call, &input.copy_source, &headers).await?;
 
     let size = source.record.size;

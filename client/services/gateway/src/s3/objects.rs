@@ -23,8 +23,8 @@ pub(super) async fn put_object(
         ..
     } = request;
     let to = parse_bucket_and_key(&input.bucket, &input.key)?;
-    let mut stored = attributes::from_request(&headers)?;
-    let properties = write::admit_object(call, &to, &headers).await?;
+    let mut stored = attributes::from_request_headers(&headers)?;
+    let properties = write::check_object_write_request(call, &to, &headers).await?;
     let options = write::put_options(&to, write::commit_condition(call, &to, &headers).await?);
 
     let received = intake::receive_body(
@@ -60,7 +60,7 @@ pub(super) async fn copy_object(
 ) -> Reply<dto::CopyObjectOutput> {
     let S3Request { input, headers, .. } = request;
     let to = parse_bucket_and_key(&input.bucket, &input.key)?;
-    let mut properties = write::admit_object(call, &to, &headers).await?;
+    let mut properties = write::check_object_write_request(call, &to, &headers).await?;
     let (from, source) = write::look_up_copy_source(call, &input.copy_source, &headers).await?;
 
     let file = source.source();
@@ -72,7 +72,7 @@ pub(super) async fn copy_object(
         .map(|directive| directive.as_str())
     {
         Some("REPLACE") => {
-            let mut stored = attributes::from_request(&headers)?;
+            let mut stored = attributes::from_request_headers(&headers)?;
             attributes::add_checksum(&mut stored, attributes::checksum(&old));
             stored
         }

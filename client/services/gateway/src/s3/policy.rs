@@ -50,7 +50,7 @@ fn s3_actions_of(permission: Permission) -> &'static [&'static str] {
 
 /// S3 actions that anyone with any right on the bucket may perform, so a policy need not grant
 /// them.
-const BASIC_ACTIONS: [&str; 3] = [
+const IMPLICITLY_ALLOWED_S3_ACTIONS: [&str; 3] = [
     "GetBucketLocation",
     "GetBucketObjectLockConfiguration",
     "GetBucketVersioning",
@@ -92,7 +92,7 @@ fn one_or_many(value: &Value) -> &[Value] {
         .map_or(std::slice::from_ref(value), Vec::as_slice)
 }
 
-fn strings(value: &Value) -> Result<Vec<&str>, String> {
+fn parse_string_or_list(value: &Value) -> Result<Vec<&str>, String> {
     one_or_many(value)
         .iter()
         .map(|item| {
@@ -131,7 +131,7 @@ impl Statement {
                 .transpose()
                 .map_err(|_| format!("the principal {text:?} must be * or arn:aws:iam:::user/NAME"))
         };
-        strings(given.unwrap_or(&self.principal))?
+        parse_string_or_list(given.unwrap_or(&self.principal))?
             .into_iter()
             .map(user)
             .collect()
@@ -141,7 +141,7 @@ impl Statement {
     /// `*`, such as `s3:Get*`, is expanded to the matching actions that the store can grant.
     fn actions(&self) -> Result<BTreeSet<String>, String> {
         let mut all = BTreeSet::new();
-        for given in strings(&self.action)? {
+        for given in parse_string_or_list(&self.action)? {
             let given = given.to_ascii_lowercase();
             let Some(prefix) = given.strip_suffix('*') else {
                 all.insert(given);
@@ -155,7 +155,7 @@ impl Statement {
                 .filter(|permission| self.condition.is_empty() || is_listing(**permission));
             let names = possible
                 .map(|permission| s3_actions_of(*permission)[0])
-                .chain(BASIC_ACTIONS);
+                .chain(IMPLICITLY_ALLOWED_S3_ACTIONS);
             let matching = Vec::from_iter(
                 names
                     .map(|name| format!("s3:{name}").to_ascii_lowercase())
@@ -177,7 +177,7 @@ impl Statement {
     ) -> Result<Vec<NamePattern>, String> {
         let mut has_bucket = false;
         let mut objects = Vec::new();
-        for resource in strings(&self.resource)? {
+        for resource in parse_string_or_list(&self.resource)? {
             let path = resource.strip_prefix(S3_ARN_PREFIX).unwrap_or_default();
             match path.split_once('/') {
                 None if path == bucket => has_bucket = true,
@@ -204,10 +204,10 @@ impl Statement {
             (false, []) => return Ok(objects),
             (true, []) => vec![parse_pattern("*")?],
             (true, [("StringLike", "s3:prefix", values)]) => {
-                strings(values)?.into_iter().map(parse_pattern).collect::<Result<_, _>>()?
+                parse_string_or_list(values)?.into_iter().map(parse_pattern).collect::<Result<_, _>>()?
             }
             (true, [("StringEquals", "s3:prefix", values)]) if !values.to_string().contains("${") => {
-                strings(values)?.into_iter().map(|prefix| (prefix.into(), true)).collect()
+                parse_string_or_list(values)?.into_iter().map(|prefix| (prefix.into(), true)).collect()
             }
             _ => return Err(
                 "the only supported condition is one StringLike or StringEquals on s3:prefix, for listings"
@@ -242,7 +242,7 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
                     .strip_prefix("s3:")
                     .is_some_and(|given| given.eq_ignore_ascii_case(name))
             };
-            if BASIC_ACTIONS.iter().any(is_action) {
+            if IMPLICITLY_ALLOWED_S3_ACTIONS.iter().any(is_action) {
                 continue;
             }
 

@@ -20,7 +20,7 @@ pub(super) async fn put_bucket_cors(
     apply_bucket_setting(
         call,
         &request.input.bucket,
-        Setting::Cors(Some(xml::write(|out| rules.serialize(out))?)),
+        Setting::Cors(Some(xml::serialize_to_string(|out| rules.serialize(out))?)),
     )
     .await
 }
@@ -37,7 +37,7 @@ pub(super) async fn get_bucket_cors(
     )
     .await?;
     reply(dto::GetBucketCorsOutput {
-        cors_rules: Some(xml::read::<dto::CORSConfiguration>(&text)?.cors_rules),
+        cors_rules: Some(xml::parse_document::<dto::CORSConfiguration>(&text)?.cors_rules),
     })
 }
 
@@ -57,7 +57,9 @@ pub(super) async fn put_bucket_tagging(
     apply_bucket_setting(
         call,
         &request.input.bucket,
-        Setting::Tags(Some(xml::write(|out| tagging.serialize(out))?)),
+        Setting::Tags(Some(xml::serialize_to_string(|out| {
+            tagging.serialize(out)
+        })?)),
     )
     .await
 }
@@ -69,7 +71,7 @@ pub(super) async fn get_bucket_tagging(
     let text =
         read_bucket_document(call, &request.input.bucket, Document::Tags, "NoSuchTagSet").await?;
     reply(dto::GetBucketTaggingOutput {
-        tag_set: xml::read::<dto::Tagging>(&text)?.tag_set,
+        tag_set: xml::parse_document::<dto::Tagging>(&text)?.tag_set,
     })
 }
 

@@ -13,7 +13,7 @@ use super::reply::{Reply, apply_bucket_setting, reply};
 use super::write::{bypasses_governance, require_object_lock_enabled};
 use crate::attributes::{self, etag_of, system_time_from_ms};
 use crate::context::{RequestContext, bucket_name, version_ref};
-use crate::error::{IntoS3, custom, not_configured, refine_not_found, replace_code};
+use crate::error::{IntoS3, custom_s3_error, not_configured, refine_not_found, replace_code};
 use crate::parts;
 use crate::properties::{self, DAY_MS, mode_name, parse_mode};
 
@@ -93,7 +93,9 @@ pub(super) async fn get_bucket_versioning(
     })
 }
 
-fn required_mode(given: Option<dto::ObjectLockRetentionMode>) -> S3Result<LockMode> {
+fn parse_required_retention_mode(
+    given: Option<dto::ObjectLockRetentionMode>,
+) -> S3Result<LockMode> {
     given
         .and_then(|mode| parse_mode(mode.as_str()))
         .ok_or_else(|| s3_error!(MalformedXML, "the mode must be GOVERNANCE or COMPLIANCE"))
@@ -113,7 +115,7 @@ fn default_retention(given: dto::DefaultRetention) -> S3Result<DefaultRetention>
 
     let period_ms = u64::try_from(count).unwrap_or(0).saturating_mul(unit_ms);
     if !(1..=MAX_RETENTION_YEARS * YEAR_MS).contains(&period_ms) {
-        return Err(custom(
+        return Err(custom_s3_error(
             "InvalidRetentionPeriod",
             http::StatusCode::BAD_REQUEST,
             format!("the period must be between a day and {MAX_RETENTION_YEARS} years"),
@@ -121,7 +123,7 @@ fn default_retention(given: dto::DefaultRetention) -> S3Result<DefaultRetention>
     }
 
     Ok(DefaultRetention {
-        mode: required_mode(given.mode)?,
+        mode: parse_required_retention_mode(given.mode)?,
         period_ms,
     })
 }
@@ -182,7 +184,7 @@ pub(super) async fn get_object_lock_configuration(
     })
 }
 
-async fn apply_change<T: Default>(
+async fn apply_version_change<T: Default>(
     call: &RequestContext,
     version: VersionRef,
     change: VersionChange,
@@ -234,8 +236,8 @@ pub(super) async fn put_object_retention(
             mode: given,
             retain_until_date: Some(until),
         } => Some(Retention {
-            mode: required_mode(given)?,
-            until_ms: properties::millis(until),
+            mode: parse_required_retention_mode(given)?,
+            until_ms: properties::timestamp_to_unix_ms(until),
         }),
     };
 
@@ -245,7 +247,7 @@ pub(super) async fn put_object_retention(
         &version.bucket,
         request.input.bypass_governance_retention,
     );
-    apply_change(call, version, VersionChange::Retain { retention, bypass }).await
+    apply_version_change(call, version, VersionChange::Retain { retention, bypass }).await
 }
 
 pub(super) async fn get_object_retention(
@@ -273,10 +275,10 @@ pub(super) async fn put_object_legal_hold(
     let is_held = request
         .input
         .legal_hold
-        .and_then(|hold| properties::parse_hold(hold.status?.as_str()));
+        .and_then(|hold| properties::parse_legal_hold_status(hold.status?.as_str()));
     let is_held = is_held.ok_or_else(|| s3_error!(MalformedXML, "the status must be ON or OFF"))?;
     require_object_lock_enabled(call, &version.bucket).await?;
-    apply_change(call, version, VersionChange::Hold(is_held)).await
+    apply_version_change(call, version, VersionChange::Hold(is_held)).await
 }
 
 pub(super) async fn get_object_legal_hold(
@@ -299,7 +301,7 @@ pub(super) async fn put_object_tagging(
     call: &RequestContext,
     request: S3Request<dto::PutObjectTaggingInput>,
 ) -> Reply<dto::PutObjectTaggingOutput> {
-    apply_change(
+    apply_version_change(
         call,
         target!(request.input),
         VersionChange::Tags(properties::parse_tags(
@@ -314,7 +316,7 @@ pub(super) async fn delete_object_tagging(
     call: &RequestContext,
     request: S3Request<dto::DeleteObjectTaggingInput>,
 ) -> Reply<dto::DeleteObjectTaggingOutput> {
-    apply_change(
+    apply_version_change(
         call,
         target!(request.input),
         VersionChange::Tags(Tags::new()),

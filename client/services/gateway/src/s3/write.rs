@@ -94,7 +94,7 @@ pub(super) async fn check_write_access(
 }
 
 /// Like [`check_write_access`], but also checks and returns the tags and the lock of the new object.
-pub(super) async fn admit_object(
+pub(super) async fn check_object_write_request(
     call: &RequestContext,
     to: &ObjectLocation,
     headers: &HeaderMap,

@@ -6,7 +6,7 @@ use crate::object::Object;
 
 /// Builds a history with one version for each set bit, where bit 0 is millisecond 1. The versions
 /// at multiples of 3 ms are delete markers.
-fn history(bits: u32) -> Vec<Version> {
+fn history_from_bits(bits: u32) -> Vec<Version> {
     let version = |ms: u64| Version {
         origin: ms * 1000,
         object: (!ms.is_multiple_of(3)).then_some(Object {
@@ -27,7 +27,11 @@ fn history(bits: u32) -> Vec<Version> {
         .collect()
 }
 
-fn after_pass(rules: &PassRules, originals: &[Version], mut copies: Vec<Version>) -> Vec<Version> {
+fn destination_after_pass(
+    rules: &PassRules,
+    originals: &[Version],
+    mut copies: Vec<Version>,
+) -> Vec<Version> {
     let NamePlan {
         changes, removals, ..
     } = plan(rules, originals, &copies, 0);
@@ -52,7 +56,7 @@ fn after_pass(rules: &PassRules, originals: &[Version], mut copies: Vec<Version>
     copies
 }
 
-fn rules(has_history: bool, deletes: bool, unreconciled_before_ms: u64) -> PassRules {
+fn pass_rules(has_history: bool, deletes: bool, unreconciled_before_ms: u64) -> PassRules {
     let side = SideStatus {
         has_history,
         ..SideStatus::default()
@@ -68,8 +72,8 @@ fn rules(has_history: bool, deletes: bool, unreconciled_before_ms: u64) -> PassR
     }
 }
 
-fn all_pairs() -> impl Iterator<Item = (Vec<Version>, Vec<Version>)> {
-    (0..1 << 12).map(|bits| (history(bits), history(bits >> 6)))
+fn all_history_pairs() -> impl Iterator<Item = (Vec<Version>, Vec<Version>)> {
+    (0..1 << 12).map(|bits| (history_from_bits(bits), history_from_bits(bits >> 6)))
 }
 
 fn has_all_content(after: &[Version], before: &[Version]) -> bool {
@@ -78,15 +82,15 @@ fn has_all_content(after: &[Version], before: &[Version]) -> bool {
         .all(|version| version.object.is_none() || after.contains(version))
 }
 
-fn content(history: &[Version]) -> Option<&Object> {
+fn current_content(history: &[Version]) -> Option<&Object> {
     history.first()?.object.as_ref()
 }
 
 #[test]
 fn one_deleting_pass_makes_histories_equal() {
-    for (originals, copies) in all_pairs() {
+    for (originals, copies) in all_history_pairs() {
         assert_eq!(
-            after_pass(&rules(true, true, 0), &originals, copies),
+            destination_after_pass(&pass_rules(true, true, 0), &originals, copies),
             originals
         );
     }
@@ -96,25 +100,28 @@ fn one_deleting_pass_makes_histories_equal() {
 fn plain_delete_keeps_all_versions() {
     let rules = PassRules {
         deletes_versions: false,
-        ..rules(true, true, 0)
+        ..pass_rules(true, true, 0)
     };
 
-    for (originals, copies) in all_pairs() {
+    for (originals, copies) in all_history_pairs() {
         // Removing a delete marker can expose a surplus version, which the second pass hides.
-        let first = after_pass(&rules, &originals, copies.clone());
-        let second = after_pass(&rules, &originals, first);
+        let first = destination_after_pass(&rules, &originals, copies.clone());
+        let second = destination_after_pass(&rules, &originals, first);
 
-        assert_eq!(content(&second), content(&originals));
+        assert_eq!(current_content(&second), current_content(&originals));
         assert!(has_all_content(&second, &copies));
-        assert_eq!(after_pass(&rules, &originals, second.clone()), second);
+        assert_eq!(
+            destination_after_pass(&rules, &originals, second.clone()),
+            second
+        );
     }
 }
 
 #[test]
 fn no_content_is_lost_without_delete_or_after_a_restore() {
-    for (originals, copies) in all_pairs() {
-        for rules in [rules(true, false, 0), rules(true, true, 7)] {
-            let after = after_pass(&rules, &originals, copies.clone());
+    for (originals, copies) in all_history_pairs() {
+        for rules in [pass_rules(true, false, 0), pass_rules(true, true, 7)] {
+            let after = destination_after_pass(&rules, &originals, copies.clone());
             assert!(has_all_content(&after, &originals) && has_all_content(&after, &copies));
         }
     }
@@ -122,9 +129,11 @@ fn no_content_is_lost_without_delete_or_after_a_restore() {
 
 #[test]
 fn restored_source_hides_no_current_copy() {
-    for (originals, copies) in all_pairs().filter(|(_, copies)| content(copies).is_some()) {
-        let after = after_pass(&rules(true, true, 7), &originals, copies);
-        assert!(content(&after).is_some());
+    for (originals, copies) in
+        all_history_pairs().filter(|(_, copies)| current_content(copies).is_some())
+    {
+        let after = destination_after_pass(&pass_rules(true, true, 7), &originals, copies);
+        assert!(current_content(&after).is_some());
     }
 }
 
@@ -132,8 +141,12 @@ fn restored_source_hides_no_current_copy() {
 fn restored_source_keeps_later_delete_markers() {
     for deletes in [false, true] {
         assert_eq!(
-            after_pass(&rules(true, deletes, 7), &history(0b001), history(0b101)),
-            history(0b101)
+            destination_after_pass(
+                &pass_rules(true, deletes, 7),
+                &history_from_bits(0b001),
+                history_from_bits(0b101)
+            ),
+            history_from_bits(0b101)
         );
     }
 }
@@ -144,11 +157,11 @@ fn copy_back_removes_only_pre_restore_markers() {
         let rules = PassRules {
             if_newer: IfNewer::Keep,
             revived_before_ms,
-            ..rules(true, false, 0)
+            ..pass_rules(true, false, 0)
         };
         assert_eq!(
-            after_pass(&rules, &history(0b001), history(0b101)),
-            history(expected)
+            destination_after_pass(&rules, &history_from_bits(0b001), history_from_bits(0b101)),
+            history_from_bits(expected)
         );
     }
 }
@@ -157,23 +170,26 @@ fn copy_back_removes_only_pre_restore_markers() {
 fn undated_copy_is_newer_only_after_a_restore() {
     let copies = [Version {
         is_undated: true,
-        ..history(2).remove(0)
+        ..history_from_bits(2).remove(0)
     }];
     for (restored_ms, conflict) in [(0, None), (7, Some(Conflict::Forgotten))] {
-        let rules = rules(false, false, restored_ms);
-        assert_eq!(plan(&rules, &history(1), &copies, 0).conflict, conflict);
+        let rules = pass_rules(false, false, restored_ms);
+        assert_eq!(
+            plan(&rules, &history_from_bits(1), &copies, 0).conflict,
+            conflict
+        );
     }
 }
 
 #[test]
 fn older_object_replaces_newer_one_only_on_request() {
-    let older = history(0b01);
-    let newer = history(0b10);
+    let older = history_from_bits(0b01);
+    let newer = history_from_bits(0b10);
     for (has_history, deletes_versions) in [(false, false), (true, false), (true, true)] {
         let mut rules = PassRules {
             knows_restores: false,
             deletes_versions,
-            ..rules(has_history, true, 0)
+            ..pass_rules(has_history, true, 0)
         };
         for if_newer in [IfNewer::Fail, IfNewer::Keep] {
             rules.if_newer = if_newer;
@@ -181,11 +197,14 @@ fn older_object_replaces_newer_one_only_on_request() {
                 plan(&rules, &older, &newer, 0).conflict,
                 Some(Conflict::Newer)
             );
-            assert_eq!(after_pass(&rules, &older, newer.clone())[0], newer[0]);
+            assert_eq!(
+                destination_after_pass(&rules, &older, newer.clone())[0],
+                newer[0]
+            );
         }
 
         rules.if_newer = IfNewer::Replace;
-        let after = after_pass(&rules, &older, newer.clone());
-        assert_eq!(content(&after), content(&older));
+        let after = destination_after_pass(&rules, &older, newer.clone());
+        assert_eq!(current_content(&after), current_content(&older));
     }
 }

@@ -5,10 +5,10 @@ use wmall_client_store::ClientError;
 use wmall_proto::ErrorCode;
 use wmall_proto::versions::Versioning;
 
-use super::{S3Bucket, SETTINGS_FILE, corruption_error, path};
+use super::{S3Bucket, SETTINGS_FILE, corruption_error, parse_s3_path};
 use crate::object::{
     BucketSettings, PrepareOptions, Result, SideStatus, check_sealed_names_unchanged,
-    choose_keyring, error,
+    choose_keyring, client_error,
 };
 use crate::s3_format::{INTERNAL_DIRECTORY, decode_settings, encode_settings};
 
@@ -21,7 +21,7 @@ impl S3Bucket {
             .map(|(end, _)| &self.prefix[..=end]);
         for root in Vec::from_iter(parents.chain([""])) {
             match self
-                .read_internal(&path(format!(
+                .read_internal(&parse_s3_path(format!(
                     "{root}{INTERNAL_DIRECTORY}/{SETTINGS_FILE}"
                 ))?)
                 .await
@@ -43,9 +43,9 @@ impl S3Bucket {
         Ok(None)
     }
 
-    fn status(&self, settings: BucketSettings) -> SideStatus {
+    fn side_status(&self, settings: BucketSettings) -> SideStatus {
         SideStatus {
-            directory: self.directory().into(),
+            directory: self.prefix_within_mirror().into(),
             has_history: self.is_mirror() && settings.versioning != Versioning::Off,
             stores_locks: true,
             has_lost_chunks: false,
@@ -60,7 +60,7 @@ impl S3Bucket {
         let (root, settings) = self.find_mirror().await?.unzip();
         self.set_root(root);
         if root != Some(&self.prefix) && self.list().try_next().await?.is_none() {
-            return Err(error(
+            return Err(client_error(
                 ErrorCode::NotFound,
                 format!("{} has no objects", self.label),
                 "check the bucket and the prefix",
@@ -68,7 +68,7 @@ impl S3Bucket {
         }
 
         if let Some(settings) = settings {
-            return Ok(self.status(settings));
+            return Ok(self.side_status(settings));
         }
 
         let known = self.service.versioning().await?;
@@ -78,7 +78,7 @@ impl S3Bucket {
         };
         Ok(SideStatus {
             has_unknown_history: !known.is_complete,
-            ..self.status(settings)
+            ..self.side_status(settings)
         })
     }
 
@@ -89,7 +89,10 @@ impl S3Bucket {
         }
     }
 
-    pub(crate) async fn prepare(&self, wanted: &PrepareOptions<'_>) -> Result<SideStatus> {
+    pub(crate) async fn prepare_as_destination(
+        &self,
+        wanted: &PrepareOptions<'_>,
+    ) -> Result<SideStatus> {
         let mut settings = wanted.source.settings.clone();
         let mut found = self.find_mirror().await?;
         if let Some((root, other)) = found
@@ -107,7 +110,7 @@ impl S3Bucket {
         });
         let (root, current) = found.unzip();
         self.set_root(Some(root.unwrap_or(&self.prefix)));
-        check_sealed_names_unchanged(wanted.source, &settings.name, self.directory())?;
+        check_sealed_names_unchanged(wanted.source, &settings.name, self.prefix_within_mirror())?;
 
         let before = current.clone().unwrap_or_default();
         settings.keyring =
@@ -124,19 +127,19 @@ impl S3Bucket {
 
         if current.as_ref() != Some(&settings) && !wanted.is_dry_run {
             self.write_internal(
-                &path(self.internal_key(SETTINGS_FILE))?,
+                &parse_s3_path(self.internal_key(SETTINGS_FILE))?,
                 encode_settings(&settings),
             )
             .await?;
         }
-        Ok(self.status(settings))
+        Ok(self.side_status(settings))
     }
 
     /// Returns the error for a prefix that belongs to the mirror of another bucket.
     fn prefix_taken_error(&self, root: &str, bucket: &str) -> ClientError {
         if root == self.prefix {
             let reason = format!("{} is the mirror of bucket {bucket}", self.label);
-            return error(
+            return client_error(
                 ErrorCode::AlreadyExists,
                 reason,
                 "give each bucket a prefix of its own",
@@ -146,7 +149,7 @@ impl S3Bucket {
         let hint = format!(
             "choose a prefix outside it, or delete {root}{INTERNAL_DIRECTORY}/{SETTINGS_FILE} if that mirror is retired"
         );
-        error(
+        client_error(
             ErrorCode::AlreadyExists,
             format!("{} lies inside another mirror", self.label),
             &hint,

@@ -9,7 +9,7 @@ use serde::Serialize;
 use wmall_chain_runtime::mall::{Attribute, Details, FileHash, Listing, Variant};
 use wmall_ledger::json::Decimal;
 
-use crate::error::{TillError, invalid, quoted};
+use crate::error::{TillError, invalid_line_error, quoted_excerpt};
 use crate::findings::{Findings, PREVIEW_ROWS};
 use crate::notation::AmountNotation;
 use crate::rows::{ColumnLayout, RowReader, UNUSED_COLUMN, is_totals_label, parse_column_names};
@@ -32,13 +32,13 @@ const DEFAULT_COLUMN_NAMES: [&str; 12] = [
     "image",
 ];
 const MAX_ROWS: usize = 200_000;
-const MAX_BYTES: u64 = 256 << 20;
+const MAX_CATALOGUE_FILE_BYTES: u64 = 256 << 20;
 /// Numbers are parsed with nine decimals. Dividing by this leaves the four decimals of a price.
-const PRICE_SCALE: i128 = 100_000;
+const PRICE_DIVISOR: i128 = 100_000;
 /// Numbers are parsed as fixed-point values with nine decimals. Dividing by this gives a plain
 /// integer, such as a stock count.
-const COUNT_SCALE: i128 = 1_000_000_000;
-pub(super) const ROW_HINT: &str = "correct the row; docs/guides/shop.md lists the columns";
+const COUNT_DIVISOR: i128 = 1_000_000_000;
+pub(super) const BAD_ROW_HINT: &str = "correct the row; docs/guides/shop.md lists the columns";
 
 /// The header names of a catalogue's columns.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,7 +77,7 @@ impl FromStr for CatalogueColumns {
 
 /// A parsed row. `None` stands for an empty cell, which changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Row {
+pub(super) struct CatalogueRow {
     pub(super) sku: String,
     pub(super) price: Option<u64>,
     pub(super) stock: Option<u32>,
@@ -127,7 +127,7 @@ fn parse_clearable_cell(text: String) -> Option<String> {
 
 /// Trims `text` and replaces each run of white space with one space. Returns `None` if nothing is
 /// left.
-fn one_line(text: &str) -> Option<String> {
+fn collapse_whitespace(text: &str) -> Option<String> {
     Some(Vec::from_iter(text.split_whitespace()).join(" ")).filter(|text| !text.is_empty())
 }
 
@@ -137,18 +137,18 @@ fn split_list_cell(text: &str) -> impl Iterator<Item = &str> {
         .filter(|item| !item.is_empty())
 }
 
-fn attributes(text: &str) -> Result<Vec<Attribute>, String> {
+fn parse_attributes(text: &str) -> Result<Vec<Attribute>, String> {
     let attribute = |item: &str| {
         let (name, value) = item.split_once('=').or_else(|| item.split_once(':'))?;
         Some(Attribute {
-            name: one_line(name)?,
-            value: one_line(value)?,
+            name: collapse_whitespace(name)?,
+            value: collapse_whitespace(value)?,
         })
     };
     split_list_cell(text)
         .map(|item| {
             attribute(item)
-                .ok_or_else(|| format!("the attribute {} is not NAME=VALUE", quoted(item)))
+                .ok_or_else(|| format!("the attribute {} is not NAME=VALUE", quoted_excerpt(item)))
         })
         .collect()
 }
@@ -175,7 +175,7 @@ fn divide_exactly<T: TryFrom<i128>>(
 fn parse_row(
     fields: [String; 12],
     [price, stock, limit, days]: [Option<i128>; 4],
-) -> Result<Row, String> {
+) -> Result<CatalogueRow, String> {
     let [
         sku,
         _,
@@ -193,34 +193,34 @@ fn parse_row(
 
     let limit = divide_exactly(
         limit,
-        COUNT_SCALE,
+        COUNT_DIVISOR,
         "the limit must be a whole number, or `none`",
     )?;
-    let row = Row {
+    let row = CatalogueRow {
         sku: parse_id("SKU", &sku)?.into(),
         price: divide_exactly(
             price,
-            PRICE_SCALE,
+            PRICE_DIVISOR,
             "the price is negative or too large, or has more than 4 decimals",
         )?,
         stock: divide_exactly(
             stock,
-            COUNT_SCALE,
+            COUNT_DIVISOR,
             "the stock must be a whole number from 0 to 4294967295",
         )?,
         limit: (!limit_text.is_empty()).then_some(limit),
         return_days: divide_exactly(
             days,
-            COUNT_SCALE,
+            COUNT_DIVISOR,
             "the return period must be a whole number of days",
         )?,
-        product: one_line(parse_id("product", &product)?),
-        variant: one_line(&variant).and_then(parse_clearable_cell),
-        name: one_line(&name),
-        category: one_line(&category),
+        product: collapse_whitespace(parse_id("product", &product)?),
+        variant: collapse_whitespace(&variant).and_then(parse_clearable_cell),
+        name: collapse_whitespace(&name),
+        category: collapse_whitespace(&category),
         attributes: parse_clearable_cell(attribute_list)
             .as_deref()
-            .map(attributes)
+            .map(parse_attributes)
             .transpose()?,
         description: parse_clearable_cell(description),
         images: parse_clearable_cell(image)
@@ -269,12 +269,12 @@ fn name_column_in_error(mut error: TillError, role: &str) -> TillError {
 }
 
 /// Reads a catalogue file. Returns the rows with their line numbers, and their totals.
-pub(super) fn read(
+pub(super) fn read_catalogue_rows(
     input: impl Read,
     columns: &CatalogueColumns,
     options: &FileOptions,
     findings: &mut Findings,
-) -> Result<(Vec<(u64, Row)>, CatalogueTotals), TillError> {
+) -> Result<(Vec<(u64, CatalogueRow)>, CatalogueTotals), TillError> {
     let hint = "name the file's columns, such as --columns sku=stock_code,name=title";
     let layout = ColumnLayout {
         names: columns.0.clone(),
@@ -283,11 +283,15 @@ pub(super) fn read(
         free_text: Some(10),
         hint,
     };
-    let mut input = input.take(MAX_BYTES);
+    let mut input = input.take(MAX_CATALOGUE_FILE_BYTES);
     let mut raw = Vec::new();
     let mut rows = RowReader::open(&mut input, &layout, options)?;
     if input.limit() == 0 {
-        return Err(invalid(1, "the file has more than 256 MiB", "split it"));
+        return Err(invalid_line_error(
+            1,
+            "the file has more than 256 MiB",
+            "split it",
+        ));
     }
 
     findings.encoding = rows.encoding;
@@ -302,14 +306,14 @@ pub(super) fn read(
         .filter(is_renamed)
         .find(|(at, _)| !rows.has_column(*at))
     {
-        return Err(invalid(
+        return Err(invalid_line_error(
             1,
-            format!("the header has no column {}", quoted(name)),
+            format!("the header has no column {}", quoted_excerpt(name)),
             "correct --columns",
         ));
     }
 
-    let mut notation = AmountNotation::new(options.decimal, ROW_HINT);
+    let mut notation = AmountNotation::new(options.decimal, BAD_ROW_HINT);
     let mut totals = CatalogueTotals {
         ignored_columns: rows.ignored_columns(),
         ..CatalogueTotals::default()
@@ -332,7 +336,7 @@ pub(super) fn read(
         }
 
         if raw.len() == MAX_ROWS {
-            return Err(invalid(
+            return Err(invalid_line_error(
                 line,
                 format!("the file has more than {MAX_ROWS} rows"),
                 "split it",
@@ -354,14 +358,14 @@ pub(super) fn read(
         raw.push((line, fields, numbers));
     }
 
-    let mut all = Vec::<(u64, Row)>::new();
+    let mut all = Vec::<(u64, CatalogueRow)>::new();
     let mut seen = BTreeMap::new();
     let Some(mark) = bad.ok_or_record(notation.decimal_mark_index())? else {
         return Ok((all, totals));
     };
     for (line, fields, numbers) in raw {
         let row = parse_row(fields, numbers.map(|number| number.map(|both| both[mark])))
-            .map_err(|why| invalid(line, why, ROW_HINT));
+            .map_err(|why| invalid_line_error(line, why, BAD_ROW_HINT));
         let Some(row) = bad.ok_or_record(row)? else {
             continue;
         };
@@ -370,9 +374,9 @@ pub(super) fn read(
             Some((first, _)) => {
                 let why = format!(
                     "line {first} has the SKU {} with other values",
-                    quoted(&row.sku)
+                    quoted_excerpt(&row.sku)
                 );
-                bad.ok_or_record::<()>(Err(invalid(line, why, "keep one row per SKU")))?;
+                bad.ok_or_record::<()>(Err(invalid_line_error(line, why, "keep one row per SKU")))?;
             }
             None => {
                 let stock = u64::from(row.stock.unwrap_or(0));
@@ -389,7 +393,7 @@ pub(super) fn read(
     findings.preview.extend(all.iter().take(PREVIEW_ROWS).map(
         |(
             line,
-            Row {
+            CatalogueRow {
                 sku, name, price, ..
             },
         )| {
@@ -400,7 +404,7 @@ pub(super) fn read(
             let price = price.map(|price| {
                 format!(
                     ", price {}",
-                    crate::amount::format_amount(i128::from(price) * PRICE_SCALE)
+                    crate::amount::format_amount(i128::from(price) * PRICE_DIVISOR)
                 )
             });
             format!(

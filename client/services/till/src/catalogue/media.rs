@@ -9,9 +9,9 @@ use wmall_chain_runtime::mall::FileHash;
 use wmall_client::{Client, PutOptions};
 use wmall_proto::{BucketName, FileId};
 
-use super::file::{ROW_HINT, Row};
+use super::file::{BAD_ROW_HINT, CatalogueRow};
 use super::plan::MediaIds;
-use crate::error::{TillError, invalid, quoted};
+use crate::error::{TillError, invalid_line_error, quoted_excerpt};
 
 /// Maximum size of a product's description.
 pub const MAX_DESCRIPTION_BYTES: u64 = 64 << 10;
@@ -58,20 +58,20 @@ impl MediaCell<'_> {
 
     /// Returns the bytes of the description or the image. Only images below `directory` are read,
     /// so a supplier's catalogue cannot publish other files from this machine.
-    fn content(self, line: u64, directory: Option<&Path>) -> Result<Vec<u8>, TillError> {
+    fn read_content(self, line: u64, directory: Option<&Path>) -> Result<Vec<u8>, TillError> {
         let bad = |why: &str| {
-            invalid(
+            invalid_line_error(
                 line,
-                format!("the image {} {why}", quoted(self.text)),
-                ROW_HINT,
+                format!("the image {} {why}", quoted_excerpt(self.text)),
+                BAD_ROW_HINT,
             )
         };
 
         if !self.is_image {
             let fits = self.text.len() as u64 <= MAX_DESCRIPTION_BYTES;
-            return fits
-                .then(|| self.text.clone().into())
-                .ok_or_else(|| invalid(line, "the description has more than 64 KiB", ROW_HINT));
+            return fits.then(|| self.text.clone().into()).ok_or_else(|| {
+                invalid_line_error(line, "the description has more than 64 KiB", BAD_ROW_HINT)
+            });
         }
 
         let directory =
@@ -103,7 +103,7 @@ impl MediaCell<'_> {
 }
 
 /// Returns each distinct description or image cell, with the first line on which it appears.
-fn distinct_media_cells(rows: &[(u64, Row)]) -> BTreeMap<MediaCell<'_>, u64> {
+fn distinct_media_cells(rows: &[(u64, CatalogueRow)]) -> BTreeMap<MediaCell<'_>, u64> {
     let mut all = BTreeMap::new();
     for (line, row) in rows.iter().rev() {
         let description = row
@@ -125,14 +125,14 @@ fn distinct_media_cells(rows: &[(u64, Row)]) -> BTreeMap<MediaCell<'_>, u64> {
 
 /// Checks all descriptions and images. Returns whether any must be stored.
 pub(super) fn check_and_needs_upload(
-    rows: &[(u64, Row)],
+    rows: &[(u64, CatalogueRow)],
     directory: Option<&Path>,
 ) -> Result<bool, TillError> {
     let mut new = distinct_media_cells(rows)
         .into_iter()
         .filter(|(cell, _)| cell.id().is_none());
     new.try_fold(false, |_, (cell, line)| {
-        cell.content(line, directory).map(|_| true)
+        cell.read_content(line, directory).map(|_| true)
     })
 }
 
@@ -147,12 +147,13 @@ async fn upload_cell(
     }
 
     let hint = "name a bucket of the store for descriptions and images with --bucket";
-    let (client, bucket) =
-        target.ok_or_else(|| invalid(line, "a description or an image must be stored", hint))?;
+    let (client, bucket) = target.ok_or_else(|| {
+        invalid_line_error(line, "a description or an image must be stored", hint)
+    })?;
 
     // The name is derived from the content, so a new version does not replace a file that the
     // ledger still refers to.
-    let bytes = cell.content(line, directory)?;
+    let bytes = cell.read_content(line, directory)?;
     let name = format!("products/{}", blake3::hash(&bytes)).parse().ok();
     let options = PutOptions {
         object: name.map(|name| (bucket.clone(), name)),
@@ -166,8 +167,8 @@ async fn upload_cell(
 
 /// Stores the descriptions and images that are not CIDs already, and returns the id of every
 /// description and image.
-pub(super) async fn upload(
-    rows: &[(u64, Row)],
+pub(super) async fn upload_media(
+    rows: &[(u64, CatalogueRow)],
     target: Option<&(Client, BucketName)>,
     directory: Option<&Path>,
 ) -> Result<MediaIds, TillError> {

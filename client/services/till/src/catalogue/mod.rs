@@ -20,12 +20,12 @@ use wmall_client::{ChainClient, Client};
 use wmall_ledger::{AccountId, encode};
 use wmall_proto::BucketName;
 
-use self::file::Row;
+use self::file::CatalogueRow;
 pub use self::file::{CatalogueColumns, CatalogueTotals};
 pub use self::media::{MAX_DESCRIPTION_BYTES, MAX_IMAGE_BYTES, image_type};
-use self::plan::{MediaIds, plan};
+use self::plan::{MediaIds, plan_listings};
 use crate::amount::DecimalMark;
-use crate::error::{TillError, invalid, quoted};
+use crate::error::{TillError, invalid_line_error, quoted_excerpt};
 use crate::findings::Findings;
 use crate::text::FileOptions;
 
@@ -34,7 +34,7 @@ const TARGET_TRANSACTION_BYTES: usize = 48 << 10;
 
 /// A catalogue file that has been read.
 pub struct Catalogue {
-    rows: Vec<(u64, Row)>,
+    rows: Vec<(u64, CatalogueRow)>,
     directory: Option<PathBuf>,
     /// What the file contains.
     pub totals: CatalogueTotals,
@@ -90,7 +90,7 @@ impl Catalogue {
         directory: Option<PathBuf>,
     ) -> Result<Self, TillError> {
         let mut findings = Findings::default();
-        let (rows, totals) = file::read(input, columns, options, &mut findings)?;
+        let (rows, totals) = file::read_catalogue_rows(input, columns, options, &mut findings)?;
         let needs_store = findings
             .bad_rows
             .ok_or_record(media::check_and_needs_upload(&rows, directory.as_deref()))?
@@ -116,12 +116,16 @@ impl Catalogue {
         if let Some(sku) = listed.find(|sku| self.totals.skipped.contains(sku)) {
             let why = format!(
                 "the row of the listed SKU {} looks like a spreadsheet's totals",
-                quoted(sku)
+                quoted_excerpt(sku)
             );
-            return Err(invalid(1, why, "give its name in the column `name`"));
+            return Err(invalid_line_error(
+                1,
+                why,
+                "give its name in the column `name`",
+            ));
         }
 
-        plan(&self.rows, current, &MediaIds::default()).map(drop)
+        plan_listings(&self.rows, current, &MediaIds::default()).map(drop)
     }
 
     /// Stores the descriptions and images in `store`, and lists the products that differ from `current`. `key` belongs
@@ -137,8 +141,8 @@ impl Catalogue {
         current: &[Offer],
     ) -> Result<Updated, TillError> {
         self.check(current)?;
-        let files = media::upload(&self.rows, store, self.directory.as_deref()).await?;
-        let (listings, unchanged) = plan(&self.rows, current, &files)?;
+        let files = media::upload_media(&self.rows, store, self.directory.as_deref()).await?;
+        let (listings, unchanged) = plan_listings(&self.rows, current, &files)?;
 
         let changed = listings.len() as u64;
         let mut listings = listings.into_iter().peekable();

@@ -6,8 +6,8 @@ use wmall_chain_runtime::mall::{
     DEFAULT_RETURN_DAYS, Details, FileHash, Listing, MAX_VARIANTS, Offer, OfferedVariant, Variant,
 };
 
-use super::file::{ROW_HINT, Row};
-use crate::error::{TillError, invalid, quoted};
+use super::file::{BAD_ROW_HINT, CatalogueRow};
+use crate::error::{TillError, invalid_line_error, quoted_excerpt};
 
 /// The ids of descriptions and images, by the text of their cells.
 #[derive(Default)]
@@ -18,10 +18,10 @@ pub(super) struct MediaIds {
 
 /// Returns a product's value in one column. Any of the product's rows may set the value, but all
 /// that do must agree.
-fn agreed_value<T: PartialEq + Clone>(
-    rows: &[&(u64, Row)],
+fn common_column_value<T: PartialEq + Clone>(
+    rows: &[&(u64, CatalogueRow)],
     what: &str,
-    cell: fn(&Row) -> &Option<T>,
+    cell: fn(&CatalogueRow) -> &Option<T>,
 ) -> Result<Option<T>, TillError> {
     let mut given = rows
         .iter()
@@ -33,7 +33,7 @@ fn agreed_value<T: PartialEq + Clone>(
         Some((line, _)) => {
             let hint =
                 "give it in one row of the product, and put what differs in the column `variant`";
-            Err(invalid(
+            Err(invalid_line_error(
                 line,
                 format!("line {first} gives the same product another {what}"),
                 hint,
@@ -45,20 +45,23 @@ fn agreed_value<T: PartialEq + Clone>(
 
 fn merge_details(
     code: &str,
-    rows: &[&(u64, Row)],
+    rows: &[&(u64, CatalogueRow)],
     known: Option<&Details>,
     files: &MediaIds,
 ) -> Result<Details, TillError> {
     let unnamed = || {
-        invalid(
+        invalid_line_error(
             rows[0].0,
-            format!("the product {} is new, and has no name", quoted(code)),
-            ROW_HINT,
+            format!(
+                "the product {} is new, and has no name",
+                quoted_excerpt(code)
+            ),
+            BAD_ROW_HINT,
         )
     };
-    let description = agreed_value(rows, "description", |row| &row.description)?
+    let description = common_column_value(rows, "description", |row| &row.description)?
         .map(|text| files.descriptions.get(&text).copied());
-    let images = agreed_value(rows, "image", |row| &row.images)?;
+    let images = common_column_value(rows, "image", |row| &row.images)?;
     let images = images.map(|all| {
         all.iter()
             .map(|name| files.images.get(name).copied().unwrap_or(FileHash([0; 32])))
@@ -67,15 +70,15 @@ fn merge_details(
 
     Ok(Details {
         code: code.into(),
-        name: agreed_value(rows, "name", |row| &row.name)?
+        name: common_column_value(rows, "name", |row| &row.name)?
             .or(known.map(|known| known.name.clone()))
             .ok_or_else(unnamed)?,
-        category: agreed_value(rows, "category", |row| &row.category)?
+        category: common_column_value(rows, "category", |row| &row.category)?
             .unwrap_or_else(|| known.map_or("Other", |known| &known.category).into()),
-        attributes: agreed_value(rows, "attribute", |row| &row.attributes)?
+        attributes: common_column_value(rows, "attribute", |row| &row.attributes)?
             .or(known.map(|known| known.attributes.clone()))
             .unwrap_or_default(),
-        return_days: agreed_value(rows, "return period", |row| &row.return_days)?
+        return_days: common_column_value(rows, "return period", |row| &row.return_days)?
             .unwrap_or(known.map_or(DEFAULT_RETURN_DAYS, |known| known.return_days)),
         description: description.unwrap_or(known.and_then(|known| known.description)),
         images: images
@@ -87,14 +90,17 @@ fn merge_details(
 /// Builds a product variant from a file row and from `known`, the variant that the shop already
 /// lists, if any. Also returns whether the row changes anything.
 fn merge_variant(
-    (line, row): &(u64, Row),
+    (line, row): &(u64, CatalogueRow),
     known: Option<&OfferedVariant>,
 ) -> Result<(Variant, bool), TillError> {
     if known.is_none() && row.price.is_none() {
-        return Err(invalid(
+        return Err(invalid_line_error(
             *line,
-            format!("the SKU {} is new, and has no price", quoted(&row.sku)),
-            ROW_HINT,
+            format!(
+                "the SKU {} is new, and has no price",
+                quoted_excerpt(&row.sku)
+            ),
+            BAD_ROW_HINT,
         ));
     }
 
@@ -127,8 +133,8 @@ fn merge_variant(
 
 /// Returns the listings of new or changed products, and the number of unchanged products. The
 /// listings are in file order, each with its first line number.
-pub(super) fn plan(
-    rows: &[(u64, Row)],
+pub(super) fn plan_listings(
+    rows: &[(u64, CatalogueRow)],
     current: &[Offer],
     files: &MediaIds,
 ) -> Result<(Vec<(u64, Listing)>, u64), TillError> {
@@ -144,17 +150,17 @@ pub(super) fn plan(
             .map(|one| (&one.sku, (&offer.product.details.code, one)))
     }));
 
-    let mut products = BTreeMap::<&String, Vec<&(u64, Row)>>::new();
+    let mut products = BTreeMap::<&String, Vec<&(u64, CatalogueRow)>>::new();
     for entry @ (line, row) in rows {
         let listed = by_sku.get(&row.sku).map(|(code, _)| *code);
         let code = row.product.as_ref().or(listed).unwrap_or(&row.sku);
         if let Some(other) = listed.filter(|other| *other != code) {
             let why = format!(
                 "the SKU {} is listed under the product {}",
-                quoted(&row.sku),
-                quoted(other)
+                quoted_excerpt(&row.sku),
+                quoted_excerpt(other)
             );
-            return Err(invalid(
+            return Err(invalid_line_error(
                 *line,
                 why,
                 "to move it, first run `wmall mall delist`",
@@ -181,15 +187,19 @@ pub(super) fn plan(
         if known.map_or(0, |known| known.skus.len()) + new > MAX_VARIANTS {
             let why = format!(
                 "the product {} would have more than {MAX_VARIANTS} variants",
-                quoted(code)
+                quoted_excerpt(code)
             );
-            return Err(invalid(line, why, "split it into several products"));
+            return Err(invalid_line_error(
+                line,
+                why,
+                "split it into several products",
+            ));
         }
 
         let listing = Listing { details, variants };
         listing
             .check()
-            .map_err(|rule| invalid(line, rule, ROW_HINT))?;
+            .map_err(|rule| invalid_line_error(line, rule, BAD_ROW_HINT))?;
         if changes.contains(&true) || known.is_none_or(|known| known.details != listing.details) {
             listings.push((line, listing));
         } else {

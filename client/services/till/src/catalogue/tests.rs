@@ -2,21 +2,21 @@ use wmall_chain_runtime::mall::{Listing, OfferedVariant, Product, Ratings, Stock
 
 use super::*;
 
-const CLEAN: &str = "sku,product,name,variant,price,stock,limit,cost\n\
+const VALID_CATALOGUE_CSV: &str = "sku,product,name,variant,price,stock,limit,cost\n\
                      g1,green,Thé vert,100 g,4.50,1200,,1.23\n\
                      g2,green,,250 g,1009.90,3,2,4.56\n\
                      007,,Mug,,2.55,0,,0.78\n";
 
-fn listings(file: &[u8], current: &[Offer]) -> Result<Vec<Listing>, String> {
+fn plan_listings_from_file(file: &[u8], current: &[Offer]) -> Result<Vec<Listing>, String> {
     let read = Catalogue::read(file, &CatalogueColumns::default(), None, None);
     let planned = read
-        .and_then(|read| plan(&read.rows, current, &MediaIds::default()))
+        .and_then(|read| plan_listings(&read.rows, current, &MediaIds::default()))
         .map_err(|why| why.to_string())?;
     Ok(planned.0.into_iter().map(|(_, listing)| listing).collect())
 }
 
 /// Returns the catalogue that these listings create, with one unit of each variant reserved.
-fn listed(listings: Vec<Listing>) -> Vec<Offer> {
+fn offers_from_listings(listings: Vec<Listing>) -> Vec<Offer> {
     let offer = |Listing { details, variants }| {
         let variants = Vec::from_iter(variants.into_iter().map(|one| {
             let available = u64::from(one.stock.unwrap()).saturating_sub(1);
@@ -58,7 +58,7 @@ fn listed(listings: Vec<Listing>) -> Vec<Offer> {
 
 #[test]
 fn file_formats_give_the_same_listings() {
-    let clean = listings(CLEAN.as_bytes(), &[]).unwrap();
+    let clean = plan_listings_from_file(VALID_CATALOGUE_CSV.as_bytes(), &[]).unwrap();
     let prices = Vec::from_iter(
         clean
             .iter()
@@ -84,25 +84,30 @@ fn file_formats_give_the_same_listings() {
 
     let european = "Prices\r\n\r\nSKU;Product;Name;Variant;Price;Stock;Limit\r\ng1;green;Thé  vert;100 g;4,50 €;1.200;\r\n\
                     g2;green;Thé vert;250 g;1.009,90 €;3,0;2\r\n'007;;Mug;;2,5499999999999998;0;\r\n;;Total;;;1.203;\r\n";
-    let utf16: Vec<u8> = format!("\u{feff}{}", CLEAN.replace(',', "\t"))
+    let utf16: Vec<u8> = format!("\u{feff}{}", VALID_CATALOGUE_CSV.replace(',', "\t"))
         .encode_utf16()
         .flat_map(u16::to_le_bytes)
         .collect();
     for file in [
         european.as_bytes(),
         &utf16,
-        format!("{CLEAN}{CLEAN}").as_bytes(),
+        format!("{VALID_CATALOGUE_CSV}{VALID_CATALOGUE_CSV}").as_bytes(),
     ] {
-        assert_eq!(listings(file, &[]).unwrap(), clean);
+        assert_eq!(plan_listings_from_file(file, &[]).unwrap(), clean);
     }
 }
 
 #[test]
 fn plan_skips_unchanged_rows_and_empty_cells() {
-    let current = listed(listings(CLEAN.as_bytes(), &[]).unwrap());
-    assert_eq!(listings(CLEAN.as_bytes(), &current).unwrap(), []);
+    let current =
+        offers_from_listings(plan_listings_from_file(VALID_CATALOGUE_CSV.as_bytes(), &[]).unwrap());
+    assert_eq!(
+        plan_listings_from_file(VALID_CATALOGUE_CSV.as_bytes(), &current).unwrap(),
+        []
+    );
 
-    let [changed] = &listings(b"sku,price,limit\ng2,8,none\n007,2.55,\n", &current).unwrap()[..]
+    let [changed] =
+        &plan_listings_from_file(b"sku,price,limit\ng2,8,none\n007,2.55,\n", &current).unwrap()[..]
     else {
         panic!()
     };
@@ -119,18 +124,20 @@ fn plan_skips_unchanged_rows_and_empty_cells() {
     );
 
     assert_eq!(
-        listings(b"sku,stock\ng2,9\n", &current).unwrap()[0].variants[0].price,
+        plan_listings_from_file(b"sku,stock\ng2,9\n", &current).unwrap()[0].variants[0].price,
         None
     );
     assert_eq!(
-        listings(b"sku,description\ng1,\"Green.\nSweet, mild.\"\n", &[]).unwrap_err()[..19],
+        plan_listings_from_file(b"sku,description\ng1,\"Green.\nSweet, mild.\"\n", &[])
+            .unwrap_err()[..19],
         *"line 2: the product"
     );
 }
 
 #[test]
 fn bad_row_is_reported_with_line_and_cause() {
-    let current = listed(listings(CLEAN.as_bytes(), &[]).unwrap());
+    let current =
+        offers_from_listings(plan_listings_from_file(VALID_CATALOGUE_CSV.as_bytes(), &[]).unwrap());
     let many: String = (0..31)
         .map(|number| format!("v{number},green,1\n"))
         .collect();
@@ -190,7 +197,7 @@ fn bad_row_is_reported_with_line_and_cause() {
             "line 1: no header has the columns [\"sku\"]",
         ),
     ] {
-        let found = listings(file.as_bytes(), &current).unwrap_err();
+        let found = plan_listings_from_file(file.as_bytes(), &current).unwrap_err();
         assert!(found.starts_with(error), "{found}");
     }
 
@@ -223,8 +230,8 @@ fn listed_sku_is_never_skipped_as_a_total() {
     assert!(update.check(&[]).is_ok());
     assert!(
         update
-            .check(&listed(
-                listings(b"sku,name,price,stock\nSUM,Game,1,1\n", &[]).unwrap()
+            .check(&offers_from_listings(
+                plan_listings_from_file(b"sku,name,price,stock\nSUM,Game,1,1\n", &[]).unwrap()
             ))
             .is_err()
     );

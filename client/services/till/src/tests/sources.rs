@@ -8,11 +8,14 @@ use crate::sale::Refund::{self, Leaves};
 use crate::webhook::Webhook;
 use crate::*;
 
-fn profile(name: &str) -> Profile {
+fn built_in_profile(name: &str) -> Profile {
     Profile::built_in(name).unwrap().parse().unwrap()
 }
 
-fn inspect(file: &[u8], change: impl FnOnce(&mut ExportOptions)) -> Result<Export, String> {
+fn read_export_with_options(
+    file: &[u8],
+    change: impl FnOnce(&mut ExportOptions),
+) -> Result<Export, String> {
     let mut options = ExportOptions::default();
     change(&mut options);
     let export =
@@ -26,7 +29,7 @@ fn inspect(file: &[u8], change: impl FnOnce(&mut ExportOptions)) -> Result<Expor
 }
 
 fn net_points(file: &str, change: impl FnOnce(&mut ExportOptions)) -> Result<i64, String> {
-    inspect(file.as_bytes(), change)
+    read_export_with_options(file.as_bytes(), change)
         .map(|Export { totals, .. }| totals.points_awarded as i64 - totals.points_reversed as i64)
 }
 
@@ -34,7 +37,7 @@ fn net_points(file: &str, change: impl FnOnce(&mut ExportOptions)) -> Result<i64
 fn encoding_is_detected_or_reported_as_uncertain() {
     use encoding_rs::{BIG5, GBK, SHIFT_JIS, WINDOWS_1251};
     let read = |file: &[u8], name: &str| {
-        inspect(file, |options| options.file.encoding = name.parse().ok())
+        read_export_with_options(file, |options| options.file.encoding = name.parse().ok())
             .map(|export| export.findings.preview)
     };
 
@@ -96,7 +99,7 @@ fn encoding_is_detected_or_reported_as_uncertain() {
             .contains("\"谢伟\" in GBK")
     );
 
-    let named = inspect(
+    let named = read_export_with_options(
         &GBK.encode("单号,会员,amount\n1,金卡,5元").0,
         |options| options.columns = "reference=单号,member=会员".parse().unwrap(),
     );
@@ -185,7 +188,8 @@ fn workbook_gives_the_same_sales_as_csv() {
 
         zip.finish().unwrap().into_inner()
     };
-    let read = |file: &[u8]| inspect(file, |_| ()).map(|export| export.findings.preview);
+    let read =
+        |file: &[u8]| read_export_with_options(file, |_| ()).map(|export| export.findings.preview);
     let workbook = |member| workbook_with(&format!("<v>{member}</v>"), "E2:E4");
 
     assert!(read(&workbook("42")).unwrap()[0].contains("\"0042\""));
@@ -306,7 +310,7 @@ fn built_in_profiles_read_their_exports() {
         ),
     ] {
         assert_eq!(
-            net_points(file, |options| options.profile = profile(name)),
+            net_points(file, |options| options.profile = built_in_profile(name)),
             Ok(20),
             "{name}"
         );
@@ -320,9 +324,10 @@ fn built_in_profiles_read_their_exports() {
         ("id,customer_id,total\n1,7,5", "no column \"status\""),
     ] {
         assert!(
-            net_points(file, |options| options.profile = profile("woocommerce"))
-                .unwrap_err()
-                .contains(cause)
+            net_points(file, |options| options.profile =
+                built_in_profile("woocommerce"))
+            .unwrap_err()
+            .contains(cause)
         );
     }
 }
@@ -331,7 +336,7 @@ fn built_in_profiles_read_their_exports() {
 fn built_in_profiles_read_their_webhooks() {
     let webhook = |name| {
         Webhook::new(
-            profile(name),
+            built_in_profile(name),
             b"asdf1234",
             Some("https://example.com/webhook".into()),
             "1".parse().unwrap(),

@@ -92,7 +92,7 @@ impl ExportCursor {
     }
 
     /// Returns a source's key in `sources`, which is also the prefix of its file names.
-    pub(super) fn name_of(&self, source: &ExportSource) -> String {
+    pub(super) fn source_key(&self, source: &ExportSource) -> String {
         match source {
             ExportSource::Blocks | ExportSource::History(..) if self.successions > 0 => {
                 format!("{}.{}", source.name(), self.successions)
@@ -109,7 +109,7 @@ impl ExportCursor {
             .filter(|source| !matches!(source, ExportSource::Sales(_)));
         let progress = by_height.map(|source| {
             self.sources
-                .get(&self.name_of(source))
+                .get(&self.source_key(source))
                 .copied()
                 .unwrap_or_default()
         });
@@ -141,7 +141,7 @@ impl ExportCursor {
         source: &ExportSource,
         progress: SourceProgress,
     ) -> Result<(), ExportError> {
-        self.sources.insert(self.name_of(source), progress);
+        self.sources.insert(self.source_key(source), progress);
         self.write(to).await
     }
 

@@ -34,7 +34,7 @@ pub struct ExportGap {
 /// Returns the blocks of an earlier chain that the export lacks, or that the successor chain has
 /// discarded. `complete` is the last fully exported height, and `begun` the last partly exported
 /// one. `inherited` is the height from which the successor starts, if known.
-pub(super) fn gaps_of(
+pub(super) fn find_export_gaps(
     chain: Hex,
     (complete, begun): (u64, u64),
     inherited: Option<u64>,

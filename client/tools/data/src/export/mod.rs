@@ -145,18 +145,18 @@ pub async fn export(
         loop {
             let SourceProgress { done, writing } = cursor
                 .sources
-                .get(&cursor.name_of(&source))
+                .get(&cursor.source_key(&source))
                 .copied()
                 .unwrap_or(start);
             let part = source
-                .read(
+                .read_part(
                     chain,
                     done,
                     writing.map_or(until, |(end, _)| end),
                     writing.is_some(),
                 )
                 .await?;
-            if writing.is_some_and(|planned| planned != (part.end, part.tables.rows())) {
+            if writing.is_some_and(|planned| planned != (part.end, part.tables.row_count())) {
                 return Err(ExportError::Incomplete);
             }
             if part.end == done {
@@ -174,7 +174,7 @@ pub async fn export(
                     &source,
                     SourceProgress {
                         done,
-                        writing: Some((part.end, part.tables.rows())),
+                        writing: Some((part.end, part.tables.row_count())),
                     },
                 )
                 .await?;
@@ -182,7 +182,7 @@ pub async fn export(
             for (table, (bytes, rows)) in &part.tables.0 {
                 let name = format!(
                     "{table}/{}-{:013}-{:06}.jsonl",
-                    cursor.name_of(&source),
+                    cursor.source_key(&source),
                     done[0],
                     done[1]
                 );

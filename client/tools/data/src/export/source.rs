@@ -6,7 +6,7 @@ use wmall_chain_api::{PlaceView, Subject};
 use wmall_client::{ChainClient, ChainError};
 use wmall_ledger::{AccountId, Transaction, decode, read_batch};
 
-use super::tables::Tables;
+use super::tables::BufferedTables;
 
 /// The export writes its rows in parts, and starts a new part once the rows reach this many bytes.
 const TARGET_PART_BYTES: usize = 8 << 20;
@@ -24,13 +24,13 @@ pub(super) enum ExportSource {
 /// A run of consecutive rows from one source, which are written together. `end` is the position at
 /// which the next part starts.
 pub(super) struct ExportPart {
-    pub(super) tables: Tables,
+    pub(super) tables: BufferedTables,
     pub(super) end: SourcePosition,
 }
 
 impl ExportPart {
     pub(super) fn is_full(&self) -> bool {
-        self.tables.bytes() >= TARGET_PART_BYTES
+        self.tables.byte_count() >= TARGET_PART_BYTES
     }
 }
 
@@ -45,7 +45,7 @@ impl ExportSource {
 
     /// Reads the rows in `from..until`. Unless `is_fixed` is set, reading stops early once the part
     /// is full.
-    pub(super) async fn read(
+    pub(super) async fn read_part(
         &self,
         chain: &ChainClient,
         from: SourcePosition,
@@ -53,7 +53,7 @@ impl ExportSource {
         is_fixed: bool,
     ) -> Result<ExportPart, ChainError> {
         let mut part = ExportPart {
-            tables: Tables::default(),
+            tables: BufferedTables::default(),
             end: from,
         };
         let should_continue = |part: &ExportPart| part.end < until && (is_fixed || !part.is_full());

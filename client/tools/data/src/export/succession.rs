@@ -9,22 +9,22 @@ use wmall_proto::rpc::Condition;
 use super::cursor::{ExportCursor, Scope};
 use super::destination::Destination;
 use super::error::ExportError;
-use super::gaps::gaps_of;
+use super::gaps::find_export_gaps;
 use super::source::ExportSource;
-use super::tables::Tables;
+use super::tables::BufferedTables;
 
 /// Writes one part of the gaps or of the opening balances. A repeated call writes the same files.
 async fn write_part(
     to: &Destination,
     chain: Hex,
     part: u32,
-    tables: &Tables,
+    tables: &BufferedTables,
 ) -> Result<u64, ExportError> {
     for (table, (bytes, _)) in &tables.0 {
         let name = format!("{table}/{:.32}-{part:06}.jsonl", chain.to_string());
         to.write(&name, bytes, Condition::None).await?;
     }
-    Ok(tables.rows())
+    Ok(tables.row_count())
 }
 
 /// Moves the cursor of an earlier chain on to the chain `lineage[0]`, and records the gaps.
@@ -43,9 +43,9 @@ pub(super) async fn advance_to_current_chain(
     let mut gaps = Vec::new();
     let skipped = lineage[1..].iter().take_while(|id| **id != cursor.chain.0);
     for id in skipped {
-        gaps.extend(gaps_of(Hex(*id), (0, 0), inherited.take()));
+        gaps.extend(find_export_gaps(Hex(*id), (0, 0), inherited.take()));
     }
-    gaps.extend(gaps_of(
+    gaps.extend(find_export_gaps(
         cursor.chain,
         cursor.complete_and_partial_heights(sources),
         inherited,
@@ -65,7 +65,7 @@ async fn write_all_balances(
     let mut from = None;
     for part in 0.. {
         let page = chain.inherited_balances(from).await?;
-        let mut tables = Tables::default();
+        let mut tables = BufferedTables::default();
         for balance in page.balances {
             let holding = decode(&balance.holding.0).map_err(ChainError::from)?;
             tables.add_opening_balance(
@@ -101,15 +101,16 @@ pub(super) async fn write_gaps_and_opening_balances(
     cursor.write(to).await?;
 
     for gaps in cursor.gaps.chunk_by(|one, next| one.chain == next.chain) {
-        let mut tables = Tables::default();
-        gaps.iter().for_each(|gap| tables.add("gaps", &json!(gap)));
+        let mut tables = BufferedTables::default();
+        gaps.iter()
+            .for_each(|gap| tables.add_row("gaps", &json!(gap)));
         write_part(to, gaps[0].chain, 0, &tables).await?;
     }
 
     let rows = match cursor.scope {
         Scope::Everything => write_all_balances(chain, cursor.chain, to).await?,
         Scope::Account(account) => {
-            let mut tables = Tables::default();
+            let mut tables = BufferedTables::default();
             for holding in chain.inherited_holdings(&account).await? {
                 tables.add_opening_balance(chain.genesis().time.0, &account, &holding);
             }

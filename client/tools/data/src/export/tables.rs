@@ -15,9 +15,9 @@ const ADDRESS_PREFIX_CHARS: usize = 31;
 
 /// The rows of one part: for each table, its JSON Lines and its row count.
 #[derive(Default)]
-pub(super) struct Tables(pub(super) BTreeMap<&'static str, (Vec<u8>, u64)>);
+pub(super) struct BufferedTables(pub(super) BTreeMap<&'static str, (Vec<u8>, u64)>);
 
-fn timestamp(at_ms: u64) -> Option<String> {
+fn format_timestamp(at_ms: u64) -> Option<String> {
     let at = time::UtcDateTime::from_unix_timestamp_nanos(i128::from(at_ms) * 1_000_000).ok()?;
     at.format(format_description!(
         "[year]-[month]-[day] [hour]:[minute]:[second].[subsecond digits:3]"
@@ -26,7 +26,7 @@ fn timestamp(at_ms: u64) -> Option<String> {
 }
 
 /// Splits an action or an event into the name of its variant, and its fields as JSON text.
-fn split_variant(value: &Value) -> (Option<&str>, String) {
+fn variant_name_and_fields(value: &Value) -> (Option<&str>, String) {
     match value
         .as_object()
         .filter(|fields| fields.len() == 1)
@@ -44,16 +44,16 @@ fn split_variant(value: &Value) -> (Option<&str>, String) {
     }
 }
 
-impl Tables {
-    pub(super) fn bytes(&self) -> usize {
+impl BufferedTables {
+    pub(super) fn byte_count(&self) -> usize {
         self.0.values().map(|(bytes, _)| bytes.len()).sum()
     }
 
-    pub(super) fn rows(&self) -> u64 {
+    pub(super) fn row_count(&self) -> u64 {
         self.0.values().map(|(_, rows)| rows).sum()
     }
 
-    pub(super) fn add(&mut self, table: &'static str, row: &Value) {
+    pub(super) fn add_row(&mut self, table: &'static str, row: &Value) {
         let (bytes, rows) = self.0.entry(table).or_default();
         bytes.extend(row.to_string().bytes().chain([b'\n']));
         *rows += 1;
@@ -68,18 +68,18 @@ impl Tables {
         unsigned: Option<&Unsigned>,
         receipt: &Receipt,
     ) {
-        let time = timestamp(at_ms);
+        let time = format_timestamp(at_ms);
         let id = receipt.id;
         let (module, action) = unsigned
             .and_then(|unsigned| decode_act(&unsigned.body))
             .unzip();
-        let (name, fields) = split_variant(action.as_ref().unwrap_or(&Value::Null));
+        let (name, fields) = variant_name_and_fields(action.as_ref().unwrap_or(&Value::Null));
         let row = json!({
             "transaction_id": id, "height": place.height, "position": place.index, "time": time,
             "sender": unsigned.map(|unsigned| unsigned.sender.address()), "module": module, "action": name, "fields": fields,
             "result": if receipt.code == 0 { "ok" } else { result_code(receipt.code).name }, "fee": receipt.fee,
         });
-        self.add("transactions", &row);
+        self.add_row("transactions", &row);
 
         for event in &receipt.events {
             let (kind, asset, from, to, units) = match LedgerEvent::of(event) {
@@ -104,11 +104,12 @@ impl Tables {
                 ),
                 _ => {
                     let (module, data) = decode_event(event).unzip();
-                    let (name, fields) = split_variant(data.as_ref().unwrap_or(&Value::Null));
+                    let (name, fields) =
+                        variant_name_and_fields(data.as_ref().unwrap_or(&Value::Null));
                     let row = json!({
                         "transaction_id": id, "time": time, "module": module, "topic": event.topic, "event": name, "fields": fields,
                     });
-                    self.add("events", &row);
+                    self.add_row("events", &row);
                     continue;
                 }
             };
@@ -117,7 +118,7 @@ impl Tables {
             let row = json!({
                 "transaction_id": id, "time": time, "kind": kind, "asset": asset, "payer": payer, "payee": payee, "units": units,
             });
-            self.add("movements", &row);
+            self.add_row("movements", &row);
         }
     }
 
@@ -130,13 +131,13 @@ impl Tables {
         let address = account.address();
         let is_complete = wmall_ledger::account_key(account) != account.0;
         let row = json!({
-            "time": timestamp(at_ms),
+            "time": format_timestamp(at_ms),
             "account": is_complete.then_some(&address),
             "account_prefix": address[..ADDRESS_PREFIX_CHARS],
             "asset": holding.asset,
             "units": holding.balance,
         });
-        self.add(OPENING_BALANCES_TABLE, &row);
+        self.add_row(OPENING_BALANCES_TABLE, &row);
     }
 
     pub(super) fn add_order(&mut self, closed_ms: u64, sale: &OrderDetails) {
@@ -148,17 +149,17 @@ impl Tables {
 
         let row = json!({
             "order_id": order.id, "merchant": order.merchant.address(), "buyer": order.buyer.address(), "state": order.state,
-            "placed": order.entered_ms(OrderState::Placed).and_then(timestamp), "closed": timestamp(closed_ms),
+            "placed": order.entered_ms(OrderState::Placed).and_then(format_timestamp), "closed": format_timestamp(closed_ms),
             "fulfilment": charges.fulfilment, "method": charges.method, "coupon": charges.coupon,
             "goods": charges.goods, "discount": charges.discount, "delivery_fee": charges.delivery_fee,
             "total": order.total, "refunded": order.refunded, "fee": fee, "commission": commission, "proceeds": proceeds,
             "points": points,
         });
-        self.add("orders", &row);
+        self.add_row("orders", &row);
 
         for change in &order.history {
-            let row = json!({ "order_id": order.id, "time": timestamp(change.at_ms), "state": change.state, "note": change.note });
-            self.add("order_states", &row);
+            let row = json!({ "order_id": order.id, "time": format_timestamp(change.at_ms), "state": change.state, "note": change.note });
+            self.add_row("order_states", &row);
         }
 
         for (line, paid) in lines
@@ -169,7 +170,7 @@ impl Tables {
                 "order_id": order.id, "sku": line.sku, "product": line.product, "price": line.price,
                 "quantity": line.quantity, "returned": line.returned, "paid": paid,
             });
-            self.add("order_lines", &row);
+            self.add_row("order_lines", &row);
         }
     }
 }

@@ -8,7 +8,7 @@ use wmall_proto::rpc::{Ack, Reference};
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
 use super::snapshot::OldFile;
-use super::source::{OldCluster, error_line_of};
+use super::source::{OldCluster, one_line_error_message};
 use crate::error::{TransferCode, TransferError};
 
 pub(super) enum CopyOutcome {
@@ -29,7 +29,7 @@ pub(super) async fn copy_to_staging_bucket(
     file: &OldFile,
     staging: BucketName,
 ) -> Result<CopyOutcome, TransferError> {
-    let name = ObjectName::new(file.id.to_string()).map_err(TransferError::usage)?;
+    let name = ObjectName::new(file.id.to_string()).map_err(TransferError::usage_error)?;
     let reference = Reference::Object {
         bucket: staging.clone(),
         name: name.clone(),
@@ -38,7 +38,7 @@ pub(super) async fn copy_to_staging_bucket(
     let copied = match new.import(file.id, reference).await {
         Ok(()) => CopyOutcome::Present,
         Err(error) if error.code() == ErrorCode::NotFound => {
-            transfer(old, new, file, (staging.clone(), name.clone())).await?
+            stream_file_to_new_cluster(old, new, file, (staging.clone(), name.clone())).await?
         }
         Err(error) => return Err(error.into()),
     };
@@ -53,7 +53,7 @@ pub(super) async fn copy_to_staging_bucket(
                 file.id
             );
             return Err(TransferError::new(TransferCode::VerifyFailed, reason)
-                .hint("check `wmall health`, then run the same command again"));
+                .with_hint("check `wmall health`, then run the same command again"));
         }
     }
 
@@ -61,7 +61,7 @@ pub(super) async fn copy_to_staging_bucket(
 }
 
 /// Streams a file from the old cluster into `object` in the new cluster.
-async fn transfer(
+async fn stream_file_to_new_cluster(
     old: &OldCluster,
     new: &Client,
     file: &OldFile,
@@ -91,7 +91,7 @@ async fn transfer(
         ..PutOptions::default()
     };
 
-    let mut child = old.get(file.id)?;
+    let mut child = old.start_download(file.id)?;
     let mut bytes = child
         .stdout
         .take()
@@ -100,13 +100,14 @@ async fn transfer(
     // The upload owns the pipe, so that its failure ends the download.
     let upload = async move { new.put(&mut bytes, &options).await };
     let (uploaded, output) = tokio::join!(upload, child.wait_with_output());
-    let output = output.map_err(|e| TransferError::local("cannot run the old binary", &e))?;
+    let output =
+        output.map_err(|e| TransferError::local_io_error("cannot run the old binary", &e))?;
 
     match uploaded {
         Ok(summary) => Ok(CopyOutcome::New(summary.size)),
         Err(error) if error.code() != ErrorCode::Changed => Err(error.into()),
         Err(error) if output.status.success() => Ok(CopyOutcome::Unreadable(error.to_string())),
-        Err(_) => Ok(match error_line_of(&output) {
+        Err(_) => Ok(match one_line_error_message(&output) {
             why if Mark::NO_FILE_IN_FORMAT_1.is_on(&why) => CopyOutcome::Expired,
             why => CopyOutcome::Unreadable(why),
         }),

@@ -54,7 +54,7 @@ pub struct MigrationOptions {
 }
 
 /// Maximum amount by which the old cluster's clock may be ahead of this machine's, in milliseconds.
-const CLOCK_SLACK_MS: u64 = 600_000;
+const MAX_CLOCK_SKEW_MS: u64 = 600_000;
 
 struct Migration {
     old: Arc<OldCluster>,
@@ -73,14 +73,14 @@ pub async fn migrate(
     on_event: &mut dyn FnMut(MigrationEvent),
 ) -> Result<MigrationSummary, TransferError> {
     let scratch = ScratchFolder::beside(&std::env::temp_dir().join("wmall-migrate"));
-    let scratch =
-        scratch.map_err(|e| TransferError::local("cannot create a temporary directory", &e))?;
+    let scratch = scratch
+        .map_err(|e| TransferError::local_io_error("cannot create a temporary directory", &e))?;
 
     let old = OldCluster {
         binary: options.old_binary,
         config: options.old_config,
     };
-    let snapshot = old.snapshot(&scratch.path().join("before")).await?;
+    let snapshot = old.save_snapshot(&scratch.path().join("before")).await?;
     let mut report =
         MigrationReport::from_snapshot(&snapshot, now_ms(), options.skip_unreadable, on_event)
             .map_err(snapshot_error)?;
@@ -90,43 +90,47 @@ pub async fn migrate(
         old, new, snapshot, ..
     } = &migration;
 
-    migration.check_target(&mut report).await?;
-    warn_of_derived_files(snapshot, &mut report)?;
+    migration.check_new_cluster_compatible(&mut report).await?;
+    warn_of_chunks_served_as_files(snapshot, &mut report)?;
 
     if !options.dry_run {
         migration.create_pools_and_buckets().await?;
         migration.copy_files(options.jobs, &mut report).await?;
         let advice = "stop all writes to the old cluster and run the same command again; files that were already \
              copied are skipped";
-        check_unchanged(
+        check_old_cluster_unchanged(
             snapshot,
-            old.snapshot(&scratch.path().join("copied")).await?,
+            old.save_snapshot(&scratch.path().join("copied")).await?,
             advice,
         )?;
 
-        report.emit(MigrationEvent::Importing);
-        references::import_removed(new, snapshot, now_ms()).await?;
+        report.emit_event(MigrationEvent::Importing);
+        references::import_removed_versions(new, snapshot, now_ms()).await?;
         references::import_objects(new, snapshot, &mut report).await?;
         references::import_pins(new, snapshot, now_ms()).await?;
         let advice = "stop all writes to the old cluster and run the same command again; if anything was removed \
              from it, start over with an empty new cluster, because imports are never undone";
-        check_unchanged(
+        check_old_cluster_unchanged(
             snapshot,
-            old.snapshot(&scratch.path().join("imported")).await?,
+            old.save_snapshot(&scratch.path().join("imported")).await?,
             advice,
         )?;
 
-        migration.check_counts(&mut report).await?;
+        migration.check_object_counts(&mut report).await?;
         migration.apply_scopes_and_bucket_rules().await?;
-        migration.remove_staging().await?;
+        migration.remove_staging_buckets().await?;
         report.summary.complete = true;
     }
 
     Ok(report.summary)
 }
 
-fn check_unchanged(before: &Snapshot, after: Snapshot, advice: &str) -> Result<(), TransferError> {
-    let cutoff_ms = now_ms() + CLOCK_SLACK_MS;
+fn check_old_cluster_unchanged(
+    before: &Snapshot,
+    after: Snapshot,
+    advice: &str,
+) -> Result<(), TransferError> {
+    let cutoff_ms = now_ms() + MAX_CLOCK_SKEW_MS;
     if before.digest(cutoff_ms).map_err(snapshot_error)?
         == after.digest(cutoff_ms).map_err(snapshot_error)?
     {
@@ -137,12 +141,12 @@ fn check_unchanged(before: &Snapshot, after: Snapshot, advice: &str) -> Result<(
         ErrorCode::Changed,
         "the migration is not finished, because the old cluster changed while it was being copied",
     )
-    .hint(advice))
+    .with_hint(advice))
 }
 
 /// Warns if the old cluster's metadata was rebuilt. After a rebuild, the first release also served every
 /// chunk as a file, and there is no record of which ones were really uploaded as files.
-fn warn_of_derived_files(
+fn warn_of_chunks_served_as_files(
     snapshot: &Snapshot,
     report: &mut MigrationReport<'_>,
 ) -> Result<(), TransferError> {
@@ -150,7 +154,7 @@ fn warn_of_derived_files(
         .count_chunks_served_as_files()
         .map_err(snapshot_error)?;
     if count > 0 {
-        report.emit(MigrationEvent::Warning(format!("the old cluster's metadata was rebuilt, so it serves {count} chunks of other files under CIDs of \
+        report.emit_event(MigrationEvent::Warning(format!("the old cluster's metadata was rebuilt, so it serves {count} chunks of other files under CIDs of \
              their own; those CIDs are not migrated unless you `get` and `put` them"
         )));
     }
@@ -169,7 +173,7 @@ impl Migration {
                 to_hex(&snapshot.cluster[..8]),
                 pool.id
             ));
-            staging.insert(pool.id, name.map_err(TransferError::usage)?);
+            staging.insert(pool.id, name.map_err(TransferError::usage_error)?);
         }
 
         Ok(Self {
@@ -208,7 +212,10 @@ impl Migration {
 
     /// Rejects a new cluster whose feature level is too low, or whose existing buckets or users conflict with
     /// the old cluster's.
-    async fn check_target(&self, report: &mut MigrationReport<'_>) -> Result<(), TransferError> {
+    async fn check_new_cluster_compatible(
+        &self,
+        report: &mut MigrationReport<'_>,
+    ) -> Result<(), TransferError> {
         let mut status = self.new.status().await?;
         // A cluster that has just been created is at level 0 until its first leader has set one.
         for _ in 0..100 {
@@ -224,16 +231,15 @@ impl Migration {
                 "the new cluster is at feature level {}, but migration needs level {IMPORTS}",
                 status.feature_level
             );
-            return Err(
-                TransferError::new(ErrorCode::Unsupported, reason).hint("`wmall upgrade finalize`")
-            );
+            return Err(TransferError::new(ErrorCode::Unsupported, reason)
+                .with_hint("`wmall upgrade finalize`"));
         }
 
         for old in &self.pools {
             if let Some(new) = status.pools.iter().find(|new| {
                 new.name == old.name && (new.scheme, new.pg_bits) != (old.scheme, old.pg_bits)
             }) {
-                report.emit(MigrationEvent::Warning(format!(
+                report.emit_event(MigrationEvent::Warning(format!(
                     "pool {} already exists in the new cluster and stays {} with {} placement \
                      groups; in the old cluster it is {} with {}",
                     old.name,
@@ -275,7 +281,9 @@ impl Migration {
                     "bucket {} already exists in the new cluster, with different rules",
                     old.name
                 ))?;
-            } else if new.rules.retention_ms > 0 && new.objects < old.objects && !report.may_skip()
+            } else if new.rules.retention_ms > 0
+                && new.objects < old.objects
+                && !report.may_skip_files()
             {
                 report.add_problem(format!(
                     "bucket {} already has a retention period in the new cluster, so it accepts no imports",
@@ -315,7 +323,7 @@ impl Migration {
                         "add data nodes, or create the pool {} yourself with another scheme",
                         pool.name
                     );
-                    TransferError::from(error).hint(hint)
+                    TransferError::from(error).with_hint(hint)
                 })?;
         }
 
@@ -350,7 +358,7 @@ impl Migration {
         jobs: usize,
         report: &mut MigrationReport<'_>,
     ) -> Result<(), TransferError> {
-        report.emit(MigrationEvent::Copying {
+        report.emit_event(MigrationEvent::Copying {
             bytes: report.summary.bytes,
         });
 
@@ -372,7 +380,7 @@ impl Migration {
         };
 
         let finish = |(file, outcomes): (OldFile, Vec<CopyOutcome>)| {
-            report.emit(MigrationEvent::Copied {
+            report.emit_event(MigrationEvent::Copied {
                 bytes: file.size * file.pools.len() as u64,
             });
             for outcome in outcomes {
@@ -400,7 +408,10 @@ impl Migration {
 
     /// Compares each bucket's object count with the old cluster's. All old objects have been imported by now,
     /// so a higher count means that the bucket also contains other objects.
-    async fn check_counts(&self, report: &mut MigrationReport<'_>) -> Result<(), TransferError> {
+    async fn check_object_counts(
+        &self,
+        report: &mut MigrationReport<'_>,
+    ) -> Result<(), TransferError> {
         let found = self.buckets_of_new_cluster().await?;
         for OldBucket { name, objects, .. } in &self.buckets {
             let expected = objects.saturating_sub(report.omitted.get(name).copied().unwrap_or(0));
@@ -434,7 +445,7 @@ impl Migration {
         Ok(())
     }
 
-    async fn remove_staging(&self) -> Result<(), TransferError> {
+    async fn remove_staging_buckets(&self) -> Result<(), TransferError> {
         for bucket in self.staging.values() {
             let mut more = true;
             while more {

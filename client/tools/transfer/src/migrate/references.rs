@@ -19,7 +19,11 @@ const PAGE_SIZE: u32 = 1000;
 
 /// Imports one reference to a file: an object, a removed version or a pin. Returns `false` if the
 /// file was not copied to the new cluster.
-async fn import(new: &Client, file: FileId, reference: Reference) -> Result<bool, ClientError> {
+async fn import_reference(
+    new: &Client,
+    file: FileId,
+    reference: Reference,
+) -> Result<bool, ClientError> {
     match new.import(file, reference).await {
         Err(error) if error.code() == ErrorCode::NotFound => Ok(false),
         outcome => outcome.map(|()| true),
@@ -45,7 +49,10 @@ pub(super) async fn import_objects(
                 name: name.clone(),
                 modified_ms,
             };
-            Ok((import(&new, file, reference).await, (bucket, name, file)))
+            Ok((
+                import_reference(&new, file, reference).await,
+                (bucket, name, file),
+            ))
         }
     };
 
@@ -86,12 +93,12 @@ pub(super) async fn import_pins(
 
     let start = |file: super::snapshot::OldFile| {
         let new = new.clone();
-        async move { Ok(import(&new, file.id, Reference::Pin(file.pin)).await?) }
+        async move { Ok(import_reference(&new, file.id, Reference::Pin(file.pin)).await?) }
     };
     for_each_concurrent(pinned, MAX_CONCURRENT_IMPORTS, start, |_| Ok(())).await
 }
 
-pub(super) async fn import_removed(
+pub(super) async fn import_removed_versions(
     new: &Client,
     snapshot: &Snapshot,
     now_ms: u64,
@@ -113,13 +120,13 @@ pub(super) async fn import_removed(
         }))
     });
 
-    let start = |versions| import_versions(new.clone(), versions);
+    let start = |versions| import_removed_versions_of_name(new.clone(), versions);
     for_each_concurrent(by_name, MAX_CONCURRENT_IMPORTS, start, Ok).await
 }
 
 /// Imports the removed versions of one object, except those that an earlier run of the migration
 /// already imported.
-async fn import_versions(
+async fn import_removed_versions_of_name(
     new: Client,
     (bucket, name, versions): NamedRecord<Vec<TrashRecord>>,
 ) -> Result<(), TransferError> {
@@ -139,7 +146,7 @@ async fn import_versions(
         } = record;
         let bucket = bucket.clone();
         let name = name.clone();
-        import(
+        import_reference(
             &new,
             file,
             Reference::Removed {

@@ -99,19 +99,19 @@ impl<'a> MigrationReport<'a> {
         })
     }
 
-    pub(super) fn emit(&mut self, event: MigrationEvent) {
+    pub(super) fn emit_event(&mut self, event: MigrationEvent) {
         (self.on_event)(event);
     }
 
     /// Returns whether files may be skipped, in which case the new cluster may have fewer objects than the
     /// old one.
-    pub(super) fn may_skip(&self) -> bool {
+    pub(super) fn may_skip_files(&self) -> bool {
         !self.may_skip.is_empty()
     }
 
     /// Reports a problem that keeps the migration from finishing. The run continues, to find the others.
     pub(super) fn add_problem(&mut self, problem: String) -> Result<(), TransferError> {
-        self.emit(MigrationEvent::Problem(problem));
+        self.emit_event(MigrationEvent::Problem(problem));
         self.problems += 1;
         if self.problems < MAX_PROBLEMS {
             Ok(())
@@ -132,7 +132,7 @@ impl<'a> MigrationReport<'a> {
             ));
         }
 
-        self.emit(MigrationEvent::Skipped(format!("file {file}: {why}")));
+        self.emit_event(MigrationEvent::Skipped(format!("file {file}: {why}")));
         self.summary.skipped_files += 1;
         Ok(())
     }
@@ -144,7 +144,7 @@ impl<'a> MigrationReport<'a> {
         file: FileId,
     ) -> Result<(), TransferError> {
         if self.may_skip.contains(&file) {
-            self.emit(MigrationEvent::Skipped(format!("object {bucket}/{name}")));
+            self.emit_event(MigrationEvent::Skipped(format!("object {bucket}/{name}")));
         } else {
             self.add_problem(format!("the file of {bucket}/{name} was not copied"))?;
         }
@@ -162,7 +162,7 @@ impl<'a> MigrationReport<'a> {
             "the migration is not finished; problems listed above: {}",
             self.problems
         );
-        Err(TransferError::new(TransferCode::MigrationIncomplete, reason).hint(
+        Err(TransferError::new(TransferCode::MigrationIncomplete, reason).with_hint(
             "check `wmall health` on the old cluster, resolve the problems and run the same command again; \
              if an earlier run completed, there is nothing to do",
         ))

@@ -14,8 +14,8 @@ use wmall_proto::identity::{Access, Scope, User};
 use wmall_proto::pool::BucketRules;
 use wmall_proto::{BucketName, FileId, NodeName, ObjectName, PoolName, Scheme, codec};
 
-const MAGIC: &[u8] = b"WMALLSNP";
-const VERSION: u32 = 3;
+const SNAPSHOT_MAGIC: &[u8] = b"WMALLSNP";
+const SNAPSHOT_VERSION: u32 = 3;
 /// End marker, stored in place of a key length after the last key-value pair.
 const END_MARKER: u32 = u32::MAX;
 const MAX_FIELD_BYTES: u32 = 64 << 20;
@@ -51,7 +51,7 @@ type StoredFile = (u64, u32, [u8; 32], Vec<u16>, u64, StoredPin, u64);
 /// An object record: file id, size and modification time.
 type StoredObject = ([u8; 32], u64, u64);
 /// A removed version: the object, its removal time and the end of its undelete period.
-type StoredTrash = (StoredObject, u64, u64);
+type StoredRemovedVersion = (StoredObject, u64, u64);
 /// A user record: name and scopes.
 type StoredUser = (NodeName, Vec<(Option<BucketName>, StoredAccess)>);
 
@@ -96,12 +96,12 @@ impl Drop for Snapshot {
     }
 }
 
-fn invalid(why: impl ToString) -> io::Error {
+fn invalid_data_error(why: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.to_string())
 }
 
 fn decode<T: Decode<()>>(value: &[u8]) -> io::Result<T> {
-    codec::decode(value).map_err(invalid)
+    codec::decode(value).map_err(invalid_data_error)
 }
 
 fn read_array<const N: usize>(reader: &mut impl Read) -> io::Result<[u8; N]> {
@@ -109,7 +109,7 @@ fn read_array<const N: usize>(reader: &mut impl Read) -> io::Result<[u8; N]> {
     reader.read_exact(&mut bytes).map(|()| bytes)
 }
 
-fn read_pair(reader: &mut impl Read) -> io::Result<Option<KeyValue>> {
+fn read_key_value(reader: &mut impl Read) -> io::Result<Option<KeyValue>> {
     let key_length = u32::from_le_bytes(read_array(reader)?);
     if key_length == END_MARKER {
         return Ok(None);
@@ -117,7 +117,7 @@ fn read_pair(reader: &mut impl Read) -> io::Result<Option<KeyValue>> {
 
     let value_length = u32::from_le_bytes(read_array(reader)?);
     if key_length.max(value_length) > MAX_FIELD_BYTES {
-        return Err(invalid("a record is too long"));
+        return Err(invalid_data_error("a record is too long"));
     }
 
     let mut key = vec![0; key_length as usize];
@@ -132,10 +132,10 @@ fn attach_names_from_key<T>(key: &[u8], record: T) -> io::Result<NamedRecord<T>>
     let names = std::str::from_utf8(key)
         .ok()
         .and_then(|key| key.split_once('\0'));
-    let (bucket, name) = names.ok_or_else(|| invalid("an object's key is malformed"))?;
+    let (bucket, name) = names.ok_or_else(|| invalid_data_error("an object's key is malformed"))?;
     Ok((
-        bucket.parse().map_err(invalid)?,
-        name.parse().map_err(invalid)?,
+        bucket.parse().map_err(invalid_data_error)?,
+        name.parse().map_err(invalid_data_error)?,
         record,
     ))
 }
@@ -155,7 +155,7 @@ impl Snapshot {
         let mut file = File::open(path)?;
         let head = read_array::<12>(&mut file)?;
         let cluster = read_array(&mut file)?;
-        if head[..] != [MAGIC, &VERSION.to_le_bytes()].concat() {
+        if head[..] != [SNAPSHOT_MAGIC, &SNAPSHOT_VERSION.to_le_bytes()].concat() {
             return Ok(None);
         }
 
@@ -165,7 +165,7 @@ impl Snapshot {
             .update_reader((&mut file).take(hashed))?
             .finalize();
         if hash != read_array::<32>(&mut file)? {
-            return Err(invalid("its checksum does not match"));
+            return Err(invalid_data_error("its checksum does not match"));
         }
 
         Ok(Some(Self {
@@ -183,7 +183,7 @@ impl Snapshot {
         let mut reader = BufReader::new(File::open(&self.path)?);
         // Skip the header: magic, version and cluster id.
         read_array::<28>(&mut reader)?;
-        let pairs = std::iter::from_fn(move || read_pair(&mut reader).transpose());
+        let pairs = std::iter::from_fn(move || read_key_value(&mut reader).transpose());
         Ok(pairs.filter_map(move |pair| match pair {
             Ok((key, value)) => key.strip_prefix(&[kind]).map(|key| parse(key, &value)),
             Err(error) => Some(Err(error)),
@@ -254,7 +254,7 @@ impl Snapshot {
                 StoredPin::Until(due_ms) => Pin::Until(due_ms),
             };
             Ok(OldFile {
-                id: FileId(key.try_into().map_err(invalid)?),
+                id: FileId(key.try_into().map_err(invalid_data_error)?),
                 size,
                 chunk_size,
                 pools,
@@ -281,7 +281,7 @@ impl Snapshot {
         &self,
     ) -> io::Result<impl Iterator<Item = io::Result<NamedRecord<TrashRecord>>> + use<>> {
         self.records(b'x', |key, value| {
-            let (stored, removed_ms, due_ms): StoredTrash = decode(value)?;
+            let (stored, removed_ms, due_ms): StoredRemovedVersion = decode(value)?;
             // The key ends with a zero byte and the version number.
             attach_names_from_key(
                 &key[..key.len().saturating_sub(9)],

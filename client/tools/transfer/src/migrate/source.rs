@@ -18,7 +18,7 @@ pub(super) struct OldCluster {
 }
 
 /// Returns the error that the old binary printed, on one line.
-pub(super) fn error_line_of(output: &Output) -> String {
+pub(super) fn one_line_error_message(output: &Output) -> String {
     let stderr = String::from_utf8_lossy(&output.stderr);
     let error = stderr.lines().find(|line| line.starts_with("error"));
     error.map_or_else(
@@ -28,7 +28,7 @@ pub(super) fn error_line_of(output: &Output) -> String {
 }
 
 impl OldCluster {
-    fn spawn(&self, args: &[&OsStr]) -> Result<Child, TransferError> {
+    fn spawn_old_binary(&self, args: &[&OsStr]) -> Result<Child, TransferError> {
         let mut command = Command::new(&self.binary);
         command
             .arg("--config")
@@ -42,19 +42,19 @@ impl OldCluster {
             .kill_on_drop(true);
 
         command.spawn().map_err(|e| {
-            TransferError::local(format!("cannot run {}", self.binary.display()), &e)
-                .hint("pass the path of the old binary to --old-binary, such as ./wmall-old")
+            TransferError::local_io_error(format!("cannot run {}", self.binary.display()), &e)
+                .with_hint("pass the path of the old binary to --old-binary, such as ./wmall-old")
         })
     }
 
     /// Starts a download. The file's bytes arrive on the child's stdout.
-    pub(super) fn get(&self, file: FileId) -> Result<Child, TransferError> {
-        self.spawn(&["get", &file.to_string(), "-O", "-"].map(OsStr::new))
+    pub(super) fn start_download(&self, file: FileId) -> Result<Child, TransferError> {
+        self.spawn_old_binary(&["get", &file.to_string(), "-O", "-"].map(OsStr::new))
     }
 
     /// Saves the cluster's current metadata to `path`.
-    pub(super) async fn snapshot(&self, path: &Path) -> Result<Snapshot, TransferError> {
-        let child = self.spawn(&[
+    pub(super) async fn save_snapshot(&self, path: &Path) -> Result<Snapshot, TransferError> {
+        let child = self.spawn_old_binary(&[
             "meta".as_ref(),
             "snapshot".as_ref(),
             "save".as_ref(),
@@ -63,14 +63,14 @@ impl OldCluster {
         let output = child
             .wait_with_output()
             .await
-            .map_err(|e| TransferError::local("cannot run the old binary", &e))?;
+            .map_err(|e| TransferError::local_io_error("cannot run the old binary", &e))?;
 
         if !output.status.success() || !path.exists() {
             let reason = format!(
                 "cannot read the old cluster's metadata: {}",
-                error_line_of(&output)
+                one_line_error_message(&output)
             );
-            return Err(TransferError::new(TransferCode::SourceFailed, reason).hint(
+            return Err(TransferError::new(TransferCode::SourceFailed, reason).with_hint(
                 "start the old cluster with its own binary, and pass that binary and an admin's \
                  client.toml",
             ));
@@ -79,14 +79,14 @@ impl OldCluster {
         Snapshot::open(path)
             .map_err(snapshot_error)?
             .ok_or_else(|| {
-                TransferError::usage(
+                TransferError::usage_error(
                     "the cluster in --old-config does not run the first release (format 1)",
                 )
-                .hint("later releases are upgraded in place: `wmall upgrade preflight`")
+                .with_hint("later releases are upgraded in place: `wmall upgrade preflight`")
             })
     }
 }
 
 pub(super) fn snapshot_error(error: std::io::Error) -> TransferError {
-    TransferError::local("cannot read the old cluster's snapshot", &error)
+    TransferError::local_io_error("cannot read the old cluster's snapshot", &error)
 }

@@ -32,10 +32,8 @@ pub(super) async fn for_each_concurrent<
         let Some(joined) = running.join_next().await else {
             return Ok(());
         };
-        finish(
-            joined.map_err(|error| {
-                TransferError::local("a task of the migration failed", &error)
-            })??,
-        )?;
+        finish(joined.map_err(|error| {
+            TransferError::local_io_error("a task of the migration failed", &error)
+        })??)?;
     }
 }

@@ -120,19 +120,19 @@ impl LocalFiles {
 }
 
 /// A name with its local entry and its remote object, at least one of which exists.
-pub(super) struct EntryPair {
+pub(super) struct LocalAndRemoteEntry {
     pub(super) name: String,
     pub(super) local: Option<LocalEntry>,
     pub(super) remote: Option<ObjectRecord>,
 }
 
 /// Merges the local and remote listings by name.
-pub(super) struct Comparison {
+pub(super) struct MergedListing {
     pub(super) files: LocalFiles,
     pub(super) objects: RemoteObjects,
 }
 
-impl Comparison {
+impl MergedListing {
     pub(super) fn new(job: &Arc<TransferJob>) -> Self {
         Self {
             files: LocalFiles::new(job),
@@ -140,7 +140,7 @@ impl Comparison {
         }
     }
 
-    pub(super) async fn next(&mut self) -> Result<Option<EntryPair>, TransferError> {
+    pub(super) async fn next(&mut self) -> Result<Option<LocalAndRemoteEntry>, TransferError> {
         self.files.has_next().await?;
         self.objects.has_next().await?;
 
@@ -160,7 +160,7 @@ impl Comparison {
         let remote = objects
             .pop_front_if(|(own, _)| *own == name)
             .map(|(_, record)| record);
-        Ok(Some(EntryPair {
+        Ok(Some(LocalAndRemoteEntry {
             name,
             local,
             remote,

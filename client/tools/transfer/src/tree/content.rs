@@ -13,7 +13,7 @@ use wmall_proto::{ChunkId, FileId};
 
 /// How long a file must stay unchanged before it is read. Longer than the granularity of file times, and than the
 /// pauses between the writes of one update.
-const SETTLE_TIME: Duration = Duration::from_millis(500);
+const MIN_UNCHANGED_TIME_BEFORE_READ: Duration = Duration::from_millis(500);
 /// For this long after a change, a file may change again without getting new timestamps. Writes
 /// through a memory map update the timestamps only once per writeback, and Linux starts a writeback
 /// after 30 seconds.
@@ -48,7 +48,7 @@ impl FileStamp {
 
     /// Returns how much longer the file must stay unchanged before it is read.
     pub(super) fn time_to_settle(&self) -> Duration {
-        SETTLE_TIME.saturating_sub(self.age())
+        MIN_UNCHANGED_TIME_BEFORE_READ.saturating_sub(self.age())
     }
 
     /// Returns whether the file changed so recently that a further write might not update its
@@ -63,7 +63,7 @@ impl FileStamp {
 }
 
 /// Opens a regular file. Does not follow a symbolic link or block on a pipe that has replaced it.
-pub(super) fn open(path: &Path) -> io::Result<File> {
+pub(super) fn open_regular_file(path: &Path) -> io::Result<File> {
     let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits() as i32;
     let file = File::options().read(true).custom_flags(flags).open(path)?;
     if file.metadata()?.is_file() {
@@ -117,8 +117,8 @@ fn stream_cid(mut stored: impl Read, size: u64, chunk_size: u32) -> io::Result<O
 }
 
 /// Reads a whole file. Returns `None` if it no longer matches `stamp`, or changed while it was read.
-pub(super) fn read_stable(path: &Path, stamp: FileStamp) -> io::Result<Option<Vec<u8>>> {
-    let file = open(path)?;
+pub(super) fn read_if_unchanged(path: &Path, stamp: FileStamp) -> io::Result<Option<Vec<u8>>> {
+    let file = open_regular_file(path)?;
     let read = || {
         let mut content = Vec::with_capacity(stamp.size as usize + 1);
         (&file).take(stamp.size + 1).read_to_end(&mut content)?;

@@ -14,21 +14,21 @@ use wmall_proto::ErrorCode;
 use wmall_proto::file::ObjectRecord;
 use wmall_runtime::key_material::protect;
 
-use self::local_files::{open_part, remove, rename};
-use super::compare::{AncestorSet, Comparison, EntryPair};
+use self::local_files::{open_part_file, remove, rename};
+use super::compare::{AncestorSet, LocalAndRemoteEntry, MergedListing};
 use super::content;
-use super::job::{MAX_SMALL_FILE_BYTES, TransferJob, Workers};
-use super::removals::Removals;
+use super::job::{FileWorkerPool, MAX_SMALL_FILE_BYTES, TransferJob};
+use super::removals::PlannedRemovals;
 use super::report::FileOutcome;
 use super::walk::LocalEntry;
 use crate::error::{TransferCode, TransferError};
-use crate::part_file::is_part_name;
+use crate::part_file::is_part_file_name;
 
 /// Downloads the new and changed objects, and then removes the local files in `removals`.
 pub(super) async fn download_directory(
     job: &Arc<TransferJob>,
-    workers: &mut Workers,
-    removals: &Removals,
+    workers: &mut FileWorkerPool,
+    removals: &PlannedRemovals,
 ) -> Result<(), TransferError> {
     let moved = if removals.is_empty() || job.dry_run {
         Vec::new()
@@ -36,15 +36,18 @@ pub(super) async fn download_directory(
         move_conflicting_files_aside(job, workers, removals).await?
     };
 
-    let mut comparison = Comparison::new(job);
+    let mut comparison = MergedListing::new(job);
     let mut files = AncestorSet::default();
     if comparison.objects.has_next().await? && !job.dry_run {
         std::fs::create_dir_all(&job.directory).map_err(|error| {
-            TransferError::local(format!("cannot create {}", job.directory.display()), &error)
+            TransferError::local_io_error(
+                format!("cannot create {}", job.directory.display()),
+                &error,
+            )
         })?;
     }
 
-    while let Some(EntryPair {
+    while let Some(LocalAndRemoteEntry {
         name,
         local,
         remote,
@@ -57,11 +60,11 @@ pub(super) async fn download_directory(
             let name = if name.is_empty() { "./".into() } else { name };
             workers
                 .report
-                .record(name, Ok(FileOutcome::Skipped("it only marks a directory")));
+                .record_file_outcome(name, Ok(FileOutcome::Skipped("it only marks a directory")));
             continue;
         }
 
-        let checked = check_name(&name, &files).inspect(|()| files.add(&name));
+        let checked = check_name_is_safe_path(&name, &files).inspect(|()| files.add(&name));
         let size = Some(object.size);
         let work = |name, meter| {
             let job = job.clone();
@@ -78,10 +81,13 @@ pub(super) async fn download_directory(
         // Each file was synced before its rename. This makes the renames durable.
         let directory = job.directory.clone();
         let synced = job
-            .blocking(move || Ok(rustix::fs::syncfs(File::open(directory)?)?))
+            .run_blocking_io(move || Ok(rustix::fs::syncfs(File::open(directory)?)?))
             .await;
         synced.map_err(|error| {
-            TransferError::local(format!("cannot sync {}", job.directory.display()), &error)
+            TransferError::local_io_error(
+                format!("cannot sync {}", job.directory.display()),
+                &error,
+            )
         })?;
     }
 
@@ -92,18 +98,18 @@ pub(super) async fn download_directory(
     for name in moved {
         remove_file(job, workers, name).await;
     }
-    remove_extra(job, workers, removals).await
+    remove_local_only_files(job, workers, removals).await
 }
 
 /// Checks that an object name is safe to use as a local path. It must be a plain relative path, and
 /// none of its parent directories may be in `files`, the names of earlier objects.
-fn check_name(name: &str, files: &AncestorSet) -> Result<(), TransferError> {
+fn check_name_is_safe_path(name: &str, files: &AncestorSet) -> Result<(), TransferError> {
     let (code, reason) = if name.split('/').any(|part| matches!(part, "" | "." | "..")) {
         (
             TransferCode::BadName,
             "the name has an empty, `.` or `..` component".to_string(),
         )
-    } else if name.rsplit('/').next().is_some_and(is_part_name) {
+    } else if name.rsplit('/').next().is_some_and(is_part_file_name) {
         (
             TransferCode::BadName,
             "the name is reserved for unfinished downloads".to_string(),
@@ -117,22 +123,22 @@ fn check_name(name: &str, files: &AncestorSet) -> Result<(), TransferError> {
         return Ok(());
     };
     Err(TransferError::new(code, reason)
-        .hint("download it alone, with `wmall get BUCKET/NAME -O FILE`"))
+        .with_hint("download it alone, with `wmall get BUCKET/NAME -O FILE`"))
 }
 
 /// Moves aside the files in `removals` that block a download: a file where an object needs a
 /// directory, and the files of a directory where an object needs a file. Returns their new names.
 async fn move_conflicting_files_aside(
     job: &Arc<TransferJob>,
-    workers: &Workers,
-    removals: &Removals,
+    workers: &FileWorkerPool,
+    removals: &PlannedRemovals,
 ) -> Result<Vec<String>, TransferError> {
-    let mut comparison = Comparison::new(job);
+    let mut comparison = MergedListing::new(job);
     let mut extra = AncestorSet::default();
     let mut objects = AncestorSet::default();
     let mut moved = Vec::new();
 
-    while let Some(EntryPair {
+    while let Some(LocalAndRemoteEntry {
         name,
         local,
         remote,
@@ -147,7 +153,7 @@ async fn move_conflicting_files_aside(
                     .ancestor_of(&name)
                     .map(|object| (object.len(), name))
             }
-            (_, Some(_)) if check_name(&name, &objects).is_ok() => {
+            (_, Some(_)) if check_name_is_safe_path(&name, &objects).is_ok() => {
                 objects.add(&name);
                 extra.take_ancestor_of(&name).map(|file| (file.len(), file))
             }
@@ -161,13 +167,13 @@ async fn move_conflicting_files_aside(
         let root = job.directory.clone();
         let from = name.clone();
         match job
-            .blocking(move || rename(&root, &from, &aside).map(|()| aside))
+            .run_blocking_io(move || rename(&root, &from, &aside).map(|()| aside))
             .await
         {
             Ok(aside) => moved.push(aside),
-            Err(error) => workers.report.record(
+            Err(error) => workers.report.record_file_outcome(
                 name,
-                Err(TransferError::local(
+                Err(TransferError::local_io_error(
                     "cannot move it out of the way",
                     &error,
                 )),
@@ -179,14 +185,14 @@ async fn move_conflicting_files_aside(
 }
 
 /// Removes the local files in `removals` that still have no object.
-async fn remove_extra(
+async fn remove_local_only_files(
     job: &Arc<TransferJob>,
-    workers: &Workers,
-    removals: &Removals,
+    workers: &FileWorkerPool,
+    removals: &PlannedRemovals,
 ) -> Result<(), TransferError> {
-    let mut comparison = Comparison::new(job);
+    let mut comparison = MergedListing::new(job);
     while let Some(pair) = comparison.next().await? {
-        if let EntryPair {
+        if let LocalAndRemoteEntry {
             name,
             local: Some(LocalEntry::File(_)),
             remote: None,
@@ -200,12 +206,12 @@ async fn remove_extra(
     Ok(())
 }
 
-async fn remove_file(job: &TransferJob, workers: &Workers, name: String) {
+async fn remove_file(job: &TransferJob, workers: &FileWorkerPool, name: String) {
     let root = job.directory.clone();
     let path = name.clone();
     let dry_run = job.dry_run;
     let removed = job
-        .blocking(move || {
+        .run_blocking_io(move || {
             protect(&root.join(&path))?;
             if dry_run {
                 Ok(())
@@ -215,10 +221,10 @@ async fn remove_file(job: &TransferJob, workers: &Workers, name: String) {
         })
         .await;
 
-    let failed = |error| TransferError::local("cannot remove it", &error);
+    let failed = |error| TransferError::local_io_error("cannot remove it", &error);
     workers
         .report
-        .record(name, removed.map(|()| FileOutcome::Removed).map_err(failed));
+        .record_file_outcome(name, removed.map(|()| FileOutcome::Removed).map_err(failed));
 }
 
 /// Downloads one object, unless the local file already has its content.
@@ -230,7 +236,7 @@ async fn download_if_changed(
     meter: Progress,
 ) -> Result<FileOutcome, TransferError> {
     match local {
-        Some(LocalEntry::File(stamp)) if job.matches_object(&name, stamp, &object).await? => {
+        Some(LocalEntry::File(stamp)) if job.file_matches_object(&name, stamp, &object).await? => {
             return Ok(FileOutcome::Unchanged);
         }
         Some(LocalEntry::Special(reason)) => {
@@ -238,13 +244,13 @@ async fn download_if_changed(
                 TransferCode::NameConflict,
                 format!("the local file is not replaced, because {reason}"),
             );
-            return Err(failure.hint("remove the local file"));
+            return Err(failure.with_hint("remove the local file"));
         }
         _ if job.dry_run => return Ok(FileOutcome::Downloaded(object.size)),
         _ => {}
     }
 
-    let (bucket, object_name) = job.remote.object(&name)?;
+    let (bucket, object_name) = job.remote.bucket_and_object_name(&name)?;
     let source = Source::Object(bucket, object_name);
     let download = match job.client.get(&source, None).await {
         Err(error) if error.code() == ErrorCode::NotFound => {
@@ -260,29 +266,32 @@ async fn download_if_changed(
             TransferCode::NameConflict,
             "a local directory has this name",
         )
-        .hint("remove the directory"),
-        _ => TransferError::local("cannot write it", &error),
+        .with_hint("remove the directory"),
+        _ => TransferError::local_io_error("cannot write it", &error),
     };
 
     if size <= MAX_SMALL_FILE_BYTES {
         let mut content = Vec::with_capacity(size as usize);
         download.copy_to(&mut content, None).await?;
         let writing = move || {
-            let part = open_part(&root, &name, size)?;
+            let part = open_part_file(&root, &name, size)?;
             part.write(&content)?;
-            part.publish()
+            part.sync_and_rename_to_target()
         };
-        job.blocking(writing).await.map_err(failed)?;
+        job.run_blocking_io(writing).await.map_err(failed)?;
     } else {
         let opening = move || {
             Ok((
-                open_part(&root, &name, size)?,
-                content::open(&root.join(name)).ok(),
+                open_part_file(&root, &name, size)?,
+                content::open_regular_file(&root.join(name)).ok(),
             ))
         };
-        let (part, older) = job.blocking(opening).await.map_err(failed)?;
-        part.fill(&download, older, meter).await?;
-        job.blocking(move || part.publish()).await.map_err(failed)?;
+        let (part, older) = job.run_blocking_io(opening).await.map_err(failed)?;
+        part.download_missing_chunks(&download, older, meter)
+            .await?;
+        job.run_blocking_io(move || part.sync_and_rename_to_target())
+            .await
+            .map_err(failed)?;
     }
 
     Ok(FileOutcome::Downloaded(size))

@@ -14,7 +14,7 @@ use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::file::ObjectRecord;
 use wmall_proto::{BucketName, ErrorCode, ObjectName};
 
-pub(super) use self::workers::Workers;
+pub(super) use self::workers::FileWorkerPool;
 use super::content::{self, FileStamp};
 use super::filter::PathFilter;
 use crate::error::{TransferCode, TransferError};
@@ -39,7 +39,7 @@ impl RemotePrefix {
             .split_terminator('/')
             .any(|part| matches!(part, "" | "." | ".."))
         {
-            true => Err(TransferError::usage(format!(
+            true => Err(TransferError::usage_error(format!(
                 "the prefix {:?} has an empty, `.` or `..` component",
                 self.prefix
             ))),
@@ -47,9 +47,13 @@ impl RemotePrefix {
         }
     }
 
-    pub(super) fn object(&self, name: &str) -> Result<(BucketName, ObjectName), TransferError> {
+    pub(super) fn bucket_and_object_name(
+        &self,
+        name: &str,
+    ) -> Result<(BucketName, ObjectName), TransferError> {
         let invalid = |error| {
-            TransferError::new(TransferCode::BadName, format!("{error}")).hint("rename the file")
+            TransferError::new(TransferCode::BadName, format!("{error}"))
+                .with_hint("rename the file")
         };
         Ok((
             self.bucket.clone(),
@@ -83,7 +87,7 @@ pub(super) struct TransferJob {
     /// the bucket.
     pub(super) renews_key: bool,
     /// The files that are known to be unchanged. Set only if the job makes several passes.
-    pub(super) match_cache: Option<MatchCache>,
+    pub(super) match_cache: Option<UnchangedFileCache>,
     threads: Semaphore,
 }
 
@@ -124,7 +128,7 @@ impl TransferJob {
                     ErrorCode::Unsafe,
                     format!("the source lacks the file {marker:?}, so nothing was changed"),
                 )
-                .hint(
+                .with_hint(
                     "--require is relative to the source; check both, and that the disk is mounted",
                 ));
             }
@@ -134,7 +138,7 @@ impl TransferJob {
     }
 
     /// Runs local I/O on a blocking thread.
-    pub(super) async fn blocking<T: Send + 'static>(
+    pub(super) async fn run_blocking_io<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
@@ -146,7 +150,7 @@ impl TransferJob {
 
     /// Returns whether a local file has the content of an object, by computing its CID. A file that cannot be read
     /// counts as different.
-    pub(super) async fn matches_object(
+    pub(super) async fn file_matches_object(
         &self,
         name: &str,
         stamp: FileStamp,
@@ -168,7 +172,7 @@ impl TransferJob {
         // A match may be cached only if the file's timestamps were reliable during the whole read,
         // so check the file's age before reading it.
         let at_rest = !stamp.is_recent();
-        let same = self.starts_with_object(name, object).await?;
+        let same = self.file_starts_with_object_content(name, object).await?;
         self.match_cache
             .iter()
             .filter(|_| same && at_rest)
@@ -178,7 +182,7 @@ impl TransferJob {
 
     /// Returns whether a local file starts with the content of an object, whichever key the object
     /// is sealed with.
-    pub(super) async fn starts_with_object(
+    pub(super) async fn file_starts_with_object_content(
         &self,
         name: &str,
         object: &ObjectRecord,
@@ -226,14 +230,16 @@ impl TransferJob {
         let path = path.to_path_buf();
         let size = object.size;
         let cid = self
-            .blocking(move || content::file_cid(&content::open(&path)?, size, chunk_size, keys))
+            .run_blocking_io(move || {
+                content::file_cid(&content::open_regular_file(&path)?, size, chunk_size, keys)
+            })
             .await;
         cid.is_ok_and(|cid| cid == Some(object.file))
     }
 
     /// Returns the chunk size of an object, on which its CID depends, or `None` if the object is gone.
     pub(super) async fn chunk_size_of(&self, name: &str) -> Result<Option<u32>, TransferError> {
-        let (bucket, name) = self.remote.object(name)?;
+        let (bucket, name) = self.remote.bucket_and_object_name(name)?;
         match self.client.manifest(&Source::Object(bucket, name)).await {
             Ok((manifest, _)) => Ok(Some(manifest.chunk_size())),
             Err(error) if error.code() == ErrorCode::NotFound => Ok(None),
@@ -245,25 +251,25 @@ impl TransferJob {
 /// Remembers which files matched their objects, so that `--watch` does not hash them in every pass. Holds a
 /// 64-bit hash per file, for the current and the previous pass.
 #[derive(Default)]
-pub(super) struct MatchCache {
+pub(super) struct UnchangedFileCache {
     hasher: RandomState,
     passes: Mutex<[HashSet<u64>; 2]>,
 }
 
-type MatchKey<'a> = (&'a str, FileStamp, wmall_proto::FileId);
+type UnchangedFileKey<'a> = (&'a str, FileStamp, wmall_proto::FileId);
 
-impl MatchCache {
-    fn passes(&self) -> MutexGuard<'_, [HashSet<u64>; 2]> {
+impl UnchangedFileCache {
+    fn lock_hashes_by_pass(&self) -> MutexGuard<'_, [HashSet<u64>; 2]> {
         self.passes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn add(&self, key: MatchKey<'_>) {
-        self.passes()[0].insert(self.hasher.hash_one(key));
+    fn add(&self, key: UnchangedFileKey<'_>) {
+        self.lock_hashes_by_pass()[0].insert(self.hasher.hash_one(key));
     }
 
     /// Returns whether the file matched in the previous pass, and if so remembers it for the next.
-    fn contains(&self, key: MatchKey<'_>) -> bool {
-        let found = self.passes()[1].contains(&self.hasher.hash_one(key));
+    fn contains(&self, key: UnchangedFileKey<'_>) -> bool {
+        let found = self.lock_hashes_by_pass()[1].contains(&self.hasher.hash_one(key));
         if found {
             self.add(key);
         }
@@ -271,7 +277,7 @@ impl MatchCache {
     }
 
     pub(super) fn start_pass(&self) {
-        let [current, previous] = &mut *self.passes();
+        let [current, previous] = &mut *self.lock_hashes_by_pass();
         *previous = std::mem::take(current);
     }
 }

@@ -30,7 +30,7 @@ use wmall_proto::ErrorCode;
 
 use crate::error::TransferError;
 use compare::RemoteObjects;
-use job::{MatchCache, TransferJob, Workers};
+use job::{FileWorkerPool, TransferJob, UnchangedFileCache};
 use report::PassReport;
 use versions::RemovedVersions;
 
@@ -74,7 +74,7 @@ pub enum PrefixChange {
     PurgeRemoved,
 }
 
-enum Operation {
+enum TransferOperation {
     Copy(Direction),
     Sync {
         direction: Direction,
@@ -87,11 +87,11 @@ enum Operation {
 /// An operation on many files that is ready to run.
 pub struct Transfer {
     job: Arc<TransferJob>,
-    operation: Operation,
+    operation: TransferOperation,
 }
 
 impl Transfer {
-    fn new(job: impl Into<Arc<TransferJob>>, operation: Operation) -> Self {
+    fn new(job: impl Into<Arc<TransferJob>>, operation: TransferOperation) -> Self {
         Self {
             job: job.into(),
             operation,
@@ -105,9 +105,9 @@ impl Transfer {
         remote: RemotePrefix,
         options: PutOptions,
     ) -> Result<Self, TransferError> {
-        let mut job = upload_job(client, directory, remote, options).await?;
+        let mut job = create_upload_job(client, directory, remote, options).await?;
         job.renews_key = true;
-        Ok(Self::new(job, Operation::Copy(Direction::Upload)))
+        Ok(Self::new(job, TransferOperation::Copy(Direction::Upload)))
     }
 
     /// Prepares to upload a list of files.
@@ -117,8 +117,8 @@ impl Transfer {
         remote: RemotePrefix,
         options: PutOptions,
     ) -> Result<Self, TransferError> {
-        let job = upload_job(client, PathBuf::new(), remote, options).await?;
-        Ok(Self::new(job, Operation::UploadFiles(files)))
+        let job = create_upload_job(client, PathBuf::new(), remote, options).await?;
+        Ok(Self::new(job, TransferOperation::UploadFiles(files)))
     }
 
     /// Prepares to download the new and changed objects under a prefix. Fails if the prefix has no
@@ -129,8 +129,8 @@ impl Transfer {
         remote: RemotePrefix,
     ) -> Result<Self, TransferError> {
         let job = Arc::new(TransferJob::new(client, directory, remote));
-        require_objects(&job).await?;
-        Ok(Self::new(job, Operation::Copy(Direction::Download)))
+        check_prefix_has_objects(&job).await?;
+        Ok(Self::new(job, TransferOperation::Copy(Direction::Download)))
     }
 
     /// Prepares to make a directory match a prefix, or the reverse.
@@ -140,7 +140,7 @@ impl Transfer {
         remote: RemotePrefix,
         options: SyncOptions,
     ) -> Result<Self, TransferError> {
-        let mut job = upload_job(client, directory, remote, options.put).await?;
+        let mut job = create_upload_job(client, directory, remote, options.put).await?;
 
         if options.purges_grown && !options.dry_run {
             // Purging an empty list checks that the user has the admin scope.
@@ -150,18 +150,18 @@ impl Transfer {
                 .await;
             allowed.map_err(|error| {
                 TransferError::from(error)
-                    .hint("--purge-grown needs the admin scope; nothing was copied")
+                    .with_hint("--purge-grown needs the admin scope; nothing was copied")
             })?;
         }
 
         job.filter = options.filter;
         job.dry_run = options.dry_run;
-        job.match_cache = options.is_watched.then(MatchCache::default);
+        job.match_cache = options.is_watched.then(UnchangedFileCache::default);
         job.markers = options.markers;
         job.min_age = options.min_age;
         job.purges_grown = options.purges_grown;
 
-        let operation = Operation::Sync {
+        let operation = TransferOperation::Sync {
             direction: options.direction,
             delete: options.delete,
         };
@@ -180,12 +180,14 @@ impl Transfer {
         let job = Arc::new(job);
 
         match &change {
-            PrefixChange::Remove { .. } => require_objects(&job).await?,
-            PrefixChange::Restore(range) => require_versions(&job, range.clone()).await?,
+            PrefixChange::Remove { .. } => check_prefix_has_objects(&job).await?,
+            PrefixChange::Restore(range) => {
+                check_removed_versions_exist(&job, range.clone()).await?
+            }
             PrefixChange::PurgeRemoved => {}
         }
 
-        Ok(Self::new(job, Operation::Change(change)))
+        Ok(Self::new(job, TransferOperation::Change(change)))
     }
 
     pub fn is_dry_run(&self) -> bool {
@@ -198,11 +200,14 @@ impl Transfer {
         &self,
         observer: Arc<dyn TransferObserver>,
     ) -> Result<PassResult, TransferError> {
-        self.job.match_cache.iter().for_each(MatchCache::start_pass);
+        self.job
+            .match_cache
+            .iter()
+            .for_each(UnchangedFileCache::start_pass);
 
         let report = PassReport::new(observer, self.job.dry_run);
-        pass::run(&self.job, report, async |workers| {
-            self.start_files(workers).await
+        pass::run_pass(&self.job, report, async |workers| {
+            self.start_file_tasks(workers).await
         })
         .await
     }
@@ -212,35 +217,39 @@ impl Transfer {
         self.job.client.close().await;
     }
 
-    async fn start_files(&self, workers: &mut Workers) -> Result<(), TransferError> {
+    async fn start_file_tasks(&self, workers: &mut FileWorkerPool) -> Result<(), TransferError> {
         let job = &self.job;
         match &self.operation {
-            Operation::Copy(direction) => {
+            TransferOperation::Copy(direction) => {
                 pass::copy_all_files(job, workers, *direction, None).await
             }
-            Operation::Sync { direction, delete } => {
+            TransferOperation::Sync { direction, delete } => {
                 match direction {
-                    Direction::Upload => check_source(&job.directory)?,
+                    Direction::Upload => check_source_readable(&job.directory)?,
                     // After a metadata restore, the cluster may have older content than the local
                     // files. Do not download until an operator has reviewed the restore.
-                    Direction::Download if !job.dry_run => job.client.check_reviewed().await?,
+                    Direction::Download if !job.dry_run => {
+                        job.client.ensure_metadata_restore_reviewed().await?
+                    }
                     Direction::Download => {}
                 }
                 pass::copy_all_files(job, workers, *direction, *delete).await
             }
-            Operation::UploadFiles(files) => files.upload(job, workers).await,
-            Operation::Change(PrefixChange::Remove { purge }) => {
+            TransferOperation::UploadFiles(files) => files.upload(job, workers).await,
+            TransferOperation::Change(PrefixChange::Remove { purge }) => {
                 let mut objects = RemoteObjects::new(job);
                 while let Some((name, object)) = objects.next().await? {
-                    let remove = |name, _| upload::remove(job.clone(), name, object, *purge);
+                    let remove = |name, _| {
+                        upload::remove_object_if_unchanged(job.clone(), name, object, *purge)
+                    };
                     workers.start(name, Some(0), remove).await?;
                 }
                 Ok(())
             }
-            Operation::Change(PrefixChange::Restore(range)) => {
+            TransferOperation::Change(PrefixChange::Restore(range)) => {
                 versions::restore_all(job, RemovedVersions::new(job, range.clone()), workers).await
             }
-            Operation::Change(PrefixChange::PurgeRemoved) => {
+            TransferOperation::Change(PrefixChange::PurgeRemoved) => {
                 versions::purge_all(
                     job,
                     RemovedVersions::new(job, ALL_VERSIONS),
@@ -254,7 +263,7 @@ impl Transfer {
 
 /// Creates a job, after checking for errors that would fail every upload: an invalid chunk size or
 /// an unknown bucket.
-async fn upload_job(
+async fn create_upload_job(
     client: Client,
     directory: PathBuf,
     remote: RemotePrefix,
@@ -273,9 +282,9 @@ async fn upload_job(
 }
 
 /// Checks that the source directory of an upload can be read.
-pub fn check_source(directory: &Path) -> Result<(), TransferError> {
+pub fn check_source_readable(directory: &Path) -> Result<(), TransferError> {
     let failed = |error| {
-        TransferError::local(
+        TransferError::local_io_error(
             format!("cannot read the directory {}", directory.display()),
             &error,
         )
@@ -283,7 +292,7 @@ pub fn check_source(directory: &Path) -> Result<(), TransferError> {
     std::fs::read_dir(directory).map(drop).map_err(failed)
 }
 
-async fn require_objects(job: &Arc<TransferJob>) -> Result<(), TransferError> {
+async fn check_prefix_has_objects(job: &Arc<TransferJob>) -> Result<(), TransferError> {
     let mut objects = RemoteObjects::new(job);
     if objects.has_next().await? {
         return Ok(());
@@ -294,12 +303,12 @@ async fn require_objects(job: &Arc<TransferJob>) -> Result<(), TransferError> {
         ErrorCode::NotFound,
         format!("there are no objects under {bucket}/{prefix}"),
     )
-    .hint(format!(
+    .with_hint(format!(
         "`wmall ls {bucket} --delimiter /` lists the top level of the bucket"
     )))
 }
 
-async fn require_versions(
+async fn check_removed_versions_exist(
     job: &TransferJob,
     range: RangeInclusive<u64>,
 ) -> Result<(), TransferError> {
@@ -309,5 +318,5 @@ async fn require_versions(
 
     let reason = "there are no such removed versions; they may have expired or been restored";
     Err(TransferError::new(ErrorCode::NotFound, reason)
-        .hint("`wmall ls --removed` lists the versions that can be restored"))
+        .with_hint("`wmall ls --removed` lists the versions that can be restored"))
 }

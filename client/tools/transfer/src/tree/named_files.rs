@@ -7,7 +7,7 @@ use std::sync::Arc;
 use wmall_client::PutOptions;
 
 use super::content::FileStamp;
-use super::job::{TransferJob, Workers};
+use super::job::{FileWorkerPool, TransferJob};
 use super::unfinished::PartialWriteCheck;
 use super::upload;
 use crate::error::{TransferCode, TransferError};
@@ -34,9 +34,8 @@ impl NamedFiles {
                     other.display(),
                     path.display()
                 );
-                return Err(
-                    TransferError::usage(reason).hint("upload their common directory with -r")
-                );
+                return Err(TransferError::usage_error(reason)
+                    .with_hint("upload their common directory with -r"));
             }
         }
 
@@ -46,7 +45,7 @@ impl NamedFiles {
     pub(super) async fn upload(
         &self,
         job: &Arc<TransferJob>,
-        workers: &mut Workers,
+        workers: &mut FileWorkerPool,
     ) -> Result<(), TransferError> {
         let unfinished = Arc::new(PartialWriteCheck::for_job(job).await?);
 
@@ -69,8 +68,8 @@ impl NamedFiles {
             let unfinished = unfinished.clone();
             let work = |name: String, meter| async move {
                 let (path, stamp) = file?;
-                let object = Some(job.remote.object(&name)?);
-                upload::upload(
+                let object = Some(job.remote.bucket_and_object_name(&name)?);
+                upload::upload_file_with_retries(
                     &job,
                     &unfinished,
                     path,
@@ -92,18 +91,18 @@ impl NamedFiles {
 
 /// Resolves a file that the command line names. Unlike in a directory, a symbolic link is followed.
 fn resolve_named_file(path: &Path) -> Result<(PathBuf, FileStamp), TransferError> {
-    let failed = |error| TransferError::local("cannot read it", &error);
+    let failed = |error| TransferError::local_io_error("cannot read it", &error);
     let metadata = std::fs::metadata(path).map_err(failed)?;
     if !metadata.is_file() {
         return Err(
             TransferError::new(TransferCode::Local, "it is not a regular file")
-                .hint("upload a directory with -r, and a pipe alone"),
+                .with_hint("upload a directory with -r, and a pipe alone"),
         );
     }
     if path.file_name().is_some_and(|name| name.to_str().is_none()) {
         return Err(
             TransferError::new(TransferCode::BadName, "the name is not valid UTF-8")
-                .hint("rename the file"),
+                .with_hint("rename the file"),
         );
     }
 

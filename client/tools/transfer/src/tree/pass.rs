@@ -5,8 +5,8 @@ use std::sync::Arc;
 use wmall_tasks::SpawnBoxed;
 
 use super::compare::{LocalFiles, RemoteObjects};
-use super::job::{Direction, TransferJob, Workers};
-use super::removals::{DeleteLimit, Removals};
+use super::job::{Direction, FileWorkerPool, TransferJob};
+use super::removals::{DeleteLimit, PlannedRemovals};
 use super::report::{PassReport, TransferSummary};
 use super::walk::LocalEntry;
 use super::{download, upload, versions};
@@ -22,15 +22,15 @@ pub struct PassResult {
 /// Makes one pass over all files. A second task counts them for the progress bar.
 pub(super) async fn copy_all_files(
     job: &Arc<TransferJob>,
-    workers: &mut Workers,
+    workers: &mut FileWorkerPool,
     direction: Direction,
     delete: Option<DeleteLimit>,
 ) -> Result<(), TransferError> {
     job.check_required_files(direction).await?;
     let planned = if delete.is_some() {
-        Removals::plan(job, direction).await?
+        PlannedRemovals::plan(job, direction).await?
     } else {
-        Removals::default()
+        PlannedRemovals::default()
     };
     // Check again, in case the source was unmounted while the removals were planned.
     job.check_required_files(direction).await?;
@@ -40,12 +40,16 @@ pub(super) async fn copy_all_files(
     let removals = if within_limit.is_ok() || job.dry_run {
         planned
     } else {
-        Removals::default()
+        PlannedRemovals::default()
     };
 
     let mut counting = tokio::task::JoinSet::new();
     if workers.report.shows_progress() {
-        counting.spawn_boxed(count_source(job.clone(), workers.report.clone(), direction));
+        counting.spawn_boxed(count_source_files_and_bytes(
+            job.clone(),
+            workers.report.clone(),
+            direction,
+        ));
     }
 
     match direction {
@@ -56,7 +60,7 @@ pub(super) async fn copy_all_files(
 }
 
 /// Counts the source's files and bytes for the progress bar.
-async fn count_source(
+async fn count_source_files_and_bytes(
     job: Arc<TransferJob>,
     report: Arc<PassReport>,
     direction: Direction,
@@ -88,16 +92,16 @@ async fn count_source(
 
 /// Runs `work`, and waits for the files that it started. Returns their summary, and the error that ended the work
 /// early, if any.
-pub(super) async fn run(
+pub(super) async fn run_pass(
     job: &TransferJob,
     report: Arc<PassReport>,
-    work: impl AsyncFnOnce(&mut Workers) -> Result<(), TransferError>,
+    work: impl AsyncFnOnce(&mut FileWorkerPool) -> Result<(), TransferError>,
 ) -> Result<PassResult, TransferError> {
-    let mut workers = Workers::new(report.clone());
+    let mut workers = FileWorkerPool::new(report.clone());
     let started = work(&mut workers).await;
     let finished = workers.finish().await;
 
-    let undo = if report.can_undo() {
+    let undo = if report.has_restorable_removals() {
         versions::undo_command(job, &report).await
     } else {
         Ok(None)

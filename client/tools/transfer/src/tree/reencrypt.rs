@@ -14,7 +14,7 @@ use wmall_proto::versions::{KEPT_MS, Versioning};
 use wmall_proto::{BucketName, ErrorCode, FileId};
 
 use super::compare::RemoteObjects;
-use super::job::{RemotePrefix, TransferJob, Workers};
+use super::job::{FileWorkerPool, RemotePrefix, TransferJob};
 use super::pass::{self, PassResult};
 use super::report::{FileOutcome, PassReport, TransferObserver, TransferSummary};
 use super::versions::{ALL_VERSIONS, RemovedVersions};
@@ -96,11 +96,11 @@ impl ReencryptPass {
             return Ok(FileOutcome::Unchanged);
         }
 
-        let (bucket, name) = self.job.remote.object(&name)?;
+        let (bucket, name) = self.job.remote.bucket_and_object_name(&name)?;
         let moved = match self.key_ids.contains(&id) {
             true => self.job.client.reencrypt(&bucket, &name).await.map_err(TransferError::from),
             false => Err(TransferError::new(ErrorCode::Corrupt, "no key of the bucket has sealed it")
-                .hint("if another copy of the keyring has the key, add it with `wmall seal restore --from`")),
+                .with_hint("if another copy of the keyring has the key, add it with `wmall seal restore --from`")),
         };
 
         self.count_key_use(
@@ -136,7 +136,7 @@ impl ReencryptPass {
             return Ok(FileOutcome::Unchanged);
         }
 
-        let (bucket, name) = self.job.remote.object(&name)?;
+        let (bucket, name) = self.job.remote.bucket_and_object_name(&name)?;
         Ok(self
             .job
             .client
@@ -145,7 +145,7 @@ impl ReencryptPass {
             .map(|()| FileOutcome::Removed)?)
     }
 
-    async fn run(self: &Arc<Self>, workers: &mut Workers) -> Result<(), TransferError> {
+    async fn run(self: &Arc<Self>, workers: &mut FileWorkerPool) -> Result<(), TransferError> {
         let mut objects = RemoteObjects::new(&self.job);
         while let Some((name, object)) = objects.next().await? {
             workers
@@ -177,13 +177,13 @@ async fn prepare_keys(job: &TransferJob) -> Result<SealKeys, TransferError> {
         job.client
             .seal_keys(bucket)
             .await?
-            .ok_or_else(|| TransferError::usage(format!("bucket {bucket} is not sealed")))
+            .ok_or_else(|| TransferError::usage_error(format!("bucket {bucket} is not sealed")))
     };
 
     if !job.dry_run && !job.client.supports_attributes().await? {
         return Err(
             TransferError::new(ErrorCode::Unsupported, "this needs feature level 7")
-                .hint("run `wmall upgrade finalize`"),
+                .with_hint("run `wmall upgrade finalize`"),
         );
     }
 
@@ -219,7 +219,7 @@ pub async fn reencrypt(
             ErrorCode::Locked,
             "the bucket's default retention would lock every rewritten object again",
         )
-        .hint("remove the default with S3's PutObjectLockConfiguration while this runs"));
+        .with_hint("remove the default with S3's PutObjectLockConfiguration while this runs"));
     }
 
     let keys = prepare_keys(&job).await?;
@@ -238,7 +238,7 @@ pub async fn reencrypt(
     });
     let report = PassReport::new(observer, false);
     let PassResult { summary, ended } =
-        pass::run(&pass.job, report, async |workers| pass.run(workers).await).await?;
+        pass::run_pass(&pass.job, report, async |workers| pass.run(workers).await).await?;
     ended?;
     let counts = pass
         .counts

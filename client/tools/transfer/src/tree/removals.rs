@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use wmall_proto::ErrorCode;
 
-use super::compare::{AncestorSet, Comparison, EntryPair};
+use super::compare::{AncestorSet, LocalAndRemoteEntry, MergedListing};
 use super::job::{Direction, TransferJob};
 use super::walk::LocalEntry;
 use crate::error::TransferError;
@@ -51,14 +51,14 @@ impl DeleteLimit {
 
 /// The names that exist only in the destination, as 64-bit hashes.
 #[derive(Default)]
-pub(super) struct Removals {
+pub(super) struct PlannedRemovals {
     hasher: RandomState,
     names: HashSet<u64>,
     /// Number of names in the destination.
     total: u64,
 }
 
-impl Removals {
+impl PlannedRemovals {
     /// Finds the names that exist only in the destination. As a safeguard, fails if there are such
     /// names and the source has no content at all.
     pub(super) async fn plan(
@@ -66,12 +66,12 @@ impl Removals {
         direction: Direction,
     ) -> Result<Self, TransferError> {
         let mut plan = Self::default();
-        let mut comparison = Comparison::new(job);
+        let mut comparison = MergedListing::new(job);
         let mut has_content = false;
         // Nothing is known about the files below an unreadable directory or a symbolic link, so their objects stay.
         let mut unknown = AncestorSet::default();
 
-        while let Some(EntryPair {
+        while let Some(LocalAndRemoteEntry {
             name,
             local,
             remote,
@@ -105,7 +105,7 @@ impl Removals {
             return Err(TransferError::new(ErrorCode::Unsafe,
                 "the source has no content, so --delete would remove everything; nothing was changed",
             )
-            .hint("check the path or prefix, and that the disk is mounted"));
+            .with_hint("check the path or prefix, and that the disk is mounted"));
         }
         Ok(plan)
     }
@@ -121,9 +121,11 @@ impl Removals {
             "--delete would remove {count} of {} files, but the limit is {allowed}; nothing was removed",
             self.total
         );
-        Err(TransferError::new(ErrorCode::Unsafe, reason).hint(format!(
-            "check that every disk is mounted; if this is intended, use --max-delete {count}"
-        )))
+        Err(
+            TransferError::new(ErrorCode::Unsafe, reason).with_hint(format!(
+                "check that every disk is mounted; if this is intended, use --max-delete {count}"
+            )),
+        )
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -16,7 +16,7 @@ use crate::error::{TransferCode, TransferError};
 /// the others as they occur.
 const MAX_LISTED_FILES: usize = 1000;
 /// Number of consecutive files that may fail because of the cluster before the command gives up.
-const MAX_CLUSTER_FAILURES: u32 = 100;
+const MAX_CONSECUTIVE_CLUSTER_FAILURES: u32 = 100;
 
 /// Receives the progress of one pass over the files. Several tasks call it concurrently.
 pub trait TransferObserver: Send + Sync {
@@ -144,7 +144,7 @@ impl PassReport {
         })
     }
 
-    fn state(&self) -> MutexGuard<'_, ReportState> {
+    fn lock_state(&self) -> MutexGuard<'_, ReportState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -175,8 +175,12 @@ impl PassReport {
             .file_finished(done, self.files_total.load(Ordering::Relaxed));
     }
 
-    pub(super) fn record(&self, name: String, outcome: Result<FileOutcome, TransferError>) {
-        let mut state = self.state();
+    pub(super) fn record_file_outcome(
+        &self,
+        name: String,
+        outcome: Result<FileOutcome, TransferError>,
+    ) {
+        let mut state = self.lock_state();
         let problem = |code: &str, reason: &str, hint: &str| FileProblem {
             name: name.clone(),
             code: code.into(),
@@ -206,7 +210,10 @@ impl PassReport {
             Ok(FileOutcome::Unchanged) => return state.summary.unchanged += 1,
             Ok(FileOutcome::Skipped(reason) | FileOutcome::Unstored(reason)) => {
                 state.summary.skipped += 1;
-                return self.list_problem(&mut state.summary.skips, problem("skipped", reason, ""));
+                return self.add_problem_or_notify_observer(
+                    &mut state.summary.skips,
+                    problem("skipped", reason, ""),
+                );
             }
             // Permissions apply to the whole bucket, so one message is enough.
             Err(failure) if failure.code == ErrorCode::Denied.into() => {
@@ -217,13 +224,13 @@ impl PassReport {
                 if state.cluster_failures == 0 && failure.code.is_cluster_wide() {
                     self.observer.cluster_failed(&failure);
                 }
-                self.list_problem(
+                self.add_problem_or_notify_observer(
                     &mut state.summary.failures,
                     problem(failure.code.as_str(), &failure.reason, &failure.hint),
                 );
 
                 state.cluster_failures += u32::from(failure.code.is_cluster_wide());
-                if state.cluster_failures >= MAX_CLUSTER_FAILURES {
+                if state.cluster_failures >= MAX_CONSECUTIVE_CLUSTER_FAILURES {
                     state.fatal.get_or_insert(failure);
                 }
                 return;
@@ -241,7 +248,7 @@ impl PassReport {
         }
     }
 
-    fn list_problem(&self, listed: &mut Vec<FileProblem>, problem: FileProblem) {
+    fn add_problem_or_notify_observer(&self, listed: &mut Vec<FileProblem>, problem: FileProblem) {
         if listed.len() < MAX_LISTED_FILES {
             listed.push(problem)
         } else {
@@ -252,33 +259,33 @@ impl PassReport {
     /// Fails if `--delete` must not remove anything. Call this after copying has finished.
     pub(super) fn check_removals_allowed(&self) -> Result<(), TransferError> {
         // A file that was not copied may be the renamed version of a file that would be removed.
-        self.state().unstored.as_ref().map_or(Ok(()), |name| {
+        self.lock_state().unstored.as_ref().map_or(Ok(()), |name| {
             Err(TransferError::new(
                 TransferCode::FilesFailed,
                 "--delete was not applied, because some files are not copied yet",
             )
-            .hint(format!(
+            .with_hint(format!(
                 "run the command again once {name:?} can be copied, or leave it out with --exclude"
             )))
         })
     }
 
-    pub(super) fn can_undo(&self) -> bool {
-        !self.state().trashed.is_empty()
+    pub(super) fn has_restorable_removals(&self) -> bool {
+        !self.lock_state().trashed.is_empty()
     }
 
-    pub(super) fn has_trashed(&self, name: &str) -> bool {
-        let state = self.state();
+    pub(super) fn was_moved_to_trash(&self, name: &str) -> bool {
+        let state = self.lock_state();
         state.trashed.contains(&state.hasher.hash_one(name))
     }
 
     pub(super) fn has_changes(&self) -> bool {
-        self.state().summary.has_changes()
+        self.lock_state().summary.has_changes()
     }
 
     /// Fails if the pass should not start any more files.
     pub(super) fn check_no_fatal_error(&self) -> Result<(), TransferError> {
-        self.state().fatal.clone().map_or(Ok(()), Err)
+        self.lock_state().fatal.clone().map_or(Ok(()), Err)
     }
 
     fn flush_changes(&self, changes: &mut Vec<PlannedChange>) -> Result<(), TransferError> {
@@ -290,7 +297,7 @@ impl PassReport {
     pub(super) fn finish(&self) -> Result<TransferSummary, TransferError> {
         let ReportState {
             mut summary, plan, ..
-        } = std::mem::take(&mut *self.state());
+        } = std::mem::take(&mut *self.lock_state());
         if let Some(mut changes) = plan {
             self.flush_changes(&mut changes)?;
         }
@@ -334,6 +341,6 @@ impl TransferSummary {
             TransferCode::FilesFailed,
             format!("files that failed: {}", self.failed),
         )
-        .hint("the summary gives each file's error; fix the causes and run the command again"))
+        .with_hint("the summary gives each file's error; fix the causes and run the command again"))
     }
 }

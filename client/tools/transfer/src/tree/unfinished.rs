@@ -78,7 +78,7 @@ impl PartialWriteCheck {
             .is_none_or(|(at, _)| stamp.age() <= at.elapsed())
         {
             *open_files = job
-                .blocking(|| Ok((std::time::Instant::now(), files_open_for_writing())))
+                .run_blocking_io(|| Ok((std::time::Instant::now(), files_open_for_writing())))
                 .await
                 .ok();
         }
@@ -87,7 +87,7 @@ impl PartialWriteCheck {
             Err(TransferError::new(ErrorCode::Changed,
                 "a process has it open for writing, and retention would lock its present content",
             )
-            .hint("run again when the file is closed, or rely on its age with `wmall sync --min-age`"))
+            .with_hint("run again when the file is closed, or rely on its age with `wmall sync --min-age`"))
         })
     }
 }

@@ -10,10 +10,10 @@ use wmall_proto::file::ObjectRecord;
 use wmall_proto::rpc::Condition;
 use wmall_proto::{ErrorCode, RpcError};
 
-use super::compare::{Comparison, EntryPair};
+use super::compare::{LocalAndRemoteEntry, MergedListing};
 use super::content::{self, FileStamp};
-use super::job::{MAX_SMALL_FILE_BYTES, TransferJob, Workers};
-use super::removals::Removals;
+use super::job::{FileWorkerPool, MAX_SMALL_FILE_BYTES, TransferJob};
+use super::removals::PlannedRemovals;
 use super::report::FileOutcome;
 use super::unfinished::PartialWriteCheck;
 use super::walk::LocalEntry;
@@ -26,12 +26,12 @@ const MAX_ATTEMPTS_FOR_CHANGING_FILE: u32 = 3;
 /// that a renamed file is never absent under both names.
 pub(super) async fn upload_directory(
     job: &Arc<TransferJob>,
-    workers: &mut Workers,
-    removals: &Removals,
+    workers: &mut FileWorkerPool,
+    removals: &PlannedRemovals,
 ) -> Result<(), TransferError> {
     let unfinished = Arc::new(PartialWriteCheck::for_job(job).await?);
-    let mut comparison = Comparison::new(job);
-    while let Some(EntryPair {
+    let mut comparison = MergedListing::new(job);
+    while let Some(LocalAndRemoteEntry {
         name,
         local,
         remote,
@@ -42,8 +42,10 @@ pub(super) async fn upload_directory(
             Some(LocalEntry::Special(_)) if !job.filter.selects(&name) => {}
             Some(LocalEntry::Special(reason)) => workers
                 .report
-                .record(name, Ok(FileOutcome::Skipped(reason))),
-            Some(LocalEntry::Failed(failure)) => workers.report.record(name, Err(failure)),
+                .record_file_outcome(name, Ok(FileOutcome::Skipped(reason))),
+            Some(LocalEntry::Failed(failure)) => {
+                workers.report.record_file_outcome(name, Err(failure))
+            }
             Some(LocalEntry::File(stamp)) => {
                 let work = |name, meter| {
                     upload_if_changed(job.clone(), unfinished.clone(), name, stamp, remote, meter)
@@ -59,8 +61,8 @@ pub(super) async fn upload_directory(
     }
     workers.report.check_removals_allowed()?;
 
-    let mut comparison = Comparison::new(job);
-    while let Some(EntryPair {
+    let mut comparison = MergedListing::new(job);
+    while let Some(LocalAndRemoteEntry {
         name,
         local,
         remote,
@@ -71,7 +73,7 @@ pub(super) async fn upload_directory(
             (None, Some(object)) if removals.includes(&name) => {
                 workers
                     .start(name, None, |name, _| {
-                        remove(job.clone(), name, object, false)
+                        remove_object_if_unchanged(job.clone(), name, object, false)
                     })
                     .await?;
             }
@@ -83,13 +85,13 @@ pub(super) async fn upload_directory(
 }
 
 /// Removes an object, unless it was overwritten after it was listed.
-pub(super) async fn remove(
+pub(super) async fn remove_object_if_unchanged(
     job: Arc<TransferJob>,
     name: String,
     object: ObjectRecord,
     purge: bool,
 ) -> Result<FileOutcome, TransferError> {
-    let (bucket, name) = job.remote.object(&name)?;
+    let (bucket, name) = job.remote.bucket_and_object_name(&name)?;
     if job.dry_run {
         return Ok(FileOutcome::Removed);
     }
@@ -124,7 +126,7 @@ async fn upload_if_changed(
     let mut chunk_size = job.put.chunk_size;
     if let Some(object) = &remote {
         let renews_key = job.renews_key && !unfinished.is_retained;
-        if job.matches_object(&name, stamp, object).await?
+        if job.file_matches_object(&name, stamp, object).await?
             && !(renews_key && job.is_sealed_with_old_key(object).await?)
         {
             return Ok(FileOutcome::Unchanged);
@@ -136,22 +138,24 @@ async fn upload_if_changed(
         }
     }
 
-    let object = Some(job.remote.object(&name)?);
+    let object = Some(job.remote.bucket_and_object_name(&name)?);
     let options = PutOptions {
         object,
         chunk_size,
         progress: Some(meter),
         ..job.put.clone()
     };
-    let outcome = upload(&job, &unfinished, job.directory.join(&name), stamp, options).await?;
+    let outcome =
+        upload_file_with_retries(&job, &unfinished, job.directory.join(&name), stamp, options)
+            .await?;
 
     if let (FileOutcome::Uploaded(size), Some(old)) = (&outcome, remote)
         && job.purges_grown
         && !job.dry_run
         && *size > old.size
-        && job.starts_with_object(&name, &old).await?
+        && job.file_starts_with_object_content(&name, &old).await?
     {
-        let (bucket, name) = job.remote.object(&name)?;
+        let (bucket, name) = job.remote.bucket_and_object_name(&name)?;
         job.client
             .purge_versions_of(&bucket, &name, Some(old.file))
             .await?;
@@ -161,7 +165,7 @@ async fn upload_if_changed(
 }
 
 /// Uploads one file, whose attributes were `stamp` when it was listed. Retries if it changes meanwhile.
-pub(super) async fn upload(
+pub(super) async fn upload_file_with_retries(
     job: &TransferJob,
     unfinished: &PartialWriteCheck,
     path: PathBuf,
@@ -186,7 +190,10 @@ pub(super) async fn upload(
             Ok(()) => return Ok(FileOutcome::Uploaded(stamp.size)),
             Err(error) if error.code() == ErrorCode::Changed && attempts.next().is_some() => {
                 let path = path.clone();
-                match job.blocking(move || std::fs::symlink_metadata(path)).await {
+                match job
+                    .run_blocking_io(move || std::fs::symlink_metadata(path))
+                    .await
+                {
                     Ok(metadata) => {
                         stamp = FileStamp::of(&metadata);
                         continue;
@@ -200,7 +207,7 @@ pub(super) async fn upload(
 
         return match error.kind() {
             ErrorKind::NotFound => Ok(FileOutcome::Unstored("it was removed meanwhile")),
-            _ => Err(TransferError::local("cannot read it", &error)),
+            _ => Err(TransferError::local_io_error("cannot read it", &error)),
         };
     }
 }
@@ -215,12 +222,12 @@ async fn try_upload(
     let path = path.to_path_buf();
     if stamp.size <= MAX_SMALL_FILE_BYTES {
         let read = job
-            .blocking(move || content::read_stable(&path, stamp))
+            .run_blocking_io(move || content::read_if_unchanged(&path, stamp))
             .await
             .map_err(read_error)?;
         return job
             .client
-            .put(&mut &read.ok_or_else(changed_error)?[..], &options)
+            .put(&mut &read.ok_or_else(file_changed_error)?[..], &options)
             .await
             .map(drop);
     }
@@ -228,7 +235,7 @@ async fn try_upload(
     let chunk_size = options.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE);
     let keys = job.client.seal_keys(&job.remote.bucket).await?;
     let opening = move || {
-        let file = content::open(&path)?;
+        let file = content::open_regular_file(&path)?;
         if !stamp.still_describes(&file)? {
             return Ok(None);
         }
@@ -243,17 +250,17 @@ async fn try_upload(
         Ok(Some((file.try_clone()?, file, expected)))
     };
     let (handle, file, expected) = job
-        .blocking(opening)
+        .run_blocking_io(opening)
         .await
         .map_err(read_error)?
-        .ok_or_else(changed_error)?;
+        .ok_or_else(file_changed_error)?;
 
     options.before_commit = Some(Arc::new(move |cid, size| {
         let same = size == stamp.size && expected.is_none_or(|expected| expected == cid);
         if same && stamp.still_describes(&handle).map_err(read_error)? {
             Ok(())
         } else {
-            Err(changed_error())
+            Err(file_changed_error())
         }
     }));
     job.client
@@ -269,7 +276,7 @@ fn read_error(source: io::Error) -> ClientError {
     }
 }
 
-fn changed_error() -> ClientError {
+fn file_changed_error() -> ClientError {
     let error = RpcError::new(
         ErrorCode::Changed,
         "the file keeps changing, so it was not stored",

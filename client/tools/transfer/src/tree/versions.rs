@@ -9,7 +9,7 @@ use wmall_proto::file::TrashEntry;
 use wmall_proto::versions::KEPT_MS;
 use wmall_proto::{ErrorCode, ObjectName};
 
-use super::job::{RemotePrefix, TransferJob, Workers};
+use super::job::{FileWorkerPool, RemotePrefix, TransferJob};
 use super::report::{FileOutcome, PassReport};
 use crate::error::TransferError;
 
@@ -81,7 +81,9 @@ impl<'a> RemovedVersions<'a> {
     }
 
     /// Consumes all versions of the next name, and returns the most recently removed version.
-    async fn next_newest(&mut self) -> Result<Option<(String, TrashEntry)>, TransferError> {
+    async fn latest_removal_of_next_name(
+        &mut self,
+    ) -> Result<Option<(String, TrashEntry)>, TransferError> {
         let Some((name, mut newest)) = self.next().await? else {
             return Ok(None);
         };
@@ -108,9 +110,9 @@ impl<'a> RemovedVersions<'a> {
 pub(super) async fn restore_all(
     job: &Arc<TransferJob>,
     mut versions: RemovedVersions<'_>,
-    workers: &mut Workers,
+    workers: &mut FileWorkerPool,
 ) -> Result<(), TransferError> {
-    while let Some((name, entry)) = versions.next_newest().await? {
+    while let Some((name, entry)) = versions.latest_removal_of_next_name().await? {
         // If the user gave no range of versions, let the metadata nodes choose which version to
         // restore, as they do when a single object is restored.
         let version = (versions.range != ALL_VERSIONS).then_some(entry.version);
@@ -183,7 +185,7 @@ pub(super) async fn purge_all(
             } else {
                 Ok(())
             };
-            report.record(
+            report.record_file_outcome(
                 name,
                 purged
                     .map(|()| FileOutcome::Removed)
@@ -203,8 +205,8 @@ pub(super) async fn undo_command(
     let mut versions = RemovedVersions::new(job, ALL_VERSIONS);
     let mut first = u64::MAX;
     let mut last = None;
-    while let Some((name, entry)) = versions.next_newest().await? {
-        if report.has_trashed(&name) {
+    while let Some((name, entry)) = versions.latest_removal_of_next_name().await? {
+        if report.was_moved_to_trash(&name) {
             first = first.min(removal_sort_key(&entry));
             last = last.max(Some(removal_sort_key(&entry)));
         }

@@ -8,7 +8,7 @@ use std::path::Path;
 use super::content::FileStamp;
 use super::filter::PathFilter;
 use crate::error::{TransferCode, TransferError};
-use crate::part_file::is_part_name;
+use crate::part_file::is_part_file_name;
 
 /// The kind of entry found at a local path.
 pub(super) enum LocalEntry {
@@ -82,7 +82,7 @@ impl<'a> DirectoryWalk<'a> {
 
         let metadata = std::fs::symlink_metadata(self.root.join(path))?;
         Ok(Some(match metadata.file_type() {
-            _ if path.rsplit('/').next().is_some_and(is_part_name) => {
+            _ if path.rsplit('/').next().is_some_and(is_part_file_name) => {
                 LocalEntry::Special("the name is reserved for unfinished downloads")
             }
             kind if kind.is_file() => LocalEntry::File(FileStamp::of(&metadata)),
@@ -103,7 +103,7 @@ impl Iterator for DirectoryWalk<'_> {
                     TransferError::new(TransferCode::BadName, "the name is not valid UTF-8");
                 return Some((
                     path,
-                    LocalEntry::Failed(failure.hint("rename it, or skip it with --exclude")),
+                    LocalEntry::Failed(failure.with_hint("rename it, or skip it with --exclude")),
                 ));
             }
 
@@ -129,7 +129,7 @@ impl Iterator for DirectoryWalk<'_> {
                 Err(error) => {
                     return Some((
                         path,
-                        LocalEntry::Failed(TransferError::local("cannot read it", &error)),
+                        LocalEntry::Failed(TransferError::local_io_error("cannot read it", &error)),
                     ));
                 }
             }

@@ -51,7 +51,7 @@ static FILES: LazyLock<Vec<AppFile>> = LazyLock::new(|| {
     }
 });
 
-pub(super) fn respond(request: &Request, path: &str) -> Option<Response> {
+pub(super) fn serve_static_file(request: &Request, path: &str) -> Option<Response> {
     let file = FILES
         .iter()
         .find(|file| file.path == path && !request.is_post)?;

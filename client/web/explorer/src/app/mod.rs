@@ -20,10 +20,10 @@ use wmall_mail::{MailService, challenge, check_response};
 use wmall_runtime::clock::now_ms;
 
 use self::relay::Relay;
-use crate::error::{PageError, Result, denied, invalid, not_found, unavailable};
+use crate::error::{PageError, Result, denied, invalid_input, not_found, unavailable};
 use crate::http::Request;
 use crate::pages::mall::storefront;
-use crate::pages::path::parse_segment;
+use crate::pages::path::parse_path_segment;
 use crate::sign_in::{CookieSigner, random_token};
 use crate::site::Site;
 
@@ -90,11 +90,11 @@ impl App {
     }
 
     async fn sign_in(&self, site: &Site, request: &Request) -> Result<Value> {
-        let form = request.form().await?;
+        let form = request.read_form().await?;
         let nonce = self
             .seal
             .verify("challenge", form.text("ticket"), now_ms())
-            .ok_or_else(|| invalid("the challenge has expired"))?;
+            .ok_or_else(|| invalid_input("the challenge has expired"))?;
 
         let signer = self
             .origins
@@ -102,11 +102,11 @@ impl App {
             .find_map(|origin| check_response(&challenge(origin, nonce), form.text("response")));
         let (account, key) = signer.ok_or_else(|| PageError {
             code: "bad_config",
-            ..invalid(format!(
+            ..invalid_input(format!(
                 "this is not a response to a challenge of {}",
                 self.origins[0]
             ))
-            .hint("Open that URL, or correct the explorer's --url.")
+            .with_hint("Open that URL, or correct the explorer's --url.")
         })?;
 
         if !site.chain.signs_for(&key, &account).await? {
@@ -135,7 +135,7 @@ impl App {
         let buyer = self
             .session_account(request)?
             .ok_or_else(|| denied("this page is not public", "Sign in again."))?;
-        let bytes = request.body(MAX_BODY_BYTES).await?;
+        let bytes = request.read_body(MAX_BODY_BYTES).await?;
 
         let found: Option<WholeOrder> = site
             .chain
@@ -151,11 +151,11 @@ impl App {
         let delivery = order
             .delivery
             .as_ref()
-            .ok_or_else(|| invalid("this order has no address"))?;
+            .ok_or_else(|| invalid_input("this order has no address"))?;
 
         match (bytes.is_empty(), order.awaits_shipping()) {
             (true, true) => {
-                return Err(invalid(
+                return Err(invalid_input(
                     "the order is not shipped, so the shop still needs its address",
                 ));
             }
@@ -179,7 +179,7 @@ impl App {
     async fn serve_mail(&self, request: &Request) -> Result<(StatusCode, Value)> {
         let no_mailbox = || {
             unavailable("no_mailbox", "this explorer runs no mailbox service")
-                .hint("Its operator adds --mailbox-bucket.")
+                .with_hint("Its operator adds --mailbox-bucket.")
         };
         let service = self.mail.get().ok_or_else(no_mailbox)?;
 
@@ -187,8 +187,8 @@ impl App {
             let caller = self
                 .session_account(request)?
                 .ok_or_else(|| denied("this page is not public", "Sign in again."))?;
-            let call =
-                serde_json::from_slice(&request.body(MAX_BODY_BYTES).await?).map_err(invalid)?;
+            let call = serde_json::from_slice(&request.read_body(MAX_BODY_BYTES).await?)
+                .map_err(invalid_input)?;
             service.serve(caller, call).await
         } else {
             service.check().await.map(|()| Value::Null)
@@ -219,7 +219,7 @@ impl App {
             }
             (false, ["descriptions", id]) => {
                 let visit = site.start_visit(None, false).await?;
-                let file = storefront::fetch_offer(&visit, parse_segment(id)?)
+                let file = storefront::fetch_offer(&visit, parse_path_segment(id)?)
                     .await?
                     .product
                     .details
@@ -235,22 +235,22 @@ impl App {
             (false, ["together", id]) => {
                 let offer = storefront::fetch_offer(
                     &site.start_visit(None, false).await?,
-                    parse_segment(id)?,
+                    parse_path_segment(id)?,
                 )
                 .await?;
                 Ok(json!(site.bought_together(&offer.product).await))
             }
             (true, ["session"]) => self.sign_in(site, request).await,
             (true, ["addresses", order]) => {
-                self.put_or_delete_address(site, request, parse_segment(order)?)
+                self.put_or_delete_address(site, request, parse_path_segment(order)?)
                     .await
             }
             (true, ["rpc", index]) => {
-                let call = request.body(MAX_BODY_BYTES).await?;
+                let call = request.read_body(MAX_BODY_BYTES).await?;
                 self.relay
                     .call(
                         &site.chain,
-                        parse_segment(index)?,
+                        parse_path_segment(index)?,
                         self.session_account(request)?,
                         &call,
                     )
@@ -262,7 +262,7 @@ impl App {
 
     /// Serves the path that follows `/app`.
     pub(crate) async fn respond(&self, site: &Site, request: &Request, path: &[&str]) -> Response {
-        if let Some(file) = files::respond(request, &path.join("/")) {
+        if let Some(file) = files::serve_static_file(request, &path.join("/")) {
             return file;
         }
 
@@ -273,7 +273,7 @@ impl App {
                 .map(|body| (StatusCode::OK, body)),
         };
 
-        let (status, body) = result.unwrap_or_else(|error| (error.status, error.json()));
+        let (status, body) = result.unwrap_or_else(|error| (error.status, error.to_json()));
         (
             status,
             [(header::CONTENT_TYPE, "application/json")],

@@ -11,7 +11,7 @@ use tokio::sync::{Mutex, Semaphore};
 use wmall_client::ChainClient;
 use wmall_ledger::AccountId;
 
-use crate::error::{Result, invalid, not_found, unavailable};
+use crate::error::{Result, invalid_input, not_found, unavailable};
 
 /// The methods that the SDK calls.
 const RELAYED_METHODS: [&str; 16] = [
@@ -35,7 +35,7 @@ const RELAYED_METHODS: [&str; 16] = [
 /// Limits the calls in progress, including calls whose callers have disconnected.
 static CALL_PERMITS: Semaphore = Semaphore::const_new(1024);
 const MAX_WAIT_MS: u64 = 2000;
-const TIMEOUT: Duration = Duration::from_secs(10);
+const RELAYED_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Deserialize)]
 struct RpcCall {
@@ -85,12 +85,12 @@ impl Relay {
             id,
             method,
             mut params,
-        } = serde_json::from_slice(body).map_err(invalid)?;
+        } = serde_json::from_slice(body).map_err(invalid_input)?;
         if !method
             .strip_prefix("chain_")
             .is_some_and(|name| RELAYED_METHODS.contains(&name))
         {
-            return Err(invalid("the explorer does not relay this method"));
+            return Err(invalid_input("the explorer does not relay this method"));
         }
 
         if let ("chain_wait", Some(wait)) = (method.as_str(), params.get_mut(2)) {
@@ -104,7 +104,7 @@ impl Relay {
         );
 
         let timed_out = || unavailable("timeout", "the validator does not respond");
-        let connection = tokio::time::timeout(TIMEOUT, self.connection(chain, index))
+        let connection = tokio::time::timeout(RELAYED_CALL_TIMEOUT, self.connection(chain, index))
             .await
             .map_err(|_| timed_out())??;
 
@@ -116,9 +116,11 @@ impl Relay {
             .map_err(|_| unavailable("busy", "too many calls are in progress"))?;
         let call = wmall_tasks::spawn(async move {
             let _permit = permit;
-            let result =
-                tokio::time::timeout(TIMEOUT, connection.request::<Value, _>(&method, params))
-                    .await;
+            let result = tokio::time::timeout(
+                RELAYED_CALL_TIMEOUT,
+                connection.request::<Value, _>(&method, params),
+            )
+            .await;
             if result.is_err() {
                 slot.lock()
                     .await

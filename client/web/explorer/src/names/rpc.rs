@@ -24,7 +24,7 @@ pub(crate) async fn query_as<T: DeserializeOwned>(
 }
 
 /// Like [`query`], but returns `None` if the validator runs an older release that does not know the query.
-pub(crate) async fn query_if_known<Q: TypedQuery>(
+pub(crate) async fn query_if_supported<Q: TypedQuery>(
     rpc: &WsClient,
     query: Q,
 ) -> Result<Option<Q::Response>> {

@@ -21,7 +21,7 @@ use crate::site::Visit;
 
 /// Maximum number of an account's balances for which one page looks up an exchange rate, to show
 /// their value in POINT.
-const MAX_VALUED_BALANCES: usize = 100;
+const MAX_RATE_LOOKUPS_PER_PAGE: usize = 100;
 
 /// An account's balances as of a final block.
 pub(crate) struct Balances {
@@ -31,14 +31,14 @@ pub(crate) struct Balances {
     pub(crate) blocks: Vec<Block>,
 }
 
-pub(crate) async fn balances(
+pub(crate) async fn load_balances(
     visit: &Visit<'_>,
     account: AccountId,
     query: &Params,
 ) -> Result<Balances> {
     let view = visit
         .rpc
-        .account(account.into(), query.optional("after")?)
+        .account(account.into(), query.parse_optional("after")?)
         .await?;
     let names = &visit.names;
     let path = account_path(&account);
@@ -48,7 +48,10 @@ pub(crate) async fn balances(
     let mut assets = Vec::new();
     for (at, holding) in view.holdings.iter().enumerate() {
         let asset = AssetId(holding.asset);
-        let worth = match names.program_of(asset).filter(|_| at < MAX_VALUED_BALANCES) {
+        let worth = match names
+            .points_program_of(asset)
+            .filter(|_| at < MAX_RATE_LOOKUPS_PER_PAGE)
+        {
             _ if names.point_asset_id() == Some(asset) => Some(holding.balance),
             _ if names.wmall_asset_id() == Some(asset) => {
                 let book: Book = visit.query(queries::OrderBook { asset }).await?;
@@ -71,10 +74,10 @@ pub(crate) async fn balances(
         assets.push(asset);
         rows.push([
             names.asset_cell(asset),
-            cells::words(&holding.name),
+            cells::user_text_cell(&holding.name),
             names.amount_cell(asset, holding.balance),
-            worth.map_or_else(cells::none, cells::point),
-            cells::link("File", format!("{path}/proof?asset={asset}")),
+            worth.map_or_else(cells::empty_cell, cells::point_amount_cell),
+            cells::link_cell("File", format!("{path}/proof?asset={asset}")),
         ]);
     }
 
@@ -86,10 +89,10 @@ pub(crate) async fn balances(
     let more = view
         .next
         .map(|after| Block::Links(vec![("more_balances", format!("{path}?after={after}"))]));
-    let limit = (assets.len() > MAX_VALUED_BALANCES).then(|| {
+    let limit = (assets.len() > MAX_RATE_LOOKUPS_PER_PAGE).then(|| {
         Block::text(tr!(
             "Only the first {} balances are valued.",
-            MAX_VALUED_BALANCES
+            MAX_RATE_LOOKUPS_PER_PAGE
         ))
     });
     Ok(Balances {
@@ -106,7 +109,7 @@ pub(crate) async fn recent_transactions_table(
     rows: u32,
 ) -> Result<Vec<Block>> {
     Ok(
-        history::table(visit, account, ActivityFilter::default(), rows)
+        history::history_table(visit, account, ActivityFilter::default(), rows)
             .await?
             .0,
     )
@@ -138,16 +141,16 @@ pub(super) fn merchant_tabs(visit: &Visit<'_>, account: &AccountId) -> Vec<(&'st
         .collect()
 }
 
-pub(super) async fn page(
+pub(super) async fn account_page(
     visit: &Visit<'_>,
     account: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    visit.require_audience(Audience::Account(account))?;
+    visit.check_viewer_may_see(Audience::Account(account))?;
 
-    let balances = balances(visit, account, query).await?;
+    let balances = load_balances(visit, account, query).await?;
     let path = account_path(&account);
-    let (table, next) = history::table(
+    let (table, next) = history::history_table(
         visit,
         account,
         history::parse_activity_filter(visit, query).await?,
@@ -195,13 +198,13 @@ pub(super) async fn page(
     .concat();
 
     let facts = vec![
-        ("address", cells::id(account.address())),
-        ("total_value", cells::point(balances.total)),
+        ("address", cells::id_cell(account.address())),
+        ("total_value", cells::point_amount_cell(balances.total)),
     ];
     Ok(Document::new(
         visit
             .names
-            .name(&account)
+            .account_name(&account)
             .map_or("Account".into(), |name| tr!("Account of {}", name)),
     )
     .tabs(merchant_tabs(visit, &account))

@@ -14,13 +14,13 @@ use wmall_pages::{Block, Cell, Document, Plot, Shape, show_time};
 use wmall_runtime::clock::now_ms;
 
 use super::path::paginate;
-use crate::cells::{self, badge, none, variant_label};
+use crate::cells::{self, badge, empty_cell, variant_label};
 use crate::error::{Result, not_found, translate_as_sentence};
 use crate::http::Params;
-use crate::language::{tr, word};
+use crate::language::{tr, translate_text};
 use crate::names::Asset;
 use crate::site::Visit;
-use crate::words::{percent, price};
+use crate::words::{format_bps_as_percent, format_point_price};
 
 /// Returns the value of points at their merchant's current rate, in units of POINT.
 pub(super) fn value_of_points(rate: &Rate, program: &Program, units: u64) -> Option<u64> {
@@ -28,18 +28,22 @@ pub(super) fn value_of_points(rate: &Rate, program: &Program, units: u64) -> Opt
 }
 
 pub(super) fn price_cell(units: u64) -> Cell {
-    Cell::new(price(units), show_amount(units, PRICE_DECIMALS)).class("number")
+    Cell::new(
+        format_point_price(units),
+        show_amount(units, PRICE_DECIMALS),
+    )
+    .class("number")
 }
 
 /// The exchange rate of a merchant's points, and the POINT deposit that backs them.
-pub(super) struct MerchantPosition {
+pub(super) struct MerchantRateAndDeposit {
     pub(super) rate: Option<Rate>,
     pub(super) deposit: Option<Deposit>,
     /// The value of all outstanding points.
     pub(super) liability: Option<u64>,
 }
 
-impl MerchantPosition {
+impl MerchantRateAndDeposit {
     pub(super) async fn load(visit: &Visit<'_>, program: &Program) -> Result<Self> {
         let rate: Option<Rate> = visit
             .query(queries::Rate {
@@ -69,13 +73,13 @@ impl MerchantPosition {
     pub(super) fn rate_cell(&self) -> Cell {
         self.rate
             .as_ref()
-            .map_or_else(none, |rate| price_cell(rate.at(now_ms()).price))
+            .map_or_else(empty_cell, |rate| price_cell(rate.at(now_ms()).price))
     }
 
     pub(super) fn deposit_cell(&self) -> Cell {
-        self.deposit
-            .as_ref()
-            .map_or_else(none, |deposit| cells::point(deposit.open.closing))
+        self.deposit.as_ref().map_or_else(empty_cell, |deposit| {
+            cells::point_amount_cell(deposit.open.closing)
+        })
     }
 
     /// Returns a cell that shows what share of the value of the merchant's outstanding points its
@@ -93,11 +97,15 @@ impl MerchantPosition {
             u128::from(deposit.open.closing) * u128::from(BPS) / u128::from(liability),
         )
         .unwrap_or(u64::MAX);
-        Cell::new(percent(if bps >= BPS { bps - bps % 100 } else { bps }), bps).class("number")
+        Cell::new(
+            format_bps_as_percent(if bps >= BPS { bps - bps % 100 } else { bps }),
+            bps,
+        )
+        .class("number")
     }
 
     /// Returns warnings about an expired rate, and about whatever keeps the merchant from awarding points.
-    pub(super) fn notices(&self, visit: &Visit<'_>, program: &Program) -> Vec<Block> {
+    pub(super) fn warning_blocks(&self, visit: &Visit<'_>, program: &Program) -> Vec<Block> {
         let member = visit.names.members.get(&program.merchant);
         let obstacle = member.and_then(|member| obstacle(member, self.deposit.as_ref(), now_ms()));
         let expiry = self
@@ -125,25 +133,27 @@ impl MerchantPosition {
     }
 }
 
-pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+pub(super) async fn asset_list_page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     let names = &visit.names;
     let mut rows = Vec::new();
     let (assets, links) = paginate(names.assets.values(), "/assets", query)?;
     for asset in assets {
-        let market = match names.program_of(asset.id) {
-            Some(program) => MerchantPosition::load(visit, program).await.map(|market| {
-                [
-                    market.rate_cell(),
-                    market.deposit_cell(),
-                    market.coverage_cell(),
-                ]
-            })?,
-            None => [none(), none(), none()],
+        let market = match names.points_program_of(asset.id) {
+            Some(program) => MerchantRateAndDeposit::load(visit, program)
+                .await
+                .map(|market| {
+                    [
+                        market.rate_cell(),
+                        market.deposit_cell(),
+                        market.coverage_cell(),
+                    ]
+                })?,
+            None => [empty_cell(), empty_cell(), empty_cell()],
         };
         let [rate, deposit, coverage] = market;
         rows.push([
             names.asset_cell(asset.id),
-            cells::words(&asset.name),
+            cells::user_text_cell(&asset.name),
             names.amount_cell(asset.id, asset.supply),
             rate,
             deposit,
@@ -161,7 +171,7 @@ pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> 
 
 /// Returns a chart and a table of the exchange rate of a merchant's points, from its last 100
 /// updates. A scheduled rate that was replaced before it took effect is left out.
-async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
+async fn rate_history_blocks(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
     if visit.status.first_indexed.is_none() {
         return Ok(vec![Block::text(
             "No validator keeps a transaction index, so there is no history.",
@@ -203,7 +213,7 @@ async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
     let points = prices
         .iter()
         .map(|(from_ms, price, _)| (*from_ms, *price as f64 / 10f64.powi(PRICE_DECIMALS.into())));
-    let series = vec![(word("rate"), points.collect())];
+    let series = vec![(translate_text("rate"), points.collect())];
     let span_ms = (first.0, end + (end - first.0) / 10);
     let rows = prices
         .iter()
@@ -211,8 +221,8 @@ async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
         .take(10)
         .map(|(from_ms, price, receipt)| {
             [
-                cells::time(*from_ms),
-                cells::transaction(receipt.id),
+                cells::time_cell(*from_ms),
+                cells::transaction_cell(receipt.id),
                 price_cell(*price),
             ]
         });
@@ -232,14 +242,14 @@ async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
 fn add_backing_sections(visit: &Visit<'_>, page: Document, backing: &Backing) -> Document {
     let names = &visit.names;
     let gateways = backing.gateways.iter().map(|gateway| {
-        let proof = cells::link(
+        let proof = cells::link_cell(
             "File",
             format!("/members/{}/proof", gateway.account.address()),
         );
         [
             names.account_cell(&gateway.account),
-            cells::point(gateway.attested),
-            cells::point(gateway.pending),
+            cells::point_amount_cell(gateway.attested),
+            cells::point_amount_cell(gateway.pending),
             proof,
         ]
     });
@@ -272,11 +282,15 @@ pub(super) fn basket_table(visit: &Visit<'_>) -> Block {
                     badge("covered", "stable")
                 },
                 names.amount_cell(listing.asset, listing.points),
-                cells::point(valued.value),
-                cells::point(listing.minted),
-                cells::point(listing.ceiling),
-                Cell::new(percent(listing.haircut_bps.into()), listing.haircut_bps).class("number"),
-                cells::link("File", format!("/assets/{}/proof", listing.asset)),
+                cells::point_amount_cell(valued.value),
+                cells::point_amount_cell(listing.minted),
+                cells::point_amount_cell(listing.ceiling),
+                Cell::new(
+                    format_bps_as_percent(listing.haircut_bps.into()),
+                    listing.haircut_bps,
+                )
+                .class("number"),
+                cells::link_cell("File", format!("/assets/{}/proof", listing.asset)),
             ]
         });
 
@@ -293,17 +307,17 @@ pub(super) fn basket_table(visit: &Visit<'_>) -> Block {
     )
 }
 
-pub(super) fn find<'a>(visit: &'a Visit<'_>, name: &str) -> Result<&'a Asset> {
+pub(super) fn require_asset<'a>(visit: &'a Visit<'_>, name: &str) -> Result<&'a Asset> {
     visit
         .names
         .find_asset(name)
         .ok_or_else(|| not_found("there is no such asset"))
 }
 
-pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
-    let asset = find(visit, name)?;
+pub(super) async fn asset_page(visit: &Visit<'_>, name: &str) -> Result<Document> {
+    let asset = require_asset(visit, name)?;
     let names = &visit.names;
-    let program = names.program_of(asset.id);
+    let program = names.points_program_of(asset.id);
     let key = names.symbol_or_id(asset.id);
 
     let mut figures = vec![("supply", names.amount_cell(asset.id, asset.supply))];
@@ -312,8 +326,8 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
             "issuer",
             names.account_cell(&program.map_or(asset.issuer, |program| program.merchant)),
         ),
-        ("decimals", cells::count(asset.decimals.into())),
-        ("asset_id", cells::count(asset.id.0.into())),
+        ("decimals", cells::count_cell(asset.decimals.into())),
+        ("asset_id", cells::count_cell(asset.id.0.into())),
     ];
 
     let mut links = vec![("proof_file", format!("/assets/{key}/proof"))];
@@ -325,7 +339,7 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
     );
     links.extend(
         visit
-            .is_traded(asset.id)
+            .has_market_for(asset.id)
             .then(|| ("order_book", format!("/market/{key}"))),
     );
 
@@ -342,8 +356,8 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
             .filter(|backing| backing.asset == asset.id);
         figures.extend(backing.into_iter().flat_map(|all| {
             [
-                ("backed_by_money", cells::point(all.money)),
-                ("backed_by_points", cells::point(all.minted)),
+                ("backed_by_money", cells::point_amount_cell(all.money)),
+                ("backed_by_points", cells::point_amount_cell(all.minted)),
             ]
         }));
 
@@ -360,13 +374,13 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
         }));
     };
 
-    let market = MerchantPosition::load(visit, program).await?;
+    let market = MerchantRateAndDeposit::load(visit, program).await?;
     figures.extend([
         ("rate", market.rate_cell()),
         ("deposit", market.deposit_cell()),
         ("coverage", market.coverage_cell()),
     ]);
-    facts.push(("issuer_address", cells::id(program.merchant.address())));
+    facts.push(("issuer_address", cells::id_cell(program.merchant.address())));
     facts.push((
         "under_member_numbers",
         names.amount_cell(asset.id, program.held),
@@ -375,18 +389,21 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
     facts.extend(
         market
             .liability
-            .map(|value| ("value_of_supply", cells::point(value))),
+            .map(|value| ("value_of_supply", cells::point_amount_cell(value))),
     );
-    facts.extend(
-        market
-            .deposit
-            .as_ref()
-            .map(|deposit| ("required_deposit", cells::point(deposit.required))),
-    );
+    facts.extend(market.deposit.as_ref().map(|deposit| {
+        (
+            "required_deposit",
+            cells::point_amount_cell(deposit.required),
+        )
+    }));
     if let Some(rate) = &market.rate {
         facts.extend([
             ("fee_mode", Cell::text(variant_label(rate.mode))),
-            ("rate_valid_until", cells::time(rate.at(now_ms()).until_ms)),
+            (
+                "rate_valid_until",
+                cells::time_cell(rate.at(now_ms()).until_ms),
+            ),
         ]);
     }
 
@@ -401,24 +418,28 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
         "Coverage is the merchant's deposit as a share of the value of all its outstanding points.",
     );
     let head = [
-        market.notices(visit, program),
+        market.warning_blocks(visit, program),
         vec![Block::Figures(figures), meaning, Block::Links(links)],
     ]
     .concat();
     Ok(page
         .section("", head)
         .half("Details", [Block::Facts(facts)])
-        .half("Rate history", rate_history(visit, asset).await?))
+        .half("Rate history", rate_history_blocks(visit, asset).await?))
 }
 
-pub(super) async fn holders(visit: &Visit<'_>, name: &str, query: &Params) -> Result<Document> {
-    visit.require_audience(Audience::Auditors)?;
+pub(super) async fn holders_page(
+    visit: &Visit<'_>,
+    name: &str,
+    query: &Params,
+) -> Result<Document> {
+    visit.check_viewer_may_see(Audience::Auditors)?;
 
-    let asset = find(visit, name)?;
+    let asset = require_asset(visit, name)?;
     let key = visit.names.symbol_or_id(asset.id);
     let mut page = visit
         .rpc
-        .holders(asset.id.0, query.optional("after")?)
+        .holders(asset.id.0, query.parse_optional("after")?)
         .await?;
     page.holders
         .sort_by_key(|holder| std::cmp::Reverse(holder.balance));

@@ -14,7 +14,7 @@ use wmall_proto::chunk::PieceState;
 use wmall_rbft::{ChainId, Sequence};
 
 use super::path::paginate;
-use crate::cells::{self, badge, count};
+use crate::cells::{self, badge, count_cell};
 use crate::error::Result;
 use crate::http::Params;
 use crate::language::tr;
@@ -101,16 +101,16 @@ async fn locate_in_archive(
                 "segment",
                 Cell::text(tr!("{}, blocks {} to {}", kind, name.first, name.last)),
             ),
-            ("bucket", cells::id(bucket)),
-            ("cid", cells::id(name.file)),
-            ("chunks", count(manifest.chunks().len() as u64)),
+            ("bucket", cells::id_cell(bucket)),
+            ("cid", cells::id_cell(name.file)),
+            ("chunks", count_cell(manifest.chunks().len() as u64)),
         ];
         let rows = disks.into_iter().map(|((node, disk), [live, other])| {
             [
                 Cell::text(node),
                 Cell::text(disk),
-                count(live),
-                count(other),
+                count_cell(live),
+                count_cell(other),
             ]
         });
         let table = Block::table(
@@ -189,7 +189,10 @@ async fn fetch_block_contents(visit: &Visit<'_>, height: u64) -> Option<BlockCon
 
 /// Like [`fetch_block_contents`], for the given transactions only. Returns `None` if the validator has pruned
 /// any of them from its index.
-async fn contents_by_id(visit: &Visit<'_>, ids: &[TransactionId]) -> Option<BlockContents> {
+async fn fetch_transactions_by_id(
+    visit: &Visit<'_>,
+    ids: &[TransactionId],
+) -> Option<BlockContents> {
     let fetch = |id: TransactionId| async move {
         let view = visit.rpc.transaction(id.into()).await.ok()?;
         let receipt = decode::<FinalReceipt>(&view.proof?.0).ok()?.receipt;
@@ -220,7 +223,7 @@ pub(super) async fn transaction_summary_rows(
     let contents = match block.transactions.len() {
         _ if ids.is_empty() => None,
         ..=MAX_TRANSACTIONS_FOR_FULL_FETCH => fetch_block_contents(visit, height).await,
-        _ => match contents_by_id(visit, &ids).await {
+        _ => match fetch_transactions_by_id(visit, &ids).await {
             None => fetch_block_contents(visit, height).await,
             found => found,
         },
@@ -228,7 +231,7 @@ pub(super) async fn transaction_summary_rows(
 
     let rows = ids.into_iter().map(|id| {
         let Some((receipt, transaction)) = contents.as_ref().and_then(|all| all.get(&id)) else {
-            return [cells::transaction(id), cells::none()];
+            return [cells::transaction_cell(id), cells::empty_cell()];
         };
 
         let unsigned = transaction
@@ -249,12 +252,12 @@ pub(super) async fn transaction_summary_rows(
                 words::describe_action(&visit.names, &unsigned.body, Some(receipt))
             }
         };
-        [cells::transaction(id), cells::words(text)]
+        [cells::transaction_cell(id), cells::user_text_cell(text)]
     });
     rows.collect()
 }
 
-pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Result<Document> {
+pub(super) async fn block_page(visit: &Visit<'_>, height: u64, query: &Params) -> Result<Document> {
     let block = visit.rpc.block(Some(height)).await?;
     let path = format!("/blocks/{height}");
 
@@ -271,13 +274,16 @@ pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Resu
     );
 
     let facts = vec![
-        ("height", count(height)),
+        ("height", count_cell(height)),
         ("stage", finality_badge(block.is_final)),
-        ("time", cells::time(block.time_ms)),
-        ("epoch", count(block.epoch)),
-        ("hash", cells::id(block.hash)),
-        ("parent", cells::id(block.parent)),
-        ("transaction_count", count(block.transactions.len() as u64)),
+        ("time", cells::time_cell(block.time_ms)),
+        ("epoch", count_cell(block.epoch)),
+        ("hash", cells::id_cell(block.hash)),
+        ("parent", cells::id_cell(block.parent)),
+        (
+            "transaction_count",
+            count_cell(block.transactions.len() as u64),
+        ),
     ];
     let related = [
         (height > 1).then(|| ("previous_block", format!("/blocks/{}", height - 1))),

@@ -9,14 +9,14 @@ use wmall_runtime::clock::now_ms;
 
 use super::block::{finality_badge, transaction_summary_rows};
 use super::path::ROWS_PER_PAGE;
-use crate::cells::{self, badge, count, none};
+use crate::cells::{self, badge, count_cell, empty_cell};
 use crate::error::Result;
 use crate::http::Params;
-use crate::language::{fill, tr};
+use crate::language::{tr, translate_and_fill};
 use crate::names::shorten_id;
 use crate::site::Visit;
 
-const RECENT_ROWS: usize = 8;
+const RECENT_ROWS_SHOWN: usize = 8;
 /// Maximum number of blocks that one page reads to find those with transactions.
 const MAX_SCANNED_BLOCKS: usize = 400;
 
@@ -45,7 +45,7 @@ async fn newest_blocks(visit: &Visit<'_>, mut last: u64, wanted: usize) -> Resul
 
 /// Returns a table of blocks, and the link to older blocks. Each item of `runs` becomes one row,
 /// and is either one block or several consecutive empty blocks.
-fn table<'a>(runs: impl Iterator<Item = &'a [BlockView]>) -> [Block; 2] {
+fn blocks_table<'a>(runs: impl Iterator<Item = &'a [BlockView]>) -> [Block; 2] {
     let mut first = 0;
     let rows = Vec::from_iter(runs.map(|run| {
         let block = &run[0];
@@ -55,11 +55,11 @@ fn table<'a>(runs: impl Iterator<Item = &'a [BlockView]>) -> [Block; 2] {
             count => Cell::text(tr!("{} empty blocks", count)),
         };
         [
-            cells::block(block.height),
-            cells::time(block.time_ms),
+            cells::block_cell(block.height),
+            cells::time_cell(block.time_ms),
             hash,
             finality_badge(block.is_final),
-            count(block.transactions.len() as u64),
+            count_cell(block.transactions.len() as u64),
         ]
     }));
 
@@ -76,8 +76,8 @@ fn table<'a>(runs: impl Iterator<Item = &'a [BlockView]>) -> [Block; 2] {
 fn add_blocks_section(page: Document, title: &str, all: &[BlockView], rows: usize) -> Document {
     let folded =
         all.chunk_by(|one, other| one.transactions.is_empty() && other.transactions.is_empty());
-    table(all.chunks(1).take(rows)).into_iter().fold(
-        page.section(title, table(folded.take(rows))),
+    blocks_table(all.chunks(1).take(rows)).into_iter().fold(
+        page.section(title, blocks_table(folded.take(rows))),
         Document::with_data,
     )
 }
@@ -89,7 +89,7 @@ async fn recent_transactions(visit: &Visit<'_>, blocks: &[BlockView]) -> Block {
             .transactions
             .iter()
             .rev()
-            .take(RECENT_ROWS - rows.len())
+            .take(RECENT_ROWS_SHOWN - rows.len())
             .map(|id| TransactionId(id.0));
         let found = transaction_summary_rows(visit, block, ids.collect())
             .await
@@ -98,8 +98,8 @@ async fn recent_transactions(visit: &Visit<'_>, blocks: &[BlockView]) -> Block {
             [
                 id,
                 summary,
-                cells::block(block.height),
-                cells::time(block.time_ms),
+                cells::block_cell(block.height),
+                cells::time_cell(block.time_ms),
             ]
         }));
     }
@@ -116,9 +116,9 @@ fn validator_row((address, status): (String, Option<StatusView>)) -> [Cell; 5] {
         return [
             Cell::text(address),
             badge("not responding", "danger"),
-            none(),
-            none(),
-            none(),
+            empty_cell(),
+            empty_cell(),
+            empty_cell(),
         ];
     };
 
@@ -135,8 +135,8 @@ fn validator_row((address, status): (String, Option<StatusView>)) -> [Cell; 5] {
     [
         Cell::text(&status.name),
         badge(&status.state, grade),
-        count(status.final_height),
-        count(status.persisted_height),
+        count_cell(status.final_height),
+        count_cell(status.persisted_height),
         connected,
     ]
 }
@@ -146,7 +146,7 @@ pub(super) async fn overview_page(visit: &Visit<'_>) -> Result<Document> {
     let age = now_ms().saturating_sub(status.block_time_ms);
     let age = span(age);
     let age = age.split_once(' ').map_or(age.clone(), |(count, unit)| {
-        fill(&format!("{{}} {unit}"), &[count.into()])
+        translate_and_fill(&format!("{{}} {unit}"), &[count.into()])
     });
     let lag = if visit.lag == 0 {
         tr!("up to date")
@@ -158,9 +158,9 @@ pub(super) async fn overview_page(visit: &Visit<'_>) -> Result<Document> {
         (
             "final_height",
             if status.final_height == 0 {
-                count(0)
+                count_cell(0)
             } else {
-                cells::block(status.final_height)
+                cells::block_cell(status.final_height)
             },
         ),
         (
@@ -181,8 +181,8 @@ pub(super) async fn overview_page(visit: &Visit<'_>) -> Result<Document> {
                 status.connected,
             ),
         ),
-        ("epoch", count(status.epoch)),
-        ("waiting_transactions", count(status.pool)),
+        ("epoch", count_cell(status.epoch)),
+        ("waiting_transactions", count_cell(status.pool)),
     ];
 
     let columns = [
@@ -192,21 +192,25 @@ pub(super) async fn overview_page(visit: &Visit<'_>) -> Result<Document> {
         "archived_height",
         "connected",
     ];
-    let validators = visit.site.statuses().into_iter().map(validator_row);
+    let validators = visit
+        .site
+        .validator_statuses()
+        .into_iter()
+        .map(validator_row);
     let validators = Block::table(
         ("validators", "The validators have not responded yet."),
         columns,
         validators,
     );
 
-    let blocks = newest_blocks(visit, status.height, RECENT_ROWS).await?;
+    let blocks = newest_blocks(visit, status.height, RECENT_ROWS_SHOWN).await?;
     let page = Document::new("Chain")
         .live()
         .section(
             "",
             [
                 Block::Figures(figures),
-                Block::Facts(vec![("chain_id", cells::id(status.chain))]),
+                Block::Facts(vec![("chain_id", cells::id_cell(status.chain))]),
             ],
         )
         .section(
@@ -214,14 +218,14 @@ pub(super) async fn overview_page(visit: &Visit<'_>) -> Result<Document> {
             [recent_transactions(visit, &blocks).await],
         );
     Ok(
-        add_blocks_section(page, "Recent blocks", &blocks, RECENT_ROWS)
+        add_blocks_section(page, "Recent blocks", &blocks, RECENT_ROWS_SHOWN)
             .section("Validators", [validators]),
     )
 }
 
-pub(super) async fn blocks(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+pub(super) async fn block_list_page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     let last = query
-        .optional::<u64>("before")?
+        .parse_optional::<u64>("before")?
         .unwrap_or(u64::MAX)
         .saturating_sub(1)
         .min(visit.status.height);

@@ -25,16 +25,16 @@ fn state_badge(contract: &Contract) -> Cell {
     )
 }
 
-async fn contracts_from(visit: &Visit<'_>, id: u32) -> Result<Vec<Contract>> {
+async fn list_contracts_from_id(visit: &Visit<'_>, id: u32) -> Result<Vec<Contract>> {
     visit.query(queries::Contracts { from: id }).await
 }
 
-pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> {
-    let all = contracts_from(visit, query.optional("from")?.unwrap_or(0)).await?;
+pub(super) async fn contract_list_page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+    let all = list_contracts_from_id(visit, query.parse_optional("from")?.unwrap_or(0)).await?;
     let rows = all.iter().take(ROWS_PER_PAGE).map(|one| {
         [
             Cell::new(one.id, one.id),
-            cells::words(&one.name).link(format!("/contracts/{}", one.id)),
+            cells::user_text_cell(&one.name).link(format!("/contracts/{}", one.id)),
             visit.account_link(&one.owner),
             state_badge(one),
         ]
@@ -51,8 +51,8 @@ pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     Ok(Document::new("Contracts").section("", [table, Block::Links(Vec::from_iter(next))]))
 }
 
-pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<Document> {
-    let contract = contracts_from(visit, id)
+pub(super) async fn contract_page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<Document> {
+    let contract = list_contracts_from_id(visit, id)
         .await?
         .into_iter()
         .find(|one| one.id == id)
@@ -61,8 +61,8 @@ pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<D
     let facts = Block::Facts(vec![
         ("state", state_badge(&contract)),
         ("owner", visit.account_link(&contract.owner)),
-        ("account", cells::id(account_of(id).address())),
-        ("code_hash", cells::id(Hex(contract.code))),
+        ("account", cells::id_cell(account_of(id).address())),
+        ("code_hash", cells::id_cell(Hex(contract.code))),
         (
             "methods",
             Cell::new(contract.methods.join(", "), contract.methods.clone()).class("words"),
@@ -97,10 +97,12 @@ pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<D
         })
         .await?;
 
-    let rows = slots
-        .iter()
-        .take(ROWS_PER_PAGE)
-        .map(|slot| [cells::words(&slot.key), cells::words(&slot.value)]);
+    let rows = slots.iter().take(ROWS_PER_PAGE).map(|slot| {
+        [
+            cells::user_text_cell(&slot.key),
+            cells::user_text_cell(&slot.value),
+        ]
+    });
     let next = (slots.len() > ROWS_PER_PAGE).then(|| {
         (
             "next",

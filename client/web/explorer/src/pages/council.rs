@@ -14,13 +14,13 @@ use super::path::paginate;
 use crate::cells::{self, badge, variant_label};
 use crate::error::Result;
 use crate::http::Params;
-use crate::language::{tr, word};
+use crate::language::{tr, translate_text};
 use crate::names::format_with_separators;
 use crate::site::Visit;
 
 /// Returns links to the council's forms named in `all`. They are shown only in a wallet whose
 /// account takes part in governance, and never in the explorer.
-fn council_forms(visit: &Visit<'_>, all: &[&'static str]) -> Block {
+fn council_form_links(visit: &Visit<'_>, all: &[&'static str]) -> Block {
     visit.form_links(if visit.viewer.governs { all } else { &[] }, "")
 }
 
@@ -45,8 +45,10 @@ fn member_table(visit: &Visit<'_>, path: &str, query: &Params) -> Result<[Block;
                     "danger"
                 },
             ),
-            program.map_or_else(cells::none, |program| visit.names.asset_cell(program.asset)),
-            cells::link(
+            program.map_or_else(cells::empty_cell, |program| {
+                visit.names.asset_cell(program.asset)
+            }),
+            cells::link_cell(
                 "File",
                 format!("/members/{}/proof", member.account.address()),
             ),
@@ -62,7 +64,7 @@ fn member_table(visit: &Visit<'_>, path: &str, query: &Params) -> Result<[Block;
     Ok([
         table,
         links,
-        council_forms(
+        council_form_links(
             visit,
             if visit.has_protocol_4() {
                 &names
@@ -73,20 +75,24 @@ fn member_table(visit: &Visit<'_>, path: &str, query: &Params) -> Result<[Block;
     ])
 }
 
-pub(super) async fn members(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+pub(super) async fn member_list_page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     Ok(Document::new("Members").section("", member_table(visit, "/members", query)?))
 }
 
-pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
-    visit.require_audience(Audience::Governance)?;
+pub(super) async fn council_page(visit: &Visit<'_>) -> Result<Document> {
+    visit.check_viewer_may_see(Audience::Governance)?;
 
     let (keys, threshold) = visit.site.chain.council().await?;
     let keys = Block::table(
         ("keys", ""),
         ["council_key"],
-        keys.iter().map(|key| [cells::words(show_key(key))]),
+        keys.iter()
+            .map(|key| [cells::user_text_cell(show_key(key))]),
     );
-    let needed = Block::Facts(vec![("signatures_needed", cells::count(threshold.into()))]);
+    let needed = Block::Facts(vec![(
+        "signatures_needed",
+        cells::count_cell(threshold.into()),
+    )]);
 
     let disputes: Vec<Statement> = visit.query(queries::DisputedStatements {}).await?;
     let disputes = disputes.iter().map(
@@ -105,8 +111,8 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
             [
                 link,
                 visit.names.account_cell(&period.merchant),
-                cells::words(dispute.as_deref().unwrap_or_default()),
-                cells::time(*pay_at_ms),
+                cells::user_text_cell(dispute.as_deref().unwrap_or_default()),
+                cells::time_cell(*pay_at_ms),
             ]
         },
     );
@@ -126,9 +132,9 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
         .map(|parameter| {
             [
                 Cell::text(parameter.name),
-                cells::words(word(&parameter.about)),
+                cells::user_text_cell(translate_text(&parameter.about)),
                 number(parameter.value),
-                parameter.next.map_or_else(cells::none, number),
+                parameter.next.map_or_else(cells::empty_cell, number),
             ]
         });
     let parameters = Block::table(
@@ -140,7 +146,11 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
     Ok(Document::new("Council")
         .section(
             "Decisions",
-            [needed, keys, council_forms(visit, &["review_decision"])],
+            [
+                needed,
+                keys,
+                council_form_links(visit, &["review_decision"]),
+            ],
         )
         .section("Disputes", [disputes])
         .section(
@@ -151,11 +161,11 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
             "Basket",
             [
                 basket_table(visit),
-                council_forms(visit, &["list_in_basket"]),
+                council_form_links(visit, &["list_in_basket"]),
             ],
         )
         .section(
             "Parameters",
-            [parameters, council_forms(visit, &["set_parameter"])],
+            [parameters, council_form_links(visit, &["set_parameter"])],
         ))
 }

@@ -9,7 +9,7 @@ use wmall_ledger::{AccountId, AssetId, Receipt, Transaction, Unsigned, decode};
 use wmall_pages::{Block, Cell, show_time};
 use wmall_till::{inert, spreadsheet};
 
-use crate::error::{Result, invalid, unavailable};
+use crate::error::{Result, invalid_input, unavailable};
 use crate::http::{Params, Reply};
 use crate::language::tr;
 use crate::site::Visit;
@@ -65,7 +65,7 @@ fn signed_units(change: &ChangeView) -> i128 {
 }
 
 /// Returns the first indexed block at or after a time, or the height after the last final block.
-async fn height_at(visit: &Visit<'_>, time_ms: u64) -> Result<u64> {
+async fn first_height_at_or_after(visit: &Visit<'_>, time_ms: u64) -> Result<u64> {
     let mut low = visit.status.first_indexed.unwrap_or(1);
     let mut high = visit.status.final_height + 1;
     while low < high {
@@ -80,8 +80,8 @@ async fn height_at(visit: &Visit<'_>, time_ms: u64) -> Result<u64> {
 }
 
 /// Parses a date parameter, and returns the start of that UTC day in milliseconds.
-fn day_start_ms(query: &Params, name: &str) -> Result<Option<u64>> {
-    let Some(text) = query.optional::<String>(name)? else {
+fn parse_day_start_ms(query: &Params, name: &str) -> Result<Option<u64>> {
+    let Some(text) = query.parse_optional::<String>(name)? else {
         return Ok(None);
     };
 
@@ -89,7 +89,7 @@ fn day_start_ms(query: &Params, name: &str) -> Result<Option<u64>> {
     let since = time.and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
     since
         .map(|since| Some(since.as_millis() as u64))
-        .ok_or_else(|| invalid(format!("{text:?} is not a date such as 2026-12-31")))
+        .ok_or_else(|| invalid_input(format!("{text:?} is not a date such as 2026-12-31")))
 }
 
 /// Reads the parameters `asset`, `direction`, `from`, `to` and `before`.
@@ -97,46 +97,46 @@ pub(super) async fn parse_activity_filter(
     visit: &Visit<'_>,
     query: &Params,
 ) -> Result<ActivityFilter> {
-    let asset = query.optional::<String>("asset")?;
+    let asset = query.parse_optional::<String>("asset")?;
     let asset = asset.map(|name| {
         visit
             .names
             .find_asset(&name)
             .map(|asset| asset.id.0)
-            .ok_or_else(|| invalid(format!("there is no asset {name:?}")))
+            .ok_or_else(|| invalid_input(format!("there is no asset {name:?}")))
     });
 
     let direction = match query.text("direction") {
         "" => None,
         "in" => Some(Direction::In),
         "out" => Some(Direction::Out),
-        _ => return Err(invalid("the direction must be \"in\" or \"out\"")),
+        _ => return Err(invalid_input("the direction must be \"in\" or \"out\"")),
     };
 
-    let cursor = query.optional::<String>("before")?.map(|text| {
+    let cursor = query.parse_optional::<String>("before")?.map(|text| {
         let place = text
             .split_once('-')
             .and_then(|(height, index)| height.parse().ok().zip(index.parse().ok()));
         place
             .map(|(height, index)| PlaceView { height, index })
-            .ok_or_else(|| invalid("this link to an older page is invalid"))
+            .ok_or_else(|| invalid_input("this link to an older page is invalid"))
     });
 
-    let from = day_start_ms(query, "from")?;
-    let to = day_start_ms(query, "to")?;
+    let from = parse_day_start_ms(query, "from")?;
+    let to = parse_day_start_ms(query, "to")?;
     let mut filter = ActivityFilter::default();
     if from.zip(to).is_some_and(|(from, to)| from > to) {
-        return Err(invalid("the first day is after the last"));
+        return Err(invalid_input("the first day is after the last"));
     }
 
     (filter.asset, filter.direction, filter.before) =
         (asset.transpose()?, direction, cursor.transpose()?);
     if let Some(from) = from {
-        filter.from_height = height_at(visit, from).await?;
+        filter.from_height = first_height_at_or_after(visit, from).await?;
     }
     if let Some(to) = to.filter(|_| filter.before.is_none()) {
         filter.before = Some(PlaceView {
-            height: height_at(visit, to + DAY_MS).await?,
+            height: first_height_at_or_after(visit, to + DAY_MS).await?,
             index: 0,
         });
     }
@@ -161,7 +161,7 @@ fn matching_balance_changes(
 
 /// Renders one page of an account's history as a table, with one row per balance change. Also
 /// returns the value of the `before` URL parameter that selects the next page.
-pub(super) async fn table(
+pub(super) async fn history_table(
     visit: &Visit<'_>,
     account: AccountId,
     filter: ActivityFilter,
@@ -197,20 +197,21 @@ pub(super) async fn table(
                 .class("words")
                 .link(format!("/transactions/{}", receipt.id));
             let [time, what] = if at == 0 {
-                [cells::time(entry.time_ms), first]
+                [cells::time_cell(entry.time_ms), first]
             } else {
                 [Cell::new("", entry.time_ms), Cell::new("", value)]
             };
 
             let balance = change
                 .and_then(|change| Some(names.amount_cell(AssetId(change.asset), change.balance?)));
-            let change = change
-                .map(|change| names.change_cell(AssetId(change.asset), signed_units(&change)));
+            let change = change.map(|change| {
+                names.balance_change_cell(AssetId(change.asset), signed_units(&change))
+            });
             all.push([
                 time,
                 what,
-                change.unwrap_or_else(cells::none),
-                balance.unwrap_or_else(cells::none),
+                change.unwrap_or_else(cells::empty_cell),
+                balance.unwrap_or_else(cells::empty_cell),
             ]);
         }
     }
@@ -240,7 +241,7 @@ pub(super) async fn export_csv(
     account: AccountId,
     query: &Params,
 ) -> Result<Reply> {
-    visit.require_audience(Audience::Account(account))?;
+    visit.check_viewer_may_see(Audience::Account(account))?;
 
     let mut filter = parse_activity_filter(visit, query).await?;
     let names = &visit.names;
@@ -253,18 +254,18 @@ pub(super) async fn export_csv(
             .await?;
         count += page.entries.len();
         if count > MAX_EXPORTED_TRANSACTIONS {
-            return Err(invalid(tr!(
+            return Err(invalid_input(tr!(
                 "an export has at most {} transactions",
                 MAX_EXPORTED_TRANSACTIONS
             ))
-            .hint("Choose fewer days or one asset."));
+            .with_hint("Choose fewer days or one asset."));
         }
         if page.first_indexed > 1 && page.first_indexed >= filter.from_height {
             let reason = tr!(
                 "the validator's index starts at block {}, so the export would be incomplete",
                 page.first_indexed
             );
-            return Err(invalid(reason).hint("Choose a later first day."));
+            return Err(invalid_input(reason).with_hint("Choose a later first day."));
         }
 
         for entry in &page.entries {

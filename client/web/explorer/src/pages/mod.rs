@@ -19,7 +19,7 @@ use futures_util::FutureExt;
 
 use self::equity::{gov, market, shares};
 use self::loyalty::merchant;
-use self::path::parse_segment;
+use self::path::parse_path_segment;
 use crate::error::{Result, not_found};
 use crate::http::{Params, Reply};
 use crate::site::Visit;
@@ -27,34 +27,41 @@ use crate::site::Visit;
 pub(crate) async fn route(visit: &Visit<'_>, path: &[&str], query: &Params) -> Result<Reply> {
     let page = match *path {
         [] | ["chain"] => chain::overview_page(visit).boxed(),
-        ["blocks"] => chain::blocks(visit, query).boxed(),
-        ["blocks", height] => block::page(visit, parse_segment(height)?, query).boxed(),
-        ["transactions", id] => transaction::page(visit, parse_segment(id)?).boxed(),
-        ["accounts", id] => account::page(visit, parse_segment(id)?, query).boxed(),
-        ["assets"] => asset::list(visit, query).boxed(),
-        ["assets", name] => asset::page(visit, name).boxed(),
-        ["assets", name, "holders"] => asset::holders(visit, name, query).boxed(),
-        ["members"] => council::members(visit, query).boxed(),
-        ["council"] => council::page(visit).boxed(),
-        ["contracts"] => contracts::list(visit, query).boxed(),
-        ["contracts", id] => contracts::page(visit, parse_segment(id)?, query).boxed(),
-        ["evm"] => equity::evm::page(visit).boxed(),
-        ["equity"] => shares::page(visit).boxed(),
-        ["market"] => market::page(visit, None).boxed(),
-        ["market", name] => market::page(visit, Some(name)).boxed(),
+        ["blocks"] => chain::block_list_page(visit, query).boxed(),
+        ["blocks", height] => block::block_page(visit, parse_path_segment(height)?, query).boxed(),
+        ["transactions", id] => {
+            transaction::transaction_page(visit, parse_path_segment(id)?).boxed()
+        }
+        ["accounts", id] => account::account_page(visit, parse_path_segment(id)?, query).boxed(),
+        ["assets"] => asset::asset_list_page(visit, query).boxed(),
+        ["assets", name] => asset::asset_page(visit, name).boxed(),
+        ["assets", name, "holders"] => asset::holders_page(visit, name, query).boxed(),
+        ["members"] => council::member_list_page(visit, query).boxed(),
+        ["council"] => council::council_page(visit).boxed(),
+        ["contracts"] => contracts::contract_list_page(visit, query).boxed(),
+        ["contracts", id] => {
+            contracts::contract_page(visit, parse_path_segment(id)?, query).boxed()
+        }
+        ["evm"] => equity::evm::evm_bridge_page(visit).boxed(),
+        ["equity"] => shares::wmall_overview_page(visit).boxed(),
+        ["market"] => market::market_page(visit, None).boxed(),
+        ["market", name] => market::market_page(visit, Some(name)).boxed(),
         ["association"] => gov::association_page(visit).boxed(),
-        ["proposals"] => gov::proposals(visit, query).boxed(),
-        ["proposals", id] => gov::proposal(visit, parse_segment(id)?).boxed(),
-        ["merchants", id] => merchant::overview(visit, parse_segment(id)?, query).boxed(),
-        ["merchants", id, "staff"] => merchant::staff(visit, parse_segment(id)?).boxed(),
+        ["proposals"] => gov::proposal_list_page(visit, query).boxed(),
+        ["proposals", id] => gov::proposal_page(visit, parse_path_segment(id)?).boxed(),
+        ["merchants", id] => {
+            merchant::merchant_overview_page(visit, parse_path_segment(id)?, query).boxed()
+        }
+        ["merchants", id, "staff"] => merchant::staff_page(visit, parse_path_segment(id)?).boxed(),
         ["merchants", id, "statements"] => {
-            merchant::statements(visit, parse_segment(id)?, query).boxed()
+            merchant::statement_list_page(visit, parse_path_segment(id)?, query).boxed()
         }
         ["merchants", id, "statements", period] => {
-            merchant::statement(visit, parse_segment(id)?, parse_segment(period)?).boxed()
+            merchant::statement_page(visit, parse_path_segment(id)?, parse_path_segment(period)?)
+                .boxed()
         }
         ["accounts", id, "history.csv"] => {
-            return history::export_csv(visit, parse_segment(id)?, query)
+            return history::export_csv(visit, parse_path_segment(id)?, query)
                 .boxed()
                 .await;
         }

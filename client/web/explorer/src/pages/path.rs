@@ -11,7 +11,7 @@ use crate::language::tr;
 /// Number of rows on a page of a list.
 pub(super) const ROWS_PER_PAGE: usize = 25;
 
-pub(crate) fn parse_segment<T: FromStr<Err: ToString>>(segment: &str) -> Result<T> {
+pub(crate) fn parse_path_segment<T: FromStr<Err: ToString>>(segment: &str) -> Result<T> {
     segment
         .parse()
         .map_err(|why: T::Err| not_found(tr!("this link is invalid: {}", why.to_string())))
@@ -23,7 +23,7 @@ pub(super) fn paginate<T>(
     path: &str,
     query: &Params,
 ) -> Result<(Vec<T>, Block)> {
-    let skip: usize = query.optional("skip")?.unwrap_or(0);
+    let skip: usize = query.parse_optional("skip")?.unwrap_or(0);
     let count = items.len();
     let link = |key, skip: usize| (key, query.url(path, &[("skip", &skip.to_string())]));
     let previous = (skip > 0).then(|| link("previous", skip.saturating_sub(ROWS_PER_PAGE)));

@@ -5,7 +5,7 @@ use wmall_client::Claim;
 use wmall_ledger::{AccountId, AssetId, TransactionId};
 
 use super::loyalty::merchant;
-use super::path::parse_segment;
+use super::path::parse_path_segment;
 use super::{asset, transaction};
 use crate::error::{Result, not_found};
 use crate::http::{Params, Reply};
@@ -20,12 +20,12 @@ fn member_id(visit: &Visit<'_>, account: &AccountId) -> Result<u32> {
         .ok_or_else(|| not_found("this account is not a member"))
 }
 
-fn asset_claims(visit: &Visit<'_>, asset: AssetId) -> Result<Vec<Claim>> {
+fn claims_for_asset_proof(visit: &Visit<'_>, asset: AssetId) -> Result<Vec<Claim>> {
     let mut claims = vec![Claim::Asset { asset }, Claim::Terms { asset }];
 
     if let Some(merchant) = visit
         .names
-        .program_of(asset)
+        .points_program_of(asset)
         .map(|program| program.merchant)
     {
         let deposit = Claim::Deposit {
@@ -67,17 +67,17 @@ pub(super) async fn proof_file(
 ) -> Result<Reply> {
     let (name, claims) = match *subject {
         ["blocks", height] => {
-            let height = parse_segment(height)?;
+            let height = parse_path_segment(height)?;
             (format!("block-{height}"), vec![Claim::Block { height }])
         }
         ["transactions", id] => {
-            let id = parse_segment(id)?;
+            let id = parse_path_segment(id)?;
             let found = transaction::find_final_transaction(visit, id)
                 .await?
                 .ok_or_else(|| not_found("this transaction is not final"))?;
             // The proof reveals the whole transaction, so a caller that may see only its own part
             // is denied.
-            visit.require_audience(if found.sight == Sight::Whole {
+            visit.check_viewer_may_see(if found.sight == Sight::Whole {
                 Audience::Everyone
             } else {
                 Audience::Auditors
@@ -90,9 +90,9 @@ pub(super) async fn proof_file(
             )
         }
         ["accounts", id] => {
-            let account = parse_segment(id)?;
-            visit.require_audience(Audience::Account(account))?;
-            let asset = asset::find(visit, query.text("asset"))?.id;
+            let account = parse_path_segment(id)?;
+            visit.check_viewer_may_see(Audience::Account(account))?;
+            let asset = asset::require_asset(visit, query.text("asset"))?.id;
 
             let mut claims = vec![
                 Claim::Balance { account, asset },
@@ -101,7 +101,7 @@ pub(super) async fn proof_file(
             ];
             let merchant = visit
                 .names
-                .program_of(asset)
+                .points_program_of(asset)
                 .map(|program| program.merchant);
             claims.extend(
                 merchant
@@ -114,14 +114,14 @@ pub(super) async fn proof_file(
             )
         }
         ["assets", name] => {
-            let asset = asset::find(visit, name)?.id;
+            let asset = asset::require_asset(visit, name)?.id;
             (
                 format!("asset-{}", visit.names.symbol_or_id(asset)),
-                asset_claims(visit, asset)?,
+                claims_for_asset_proof(visit, asset)?,
             )
         }
         ["members", id] => {
-            let account = parse_segment(id)?;
+            let account = parse_path_segment(id)?;
             let member = member_id(visit, &account)?;
             (
                 format!("member-{member}"),
@@ -129,10 +129,10 @@ pub(super) async fn proof_file(
             )
         }
         ["merchants", id, "statements", period] => {
-            let account = parse_segment(id)?;
-            let period = parse_segment(period)?;
+            let account = parse_path_segment(id)?;
+            let period = parse_path_segment(period)?;
             // Checks that the statement is closed and that the caller may see it.
-            merchant::closed_statement(visit, account, period).await?;
+            merchant::load_closed_statement(visit, account, period).await?;
             (
                 format!("statement-{period}"),
                 vec![Claim::Statement {
@@ -156,7 +156,7 @@ pub(super) async fn proof_file(
         }
         ["association"] => ("election".into(), vec![Claim::Election]),
         ["proposals", id] => {
-            let id = parse_segment(id)?;
+            let id = parse_path_segment(id)?;
             (format!("proposal-{id}"), vec![Claim::Proposal { id }])
         }
         _ => return Err(not_found("this page has no proof")),

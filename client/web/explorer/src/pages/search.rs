@@ -7,9 +7,9 @@ use wmall_ledger::{AccountId, BadAddress};
 use wmall_pages::{Block, Cell, Document};
 
 use crate::cells::{self, account_path};
-use crate::error::{Result, invalid, not_found};
+use crate::error::{Result, invalid_input, not_found};
 use crate::http::Reply;
-use crate::language::{protect_from_translation, tr, word};
+use crate::language::{protect_from_translation, tr, translate_text};
 use crate::site::Visit;
 
 const MAX_RESULTS: usize = 25;
@@ -39,7 +39,7 @@ fn visible_account_path(visit: &Visit<'_>, account: &AccountId) -> String {
 /// - the first `MAX_SENDERS_SEARCHED` members, if the caller is an auditor
 /// - the sender that the first word of `text` names, by its address or the symbol of its points.
 ///   The rest of `text` is then the reference.
-async fn find_references(visit: &Visit<'_>, text: &str) -> Result<Vec<SearchResult>> {
+async fn search_by_reference(visit: &Visit<'_>, text: &str) -> Result<Vec<SearchResult>> {
     let names = &visit.names;
     let viewer = &visit.viewer;
     let members = names
@@ -59,10 +59,13 @@ async fn find_references(visit: &Visit<'_>, text: &str) -> Result<Vec<SearchResu
             .map(|sender| (*sender, text)),
     );
     if let Some((first, reference)) = text.split_once(' ') {
-        let sender = first
-            .parse()
-            .ok()
-            .or_else(|| Some(names.program_of(names.find_asset(first)?.id)?.merchant));
+        let sender = first.parse().ok().or_else(|| {
+            Some(
+                names
+                    .points_program_of(names.find_asset(first)?.id)?
+                    .merchant,
+            )
+        });
         candidates.extend(
             sender
                 .filter(|id| viewer.may_see(Audience::Account(*id)))
@@ -103,7 +106,7 @@ async fn find_references(visit: &Visit<'_>, text: &str) -> Result<Vec<SearchResu
 
 pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
     if !(1..=300).contains(&text.len()) {
-        return Err(invalid("a search needs 1 to 300 bytes"));
+        return Err(invalid_input("a search needs 1 to 300 bytes"));
     }
 
     match text.parse::<AccountId>() {
@@ -116,7 +119,7 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
             return Ok(Reply::Redirect(visible_account_path(visit, &account)));
         }
         Err(why @ BadAddress::Mistyped(_)) if text.len() > 40 && !text.contains(' ') => {
-            return Err(invalid(why));
+            return Err(invalid_input(why));
         }
         Err(_) => {}
     }
@@ -160,7 +163,7 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
         )
     }));
 
-    found.extend(find_references(visit, text).await?);
+    found.extend(search_by_reference(visit, text).await?);
 
     match &found[..] {
         [] => Err(not_found(tr!(
@@ -171,8 +174,8 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
         all => {
             let rows = all.iter().map(|(kind, label, path)| {
                 [
-                    Cell::text(word(kind)),
-                    cells::link(&protect_from_translation(label), path.clone()).class("words"),
+                    Cell::text(translate_text(kind)),
+                    cells::link_cell(&protect_from_translation(label), path.clone()).class("words"),
                 ]
             });
             Ok(Document::new("Search")

@@ -14,7 +14,7 @@ use crate::site::Visit;
 use crate::words;
 
 /// Longest action that is shown in full, in bytes of JSON.
-const MAX_ACTION_BYTES: usize = 4096;
+const MAX_SHOWN_ACTION_BYTES: usize = 4096;
 
 /// A final transaction or scheduled action.
 pub(super) struct FinalTransaction {
@@ -46,7 +46,7 @@ pub(super) async fn find_final_transaction(
 
     let sight = visit.viewer.sight(unsigned.as_ref(), Some(&proof.receipt));
     if sight == Sight::Nothing {
-        visit.require_audience(Audience::Auditors)?;
+        visit.check_viewer_may_see(Audience::Auditors)?;
     }
 
     Ok(Some(FinalTransaction {
@@ -62,18 +62,18 @@ fn result_facts(receipt: &Receipt) -> Vec<(&'static str, Cell)> {
         (0, Some(first)) => {
             vec![
                 ("result", badge("repeated", "warning")),
-                ("first_use", cells::transaction(first)),
+                ("first_use", cells::transaction_cell(first)),
             ]
         }
         (code, _) => vec![
             ("result", badge("failed", "danger")),
             (
                 "failure_reason",
-                cells::words(translate_as_sentence(&explain(code))),
+                cells::user_text_cell(translate_as_sentence(&explain(code))),
             ),
-            ("error_code", cells::id(error_code(code))),
-            ("result_name", cells::id(result_code(code).name)),
-            ("result_code", cells::count(code.into())),
+            ("error_code", cells::id_cell(error_code(code))),
+            ("result_name", cells::id_cell(result_code(code).name)),
+            ("result_code", cells::count_cell(code.into())),
         ],
     }
 }
@@ -95,7 +95,7 @@ async fn non_final_transaction_page(visit: &Visit<'_>, id: Hex) -> Result<Docume
     };
 
     let facts = Block::Facts(vec![
-        ("id", cells::id(id)),
+        ("id", cells::id_cell(id)),
         ("stage", badge(&variant_label(state), grade)),
     ]);
     let page = Document::new("Transaction")
@@ -108,7 +108,7 @@ async fn non_final_transaction_page(visit: &Visit<'_>, id: Hex) -> Result<Docume
     })
 }
 
-pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
+pub(super) async fn transaction_page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
     let Some(FinalTransaction {
         sight,
         unsigned,
@@ -131,14 +131,14 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
     );
 
     let mut facts = vec![
-        ("id", cells::id(TransactionId(id.0))),
+        ("id", cells::id_cell(TransactionId(id.0))),
         ("stage", badge("final", "stable")),
     ];
     facts.extend(result_facts(&receipt));
-    facts.extend(mall::Event::order_in(&receipt).map(|(id, _)| ("order", cells::order(id))));
+    facts.extend(mall::Event::order_in(&receipt).map(|(id, _)| ("order", cells::order_cell(id))));
     facts.extend([
-        ("block", cells::block(proof.header.sequence.0)),
-        ("time", cells::time(proof.header.time.0)),
+        ("block", cells::block_cell(proof.header.sequence.0)),
+        ("time", cells::time_cell(proof.header.time.0)),
     ]);
 
     let mut details = Vec::new();
@@ -162,10 +162,10 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
                 names.amount_cell(fee_asset, receipt.fee)
             },
         ));
-        facts.extend(words::notes(names, &unsigned.body));
+        facts.extend(words::action_details(names, &unsigned.body));
 
         if let Some((module, action)) = decode_act(&unsigned.body) {
-            let text = Some(action.to_string()).filter(|text| text.len() <= MAX_ACTION_BYTES);
+            let text = Some(action.to_string()).filter(|text| text.len() <= MAX_SHOWN_ACTION_BYTES);
             let action = Cell::new(
                 text.as_deref()
                     .unwrap_or("Too long to show; the JSON form has it."),
@@ -184,10 +184,11 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
             "This transaction has other recipients, so only your part is shown. Your account's page offers a proof of your balance.",
         ),
     };
-    let events = receipt
-        .events
-        .iter()
-        .map(|event| [cells::words(words::event(names, event))]);
+    let events = receipt.events.iter().map(|event| {
+        [cells::user_text_cell(words::event_description(
+            names, event,
+        ))]
+    });
     let events = Block::table(
         ("events", "The transaction had no effect on any balance."),
         ["event"],
@@ -195,7 +196,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
     );
 
     let head = [
-        Block::Figures(vec![("summary", cells::words(summary))]),
+        Block::Figures(vec![("summary", cells::user_text_cell(summary))]),
         Block::Facts(facts),
         proof,
     ];

@@ -19,19 +19,19 @@ use wmall_till::{Export, Till};
 
 use super::mall::checkout::Checkout;
 use super::mall::import::{CatalogueImport, check_rows};
-use crate::cells::{self, count};
-use crate::error::{PageError, Result, invalid, not_found, unavailable};
+use crate::cells::{self, count_cell};
+use crate::error::{PageError, Result, invalid_input, not_found, unavailable};
 use crate::http::Reply;
 use crate::language::{IS_CHINESE, is_chinese};
 use crate::sign_in::random_token;
 use crate::site::Site;
 
-const MAX_ACTIONS: usize = 64;
+const MAX_STORED_ACTIONS: usize = 64;
 /// How long the user has to confirm an action after the wallet has prepared it for review.
 const REVIEW_LIFETIME: Duration = Duration::from_secs(600);
 /// How long the request that confirms an action waits for its outcome. After that, the browser is
 /// sent to a status page that updates itself.
-const OUTCOME_WAIT: Duration = Duration::from_secs(10);
+const MAX_OUTCOME_WAIT: Duration = Duration::from_secs(10);
 
 /// The work that runs when the user confirms an action.
 pub(super) enum ActionPlan {
@@ -46,7 +46,7 @@ pub(super) enum ActionPlan {
 }
 
 /// An action as it is shown to the user for confirmation.
-pub(super) struct Review {
+pub(super) struct ActionReview {
     pub(super) summary: String,
     pub(super) facts: Vec<(&'static str, Cell)>,
     pub(super) plan: ActionPlan,
@@ -87,7 +87,7 @@ struct Action {
 }
 
 #[derive(Default)]
-pub(super) struct Actions(Mutex<VecDeque<Arc<Action>>>);
+pub(super) struct RecentActions(Mutex<VecDeque<Arc<Action>>>);
 
 fn failed_state(error: PlanError) -> ActionState {
     let in_doubt = if let PlanError::Send(failed) = &error {
@@ -164,7 +164,7 @@ async fn wait_for_outcome(site: &Site, id: Hex, until_ms: u64) -> ActionState {
                 let hint = "Check your history, and then start the action again.";
                 return ActionState::Failed(
                     unavailable("timeout", "the transaction has expired without a result")
-                        .hint(hint),
+                        .with_hint(hint),
                     None,
                 );
             }
@@ -221,8 +221,8 @@ async fn sign_decision(site: &Site, key: &KeyFile, checked: CheckedDraft) -> Act
 impl Action {
     async fn run(&self, plan: ActionPlan, site: &Site, key: KeyFile) -> Result<ActionState> {
         if self.created.elapsed() > REVIEW_LIFETIME {
-            return Err(invalid("the review is more than ten minutes old")
-                .hint("Nothing was sent. Start the action again."));
+            return Err(invalid_input("the review is more than ten minutes old")
+                .with_hint("Nothing was sent. Start the action again."));
         }
 
         match plan {
@@ -262,7 +262,7 @@ impl Action {
                 let hint = "Remove the cause, and upload the file again. Rows that are recorded do not count twice.";
                 let (sent, rejected) = sent.map_err(|why| PageError {
                     code: "no_effect",
-                    ..invalid(why).hint(hint)
+                    ..invalid_input(why).with_hint(hint)
                 })?;
 
                 let warnings = export.findings.warnings;
@@ -271,7 +271,7 @@ impl Action {
                     reason: warnings.iter().fold(error.reason.clone(), |all, warning| {
                         format!("{all}; {warning}")
                     }),
-                    ..error.hint("All other rows are recorded.")
+                    ..error.with_hint("All other rows are recorded.")
                 })?;
 
                 Ok(ActionState::Imported {
@@ -300,7 +300,7 @@ impl Action {
             ActionState::Running(rows) => {
                 vec![
                     status("importing", "warning"),
-                    Block::Facts(vec![("rows_done", count(rows))]),
+                    Block::Facts(vec![("rows_done", count_cell(rows))]),
                 ]
             }
             ActionState::Final(id) => vec![
@@ -318,8 +318,8 @@ impl Action {
                 warnings,
             } => {
                 let counts = Block::Facts(vec![
-                    ("recorded_now", count(recorded)),
-                    ("recorded_before", count(repeated)),
+                    ("recorded_now", count_cell(recorded)),
+                    ("recorded_before", count_cell(repeated)),
                 ]);
                 [status("imported", "stable"), counts]
                     .into_iter()
@@ -334,7 +334,7 @@ impl Action {
             ]
             .concat(),
             ActionState::Failed(error, Some((id, _))) => {
-                let error = error.hint(
+                let error = error.with_hint(
                     "The transaction may still execute. Do not repeat the action: this page follows it.",
                 );
                 [
@@ -351,19 +351,19 @@ impl Action {
     }
 }
 
-impl Actions {
+impl RecentActions {
     /// Stores a review, and redirects to its page. If the list is full, evicts the oldest action
     /// that is not pending.
-    pub(super) fn add(
+    pub(super) fn add_for_review(
         &self,
-        Review {
+        ActionReview {
             summary,
             facts,
             plan,
-        }: Review,
+        }: ActionReview,
     ) -> Result<Reply> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if all.len() >= MAX_ACTIONS {
+        if all.len() >= MAX_STORED_ACTIONS {
             let idle = all
                 .iter()
                 .position(|action| !action.state.borrow().is_pending());
@@ -389,7 +389,7 @@ impl Actions {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let row = |action: &Arc<Action>| {
             [
-                cells::words(&action.summary).link(format!("/actions/{}", action.id)),
+                cells::user_text_cell(&action.summary).link(format!("/actions/{}", action.id)),
                 cells::badge("pending", "warning"),
             ]
         };
@@ -412,11 +412,11 @@ impl Actions {
             .cloned();
         found.ok_or_else(|| {
             not_found("the wallet no longer knows this action")
-                .hint("Your history shows whether it took effect.")
+                .with_hint("Your history shows whether it took effect.")
         })
     }
 
-    pub(super) fn page(&self, id: &str) -> Result<Document> {
+    pub(super) fn action_page(&self, id: &str) -> Result<Document> {
         let action = self.find(id)?;
         let (is_review, is_running) = {
             let state = action.state.borrow();
@@ -424,7 +424,7 @@ impl Actions {
         };
 
         let head = [
-            Block::Figures(vec![("summary", cells::words(&action.summary))]),
+            Block::Figures(vec![("summary", cells::user_text_cell(&action.summary))]),
             Block::Facts(action.facts.clone()),
         ];
         let page = Document::new(if is_review { "Review" } else { "Action" })
@@ -470,7 +470,7 @@ impl Actions {
 
         drop(
             tokio::time::timeout(
-                OUTCOME_WAIT,
+                MAX_OUTCOME_WAIT,
                 state.wait_for(|state| {
                     !matches!(state, ActionState::InReview | ActionState::Running(_))
                 }),

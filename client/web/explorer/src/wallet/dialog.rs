@@ -13,10 +13,10 @@ use wmall_client::ChainClient;
 use wmall_ledger::{Body, Transaction};
 use wmall_pages::{Block, Cell, Document, Field, Form};
 
-use super::actions::Review;
-use super::mall::cart::Carts;
+use super::actions::ActionReview;
+use super::mall::cart::CartFiles;
 use super::mall::checkout::Checkout;
-use crate::error::{PageError, Result, invalid};
+use crate::error::{PageError, Result, invalid_input};
 use crate::http::{Params, Reply};
 use crate::language::{is_chinese, tr};
 use crate::sign_in::random_token;
@@ -33,7 +33,7 @@ pub(super) enum Intent {
     /// An uploaded council decision to sign.
     Cosign(Box<Transaction>),
     /// An import, which takes many transactions.
-    Import(Review),
+    Import(ActionReview),
     /// A reply to show at once, because the form needs no transaction.
     Show(Reply),
 }
@@ -59,7 +59,7 @@ pub(super) struct Dialog<'a> {
     pub(super) chain: &'a ChainClient,
     pub(super) key: &'a KeyFile,
     pub(super) member_secret: Option<&'a MemberSecret>,
-    pub(super) carts: &'a Arc<Carts>,
+    pub(super) carts: &'a Arc<CartFiles>,
     /// The submitted values, or the parameters of the URL, which fill in the fields.
     pub(super) values: &'a Params,
     /// The uploaded file, which may be empty. `None` if the form has not been submitted.
@@ -82,7 +82,7 @@ pub(super) struct Input<'a> {
 impl<'a> Dialog<'a> {
     /// Adds a field, which appears before the fields passed to [`Self::ask`].
     #[must_use]
-    pub(super) fn field(&mut self, field: Field) -> Input<'a> {
+    pub(super) fn add_field(&mut self, field: Field) -> Input<'a> {
         let name = field.name;
         self.form.fields.push(Field {
             value: self.values.0.get(name).cloned().unwrap_or(field.value),
@@ -97,8 +97,12 @@ impl<'a> Dialog<'a> {
 
     /// Reads a URL parameter, and adds it to the form as a hidden field so that it is submitted
     /// too.
-    pub(super) fn hidden<T: FromStr<Err: ToString>>(&mut self, name: &'static str) -> Result<T> {
-        self.field(Field::new("hidden", name, "")).get()
+    pub(super) fn hidden_parameter<T: FromStr<Err: ToString>>(
+        &mut self,
+        name: &'static str,
+    ) -> Result<T> {
+        self.add_field(Field::new("hidden", name, ""))
+            .parse_required()
     }
 
     /// Sets the form's heading, adds its last fields, and returns their submitted values.
@@ -112,12 +116,12 @@ impl<'a> Dialog<'a> {
         fields: [Field; N],
     ) -> FormResult<[Input<'a>; N]> {
         self.heading = Some([title, about]);
-        let inputs = fields.map(|field| self.field(field));
+        let inputs = fields.map(|field| self.add_field(field));
         self.file.map(|_| inputs).ok_or(FormExit::NotSubmitted)
     }
 
     /// Renders the form with its submitted values, so that the user's input survives an error.
-    pub(super) fn page(self, stop: FormExit) -> Result<Reply> {
+    pub(super) fn render_form_page(self, stop: FormExit) -> Result<Reply> {
         let error = match stop {
             FormExit::Failed(error) if self.heading.is_none() => return Err(error),
             FormExit::Failed(error) => error.to_page_blocks().to_vec(),
@@ -137,9 +141,9 @@ impl<'a> Dialog<'a> {
             .into())
     }
 
-    /// Returns the request's `reference` parameter, or a random reference if it is empty. The chain
+    /// Returns the request's `reference_or_random` parameter, or a random reference if it is empty. The chain
     /// uses the reference to apply an action only once, even if it is sent again.
-    pub(super) fn reference(&self) -> String {
+    pub(super) fn reference_or_random(&self) -> String {
         Input {
             name: "reference",
             values: self.values,
@@ -154,12 +158,12 @@ impl<'a> Input<'a> {
         self.values.text(self.name)
     }
 
-    pub(super) fn get<T: FromStr<Err: ToString>>(self) -> Result<T> {
-        self.values.get(self.name)
+    pub(super) fn parse_required<T: FromStr<Err: ToString>>(self) -> Result<T> {
+        self.values.parse_required(self.name)
     }
 
-    pub(super) fn optional<T: FromStr<Err: ToString>>(self) -> Result<Option<T>> {
-        self.values.optional(self.name)
+    pub(super) fn parse_optional<T: FromStr<Err: ToString>>(self) -> Result<Option<T>> {
+        self.values.parse_optional(self.name)
     }
 
     /// Returns the input, or `None` if it is empty.
@@ -175,34 +179,34 @@ impl<'a> Input<'a> {
     }
 
     /// Parses the selected option as the serialised name of an enum variant.
-    pub(super) fn choice<T: DeserializeOwned>(self) -> Result<T> {
-        serde_json::from_value(json!(self.text())).map_err(invalid)
+    pub(super) fn parse_choice<T: DeserializeOwned>(self) -> Result<T> {
+        serde_json::from_value(json!(self.text())).map_err(invalid_input)
     }
 
-    pub(super) fn units(self, decimals: u8) -> Result<u64> {
+    pub(super) fn parse_units(self, decimals: u8) -> Result<u64> {
         let rule = tr!(
             "write an amount such as 12, with at most {} decimals and no commas",
             decimals
         );
         parse_amount(self.text(), decimals)
-            .map_err(|why| invalid(if is_chinese() { rule } else { why }))
+            .map_err(|why| invalid_input(if is_chinese() { rule } else { why }))
     }
 
-    pub(super) fn point_units(self) -> Result<u64> {
-        self.units(POINT_DECIMALS)
+    pub(super) fn parse_point_units(self) -> Result<u64> {
+        self.parse_units(POINT_DECIMALS)
     }
 
     /// Reads a percentage as basis points.
     pub(super) fn percent_as_bps(self) -> Result<u16> {
         Ok(parse_amount(self.text().trim_end_matches('%'), 2)
-            .map_err(invalid)?
+            .map_err(invalid_input)?
             .try_into()
             .unwrap_or(u16::MAX))
     }
 
     /// Reads a number of days as milliseconds.
     pub(super) fn days_as_ms(self) -> Result<u64> {
-        Ok(u64::from(self.get::<u16>()?) * 86_400_000)
+        Ok(u64::from(self.parse_required::<u16>()?) * 86_400_000)
     }
 
     pub(super) fn file(self) -> Bytes {

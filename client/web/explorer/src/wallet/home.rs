@@ -7,10 +7,10 @@ use wmall_mail::sign_challenge;
 use wmall_pages::{Block, Document};
 
 use crate::cells::{self, account_path};
-use crate::error::{Result, invalid};
+use crate::error::{Result, invalid_input};
 use crate::http::{Params, Reply};
 use crate::language::tr;
-use crate::pages::account::{balances, recent_transactions_table};
+use crate::pages::account::{load_balances, recent_transactions_table};
 use crate::site::Visit;
 
 const RECENT_TRANSACTIONS_SHOWN: u32 = 8;
@@ -22,14 +22,14 @@ fn form_links(names: &[&'static str]) -> Vec<(&'static str, String)> {
         .collect()
 }
 
-pub(super) async fn page(
+pub(super) async fn home_page(
     visit: &Visit<'_>,
     key: &KeyFile,
     has_phrase: bool,
     pending: Option<Block>,
 ) -> Result<Document> {
     let account = key.account();
-    let balances = balances(visit, account, &Params::default()).await?;
+    let balances = load_balances(visit, account, &Params::default()).await?;
     let actions = form_links(&[
         "send",
         "convert",
@@ -77,7 +77,10 @@ pub(super) async fn page(
         .section(
             "",
             warning.chain(pending).chain([
-                Block::Figures(vec![("total_value", cells::point(balances.total))]),
+                Block::Figures(vec![(
+                    "total_value",
+                    cells::point_amount_cell(balances.total),
+                )]),
                 Block::Links(actions),
             ]),
         )
@@ -89,8 +92,8 @@ pub(super) async fn page(
 pub(super) fn challenge_response_page(key: &KeyFile, challenge: &str) -> Result<Reply> {
     let signed = sign_challenge(challenge, key, &key.account());
     let (url, response) = signed.ok_or_else(|| {
-        invalid("this is not a challenge")
-            .hint("Copy the whole text from the explorer's sign-in page.")
+        invalid_input("this is not a challenge")
+            .with_hint("Copy the whole text from the explorer's sign-in page.")
     })?;
 
     let warning = tr!(

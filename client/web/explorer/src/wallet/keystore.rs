@@ -9,7 +9,7 @@ use bip39::Mnemonic;
 use wmall_chain_api::{KeyFile, SealError};
 use wmall_pages::{Block, Document, Field, Form};
 
-use crate::error::{Result, denied, invalid, unavailable};
+use crate::error::{Result, denied, invalid_input, unavailable};
 use crate::http::{Params, Reply, Request};
 use crate::language::tr;
 
@@ -43,7 +43,7 @@ fn key_from_seed_phrase(phrase: &str) -> Result<KeyFile> {
             .filter(|word| !word.is_empty()),
     );
     if words.len() != 24 {
-        return Err(invalid(tr!(
+        return Err(invalid_input(tr!(
             "a seed phrase has 24 words, but this has {}",
             words.len()
         )));
@@ -51,27 +51,27 @@ fn key_from_seed_phrase(phrase: &str) -> Result<KeyFile> {
 
     let seed = Mnemonic::parse_normalized(&words.join(" ")).map_err(|why| match why {
         bip39::Error::UnknownWord(at) => {
-            invalid(tr!("word {} is not a word of seed phrases", at + 1))
+            invalid_input(tr!("word {} is not a word of seed phrases", at + 1))
         }
-        _ => invalid("a word is wrong, or the words are in another order"),
+        _ => invalid_input("a word is wrong, or the words are in another order"),
     })?;
     seed.to_entropy()
         .try_into()
         .map(KeyFile::of_seed)
-        .map_err(|_| invalid("the phrase is too short"))
+        .map_err(|_| invalid_input("the phrase is too short"))
 }
 
 /// Writes a new keystore. An existing file is never replaced.
 fn create_keystore(file: &Path, key: &KeyFile, form: &Params) -> Result<()> {
     let passphrase = form.0.get("passphrase").map_or("", String::as_str);
     if passphrase.chars().count() < MIN_PASSPHRASE_CHARS {
-        return Err(invalid(tr!(
+        return Err(invalid_input(tr!(
             "the passphrase needs at least {} characters",
             MIN_PASSPHRASE_CHARS
         )));
     }
     if form.0.get("again").map(String::as_str) != Some(passphrase) {
-        return Err(invalid("the two passphrases differ"));
+        return Err(invalid_input("the two passphrases differ"));
     }
 
     // A crash or a full disk leaves only the temporary file, never a damaged keystore.
@@ -88,7 +88,7 @@ fn create_keystore(file: &Path, key: &KeyFile, form: &Params) -> Result<()> {
 
     let hint = "Free some space, or choose another file with wmall wallet open --keystore FILE.";
     linked.map_err(|why| {
-        unavailable("local", tr!("cannot write {}: {}", file.display(), why)).hint(hint)
+        unavailable("local", tr!("cannot write {}: {}", file.display(), why)).with_hint(hint)
     })
 }
 
@@ -110,13 +110,13 @@ fn open_or_create_keystore(file: &Path, action: &str, form: &Params) -> Result<K
     let key = KeyFile::unseal(file, form.0.get("passphrase").map_or("", String::as_str)).map_err(
         |why| match why {
             SealError::Passphrase(_) => denied("the passphrase is wrong", hint),
-            SealError::File(why) => unavailable("local", why).hint(hint),
+            SealError::File(why) => unavailable("local", why).with_hint(hint),
         },
     )?;
 
     match restored {
         Some(other) if other.public() != key.public() => {
-            Err(invalid("the keystore already has another key").hint(hint))
+            Err(invalid_input("the keystore already has another key").with_hint(hint))
         }
         _ => Ok(key),
     }
@@ -154,7 +154,7 @@ fn welcome_page(notice: Vec<Block>) -> Document {
     .half("Restore a wallet", [Block::Form(restore)])
 }
 
-fn phrase_page(key: &KeyFile) -> Document {
+fn seed_phrase_page(key: &KeyFile) -> Document {
     let text = "Write these 24 words down in order, and keep them away from this machine. They restore your wallet if \
                 the machine or the passphrase is lost. Anyone who has them can spend your points.";
     let blocks = [
@@ -184,7 +184,7 @@ impl Keystore {
     }
 
     /// Returns the key, unless the wallet is locked.
-    pub(super) fn key(&self) -> Option<KeyFile> {
+    pub(super) fn unlocked_key(&self) -> Option<KeyFile> {
         self.key
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -208,7 +208,7 @@ impl Keystore {
             .unwrap_or_default()
             .to_string();
         let form = if request.is_post && !action.is_empty() {
-            Some(request.form().await?)
+            Some(request.read_form().await?)
         } else {
             None
         };
@@ -233,7 +233,7 @@ impl Keystore {
             Some(Ok(key)) => {
                 self.set_key(Some(key.clone()));
                 return Ok(if ["create", "phrase"].contains(&action.as_str()) {
-                    phrase_page(&key).into()
+                    seed_phrase_page(&key).into()
                 } else {
                     home()
                 });

@@ -33,15 +33,15 @@ use wmall_client::{ChainClient, Client};
 use wmall_pages::{Form, Frame};
 use wmall_runtime::Bounded;
 
-use self::actions::Actions;
+use self::actions::RecentActions;
 use self::dialog::Dialog;
 pub use self::keystore::KeySource;
 use self::keystore::Keystore;
-use self::mall::cart::Carts;
+use self::mall::cart::CartFiles;
 use crate::error::{Result, denied};
 use crate::http::{self, CONNECTION_LIMITS, Handler, Params, Reply, Request};
 use crate::pages;
-use crate::pages::path::parse_segment;
+use crate::pages::path::parse_path_segment;
 use crate::sign_in::{random_token, secrets_match};
 use crate::site::{Site, Visit};
 
@@ -80,8 +80,8 @@ struct Server {
     keystore: Keystore,
     member_secret: Option<MemberSecret>,
     address_secret: Option<AddressSecret>,
-    carts: Arc<Carts>,
-    actions: Actions,
+    carts: Arc<CartFiles>,
+    actions: RecentActions,
 }
 
 impl Wallet {
@@ -103,7 +103,7 @@ impl Wallet {
         .await?;
 
         let server = Server {
-            carts: Arc::new(Carts::new(
+            carts: Arc::new(CartFiles::new(
                 options.cart_directory,
                 chain.genesis().id().0.into(),
             )),
@@ -119,7 +119,7 @@ impl Wallet {
             session: random_token(),
             keystore: Keystore::new(options.key),
             member_secret: options.member_secret,
-            actions: Actions::default(),
+            actions: RecentActions::default(),
         };
         Ok(Self {
             server: Arc::new(server),
@@ -225,13 +225,13 @@ impl Server {
             let intent = forms::run(name, &mut dialog).await?;
             Ok(dialog.reply_to_intent(intent, &self.actions).await?)
         };
-        reply.await.or_else(|stop| dialog.page(stop))
+        reply.await.or_else(|stop| dialog.render_form_page(stop))
     }
 
     async fn route(&self, request: &Request, visit: &Visit<'_>, key: &KeyFile) -> Result<Reply> {
         let query = &request.query;
-        match (request.is_post, &request.segments()[..]) {
-            (false, []) => home::page(
+        match (request.is_post, &request.path_segments()[..]) {
+            (false, []) => home::home_page(
                 visit,
                 key,
                 self.keystore.is_encrypted(),
@@ -247,7 +247,7 @@ impl Server {
                     .boxed()
                     .await
             }
-            (false, ["cart"]) => mall::cart_page::page(visit, &self.carts, &key.account())
+            (false, ["cart"]) => mall::cart_page::cart_page(visit, &self.carts, &key.account())
                 .boxed()
                 .await
                 .map(Reply::Page),
@@ -257,7 +257,7 @@ impl Server {
                     &self.carts,
                     &key.account(),
                     action,
-                    &request.form().await?,
+                    &request.read_form().await?,
                 )
                 .boxed()
                 .await
@@ -269,18 +269,27 @@ impl Server {
                         .cloned()
                         .chain(AddressSecret::all_of(key)),
                 );
-                mall::address::page(visit, key, parse_segment(id)?, &secrets, is_post)
-                    .boxed()
-                    .await
-                    .map(Reply::Page)
+                mall::address::delivery_address_page(
+                    visit,
+                    key,
+                    parse_path_segment(id)?,
+                    &secrets,
+                    is_post,
+                )
+                .boxed()
+                .await
+                .map(Reply::Page)
             }
             (_, ["messages"]) => {
-                mall::messages::respond(visit, key, self.address_secret.as_ref(), request)
+                mall::messages::serve_messages(visit, key, self.address_secret.as_ref(), request)
                     .boxed()
                     .await
             }
-            (false, ["request"]) => request::page(visit, query).boxed().await.map(Reply::Page),
-            (false, ["actions", id]) => self.actions.page(id).map(Reply::Page),
+            (false, ["request"]) => request::payment_request_page(visit, query)
+                .boxed()
+                .await
+                .map(Reply::Page),
+            (false, ["actions", id]) => self.actions.action_page(id).map(Reply::Page),
             (false, ["actions", id, "decision"]) => self.actions.decision_file(id),
             (true, ["actions", id]) => self.actions.confirm(id, &self.site, key).boxed().await,
             (_, path) => pages::route(visit, path, query).boxed().await,
@@ -298,8 +307,8 @@ impl Server {
             return request.respond(reply, bare);
         }
 
-        let key = match self.keystore.key() {
-            Some(key) if request.segments().first() != Some(&"keystore") => key,
+        let key = match self.keystore.unlocked_key() {
+            Some(key) if request.path_segments().first() != Some(&"keystore") => key,
             _ => return request.respond(self.keystore.respond(request).boxed().await, bare),
         };
 
@@ -323,18 +332,18 @@ impl Server {
                     Frame {
                         brand,
                         leave,
-                        ..visit.frame()
+                        ..visit.page_frame()
                     },
                 )
             }
             // Keep showing actions while no validator responds, which is when their status matters
             // most.
-            Err(error) => match request.segments()[..] {
+            Err(error) => match request.path_segments()[..] {
                 ["actions", id] if !request.is_post => {
-                    request.respond(self.actions.page(id).map(Reply::Page), bare)
+                    request.respond(self.actions.action_page(id).map(Reply::Page), bare)
                 }
                 [] if let Some(pending) = self.actions.pending_table() => {
-                    request.respond(Ok(error.document().section("", [pending]).into()), bare)
+                    request.respond(Ok(error.to_document().section("", [pending]).into()), bare)
                 }
                 _ => request.respond(Err(error), bare),
             },

@@ -9,7 +9,7 @@ use wmall_ledger::{AccountId, Transaction, decode};
 use wmall_pages::{Block, Cell, Document};
 
 use crate::cells;
-use crate::error::{Result, invalid};
+use crate::error::{Result, invalid_input};
 use crate::http::{Params, Reply};
 use crate::language::tr;
 use crate::sign_in::random_token;
@@ -27,13 +27,13 @@ fn validated_fields(visit: &Visit<'_>, given: &Params) -> Result<Params> {
     let asset = visit
         .names
         .find_asset(given.text("asset"))
-        .ok_or_else(|| invalid("the request names no asset of this chain"))?;
-    let units = parse_amount(given.text("amount"), asset.decimals).map_err(invalid)?;
+        .ok_or_else(|| invalid_input("the request names no asset of this chain"))?;
+    let units = parse_amount(given.text("amount"), asset.decimals).map_err(invalid_input)?;
     if units == 0
         || given.text("memo").len() > MAX_MEMO
         || given.text("reference").len() > MAX_REFERENCE
     {
-        return Err(invalid(tr!(
+        return Err(invalid_input(tr!(
             "a request needs an amount above 0, and at most {} bytes of memo and {} of reference",
             MAX_MEMO,
             MAX_REFERENCE
@@ -60,7 +60,11 @@ fn validated_fields(visit: &Visit<'_>, given: &Params) -> Result<Params> {
 ///
 /// References are unique per payer, and two payees may use the same invoice number. A reference
 /// that the payee chose therefore gets the end of the payee's address as a suffix.
-pub(super) fn create(visit: &Visit<'_>, payee: AccountId, form: &Params) -> Result<Reply> {
+pub(super) fn create_payment_request(
+    visit: &Visit<'_>,
+    payee: AccountId,
+    form: &Params,
+) -> Result<Reply> {
     let address = payee.address();
     let reference = match form.text("reference") {
         "" => format!("request-{:.12}", random_token()),
@@ -84,7 +88,7 @@ async fn payment_status_badge(
     fields: &Params,
     from_height: u64,
 ) -> Result<Cell> {
-    const MAX_PAGES: usize = 10;
+    const MAX_SEARCHED_HISTORY_PAGES: usize = 10;
     let unknown = cells::badge("unknown", "warning");
     let Some(wanted) = visit
         .names
@@ -94,7 +98,7 @@ async fn payment_status_badge(
         return Ok(unknown);
     };
 
-    let amount = parse_amount(fields.text("amount"), wanted.decimals).map_err(invalid)?;
+    let amount = parse_amount(fields.text("amount"), wanted.decimals).map_err(invalid_input)?;
     let pays = |found: &Transaction| match Act::of(&found.unsigned.body) {
         Some(Act::Transfer {
             asset,
@@ -114,7 +118,7 @@ async fn payment_status_badge(
         asset: Some(wanted.id.0),
         direction: Some(Direction::In),
     };
-    for _ in 0..MAX_PAGES {
+    for _ in 0..MAX_SEARCHED_HISTORY_PAGES {
         let page = visit
             .rpc
             .activity(Feed::Account(payee.into()), filter, 100)
@@ -141,11 +145,11 @@ async fn payment_status_badge(
     Ok(unknown)
 }
 
-pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+pub(super) async fn payment_request_page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     let fields = validated_fields(visit, query)?;
-    let to = query.get::<AccountId>("to")?;
+    let to = query.parse_required::<AccountId>("to")?;
     if !visit.viewer.accounts.contains(&to) {
-        return Err(invalid("this request is not for your account"));
+        return Err(invalid_input("this request is not for your account"));
     }
 
     let uri = fields
@@ -153,14 +157,14 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         .replace('+', "%20");
     let uri = format!("{uri}&chain={}", chain_id_prefix(visit));
     let code = QrCode::encode_text(&uri, QrCodeEcc::Medium)
-        .map_err(|_| invalid("the request is too long for a QR code"))?;
+        .map_err(|_| invalid_input("the request is too long for a QR code"))?;
     let rows = (0..code.size())
         .map(|y| (0..code.size()).map(|x| code.get_module(x, y)).collect())
         .collect();
 
     let amount = (
         "amount",
-        cells::words(format!(
+        cells::user_text_cell(format!(
             "{} {}",
             fields.text("amount"),
             fields.text("asset")
@@ -171,11 +175,17 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         .filter(|name| !fields.text(name).is_empty());
     let status = (
         "status",
-        payment_status_badge(visit, to, &fields, query.optional("since")?.unwrap_or(0)).await?,
+        payment_status_badge(
+            visit,
+            to,
+            &fields,
+            query.parse_optional("since")?.unwrap_or(0),
+        )
+        .await?,
     );
     let facts = [amount, ("payee", visit.account_link(&to)), status]
         .into_iter()
-        .chain(notes.map(|name| (name, cells::words(fields.text(name)))))
+        .chain(notes.map(|name| (name, cells::user_text_cell(fields.text(name)))))
         .collect();
 
     let text = "Give this text to the payer, who pastes it under \"Pay request\". Each payer can pay it once.";
@@ -193,7 +203,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
 }
 
 /// Returns the payee, the fields and the chain of a request, which may be wrapped and surrounded by other text.
-fn parse(text: &str) -> Option<(AccountId, Params, String)> {
+fn parse_payment_request(text: &str) -> Option<(AccountId, Params, String)> {
     let text = text
         .split_whitespace()
         .collect::<String>()
@@ -207,12 +217,12 @@ fn parse(text: &str) -> Option<(AccountId, Params, String)> {
 
 /// Parses a pasted request, and redirects to the form that pays it.
 pub(super) fn redirect_to_payment_form(visit: &Visit<'_>, text: &str) -> Result<Reply> {
-    let (to, given, of_chain) = parse(text).ok_or_else(|| {
-        invalid("this is not a complete and unchanged payment request")
-            .hint("Copy all of it, starting at wmall:")
+    let (to, given, of_chain) = parse_payment_request(text).ok_or_else(|| {
+        invalid_input("this is not a complete and unchanged payment request")
+            .with_hint("Copy all of it, starting at wmall:")
     })?;
     if of_chain != chain_id_prefix(visit) {
-        return Err(invalid("this request is for another chain"));
+        return Err(invalid_input("this request is for another chain"));
     }
 
     Ok(Reply::Redirect(
@@ -234,13 +244,13 @@ mod tests {
             "Pay this:\n{}.\nThanks, Bob",
             uri.replace("r1&", "r\n1&amp;")
         );
-        let (_, fields, chain) = parse(&wrapped).unwrap();
+        let (_, fields, chain) = parse_payment_request(&wrapped).unwrap();
         assert_eq!(
             (fields.text("reference"), &*chain),
             ("r1", "0123456789abcdef")
         );
 
-        assert!((0..uri.len()).all(|cut| parse(&uri[..cut]).is_none()));
-        assert!(parse(&uri.replace("&reference=r1", "")).is_none());
+        assert!((0..uri.len()).all(|cut| parse_payment_request(&uri[..cut]).is_none()));
+        assert!(parse_payment_request(&uri.replace("&reference=r1", "")).is_none());
     }
 }

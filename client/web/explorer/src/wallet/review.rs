@@ -7,10 +7,10 @@ use wmall_client::{PlanError, SigningAs};
 use wmall_ledger::{AssetId, Body, MAX_LANES, Transaction, Unsigned, show_key};
 use wmall_pages::Cell;
 
-use super::actions::{ActionPlan, Actions, Review};
+use super::actions::{ActionPlan, ActionReview, RecentActions};
 use super::dialog::{Dialog, Intent};
 use super::mall::checkout::Checkout;
-use crate::error::{PageError, Result, invalid};
+use crate::error::{PageError, Result, invalid_input};
 use crate::http::Reply;
 use crate::language::{self, tr};
 use crate::{cells, words};
@@ -18,8 +18,12 @@ use crate::{cells, words};
 impl Dialog<'_> {
     /// Turns an intent into a review, and redirects to the review's page. An intent with nothing to
     /// sign returns its own reply.
-    pub(super) async fn reply_to_intent(&self, intent: Intent, actions: &Actions) -> Result<Reply> {
-        actions.add(match intent {
+    pub(super) async fn reply_to_intent(
+        &self,
+        intent: Intent,
+        actions: &RecentActions,
+    ) -> Result<Reply> {
+        actions.add_for_review(match intent {
             Intent::Show(reply) => return Ok(reply),
             Intent::Import(review) => review,
             Intent::Act(body) => self.review_own_transaction(body, None).await?,
@@ -45,7 +49,7 @@ impl Dialog<'_> {
                     vec![body],
                 );
                 self.review_own_transaction(
-                    gov::Act::Propose(motion.map_err(invalid)?).body(),
+                    gov::Act::Propose(motion.map_err(invalid_input)?).body(),
                     None,
                 )
                 .await?
@@ -57,20 +61,30 @@ impl Dialog<'_> {
     /// language.
     fn render_plan_error(&self, mut error: PlanError) -> PageError {
         if let PlanError::Rejected(rejection) = &mut error {
-            let english = rejection.render(&mut words::part_renderer(&self.visit.names));
+            let english = rejection.render(&mut words::message_part_renderer(&self.visit.names));
             rejection.details = rejection.details.as_ref().map(language::translate_message);
-            rejection.reason =
-                language::word(&rejection.render(&mut words::part_renderer(&self.visit.names)))
-                    .into();
+            rejection.reason = language::translate_text(
+                &rejection.render(&mut words::message_part_renderer(&self.visit.names)),
+            )
+            .into();
             if language::is_chinese() && rejection.reason == english {
                 let meaning = wmall_chain_runtime::explain(rejection.code);
-                rejection.reason = format!("{} ({})", language::word(&meaning), rejection.reason);
+                rejection.reason = format!(
+                    "{} ({})",
+                    language::translate_text(&meaning),
+                    rejection.reason
+                );
             }
         }
         error.into()
     }
 
-    async fn review(&self, unsigned: &Unsigned, fee: u64, plan: ActionPlan) -> Result<Review> {
+    async fn review(
+        &self,
+        unsigned: &Unsigned,
+        fee: u64,
+        plan: ActionPlan,
+    ) -> Result<ActionReview> {
         let names = &self.visit.names;
         let mut facts = self.facts.clone();
         if self
@@ -84,7 +98,7 @@ impl Dialog<'_> {
         {
             facts.push((
                 "already_done",
-                cells::words(tr!(
+                cells::user_text_cell(tr!(
                     "You have used this reference, so signing has no effect."
                 )),
             ));
@@ -95,9 +109,9 @@ impl Dialog<'_> {
         facts.extend(
             others
                 .iter()
-                .map(|other| ("address", cells::id(other.address()))),
+                .map(|other| ("address", cells::id_cell(other.address()))),
         );
-        facts.extend(words::notes(names, &unsigned.body));
+        facts.extend(words::action_details(names, &unsigned.body));
 
         let fee = match fee {
             0 => Cell::new(tr!("none"), serde_json::Value::Null),
@@ -105,7 +119,7 @@ impl Dialog<'_> {
         };
         facts.push(("fee", fee));
 
-        Ok(Review {
+        Ok(ActionReview {
             summary: words::describe_action(names, &unsigned.body, None),
             facts,
             plan,
@@ -116,7 +130,7 @@ impl Dialog<'_> {
         &self,
         body: Body,
         checkout: Option<Checkout>,
-    ) -> Result<Review> {
+    ) -> Result<ActionReview> {
         let plan = self
             .chain
             .planner(self.key)
@@ -131,7 +145,7 @@ impl Dialog<'_> {
         .await
     }
 
-    async fn review_decision(&self, decision: Transaction) -> Result<Review> {
+    async fn review_decision(&self, decision: Transaction) -> Result<ActionReview> {
         let checked = self
             .chain
             .planner(self.key)
@@ -149,8 +163,8 @@ impl Dialog<'_> {
             && signers.contains(&show_key(&self.key.public()))
         {
             return Err(
-                invalid("you have signed this decision; pass it to another member")
-                    .hint("Nothing was signed."),
+                invalid_input("you have signed this decision; pass it to another member")
+                    .with_hint("Nothing was signed."),
             );
         }
 
@@ -171,8 +185,8 @@ impl Dialog<'_> {
         );
         let action = decode_act(&unsigned.body).unwrap_or_default().1;
         review.facts.extend([
-            ("decision", cells::id(Hex::from(unsigned.id()))),
-            ("expires", cells::time(unsigned.valid_until_ms)),
+            ("decision", cells::id_cell(Hex::from(unsigned.id()))),
+            ("expires", cells::time_cell(unsigned.valid_until_ms)),
             ("signatures", Cell::new(signed, signers)),
             (
                 "as_signed",

@@ -7,41 +7,48 @@ use super::*;
 #[tokio::test]
 async fn piece_can_get_any_number_of_receipts() {
     let mut disk = SimDisk::new();
-    let content = bytes(1);
+    let content = numbered_piece_content(1);
     for round in 0..10 {
-        let store = simulated(&disk, Arc::default()).unwrap();
+        let store = open_simulated_store(&disk, Arc::default()).unwrap();
         for n in 0..100 {
             let at_ms = 1000 + round * 100 + n;
-            let receipt = match store.locate(&key(&content)).unwrap() {
+            let receipt = match store.locate(&chunk_key_of(&content)).unwrap() {
                 None => try_put(&store, &content, at_ms).await.unwrap(),
                 Some(_) => store
-                    .retain_for_upload(header(&content, at_ms))
+                    .retain_for_upload(piece_header(&content, at_ms))
                     .await
                     .unwrap()
                     .expect("it is promised"),
             };
-            assert_eq!(receipt.receipt.upload, upload(at_ms));
+            assert_eq!(receipt.receipt.upload, upload_started_at(at_ms));
         }
 
         let compactor = store.compactor(Ballast::new("/nowhere".into(), 0, 0));
         let (_open, stop) = mpsc::channel();
         if let [.., sealed, _] = store.journal.segments().as_slice() {
-            let _ = compactor.compact(*sealed, 0.0, &stop);
+            let _ = compactor.compact_segment(*sealed, 0.0, &stop);
         }
 
-        let held = store.reader.entry(&key(&content)).unwrap().unwrap();
+        let held = store
+            .reader
+            .entry(&chunk_key_of(&content))
+            .unwrap()
+            .unwrap();
         assert_eq!(held.held_until_ms, 1099 + round * 100);
         drop(store);
         disk = disk.killed();
     }
 
-    let store = simulated(&disk, Arc::default()).unwrap();
+    let store = open_simulated_store(&disk, Arc::default()).unwrap();
     store.apply_feed(
-        vec![FeedItem::Deleted(key(&content)), fenced(1999)],
+        vec![
+            FeedItem::Deleted(chunk_key_of(&content)),
+            upload_fence_feed_item(1999),
+        ],
         Some((5, 0)),
     );
-    store.reconcile(
-        vec![key(&content)],
+    store.queue_commit_statuses(
+        vec![chunk_key_of(&content)],
         PiecesKnown {
             committed: vec![],
             fenced_before_ms: 1999,
@@ -59,14 +66,14 @@ async fn piece_can_get_any_number_of_receipts() {
 /// A disk reports a missing piece if a commit relies on its receipt.
 #[tokio::test]
 async fn commit_of_absent_piece_is_reported() {
-    let store = simulated(&SimDisk::new(), Arc::default()).unwrap();
-    let there = bytes(1);
-    let gone = bytes(2);
-    let ticketed = bytes(3);
+    let store = open_simulated_store(&SimDisk::new(), Arc::default()).unwrap();
+    let there = numbered_piece_content(1);
+    let gone = numbered_piece_content(2);
+    let ticketed = numbered_piece_content(3);
     try_put(&store, &there, 1).await.unwrap();
 
     let counted = |content: &[u8], disk| FeedItem::Committed {
-        chunk: key(content),
+        chunk: chunk_key_of(content),
         counted: vec![DiskId(disk)],
     };
     store.apply_feed(
@@ -74,7 +81,7 @@ async fn commit_of_absent_piece_is_reported() {
         Some((5, 0)),
     );
     wait_idle(&store);
-    assert_eq!(store.take_corrupt(10), [key(&gone)]);
+    assert_eq!(store.take_corrupt_pieces(10), [chunk_key_of(&gone)]);
 }
 
 /// When a slot moves away, its pieces are deleted unless an upload may still commit them. Other placement
@@ -83,7 +90,7 @@ async fn commit_of_absent_piece_is_reported() {
 async fn released_group_keeps_only_retained_pieces() {
     let directory = tempfile::tempdir().unwrap();
     Superblock::format(directory.path()).unwrap();
-    let disk = open(directory.path());
+    let disk = open_registered_disk(directory.path());
     let all: Vec<Vec<u8>> = (0..40u8).map(|i| vec![i; 300]).collect();
     for content in &all {
         put(&disk, content).await;
@@ -91,13 +98,16 @@ async fn released_group_keeps_only_retained_pieces() {
 
     disk.apply_feed(
         all.iter()
-            .map(|c| committed(c))
-            .chain([fenced(3)])
+            .map(|c| committed_feed_item(c))
+            .chain([upload_fence_feed_item(3)])
             .collect(),
         Some((5, 0)),
     );
-    let claimed = all.iter().find(|c| key(c).chunk.0[0] < 128).unwrap();
-    disk.retain_for_upload(header(claimed, 30))
+    let claimed = all
+        .iter()
+        .find(|c| chunk_key_of(c).chunk.0[0] < 128)
+        .unwrap();
+    disk.retain_for_upload(piece_header(claimed, 30))
         .await
         .unwrap()
         .unwrap();
@@ -116,15 +126,18 @@ async fn released_group_keeps_only_retained_pieces() {
     // The commit and the release arrive in one page of the feed, as they would for a disk that was offline.
     let young = vec![200u8; 300];
     try_put(&disk, &young, 2).await.unwrap();
-    disk.apply_feed(vec![committed(&young), released(DiskId(4))], Some((7, 0)));
+    disk.apply_feed(
+        vec![committed_feed_item(&young), released(DiskId(4))],
+        Some((7, 0)),
+    );
     wait_idle(&disk);
 
     for content in all.iter().chain([&young]) {
-        let there = disk.locate(&key(content)).unwrap();
-        let is_deleted = key(content).chunk.0[0] < 128 && content != claimed;
-        assert_eq!(there.is_none(), is_deleted, "{:?}", key(content));
+        let there = disk.locate(&chunk_key_of(content)).unwrap();
+        let is_deleted = chunk_key_of(content).chunk.0[0] < 128 && content != claimed;
+        assert_eq!(there.is_none(), is_deleted, "{:?}", chunk_key_of(content));
     }
-    let held = disk.reader.entry(&key(claimed)).unwrap().unwrap();
+    let held = disk.reader.entry(&chunk_key_of(claimed)).unwrap().unwrap();
     assert_eq!(
         (held.location.state, held.held_until_ms),
         (PieceState::Staged, 30)

@@ -3,15 +3,15 @@
 use super::*;
 
 /// Flips a byte of a piece, checks that verification fails, and returns the piece's position.
-fn corrupt(disk: &SimDisk, store: &DiskStore, content: &[u8]) -> Position {
-    let located = store.locate(&key(content)).unwrap().unwrap();
+fn corrupt_piece(disk: &SimDisk, store: &DiskStore, content: &[u8]) -> Position {
+    let located = store.locate(&chunk_key_of(content)).unwrap().unwrap();
     disk.flip(
         &format!("{:010}.seg", located.position.segment),
         located.payload_offset() as usize + 10,
     );
     assert_eq!(
-        store.verify(&key(content)).unwrap(),
-        Verification::Bad(located.position)
+        store.verify(&chunk_key_of(content)).unwrap(),
+        VerificationResult::Bad(located.position)
     );
     located.position
 }
@@ -21,63 +21,72 @@ fn corrupt(disk: &SimDisk, store: &DiskStore, content: &[u8]) -> Position {
 #[tokio::test]
 async fn rewritten_piece_survives_corruption_found_in_its_old_record() {
     let disk = SimDisk::new();
-    let store = simulated(&disk, Arc::default()).unwrap();
+    let store = open_simulated_store(&disk, Arc::default()).unwrap();
     // Give the disk a feed position, so that it knows the piece is not committed.
     store.apply_feed(Vec::new(), Some((1, 0)));
-    let content = bytes(1);
+    let content = numbered_piece_content(1);
     try_put(&store, &content, 1).await.unwrap();
 
-    let at = corrupt(&disk, &store, &content);
+    let at = corrupt_piece(&disk, &store, &content);
     try_put(&store, &content, 2).await.unwrap();
-    store.handle_bad_piece(key(&content), at);
+    store.handle_bad_piece(chunk_key_of(&content), at);
     wait_idle(&store);
-    let now = store.locate(&key(&content)).unwrap().unwrap();
+    let now = store.locate(&chunk_key_of(&content)).unwrap().unwrap();
     assert!(now.position != at && now.state == PieceState::Staged);
     assert_eq!(
-        store.verify(&key(&content)).unwrap(),
-        Verification::Good(now)
+        store.verify(&chunk_key_of(&content)).unwrap(),
+        VerificationResult::Good(now)
     );
-    assert!(store.take_corrupt(9).is_empty(), "there is nothing to tell");
+    assert!(
+        store.take_corrupt_pieces(9).is_empty(),
+        "there is nothing to tell"
+    );
 
     // A put between the detection and the index writer's discard survives too.
-    let at = corrupt(&disk, &store, &content);
+    let at = corrupt_piece(&disk, &store, &content);
     try_put(&store, &content, 3).await.unwrap();
     store
         .index_ops
-        .send(IndexOp::Rotten(key(&content), at))
+        .send(IndexOp::Rotten(chunk_key_of(&content), at))
         .unwrap();
     wait_idle(&store);
-    assert_eq!(store.check(&key(&content)).unwrap(), PieceCheck::Good);
+    assert_eq!(
+        store.check_piece(&chunk_key_of(&content)).unwrap(),
+        PieceCheck::Good
+    );
 
     // A piece that is still at the bad position is discarded.
-    let at = corrupt(&disk, &store, &content);
-    store.handle_bad_piece(key(&content), at);
+    let at = corrupt_piece(&disk, &store, &content);
+    store.handle_bad_piece(chunk_key_of(&content), at);
     wait_idle(&store);
-    assert_eq!(store.check(&key(&content)).unwrap(), PieceCheck::Absent);
-    assert_eq!(store.take_corrupt(9), [key(&content)]);
+    assert_eq!(
+        store.check_piece(&chunk_key_of(&content)).unwrap(),
+        PieceCheck::Absent
+    );
+    assert_eq!(store.take_corrupt_pieces(9), [chunk_key_of(&content)]);
 }
 
 /// A corrupt committed piece that has already been replaced is not reported for repair.
 #[tokio::test]
 async fn repaired_piece_is_not_reported_as_corrupt() {
     let disk = SimDisk::new();
-    let store = simulated(&disk, Arc::default()).unwrap();
-    let content = bytes(1);
+    let store = open_simulated_store(&disk, Arc::default()).unwrap();
+    let content = numbered_piece_content(1);
     try_put(&store, &content, 1).await.unwrap();
-    store.apply_feed(vec![committed(&content)], Some((5, 0)));
+    store.apply_feed(vec![committed_feed_item(&content)], Some((5, 0)));
     wait_idle(&store);
 
-    let at = corrupt(&disk, &store, &content);
+    let at = corrupt_piece(&disk, &store, &content);
     try_put(&store, &content, 2).await.unwrap();
-    store.handle_bad_piece(key(&content), at);
+    store.handle_bad_piece(chunk_key_of(&content), at);
     wait_idle(&store);
-    assert!(store.take_corrupt(9).is_empty());
+    assert!(store.take_corrupt_pieces(9).is_empty());
 
-    let at = corrupt(&disk, &store, &content);
-    store.handle_bad_piece(key(&content), at);
-    assert_eq!(store.take_corrupt(9), [key(&content)]);
+    let at = corrupt_piece(&disk, &store, &content);
+    store.handle_bad_piece(chunk_key_of(&content), at);
+    assert_eq!(store.take_corrupt_pieces(9), [chunk_key_of(&content)]);
     assert!(
-        store.locate(&key(&content)).unwrap().is_some(),
+        store.locate(&chunk_key_of(&content)).unwrap().is_some(),
         "it stays until another takes its place"
     );
 }

@@ -7,7 +7,7 @@ use super::*;
 use wmall_journal::sim::SECTOR;
 
 /// Segment size, large enough for many 4 KiB blocks.
-const LARGE_SEGMENT: u64 = 64 << 10;
+const LARGE_SEGMENT_BYTES: u64 = 64 << 10;
 const BLOCK_BYTES: u64 = 4096;
 
 fn open_with_large_segments(disk: &SimDisk, index_store: Arc<MemoryStore>) -> Arc<DiskStore> {
@@ -18,50 +18,53 @@ fn open_with_large_segments(disk: &SimDisk, index_store: Arc<MemoryStore>) -> Ar
     };
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
     let nonce = |number| [number as u8; 16];
-    let parts = DiskParts {
+    let parts = DiskStoreComponents {
         superblock,
-        cluster: CLUSTER,
+        cluster: TEST_CLUSTER_ID,
         disk,
         index,
         replay_from,
-        segment_bytes: LARGE_SEGMENT,
+        segment_bytes: LARGE_SEGMENT_BYTES,
         nonce,
     };
 
-    let store = DiskStore::assemble(&config(std::path::Path::new("/nowhere")), parts).unwrap();
+    let store =
+        DiskStore::from_components(&disk_config(std::path::Path::new("/nowhere")), parts).unwrap();
     store.set_id(DiskId(1));
     Arc::new(store)
 }
 
-fn piece(n: u8) -> Vec<u8> {
+fn varied_size_piece_content(n: u8) -> Vec<u8> {
     vec![n; 500 + usize::from(n) * 331 % 9000]
 }
 
-fn compact(store: &Arc<DiskStore>, segment: u64) -> bool {
+fn try_compact_segment(store: &Arc<DiskStore>, segment: u64) -> bool {
     let (_open, stop) = mpsc::channel();
     store
         .compactor(Ballast::new("/nowhere".into(), 0, 0))
-        .compact(segment, 0.0, &stop)
+        .compact_segment(segment, 0.0, &stop)
         .is_ok()
 }
 
 /// Commits pieces across several segments, deletes a few and compacts one segment. Returns the remaining
 /// pieces.
-async fn populate(disk: &SimDisk, view: Arc<MemoryStore>) -> Vec<u8> {
+async fn populate_segments(disk: &SimDisk, view: Arc<MemoryStore>) -> Vec<u8> {
     let store = open_with_large_segments(disk, view);
     for n in 0..60u8 {
-        try_put(&store, &piece(n), 1).await.unwrap();
+        try_put(&store, &varied_size_piece_content(n), 1)
+            .await
+            .unwrap();
     }
 
     store.apply_feed(
         (0..60u8)
-            .map(|n| committed(&piece(n)))
-            .chain([fenced(2)])
+            .map(|n| committed_feed_item(&varied_size_piece_content(n)))
+            .chain([upload_fence_feed_item(2)])
             .collect(),
         Some((5, 0)),
     );
     store
-        .retain_for_upload(header(&piece(7), 9))
+        .retain_for_upload(piece_header(&varied_size_piece_content(7), 9))
         .await
         .unwrap()
         .unwrap();
@@ -70,21 +73,24 @@ async fn populate(disk: &SimDisk, view: Arc<MemoryStore>) -> Vec<u8> {
     store.apply_feed(
         (0..60u8)
             .filter(deleted)
-            .map(|n| FeedItem::Deleted(key(&piece(n))))
+            .map(|n| FeedItem::Deleted(chunk_key_of(&varied_size_piece_content(n))))
             .collect(),
         Some((6, 0)),
     );
     wait_idle(&store);
 
     assert!(store.journal.segments().len() >= 4);
-    assert!(compact(&store, 1));
+    assert!(try_compact_segment(&store, 1));
     (0..60u8).filter(|n| !deleted(n)).collect()
 }
 
 /// Returns each piece's number, segment, and the start and (exclusive) end offsets of its record.
-fn spans(store: &DiskStore, kept: &[u8]) -> Vec<(u8, u64, u64, u64)> {
+fn piece_record_spans(store: &DiskStore, kept: &[u8]) -> Vec<(u8, u64, u64, u64)> {
     let span = |n: &u8| {
-        let located = store.locate(&key(&piece(*n))).unwrap().unwrap();
+        let located = store
+            .locate(&chunk_key_of(&varied_size_piece_content(*n)))
+            .unwrap()
+            .unwrap();
         let Position { segment, offset } = located.position;
         (*n, segment, offset, offset + located.record_bytes())
     };
@@ -100,23 +106,23 @@ fn assert_intact_or_reported(
     context: &str,
 ) {
     for &n in kept {
-        let key = key(&piece(n));
+        let key = chunk_key_of(&varied_size_piece_content(n));
         let found = store.verify(&key).unwrap();
-        let good = matches!(found, Verification::Good(_));
+        let good = matches!(found, VerificationResult::Good(_));
         assert!(
             good || hit.contains(&n),
             "{context}: {n} is {found:?} and was not hit"
         );
-        if let Verification::Bad(at) = found {
+        if let VerificationResult::Bad(at) = found {
             store.handle_bad_piece(key, at);
         }
     }
 
     wait_idle(store);
-    reported.extend(store.take_corrupt(1000));
+    reported.extend(store.take_corrupt_pieces(1000));
     for &n in kept {
-        let key = key(&piece(n));
-        let good = store.check(&key).unwrap() == PieceCheck::Good;
+        let key = chunk_key_of(&varied_size_piece_content(n));
+        let good = store.check_piece(&key).unwrap() == PieceCheck::Good;
         assert!(
             good || store.has_unreported_loss() || reported.contains(&key),
             "{context}: {n} is gone without a word"
@@ -128,14 +134,14 @@ fn assert_intact_or_reported(
 async fn unreadable_sector_loses_only_affected_pieces() {
     let whole = SimDisk::new();
     let view = Arc::new(MemoryStore::default());
-    let kept = populate(&whole, view.clone()).await;
+    let kept = populate_segments(&whole, view.clone()).await;
     let store = open_with_large_segments(&whole.killed(), Arc::default());
-    let spans = spans(&store, &kept);
+    let spans = piece_record_spans(&store, &kept);
     let segments = store.journal.segments();
     drop(store);
 
     for &segment in &segments {
-        for sector in (0..LARGE_SEGMENT as usize / SECTOR).step_by(3) {
+        for sector in (0..LARGE_SEGMENT_BYTES as usize / SECTOR).step_by(3) {
             let from = (sector * SECTOR) as u64 / BLOCK_BYTES * BLOCK_BYTES;
             let touches =
                 |s: &&(u8, u64, u64, u64)| s.1 == segment && s.2 < from + BLOCK_BYTES && s.3 > from;
@@ -157,14 +163,16 @@ async fn unreadable_sector_loses_only_affected_pieces() {
                     .await
                     .unwrap_or_else(|e| panic!("{context}: {e}"));
                 if segment != *store.journal.segments().last().unwrap() {
-                    if !compact(&store, segment) {
+                    if !try_compact_segment(&store, segment) {
                         // A damaged committed piece pins the segment until the piece is replaced.
                         assert!(!hit.is_empty(), "{context}");
                         for n in &hit {
-                            try_put(&store, &piece(*n), 20).await.unwrap();
+                            try_put(&store, &varied_size_piece_content(*n), 20)
+                                .await
+                                .unwrap();
                         }
                         wait_idle(&store);
-                        assert!(compact(&store, segment), "{context}");
+                        assert!(try_compact_segment(&store, segment), "{context}");
                     }
                     assert!(!store.journal.segments().contains(&segment), "{context}");
                 }
@@ -192,7 +200,7 @@ async fn piece_with_unreadable_header_survives_compaction() {
     wait_idle(&store);
 
     let header = store
-        .locate(&key(&long[1]))
+        .locate(&chunk_key_of(&long[1]))
         .unwrap()
         .unwrap()
         .position
@@ -203,15 +211,21 @@ async fn piece_with_unreadable_header_survives_compaction() {
         (header / BLOCK_BYTES * BLOCK_BYTES) as usize / SECTOR,
     );
 
-    assert!(compact(&store, 0));
-    assert_eq!(store.check(&key(&long[0])).unwrap(), PieceCheck::Absent);
-    assert_eq!(store.take_corrupt(10), [key(&long[0])]);
+    assert!(try_compact_segment(&store, 0));
+    assert_eq!(
+        store.check_piece(&chunk_key_of(&long[0])).unwrap(),
+        PieceCheck::Absent
+    );
+    assert_eq!(store.take_corrupt_pieces(10), [chunk_key_of(&long[0])]);
     for content in &long[1..] {
-        assert_eq!(store.check(&key(content)).unwrap(), PieceCheck::Good);
+        assert_eq!(
+            store.check_piece(&chunk_key_of(content)).unwrap(),
+            PieceCheck::Good
+        );
         assert_eq!(
             store
                 .reader
-                .entry(&key(content))
+                .entry(&chunk_key_of(content))
                 .unwrap()
                 .unwrap()
                 .held_until_ms,
@@ -224,7 +238,7 @@ async fn piece_with_unreadable_header_survives_compaction() {
     assert_eq!(
         store
             .reader
-            .entry(&key(&long[1]))
+            .entry(&chunk_key_of(&long[1]))
             .unwrap()
             .unwrap()
             .held_until_ms,
@@ -238,7 +252,7 @@ async fn unreadable_stamp_survives_compaction() {
     let disk = SimDisk::new();
     let view = Arc::new(MemoryStore::default());
     let store = open_with_large_segments(&disk, view);
-    let content = piece(1);
+    let content = varied_size_piece_content(1);
     let filler = vec![200u8; 9000];
     let fill_until = async |segments: usize| {
         while store.journal.segments().len() < segments {
@@ -249,7 +263,7 @@ async fn unreadable_stamp_survives_compaction() {
     try_put(&store, &content, 10).await.unwrap();
     fill_until(2).await;
     store
-        .retain_for_upload(header(&content, 40))
+        .retain_for_upload(piece_header(&content, 40))
         .await
         .unwrap()
         .unwrap();
@@ -259,7 +273,7 @@ async fn unreadable_stamp_survives_compaction() {
         (
             segment,
             store
-                .locate(&key(&content))
+                .locate(&chunk_key_of(&content))
                 .unwrap()
                 .unwrap()
                 .position
@@ -274,14 +288,14 @@ async fn unreadable_stamp_survives_compaction() {
         "0000000001.seg",
         (offset / BLOCK_BYTES * BLOCK_BYTES) as usize / SECTOR,
     );
-    assert!(compact(&store, 1));
+    assert!(try_compact_segment(&store, 1));
 
     drop(store);
     let store = open_with_large_segments(&disk.killed(), Arc::default());
     assert_eq!(
         store
             .reader
-            .entry(&key(&content))
+            .entry(&chunk_key_of(&content))
             .unwrap()
             .unwrap()
             .held_until_ms,
@@ -294,9 +308,9 @@ async fn unreadable_stamp_survives_compaction() {
 #[tokio::test]
 async fn retention_survives_rewrite_during_compaction() {
     let disk = SimDisk::new();
-    let store = simulated(&disk, Arc::default()).unwrap();
-    let content = bytes(1);
-    let other = bytes(2);
+    let store = open_simulated_store(&disk, Arc::default()).unwrap();
+    let content = numbered_piece_content(1);
+    let other = numbered_piece_content(2);
     try_put(&store, &content, 30).await.unwrap();
     while store.journal.segments().len() < 2 {
         try_put(&store, &other, 1).await.unwrap();
@@ -312,7 +326,7 @@ async fn retention_survives_rewrite_during_compaction() {
     let retention_ms = |store: &DiskStore| {
         store
             .reader
-            .entry(&key(&content))
+            .entry(&chunk_key_of(&content))
             .unwrap()
             .unwrap()
             .held_until_ms
@@ -320,7 +334,7 @@ async fn retention_survives_rewrite_during_compaction() {
     assert_eq!(retention_ms(&store), 30);
 
     drop((compactor, store));
-    let store = simulated(&disk.killed(), Arc::default()).unwrap();
+    let store = open_simulated_store(&disk.killed(), Arc::default()).unwrap();
     assert_eq!(
         retention_ms(&store),
         30,
@@ -333,38 +347,38 @@ async fn retention_survives_rewrite_during_compaction() {
 #[tokio::test]
 async fn bad_staged_piece_is_reported_on_commit() {
     let disk = SimDisk::new();
-    let store = simulated(&disk, Arc::default()).unwrap();
-    let bad = bytes(1);
-    let good = bytes(2);
+    let store = open_simulated_store(&disk, Arc::default()).unwrap();
+    let bad = numbered_piece_content(1);
+    let good = numbered_piece_content(2);
     try_put(&store, &bad, 1).await.unwrap();
     try_put(&store, &good, 1).await.unwrap();
     store.apply_feed(Vec::new(), Some((1, 0)));
     wait_idle(&store);
 
-    let located = store.locate(&key(&bad)).unwrap().unwrap();
+    let located = store.locate(&chunk_key_of(&bad)).unwrap().unwrap();
     disk.flip("0000000000.seg", located.payload_offset() as usize + 10);
     assert!(
-        !store.discard_if_bad(&key(&good)).unwrap(),
+        !store.discard_if_bad(&chunk_key_of(&good)).unwrap(),
         "on nobody's word but the disk's own"
     );
-    assert!(store.discard_if_bad(&key(&bad)).unwrap());
+    assert!(store.discard_if_bad(&chunk_key_of(&bad)).unwrap());
     wait_idle(&store);
-    store.take_corrupt(10);
+    store.take_corrupt_pieces(10);
 
     let counted = |content: &[u8]| FeedItem::Committed {
-        chunk: key(content),
+        chunk: chunk_key_of(content),
         counted: vec![DiskId(1)],
     };
     store.apply_feed(vec![counted(&bad), counted(&good)], Some((5, 0)));
     wait_idle(&store);
-    assert_eq!(store.take_corrupt(10), [key(&bad)]);
+    assert_eq!(store.take_corrupt_pieces(10), [chunk_key_of(&bad)]);
 
     // A committed piece is reported immediately, and kept until it is replaced.
-    let located = store.locate(&key(&good)).unwrap().unwrap();
+    let located = store.locate(&chunk_key_of(&good)).unwrap().unwrap();
     disk.flip("0000000000.seg", located.payload_offset() as usize + 10);
-    assert!(!store.discard_if_bad(&key(&good)).unwrap());
-    store.handle_bad_piece(key(&good), located.position);
+    assert!(!store.discard_if_bad(&chunk_key_of(&good)).unwrap());
+    store.handle_bad_piece(chunk_key_of(&good), located.position);
     wait_idle(&store);
-    assert_eq!(store.take_corrupt(10), [key(&good)]);
-    assert!(store.locate(&key(&good)).unwrap().is_some());
+    assert_eq!(store.take_corrupt_pieces(10), [chunk_key_of(&good)]);
+    assert!(store.locate(&chunk_key_of(&good)).unwrap().is_some());
 }

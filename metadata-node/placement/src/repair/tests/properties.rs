@@ -80,7 +80,7 @@ proptest! {
             order
         }).collect();
         let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
-        let mut c = cluster(&zones, &rows);
+        let mut c = healthy_cluster_snapshot(&zones, &rows);
         for (fact, weight) in c.disks.values_mut().zip(&weights) {
             fact.candidate.weight = *weight;
         }
@@ -90,7 +90,7 @@ proptest! {
         let changed = DiskId(which + 1);
         match change {
             0 => {
-                c.disks.insert(DiskId(disks + 1), disk(disks + 1, disks + 1));
+                c.disks.insert(DiskId(disks + 1), healthy_disk(disks + 1, disks + 1));
                 c.zones += 1;
             }
             1 => c.disks.get_mut(&changed).unwrap().draining = true,
@@ -128,7 +128,7 @@ proptest! {
         for g in 0..24u64 {
             let mut order: Vec<u32> = (1..=n).collect();
             order.sort_by_key(|&d| (seed ^ (g << 8) ^ u64::from(d)).wrapping_mul(0x9e37_79b9_7f4a_7c15));
-            let facts: Vec<DiskFact> = order.iter().map(|&d| disk(d, zones[d as usize - 1])).collect();
+            let facts: Vec<DiskFact> = order.iter().map(|&d| healthy_disk(d, zones[d as usize - 1])).collect();
             let mut row: Vec<&Candidate> = Vec::new();
             for fact in &facts {
                 if row.len() < 3 && rule.allows(&row, &fact.candidate) {
@@ -140,7 +140,7 @@ proptest! {
             }
         }
         let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
-        let mut c = cluster(&zones, &rows);
+        let mut c = healthy_cluster_snapshot(&zones, &rows);
 
         for (d, at) in dead {
             if d <= n {
@@ -153,9 +153,9 @@ proptest! {
 
         let mut rounds = 0;
         loop {
-            let planned = plan(&c);
-            prop_assert_eq!(&planned, &plan(&c), "the same facts, the same plan");
-            apply(&mut c, &planned);
+            let planned = plan_with_test_settings(&c);
+            prop_assert_eq!(&planned, &plan_with_test_settings(&c), "the same facts, the same plan");
+            apply_repair_plan(&mut c, &planned);
 
             let mut to = BTreeMap::new();
             for group in &c.groups {
@@ -165,7 +165,7 @@ proptest! {
                     *to.entry(slot.disk).or_insert(0) += 1;
                 }
             }
-            prop_assert!(to.values().all(|&n| n <= BUDGET.to_disk), "{:?}", to);
+            prop_assert!(to.values().all(|&n| n <= TEST_MOVE_BUDGET.to_disk), "{:?}", to);
 
             // Lost slots are rebuilt from many disks. All other moves read from the disk that gives up the
             // slot.
@@ -173,7 +173,7 @@ proptest! {
             for planned in planned.moves.iter().filter(|m| m.reason != Reason::Lost) {
                 *from.entry(planned.from).or_insert(0) += 1;
             }
-            prop_assert!(from.values().all(|&n| n <= BUDGET.from_disk), "{:?}", from);
+            prop_assert!(from.values().all(|&n| n <= TEST_MOVE_BUDGET.from_disk), "{:?}", from);
 
             if planned.moves.is_empty() {
                 break;
@@ -184,7 +184,7 @@ proptest! {
         }
 
         // Any slot left on a down or draining disk must have had no destination or no source.
-        let last = plan(&c);
+        let last = plan_with_test_settings(&c);
         // Every replica set satisfies the zone rule, if that is feasible at all.
         let takes = |zone: &u32| {
             let up = c.disks.values().filter(|f| f.accepts_slots() && f.candidate.zone.as_str() == format!("z{zone}"));

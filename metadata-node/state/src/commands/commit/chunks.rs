@@ -140,7 +140,7 @@ impl Context<'_> {
         let is_held = |slot: u8| has_receipt(slot, row.slots[usize::from(slot)]);
         let (held, missing): (Vec<u8>, Vec<u8>) =
             (0..row.slots.len() as u8).partition(|&slot| is_held(slot));
-        self.check_digests(pool, table.pool.scheme, &chunk.id, &chunk.digests, &held)?;
+        self.check_shard_digests(pool, table.pool.scheme, &chunk.id, &chunk.digests, &held)?;
 
         // An upload that started before a slot moved has a receipt from the slot's previous disk,
         // the source. That receipt counts, because the source keeps its pieces until the new disk
@@ -296,8 +296,10 @@ impl Context<'_> {
             counters.bytes += u64::from(checked.length);
 
             if !checked.digests.is_empty() {
-                self.txn
-                    .put(keys::digests_key(pool, &checked.chunk), &checked.digests);
+                self.txn.put(
+                    keys::shard_digests_key(pool, &checked.chunk),
+                    &checked.digests,
+                );
             }
 
             for &(slot, disk) in &checked.former {
@@ -316,7 +318,8 @@ impl Context<'_> {
                     .map(|(_, row)| row);
                 let disk = row.and_then(|row| row.slots.get(usize::from(slot)).copied());
                 if let Some(disk) = disk {
-                    let new = self.open_ticket(checked.group, disk, &checked.chunk, ticket)?;
+                    let new =
+                        self.open_repair_ticket(checked.group, disk, &checked.chunk, ticket)?;
                     tickets += u32::from(new);
                 }
             }
@@ -341,7 +344,7 @@ impl Context<'_> {
             committed_at: self.index,
             condemned: None,
         });
-        self.clear_condemned(pool, &checked.chunk, &mut record);
+        self.clear_chunk_deletion_mark(pool, &checked.chunk, &mut record);
         record.references = record.references.saturating_add(references);
         self.txn.put(key, &record);
 

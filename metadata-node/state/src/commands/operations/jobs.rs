@@ -7,14 +7,14 @@ use wmall_proto::topology::DiskInfo;
 use wmall_proto::{DiskId, ErrorCode, RpcError};
 
 use super::{change_job_state, is_in_use, mark_job_ended};
-use crate::context::{Context, Outcome};
+use crate::context::{CommandResult, Context};
 use crate::keys;
 
 impl Context<'_> {
     /// Starts a job. Fails if any of its disks is already part of an active job.
-    pub(super) fn start_job(&mut self, job: Job) -> Outcome {
+    pub(super) fn start_job(&mut self, job: Job) -> CommandResult {
         for disk in job.disks.iter().chain(&job.successor) {
-            self.known_disk(*disk)?;
+            self.require_disk(*disk)?;
             if let Some(other) = self.active_job_of(*disk) {
                 let reason = format!("job {} is already active on {}", other.number, other.what);
                 return Err(RpcError::new(ErrorCode::AlreadyExists, reason)
@@ -71,9 +71,9 @@ impl Context<'_> {
         }
     }
 
-    pub(super) fn undrain(&mut self, disks: &[DiskId]) -> Outcome {
+    pub(super) fn undrain_disks(&mut self, disks: &[DiskId]) -> CommandResult {
         for disk in disks {
-            self.known_disk(*disk)?;
+            self.require_disk(*disk)?;
         }
 
         let within = |job: &&Job| job.disks.iter().all(|d| disks.contains(d));
@@ -113,9 +113,9 @@ impl Context<'_> {
         self.put_job(job);
     }
 
-    pub(super) fn change_job(&mut self, number: u64, change: JobChange) -> Outcome {
+    pub(super) fn change_job(&mut self, number: u64, change: JobChange) -> CommandResult {
         if let Some(stored) = self.txn.get(&keys::move_job_key(number))? {
-            return self.change_move(stored, change);
+            return self.change_move_job(stored, change);
         }
 
         let missing =

@@ -6,13 +6,13 @@ use wmall_proto::topology::NodeInfo;
 use wmall_proto::{DiskId, ErrorCode, NodeName, RpcError};
 
 use crate::commands::admission::disks_of_node;
-use crate::context::{Context, Outcome};
+use crate::context::{CommandResult, Context};
 use crate::keys;
 use crate::recent::ChangedPart;
 
 impl Context<'_> {
-    pub(super) fn stage_weight(&mut self, disk: DiskId, weight: u32) -> Outcome {
-        let known = self.known_disk(disk)?;
+    pub(super) fn stage_disk_weight(&mut self, disk: DiskId, weight: u32) -> CommandResult {
+        let known = self.require_disk(disk)?;
         let present = known.weight;
         let waits = known.weight_waits;
         if !is_weight(weight) {
@@ -32,13 +32,13 @@ impl Context<'_> {
             draft.weights.sort_unstable();
         }
 
-        self.put_draft(draft);
+        self.store_layout_draft(draft);
         Ok(Response::Done)
     }
 
     /// Copies a node's pending weights and zone into the draft. Later requests from the node do not change
     /// the draft, so they cannot be applied unreviewed.
-    pub(super) fn stage_pending_node_changes(&mut self, node: &NodeName) -> Outcome {
+    pub(super) fn stage_pending_node_changes(&mut self, node: &NodeName) -> CommandResult {
         let topology = &self.derived.topology;
         let info = topology.nodes.get(node).ok_or_else(|| {
             RpcError::not_found(format!("data node named {node}"))
@@ -69,18 +69,18 @@ impl Context<'_> {
             draft.zones.sort_unstable();
         }
 
-        self.put_draft(draft);
+        self.store_layout_draft(draft);
         Ok(Response::Done)
     }
 
-    pub(super) fn put_draft(&mut self, mut draft: LayoutDraft) {
+    pub(super) fn store_layout_draft(&mut self, mut draft: LayoutDraft) {
         draft.version = self.index;
         self.txn.put(keys::LAYOUT_DRAFT_KEY.to_vec(), &draft);
         self.derived.draft = draft;
     }
 
     /// Applies the layout draft if it is still at `version`, so that only a reviewed draft is applied.
-    pub(super) fn apply_layout(&mut self, version: u64) -> Outcome {
+    pub(super) fn apply_layout(&mut self, version: u64) -> CommandResult {
         let draft = self.derived.draft.clone();
         if draft.is_empty() {
             let reason = "no layout changes are staged";
@@ -122,7 +122,7 @@ impl Context<'_> {
                 .insert(node, info);
         }
 
-        self.put_draft(LayoutDraft::default());
+        self.store_layout_draft(LayoutDraft::default());
         Ok(Response::Done)
     }
 }

@@ -7,25 +7,25 @@ use wmall_proto::release::COPY_ORIGINS_LEVEL;
 use wmall_proto::rpc::Response;
 use wmall_proto::{BucketName, RpcError};
 
-use super::{check_label, check_limit};
-use crate::context::{CommandError, Context, Outcome};
+use super::{check_count_within_limit, check_label};
+use crate::context::{CommandError, CommandResult, Context};
 use crate::keys;
 
-const MAX_MIRRORS: usize = 8;
+const MAX_MONITORED_MIRRORS_PER_BUCKET: usize = 8;
 
 /// Maximum number of mirrors per bucket for which the start times of their copy runs (passes) are
 /// stored. This includes mirrors that are not monitored.
-const MAX_TRACKED_MIRRORS: usize = 64;
+const MAX_TRACKED_MIRRORS_PER_BUCKET: usize = 64;
 
 impl Context<'_> {
     /// Records a mirror's report, or removes the mirror's status if `report` is `None`.
-    pub(super) fn report_mirror(
+    pub(super) fn record_mirror_report(
         &mut self,
         bucket: BucketName,
         name: String,
         report: Option<MirrorReport>,
-    ) -> Outcome {
-        self.bucket(&bucket)?;
+    ) -> CommandResult {
+        self.require_bucket(&bucket)?;
         check_label("the name of a mirror", &name)?;
         if let Some(report) = report
             .as_ref()
@@ -67,8 +67,12 @@ impl Context<'_> {
             None => {}
         }
 
-        check_limit("mirrors per bucket", all.len(), MAX_MIRRORS)?;
-        self.store_for_bucket(keys::MIRRORS_PREFIX, key, all)
+        check_count_within_limit(
+            "mirrors per bucket",
+            all.len(),
+            MAX_MONITORED_MIRRORS_PER_BUCKET,
+        )?;
+        self.store_bucket_setting_list(keys::MIRRORS_PREFIX, key, all)
     }
 
     /// Records the start of a mirror's pass, or its completion if `completed_in_ms` is set.
@@ -78,17 +82,21 @@ impl Context<'_> {
         name: &str,
         completed_in_ms: Option<u64>,
     ) -> Result<(), CommandError> {
-        let mut passes = self.txn.mirror_passes(bucket)?;
+        let mut passes = self.txn.mirror_pass_start_times(bucket)?;
         let times = passes.entry(name.into()).or_default();
         match completed_in_ms {
-            None => times.latest_ms = self.date_ms(),
+            None => times.latest_ms = self.new_record_timestamp_ms(),
             // Record when the completed pass started, using the earlier of two estimates. Now minus
             // the pass's duration is too late if the report was delayed. The last recorded start is
             // too late if another process has begun a pass since.
-            Some(ms) => times.complete_ms = times.latest_ms.min(self.date_ms().saturating_sub(ms)),
+            Some(ms) => {
+                times.complete_ms = times
+                    .latest_ms
+                    .min(self.new_record_timestamp_ms().saturating_sub(ms))
+            }
         }
 
-        if passes.len() > MAX_TRACKED_MIRRORS
+        if passes.len() > MAX_TRACKED_MIRRORS_PER_BUCKET
             && let Some((oldest, _)) = passes.iter().min_by_key(|(_, times)| times.latest_ms)
         {
             passes.remove(&oldest.clone());

@@ -5,7 +5,7 @@ use super::*;
 
 impl Sim {
     /// Adds a node with an empty disk.
-    pub(crate) fn join(&mut self) {
+    pub(crate) fn add_empty_node(&mut self) {
         let n = self.disks.len() as u8 + 1;
         if n <= 12 {
             self.m.register(n, n).unwrap();
@@ -64,7 +64,9 @@ impl Sim {
         let _ = self.m.run(Command::MoveSlots(moves.clone()));
         let after = self.m.state.topology();
 
-        let row = |topology: &Topology, pg: PgId| topology.pools[&SIM].rows[pg.0 as usize].clone();
+        let row = |topology: &Topology, pg: PgId| {
+            topology.pools[&SIMULATED_POOL].rows[pg.0 as usize].clone()
+        };
         for planned in &moves {
             let then = row(&before, planned.group.1);
             let now = row(&after, planned.group.1);
@@ -82,9 +84,9 @@ impl Sim {
 
     /// Starts a drain or replace job on a disk. If the disk already has a job, pauses, resumes or
     /// cancels that job.
-    pub(crate) fn operate(&mut self, disk: DiskId) {
+    pub(crate) fn start_or_change_job(&mut self, disk: DiskId) {
         let disks: Vec<DiskId> = self.disks.keys().copied().collect();
-        let successor = disks[self.rng.roll(disks.len() as u64) as usize];
+        let successor = disks[self.rng.next_below(disks.len() as u64) as usize];
         let successor = Some(successor).filter(|s| *s != disk && self.rng.one_in(3));
         let kind = if successor.is_some() {
             JobKind::Replace
@@ -98,8 +100,8 @@ impl Sim {
             .jobs()
             .into_iter()
             .find(|j| !j.state.has_ended() && j.disks.contains(&disk));
-        let change =
-            [JobChange::Pause, JobChange::Resume, JobChange::Cancel][self.rng.roll(3) as usize];
+        let change = [JobChange::Pause, JobChange::Resume, JobChange::Cancel]
+            [self.rng.next_below(3) as usize];
         let operate = match active {
             Some(job) => Operate::ChangeJob {
                 number: job.number,

@@ -9,7 +9,7 @@ impl Sim {
     fn actual_grade(&self, chunk: &ChunkId) -> Grade {
         let topology = self.m.state.topology();
         let silent = self.unavailable_disks();
-        let (_, row) = topology.row_of(SIM, chunk).unwrap();
+        let (_, row) = topology.row_of(SIMULATED_POOL, chunk).unwrap();
         let slots_where = |good: &dyn Fn(DiskId) -> bool| -> usize {
             let there = row
                 .holders()
@@ -63,14 +63,14 @@ impl Sim {
         let behind = |disk: &DiskId| {
             self.disks[disk].feed_position < self.m.index || !self.disks[disk].alive
         };
-        self.rotted
-            .iter()
-            .any(|(disk, rotted)| rotted == chunk && !self.has_any(*disk, chunk) && behind(disk))
+        self.rotted.iter().any(|(disk, rotted)| {
+            rotted == chunk && !self.has_any_piece_of(*disk, chunk) && behind(disk)
+        })
     }
 
     /// Checks the invariants that must hold after every step. Above all, every piece that the state
     /// machine reports as live must really be on its disk.
-    pub(crate) fn check(&mut self, seed: u64) {
+    pub(crate) fn check_invariants(&mut self, seed: u64) {
         self.check_map_deltas(seed);
 
         let silent = self.unavailable_disks();
@@ -81,7 +81,7 @@ impl Sim {
             else {
                 panic!("seed {seed}: a committed chunk is not known")
             };
-            let view = views.iter().find(|v| v.pool == SIM).unwrap();
+            let view = views.iter().find(|v| v.pool == SIMULATED_POOL).unwrap();
 
             for piece in view.pieces.iter().filter(|p| p.state == PieceState::Live) {
                 let believed = !silent.contains(&piece.disk);
@@ -121,7 +121,7 @@ impl Sim {
             "seed {seed}: the tally and its parts"
         );
 
-        for row in &self.m.state.topology().pools[&SIM].rows {
+        for row in &self.m.state.topology().pools[&SIMULATED_POOL].rows {
             let disks: BTreeSet<DiskId> = row.slots.iter().copied().collect();
             assert_eq!(
                 disks.len(),
@@ -133,7 +133,7 @@ impl Sim {
 
     /// Brings all surviving disks back and runs repairs to completion. Then checks that every recoverable
     /// chunk is stored where it belongs and nowhere else.
-    pub(crate) fn heal(&mut self, seed: u64) {
+    pub(crate) fn repair_all_and_verify(&mut self, seed: u64) {
         self.apply_late_moves();
         self.allow_deletion();
 
@@ -165,14 +165,14 @@ impl Sim {
             let works = alive
                 .copied()
                 .any(|d| !self.m.state.work_of(&[d]).is_empty());
-            let busy = self.plan(false) | works;
+            let busy = self.run_repair_planner(false) | works;
             all.iter().for_each(|&disk| self.backfill(disk));
-            self.check(seed);
+            self.check_invariants(seed);
 
             let gone = self
                 .committed
                 .iter()
-                .any(|c| self.reachable(c) < self.scheme.needed());
+                .any(|c| self.count_reachable_pieces(c) < self.scheme.needed());
             if !busy || gone {
                 break;
             }
@@ -184,7 +184,7 @@ impl Sim {
         let gone = self
             .committed
             .iter()
-            .any(|c| self.reachable(c) < self.scheme.needed());
+            .any(|c| self.count_reachable_pieces(c) < self.scheme.needed());
         if gone {
             // Data may be lost only if wipes or corruption destroyed more pieces than the
             // redundancy scheme tolerates. The redundancy grades that the state machine reports
@@ -204,7 +204,7 @@ impl Sim {
         };
         assert_eq!(grades.total(), as_good, "seed {seed}: {grades:?}");
 
-        for row in &topology.pools[&SIM].rows {
+        for row in &topology.pools[&SIMULATED_POOL].rows {
             assert!(
                 row.slots.iter().all(|d| !self.disks[d].dead),
                 "seed {seed}: a slot on a dead disk"
@@ -213,7 +213,7 @@ impl Sim {
 
         for (disk, sim_disk) in &self.disks {
             for (chunk, piece) in &sim_disk.pieces {
-                let (_, row) = topology.row_of(SIM, chunk).unwrap();
+                let (_, row) = topology.row_of(SIMULATED_POOL, chunk).unwrap();
                 let wanted = row.involves(*disk) || !piece.committed;
                 assert!(
                     wanted,

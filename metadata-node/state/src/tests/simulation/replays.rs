@@ -11,7 +11,7 @@ use super::*;
 type SavedSnapshot = (Vec<(Vec<u8>, Vec<u8>)>, BTreeSet<ChunkId>);
 
 #[derive(Default)]
-pub(crate) struct Replays {
+pub(crate) struct CommitReplayState {
     /// Every commit ever sent, with the number in its object name.
     pub(crate) seen: Vec<(u64, Command)>,
     /// Every request sent since the last restore, with its response.
@@ -29,13 +29,13 @@ pub(crate) struct Replays {
 
 /// How long an upload may take before the upload fence can stop it from committing. The simulation
 /// measures time in Raft entries.
-const GRACE: u64 = 25;
+const UPLOAD_GRACE_ENTRIES: u64 = 25;
 
 impl SimDisk {
     /// Drops a piece whose chunk was deleted or moved to another disk. If an upload that has a
     /// receipt for the piece could still commit, the piece is kept and marked as uncommitted
     /// instead.
-    pub(crate) fn release(&mut self, chunk: &ChunkId) {
+    pub(crate) fn release_piece(&mut self, chunk: &ChunkId) {
         let fence = self.fenced_before_ms;
         match self.pieces.get_mut(chunk) {
             Some(piece) if piece.held_until_ms >= fence => piece.committed = false,
@@ -47,7 +47,7 @@ impl SimDisk {
 impl Sim {
     /// Sends a commit and returns whether it was accepted. If so, asserts that all its chunks are readable,
     /// except those known to be damaged.
-    pub(crate) fn send(&mut self, commit: Command) -> bool {
+    pub(crate) fn send_commit(&mut self, commit: Command) -> bool {
         let Command::CommitFile { chunks, .. } = &commit else {
             panic!("no commit")
         };
@@ -68,7 +68,7 @@ impl Sim {
 
         if is_accepted {
             for chunk in ids.iter().filter(|chunk| !self.damaged.contains(chunk)) {
-                let there = self.existing(chunk);
+                let there = self.count_existing_pieces(chunk);
                 let enough = there >= self.scheme.needed();
                 assert!(
                     enough,
@@ -83,13 +83,13 @@ impl Sim {
 
     /// Retries an earlier request with a tiny response cache. The retry must get the same response or expire,
     /// and must change nothing.
-    pub(crate) fn retry(&mut self) {
+    pub(crate) fn retry_earlier_request(&mut self) {
         if self.replays.sent.is_empty() {
             return;
         }
 
-        self.m.state.write().answers.set_bounds(600, 0);
-        let at = self.rng.roll(self.replays.sent.len() as u64) as usize;
+        self.m.state.write().answers.set_size_and_age_limits(600, 0);
+        let at = self.rng.next_below(self.replays.sent.len() as u64) as usize;
         let (envelope, first_answer) = self.replays.sent[at].clone();
         if first_answer
             .as_ref()
@@ -109,7 +109,7 @@ impl Sim {
         let before = state_summary(&self.m);
         let answer = self.m.apply(vec![envelope]).remove(0);
         if answer != first_answer {
-            assert_eq!(code(answer), Err(ErrorCode::RequestExpired));
+            assert_eq!(ok_or_error_code(answer), Err(ErrorCode::RequestExpired));
             self.replays.expired += 1;
         }
         assert!(
@@ -120,16 +120,16 @@ impl Sim {
 
     /// Sends a random earlier commit again. It is sent as a retry of the same request, as a new
     /// request with its old receipts, or as a new request without receipts.
-    pub(crate) fn replay(&mut self) {
+    pub(crate) fn replay_earlier_commit(&mut self) {
         let count = self.replays.seen.len() as u64;
         if count == 0 {
             return;
         }
         if self.rng.one_in(3) {
-            return self.retry();
+            return self.retry_earlier_request();
         }
 
-        let (_, mut commit) = self.replays.seen[self.rng.roll(count) as usize].clone();
+        let (_, mut commit) = self.replays.seen[self.rng.next_below(count) as usize].clone();
         if self.rng.one_in(3)
             && let Command::CommitFile { chunks, .. } = &mut commit
         {
@@ -139,14 +139,14 @@ impl Sim {
             });
         }
 
-        let is_accepted = self.send(commit);
+        let is_accepted = self.send_commit(commit);
         self.replays.accepted += u64::from(is_accepted);
         self.replays.refused += u64::from(!is_accepted);
     }
 
     /// Permanently deletes a random object.
-    pub(crate) fn purge(&mut self) {
-        let n = self.rng.roll(self.next_chunk.max(1));
+    pub(crate) fn purge_random_object(&mut self) {
+        let n = self.rng.next_below(self.next_chunk.max(1));
         let bucket = "s".parse().unwrap();
         let name = format!("n{n}").parse().unwrap();
         let condition = Condition::None;
@@ -167,22 +167,29 @@ impl Sim {
         let before = self.committed.len();
         let state = &self.m.state;
         self.committed
-            .retain(|chunk| state.chunk_record(SIM, chunk).unwrap().is_some());
+            .retain(|chunk| state.chunk_record(SIMULATED_POOL, chunk).unwrap().is_some());
         self.replays.deletions += (before - self.committed.len()) as u64;
     }
 
-    pub(crate) fn fence(&mut self) {
-        let before_ms = self.m.index.saturating_sub(GRACE);
+    pub(crate) fn advance_upload_fence(&mut self) {
+        let before_ms = self.m.index.saturating_sub(UPLOAD_GRACE_ENTRIES);
         self.m.run(Command::FenceUploads { before_ms }).unwrap();
     }
 
     /// Asks the state machine about the disk's pieces that `asked` selects, and releases those that are not
     /// committed.
-    pub(crate) fn sweep(&mut self, disk: DiskId, asked: impl Fn(&SimPiece) -> bool) {
+    pub(crate) fn release_uncommitted_pieces(
+        &mut self,
+        disk: DiskId,
+        asked: impl Fn(&SimPiece) -> bool,
+    ) {
         let sim_disk = self.disks.get_mut(&disk).unwrap();
         let selected = sim_disk.pieces.iter().filter(|(_, piece)| asked(piece));
         let chunks: Vec<PoolChunk> = selected
-            .map(|(&chunk, _)| PoolChunk { pool: SIM, chunk })
+            .map(|(&chunk, _)| PoolChunk {
+                pool: SIMULATED_POOL,
+                chunk,
+            })
             .collect();
         let known = self.m.state.pieces_known(disk, &chunks).unwrap();
         sim_disk.fenced_before_ms = sim_disk.fenced_before_ms.max(known.fenced_before_ms);
@@ -194,7 +201,7 @@ impl Sim {
                     .entry(asked.chunk)
                     .and_modify(|p| p.committed = true);
             } else if !known.deletion_held {
-                sim_disk.release(&asked.chunk);
+                sim_disk.release_piece(&asked.chunk);
             }
         }
     }
@@ -203,7 +210,7 @@ impl Sim {
     /// `epoch`.
     pub(crate) fn resync_disk(&mut self, disk: DiskId, epoch: u64) {
         let index = self.m.index;
-        self.sweep(disk, |_| true);
+        self.release_uncommitted_pieces(disk, |_| true);
         let sim_disk = self.disks.get_mut(&disk).unwrap();
         sim_disk.feed_position = index;
         sim_disk.feed_epoch = epoch;
@@ -213,8 +220,10 @@ impl Sim {
     /// again.
     pub(crate) fn snapshot_or_restore(&mut self) {
         if self.rng.one_in(3) || self.replays.saved.is_none() {
-            self.replays.saved =
-                Some((self.m.pairs().into_iter().collect(), self.committed.clone()));
+            self.replays.saved = Some((
+                self.m.database_contents().into_iter().collect(),
+                self.committed.clone(),
+            ));
             return;
         }
 
@@ -230,7 +239,7 @@ impl Sim {
         let gone = self
             .committed
             .iter()
-            .filter(|chunk| self.existing(chunk) < self.scheme.needed());
+            .filter(|chunk| self.count_existing_pieces(chunk) < self.scheme.needed());
         self.damaged.extend(gone.copied().collect::<Vec<_>>());
         self.late.clear();
         self.replays.sent.clear();

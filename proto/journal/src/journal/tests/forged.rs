@@ -18,42 +18,42 @@ fn forged_record(copy: &[u8], at: u64) -> Record {
     }
 }
 
-fn content(disk: &SimDisk, segment: &str) -> Vec<u8> {
+fn read_segment_file(disk: &SimDisk, segment: &str) -> Vec<u8> {
     let file = disk.open(segment).unwrap();
     let size = file.size().unwrap() as usize;
     file.read_vec(0, size).unwrap()
 }
 
 /// Returns the bytes of a segment full of records, each stating that the data before it was durable.
-fn donor_segment(nonce: Nonces) -> Vec<u8> {
+fn segment_bytes_for_forgery(nonce: Nonces) -> Vec<u8> {
     let disk = SimDisk::new();
     let with = Options { nonce, ..options() };
     let journal = Journal::open(Arc::new(disk.clone()), with, |_| Ok(())).unwrap();
     for n in 0..12 {
         journal
-            .append_and_wait(vec![record(100 + n, 20 * n as usize)])
+            .append_and_wait(vec![numbered_record(100 + n, 20 * n as usize)])
             .unwrap();
     }
 
     drop(journal);
-    content(&disk, "0000000000.seg")
+    read_segment_file(&disk, "0000000000.seg")
 }
 
 /// Appends a record whose payload copies a donor segment at the same offsets, then simulates a power cut that
 /// loses the header but keeps the payload. Returns the records replayed by `open` and by `open_damaged`.
 fn replay_forged_payload(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32>) {
-    let copy = donor_segment(nonce);
+    let copy = segment_bytes_for_forgery(nonce);
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
 
-    let tail = crate::format::SEGMENT_HEADER_BYTES + record(0, 100).size();
+    let tail = crate::format::SEGMENT_HEADER_BYTES + numbered_record(0, 100).size();
     let start = tail + (crate::format::RECORD_FIXED_HEADER_BYTES + 4 + 4) as u64;
     let mut planted = forged_record(&copy, start);
-    let room = (SEGMENT - start - 200) as usize;
+    let room = (TEST_SEGMENT_BYTES - start - 200) as usize;
     planted.payload = vec![planted.payload[0].slice(..room)];
 
     let at = journal
-        .append_and_wait(vec![record(0, 100), planted])
+        .append_and_wait(vec![numbered_record(0, 100), planted])
         .unwrap()[1];
     assert_eq!(
         at,
@@ -69,14 +69,14 @@ fn replay_forged_payload(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32
         .unwrap();
     // The sync marker after the record, if any, did not reach the disk either.
     let end = tail + crate::format::record_size(4, room);
-    let rest = (SEGMENT - crate::format::SEGMENT_FOOTER_BYTES - end) as usize;
+    let rest = (TEST_SEGMENT_BYTES - crate::format::SEGMENT_FOOTER_BYTES - end) as usize;
     file.write_at(&[vec![0u8; rest].into()], end).unwrap();
     file.sync_all().unwrap();
 
     let mut passed = Vec::new();
     let lenient = disk.killed();
     let replay = |found: Found<'_>| {
-        passed.push(number(found.meta));
+        passed.push(record_number_from_meta(found.meta));
         Ok(())
     };
     Journal::open_damaged(Arc::new(lenient), options(), replay, |_| {}).unwrap();

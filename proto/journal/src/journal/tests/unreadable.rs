@@ -7,13 +7,13 @@ use crate::error::OpenError;
 use crate::options::Options;
 use crate::sim::SECTOR;
 
-const LARGE_SEGMENT: u64 = 64 << 10;
-const IO_BLOCK: u64 = 4096;
+const LARGE_SEGMENT_BYTES: u64 = 64 << 10;
+const IO_BLOCK_BYTES: u64 = 4096;
 
 fn large_segment_options() -> Options {
     Options {
-        segment_bytes: LARGE_SEGMENT,
-        max_bytes: 100 * LARGE_SEGMENT,
+        segment_bytes: LARGE_SEGMENT_BYTES,
+        max_bytes: 100 * LARGE_SEGMENT_BYTES,
         ..options()
     }
 }
@@ -28,7 +28,7 @@ fn write_records(disk: &SimDisk) -> Vec<WrittenRecord> {
         Journal::open(Arc::new(disk.clone()), large_segment_options(), |_| Ok(())).unwrap();
     let mut places = Vec::new();
     for n in 0..56u32 {
-        let record = record(n, (n as usize * 1237) % 9000);
+        let record = numbered_record(n, (n as usize * 1237) % 9000);
         let size = record.size();
         let at = journal.append_and_wait(vec![record]).unwrap()[0];
         places.push((n, at, size));
@@ -42,8 +42,8 @@ fn write_records(disk: &SimDisk) -> Vec<WrittenRecord> {
 
 /// Returns the records that overlap the 4 KiB block containing `sector`.
 fn affected_records(places: &[WrittenRecord], segment: u64, sector: usize) -> BTreeSet<u32> {
-    let from = (sector * SECTOR) as u64 / IO_BLOCK * IO_BLOCK;
-    let touches = |at: u64, size: u64| at < from + IO_BLOCK && at + size > from;
+    let from = (sector * SECTOR) as u64 / IO_BLOCK_BYTES * IO_BLOCK_BYTES;
+    let touches = |at: u64, size: u64| at < from + IO_BLOCK_BYTES && at + size > from;
     let of = |(n, at, size): &WrittenRecord| {
         (at.segment == segment && touches(at.offset, *size)).then_some(*n)
     };
@@ -57,11 +57,11 @@ fn open_skipping_damage(disk: &SimDisk) -> (Journal, BTreeSet<u32>, BTreeSet<u32
     let mut named = BTreeSet::new();
     let mut unnamed = false;
     let replay = |found: Found<'_>| {
-        seen.insert(number(found.meta));
+        seen.insert(record_number_from_meta(found.meta));
         Ok(())
     };
     let damaged = |damage: Damage<'_>| match damage {
-        Damage::Payload(found) => drop(named.insert(number(found.meta))),
+        Damage::Payload(found) => drop(named.insert(record_number_from_meta(found.meta))),
         Damage::Gap { .. } | Damage::Retired(_) => unnamed = true,
     };
 
@@ -83,7 +83,7 @@ fn unreadable_sector_loses_only_affected_records() {
     let segments: BTreeSet<u64> = places.iter().map(|p| p.1.segment).collect();
 
     for &segment in &segments {
-        for sector in 0..LARGE_SEGMENT as usize / SECTOR {
+        for sector in 0..LARGE_SEGMENT_BYTES as usize / SECTOR {
             let context = format!("segment {segment}, sector {sector}");
             let disk = whole.killed();
             disk.lose_sector(&format!("{segment:010}.seg"), sector);
@@ -99,7 +99,7 @@ fn unreadable_sector_loses_only_affected_records() {
 
             // Only reads of affected records fail, and they fail with a media error.
             for (n, at, _) in places.iter().filter(|(n, ..)| seen.contains(n)) {
-                let length = record(*n, (*n as usize * 1237) % 9000).payload_length();
+                let length = numbered_record(*n, (*n as usize * 1237) % 9000).payload_length();
                 let read = journal.read_vec(at.segment, Journal::payload_offset(*at, 4), length);
                 assert!(read.is_ok() || hit.contains(n), "{context}: {n}");
                 assert!(
@@ -114,7 +114,7 @@ fn unreadable_sector_loses_only_affected_records() {
                 let mut scanned = BTreeSet::new();
                 let mut gaps = 0;
                 let visit = |found: Found<'_>| {
-                    scanned.insert(number(found.meta));
+                    scanned.insert(record_number_from_meta(found.meta));
                     Ok(())
                 };
                 journal.scan(segment, visit, |_| gaps += 1).unwrap();
@@ -131,7 +131,7 @@ fn unreadable_sector_loses_only_affected_records() {
             // The journal still accepts appends, and they survive a restart.
             for n in 100..110 {
                 journal
-                    .append_and_wait(vec![record(n, 5000)])
+                    .append_and_wait(vec![numbered_record(n, 5000)])
                     .unwrap_or_else(|e| panic!("{context}: {e}"));
             }
             drop(journal);
@@ -156,13 +156,13 @@ fn strict_open_replays_everything_or_fails() {
     let mut refused = 0;
     let mut opened = 0;
     for &segment in &segments {
-        for sector in 0..LARGE_SEGMENT as usize / SECTOR {
+        for sector in 0..LARGE_SEGMENT_BYTES as usize / SECTOR {
             let disk = whole.killed();
             disk.lose_sector(&format!("{segment:010}.seg"), sector);
 
             let mut seen = Vec::new();
             let replay = |found: Found<'_>| {
-                seen.push(number(found.meta));
+                seen.push(record_number_from_meta(found.meta));
                 Ok(())
             };
             match Journal::open(Arc::new(disk), large_segment_options(), replay) {
@@ -196,7 +196,7 @@ fn headerless_segment_does_not_affect_others() {
         let disk = whole.killed();
         let name = format!("{segment:010}.seg");
         disk.lose_sector(&name, 0);
-        disk.lose_sector(&name, LARGE_SEGMENT as usize / SECTOR - 1);
+        disk.lose_sector(&name, LARGE_SEGMENT_BYTES as usize / SECTOR - 1);
 
         let (journal, seen, _, unnamed) = open_skipping_damage(&disk);
         let others: BTreeSet<u32> = places
@@ -206,7 +206,9 @@ fn headerless_segment_does_not_affect_others() {
             .collect();
         assert!(unnamed && seen == others, "segment {segment}: {seen:?}");
 
-        let at = journal.append_and_wait(vec![record(100, 10)]).unwrap()[0];
+        let at = journal
+            .append_and_wait(vec![numbered_record(100, 10)])
+            .unwrap()[0];
         assert!(at.segment >= last && (at.segment > last || segment != last));
         drop(journal);
 
@@ -224,7 +226,7 @@ fn headerless_segment_does_not_affect_others() {
 fn headerless_segment_before_the_replay_start_is_not_reported() {
     let disk = SimDisk::new();
     let last = write_records(&disk).last().unwrap().1.segment;
-    for sector in [0, LARGE_SEGMENT as usize / SECTOR - 1] {
+    for sector in [0, LARGE_SEGMENT_BYTES as usize / SECTOR - 1] {
         disk.lose_sector("0000000002.seg", sector);
     }
 
@@ -254,7 +256,7 @@ fn headerless_segment_before_the_replay_start_is_not_reported() {
 /// or not at all.
 #[test]
 fn torn_tail_with_unreadable_sectors_is_zeroed() {
-    const TAIL: usize = 3 << 20;
+    const TORN_TAIL_BYTES: usize = 3 << 20;
     let large = Options {
         segment_bytes: 6 << 20,
         max_bytes: 100 << 20,
@@ -265,12 +267,12 @@ fn torn_tail_with_unreadable_sectors_is_zeroed() {
 
     let at = open(&disk)
         .unwrap()
-        .append_and_wait(vec![record(0, 5100)])
+        .append_and_wait(vec![numbered_record(0, 5100)])
         .unwrap()[0];
-    let tail = at.offset + record(0, 5100).size();
+    let tail = at.offset + numbered_record(0, 5100).size();
     assert!(!tail.is_multiple_of(SECTOR as u64));
 
-    let torn = vec![Bytes::from(vec![7u8; TAIL])];
+    let torn = vec![Bytes::from(vec![7u8; TORN_TAIL_BYTES])];
     let file = disk.open("0000000000.seg").unwrap();
     file.write_at(&torn, tail)
         .and_then(|()| file.sync_data())
@@ -282,7 +284,7 @@ fn torn_tail_with_unreadable_sectors_is_zeroed() {
     }
 
     let journal = open(&disk).unwrap();
-    for end in [1u64 << 20, 2 << 20, TAIL as u64 - 4096] {
+    for end in [1u64 << 20, 2 << 20, TORN_TAIL_BYTES as u64 - 4096] {
         journal
             .read_vec(0, tail + end - 2048, 4096)
             .unwrap()
@@ -324,7 +326,7 @@ fn mostly_unreadable_segment_fails_the_disk() {
     };
     open(&disk)
         .unwrap()
-        .append_and_wait(vec![record(0, 5000)])
+        .append_and_wait(vec![numbered_record(0, 5000)])
         .unwrap();
 
     for sector in 1..(6 << 20) / SECTOR - 1 {

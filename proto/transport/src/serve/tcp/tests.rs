@@ -11,30 +11,30 @@ use crate::testing::{TestCluster, loopback};
 use crate::{Call, Incoming, Target, collect};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
-const LENGTH: usize = 700_001;
+const BODY_BYTES: usize = 700_001;
 /// This constant and the next two select how the test server responds. The client sends one of them
 /// in the request's `offset` field.
-const ECHO: u32 = 0;
-const REJECT: u32 = 1;
-const FAIL_IN_BODY: u32 = 2;
+const ACTION_ECHO: u32 = 0;
+const ACTION_REJECT: u32 = 1;
+const ACTION_FAIL_IN_BODY: u32 = 2;
 
-struct Echo;
+struct EchoHandler;
 
-impl Handler for Echo {
+impl Handler for EchoHandler {
     async fn handle(&self, mut call: Incoming) {
         let Request::Data(DataRequest::ReadPiece(read)) = call.request else {
             return;
         };
         let error = RpcError::new(ErrorCode::DiskFull, "no");
-        if read.offset == REJECT {
+        if read.offset == ACTION_REJECT {
             return call.replier.refuse(error).await;
         }
 
         let echoing = async {
-            let parts = collect(&mut call.body, LENGTH, |_| {}).await?;
+            let parts = collect(&mut call.body, BODY_BYTES, |_| {}).await?;
             call.replier.start(Response::Done).await?;
             call.replier.write(parts.concat().into()).await?;
-            if read.offset == ECHO {
+            if read.offset == ACTION_ECHO {
                 Ok(())
             } else {
                 Err(error)
@@ -45,14 +45,14 @@ impl Handler for Echo {
     }
 }
 
-fn request(action: u32) -> Request {
+fn request_for_action(action: u32) -> Request {
     DataRequest::ReadPiece(ReadRequest {
         pool: PoolId(1),
         chunk: ChunkId([0; 32]),
         disk: None,
         slot: None,
         offset: action,
-        length: LENGTH as u32,
+        length: BODY_BYTES as u32,
     })
     .into()
 }
@@ -78,7 +78,7 @@ impl ClientAndServer {
         let (server, port) = std::iter::repeat_with(bind).flatten().next().unwrap();
 
         let serving = server.clone();
-        tokio::spawn(async move { serving.serve_with_tcp(Arc::new(Echo)).await });
+        tokio::spawn(async move { serving.serve_with_tcp(Arc::new(EchoHandler)).await });
         let target = Target::data(&identity.peer().node, &server.address().unwrap().into());
         let client = Endpoint::client(&cluster.identity(Role::Client, "user")).unwrap();
         (
@@ -93,7 +93,7 @@ impl ClientAndServer {
 
     async fn open(&self, action: u32) -> Call {
         self.client
-            .open(&self.target, &request(action), TIMEOUT)
+            .open(&self.target, &request_for_action(action), TIMEOUT)
             .await
             .unwrap()
     }
@@ -110,14 +110,14 @@ impl ClientAndServer {
     }
 }
 
-async fn round_trip(mut call: Call) -> Result<(), ErrorCode> {
-    let content = Bytes::from_iter((0..LENGTH).map(|n| (n % 251) as u8));
+async fn send_body_and_check_echo(mut call: Call) -> Result<(), ErrorCode> {
+    let content = Bytes::from_iter((0..BODY_BYTES).map(|n| (n % 251) as u8));
     for part in [content.slice(..1), Bytes::new(), content.slice(1..)] {
         let _ = call.write(part).await;
     }
 
     let mut reply = call.finish().await.map_err(|error| error.code)?;
-    let echoed = collect(&mut reply.body, LENGTH, |_| {})
+    let echoed = collect(&mut reply.body, BODY_BYTES, |_| {})
         .await
         .map_err(|error| error.code)?;
     assert!(echoed.concat() == content);
@@ -129,23 +129,29 @@ async fn failed_and_abandoned_calls_do_not_affect_the_next() {
     let (pair, _) = ClientAndServer::start(&TestCluster::new());
 
     for (action, expected) in [
-        (REJECT, ErrorCode::DiskFull),
-        (FAIL_IN_BODY, ErrorCode::Unreachable),
+        (ACTION_REJECT, ErrorCode::DiskFull),
+        (ACTION_FAIL_IN_BODY, ErrorCode::Unreachable),
     ] {
         assert_eq!(
-            round_trip(pair.open_on_tcp(action).await).await,
+            send_body_and_check_echo(pair.open_on_tcp(action).await).await,
             Err(expected)
         );
-        assert_eq!(round_trip(pair.open_on_tcp(ECHO).await).await, Ok(()));
+        assert_eq!(
+            send_body_and_check_echo(pair.open_on_tcp(ACTION_ECHO).await).await,
+            Ok(())
+        );
     }
 
-    for sent in [1000, LENGTH] {
-        pair.open_on_tcp(ECHO)
+    for sent in [1000, BODY_BYTES] {
+        pair.open_on_tcp(ACTION_ECHO)
             .await
             .write(vec![9; sent].into())
             .await
             .unwrap();
-        assert_eq!(round_trip(pair.open_on_tcp(ECHO).await).await, Ok(()));
+        assert_eq!(
+            send_body_and_check_echo(pair.open_on_tcp(ACTION_ECHO).await).await,
+            Ok(())
+        );
     }
 }
 
@@ -154,30 +160,33 @@ async fn calls_use_quic_while_the_port_does_not_respond() {
     let (pair, _silent) = ClientAndServer::start(&TestCluster::new());
 
     for _ in 0..3 {
-        let call = pair.open(ECHO).await;
+        let call = pair.open(ACTION_ECHO).await;
         assert!(!call.is_on_tcp());
-        assert_eq!(round_trip(call).await, Ok(()));
+        assert_eq!(send_body_and_check_echo(call).await, Ok(()));
     }
 }
 
 #[tokio::test]
 async fn call_ends_with_the_quic_connection() {
     let (pair, _) = ClientAndServer::start(&TestCluster::new());
-    let call = pair.open_on_tcp(ECHO).await;
+    let call = pair.open_on_tcp(ACTION_ECHO).await;
 
     pair.client.close().await;
-    assert_eq!(round_trip(call).await, Err(ErrorCode::Unreachable));
+    assert_eq!(
+        send_body_and_check_echo(call).await,
+        Err(ErrorCode::Unreachable)
+    );
 }
 
 #[tokio::test]
 async fn server_disconnects_frozen_and_revoked_clients() {
     let cluster = TestCluster::new();
     let (pair, _) = ClientAndServer::start(&cluster);
-    drop(pair.open_on_tcp(ECHO).await);
+    drop(pair.open_on_tcp(ACTION_ECHO).await);
 
     // This client has no QUIC connection, so it does not disconnect by itself when QUIC closes.
     let thief = cluster.identity(Role::Client, "thief");
-    let (_, connector) = crate::tls::client(
+    let (_, connector) = crate::tls::client_tls_configs(
         &thief,
         crate::credentials::Credentials::new(&thief).unwrap(),
     )

@@ -77,7 +77,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(ASSETS_MODULE, self)
+        encode_action_body(ASSETS_MODULE, self)
     }
 
     /// Decodes a body if it is an action of this module.
@@ -128,7 +128,7 @@ impl Action for Act {
                 };
                 say!(
                     "[Send|Sent] {amount} to {to}",
-                    amount = amount(asset, &total),
+                    amount = describe_amount(asset, &total),
                     to
                 )
             }
@@ -136,12 +136,15 @@ impl Action for Act {
             Self::Issue { asset, to, units } => {
                 say!(
                     "[Issue|Issued] {amount} to {to}",
-                    amount = amount(asset, units),
+                    amount = describe_amount(asset, units),
                     to
                 )
             }
             Self::Burn { asset, units } => {
-                say!("[Burn|Burnt] {amount}", amount = amount(asset, units))
+                say!(
+                    "[Burn|Burnt] {amount}",
+                    amount = describe_amount(asset, units)
+                )
             }
             Self::Schedule {
                 asset,
@@ -152,7 +155,7 @@ impl Action for Act {
                 let time = Time(*at_ms);
                 say!(
                     "[Send|Sent] {amount} to {to}, payable on {time}",
-                    amount = amount(asset, units),
+                    amount = describe_amount(asset, units),
                     to,
                     time
                 )

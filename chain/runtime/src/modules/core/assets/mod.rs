@@ -11,18 +11,18 @@ pub use self::action::{Act, MAX_AHEAD_MS, MAX_DECIMALS, MAX_OUTPUTS};
 use self::error::Error;
 use crate::modules::prelude::*;
 use crate::point::POINT;
-use crate::settlement::{Escrow, begin_escrow, end_escrow, move_cover};
+use crate::settlement::{Escrow, begin_escrow, end_escrow, move_deposit_cover};
 
 const SCHEDULED_TRANSFERS_ACCOUNT: &str = "scheduled";
 
 /// Returns the module account that holds the units of scheduled transfers until they are due.
-pub(crate) fn scheduled_account() -> AccountId {
+pub(crate) fn scheduled_transfers_account() -> AccountId {
     pot(ASSETS_MODULE, SCHEDULED_TRANSFERS_ACCOUNT)
 }
 
-pub(crate) struct Assets;
+pub(crate) struct AssetsModule;
 
-impl Module for Assets {
+impl Module for AssetsModule {
     const NUMBER: u16 = ASSETS_MODULE;
     const NAME: &'static str = "assets";
     const SINCE: u16 = 1;
@@ -51,7 +51,7 @@ impl Module for Assets {
 
                 for (to, units) in outputs {
                     context.transfer((&sender, &to), asset, units)?;
-                    move_cover(context, asset, sender, Some(to), units)?;
+                    move_deposit_cover(context, asset, sender, Some(to), units)?;
                 }
             }
             Act::Create { name, decimals } => {
@@ -72,12 +72,14 @@ impl Module for Assets {
             }
             Act::Burn { asset, units } => {
                 ensure(units != 0, Code::OutOfBounds)?;
-                if context.is_active(Rule::BackedPoint) && context.get(&POINT, &()) == Some(asset) {
+                if context.is_rule_active(Rule::BackedPoint)
+                    && context.get(&POINT, &()) == Some(asset)
+                {
                     return Err(Error::BackedAsset.into());
                 }
 
                 context.burn(&sender, asset, units)?;
-                move_cover(context, asset, sender, None, units)?;
+                move_deposit_cover(context, asset, sender, None, units)?;
             }
             Act::Schedule {
                 asset,
@@ -105,7 +107,7 @@ impl Module for Assets {
                 )?;
 
                 let due = encode(&(asset, to, units));
-                if context.is_active(Rule::NamedTimers) {
+                if context.is_rule_active(Rule::NamedTimers) {
                     context.appoint(to);
                     context.schedule_named(Priority::User, Time(at_ms), &(sender, context.id), due);
                 } else {
@@ -114,7 +116,7 @@ impl Module for Assets {
             }
             Act::Cancel { transaction, at_ms } => {
                 // A freeze postpones the transfer, so it may still be pending after its due time.
-                let is_in_time = context.time.0 < at_ms || context.is_active(Rule::Freezes);
+                let is_in_time = context.time.0 < at_ms || context.is_rule_active(Rule::Freezes);
                 let due = context
                     .cancel_named(Priority::User, Time(at_ms), &(sender, transaction))
                     .filter(|_| is_in_time);
@@ -139,7 +141,7 @@ impl Module for Assets {
 
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
         let (asset, to, units) = due;
-        if context.is_active(Rule::Freezes) {
+        if context.is_rule_active(Rule::Freezes) {
             ensure(!context.is_suspended(&context.sender), Fault::Suspended)?;
         }
         pay_out_scheduled_transfer(context, asset, to, units)
@@ -165,5 +167,5 @@ fn pay_out_scheduled_transfer(
         true => context.return_to_owner(&pot, &to, asset, units)?,
         false => context.transfer((&pot, &to), asset, units)?,
     }
-    move_cover(context, asset, context.sender, Some(to), units)
+    move_deposit_cover(context, asset, context.sender, Some(to), units)
 }

@@ -149,7 +149,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(COUNCIL_MODULE, self)
+        encode_action_body(COUNCIL_MODULE, self)
     }
 
     /// Decodes a transaction body, or returns `None` if it is not a council action.
@@ -165,7 +165,7 @@ impl Action for Act {
                 "[Choose|Chose] a set of {count} validators",
                 count = keys.len()
             )
-            .note("validators", Part::keys(keys)),
+            .note("validators", Part::from_public_keys(keys)),
             Self::Parameters(_) => say!("Set the chain's parameters and fees"),
             Self::Upgrade { protocol, .. } => {
                 say!("[Activate|Activated] protocol {protocol}", protocol)
@@ -191,7 +191,7 @@ impl Action for Act {
             Self::SpendFees { asset, to, units } => {
                 say!(
                     "[Pay|Paid] {amount} of the collected fees to {to}",
-                    amount = amount(asset, units),
+                    amount = describe_amount(asset, units),
                     to
                 )
             }

@@ -17,15 +17,15 @@ use crate::modules::prelude::*;
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "CouncilSection")]
-pub(crate) struct Section {
+pub(crate) struct CouncilGenesisSection {
     /// Accounts that start with a permit.
     #[serde(default)]
     permits: Vec<AccountId>,
 }
 
-pub(crate) struct Council;
+pub(crate) struct CouncilModule;
 
-impl Module for Council {
+impl Module for CouncilModule {
     const NUMBER: u16 = COUNCIL_MODULE;
     const NAME: &'static str = "council";
     const SINCE: u16 = 1;
@@ -39,12 +39,12 @@ impl Module for Council {
     type Event = ();
     type Query = Query;
     type Positions = NoPositions;
-    type Section = Section;
+    type Section = CouncilGenesisSection;
 
     /// Grants permits to the accounts in the section, the council's members, and the issuers and
     /// holders of the genesis assets.
     fn launch(
-        section: Section,
+        section: CouncilGenesisSection,
         genesis: &Genesis,
         launch: &mut Launch<'_>,
     ) -> Result<(), BadGenesis> {

@@ -26,7 +26,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(DUTIES_MODULE, self)
+        encode_action_body(DUTIES_MODULE, self)
     }
 }
 

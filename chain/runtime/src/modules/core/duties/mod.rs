@@ -15,9 +15,9 @@ use crate::modules::prelude::*;
 /// Maximum payload size of a free system transaction, in bytes.
 const MAX_FREE_PAYLOAD_BYTES: usize = 1024;
 
-pub(crate) struct Duties;
+pub(crate) struct DutiesModule;
 
-impl Module for Duties {
+impl Module for DutiesModule {
     const NUMBER: u16 = DUTIES_MODULE;
     const NAME: &'static str = "duties";
     const SINCE: u16 = 1;

@@ -50,7 +50,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(ISSUERS_MODULE, self)
+        encode_action_body(ISSUERS_MODULE, self)
     }
 }
 

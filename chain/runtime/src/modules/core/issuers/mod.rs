@@ -21,7 +21,7 @@ use crate::modules::prelude::*;
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "IssuersSection")]
-pub(crate) struct Section {
+pub(crate) struct IssuersGenesisSection {
     /// Terms of the genesis assets. An asset that is not listed gets its name in capitals as its
     /// symbol, if that symbol is valid and unused.
     #[serde(default)]
@@ -40,9 +40,9 @@ struct FirstTerms {
     freezable: bool,
 }
 
-pub(crate) struct Issuers;
+pub(crate) struct IssuersModule;
 
-impl Module for Issuers {
+impl Module for IssuersModule {
     const NUMBER: u16 = ISSUERS_MODULE;
     const NAME: &'static str = NAME;
     const SINCE: u16 = 2;
@@ -54,7 +54,7 @@ impl Module for Issuers {
     type Event = Event;
     type Query = Query;
     type Positions = NoPositions;
-    type Section = Section;
+    type Section = IssuersGenesisSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         let event = match act {
@@ -126,12 +126,12 @@ impl Module for Issuers {
             }
         };
 
-        emit(context, NAME, &event);
+        emit_event(context, NAME, &event);
         Ok(())
     }
 
     fn launch(
-        section: Section,
+        section: IssuersGenesisSection,
         genesis: &Genesis,
         launch: &mut Launch<'_>,
     ) -> Result<(), BadGenesis> {

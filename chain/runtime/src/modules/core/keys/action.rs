@@ -17,14 +17,14 @@ pub struct SetKeys {
 impl SetKeys {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(KEYS_MODULE, self)
+        encode_action_body(KEYS_MODULE, self)
     }
 }
 
 impl Action for SetKeys {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         say!("[Replace|Replaced] the account's keys")
-            .note("keys", Part::keys(&self.keys))
+            .note("keys", Part::from_public_keys(&self.keys))
             .note("threshold", self.threshold)
     }
 

@@ -5,9 +5,9 @@ mod action;
 pub use self::action::SetKeys;
 use crate::modules::prelude::*;
 
-pub(crate) struct Keys;
+pub(crate) struct KeysModule;
 
-impl Module for Keys {
+impl Module for KeysModule {
     const NUMBER: u16 = KEYS_MODULE;
     const NAME: &'static str = "keys";
     const SINCE: u16 = 1;
@@ -21,7 +21,7 @@ impl Module for Keys {
 
     fn run(SetKeys { keys, threshold }: SetKeys, context: &mut Context<'_, '_>) -> Outcome {
         let account = context.sender;
-        let retires_a_key = context.is_active(Rule::KeyReplacement)
+        let retires_a_key = context.is_rule_active(Rule::KeyReplacement)
             && context
                 .account(&account)
                 .is_some_and(|before| before.keys().0.iter().any(|key| !keys.contains(key)));

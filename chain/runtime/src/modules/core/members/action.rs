@@ -2,7 +2,7 @@
 
 use super::state::{Member, Right, Role, Status};
 use crate::modules::prelude::*;
-use crate::point::point_amount_part;
+use crate::point::describe_point_amount;
 
 /// The module's name, which is the topic of its events.
 pub(super) const NAME: &str = "members";
@@ -51,7 +51,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(MEMBERS_MODULE, self)
+        encode_action_body(MEMBERS_MODULE, self)
     }
 }
 
@@ -85,7 +85,7 @@ impl Action for Act {
                         "[Admit|Admitted] {name} as {roles}, with a deposit of {deposit}",
                         name,
                         roles,
-                        deposit = point_amount_part(deposit)
+                        deposit = describe_point_amount(deposit)
                     ),
                 }
                 .note("account", account)

@@ -12,8 +12,8 @@ use super::freezes;
 use super::parameters::SPONSOR_QUOTA;
 use super::state::{
     DAILY_SPONSORED_UNITS, DEPARTURE_TIMES_MS, LAST_MEMBER_ID, MAX_MEMBER_NAME, MAX_STAFF,
-    MEMBER_ACCOUNTS_BY_ID, MEMBERS, Member, PERMIT_GRANT_COUNTS, Right, Role, STAFF,
-    STAFF_DISMISSAL_TIMES_MS, STAFF_PERMITS_WITHDRAWN, Staff, Status,
+    MEMBER_ACCOUNTS_BY_ID, MEMBERS, MEMBERS_WITH_WITHDRAWN_STAFF_PERMITS, Member,
+    PERMIT_GRANT_COUNTS, Right, Role, STAFF_BY_MERCHANT, STAFF_DISMISSAL_TIMES_MS, Staff, Status,
 };
 use crate::framework::positions::all::first_debt;
 use crate::modules::prelude::*;
@@ -25,7 +25,7 @@ pub(crate) fn require_member(context: &Context<'_, '_>, account: &AccountId) -> 
 }
 
 /// Returns a member if it is active and has the role.
-pub(crate) fn active_member(
+pub(crate) fn require_active_member(
     context: &Context<'_, '_>,
     account: &AccountId,
     role: Role,
@@ -35,7 +35,7 @@ pub(crate) fn active_member(
 }
 
 /// Returns the sender if it is an active member, of any role.
-pub(crate) fn active_sender(context: &Context<'_, '_>) -> Outcome<Member> {
+pub(crate) fn require_sender_is_active_member(context: &Context<'_, '_>) -> Outcome<Member> {
     let member = require_member(context, &context.sender)?;
     ensure(member.status == Status::Active, Error::MemberNotActive).map(|()| member)
 }
@@ -52,7 +52,7 @@ pub(crate) fn authorize_merchant_or_staff(
         || member
             .find_staff(context, &sender)
             .is_some_and(|staff| staff.right == right);
-    if is_authorized && sender != *merchant && context.is_active(Rule::Suspensions) {
+    if is_authorized && sender != *merchant && context.is_rule_active(Rule::Suspensions) {
         member.check_not_frozen(context)?;
     }
 
@@ -136,12 +136,12 @@ fn release_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome
 /// Applies the effects of a member's status. A suspended member's account is frozen. For a revoked
 /// member, this records when it left, which starts the period in which customers can still claim
 /// its points' value.
-fn enforce_status(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
+fn apply_member_status_effects(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
     let now_ms = context.time.0;
     // A chain that continues an older chain can skip protocol 4. The protocol 4 migration then runs
     // this code under protocol 5, where a suspension must be stored as a freeze.
-    if context.is_active(Rule::Freezes) && member.status == Status::Suspended {
-        return freezes::freeze(context, &member.account, false);
+    if context.is_rule_active(Rule::Freezes) && member.status == Status::Suspended {
+        return freezes::freeze_member(context, &member.account, false);
     }
 
     if member.status == Status::Revoked {
@@ -183,9 +183,9 @@ pub(super) fn sponsor_allowance(
 }
 
 fn are_staff_permits_withdrawn(context: &Context<'_, '_>, member: &Member) -> bool {
-    context.is_active(Rule::Suspensions)
+    context.is_rule_active(Rule::Suspensions)
         && context
-            .get(&STAFF_PERMITS_WITHDRAWN, &member.account)
+            .get(&MEMBERS_WITH_WITHDRAWN_STAFF_PERMITS, &member.account)
             .is_some()
 }
 
@@ -196,32 +196,40 @@ fn update_staff_permits(context: &mut Context<'_, '_>, member: &Member) -> Outco
         are_staff_permits_withdrawn(context, member),
     ) {
         (true, false) => {
-            context.put(&STAFF_PERMITS_WITHDRAWN, &member.account, &true);
+            context.put(
+                &MEMBERS_WITH_WITHDRAWN_STAFF_PERMITS,
+                &member.account,
+                &true,
+            );
             release_permit
         }
         (false, true) => {
-            context.delete(&STAFF_PERMITS_WITHDRAWN, &member.account);
+            context.delete(&MEMBERS_WITH_WITHDRAWN_STAFF_PERMITS, &member.account);
             grant_permit
         }
         _ => return Ok(()),
     };
 
     context
-        .scan(&STAFF, group_range_from(member.id, 0), MAX_STAFF)
+        .scan(
+            &STAFF_BY_MERCHANT,
+            key_range_of_group(member.id, 0),
+            MAX_STAFF,
+        )
         .iter()
         .try_for_each(|(_, staff)| change(context, &staff.account))
 }
 
 fn save_member(context: &mut Context<'_, '_>, member: Member) -> Outcome {
-    if context.is_active(Rule::Suspensions) {
-        if !context.is_active(Rule::Freezes) {
-            enforce_status(context, &member)?;
+    if context.is_rule_active(Rule::Suspensions) {
+        if !context.is_rule_active(Rule::Freezes) {
+            apply_member_status_effects(context, &member)?;
         }
         update_staff_permits(context, &member)?;
     }
 
     context.put(&MEMBERS, &member.account, &member);
-    emit(context, NAME, &Event::Member(member));
+    emit_event(context, NAME, &Event::Member(member));
     Ok(())
 }
 
@@ -260,7 +268,7 @@ pub(super) fn admit_member(context: &mut Context<'_, '_>, mut member: Member) ->
         );
     }
 
-    if context.is_active(Rule::Freezes) {
+    if context.is_rule_active(Rule::Freezes) {
         context.delete(&DEPARTURE_TIMES_MS, &member.account);
         member.status = freezes::derive_member_status(context, &member.account, false);
     }
@@ -290,22 +298,26 @@ fn already_revoked_error(context: &mut Context<'_, '_>) -> Failure {
 }
 
 fn revoke_rights(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
-    for (_, staff) in context.scan(&STAFF, group_range_from(member.id, 0), MAX_STAFF) {
+    for (_, staff) in context.scan(
+        &STAFF_BY_MERCHANT,
+        key_range_of_group(member.id, 0),
+        MAX_STAFF,
+    ) {
         dismiss_staff(context, member, staff.account)?;
     }
     release_permit(context, &member.account)
 }
 
 pub(super) fn set_status(context: &mut Context<'_, '_>, member: Member, status: Status) -> Outcome {
-    if !context.is_active(Rule::Freezes) {
+    if !context.is_rule_active(Rule::Freezes) {
         return set_status_before_protocol_5(context, member, status);
     }
 
     let account = member.account;
     let had_left = member.status == Status::Revoked;
     match status {
-        Status::Suspended => freezes::freeze(context, &account, false)?,
-        Status::Active if member.is_frozen(context) => freezes::unfreeze(context, &account)?,
+        Status::Suspended => freezes::freeze_member(context, &account, false)?,
+        Status::Active if member.is_frozen(context) => freezes::unfreeze_member(context, &account)?,
         _ if had_left => return Err(already_revoked_error(context)),
         Status::Active => {}
         Status::Revoked => {
@@ -328,7 +340,7 @@ fn set_status_before_protocol_5(
 ) -> Outcome {
     if member.status == Status::Revoked
         && status == Status::Suspended
-        && context.is_active(Rule::Suspensions)
+        && context.is_rule_active(Rule::Suspensions)
     {
         // Allow suspending a revoked member. Otherwise someone who stole a member's key could
         // escape the freeze by leaving the consortium.
@@ -347,11 +359,11 @@ pub(super) fn leave_consortium(context: &mut Context<'_, '_>) -> Outcome {
     let member = require_member(context, &context.sender)?;
     member.check_not_frozen(context)?;
 
-    if context.is_active(Rule::SettleBeforeLeaving)
+    if context.is_rule_active(Rule::SettleBeforeLeaving)
         && let Some(debt) = first_debt(context, &member.account)?
     {
         return Err(Error::OpenDebt {
-            amount: amount(&debt.asset, &debt.units),
+            amount: describe_amount(&debt.asset, &debt.units),
             debt: debt.description,
         }
         .into());
@@ -366,7 +378,7 @@ pub(super) fn grant_staff_right(
     right: Right,
     daily_limit: u64,
 ) -> Outcome {
-    let merchant = active_member(context, &context.sender, Role::Merchant)?;
+    let merchant = require_active_member(context, &context.sender, Role::Merchant)?;
     require(
         context,
         account != merchant.account,
@@ -376,7 +388,11 @@ pub(super) fn grant_staff_right(
     let known = merchant.find_staff(context, &account);
     if known.is_none() {
         let count = context
-            .scan(&STAFF, group_range_from(merchant.id, 0), MAX_STAFF)
+            .scan(
+                &STAFF_BY_MERCHANT,
+                key_range_of_group(merchant.id, 0),
+                MAX_STAFF,
+            )
             .len();
         require(
             context,
@@ -390,8 +406,8 @@ pub(super) fn grant_staff_right(
         .filter(|known| known.right == right)
         .map_or((0, 0), |known| (known.day, known.used));
     context.put(
-        &STAFF,
-        &merchant.staff_position(&account),
+        &STAFF_BY_MERCHANT,
+        &merchant.staff_table_key(&account),
         &Staff {
             account,
             right,
@@ -401,7 +417,7 @@ pub(super) fn grant_staff_right(
         },
     );
 
-    emit(
+    emit_event(
         context,
         NAME,
         &Event::Staff {
@@ -424,16 +440,16 @@ pub(super) fn dismiss_staff(
         "this account is not on the merchant's staff",
     )?;
 
-    context.delete(&STAFF, &merchant.staff_position(&account));
-    if context.is_active(Rule::KeyHistory) {
+    context.delete(&STAFF_BY_MERCHANT, &merchant.staff_table_key(&account));
+    if context.is_rule_active(Rule::KeyHistory) {
         context.put(
             &STAFF_DISMISSAL_TIMES_MS,
-            &merchant.staff_position(&account),
+            &merchant.staff_table_key(&account),
             &{ context.time.0 },
         );
     }
 
-    emit(
+    emit_event(
         context,
         NAME,
         &Event::Staff {
@@ -453,7 +469,7 @@ pub(super) fn dismiss_staff(
 /// Whether an account belongs to a suspended member, even if the council has replaced its key.
 /// False before protocol 4.
 pub(crate) fn is_suspended(context: &Context<'_, '_>, account: &AccountId) -> bool {
-    context.is_active(Rule::Suspensions)
+    context.is_rule_active(Rule::Suspensions)
         && require_member(context, account).is_ok_and(|member| member.is_frozen(context))
 }
 

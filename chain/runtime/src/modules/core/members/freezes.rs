@@ -12,7 +12,7 @@ use crate::points::PROGRAMS;
 /// Freezes a member's account and its loyalty points. Unless `has_new_key` is set, the account's
 /// current key can no longer send transactions, even if that key was installed after an earlier
 /// freeze.
-pub(super) fn freeze(
+pub(super) fn freeze_member(
     context: &mut Context<'_, '_>,
     account: &AccountId,
     has_new_key: bool,
@@ -20,10 +20,10 @@ pub(super) fn freeze(
     let since_ms = context
         .get(&FREEZES, account)
         .map_or(context.time.0, |freeze| freeze.since_ms);
-    freeze_since(context, account, since_ms, has_new_key)
+    freeze_member_as_of(context, account, since_ms, has_new_key)
 }
 
-fn freeze_since(
+fn freeze_member_as_of(
     context: &mut Context<'_, '_>,
     account: &AccountId,
     since_ms: u64,
@@ -43,7 +43,7 @@ fn freeze_since(
 /// Lifts a member's freeze. If the member has left, its customers have a limited period in which to
 /// sell its points. They could not sell during the freeze, so that period is extended by the frozen
 /// time.
-pub(super) fn unfreeze(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
+pub(super) fn unfreeze_member(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
     if let Some((freeze, left_ms)) = context
         .get(&FREEZES, account)
         .zip(context.get(&DEPARTURE_TIMES_MS, account))
@@ -79,7 +79,7 @@ pub(super) fn migrate_suspension(context: &mut Context<'_, '_>, member: &Member)
     if is_locked_out || member.status == Status::Suspended {
         // Protocol 4 did not record when the suspension began. Date the freeze to time 0, so that
         // no earlier signature by the locked-out key is trusted.
-        freeze_since(context, &member.account, 0, !is_locked_out)?;
+        freeze_member_as_of(context, &member.account, 0, !is_locked_out)?;
     }
     Ok(())
 }

@@ -15,19 +15,19 @@ use self::action::{Event, NAME};
 pub(crate) use self::error::Error;
 use self::execute::{Request, admit_member, dismiss_staff, grant_staff_right, set_status};
 pub(crate) use self::execute::{
-    active_member, active_sender, authorize_merchant_or_staff, charge_daily_limit,
-    inactive_members, is_frozen, is_suspended, refill_allowance, require_member,
+    authorize_merchant_or_staff, charge_daily_limit, inactive_members, is_frozen, is_suspended,
+    refill_allowance, require_active_member, require_member, require_sender_is_active_member,
 };
 use self::query::Query;
 pub use self::query::{Offices, offices};
-use self::state::STAFF;
+use self::state::STAFF_BY_MERCHANT;
 pub(crate) use self::state::{DATA_PROVIDERS, DEPARTURE_TIMES_MS, MEMBER_ACCOUNTS_BY_ID};
 pub use self::state::{MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, Right, Role, Staff, Status};
 use crate::modules::prelude::*;
 
-pub(crate) struct Members;
+pub(crate) struct MembersModule;
 
-impl Module for Members {
+impl Module for MembersModule {
     const NUMBER: u16 = MEMBERS_MODULE;
     const NAME: &'static str = NAME;
     const SINCE: u16 = 2;
@@ -123,7 +123,11 @@ impl Module for Members {
             return Err(Error::DailyLimit.into());
         }
 
-        context.put(&STAFF, &merchant.staff_position(&staff.account), &staff);
+        context.put(
+            &STAFF_BY_MERCHANT,
+            &merchant.staff_table_key(&staff.account),
+            &staff,
+        );
         Ok(())
     }
 

@@ -1,10 +1,12 @@
 //! Queries of the members module.
 
-use wmall_ledger::{FREEZES, Freeze, PERMITS, RESTRICTED, RETIRED_KEYS, SUSPENDED, council};
+use wmall_ledger::{
+    FREEZES, Freeze, KEY_RETIREMENT_TIMES, PERMITS, RESTRICTED, SUSPENDED, council,
+};
 
 use super::state::{
-    MAX_STAFF, MEMBER_ACCOUNTS_BY_ID, MEMBERS, Member, PERMIT_GRANT_COUNTS, Right, Role, STAFF,
-    STAFF_DISMISSAL_TIMES_MS, Staff, Status,
+    MAX_STAFF, MEMBER_ACCOUNTS_BY_ID, MEMBERS, Member, PERMIT_GRANT_COUNTS, Right, Role,
+    STAFF_BY_MERCHANT, STAFF_DISMISSAL_TIMES_MS, Staff, Status,
 };
 use crate::framework::positions::OpenPositions;
 use crate::framework::positions::all::open_positions_of;
@@ -87,7 +89,7 @@ pub struct Offices {
 ///
 /// Returns [`StateError`] if the state cannot be read.
 pub fn offices(state: Reader<'_>, account: &AccountId) -> Result<Offices, StateError> {
-    const MAX_SEARCHED: usize = 20_000;
+    const MAX_MEMBERS_SEARCHED: usize = 20_000;
     let member = state.get(&MEMBERS, account)?;
     let has_key = |council: wmall_ledger::Account| {
         council
@@ -117,10 +119,10 @@ pub fn offices(state: Reader<'_>, account: &AccountId) -> Result<Offices, StateE
     for (Position(id), merchant) in state.scan(
         &MEMBER_ACCOUNTS_BY_ID,
         0..=u32::MAX.into(),
-        if posts > 0 { MAX_SEARCHED } else { 0 },
+        if posts > 0 { MAX_MEMBERS_SEARCHED } else { 0 },
     )? {
         let staff = state.get(
-            &STAFF,
+            &STAFF_BY_MERCHANT,
             &position_in_group(id as u32, u128::from_be_bytes(account.prefix())),
         )?;
         merchants.extend(
@@ -163,7 +165,7 @@ impl ModuleQuery for Query {
                     state,
                     &MEMBER_ACCOUNTS_BY_ID,
                     from.into()..=u32::MAX.into(),
-                    PAGE,
+                    MAX_ITEMS_PER_QUERY_PAGE,
                 )?;
                 let members = accounts
                     .iter()
@@ -218,13 +220,22 @@ impl ModuleQuery for Query {
     }
 }
 
-fn list_staff(state: Reader<'_>, merchant: &AccountId) -> Read<Vec<Staff>> {
+fn list_staff(state: Reader<'_>, merchant: &AccountId) -> StateReadResult<Vec<Staff>> {
     let id = state.get(&MEMBERS, merchant)?.map_or(0, |member| member.id);
-    read_page(state, &STAFF, group_range_from(id, 0), MAX_STAFF)
+    read_page(
+        state,
+        &STAFF_BY_MERCHANT,
+        key_range_of_group(id, 0),
+        MAX_STAFF,
+    )
 }
 
 /// Returns an account's current freeze, if it had started by this time.
-fn freeze_at(state: Reader<'_>, account: &AccountId, at_ms: u64) -> Read<Option<Freeze>> {
+fn freeze_in_effect_at(
+    state: Reader<'_>,
+    account: &AccountId,
+    at_ms: u64,
+) -> StateReadResult<Option<Freeze>> {
     let is_frozen = state
         .get(&SUSPENDED, &())?
         .is_some_and(|all| all.contains(account));
@@ -245,18 +256,19 @@ fn could_sign_at(
     author: AccountId,
     key: PublicKey,
     at_ms: u64,
-) -> Read<bool> {
+) -> StateReadResult<bool> {
     let is_current = state
         .account(&author)?
         .map_or(AccountId::of(&key) == author, |known| {
             known.keys().0.contains(&key)
         });
-    let is_locked_out = freeze_at(state, &author, at_ms)?.is_some_and(|freeze| !freeze.has_new_key);
+    let is_locked_out =
+        freeze_in_effect_at(state, &author, at_ms)?.is_some_and(|freeze| !freeze.has_new_key);
     let had_key = if is_current {
         !is_locked_out
     } else {
         state
-            .get(&RETIRED_KEYS, &(author, key))?
+            .get(&KEY_RETIREMENT_TIMES, &(author, key))?
             .is_some_and(|until_ms| at_ms < until_ms)
     };
     if !had_key || author == account {
@@ -266,12 +278,12 @@ fn could_sign_at(
     let Some(merchant) = state.get(&MEMBERS, &account)? else {
         return Ok(false);
     };
-    let post = merchant.staff_position(&author);
+    let post = merchant.staff_table_key(&author);
     let was_staff = state
-        .get(&STAFF, &post)?
+        .get(&STAFF_BY_MERCHANT, &post)?
         .is_some_and(|staff| staff.account == author)
         || state
             .get(&STAFF_DISMISSAL_TIMES_MS, &post)?
             .is_some_and(|until_ms| at_ms < until_ms);
-    Ok(was_staff && freeze_at(state, &account, at_ms)?.is_none())
+    Ok(was_staff && freeze_in_effect_at(state, &account, at_ms)?.is_none())
 }

@@ -23,18 +23,18 @@ pub(crate) const DEPARTURE_TIMES_MS: Table<AccountId, u64> = Table::new(MEMBERS_
 /// units that it granted on that day.
 pub(super) const DAILY_SPONSORED_UNITS: Table<AccountId, (u64, u64)> =
     Table::new(MEMBERS_MODULE, "sponsored");
-/// The time at which each former staff key was removed, by its position in `STAFF`. Needs protocol
+/// The time at which each former staff key was removed, by its position in `STAFF_BY_MERCHANT`. Needs protocol
 /// 5.
 pub(super) const STAFF_DISMISSAL_TIMES_MS: Table<Position, u64> =
     Table::new(MEMBERS_MODULE, "dismissed");
 pub(super) const LAST_MEMBER_ID: Table<(), u32> = Table::new(MEMBERS_MODULE, "last-id");
-pub(super) const STAFF: Table<Position, Staff> = Table::new(MEMBERS_MODULE, "staff");
+pub(super) const STAFF_BY_MERCHANT: Table<Position, Staff> = Table::new(MEMBERS_MODULE, "staff");
 /// A reference count for each permit that this module has granted: how many memberships and staff
 /// jobs the account has, and whether it already had a permit before the first of them.
 pub(super) const PERMIT_GRANT_COUNTS: Table<AccountId, (u32, bool)> =
     Table::new(MEMBERS_MODULE, "grants");
 /// The suspended members whose staff have lost their permits.
-pub(super) const STAFF_PERMITS_WITHDRAWN: Table<AccountId, bool> =
+pub(super) const MEMBERS_WITH_WITHDRAWN_STAFF_PERMITS: Table<AccountId, bool> =
     Table::new(MEMBERS_MODULE, "idle_staff");
 
 /// The role of a member in the consortium, which determines what it may do. A member can have
@@ -118,7 +118,7 @@ impl Member {
     }
 
     pub(crate) fn is_frozen(&self, context: &Context<'_, '_>) -> bool {
-        if context.is_active(Rule::Freezes) {
+        if context.is_rule_active(Rule::Freezes) {
             context.is_suspended(&self.account)
         } else {
             self.status == Status::Suspended
@@ -129,7 +129,7 @@ impl Member {
         ensure(!self.is_frozen(context), Error::MemberNotActive)
     }
 
-    pub(super) fn staff_position(&self, account: &AccountId) -> Position {
+    pub(super) fn staff_table_key(&self, account: &AccountId) -> Position {
         position_in_group(self.id, u128::from_be_bytes(account.prefix()))
     }
 
@@ -139,7 +139,7 @@ impl Member {
         account: &AccountId,
     ) -> Option<Staff> {
         context
-            .get(&STAFF, &self.staff_position(account))
+            .get(&STAFF_BY_MERCHANT, &self.staff_table_key(account))
             .filter(|staff| staff.account == *account)
     }
 }

@@ -64,7 +64,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(PAYMENTS_MODULE, self)
+        encode_action_body(PAYMENTS_MODULE, self)
     }
 
     /// Returns the action's memo and reference, if it can have them.
@@ -110,7 +110,7 @@ impl Action for Act {
             } => {
                 say!(
                     "[Send|Sent] {amount} to {to}",
-                    amount = amount(asset, units),
+                    amount = describe_amount(asset, units),
                     to
                 )
             }
@@ -119,7 +119,7 @@ impl Action for Act {
             } => {
                 say!(
                     "[Issue|Issued] {amount} to {to}",
-                    amount = amount(asset, units),
+                    amount = describe_amount(asset, units),
                     to
                 )
             }
@@ -128,7 +128,7 @@ impl Action for Act {
             } => {
                 say!(
                     "[Reserve|Reserved] {amount} for {to}",
-                    amount = amount(asset, units),
+                    amount = describe_amount(asset, units),
                     to
                 )
             }
@@ -173,7 +173,7 @@ impl Referenced {
     /// If `receipt` belongs to a retry that had no effect, returns the record of the transaction
     /// that first used the same reference.
     pub fn repeated_by(receipt: &Receipt) -> Option<Self> {
-        events_in(PAYMENTS_MODULE, receipt)
+        module_events_in_receipt(PAYMENTS_MODULE, receipt)
             .last()
             .map(|Event::Repeated(first)| first)
     }

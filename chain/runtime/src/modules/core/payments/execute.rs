@@ -9,10 +9,13 @@ use super::state::{INVALID_REFERENCE_MESSAGE, MAX_REFERENCE, REFERENCES, Referen
 use crate::issuers::check_issuer;
 use crate::members::is_suspended;
 use crate::modules::prelude::*;
-use crate::settlement::{Escrow, begin_escrow, end_escrow, move_cover};
+use crate::settlement::{Escrow, begin_escrow, end_escrow, move_deposit_cover};
 
 /// Executes an action, and returns the id of the hold that it places.
-pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<u64>> {
+pub(super) fn execute_payment_action(
+    act: &Act,
+    context: &mut Context<'_, '_>,
+) -> Outcome<Option<u64>> {
     let sender = context.sender;
     match *act {
         Act::Transfer { units: 0, .. }
@@ -27,7 +30,7 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
             asset, to, units, ..
         } => {
             context.transfer((&sender, &to), asset, units)?;
-            move_cover(context, asset, sender, Some(to), units)?;
+            move_deposit_cover(context, asset, sender, Some(to), units)?;
         }
         Act::Issue {
             asset, to, units, ..
@@ -67,7 +70,7 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
             void_hold(context, hold)?
         }
         Act::Capture { hold, .. }
-            if context.is_active(Rule::Suspensions)
+            if context.is_rule_active(Rule::Suspensions)
                 && is_suspended(context, &context.hold(hold)?.payer) =>
         {
             return Err(Fault::Suspended.into());
@@ -75,7 +78,7 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
         Act::Capture { hold, .. } | Act::Void { hold } if context.hold(hold)?.payee != sender => {
             return Err(Error::NotPayee.into());
         }
-        Act::Capture { hold, units } if !context.is_active(Rule::Cover) => {
+        Act::Capture { hold, units } if !context.is_rule_active(Rule::Cover) => {
             context.capture(hold, units)?
         }
         Act::Capture { hold, units } => {
@@ -96,7 +99,7 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
                     until_ms,
                 },
             )?;
-            move_cover(context, asset, payer, Some(sender), units)?;
+            move_deposit_cover(context, asset, payer, Some(sender), units)?;
         }
         Act::Void { hold } => void_hold(context, hold)?,
     }
@@ -105,7 +108,7 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
 }
 
 fn void_hold(context: &mut Context<'_, '_>, hold: u64) -> Outcome {
-    if context.is_active(Rule::Cover) {
+    if context.is_rule_active(Rule::Cover) {
         let HoldTerms {
             payer,
             asset,
@@ -123,7 +126,7 @@ fn void_hold(context: &mut Context<'_, '_>, hold: u64) -> Outcome {
 /// If the reference is new, runs `first_use`, and stores the reference with `content`, the action's
 /// hash. Otherwise the same hash means a retry, which only emits `Repeated`, and a different hash
 /// is an error.
-pub(super) fn use_reference(
+pub(super) fn run_and_record_reference(
     context: &mut Context<'_, '_>,
     reference: String,
     content: [u8; 32],
@@ -131,7 +134,9 @@ pub(super) fn use_reference(
 ) -> Outcome {
     let key = (context.sender, reference);
     match context.get(&REFERENCES, &key) {
-        Some(first) if first.content == content => emit(context, NAME, &Event::Repeated(first)),
+        Some(first) if first.content == content => {
+            emit_event(context, NAME, &Event::Repeated(first))
+        }
         Some(_) => return Err(Error::ReferenceUsed.into()),
         None => {
             let hold = first_use(context)?;
@@ -150,7 +155,7 @@ pub(super) fn use_reference(
 /// Runs another module's `action`, unless the sender has already used the idempotency key
 /// `reference`. A retry has no effect, and fails if its `content` differs from the first attempt.
 /// If `reference` is empty, the action always runs.
-pub(crate) fn once_per_reference(
+pub(crate) fn run_once_per_reference(
     context: &mut Context<'_, '_>,
     reference: &str,
     content: &Body,

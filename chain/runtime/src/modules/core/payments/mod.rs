@@ -18,8 +18,8 @@ pub(crate) use self::action::content_hash;
 pub use self::action::{Act, Note};
 use self::action::{Event, NAME};
 use self::error::Error;
-pub(crate) use self::execute::once_per_reference;
-use self::execute::{apply, use_reference};
+pub(crate) use self::execute::run_once_per_reference;
+use self::execute::{execute_payment_action, run_and_record_reference};
 pub use self::query::OpenHold;
 use self::query::Query;
 pub(crate) use self::state::INVALID_REFERENCE_MESSAGE;
@@ -29,9 +29,9 @@ use crate::modules::prelude::*;
 /// Result code: the sender has used the reference for a different action.
 pub const REFERENCE_USED: u16 = Error::ReferenceUsed as u16;
 
-pub(crate) struct Payments;
+pub(crate) struct PaymentsModule;
 
-impl Module for Payments {
+impl Module for PaymentsModule {
     const NUMBER: u16 = PAYMENTS_MODULE;
     const NAME: &'static str = NAME;
     const SINCE: u16 = 2;
@@ -62,17 +62,17 @@ impl Module for Payments {
         }
 
         if reference.is_empty() {
-            return apply(&act, context).map(drop);
+            return execute_payment_action(&act, context).map(drop);
         }
-        use_reference(context, reference, act.content(), |context| {
-            apply(&act, context)
+        run_and_record_reference(context, reference, act.content(), |context| {
+            execute_payment_action(&act, context)
         })
     }
 
-    /// Records a reference of the sender on behalf of any other module; see `once_per_reference`.
+    /// Records a reference of the sender on behalf of any other module; see `run_once_per_reference`.
     fn serve(_: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         let (reference, content) = decode_payload(request)?;
-        use_reference(context, reference, content, |_| Ok(None))
+        run_and_record_reference(context, reference, content, |_| Ok(None))
     }
 
     fn first_use(receipt: &Receipt) -> Option<TransactionId> {
@@ -86,7 +86,7 @@ impl Module for Payments {
         ))
     }
 
-    fn readers(key: &Key, state: Reader<'_>) -> Read<Vec<Audience>> {
+    fn readers(key: &Key, state: Reader<'_>) -> StateReadResult<Vec<Audience>> {
         let Some(at) = HOLDS.position_of(key) else {
             return Ok(Vec::new());
         };

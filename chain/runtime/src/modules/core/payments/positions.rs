@@ -1,13 +1,13 @@
 //! Holds, which belong to their payers until they are captured.
 
 use super::Act;
-use super::Payments;
+use super::PaymentsModule;
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 use wmall_ledger::{HOLDS, held};
 
-impl Positions for Payments {
-    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
+impl Positions for PaymentsModule {
+    fn list(listing: &mut PositionCollector<'_>) -> StateReadResult<()> {
         let mut holds = listing.scan_all(&HOLDS)?;
         holds.retain(|(_, hold)| hold.module == PAYMENTS_MODULE);
 

@@ -86,7 +86,7 @@ impl ModuleQuery for Query {
     }
 }
 
-fn open_holds_page(state: Reader<'_>, from: u64) -> Read<Vec<OpenHold>> {
+fn open_holds_page(state: Reader<'_>, from: u64) -> StateReadResult<Vec<OpenHold>> {
     let open = |(id, hold): (Position, Hold)| OpenHold {
         id: id.0 as u64,
         terms: hold.terms,

@@ -22,7 +22,7 @@ pub struct Record {
 impl Record {
     /// Encodes the record as a transaction body.
     pub fn body(&self) -> Body {
-        body(RECORDS_MODULE, self)
+        encode_action_body(RECORDS_MODULE, self)
     }
 
     /// Decodes a transaction body, or returns `None` if it is not a record.

@@ -7,9 +7,9 @@ use self::action::Recorded;
 pub use self::action::{MAX_DATA, MAX_TOPIC, Record};
 use crate::modules::prelude::*;
 
-pub(crate) struct Records;
+pub(crate) struct RecordsModule;
 
-impl Module for Records {
+impl Module for RecordsModule {
     const NUMBER: u16 = RECORDS_MODULE;
     const NAME: &'static str = "records";
     const SINCE: u16 = 1;

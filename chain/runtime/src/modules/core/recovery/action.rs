@@ -37,7 +37,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(RECOVERY_MODULE, self)
+        encode_action_body(RECOVERY_MODULE, self)
     }
 }
 
@@ -47,7 +47,7 @@ impl Action for Act {
             Self::Rotate { key, .. } => {
                 say!(
                     "[Replace|Replaced] the account's key with {key}",
-                    key = Part::keys(&[*key])
+                    key = Part::from_public_keys(&[*key])
                 )
             }
             Self::SetGuardians(guardians) if guardians.accounts.is_empty() => {
@@ -66,7 +66,7 @@ impl Action for Act {
             Self::Recover { account, key } => say!(
                 "[Ask|Asked] to replace the key of {account} with {key}",
                 account,
-                key = Part::keys(&[*key])
+                key = Part::from_public_keys(&[*key])
             ),
             Self::Object => say!("[Object|Objected] to the replacement of the account's key"),
         }

@@ -14,7 +14,7 @@ use crate::modules::prelude::*;
 use crate::reserve::GATEWAYS;
 use crate::settlement::DEPOSITS;
 
-fn load_protection(context: &Context<'_, '_>, account: &AccountId) -> Protection {
+fn load_guardians_and_requests(context: &Context<'_, '_>, account: &AccountId) -> Protection {
     context
         .get(&GUARDIANS_AND_REQUESTS, account)
         .unwrap_or_default()
@@ -22,8 +22,12 @@ fn load_protection(context: &Context<'_, '_>, account: &AccountId) -> Protection
 
 /// Stores an account's guardians and requests, and reschedules the timers of the requests that have
 /// a due time.
-fn save_protection(context: &mut Context<'_, '_>, account: &AccountId, protection: &Protection) {
-    for at_ms in load_protection(context, account)
+fn save_guardians_and_requests(
+    context: &mut Context<'_, '_>,
+    account: &AccountId,
+    protection: &Protection,
+) {
+    for at_ms in load_guardians_and_requests(context, account)
         .requests
         .iter()
         .filter_map(|request| request.due_ms)
@@ -47,10 +51,13 @@ fn save_protection(context: &mut Context<'_, '_>, account: &AccountId, protectio
 }
 
 /// Cancels all requests, and returns how many there were.
-pub(super) fn clear_requests(context: &mut Context<'_, '_>, account: &AccountId) -> usize {
-    let mut protection = load_protection(context, account);
+pub(super) fn cancel_key_replacement_requests(
+    context: &mut Context<'_, '_>,
+    account: &AccountId,
+) -> usize {
+    let mut protection = load_guardians_and_requests(context, account);
     let count = std::mem::take(&mut protection.requests).len();
-    save_protection(context, account, &protection);
+    save_guardians_and_requests(context, account, &protection);
     count
 }
 
@@ -62,7 +69,7 @@ pub(super) fn replace_key(
     context
         .replace_key(&notice.account, key)
         .map_err(|_| Code::BadKeys)?;
-    clear_requests(context, &notice.account);
+    cancel_key_replacement_requests(context, &notice.account);
     notice.notify_modules(context)
 }
 
@@ -84,7 +91,7 @@ pub(super) fn set_guardians(context: &mut Context<'_, '_>, guardians: Guardians)
     )?;
 
     let is_valid = (1..=accounts.len()).contains(&usize::from(*threshold))
-        && (1..=366 * DAY_S).contains(&u64::from(*delay_s));
+        && (1..=366 * SECONDS_PER_DAY).contains(&u64::from(*delay_s));
     require(
         context,
         is_valid || accounts.is_empty(),
@@ -96,7 +103,7 @@ pub(super) fn set_guardians(context: &mut Context<'_, '_>, guardians: Guardians)
         context.appoint(*guardian);
     }
 
-    save_protection(
+    save_guardians_and_requests(
         context,
         &owner,
         &Protection {
@@ -115,7 +122,7 @@ pub(super) fn request_key_replacement(
     key: PublicKey,
 ) -> Outcome {
     let by = context.sender;
-    let mut protection = load_protection(context, account);
+    let mut protection = load_guardians_and_requests(context, account);
     let Protection {
         guardians,
         requests,
@@ -163,13 +170,16 @@ pub(super) fn request_key_replacement(
         known.due_ms = is_agreed.then(|| known.due_ms.unwrap_or(due_ms));
     }
 
-    save_protection(context, account, &protection);
+    save_guardians_and_requests(context, account, &protection);
     Ok(())
 }
 
 /// Carries out the request that is due.
-pub(super) fn apply_due_request(context: &mut Context<'_, '_>, account: AccountId) -> Outcome {
-    let mut protection = load_protection(context, &account);
+pub(super) fn apply_due_key_replacement(
+    context: &mut Context<'_, '_>,
+    account: AccountId,
+) -> Outcome {
+    let mut protection = load_guardians_and_requests(context, &account);
 
     // Drop a suspended member's guardians and their requests, because whoever stole the member's
     // key may have chosen those guardians.
@@ -178,7 +188,7 @@ pub(super) fn apply_due_request(context: &mut Context<'_, '_>, account: AccountI
         protection
             .requests
             .retain(|request| request.by == council());
-        save_protection(context, &account, &protection);
+        save_guardians_and_requests(context, &account, &protection);
     }
 
     let due = protection
@@ -215,5 +225,5 @@ fn has_acted_as_member(context: &Context<'_, '_>, account: &AccountId) -> Outcom
 
 /// Removes the guardians when the owner retires a key, because whoever copied that key may have named them.
 pub(super) fn remove_guardians(context: &mut Context<'_, '_>, account: &AccountId) {
-    save_protection(context, account, &Protection::default());
+    save_guardians_and_requests(context, account, &Protection::default());
 }

@@ -15,9 +15,9 @@ pub use self::action::Act;
 pub use self::query::Signers;
 pub use self::state::{Guardians, KeyRequest, MAX_GUARDIANS, Protection};
 
-pub(crate) struct Recovery;
+pub(crate) struct RecoveryModule;
 
-impl Module for Recovery {
+impl Module for RecoveryModule {
     const NUMBER: u16 = RECOVERY_MODULE;
     const NAME: &'static str = "recovery";
     const SINCE: u16 = 4;
@@ -37,7 +37,7 @@ impl Module for Recovery {
             Act::Recover { account, key } => {
                 execute::request_key_replacement(context, &account, key)
             }
-            Act::Object if execute::clear_requests(context, &account) == 0 => {
+            Act::Object if execute::cancel_key_replacement_requests(context, &account) == 0 => {
                 Err(Error::NoKeyRequest.into())
             }
             Act::Object => Ok(()),
@@ -69,7 +69,7 @@ impl Module for Recovery {
     }
 
     fn run_due(account: AccountId, context: &mut Context<'_, '_>) -> Outcome {
-        execute::apply_due_request(context, account)
+        execute::apply_due_key_replacement(context, account)
     }
 
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {

@@ -64,7 +64,7 @@ impl ModuleQuery for Query {
         }
     }
 
-    fn run(self, state: Reader<'_>) -> Read<Response> {
+    fn run(self, state: Reader<'_>) -> StateReadResult<Response> {
         Ok(match self {
             Self::Protection(account) => Response::Protection(Some(
                 state

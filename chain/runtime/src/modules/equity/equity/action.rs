@@ -60,7 +60,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(EQUITY_MODULE, self)
+        encode_action_body(EQUITY_MODULE, self)
     }
 }
 
@@ -80,7 +80,7 @@ impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         let with_committee = |sentence: Description, committee: &Committee| {
             sentence
-                .note("committee", Part::keys(&committee.keys))
+                .note("committee", Part::from_public_keys(&committee.keys))
                 .note("threshold", committee.threshold)
         };
 
@@ -104,7 +104,7 @@ impl Action for Act {
             Self::Spend { asset, to, units } => {
                 say!(
                     "[Pay|Paid] {amount} from the treasury to {to}",
-                    amount = amount(asset, units),
+                    amount = describe_amount(asset, units),
                     to
                 )
             }

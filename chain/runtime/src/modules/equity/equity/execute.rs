@@ -13,7 +13,7 @@ use crate::wmall::{
     WMALL, WMALL_DECIMALS, WMALL_SUPPLY, foundation, module_accounts,
 };
 
-pub(super) fn set_committee(
+pub(super) fn set_foundation_committee(
     context: &mut Context<'_, '_>,
     Committee { keys, threshold }: Committee,
 ) -> Outcome {
@@ -42,7 +42,11 @@ pub(super) fn create_wmall_asset(
         },
     )?;
 
-    let ledger_accounts = [fee_pot(), held(), crate::assets::scheduled_account()];
+    let ledger_accounts = [
+        fee_pot(),
+        held(),
+        crate::assets::scheduled_transfers_account(),
+    ];
     context.open_stream(
         asset,
         &[
@@ -51,12 +55,12 @@ pub(super) fn create_wmall_asset(
         ]
         .concat(),
     )?;
-    if context.is_active(Rule::IdleModuleAccounts) {
+    if context.is_rule_active(Rule::IdleModuleAccounts) {
         exclude_module_accounts_from_dividends(context)?;
     }
 
     context.issue(&unreleased, asset, WMALL_SUPPLY)?;
-    pay(
+    transfer_if_nonzero(
         context,
         &unreleased,
         &pot(REWARDS_MODULE, VALIDATORS_ACCOUNT),
@@ -106,7 +110,7 @@ pub(super) fn release_vested_allocations(context: &mut Context<'_, '_>, month: u
     let unreleased = context.pot(UNRELEASED_ACCOUNT);
     for grant in &mut grants {
         let due = grant.allocation.due(listed_ms, context.time.0);
-        pay(
+        transfer_if_nonzero(
             context,
             &unreleased,
             &grant.beneficiary,
@@ -131,7 +135,7 @@ pub(super) fn schedule_income_split(context: &mut Context<'_, '_>) {
     context.schedule_system(Time(deadline_after(context, &PERIOD)), encode(&Due::Split));
 }
 
-pub(super) fn declare_listing(context: &mut Context<'_, '_>) -> Outcome {
+pub(super) fn declare_wmall_listed(context: &mut Context<'_, '_>) -> Outcome {
     ensure(context.get(&LISTED, &()).is_none(), Error::AlreadyListed)?;
 
     let now_ms = context.time.0;
@@ -151,12 +155,12 @@ pub(super) fn pay_from_treasury(
     units: u64,
 ) -> Outcome {
     let treasury = context.pot(TREASURY_ACCOUNT);
-    pay(context, &treasury, to, asset, units)
+    transfer_if_nonzero(context, &treasury, to, asset, units)
 }
 
 /// Stops the dividends of all accounts for which no key can sign.
 pub(super) fn exclude_module_accounts_from_dividends(context: &mut Context<'_, '_>) -> Outcome {
-    Ok(crate::modules::accounts::all()
+    Ok(crate::modules::accounts::module_account_ids_and_names()
         .iter()
         .try_for_each(|(account, _)| context.set_idle(account))?)
 }

@@ -54,7 +54,7 @@ pub(super) fn split_income(context: &mut Context<'_, '_>) -> Outcome {
         (buyback_account, buyback),
         (treasury(), rest),
     ] {
-        pay(context, &income, &to, point, units)?;
+        transfer_if_nonzero(context, &income, &to, point, units)?;
     }
     context.fund_stream(dividends, Time(deadline_after(context, &PERIOD)))?;
 
@@ -87,7 +87,7 @@ pub(super) fn claim_dividends(context: &mut Context<'_, '_>) -> Outcome {
         },
     );
 
-    pay(
+    transfer_if_nonzero(
         context,
         &dividends,
         &holder,

@@ -16,22 +16,22 @@ use self::action::Due;
 pub use self::action::{Act, Beneficiaries, Committee};
 pub(crate) use self::error::Error;
 use self::execute::{
-    create_wmall_asset, declare_listing, pay_from_treasury, release_vested_allocations,
-    schedule_income_split, set_committee,
+    create_wmall_asset, declare_wmall_listed, pay_from_treasury, release_vested_allocations,
+    schedule_income_split, set_foundation_committee,
 };
 pub(crate) use self::income::income_shares;
 pub use self::income::{INCOME_TOTALS, Income};
 pub use self::query::Overview;
-use self::query::{Query, overview};
+use self::query::{Query, load_equity_overview};
 pub use self::state::{GRANTS, Grant};
 pub use self::vesting::{Allocation, LAST_MONTH, months_after};
 use crate::modules::prelude::*;
 use crate::point::POINT;
 use crate::wmall::{DIVIDENDS_ACCOUNT, LISTED, Request, WMALL};
 
-pub(crate) struct Equity;
+pub(crate) struct EquityModule;
 
-impl Module for Equity {
+impl Module for EquityModule {
     const NUMBER: u16 = EQUITY_MODULE;
     const NAME: &'static str = "equity";
     const SINCE: u16 = 3;
@@ -56,17 +56,17 @@ impl Module for Equity {
                 beneficiaries,
                 committee,
             } => create_wmall_asset(context, symbol, &beneficiaries)
-                .and_then(|()| set_committee(context, committee)),
+                .and_then(|()| set_foundation_committee(context, committee)),
             _ if context.get(&WMALL, &()).is_none() => Err(Error::NoWmall.into()),
-            Act::List => declare_listing(context),
+            Act::List => declare_wmall_listed(context),
             Act::Spend { units: 0, .. } => require(context, false, ZERO_AMOUNT_MESSAGE),
             Act::Spend { asset, to, units } => {
-                if context.is_active(Rule::ModuleAccounts) {
+                if context.is_rule_active(Rule::ModuleAccounts) {
                     context.check_account(&to)?;
                 }
                 pay_from_treasury(context, &to, asset, units)
             }
-            Act::SetCommittee(committee) => set_committee(context, committee),
+            Act::SetCommittee(committee) => set_foundation_committee(context, committee),
         }
     }
 
@@ -89,7 +89,7 @@ impl Module for Equity {
     }
 
     fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
-        let Some(Overview { income, .. }) = overview(state)? else {
+        let Some(Overview { income, .. }) = load_equity_overview(state)? else {
             return Ok(None);
         };
 

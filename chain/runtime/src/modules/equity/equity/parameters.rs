@@ -4,7 +4,7 @@ use crate::modules::prelude::*;
 
 parameters! {
     [since 3]
-    PERIOD = "equity.income_period_s", DAY_S, (10, 90 * DAY_S), "Time between two splits of the income, in seconds";
+    PERIOD = "equity.income_period_s", SECONDS_PER_DAY, (10, 90 * SECONDS_PER_DAY), "Time between two splits of the income, in seconds";
     DIVIDEND = "equity.dividend_bps", 5000, (0, BPS), "The dividends' share of the income, in basis points";
     BUYBACK_SHARE = "equity.buyback_bps", 2000, (0, BPS),
         "The buyback's share of the income, as far as the dividends leave it, in basis points";

@@ -1,6 +1,6 @@
 //! Unreleased allocations, and unclaimed dividends.
 
-use super::Equity;
+use super::EquityModule;
 use super::{Act, GRANTS};
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
@@ -9,7 +9,7 @@ use crate::wmall::{
     DIVIDENDS_ACCOUNT, INCOME_ACCOUNT, TREASURY_ACCOUNT, UNRELEASED_ACCOUNT, WMALL,
 };
 
-impl Positions for Equity {
+impl Positions for EquityModule {
     const ACCOUNTS: &[ModuleAccount] = &[
         ModuleAccount::for_recorded_payments(UNRELEASED_ACCOUNT, "the unreleased WMALL"),
         ModuleAccount::for_recorded_payments(INCOME_ACCOUNT, "the network's income"),
@@ -17,7 +17,7 @@ impl Positions for Equity {
         ModuleAccount::for_any_payment(TREASURY_ACCOUNT, "the treasury"),
     ];
 
-    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> StateReadResult<()> {
         let state = listing.state;
         let Some(wmall) = state.get(&WMALL, &())? else {
             return Ok(());

@@ -63,7 +63,7 @@ pub(crate) enum Response {
     Dividends(#[serde(with = "Decimal")] u64),
 }
 
-pub(super) fn overview(state: Reader<'_>) -> Result<Option<Overview>, StateError> {
+pub(super) fn load_equity_overview(state: Reader<'_>) -> Result<Option<Overview>, StateError> {
     let Some(asset) = state.get(&WMALL, &())? else {
         return Ok(None);
     };
@@ -113,7 +113,7 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
-            Self::Overview => Response::Overview(overview(state)?),
+            Self::Overview => Response::Overview(load_equity_overview(state)?),
             Self::Dividends { account, at_ms } => {
                 Response::Dividends(state.accrued(&account, Time(at_ms))?)
             }

@@ -5,7 +5,7 @@ use wmall_ledger::json::HexadecimalList;
 use super::candidates::Node;
 use super::proposals::Motion;
 use crate::modules::prelude::*;
-use crate::wmall::wmall_amount_part;
+use crate::wmall::describe_wmall_amount;
 
 /// Maximum number of proposals in the response to a query.
 pub const PROPOSAL_PAGE: usize = 25;
@@ -70,7 +70,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(GOV_MODULE, self)
+        encode_action_body(GOV_MODULE, self)
     }
 }
 
@@ -84,7 +84,7 @@ pub(crate) enum Event {
 
 /// Returns the id of the proposal that a transaction has opened.
 pub fn proposed_in(receipt: &Receipt) -> Option<u64> {
-    events_in(GOV_MODULE, receipt)
+    module_events_in_receipt(GOV_MODULE, receipt)
         .last()
         .map(|Event::Proposed { proposal }| proposal)
 }
@@ -99,7 +99,7 @@ impl Action for Act {
             }
             Self::Lock { units } => say!(
                 "Set the locked amount to {amount}",
-                amount = wmall_amount_part(units)
+                amount = describe_wmall_amount(units)
             ),
             Self::SetGroup { member, group } if group.is_empty() => {
                 say!(

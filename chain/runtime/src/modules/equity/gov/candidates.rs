@@ -6,7 +6,7 @@ use wmall_rbft::{ChainId, Checker, Signature, Signer, Zip215};
 use super::error::Error;
 use super::locks::{self, Lock};
 use super::parameters::{PENALTY, STAKE};
-use crate::members::active_sender;
+use crate::members::require_sender_is_active_member;
 use crate::members::{self, MEMBERS, Role, Status};
 use crate::modules::prelude::*;
 
@@ -84,7 +84,7 @@ pub struct Candidate {
     pub is_retiring: bool,
 }
 
-pub(super) fn candidates(context: &Context<'_, '_>) -> Vec<Candidate> {
+pub(super) fn load_candidates(context: &Context<'_, '_>) -> Vec<Candidate> {
     context.get(&CANDIDATES, &()).unwrap_or_default()
 }
 
@@ -132,8 +132,8 @@ fn register_node(context: &mut Context<'_, '_>, node: &Node, stake: u64) -> Outc
 }
 
 pub(super) fn register_follower(context: &mut Context<'_, '_>, node: &Node) -> Outcome {
-    let member = members::active_member(context, &context.sender, Role::Merchant)?.account;
-    if candidates(context)
+    let member = members::require_active_member(context, &context.sender, Role::Merchant)?.account;
+    if load_candidates(context)
         .iter()
         .any(|candidate| candidate.member == member)
     {
@@ -144,7 +144,7 @@ pub(super) fn register_follower(context: &mut Context<'_, '_>, node: &Node) -> O
 }
 
 /// Whether a key has a seat in this epoch or the next.
-pub(super) fn is_seated(seats: &wmall_ledger::Seats, key: &PublicKey) -> bool {
+pub(super) fn is_current_or_next_validator(seats: &wmall_ledger::Seats, key: &PublicKey) -> bool {
     seats.keys.contains(key)
         || seats
             .next
@@ -156,13 +156,13 @@ pub(super) fn is_seated(seats: &wmall_ledger::Seats, key: &PublicKey) -> bool {
 /// its WMALL for the required stake. Returns whether the sender is already a validator under a
 /// different node key.
 pub(super) fn stand_for_election(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> {
-    let member = active_sender(context)?.account;
+    let member = require_sender_is_active_member(context)?.account;
     let stake = context.parameter(&STAKE);
-    let mut all = candidates(context);
+    let mut all = load_candidates(context);
 
     register_node(context, &node, stake)?;
     let locked = Lock::load(context, &member).locked;
-    locks::set_locked(context, locked.max(stake))?;
+    locks::set_locked_wmall(context, locked.max(stake))?;
 
     let candidate = Candidate {
         member,
@@ -174,8 +174,11 @@ pub(super) fn stand_for_election(context: &mut Context<'_, '_>, node: Node) -> O
     let count = all.len();
     let mut is_seat_key_replaced = false;
     match all.iter_mut().find(|known| known.member == member) {
-        Some(known) if known.key != node.key && is_seated(&context.seats(), &known.key) => {
-            if !context.is_active(Rule::SeatKeyReplacement)
+        Some(known)
+            if known.key != node.key
+                && is_current_or_next_validator(&context.seats(), &known.key) =>
+        {
+            if !context.is_rule_active(Rule::SeatKeyReplacement)
                 || context.get(&OFFENDERS, &known.key).is_some()
             {
                 return Err(Error::AlreadyCandidate.into());
@@ -196,20 +199,20 @@ pub(super) fn retire_candidate(
     context: &mut Context<'_, '_>,
     is_target: impl Fn(&Candidate) -> bool,
 ) -> Outcome {
-    let mut all = candidates(context);
+    let mut all = load_candidates(context);
     let seats = context.seats();
     all.iter_mut()
         .find(|candidate| is_target(candidate))
         .ok_or(Error::NotCandidate)?
         .is_retiring = true;
-    save_without_retired(context, &seats, all);
+    prune_and_save_candidates(context, &seats, all);
     Ok(())
 }
 
 /// Stores the list of candidates, leaving out those that are retiring. A retiring candidate is
 /// kept, and its stake stays locked, while any of its keys is in the current or the next validator
 /// set.
-pub(super) fn save_without_retired(
+pub(super) fn prune_and_save_candidates(
     context: &mut Context<'_, '_>,
     seats: &wmall_ledger::Seats,
     mut all: Vec<Candidate>,
@@ -220,7 +223,9 @@ pub(super) fn save_without_retired(
         .chain(seats.next.iter().flat_map(|next| &next.keys));
     let moving = Vec::from_iter(keys.filter_map(|key| owner_of_replaced_key(context, key)));
     all.retain(|known| {
-        !known.is_retiring || is_seated(seats, &known.key) || moving.contains(&known.member)
+        !known.is_retiring
+            || is_current_or_next_validator(seats, &known.key)
+            || moving.contains(&known.member)
     });
     context.put(&CANDIDATES, &(), &all);
 }
@@ -236,7 +241,7 @@ pub(super) fn punish_equivocator(
     }
 
     context.put(&OFFENDERS, key, &());
-    if candidates(context)
+    if load_candidates(context)
         .iter()
         .any(|candidate| candidate.key == *key)
     {
@@ -247,7 +252,7 @@ pub(super) fn punish_equivocator(
         return Ok(None);
     };
     let penalty = share_by_parameter(context, stake, &PENALTY);
-    locks::slash(context, &member, penalty).map(|()| Some(member))
+    locks::slash_locked_wmall(context, &member, penalty).map(|()| Some(member))
 }
 
 /// Returns the member that registered the node key `key`, but only if the member has since replaced
@@ -256,7 +261,7 @@ pub(super) fn owner_of_replaced_key(
     context: &Context<'_, '_>,
     key: &PublicKey,
 ) -> Option<AccountId> {
-    let owner = if context.is_active(Rule::SeatKeyReplacement) {
+    let owner = if context.is_rule_active(Rule::SeatKeyReplacement) {
         context.get(&NODES, key)
     } else {
         None

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::candidates::candidates;
+use super::candidates::load_candidates;
 use super::due::Due;
 use super::error::Error;
 use super::locks::{self, Lock};
@@ -18,13 +18,13 @@ pub const ELECTION: Table<(), Election> = Table::new(GOV_MODULE, "election");
 /// first. Of several members under common control (a controlling group), at most one is listed.
 pub const RANKING: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "ranking");
 /// Each voter's last ballot: the election's number, the weight, and the candidates.
-const BALLOTS: Table<AccountId, (u32, u64, Vec<AccountId>)> =
+const LAST_BALLOT_BY_VOTER: Table<AccountId, (u32, u64, Vec<AccountId>)> =
     Table::new(GOV_MODULE, "election-ballots");
 /// The total voting weight of all ballots cast in the open election. Like the tables below, it
 /// needs protocol 4.
 const ELECTION_TURNOUT_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "election-turnout");
 /// The number of seats that the open election fills, if it is a by-election.
-const VACANCIES: Table<(), u8> = Table::new(GOV_MODULE, "vacancies");
+const BY_ELECTION_SEAT_COUNT: Table<(), u8> = Table::new(GOV_MODULE, "vacancies");
 /// The number of validator seats until the next regular election, including vacant seats.
 pub(super) const TERM_SEAT_COUNT: Table<(), u8> = Table::new(GOV_MODULE, "size");
 
@@ -72,9 +72,12 @@ pub(super) fn open_election(context: &mut Context<'_, '_>) {
 }
 
 /// Casts or replaces the ballot of the sender, or of its controlling group.
-pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Outcome {
-    if context.is_active(Rule::ActiveElectorate) {
-        crate::members::active_sender(context)?;
+pub(super) fn cast_election_ballot(
+    context: &mut Context<'_, '_>,
+    chosen: Vec<AccountId>,
+) -> Outcome {
+    if context.is_rule_active(Rule::ActiveElectorate) {
+        crate::members::require_sender_is_active_member(context)?;
     }
 
     let mut election = context
@@ -89,13 +92,13 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
         "a ballot names up to 21 different candidates",
     )?;
 
-    let standing = candidates(context)
+    let standing = load_candidates(context)
         .into_iter()
         .filter(|candidate| !candidate.is_retiring);
     let mut votes = BTreeMap::from_iter(standing.map(|candidate| (candidate.member, 0u64)));
     let (voter, weight) = locks::voter_and_weight(context, election.from_ms)?;
     let earlier = context
-        .get(&BALLOTS, &voter)
+        .get(&LAST_BALLOT_BY_VOTER, &voter)
         .filter(|(number, ..)| *number == election.number);
     let (_, earlier_weight, earlier) = earlier.unwrap_or_default();
 
@@ -116,7 +119,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
     }
     election.votes = votes.into_iter().filter(|(_, sum)| *sum > 0).collect();
 
-    if context.is_active(Rule::Turnout) {
+    if context.is_rule_active(Rule::Turnout) {
         context.put(
             &ELECTION_TURNOUT_WEIGHT,
             &(),
@@ -128,7 +131,11 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
         );
     }
 
-    context.put(&BALLOTS, &voter, &(election.number, weight, chosen));
+    context.put(
+        &LAST_BALLOT_BY_VOTER,
+        &voter,
+        &(election.number, weight, chosen),
+    );
     context.put(&ELECTION, &(), &election);
     Ok(())
 }
@@ -139,7 +146,7 @@ pub(super) fn close_election(context: &mut Context<'_, '_>) {
     let mut votes = BTreeMap::from_iter(election.votes);
     let mut vacancies = None;
 
-    if context.is_active(Rule::Turnout) {
+    if context.is_rule_active(Rule::Turnout) {
         // Determine the turnout. `ELECTION_TURNOUT_WEIGHT` exists only from protocol 4 on, so it misses the
         // earlier ballots of an election that was open during that upgrade. The leading candidate's
         // total is then a lower bound on the turnout.
@@ -162,16 +169,21 @@ pub(super) fn close_election(context: &mut Context<'_, '_>) {
             )
         };
 
-        let has_turnout = cast >= mul_div_floor(locks::active_weight(context), turnout_bps(), BPS);
+        let has_turnout = cast
+            >= mul_div_floor(
+                locks::voting_weight_of_active_members(context),
+                turnout_bps(),
+                BPS,
+            );
         votes.retain(|_, own| has_turnout && *own >= mul_div_floor(cast, support_bps(), BPS));
 
-        vacancies = context.get(&VACANCIES, &());
+        vacancies = context.get(&BY_ELECTION_SEAT_COUNT, &());
         context.delete(&ELECTION_TURNOUT_WEIGHT, &());
-        context.delete(&VACANCIES, &());
+        context.delete(&BY_ELECTION_SEAT_COUNT, &());
     }
 
     let standing = Vec::from_iter(
-        candidates(context)
+        load_candidates(context)
             .into_iter()
             .filter(|candidate| !candidate.is_retiring),
     );
@@ -205,7 +217,7 @@ pub(super) fn close_election(context: &mut Context<'_, '_>) {
     if let Some(count) = vacancies {
         ranking.truncate(count.into());
         ranking = [elected, ranking].concat();
-    } else if context.is_active(Rule::ByElections) && !ranking.is_empty() {
+    } else if context.is_rule_active(Rule::ByElections) && !ranking.is_empty() {
         context.put(
             &TERM_SEAT_COUNT,
             &(),
@@ -220,7 +232,7 @@ pub(super) fn close_election(context: &mut Context<'_, '_>) {
 
 /// Removes a member from the ranked result of the last election, so that it cannot become a
 /// validator again under another key before the next election.
-pub(super) fn disqualify(context: &mut Context<'_, '_>, member: &AccountId) {
+pub(super) fn disqualify_candidate(context: &mut Context<'_, '_>, member: &AccountId) {
     if let Some(mut ranking) = context.get(&RANKING, &()) {
         ranking.retain(|ranked| ranked != member);
         context.put(&RANKING, &(), &ranking);
@@ -228,13 +240,13 @@ pub(super) fn disqualify(context: &mut Context<'_, '_>, member: &AccountId) {
 }
 
 /// Opens an election for vacant seats, unless it would overlap with another one.
-pub(super) fn open_by_election(context: &mut Context<'_, '_>, vacancies: usize) {
+pub(super) fn open_election_for_vacant_seats(context: &mut Context<'_, '_>, vacancies: usize) {
     let from_ms = context.time.0;
     let until_ms = deadline_after(context, &BALLOT);
     let is_over = |last: &Election| {
         last.until_ms < from_ms
             && context.get(&ELECTION_TURNOUT_WEIGHT, &()).is_none()
-            && context.get(&VACANCIES, &()).is_none()
+            && context.get(&BY_ELECTION_SEAT_COUNT, &()).is_none()
     };
     let Some(last) = context
         .get(&ELECTION, &())
@@ -254,7 +266,7 @@ pub(super) fn open_by_election(context: &mut Context<'_, '_>, vacancies: usize) 
             ..last
         },
     );
-    context.put(&VACANCIES, &(), &(vacancies as u8));
+    context.put(&BY_ELECTION_SEAT_COUNT, &(), &(vacancies as u8));
 
     locks::record_vote_opening(context, until_ms);
     context.schedule_system(Time(until_ms), encode(&Due::CloseElection));

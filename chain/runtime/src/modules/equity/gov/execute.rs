@@ -24,12 +24,12 @@ pub(super) fn hand_over_council_powers(context: &mut Context<'_, '_>) -> Outcome
 pub(super) fn change_locked_amount(context: &mut Context<'_, '_>, units: u64) -> Outcome {
     let would_unlock_stake =
         |candidate: &Candidate| candidate.member == context.sender && units < candidate.stake;
-    if candidates::candidates(context)
+    if candidates::load_candidates(context)
         .iter()
         .any(would_unlock_stake)
     {
         Err(Error::StakeLocked.into())
     } else {
-        locks::set_locked(context, units)
+        locks::set_locked_wmall(context, units)
     }
 }

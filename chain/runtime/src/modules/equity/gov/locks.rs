@@ -7,7 +7,7 @@
 use super::due::Due;
 use super::error::Error;
 use super::parameters::{MAX_WEIGHT, MIN_SUPPORT, TURNOUT, UNLOCK};
-use crate::members::{self, active_sender};
+use crate::members::{self, require_sender_is_active_member};
 use crate::modules::prelude::*;
 use crate::wmall::{LOCKS_ACCOUNT, ONE_WMALL, listed_wmall};
 
@@ -16,7 +16,7 @@ pub const LOCKED: Table<AccountId, Lock> = Table::new(GOV_MODULE, "locks");
 /// The voters: controlling groups, and members without a group; see [`Lock::voter`].
 pub const VOTERS: Table<AccountId, Voter> = Table::new(GOV_MODULE, "voters");
 /// The sum of all voters' weights.
-pub(super) const TOTAL_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "total-weight");
+pub(super) const TOTAL_VOTING_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "total-weight");
 /// The time by which every weighted vote and election opened so far has ended. WMALL that a member
 /// unlocks is not paid back before this time.
 const LATEST_VOTE_END_MS: Table<(), u64> = Table::new(GOV_MODULE, "votes-until");
@@ -49,7 +49,7 @@ impl VoteRules {
     /// Returns `None` if the vote opened before protocol 5, which introduced these records.
     pub(super) fn for_vote_opened_at(context: &Context<'_, '_>, opened_ms: u64) -> Option<Self> {
         context
-            .is_active(Rule::FixedVoteRules)
+            .is_rule_active(Rule::FixedVoteRules)
             .then(|| context.get(&VOTE_RULES, &opened_ms))?
     }
 }
@@ -90,16 +90,16 @@ pub struct Voter {
 }
 
 fn voting_weight(context: &Context<'_, '_>, locked: u64) -> u64 {
-    capped_weight(locked, context.parameter(&MAX_WEIGHT))
+    capped_voting_weight(locked, context.parameter(&MAX_WEIGHT))
 }
 
-fn capped_weight(locked: u64, max_weight: u64) -> u64 {
+fn capped_voting_weight(locked: u64, max_weight: u64) -> u64 {
     (locked / ONE_WMALL).isqrt().min(max_weight)
 }
 
 /// Returns how much of the total voting weight comes from WMALL locked by suspended or revoked
 /// members, who cannot vote.
-fn inactive_weight(context: &Context<'_, '_>) -> u64 {
+fn voting_weight_of_inactive_members(context: &Context<'_, '_>) -> u64 {
     let mut voters = std::collections::BTreeMap::new();
     for member in members::inactive_members(context) {
         let lock = Lock::load(context, &member);
@@ -129,13 +129,17 @@ fn update_voter(
 ) -> Voter {
     let mut voter = context.get(&VOTERS, id).unwrap_or_default();
     let others = context
-        .get(&TOTAL_WEIGHT, &())
+        .get(&TOTAL_VOTING_WEIGHT, &())
         .unwrap_or(0)
         .saturating_sub(voter.weight);
 
     change(&mut voter);
     voter.weight = voting_weight(context, voter.locked);
-    context.put(&TOTAL_WEIGHT, &(), &others.saturating_add(voter.weight));
+    context.put(
+        &TOTAL_VOTING_WEIGHT,
+        &(),
+        &others.saturating_add(voter.weight),
+    );
     context.put(&VOTERS, id, &voter);
     voter
 }
@@ -184,11 +188,11 @@ pub(super) fn voter_and_weight(
     context: &mut Context<'_, '_>,
     opened_ms: u64,
 ) -> Outcome<(AccountId, u64)> {
-    let member = active_sender(context)?.account;
+    let member = require_sender_is_active_member(context)?.account;
     let id = Lock::load(context, &member).voter(&member);
     let voter = update_voter(context, &id, |_| {});
     let weight = VoteRules::for_vote_opened_at(context, opened_ms).map_or(voter.weight, |rules| {
-        capped_weight(voter.locked, rules.max_weight)
+        capped_voting_weight(voter.locked, rules.max_weight)
     });
 
     ensure(
@@ -203,7 +207,7 @@ pub(super) fn voter_and_weight(
 /// WMALL that members unlock from now on is not paid back before `until_ms`, so it cannot move to
 /// another account and vote twice.
 pub(super) fn record_vote_opening(context: &mut Context<'_, '_>, until_ms: u64) {
-    if context.is_active(Rule::FixedVoteRules) {
+    if context.is_rule_active(Rule::FixedVoteRules) {
         context.put(
             &VOTE_RULES,
             &{ context.time.0 },
@@ -219,7 +223,7 @@ pub(super) fn record_vote_opening(context: &mut Context<'_, '_>, until_ms: u64) 
 }
 
 /// Locks or unlocks the sender's WMALL, so that `units` are locked.
-pub(super) fn set_locked(context: &mut Context<'_, '_>, units: u64) -> Outcome {
+pub(super) fn set_locked_wmall(context: &mut Context<'_, '_>, units: u64) -> Outcome {
     let asset = listed_wmall(context)?;
     let member = context.sender;
     let pot = context.pot(LOCKS_ACCOUNT);
@@ -228,7 +232,7 @@ pub(super) fn set_locked(context: &mut Context<'_, '_>, units: u64) -> Outcome {
     if let Some(less @ 1..) = lock.locked.checked_sub(units) {
         let mut at_ms = deadline_after(context, &UNLOCK)
             .max(context.get(&LATEST_VOTE_END_MS, &()).unwrap_or(0));
-        if context.is_active(Rule::SeparateUnlocks) {
+        if context.is_rule_active(Rule::SeparateUnlocks) {
             let mut all = pending_unlocks(context, &member, &lock);
             require(
                 context,
@@ -245,8 +249,8 @@ pub(super) fn set_locked(context: &mut Context<'_, '_>, units: u64) -> Outcome {
         lock.unlock_ms = at_ms.max(lock.unlock_ms);
         context.schedule(Time(at_ms), encode(&Due::Unlock(member)));
     } else {
-        active_sender(context)?;
-        pay(
+        require_sender_is_active_member(context)?;
+        transfer_if_nonzero(
             context,
             &member,
             &pot,
@@ -272,9 +276,10 @@ pub(super) fn pay_back_unlocked_wmall(
     let pot = context.pot(LOCKS_ACCOUNT);
     let mut unlocking = 0;
 
-    if context.is_active(Rule::SeparateUnlocks) {
+    if context.is_rule_active(Rule::SeparateUnlocks) {
         let later = pending_unlocks(context, member, &lock);
-        unlocking = sum(later.iter().map(|(_, units)| *units)).min(lock.unlocking.into()) as u64;
+        unlocking =
+            sum_as_u128(later.iter().map(|(_, units)| *units)).min(lock.unlocking.into()) as u64;
         if later.is_empty() {
             context.delete(&PENDING_UNLOCKS, member)
         } else {
@@ -284,7 +289,7 @@ pub(super) fn pay_back_unlocked_wmall(
         return Ok(());
     }
 
-    pay(
+    transfer_if_nonzero(
         context,
         &pot,
         member,
@@ -295,7 +300,11 @@ pub(super) fn pay_back_unlocked_wmall(
 }
 
 /// Burns up to `units` of a member's locked and unlocking WMALL.
-pub(super) fn slash(context: &mut Context<'_, '_>, member: &AccountId, units: u64) -> Outcome {
+pub(super) fn slash_locked_wmall(
+    context: &mut Context<'_, '_>,
+    member: &AccountId,
+    units: u64,
+) -> Outcome {
     let lock = Lock::load(context, member);
     let pot = context.pot(LOCKS_ACCOUNT);
     let from_locked = units.min(lock.locked);
@@ -337,11 +346,11 @@ pub(super) fn set_controlling_group(
 }
 
 /// Returns the total voting weight, excluding that of suspended and revoked members.
-pub(super) fn active_weight(context: &Context<'_, '_>) -> u64 {
+pub(super) fn voting_weight_of_active_members(context: &Context<'_, '_>) -> u64 {
     context
-        .get(&TOTAL_WEIGHT, &())
+        .get(&TOTAL_VOTING_WEIGHT, &())
         .unwrap_or(0)
-        .saturating_sub(inactive_weight(context))
+        .saturating_sub(voting_weight_of_inactive_members(context))
 }
 
 /// Returns a member's requests to unlock WMALL that are still waiting, as `(payback time, amount)`.

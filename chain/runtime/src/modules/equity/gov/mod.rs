@@ -34,7 +34,7 @@ pub use self::proposals::{
 };
 use self::query::Query;
 pub use self::query::{Association, Contender, VotingPower, association};
-pub(crate) use self::roll_call::ATTENDANCE;
+pub(crate) use self::roll_call::ROLL_CALL_ATTENDANCE;
 pub use self::roll_call::{PRESENCE, Presence, ROLL_CALL, RollCall, unanswered};
 pub use self::rotation::{MAX_SEATS, MIN_SEATS};
 use crate::modules::prelude::*;
@@ -81,7 +81,7 @@ impl Module for Gov {
                 connected,
             } => roll_call::record_roll_call_answer(context, roll_call, &connected),
             _ if !has_council_handed_over(context) => Err(Error::NoAssociation.into()),
-            Act::Cancel { proposal } => proposals::cancel(context, proposal),
+            Act::Cancel { proposal } => proposals::cancel_passed_proposal(context, proposal),
             Act::Stand(node) => {
                 let is_seat_key_replaced = candidates::stand_for_election(context, node)?;
                 if is_seat_key_replaced {
@@ -93,9 +93,9 @@ impl Module for Gov {
                 candidates::retire_candidate(context, |candidate| candidate.member == sender)
             }
             Act::Follow(node) => candidates::register_follower(context, &node),
-            Act::Elect { candidates } => elections::vote(context, candidates),
+            Act::Elect { candidates } => elections::cast_election_ballot(context, candidates),
             Act::Propose(motion) => proposals::propose(context, motion)
-                .map(|proposal| emit(context, NAME, &Event::Proposed { proposal })),
+                .map(|proposal| emit_event(context, NAME, &Event::Proposed { proposal })),
             Act::ProposePoll {
                 motion,
                 script,
@@ -108,13 +108,15 @@ impl Module for Gov {
                 )?;
 
                 let proposal = proposals::propose(context, motion)?;
-                emit(context, NAME, &Event::Proposed { proposal });
+                emit_event(context, NAME, &Event::Proposed { proposal });
                 polls::open_poll(context, proposal, script, options)
             }
             Act::Cast { proposal, ballot } => {
                 proposals::cast_poll_ballot(context, proposal, ballot)
             }
-            Act::Vote { proposal, approves } => proposals::vote(context, proposal, approves),
+            Act::Vote { proposal, approves } => {
+                proposals::vote_on_proposal(context, proposal, approves)
+            }
         }
     }
 
@@ -126,7 +128,7 @@ impl Module for Gov {
             Due::Rotate(seats) => roll_call::rotate_validator_set(context, seats),
             Due::OpenElection => elections::open_election(context),
             Due::CloseElection => elections::close_election(context),
-            Due::Tally(id) => proposals::tally(context, id)?,
+            Due::Tally(id) => proposals::tally_proposal_votes(context, id)?,
             Due::Enact(id) => proposals::execute_proposal(context, id)?,
             Due::Review { proposal, due_ms } => {
                 proposals::mark_failed_unless_executed(context, proposal, due_ms)?
@@ -138,10 +140,12 @@ impl Module for Gov {
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         match (caller, decode_payload(request)?) {
             (EQUITY_MODULE, Request::Start) => roll_call::open_roll_call(context, 1),
-            (REWARDS_MODULE, Request::ClearAttendance) => context.delete(&ATTENDANCE, &()),
+            (REWARDS_MODULE, Request::ClearAttendance) => {
+                context.delete(&ROLL_CALL_ATTENDANCE, &())
+            }
             (DUTIES_MODULE, Request::Punish(key)) => {
                 if let Some(member) = candidates::punish_equivocator(context, &key)? {
-                    elections::disqualify(context, &member);
+                    elections::disqualify_candidate(context, &member);
                 }
             }
             _ => return Err(Fault::Forbidden.into()),
@@ -157,7 +161,7 @@ impl Module for Gov {
         // A chain that continues an earlier one inherits its seat count. Replace that with the
         // number of validators in the new genesis.
         launch.run(GOV_MODULE, |context| {
-            if context.is_active(Rule::ByElections) && has_council_handed_over(context) {
+            if context.is_rule_active(Rule::ByElections) && has_council_handed_over(context) {
                 context.put(
                     &elections::TERM_SEAT_COUNT,
                     &(),

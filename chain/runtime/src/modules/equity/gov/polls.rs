@@ -4,7 +4,7 @@ use super::error::Error;
 use crate::contracts::{self, CODE, approved_script, run_script};
 use crate::modules::prelude::*;
 
-const MAX_OPTIONS: usize = 9;
+const MAX_POLL_OPTIONS: usize = 9;
 /// Maximum length of an option, and of a ballot, in bytes.
 const MAX_OPTION_OR_BALLOT_BYTES: usize = 64;
 /// The most ballots that a script will count. A poll that receives more fails as a whole, because
@@ -37,13 +37,13 @@ pub struct Poll {
     pub winner: Option<u8>,
 }
 
-fn ballot_position(proposal: u64, place: u32) -> Position {
+fn ballot_table_key(proposal: u64, place: u32) -> Position {
     Position(u128::from(proposal) << 64 | u128::from(place))
 }
 
 pub(super) fn find_poll(context: &Context<'_, '_>, proposal: u64) -> Option<Poll> {
     context
-        .is_active(Rule::ScriptedPolls)
+        .is_rule_active(Rule::ScriptedPolls)
         .then(|| context.get(&POLLS, &Position(proposal.into())))?
 }
 
@@ -54,7 +54,7 @@ pub(super) fn open_poll(
     options: Vec<String>,
 ) -> Outcome {
     approved_script(context, script)?;
-    let is_valid = (2..=MAX_OPTIONS).contains(&options.len())
+    let is_valid = (2..=MAX_POLL_OPTIONS).contains(&options.len())
         && std::collections::BTreeSet::from_iter(
             options
                 .iter()
@@ -117,7 +117,7 @@ impl Poll {
         let place = context
             .get(&BALLOT_INDEXES, &(proposal, voter))
             .unwrap_or(self.ballots);
-        let at = ballot_position(proposal, place);
+        let at = ballot_table_key(proposal, place);
         let earlier = context.get(&BALLOTS, &at).map_or(0, |(weight, _)| weight);
         self.ballots = self.ballots.max(place.saturating_add(1));
         self.turnout = add_checked(self.turnout.saturating_sub(earlier), weight)?;
@@ -142,7 +142,7 @@ impl Poll {
         }
         ensure(self.ballots as usize <= MAX_BALLOTS, Error::TooManyBallots)?;
 
-        let range = ballot_position(proposal, 0).0..=ballot_position(proposal, u32::MAX).0;
+        let range = ballot_table_key(proposal, 0).0..=ballot_table_key(proposal, u32::MAX).0;
         let ballots = context.scan(&BALLOTS, range, self.ballots as usize);
         let mut arguments = vec![self.options.len().to_string()];
         arguments.extend(

@@ -3,16 +3,16 @@
 
 use wmall_ledger::{FAILED_ACTIONS, council};
 
-use super::candidates::{OFFENDERS, candidates, owner_of_replaced_key};
+use super::candidates::{OFFENDERS, load_candidates, owner_of_replaced_key};
 use super::due::Due;
 use super::error::Error;
-use super::locks::{self, TOTAL_WEIGHT};
+use super::locks::{self, TOTAL_VOTING_WEIGHT};
 use super::parameters::{DELAY, DEPOSIT, QUORUM, VOTING};
 use super::polls;
 use crate::council::Act as Decision;
 use crate::framework::module::ProposalRequest;
-use crate::framework::registry::action;
-use crate::members::active_sender;
+use crate::framework::registry::decode_body_action;
+use crate::members::require_sender_is_active_member;
 use crate::modules::prelude::*;
 use crate::wmall::{PROPOSAL_DEPOSITS_ACCOUNT, listed_wmall, treasury};
 
@@ -33,7 +33,7 @@ pub const PROPOSALS: Table<Position, Proposal> = Table::new(GOV_MODULE, "proposa
 pub const PROPOSAL_FAILURES: Table<Position, u16> = Table::new(GOV_MODULE, "failures");
 pub(super) const LAST_PROPOSAL_ID: Table<(), u64> = Table::new(GOV_MODULE, "last-proposal");
 /// The proposer of each proposal that is open for voting.
-const OPEN_PROPOSERS: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "proposers");
+const PROPOSERS_OF_OPEN_PROPOSALS: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "proposers");
 /// Each voter's choice and weight in a community proposal.
 const BALLOTS: Table<(u64, AccountId), (bool, u64)> = Table::new(GOV_MODULE, "ballots");
 
@@ -220,21 +220,23 @@ fn check_motion(context: &mut Context<'_, '_>, motion: &Motion) -> Outcome {
 /// deposit, and is exempt from the limit on all open proposals. Neither a high deposit nor a flood
 /// of other proposals can thus keep the validators from deciding.
 pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<u64> {
-    if context.is_active(Rule::ActiveElectorate)
+    if context.is_rule_active(Rule::ActiveElectorate)
         && context.seats().key_of(&context.sender).is_none()
     {
-        active_sender(context)?;
+        require_sender_is_active_member(context)?;
     }
     check_motion(context, &motion)?;
 
     let proposer = context.sender;
-    let mut open = context.get(&OPEN_PROPOSERS, &()).unwrap_or_default();
+    let mut open = context
+        .get(&PROPOSERS_OF_OPEN_PROPOSALS, &())
+        .unwrap_or_default();
     let is_seat =
         motion.electorate == Electorate::Seats && context.seats().key_of(&proposer).is_some();
     let deposit = if is_seat {
         0
     } else {
-        active_sender(context).map(|_| context.parameter(&DEPOSIT))?
+        require_sender_is_active_member(context).map(|_| context.parameter(&DEPOSIT))?
     };
     if open.iter().filter(|other| **other == proposer).count() >= MAX_OPEN_PER_PROPOSER_AND_TOTAL.0
         || !is_seat && open.len() >= MAX_OPEN_PER_PROPOSER_AND_TOTAL.1
@@ -243,15 +245,15 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
     }
 
     open.push(proposer);
-    context.put(&OPEN_PROPOSERS, &(), &open);
+    context.put(&PROPOSERS_OF_OPEN_PROPOSALS, &(), &open);
     let pot = context.pot(PROPOSAL_DEPOSITS_ACCOUNT);
-    pay(context, &proposer, &pot, listed_wmall(context)?, deposit)?;
+    transfer_if_nonzero(context, &proposer, &pot, listed_wmall(context)?, deposit)?;
 
     let id = add_checked(context.get(&LAST_PROPOSAL_ID, &()).unwrap_or(0), 1)?;
     let until_ms = deadline_after(context, &VOTING);
-    let mut weight = context.get(&TOTAL_WEIGHT, &()).unwrap_or(0);
-    if context.is_active(Rule::ActiveElectorate) && motion.electorate == Electorate::Weight {
-        weight = locks::active_weight(context);
+    let mut weight = context.get(&TOTAL_VOTING_WEIGHT, &()).unwrap_or(0);
+    if context.is_rule_active(Rule::ActiveElectorate) && motion.electorate == Electorate::Weight {
+        weight = locks::voting_weight_of_active_members(context);
     }
     let quorum = weight.saturating_mul(context.parameter(&QUORUM));
 
@@ -287,7 +289,7 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
 
 /// Casts or replaces a yes or no vote. In a vote among validators, the sender is either the
 /// validator's own account or the member that runs the validator.
-pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Outcome {
+pub(super) fn vote_on_proposal(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Outcome {
     let mut proposal = Proposal::load(context, id)?;
     ensure(context.time.0 < proposal.until_ms, Error::ProposalNotOpen)?;
 
@@ -295,7 +297,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
         let seats = context.seats();
         let sender = context.sender;
         let candidate_key = || {
-            candidates(context)
+            load_candidates(context)
                 .into_iter()
                 .find(|known| known.member == sender)
                 .map(|known| known.key)
@@ -319,7 +321,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
         proposal.seats.push(SeatVote { key, approves });
         proposal.count_validator_votes(context);
 
-        if context.is_active(Rule::ProtectiveMeasures)
+        if context.is_rule_active(Rule::ProtectiveMeasures)
             && proposal.yes >= proposal.needed
             && proposal.motion.is_protective()
         {
@@ -364,19 +366,21 @@ pub(super) fn cast_poll_ballot(context: &mut Context<'_, '_>, id: u64, ballot: S
 
 /// Ends a vote. The deposit goes to the treasury if the turnout was too low, unless the script
 /// failed or the proposer is frozen. Otherwise it is refunded.
-pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
+pub(super) fn tally_proposal_votes(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     let mut proposal = Proposal::load(context, id)?;
     if proposal.stage != Stage::Voting {
         return Ok(());
     }
 
-    let mut open = context.get(&OPEN_PROPOSERS, &()).unwrap_or_default();
+    let mut open = context
+        .get(&PROPOSERS_OF_OPEN_PROPOSALS, &())
+        .unwrap_or_default();
     open.swap_remove(
         open.iter()
             .position(|other| *other == proposal.proposer)
             .ok_or(Code::Malformed)?,
     );
-    context.put(&OPEN_PROPOSERS, &(), &open);
+    context.put(&PROPOSERS_OF_OPEN_PROPOSALS, &(), &open);
 
     let is_seat_vote = proposal.motion.electorate == Electorate::Seats;
     if is_seat_vote {
@@ -406,13 +410,14 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     };
 
     let pot = context.pot(PROPOSAL_DEPOSITS_ACCOUNT);
-    let is_frozen = context.is_active(Rule::Freezes) && context.is_suspended(&proposal.proposer);
+    let is_frozen =
+        context.is_rule_active(Rule::Freezes) && context.is_suspended(&proposal.proposer);
     let to = if has_turnout || has_passed.is_err() || is_frozen {
         proposal.proposer
     } else {
         treasury()
     };
-    pay(context, &pot, &to, listed_wmall(context)?, proposal.deposit)?;
+    transfer_if_nonzero(context, &pot, &to, listed_wmall(context)?, proposal.deposit)?;
 
     proposal.stage = match has_passed {
         Ok(true) => Stage::Passed,
@@ -476,7 +481,7 @@ pub(super) fn mark_failed_unless_executed(
         }
         .save(context);
 
-        let failures = if context.is_active(Rule::FailureRecords) {
+        let failures = if context.is_rule_active(Rule::FailureRecords) {
             context.get(&FAILED_ACTIONS, &())
         } else {
             None
@@ -484,7 +489,7 @@ pub(super) fn mark_failed_unless_executed(
         if let Some(failed) = failures
             .iter()
             .flatten()
-            .rfind(|failed| failed.body == body(GOV_MODULE, &Due::Enact(id)))
+            .rfind(|failed| failed.body == encode_action_body(GOV_MODULE, &Due::Enact(id)))
         {
             context.put(&PROPOSAL_FAILURES, &Position(id.into()), &failed.code);
         }
@@ -532,14 +537,13 @@ impl Motion {
     /// a motion takes effect as soon as two thirds of the validators agree.
     pub fn is_protective(&self) -> bool {
         !self.measures.is_empty()
-            && self
-                .measures
-                .iter()
-                .all(|measure| action(&measure.body()).is_some_and(|action| action.is_protective()))
+            && self.measures.iter().all(|measure| {
+                decode_body_action(&measure.body()).is_some_and(|action| action.is_protective())
+            })
     }
 }
 
-pub(super) fn cancel(context: &mut Context<'_, '_>, id: u64) -> Outcome {
+pub(super) fn cancel_passed_proposal(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     let proposal = Proposal::load(context, id)
         .ok()
         .filter(|found| found.stage == Stage::Passed)

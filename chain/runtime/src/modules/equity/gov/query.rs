@@ -125,7 +125,7 @@ pub fn association(state: Reader<'_>) -> Result<Association, StateError> {
             .map(contender)
             .collect::<Result<_, StateError>>()?,
         election,
-        total_weight: state.get(&locks::TOTAL_WEIGHT, &())?.unwrap_or(0),
+        total_weight: state.get(&locks::TOTAL_VOTING_WEIGHT, &())?.unwrap_or(0),
         proposals: state.get(&proposals::LAST_PROPOSAL_ID, &())?.unwrap_or(0),
     })
 }

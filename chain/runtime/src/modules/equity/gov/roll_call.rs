@@ -4,15 +4,17 @@
 use wmall_rbft::MAX_VALIDATORS;
 
 use super::candidates::{
-    CANDIDATES, Candidate, MAX_CANDIDATES, NODES, OFFENDERS, candidates, owner_of_replaced_key,
-    save_without_retired,
+    CANDIDATES, Candidate, MAX_CANDIDATES, NODES, OFFENDERS, load_candidates,
+    owner_of_replaced_key, prune_and_save_candidates,
 };
 use super::due::Due;
 use super::elections::{self, RANKING, TERM_SEAT_COUNT};
 use super::error::Error;
 use super::locks::Lock;
 use super::parameters::{INTERVAL, SEATS};
-use super::rotation::{Incumbent, KeySuccession, MIN_SEATS, next_seats_one_per_member};
+use super::rotation::{
+    Incumbent, KeySuccession, MIN_SEATS, next_validator_set_with_one_key_per_member,
+};
 use crate::members::{MEMBERS, Status};
 use crate::modules::prelude::*;
 use crate::wmall::{faulty, has_council_handed_over};
@@ -23,7 +25,7 @@ pub const ROLL_CALL: Table<(), RollCall> = Table::new(GOV_MODULE, "roll-call");
 /// roll call ends.
 pub const PRESENCE: Table<(), Vec<Presence>> = Table::new(GOV_MODULE, "presence");
 /// The number of roll calls that each validator's account has attended since the last daily reward.
-pub(crate) const ATTENDANCE: Table<(), Vec<(AccountId, u64)>> =
+pub(crate) const ROLL_CALL_ATTENDANCE: Table<(), Vec<(AccountId, u64)>> =
     Table::new(GOV_MODULE, "attendance");
 
 /// The number of roll calls in a row that a validator must miss to lose its seat.
@@ -137,7 +139,7 @@ pub(super) fn record_roll_call_answer(
             before.saturating_add((key == sender_key || connected.contains(&key)).into()),
         )
     };
-    call.seen = validator_and_candidate_keys(&seats.keys, &candidates(context))
+    call.seen = validator_and_candidate_keys(&seats.keys, &load_candidates(context))
         .into_iter()
         .map(count)
         .collect();
@@ -179,7 +181,7 @@ fn presence_after_roll_call(
 }
 
 fn record_attendance(context: &mut Context<'_, '_>, present: impl Iterator<Item = PublicKey>) {
-    let mut all = context.get(&ATTENDANCE, &()).unwrap_or_default();
+    let mut all = context.get(&ROLL_CALL_ATTENDANCE, &()).unwrap_or_default();
     for key in present.filter(|key| context.get(&OFFENDERS, key).is_none()) {
         let account = context
             .get(&NODES, &key)
@@ -189,7 +191,7 @@ fn record_attendance(context: &mut Context<'_, '_>, present: impl Iterator<Item 
             None => all.push((account, 1)),
         }
     }
-    context.put(&ATTENDANCE, &(), &all);
+    context.put(&ROLL_CALL_ATTENDANCE, &(), &all);
 }
 
 /// Marks a current validator for removal if it is not an election winner, but another member of its
@@ -228,7 +230,7 @@ pub(super) fn rotate_validator_set(context: &mut Context<'_, '_>, seats: Vec<Pub
         return;
     }
 
-    let all = candidates(context);
+    let all = load_candidates(context);
     let presence = context.get(&PRESENCE, &()).unwrap_or_default();
     let misses = |key: &PublicKey| {
         presence
@@ -279,7 +281,7 @@ pub(super) fn rotate_validator_set(context: &mut Context<'_, '_>, seats: Vec<Pub
             .filter(is_running),
     );
 
-    let size = if context.is_active(Rule::ByElections) {
+    let size = if context.is_rule_active(Rule::ByElections) {
         mark_unfit_if_group_has_winner(context, &all, &winners, &mut current);
         let ranking = ranking.unwrap_or_default();
         let size = context
@@ -300,7 +302,7 @@ pub(super) fn rotate_validator_set(context: &mut Context<'_, '_>, seats: Vec<Pub
             .count();
         let vacancies = size.saturating_sub(keeping).saturating_sub(winners.len());
         if vacancies > 0 && has_challenger {
-            elections::open_by_election(context, vacancies);
+            elections::open_election_for_vacant_seats(context, vacancies);
         }
         size
     } else {
@@ -316,9 +318,12 @@ pub(super) fn rotate_validator_set(context: &mut Context<'_, '_>, seats: Vec<Pub
             new: all.iter().find(|known| known.member == member)?.key,
         })
     }));
-    let Some(keys) =
-        next_seats_one_per_member(&current, &winners, size.max(MIN_SEATS), &successions)
-    else {
+    let Some(keys) = next_validator_set_with_one_key_per_member(
+        &current,
+        &winners,
+        size.max(MIN_SEATS),
+        &successions,
+    ) else {
         return;
     };
 
@@ -335,7 +340,7 @@ pub(super) fn rotate_validator_set(context: &mut Context<'_, '_>, seats: Vec<Pub
 pub(super) fn close_roll_call(context: &mut Context<'_, '_>) {
     let call = context.get(&ROLL_CALL, &()).unwrap_or_default();
     let seats = context.seats();
-    let all = candidates(context);
+    let all = load_candidates(context);
     let before = context.get(&PRESENCE, &()).unwrap_or_default();
     context.delete(&ROLL_CALL, &());
 
@@ -359,7 +364,7 @@ pub(super) fn close_roll_call(context: &mut Context<'_, '_>) {
     );
 
     if has_council_handed_over(context) {
-        save_without_retired(context, &seats, all);
+        prune_and_save_candidates(context, &seats, all);
         rotate_validator_set(context, seats.keys);
     }
 }

@@ -26,7 +26,7 @@ pub(crate) struct Incumbent {
 ///
 /// A step changes at most F seats. A newcomer may not have caught up, so a step must also leave a quorum of validators
 /// that have answered the last roll call.
-pub(crate) fn next_seats(
+pub(crate) fn next_validator_set(
     current: &[Incumbent],
     winners: &[PublicKey],
     size: usize,
@@ -80,10 +80,10 @@ pub(super) struct KeySuccession {
     pub(super) new: PublicKey,
 }
 
-/// Like [`next_seats`], but never seats both the old and the new key of a member. Other changes
+/// Like [`next_validator_set`], but never seats both the old and the new key of a member. Other changes
 /// take priority over swapping a member's keys, so that repeated key replacements cannot delay
 /// them.
-pub(super) fn next_seats_one_per_member(
+pub(super) fn next_validator_set_with_one_key_per_member(
     current: &[Incumbent],
     winners: &[PublicKey],
     size: usize,
@@ -109,12 +109,12 @@ pub(super) fn next_seats_one_per_member(
                 seat.key
             }
         }));
-        next_seats(current, &keys, keys.len())
+        next_validator_set(current, &keys, keys.len())
     };
 
-    next_seats(current, winners, size)
+    next_validator_set(current, winners, size)
         .filter(|keys| !has_both(keys))
-        .or_else(|| next_seats(current, &others, size))
+        .or_else(|| next_validator_set(current, &others, size))
         .or_else(|| {
             successions
                 .iter()

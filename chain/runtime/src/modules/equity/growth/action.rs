@@ -3,7 +3,7 @@
 use super::state::{Campaign, Pool};
 use crate::exchange::PRICE_DECIMALS;
 use crate::modules::prelude::*;
-use crate::wmall::wmall_amount_part;
+use crate::wmall::describe_wmall_amount;
 
 /// An action of the growth module.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -33,7 +33,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(GROWTH_MODULE, self)
+        encode_action_body(GROWTH_MODULE, self)
     }
 }
 
@@ -42,8 +42,8 @@ impl Action for Act {
         match self {
             Self::Start(Campaign { community, marketing, rate_bps, half_life_ms, price }) => say!(
                 "[Start|Started] rewards of {community} for activity and {marketing} for invitations",
-                community = wmall_amount_part(community),
-                marketing = wmall_amount_part(marketing)
+                community = describe_wmall_amount(community),
+                marketing = describe_wmall_amount(marketing)
             )
             .note("first_rate", Part::Share(*rate_bps))
             .note(
@@ -56,7 +56,7 @@ impl Action for Act {
             .note("price", Part::Quantity { units: *price, decimals: PRICE_DECIMALS, unit: "POINT".into() }),
             Self::Fund { pool, units, reference } => say!(
                 "[Pay|Paid] {amount} into the {pool} rewards",
-                amount = wmall_amount_part(units),
+                amount = describe_wmall_amount(units),
                 pool = Part::from_variant_name(pool)
             )
             .with_reference(reference),

@@ -4,7 +4,7 @@ use wmall_ledger::council;
 
 use super::error::Error;
 use super::state::{
-    CAMPAIGN, Campaign, Fund, POOL_FUNDS, Pool, REFERRERS, TOTAL_UNCLAIMED_REWARDS,
+    Campaign, Fund, LATEST_REWARD_CAMPAIGN, POOL_FUNDS, Pool, REFERRERS, TOTAL_UNCLAIMED_REWARDS,
 };
 use super::statements::{AccountBooks, Heading};
 use crate::equity::{self, GRANTS};
@@ -22,7 +22,7 @@ pub(super) fn wmall_price_for_rewards(
     state: &impl StateSource,
     campaign: &Campaign,
     at_ms: u64,
-) -> Read<u64> {
+) -> StateReadResult<u64> {
     Ok(crate::market::reference_price(state, at_ms)?
         .map_or(0, |mean| mean.price)
         .max(campaign.price))
@@ -40,7 +40,7 @@ pub(super) fn credit_rewards_for_fee(
     customer: Option<AccountId>,
     fee: u64,
 ) -> Outcome {
-    let Some((campaign, since_ms)) = context.get(&CAMPAIGN, &()) else {
+    let Some((campaign, since_ms)) = context.get(&LATEST_REWARD_CAMPAIGN, &()) else {
         return Ok(());
     };
 
@@ -58,7 +58,11 @@ pub(super) fn credit_rewards_for_fee(
     // Rewards are converted to WMALL at this price, so a lower price pays more WMALL. Only ever
     // raise it, so that neither a thin market nor wash trades can inflate the rewards.
     if price > campaign.price {
-        context.put(&CAMPAIGN, &(), &(Campaign { price, ..campaign }, since_ms));
+        context.put(
+            &LATEST_REWARD_CAMPAIGN,
+            &(),
+            &(Campaign { price, ..campaign }, since_ms),
+        );
     }
 
     let worth = Price::new(price, WMALL_DECIMALS, BPS).affordable(kept);
@@ -145,7 +149,7 @@ pub(super) fn start_campaign(context: &mut Context<'_, '_>, campaign: Campaign) 
     ] {
         require(
             context,
-            budget <= pool.allocation().total(),
+            budget <= pool.wmall_allocation().total(),
             "a budget is at most its allocation",
         )?;
         context.put(
@@ -160,24 +164,24 @@ pub(super) fn start_campaign(context: &mut Context<'_, '_>, campaign: Campaign) 
     }
 
     let now_ms = context.time.0;
-    context.put(&CAMPAIGN, &(), &(campaign, now_ms));
+    context.put(&LATEST_REWARD_CAMPAIGN, &(), &(campaign, now_ms));
     Ok(())
 }
 
 /// Loads a reward pool's balance and budget. Fails unless the sender is the beneficiary of the
 /// WMALL allocation that funds the pool.
-fn require_senders_fund(context: &Context<'_, '_>, pool: Pool) -> Outcome<Fund> {
+fn load_fund_as_beneficiary(context: &Context<'_, '_>, pool: Pool) -> Outcome<Fund> {
     let grants = context.get(&GRANTS, &()).unwrap_or_default();
-    let is_own = grants
-        .iter()
-        .any(|grant| grant.allocation == pool.allocation() && grant.beneficiary == context.sender);
+    let is_own = grants.iter().any(|grant| {
+        grant.allocation == pool.wmall_allocation() && grant.beneficiary == context.sender
+    });
     ensure(is_own, Error::NotBeneficiary)
         .map(|()| context.get(&POOL_FUNDS, &pool).unwrap_or_default())
 }
 
 pub(super) fn fund_pool(context: &mut Context<'_, '_>, pool: Pool, units: u64) -> Outcome {
     let asset = listed_wmall(context)?;
-    let fund = require_senders_fund(context, pool)?;
+    let fund = load_fund_as_beneficiary(context, pool)?;
     let beneficiary = context.sender;
     require(context, units > 0, ZERO_AMOUNT_MESSAGE)?;
 
@@ -191,18 +195,18 @@ pub(super) fn fund_pool(context: &mut Context<'_, '_>, pool: Pool, units: u64) -
     );
 
     let rewards = context.payable_module_account(GROWTH_MODULE, GROWTH_REWARDS_ACCOUNT);
-    pay(context, &beneficiary, &rewards, asset, units)
+    transfer_if_nonzero(context, &beneficiary, &rewards, asset, units)
 }
 
-fn pay_sender(context: &mut Context<'_, '_>, units: u64) -> Outcome {
+fn pay_wmall_to_sender(context: &mut Context<'_, '_>, units: u64) -> Outcome {
     ensure(units > 0, Error::NothingToPay)?;
     let sender = context.sender;
     let pot = context.pot(GROWTH_REWARDS_ACCOUNT);
-    pay(context, &pot, &sender, listed_wmall(context)?, units)
+    transfer_if_nonzero(context, &pot, &sender, listed_wmall(context)?, units)
 }
 
 pub(super) fn reclaim_pool_excess(context: &mut Context<'_, '_>, pool: Pool) -> Outcome {
-    let fund = require_senders_fund(context, pool)?;
+    let fund = load_fund_as_beneficiary(context, pool)?;
     context.put(
         &POOL_FUNDS,
         &pool,
@@ -211,7 +215,7 @@ pub(super) fn reclaim_pool_excess(context: &mut Context<'_, '_>, pool: Pool) -> 
             ..fund
         },
     );
-    pay_sender(context, fund.balance.saturating_sub(fund.available()))
+    pay_wmall_to_sender(context, fund.balance.saturating_sub(fund.available()))
 }
 
 pub(super) fn claim_rewards(context: &mut Context<'_, '_>) -> Outcome {
@@ -229,7 +233,7 @@ pub(super) fn claim_rewards(context: &mut Context<'_, '_>) -> Outcome {
             .unwrap_or(0)
             .saturating_sub(units),
     );
-    pay_sender(context, units)
+    pay_wmall_to_sender(context, units)
 }
 
 /// Records the sender's referrer. Accepting the same invitation again has no effect.

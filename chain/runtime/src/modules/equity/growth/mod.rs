@@ -22,7 +22,7 @@ use self::state::{POOL_FUNDS, TOTAL_UNCLAIMED_REWARDS};
 use self::statements::AccountBooks;
 pub use self::statements::{Heading, MonthlyLine, MonthlyStatement};
 use crate::modules::prelude::*;
-use crate::payments::once_per_reference;
+use crate::payments::run_once_per_reference;
 use crate::wmall::WMALL;
 
 pub(crate) struct Growth;
@@ -48,7 +48,7 @@ impl Module for Growth {
                 pool,
                 units,
                 ref reference,
-            } => once_per_reference(context, reference, &act.body(), |context| {
+            } => run_once_per_reference(context, reference, &act.body(), |context| {
                 execute::fund_pool(context, pool, units)
             }),
             Act::Reclaim { pool } => execute::reclaim_pool_excess(context, pool),
@@ -79,7 +79,7 @@ impl Module for Growth {
         }
     }
 
-    fn broken_invariant(state: Reader<'_>) -> Read<Option<String>> {
+    fn broken_invariant(state: Reader<'_>) -> StateReadResult<Option<String>> {
         let Some(asset) = state.get(&WMALL, &())? else {
             return Ok(None);
         };

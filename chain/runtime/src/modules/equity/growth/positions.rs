@@ -17,7 +17,7 @@ impl Positions for Growth {
         "the growth rewards",
     )];
 
-    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> StateReadResult<()> {
         let state = listing.state;
         let Some(wmall) = state.get(&WMALL, &())? else {
             return Ok(());
@@ -37,7 +37,7 @@ impl Positions for Growth {
         for pool in [Pool::Community, Pool::Marketing] {
             let grant = grants
                 .iter()
-                .find(|grant| grant.allocation == pool.allocation());
+                .find(|grant| grant.allocation == pool.wmall_allocation());
             let Some((grant, fund)) = grant.zip(state.get(&POOL_FUNDS, &pool)?) else {
                 continue;
             };

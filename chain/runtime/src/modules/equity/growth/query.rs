@@ -1,7 +1,7 @@
 //! Queries of the growth module.
 
 use super::execute::wmall_price_for_rewards;
-use super::state::{CAMPAIGN, Campaign, Fund, POOL_FUNDS, Pool, REFERRERS};
+use super::state::{Campaign, Fund, LATEST_REWARD_CAMPAIGN, POOL_FUNDS, Pool, REFERRERS};
 use super::statements::{ACCOUNT_BOOKS, MonthlyStatement};
 use crate::modules::prelude::*;
 
@@ -72,10 +72,10 @@ impl ModuleQuery for Query {
         }
     }
 
-    fn run(self, state: Reader<'_>) -> Read<Response> {
+    fn run(self, state: Reader<'_>) -> StateReadResult<Response> {
         Ok(match self {
             Self::Overview { at_ms } => {
-                let last = state.get(&CAMPAIGN, &())?;
+                let last = state.get(&LATEST_REWARD_CAMPAIGN, &())?;
                 Response::Overview(GrowthOverview {
                     campaign: last.map(|(campaign, _)| campaign),
                     rate_bps: last.map_or(0, |(campaign, since_ms)| {

@@ -1,6 +1,6 @@
 //! Requests from other modules to the growth module.
 
-use super::state::CAMPAIGN;
+use super::state::LATEST_REWARD_CAMPAIGN;
 use super::statements::Heading;
 use crate::modules::prelude::*;
 
@@ -20,7 +20,7 @@ pub(crate) fn add_to_monthly_statements(
     all: impl IntoIterator<Item = (AccountId, Heading, u64)>,
 ) -> Outcome {
     let all = Vec::from_iter(all.into_iter().filter(|(.., units)| *units > 0));
-    if !context.is_active(Rule::Growth) || all.is_empty() {
+    if !context.is_rule_active(Rule::Growth) || all.is_empty() {
         Ok(())
     } else {
         call_module(context, GROWTH_MODULE, &Request::Book(all))
@@ -35,7 +35,10 @@ pub(crate) fn reward_fee_payment(
     customer: Option<AccountId>,
     units: u64,
 ) -> Outcome {
-    if !context.is_active(Rule::Growth) || units == 0 || context.get(&CAMPAIGN, &()).is_none() {
+    if !context.is_rule_active(Rule::Growth)
+        || units == 0
+        || context.get(&LATEST_REWARD_CAMPAIGN, &()).is_none()
+    {
         return Ok(());
     }
 

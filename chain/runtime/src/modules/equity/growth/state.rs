@@ -5,7 +5,8 @@ use crate::equity::Allocation;
 use crate::modules::prelude::*;
 
 /// The most recent reward campaign, and its start time in milliseconds.
-pub(super) const CAMPAIGN: Table<(), (Campaign, u64)> = Table::new(GROWTH_MODULE, "campaign");
+pub(super) const LATEST_REWARD_CAMPAIGN: Table<(), (Campaign, u64)> =
+    Table::new(GROWTH_MODULE, "campaign");
 pub(super) const POOL_FUNDS: Table<Pool, Fund> = Table::new(GROWTH_MODULE, "funds");
 /// The units of WMALL that all accounts together can claim.
 pub(super) const TOTAL_UNCLAIMED_REWARDS: Table<(), u64> = Table::new(GROWTH_MODULE, "unclaimed");
@@ -25,7 +26,7 @@ pub enum Pool {
 }
 
 impl Pool {
-    pub(super) fn allocation(self) -> Allocation {
+    pub(super) fn wmall_allocation(self) -> Allocation {
         match self {
             Self::Community => Allocation::Community,
             Self::Marketing => Allocation::Marketing,

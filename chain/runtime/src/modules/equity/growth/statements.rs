@@ -1,8 +1,8 @@
 //! Each account's monthly statements: its commissions, rewards, advertising and reports.
 
 use crate::modules::prelude::*;
-use crate::point::point_amount_part;
-use crate::wmall::wmall_amount_part;
+use crate::point::describe_point_amount;
+use crate::wmall::describe_wmall_amount;
 
 pub(super) const ACCOUNT_BOOKS: Table<AccountId, AccountBooks> = Table::new(GROWTH_MODULE, "books");
 /// Each account's monthly statements other than its latest. They form a ring buffer: the key is the
@@ -69,9 +69,9 @@ impl MonthlyLine {
     /// Returns the sum with its asset.
     pub fn amount(&self) -> Part {
         if self.heading <= Heading::ReportsBought {
-            point_amount_part(&self.units)
+            describe_point_amount(&self.units)
         } else {
-            wmall_amount_part(&self.units)
+            describe_wmall_amount(&self.units)
         }
     }
 }
@@ -149,7 +149,7 @@ impl AccountBooks {
         self,
         state: Reader<'_>,
         account: AccountId,
-    ) -> Read<Vec<MonthlyStatement>> {
+    ) -> StateReadResult<Vec<MonthlyStatement>> {
         let mut all = vec![self.latest];
         for number in (self.closed.saturating_sub(MAX_PAST_STATEMENTS)..self.closed).rev() {
             all.extend(state.get(&PAST_STATEMENTS, &(account, number % MAX_PAST_STATEMENTS))?);

@@ -2,10 +2,10 @@
 
 use super::book::{Side, Terms};
 use super::treasury::Offer;
-use crate::exchange::price_part;
+use crate::exchange::describe_price;
 use crate::modules::prelude::*;
-use crate::point::point_amount_part;
-use crate::wmall::wmall_amount_part;
+use crate::point::describe_point_amount;
+use crate::wmall::describe_wmall_amount;
 
 /// A quantity of an asset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -59,7 +59,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(MARKET_MODULE, self)
+        encode_action_body(MARKET_MODULE, self)
     }
 }
 
@@ -69,8 +69,8 @@ impl Action for Act {
             Self::Place {
                 terms, reference, ..
             } => {
-                let amount = amount(&terms.asset, &terms.units);
-                let price = price_part(&terms.price);
+                let amount = describe_amount(&terms.asset, &terms.units);
+                let price = describe_price(&terms.price);
                 match terms.side {
                     Side::Buy => say!(
                         "[Offer|Offered] to buy {amount} at {price} or less",
@@ -92,7 +92,8 @@ impl Action for Act {
                 take,
                 reference,
             } => {
-                let [give, take] = [give, take].map(|side| amount(&side.asset, &side.units));
+                let [give, take] =
+                    [give, take].map(|side| describe_amount(&side.asset, &side.units));
                 say!(
                     "[Swap|Swapped] {give} for {take} of {with}",
                     give,
@@ -107,8 +108,8 @@ impl Action for Act {
                 limit,
                 reference,
             } => {
-                let amount = wmall_amount_part(units);
-                let limit = point_amount_part(limit);
+                let amount = describe_wmall_amount(units);
+                let limit = describe_point_amount(limit);
                 match side {
                     Side::Buy => {
                         say!(
@@ -129,10 +130,10 @@ impl Action for Act {
             }
             Self::SetOffer(offer) => say!(
                 "Let the treasury sell {sold} a day for at least {floor}, and buy {bought} for at most {ceiling}",
-                sold = wmall_amount_part(&offer.subscription_limit),
-                floor = price_part(&offer.floor),
-                bought = wmall_amount_part(&offer.redemption_limit),
-                ceiling = price_part(&offer.ceiling)
+                sold = describe_wmall_amount(&offer.subscription_limit),
+                floor = describe_price(&offer.floor),
+                bought = describe_wmall_amount(&offer.redemption_limit),
+                ceiling = describe_price(&offer.ceiling)
             ),
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::book::{Due, MAX_SIDE, ORDERS, Order, PAIRS, Pair, Side, book_side_key_range};
-use super::clearing::{Quote, clear_auction};
+use super::clearing::{AuctionOrder, clear_auction};
 use super::treasury::{AUCTIONS, Auction, buyback_price};
 use crate::exchange::Price;
 use crate::modules::prelude::*;
@@ -15,7 +15,7 @@ const MAX_STORED_AUCTIONS_PER_ASSET: u64 = 1024;
 
 /// Returns the bid with which the network buys back WMALL, using all the POINT in the buyback
 /// account. Returns `None` if `asset` is not WMALL, or there is no price or no funds.
-fn buyback_bid(context: &mut Context<'_, '_>, asset: AssetId, pair: &Pair) -> Option<Quote> {
+fn buyback_bid(context: &mut Context<'_, '_>, asset: AssetId, pair: &Pair) -> Option<AuctionOrder> {
     context.get(&WMALL, &()).filter(|wmall| *wmall == asset)?;
     let price = buyback_price(context, asset, pair)?;
     let account = context.pot(BUYBACK_ACCOUNT);
@@ -25,7 +25,7 @@ fn buyback_bid(context: &mut Context<'_, '_>, asset: AssetId, pair: &Pair) -> Op
     let units = Price::new(price, pair.decimals, BPS)
         .affordable(funds)
         .unwrap_or(u64::MAX);
-    (units > 0).then_some(Quote {
+    (units > 0).then_some(AuctionOrder {
         is_bid: true,
         price,
         units,
@@ -85,7 +85,7 @@ fn settle_trades(
     let point = point_asset_id(context)?;
     let clearing = context.pot(CLEARING_ACCOUNT);
     let buyback = context.pot(BUYBACK_ACCOUNT);
-    pay(
+    transfer_if_nonzero(
         context,
         &buyback,
         &clearing,
@@ -134,13 +134,13 @@ fn settle_trades(
         }
     }
 
-    payments
-        .into_iter()
-        .try_for_each(|(to, asset, units)| pay(context, &clearing, &to, asset, units))?;
+    payments.into_iter().try_for_each(|(to, asset, units)| {
+        transfer_if_nonzero(context, &clearing, &to, asset, units)
+    })?;
 
     // An auction with full order books uses nearly all of its work limit, so a separate scheduled
     // action adds the commissions to the brokers' monthly statements.
-    if context.is_active(Rule::Growth) && !brokerage.is_empty() {
+    if context.is_rule_active(Rule::Growth) && !brokerage.is_empty() {
         context.schedule(
             context.time,
             encode(&Due::Brokerage(brokerage.into_iter().collect())),
@@ -153,7 +153,7 @@ fn settle_trades(
 
     // Buyers' costs round up and sellers' proceeds round down, which leaves less than one unit of
     // POINT per order in the clearing account. That remainder becomes network income.
-    pay(
+    transfer_if_nonzero(
         context,
         &clearing,
         &pot(EQUITY_MODULE, INCOME_ACCOUNT),
@@ -167,7 +167,7 @@ pub(super) fn run_auction(context: &mut Context<'_, '_>, asset: AssetId) -> Outc
         auction_ms: None,
         ..Pair::load(context, asset)?
     };
-    if context.is_active(Rule::Freezes)
+    if context.is_rule_active(Rule::Freezes)
         && context.check_not_frozen(&pot(MARKET_MODULE, CLEARING_ACCOUNT), asset)
             == Err(Fault::Suspended)
     {
@@ -193,7 +193,7 @@ pub(super) fn run_auction(context: &mut Context<'_, '_>, asset: AssetId) -> Outc
 
     let quote = |order: &Order| {
         let terms = order.terms;
-        Quote {
+        AuctionOrder {
             is_bid: terms.side == Side::Buy,
             price: terms.price,
             units: terms.units,
@@ -227,7 +227,7 @@ pub(super) fn run_auction(context: &mut Context<'_, '_>, asset: AssetId) -> Outc
             price,
             units,
         };
-        if context.is_active(Rule::ReferencePrice) && context.get(&WMALL, &()) == Some(asset) {
+        if context.is_rule_active(Rule::ReferencePrice) && context.get(&WMALL, &()) == Some(asset) {
             super::treasury::record_hourly_trade(context, &auction);
         }
 

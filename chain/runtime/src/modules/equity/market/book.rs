@@ -9,7 +9,7 @@ use super::parameters::{INTERVAL, MAX_COMMISSION, MAX_LIFE, MIN_VALUE};
 use crate::exchange::{PRICES, Price};
 use crate::members::{self, Role};
 use crate::modules::prelude::*;
-use crate::point::{point_amount_part, point_asset_id};
+use crate::point::{describe_point_amount, point_asset_id};
 use crate::points::MERCHANTS;
 use crate::wmall::{CLEARING_ACCOUNT, WMALL};
 
@@ -260,14 +260,14 @@ fn check_terms(
         .ok_or(Code::Overflow)?;
     let rule = format!(
         "an order must be worth at least {} (market.min_order)",
-        point_amount_part(&min)
+        describe_point_amount(&min)
     );
     require(context, value >= min, &rule)?;
 
     let Some(Commission { broker, bps }) = terms.commission else {
         return Ok(());
     };
-    if let Err(failure) = members::active_member(context, &broker, Role::Broker) {
+    if let Err(failure) = members::require_active_member(context, &broker, Role::Broker) {
         return Err(context.reject(
             failure,
             "the broker must be an active member with the role `broker`",
@@ -304,7 +304,8 @@ fn evict_worst_priced_order(
         MAX_SIDE,
     );
     let evictable = all.into_iter().map(|(_, other)| other).filter(|other| {
-        context.is_active(Rule::EvictOrdersOfAnySize) || held(&other.terms) <= held(&order.terms)
+        context.is_rule_active(Rule::EvictOrdersOfAnySize)
+            || held(&other.terms) <= held(&order.terms)
     });
 
     let worst = evictable
@@ -323,7 +324,7 @@ pub(super) fn place_order(
     let owner = context.sender;
     check_terms(context, &terms, pair.decimals, valid_for_ms)?;
 
-    let is_maker = members::active_member(context, &owner, Role::MarketMaker).is_ok();
+    let is_maker = members::require_active_member(context, &owner, Role::MarketMaker).is_ok();
     let max = if is_maker { MAX_ORDERS.1 } else { MAX_ORDERS.0 };
     ensure(
         context

@@ -7,7 +7,7 @@ use crate::modules::prelude::*;
 
 /// An order as the auction sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Quote {
+pub(crate) struct AuctionOrder {
     pub(crate) is_bid: bool,
     pub(crate) price: u64,
     pub(crate) units: u64,
@@ -20,14 +20,16 @@ pub(crate) struct Quote {
 ///
 /// Under `Rule::SurplusSetsPrice`, the lowest tied price wins if all of them have excess supply,
 /// and the highest if all have excess demand.
-fn clearing_price(quotes: &[Quote], protocol: u16) -> Option<(u64, u128)> {
+fn clearing_price(quotes: &[AuctionOrder], protocol: u16) -> Option<(u64, u128)> {
     let mut by_price = Vec::from_iter(quotes);
     by_price.sort_by_key(|quote| quote.price);
-    let total = |quotes: &[&Quote], is_bid: bool| {
-        sum(quotes
-            .iter()
-            .filter(|quote| quote.is_bid == is_bid)
-            .map(|quote| quote.units))
+    let total = |quotes: &[&AuctionOrder], is_bid: bool| {
+        sum_as_u128(
+            quotes
+                .iter()
+                .filter(|quote| quote.is_bid == is_bid)
+                .map(|quote| quote.units),
+        )
     };
 
     let mut demand = total(&by_price, true);
@@ -62,7 +64,7 @@ fn clearing_price(quotes: &[Quote], protocol: u16) -> Option<(u64, u128)> {
 
 /// Returns the price, and the units that each quote trades. Better prices trade first, and quotes with the same price
 /// share in proportion. Returns `None` if no bid reaches an ask.
-pub(crate) fn clear_auction(quotes: &[Quote], protocol: u16) -> Option<(u64, Vec<u64>)> {
+pub(crate) fn clear_auction(quotes: &[AuctionOrder], protocol: u16) -> Option<(u64, Vec<u64>)> {
     let (price, volume) = clearing_price(quotes, protocol)?;
     let mut fills = vec![0u64; quotes.len()];
     for is_bid in [true, false] {
@@ -83,7 +85,7 @@ pub(crate) fn clear_auction(quotes: &[Quote], protocol: u16) -> Option<(u64, Vec
         // and fits in a `u64`.
         let mut rest = u128::from(u64::try_from(volume).ok()?);
         for level in side.chunk_by_mut(|(one, _), (other, _)| one.price == other.price) {
-            let offered = sum(level.iter().map(|(quote, _)| quote.units));
+            let offered = sum_as_u128(level.iter().map(|(quote, _)| quote.units));
             let traded = offered.min(rest);
             for (quote, fill) in level.iter_mut() {
                 **fill = traded
@@ -92,7 +94,8 @@ pub(crate) fn clear_auction(quotes: &[Quote], protocol: u16) -> Option<(u64, Vec
                     .unwrap_or(0) as u64;
             }
 
-            let left_over = traded.saturating_sub(sum(level.iter().map(|(_, fill)| **fill)));
+            let left_over =
+                traded.saturating_sub(sum_as_u128(level.iter().map(|(_, fill)| **fill)));
             for (_, fill) in level
                 .iter_mut()
                 .filter(|(quote, fill)| **fill < quote.units)

@@ -3,9 +3,9 @@
 use super::action::Quantity;
 use super::error::Error;
 use crate::modules::prelude::*;
-use crate::settlement::move_cover;
+use crate::settlement::move_deposit_cover;
 
-pub(super) fn swap(
+pub(super) fn swap_assets(
     context: &mut Context<'_, '_>,
     with: AccountId,
     give: Quantity,
@@ -31,6 +31,6 @@ pub(super) fn swap(
 
     context.transfer((&sender, &with), give.asset, give.units)?;
     context.transfer((&with, &sender), take.asset, take.units)?;
-    move_cover(context, give.asset, sender, Some(with), give.units)?;
-    move_cover(context, take.asset, with, Some(sender), take.units)
+    move_deposit_cover(context, give.asset, sender, Some(with), give.units)?;
+    move_deposit_cover(context, take.asset, with, Some(sender), take.units)
 }

@@ -19,7 +19,7 @@ pub use self::action::{Act, Quantity};
 pub use self::book::{Commission, MAX_ORDERS, MAX_SIDE, ORDERS, Order, PAIRS, Pair, Side, Terms};
 use self::book::{Due, ORDERS_BY_OWNER, owner_index_key};
 use self::error::Error;
-use self::execute::swap;
+use self::execute::swap_assets;
 use self::query::Query;
 pub use self::query::{Book, Level, TreasuryQuote};
 pub(crate) use self::treasury::reference_price;
@@ -27,7 +27,7 @@ pub use self::treasury::{AUCTIONS, Auction, OFFER, Offer};
 use crate::exchange::PRICES;
 use crate::growth::{self, Heading};
 use crate::modules::prelude::*;
-use crate::payments::once_per_reference;
+use crate::payments::run_once_per_reference;
 use crate::wmall::{Request, listed_wmall};
 
 pub(crate) struct Market;
@@ -63,7 +63,7 @@ impl Module for Market {
                 terms,
                 valid_for_ms,
                 reference,
-            } => once_per_reference(context, &reference, &body, |context| {
+            } => run_once_per_reference(context, &reference, &body, |context| {
                 book::place_order(context, terms, valid_for_ms)
             }),
             Act::Cancel { order } => book::cancel_order(context, order),
@@ -72,15 +72,15 @@ impl Module for Market {
                 give,
                 take,
                 reference,
-            } => once_per_reference(context, &reference, &body, |context| {
-                swap(context, with, give, take)
+            } => run_once_per_reference(context, &reference, &body, |context| {
+                swap_assets(context, with, give, take)
             }),
             Act::TradeWithTreasury {
                 side,
                 units,
                 reference,
                 ..
-            } => once_per_reference(context, &reference, &body, |context| {
+            } => run_once_per_reference(context, &reference, &body, |context| {
                 treasury::trade_with_treasury(context, side, units, limit)
             }),
             Act::SetOffer(_) if context.sender != council() => Err(Code::NotCouncil.into()),

@@ -6,8 +6,8 @@ use crate::wmall::{ONE_WMALL, WMALL_SUPPLY};
 
 parameters! {
     [since 3]
-    INTERVAL = "market.auction_interval_s", 60, (1, DAY_S), "Time between two auctions, in seconds";
-    MAX_LIFE = "market.max_order_s", 30 * DAY_S, (60, 366 * DAY_S), "Longest validity of an order, in seconds";
+    INTERVAL = "market.auction_interval_s", 60, (1, SECONDS_PER_DAY), "Time between two auctions, in seconds";
+    MAX_LIFE = "market.max_order_s", 30 * SECONDS_PER_DAY, (60, 366 * SECONDS_PER_DAY), "Longest validity of an order, in seconds";
     MIN_VALUE = "market.min_order", 10_000, (1, MAX_AMOUNT), "Smallest value of an order, in 0.0001 POINT";
     MAX_COMMISSION = "market.max_commission_bps", 50, (0, 1000), "Largest commission of a broker, in basis points";
     MARGIN = "market.margin_bps", 200, (0, 2000),

@@ -13,7 +13,7 @@ impl Positions for Market {
         ModuleAccount::for_recorded_payments(BUYBACK_ACCOUNT, "the buyback"),
     ];
 
-    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> StateReadResult<()> {
         for (_, order) in listing.scan_all(&ORDERS)? {
             // The ledger returns an expired hold just before its order is removed.
             let Some(hold) = listing.state.get(&HOLDS, &Position(order.id.into()))? else {

@@ -92,8 +92,8 @@ pub(super) fn order_book_summary(state: Reader<'_>, asset: AssetId) -> Result<Bo
         auctions: read_page(
             state,
             &AUCTIONS,
-            treasury::last_auctions_range(asset, &pair, PAGE as u64),
-            PAGE,
+            treasury::last_auctions_range(asset, &pair, MAX_ITEMS_PER_QUERY_PAGE as u64),
+            MAX_ITEMS_PER_QUERY_PAGE,
         )?,
     })
 }
@@ -113,7 +113,7 @@ fn treasury_quote(state: Reader<'_>, side: Side, at_ms: u64) -> Result<TreasuryQ
             state,
             &AUCTIONS,
             treasury::last_auctions_range(asset, &pair, treasury::RECENT_AUCTION_COUNT),
-            PAGE,
+            MAX_ITEMS_PER_QUERY_PAGE,
         )?,
     };
 

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use super::book::{Pair, Side};
 use super::error::Error;
 use super::parameters::{MARGIN, MIN_VOLUME};
-use crate::exchange::{Price, ensure_within_limit};
+use crate::exchange::{Price, ensure_within_slippage_limit};
 use crate::modules::prelude::*;
 use crate::point::point_asset_id;
 use crate::wmall::{Request, WMALL_DECIMALS, listed_wmall, treasury};
@@ -80,7 +80,10 @@ pub(super) fn record_hourly_trade(context: &mut Context<'_, '_>, auction: &Aucti
 
 /// Returns the volume-weighted mean price of WMALL over the last day, if the volume is large
 /// enough. From protocol 4 on, it is used in place of the recent auctions.
-pub(crate) fn reference_price(state: &impl StateSource, now_ms: u64) -> Read<Option<Auction>> {
+pub(crate) fn reference_price(
+    state: &impl StateSource,
+    now_ms: u64,
+) -> StateReadResult<Option<Auction>> {
     let hours = state
         .entry(&HOURLY_TRADES, &())?
         .unwrap_or_default()
@@ -103,7 +106,7 @@ pub(crate) fn reference_price(state: &impl StateSource, now_ms: u64) -> Read<Opt
 }
 
 fn recent_prices(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Vec<Auction> {
-    if context.is_active(Rule::ReferencePrice) {
+    if context.is_rule_active(Rule::ReferencePrice) {
         return Vec::from_iter(reference_price(context, context.time.0).ok().flatten());
     }
 
@@ -118,7 +121,7 @@ fn recent_prices(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Vec<
         .collect()
 }
 
-fn add_margin(price: u64, bps: u64) -> u64 {
+fn price_plus_margin(price: u64, bps: u64) -> u64 {
     price.saturating_add(mul_div_floor(price, bps, BPS))
 }
 
@@ -139,7 +142,7 @@ impl Offer {
 
         let prices = recent.iter().map(|auction| auction.price);
         Some(match side {
-            Side::Buy => add_margin(prices.max()?, margin_bps).max(self.floor),
+            Side::Buy => price_plus_margin(prices.max()?, margin_bps).max(self.floor),
             Side::Sell => {
                 mul_div_floor(prices.min()?, BPS.saturating_sub(margin_bps), BPS).min(self.ceiling)
             }
@@ -162,10 +165,10 @@ pub(super) fn buyback_price(context: &Context<'_, '_>, asset: AssetId, pair: &Pa
         .iter()
         .map(|auction| auction.price)
         .min()?;
-    let price = add_margin(lowest, context.parameter(&MARGIN));
+    let price = price_plus_margin(lowest, context.parameter(&MARGIN));
     match context.get(&OFFER, &()) {
         Some(offer) => Some(price.min(offer.ceiling)),
-        None => (!context.is_active(Rule::BuybackNeedsOffer)).then_some(price),
+        None => (!context.is_rule_active(Rule::BuybackNeedsOffer)).then_some(price),
     }
 }
 
@@ -206,7 +209,7 @@ pub(super) fn trade_with_treasury(
         price.proceeds(units)
     }
     .ok_or(Code::Overflow)?;
-    ensure_within_limit(if side == Side::Buy {
+    ensure_within_slippage_limit(if side == Side::Buy {
         value <= limit
     } else {
         value >= limit
@@ -224,7 +227,7 @@ pub(super) fn trade_with_treasury(
         ));
     }
 
-    pay(context, &holder, &treasury(), given, paid)?;
+    transfer_if_nonzero(context, &holder, &treasury(), given, paid)?;
     Request::Draw {
         to: holder,
         asset,

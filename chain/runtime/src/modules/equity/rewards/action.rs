@@ -3,7 +3,7 @@
 use super::state::Budget;
 use super::storage::{Attestors, NodeFigures, Registration};
 use crate::modules::prelude::*;
-use crate::point::point_amount_part;
+use crate::point::describe_point_amount;
 
 /// An action of the rewards module.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -33,7 +33,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(REWARDS_MODULE, self)
+        encode_action_body(REWARDS_MODULE, self)
     }
 }
 
@@ -50,8 +50,8 @@ impl Action for Act {
         match self {
             Self::SetBudget(Budget { trade, storage }) => say!(
                 "Set rewards per period of {trade} for trade and {storage} for storage",
-                trade = point_amount_part(trade),
-                storage = point_amount_part(storage)
+                trade = describe_point_amount(trade),
+                storage = describe_point_amount(storage)
             ),
             Self::SetAttestors(Attestors {
                 accounts,

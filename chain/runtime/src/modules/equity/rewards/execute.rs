@@ -9,7 +9,7 @@ use crate::modules::prelude::*;
 use crate::point::point_asset_id;
 use crate::wmall::REWARDS_ACCOUNT;
 
-pub(super) fn begin_period(context: &mut Context<'_, '_>, number: u32) {
+pub(super) fn begin_reward_period(context: &mut Context<'_, '_>, number: u32) {
     let from_ms = context.time.0;
     let until_ms = deadline_after(context, &PERIOD);
     context.put(
@@ -25,7 +25,7 @@ pub(super) fn begin_period(context: &mut Context<'_, '_>, number: u32) {
     context.schedule_system(Time(until_ms), encode(&Due::Close));
 }
 
-pub(super) fn close_period(context: &mut Context<'_, '_>) -> Outcome {
+pub(super) fn close_reward_period(context: &mut Context<'_, '_>) -> Outcome {
     let mut period = context
         .get(&OPEN_PERIOD, &())
         .ok_or(crate::equity::Error::NotListed)?;
@@ -35,7 +35,7 @@ pub(super) fn close_period(context: &mut Context<'_, '_>) -> Outcome {
         state::draw_from_treasury(context, period.trade_reward.min(budget.trade))?,
     );
     context.put(&PERIODS, &Position(period.number.into()), &period);
-    begin_period(context, period.number.saturating_add(1));
+    begin_reward_period(context, period.number.saturating_add(1));
 
     // Pay the data nodes' storage rewards in a separate scheduled action, which has its own work
     // limit. If that payment fails, the next reward period still begins.
@@ -84,9 +84,10 @@ pub(super) fn set_merchant_community(
     context: &mut Context<'_, '_>,
     community: Option<AccountId>,
 ) -> Outcome {
-    let merchant = members::active_member(context, &context.sender, Role::Merchant)?.account;
+    let merchant =
+        members::require_active_member(context, &context.sender, Role::Merchant)?.account;
     if let Some(Err(failure)) =
-        community.map(|account| members::active_member(context, &account, Role::Community))
+        community.map(|account| members::require_active_member(context, &account, Role::Community))
     {
         return Err(context.reject(
             failure,
@@ -108,6 +109,6 @@ pub(super) fn claim_rewards(context: &mut Context<'_, '_>) -> Outcome {
     let rewards = context.pot(REWARDS_ACCOUNT);
     match Earnings::update(context, &account, |own| std::mem::take(&mut own.claimable)) {
         0 => Err(Error::NoReward.into()),
-        units => pay(context, &rewards, &account, point_asset_id(context)?, units),
+        units => transfer_if_nonzero(context, &rewards, &account, point_asset_id(context)?, units),
     }
 }

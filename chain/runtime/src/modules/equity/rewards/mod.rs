@@ -16,7 +16,8 @@ pub use self::action::Act;
 use self::action::Due;
 use self::error::Error;
 use self::execute::{
-    begin_period, claim_rewards, close_period, count_fee_towards_rewards, set_merchant_community,
+    begin_reward_period, claim_rewards, close_reward_period, count_fee_towards_rewards,
+    set_merchant_community,
 };
 pub(crate) use self::parameters::MAX_REBATE;
 use self::query::Query;
@@ -69,14 +70,14 @@ impl Module for Rewards {
                     context.schedule_system(Time(next_ms), encode(&Due::Day));
                 }
             }
-            Due::Close => close_period(context)?,
+            Due::Close => close_reward_period(context)?,
             Due::PayStorage { period } => {
                 let at = Position(period.into());
                 let budget = context.get(&BUDGET, &()).unwrap_or_default();
                 let mut period = context
                     .get(&PERIODS, &at)
                     .ok_or(crate::equity::Error::NotListed)?;
-                storage::pay_period(context, &mut period, budget.storage)?;
+                storage::pay_storage_rewards(context, &mut period, budget.storage)?;
                 context.put(&PERIODS, &at, &period);
             }
         }
@@ -86,7 +87,7 @@ impl Module for Rewards {
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         match (caller, decode_payload(request)?) {
             (EQUITY_MODULE, Request::Start) => {
-                begin_period(context, 1);
+                begin_reward_period(context, 1);
                 context.schedule_system(context.time.plus(DAY_MS), encode(&Due::Day));
                 Ok(())
             }

@@ -4,7 +4,7 @@ use crate::modules::prelude::*;
 
 parameters! {
     [since 3]
-    PERIOD = "rewards.period_s", 30 * DAY_S, (10, 366 * DAY_S), "Length of a period of rewards, in seconds";
+    PERIOD = "rewards.period_s", 30 * SECONDS_PER_DAY, (10, 366 * SECONDS_PER_DAY), "Length of a period of rewards, in seconds";
     MAX_REBATE = "rewards.max_rebate_bps", 5000, (0, 9000),
         "Largest reward for trade, in basis points of the treasury's share of its fees";
     COMMUNITY = "rewards.community_bps", 2000, (0, BPS),

@@ -13,7 +13,7 @@ impl Positions for Rewards {
         ModuleAccount::for_recorded_payments(REWARDS_ACCOUNT, "the rewards"),
     ];
 
-    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> StateReadResult<()> {
         let state = listing.state;
         let Some(point) = state.get(&POINT, &())? else {
             return Ok(());

@@ -2,7 +2,7 @@
 
 use super::state::{BUDGET, Budget, EARNINGS, Earnings, OPEN_PERIOD, PERIODS, Period};
 use super::storage::{
-    ATTESTORS, Attestors, MAX_ATTESTORS, NODE_REWARDS, NodeReward, PAYOUTS, REPORTS,
+    ATTESTOR_REPORTS, ATTESTORS, Attestors, MAX_ATTESTORS, NODE_REWARDS, NodeReward, PAYOUTS,
 };
 use crate::modules::prelude::*;
 
@@ -62,7 +62,7 @@ pub fn is_unattested(state: Reader<'_>) -> Result<bool, StateError> {
         .is_some_and(|period| period.is_unattested))
 }
 
-fn overview(state: Reader<'_>) -> Result<Overview, StateError> {
+fn rewards_overview(state: Reader<'_>) -> Result<Overview, StateError> {
     let open = state.get(&OPEN_PERIOD, &())?;
     let last = open.map_or(0, |open| open.number.saturating_sub(1));
     let ended = read_page(
@@ -71,7 +71,12 @@ fn overview(state: Reader<'_>) -> Result<Overview, StateError> {
         last.saturating_sub(11).into()..=last.into(),
         12,
     )?;
-    let reports = read_page(state, &REPORTS, group_range_from(last, 0), MAX_ATTESTORS)?;
+    let reports = read_page(
+        state,
+        &ATTESTOR_REPORTS,
+        key_range_of_group(last, 0),
+        MAX_ATTESTORS,
+    )?;
 
     Ok(Overview {
         budget: state.get(&BUDGET, &())?.unwrap_or_default(),
@@ -93,7 +98,7 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
-            Self::Overview => Response::Overview(overview(state)?),
+            Self::Overview => Response::Overview(rewards_overview(state)?),
             Self::Earnings(account) => {
                 let stored = state.get(&EARNINGS, &account)?.unwrap_or_default();
                 Response::Earnings(

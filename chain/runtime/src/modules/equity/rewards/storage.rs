@@ -22,7 +22,7 @@ pub const ATTESTORS: Table<(), Attestors> = Table::new(REWARDS_MODULE, "attestor
 /// disk signed that registration.
 pub const PAYOUTS: Table<PublicKey, (AccountId, u64)> = Table::new(REWARDS_MODULE, "payouts");
 /// The reports of the periods that are not paid yet, by period and attestor.
-pub(super) const REPORTS: Table<Position, (AccountId, Vec<NodeFigures>)> =
+pub(super) const ATTESTOR_REPORTS: Table<Position, (AccountId, Vec<NodeFigures>)> =
     Table::new(REWARDS_MODULE, "reports");
 /// The nodes' rewards, by period.
 pub const NODE_REWARDS: Table<Position, Vec<NodeReward>> =
@@ -226,7 +226,7 @@ pub(super) fn store_attestor_report(
     )?;
 
     context.put(
-        &REPORTS,
+        &ATTESTOR_REPORTS,
         &position_in_group(period, index as u128),
         &(sender, nodes),
     );
@@ -234,17 +234,19 @@ pub(super) fn store_attestor_report(
 }
 
 /// Shares the budget among the nodes of a period, and records the result in `period`.
-pub(super) fn pay_period(
+pub(super) fn pay_storage_rewards(
     context: &mut Context<'_, '_>,
     period: &mut Period,
     budget: u64,
 ) -> Outcome {
     let attestors = context.get(&ATTESTORS, &()).unwrap_or_default();
     let mut reports = BTreeMap::new();
-    for (at, (attestor, nodes)) in
-        context.scan(&REPORTS, group_range_from(period.number, 0), MAX_ATTESTORS)
-    {
-        context.delete(&REPORTS, &at);
+    for (at, (attestor, nodes)) in context.scan(
+        &ATTESTOR_REPORTS,
+        key_range_of_group(period.number, 0),
+        MAX_ATTESTORS,
+    ) {
+        context.delete(&ATTESTOR_REPORTS, &at);
         reports.extend(
             attestors
                 .accounts

@@ -1,7 +1,7 @@
 //! Releases the validators' allocation day by day, to the validators that answered the day's roll calls.
 
 use crate::equity::Allocation;
-use crate::gov::ATTENDANCE;
+use crate::gov::ROLL_CALL_ATTENDANCE;
 use crate::modules::prelude::*;
 use crate::wmall::{LISTED, Request, VALIDATORS_ACCOUNT, listed_wmall};
 
@@ -21,13 +21,13 @@ pub(super) fn pay_daily_rewards(context: &mut Context<'_, '_>) -> Outcome<Option
     let pot = context.pot(VALIDATORS_ACCOUNT);
     let due = Allocation::Validators.due(listed_ms, context.time.0);
 
-    let attendance = context.get(&ATTENDANCE, &()).unwrap_or_default();
+    let attendance = context.get(&ROLL_CALL_ATTENDANCE, &()).unwrap_or_default();
     let mut calls = attendance
         .iter()
         .fold(0, |sum: u64, (_, calls)| sum.saturating_add(*calls));
     for (account, attended) in attendance {
         let units = mul_div_floor(due.saturating_sub(paid), attended, calls);
-        pay(context, &pot, &account, asset, units)?;
+        transfer_if_nonzero(context, &pot, &account, asset, units)?;
         paid = paid.saturating_add(units);
         calls = calls.saturating_sub(attended);
     }

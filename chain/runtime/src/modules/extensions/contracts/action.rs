@@ -3,7 +3,7 @@
 use super::state::account_of;
 use crate::modules::prelude::*;
 
-pub(super) const NAME: &str = "contracts";
+pub(super) const MODULE_NAME: &str = "contracts";
 
 /// An amount that a caller pays to a contract.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -78,7 +78,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(CONTRACTS_MODULE, self)
+        encode_action_body(CONTRACTS_MODULE, self)
     }
 }
 
@@ -113,7 +113,7 @@ pub enum Event {
 impl Event {
     /// Returns the module's events in a receipt.
     pub fn of(receipt: &Receipt) -> impl Iterator<Item = Self> {
-        events_in(CONTRACTS_MODULE, receipt)
+        module_events_in_receipt(CONTRACTS_MODULE, receipt)
     }
 
     /// Returns the id of the contract that a transaction has deployed.
@@ -136,7 +136,7 @@ impl Event {
     }
 }
 
-fn with_arguments(mut description: Description, arguments: &[String]) -> Description {
+fn add_arguments_to_description(mut description: Description, arguments: &[String]) -> Description {
     description
         .notes
         .extend((!arguments.is_empty()).then(|| ("arguments", Part::list(arguments))));
@@ -152,7 +152,7 @@ impl Action for Act {
                 arguments,
             } => {
                 let hash: [u8; 32] = blake3::hash(code).into();
-                with_arguments(
+                add_arguments_to_description(
                     say!(
                         "[Deploy|Deployed] the contract {name} with the code {hash}",
                         name,
@@ -182,10 +182,10 @@ impl Action for Act {
                         "[Call|Called] {method} of contract {contract}, paying {amount}",
                         method,
                         contract,
-                        amount = amount(asset, units)
+                        amount = describe_amount(asset, units)
                     ),
                 };
-                with_arguments(sentence, arguments).with_reference(reference)
+                add_arguments_to_description(sentence, arguments).with_reference(reference)
             }
             Self::Stop { contract } => say!("[Stop|Stopped] contract {contract}", contract),
             Self::Return {
@@ -199,7 +199,7 @@ impl Action for Act {
                 funds,
             } => say!(
                 "[Pay|Paid] {amount} from contract {contract} to {to}",
-                amount = amount(&funds.asset, &funds.units),
+                amount = describe_amount(&funds.asset, &funds.units),
                 contract,
                 to
             ),

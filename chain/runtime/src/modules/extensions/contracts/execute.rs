@@ -7,21 +7,21 @@ use wmall_wasm::Function;
 use wmall_ledger::WORK_UNIT;
 use wmall_wasm::{MAX_CODE, Program};
 
-use super::action::{Call, Event, Funds, NAME};
+use super::action::{Call, Event, Funds, MODULE_NAME};
 use super::error::Error;
 use super::host::{self, transfer};
 use super::payments;
-use super::state::{CODE, Contract, LAST_ID, MAX_LIMIT};
+use super::state::{CODE, Contract, LAST_CONTRACT_ID, MAX_LIMIT};
 use crate::members;
 use crate::modules::prelude::*;
-use crate::payments::once_per_reference;
+use crate::payments::run_once_per_reference;
 
 const INIT_METHOD: &str = "init";
 const MAX_NAME_BYTES: usize = 64;
 const MAX_INPUT_BYTES: usize = 16 << 10;
 
 /// Returns the work limit of a deployment, which covers compiling the module and running `init`.
-pub(super) fn deployment_work(code: &[u8]) -> u64 {
+pub(super) fn deployment_work_limit(code: &[u8]) -> u64 {
     (code.len().min(MAX_CODE) as u64)
         .saturating_mul(32)
         .saturating_add(400_000)
@@ -80,7 +80,7 @@ pub(super) fn deploy(
     arguments: &[String],
 ) -> Outcome {
     let deploy = |context: &mut Context<'_, '_>| {
-        let owner = members::active_sender(context)?.account;
+        let owner = members::require_sender_is_active_member(context)?.account;
         require(
             context,
             is_valid_text(&name, MAX_NAME_BYTES),
@@ -100,7 +100,7 @@ pub(super) fn deploy(
 
         let contract = Contract {
             id: context
-                .get(&LAST_ID, &())
+                .get(&LAST_CONTRACT_ID, &())
                 .unwrap_or(0)
                 .checked_add(1)
                 .ok_or(Code::Overflow)?,
@@ -121,10 +121,10 @@ pub(super) fn deploy(
             is_approved: false,
         };
 
-        context.put(&LAST_ID, &(), &contract.id);
+        context.put(&LAST_CONTRACT_ID, &(), &contract.id);
         context.put(&CODE, &contract.code, &code);
         contract.save(context);
-        if context.is_active(Rule::ModuleAccounts) {
+        if context.is_rule_active(Rule::ModuleAccounts) {
             // Let the contract's account accept plain transfers only if the contract imports the
             // balance function. Otherwise it could not notice such funds, or pay them out.
             let sees_balance = module.imports.contains(&Function::Balance);
@@ -136,15 +136,15 @@ pub(super) fn deploy(
             context.register_module_account(CONTRACTS_MODULE, &contract.id.to_string(), intake)?;
         }
 
-        emit(
+        emit_event(
             context,
-            NAME,
+            MODULE_NAME,
             &Event::Deployed {
                 contract: contract.id,
             },
         );
 
-        host::run(
+        host::run_contract_method(
             context,
             &contract,
             &program,
@@ -154,12 +154,12 @@ pub(super) fn deploy(
         )
     };
 
-    with_work_limit(context, deployment_work(&code), deploy).map(drop)
+    with_work_limit(context, deployment_work_limit(&code), deploy).map(drop)
 }
 
 /// Returns the work that a call pays for. A nonzero limit counts as at least `WORK_UNIT`, because
 /// less would be free.
-pub(super) fn call_work(limit: u64) -> u64 {
+pub(super) fn work_charged_for_call(limit: u64) -> u64 {
     if limit == 0 {
         0
     } else {
@@ -171,17 +171,17 @@ pub(super) fn call_work(limit: u64) -> u64 {
 ///
 /// The sender pays for the whole work `limit` even if the call fails or is a duplicate, because the
 /// mempool has reserved that work. A retry can set `limit` to 0.
-pub(super) fn call_once(
+pub(super) fn call_contract_unless_duplicate(
     context: &mut Context<'_, '_>,
     call: &Call,
     limit: u64,
     reference: &str,
 ) -> Outcome {
-    let mut unpaid = call_work(limit);
-    let outcome = once_per_reference(
+    let mut unpaid = work_charged_for_call(limit);
+    let outcome = run_once_per_reference(
         context,
         reference,
-        &body(CONTRACTS_MODULE, call),
+        &encode_action_body(CONTRACTS_MODULE, call),
         |context| {
             require(
                 context,
@@ -189,7 +189,7 @@ pub(super) fn call_once(
                 "a call's limit is at most 2,000,000",
             )?;
             unpaid = unpaid.saturating_sub(limit);
-            invoke(context, call, limit, reference)
+            invoke_contract_method(context, call, limit, reference)
         },
     );
 
@@ -197,7 +197,12 @@ pub(super) fn call_once(
     outcome
 }
 
-fn invoke(context: &mut Context<'_, '_>, call: &Call, limit: u64, reference: &str) -> Outcome {
+fn invoke_contract_method(
+    context: &mut Context<'_, '_>,
+    call: &Call,
+    limit: u64,
+    reference: &str,
+) -> Outcome {
     let (output, work) = with_work_limit(context, limit, |context| {
         let input = join_arguments(context, &call.arguments)?;
         let contract = Contract::load(context, call.contract)?;
@@ -215,7 +220,7 @@ fn invoke(context: &mut Context<'_, '_>, call: &Call, limit: u64, reference: &st
             take_payment(context, &contract, funds, reference)?;
         }
 
-        host::run(
+        host::run_contract_method(
             context,
             &contract,
             &program,
@@ -225,7 +230,7 @@ fn invoke(context: &mut Context<'_, '_>, call: &Call, limit: u64, reference: &st
         )
     })?;
 
-    emit(context, NAME, &Event::Returned { output, work });
+    emit_event(context, MODULE_NAME, &Event::Returned { output, work });
     Ok(())
 }
 
@@ -240,14 +245,14 @@ fn take_payment(
     let account = context.payable_module_account(CONTRACTS_MODULE, &contract.id.to_string());
     transfer(context, account, asset, units)?;
 
-    if context.is_active(Rule::ContractPayments) {
+    if context.is_rule_active(Rule::ContractPayments) {
         let payer = context.sender;
         payments::update_net_payment(context, contract.id, payer, asset, |paid| {
             paid.saturating_add(units)
         });
-        emit(
+        emit_event(
             context,
-            NAME,
+            MODULE_NAME,
             &Event::Paid {
                 contract: contract.id,
                 owner: contract.owner,
@@ -276,7 +281,7 @@ pub(crate) fn run_script(
 ) -> Outcome<String> {
     let run = |context: &mut Context<'_, '_>| {
         let program = load_program(context, script)?;
-        host::run(
+        host::run_contract_method(
             context,
             script,
             &program,

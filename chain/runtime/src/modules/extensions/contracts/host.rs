@@ -3,24 +3,24 @@
 use wmall_ledger::SYMBOLS;
 use wmall_wasm::{Function, Host, Program, Stop};
 
-use super::action::{Event, Funds, NAME};
+use super::action::{Event, Funds, MODULE_NAME};
 use super::error::Error;
 use super::payments;
 use super::state::{Contract, SLOTS, Slot, slot_position};
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
 use crate::points::{self, Change, Customer, Entry};
-use crate::settlement::move_cover;
+use crate::settlement::move_deposit_cover;
 
 const MAX_KEY_BYTES: usize = 192;
 const MAX_VALUE_BYTES: usize = 1024;
 const MAX_TOPIC_BYTES: usize = 32;
 /// The work of reading a contract's key, which may need the disk. The ledger's usual charges come
 /// on top.
-const READ_WORK: u64 = 256;
+const STORAGE_READ_WORK_COST: u64 = 256;
 /// The extra work of writing a contract's key, which changes the state trie.
-const WRITE_WORK: u64 = 512;
-const ADDRESS_PARSING_WORK: u64 = 64;
+const STORAGE_WRITE_WORK_COST: u64 = 512;
+const ADDRESS_PARSING_WORK_COST: u64 = 64;
 
 /// The host side of one contract call.
 struct ContractHost<'a, 'b, 'c> {
@@ -45,8 +45,8 @@ pub(super) fn transfer(
     units: u64,
 ) -> Outcome {
     let from = context.sender;
-    pay(context, &from, &to, asset, units)?;
-    move_cover(context, asset, from, Some(to), units)
+    transfer_if_nonzero(context, &from, &to, asset, units)?;
+    move_deposit_cover(context, asset, from, Some(to), units)
 }
 
 fn parse_units(text: &str) -> Outcome<u64> {
@@ -55,7 +55,7 @@ fn parse_units(text: &str) -> Outcome<u64> {
 
 impl ContractHost<'_, '_, '_> {
     fn parse_address(&self, address: &str) -> Outcome<AccountId> {
-        self.context.charge(ADDRESS_PARSING_WORK);
+        self.context.charge(ADDRESS_PARSING_WORK_COST);
         address.parse().map_err(|_| {
             Error::Rejected {
                 reason: format!("{address:?} is not an address"),
@@ -64,7 +64,7 @@ impl ContractHost<'_, '_, '_> {
         })
     }
 
-    fn asset(&self, symbol: &str) -> Outcome<AssetId> {
+    fn asset_id_for_symbol(&self, symbol: &str) -> Outcome<AssetId> {
         self.context
             .get(&SYMBOLS, &symbol.into())
             .ok_or(Code::UnknownAsset.into())
@@ -77,7 +77,7 @@ impl ContractHost<'_, '_, '_> {
             "a contract's key has 1 to 192 bytes",
         )?;
 
-        self.context.charge(READ_WORK);
+        self.context.charge(STORAGE_READ_WORK_COST);
         let at = slot_position(self.contract.id, key);
         let slot = self.context.get(&SLOTS, &at);
         require(
@@ -93,7 +93,12 @@ impl ContractHost<'_, '_, '_> {
     ///
     /// The amount is deducted from the caller's refundable payments, up to the funds attached to
     /// this call. Any rest is deducted from the recipient's refundable payments.
-    fn count_payout(&mut self, to: AccountId, asset: AssetId, units: u64) {
+    fn deduct_payout_from_refundable_payments(
+        &mut self,
+        to: AccountId,
+        asset: AssetId,
+        units: u64,
+    ) {
         let attached = self
             .funds
             .filter(|funds| funds.asset == asset)
@@ -126,14 +131,14 @@ impl ContractHost<'_, '_, '_> {
             (Function::Address, [text]) => self.parse_address(text)?.address(),
             (Function::Time, [""]) => self.context.time.0.to_string(),
             (Function::Funds, [symbol]) => {
-                let asset = self.asset(symbol)?;
+                let asset = self.asset_id_for_symbol(symbol)?;
                 let funds = self.funds.filter(|funds| funds.asset == asset);
                 self.has_seen_funds |= funds.is_some();
                 funds.map_or(0, |funds| funds.units).to_string()
             }
             (Function::Balance, [symbol]) => self
                 .context
-                .holding(&self.context.sender, self.asset(symbol)?)
+                .holding(&self.context.sender, self.asset_id_for_symbol(symbol)?)
                 .balance
                 .to_string(),
             (Function::Get, [key]) => self
@@ -163,7 +168,7 @@ impl ContractHost<'_, '_, '_> {
                 )?;
 
                 let (at, _) = self.load_slot(key)?;
-                self.context.charge(WRITE_WORK);
+                self.context.charge(STORAGE_WRITE_WORK_COST);
                 match value {
                     "" => self.context.delete(&SLOTS, &at),
                     _ => self.context.put(
@@ -178,10 +183,10 @@ impl ContractHost<'_, '_, '_> {
             }
             (Function::Pay, [to, symbol, units]) => {
                 let to = self.parse_address(to)?;
-                let asset = self.asset(symbol)?;
+                let asset = self.asset_id_for_symbol(symbol)?;
                 let units = parse_units(units)?;
                 transfer(self.context, to, asset, units)?;
-                self.count_payout(to, asset, units);
+                self.deduct_payout_from_refundable_payments(to, asset, units);
             }
             (Function::Award, [merchant, customer, units, reference]) => {
                 let merchant = self.parse_address(merchant)?;
@@ -196,7 +201,7 @@ impl ContractHost<'_, '_, '_> {
                     reference: format!("contract-{contract}/{reference}"),
                     change,
                 };
-                points::record_for_contract(self.context, &merchant, &entry)?;
+                points::record_entry_for_contract(self.context, &merchant, &entry)?;
             }
             (Function::Emit, &[topic, text]) => {
                 require(
@@ -204,9 +209,9 @@ impl ContractHost<'_, '_, '_> {
                     is_valid_text(topic, MAX_TOPIC_BYTES),
                     "an event's topic has 1 to 32 bytes",
                 )?;
-                emit(
+                emit_event(
                     self.context,
-                    NAME,
+                    MODULE_NAME,
                     &Event::Emitted {
                         contract,
                         owner: self.contract.owner,
@@ -238,7 +243,7 @@ impl Host for ContractHost<'_, '_, '_> {
 }
 
 /// Runs a method for the sender, and returns its output. The contract's account already has the funds.
-pub(super) fn run(
+pub(super) fn run_contract_method(
     context: &mut Context<'_, '_>,
     contract: &Contract,
     program: &Program,

@@ -11,7 +11,7 @@ mod state;
 
 pub use wmall_wasm::MAX_CODE;
 
-use self::action::NAME;
+use self::action::MODULE_NAME;
 pub use self::action::{Act, Call, Event, Funds};
 pub(crate) use self::error::Error;
 pub(crate) use self::execute::{approved_script, run_script};
@@ -25,7 +25,7 @@ pub(crate) struct Contracts;
 
 impl Module for Contracts {
     const NUMBER: u16 = CONTRACTS_MODULE;
-    const NAME: &'static str = NAME;
+    const NAME: &'static str = MODULE_NAME;
     const SINCE: u16 = 4;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const HAS_DECISIONS: bool = true;
@@ -56,7 +56,7 @@ impl Module for Contracts {
                 call,
                 limit,
                 reference,
-            } => execute::call_once(context, &call, limit, &reference),
+            } => execute::call_contract_unless_duplicate(context, &call, limit, &reference),
             Act::Stop { contract } => payments::stop_contract(context, contract),
             Act::Return {
                 contract,
@@ -67,9 +67,13 @@ impl Module for Contracts {
                 contract,
                 to,
                 funds,
-            } => {
-                payments::pay_out(context, &Contract::load(context, contract)?, to, funds).map(drop)
-            }
+            } => payments::pay_from_disabled_contract(
+                context,
+                &Contract::load(context, contract)?,
+                to,
+                funds,
+            )
+            .map(drop),
             Act::SetEnabled {
                 contract,
                 is_enabled,
@@ -102,13 +106,13 @@ impl Module for Contracts {
     }
 
     fn run_due(from: u32, context: &mut Context<'_, '_>) -> Outcome {
-        payments::migrate(context, from)
+        payments::register_existing_contract_accounts(context, from)
     }
 
     fn declared_work(payload: &[u8]) -> u64 {
         match decode(payload) {
-            Ok(Act::Deploy { code, .. }) => execute::deployment_work(&code),
-            Ok(Act::Call { limit, .. }) => execute::call_work(limit),
+            Ok(Act::Deploy { code, .. }) => execute::deployment_work_limit(&code),
+            Ok(Act::Call { limit, .. }) => execute::work_charged_for_call(limit),
             _ => 0,
         }
     }
@@ -118,7 +122,7 @@ impl Module for Contracts {
     ///
     /// If the slot does not exist, only auditors get a proof, because a proof of absence can
     /// contain a slot of another contract or customer.
-    fn readers(key: &Key, state: Reader<'_>) -> Read<Vec<Audience>> {
+    fn readers(key: &Key, state: Reader<'_>) -> StateReadResult<Vec<Audience>> {
         let Some(at) = SLOTS.position_of(key) else {
             return Ok(Vec::new());
         };
@@ -127,7 +131,7 @@ impl Module for Contracts {
         };
 
         let owner = state
-            .get(&CONTRACTS, &group_of(at))?
+            .get(&CONTRACTS, &group_of_position(at))?
             .map(|contract| contract.owner);
         let named = slot.key.split('/').filter_map(|part| part.parse().ok());
         Ok(owner
@@ -183,7 +187,7 @@ impl Module for Contracts {
             } => message!(
                 "{payer} paid {amount} to contract {contract}, with the reference {reference}",
                 payer,
-                amount = amount(&funds.asset, &funds.units),
+                amount = describe_amount(&funds.asset, &funds.units),
                 contract,
                 reference
             ),

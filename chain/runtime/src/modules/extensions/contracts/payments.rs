@@ -9,7 +9,7 @@ use super::action::Funds;
 use super::error::Error;
 use super::state::{CONTRACTS, Contract};
 use crate::modules::prelude::*;
-use crate::settlement::move_cover;
+use crate::settlement::move_deposit_cover;
 
 /// Each account's net payments to a contract in an asset: the amount paid, less refunds and less
 /// the funds that the account's own calls passed on.
@@ -39,7 +39,7 @@ pub(super) fn update_net_payment(
     asset: AssetId,
     change: impl FnOnce(u64) -> u64,
 ) -> u64 {
-    if !context.is_active(Rule::ContractPayments) {
+    if !context.is_rule_active(Rule::ContractPayments) {
         return 0;
     }
 
@@ -101,18 +101,18 @@ pub(super) fn refund_payer(
     let contract = load_contract_owned_by_sender(context, id)?;
     context.check_not_frozen(&contract.owner, funds.asset)?;
 
-    let paid = pay_out(context, &contract, to, funds)?;
+    let paid = pay_from_disabled_contract(context, &contract, to, funds)?;
     ensure(
         funds.units <= paid,
         Error::AbovePayments {
-            paid: amount(&funds.asset, &paid),
+            paid: describe_amount(&funds.asset, &paid),
         },
     )
 }
 
 /// Pays from a disabled contract, and returns the recipient's share of the balance before the
 /// payment.
-pub(super) fn pay_out(
+pub(super) fn pay_from_disabled_contract(
     context: &mut Context<'_, '_>,
     contract: &Contract,
     to: AccountId,
@@ -127,8 +127,8 @@ pub(super) fn pay_out(
     let total = context
         .get(&PAYMENT_TOTALS, &(contract.id, asset))
         .unwrap_or(0);
-    pay(context, &from, &to, asset, units)?;
-    move_cover(context, asset, from, Some(to), units)?;
+    transfer_if_nonzero(context, &from, &to, asset, units)?;
+    move_deposit_cover(context, asset, from, Some(to), units)?;
 
     // If the contract has spent some of the payments, each refunded unit settles more than one paid
     // unit. Scale the refund by `total / balance`, so that the payer bears its share of the
@@ -146,12 +146,22 @@ pub(super) fn pay_out(
 /// Registers the accounts of one batch of existing contracts, starting at id `from`, as module
 /// accounts. These accounts still accept plain transfers, because their owners' programs may rely
 /// on that.
-pub(super) fn migrate(context: &mut Context<'_, '_>, from: u32) -> Outcome {
-    const BATCH: usize = 64;
+pub(super) fn register_existing_contract_accounts(
+    context: &mut Context<'_, '_>,
+    from: u32,
+) -> Outcome {
+    const CONTRACTS_PER_MIGRATION_BATCH: usize = 64;
 
-    let page = context.scan(&CONTRACTS, from.into()..=u32::MAX.into(), BATCH);
-    if page.len() == BATCH {
-        context.schedule_system(context.time, encode(&from.saturating_add(BATCH as u32)));
+    let page = context.scan(
+        &CONTRACTS,
+        from.into()..=u32::MAX.into(),
+        CONTRACTS_PER_MIGRATION_BATCH,
+    );
+    if page.len() == CONTRACTS_PER_MIGRATION_BATCH {
+        context.schedule_system(
+            context.time,
+            encode(&from.saturating_add(CONTRACTS_PER_MIGRATION_BATCH as u32)),
+        );
     }
 
     for (_, contract) in page {

@@ -7,7 +7,7 @@ use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 
 impl Positions for Contracts {
-    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> StateReadResult<()> {
         // A contract may have spent any part of a payment, so the audit skips these positions.
         let Some(owner) = listing.owner() else {
             return Ok(());
@@ -20,7 +20,7 @@ impl Positions for Contracts {
             let id = contract.id;
 
             for (_, (to, Funds { asset, units })) in
-                listing.scan(&PAYMENTS, group_range_from(id, 0))?
+                listing.scan(&PAYMENTS, key_range_of_group(id, 0))?
             {
                 let balance = balance(state, &account_of(id), asset)? as u64;
                 let total = state.get(&PAYMENT_TOTALS, &(id, asset))?.unwrap_or(0);

@@ -72,13 +72,13 @@ impl ModuleQuery for Query {
         }
     }
 
-    fn run(self, state: Reader<'_>) -> Read<Response> {
+    fn run(self, state: Reader<'_>) -> StateReadResult<Response> {
         Ok(match self {
             Self::Contracts { from } => Response::Contracts(read_page(
                 state,
                 &CONTRACTS,
                 from.into()..=u32::MAX.into(),
-                PAGE,
+                MAX_ITEMS_PER_QUERY_PAGE,
             )?),
             Self::Balance { contract, asset } => {
                 Response::Balance(balance(state, &account_of(contract), asset)?)
@@ -95,11 +95,16 @@ impl ModuleQuery for Query {
                     return Ok(Response::Slots(Vec::new()));
                 }
 
-                let (first, last) = group_range_from(contract, 0).into_inner();
+                let (first, last) = key_range_of_group(contract, 0).into_inner();
                 let first = after.map_or(first, |key| {
                     slot_position(contract, &key).0.saturating_add(1)
                 });
-                Response::Slots(read_page(state, &SLOTS, first..=last, PAGE)?)
+                Response::Slots(read_page(
+                    state,
+                    &SLOTS,
+                    first..=last,
+                    MAX_ITEMS_PER_QUERY_PAGE,
+                )?)
             }
             Self::Try {
                 call,

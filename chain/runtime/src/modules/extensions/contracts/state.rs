@@ -13,7 +13,7 @@ pub const CONTRACTS: Table<Position, Contract> = Table::new(CONTRACTS_MODULE, "c
 pub const CODE: Table<[u8; 32], Vec<u8>> = Table::new(CONTRACTS_MODULE, "code");
 /// The keys and values of all contracts; see [`slot_position`].
 pub const SLOTS: Table<Position, Slot> = Table::new(CONTRACTS_MODULE, "slots");
-pub(super) const LAST_ID: Table<(), u32> = Table::new(CONTRACTS_MODULE, "last-id");
+pub(super) const LAST_CONTRACT_ID: Table<(), u32> = Table::new(CONTRACTS_MODULE, "last-id");
 
 /// A deployed contract. Its code never changes.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]

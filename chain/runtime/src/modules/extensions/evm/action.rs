@@ -3,7 +3,7 @@
 use super::address::EvmAddress;
 use super::state::{Attestation, Mandate, Signatory, Token, VaultQuote};
 use crate::modules::prelude::*;
-use crate::wmall::wmall_amount_part;
+use crate::wmall::describe_wmall_amount;
 
 /// An action of the EVM module.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -48,7 +48,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(EVM_MODULE, self)
+        encode_action_body(EVM_MODULE, self)
     }
 }
 
@@ -61,8 +61,8 @@ impl Action for Act {
                 number = mandate.number,
                 token = &token.address,
                 chain = token.evm_chain,
-                minimum = wmall_amount_part(&mandate.minimum),
-                limit = wmall_amount_part(&mandate.daily_limit),
+                minimum = describe_wmall_amount(&mandate.minimum),
+                limit = describe_wmall_amount(&mandate.daily_limit),
                 signers = Part::list(mandate.signers.iter().map(
                     |Signatory { account, address }| {
                         Part::Phrase(message!("{account} with {address}", account, address))
@@ -78,7 +78,7 @@ impl Action for Act {
                 ..
             } => say!(
                 "[Send|Sent] {amount} to {to} on the EVM chain",
-                amount = wmall_amount_part(units),
+                amount = describe_wmall_amount(units),
                 to
             )
             .with_reference(reference),
@@ -91,7 +91,7 @@ impl Action for Act {
             Self::Cover { units } => {
                 say!(
                     "[Give|Gave] {amount} to back the ERC-20 token",
-                    amount = wmall_amount_part(units)
+                    amount = describe_wmall_amount(units)
                 )
             }
             Self::Pause => say!("[Pause|Paused] the EVM bridge"),

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::address::EvmAddress;
 use super::error::Error;
 use super::state::{
-    Attestation, BRIDGE, BURNS, Bridge, Burn, MAX_ATTESTATIONS, Mandate, Matter, OPEN_TRANSFERS,
-    Progress, Signatory, TRANSFERS, Token, VOTES, Vote, quorum,
+    Attestation, BRIDGE, BURNS, Bridge, Burn, COMMITTEE_VOTES, MAX_ATTESTATIONS, Mandate, Matter,
+    OPEN_TRANSFERS, Progress, Signatory, TRANSFERS, Token, Vote, quorum,
 };
 use super::transfers;
 use crate::modules::prelude::*;
@@ -19,8 +19,10 @@ const MAX_TRANSFERS_PER_DAY: u64 = 10_000;
 
 /// Whether a quorum of both the current and the next committee has signed the handover, and its
 /// deadline has not passed. Anyone could then still relay those signatures to the token contract.
-fn is_handing_over(context: &Context<'_, '_>, bridge: &Bridge) -> bool {
-    let votes = context.get(&VOTES, &Matter::Handover).unwrap_or_default();
+fn has_relayable_committee_handover(context: &Context<'_, '_>, bridge: &Bridge) -> bool {
+    let votes = context
+        .get(&COMMITTEE_VOTES, &Matter::Handover)
+        .unwrap_or_default();
     let has_signed = |mandate: &Mandate| {
         votes
             .iter()
@@ -74,7 +76,7 @@ pub(super) fn appoint_committee(
     )?;
     require(
         context,
-        !is_handing_over(context, &bridge),
+        !has_relayable_committee_handover(context, &bridge),
         "both committees have signed an earlier appointment; relay it, or wait until it is 7 days old",
     )?;
 
@@ -117,8 +119,8 @@ pub(super) fn appoint_committee(
         context.appoint(signer.account);
     }
 
-    context.delete(&VOTES, &Matter::Handover);
-    context.delete(&VOTES, &Matter::Installation);
+    context.delete(&COMMITTEE_VOTES, &Matter::Handover);
+    context.delete(&COMMITTEE_VOTES, &Matter::Installation);
     bridge.next = Some(mandate);
     bridge.appointed_ms = context.time.0;
     context.put(&BRIDGE, &(), &bridge);
@@ -136,7 +138,7 @@ pub(super) fn pause_bridge(context: &mut Context<'_, '_>, bridge: &mut Bridge) -
 
     bridge.paused_by = Some(context.sender);
     bridge.pauses = add_checked(bridge.pauses, 1)?;
-    context.delete(&VOTES, &Matter::Resumption);
+    context.delete(&COMMITTEE_VOTES, &Matter::Resumption);
     Ok(())
 }
 
@@ -160,7 +162,7 @@ fn deciding_committee<'a>(
     };
     match attestation {
         Attestation::Approve { transfer, .. }
-            if context.is_active(Rule::Freezes) && has_frozen_sender(context, transfer) =>
+            if context.is_rule_active(Rule::Freezes) && has_frozen_sender(context, transfer) =>
         {
             None
         }
@@ -201,7 +203,7 @@ fn record_vote(context: &mut Context<'_, '_>, bridge: &Bridge, attestation: &Att
     };
 
     let matter = attestation.matter();
-    let mut votes = context.get(&VOTES, &matter).unwrap_or_default();
+    let mut votes = context.get(&COMMITTEE_VOTES, &matter).unwrap_or_default();
     votes.retain(|vote| {
         vote.signer != signer && bridge.mandates().any(|mandate| mandate.has(&vote.signer))
     });
@@ -210,7 +212,7 @@ fn record_vote(context: &mut Context<'_, '_>, bridge: &Bridge, attestation: &Att
         committee: mandate.number,
         attestation: attestation.clone(),
     });
-    context.put(&VOTES, &matter, &votes);
+    context.put(&COMMITTEE_VOTES, &matter, &votes);
 
     votes.retain(|vote| {
         mandate.has(&vote.signer)
@@ -249,7 +251,7 @@ pub(super) fn apply_attestations(
 
         // Keep the votes that carry signatures, because the relays need them.
         if attestation.signature().is_none() {
-            context.delete(&VOTES, &attestation.matter());
+            context.delete(&COMMITTEE_VOTES, &attestation.matter());
         }
 
         match attestation {
@@ -274,8 +276,8 @@ pub(super) fn apply_attestations(
             }
             Attestation::Installed { .. } => {
                 bridge.mandate = bridge.next.take();
-                context.delete(&VOTES, &Matter::Handover);
-                context.delete(&VOTES, &Matter::Resumption);
+                context.delete(&COMMITTEE_VOTES, &Matter::Handover);
+                context.delete(&COMMITTEE_VOTES, &Matter::Resumption);
             }
             Attestation::Resume { .. } => bridge.paused_by = None,
         }

@@ -1,6 +1,8 @@
 //! Finds the problems of the bridge and the vaults that the ledger can see.
 
-use super::state::{BRIDGE, HEALTH_REPORTS, OPEN_TRANSFERS, TRANSFERS, VAULTS, WAITING_BURNS};
+use super::state::{
+    BRIDGE, BURNS_AWAITING_RELEASE, HEALTH_REPORTS, OPEN_TRANSFERS, TRANSFERS, VAULTS,
+};
 use crate::members::{MEMBERS, Status};
 use crate::modules::prelude::*;
 use crate::reserve::{DEADLINE, WITHDRAWALS};
@@ -42,7 +44,7 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
             )
         }));
 
-        let waiting = read_page(state, &WAITING_BURNS, 0..=u64::MAX.into(), 1)?
+        let waiting = read_page(state, &BURNS_AWAITING_RELEASE, 0..=u64::MAX.into(), 1)?
             .pop()
             .filter(|at_ms| age(*at_ms) > DAY_MS + STUCK_AFTER_MS);
         found.extend(waiting.map(|_| "a burn has waited for its release for over a day".into()));
@@ -63,7 +65,12 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
         );
     }
 
-    for vault in read_page(state, &VAULTS, 0..=u32::MAX.into(), PAGE)? {
+    for vault in read_page(
+        state,
+        &VAULTS,
+        0..=u32::MAX.into(),
+        MAX_ITEMS_PER_QUERY_PAGE,
+    )? {
         let is_active = state
             .get(&MEMBERS, &vault.gateway)?
             .is_some_and(|member| member.status == Status::Active);
@@ -74,7 +81,7 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
             .is_some_and(|(at_ms, _)| age(at_ms) <= 3 * REPORT_EVERY_MS);
         services.extend((is_active || is_running).then_some(("stablecoin gateway", vault.gateway)));
 
-        for oldest in read_page(state, &WITHDRAWALS, group_range_from(vault.member, 0), 1)? {
+        for oldest in read_page(state, &WITHDRAWALS, key_range_of_group(vault.member, 0), 1)? {
             let is_stuck = age(oldest
                 .until_ms
                 .saturating_sub(state.value(&DEADLINE)?.saturating_mul(1000)))

@@ -22,10 +22,10 @@ pub use self::state::{
     Attestation, BRIDGE, BURNS, Bridge, Burn, MAX_ATTESTATIONS, Mandate, Matter, Outbound,
     Progress, Signatory, TRANSFERS, Token, VAULTS, Vault, VaultQuote, Vote, quorum,
 };
-use self::state::{HEALTH_REPORTS, LOCKED_ACCOUNT, OPEN_TRANSFERS};
+use self::state::{HEALTH_REPORTS, LOCKED_WMALL_ACCOUNT, OPEN_TRANSFERS};
 use crate::members::{self, Role};
 use crate::modules::prelude::*;
-use crate::payments::once_per_reference;
+use crate::payments::run_once_per_reference;
 use crate::reserve::PAYOUT_COUNTS;
 use crate::wmall::WMALL;
 
@@ -43,7 +43,7 @@ fn open_vault(
         "a price has at most 18 decimals",
     )?;
 
-    let gateway = members::active_member(context, &context.sender, Role::Gateway)?;
+    let gateway = members::require_active_member(context, &context.sender, Role::Gateway)?;
     let at = Position(gateway.id.into());
     // Allow only one vault per gateway. A second vault would not know which withdrawals the first
     // has already paid out.
@@ -115,14 +115,14 @@ impl Module for Evm {
                 units,
                 timeout_s,
                 ref reference,
-            } => once_per_reference(context, reference, &act.body(), |context| {
-                transfers::send(context, to, units, timeout_s)
+            } => run_once_per_reference(context, reference, &act.body(), |context| {
+                transfers::start_transfer_to_evm(context, to, units, timeout_s)
             }),
             Act::Attest(all) => transfers::update_bridge(context, |context, bridge| {
                 committee::apply_attestations(context, bridge, all)
             }),
             Act::Cover { units } => transfers::update_bridge(context, |context, bridge| {
-                transfers::donate_backing(context, bridge, units)
+                transfers::donate_wmall_to_back_tokens(context, bridge, units)
             }),
             Act::Pause => transfers::update_bridge(context, committee::pause_bridge),
             Act::Report { is_healthy } => record_health_report(context, is_healthy),
@@ -160,7 +160,7 @@ impl Module for Evm {
         })
     }
 
-    fn broken_invariant(state: Reader<'_>) -> Read<Option<String>> {
+    fn broken_invariant(state: Reader<'_>) -> StateReadResult<Option<String>> {
         let Some((bridge, wmall)) = state.get(&BRIDGE, &())?.zip(state.get(&WMALL, &())?) else {
             return Ok(None);
         };
@@ -168,11 +168,12 @@ impl Module for Evm {
         let open = read_all_values(state, &OPEN_TRANSFERS)?
             .into_iter()
             .map(|(id, _)| state.get(&TRANSFERS, &id))
-            .collect::<Read<Vec<_>>>()?;
-        let holds = sum(open.iter().flatten().map(|transfer| transfer.units))
+            .collect::<StateReadResult<Vec<_>>>()?;
+        let holds = sum_as_u128(open.iter().flatten().map(|transfer| transfer.units))
             == bridge.pending.into()
             && bridge.released <= bridge.minted
-            && balance(state, &pot(EVM_MODULE, LOCKED_ACCOUNT), wmall)? >= bridge.locked().into();
+            && balance(state, &pot(EVM_MODULE, LOCKED_WMALL_ACCOUNT), wmall)?
+                >= bridge.locked().into();
         Ok((!holds).then(|| "the transfers do not add up, or are not covered".into()))
     }
 }

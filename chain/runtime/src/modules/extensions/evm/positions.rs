@@ -2,18 +2,18 @@
 
 use super::Evm;
 use super::TRANSFERS;
-use super::state::{LOCKED_ACCOUNT, OPEN_TRANSFERS};
+use super::state::{LOCKED_WMALL_ACCOUNT, OPEN_TRANSFERS};
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 use crate::wmall::WMALL;
 
 impl Positions for Evm {
     const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::for_recorded_payments(
-        LOCKED_ACCOUNT,
+        LOCKED_WMALL_ACCOUNT,
         "the EVM bridge",
     )];
 
-    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> StateReadResult<()> {
         let state = listing.state;
 
         for (_, (id, sender)) in listing.scan_all(&OPEN_TRANSFERS)? {
@@ -26,7 +26,7 @@ impl Positions for Evm {
             let position = OpenPosition::new(description, wmall, transfer.units)
                 .mark_as_outgoing()
                 .with_due_time(transfer.deadline_s.saturating_mul(1000));
-            listing.add(sender, pot(EVM_MODULE, LOCKED_ACCOUNT), position);
+            listing.add(sender, pot(EVM_MODULE, LOCKED_WMALL_ACCOUNT), position);
         }
         Ok(())
     }

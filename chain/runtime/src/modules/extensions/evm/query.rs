@@ -2,8 +2,8 @@
 
 use super::health::problems;
 use super::state::{
-    BRIDGE, Bridge, MAX_ATTESTATIONS, Matter, OPEN_TRANSFERS, Outbound, TRANSFERS, VAULTS, VOTES,
-    Vault, Vote,
+    BRIDGE, Bridge, COMMITTEE_VOTES, MAX_ATTESTATIONS, Matter, OPEN_TRANSFERS, Outbound, TRANSFERS,
+    VAULTS, Vault, Vote,
 };
 use crate::modules::prelude::*;
 
@@ -61,12 +61,21 @@ impl ModuleQuery for Query {
         Audience::Everyone
     }
 
-    fn run(self, state: Reader<'_>) -> Read<Response> {
-        let votes = |matter| state.get(&VOTES, &matter).map(Option::unwrap_or_default);
+    fn run(self, state: Reader<'_>) -> StateReadResult<Response> {
+        let votes = |matter| {
+            state
+                .get(&COMMITTEE_VOTES, &matter)
+                .map(Option::unwrap_or_default)
+        };
         Ok(match self {
             Self::Overview { at_ms } => Response::Overview(Box::new(Overview {
                 bridge: state.get(&BRIDGE, &())?,
-                vaults: read_page(state, &VAULTS, 0..=u32::MAX.into(), PAGE)?,
+                vaults: read_page(
+                    state,
+                    &VAULTS,
+                    0..=u32::MAX.into(),
+                    MAX_ITEMS_PER_QUERY_PAGE,
+                )?,
                 problems: problems(state, at_ms)?,
             })),
             Self::Open { from } => {

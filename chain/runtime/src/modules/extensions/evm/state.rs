@@ -9,7 +9,7 @@ use crate::modules::prelude::*;
 /// counted from the first burn that is still unconfirmed.
 pub const MAX_ATTESTATIONS: usize = 32;
 /// The module account that holds the WMALL backing the token.
-pub(super) const LOCKED_ACCOUNT: &str = "locked";
+pub(super) const LOCKED_WMALL_ACCOUNT: &str = "locked";
 
 /// The bridge, once the council has appointed a committee.
 pub const BRIDGE: Table<(), Bridge> = Table::new(EVM_MODULE, "bridge");
@@ -25,8 +25,8 @@ pub(super) const OPEN_TRANSFERS: Table<Position, (TransactionId, AccountId)> =
     Table::new(EVM_MODULE, "open");
 /// The confirmed token burns whose WMALL has not been paid out in full. Maps a burn's number to the
 /// time of its confirmation.
-pub(super) const WAITING_BURNS: Table<Position, u64> = Table::new(EVM_MODULE, "waiting");
-pub(super) const VOTES: Table<Matter, Vec<Vote>> = Table::new(EVM_MODULE, "votes");
+pub(super) const BURNS_AWAITING_RELEASE: Table<Position, u64> = Table::new(EVM_MODULE, "waiting");
+pub(super) const COMMITTEE_VOTES: Table<Matter, Vec<Vote>> = Table::new(EVM_MODULE, "votes");
 /// The time of each signer's and vault gateway's last report, and whether it was healthy.
 pub(super) const HEALTH_REPORTS: Table<AccountId, (u64, bool)> = Table::new(EVM_MODULE, "reports");
 
@@ -142,7 +142,7 @@ impl Bridge {
 
     /// Returns the time until which the token accepts the next committee, in seconds since the Unix epoch.
     pub fn handover_deadline_s(&self) -> u64 {
-        (self.appointed_ms / 1000).saturating_add(7 * DAY_S)
+        (self.appointed_ms / 1000).saturating_add(7 * SECONDS_PER_DAY)
     }
 
     /// Returns the WMALL that backs the token and the open transfers.

@@ -3,12 +3,12 @@
 use super::address::EvmAddress;
 use super::error::Error;
 use super::state::{
-    BRIDGE, BURNS, Bridge, Burn, LOCKED_ACCOUNT, Matter, OPEN_TRANSFERS, Outbound, Progress,
-    TRANSFERS, VOTES, WAITING_BURNS,
+    BRIDGE, BURNS, BURNS_AWAITING_RELEASE, Bridge, Burn, COMMITTEE_VOTES, LOCKED_WMALL_ACCOUNT,
+    Matter, OPEN_TRANSFERS, Outbound, Progress, TRANSFERS,
 };
 use crate::members;
 use crate::modules::prelude::*;
-use crate::wmall::{listed_wmall, wmall_amount_part};
+use crate::wmall::{describe_wmall_amount, listed_wmall};
 
 /// Maximum number of burns that one step releases.
 const MAX_BURNS_RELEASED_PER_STEP: usize = 64;
@@ -37,12 +37,12 @@ pub(super) fn update_bridge(
 ) -> Outcome {
     let mut bridge = load_bridge(context)?;
     change(context, &mut bridge)?;
-    release_burns(context, &mut bridge)?;
+    release_wmall_for_burns(context, &mut bridge)?;
     context.put(&BRIDGE, &(), &bridge);
     Ok(())
 }
 
-pub(super) fn send(
+pub(super) fn start_transfer_to_evm(
     context: &mut Context<'_, '_>,
     to: EvmAddress,
     units: u64,
@@ -54,8 +54,8 @@ pub(super) fn send(
     let left = mandate.daily_limit.saturating_sub(bridge.sent_today);
     if !(mandate.minimum..=left).contains(&units) {
         return Err(Error::OutsideLimits {
-            minimum: wmall_amount_part(&mandate.minimum),
-            left: wmall_amount_part(&left),
+            minimum: describe_wmall_amount(&mandate.minimum),
+            left: describe_wmall_amount(&left),
         }
         .into());
     }
@@ -68,13 +68,13 @@ pub(super) fn send(
     )?;
     require(
         context,
-        (60..=7 * DAY_S).contains(&timeout_s.into()),
+        (60..=7 * SECONDS_PER_DAY).contains(&timeout_s.into()),
         "a transfer's timeout is 1 minute to 7 days",
     )?;
 
     let sender = context.sender;
-    let locked = context.pot(LOCKED_ACCOUNT);
-    pay(context, &sender, &locked, listed_wmall(context)?, units)?;
+    let locked = context.pot(LOCKED_WMALL_ACCOUNT);
+    transfer_if_nonzero(context, &sender, &locked, listed_wmall(context)?, units)?;
 
     let transfer = Outbound {
         id: context.id,
@@ -110,7 +110,7 @@ pub(super) fn close_transfer(
     let (_, sender) = context.get(&OPEN_TRANSFERS, &at).ok_or(Code::Malformed)?;
 
     context.delete(&OPEN_TRANSFERS, &at);
-    context.delete(&VOTES, &Matter::Approval(id));
+    context.delete(&COMMITTEE_VOTES, &Matter::Approval(id));
     context.put(
         &TRANSFERS,
         &id,
@@ -130,8 +130,8 @@ pub(super) fn close_transfer(
     if transfer.sent_ms / DAY_MS == bridge.day {
         bridge.sent_today = bridge.sent_today.saturating_sub(transfer.units);
     }
-    let locked = context.pot(LOCKED_ACCOUNT);
-    pay(
+    let locked = context.pot(LOCKED_WMALL_ACCOUNT);
+    transfer_if_nonzero(
         context,
         &locked,
         &sender,
@@ -140,7 +140,7 @@ pub(super) fn close_transfer(
     )
 }
 
-pub(super) fn donate_backing(
+pub(super) fn donate_wmall_to_back_tokens(
     context: &mut Context<'_, '_>,
     bridge: &mut Bridge,
     units: u64,
@@ -150,8 +150,8 @@ pub(super) fn donate_backing(
 
     bridge.minted = add_checked(bridge.minted, units)?;
     let sender = context.sender;
-    let locked = context.pot(LOCKED_ACCOUNT);
-    pay(context, &sender, &locked, listed_wmall(context)?, units)
+    let locked = context.pot(LOCKED_WMALL_ACCOUNT);
+    transfer_if_nonzero(context, &sender, &locked, listed_wmall(context)?, units)
 }
 
 /// Records a token burn that the committee has confirmed, and queues its WMALL for release. If the
@@ -164,7 +164,7 @@ pub(super) fn confirm_burn(
 ) {
     context.put(&BURNS, &number, &burn);
     if context.check_account(&burn.to).is_ok() {
-        context.put(&WAITING_BURNS, &Position(number.into()), &{
+        context.put(&BURNS_AWAITING_RELEASE, &Position(number.into()), &{
             context.time.0
         });
     }
@@ -176,13 +176,13 @@ pub(super) fn confirm_burn(
 
 /// Releases WMALL to the recipients of confirmed burns, in order and up to the daily limit. The
 /// WMALL locked by open transfers is never used, because those transfers may still be refunded.
-fn release_burns(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome {
+fn release_wmall_for_burns(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome {
     let Some(limit) = bridge.open_mandate().map(|mandate| mandate.daily_limit) else {
         return Ok(());
     };
 
     let waiting = context.scan(
-        &WAITING_BURNS,
+        &BURNS_AWAITING_RELEASE,
         0..=u64::MAX.into(),
         MAX_BURNS_RELEASED_PER_STEP,
     );
@@ -194,8 +194,8 @@ fn release_burns(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome 
             .saturating_sub(bridge.released_today)
             .min(bridge.minted.saturating_sub(bridge.released));
         if let units @ 1.. = burn.units.saturating_sub(burn.released).min(room) {
-            let locked = context.pot(LOCKED_ACCOUNT);
-            pay(context, &locked, &burn.to, listed_wmall(context)?, units)?;
+            let locked = context.pot(LOCKED_WMALL_ACCOUNT);
+            transfer_if_nonzero(context, &locked, &burn.to, listed_wmall(context)?, units)?;
             members::refill_allowance(context, burn.to)?;
             for total in [
                 &mut burn.released,
@@ -211,7 +211,7 @@ fn release_burns(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome 
             retry_at_ms = Some(add_checked(bridge.day, 1)?.saturating_mul(DAY_MS));
             break;
         }
-        context.delete(&WAITING_BURNS, &at);
+        context.delete(&BURNS_AWAITING_RELEASE, &at);
     }
 
     if let Some(at) = retry_at_ms.map(Time) {

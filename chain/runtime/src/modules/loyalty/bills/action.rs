@@ -3,7 +3,7 @@
 use super::state::{Bill, Payment};
 use crate::mall::Conversion;
 use crate::modules::prelude::*;
-use crate::point::point_amount_part;
+use crate::point::describe_point_amount;
 
 /// An action of the bills module.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -24,7 +24,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(BILLS_MODULE, self)
+        encode_action_body(BILLS_MODULE, self)
     }
 
     /// Decodes a body if it is an action of this module.
@@ -57,14 +57,14 @@ impl Action for Act {
             ..
         } = self;
         let amount = if *in_points {
-            points_of(merchant, units)
+            describe_merchant_points(merchant, units)
         } else {
-            point_amount_part(units)
+            describe_point_amount(units)
         };
         let points = Part::list(
             convert
                 .iter()
-                .map(|sale| points_of(&sale.merchant, &sale.units)),
+                .map(|sale| describe_merchant_points(&sale.merchant, &sale.units)),
         );
 
         match convert.is_empty() {

@@ -9,7 +9,7 @@ mod state;
 pub use self::action::{Act, Event};
 use self::error::Error;
 pub use self::refund::Refund;
-pub(crate) use self::refund::refund;
+pub(crate) use self::refund::refund_bill;
 pub(crate) use self::state::REFUNDED_AMOUNTS;
 pub use self::state::{Bill, PAYMENTS, Payment};
 use crate::modules::prelude::*;
@@ -46,7 +46,7 @@ impl Module for Bills {
 
         if let Some(first) = context.get(&PAYMENTS, &bill) {
             ensure(first.payer == payer, Error::BillPaid)?;
-            emit(context, Self::NAME, &Event::Repeated(first));
+            emit_event(context, Self::NAME, &Event::Repeated(first));
             return Ok(());
         }
 
@@ -76,9 +76,9 @@ impl Module for Bills {
         if bill.in_points {
             points::redeem_for_bill(context, &merchant, units)?;
         } else {
-            members::active_member(context, &merchant, members::Role::Merchant)?;
+            members::require_active_member(context, &merchant, members::Role::Merchant)?;
             mall::sell_points(context, convert)?;
-            pay(
+            transfer_if_nonzero(
                 context,
                 &payer,
                 &merchant,
@@ -99,7 +99,7 @@ impl Module for Bills {
 
     /// Lets the merchant and the payer read a bill's payment. If the bill is unpaid, only auditors
     /// get a proof, because a proof of absence can contain another bill's payment.
-    fn readers(key: &Key, state: Reader<'_>) -> Read<Vec<Audience>> {
+    fn readers(key: &Key, state: Reader<'_>) -> StateReadResult<Vec<Audience>> {
         let value = if PAYMENTS.contains(key) {
             state.0.get(key)?
         } else {
@@ -113,7 +113,7 @@ impl Module for Bills {
     }
 
     fn first_use(receipt: &Receipt) -> Option<TransactionId> {
-        events_in(BILLS_MODULE, receipt)
+        module_events_in_receipt(BILLS_MODULE, receipt)
             .next()
             .map(|Event::Repeated(first)| first.transaction)
     }

@@ -29,7 +29,7 @@ impl ModuleQuery for Query {
         Audience::Account(*party)
     }
 
-    fn run(self, state: Reader<'_>) -> Read<Response> {
+    fn run(self, state: Reader<'_>) -> StateReadResult<Response> {
         let (Self::Payment { bill, party } | Self::Refunded { bill, party }) = &self;
         let payment = state
             .get(&PAYMENTS, bill)?

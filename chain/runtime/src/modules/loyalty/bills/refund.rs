@@ -7,7 +7,7 @@ use super::state::{Bill, PAYMENTS, REFUNDED_AMOUNTS};
 use crate::mall::Units;
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
-use crate::point::{point_amount_part, point_asset_id};
+use crate::point::{describe_point_amount, point_asset_id};
 use crate::{points, settlement};
 
 /// A merchant's refund of an order or a bill. If it has neither lines nor an amount, the whole
@@ -50,7 +50,7 @@ impl Refund {
     /// Pays a refund in POINT from the sender's own account, after the merchant has received the payment.
     pub(crate) fn pay(context: &mut Context<'_, '_>, to: &AccountId, units: u64) -> Outcome {
         let sender = context.sender;
-        pay(context, &sender, to, point_asset_id(context)?, units)
+        transfer_if_nonzero(context, &sender, to, point_asset_id(context)?, units)
     }
 
     pub(crate) fn describe(&self, what: Message, amount: impl FnOnce(&u64) -> Part) -> Description {
@@ -70,16 +70,16 @@ impl Refund {
 impl Bill {
     pub(crate) fn format_amount(&self, units: &u64) -> Part {
         if self.in_points {
-            points_of(&self.merchant, units)
+            describe_merchant_points(&self.merchant, units)
         } else {
-            point_amount_part(units)
+            describe_point_amount(units)
         }
     }
 }
 
 /// Refunds a bill in the asset that was paid: a till refunds points, and finance staff refund
 /// POINT.
-pub(crate) fn refund(context: &mut Context<'_, '_>, bill: &Bill, refund: &Refund) -> Outcome {
+pub(crate) fn refund_bill(context: &mut Context<'_, '_>, bill: &Bill, refund: &Refund) -> Outcome {
     let right = if bill.in_points {
         Right::Till
     } else {
@@ -106,7 +106,7 @@ pub(crate) fn refund(context: &mut Context<'_, '_>, bill: &Bill, refund: &Refund
             context.get(&points::ENTRIES, &credit).is_none(),
             "a till has refunded this bill in points",
         )?;
-        points::use_reference(context, &bill.merchant, credit.1, payer)?;
+        points::mark_reference_used(context, &bill.merchant, credit.1, payer)?;
     }
 
     let left = bill.units.saturating_sub(before);

@@ -1,11 +1,11 @@
 //! Actions of the exchange module, and their descriptions.
 
-use super::rate::{FeeMode, Posted, price_part};
+use super::rate::{FeeMode, Posted, describe_price};
 use crate::modules::prelude::*;
-use crate::point::point_amount_part;
+use crate::point::describe_point_amount;
 
 /// The module's name, which is the topic of its events.
-pub(super) const NAME: &str = "exchange";
+pub(super) const MODULE_NAME: &str = "exchange";
 
 /// An action of the exchange module.
 ///
@@ -61,7 +61,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(EXCHANGE_MODULE, self)
+        encode_action_body(EXCHANGE_MODULE, self)
     }
 }
 
@@ -100,7 +100,7 @@ pub enum Event {
 impl Event {
     /// Returns the events of this module in a receipt.
     pub fn of(receipt: &Receipt) -> impl Iterator<Item = Self> {
-        events_in(EXCHANGE_MODULE, receipt)
+        module_events_in_receipt(EXCHANGE_MODULE, receipt)
     }
 }
 
@@ -108,14 +108,14 @@ impl Action for Act {
     fn describe(&self, done: Option<&Receipt>) -> Description {
         let (point_traded, points_bought) = match done.and_then(|receipt| Event::of(receipt).last())
         {
-            Some(Event::Sold { point, .. }) => (Some(point_amount_part(&point)), None),
+            Some(Event::Sold { point, .. }) => (Some(describe_point_amount(&point)), None),
             Some(Event::Bought {
                 asset,
                 units,
                 point,
             }) => (
-                Some(point_amount_part(&point)),
-                Some(amount(&asset, &units)),
+                Some(describe_point_amount(&point)),
+                Some(describe_amount(&asset, &units)),
             ),
             _ => (None, None),
         };
@@ -126,7 +126,7 @@ impl Action for Act {
                 merchant, price, ..
             } => say!(
                 "[Post|Posted] a rate of {price} per point of {merchant}",
-                price = price_part(price),
+                price = describe_price(price),
                 merchant
             ),
             Self::SetMode { merchant, mode } => {
@@ -142,10 +142,10 @@ impl Action for Act {
                 limit,
                 reference,
             } => {
-                let price = point_traded.unwrap_or(at_least(point_amount_part(limit)));
+                let price = point_traded.unwrap_or(at_least(describe_point_amount(limit)));
                 say!(
                     "[Sell|Sold] {amount} for {price}",
-                    amount = points_of(merchant, units),
+                    amount = describe_merchant_points(merchant, units),
                     price
                 )
                 .with_reference(reference)
@@ -157,11 +157,11 @@ impl Action for Act {
                 reference,
             } => {
                 let price = point_traded.unwrap_or(
-                    message!("at most {limit}", limit = point_amount_part(limit)).into(),
+                    message!("at most {limit}", limit = describe_point_amount(limit)).into(),
                 );
                 say!(
                     "[Buy|Bought] {amount} for {price}",
-                    amount = points_of(merchant, units),
+                    amount = describe_merchant_points(merchant, units),
                     price
                 )
                 .with_reference(reference)
@@ -173,10 +173,10 @@ impl Action for Act {
                 limit,
                 reference,
             } => {
-                let result = points_bought.unwrap_or(at_least(points_of(to, limit)));
+                let result = points_bought.unwrap_or(at_least(describe_merchant_points(to, limit)));
                 say!(
                     "[Convert|Converted] {amount} to {result}",
-                    amount = points_of(from, units),
+                    amount = describe_merchant_points(from, units),
                     result
                 )
                 .with_reference(reference)

@@ -1,8 +1,8 @@
 //! Executes the actions of the exchange module.
 
-use super::action::{Event, NAME};
+use super::action::{Event, MODULE_NAME};
 use super::error::Error;
-use super::market::Market;
+use super::market::PointsMarket;
 use super::parameters::CUT_NOTICE;
 use super::parameters::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
 use super::rate::{FeeMode, PRICES, Posted, RATES, Rate};
@@ -10,36 +10,36 @@ use super::rate::{RATE_CUTS, RateCut};
 use crate::growth::reward_fee_payment;
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
-use crate::point::point_amount_part;
+use crate::point::describe_point_amount;
 use crate::points;
 use crate::settlement::{self, DepositPosting, LineKind, check_good_standing};
 use crate::wmall::pay_income;
 
 /// The POINT that a sale of points gives.
 #[derive(Clone, Copy)]
-pub(crate) struct Proceeds {
+pub(crate) struct PointsSaleProceeds {
     pub(crate) point: u64,
     /// Whether the merchant's deposit refunded the purchase price, because it cannot pay the
     /// current price.
     is_refund: bool,
 }
 
-impl Proceeds {
-    /// Like [`ensure_within_limit`], fails with a slippage error unless `holds`. If the proceeds were only
+impl PointsSaleProceeds {
+    /// Like [`ensure_within_slippage_limit`], fails with a slippage error unless `holds`. If the proceeds were only
     /// a refund of the purchase price, the error says so.
     pub(crate) fn check_slippage(self, context: &mut Context<'_, '_>, holds: bool) -> Outcome {
         if self.is_refund && !holds {
             let reason = format!(
                 "the merchant's deposit can only return the purchase price, {}; allow more slippage to accept it",
-                point_amount_part(&self.point)
+                describe_point_amount(&self.point)
             );
             return Err(context.reject(Error::Slippage.into(), reason));
         }
-        ensure_within_limit(holds)
+        ensure_within_slippage_limit(holds)
     }
 }
 
-impl Market {
+impl PointsMarket {
     /// Loads the prices at which a merchant's points trade, and fails if the rate has expired.
     ///
     /// Set `needs_standing` for a trade that adds exposure to the merchant: the merchant must then
@@ -53,7 +53,7 @@ impl Market {
         let program = points::load_program(context, merchant)?;
         let now_ms = context.time.0;
         let rate = context.get(&RATES, merchant).ok_or(Error::NoRate)?;
-        if context.is_active(Rule::Suspensions) {
+        if context.is_rule_active(Rule::Suspensions) {
             members::require_member(context, merchant)?.check_not_frozen(context)?;
         }
 
@@ -99,10 +99,14 @@ impl Market {
         &self,
         context: &mut Context<'_, '_>,
         units: u64,
-    ) -> Outcome<Proceeds> {
-        let mut value = self.price(BPS).proceeds(units).ok_or(Code::Overflow)?;
-        let mut point = self.bid().proceeds(units).ok_or(Code::Overflow)?;
-        let refund = settlement::fallback_refund(context, self, units, value)?;
+    ) -> Outcome<PointsSaleProceeds> {
+        let mut value = self
+            .scaled_price(BPS)
+            .proceeds(units)
+            .ok_or(Code::Overflow)?;
+        let mut point = self.bid_price().proceeds(units).ok_or(Code::Overflow)?;
+        let refund =
+            settlement::purchase_price_refund_if_deposit_is_short(context, self, units, value)?;
         if let Some(paid) = refund {
             point = mul_div_floor(point, paid, value);
             value = paid;
@@ -125,17 +129,21 @@ impl Market {
             value.saturating_sub(point),
         )?;
 
-        Ok(Proceeds {
+        Ok(PointsSaleProceeds {
             point,
             is_refund: refund.is_some(),
         })
     }
 
-    pub(super) fn sell(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<Proceeds> {
+    pub(super) fn sell(
+        &self,
+        context: &mut Context<'_, '_>,
+        units: u64,
+    ) -> Outcome<PointsSaleProceeds> {
         let proceeds = self.sell_without_event(context, units)?;
-        emit(
+        emit_event(
             context,
-            NAME,
+            MODULE_NAME,
             &Event::Sold {
                 asset: self.program.asset,
                 units,
@@ -148,9 +156,9 @@ impl Market {
     /// Buys points for the sender, and returns their cost.
     pub(super) fn buy(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<u64> {
         let (value, point) = self
-            .purchase_price(BPS)
+            .scaled_purchase_price(BPS)
             .cost(units)
-            .zip(self.ask().cost(units))
+            .zip(self.ask_price().cost(units))
             .ok_or(Code::Overflow)?;
         ensure(units != 0, Error::TradeTooSmall)?;
 
@@ -169,10 +177,10 @@ impl Market {
             point.saturating_sub(value),
         )?;
 
-        points::issue_bought(context, &self.program.merchant, units)?;
-        emit(
+        points::issue_bought_points(context, &self.program.merchant, units)?;
+        emit_event(
             context,
-            NAME,
+            MODULE_NAME,
             &Event::Bought {
                 asset: self.program.asset,
                 units,
@@ -184,7 +192,7 @@ impl Market {
 }
 
 /// Fails with [`Error::Slippage`] unless the limit of a trade `holds`.
-pub(crate) fn ensure_within_limit(holds: bool) -> Outcome {
+pub(crate) fn ensure_within_slippage_limit(holds: bool) -> Outcome {
     ensure(holds, Error::Slippage)
 }
 
@@ -193,7 +201,7 @@ pub(super) fn change_rate(
     merchant: &AccountId,
     change: impl FnOnce(&mut Context<'_, '_>, Option<Rate>) -> Outcome<Rate>,
 ) -> Outcome {
-    let right = if context.is_active(Rule::RatesRight) {
+    let right = if context.is_rule_active(Rule::RatesRight) {
         Right::Rates
     } else {
         Right::Finance
@@ -208,9 +216,9 @@ pub(super) fn change_rate(
     let rate = change(context, before)?;
     context.put(&RATES, merchant, &rate);
 
-    emit(
+    emit_event(
         context,
-        NAME,
+        MODULE_NAME,
         &Event::Rate {
             asset,
             mode: rate.mode,
@@ -256,10 +264,10 @@ pub(super) fn post_price(
         });
     };
 
-    if context.is_active(Rule::SettleBeforeLeaving) {
+    if context.is_rule_active(Rule::SettleBeforeLeaving) {
         record_rate_cut(context, merchant, rate.at(now_ms).price, price);
     }
-    rate.post(
+    rate.post_price(
         posted_from(deadline_after(context, &DELAY)),
         now_ms,
         context.parameter(&MAX_CHANGE),
@@ -286,7 +294,7 @@ fn record_rate_cut(
     context.put(&RATE_CUTS, merchant, &RateCut { from_price, at_ms });
 }
 
-pub(super) fn convert(
+pub(super) fn convert_points(
     context: &mut Context<'_, '_>,
     from: &AccountId,
     to: &AccountId,
@@ -299,10 +307,13 @@ pub(super) fn convert(
         "a conversion needs two different merchants",
     )?;
 
-    let from = Market::load_for_trade(context, from, false)?;
-    let to = Market::load_for_trade(context, to, true)?;
+    let from = PointsMarket::load_for_trade(context, from, false)?;
+    let to = PointsMarket::load_for_trade(context, to, true)?;
     let proceeds = from.sell(context, units)?;
-    let bought = to.ask().affordable(proceeds.point).ok_or(Code::Overflow)?;
+    let bought = to
+        .ask_price()
+        .affordable(proceeds.point)
+        .ok_or(Code::Overflow)?;
     to.buy(context, bought)?;
     proceeds.check_slippage(context, bought >= limit)
 }

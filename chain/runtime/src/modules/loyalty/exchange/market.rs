@@ -6,7 +6,7 @@ use crate::modules::prelude::*;
 use crate::points::{PROGRAMS, Program};
 
 /// A merchant's points with the price in force.
-pub(crate) struct Market {
+pub(crate) struct PointsMarket {
     pub(crate) program: Program,
     price: u64,
     /// The price for buyers: the higher of `price` and any announced price that is not yet in
@@ -17,7 +17,7 @@ pub(crate) struct Market {
     spread_bps: u64,
 }
 
-impl Market {
+impl PointsMarket {
     pub(super) fn new(
         program: Program,
         rate: &Rate,
@@ -45,7 +45,7 @@ impl Market {
         state: &impl StateSource,
         merchant: &AccountId,
         now_ms: u64,
-    ) -> Read<Option<Self>> {
+    ) -> StateReadResult<Option<Self>> {
         let fee_bps = state.value(&FEE)?;
         let spread_bps = state.value(&SPREAD)?;
         let found = state
@@ -55,32 +55,32 @@ impl Market {
     }
 
     /// Returns the current price multiplied by `bps / 10_000`.
-    pub(crate) fn price(&self, bps: u64) -> Price {
+    pub(crate) fn scaled_price(&self, bps: u64) -> Price {
         Price::new(self.price, self.program.decimals, bps)
     }
 
-    /// Like [`Self::price`], but scales the price that buyers of the points pay, which includes any
+    /// Like [`Self::scaled_price`], but scales the price that buyers of the points pay, which includes any
     /// announced rise.
-    pub(crate) fn purchase_price(&self, bps: u64) -> Price {
+    pub(crate) fn scaled_purchase_price(&self, bps: u64) -> Price {
         Price::new(self.purchase_price, self.program.decimals, bps)
     }
 
-    pub(crate) fn bid(&self) -> Price {
-        self.price(BPS.saturating_sub(self.spread_bps))
+    pub(crate) fn bid_price(&self) -> Price {
+        self.scaled_price(BPS.saturating_sub(self.spread_bps))
     }
 
-    pub(super) fn ask(&self) -> Price {
-        self.purchase_price(BPS.saturating_add(self.spread_bps))
+    pub(super) fn ask_price(&self) -> Price {
+        self.scaled_purchase_price(BPS.saturating_add(self.spread_bps))
     }
 
     /// Returns the price that the merchant's deposit pays when a customer sells points: the current
     /// price plus the merchant's fee.
     pub(crate) fn price_with_merchant_fee(&self) -> Price {
-        self.price(BPS.saturating_add(self.fee_bps))
+        self.scaled_price(BPS.saturating_add(self.fee_bps))
     }
 
     /// Returns an amount of POINT with the merchant's fee on it, rounded up.
-    pub(crate) fn with_fee(&self, units: u64) -> u64 {
+    pub(crate) fn amount_plus_merchant_fee(&self, units: u64) -> u64 {
         units.saturating_add(units.saturating_sub(mul_div_floor(
             units,
             BPS.saturating_sub(self.fee_bps),

@@ -9,24 +9,24 @@ mod positions;
 mod query;
 mod rate;
 
-use self::action::NAME;
+use self::action::MODULE_NAME;
 pub use self::action::{Act, Event};
 pub(crate) use self::error::Error;
-pub(crate) use self::execute::ensure_within_limit;
-use self::execute::{change_rate, convert, post_price};
-pub(crate) use self::market::Market;
+pub(crate) use self::execute::ensure_within_slippage_limit;
+use self::execute::{change_rate, convert_points, post_price};
+pub(crate) use self::market::PointsMarket;
 use self::query::Query;
-pub(crate) use self::rate::price_part;
+pub(crate) use self::rate::describe_price;
 pub use self::rate::{FeeMode, PRICE_DECIMALS, PRICES, Posted, Price, RATES, Rate};
 use crate::modules::prelude::*;
-use crate::payments::once_per_reference;
-use crate::point::point_amount_part;
+use crate::payments::run_once_per_reference;
+use crate::point::describe_point_amount;
 
 pub(crate) struct Exchange;
 
 impl Module for Exchange {
     const NUMBER: u16 = EXCHANGE_MODULE;
-    const NAME: &'static str = NAME;
+    const NAME: &'static str = MODULE_NAME;
     const SINCE: u16 = 2;
     const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
@@ -69,9 +69,9 @@ impl Module for Exchange {
                 units,
                 reference,
                 ..
-            } => once_per_reference(context, &reference, &body, |context| {
-                let proceeds =
-                    Market::load_for_trade(context, &merchant, false)?.sell(context, units)?;
+            } => run_once_per_reference(context, &reference, &body, |context| {
+                let proceeds = PointsMarket::load_for_trade(context, &merchant, false)?
+                    .sell(context, units)?;
                 proceeds.check_slippage(context, proceeds.point >= limit)
             }),
             Act::Buy {
@@ -79,9 +79,10 @@ impl Module for Exchange {
                 units,
                 reference,
                 ..
-            } => once_per_reference(context, &reference, &body, |context| {
-                ensure_within_limit(
-                    Market::load_for_trade(context, &merchant, true)?.buy(context, units)? <= limit,
+            } => run_once_per_reference(context, &reference, &body, |context| {
+                ensure_within_slippage_limit(
+                    PointsMarket::load_for_trade(context, &merchant, true)?.buy(context, units)?
+                        <= limit,
                 )
             }),
             Act::Convert {
@@ -90,8 +91,8 @@ impl Module for Exchange {
                 units,
                 reference,
                 ..
-            } => once_per_reference(context, &reference, &body, |context| {
-                convert(context, &from, &to, units, limit)
+            } => run_once_per_reference(context, &reference, &body, |context| {
+                convert_points(context, &from, &to, units, limit)
             }),
         }
     }
@@ -104,8 +105,8 @@ impl Module for Exchange {
                 point,
             } => message!(
                 "{amount} sold for {price}",
-                amount = amount(&asset, &units),
-                price = point_amount_part(&point)
+                amount = describe_amount(&asset, &units),
+                price = describe_point_amount(&point)
             ),
             Event::Bought {
                 asset,
@@ -113,8 +114,8 @@ impl Module for Exchange {
                 point,
             } => message!(
                 "{amount} bought for {price}",
-                amount = amount(&asset, &units),
-                price = point_amount_part(&point)
+                amount = describe_amount(&asset, &units),
+                price = describe_point_amount(&point)
             ),
             Event::Rate {
                 asset,
@@ -126,7 +127,7 @@ impl Module for Exchange {
                 message!(
                     "1 {asset} is {price} from {time}",
                     asset,
-                    price = price_part(&price),
+                    price = describe_price(&price),
                     time = Time(from_ms)
                 )
             }

@@ -2,7 +2,7 @@
 
 use super::Exchange;
 use super::parameters::CUT_NOTICE;
-use super::rate::{RATE_CUTS, price_part};
+use super::rate::{RATE_CUTS, describe_price};
 use super::{Price, RATES};
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
@@ -10,7 +10,7 @@ use crate::point::POINT;
 use crate::points::PROGRAMS;
 
 impl Positions for Exchange {
-    fn list(_: &mut PositionCollector<'_>) -> Read<()> {
+    fn list(_: &mut PositionCollector<'_>) -> StateReadResult<()> {
         Ok(())
     }
 
@@ -18,7 +18,7 @@ impl Positions for Exchange {
         state: &impl StateSource,
         account: &AccountId,
         now_ms: u64,
-    ) -> Read<Option<OpenPosition>> {
+    ) -> StateReadResult<Option<OpenPosition>> {
         let Some(cut) = state.entry(&RATE_CUTS, account)? else {
             return Ok(None);
         };
@@ -41,7 +41,7 @@ impl Positions for Exchange {
 
         let description = message!(
             "Recent cut of the rate, until the rate is {price} again",
-            price = price_part(&cut.from_price)
+            price = describe_price(&cut.from_price)
         );
         Ok((units > 0).then(|| {
             OpenPosition::new(description, point, units)

@@ -1,6 +1,6 @@
 //! Queries of the exchange module.
 
-use super::market::Market;
+use super::market::PointsMarket;
 use super::rate::{RATES, Rate};
 use crate::modules::prelude::*;
 
@@ -49,16 +49,16 @@ impl ModuleQuery for Query {
             } => {
                 let read = |merchant: Option<AccountId>| {
                     merchant
-                        .map(|id| Market::read(&state, &id, at_ms))
+                        .map(|id| PointsMarket::read(&state, &id, at_ms))
                         .transpose()
                 };
                 Response::Quote(match (read(from)?, read(to)?) {
-                    (Some(Some(from)), None) => from.bid().proceeds(units),
-                    (None, Some(Some(to))) => to.ask().cost(units),
+                    (Some(Some(from)), None) => from.bid_price().proceeds(units),
+                    (None, Some(Some(to))) => to.ask_price().cost(units),
                     (Some(Some(from)), Some(Some(to))) => from
-                        .bid()
+                        .bid_price()
                         .proceeds(units)
-                        .and_then(|point| to.ask().affordable(point)),
+                        .and_then(|point| to.ask_price().affordable(point)),
                     _ => None,
                 })
             }

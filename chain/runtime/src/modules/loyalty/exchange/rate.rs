@@ -76,7 +76,7 @@ impl Rate {
 
     /// Posts a price in place of any pending change. If it equals the current price, that price's
     /// validity is extended instead.
-    pub(super) fn post(&mut self, new: Posted, now_ms: u64, max_change_bps: u64) -> Outcome {
+    pub(super) fn post_price(&mut self, new: Posted, now_ms: u64, max_change_bps: u64) -> Outcome {
         if let Some(next) = self.next.take().filter(|next| next.from_ms <= now_ms) {
             self.recent.push(Posted {
                 until_ms: next.from_ms,
@@ -167,7 +167,7 @@ impl Price {
     }
 }
 
-pub(crate) fn price_part(price: &u64) -> Part {
+pub(crate) fn describe_price(price: &u64) -> Part {
     Part::Quantity {
         units: *price,
         decimals: PRICE_DECIMALS,

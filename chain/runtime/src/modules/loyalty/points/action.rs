@@ -68,7 +68,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(POINTS_MODULE, self)
+        encode_action_body(POINTS_MODULE, self)
     }
 
     /// Decodes a body if it is an action of this module.
@@ -78,7 +78,7 @@ impl Act {
 }
 
 fn describe_change(merchant: &AccountId, change: &Change) -> Description {
-    let points = |units| points_of(merchant, units);
+    let points = |units| describe_merchant_points(merchant, units);
     match change {
         Change::Award {
             customer: Customer::Account(to),
@@ -155,7 +155,7 @@ impl Action for Act {
                 reference,
             } => say!(
                 "[Redeem|Redeemed] {amount} at {merchant}",
-                amount = points_of(merchant, units),
+                amount = describe_merchant_points(merchant, units),
                 merchant
             )
             .with_reference(reference),
@@ -177,7 +177,7 @@ impl Action for Act {
                 reference,
             } => say!(
                 "[Return|Returned] {amount} to a member number",
-                amount = points_of(merchant, units)
+                amount = describe_merchant_points(merchant, units)
             )
             .with_reference(reference),
             Self::Claim { merchant, sale, .. } => {

@@ -5,7 +5,7 @@ use super::links::other_card_balance;
 use super::pending::{self, SaleKey};
 use super::state::{
     AWARD_RELEASE_TIMES, CUSTODY_ACCOUNT, Card, Change, Customer, ENTRIES, Entry, Event,
-    ISSUER_ACCOUNT, NAME, PROGRAMS, Program, ProgramTotals, Recorded, load_program,
+    ISSUER_ACCOUNT, MODULE_NAME, PROGRAMS, Program, ProgramTotals, Recorded, load_program,
 };
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
@@ -30,7 +30,7 @@ pub(super) fn issue_points(
     Ok(())
 }
 
-fn award(
+fn award_points_to_customer(
     context: &mut Context<'_, '_>,
     card: &mut Card,
     asset: AssetId,
@@ -66,7 +66,7 @@ fn burn_card_points(
     match taken {
         0 => {}
         // A reversal must also work while the points are frozen.
-        _ if context.is_active(Rule::Freezes) => context.reclaim(&custody, asset, taken)?,
+        _ if context.is_rule_active(Rule::Freezes) => context.reclaim(&custody, asset, taken)?,
         _ => context.burn(&custody, asset, taken)?,
     }
     card.balance = card.balance.saturating_sub(taken);
@@ -101,7 +101,7 @@ pub(super) fn reverse_award(
 
 /// Marks `units` of a sale's awarded points as reversed, or all that remain if `None`. Returns the
 /// sale's customer and the amount reversed.
-fn take_from_sale(
+fn mark_sale_points_reversed(
     context: &mut Context<'_, '_>,
     key: &(AccountId, String),
     units: Option<u64>,
@@ -135,7 +135,7 @@ pub(super) fn apply_change(
     let (customer, units) = match change {
         Change::Award { customer, units } => (*customer, *units),
         Change::Reverse { sale, units } => {
-            take_from_sale(context, &(program.merchant, sale.clone()), *units)?
+            mark_sale_points_reversed(context, &(program.merchant, sale.clone()), *units)?
         }
         Change::Deduct { member, units } | Change::Redeem { member, units } => {
             (Customer::Member(*member), *units)
@@ -156,7 +156,7 @@ pub(super) fn apply_change(
         ),
         _ => false,
     };
-    let before = if context.is_active(Rule::Cover) {
+    let before = if context.is_rule_active(Rule::Cover) {
         Some(context.supply(asset)?)
     } else {
         None
@@ -164,7 +164,9 @@ pub(super) fn apply_change(
     let card = Card::update(context, program, &customer, |context, card| {
         match change {
             _ if is_pending => {}
-            Change::Award { .. } => award(context, card, asset, customer, units)?,
+            Change::Award { .. } => {
+                award_points_to_customer(context, card, asset, customer, units)?
+            }
             Change::Reverse { .. } | Change::Deduct { .. } => {
                 reverse_award(context, card, asset, customer, units)?
             }
@@ -208,9 +210,9 @@ pub(super) fn apply_change(
             *total = total.wrapping_add(moved);
         });
     }
-    emit(
+    emit_event(
         context,
-        NAME,
+        MODULE_NAME,
         &Event::Recorded {
             asset,
             customer,
@@ -225,14 +227,14 @@ pub(super) fn apply_change(
 ///
 /// A revoked merchant may not, because it could cancel all the points that it owes. The exception
 /// is a frozen merchant, which must be able to undo awards made with a stolen key.
-pub(super) fn may_take_back(context: &Context<'_, '_>, merchant: &members::Member) -> bool {
-    !context.is_active(Rule::SettleBeforeLeaving)
+pub(super) fn may_take_back_points(context: &Context<'_, '_>, merchant: &members::Member) -> bool {
+    !context.is_rule_active(Rule::SettleBeforeLeaving)
         || merchant.status != members::Status::Revoked
         || merchant.is_frozen(context)
 }
 
 /// Records all entries in order, or none.
-pub(super) fn record(
+pub(super) fn record_till_entries(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     entries: Vec<Entry>,
@@ -265,9 +267,9 @@ pub(super) fn record(
             ) if first.content == content
                 || is_retry_under_other_secret(context, program.asset, &entry.change, &first) =>
             {
-                emit(
+                emit_event(
                     context,
-                    NAME,
+                    MODULE_NAME,
                     &Event::Repeated {
                         transaction,
                         height,
@@ -284,7 +286,7 @@ pub(super) fn record(
                 }
                 if matches!(entry.change, Change::Reverse { .. } | Change::Deduct { .. }) {
                     ensure(
-                        may_take_back(context, &member),
+                        may_take_back_points(context, &member),
                         members::Error::MemberNotActive,
                     )?;
                 }
@@ -336,8 +338,7 @@ fn is_retry_under_other_secret(
         return false;
     };
     let given = Customer::Member(std::mem::replace(member, earlier));
-    given.under_current_secret(context, asset)
-        == first.customer.under_current_secret(context, asset)
+    given.resolve_rekeyed_id(context, asset) == first.customer.resolve_rekeyed_id(context, asset)
         && crate::payments::content_hash(&change) == first.content
 }
 
@@ -348,7 +349,7 @@ pub(super) fn release_pending_award(context: &mut Context<'_, '_>, sale: &SaleKe
         .check_not_frozen(context)
         .is_err()
     {
-        pending::schedule_release(context, sale, DAY_MS);
+        pending::schedule_pending_award_release(context, sale, DAY_MS);
         return Ok(());
     }
     let Recorded {

@@ -6,9 +6,9 @@ use super::entries::MAX_ENTRIES;
 use super::error::Error;
 use super::state::{
     CARDS, Card, Change, Customer, ENTRIES, Entry, Event, ISSUER_ACCOUNT, MAX_POINTS_DECIMALS,
-    MERCHANTS, MemberId, MemberTotals, NAME, PENDING_UNITS, PROGRAMS, Program, ProgramTotals,
-    REKEY_FINGERPRINTS, REKEYED_MEMBER_IDS, Recorded, SECRET_ROTATIONS, load_program,
-    predecessor_count,
+    MERCHANTS, MODULE_NAME, MemberId, MemberTotals, PENDING_UNITS, PROGRAMS, Program,
+    ProgramTotals, REKEY_FINGERPRINTS, REKEYED_MEMBER_IDS, Recorded, SECRET_ROTATIONS,
+    load_program, predecessor_chain_count,
 };
 use super::{entries, links};
 use crate::members::{self, Role};
@@ -39,7 +39,7 @@ pub(super) enum Request {
 }
 
 /// Issues points that the sender has bought. Only the exchange may call this.
-pub(crate) fn issue_bought(
+pub(crate) fn issue_bought_points(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     units: u64,
@@ -73,7 +73,7 @@ pub(crate) fn take_back_order_points(
     from: AccountId,
     units: u64,
 ) -> Outcome {
-    if units == 0 || !entries::may_take_back(context, merchant) {
+    if units == 0 || !entries::may_take_back_points(context, merchant) {
         return Ok(());
     }
 
@@ -101,7 +101,7 @@ pub(crate) fn take_back_order_points(
 }
 
 /// Records an entry of the sender, which is a contract on a merchant's staff. Only the module `contracts` may call this.
-pub(crate) fn record_for_contract(
+pub(crate) fn record_entry_for_contract(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     entry: &Entry,
@@ -114,7 +114,7 @@ pub(crate) fn record_for_contract(
 }
 
 /// Uses up a merchant's reference, so that no till can record an entry with it. Only the mall may call this.
-pub(crate) fn use_reference(
+pub(crate) fn mark_reference_used(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     reference: String,
@@ -128,7 +128,7 @@ pub(crate) fn use_reference(
 }
 
 /// Handles a request from another module, if `caller` is the module that may make it.
-pub(super) fn serve(
+pub(super) fn handle_module_request(
     context: &mut Context<'_, '_>,
     caller: u16,
     merchant: &AccountId,
@@ -145,9 +145,9 @@ pub(super) fn serve(
             )
         }
         (CONTRACTS_MODULE, Request::Record(entry)) => {
-            entries::record(context, merchant, vec![entry])
+            entries::record_till_entries(context, merchant, vec![entry])
         }
-        (BILLS_MODULE, Request::Redeem { units }) => burn_redeemed(context, merchant, units),
+        (BILLS_MODULE, Request::Redeem { units }) => burn_redeemed_points(context, merchant, units),
         (MALL_MODULE, Request::Award { to, units }) => {
             let mut program = load_program(context, merchant)?;
             let award = Change::Award {
@@ -201,9 +201,9 @@ fn reverse_purchase(
         totals.reversed = totals.reversed.wrapping_add(burnt)
     });
     context.put(&PROGRAMS, merchant, &program);
-    emit(
+    emit_event(
         context,
-        NAME,
+        MODULE_NAME,
         &Event::Recorded {
             asset,
             customer,
@@ -221,7 +221,8 @@ pub(super) fn create_program(
     decimals: u8,
     fingerprint: [u8; 32],
 ) -> Outcome {
-    let merchant = members::active_member(context, &context.sender, Role::Merchant)?.account;
+    let merchant =
+        members::require_active_member(context, &context.sender, Role::Merchant)?.account;
     ensure(load_program(context, &merchant).is_err(), Error::HasPoints)?;
     let rule =
         "points need a name of 1 to 32 bytes without control characters, and at most 8 decimals";
@@ -258,11 +259,11 @@ pub(super) fn create_program(
         },
     );
     context.put(&MERCHANTS, &Position(asset.0.into()), &merchant);
-    emit(context, NAME, &Event::Created { merchant, asset });
+    emit_event(context, MODULE_NAME, &Event::Created { merchant, asset });
     Ok(())
 }
 
-pub(super) fn burn_redeemed(
+pub(super) fn burn_redeemed_points(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     units: u64,
@@ -275,9 +276,13 @@ pub(super) fn burn_redeemed(
     Ok(())
 }
 
-pub(super) fn redeem(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
-    burn_redeemed(context, merchant, units)?;
-    crate::settlement::release_cover(context, merchant, units)
+pub(super) fn redeem_points(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    units: u64,
+) -> Outcome {
+    burn_redeemed_points(context, merchant, units)?;
+    crate::settlement::release_deposit_cover(context, merchant, units)
 }
 
 /// Redeems the sender's points. Only the module `bills` may call this.
@@ -291,14 +296,14 @@ pub(crate) fn redeem_for_bill(
         POINTS_MODULE,
         &(merchant, Request::Redeem { units }),
     )?;
-    crate::settlement::release_cover(context, merchant, units)
+    crate::settlement::release_deposit_cover(context, merchant, units)
 }
 
 pub(super) fn set_pending_period(context: &mut Context<'_, '_>, seconds: u32) -> Outcome {
     let merchant = load_program(context, &context.sender)?.merchant;
     require(
         context,
-        u64::from(seconds) <= 366 * DAY_S,
+        u64::from(seconds) <= 366 * SECONDS_PER_DAY,
         "awards stay pending for at most 366 days",
     )?;
     ProgramTotals::update(context, &merchant, |totals| totals.pending_s = seconds);
@@ -307,14 +312,14 @@ pub(super) fn set_pending_period(context: &mut Context<'_, '_>, seconds: u32) ->
 
 /// Moves cards to new ids. Each old id redirects to the new id, so earlier sales, links and tills
 /// with the old secret keep working.
-pub(super) fn rekey(
+pub(super) fn move_cards_to_new_member_ids(
     context: &mut Context<'_, '_>,
     fingerprint: [u8; 32],
     moves: Vec<(MemberId, MemberId)>,
 ) -> Outcome {
     let before = load_program(context, &context.sender)?;
-    if context.is_active(Rule::OneMovePerSecret) && before.fingerprint != fingerprint {
-        let rotation = (predecessor_count(&*context)?, context.sequence.0);
+    if context.is_rule_active(Rule::OneMovePerSecret) && before.fingerprint != fingerprint {
+        let rotation = (predecessor_chain_count(&*context)?, context.sequence.0);
         context.put(&SECRET_ROTATIONS, &before.merchant, &rotation);
     }
 
@@ -331,7 +336,7 @@ pub(super) fn rekey(
 
     for (old, new) in moves {
         let [from, to] =
-            [old, new].map(|id| Customer::Member(id).under_current_secret(context, asset));
+            [old, new].map(|id| Customer::Member(id).resolve_rekeyed_id(context, asset));
         require(
             context,
             to == Customer::Member(new),
@@ -344,7 +349,7 @@ pub(super) fn rekey(
             continue;
         }
 
-        if context.is_active(Rule::OneMovePerSecret) {
+        if context.is_rule_active(Rule::OneMovePerSecret) {
             let is_taken = context.get(&REKEY_FINGERPRINTS, &(asset, old)) == Some(fingerprint);
             ensure(!is_taken, Error::CardTaken)?;
             context.delete(&REKEY_FINGERPRINTS, &(asset, old));

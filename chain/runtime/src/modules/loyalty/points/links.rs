@@ -2,15 +2,15 @@
 
 use super::error::Error;
 use super::state::{
-    CARDS, CUSTODY_ACCOUNT, Card, Customer, Event, LINK_OFFERS, LINKS, MemberId, NAME, PROGRAMS,
-    load_program,
+    CARDS, CUSTODY_ACCOUNT, Card, Customer, Event, LINK_OFFERS, MEMBER_ID_BY_WALLET, MODULE_NAME,
+    MemberId, PROGRAMS, load_program,
 };
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
 
 /// Records the merchant's offer to link a loyalty member number to a wallet. The offer replaces any
 /// earlier offer for the same number.
-pub(super) fn offer_link(
+pub(super) fn offer_to_link_card_to_wallet(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     member: MemberId,
@@ -44,11 +44,11 @@ pub(super) fn offer_link(
 
 /// Links the sender's wallet to the member number that the merchant has offered, if there is an
 /// offer. Then moves the points on the linked number's card to the wallet.
-pub(super) fn accept_link(context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
+pub(super) fn accept_card_link(context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
     let mut program = load_program(context, merchant)?;
     let account = context.sender;
     let asset = program.asset;
-    if context.is_active(Rule::Suspensions) {
+    if context.is_rule_active(Rule::Suspensions) {
         members::require_member(context, merchant)?.check_not_frozen(context)?;
     }
 
@@ -57,14 +57,14 @@ pub(super) fn accept_link(context: &mut Context<'_, '_>, merchant: &AccountId) -
         let card = context.get(
             &CARDS,
             &Customer::Member(*member)
-                .under_current_secret(context, asset)
+                .resolve_rekeyed_id(context, asset)
                 .position(asset),
         );
         card.is_some_and(|card| card.offered == Some(account))
     };
     let offered = context.get(&LINK_OFFERS, &key).filter(is_open);
     let member = offered
-        .or_else(|| context.get(&LINKS, &key))
+        .or_else(|| context.get(&MEMBER_ID_BY_WALLET, &key))
         .ok_or(Error::NoLink)?;
 
     Card::update(
@@ -75,7 +75,7 @@ pub(super) fn accept_link(context: &mut Context<'_, '_>, merchant: &AccountId) -
             if card.account != Some(account) {
                 offered.ok_or(Error::NoLink)?;
                 if let Some(former) = card.account {
-                    crate::settlement::move_cover(
+                    crate::settlement::move_deposit_cover(
                         context,
                         asset,
                         former,
@@ -99,11 +99,11 @@ pub(super) fn accept_link(context: &mut Context<'_, '_>, merchant: &AccountId) -
     )?;
 
     context.delete(&LINK_OFFERS, &key);
-    context.put(&LINKS, &key, &member);
+    context.put(&MEMBER_ID_BY_WALLET, &key, &member);
     context.put(&PROGRAMS, merchant, &program);
-    emit(
+    emit_event(
         context,
-        NAME,
+        MODULE_NAME,
         &Event::Linked {
             asset,
             member,
@@ -115,7 +115,7 @@ pub(super) fn accept_link(context: &mut Context<'_, '_>, merchant: &AccountId) -
 
 /// Moves points from the sender's wallet back to the card of its linked member number. Points that
 /// the sender bought stay backed by the merchant's deposit.
-pub(super) fn return_to_card(
+pub(super) fn move_wallet_points_to_card(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     units: u64,
@@ -125,7 +125,7 @@ pub(super) fn return_to_card(
     let asset = program.asset;
     let custody = context.pot(CUSTODY_ACCOUNT);
     let member = context
-        .get(&LINKS, &(asset, account))
+        .get(&MEMBER_ID_BY_WALLET, &(asset, account))
         .ok_or(Error::NoLink)?;
 
     Card::update(
@@ -153,9 +153,9 @@ pub(super) fn other_card_balance(
     customer: Customer,
 ) -> u64 {
     let linked = context
-        .get(&LINKS, &(asset, wallet))
-        .map(|member| Customer::Member(member).under_current_secret(context, asset));
-    let other = linked.filter(|linked| *linked != customer.under_current_secret(context, asset));
+        .get(&MEMBER_ID_BY_WALLET, &(asset, wallet))
+        .map(|member| Customer::Member(member).resolve_rekeyed_id(context, asset));
+    let other = linked.filter(|linked| *linked != customer.resolve_rekeyed_id(context, asset));
     let card = other.and_then(|other| context.get(&CARDS, &other.position(asset)));
     card.filter(|card| card.account == Some(wallet))
         .map_or(0, |card| card.balance)

@@ -16,8 +16,8 @@ pub use self::entries::MAX_ENTRIES;
 use self::error::Error;
 use self::execute::create_program;
 pub(crate) use self::execute::{
-    award_purchase, issue_bought, record_for_contract, redeem_for_bill, take_back_order_points,
-    use_reference,
+    award_purchase, issue_bought_points, mark_reference_used, record_entry_for_contract,
+    redeem_for_bill, take_back_order_points,
 };
 use self::query::Query;
 pub(crate) use self::state::load_program;
@@ -28,13 +28,13 @@ pub use self::state::{
 };
 pub(crate) use self::state::{PROGRAM_TOTALS, ProgramTotals};
 use crate::modules::prelude::*;
-use crate::payments::{INVALID_REFERENCE_MESSAGE, once_per_reference};
+use crate::payments::{INVALID_REFERENCE_MESSAGE, run_once_per_reference};
 
 pub(crate) struct Points;
 
 impl Module for Points {
     const NUMBER: u16 = POINTS_MODULE;
-    const NAME: &'static str = state::NAME;
+    const NAME: &'static str = state::MODULE_NAME;
     const SINCE: u16 = 2;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&PROGRAMS, &MERCHANTS];
@@ -54,7 +54,9 @@ impl Module for Points {
                 decimals,
                 fingerprint,
             } => create_program(context, symbol, name, decimals, fingerprint),
-            Act::Record { merchant, entries } => entries::record(context, &merchant, entries),
+            Act::Record { merchant, entries } => {
+                entries::record_till_entries(context, &merchant, entries)
+            }
             Act::Redeem { units: 0, .. } | Act::Return { units: 0, .. } => {
                 require(context, false, ZERO_AMOUNT_MESSAGE)
             }
@@ -64,8 +66,8 @@ impl Module for Points {
                 ref reference,
             } => {
                 require(context, !reference.is_empty(), INVALID_REFERENCE_MESSAGE)?;
-                once_per_reference(context, reference, &act.body(), |context| {
-                    execute::redeem(context, &merchant, units)
+                run_once_per_reference(context, reference, &act.body(), |context| {
+                    execute::redeem_points(context, &merchant, units)
                 })
             }
             Act::Claim {
@@ -73,28 +75,30 @@ impl Module for Points {
                 sale,
                 voucher,
                 units,
-            } => vouchers::claim(context, &(merchant, sale), voucher, units),
+            } => vouchers::claim_voucher_points(context, &(merchant, sale), voucher, units),
             Act::SetPending { seconds } => execute::set_pending_period(context, seconds),
-            Act::Rekey { fingerprint, moves } => execute::rekey(context, fingerprint, moves),
+            Act::Rekey { fingerprint, moves } => {
+                execute::move_cards_to_new_member_ids(context, fingerprint, moves)
+            }
             Act::OfferLink {
                 merchant,
                 member,
                 account,
-            } => links::offer_link(context, &merchant, member, account),
-            Act::AcceptLink { merchant } => links::accept_link(context, &merchant),
+            } => links::offer_to_link_card_to_wallet(context, &merchant, member, account),
+            Act::AcceptLink { merchant } => links::accept_card_link(context, &merchant),
             Act::Return {
                 merchant,
                 units,
                 ref reference,
-            } => once_per_reference(context, reference, &act.body(), |context| {
-                links::return_to_card(context, &merchant, units)
+            } => run_once_per_reference(context, reference, &act.body(), |context| {
+                links::move_wallet_points_to_card(context, &merchant, units)
             }),
         }
     }
 
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         let (merchant, request) = decode_payload(request)?;
-        execute::serve(context, caller, &merchant, request)
+        execute::handle_module_request(context, caller, &merchant, request)
     }
 
     fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
@@ -108,7 +112,7 @@ impl Module for Points {
 
             let mut links = 0u64;
             let mut totals = (0u128, 0u128);
-            for card in iter_values(state, &CARDS, group_range_from(asset.0, 0)) {
+            for card in iter_values(state, &CARDS, key_range_of_group(asset.0, 0)) {
                 let card = card?;
                 links = links.saturating_add(card.account.is_some().into());
                 totals.0 = totals.0.saturating_add(card.balance.into());
@@ -116,7 +120,7 @@ impl Module for Points {
             }
 
             let mut pending = 0u128;
-            for units in iter_values(state, &PENDING_UNITS, group_range_from(asset.0, 0)) {
+            for units in iter_values(state, &PENDING_UNITS, key_range_of_group(asset.0, 0)) {
                 pending = pending.saturating_add(units?.into());
             }
 
@@ -164,7 +168,9 @@ impl Module for Points {
             return Ok(Vec::new());
         };
         Ok(Vec::from_iter(
-            state.get(&MERCHANTS, &group_of(at))?.map(Audience::Account),
+            state
+                .get(&MERCHANTS, &group_of_position(at))?
+                .map(Audience::Account),
         ))
     }
 
@@ -189,15 +195,15 @@ impl Module for Points {
             } => {
                 message!(
                     "An entry of {amount} recorded",
-                    amount = amount(&asset, &units)
+                    amount = describe_amount(&asset, &units)
                 )
             }
             Event::Recorded {
                 asset, units, debt, ..
             } => message!(
                 "An entry of {amount} recorded; the customer owes {debt}",
-                amount = amount(&asset, &units),
-                debt = amount(&asset, &debt)
+                amount = describe_amount(&asset, &units),
+                debt = describe_amount(&asset, &debt)
             ),
             Event::Repeated { .. } => message!("The reference was used before, so nothing changed"),
             Event::Created { .. } | Event::Linked { .. } => return None,

@@ -17,7 +17,7 @@ pub(super) fn update_pending_units(
     change: impl Fn(u64) -> u64,
 ) {
     let at = customer
-        .under_current_secret(context, program.asset)
+        .resolve_rekeyed_id(context, program.asset)
         .position(program.asset);
     match change(context.get(&PENDING_UNITS, &at).unwrap_or(0)) {
         0 => context.delete(&PENDING_UNITS, &at),
@@ -35,7 +35,11 @@ pub(super) fn update_pending_units(
 }
 
 /// Schedules the release of a sale's pending award, `delay_ms` from now.
-pub(super) fn schedule_release(context: &mut Context<'_, '_>, sale: &SaleKey, delay_ms: u64) {
+pub(super) fn schedule_pending_award_release(
+    context: &mut Context<'_, '_>,
+    sale: &SaleKey,
+    delay_ms: u64,
+) {
     let at = context.time.plus(delay_ms);
     context.put(&AWARD_RELEASE_TIMES, sale, &at.0);
     ProgramTotals::update(context, &sale.0, |totals| {
@@ -53,7 +57,7 @@ pub(super) fn defer_award(
     customer: Customer,
     units: u64,
 ) -> Outcome<bool> {
-    let totals = if context.is_active(Rule::PendingAwards) {
+    let totals = if context.is_rule_active(Rule::PendingAwards) {
         context.get(&PROGRAM_TOTALS, &program.merchant)
     } else {
         None
@@ -75,7 +79,7 @@ pub(super) fn defer_award(
     update_pending_units(context, program, customer, |before| {
         before.saturating_add(units)
     });
-    schedule_release(
+    schedule_pending_award_release(
         context,
         sale,
         u64::from(totals.pending_s).saturating_mul(1000),
@@ -93,7 +97,7 @@ pub(super) fn reduce_pending_award(
     units: u64,
 ) -> bool {
     let Some(at_ms) = context
-        .is_active(Rule::PendingAwards)
+        .is_rule_active(Rule::PendingAwards)
         .then(|| context.get(&AWARD_RELEASE_TIMES, sale))
         .flatten()
     else {

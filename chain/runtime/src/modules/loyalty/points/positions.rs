@@ -13,7 +13,7 @@ impl Positions for Points {
         "the member numbers",
     )];
 
-    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> StateReadResult<()> {
         // List nothing in an audit of all owners. Most loyalty member numbers are linked to no
         // account, so `broken_invariant` checks their balances instead.
         let Some(owner) = listing.owner() else {
@@ -27,10 +27,10 @@ impl Positions for Points {
                 state.get(&PENDING_UNITS, &Customer::Account(owner).position(asset))?
             {
                 let description = message!("Pending awards of {merchant}", merchant);
-                listing.add_unaudited(owner, OpenPosition::new(description, asset, units));
+                listing.add_unaudited_position(owner, OpenPosition::new(description, asset, units));
             }
 
-            if let Some(member) = query::linked_member(state, &merchant, owner)? {
+            if let Some(member) = query::member_id_linked_to_wallet(state, &merchant, owner)? {
                 let card = state
                     .get(&CARDS, &Customer::Member(member).position(asset))?
                     .unwrap_or_default();

@@ -1,8 +1,8 @@
 //! Queries of the points module.
 
 use super::state::{
-    CARDS, Card, Customer, ENTRIES, LINKS, MERCHANTS, MemberId, PENDING_UNITS, PROGRAMS, Program,
-    REKEYED_MEMBER_IDS, Recorded, SECRET_ROTATIONS, predecessor_count,
+    CARDS, Card, Customer, ENTRIES, MEMBER_ID_BY_WALLET, MERCHANTS, MemberId, PENDING_UNITS,
+    PROGRAMS, Program, REKEYED_MEMBER_IDS, Recorded, SECRET_ROTATIONS, predecessor_chain_count,
 };
 use crate::modules::prelude::*;
 
@@ -72,7 +72,12 @@ impl ModuleQuery for Query {
         Ok(match self {
             Self::Program(merchant) => Response::Program(state.get(&PROGRAMS, &merchant)?),
             Self::Programs { from } => {
-                let merchants = read_page(state, &MERCHANTS, from.into()..=u32::MAX.into(), PAGE)?;
+                let merchants = read_page(
+                    state,
+                    &MERCHANTS,
+                    from.into()..=u32::MAX.into(),
+                    MAX_ITEMS_PER_QUERY_PAGE,
+                )?;
                 let programs = merchants
                     .iter()
                     .filter_map(|merchant| state.get(&PROGRAMS, merchant).transpose());
@@ -89,12 +94,12 @@ impl ModuleQuery for Query {
                     .unwrap_or_default(),
             ),
             Self::Rotation(merchant) => {
-                let current = predecessor_count(&state)?;
+                let current = predecessor_chain_count(&state)?;
                 let height = |(chain, height)| if chain == current { height } else { 0 };
                 Response::Rotation(state.get(&SECRET_ROTATIONS, &merchant)?.map(height))
             }
             Self::Link { merchant, account } => {
-                Response::Link(linked_member(state, &merchant, account)?)
+                Response::Link(member_id_linked_to_wallet(state, &merchant, account)?)
             }
             Self::Entry {
                 merchant,
@@ -105,19 +110,19 @@ impl ModuleQuery for Query {
 }
 
 /// Returns the member number linked to a wallet, under the merchant's current secret.
-pub(super) fn linked_member(
+pub(super) fn member_id_linked_to_wallet(
     state: Reader<'_>,
     merchant: &AccountId,
     account: AccountId,
-) -> Read<Option<MemberId>> {
+) -> StateReadResult<Option<MemberId>> {
     let Some(Program { asset, .. }) = state.get(&PROGRAMS, merchant)? else {
         return Ok(None);
     };
-    let Some(mut member) = state.get(&LINKS, &(asset, account))? else {
+    let Some(mut member) = state.get(&MEMBER_ID_BY_WALLET, &(asset, account))? else {
         return Ok(None);
     };
 
-    for _ in 0..PAGE {
+    for _ in 0..MAX_ITEMS_PER_QUERY_PAGE {
         let Some(next) = state.get(&REKEYED_MEMBER_IDS, &(asset, member))? else {
             break;
         };

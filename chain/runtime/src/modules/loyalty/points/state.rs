@@ -18,9 +18,10 @@ pub const ENTRIES: Table<(AccountId, String), Recorded> = Table::new(POINTS_MODU
 pub(super) const LINK_OFFERS: Table<(AssetId, AccountId), MemberId> =
     Table::new(POINTS_MODULE, "offers");
 /// The member number that was last linked to each account.
-pub(super) const LINKS: Table<(AssetId, AccountId), MemberId> = Table::new(POINTS_MODULE, "links");
+pub(super) const MEMBER_ID_BY_WALLET: Table<(AssetId, AccountId), MemberId> =
+    Table::new(POINTS_MODULE, "links");
 
-pub(super) const NAME: &str = "points";
+pub(super) const MODULE_NAME: &str = "points";
 /// The account that issues all points.
 pub(super) const ISSUER_ACCOUNT: &str = "issuer";
 /// The account that holds the points of all member numbers.
@@ -81,12 +82,8 @@ impl Customer {
     }
 
     /// Returns the customer's id under the merchant's newest secret.
-    pub(super) fn under_current_secret(
-        mut self,
-        context: &Context<'_, '_>,
-        asset: AssetId,
-    ) -> Self {
-        while context.is_active(Rule::MemberSecretRotation)
+    pub(super) fn resolve_rekeyed_id(mut self, context: &Context<'_, '_>, asset: AssetId) -> Self {
+        while context.is_rule_active(Rule::MemberSecretRotation)
             && let Self::Member(id) = self
             && let Some(next) = context.get(&REKEYED_MEMBER_IDS, &(asset, id))
         {
@@ -127,7 +124,7 @@ impl Card {
         change: impl FnOnce(&mut Context<'_, '_>, &mut Self) -> Outcome<T>,
     ) -> Outcome<T> {
         let at = customer
-            .under_current_secret(context, program.asset)
+            .resolve_rekeyed_id(context, program.asset)
             .position(program.asset);
         let before = context.get(&CARDS, &at).unwrap_or_default();
         let mut card = before;
@@ -266,7 +263,7 @@ pub enum Event {
 impl Event {
     /// Returns the events of this module in a receipt.
     pub fn of(receipt: &Receipt) -> impl Iterator<Item = Self> {
-        events_in(POINTS_MODULE, receipt)
+        module_events_in_receipt(POINTS_MODULE, receipt)
     }
 }
 
@@ -299,7 +296,7 @@ pub(super) const SECRET_ROTATIONS: Table<AccountId, (u64, u64)> =
 
 /// Returns how many earlier chains this chain has succeeded. Block heights restart on each
 /// successor chain.
-pub(super) fn predecessor_count(state: &impl StateSource) -> Read<u64> {
+pub(super) fn predecessor_chain_count(state: &impl StateSource) -> StateReadResult<u64> {
     let all = state.entry(&wmall_ledger::PREDECESSORS, &())?;
     Ok(all.map_or(0, |all| all.len() as u64))
 }
@@ -326,7 +323,7 @@ impl ProgramTotals {
         merchant: &AccountId,
         change: impl FnOnce(&mut Self),
     ) {
-        if context.is_active(Rule::Cover) {
+        if context.is_rule_active(Rule::Cover) {
             let mut totals = context.get(&PROGRAM_TOTALS, merchant).unwrap_or_default();
             change(&mut totals);
             context.put(&PROGRAM_TOTALS, merchant, &totals);
@@ -362,7 +359,7 @@ impl MemberTotals {
         asset: AssetId,
         change: impl FnOnce(&mut Self),
     ) {
-        if context.is_active(Rule::MemberSecretRotation) {
+        if context.is_rule_active(Rule::MemberSecretRotation) {
             let at = Self::position(asset);
             let mut totals = context.get(&MEMBER_TOTALS, &at).unwrap_or_default();
             change(&mut totals);

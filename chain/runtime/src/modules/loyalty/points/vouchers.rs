@@ -4,14 +4,14 @@
 use super::error::Error;
 use super::pending::{self, SaleKey};
 use super::state::{
-    AWARD_RELEASE_TIMES, Card, Change, Customer, ENTRIES, Event, NAME, PROGRAMS, ProgramTotals,
-    Recorded, load_program,
+    AWARD_RELEASE_TIMES, Card, Change, Customer, ENTRIES, Event, MODULE_NAME, PROGRAMS,
+    ProgramTotals, Recorded, load_program,
 };
 use crate::members;
 use crate::modules::prelude::*;
 use crate::payments::content_hash;
 
-pub(super) fn claim(
+pub(super) fn claim_voucher_points(
     context: &mut Context<'_, '_>,
     sale: &SaleKey,
     voucher: AccountId,
@@ -37,9 +37,9 @@ pub(super) fn claim(
         .ok_or(Error::UnknownSale)?;
 
     if recorded.customer == to {
-        emit(
+        emit_event(
             context,
-            NAME,
+            MODULE_NAME,
             &Event::Repeated {
                 transaction: recorded.transaction,
                 height: recorded.height,
@@ -64,7 +64,7 @@ pub(super) fn claim(
         pending::update_pending_units(context, &program, to, |before| before.saturating_add(units));
     } else {
         context.transfer((&voucher, &wallet), asset, units)?;
-        crate::settlement::move_cover(context, asset, voucher, Some(wallet), units)?;
+        crate::settlement::move_deposit_cover(context, asset, voucher, Some(wallet), units)?;
     }
 
     let debt = Card::update(context, &mut program, &to, |context, card| {
@@ -101,9 +101,9 @@ pub(super) fn claim(
             ..recorded
         },
     );
-    emit(
+    emit_event(
         context,
-        NAME,
+        MODULE_NAME,
         &Event::Recorded {
             asset,
             customer: to,

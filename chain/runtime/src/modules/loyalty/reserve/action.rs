@@ -1,7 +1,7 @@
 //! Actions of the reserve module, and their descriptions.
 
 use crate::modules::prelude::*;
-use crate::point::point_amount_part;
+use crate::point::describe_point_amount;
 
 /// An action of the reserve module. `Attest` and `Withdraw` need a reference; for the basket it is optional.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -99,7 +99,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(RESERVE_MODULE, self)
+        encode_action_body(RESERVE_MODULE, self)
     }
 
     /// Decodes a body if it is an action of this module.
@@ -120,7 +120,7 @@ impl Action for Act {
                 "[List|Listed] the points of {merchant} in the basket, with a ceiling of {ceiling} and a haircut \
                  of {haircut}",
                 merchant,
-                ceiling = point_amount_part(ceiling),
+                ceiling = describe_point_amount(ceiling),
                 haircut = Part::Share(*haircut_bps)
             ),
             Self::Attest {
@@ -129,7 +129,7 @@ impl Action for Act {
                 reference,
             } => say!(
                 "[Mint|Minted] {amount} for money from {to}",
-                amount = point_amount_part(units),
+                amount = describe_point_amount(units),
                 to
             )
             .with_reference(reference),
@@ -140,7 +140,7 @@ impl Action for Act {
             } => say!(
                 "[Ask|Asked] {gateway} to pay out {amount} as money",
                 gateway,
-                amount = point_amount_part(units)
+                amount = describe_point_amount(units)
             )
             .with_reference(reference),
             Self::Pay { withdrawal } => say!("[Pay|Paid] withdrawal {withdrawal}", withdrawal),
@@ -157,7 +157,7 @@ impl Action for Act {
                 ..
             } => say!(
                 "Put {amount} into the basket",
-                amount = points_of(merchant, units)
+                amount = describe_merchant_points(merchant, units)
             )
             .with_reference(reference),
             Self::Redeem {
@@ -167,7 +167,7 @@ impl Action for Act {
                 ..
             } => say!(
                 "[Take|Took] {amount} out of the basket",
-                amount = points_of(merchant, units)
+                amount = describe_merchant_points(merchant, units)
             )
             .with_reference(reference),
             Self::Correct {
@@ -178,11 +178,11 @@ impl Action for Act {
                 "[Lower|Lowered] the attestation {reference} of {gateway} to {amount}",
                 reference,
                 gateway,
-                amount = point_amount_part(units)
+                amount = describe_point_amount(units)
             ),
             Self::Move { from, to, units } => say!(
                 "[Move|Moved] money for {amount} from {from} to {to}",
-                amount = point_amount_part(units),
+                amount = describe_point_amount(units),
                 from,
                 to
             ),
@@ -198,7 +198,7 @@ impl Action for Act {
                 reference,
             } => say!(
                 "[Pay|Paid] up to {amount} to write off the points of {merchant}",
-                amount = point_amount_part(units),
+                amount = describe_point_amount(units),
                 merchant
             )
             .with_reference(reference),

@@ -3,7 +3,7 @@
 use super::error::Error;
 use super::money;
 use super::state::{BASKET, BASKET_ACCOUNT, Listing};
-use crate::exchange::Market;
+use crate::exchange::PointsMarket;
 use crate::members::{self, MEMBERS};
 use crate::modules::prelude::*;
 use crate::point::{pay_fee, point_asset_id};
@@ -28,9 +28,9 @@ pub struct Valued {
     pub value: u64,
 }
 
-fn value_at_rate(market: &Market, listing: &Listing) -> u64 {
+fn listing_value_at_posted_rate(market: &PointsMarket, listing: &Listing) -> u64 {
     market
-        .price(BPS)
+        .scaled_price(BPS)
         .proceeds(listing.points)
         .unwrap_or(u64::MAX)
 }
@@ -38,13 +38,13 @@ fn value_at_rate(market: &Market, listing: &Listing) -> u64 {
 /// Returns the cost in POINT of taking points out of the basket: their value, but at least their
 /// share of the minted POINT. Redeeming the last point therefore burns all POINT that is still
 /// minted against the listing.
-pub(super) fn redemption_cost(market: &Market, listing: &Listing, units: u64) -> Option<u64> {
+pub(super) fn redemption_cost(market: &PointsMarket, listing: &Listing, units: u64) -> Option<u64> {
     let share = u128::from(listing.minted)
         .saturating_mul(units.into())
         .div_ceil(listing.points.max(1).into());
     Some(
         market
-            .purchase_price(BPS)
+            .scaled_purchase_price(BPS)
             .cost(units)?
             .max(share.try_into().ok()?),
     )
@@ -57,7 +57,7 @@ pub(super) fn redemption_cost(market: &Market, listing: &Listing, units: u64) ->
 /// Returns [`StateError`] if the state cannot be read.
 pub fn basket(state: Reader<'_>, now_ms: u64) -> Result<Vec<Valued>, StateError> {
     let valued = |listing: Listing| {
-        let market = Market::read(&state, &listing.merchant, now_ms)?;
+        let market = PointsMarket::read(&state, &listing.merchant, now_ms)?;
         Ok(Valued {
             listing,
             value: market.map_or(Ok(0), |market| {
@@ -123,8 +123,8 @@ fn load_listing(
     context: &Context<'_, '_>,
     merchant: &AccountId,
     needs_standing: bool,
-) -> Outcome<(Market, Listing)> {
-    let market = Market::load_for_trade(context, merchant, needs_standing)?;
+) -> Outcome<(PointsMarket, Listing)> {
+    let market = PointsMarket::load_for_trade(context, merchant, needs_standing)?;
     let listing = context
         .get(&BASKET, &Position(market.program.asset.0.into()))
         .ok_or(Error::NotInBasket)?;
@@ -132,19 +132,19 @@ fn load_listing(
 }
 
 /// Deposits the sender's points, and returns the POINT minted.
-pub(super) fn mint(
+pub(super) fn mint_against_deposited_points(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     units: u64,
 ) -> Outcome<u64> {
     let (market, mut listing) = load_listing(context, merchant, true)?;
     ensure(
-        value_at_rate(&market, &listing) >= listing.minted,
+        listing_value_at_posted_rate(&market, &listing) >= listing.minted,
         Error::Underbacked,
     )?;
 
     let minted = market
-        .price(BPS.saturating_sub(listing.haircut_bps.into()))
+        .scaled_price(BPS.saturating_sub(listing.haircut_bps.into()))
         .proceeds(units)
         .ok_or(Code::Overflow)?;
     if minted == 0 {
@@ -156,12 +156,12 @@ pub(super) fn mint(
         .filter(|sum| *sum <= listing.ceiling)
         .ok_or(Error::AboveCeiling)?;
     listing.points = add_checked(listing.points, units)?;
-    settlement::release_cover(context, merchant, units)?;
-    if context.is_active(Rule::Liquidations) {
+    settlement::release_deposit_cover(context, merchant, units)?;
+    if context.is_rule_active(Rule::Liquidations) {
         context.delete(&LIQUIDATION_TOTALS, &listing.asset);
     }
 
-    if context.is_active(Rule::Cover)
+    if context.is_rule_active(Rule::Cover)
         && value_backed_by_deposit(context, &market, &listing, context.time.0)? < listing.minted
     {
         return Err(Error::Underbacked.into());
@@ -171,11 +171,11 @@ pub(super) fn mint(
     let pot = context.pot(BASKET_ACCOUNT);
     context.transfer((&sender, &pot), listing.asset, units)?;
     context.put(&BASKET, &Position(listing.asset.0.into()), &listing);
-    money::mint(context, &sender, minted).map(|()| minted)
+    money::mint_point(context, &sender, minted).map(|()| minted)
 }
 
 /// Pays points out to the sender, and returns their cost.
-pub(super) fn redeem(
+pub(super) fn redeem_points_from_basket(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     units: u64,
@@ -200,7 +200,7 @@ pub(super) fn redeem(
     pay_fee(context, &sender, cost.saturating_sub(burnt))?;
     context.transfer((&pot, &sender), listing.asset, units)?;
     context.put(&BASKET, &Position(listing.asset.0.into()), &listing);
-    settlement::add_cover(context, *merchant, units, burnt).map(|()| cost)
+    settlement::add_deposit_cover(context, *merchant, units, burnt).map(|()| cost)
 }
 
 /// Returns how much POINT the merchant's deposit can pay for the basket's holding of its points, up
@@ -210,10 +210,10 @@ pub(super) fn redeem(
 /// the period for their claims ends, the basket then counts only its pro rata share of the deposit.
 fn value_backed_by_deposit(
     state: &impl StateSource,
-    market: &Market,
+    market: &PointsMarket,
     listing: &Listing,
     now_ms: u64,
-) -> Read<u64> {
+) -> StateReadResult<u64> {
     let Some(member) = state.entry(&MEMBERS, &listing.merchant)? else {
         return Ok(0);
     };
@@ -230,13 +230,13 @@ fn value_backed_by_deposit(
             .map(|points| points.saturating_add(sold));
         funds = mul_div_floor(funds.saturating_add(received), own, all).saturating_sub(received);
     }
-    Ok(value_at_rate(market, listing).min(funds))
+    Ok(listing_value_at_posted_rate(market, listing).min(funds))
 }
 
 fn load_defaulted_listing(
     context: &Context<'_, '_>,
     merchant: &AccountId,
-) -> Outcome<(Market, Listing)> {
+) -> Outcome<(PointsMarket, Listing)> {
     if settlement::check_good_standing(context, &members::require_member(context, merchant)?)
         .is_ok()
     {
@@ -247,7 +247,7 @@ fn load_defaulted_listing(
 
 /// Burns up to `units` of the payer's POINT, and deducts them from the POINT minted against a
 /// basket listing. If none remains, deletes the listing and burns its deposited points.
-fn burn_minted(
+fn burn_point_minted_for_listing(
     context: &mut Context<'_, '_>,
     mut listing: Listing,
     payer: &AccountId,
@@ -267,11 +267,14 @@ fn burn_minted(
     Ok(context.burn(&pot, listing.asset, listing.points)?)
 }
 
-pub(super) fn liquidate(context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
+pub(super) fn liquidate_defaulted_listing(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+) -> Outcome {
     let (market, mut listing) = load_defaulted_listing(context, merchant)?;
     let funds = value_backed_by_deposit(context, &market, &listing, context.time.0)?;
     let needed = market
-        .bid()
+        .bid_price()
         .affordable(listing.minted)
         .map_or(u64::MAX, |units| units.saturating_add(1));
     let units = market
@@ -306,16 +309,16 @@ pub(super) fn liquidate(context: &mut Context<'_, '_>, merchant: &AccountId) -> 
 
     listing.points = listing.points.saturating_sub(units);
     pay_fee(context, &pot, proceeds.saturating_sub(listing.minted))?;
-    burn_minted(context, listing, &pot, proceeds)
+    burn_point_minted_for_listing(context, listing, &pot, proceeds)
 }
 
-pub(super) fn write_off(
+pub(super) fn write_off_defaulted_listing(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     units: u64,
 ) -> Outcome {
     let payer = context.sender;
-    burn_minted(
+    burn_point_minted_for_listing(
         context,
         load_defaulted_listing(context, merchant)?.1,
         &payer,

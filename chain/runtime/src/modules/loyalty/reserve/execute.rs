@@ -48,7 +48,7 @@ pub(super) fn record_legacy_burns(context: &mut Context<'_, '_>) -> Outcome {
     context.put(
         &LEGACY_BURNT_POINT,
         &(),
-        &(sum(money.chain(minted)).saturating_sub(context.supply(point)?.into()) as u64),
+        &(sum_as_u128(money.chain(minted)).saturating_sub(context.supply(point)?.into()) as u64),
     );
     Ok(())
 }

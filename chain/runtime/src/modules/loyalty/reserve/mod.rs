@@ -22,11 +22,11 @@ pub use self::money::{
 };
 pub use self::parameters::{DEADLINE, MAX_DEPOSIT, WITHDRAWAL_FEE};
 use self::query::Query;
-pub use self::query::{Backing, unreachable_money};
+pub use self::query::{Backing, gateways_unable_to_pay_out};
 pub use self::state::{BASKET, Listing, basket_account, withdrawals_account};
-use crate::exchange::ensure_within_limit;
+use crate::exchange::ensure_within_slippage_limit;
 use crate::modules::prelude::*;
-use crate::payments::{INVALID_REFERENCE_MESSAGE, once_per_reference};
+use crate::payments::{INVALID_REFERENCE_MESSAGE, run_once_per_reference};
 use crate::point::POINT;
 
 /// The payload of the scheduled action that migrates to protocol 4. All other payloads are the
@@ -88,29 +88,31 @@ impl Module for Reserve {
                 to,
                 units,
                 reference,
-            } => once_per_reference(context, &reference, &body, |context| {
+            } => run_once_per_reference(context, &reference, &body, |context| {
                 money::attest_deposit(context, &to, units, &reference)
             }),
             Act::Withdraw {
                 gateway,
                 units,
                 reference,
-            } => once_per_reference(context, &reference, &body, |context| {
-                money::withdraw(context, gateway, units, &reference)
+            } => run_once_per_reference(context, &reference, &body, |context| {
+                money::request_withdrawal(context, gateway, units, &reference)
             }),
             Act::Correct {
                 gateway,
                 reference,
                 units,
             } => money::correct_attestation(context, gateway, reference, units),
-            Act::Move { from, to, units } => money::move_money(context, &from, to, units),
-            Act::Liquidate { merchant } => basket::liquidate(context, &merchant),
+            Act::Move { from, to, units } => {
+                money::reassign_revoked_gateway_money(context, &from, to, units)
+            }
+            Act::Liquidate { merchant } => basket::liquidate_defaulted_listing(context, &merchant),
             Act::WriteOff {
                 merchant,
                 units,
                 reference,
-            } => once_per_reference(context, &reference, &body, |context| {
-                basket::write_off(context, &merchant, units)
+            } => run_once_per_reference(context, &reference, &body, |context| {
+                basket::write_off_defaulted_listing(context, &merchant, units)
             }),
             Act::Cancel {
                 gateway,
@@ -123,16 +125,20 @@ impl Module for Reserve {
                 units,
                 reference,
                 ..
-            } => once_per_reference(context, &reference, &body, |context| {
-                ensure_within_limit(basket::mint(context, &merchant, units)? >= limit)
+            } => run_once_per_reference(context, &reference, &body, |context| {
+                ensure_within_slippage_limit(
+                    basket::mint_against_deposited_points(context, &merchant, units)? >= limit,
+                )
             }),
             Act::Redeem {
                 merchant,
                 units,
                 reference,
                 ..
-            } => once_per_reference(context, &reference, &body, |context| {
-                ensure_within_limit(basket::redeem(context, &merchant, units)? <= limit)
+            } => run_once_per_reference(context, &reference, &body, |context| {
+                ensure_within_slippage_limit(
+                    basket::redeem_points_from_basket(context, &merchant, units)? <= limit,
+                )
             }),
         }
     }
@@ -158,10 +164,10 @@ impl Module for Reserve {
             .iter()
             .map(|gateway| gateway.attested)
             .chain(listings.iter().map(|listing| listing.minted));
-        if sum([
+        if sum_as_u128([
             state.supply(point)?,
             state.get(&money::LEGACY_BURNT_POINT, &())?.unwrap_or(0),
-        ]) != sum(backing)
+        ]) != sum_as_u128(backing)
         {
             return Ok(Some(
                 "the supply of POINT differs from attested money plus basket mints".into(),
@@ -175,9 +181,9 @@ impl Module for Reserve {
             ..
         } in gateways
         {
-            let open = read_page(state, &WITHDRAWALS, group_range_from(id, 0), usize::MAX)?;
+            let open = read_page(state, &WITHDRAWALS, key_range_of_group(id, 0), usize::MAX)?;
             if pending > attested
-                || sum(open.iter().map(|withdrawal| withdrawal.units)) != pending.into()
+                || sum_as_u128(open.iter().map(|withdrawal| withdrawal.units)) != pending.into()
             {
                 return Ok(Some(format!(
                     "the withdrawals of member {id} do not add up, or are not covered"
@@ -197,11 +203,14 @@ impl Module for Reserve {
 
     /// Lets a gateway read its own withdrawals and payouts, if the entry exists. It gets no proof
     /// of absence, because such a proof can contain another gateway's withdrawal.
-    fn readers(key: &Key, state: Reader<'_>) -> Read<Vec<Audience>> {
+    fn readers(key: &Key, state: Reader<'_>) -> StateReadResult<Vec<Audience>> {
         let Some(at) = WITHDRAWALS.position_of(key).or(PAYOUTS.position_of(key)) else {
             return Ok(Vec::new());
         };
-        let gateway = state.0.get(key)?.and(state.get(&GATEWAYS, &group_of(at))?);
+        let gateway = state
+            .0
+            .get(key)?
+            .and(state.get(&GATEWAYS, &group_of_position(at))?);
         Ok(Vec::from_iter(
             gateway.map(|gateway| Audience::Account(gateway.account)),
         ))

@@ -82,14 +82,14 @@ pub struct Withdrawal {
 
 /// Issues `units` of POINT to `to`. It calls `Context::pot` first, because the ledger lets a module
 /// issue only after the module has named its issuing account.
-pub(super) fn mint(context: &mut Context<'_, '_>, to: &AccountId, units: u64) -> Outcome {
+pub(super) fn mint_point(context: &mut Context<'_, '_>, to: &AccountId, units: u64) -> Outcome {
     context.pot(ISSUER_ACCOUNT);
     Ok(context.issue(to, point_asset_id(context)?, units)?)
 }
 
 /// Loads the record of an active gateway, or an empty record if none is stored.
 fn active_gateway(context: &Context<'_, '_>, account: AccountId) -> Outcome<Gateway> {
-    let id = members::active_member(context, &account, Role::Gateway)?.id;
+    let id = members::require_active_member(context, &account, Role::Gateway)?.id;
     Ok(context
         .get(&GATEWAYS, &Position(id.into()))
         .unwrap_or(Gateway {
@@ -124,17 +124,17 @@ pub(super) fn attest_deposit(
 
     gateway.attested = add_checked(gateway.attested, units)?;
     context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);
-    if context.is_active(Rule::AttestationCorrections) {
+    if context.is_rule_active(Rule::AttestationCorrections) {
         context.put(
             &ATTESTATIONS,
             &(gateway.account, reference.into()),
             &(*to, units, deadline_after(context, &CORRECTION)),
         );
     }
-    mint(context, to, units)
+    mint_point(context, to, units)
 }
 
-pub(super) fn withdraw(
+pub(super) fn request_withdrawal(
     context: &mut Context<'_, '_>,
     gateway: AccountId,
     units: u64,
@@ -207,7 +207,7 @@ pub(super) fn remove_withdrawal(
 /// Pays or declines one of the sender's withdrawals.
 pub(super) fn decide_withdrawal(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> Outcome {
     let gateway = members::require_member(context, &context.sender)?;
-    if is_paid && context.is_active(Rule::PayoutRecords) {
+    if is_paid && context.is_rule_active(Rule::PayoutRecords) {
         ensure(
             context.get(&PAID_WITHDRAWALS, &(gateway.id, id)).is_none(),
             Error::AlreadyPaid,
@@ -223,7 +223,7 @@ pub(super) fn decide_withdrawal(context: &mut Context<'_, '_>, id: u64, is_paid:
         return Ok(context.void(id)?);
     }
 
-    if context.is_active(Rule::PayoutRecords) {
+    if context.is_rule_active(Rule::PayoutRecords) {
         let count = context.get(&PAYOUT_COUNTS, &gateway).unwrap_or(0);
         context.put(&PAYOUTS, &payout_position(gateway, count), &withdrawal);
         context.put(&PAYOUT_COUNTS, &gateway, &add_checked(count, 1)?);
@@ -270,7 +270,11 @@ pub fn withdrawal_fee(units: u64, rate_bps: u64) -> u64 {
 
 /// Lowers a gateway's attested money by up to `units`, except what open withdrawals need.
 /// Returns the part of `units` that could not be deducted.
-fn deduct_attested(context: &mut Context<'_, '_>, gateway: &AccountId, units: u64) -> Outcome<u64> {
+fn reduce_attested_money(
+    context: &mut Context<'_, '_>,
+    gateway: &AccountId,
+    units: u64,
+) -> Outcome<u64> {
     let at = Position(members::require_member(context, gateway)?.id.into());
     let mut gateway = context.get(&GATEWAYS, &at).ok_or(Error::NotAttested)?;
     let taken = units.min(gateway.attested.saturating_sub(gateway.pending));
@@ -331,14 +335,14 @@ pub(super) fn correct_attestation(
         });
         let liable = Vec::from_iter([gateway].into_iter().chain(heirs.take(moves)));
         let left = liable.iter().try_fold(excess, |left, gateway| {
-            deduct_attested(context, gateway, left)
+            reduce_attested_money(context, gateway, left)
         })?;
         ensure(left == 0, Error::NotAttested)?;
     }
     Ok(())
 }
 
-pub(super) fn move_money(
+pub(super) fn reassign_revoked_gateway_money(
     context: &mut Context<'_, '_>,
     from: &AccountId,
     to: AccountId,
@@ -351,7 +355,7 @@ pub(super) fn move_money(
     )?;
 
     ensure(
-        deduct_attested(context, from, units)? == 0,
+        reduce_attested_money(context, from, units)? == 0,
         Error::NotAttested,
     )?;
     context.put(&SUCCESSOR_GATEWAYS, from, &to);

@@ -10,9 +10,9 @@ parameters! {
     DAILY_LIMIT = "reserve.daily_limit", 100_000_000_000, (0, MAX_AMOUNT),
         "Total that a gateway can attest per UTC day, in 0.0001 POINT";
     WITHDRAWAL_FEE = "reserve.withdrawal_fee_bps", 10, (0, 1000), "Fee on a withdrawal, in basis points";
-    DEADLINE = "reserve.withdrawal_deadline_s", 3 * DAY_S, (10, 30 * DAY_S),
+    DEADLINE = "reserve.withdrawal_deadline_s", 3 * SECONDS_PER_DAY, (10, 30 * SECONDS_PER_DAY),
         "Time for a gateway to pay a withdrawal, in seconds";
     [since 4]
-    CORRECTION = "reserve.correction_s", DAY_S, (0, 30 * DAY_S),
+    CORRECTION = "reserve.correction_s", SECONDS_PER_DAY, (0, 30 * SECONDS_PER_DAY),
         "Time in which a gateway can lower its own attestation, in seconds";
 }

@@ -15,14 +15,15 @@ impl Positions for Reserve {
         ModuleAccount::for_recorded_payments(ISSUER_ACCOUNT, "the withdrawals"),
     ];
 
-    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> StateReadResult<()> {
         let state = listing.state;
 
         for (at, withdrawal) in listing.scan_all(&WITHDRAWALS)? {
             // The hold may be gone: at the deadline, the ledger releases the held funds just before
             // the withdrawal is removed.
             let hold = state.get(&HOLDS, &Position(withdrawal.id.into()))?;
-            let Some((hold, gateway)) = hold.zip(state.get(&GATEWAYS, &group_of(at))?) else {
+            let Some((hold, gateway)) = hold.zip(state.get(&GATEWAYS, &group_of_position(at))?)
+            else {
                 continue;
             };
 
@@ -45,7 +46,11 @@ impl Positions for Reserve {
         Ok(())
     }
 
-    fn debt(state: &impl StateSource, account: &AccountId, _: u64) -> Read<Option<OpenPosition>> {
+    fn debt(
+        state: &impl StateSource,
+        account: &AccountId,
+        _: u64,
+    ) -> StateReadResult<Option<OpenPosition>> {
         let Some((member, point)) = state
             .entry(&MEMBERS, account)?
             .zip(state.entry(&POINT, &())?)

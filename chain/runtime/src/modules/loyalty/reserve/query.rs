@@ -3,7 +3,7 @@
 use super::basket::{Valued, basket, redemption_cost};
 use super::money::{GATEWAYS, Gateway, PAID_WITHDRAWALS, WITHDRAWALS, Withdrawal};
 use super::state::BASKET;
-use crate::exchange::Market;
+use crate::exchange::PointsMarket;
 use crate::members::{MEMBERS, Role};
 use crate::modules::prelude::*;
 use crate::point::POINT;
@@ -79,7 +79,10 @@ pub(crate) enum Response {
     Unreachable(Vec<Gateway>),
 }
 
-pub(super) fn backing(state: Reader<'_>, at_ms: u64) -> Result<Option<Backing>, StateError> {
+pub(super) fn read_point_backing(
+    state: Reader<'_>,
+    at_ms: u64,
+) -> Result<Option<Backing>, StateError> {
     let Some(asset) = state.get(&POINT, &())? else {
         return Ok(None);
     };
@@ -90,7 +93,12 @@ pub(super) fn backing(state: Reader<'_>, at_ms: u64) -> Result<Option<Backing>, 
         .iter()
         .map(|valued| valued.listing.minted)
         .fold(0, u64::saturating_add);
-    let gateways = read_page(state, &GATEWAYS, 0..=u32::MAX.into(), PAGE)?;
+    let gateways = read_page(
+        state,
+        &GATEWAYS,
+        0..=u32::MAX.into(),
+        MAX_ITEMS_PER_QUERY_PAGE,
+    )?;
     let money = read_all_values(state, &GATEWAYS)?
         .iter()
         .map(|gateway| gateway.attested)
@@ -112,7 +120,7 @@ pub(super) fn backing(state: Reader<'_>, at_ms: u64) -> Result<Option<Backing>, 
 ///
 /// Returns [`StateError`] if the state cannot be read.
 #[doc(hidden)]
-pub fn unreachable_money(state: Reader<'_>) -> Result<Vec<Gateway>, StateError> {
+pub fn gateways_unable_to_pay_out(state: Reader<'_>) -> Result<Vec<Gateway>, StateError> {
     let mut found = Vec::new();
     for gateway in read_page(state, &GATEWAYS, 0..=u32::MAX.into(), MAX_SCANNED_ENTRIES)? {
         let can_pay = state
@@ -123,7 +131,7 @@ pub fn unreachable_money(state: Reader<'_>) -> Result<Vec<Gateway>, StateError> 
         }
     }
 
-    found.truncate(PAGE);
+    found.truncate(MAX_ITEMS_PER_QUERY_PAGE);
     Ok(found)
 }
 
@@ -144,8 +152,8 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
-            Self::Unreachable => Response::Unreachable(unreachable_money(state)?),
-            Self::Backing { at_ms } => Response::Backing(backing(state, at_ms)?),
+            Self::Unreachable => Response::Unreachable(gateways_unable_to_pay_out(state)?),
+            Self::Backing { at_ms } => Response::Backing(read_point_backing(state, at_ms)?),
             Self::Withdrawals {
                 gateway,
                 from,
@@ -158,16 +166,16 @@ impl ModuleQuery for Query {
                 let searched = if holder.is_some() {
                     MAX_SCANNED_ENTRIES
                 } else {
-                    PAGE
+                    MAX_ITEMS_PER_QUERY_PAGE
                 };
                 let mut open = read_page(
                     state,
                     &WITHDRAWALS,
-                    group_range_from(gateway.id, from),
+                    key_range_of_group(gateway.id, from),
                     searched,
                 )?;
                 open.retain(|withdrawal| holder.is_none_or(|holder| holder == withdrawal.holder));
-                open.truncate(PAGE);
+                open.truncate(MAX_ITEMS_PER_QUERY_PAGE);
                 Response::Withdrawals(open)
             }
             Self::IsReturned {
@@ -191,7 +199,7 @@ impl ModuleQuery for Query {
                 redeem,
                 at_ms,
             } => {
-                let Some(market) = Market::read(&state, &merchant, at_ms)? else {
+                let Some(market) = PointsMarket::read(&state, &merchant, at_ms)? else {
                     return Ok(Response::Quote(None));
                 };
 
@@ -200,7 +208,7 @@ impl ModuleQuery for Query {
                     match redeem {
                         true => redemption_cost(&market, &listing, units),
                         false => market
-                            .price(BPS.saturating_sub(listing.haircut_bps.into()))
+                            .scaled_price(BPS.saturating_sub(listing.haircut_bps.into()))
                             .proceeds(units),
                     }
                 }))

@@ -1,7 +1,7 @@
 //! Actions of the settlement module, and their descriptions.
 
 use crate::modules::prelude::*;
-use crate::point::point_amount_part;
+use crate::point::describe_point_amount;
 
 /// An action of the settlement module. Amounts are in units of POINT, and references are optional.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -45,7 +45,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(SETTLEMENT_MODULE, self)
+        encode_action_body(SETTLEMENT_MODULE, self)
     }
 }
 
@@ -58,7 +58,7 @@ impl Action for Act {
                 reference,
             } => say!(
                 "[Pay|Paid] {amount} into the deposit of {merchant}",
-                amount = point_amount_part(units),
+                amount = describe_point_amount(units),
                 merchant
             )
             .with_reference(reference),
@@ -67,7 +67,7 @@ impl Action for Act {
                 units,
                 reference,
             } => {
-                let amount = point_amount_part(units);
+                let amount = describe_point_amount(units);
                 say!(
                     "[Withdraw|Withdrew] {amount} from the deposit of {merchant}",
                     amount,
@@ -94,7 +94,7 @@ impl Action for Act {
                 "[Rule|Ruled] on statement {period} of {merchant}, with a refund of {refund}",
                 period,
                 merchant,
-                refund = point_amount_part(refund)
+                refund = describe_point_amount(refund)
             )
             .note("reason", reason),
         }

@@ -13,12 +13,12 @@ use crate::points::MERCHANTS;
 const MAX_ESCROWS: usize = 16;
 
 /// Returns the merchant of an asset, if `owner` has bought points of it.
-fn merchant_if_bought(
+fn merchant_of_bought_points(
     context: &Context<'_, '_>,
     asset: AssetId,
     owner: AccountId,
 ) -> Option<AccountId> {
-    let merchant = if context.is_active(Rule::Cover) {
+    let merchant = if context.is_rule_active(Rule::Cover) {
         context.get(&MERCHANTS, &Position(asset.0.into()))
     } else {
         None
@@ -28,7 +28,11 @@ fn merchant_if_bought(
 
 /// Returns the escrows of `owner` that have not expired. The ledger does not report expired holds,
 /// so this filters by time.
-fn open_escrows(context: &Context<'_, '_>, merchant: AccountId, owner: AccountId) -> Vec<Escrow> {
+fn unexpired_escrows(
+    context: &Context<'_, '_>,
+    merchant: AccountId,
+    owner: AccountId,
+) -> Vec<Escrow> {
     let mut escrows = context
         .get(&ESCROWS, &(merchant, owner))
         .unwrap_or_default();
@@ -42,11 +46,11 @@ fn change_escrows(
     owner: AccountId,
     change: impl FnOnce(&mut Vec<Escrow>),
 ) -> Outcome {
-    let Some(merchant) = merchant_if_bought(context, asset, owner) else {
+    let Some(merchant) = merchant_of_bought_points(context, asset, owner) else {
         return Ok(());
     };
 
-    let mut escrows = open_escrows(context, merchant, owner);
+    let mut escrows = unexpired_escrows(context, merchant, owner);
     change(&mut escrows);
     call_module(
         context,
@@ -88,12 +92,12 @@ pub(crate) fn end_escrow(
 
 /// Reports that the sender has spent points, so that the deposit no longer has to cover them as
 /// bought points.
-pub(crate) fn release_cover(
+pub(crate) fn release_deposit_cover(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     points: u64,
 ) -> Outcome {
-    if !context.is_active(Rule::Cover) {
+    if !context.is_rule_active(Rule::Cover) {
         return Ok(());
     }
 
@@ -112,14 +116,14 @@ pub(crate) fn release_cover(
 /// Reports that `from` has transferred an asset to `to`, or burnt it if `to` is `None`. If these
 /// are points that `from` bought, their cover (the POINT reserved for them in the merchant's
 /// deposit) moves to `to`, or is released.
-pub(crate) fn move_cover(
+pub(crate) fn move_deposit_cover(
     context: &mut Context<'_, '_>,
     asset: AssetId,
     from: AccountId,
     to: Option<AccountId>,
     points: u64,
 ) -> Outcome {
-    merchant_if_bought(context, asset, from).map_or(Ok(()), |merchant| {
+    merchant_of_bought_points(context, asset, from).map_or(Ok(()), |merchant| {
         call_module(
             context,
             SETTLEMENT_MODULE,
@@ -135,13 +139,13 @@ pub(crate) fn move_cover(
 
 /// Tells the settlement module that the sender has bought `points` from the reserve's basket for
 /// `paid` units of POINT, so that part of the merchant's deposit is reserved for buying them back.
-pub(crate) fn add_cover(
+pub(crate) fn add_deposit_cover(
     context: &mut Context<'_, '_>,
     merchant: AccountId,
     points: u64,
     paid: u64,
 ) -> Outcome {
-    if !context.is_active(Rule::Cover) || paid == 0 {
+    if !context.is_rule_active(Rule::Cover) || paid == 0 {
         return Ok(());
     }
 
@@ -170,7 +174,7 @@ pub(crate) fn release_cover_of_burnt_points(
         return Ok(());
     };
 
-    let owned = open_escrows(context, merchant, from)
+    let owned = unexpired_escrows(context, merchant, from)
         .iter()
         .map(|escrow| escrow.units)
         .fold(left(context), u64::saturating_add);

@@ -1,9 +1,11 @@
 //! Executes the actions of the settlement module.
 
 use super::error::Error;
-use super::liability::{Escrow, Lot, liability};
+use super::liability::{Escrow, Lot, current_points_liability};
 use super::parameters::ARBITRATION;
-use super::periods::{self, Event, NAME, book_and_transfer, load_deposit, save_deposit};
+use super::periods::{
+    self, Event, MODULE_NAME, load_deposit, record_and_make_deposit_transfer, save_deposit,
+};
 use super::sales::Sale;
 use super::state::{
     DEPOSITS, DISPUTES, Deposit, LineKind, Ruling, STATEMENTS, Statement, statement_position,
@@ -11,9 +13,9 @@ use super::state::{
 use crate::members::{self, Member, Role};
 use crate::modules::prelude::*;
 use crate::payments::MAX_MEMO;
-use crate::point::point_amount_part;
+use crate::point::describe_point_amount;
 
-const REASON_RULE: &str = "a reason has 1 to 256 bytes, without control characters";
+const INVALID_REASON_MESSAGE: &str = "a reason has 1 to 256 bytes, without control characters";
 
 /// A movement between a merchant's deposit and the sender.
 #[derive(Encode, Decode)]
@@ -83,7 +85,7 @@ pub(crate) fn check_good_standing(context: &Context<'_, '_>, merchant: &Member) 
         load_deposit(context, merchant).ok().as_ref(),
         context.time.0,
     )
-    .map_or(Ok(()), |code| Err(Failure::of(code)))
+    .map_or(Ok(()), |code| Err(Failure::from_code(code)))
 }
 
 /// Whether the merchant's deposit has no recorded shortfall, and holds the POINT required to back
@@ -92,13 +94,14 @@ pub(crate) fn is_deposit_sufficient(
     state: &impl StateSource,
     merchant: &Member,
     now_ms: u64,
-) -> Read<bool> {
+) -> StateReadResult<bool> {
     let Some(deposit) = state.entry(&DEPOSITS, &Position(merchant.id.into()))? else {
         return Ok(true);
     };
 
     Ok(deposit.cover_by_ms.is_none()
-        && deposit.open.closing >= liability(state, &merchant.account, now_ms)?.cover)
+        && deposit.open.closing
+            >= current_points_liability(state, &merchant.account, now_ms)?.cover)
 }
 
 pub(crate) fn check_deposit_sufficient(context: &Context<'_, '_>, merchant: &Member) -> Outcome {
@@ -108,7 +111,11 @@ pub(crate) fn check_deposit_sufficient(context: &Context<'_, '_>, merchant: &Mem
     )
 }
 
-pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u64) -> Outcome {
+pub(super) fn pay_into_deposit(
+    context: &mut Context<'_, '_>,
+    merchant: &Member,
+    units: u64,
+) -> Outcome {
     let mut deposit = match load_deposit(context, merchant) {
         Ok(deposit) => deposit,
         Err(_) => {
@@ -117,7 +124,7 @@ pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u
             if units < first.required {
                 let reason = format!(
                     "the first deposit must be at least {}",
-                    point_amount_part(&first.required)
+                    describe_point_amount(&first.required)
                 );
                 return Err(context.reject(Error::BelowRequiredDeposit.into(), reason));
             }
@@ -126,7 +133,7 @@ pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u
     };
 
     let sender = context.sender;
-    book_and_transfer(
+    record_and_make_deposit_transfer(
         context,
         &mut deposit.open,
         LineKind::Deposit,
@@ -137,19 +144,25 @@ pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u
     Ok(())
 }
 
-pub(super) fn withdraw(context: &mut Context<'_, '_>, merchant: &Member, units: u64) -> Outcome {
+pub(super) fn withdraw_from_deposit(
+    context: &mut Context<'_, '_>,
+    merchant: &Member,
+    units: u64,
+) -> Outcome {
     merchant.check_not_frozen(context)?;
     let mut deposit = load_deposit(context, merchant)?;
-    let excess = deposit.excess_over(super::liability::required_cover(context, merchant)?);
+    let excess = deposit.excess_over(super::liability::deposit_required_for_points(
+        context, merchant,
+    )?);
     if units > excess {
         let reason = format!(
             "the deposit has an excess of only {}",
-            point_amount_part(&excess)
+            describe_point_amount(&excess)
         );
         return Err(context.reject(Error::BelowRequiredDeposit.into(), reason));
     }
 
-    book_and_transfer(
+    record_and_make_deposit_transfer(
         context,
         &mut deposit.open,
         LineKind::Withdrawal,
@@ -170,13 +183,17 @@ pub(super) fn unpaid_statement(
         .filter(|statement| statement.paid.is_none())
 }
 
-pub(super) fn dispute(
+pub(super) fn dispute_statement(
     context: &mut Context<'_, '_>,
     merchant: &Member,
     period: u32,
     reason: String,
 ) -> Outcome {
-    require(context, is_valid_text(&reason, MAX_MEMO), REASON_RULE)?;
+    require(
+        context,
+        is_valid_text(&reason, MAX_MEMO),
+        INVALID_REASON_MESSAGE,
+    )?;
     let is_open =
         |statement: &Statement| statement.dispute.is_none() && context.time.0 < statement.pay_at_ms;
     let statement = unpaid_statement(context, merchant, period)
@@ -191,9 +208,9 @@ pub(super) fn dispute(
     periods::schedule_payment(context, merchant, &statement);
     context.put(&DISPUTES, &statement_position(merchant.id, period), &());
 
-    emit(
+    emit_event(
         context,
-        NAME,
+        MODULE_NAME,
         &Event::Disputed {
             merchant: merchant.account,
             period,
@@ -208,13 +225,13 @@ pub(super) fn rule_on_dispute(
     period: u32,
     ruling: Ruling,
 ) -> Outcome {
-    members::active_member(context, &ruling.arbiter, Role::Arbiter)?;
+    members::require_active_member(context, &ruling.arbiter, Role::Arbiter)?;
     let merchant = members::require_member(context, merchant)?;
     ensure(ruling.arbiter != merchant.account, Error::OwnDispute)?;
     require(
         context,
         is_valid_text(&ruling.reason, MAX_MEMO),
-        REASON_RULE,
+        INVALID_REASON_MESSAGE,
     )?;
 
     let statement = unpaid_statement(context, &merchant, period)
@@ -223,7 +240,7 @@ pub(super) fn rule_on_dispute(
     let fee = statement.period.total(LineKind::Fee);
     let rule = format!(
         "a refund cannot exceed the statement's fee of {}",
-        point_amount_part(&fee)
+        describe_point_amount(&fee)
     );
     require(context, ruling.refund <= fee, &rule)?;
 

@@ -8,7 +8,7 @@
 use super::error::Error;
 use super::parameters::{CLAIM, COVER};
 use super::state::{DEPOSITS, LineKind, STATEMENTS, statement_position};
-use crate::exchange::Market;
+use crate::exchange::PointsMarket;
 use crate::members::{DEPARTURE_TIMES_MS, MEMBERS, Member};
 use crate::modules::prelude::*;
 use crate::points::{PROGRAM_TOTALS, PROGRAMS, ProgramTotals};
@@ -81,7 +81,7 @@ struct LiabilityBook {
 impl LiabilityBook {
     /// Loads a merchant's book. If none is stored, derives `inherited` from the merchant's recent
     /// statements.
-    fn load(state: &impl StateSource, merchant: &AccountId) -> Read<Self> {
+    fn load(state: &impl StateSource, merchant: &AccountId) -> StateReadResult<Self> {
         if let Some(book) = state.entry(&LIABILITY_BOOKS, merchant)? {
             return Ok(book);
         }
@@ -182,7 +182,10 @@ impl Liability {
 
 /// Returns the time until which holders can still sell back the points of a merchant that has left,
 /// or `None` if it has not left.
-fn claim_until_ms(state: &impl StateSource, merchant: &AccountId) -> Read<Option<u64>> {
+fn claim_period_end_ms(
+    state: &impl StateSource,
+    merchant: &AccountId,
+) -> StateReadResult<Option<u64>> {
     let Some(left_ms) = state.entry(&DEPARTURE_TIMES_MS, merchant)? else {
         return Ok(None);
     };
@@ -203,38 +206,38 @@ pub(crate) fn has_claim_period_ended(
     state: &impl StateSource,
     merchant: &AccountId,
     now_ms: u64,
-) -> Read<bool> {
-    Ok(claim_until_ms(state, merchant)?.is_some_and(|until_ms| until_ms <= now_ms))
+) -> StateReadResult<bool> {
+    Ok(claim_period_end_ms(state, merchant)?.is_some_and(|until_ms| until_ms <= now_ms))
 }
 
 /// Returns what the merchant owes for its points in the current statement period.
-pub(super) fn liability(
+pub(super) fn current_points_liability(
     state: &impl StateSource,
     merchant: &AccountId,
     now_ms: u64,
-) -> Read<Liability> {
-    liability_with_claim_deadline(state, merchant, now_ms, claim_until_ms)
+) -> StateReadResult<Liability> {
+    liability_with_claim_deadline(state, merchant, now_ms, claim_period_end_ms)
 }
 
 /// Returns the POINT that the deposit must hold to back the merchant's points, assuming that the
 /// merchant leaves now if it has not left already.
-pub(super) fn cover_on_leaving(
+pub(super) fn required_deposit_if_merchant_leaves(
     state: &impl StateSource,
     merchant: &AccountId,
     now_ms: u64,
-) -> Read<u64> {
+) -> StateReadResult<u64> {
     let on_leaving =
-        |state: &_, merchant: &_| Ok(claim_until_ms(state, merchant)?.or(Some(u64::MAX)));
+        |state: &_, merchant: &_| Ok(claim_period_end_ms(state, merchant)?.or(Some(u64::MAX)));
     Ok(liability_with_claim_deadline(state, merchant, now_ms, on_leaving)?.cover)
 }
 
-/// Like [`liability`], with the end of the claim period that `claim_until_ms` returns.
+/// Like [`current_points_liability`], with the end of the claim period that `claim_until_ms` returns.
 fn liability_with_claim_deadline<S: StateSource>(
     state: &S,
     merchant: &AccountId,
     now_ms: u64,
-    claim_until_ms: fn(&S, &AccountId) -> Read<Option<u64>>,
-) -> Read<Liability> {
+    claim_until_ms: fn(&S, &AccountId) -> StateReadResult<Option<u64>>,
+) -> StateReadResult<Liability> {
     let Some(program) = state.entry(&PROGRAMS, merchant)? else {
         return Ok(Liability::default());
     };
@@ -253,11 +256,12 @@ fn liability_with_claim_deadline<S: StateSource>(
     let reversed = totals.reversed.wrapping_sub(before.reversed);
 
     let closing = state.supply(program.asset)?;
-    let accounted = sum([closing, redeemed, sold, reversed]);
+    let accounted = sum_as_u128([closing, redeemed, sold, reversed]);
     // A period that began before the upgrade to protocol 4 has no recorded opening supply. Derive
     // it from the other figures.
-    let opening = opening.unwrap_or(accounted.saturating_sub(sum([awarded, bought])) as u64);
-    let burnt = sum([opening, awarded, bought]).saturating_sub(accounted) as u64;
+    let opening =
+        opening.unwrap_or(accounted.saturating_sub(sum_as_u128([awarded, bought])) as u64);
+    let burnt = sum_as_u128([opening, awarded, bought]).saturating_sub(accounted) as u64;
 
     let claim_until_ms = claim_until_ms(state, merchant)?;
     let owed = closing.saturating_add(totals.pending);
@@ -266,9 +270,9 @@ fn liability_with_claim_deadline<S: StateSource>(
         .map_or((0, 0), |listing| (listing.points, listing.minted));
     let held = owed.saturating_sub(in_basket);
 
-    let market = Market::read(state, merchant, now_ms)?;
+    let market = PointsMarket::read(state, merchant, now_ms)?;
     let value = market.as_ref().map_or(0, |market| {
-        market.price(BPS).proceeds(owed).unwrap_or(u64::MAX)
+        market.scaled_price(BPS).proceeds(owed).unwrap_or(u64::MAX)
     });
     let cost = |units| {
         market.as_ref().map_or(0, |market| {
@@ -316,9 +320,12 @@ fn liability_with_claim_deadline<S: StateSource>(
 }
 
 /// Returns what the deposit must keep now for the merchant's points.
-pub(super) fn required_cover(context: &Context<'_, '_>, merchant: &Member) -> Outcome<u64> {
-    Ok(if context.is_active(Rule::Cover) {
-        liability(context, &merchant.account, context.time.0)?.cover
+pub(super) fn deposit_required_for_points(
+    context: &Context<'_, '_>,
+    merchant: &Member,
+) -> Outcome<u64> {
+    Ok(if context.is_rule_active(Rule::Cover) {
+        current_points_liability(context, &merchant.account, context.time.0)?.cover
     } else {
         0
     })
@@ -326,12 +333,15 @@ pub(super) fn required_cover(context: &Context<'_, '_>, merchant: &Member) -> Ou
 
 /// Returns the POINT in a merchant's deposit that is set aside for buying back points that
 /// customers paid for: their purchase price plus the merchant's fee.
-fn deposit_reserved_for_buyers(state: &impl StateSource, market: &Market) -> Read<u64> {
+fn deposit_reserved_for_buyers(
+    state: &impl StateSource,
+    market: &PointsMarket,
+) -> StateReadResult<u64> {
     let covered = state
         .entry(&LIABILITY_BOOKS, &market.program.merchant)?
         .unwrap_or_default()
         .covered;
-    Ok(market.with_fee(
+    Ok(market.amount_plus_merchant_fee(
         covered
             .pro_rata_part(state.supply(market.program.asset)?)
             .paid,
@@ -341,9 +351,9 @@ fn deposit_reserved_for_buyers(state: &impl StateSource, market: &Market) -> Rea
 /// Returns the part of a deposit that is not reserved for the buyers of points.
 pub(crate) fn unreserved_deposit(
     state: &impl StateSource,
-    market: &Market,
+    market: &PointsMarket,
     now_ms: u64,
-) -> Read<u64> {
+) -> StateReadResult<u64> {
     let merchant = &market.program.merchant;
     let id = state
         .entry(&MEMBERS, merchant)?
@@ -364,13 +374,13 @@ pub(crate) fn unreserved_deposit(
 ///
 /// This happens when the rate has risen, and the merchant's deposit cannot pay the increase. It
 /// applies only if the sender bought all of these points.
-pub(crate) fn fallback_refund(
+pub(crate) fn purchase_price_refund_if_deposit_is_short(
     context: &Context<'_, '_>,
-    market: &Market,
+    market: &PointsMarket,
     points: u64,
     value: u64,
 ) -> Outcome<Option<u64>> {
-    let own = if context.is_active(Rule::Cover) {
+    let own = if context.is_rule_active(Rule::Cover) {
         context.get(&BOUGHT_POINTS, &(market.program.merchant, context.sender))
     } else {
         None
@@ -382,24 +392,24 @@ pub(crate) fn fallback_refund(
         return Ok(None);
     };
 
-    let gain = market.with_fee(value.saturating_sub(paid));
+    let gain = market.amount_plus_merchant_fee(value.saturating_sub(paid));
     Ok((gain > 0 && gain > unreserved_deposit(context, market, context.time.0)?).then_some(paid))
 }
 
 /// Reserves part of the merchant's deposit for points that the sender has bought from the reserve's
 /// basket. The payment did not go into the deposit, so at most the deposit's still unreserved part
 /// is set aside.
-pub(super) fn cover_basket_purchase(
+pub(super) fn reserve_deposit_for_basket_purchase(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     mut lot: Lot,
 ) -> Outcome {
-    let market = Market::load_for_trade(context, merchant, false)?;
+    let market = PointsMarket::load_for_trade(context, merchant, false)?;
     let free = unreserved_deposit(context, &market, context.time.0)?;
     lot = lot.pro_rata_part(mul_div_floor(
         lot.points,
-        free.min(market.with_fee(lot.paid)),
-        market.with_fee(lot.paid),
+        free.min(market.amount_plus_merchant_fee(lot.paid)),
+        market.amount_plus_merchant_fee(lot.paid),
     ));
     update_bought_points(context, merchant, context.sender, lot, u64::saturating_add)
 }
@@ -418,9 +428,9 @@ fn check_reserved_funds(
     let now_ms = context.time.0;
     let min_balance = match has_claim_period_ended(context, merchant, now_ms)? {
         true if context.sender == basket_account() => 0,
-        true => liability(context, merchant, now_ms)?.cover,
+        true => current_points_liability(context, merchant, now_ms)?.cover,
         false if is_covered => 0,
-        false => Market::read(context, merchant, now_ms)?.map_or(Ok(0), |market| {
+        false => PointsMarket::read(context, merchant, now_ms)?.map_or(Ok(0), |market| {
             deposit_reserved_for_buyers(context, &market)
         })?,
     };
@@ -462,7 +472,7 @@ fn update_bought_points(
 /// Moves up to `points` from the record of points that `from` has bought to the record of `to`. The
 /// POINT reserved for them in the deposit moves along, or is released if `to` is `None`. Returns
 /// the points moved and their purchase price.
-pub(super) fn transfer_cover(
+pub(super) fn reassign_bought_points(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     from: AccountId,
@@ -485,7 +495,7 @@ pub(super) fn transfer_cover(
 
 /// Records a trade of points, and checks that the deposit can afford it. `balance` is the deposit
 /// after the trade.
-pub(super) fn count_trade(
+pub(super) fn record_points_trade(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     kind: LineKind,
@@ -504,9 +514,10 @@ pub(super) fn count_trade(
             },
         );
 
-        let market = Market::load_for_trade(context, merchant, false)?;
+        let market = PointsMarket::load_for_trade(context, merchant, false)?;
         if balance
-            < deposit_reserved_for_buyers(context, &market)?.saturating_add(market.with_fee(paid))
+            < deposit_reserved_for_buyers(context, &market)?
+                .saturating_add(market.amount_plus_merchant_fee(paid))
         {
             let reason = "the merchant's deposit cannot pay the fees on buying these points and selling them back";
             return Err(context.reject(Error::EmptyDeposit.into(), reason));
@@ -521,8 +532,9 @@ pub(super) fn count_trade(
         );
     }
 
-    let uncovered =
-        paid.saturating_sub(transfer_cover(context, merchant, context.sender, None, points)?.paid);
+    let uncovered = paid.saturating_sub(
+        reassign_bought_points(context, merchant, context.sender, None, points)?.paid,
+    );
     check_reserved_funds(context, merchant, balance, uncovered == 0)?;
 
     let book = LiabilityBook::load(context, merchant)?;
@@ -545,17 +557,17 @@ pub(super) fn record_closing_liability(
     merchant: &Member,
     period: u32,
 ) -> Outcome<u64> {
-    if !context.is_active(Rule::Cover) {
+    if !context.is_rule_active(Rule::Cover) {
         return Ok(0);
     }
 
     let account = &merchant.account;
-    let closed = liability(context, account, context.time.0)?;
+    let closed = current_points_liability(context, account, context.time.0)?;
     let LiabilityBook {
         covered, inherited, ..
     } = LiabilityBook::load(context, account)?;
-    let redeemed = Market::read(context, account, context.time.0)?
-        .and_then(|market| market.price(BPS).proceeds(closed.redeemed));
+    let redeemed = PointsMarket::read(context, account, context.time.0)?
+        .and_then(|market| market.scaled_price(BPS).proceeds(closed.redeemed));
     let inherited = inherited.saturating_sub(redeemed.unwrap_or(0));
     let totals = context.get(&PROGRAM_TOTALS, account).unwrap_or_default();
 

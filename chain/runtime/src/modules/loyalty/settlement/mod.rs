@@ -15,7 +15,8 @@ mod state;
 
 pub use self::action::Act;
 pub(crate) use self::cover::{
-    add_cover, begin_escrow, end_escrow, move_cover, release_cover, release_cover_of_burnt_points,
+    add_deposit_cover, begin_escrow, end_escrow, move_deposit_cover, release_cover_of_burnt_points,
+    release_deposit_cover,
 };
 use self::error::Error;
 pub use self::execute::obstacle;
@@ -23,12 +24,15 @@ pub(crate) use self::execute::{
     DepositPosting, check_deposit_sufficient, check_good_standing, is_deposit_sufficient,
     post_to_deposit, record_sale,
 };
-use self::execute::{Request, deposit, dispute, rule_on_dispute, unpaid_statement, withdraw};
+use self::execute::{
+    Request, dispute_statement, pay_into_deposit, rule_on_dispute, unpaid_statement,
+    withdraw_from_deposit,
+};
 pub(crate) use self::liability::{
-    Escrow, fallback_refund, has_claim_period_ended, unreserved_deposit,
+    Escrow, has_claim_period_ended, purchase_price_refund_if_deposit_is_short, unreserved_deposit,
 };
 pub use self::liability::{LIABILITIES, Liability};
-use self::periods::{Due, Event, book_and_transfer, load_deposit, save_deposit};
+use self::periods::{Due, Event, load_deposit, record_and_make_deposit_transfer, save_deposit};
 use self::query::Query;
 pub use self::query::overdue;
 pub(crate) use self::sales::Sale;
@@ -40,7 +44,7 @@ pub use self::state::{
 };
 use crate::members::{self, Right, authorize_merchant_or_staff};
 use crate::modules::prelude::*;
-use crate::payments::once_per_reference;
+use crate::payments::run_once_per_reference;
 use crate::point::POINT;
 
 /// The modules that may move POINT into or out of a merchant's deposit, which adds a line to its
@@ -52,7 +56,7 @@ pub(crate) struct Settlement;
 
 impl Module for Settlement {
     const NUMBER: u16 = SETTLEMENT_MODULE;
-    const NAME: &'static str = periods::NAME;
+    const NAME: &'static str = periods::MODULE_NAME;
     const SINCE: u16 = 2;
     const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
@@ -77,8 +81,8 @@ impl Module for Settlement {
                 merchant,
                 units,
                 reference,
-            } => once_per_reference(context, &reference, &body, |context| {
-                deposit(
+            } => run_once_per_reference(context, &reference, &body, |context| {
+                pay_into_deposit(
                     context,
                     &authorize_merchant_or_staff(context, &merchant, Right::Finance)?,
                     units,
@@ -88,8 +92,8 @@ impl Module for Settlement {
                 merchant,
                 units,
                 reference,
-            } => once_per_reference(context, &reference, &body, |context| {
-                withdraw(
+            } => run_once_per_reference(context, &reference, &body, |context| {
+                withdraw_from_deposit(
                     context,
                     &authorize_merchant_or_staff(context, &merchant, Right::Finance)?,
                     units,
@@ -99,7 +103,7 @@ impl Module for Settlement {
                 merchant,
                 period,
                 reason,
-            } => dispute(
+            } => dispute_statement(
                 context,
                 &authorize_merchant_or_staff(context, &merchant, Right::Finance)?,
                 period,
@@ -176,10 +180,11 @@ impl Module for Settlement {
             ]
             .contains(&caller) =>
             {
-                return liability::transfer_cover(context, &merchant, from, to, points).map(drop);
+                return liability::reassign_bought_points(context, &merchant, from, to, points)
+                    .map(drop);
             }
             Request::Bought { merchant, lot } if caller == RESERVE_MODULE => {
-                return liability::cover_basket_purchase(context, &merchant, lot);
+                return liability::reserve_deposit_for_basket_purchase(context, &merchant, lot);
             }
             Request::Escrows {
                 merchant,
@@ -204,7 +209,7 @@ impl Module for Settlement {
         let merchant = members::require_member(context, &merchant)?;
         let sender = context.sender;
         let mut deposit = load_deposit(context, &merchant)?;
-        book_and_transfer(context, &mut deposit.open, kind, units, &sender)?;
+        record_and_make_deposit_transfer(context, &mut deposit.open, kind, units, &sender)?;
 
         // Only whole units of the fee are charged. The fraction that remains is stored, and added
         // to the next fee.
@@ -218,8 +223,8 @@ impl Module for Settlement {
         )?;
         deposit.fee_remainder = (accrued % BPS_PER_UNIT) as u64;
 
-        if context.is_active(Rule::Cover) {
-            liability::count_trade(
+        if context.is_rule_active(Rule::Cover) {
+            liability::record_points_trade(
                 context,
                 &merchant.account,
                 kind,
@@ -240,7 +245,7 @@ impl Module for Settlement {
 
         let mut owed = 0u128;
         for (Position(id), deposit) in state.scan(&DEPOSITS, 0..=u128::MAX, usize::MAX)? {
-            let closed = iter_values(state, &STATEMENTS, group_range_from(id as u32, 0));
+            let closed = iter_values(state, &STATEMENTS, key_range_of_group(id as u32, 0));
             let closed = closed
                 .map(|read| read.map(|statement| (statement.period, statement.paid.is_none())));
 
@@ -249,7 +254,7 @@ impl Module for Settlement {
             for read in closed.chain([Ok((deposit.open.clone(), false))]) {
                 let (period, is_unpaid) = read?;
                 if is_unpaid {
-                    withheld = withheld.saturating_add(period.proceeds().into());
+                    withheld = withheld.saturating_add(period.net_earnings_or_zero().into());
                     owed = owed.saturating_add(period.total(LineKind::Fee).into());
                 }
 
@@ -274,7 +279,7 @@ impl Module for Settlement {
                     "member {id} withholds another amount than its unpaid statements"
                 )));
             }
-            owed = owed.saturating_add(sum([
+            owed = owed.saturating_add(sum_as_u128([
                 deposit.open.total(LineKind::Fee),
                 deposit.open.closing,
             ]));
@@ -304,7 +309,7 @@ impl Module for Settlement {
             .and_then(|statement| statement.dispute)
             .map(|_| Audience::Governance);
         Ok(state
-            .get(&members::MEMBER_ACCOUNTS_BY_ID, &group_of(at))?
+            .get(&members::MEMBER_ACCOUNTS_BY_ID, &group_of_position(at))?
             .map(Audience::Account)
             .into_iter()
             .chain(arbiters)
@@ -335,9 +340,9 @@ impl Module for Settlement {
         })
     }
 
-    fn late_disputes(state: Reader<'_>, now_ms: u64) -> Read<usize> {
+    fn late_disputes(state: Reader<'_>, now_ms: u64) -> StateReadResult<usize> {
         let mut deadlines = Vec::new();
-        for (at, _) in state.scan(&state::DISPUTES, 0..=u128::MAX, PAGE)? {
+        for (at, _) in state.scan(&state::DISPUTES, 0..=u128::MAX, MAX_ITEMS_PER_QUERY_PAGE)? {
             deadlines.extend(
                 state
                     .get(&STATEMENTS, &at)?

@@ -12,7 +12,7 @@ use crate::modules::prelude::*;
 use crate::point::point_asset_id;
 use crate::wmall::pay_income;
 
-pub(super) const NAME: &str = "settlement";
+pub(super) const MODULE_NAME: &str = "settlement";
 
 /// Caps a period's volume of sold points at this multiple of the current required deposit, when
 /// that volume is used to compute the next required deposit.
@@ -69,7 +69,7 @@ pub(super) fn save_deposit(context: &mut Context<'_, '_>, merchant: &Member, mut
 
 /// Transfers POINT between the deposit and `account`, and adds the transfer to the period's
 /// statement. `kind` determines the direction.
-pub(super) fn book_and_transfer(
+pub(super) fn record_and_make_deposit_transfer(
     context: &mut Context<'_, '_>,
     period: &mut Period,
     kind: LineKind,
@@ -156,8 +156,8 @@ pub(super) fn close_period(context: &mut Context<'_, '_>, merchant: &Member) -> 
         old,
         Volume(period.total(LineKind::PointsSold).min(cap)),
     ];
-    let mean =
-        u64::try_from(sum(deposit.volumes.map(|volume| volume.0)).div_ceil(3)).unwrap_or(u64::MAX);
+    let mean = u64::try_from(sum_as_u128(deposit.volumes.map(|volume| volume.0)).div_ceil(3))
+        .unwrap_or(u64::MAX);
 
     // A revoked merchant has no minimum deposit, so it can withdraw everything once customers stop
     // selling its points back.
@@ -171,10 +171,12 @@ pub(super) fn close_period(context: &mut Context<'_, '_>, merchant: &Member) -> 
         merchant,
         period.number,
     )?);
-    deposit.withheld = deposit.withheld.saturating_add(period.proceeds());
+    deposit.withheld = deposit
+        .withheld
+        .saturating_add(period.net_earnings_or_zero());
 
     let is_short = period.closing < deposit.required;
-    if context.is_active(Rule::Customers) {
+    if context.is_rule_active(Rule::Customers) {
         let earlier = context
             .get(&RECENT_SHORTFALLS, &merchant.id)
             .unwrap_or_default();
@@ -198,9 +200,9 @@ pub(super) fn close_period(context: &mut Context<'_, '_>, merchant: &Member) -> 
     let hash = period.hash();
     let required = deposit.required;
     let cover_by_ms = deposit.cover_by_ms.filter(|_| is_short);
-    emit(
+    emit_event(
         context,
-        NAME,
+        MODULE_NAME,
         &Event::Closed {
             merchant: merchant.account,
             period: period.number,
@@ -267,20 +269,22 @@ pub(super) fn pay_statement(
     pay_income(context, &pot, Some(merchant.account), fee)?;
     crate::growth::reward_fee_payment(context, merchant.account, None, fee)?;
     deposit.open.record_movement(LineKind::Refund, refund)?;
-    deposit.withheld = deposit.withheld.saturating_sub(period.proceeds());
+    deposit.withheld = deposit
+        .withheld
+        .saturating_sub(period.net_earnings_or_zero());
 
-    let is_frozen = context.is_active(Rule::Suspensions) && merchant.is_frozen(context);
+    let is_frozen = context.is_rule_active(Rule::Suspensions) && merchant.is_frozen(context);
     let min_balance = if is_frozen {
         u64::MAX
     } else {
         deposit
             .required
-            .max(liability::required_cover(context, merchant)?)
+            .max(liability::deposit_required_for_points(context, merchant)?)
     };
     let payout = period
-        .proceeds()
+        .net_earnings_or_zero()
         .min(deposit.open.closing.saturating_sub(min_balance));
-    book_and_transfer(
+    record_and_make_deposit_transfer(
         context,
         &mut deposit.open,
         LineKind::Payout,
@@ -289,9 +293,9 @@ pub(super) fn pay_statement(
     )?;
     save_deposit(context, merchant, deposit);
 
-    emit(
+    emit_event(
         context,
-        NAME,
+        MODULE_NAME,
         &Event::Paid {
             merchant: merchant.account,
             period: period.number,
@@ -309,7 +313,7 @@ pub(super) fn pay_statement(
 }
 
 fn cancel_payment(context: &mut Context<'_, '_>, merchant: &Member, period: u32) {
-    if context.is_active(Rule::NamedTimers)
+    if context.is_rule_active(Rule::NamedTimers)
         && let Some(stored) = context.get(&STATEMENTS, &statement_position(merchant.id, period))
     {
         context.cancel_named(

@@ -1,7 +1,7 @@
 //! Lists a merchant's deposit, and its debt for outstanding points that the deposit does not back.
 
 use super::Settlement;
-use super::liability::{cover_on_leaving, liability};
+use super::liability::{current_points_liability, required_deposit_if_merchant_leaves};
 use super::state::DEPOSITS_ACCOUNT;
 use super::{Act, DEPOSITS, deposits_account};
 use crate::framework::positions::PositionCollector;
@@ -15,7 +15,7 @@ impl Positions for Settlement {
         "the deposits",
     )];
 
-    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> StateReadResult<()> {
         let state = listing.state;
         let Some(point) = state.get(&POINT, &())? else {
             return Ok(());
@@ -32,8 +32,9 @@ impl Positions for Settlement {
             let mut position = OpenPosition::new(message!("Deposit"), point, deposit.open.closing)
                 .with_due_time(deposit.open.until_ms);
             if listing.owner().is_some() {
-                let units =
-                    deposit.excess_over(liability(&state, &merchant, listing.now_ms)?.cover);
+                let units = deposit.excess_over(
+                    current_points_liability(&state, &merchant, listing.now_ms)?.cover,
+                );
                 let withdraw = Act::Withdraw {
                     merchant,
                     units,
@@ -50,7 +51,7 @@ impl Positions for Settlement {
         state: &impl StateSource,
         account: &AccountId,
         now_ms: u64,
-    ) -> Read<Option<OpenPosition>> {
+    ) -> StateReadResult<Option<OpenPosition>> {
         let Some((member, point)) = state
             .entry(&MEMBERS, account)?
             .zip(state.entry(&POINT, &())?)
@@ -60,7 +61,8 @@ impl Positions for Settlement {
 
         let deposit = state.entry(&DEPOSITS, &Position(member.id.into()))?;
         let balance = deposit.map_or(0, |deposit| deposit.open.closing);
-        let units = cover_on_leaving(state, account, now_ms)?.saturating_sub(balance);
+        let units =
+            required_deposit_if_merchant_leaves(state, account, now_ms)?.saturating_sub(balance);
 
         let description = message!("Outstanding points that the deposit does not cover");
         let pay_in = Act::Deposit {

@@ -1,6 +1,6 @@
 //! Queries of the settlement module.
 
-use super::liability::{LIABILITIES, Liability, liability};
+use super::liability::{LIABILITIES, Liability, current_points_liability};
 use super::sales::SALES_LINES;
 use super::state::{
     DEPOSITS, DISPUTES, Deposit, Line, SHORTFALLS, STATEMENTS, Statement, statement_position,
@@ -14,7 +14,12 @@ use crate::modules::prelude::*;
 ///
 /// Returns [`StateError`] if the state cannot be read.
 pub fn overdue(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateError> {
-    let short = read_page(state, &SHORTFALLS, 0..=u32::MAX.into(), PAGE)?;
+    let short = read_page(
+        state,
+        &SHORTFALLS,
+        0..=u32::MAX.into(),
+        MAX_ITEMS_PER_QUERY_PAGE,
+    )?;
     Ok(short
         .into_iter()
         .filter(|(_, by)| *by <= now_ms)
@@ -81,8 +86,8 @@ impl ModuleQuery for Query {
             Self::Statements { merchant, from } => Response::Statements(read_page(
                 state,
                 &STATEMENTS,
-                group_range_from(id(&merchant)?, from.into()),
-                PAGE,
+                key_range_of_group(id(&merchant)?, from.into()),
+                MAX_ITEMS_PER_QUERY_PAGE,
             )?),
             Self::Sales(merchant) => Response::Sales(
                 state
@@ -92,7 +97,7 @@ impl ModuleQuery for Query {
             Self::Liability { merchant, at_ms } => Response::Liability(
                 state
                     .is_active(Rule::Cover)?
-                    .then(|| liability(&state, &merchant, at_ms))
+                    .then(|| current_points_liability(&state, &merchant, at_ms))
                     .transpose()?,
             ),
             Self::Cover { merchant, at_ms } => {
@@ -104,7 +109,7 @@ impl ModuleQuery for Query {
                     pending_s,
                     claim_until_ms,
                     ..
-                } = liability(&state, &merchant, at_ms)?;
+                } = current_points_liability(&state, &merchant, at_ms)?;
                 let public = Liability {
                     closing,
                     pending,
@@ -120,7 +125,7 @@ impl ModuleQuery for Query {
                 state.get(&LIABILITIES, &statement_position(id(&merchant)?, period))?,
             ),
             Self::Disputes => {
-                let open = state.scan(&DISPUTES, 0..=u128::MAX, PAGE)?;
+                let open = state.scan(&DISPUTES, 0..=u128::MAX, MAX_ITEMS_PER_QUERY_PAGE)?;
                 let statements = open
                     .iter()
                     .filter_map(|(at, ())| state.get(&STATEMENTS, at).transpose());

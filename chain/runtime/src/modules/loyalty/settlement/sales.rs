@@ -59,7 +59,7 @@ pub(super) fn record_closed_order(context: &mut Context<'_, '_>, member: u32, sa
 /// Removes and returns the lines of the period that ends.
 pub(super) fn take_sales_lines(context: &mut Context<'_, '_>, member: u32) -> Vec<Line> {
     let at = Position(member.into());
-    let lines = if context.is_active(Rule::SalesLines) {
+    let lines = if context.is_rule_active(Rule::SalesLines) {
         context.get(&SALES_LINES, &at)
     } else {
         None

@@ -148,7 +148,7 @@ impl Period {
     }
 
     /// Returns the net if it is positive, and otherwise 0.
-    pub(super) fn proceeds(&self) -> u64 {
+    pub(super) fn net_earnings_or_zero(&self) -> u64 {
         u64::try_from(self.net().max(0)).unwrap_or(u64::MAX)
     }
 
@@ -213,9 +213,13 @@ pub struct Volume(#[serde(with = "Decimal")] pub u64);
 impl Deposit {
     /// Returns how much the merchant can withdraw.
     pub fn excess(&self) -> u64 {
-        [self.required, self.withheld, self.open.proceeds()]
-            .into_iter()
-            .fold(self.open.closing, u64::saturating_sub)
+        [
+            self.required,
+            self.withheld,
+            self.open.net_earnings_or_zero(),
+        ]
+        .into_iter()
+        .fold(self.open.closing, u64::saturating_sub)
     }
 
     /// Like [`Self::excess`], for a deposit that must also keep `cover` for the merchant's points.

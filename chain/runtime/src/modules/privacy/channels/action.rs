@@ -6,7 +6,7 @@ use super::state::Transfer;
 use crate::modules::prelude::*;
 
 /// The module's name, which is the topic of its events.
-pub(super) const NAME: &str = "channels";
+pub(super) const MODULE_NAME: &str = "channels";
 
 /// This chain's role in a bridge: it either locks its own asset, or issues vouchers for the peer
 /// chain's asset.
@@ -99,7 +99,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(CHANNELS_MODULE, self)
+        encode_action_body(CHANNELS_MODULE, self)
     }
 }
 
@@ -139,7 +139,7 @@ impl Action for Act {
                 .note("decimals", decimals),
             }
             .note("epoch", epoch)
-            .note("validators", Part::keys(validators)),
+            .note("validators", Part::from_public_keys(validators)),
             Self::Follow { peer, .. } => say!("[Follow|Followed] the next validators of chain {peer}", peer),
             Self::Send { peer, to, units, reference, .. } => {
                 say!("[Send|Sent] {units} units to {to} on chain {peer}", units, to, peer)
@@ -154,7 +154,7 @@ impl Action for Act {
                 peer,
                 successor
             )
-            .note("validators", Part::keys(validators)),
+            .note("validators", Part::from_public_keys(validators)),
         }
     }
 

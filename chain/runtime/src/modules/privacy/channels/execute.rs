@@ -3,11 +3,11 @@
 use wmall_ledger::{AssetTerms, CertifiedCheckpoint, KeyProof, LightClient, council};
 use wmall_rbft::{ChainId, Digest, Epoch, ValidatorSet, Zip215};
 
-use super::action::{Event, NAME, Side};
+use super::action::{Event, MODULE_NAME, Side};
 use super::error::Error;
 use super::state::{
-    BOUND_OUTBOX, CLAIMED, LINKS, LOCKED_ACCOUNT, Link, NEXT_ID, OUTBOX, PEER_IDS, PEERS, Peer,
-    Transfer,
+    BOUND_OUTBOX, CLAIMED, LINKS, LOCKED_FUNDS_ACCOUNT, Link, NEXT_TRANSFER_ID, OUTBOX, PEER_IDS,
+    PEERS, Peer, Transfer,
 };
 use crate::assets::MAX_DECIMALS;
 use crate::modules::prelude::*;
@@ -15,7 +15,7 @@ use crate::modules::prelude::*;
 const MAX_PEERS: usize = 256;
 const MAX_TIMEOUT_MS: u64 = 30 * DAY_MS;
 /// Work of verifying one validator's signature.
-const SIGNATURE_WORK: u64 = 4096;
+const SIGNATURE_CHECK_WORK_COST: u64 = 4096;
 
 pub(super) fn load_peer(context: &Context<'_, '_>, chain: &[u8; 32]) -> Outcome<Peer> {
     context
@@ -23,20 +23,24 @@ pub(super) fn load_peer(context: &Context<'_, '_>, chain: &[u8; 32]) -> Outcome<
         .ok_or(Error::UnknownPeer.into())
 }
 
-pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side) -> Outcome {
+pub(super) fn connect_peer_chain(
+    context: &mut Context<'_, '_>,
+    mut peer: Peer,
+    side: Side,
+) -> Outcome {
     ensure(context.sender == council(), Code::NotCouncil)?;
 
     let mut peer_ids = context.get(&PEER_IDS, &()).unwrap_or_default();
     let mut link = load_link(context, &load_link(context, &peer.chain).peer);
     peer.chain = link.peer;
     // An unused bridge may be connected again. It keeps the validators that it already trusts.
-    let known = if context.is_active(Rule::BridgeLinks) {
+    let known = if context.is_rule_active(Rule::BridgeLinks) {
         context.get(&PEERS, &peer.chain)
     } else {
         None
     };
     if let Some(known) = &known
-        && is_unused(context, known)?
+        && is_bridge_unused(context, known)?
     {
         peer_ids.retain(|id| *id != known.chain);
         peer.epoch = known.epoch;
@@ -81,7 +85,7 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
                 decimals <= MAX_DECIMALS,
                 "an asset has at most 18 decimals",
             )?;
-            let issuer = context.pot(LOCKED_ACCOUNT);
+            let issuer = context.pot(LOCKED_FUNDS_ACCOUNT);
             peer.asset = context
                 .create_asset(format!("{symbol} voucher"), decimals, issuer)
                 .ok_or(Code::Overflow)?;
@@ -102,7 +106,7 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
     // another table.
     (0..2).for_each(|id| context.put(&CLAIMED, &(context.chain.0.0, id), &()));
     peer_ids.push(peer.chain);
-    if context.is_active(Rule::BridgeLinks) {
+    if context.is_rule_active(Rule::BridgeLinks) {
         save_link(context, &link);
     }
     context.put(&PEER_IDS, &(), &peer_ids);
@@ -125,7 +129,7 @@ fn verify_checkpoint(
         return Err(context.reject(Error::NotCertified.into(), reason));
     }
 
-    context.charge(SIGNATURE_WORK.saturating_mul(peer.validators.len() as u64));
+    context.charge(SIGNATURE_CHECK_WORK_COST.saturating_mul(peer.validators.len() as u64));
     let client = LightClient::trusting(
         ChainId(Digest(load_link(context, &peer.chain).trusted)),
         checkpoint,
@@ -178,14 +182,14 @@ pub(super) fn advance_peer_epoch(
     Ok(())
 }
 
-pub(super) fn send(
+pub(super) fn send_to_peer_chain(
     context: &mut Context<'_, '_>,
     mut peer: Peer,
     to: AccountId,
     units: u64,
     timeout_ms: u64,
 ) -> Outcome {
-    unpaused_link(context, &peer)?;
+    load_link_unless_paused(context, &peer)?;
     require(context, units > 0, ZERO_AMOUNT_MESSAGE)?;
     require(
         context,
@@ -195,7 +199,7 @@ pub(super) fn send(
     context.check_account(&to)?;
 
     let from = context.sender;
-    let locked = context.pot(LOCKED_ACCOUNT);
+    let locked = context.pot(LOCKED_FUNDS_ACCOUNT);
     if peer.is_voucher {
         context.burn(&from, peer.asset, units)?;
     } else {
@@ -204,7 +208,7 @@ pub(super) fn send(
         context.put(&PEERS, &peer.chain, &peer);
     }
 
-    let id = context.get(&NEXT_ID, &()).unwrap_or(0);
+    let id = context.get(&NEXT_TRANSFER_ID, &()).unwrap_or(0);
     let deadline_ms = context.time.plus(timeout_ms).0;
     let transfer = Transfer {
         id,
@@ -216,18 +220,23 @@ pub(super) fn send(
         deadline_ms,
     };
 
-    context.put(&NEXT_ID, &(), &add_checked(id, 1)?);
+    context.put(&NEXT_TRANSFER_ID, &(), &add_checked(id, 1)?);
     context.put(&OUTBOX, &Position(id.into()), &transfer);
-    if context.is_active(Rule::BridgeLinks) && !peer.is_voucher {
+    if context.is_rule_active(Rule::BridgeLinks) && !peer.is_voucher {
         context.put(&BOUND_OUTBOX, &Position(id.into()), &(transfer, peer.asset));
     }
-    emit(context, NAME, &Event::Sent(transfer));
+    emit_event(context, MODULE_NAME, &Event::Sent(transfer));
     Ok(())
 }
 
 /// Issues vouchers, or releases locked units.
-fn pay(context: &mut Context<'_, '_>, mut peer: Peer, to: &AccountId, units: u64) -> Outcome {
-    let locked = context.pot(LOCKED_ACCOUNT);
+fn pay_out_bridged_funds(
+    context: &mut Context<'_, '_>,
+    mut peer: Peer,
+    to: &AccountId,
+    units: u64,
+) -> Outcome {
+    let locked = context.pot(LOCKED_FUNDS_ACCOUNT);
     if peer.is_voucher {
         return Ok(context.issue(to, peer.asset, units)?);
     }
@@ -237,13 +246,18 @@ fn pay(context: &mut Context<'_, '_>, mut peer: Peer, to: &AccountId, units: u64
     Ok(context.transfer((&locked, to), peer.asset, units)?)
 }
 
-pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &[u8]) -> Outcome {
+pub(super) fn claim_incoming_transfer(
+    context: &mut Context<'_, '_>,
+    peer: Peer,
+    id: u64,
+    proof: &[u8],
+) -> Outcome {
     ensure(
         context.get(&CLAIMED, &(peer.chain, id)).is_none(),
         Error::TransferDone,
     )?;
 
-    let link = unpaused_link(context, &peer)?;
+    let link = load_link_unless_paused(context, &peer)?;
     let at = Position(id.into());
     let key = if link.bound.is_some() {
         BOUND_OUTBOX.key(&at)
@@ -271,7 +285,7 @@ pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &
         context.time.0 <= transfer.deadline_ms,
         Error::TransferExpired,
     )?;
-    if context.is_active(Rule::ModuleAccounts) {
+    if context.is_rule_active(Rule::ModuleAccounts) {
         context.check_account(&transfer.to)?;
     }
 
@@ -281,11 +295,15 @@ pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &
     if link.trusted != peer.chain {
         context.put(&CLAIMED, &(link.trusted, id), &());
     }
-    emit(context, NAME, &Event::Claimed(transfer));
-    pay(context, peer, &transfer.to, transfer.units)
+    emit_event(context, MODULE_NAME, &Event::Claimed(transfer));
+    pay_out_bridged_funds(context, peer, &transfer.to, transfer.units)
 }
 
-pub(super) fn settle(context: &mut Context<'_, '_>, id: u64, proof: &[u8]) -> Outcome {
+pub(super) fn settle_outgoing_transfer(
+    context: &mut Context<'_, '_>,
+    id: u64,
+    proof: &[u8],
+) -> Outcome {
     let transfer = context
         .get(&OUTBOX, &Position(id.into()))
         .ok_or(Error::TransferDone)?;
@@ -295,22 +313,22 @@ pub(super) fn settle(context: &mut Context<'_, '_>, id: u64, proof: &[u8]) -> Ou
         // The transfer was still unclaimed after its deadline. Block times never decrease, so the
         // peer can no longer pay it out, and a refund is safe.
         (false, time) if time > transfer.deadline_ms => {
-            pay(context, peer, &transfer.from, transfer.units)?;
+            pay_out_bridged_funds(context, peer, &transfer.from, transfer.units)?;
             Event::Refunded(transfer)
         }
         (false, _) => return Err(Error::TransferOpen.into()),
     };
 
     context.delete(&OUTBOX, &Position(id.into()));
-    if context.is_active(Rule::BridgeLinks) {
+    if context.is_rule_active(Rule::BridgeLinks) {
         context.delete(&BOUND_OUTBOX, &Position(id.into()));
     }
-    emit(context, NAME, &event);
+    emit_event(context, MODULE_NAME, &event);
     Ok(())
 }
 
 fn load_link(context: &Context<'_, '_>, chain: &[u8; 32]) -> Link {
-    let stored = if context.is_active(Rule::BridgeLinks) {
+    let stored = if context.is_rule_active(Rule::BridgeLinks) {
         context.get(&LINKS, chain)
     } else {
         None
@@ -318,7 +336,7 @@ fn load_link(context: &Context<'_, '_>, chain: &[u8; 32]) -> Link {
     stored.unwrap_or(Link::new(context.chain.0.0, *chain))
 }
 
-fn unpaused_link(context: &Context<'_, '_>, peer: &Peer) -> Outcome<Link> {
+fn load_link_unless_paused(context: &Context<'_, '_>, peer: &Peer) -> Outcome<Link> {
     Some(load_link(context, &peer.chain))
         .filter(|link| !link.is_paused)
         .ok_or(Error::BridgePaused.into())
@@ -331,19 +349,23 @@ fn save_link(context: &mut Context<'_, '_>, link: &Link) {
 }
 
 /// Whether a bridge has no funds and no open transfers, so that its asset can change.
-fn is_unused(context: &Context<'_, '_>, peer: &Peer) -> Outcome<bool> {
-    let open = context.scan(&OUTBOX, 0..=u128::MAX, PAGE);
+fn is_bridge_unused(context: &Context<'_, '_>, peer: &Peer) -> Outcome<bool> {
+    let open = context.scan(&OUTBOX, 0..=u128::MAX, MAX_ITEMS_PER_QUERY_PAGE);
     let funds = if peer.is_voucher {
         context.supply(peer.asset)?
     } else {
         peer.locked
     };
     Ok(funds == 0
-        && open.len() < PAGE
+        && open.len() < MAX_ITEMS_PER_QUERY_PAGE
         && open.iter().all(|(_, transfer)| transfer.peer != peer.chain))
 }
 
-pub(super) fn pause(context: &mut Context<'_, '_>, chain: &[u8; 32], is_paused: bool) -> Outcome {
+pub(super) fn set_bridge_paused(
+    context: &mut Context<'_, '_>,
+    chain: &[u8; 32],
+    is_paused: bool,
+) -> Outcome {
     save_link(
         context,
         &Link {
@@ -354,7 +376,7 @@ pub(super) fn pause(context: &mut Context<'_, '_>, chain: &[u8; 32], is_paused: 
     Ok(())
 }
 
-pub(super) fn repoint_to_successor(
+pub(super) fn point_bridge_at_successor_chain(
     context: &mut Context<'_, '_>,
     known: Peer,
     trusted: [u8; 32],
@@ -408,10 +430,10 @@ pub(super) fn inherit_bridges(context: &mut Context<'_, '_>, predecessor: [u8; 3
     // Skip ahead so that no id is reused: peers may have claimed transfers that the predecessor
     // made after its last snapshot.
     context.put(
-        &NEXT_ID,
+        &NEXT_TRANSFER_ID,
         &(),
         &context
-            .get(&NEXT_ID, &())
+            .get(&NEXT_TRANSFER_ID, &())
             .unwrap_or(0)
             .saturating_add(1 << 32),
     );
@@ -439,7 +461,7 @@ fn verify_claim_status(
     id: u64,
     proof: &[u8],
 ) -> Outcome<(bool, u64)> {
-    let ids = own_chain_ids(context, &unpaused_link(context, peer)?);
+    let ids = own_chain_ids(context, &load_link_unless_paused(context, peer)?);
     let proofs: Vec<Vec<u8>> = if ids.len() == 1 {
         vec![proof.into()]
     } else {

@@ -14,20 +14,23 @@ mod state;
 use wmall_ledger::{BadGenesis, Genesis, Launch};
 
 pub use self::action::{Act, Side};
-use self::action::{Event, NAME};
+use self::action::{Event, MODULE_NAME};
 use self::error::Error;
-use self::execute::{advance_peer_epoch, claim, connect, load_peer, send, settle};
-use self::query::{Query, peers};
-use self::state::LOCKED_ACCOUNT;
+use self::execute::{
+    advance_peer_epoch, claim_incoming_transfer, connect_peer_chain, load_peer, send_to_peer_chain,
+    settle_outgoing_transfer,
+};
+use self::query::{Query, connected_peer_chains};
+use self::state::LOCKED_FUNDS_ACCOUNT;
 pub use self::state::{BOUND_OUTBOX, CLAIMED, LINKS, Link, OUTBOX, PEERS, Peer, Transfer};
 use crate::framework::module::Sections;
 use crate::modules::prelude::*;
-use crate::payments::once_per_reference;
+use crate::payments::run_once_per_reference;
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "ChannelsSection")]
-pub(crate) struct Section {
+pub(crate) struct ChannelGenesisSection {
     /// Makes the chain a channel: its validators encrypt its archive, and admit no unlisted peers.
     name: Option<String>,
 }
@@ -49,7 +52,7 @@ pub(crate) struct Channels;
 
 impl Module for Channels {
     const NUMBER: u16 = CHANNELS_MODULE;
-    const NAME: &'static str = NAME;
+    const NAME: &'static str = MODULE_NAME;
     const SINCE: u16 = 3;
     const HAS_DECISIONS: bool = true;
     const ERRORS: &'static [ResultCode] = Error::ALL;
@@ -62,7 +65,7 @@ impl Module for Channels {
     type Event = Event;
     type Query = Query;
     type Positions = Self;
-    type Section = Section;
+    type Section = ChannelGenesisSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         match act {
@@ -71,7 +74,7 @@ impl Module for Channels {
                 epoch,
                 validators,
                 side,
-            } => connect(
+            } => connect_peer_chain(
                 context,
                 Peer {
                     chain,
@@ -97,36 +100,36 @@ impl Module for Channels {
                 units,
                 timeout_ms,
                 ref reference,
-            } => once_per_reference(context, reference, &act.body(), |context| {
-                send(context, load_peer(context, &chain)?, to, units, timeout_ms)
+            } => run_once_per_reference(context, reference, &act.body(), |context| {
+                send_to_peer_chain(context, load_peer(context, &chain)?, to, units, timeout_ms)
             }),
             Act::Claim {
                 peer: chain,
                 id,
                 proof,
-            } => claim(context, load_peer(context, &chain)?, id, &proof),
+            } => claim_incoming_transfer(context, load_peer(context, &chain)?, id, &proof),
             Act::Pause { .. } | Act::Repoint { .. }
                 if context.sender != wmall_ledger::council() =>
             {
                 Err(Code::NotCouncil.into())
             }
-            Act::Pause { peer, paused } => execute::pause(context, &peer, paused),
+            Act::Pause { peer, paused } => execute::set_bridge_paused(context, &peer, paused),
             Act::Repoint {
                 peer: chain,
                 successor,
                 validators,
-            } => execute::repoint_to_successor(
+            } => execute::point_bridge_at_successor_chain(
                 context,
                 load_peer(context, &chain)?,
                 successor,
                 validators,
             ),
-            Act::Settle { id, proof } => settle(context, id, &proof),
+            Act::Settle { id, proof } => settle_outgoing_transfer(context, id, &proof),
         }
     }
 
     fn launch(
-        section: Section,
+        section: ChannelGenesisSection,
         genesis: &Genesis,
         launch: &mut Launch<'_>,
     ) -> Result<(), BadGenesis> {
@@ -150,13 +153,15 @@ impl Module for Channels {
     }
 
     fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
-        let peers = peers(state)?;
+        let peers = connected_peer_chains(state)?;
         for Peer { asset, .. } in &peers {
-            let locked = sum(peers
-                .iter()
-                .filter(|peer| peer.asset == *asset)
-                .map(|peer| peer.locked));
-            if balance(state, &pot(CHANNELS_MODULE, LOCKED_ACCOUNT), *asset)? < locked {
+            let locked = sum_as_u128(
+                peers
+                    .iter()
+                    .filter(|peer| peer.asset == *asset)
+                    .map(|peer| peer.locked),
+            );
+            if balance(state, &pot(CHANNELS_MODULE, LOCKED_FUNDS_ACCOUNT), *asset)? < locked {
                 return Ok(Some(format!(
                     "the locked units of asset {asset} are not covered"
                 )));

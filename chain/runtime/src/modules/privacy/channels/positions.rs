@@ -1,18 +1,18 @@
 //! Transfers to other chains that are not settled.
 
 use super::Channels;
-use super::state::LOCKED_ACCOUNT;
+use super::state::LOCKED_FUNDS_ACCOUNT;
 use super::{OUTBOX, PEERS};
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 
 impl Positions for Channels {
     const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::for_recorded_payments(
-        LOCKED_ACCOUNT,
+        LOCKED_FUNDS_ACCOUNT,
         "the bridges",
     )];
 
-    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> StateReadResult<()> {
         for (_, transfer) in listing.scan_all(&OUTBOX)? {
             let Some(peer) = listing.state.get(&PEERS, &transfer.peer)? else {
                 continue;
@@ -25,7 +25,7 @@ impl Positions for Channels {
             );
             let position =
                 OpenPosition::new(description, peer.asset, transfer.units).mark_as_outgoing();
-            listing.add_unaudited(transfer.from, position);
+            listing.add_unaudited_position(transfer.from, position);
         }
         Ok(())
     }

@@ -24,7 +24,7 @@ pub(crate) enum Response {
     Outbox(Vec<Transfer>),
 }
 
-pub(super) fn peers(state: Reader<'_>) -> Result<Vec<Peer>, StateError> {
+pub(super) fn connected_peer_chains(state: Reader<'_>) -> Result<Vec<Peer>, StateError> {
     let ids = state.get(&PEER_IDS, &())?.unwrap_or_default();
     ids.iter()
         .filter_map(|id| state.get(&PEERS, id).transpose())
@@ -40,10 +40,13 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
-            Self::Peers {} => Response::Peers(peers(state)?),
-            Self::Outbox { from } => {
-                Response::Outbox(read_page(state, &OUTBOX, from.into()..=u128::MAX, PAGE)?)
-            }
+            Self::Peers {} => Response::Peers(connected_peer_chains(state)?),
+            Self::Outbox { from } => Response::Outbox(read_page(
+                state,
+                &OUTBOX,
+                from.into()..=u128::MAX,
+                MAX_ITEMS_PER_QUERY_PAGE,
+            )?),
         })
     }
 }

@@ -9,9 +9,9 @@ pub const OUTBOX: Table<Position, Transfer> = Table::new(CHANNELS_MODULE, "outbo
 /// The transfers that this chain has paid out, by their chain and id.
 pub const CLAIMED: Table<([u8; 32], u64), ()> = Table::new(CHANNELS_MODULE, "claimed");
 pub(super) const PEER_IDS: Table<(), Vec<[u8; 32]>> = Table::new(CHANNELS_MODULE, "peer-ids");
-pub(super) const NEXT_ID: Table<(), u64> = Table::new(CHANNELS_MODULE, "next-id");
+pub(super) const NEXT_TRANSFER_ID: Table<(), u64> = Table::new(CHANNELS_MODULE, "next-id");
 /// The account that holds locked units, and issues vouchers.
-pub(super) const LOCKED_ACCOUNT: &str = "locked";
+pub(super) const LOCKED_FUNDS_ACCOUNT: &str = "locked";
 
 /// A connected chain.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]

@@ -11,7 +11,7 @@ use crate::framework::proof::ProofClaim;
 use crate::modules::prelude::*;
 
 /// The module's name, which is the topic of its events.
-pub(super) const NAME: &str = "credentials";
+pub(super) const MODULE_NAME: &str = "credentials";
 
 /// An action of the credentials module.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -61,7 +61,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(CREDENTIALS_MODULE, self)
+        encode_action_body(CREDENTIALS_MODULE, self)
     }
 }
 
@@ -81,7 +81,7 @@ pub(crate) enum Event {
 ///
 /// Internal and unstable.
 #[doc(hidden)]
-pub fn is_of_session(body: &Body) -> bool {
+pub fn is_pseudonymous_action(body: &Body) -> bool {
     let action = wmall_ledger::decode(&body.payload)
         .ok()
         .filter(|_| body.module == CREDENTIALS_MODULE);
@@ -125,7 +125,7 @@ impl Action for Act {
                 units,
                 reference,
             } => {
-                let amount = amount(asset, units);
+                let amount = describe_amount(asset, units);
                 say!(
                     "[Send|Sent] {amount} to {owner}, under a pseudonym of {name}",
                     amount,

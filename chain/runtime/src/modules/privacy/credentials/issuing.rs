@@ -11,10 +11,10 @@ use crate::modules::prelude::*;
 
 pub(super) const MAX_TEXT_BYTES: usize = 64;
 const MAX_ATTRIBUTES: usize = 8;
-const MAX_CERTIFICATES: usize = 64;
+const MAX_CERTIFICATES_PER_ACTION: usize = 64;
 const MAX_BACKUP_BYTES: usize = 256;
 /// The execution cost charged for validating an issuer's public key.
-const KEY_VALIDATION_WORK: u64 = 64 << 10;
+const KEY_VALIDATION_WORK_COST: u64 = 64 << 10;
 
 /// Whether `texts` are distinct, and each has 1 to 64 bytes.
 pub(super) fn are_valid_names(texts: &[String]) -> bool {
@@ -31,7 +31,7 @@ pub(super) fn register_issuer(context: &mut Context<'_, '_>, issuer: &Issuer) ->
             return Ok(());
         }
         // From protocol 4 on, an issuer can replace its key. Pseudonyms do not depend on it.
-        if !context.is_active(Rule::KeyReplacement) || known.attributes != issuer.attributes {
+        if !context.is_rule_active(Rule::KeyReplacement) || known.attributes != issuer.attributes {
             return Err(Error::AlreadyExists.into());
         }
     }
@@ -44,7 +44,7 @@ pub(super) fn register_issuer(context: &mut Context<'_, '_>, issuer: &Issuer) ->
         "an issuer has 1 to 8 distinct attributes, each of 1 to 64 bytes",
     )?;
 
-    context.charge(KEY_VALIDATION_WORK);
+    context.charge(KEY_VALIDATION_WORK_COST);
     require(
         context,
         is_issuer_key(&issuer.key),
@@ -93,7 +93,7 @@ pub(super) fn submit_application(
     Ok(())
 }
 
-pub(super) fn certify(
+pub(super) fn certify_holders(
     context: &mut Context<'_, '_>,
     certificates: Vec<WeeklyCertificate>,
 ) -> Outcome {
@@ -103,7 +103,7 @@ pub(super) fn certify(
     let this_week = week_of(context.time.0);
     require(
         context,
-        (1..=MAX_CERTIFICATES).contains(&certificates.len()),
+        (1..=MAX_CERTIFICATES_PER_ACTION).contains(&certificates.len()),
         "an action certifies 1 to 64 holders",
     )?;
 
@@ -113,7 +113,7 @@ pub(super) fn certify(
             (this_week..=this_week.saturating_add(1)).contains(&new.week),
             "a credential is for this week or the next",
         )?;
-        let is_plain = new.signature.is_empty() && context.is_active(Rule::PlainCertificates);
+        let is_plain = new.signature.is_empty() && context.is_rule_active(Rule::PlainCertificates);
         let fits = new.values.len() == issuer.attributes.len()
             && new
                 .values

@@ -11,8 +11,8 @@ mod purposes;
 mod query;
 mod state;
 
-pub use self::action::{Act, is_of_session};
-use self::action::{Event, NAME};
+pub use self::action::{Act, is_pseudonymous_action};
+use self::action::{Event, MODULE_NAME};
 use self::error::Error;
 pub use self::purposes::Enrol;
 pub(crate) use self::purposes::{is_certified, sender_pseudonym};
@@ -22,13 +22,13 @@ pub use self::state::{
     WeeklyCertificate, end_of_week, header, holder_position, messages, week_of,
 };
 use crate::modules::prelude::*;
-use crate::payments::once_per_reference;
+use crate::payments::run_once_per_reference;
 
 pub(crate) struct Credentials;
 
 impl Module for Credentials {
     const NUMBER: u16 = CREDENTIALS_MODULE;
-    const NAME: &'static str = NAME;
+    const NAME: &'static str = MODULE_NAME;
     const SINCE: u16 = 3;
     const HAS_PROOFS: bool = true;
     const ERRORS: &'static [ResultCode] = Error::ALL;
@@ -49,29 +49,31 @@ impl Module for Credentials {
                 request,
                 backup,
             } => issuing::submit_application(context, issuer, request, backup),
-            Act::Certify { certificates } => issuing::certify(context, certificates),
-            Act::Open { name, terms } => purposes::open_purpose(context, name, terms),
+            Act::Certify { certificates } => issuing::certify_holders(context, certificates),
+            Act::Open { name, terms } => purposes::create_credential_purpose(context, name, terms),
             Act::ReturnBudget { name } => {
                 let owner = context.sender;
-                purposes::return_budget(context, &PurposeId { owner, name })
+                purposes::refund_remaining_budget(context, &PurposeId { owner, name })
             }
-            Act::Enrol(enrol) => purposes::enrol(context, enrol),
+            Act::Enrol(enrol) => purposes::enrol_pseudonym(context, enrol),
             Act::Pay {
                 ref purpose,
                 asset,
                 units,
                 ref reference,
-            } => once_per_reference(context, reference, &act.body(), |context| {
-                let pseudonym = purposes::pay(context, purpose, asset, units)?;
-                emit(context, NAME, &Event::Paid { pseudonym });
+            } => run_once_per_reference(context, reference, &act.body(), |context| {
+                let pseudonym = purposes::pay_under_pseudonym(context, purpose, asset, units)?;
+                emit_event(context, MODULE_NAME, &Event::Paid { pseudonym });
                 Ok(())
             }),
-            Act::Vote { purpose, option } => purposes::vote(context, &purpose, option),
+            Act::Vote { purpose, option } => {
+                purposes::vote_under_pseudonym(context, &purpose, option)
+            }
         }
     }
 
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
-        purposes::return_budget(context, &due)
+        purposes::refund_remaining_budget(context, &due)
     }
 
     fn readers(key: &Key, state: Reader<'_>) -> Result<Vec<Audience>, StateError> {

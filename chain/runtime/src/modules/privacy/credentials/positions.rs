@@ -13,7 +13,7 @@ impl Positions for Credentials {
         "the budgets of purposes",
     )];
 
-    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> StateReadResult<()> {
         for (timer, id) in listing.scheduled_actions_of::<PurposeId>(CREDENTIALS_MODULE)? {
             let purpose = listing.state.get(&PURPOSES, &id)?;
             let Some(allowance) = purpose.and_then(|purpose| purpose.terms.allowance) else {

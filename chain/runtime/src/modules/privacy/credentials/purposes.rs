@@ -9,7 +9,7 @@ use super::state::{
 use crate::assets::MAX_AHEAD_MS;
 use crate::modules::prelude::*;
 
-const MAX_OPTIONS: usize = 16;
+const MAX_POLL_OPTIONS: usize = 16;
 /// The account that holds the budgets of all purposes.
 pub(super) const BUDGETS_ACCOUNT: &str = "budgets";
 /// Identifies the chain on which each purpose's holders enrolled, by how many predecessor chains it
@@ -41,7 +41,7 @@ pub struct Enrol {
     pub proof: Vec<u8>,
 }
 
-pub(super) fn open_purpose(
+pub(super) fn create_credential_purpose(
     context: &mut Context<'_, '_>,
     name: String,
     terms: PurposeTerms,
@@ -73,7 +73,7 @@ pub(super) fn open_purpose(
     )?;
 
     let is_poll =
-        (2..=MAX_OPTIONS).contains(&terms.options.len()) && are_valid_names(&terms.options);
+        (2..=MAX_POLL_OPTIONS).contains(&terms.options.len()) && are_valid_names(&terms.options);
     require(
         context,
         is_poll || terms.options.is_empty(),
@@ -111,7 +111,7 @@ pub(super) fn open_purpose(
 }
 
 /// Returns what is left of a purpose's budget to its owner.
-pub(super) fn return_budget(context: &mut Context<'_, '_>, id: &PurposeId) -> Outcome {
+pub(super) fn refund_remaining_budget(context: &mut Context<'_, '_>, id: &PurposeId) -> Outcome {
     let mut purpose = context.get(&PURPOSES, id).ok_or(Error::PurposeClosed)?;
     let budgets = context.pot(BUDGETS_ACCOUNT);
     if let Some(allowance) = purpose
@@ -138,7 +138,7 @@ fn load_open_purpose(context: &Context<'_, '_>, id: &PurposeId) -> Outcome<Purpo
         .ok_or(Error::PurposeClosed.into())
 }
 
-pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
+pub(super) fn enrol_pseudonym(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
     let Enrol {
         purpose: id,
         issuer,
@@ -168,7 +168,7 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
 
     // Pseudonyms depend on the chain's id, so a holder could enrol a second pseudonym on a
     // successor chain.
-    if context.is_active(Rule::Predecessors)
+    if context.is_rule_active(Rule::Predecessors)
         && let Some(all) = context.get(&wmall_ledger::PREDECESSORS, &())
     {
         let generation = all.len() as u64;
@@ -201,7 +201,7 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
             if let Some(allowance) = &mut purpose.terms.allowance
                 && let Some(left) = allowance.budget.checked_sub(allowance.units)
             {
-                if context.is_active(Rule::Freezes) {
+                if context.is_rule_active(Rule::Freezes) {
                     context.check_not_frozen(&id.owner, allowance.asset)?;
                 }
 
@@ -288,7 +288,7 @@ pub(crate) fn is_certified(context: &Context<'_, '_>, id: &PurposeId) -> bool {
 }
 
 /// Pays the purpose's owner, and returns the payer's pseudonym.
-pub(super) fn pay(
+pub(super) fn pay_under_pseudonym(
     context: &mut Context<'_, '_>,
     id: &PurposeId,
     asset: AssetId,
@@ -302,7 +302,11 @@ pub(super) fn pay(
     Ok(pseudonym)
 }
 
-pub(super) fn vote(context: &mut Context<'_, '_>, id: &PurposeId, option: u8) -> Outcome {
+pub(super) fn vote_under_pseudonym(
+    context: &mut Context<'_, '_>,
+    id: &PurposeId,
+    option: u8,
+) -> Outcome {
     let mut purpose = load_open_purpose(context, id)?;
     let (pseudonym, enrolment) = load_sender_enrolment(context, id)?;
     ensure(!enrolment.has_voted, Error::AlreadyVoted)?;

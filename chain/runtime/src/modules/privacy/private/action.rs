@@ -39,7 +39,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(PRIVATE_MODULE, self)
+        encode_action_body(PRIVATE_MODULE, self)
     }
 }
 

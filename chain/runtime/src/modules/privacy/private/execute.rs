@@ -56,7 +56,7 @@ pub(super) fn create_collection(
     Ok(())
 }
 
-pub(super) fn set_member(
+pub(super) fn set_collection_member(
     context: &mut Context<'_, '_>,
     name: &String,
     account: AccountId,
@@ -95,14 +95,14 @@ pub(super) fn set_member(
 }
 
 /// The execution cost charged for validating a reader's encryption key.
-const KEY_VALIDATION_WORK: u64 = 4096;
+const KEY_VALIDATION_WORK_COST: u64 = 4096;
 
 pub(super) fn register_reader_key(
     context: &mut Context<'_, '_>,
     account: &AccountId,
     key: &[u8; 32],
 ) -> Outcome {
-    context.charge(KEY_VALIDATION_WORK);
+    context.charge(KEY_VALIDATION_WORK_COST);
     require(
         context,
         wmall_proofs::is_encryption_key(key),

@@ -9,7 +9,7 @@ mod state;
 
 pub use self::action::Act;
 pub(crate) use self::error::Error;
-use self::execute::{create_collection, register_reader_key, set_member};
+use self::execute::{create_collection, register_reader_key, set_collection_member};
 use self::query::Query;
 #[doc(hidden)]
 pub use self::query::RecordId;
@@ -47,7 +47,7 @@ impl Module for Private {
                 collection,
                 account,
                 is_member,
-            } => set_member(context, &collection, account, is_member)?,
+            } => set_collection_member(context, &collection, account, is_member)?,
             Act::Commit { collection, id } => {
                 let Collection {
                     number, members, ..

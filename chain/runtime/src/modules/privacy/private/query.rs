@@ -34,7 +34,7 @@ impl ModuleQuery for Query {
         if first > last {
             Ok(Vec::new())
         } else {
-            read_page(state, &RECORDS, first..=last, PAGE)
+            read_page(state, &RECORDS, first..=last, MAX_ITEMS_PER_QUERY_PAGE)
         }
     }
 }

@@ -64,7 +64,7 @@ pub enum Act {
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
-        body(SHIELDED_MODULE, self)
+        encode_action_body(SHIELDED_MODULE, self)
     }
 
     /// Decodes a transaction body, or returns `None` if it is not an action of this module.
@@ -128,10 +128,15 @@ impl Action for Act {
                 ..
             }) => {
                 let public = [
-                    (*shield > 0)
-                        .then(|| message!("{amount} shielded", amount = amount(asset, shield))),
-                    (*unshield > 0)
-                        .then(|| message!("{amount} unshielded", amount = amount(asset, unshield))),
+                    (*shield > 0).then(|| {
+                        message!("{amount} shielded", amount = describe_amount(asset, shield))
+                    }),
+                    (*unshield > 0).then(|| {
+                        message!(
+                            "{amount} unshielded",
+                            amount = describe_amount(asset, unshield)
+                        )
+                    }),
                 ];
                 let notes = outputs
                     .iter()

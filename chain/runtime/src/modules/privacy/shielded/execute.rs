@@ -6,16 +6,17 @@ use wmall_proofs::amount::{self, MAX_COMMITMENTS};
 use super::action::Move;
 use super::error::Error;
 use super::state::{
-    HiddenNote, MAX_INPUTS, NEXT_ID, NOTES, POOL_ACCOUNT, POOLS, Pool, SEALED_BYTES, note_position,
+    HiddenNote, MAX_INPUTS, NEXT_NOTE_ID, NOTES, POOL_ACCOUNT, POOLS, Pool, SEALED_BYTES,
+    note_position,
 };
 use crate::modules::prelude::*;
 use crate::point::POINT;
 use crate::private::READERS;
 
 /// The execution cost charged for adding one Pedersen commitment to a sum.
-const COMMITMENT_WORK: u64 = 1024;
+const COMMITMENT_ADDITION_WORK_COST: u64 = 1024;
 /// The execution cost charged for checking that the input and output commitments balance.
-const BALANCE_CHECK_WORK: u64 = 8192;
+const BALANCE_CHECK_WORK_COST: u64 = 8192;
 
 pub(super) fn enable_hidden_amounts(
     context: &mut Context<'_, '_>,
@@ -63,7 +64,7 @@ pub(super) fn enable_hidden_amounts(
     Ok(())
 }
 
-pub(super) fn apply_move(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
+pub(super) fn apply_shielded_transfer(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
     let &Move {
         asset,
         shield,
@@ -113,9 +114,9 @@ pub(super) fn apply_move(context: &mut Context<'_, '_>, action: &Move) -> Outcom
     }
 
     context.charge(
-        COMMITMENT_WORK
+        COMMITMENT_ADDITION_WORK_COST
             .saturating_mul(inputs.len().saturating_add(action.outputs.len()) as u64)
-            .saturating_add(BALANCE_CHECK_WORK),
+            .saturating_add(BALANCE_CHECK_WORK_COST),
     );
     if !amount::balances(
         (&inputs, shield),
@@ -125,7 +126,7 @@ pub(super) fn apply_move(context: &mut Context<'_, '_>, action: &Move) -> Outcom
         return Err(Error::Unbalanced.into());
     }
 
-    let mut id = context.get(&NEXT_ID, &()).unwrap_or(0);
+    let mut id = context.get(&NEXT_NOTE_ID, &()).unwrap_or(0);
     for output in &action.outputs {
         context
             .get(&READERS, &output.owner)
@@ -143,7 +144,7 @@ pub(super) fn apply_move(context: &mut Context<'_, '_>, action: &Move) -> Outcom
         context.appoint(output.owner);
         id = add_checked(id, 1)?;
     }
-    context.put(&NEXT_ID, &(), &id);
+    context.put(&NEXT_NOTE_ID, &(), &id);
 
     pool.total = add_checked(pool.total, shield)?
         .checked_sub(unshield)

@@ -14,14 +14,14 @@ mod state;
 use self::action::idempotency_body;
 pub use self::action::{Act, Move, payee, reference_content};
 use self::error::Error;
-use self::execute::{apply_move, enable_hidden_amounts};
+use self::execute::{apply_shielded_transfer, enable_hidden_amounts};
 use self::query::Query;
 use self::state::POOL_ACCOUNT;
 pub use self::state::{
     HiddenNote, MAX_INPUTS, NOTES, Output, POOLS, Pool, SEALED_BYTES, note_position,
 };
 use crate::modules::prelude::*;
-use crate::payments::once_per_reference;
+use crate::payments::run_once_per_reference;
 
 pub(crate) struct Shielded;
 
@@ -51,8 +51,8 @@ impl Module for Shielded {
                 );
                 let content =
                     idempotency_body(action.asset, payee, (action.shield, action.unshield));
-                once_per_reference(context, &action.reference, &content, |context| {
-                    apply_move(context, &action)
+                run_once_per_reference(context, &action.reference, &content, |context| {
+                    apply_shielded_transfer(context, &action)
                 })
             }
         }

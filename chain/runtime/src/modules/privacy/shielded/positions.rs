@@ -2,7 +2,7 @@
 
 use super::NOTES;
 use super::Shielded;
-use super::state::{POOL_ACCOUNT, note_position_range};
+use super::state::{POOL_ACCOUNT, note_key_range};
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 
@@ -12,14 +12,14 @@ impl Positions for Shielded {
         "the hidden amounts",
     )];
 
-    fn list(listing: &mut PositionCollector<'_>) -> Read<()> {
+    fn list(listing: &mut PositionCollector<'_>) -> StateReadResult<()> {
         let Some(owner) = listing.owner() else {
             return Ok(());
         };
 
-        for (_, note) in listing.scan(&NOTES, note_position_range(&owner, 0))? {
+        for (_, note) in listing.scan(&NOTES, note_key_range(&owner, 0))? {
             let description = message!("Hidden note {note}", note = note.id);
-            listing.add_unaudited(
+            listing.add_unaudited_position(
                 note.output.owner,
                 OpenPosition::new(description, note.asset, 0),
             );

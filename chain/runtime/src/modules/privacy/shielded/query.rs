@@ -1,6 +1,6 @@
 //! Queries of the shielded module.
 
-use super::state::{HiddenNote, NOTES, note_position_range};
+use super::state::{HiddenNote, NOTES, note_key_range};
 use crate::modules::prelude::*;
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -25,6 +25,11 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Result<Vec<HiddenNote>, StateError> {
         let Self::Notes { owner, from } = self;
-        read_page(state, &NOTES, note_position_range(&owner, from), PAGE)
+        read_page(
+            state,
+            &NOTES,
+            note_key_range(&owner, from),
+            MAX_ITEMS_PER_QUERY_PAGE,
+        )
     }
 }

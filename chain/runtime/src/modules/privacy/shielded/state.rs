@@ -8,7 +8,7 @@ use crate::modules::prelude::*;
 pub const POOLS: Table<Position, Pool> = Table::new(SHIELDED_MODULE, "pools");
 /// The unspent notes, at [`note_position`].
 pub const NOTES: Table<Position, HiddenNote> = Table::new(SHIELDED_MODULE, "notes");
-pub(super) const NEXT_ID: Table<(), u64> = Table::new(SHIELDED_MODULE, "next-id");
+pub(super) const NEXT_NOTE_ID: Table<(), u64> = Table::new(SHIELDED_MODULE, "next-id");
 
 /// Maximum number of notes that one action spends.
 pub const MAX_INPUTS: usize = 16;
@@ -67,6 +67,6 @@ pub fn note_position(owner: &AccountId, id: u64) -> Position {
     Position(u128::from_be_bytes(owner.prefix()) >> 64 << 64 | u128::from(id))
 }
 
-pub(super) fn note_position_range(owner: &AccountId, from: u64) -> RangeInclusive<u128> {
+pub(super) fn note_key_range(owner: &AccountId, from: u64) -> RangeInclusive<u128> {
     note_position(owner, from).0..=note_position(owner, u64::MAX).0
 }

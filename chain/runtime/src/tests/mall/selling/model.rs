@@ -8,9 +8,9 @@ use super::*;
 const SKUS: [&str; 2] = ["mug", "pot"];
 const LIST_PRICES: [i64; 2] = [10_000, 25_050];
 const LOCATIONS: [&str; 2] = ["", "门店"];
-const PEOPLE: [u8; 4] = [ALICE, BOB, REFERRER, TEA];
-const OPERATION_KINDS: u8 = 23;
-const HALF_LIFE: u64 = 3 * HOUR;
+const PEOPLE: [u8; 4] = [ALICE, BOB, REFERRER, TEA_SHOP];
+const OPERATION_KIND_COUNT: u8 = 23;
+const REWARD_RATE_HALF_LIFE: u64 = 3 * HOUR;
 
 /// An order in the model.
 #[derive(Clone, Default)]
@@ -64,30 +64,30 @@ struct Model {
 /// The sender, the action, and whether it succeeds.
 type ExpectedAction = (u8, Body, bool);
 
-fn lines(units: [i64; 2]) -> Vec<(&'static str, u32)> {
+fn order_lines_for_quantities(units: [i64; 2]) -> Vec<(&'static str, u32)> {
     SKUS.into_iter()
         .zip(units.map(|units| units as u32))
         .filter(|line| line.1 > 0)
         .collect()
 }
 
-fn value(prices: [i64; 2], units: [i64; 2]) -> i64 {
+fn total_price(prices: [i64; 2], units: [i64; 2]) -> i64 {
     prices[0] * units[0] + prices[1] * units[1]
 }
 
 impl Model {
-    fn add(&mut self, who: u8, asset: AssetId, units: i64) -> bool {
+    fn adjust_balance(&mut self, who: u8, asset: AssetId, units: i64) -> bool {
         *self.balances.get_mut(&(who, asset)).unwrap() += units;
         self.balances[&(who, asset)] >= 0
     }
 
-    fn reward(&mut self, seller: u8, customer: u8, fee: i64) {
+    fn credit_growth_rewards(&mut self, seller: u8, customer: u8, fee: i64) {
         let Some(elapsed) = self.campaign_start_ms.map(|since| self.now - since) else {
             return;
         };
 
-        let rate = 8000 / 2u64.pow((elapsed / HALF_LIFE) as u32);
-        let rate = rate - rate / 2 * (elapsed % HALF_LIFE) / HALF_LIFE;
+        let rate = 8000 / 2u64.pow((elapsed / REWARD_RATE_HALF_LIFE) as u32);
+        let rate = rate - rate / 2 * (elapsed % REWARD_RATE_HALF_LIFE) / REWARD_RATE_HALF_LIFE;
         let total = (fee - fee / 2 - fee / 5 - 2).max(0) / 2 * (ONE_WMALL * rate / 10_000) as i64;
 
         let inviter = self.referrers.get(&customer).map(|who| (*who, 20, 1));
@@ -103,7 +103,7 @@ impl Model {
         }
     }
 
-    fn place(&mut self, buyer: u8, [mugs, pots, choice]: [i64; 3]) -> ExpectedAction {
+    fn place_order(&mut self, buyer: u8, [mugs, pots, choice]: [i64; 3]) -> ExpectedAction {
         let place = choice as usize % 2;
         let kept = [mugs, pots / 2];
         let prices = [0, 1].map(|at| match self.sales[at] {
@@ -113,7 +113,7 @@ impl Model {
         let places = self
             .services
             .map(|is_service| if is_service { 0 } else { place });
-        let goods = value(prices, kept);
+        let goods = total_price(prices, kept);
         let mut deal = ModelOrder {
             buyer,
             prices,
@@ -157,7 +157,7 @@ impl Model {
             .referrers
             .get(&buyer)
             .copied()
-            .filter(|who| *who != TEA);
+            .filter(|who| *who != TEA_SHOP);
         deal.referrers = [
             first,
             first
@@ -167,14 +167,14 @@ impl Model {
 
         self.move_stock(&deal, kept, [-1, 1]);
         is_ok &= (0..2).all(|at| kept[at] == 0 || self.stock[places[at]][at][0] >= 0);
-        is_ok &= self.add(buyer, POINT, deal.discount - goods - deal.postage);
+        is_ok &= self.adjust_balance(buyer, POINT, deal.discount - goods - deal.postage);
 
         let choices = Choices {
             method: ["", "自提"][place].into(),
             coupon: if deal.has_coupon { "ｓave 5" } else { "" }.into(),
         };
         self.deals.push(deal);
-        let purchase = purchase(&lines(kept)).into();
+        let purchase = purchase(&order_lines_for_quantities(kept)).into();
         (
             buyer,
             if choice == 0 {
@@ -197,17 +197,21 @@ impl Model {
         }
     }
 
-    fn close(&mut self, deal: &mut ModelOrder) {
+    fn close_order(&mut self, deal: &mut ModelOrder) {
         let kept = deal.goods - deal.discount + deal.postage - deal.refunded;
         let commission = deal.referrers[0].map_or(0, |_| (kept - deal.postage).max(0) / 20);
         let second = deal.referrers[1].map_or(0, |_| commission / 4);
-        self.add(deal.referrers[0].unwrap_or(TEA), POINT, commission - second);
-        self.add(deal.referrers[1].unwrap_or(TEA), POINT, second);
-        self.add(TEA, POINT, kept - commission - kept / 50);
-        self.reward(TEA, deal.buyer, kept / 50);
+        self.adjust_balance(
+            deal.referrers[0].unwrap_or(TEA_SHOP),
+            POINT,
+            commission - second,
+        );
+        self.adjust_balance(deal.referrers[1].unwrap_or(TEA_SHOP), POINT, second);
+        self.adjust_balance(TEA_SHOP, POINT, kept - commission - kept / 50);
+        self.credit_growth_rewards(TEA_SHOP, deal.buyer, kept / 50);
 
         if kept >= 10_000 && deal.stage != 5 && self.conduct.entry(deal.buyer).or_default()[0] < 3 {
-            [TEA, deal.buyer]
+            [TEA_SHOP, deal.buyer]
                 .into_iter()
                 .for_each(|who| self.conduct.entry(who).or_default()[0] += 1);
         }
@@ -236,21 +240,25 @@ impl Model {
             2 => (deal.buyer, Step::Receive, 3),
             3 if choice > 1 && back != [0; 2] => {
                 deal.returning = back;
-                (deal.buyer, send_back(&lines(back)), 4)
+                (
+                    deal.buyer,
+                    return_goods_step(&order_lines_for_quantities(back)),
+                    4,
+                )
             }
             3 if pots == 0 => (deal.buyer, raise_dispute(), 5),
             3 => (deal.buyer, Step::Close, 6),
             4 => {
                 self.move_stock(&deal, deal.returning, [1, 0]);
                 deal.kept = [0, 1].map(|at| deal.kept[at] - deal.returning[at]);
-                let left = value(deal.prices, deal.kept);
+                let left = total_price(deal.prices, deal.kept);
                 deal.refunded = if left == 0 {
                     paid
                 } else {
                     (deal.goods - left) * (deal.goods - deal.discount) / deal.goods
                 };
                 (
-                    FINANCE,
+                    FINANCE_STAFF,
                     Step::Refund { restock: true },
                     if left == 0 { 6 } else { 3 },
                 )
@@ -258,28 +266,28 @@ impl Model {
             _ => {
                 let refund = (paid - deal.refunded) * choice / 3;
                 self.conduct
-                    .entry(if choice > 1 { TEA } else { deal.buyer })
+                    .entry(if choice > 1 { TEA_SHOP } else { deal.buyer })
                     .or_default()[1] += u64::from(choice != 1 && paid > deal.refunded);
                 deal.refunded += refund;
-                (ARBITER, ruling(refund as u64, 0), 6)
+                (ARBITER, arbiter_ruling_step(refund as u64, 0), 6)
             }
         };
 
         assert!(deal.refunded <= paid);
-        self.add(deal.buyer, POINT, deal.refunded - self.deals[at].refunded);
+        self.adjust_balance(deal.buyer, POINT, deal.refunded - self.deals[at].refunded);
         if stage == 6 {
-            self.close(&mut deal);
+            self.close_order(&mut deal);
         }
         self.deals[at] = ModelOrder { stage, ..deal };
 
         // The model's orders start at 21, because the setup places 20 orders to fill the provider's
         // report.
-        Some((who, step(at as u64 + 21, next), true))
+        Some((who, order_step_action(at as u64 + 21, next), true))
     }
 
     /// Applies an operation that changes the shop's settings or stock.
     fn manage_shop(&mut self, kind: u8, buyer: u8, [a, b, c]: [i64; 3]) -> ExpectedAction {
-        let merchant = account(TEA);
+        let merchant = account(TEA_SHOP);
         let at = a as usize % 2;
         let mut is_ok = true;
 
@@ -295,7 +303,7 @@ impl Model {
                 };
                 let second_level_bps = if b > 0 { 2500 } else { 0 };
                 let policy = Policy {
-                    methods: vec![post, pick_up()],
+                    methods: vec![post, pickup_delivery_method()],
                     locations: vec![LOCATIONS[1].into()],
                     verification: None,
                     second_level_bps,
@@ -385,17 +393,22 @@ impl Model {
                 self.stock[1 - place][at][0] += if kind == 10 { units } else { 0 };
                 return (
                     TILL,
-                    inventory(LOCATIONS[place], movement, &[(SKUS[at], units as u32)]),
+                    change_stock_action(LOCATIONS[place], movement, &[(SKUS[at], units as u32)]),
                     kind < 9 || left >= 0,
                 );
             }
         };
-        (FINANCE, act.body(), is_ok)
+        (FINANCE_STAFF, act.body(), is_ok)
     }
 
-    fn apply(&mut self, kind: u8, buyer: u8, numbers @ [a, b, _]: [i64; 3]) -> ExpectedAction {
+    fn apply_operation(
+        &mut self,
+        kind: u8,
+        buyer: u8,
+        numbers @ [a, b, _]: [i64; 3],
+    ) -> ExpectedAction {
         let at = a as usize % 2;
-        let (funder, pool) = FUNDERS[at];
+        let (funder, pool) = REWARD_POOL_FUNDERS[at];
         let who = PEOPLE[a as usize];
         let units = (b + 1) * 15 * ONE_WMALL as i64;
 
@@ -408,16 +421,16 @@ impl Model {
                     community: units as u64,
                     marketing: units as u64 / 3,
                     rate_bps: 8000,
-                    half_life_ms: HALF_LIFE,
-                    price: TICK,
+                    half_life_ms: REWARD_RATE_HALF_LIFE,
+                    price: PRICE_TICK,
                 };
                 (COUNCIL, Growth::Start(campaign).body(), true)
             }
             12 | 13 => {
                 self.funds[at][0] += units;
-                let is_ok = self.add(funder, WMALL, -units) && b > 0;
+                let is_ok = self.adjust_balance(funder, WMALL, -units) && b > 0;
                 (
-                    if b > 0 { funder } else { TEA },
+                    if b > 0 { funder } else { TEA_SHOP },
                     Growth::Fund {
                         pool,
                         units: units as u64,
@@ -433,7 +446,7 @@ impl Model {
                 (
                     funder,
                     Growth::Reclaim { pool }.body(),
-                    self.add(funder, WMALL, excess) && excess > 0,
+                    self.adjust_balance(funder, WMALL, excess) && excess > 0,
                 )
             }
             15 | 16 => {
@@ -441,7 +454,7 @@ impl Model {
                 let is_ok = *self.referrers.entry(who).or_insert(referrer) == referrer;
                 (
                     who,
-                    invited_by(referrer),
+                    accept_invitation_from(referrer),
                     is_ok && self.referrers.get(&referrer) != Some(&who),
                 )
             }
@@ -450,15 +463,15 @@ impl Model {
                 (
                     who,
                     Growth::Claim.body(),
-                    self.add(who, WMALL, units) && units > 0,
+                    self.adjust_balance(who, WMALL, units) && units > 0,
                 )
             }
             18 => {
                 self.is_sharing = a > 1;
                 (
-                    TEA,
+                    TEA_SHOP,
                     Mall::ShareSales {
-                        provider: self.is_sharing.then(|| account(PROVIDER)),
+                        provider: self.is_sharing.then(|| account(DATA_PROVIDER)),
                     }
                     .body(),
                     !(self.is_sharing && self.is_provider_barred),
@@ -469,7 +482,7 @@ impl Model {
                 let [market, category, product] =
                     [1, 2, 3].map(|level| level * self.price_per_level as u64);
                 (
-                    if b > 0 { PROVIDER } else { TEA },
+                    if b > 0 { DATA_PROVIDER } else { TEA_SHOP },
                     Mall::OfferReports(ReportPrices {
                         market,
                         category,
@@ -487,43 +500,43 @@ impl Model {
                     0
                 };
                 self.licence = (level.max(self.licence.0), self.licence.1 + price);
-                self.add(PROVIDER, POINT, price - price / 50);
-                self.reward(PROVIDER, NOODLE, price / 50);
+                self.adjust_balance(DATA_PROVIDER, POINT, price - price / 50);
+                self.credit_growth_rewards(DATA_PROVIDER, NOODLE_SHOP, price / 50);
                 let detail =
                     [Detail::Market, Detail::Category, Detail::Product][level as usize - 1];
                 (
-                    NOODLE,
+                    NOODLE_SHOP,
                     buy_report(self.report_ms, detail),
-                    self.add(NOODLE, POINT, -price) && !self.is_provider_barred,
+                    self.adjust_balance(NOODLE_SHOP, POINT, -price) && !self.is_provider_barred,
                 )
             }
             22 => {
                 self.is_provider_barred = a == 0;
                 (COUNCIL, admit_provider(a > 0), true)
             }
-            21 => self.place(buyer, numbers),
+            21 => self.place_order(buyer, numbers),
             _ => self
                 .advance_order(numbers)
-                .unwrap_or_else(|| self.place(buyer, numbers)),
+                .unwrap_or_else(|| self.place_order(buyer, numbers)),
         }
     }
 
-    fn assert_matches(&self, chain: &Chain) {
-        let merchant = account(TEA);
+    fn assert_matches_chain(&self, chain: &Chain) {
+        let merchant = account(TEA_SHOP);
         for (&(who, asset), units) in &self.balances {
             assert_eq!(
-                chain.has(who, asset) as i64,
+                chain.balance_of(who, asset) as i64,
                 *units,
                 "asset {asset} of {who}"
             );
             assert_eq!(
-                chain.contributor(who).claimable as i64,
+                chain.query_growth_contributor(who).claimable as i64,
                 self.claimable.get(&who).copied().unwrap_or(0)
             );
         }
 
         let mut stock = [[[0; 2]; 2]; 2];
-        for found in chain.mall::<Vec<mall::LocalStock>>(Query::Inventory {
+        for found in chain.query_mall::<Vec<mall::LocalStock>>(Query::Inventory {
             merchant,
             skus: SKUS.map(Into::into).into(),
         }) {
@@ -537,18 +550,20 @@ impl Model {
         );
 
         for (who, counts) in &self.conduct {
-            let query = if *who == TEA {
+            let query = if *who == TEA_SHOP {
                 Query::ShopRating
             } else {
                 Query::BuyerRating
             };
-            let conduct = chain.mall::<CreditRating>(query(account(*who))).conduct;
+            let conduct = chain
+                .query_mall::<CreditRating>(query(account(*who)))
+                .conduct;
             assert_eq!([conduct.closed, conduct.lost_disputes], *counts);
         }
 
         assert_eq!(
             chain
-                .mall::<Option<AccountId>>(Query::Sharing(merchant))
+                .query_mall::<Option<AccountId>>(Query::Sharing(merchant))
                 .is_some(),
             self.is_sharing
         );
@@ -558,18 +573,21 @@ impl Model {
 #[test]
 fn random_histories_of_protocol_4_match_the_model() {
     let mut base = Chain::with_data_provider().upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
-    base.ok(TEA, list(TEA, vec![product("pin", 1, 20)]));
+    base.send_ok(
+        TEA_SHOP,
+        list_products_action(TEA_SHOP, vec![single_variant_listing("pin", 1, 20)]),
+    );
     let buyers = base.new_buyers(20);
-    base.sell_to(buyers.map(|who| (who, vec![("pin", 1)])));
+    base.complete_order_for_each_buyer(buyers.map(|who| (who, vec![("pin", 1)])));
     let report_ms = base.provider_reports()[0].until_ms;
-    base.pass_until(report_ms);
+    base.advance_time_to(report_ms);
 
     let holdings = PEOPLE
         .into_iter()
-        .chain([NOODLE, PROVIDER, 12, 15])
+        .chain([NOODLE_SHOP, DATA_PROVIDER, 12, 15])
         .flat_map(|who| [(who, POINT), (who, WMALL)]);
     let balances = holdings
-        .map(|(who, asset)| ((who, asset), base.has(who, asset) as i64))
+        .map(|(who, asset)| ((who, asset), base.balance_of(who, asset) as i64))
         .collect();
     let mut first = Model {
         balances,
@@ -580,28 +598,28 @@ fn random_histories_of_protocol_4_match_the_model() {
     };
 
     for kind in [0, 19] {
-        let (sender, body, _) = first.apply(kind, ALICE, [1; 3]);
-        base.ok(sender, body);
+        let (sender, body, _) = first.apply_operation(kind, ALICE, [1; 3]);
+        base.send_ok(sender, body);
     }
 
     let mut seen = BTreeSet::new();
     let mut partial_refunds = 0;
-    for seed in 0..u64::from(histories() / 32).max(3) {
+    for seed in 0..u64::from(random_history_count() / 32).max(3) {
         let mut chain = base.copy();
         let mut model = first.clone();
         for number in 0..500u64 {
             let random = *blake3::hash(&encode(&(seed, number))).as_bytes();
             chain.now += u64::from(random[0] % 4) * MINUTE;
-            model.now = chain.time() + 1;
+            model.now = chain.last_block_time_ms() + 1;
 
-            let kind = (random[1] % (2 * OPERATION_KINDS)).min(OPERATION_KINDS);
+            let kind = (random[1] % (2 * OPERATION_KIND_COUNT)).min(OPERATION_KIND_COUNT);
             let mut next = model.clone();
-            let (sender, body, is_ok) = next.apply(
+            let (sender, body, is_ok) = next.apply_operation(
                 kind,
                 ALICE + random[2] % 2,
                 [3, 4, 5].map(|at| i64::from(random[at] % 4)),
             );
-            let code = chain.code(sender, body.clone());
+            let code = chain.send_for_result_code(sender, body.clone());
             assert_eq!(
                 code == 0,
                 is_ok,
@@ -613,20 +631,20 @@ fn random_histories_of_protocol_4_match_the_model() {
                 model = next;
                 seen.insert(kind);
             }
-            model.assert_matches(&chain);
+            model.assert_matches_chain(&chain);
         }
 
         partial_refunds += model
             .deals
             .iter()
             .filter(|deal| {
-                deal.discount > 0 && (1..deal.goods).contains(&value(deal.prices, deal.kept))
+                deal.discount > 0 && (1..deal.goods).contains(&total_price(deal.prices, deal.kept))
             })
             .count();
     }
 
     assert!(
-        seen.len() > OPERATION_KINDS.into() && partial_refunds > 0,
+        seen.len() > OPERATION_KIND_COUNT.into() && partial_refunds > 0,
         "only these operations ever succeeded: {seen:?}"
     );
 }

@@ -62,7 +62,10 @@ enum ShownAct {
 
 /// Decodes a decision that belongs to a module other than `council`. Returns `None` if the
 /// transaction is not such a decision.
-fn module_action(Unsigned { sender, body, .. }: &Unsigned, summary: String) -> Option<ShownAct> {
+fn decode_module_action(
+    Unsigned { sender, body, .. }: &Unsigned,
+    summary: String,
+) -> Option<ShownAct> {
     let (name, action) =
         decode_act(body).filter(|_| has_decisions(body) && *sender == wmall_ledger::council())?;
     Some(ShownAct::Module {
@@ -74,7 +77,7 @@ fn module_action(Unsigned { sender, body, .. }: &Unsigned, summary: String) -> O
 
 /// Whether the council has handed its powers over to the association of members, so that decisions
 /// need a proposal and a vote. Returns false if no validator responds.
-pub(super) async fn has_association_taken_over(chain: &ChainClient) -> bool {
+pub(super) async fn has_council_handed_over_powers(chain: &ChainClient) -> bool {
     chain
         .association()
         .await
@@ -82,7 +85,7 @@ pub(super) async fn has_association_taken_over(chain: &ChainClient) -> bool {
 }
 
 /// Prints a decision.
-pub(super) async fn show(
+pub(super) async fn print_decision(
     context: &Context,
     chain: &ChainClient,
     decision: &Transaction,
@@ -93,8 +96,8 @@ pub(super) async fn show(
     }
 
     let (examined, needs_proposal) = tokio::join!(
-        examine_decision(chain, decision),
-        has_association_taken_over(chain)
+        compare_decision_with_chain(chain, decision),
+        has_council_handed_over_powers(chain)
     );
     let (shown, change) = examined?;
     context.format.print(&shown, |shown| match needs_proposal {
@@ -107,7 +110,7 @@ pub(super) async fn show(
 
 /// Decodes a decision, and describes how it changes the chain's current state. If no validator
 /// responds, the comparison with the current state is omitted.
-pub(crate) async fn examine_decision(
+pub(crate) async fn compare_decision_with_chain(
     chain: &ChainClient,
     decision: &Transaction,
 ) -> Outcome<(Decision, String)> {
@@ -131,7 +134,9 @@ pub(crate) async fn examine_decision(
 
     let same_seats = |act| (act, Vec::new(), Some(Vec::new()));
     let (act, added, removed) = match Act::of(&unsigned.body) {
-        None => same_seats(module_action(unsigned, summary.clone()).ok_or_else(unknown_decision)?),
+        None => same_seats(
+            decode_module_action(unsigned, summary.clone()).ok_or_else(unknown_decision)?,
+        ),
         Some(Act::Membership { keys, joining }) => {
             let address = |key| {
                 joining
@@ -224,7 +229,7 @@ impl Decision {
             ShownAct::Upgrade(_) => {
                 format!("{summary} with a new epoch; this cannot be undone")
             }
-            ShownAct::ModuleParameters(changes) => table(
+            ShownAct::ModuleParameters(changes) => format_table(
                 &["parameter", "value", "meaning"],
                 changes.iter().map(|(name, value)| {
                     vec![
@@ -244,7 +249,7 @@ impl Decision {
             ShownAct::Module { name, action, .. } => {
                 format!(
                     "{change}\nin full: {name} {}",
-                    printable(&action.to_string())
+                    sanitize_for_terminal(&action.to_string())
                 )
             }
             _ => change.into(),
@@ -263,7 +268,7 @@ impl Decision {
         format!(
             "decision {}\n{expiry} {}, lane {}\n\n{change}\n\n{}\n\n{signed} of {needed} signatures; {next}",
             self.id,
-            time(self.valid_until_ms),
+            format_timestamp(self.valid_until_ms),
             self.lane,
             self.describe_signers()
         )
@@ -289,7 +294,7 @@ impl Decision {
             .map(|key| vec![show_key(&key.0), "removed".into(), String::new()]);
 
         let offline = "\nno validator responds, so removals are not shown: every validator not listed is removed";
-        table(&["validator", "change", "address"], kept.chain(removed))
+        format_table(&["validator", "change", "address"], kept.chain(removed))
             + if self.removed.is_none() { offline } else { "" }
     }
 
@@ -314,7 +319,7 @@ impl Decision {
             .filter(|key| !self.signed_by.contains(key))
             .map(|key| (key, "no"));
 
-        table(
+        format_table(
             &["council key", "signed"],
             signed
                 .chain(unsigned)
@@ -336,5 +341,5 @@ fn describe_parameters(current: Option<&ParametersView>, next: &ParametersView) 
             row.push(changed.map(|old| format!("was {old}")).unwrap_or_default());
             row
         });
-    table(&["parameter", "value", "change"], rows)
+    format_table(&["parameter", "value", "change"], rows)
 }

@@ -5,7 +5,7 @@ mod decision;
 mod parameters;
 mod upgrade;
 
-use decision::show;
+use decision::print_decision;
 use parameters::parameter_rows;
 use wmall_chain_runtime::council::{Act, Ready};
 use wmall_chain_runtime::wmall::NEEDS_PROPOSAL;
@@ -14,9 +14,9 @@ use wmall_client::{PlanError, SigningAs, harm_of_membership};
 use wmall_ledger::{MAX_LANES, Transaction, decode, encode, show_key};
 use wmall_rbft::{Epoch, PublicKey, ValidatorSet};
 
-pub(crate) use self::decision::{Decision, examine_decision};
+pub(crate) use self::decision::{Decision, compare_decision_with_chain};
 pub(crate) use self::parameters::AllParameters;
-pub(crate) use self::upgrade::check_upgrade;
+pub(crate) use self::upgrade::check_validators_support_upgrade;
 use super::account::{Recipient, SignArgs, load_key_file, parse_key};
 use super::amount::{AmountArgs, AssetArg, AssetLabels};
 use super::draft::check_safe_to_overwrite;
@@ -24,13 +24,13 @@ use crate::cmd::prelude::*;
 
 // The option of the commands that draft a decision.
 #[derive(Debug, clap::Args)]
-pub(crate) struct DecisionFile {
+pub(crate) struct DecisionFileArgs {
     /// File to write the draft decision to.
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
 }
 
-impl std::ops::Deref for DecisionFile {
+impl std::ops::Deref for DecisionFileArgs {
     type Target = Path;
 
     fn deref(&self) -> &Path {
@@ -55,7 +55,7 @@ pub(crate) enum CouncilCommand {
         #[arg(long)]
         force: bool,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Show the chain's parameters, or draft a decision that changes them.
     ///
@@ -80,7 +80,7 @@ pub(crate) enum CouncilCommand {
     #[command(after_help = "wmall chain council upgrade --out decision.bin")]
     Upgrade {
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft a decision that lets an account add accounts, assets and records for free, and sponsor others.
     #[command(after_help = "wmall chain council permit $ACCOUNT --out decision.bin")]
@@ -91,7 +91,7 @@ pub(crate) enum CouncilCommand {
         #[arg(long)]
         revoke: bool,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Draft a decision that pays collected fees to an account.
     #[command(after_help = "wmall chain council spend $ACCOUNT --amount 100 --out decision.bin")]
@@ -104,7 +104,7 @@ pub(crate) enum CouncilCommand {
         #[arg(long)]
         asset: Option<AssetArg>,
         #[command(flatten)]
-        out: DecisionFile,
+        out: DecisionFileArgs,
     },
     /// Show a decision, and who has signed it.
     #[command(after_help = "wmall chain council show decision.bin")]
@@ -164,7 +164,7 @@ pub(crate) async fn run(
             // another membership change is pending, the simulation fails for that reason before it
             // checks the set.
             ValidatorSet::new(Epoch(0), keys.clone()).map_err(|why| {
-                invalid_draft(format!("this set of validators is invalid: {why}"))
+                invalid_draft_failure(format!("this set of validators is invalid: {why}"))
             })?;
 
             let body = Act::Membership { keys, joining }.body();
@@ -181,7 +181,7 @@ pub(crate) async fn run(
                 return context.format.print(&next, AllParameters::table);
             };
 
-            let lane = lane.map_or_else(|| next_lane(context, chain), Ok)?;
+            let lane = lane.map_or_else(|| next_draft_nonce_lane(context, chain), Ok)?;
             let decision = draft_checked_decision(chain, act.body(), lane).await?;
             if matches!(act, Act::Parameters(_)) {
                 context.print_notice(
@@ -220,7 +220,9 @@ pub(crate) async fn run(
         } => {
             let fee_asset =
                 AssetArg::Id(wmall_ledger::AssetId(chain.parameters().await?.fees.asset));
-            let (asset, units) = amount.resolve(chain, &asset.unwrap_or(fee_asset)).await?;
+            let (asset, units) = amount
+                .resolve_asset_and_units(chain, &asset.unwrap_or(fee_asset))
+                .await?;
             let act = Act::SpendFees {
                 asset,
                 to: to.checked_account_id(chain).await?,
@@ -228,7 +230,9 @@ pub(crate) async fn run(
             };
             draft_and_save_decision(context, chain, act.body(), &out).await
         }
-        CouncilCommand::Show { file } => show(context, chain, &read_decision(&file)?).await,
+        CouncilCommand::Show { file } => {
+            print_decision(context, chain, &read_decision(&file)?).await
+        }
         CouncilCommand::Sign { sign, force, file } => {
             let key = load_key_file(&sign.key)?;
             let role = if force {
@@ -243,7 +247,7 @@ pub(crate) async fn run(
                 .await?
                 .sign(&key)?;
 
-            show(context, chain, &signed).await?;
+            print_decision(context, chain, &signed).await?;
             replace_file_atomically(&file, &encode(&signed))
         }
     }
@@ -259,14 +263,14 @@ pub(crate) async fn draft_and_save_decision(
     save_draft(
         context,
         chain,
-        &draft_checked_decision(chain, body, next_lane(context, chain)?).await?,
+        &draft_checked_decision(chain, body, next_draft_nonce_lane(context, chain)?).await?,
         out,
     )
     .await
 }
 
 /// Rejects a decision or a draft that lacks signatures.
-pub(crate) fn check_signed(transaction: &Transaction) -> Outcome {
+pub(crate) fn check_enough_signatures(transaction: &Transaction) -> Outcome {
     let signed = transaction.signatures.len();
     let needed = usize::from(transaction.unsigned.signatures);
     if signed >= needed {
@@ -278,9 +282,12 @@ pub(crate) fn check_signed(transaction: &Transaction) -> Outcome {
             "decision",
             "have more council members sign it with `wmall chain council sign`",
         ),
-        false => ("draft", super::draft::how_to_sign(&transaction.unsigned)),
+        false => (
+            "draft",
+            super::draft::missing_signatures_hint(&transaction.unsigned),
+        ),
     };
-    Err(Failure::check(
+    Err(Failure::with_error_code(
         "refused",
         format!("the {what} has {signed} of {needed} signatures"),
     )
@@ -339,7 +346,7 @@ pub(crate) async fn check_enough_validators_running(
 }
 
 /// Writes a validator's signed statement that it is ready to join the validator set.
-pub(crate) async fn write_ready_statement(
+pub(crate) async fn write_readiness_statement(
     chain: &ChainClient,
     key: &KeyFile,
     address: &wmall_proto::Address,
@@ -367,7 +374,7 @@ pub(crate) async fn write_ready_statement(
 
 /// Returns the nonce lane for a new council draft: the lane after the one that this client used
 /// last, or a random lane if that is not known.
-fn next_lane(context: &Context, chain: &ChainClient) -> Outcome<u8> {
+fn next_draft_nonce_lane(context: &Context, chain: &ChainClient) -> Outcome<u8> {
     let file = context.per_chain_file_path(chain, "council-lane")?;
     let last = std::fs::read_to_string(&file)
         .ok()
@@ -381,8 +388,8 @@ fn next_lane(context: &Context, chain: &ChainClient) -> Outcome<u8> {
     Ok(lane)
 }
 
-fn invalid_draft(reason: impl std::fmt::Display) -> Failure {
-    Failure::check("invalid_draft", format!("{reason}; no draft was written"))
+fn invalid_draft_failure(reason: impl std::fmt::Display) -> Failure {
+    Failure::with_error_code("invalid_draft", format!("{reason}; no draft was written"))
         .hint("check the values against the chain's state, and draft it again")
 }
 
@@ -396,16 +403,16 @@ async fn draft_checked_decision(chain: &ChainClient, body: Body, lane: u8) -> Ou
         Err(PlanError::Rejected(why))
             if why.code == NEEDS_PROPOSAL && electorate_of(&decision.unsigned.body).is_some() => {}
         Err(PlanError::Rejected(why)) if why.code == NEEDS_PROPOSAL => {
-            return Err(invalid_draft(
+            return Err(invalid_draft_failure(
                 "after the handover, neither the council nor a proposal can decide this",
             )
             .hint("seats are elected; a member names or replaces its validator with `wmall gov stand`"));
         }
         Err(PlanError::Rejected(why)) => {
-            return Err(
-                invalid_draft(AssetLabels::render(chain, |style| why.render(style)).await)
-                    .hint(why.result().hint),
-            );
+            return Err(invalid_draft_failure(
+                AssetLabels::render(chain, |style| why.render(style)).await,
+            )
+            .hint(why.result().hint));
         }
         // The validator refused to simulate the decision, which the role of this client's RPC token
         // may not allow. Anyone may still draft a decision, so only warn.
@@ -430,7 +437,7 @@ async fn save_draft(
     check_safe_to_overwrite::<Transaction>(out)?;
     replace_file_atomically(out, &encode(decision))?;
     context.print_notice(format!("created {}", out.display()));
-    show(context, chain, decision).await
+    print_decision(context, chain, decision).await
 }
 
 fn read_decision(file: &Path) -> Outcome<Transaction> {

@@ -133,7 +133,7 @@ impl AllParameters {
                 ]
             },
         );
-        table(
+        format_table(
             &["parameter", "value"],
             parameter_rows(&self.chain).into_iter().chain(module_rows),
         )

@@ -4,7 +4,7 @@ use wmall_chain_runtime::council::{Act, Support};
 use wmall_chain_runtime::wmall::faulty;
 use wmall_ledger::{decode, show_key};
 
-use super::decision::has_association_taken_over;
+use super::decision::has_council_handed_over_powers;
 use crate::cmd::prelude::*;
 
 /// Rejects the upgrade to protocol 4 if an election is open, or will open before the upgrade
@@ -12,8 +12,8 @@ use crate::cmd::prelude::*;
 ///
 /// Protocol 4 counts a turnout of zero for an election that began under an earlier protocol, which
 /// voids its votes. A released protocol cannot be changed, so the client guards against this.
-async fn check_no_election(chain: &ChainClient) -> Outcome {
-    if !has_association_taken_over(chain).await {
+async fn check_no_election_during_upgrade(chain: &ChainClient) -> Outcome {
+    if !has_council_handed_over_powers(chain).await {
         return Ok(());
     }
     let Some(election) = chain.association().await?.election else {
@@ -30,11 +30,11 @@ async fn check_no_election(chain: &ChainClient) -> Outcome {
     });
 
     let when = if now_ms < election.until_ms {
-        format!("is open until {}", time(election.until_ms))
+        format!("is open until {}", format_timestamp(election.until_ms))
     } else if election.next_ms <= latest_ms {
         format!(
             "starts at {}, before the proposal is due",
-            time(election.next_ms)
+            format_timestamp(election.next_ms)
         )
     } else {
         return Ok(());
@@ -69,17 +69,17 @@ pub(super) async fn build_upgrade_decision(chain: &ChainClient) -> Outcome<Act> 
     if versions().next().is_some() && versions().all(|versions| versions.newest <= current) {
         let why =
             format!("the chain runs protocol {current}, and no validator supports a newer one");
-        return Err(Failure::check("invalid_draft", why)
+        return Err(Failure::with_error_code("invalid_draft", why)
             .hint("install a newer release on all validators first"));
     }
     if current == 3 {
-        check_no_election(chain).await?;
+        check_no_election_during_upgrade(chain).await?;
     }
 
     let protocol = current.saturating_add(1);
     let mut support = Vec::new();
     let mut missing_support = Vec::new();
-    let tolerated = if has_association_taken_over(chain).await {
+    let tolerated = if has_council_handed_over_powers(chain).await {
         faulty(seats.len())
     } else {
         0
@@ -118,7 +118,7 @@ pub(super) async fn build_upgrade_decision(chain: &ChainClient) -> Outcome<Act> 
 }
 
 /// Rejects an upgrade if a validator has been downgraded or stopped since the decision was drafted.
-pub(crate) async fn check_upgrade(chain: &ChainClient, body: &Body) -> Outcome {
+pub(crate) async fn check_validators_support_upgrade(chain: &ChainClient, body: &Body) -> Outcome {
     let Some(Act::Upgrade { protocol, .. }) = Act::of(body) else {
         return Ok(());
     };

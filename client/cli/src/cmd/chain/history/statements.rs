@@ -2,7 +2,7 @@
 
 use wmall_chain_runtime::Change;
 
-use crate::cmd::chain::account::address;
+use crate::cmd::chain::account::format_account;
 use crate::cmd::chain::amount::AssetLabels;
 use crate::cmd::prelude::*;
 
@@ -55,7 +55,7 @@ impl BalanceChange {
         }
     }
 
-    pub(super) fn row(&self, show: impl Fn(u64) -> String) -> Vec<String> {
+    pub(super) fn table_row(&self, show: impl Fn(u64) -> String) -> Vec<String> {
         let Self {
             time_ms,
             id,
@@ -70,16 +70,16 @@ impl BalanceChange {
             show(units.unsigned_abs() as u64)
         );
         vec![
-            time(time_ms),
+            format_timestamp(time_ms),
             id.to_string(),
-            address(other),
+            format_account(other),
             change,
             show(balance),
         ]
     }
 }
 
-pub(crate) async fn statement(
+pub(crate) async fn print_balance_statement(
     context: &Context,
     chain: &ChainClient,
     account: AccountId,
@@ -108,7 +108,7 @@ pub(crate) async fn statement(
         true => String::new(),
         false => format!(
             "\n\n{}",
-            crate::cmd::chain::positions::describe(chain, &open).await
+            crate::cmd::chain::positions::format_open_positions(chain, &open).await
         ),
     };
 
@@ -133,12 +133,12 @@ pub(crate) async fn statement(
         );
 
         let heads = ["time", "transaction", "from or to", "change", "balance"];
-        head + &table(
+        head + &format_table(
             &heads,
             statement
                 .changes
                 .iter()
-                .map(|change| change.row(|units| labels.format_amount(asset, units))),
+                .map(|change| change.table_row(|units| labels.format_amount(asset, units))),
         ) + &footer
     })
 }

@@ -7,12 +7,12 @@ use wmall_proto::grade::{Grade, GradesOf, GradesView};
 use wmall_proto::{DiskId, PgId, PgRow, PoolId, PoolName, RpcError};
 
 use crate::cmd::context::Context;
-use crate::cmd::render::format_grades;
+use crate::cmd::render::format_redundancy_grades;
 use crate::exit::Failure;
-use crate::output::table;
+use crate::output::format_table;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum PgCommand {
+pub(crate) enum PlacementGroupCommand {
     /// List a pool's placement groups with their disks and redundancy grades.
     ///
     /// By default, lists only the placement groups whose grade is worse than stable.
@@ -43,12 +43,12 @@ pub(crate) struct Group {
 
 pub(crate) async fn run_placement_group_command(
     context: &Context,
-    command: PgCommand,
+    command: PlacementGroupCommand,
 ) -> Result<(), Failure> {
     let store = context.connect().await?;
     let (name, wanted, all) = match command {
-        PgCommand::Ls { pool, all } => (pool, None, all),
-        PgCommand::Show { pool, number } => (pool, Some(number), true),
+        PlacementGroupCommand::Ls { pool, all } => (pool, None, all),
+        PlacementGroupCommand::Show { pool, number } => (pool, Some(number), true),
     };
 
     let topology = store.current_topology().await?;
@@ -99,8 +99,8 @@ pub(crate) async fn run_placement_group_command(
                 g.row.slots.iter().map(place).collect::<Vec<_>>().join(" "),
                 moving.to_string(),
                 dirty.to_string(),
-                format_grades(&g.grades.now),
-                format_grades(&g.grades.without),
+                format_redundancy_grades(&g.grades.now),
+                format_redundancy_grades(&g.grades.without),
             ]
         };
 
@@ -113,6 +113,6 @@ pub(crate) async fn run_placement_group_command(
             "now",
             "without the worst node",
         ];
-        table(&columns, groups.iter().map(row))
+        format_table(&columns, groups.iter().map(row))
     })
 }

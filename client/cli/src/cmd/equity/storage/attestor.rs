@@ -6,30 +6,30 @@ use wmall_client::Client;
 use wmall_ledger::{decode, encode};
 
 use crate::cmd::chain::prelude::*;
-use crate::cmd::equity::measurements::Measurements;
+use crate::cmd::equity::measurements::StorageMeasurements;
 
 /// The start of an attestor's state file. The chain id and the measurements follow.
 const STATE_FILE_MAGIC: &[u8] = b"wmall attestor 1\n";
 
 /// The daemon behind `wmall node attest`, which samples the store and reports to the chain.
-pub(super) struct Attestor<'a> {
+pub(super) struct StorageAttestor<'a> {
     pub(super) context: &'a Context,
     pub(super) chain: &'a ChainClient,
     pub(super) key: KeyFile,
     pub(super) state_file: PathBuf,
-    pub(super) measurements: Measurements,
+    pub(super) measurements: StorageMeasurements,
     /// Number of the current reward period, as a validator last reported it.
     pub(super) period: Option<u32>,
     /// The time between two samples.
     pub(super) sample_interval: Duration,
 }
 
-impl Attestor<'_> {
+impl StorageAttestor<'_> {
     fn state_file_header(&self) -> Vec<u8> {
         [STATE_FILE_MAGIC, &self.chain.genesis().id().0.0].concat()
     }
 
-    fn save(&self) -> Outcome {
+    fn save_measurements(&self) -> Outcome {
         replace_file_atomically(
             &self.state_file,
             &[self.state_file_header(), encode(&self.measurements)].concat(),
@@ -38,7 +38,7 @@ impl Attestor<'_> {
 
     /// Sends the chain this attestor's figures for the reward period that ended last. Does nothing
     /// if they were already sent, or if that period has no samples.
-    async fn report_last_period(&mut self) -> Outcome {
+    async fn report_last_reward_period(&mut self) -> Outcome {
         let overview = self.chain.rewards().await?;
         let own_account = self.key.account();
 
@@ -104,13 +104,13 @@ impl Attestor<'_> {
         Ok(())
     }
 
-    async fn sample_store_holdings(&mut self, store: &Client) -> Outcome {
+    async fn sample_disk_measurements(&mut self, store: &Client) -> Outcome {
         let Some(period) = self.period else {
             return Ok(());
         };
         self.measurements
             .add_sample(period, &store.holdings().await?);
-        self.save()
+        self.save_measurements()
     }
 
     pub(super) async fn run(mut self) -> Outcome {
@@ -125,14 +125,17 @@ impl Attestor<'_> {
         }
 
         // Fail at startup if the state file or the store is unusable. The loop only logs errors.
-        self.save()?;
+        self.save_measurements()?;
         let store = self.context.connect().await?;
         store.holdings().await?;
 
         loop {
             for (what, done) in [
-                ("report", self.report_last_period().await),
-                ("sample the store", self.sample_store_holdings(&store).await),
+                ("report", self.report_last_reward_period().await),
+                (
+                    "sample the store",
+                    self.sample_disk_measurements(&store).await,
+                ),
             ] {
                 if let Err(failure) = done {
                     tracing::warn!(why = failure.reason(), "cannot {what}; trying again");

@@ -42,7 +42,7 @@ pub(super) async fn show_address(
     if order.delivery.is_none()
         && charges.is_some_and(|charges| charges.fulfilment != Fulfilment::Shipping)
     {
-        return Err(Failure::check(
+        return Err(Failure::with_error_code(
             "not_found",
             format!("order {id} is a pick-up or a service, and needs no address"),
         )
@@ -62,7 +62,7 @@ pub(super) async fn show_address(
             } else {
                 "was not given"
             };
-            Failure::check("not_found", format!("the address of order {id} {why}"))
+            Failure::with_error_code("not_found", format!("the address of order {id} {why}"))
                 .hint("if the order is not shipped yet, reject it")
         })?;
 
@@ -71,7 +71,7 @@ pub(super) async fn show_address(
     })
 }
 
-pub(super) async fn forget_address(
+pub(super) async fn delete_delivery_address(
     context: &Context,
     chain: &ChainClient,
     id: u64,

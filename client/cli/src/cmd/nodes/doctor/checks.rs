@@ -119,7 +119,7 @@ const fn poor_verdict_if(is_poor: bool) -> Verdict {
 
 /// Checks one network link. Warns if it has no connection, a round trip above 400 ms, or more than
 /// 10% packet loss. These thresholds are well beyond what the install guide allows.
-pub(super) fn evaluate_link(Link { from, to, path }: &Link) -> Check {
+pub(super) fn evaluate_network_link(Link { from, to, path }: &Link) -> Check {
     let is_poor =
         path.is_none_or(|path| path.recent_round_trip_us > 400_000 || path.loss_ppm > 100_000);
     let found = path.map_or_else(|| "no connection".into(), |path| path.to_string());
@@ -372,11 +372,11 @@ mod tests {
             },
             ports: vec![("127.0.0.1:7400".into(), true)],
             certificate_validity: None,
-            cluster: Some(Ok(cluster(env!("CARGO_PKG_VERSION")))),
+            cluster: Some(Ok(cluster_facts_with_version(env!("CARGO_PKG_VERSION")))),
         }
     }
 
-    fn cluster(version: &str) -> ClusterFacts {
+    fn cluster_facts_with_version(version: &str) -> ClusterFacts {
         let releases = BTreeSet::from([version.to_string()]);
         ClusterFacts {
             clock_skew_ms: 3,
@@ -453,7 +453,7 @@ mod tests {
         );
 
         assert_eq!(
-            failed_checks(|f| f.cluster = Some(Ok(cluster("0.0.1")))),
+            failed_checks(|f| f.cluster = Some(Ok(cluster_facts_with_version("0.0.1")))),
             [("version", Verdict::Poor)]
         );
         assert_eq!(

@@ -18,8 +18,10 @@ use wmall_transport::Identity;
 use crate::cmd::cluster::health::{chain_network_status, store_network_status};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::table;
-use checks::{ClusterFacts, DiskFacts, MachineFacts, Verdict, evaluate_link, evaluate_machine};
+use crate::output::format_table;
+use checks::{
+    ClusterFacts, DiskFacts, MachineFacts, Verdict, evaluate_machine, evaluate_network_link,
+};
 
 pub(crate) use self::checks::Check;
 
@@ -29,7 +31,7 @@ const PROBE_WRITE_BYTES: usize = 4096;
 /// Timeout for external tools such as `timedatectl`.
 const TOOL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Name of the temporary file that the test writes go to.
-const PROBE_FILE: &str = ".wmall-doctor";
+const DISK_PROBE_FILE_NAME: &str = ".wmall-doctor";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct DoctorArgs {
@@ -74,7 +76,7 @@ pub(crate) async fn run(context: &Context, dir: &Path, node: Option<&Path>) -> R
         fetch_network_links(context, is_connected)
             .await?
             .iter()
-            .map(evaluate_link),
+            .map(evaluate_network_link),
     );
 
     context
@@ -130,7 +132,7 @@ fn checks_table(checks: &[Check]) -> String {
             check.advice.unwrap_or_default().to_string(),
         ]
     };
-    table(&["", "what", "found", "try"], checks.iter().map(row))
+    format_table(&["", "what", "found", "try"], checks.iter().map(row))
 }
 
 #[cfg(target_arch = "x86_64")]
@@ -146,7 +148,7 @@ fn has_avx2() -> bool {
 
 /// Measures the disk by writing and syncing a few blocks, as a small upload does.
 fn measure_disk(dir: &Path) -> std::io::Result<DiskFacts> {
-    let path = dir.join(PROBE_FILE);
+    let path = dir.join(DISK_PROBE_FILE_NAME);
     let times = File::create(&path).and_then(|file| {
         let mut times = Vec::with_capacity(PROBE_WRITE_COUNT);
         for number in 0..PROBE_WRITE_COUNT {

@@ -6,7 +6,7 @@ use wmall_proto::{PoolName, Scheme};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_pg_count_log2;
 use crate::exit::Failure;
-use crate::output::table;
+use crate::output::format_table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PoolCommand {
@@ -55,7 +55,7 @@ pub(crate) async fn run_pool_command(
             store.close().await;
 
             context.format.print(&pools, |pools| {
-                table(
+                format_table(
                     &["name", "scheme", "placement groups"],
                     pools.iter().map(|p| {
                         vec![

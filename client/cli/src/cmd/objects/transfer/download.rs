@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use tokio::fs::File;
 use wmall_client::{ClientError, Source};
 use wmall_runtime::OutFile;
-use wmall_transfer::part_file::{MIN_RESUMED_BYTES, PartFile};
+use wmall_transfer::part_file::{MIN_RESUMABLE_FILE_BYTES, PartFile};
 
 use crate::cmd::context::Context;
 use crate::cmd::files::create_directory;
@@ -97,11 +97,13 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
                 other => other.into(),
             })?;
     } else if is_whole
-        && size >= MIN_RESUMED_BYTES
+        && size >= MIN_RESUMABLE_FILE_BYTES
         && let Some((part, directory)) = open_part_file(&out, size).map_err(failed)?
     {
-        let fetched = part.fill(&download, None, bar.callback()).await?;
-        part.publish()
+        let fetched = part
+            .download_missing_chunks(&download, None, bar.callback())
+            .await?;
+        part.sync_and_rename_to_target()
             .and_then(|()| directory.sync_all())
             .map_err(failed)?;
 

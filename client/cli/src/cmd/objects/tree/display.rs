@@ -10,7 +10,7 @@ use wmall_transfer::tree::{
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::format::Format;
-use crate::output::{self, PagedListing, printable};
+use crate::output::{self, PagedListing, sanitize_for_terminal};
 use crate::progress::ProgressDisplay;
 
 /// Shows the progress of one pass over a transfer's files. In a dry run, lists the planned changes
@@ -71,7 +71,9 @@ impl TransferObserver for TransferPassDisplay {
     }
 
     fn planned(&self, changes: &[PlannedChange]) -> Result<(), TransferError> {
-        let row = |change: &PlannedChange| vec![change.action.into(), printable(&change.name)];
+        let row = |change: &PlannedChange| {
+            vec![change.action.into(), sanitize_for_terminal(&change.name)]
+        };
         self.lock_listing()
             .as_mut()
             .map_or(Ok(()), |listing| listing.print_page(changes, row))
@@ -80,7 +82,7 @@ impl TransferObserver for TransferPassDisplay {
 }
 
 /// Runs one pass of a transfer while displaying its progress.
-pub(super) async fn run_pass(
+pub(super) async fn run_transfer_with_progress(
     transfer: &Transfer,
     format: Format,
     quiet: bool,

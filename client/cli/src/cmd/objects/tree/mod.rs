@@ -10,13 +10,14 @@ use std::path::PathBuf;
 use wmall_client::PutOptions;
 use wmall_proto::ObjectName;
 use wmall_transfer::tree::{
-    NamedFiles, PassResult, PrefixChange, RemotePrefix, Transfer, TransferSummary, check_source,
+    NamedFiles, PassResult, PrefixChange, RemotePrefix, Transfer, TransferSummary,
+    check_source_readable,
 };
 
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_bucket;
 use crate::exit::Failure;
-use display::{print_summary, run_pass};
+use display::{print_summary, run_transfer_with_progress};
 
 /// Parses `BUCKET/PREFIX/` or `BUCKET/`. Adds a missing final slash, so that `a/1` does not include `a/10`.
 pub(crate) fn parse_remote_prefix(text: &str) -> Result<RemotePrefix, Failure> {
@@ -51,7 +52,7 @@ pub(crate) async fn put_directory(
     remote: RemotePrefix,
     options: PutOptions,
 ) -> Result<(), Failure> {
-    check_source(&directory)?;
+    check_source_readable(&directory)?;
     remote.check_for_upload()?;
 
     let transfer = Transfer::upload(context.connect().await?, directory, remote, options).await?;
@@ -98,7 +99,8 @@ pub(crate) async fn apply_prefix_change(
 /// Runs the transfer once and prints its summary. Returns an error if the transfer as a whole
 /// failed, or if any one file did.
 async fn run_transfer_once(context: &Context, transfer: &Transfer) -> Result<(), Failure> {
-    let PassResult { summary, ended } = run_pass(transfer, context.format, context.quiet).await?;
+    let PassResult { summary, ended } =
+        run_transfer_with_progress(transfer, context.format, context.quiet).await?;
     transfer.close().await;
 
     if ended.is_ok() || summary != TransferSummary::default() {

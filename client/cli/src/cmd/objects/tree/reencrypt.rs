@@ -7,7 +7,7 @@ use wmall_transfer::tree::{self, KeyUse, ReencryptOptions};
 use super::display::{TransferPassDisplay, summary_text};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::table;
+use crate::output::format_table;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ReencryptArgs {
@@ -58,7 +58,7 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
         };
         format!(
             "{}\n\n{}",
-            table(
+            format_table(
                 &["key", "", "objects", "removed versions"],
                 report.keys.iter().map(row)
             ),
@@ -71,7 +71,7 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
     if kept > 0 {
         let what = format!("{kept} noncurrent versions keep an earlier key until they are deleted");
         if args.strict && !report.was_strict {
-            return Err(Failure::check(
+            return Err(Failure::with_error_code(
                 "unsafe",
                 format!("{what}, and --strict could make them unreadable"),
             )

@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use wmall_client::PutOptions;
 use wmall_transfer::tree::{
     DeleteLimit, Direction, PassResult, PathFilter, PathPattern, RemotePrefix, SyncOptions,
-    Transfer, check_source,
+    Transfer, check_source_readable,
 };
 
-use super::display::{print_summary, run_pass};
+use super::display::{print_summary, run_transfer_with_progress};
 use super::{parse_remote_prefix, run_transfer_once};
 use crate::cmd::context::Context;
 use crate::cmd::objects::transfer::AckArg;
@@ -86,7 +86,7 @@ pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failur
     )?;
 
     if direction == Direction::Upload {
-        check_source(&directory)?;
+        check_source_readable(&directory)?;
         remote.check_for_upload()?;
     } else if args.min_age.is_some() || args.purge_grown {
         return Err(Failure::usage(
@@ -180,7 +180,8 @@ async fn watch(context: &Context, transfer: &Transfer, interval: Duration) -> Re
     loop {
         let started = Instant::now();
         let quiet = context.quiet || previous_failures.is_some();
-        let PassResult { summary, ended } = run_pass(transfer, context.format, quiet).await?;
+        let PassResult { summary, ended } =
+            run_transfer_with_progress(transfer, context.format, quiet).await?;
         let ended = ended.map_err(Failure::from);
 
         if summary.has_changes() || previous_failures.as_ref() != Some(&summary.problems()) {

@@ -50,7 +50,7 @@ impl PrivateRecords<'_> {
                 } else if let Some(opened) = none_if_unreadable(self.read_file(&record.id).await)? {
                     let condition = Condition::Match(opened.id);
                     outcome = outcome.and(
-                        self.regrant_record(
+                        self.update_record_readers(
                             &record.id,
                             opened,
                             &audience,
@@ -94,8 +94,14 @@ impl PrivateRecords<'_> {
                 .find(|id| missing.remove(id));
             if let Some(id) = found {
                 outcome = outcome.and(
-                    self.regrant_record(&id, opened, &audience, Regrant::Removed, Condition::None)
-                        .await,
+                    self.update_record_readers(
+                        &id,
+                        opened,
+                        &audience,
+                        Regrant::Removed,
+                        Condition::None,
+                    )
+                    .await,
                 );
             }
         }

@@ -11,7 +11,7 @@ use wmall_runtime::key_material::protect;
 use crate::part_file::PartFile;
 
 fn unlink(root: &Path, path: &str, flags: AtFlags) -> io::Result<()> {
-    let (directory, name) = open_parent(root, path, false)?;
+    let (directory, name) = open_parent_directory(root, path, false)?;
     Ok(rustix::fs::unlinkat(directory, name, flags)?)
 }
 
@@ -29,8 +29,8 @@ pub(super) fn remove(root: &Path, path: &str) -> io::Result<()> {
 
 pub(super) fn rename(root: &Path, from: &str, to: &str) -> io::Result<()> {
     protect(&root.join(from))?;
-    let (old_directory, old) = open_parent(root, from, false)?;
-    let (new_directory, new) = open_parent(root, to, true)?;
+    let (old_directory, old) = open_parent_directory(root, from, false)?;
+    let (new_directory, new) = open_parent_directory(root, to, true)?;
     if rustix::fs::statat(&new_directory, new, AtFlags::SYMLINK_NOFOLLOW).is_ok() {
         return Err(io::Error::other(format!("{to:?} exists")));
     }
@@ -41,7 +41,11 @@ pub(super) fn rename(root: &Path, from: &str, to: &str) -> io::Result<()> {
 }
 
 /// Opens the directory that contains `path`, and returns it with the last component of the path.
-fn open_parent<'a>(root: &Path, path: &'a str, create: bool) -> io::Result<(OwnedFd, &'a str)> {
+fn open_parent_directory<'a>(
+    root: &Path,
+    path: &'a str,
+    create: bool,
+) -> io::Result<(OwnedFd, &'a str)> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let mut directory = rustix::fs::open(root, flags, Mode::empty())?;
     let (parents, name) = path.rsplit_once('/').unwrap_or(("", path));
@@ -68,8 +72,8 @@ fn open_parent<'a>(root: &Path, path: &'a str, create: bool) -> io::Result<(Owne
     Ok((directory, name))
 }
 
-pub(super) fn open_part(root: &Path, path: &str, size: u64) -> io::Result<PartFile> {
-    let (directory, name) = open_parent(root, path, true)?;
+pub(super) fn open_part_file(root: &Path, path: &str, size: u64) -> io::Result<PartFile> {
+    let (directory, name) = open_parent_directory(root, path, true)?;
     protect(&root.join(path))?;
     let in_use = || {
         io::Error::other(

@@ -16,21 +16,21 @@ use crate::tree::report::{FileOutcome, PassReport};
 const MAX_CONCURRENT_FILES: usize = 256;
 
 /// Memory budget for the files in progress, in bytes. A streamed file takes at most half of it.
-const MEMORY_BYTES: u64 = 112 << 20;
+const MEMORY_BUDGET_BYTES: u64 = 112 << 20;
 
 /// Works on files concurrently, within the limits on files and memory.
-pub(in crate::tree) struct Workers {
+pub(in crate::tree) struct FileWorkerPool {
     pub(in crate::tree) report: Arc<PassReport>,
     running: JoinSet<()>,
     memory: Arc<Semaphore>,
 }
 
-impl Workers {
+impl FileWorkerPool {
     pub(in crate::tree) fn new(report: Arc<PassReport>) -> Self {
         Self {
             report,
             running: JoinSet::new(),
-            memory: Arc::new(Semaphore::new(MEMORY_BYTES as usize)),
+            memory: Arc::new(Semaphore::new(MEMORY_BUDGET_BYTES as usize)),
         }
     }
 
@@ -48,7 +48,10 @@ impl Workers {
             self.join_one().await?;
         }
         // A small file is in memory twice: as read, and as a chunk.
-        let bytes = size.unwrap_or(0).saturating_mul(2).min(MEMORY_BYTES / 2) as u32;
+        let bytes = size
+            .unwrap_or(0)
+            .saturating_mul(2)
+            .min(MEMORY_BUDGET_BYTES / 2) as u32;
         let memory = self.memory.clone().acquire_many_owned(bytes).await;
         self.report.check_no_fatal_error()?;
 
@@ -56,7 +59,7 @@ impl Workers {
         let meter = self.report.progress_callback();
         let work = work(name.clone(), meter.clone());
         let working = async move {
-            report.record(name, work.await);
+            report.record_file_outcome(name, work.await);
             if let Some(size) = size {
                 report.count_file();
                 meter(size);

@@ -4,13 +4,13 @@ use wmall_chain_runtime::evm::Overview;
 use wmall_chain_runtime::queries;
 use wmall_pages::{Block, Cell, Document};
 
-use super::shares::equity_page;
+use super::shares::new_equity_page;
 use crate::cells::{self, badge};
 use crate::error::Result;
 use crate::names::format_with_separators;
 use crate::site::Visit;
 
-pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
+pub(crate) async fn evm_bridge_page(visit: &Visit<'_>) -> Result<Document> {
     let Overview { bridge, vaults, .. } = visit.query(queries::EvmOverview { at_ms: 0 }).await?;
     let mut blocks = vec![Block::text("The contracts on the EVM chain are unaudited.")];
     match bridge.zip(visit.names.wmall_asset_id()) {
@@ -31,7 +31,7 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
                     },
                 ),
                 ("evm_chain", Cell::text(bridge.token.evm_chain)),
-                ("token_contract", cells::id(bridge.token.address)),
+                ("token_contract", cells::id_cell(bridge.token.address)),
             ];
             facts.extend(
                 limits
@@ -49,10 +49,10 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
         [
             visit.account_link(&one.gateway),
             Cell::text(one.evm_chain),
-            cells::id(one.address),
-            cells::id(one.quote.coin),
+            cells::id_cell(one.address),
+            cells::id_cell(one.quote.coin),
             Cell::text(format_with_separators(one.quote.price, one.quote.decimals)),
-            cells::point(one.quote.minimum),
+            cells::point_amount_cell(one.quote.minimum),
         ]
     });
     let table = Block::table(
@@ -76,7 +76,7 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
         "",
     );
 
-    Ok(equity_page("ERC-20")
+    Ok(new_equity_page("ERC-20")
         .section("", blocks)
         .section("Stablecoins", [table, form]))
 }

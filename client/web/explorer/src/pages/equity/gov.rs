@@ -11,17 +11,17 @@ use wmall_ledger::show_key;
 use wmall_pages::{Block, Cell, Document};
 use wmall_runtime::clock::now_ms;
 
-use super::shares::equity_page;
-use crate::cells::{self, badge, count, variant_label};
+use super::shares::new_equity_page;
+use crate::cells::{self, badge, count_cell, variant_label};
 use crate::error::{Result, not_found};
 use crate::http::Params;
-use crate::language::{protect_from_translation, tr, word};
+use crate::language::{protect_from_translation, tr, translate_text};
 use crate::names::shorten_id;
 use crate::site::Visit;
 use crate::words;
 
 /// Returns the links to a wallet's forms, if its account is a member.
-fn member_forms(visit: &Visit<'_>, all: &[&'static str], query: &str) -> Block {
+fn member_form_links(visit: &Visit<'_>, all: &[&'static str], query: &str) -> Block {
     let is_member = visit
         .viewer
         .accounts
@@ -30,7 +30,7 @@ fn member_forms(visit: &Visit<'_>, all: &[&'static str], query: &str) -> Block {
     visit.form_links(if is_member { all } else { &[] }, query)
 }
 
-fn contender_row(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
+fn election_contender_row(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
     let state = match (one.is_offender, one.is_running) {
         (true, _) => badge("equivocated", "danger"),
         _ if one
@@ -52,14 +52,18 @@ fn contender_row(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
             |candidate| visit.account_link(&candidate.member),
         ),
         Cell::new(shorten_id(&key), key).class("id"),
-        Cell::new(word(if one.has_seat { "yes" } else { "no" }), one.has_seat),
+        Cell::new(
+            translate_text(if one.has_seat { "yes" } else { "no" }),
+            one.has_seat,
+        ),
         state,
-        count(one.votes),
-        one.rank.map_or_else(cells::none, |rank| count(rank.into())),
+        count_cell(one.votes),
+        one.rank
+            .map_or_else(cells::empty_cell, |rank| count_cell(rank.into())),
     ]
 }
 
-async fn voting_power(visit: &Visit<'_>) -> Result<Vec<Block>> {
+async fn voting_power_blocks(visit: &Visit<'_>) -> Result<Vec<Block>> {
     let member = visit
         .viewer
         .accounts
@@ -75,16 +79,16 @@ async fn voting_power(visit: &Visit<'_>) -> Result<Vec<Block>> {
         .query(queries::VotingPower { member: *member })
         .await?;
     let mut facts = vec![
-        ("your_weight", count(weight)),
+        ("your_weight", count_cell(weight)),
         ("locked", visit.names.amount_cell(asset, lock.locked)),
     ];
     if lock.unlocking > 0 {
         facts.extend([
             ("unlocking", visit.names.amount_cell(asset, lock.unlocking)),
-            ("returns", cells::time(lock.unlock_ms)),
+            ("returns", cells::time_cell(lock.unlock_ms)),
         ]);
     }
-    facts.extend((!lock.group.is_empty()).then(|| ("group", cells::words(lock.group))));
+    facts.extend((!lock.group.is_empty()).then(|| ("group", cells::user_text_cell(lock.group))));
     Ok(vec![
         Block::Facts(facts),
         visit.form_links(&["lock_wmall"], ""),
@@ -99,12 +103,12 @@ pub(crate) async fn association_page(visit: &Visit<'_>) -> Result<Document> {
         )],
         Some(election) => vec![
             Block::Facts(vec![
-                ("number", count(election.number.into())),
-                ("voting_ends", cells::time(election.until_ms)),
-                ("next_election", cells::time(election.next_ms)),
-                ("total_weight", count(all.total_weight)),
+                ("number", count_cell(election.number.into())),
+                ("voting_ends", cells::time_cell(election.until_ms)),
+                ("next_election", cells::time_cell(election.next_ms)),
+                ("total_weight", count_cell(all.total_weight)),
             ]),
-            member_forms(
+            member_form_links(
                 visit,
                 if election.until_ms > now_ms() {
                     &["elect"]
@@ -117,13 +121,16 @@ pub(crate) async fn association_page(visit: &Visit<'_>) -> Result<Document> {
         ],
     };
 
-    let rows = all.contenders.iter().map(|one| contender_row(visit, one));
+    let rows = all
+        .contenders
+        .iter()
+        .map(|one| election_contender_row(visit, one));
     let table = Block::table(
         ("contenders", ""),
         ["member", "node", "seat", "state", "votes", "rank"],
         rows,
     );
-    let candidacy = member_forms(
+    let candidacy = member_form_links(
         visit,
         if all.since_ms.is_some() {
             &["stand_for_election", "retire"]
@@ -133,13 +140,13 @@ pub(crate) async fn association_page(visit: &Visit<'_>) -> Result<Document> {
         "",
     );
 
-    Ok(equity_page("Association")
+    Ok(new_equity_page("Association")
         .half("Election", election)
-        .half("Your vote", voting_power(visit).await?)
+        .half("Your vote", voting_power_blocks(visit).await?)
         .section("Validators and candidates", [table, candidacy]))
 }
 
-fn stage_badge(proposal: &Proposal) -> Cell {
+fn proposal_stage_badge(proposal: &Proposal) -> Cell {
     let grade = match proposal.stage {
         Stage::Executed => "stable",
         Stage::Voting | Stage::Passed => "warning",
@@ -148,24 +155,24 @@ fn stage_badge(proposal: &Proposal) -> Cell {
     badge(&variant_label(proposal.stage), grade)
 }
 
-pub(crate) async fn proposals(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+pub(crate) async fn proposal_list_page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     let all: Association = visit.query(queries::Association {}).await?;
     let before = query
-        .optional::<u64>("before")?
+        .parse_optional::<u64>("before")?
         .unwrap_or(u64::MAX)
         .min(all.proposals + 1);
     let from = before.saturating_sub(PROPOSAL_PAGE as u64).max(1);
     let page: Vec<Proposal> = visit.query(queries::Proposals { from }).await?;
 
     let rows = page.iter().rev().filter(|one| one.id < before).map(|one| {
-        let title = cells::words(&one.motion.title).link(format!("/proposals/{}", one.id));
+        let title = cells::user_text_cell(&one.motion.title).link(format!("/proposals/{}", one.id));
         [
             Cell::new(one.id, one.id),
             title,
-            stage_badge(one),
-            cells::time(one.until_ms),
-            count(one.yes),
-            count(one.no),
+            proposal_stage_badge(one),
+            cells::time_cell(one.until_ms),
+            count_cell(one.yes),
+            count_cell(one.no),
         ]
     });
     let table = Block::table(
@@ -187,30 +194,32 @@ pub(crate) async fn proposals(visit: &Visit<'_>, query: &Params) -> Result<Docum
         "list_in_basket",
         "set_parameter",
     ];
-    let form_links = all.since_ms.map(|_| member_forms(visit, &form_names, ""));
-    Ok(equity_page("Proposals").section("", form_links.into_iter().chain([table, older])))
+    let form_links = all
+        .since_ms
+        .map(|_| member_form_links(visit, &form_names, ""));
+    Ok(new_equity_page("Proposals").section("", form_links.into_iter().chain([table, older])))
 }
 
-fn poll_options(poll: &Poll) -> [Block; 2] {
+fn poll_option_blocks(poll: &Poll) -> [Block; 2] {
     let rows = (1..).zip(&poll.options).map(|(number, text)| {
         [
-            count(number.into()),
-            cells::words(text),
+            count_cell(number.into()),
+            cells::user_text_cell(text),
             if poll.winner == Some(number) {
                 badge("winner", "stable")
             } else {
-                cells::none()
+                cells::empty_cell()
             },
         ]
     });
-    let script = count(poll.script.into()).link(format!("/contracts/{}", poll.script));
+    let script = count_cell(poll.script.into()).link(format!("/contracts/{}", poll.script));
     [
         Block::table(("options", ""), ["number", "option", "result"], rows),
         Block::Facts(vec![("voting_script", script)]),
     ]
 }
 
-pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
+pub(crate) async fn proposal_page(visit: &Visit<'_>, id: u64) -> Result<Document> {
     let page: Vec<Proposal> = visit.query(queries::Proposals { from: id }).await?;
     let one = page
         .into_iter()
@@ -267,17 +276,21 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
             figures
                 .into_iter()
                 .chain([(needed, one.needed)])
-                .map(|(name, number)| (name, count(number)))
+                .map(|(name, number)| (name, count_cell(number)))
                 .collect(),
         ),
-        Block::text(format!("{}{}", word(rule), failure.unwrap_or_default())),
+        Block::text(format!(
+            "{}{}",
+            translate_text(rule),
+            failure.unwrap_or_default()
+        )),
         Block::Facts(vec![
-            ("stage", stage_badge(&one)),
+            ("stage", proposal_stage_badge(&one)),
             ("proposer", visit.account_link(&one.proposer)),
-            ("voting_ends", cells::time(one.until_ms)),
-            ("due", cells::time(one.due_ms)),
+            ("voting_ends", cells::time_cell(one.until_ms)),
+            ("due", cells::time_cell(one.due_ms)),
         ]),
-        member_forms(
+        member_form_links(
             visit,
             if one.stage == Stage::Voting {
                 &form
@@ -295,7 +308,7 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
             .map(|(_, action)| action)
             .unwrap_or_default();
         [
-            cells::words(words::describe_action(&visit.names, &body, None)),
+            cells::user_text_cell(words::describe_action(&visit.names, &body, None)),
             Cell::new(&action, action.clone()).class("words"),
         ]
     });
@@ -305,10 +318,10 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
         measures,
     );
 
-    let page = equity_page(tr!("Proposal {}: {}", id, one.motion.title)).section(
+    let page = new_equity_page(tr!("Proposal {}: {}", id, one.motion.title)).section(
         "",
         head.into_iter()
-            .chain(poll.into_iter().flat_map(poll_options)),
+            .chain(poll.into_iter().flat_map(poll_option_blocks)),
     );
     let page = if one.motion.text.is_empty() {
         page

@@ -7,11 +7,11 @@ use wmall_chain_runtime::queries;
 use wmall_pages::{Block, Cell, Document, Plot, Shape};
 use wmall_runtime::clock::now_ms;
 
-use super::shares::equity_page;
+use super::shares::new_equity_page;
 use crate::cells::{self, variant_label};
 use crate::error::{Result, not_found};
-use crate::language::{tr, word};
-use crate::pages::asset::{find, price_cell};
+use crate::language::{tr, translate_text};
+use crate::pages::asset::{price_cell, require_asset};
 use crate::pages::path::ROWS_PER_PAGE;
 use crate::site::Visit;
 
@@ -22,7 +22,7 @@ fn price_chart(book: &Book) -> Block {
 
     let scale = 10f64.powi(PRICE_DECIMALS.into());
     let series = vec![(
-        word("price"),
+        translate_text("price"),
         book.auctions
             .iter()
             .map(|one| (one.time_ms, one.price as f64 / scale))
@@ -37,7 +37,7 @@ fn price_chart(book: &Book) -> Block {
     })
 }
 
-async fn own_orders(visit: &Visit<'_>) -> Result<Block> {
+async fn own_orders_table(visit: &Visit<'_>) -> Result<Block> {
     let Some(account) = visit.viewer.accounts.first() else {
         return Ok(Block::text("Sign in to see your orders."));
     };
@@ -55,7 +55,11 @@ async fn own_orders(visit: &Visit<'_>) -> Result<Block> {
             let order = Cell::new(
                 tr!(
                     "{}Order {}",
-                    if visit.can_sign { word("Cancel ") } else { "" },
+                    if visit.can_sign {
+                        translate_text("Cancel ")
+                    } else {
+                        ""
+                    },
                     id
                 ),
                 id.to_string(),
@@ -69,7 +73,7 @@ async fn own_orders(visit: &Visit<'_>) -> Result<Block> {
                 Cell::text(variant_label(terms.side)),
                 visit.names.amount_cell(terms.asset, terms.units),
                 price_cell(terms.price),
-                cells::time(*until_ms),
+                cells::time_cell(*until_ms),
             ]
         },
     );
@@ -114,15 +118,15 @@ async fn treasury_quotes(visit: &Visit<'_>) -> Result<Vec<Block>> {
 }
 
 /// Returns the market page of the named asset, or of WMALL if there is no name.
-pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Document> {
+pub(crate) async fn market_page(visit: &Visit<'_>, name: Option<&str>) -> Result<Document> {
     let names = &visit.names;
     let asset = name
-        .map(|name| find(visit, name))
+        .map(|name| require_asset(visit, name))
         .transpose()?
         .map(|asset| asset.id)
         .or(names.wmall_asset_id());
     let asset = asset
-        .filter(|asset| visit.is_traded(*asset))
+        .filter(|asset| visit.has_market_for(*asset))
         .ok_or_else(|| not_found("there is no market for this asset"))?;
 
     let book: Book = visit.query(queries::OrderBook { asset }).await?;
@@ -162,7 +166,7 @@ pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Docume
 
     let title = tr!("Market of {}", key);
     Ok(if names.wmall_asset_id().is_some() {
-        equity_page(title)
+        new_equity_page(title)
     } else {
         Document::new(title)
     }
@@ -171,5 +175,5 @@ pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Docume
     .section("Price", [price_chart(&book)])
     .half("Bids", [levels(("bids", "No bids."), &book.bids)])
     .half("Asks", [levels(("asks", "No asks."), &book.asks)])
-    .section("Your orders", [own_orders(visit).await?]))
+    .section("Your orders", [own_orders_table(visit).await?]))
 }

@@ -8,16 +8,16 @@ use wmall_chain_runtime::wmall::{ONE_WMALL, WMALL_SUPPLY};
 use wmall_pages::{Block, Cell, Document, Plot, Shape};
 use wmall_runtime::clock::now_ms;
 
-use crate::cells::{self, point, variant_label};
+use crate::cells::{self, point_amount_cell, variant_label};
 use crate::error::{Result, not_found, translate_as_sentence};
-use crate::language::word;
+use crate::language::translate_text;
 use crate::site::Visit;
 
 /// The number of months in the vesting chart.
 const VESTING_CHART_MONTHS: u32 = 120;
 
 /// Creates the base document for a page about the WMALL token. The caller adds the sections.
-pub(crate) fn equity_page(title: impl Into<String>) -> Document {
+pub(crate) fn new_equity_page(title: impl Into<String>) -> Document {
     let tabs = [
         ("Overview", "/equity"),
         ("Market", "/market"),
@@ -44,7 +44,7 @@ fn vesting_section(visit: &Visit<'_>, equity: &Overview) -> Vec<Block> {
     };
     let span_ms = (listed_ms, months_after(listed_ms, VESTING_CHART_MONTHS));
     let series = vec![(
-        word("released"),
+        translate_text("released"),
         (0..=VESTING_CHART_MONTHS).map(released).collect(),
     )];
 
@@ -103,15 +103,15 @@ async fn earnings_section(visit: &Visit<'_>) -> Result<Vec<Block>> {
         Block::Figures(vec![
             (
                 "your_dividends",
-                point(dividends.parse::<u64>().unwrap_or(0)),
+                point_amount_cell(dividends.parse::<u64>().unwrap_or(0)),
             ),
-            ("your_rewards", point(earnings.claimable)),
+            ("your_rewards", point_amount_cell(earnings.claimable)),
         ]),
         visit.form_links(&["claim_dividends", "claim_rewards"], ""),
     ])
 }
 
-pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
+pub(crate) async fn wmall_overview_page(visit: &Visit<'_>) -> Result<Document> {
     let equity = visit
         .names
         .equity
@@ -126,24 +126,24 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
         ("burnt", wmall(WMALL_SUPPLY.saturating_sub(equity.supply))),
     ];
     let income = vec![
-        ("dividends", point(equity.income.dividends)),
-        ("buyback", point(equity.income.buyback)),
-        ("treasury", point(equity.income.treasury)),
-        ("not_split_yet", point(equity.unsplit)),
+        ("dividends", point_amount_cell(equity.income.dividends)),
+        ("buyback", point_amount_cell(equity.income.buyback)),
+        ("treasury", point_amount_cell(equity.income.treasury)),
+        ("not_split_yet", point_amount_cell(equity.unsplit)),
     ];
     let treasury = vec![
-        ("point_held", point(equity.treasury_point)),
+        ("point_held", point_amount_cell(equity.treasury_point)),
         ("wmall_held", wmall(equity.treasury_wmall)),
-        ("trade_budget", point(rewards.budget.trade)),
-        ("storage_budget", point(rewards.budget.storage)),
+        ("trade_budget", point_amount_cell(rewards.budget.trade)),
+        ("storage_budget", point_amount_cell(rewards.budget.storage)),
     ];
 
     let periods = rewards.periods.iter().skip(1).take(6).map(|period| {
         [
-            cells::time(period.until_ms),
-            point(period.fees),
-            point(period.trade_reward),
-            point(period.storage_reward),
+            cells::time_cell(period.until_ms),
+            point_amount_cell(period.fees),
+            point_amount_cell(period.trade_reward),
+            point_amount_cell(period.storage_reward),
         ]
     });
     let periods = Block::table(
@@ -152,7 +152,7 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
         periods,
     );
 
-    Ok(equity_page("WMALL")
+    Ok(new_equity_page("WMALL")
         .section(
             "",
             [

@@ -9,13 +9,13 @@ use wmall_pages::{Block, Plot, Shape, show_time};
 use wmall_runtime::clock::now_ms;
 
 use crate::error::Result;
-use crate::language::{is_chinese, tr, word};
+use crate::language::{is_chinese, tr, translate_text};
 use crate::pages::history::DAY_MS;
 use crate::site::Visit;
 
 /// Maximum number of transactions, and of events, from which the charts are computed.
-const MAX_TRANSACTIONS: usize = 10_000;
-const MAX_EVENTS: usize = 400_000;
+const MAX_CHARTED_TRANSACTIONS: usize = 10_000;
+const MAX_CHARTED_EVENTS: usize = 400_000;
 /// Maximum size of the transactions that are searched for claims of vouchers.
 const MAX_VOUCHER_SCAN_BYTES: usize = 8 << 20;
 
@@ -54,7 +54,7 @@ impl DayTotals {
 /// Returns, for each day, its start time and its numbers of active and of returning customers. A
 /// customer is active if a till recorded an entry for it that day. It is returning if it also has
 /// an earlier entry in `days`, even on the same day.
-fn member_counts(days: &BTreeMap<u64, DayTotals>) -> Vec<(u64, usize, usize)> {
+fn daily_active_and_returning_counts(days: &BTreeMap<u64, DayTotals>) -> Vec<(u64, usize, usize)> {
     let mut seen = BTreeSet::new();
     let count = |(start, day): (&u64, &DayTotals)| {
         let returning = day
@@ -68,7 +68,7 @@ fn member_counts(days: &BTreeMap<u64, DayTotals>) -> Vec<(u64, usize, usize)> {
 
 /// Moves the till entries of each voucher claimed since `start` to the wallet that claimed it. A
 /// voucher has its own account, so it would otherwise count as a separate customer.
-async fn merge_vouchers(
+async fn attribute_vouchers_to_claimants(
     visit: &Visit<'_>,
     program: &Program,
     start: u64,
@@ -80,7 +80,7 @@ async fn merge_vouchers(
     let mut bytes = 0;
 
     for _ in 0..if has_wallets {
-        MAX_TRANSACTIONS / 100
+        MAX_CHARTED_TRANSACTIONS / 100
     } else {
         0
     } {
@@ -121,7 +121,7 @@ async fn merge_vouchers(
 
 /// Builds the content of a merchant's three chart sections: points issued and redeemed, points
 /// outstanding, and active and returning members.
-pub(crate) async fn charts(
+pub(crate) async fn merchant_chart_sections(
     visit: &Visit<'_>,
     program: &Program,
     day_count: u64,
@@ -182,7 +182,9 @@ pub(crate) async fn charts(
 
         let last_ms = page.entries.last().map_or(0, |last| last.time_ms);
         filter.before = page.next.filter(|_| last_ms >= start);
-        if filter.before.is_some() && (read >= MAX_TRANSACTIONS || events >= MAX_EVENTS) {
+        if filter.before.is_some()
+            && (read >= MAX_CHARTED_TRANSACTIONS || events >= MAX_CHARTED_EVENTS)
+        {
             truncated_at_ms = Some(last_ms);
         }
         if filter.before.is_none() || truncated_at_ms.is_some() {
@@ -190,7 +192,7 @@ pub(crate) async fn charts(
         }
     }
 
-    merge_vouchers(visit, program, start, &mut days).await?;
+    attribute_vouchers_to_claimants(visit, program, start, &mut days).await?;
     let opening = opening_supply
         .or(visit.names.assets.get(&asset).map(|asset| asset.supply))
         .unwrap_or(0);
@@ -203,11 +205,11 @@ pub(crate) async fn charts(
     let symbol = visit.names.symbol(asset);
     let chart = |key, unit: &str, shape, series| {
         let series = Vec::into_iter(series)
-            .map(|(name, points)| (word(name), points))
+            .map(|(name, points)| (translate_text(name), points))
             .collect();
         Block::Chart(Plot {
             key,
-            unit: word(unit).into(),
+            unit: translate_text(unit).into(),
             shape,
             span_ms: (start, end),
             series,
@@ -218,7 +220,7 @@ pub(crate) async fn charts(
             .map(|(start, day)| (*start, figure(day) as f64 / scale))
             .collect()
     };
-    let (active, returning) = member_counts(&days)
+    let (active, returning) = daily_active_and_returning_counts(&days)
         .into_iter()
         .map(|(day, active, back)| ((day, active as f64), (day, back as f64)))
         .unzip();
@@ -294,6 +296,9 @@ mod tests {
             (1, day(&[(1, 1), (2, 2)])),
             (2, day(&[(1, 1), (2, 1), (3, 1)])),
         ]);
-        assert_eq!(member_counts(&days), [(1, 2, 1), (2, 3, 2)]);
+        assert_eq!(
+            daily_active_and_returning_counts(&days),
+            [(1, 2, 1), (2, 3, 2)]
+        );
     }
 }

@@ -9,13 +9,13 @@ use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document};
 use wmall_runtime::clock::now_ms;
 
-use super::charts::charts;
-use crate::cells::{self, badge, count, variant_label};
-use crate::error::{Result, invalid, not_found, translate_as_sentence};
+use super::charts::merchant_chart_sections;
+use crate::cells::{self, badge, count_cell, variant_label};
+use crate::error::{Result, invalid_input, not_found, translate_as_sentence};
 use crate::http::Params;
-use crate::language::{protect_from_translation, tr, word};
+use crate::language::{protect_from_translation, tr, translate_text};
 use crate::pages::account::merchant_tabs;
-use crate::pages::asset::MerchantPosition;
+use crate::pages::asset::MerchantRateAndDeposit;
 use crate::pages::history::DAY_MS;
 use crate::pages::path::ROWS_PER_PAGE;
 use crate::site::Visit;
@@ -23,7 +23,7 @@ use crate::site::Visit;
 /// Returns a merchant's points program, after checking that the caller may see the merchant's
 /// account.
 fn visible_points_program(visit: &Visit<'_>, merchant: &AccountId) -> Result<Program> {
-    visit.require_audience(Audience::Account(*merchant))?;
+    visit.check_viewer_may_see(Audience::Account(*merchant))?;
     visit
         .names
         .programs
@@ -48,18 +48,18 @@ fn merchant_form_links(visit: &Visit<'_>, merchant: &AccountId, all: &[&'static 
     visit.form_links(all, &format!("?merchant={}", merchant.address()))
 }
 
-pub(crate) async fn overview(
+pub(crate) async fn merchant_overview_page(
     visit: &Visit<'_>,
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
     let program = visible_points_program(visit, &merchant)?;
-    let days = query.optional("days")?.unwrap_or(30);
+    let days = query.parse_optional("days")?.unwrap_or(30);
     if !(1..=366).contains(&days) {
-        return Err(invalid("the charts cover 1 to 366 days"));
+        return Err(invalid_input("the charts cover 1 to 366 days"));
     }
 
-    let market = MerchantPosition::load(visit, &program).await?;
+    let market = MerchantRateAndDeposit::load(visit, &program).await?;
     let names = &visit.names;
     let supply = names.amount_cell(
         program.asset,
@@ -91,7 +91,7 @@ pub(crate) async fn overview(
         ],
     );
 
-    let others = visit.merchants().filter(|other| **other != merchant);
+    let others = visit.viewer_merchants().filter(|other| **other != merchant);
     let others = Vec::from_iter(others.map(|other| {
         [names
             .account_cell(other)
@@ -100,7 +100,7 @@ pub(crate) async fn overview(
     let others = (!others.is_empty())
         .then(|| Block::table(("other_merchants", ""), ["also_on_the_staff_of"], others));
 
-    let [points, outstanding, members] = charts(visit, &program, days).await?;
+    let [points, outstanding, members] = merchant_chart_sections(visit, &program, days).await?;
     let path = format!("/merchants/{}", merchant.address());
     let spans = [("7_days", 7), ("30_days", 30), ("90_days", 90)]
         .map(|(key, days)| (key, format!("{path}?days={days}")));
@@ -109,7 +109,7 @@ pub(crate) async fn overview(
         .section(
             "",
             market
-                .notices(visit, &program)
+                .warning_blocks(visit, &program)
                 .into_iter()
                 .chain([Block::Figures(figures), actions])
                 .chain(others),
@@ -124,10 +124,10 @@ pub(crate) async fn overview(
         .half("Customers", members))
 }
 
-pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Document> {
+pub(crate) async fn staff_page(visit: &Visit<'_>, merchant: AccountId) -> Result<Document> {
     let program = visible_points_program(visit, &merchant)?;
     let query = queries::AllStaff { merchant };
-    let all: Vec<Staff> = match crate::names::query_if_known(&visit.rpc, query).await? {
+    let all: Vec<Staff> = match crate::names::query_if_supported(&visit.rpc, query).await? {
         Some(all) => all,
         None => visit.query(queries::Staff { merchant }).await?,
     };
@@ -137,7 +137,7 @@ pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Docu
             if staff.right == Right::Till {
                 visit.names.amount_cell(program.asset, units)
             } else {
-                cells::point(units)
+                cells::point_amount_cell(units)
             }
         };
         let used = if staff.day == now_ms() / DAY_MS {
@@ -168,7 +168,7 @@ pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Docu
             &[]
         },
     );
-    Ok(merchant_page(visit, &merchant, word("Staff")).section("", [table, actions]))
+    Ok(merchant_page(visit, &merchant, translate_text("Staff")).section("", [table, actions]))
 }
 
 fn state_badge(statement: &Statement) -> Cell {
@@ -181,16 +181,21 @@ fn state_badge(statement: &Statement) -> Cell {
 
 /// Returns the table for one settlement period of a merchant's deposit: the opening balance, a row
 /// for each kind of credit or debit, the closing balance, and the net of trades and fees.
-fn period_table(period: &Period) -> Block {
-    let total =
-        |item: &str, units: i128| [Cell::text(word(item)), cells::none(), cells::point(units)];
+fn settlement_period_table(period: &Period) -> Block {
+    let total = |item: &str, units: i128| {
+        [
+            Cell::text(translate_text(item)),
+            cells::empty_cell(),
+            cells::point_amount_cell(units),
+        ]
+    };
     let lines = period.lines.iter().map(|line| {
         [
             Cell::text(
                 translate_as_sentence(&variant_label(line.kind)).trim_end_matches(['.', '。']),
             ),
-            count(line.count),
-            cells::point(line.signed()),
+            count_cell(line.count),
+            cells::point_amount_cell(line.signed()),
         ]
     });
     let end = [
@@ -207,13 +212,13 @@ fn period_table(period: &Period) -> Block {
     )
 }
 
-pub(crate) async fn statements(
+pub(crate) async fn statement_list_page(
     visit: &Visit<'_>,
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
     let program = visible_points_program(visit, &merchant)?;
-    let page = merchant_page(visit, &merchant, word("Statements"));
+    let page = merchant_page(visit, &merchant, translate_text("Statements"));
     let deposit: Option<Deposit> = visit.query(queries::Deposit { merchant }).await?;
     let Some(Deposit { mut open, .. }) = deposit else {
         return Ok(page.section(
@@ -226,7 +231,7 @@ pub(crate) async fn statements(
         .extend(visit.query(queries::Sales { merchant }).await?);
 
     let before = query
-        .optional::<u32>("before")?
+        .parse_optional::<u32>("before")?
         .unwrap_or(u32::MAX)
         .min(open.number);
     let first = before.saturating_sub(ROWS_PER_PAGE as u32).max(1);
@@ -253,10 +258,10 @@ pub(crate) async fn statements(
                 Cell::new(tr!("Statement {}", number), number).link(format!("{path}/{number}"));
             [
                 link,
-                cells::time(from_ms),
-                cells::time(until_ms),
+                cells::time_cell(from_ms),
+                cells::time_cell(until_ms),
                 state_badge(statement),
-                cells::point(statement.period.net()),
+                cells::point_amount_cell(statement.period.net()),
             ]
         });
     let table = Block::table(
@@ -271,7 +276,7 @@ pub(crate) async fn statements(
             .collect(),
     );
 
-    let points = points_movements(
+    let points = points_liability_table(
         visit,
         &merchant,
         queries::Liability {
@@ -281,8 +286,8 @@ pub(crate) async fn statements(
     )
     .await;
     let facts = Block::Facts(vec![
-        ("opened", cells::time(open.from_ms)),
-        ("closes", cells::time(open.until_ms)),
+        ("opened", cells::time_cell(open.from_ms)),
+        ("closes", cells::time_cell(open.until_ms)),
     ]);
     let proof = Block::Links(vec![(
         "proof_file",
@@ -291,14 +296,14 @@ pub(crate) async fn statements(
     Ok(page
         .section(
             &tr!("Open statement {}", open.number),
-            [facts, period_table(&open), points, proof],
+            [facts, settlement_period_table(&open), points, proof],
         )
         .section("Closed statements", [table, older]))
 }
 
 /// Returns the merchant's settlement statement for a period that has ended. The council and
 /// arbiters may see it only while it is disputed.
-pub(crate) async fn closed_statement(
+pub(crate) async fn load_closed_statement(
     visit: &Visit<'_>,
     merchant: AccountId,
     period: u32,
@@ -311,7 +316,7 @@ pub(crate) async fn closed_statement(
             })
             .await?
     } else {
-        visit.require_audience(Audience::Governance)?;
+        visit.check_viewer_may_see(Audience::Governance)?;
         visit.query(queries::DisputedStatements {}).await?
     };
 
@@ -319,18 +324,18 @@ pub(crate) async fn closed_statement(
         .into_iter()
         .find(|found| (found.period.merchant, found.period.number) == (merchant, period));
     if found.is_none() {
-        visit.require_audience(Audience::Account(merchant))?;
+        visit.check_viewer_may_see(Audience::Account(merchant))?;
     }
     found.ok_or_else(|| not_found("this statement is not closed"))
 }
 
-pub(crate) async fn statement(
+pub(crate) async fn statement_page(
     visit: &Visit<'_>,
     merchant: AccountId,
     period: u32,
 ) -> Result<Document> {
-    let statement = closed_statement(visit, merchant, period).await?;
-    let points = points_movements(
+    let statement = load_closed_statement(visit, merchant, period).await?;
+    let points = points_liability_table(
         visit,
         &merchant,
         queries::ClosedLiability { merchant, period },
@@ -341,25 +346,25 @@ pub(crate) async fn statement(
     let is_own = visit.viewer.may_see(Audience::Account(merchant));
     let mut facts = vec![
         ("state", state_badge(&statement)),
-        ("from", cells::time(statement.period.from_ms)),
-        ("until", cells::time(statement.period.until_ms)),
+        ("from", cells::time_cell(statement.period.from_ms)),
+        ("until", cells::time_cell(statement.period.until_ms)),
         statement
             .paid
-            .map_or(("due", cells::time(statement.pay_at_ms)), |paid| {
-                ("paid_out", cells::point(paid))
+            .map_or(("due", cells::time_cell(statement.pay_at_ms)), |paid| {
+                ("paid_out", cells::point_amount_cell(paid))
             }),
-        ("hash", cells::id(wmall_chain_api::Hex(statement.hash))),
+        ("hash", cells::id_cell(wmall_chain_api::Hex(statement.hash))),
     ];
     facts.extend(
         statement
             .dispute
             .as_ref()
-            .map(|reason| ("dispute", cells::words(reason))),
+            .map(|reason| ("dispute", cells::user_text_cell(reason))),
     );
     facts.extend(statement.ruling.iter().flat_map(|ruling| {
         [
-            ("ruling", cells::words(&ruling.reason)),
-            ("refund", cells::point(ruling.refund)),
+            ("ruling", cells::user_text_cell(&ruling.reason)),
+            ("refund", cells::point_amount_cell(ruling.refund)),
         ]
     }));
 
@@ -393,7 +398,7 @@ pub(crate) async fn statement(
     .section("", [Block::Facts(facts), Block::Links(links)])
     .section(
         "Movements of the deposit",
-        [period_table(&statement.period)],
+        [settlement_period_table(&statement.period)],
     )
     .section("Movements of the points", [points]))
 }
@@ -403,7 +408,7 @@ pub(crate) async fn statement(
 ///
 /// The table is empty before protocol 4, and for callers that may not see the merchant's account,
 /// such as arbiters.
-async fn points_movements(
+async fn points_liability_table(
     visit: &Visit<'_>,
     merchant: &AccountId,
     query: impl queries::TypedQuery<Response = Option<Liability>>,
@@ -415,12 +420,17 @@ async fn points_movements(
         .flat_map(|owed| {
             let points = owed.movements().map(|(item, units)| {
                 [
-                    Cell::text(word(item)),
+                    Cell::text(translate_text(item)),
                     Cell::text(visit.names.format_points(merchant, units)),
                 ]
             });
-            let values = [("liability", owed.value), ("required cover", owed.cover)]
-                .map(|(item, units)| [Cell::text(word(item)), cells::point(units)]);
+            let values =
+                [("liability", owed.value), ("required cover", owed.cover)].map(|(item, units)| {
+                    [
+                        Cell::text(translate_text(item)),
+                        cells::point_amount_cell(units),
+                    ]
+                });
             points.into_iter().chain(values)
         });
 

@@ -5,21 +5,21 @@ use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document, Field};
 use wmall_runtime::clock::now_ms;
 
-use super::frame::{self, console_page, merchant_form_links, rating_cell, shop_path};
+use super::frame::{self, merchant_form_links, new_shop_console_page, rating_cell, shop_path};
 use super::orders::orders_table;
-use crate::cells::{self, badge, count, point, words};
+use crate::cells::{self, badge, count_cell, point_amount_cell, user_text_cell};
 use crate::error::{Result, translate_as_sentence};
 use crate::http::Params;
 use crate::language::tr;
 use crate::pages::path::ROWS_PER_PAGE;
 use crate::site::Visit;
 
-pub(super) async fn overview(
+pub(super) async fn shop_overview_page(
     visit: &Visit<'_>,
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console_page(visit, &merchant, "Shop")?;
+    let page = new_shop_console_page(visit, &merchant, "Shop")?;
     // These forms act on the shop of the account that signs them. Show them only to the merchant
     // itself, and not to its staff.
     let owner_forms = |all: &[&'static str]| {
@@ -62,13 +62,15 @@ pub(super) async fn overview(
         ("storefront", frame::shop_cell(visit, &merchant)),
         (
             "referral_commission",
-            Cell::text(crate::words::percent(terms.referral_bps.into())),
+            Cell::text(crate::words::format_bps_as_percent(
+                terms.referral_bps.into(),
+            )),
         ),
         (
             "earned_per_point",
             Cell::text(visit.names.format_points(&merchant, terms.earn)),
         ),
-        ("address_bucket", words(&terms.address_bucket)),
+        ("address_bucket", user_text_cell(&terms.address_bucket)),
     ];
     if visit.has_protocol_4() {
         facts.push(frame::credit_rating_fact(
@@ -76,7 +78,7 @@ pub(super) async fn overview(
         ));
         facts.push((
             "monthly_statements",
-            cells::link(
+            cells::link_cell(
                 "Advertising, reports and rewards",
                 format!("/rewards?account={}", merchant.address()),
             ),
@@ -86,7 +88,7 @@ pub(super) async fn overview(
     let head = [
         Block::Figures(vec![
             ("state", state),
-            ("stake", point(stake)),
+            ("stake", point_amount_cell(stake)),
             ("rating", rating_cell(ratings)),
         ]),
         Block::Facts(facts),
@@ -111,12 +113,12 @@ pub(super) async fn overview(
     Ok(page.live().section("", head).section("Open orders", open))
 }
 
-pub(super) async fn orders(
+pub(super) async fn shop_orders_page(
     visit: &Visit<'_>,
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console_page(visit, &merchant, "Orders")?;
+    let page = new_shop_console_page(visit, &merchant, "Orders")?;
     let path = format!("{}/orders", shop_path(&merchant));
     Ok(page.live().section(
         "",
@@ -134,13 +136,13 @@ pub(super) async fn orders(
     ))
 }
 
-pub(super) async fn catalogue(
+pub(super) async fn catalogue_page(
     visit: &Visit<'_>,
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console_page(visit, &merchant, "Catalogue")?;
-    let from = query.optional("from")?.unwrap_or(0);
+    let page = new_shop_console_page(visit, &merchant, "Catalogue")?;
+    let from = query.parse_optional("from")?.unwrap_or(0);
     let all: Vec<Offer> = visit
         .query_mall(Query::Catalogue {
             merchant,
@@ -156,15 +158,15 @@ pub(super) async fn catalogue(
             variants.iter().map(|variant| {
                 let stock = variant.stock.unwrap_or_default();
                 let [available, reserved, sold] =
-                    [stock.available, stock.reserved, stock.sold].map(count);
-                let code = words(&product.details.code);
+                    [stock.available, stock.reserved, stock.sold].map(count_cell);
+                let code = user_text_cell(&product.details.code);
                 let name = frame::product_cell(product.id, &product.details.name);
                 [
-                    words(&variant.sku),
+                    user_text_cell(&variant.sku),
                     code,
                     name,
-                    words(&variant.name),
-                    point(variant.price),
+                    user_text_cell(&variant.name),
+                    point_amount_cell(variant.price),
                     available,
                     reserved,
                     sold,
@@ -215,7 +217,9 @@ fn bids_table(
         visit
             .names
             .wmall_asset_id()
-            .map_or_else(cells::none, |asset| visit.names.amount_cell(asset, units))
+            .map_or_else(cells::empty_cell, |asset| {
+                visit.names.amount_cell(asset, units)
+            })
     };
 
     let rows = all.iter().flat_map(|auction| {
@@ -228,11 +232,11 @@ fn bids_table(
             let (state, price) = match auction.is_decided {
                 true => (badge("running", "stable"), wmall(bid.price)),
                 false if place < auction.places.into() => {
-                    (badge("leading", "stable"), cells::none())
+                    (badge("leading", "stable"), cells::empty_cell())
                 }
-                false => (badge("outbid", "danger"), cells::none()),
+                false => (badge("outbid", "danger"), cells::empty_cell()),
             };
-            let target = words(match &auction.target {
+            let target = user_text_cell(match &auction.target {
                 Target::Keyword(text) => tr!("The keyword {}", format!("{text:?}")),
                 other => translate_as_sentence(&other.to_string())
                     .trim_end_matches(['.', '。'])
@@ -241,7 +245,7 @@ fn bids_table(
             let bidder = visit.names.name_or_address(&bid.merchant);
             [
                 target,
-                cells::time(auction.from_ms),
+                cells::time_cell(auction.from_ms),
                 frame::product_cell(bid.product, &bidder),
                 wmall(bid.units),
                 price,
@@ -257,14 +261,14 @@ fn bids_table(
     )
 }
 
-pub(super) async fn ads(
+pub(super) async fn advertising_page(
     visit: &Visit<'_>,
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console_page(visit, &merchant, "Advertising")?;
+    let page = new_shop_console_page(visit, &merchant, "Advertising")?;
     let target = query
-        .optional("keyword")?
+        .parse_optional("keyword")?
         .map_or(Target::Banner, Target::Keyword);
     let own: Vec<_> = visit.query_mall(Query::Bids(merchant)).await?;
     let all: Vec<_> = visit.query_mall(Query::Auctions(target)).await?;

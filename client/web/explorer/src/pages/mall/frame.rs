@@ -12,7 +12,7 @@ use crate::language::tr;
 use crate::site::Visit;
 
 /// Creates the base document for a mall page that buyers use. The caller adds the sections.
-pub(crate) fn buyer_page(visit: &Visit<'_>, title: impl Into<String>) -> Document {
+pub(crate) fn new_buyer_page(visit: &Visit<'_>, title: impl Into<String>) -> Document {
     let is_merchant = |account: &&AccountId| {
         visit
             .names
@@ -56,12 +56,12 @@ pub(super) fn shop_path(merchant: &AccountId) -> String {
 
 /// Creates the base document for one of a shop's management pages. Fails if the visitor may not see
 /// them.
-pub(super) fn console_page(
+pub(super) fn new_shop_console_page(
     visit: &Visit<'_>,
     merchant: &AccountId,
     title: &str,
 ) -> Result<Document> {
-    visit.require_audience(Audience::Account(*merchant))?;
+    visit.check_viewer_may_see(Audience::Account(*merchant))?;
 
     let tabs = [
         ("Shop", ""),
@@ -88,7 +88,7 @@ pub(super) fn console_page(
 
     Ok(Document::new(tr!(
         "{0} of {1}",
-        crate::language::word(title),
+        crate::language::translate_text(title),
         visit.names.name_or_address(merchant)
     ))
     .tabs(tabs.collect()))
@@ -103,7 +103,7 @@ pub(super) fn shop_cell(visit: &Visit<'_>, merchant: &AccountId) -> Cell {
 }
 
 pub(crate) fn product_cell(id: u32, text: &str) -> Cell {
-    crate::cells::words(text).link(format!("/mall/products/{id}"))
+    crate::cells::user_text_cell(text).link(format!("/mall/products/{id}"))
 }
 
 pub(super) fn rating_cell(ratings: Ratings) -> Cell {

@@ -6,8 +6,8 @@ use wmall_pages::{Block, Cell, Document, show_time};
 use wmall_runtime::clock::now_ms;
 use wmall_till::Day;
 
-use super::frame::{console_page, shop_path};
-use crate::cells::{self, count, point, variant_label, words};
+use super::frame::{new_shop_console_page, shop_path};
+use crate::cells::{self, count_cell, point_amount_cell, user_text_cell, variant_label};
 use crate::error::{Result, unavailable};
 use crate::http::Params;
 use crate::language::tr;
@@ -29,11 +29,11 @@ fn render_with_cutoff_notice<T>(
     Ok(notice.into_iter().chain(show(found.result)?).collect())
 }
 
-fn percent(value: u64) -> Cell {
+fn percent_cell(value: u64) -> Cell {
     Cell::new(format!("{value}%"), value).class("number")
 }
 
-async fn segments(
+async fn customer_segment_blocks(
     visit: &Visit<'_>,
     insights: Insights<'_>,
     path: &str,
@@ -44,10 +44,10 @@ async fn segments(
         let totals = wmall_data::segments(&scores).into_iter().map(|one| {
             let link = format!("{path}?segment={:?}", one.segment);
             [
-                words(variant_label(one.segment)).link(link),
-                count(one.customers),
-                count(one.orders),
-                point(one.spent),
+                user_text_cell(variant_label(one.segment)).link(link),
+                count_cell(one.customers),
+                count_cell(one.orders),
+                point_amount_cell(one.spent),
             ]
         });
 
@@ -61,10 +61,10 @@ async fn segments(
             );
             [
                 visit.names.account_cell(&one.account).link(link),
-                words(variant_label(one.segment)),
-                count(one.days),
-                count(one.orders),
-                point(one.spent),
+                user_text_cell(variant_label(one.segment)),
+                count_cell(one.days),
+                count_cell(one.orders),
+                point_amount_cell(one.spent),
             ]
         });
 
@@ -93,15 +93,15 @@ async fn segments(
     })
 }
 
-async fn cohorts(insights: Insights<'_>) -> Result<Vec<Block>> {
+async fn cohort_blocks(insights: Insights<'_>) -> Result<Vec<Block>> {
     render_with_cutoff_notice(insights.purchases().await?, |purchases| {
         let rows = wmall_data::cohorts(&purchases, now_ms())
             .into_iter()
             .map(|one| {
-                let mut cells = [Cell::text(&one.month), count(one.active[0])]
+                let mut cells = [Cell::text(&one.month), count_cell(one.active[0])]
                     .into_iter()
-                    .chain(one.retention().map(percent));
-                std::array::from_fn(|_| cells.next().unwrap_or_else(cells::none))
+                    .chain(one.retention().map(percent_cell));
+                std::array::from_fn(|_| cells.next().unwrap_or_else(cells::empty_cell))
             });
         let columns = [
             "first_month",
@@ -129,10 +129,14 @@ async fn cohorts(insights: Insights<'_>) -> Result<Vec<Block>> {
     })
 }
 
-async fn funnel(insights: Insights<'_>) -> Result<Vec<Block>> {
+async fn order_funnel_blocks(insights: Insights<'_>) -> Result<Vec<Block>> {
     render_with_cutoff_notice(insights.funnel(30).await?, |funnel| {
         let rows = funnel.rows().map(|(state, orders, share)| {
-            [words(variant_label(state)), count(orders), percent(share)]
+            [
+                user_text_cell(variant_label(state)),
+                count_cell(orders),
+                percent_cell(share),
+            ]
         });
         Ok(vec![
             Block::text("The orders of the last 30 days that have reached each state."),
@@ -141,7 +145,10 @@ async fn funnel(insights: Insights<'_>) -> Result<Vec<Block>> {
     })
 }
 
-async fn forecast(visit: &Visit<'_>, insights: Insights<'_>) -> Result<Vec<Block>> {
+async fn redemption_forecast_blocks(
+    visit: &Visit<'_>,
+    insights: Insights<'_>,
+) -> Result<Vec<Block>> {
     let Some(program) = visit.names.programs.get(&insights.merchant) else {
         return Ok(vec![Block::text("The merchant has no points.")]);
     };
@@ -154,7 +161,7 @@ async fn forecast(visit: &Visit<'_>, insights: Insights<'_>) -> Result<Vec<Block
             ]
         });
         let [own, naive] = [found.error_percent, found.naive_error_percent]
-            .map(|error| error.map_or_else(cells::none, percent));
+            .map(|error| error.map_or_else(cells::empty_cell, percent_cell));
 
         Ok(vec![
             Block::text("Each day is the mean of the same weekday in the last four weeks."),
@@ -164,7 +171,7 @@ async fn forecast(visit: &Visit<'_>, insights: Insights<'_>) -> Result<Vec<Block
                 rows,
             ),
             Block::Facts(vec![
-                ("tested_days", count(found.tested_days)),
+                ("tested_days", count_cell(found.tested_days)),
                 ("error_on_those_days", own),
                 ("error_of_repeating_last_week", naive),
             ]),
@@ -172,7 +179,7 @@ async fn forecast(visit: &Visit<'_>, insights: Insights<'_>) -> Result<Vec<Block
     })
 }
 
-async fn alerts(
+async fn alert_blocks(
     visit: &Visit<'_>,
     insights: Insights<'_>,
     path: &str,
@@ -196,7 +203,7 @@ async fn alerts(
             });
             [
                 Cell::text(Day::of(alert.day_ms)),
-                words(variant_label(alert.kind)),
+                user_text_cell(variant_label(alert.kind)),
                 visit.names.account_cell(&alert.account),
                 value,
                 usual,
@@ -214,12 +221,12 @@ async fn alerts(
     })
 }
 
-pub(super) async fn page(
+pub(super) async fn insights_page(
     visit: &Visit<'_>,
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console_page(visit, &merchant, "Insights")?;
+    let page = new_shop_console_page(visit, &merchant, "Insights")?;
 
     // These pages can take many seconds, so limit their concurrency to leave capacity for other
     // pages.
@@ -243,13 +250,16 @@ pub(super) async fn page(
     .map(|view| (view, format!("{path}?view={view}")));
 
     let (title, blocks) = match query.text("view") {
-        "cohorts" => ("Cohorts", cohorts(insights).await?),
-        "order_funnel" => ("Order funnel", funnel(insights).await?),
-        "forecast" => ("Forecast", forecast(visit, insights).await?),
-        "alerts" => ("Alerts", alerts(visit, insights, &path, query).await?),
+        "cohorts" => ("Cohorts", cohort_blocks(insights).await?),
+        "order_funnel" => ("Order funnel", order_funnel_blocks(insights).await?),
+        "forecast" => (
+            "Forecast",
+            redemption_forecast_blocks(visit, insights).await?,
+        ),
+        "alerts" => ("Alerts", alert_blocks(visit, insights, &path, query).await?),
         _ => (
             "Customer segments",
-            segments(visit, insights, &path, query).await?,
+            customer_segment_blocks(visit, insights, &path, query).await?,
         ),
     };
     Ok(page

@@ -8,8 +8,8 @@ use wmall_chain_runtime::mall::{
 use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document};
 
-use super::frame::{self, buyer_page};
-use crate::cells::{self, badge, count, point, variant_label, words};
+use super::frame::{self, new_buyer_page};
+use crate::cells::{self, badge, count_cell, point_amount_cell, user_text_cell, variant_label};
 use crate::error::{Result, denied, not_found, translate_as_sentence};
 use crate::http::Params;
 use crate::language::tr;
@@ -32,20 +32,21 @@ pub(super) async fn orders_table(
     path: &str,
     query: &Params,
 ) -> Result<[Block; 2]> {
-    if let Some(after) = query.optional("after")? {
+    if let Some(after) = query.parse_optional("after")? {
         orders = orders.after(after);
     }
     let all: Vec<Order> = visit.query_mall(orders).await?;
 
     let rows = all.iter().map(|order| {
         let times = [order.entered_ms(OrderState::Placed), order.deadline_ms];
-        let [placed, deadline] = times.map(|at| at.map_or_else(cells::none, cells::time));
+        let [placed, deadline] =
+            times.map(|at| at.map_or_else(cells::empty_cell, cells::time_cell));
         [
-            cells::order(order.id),
+            cells::order_cell(order.id),
             placed,
             visit.names.account_cell(&order.merchant),
             state_badge(order.state),
-            point(order.total),
+            point_amount_cell(order.total),
             deadline,
         ]
     });
@@ -60,7 +61,7 @@ pub(super) async fn orders_table(
     ])
 }
 
-pub(super) async fn purchases(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+pub(super) async fn purchases_page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     let buyer = *visit
         .viewer
         .accounts
@@ -77,7 +78,9 @@ pub(super) async fn purchases(visit: &Visit<'_>, query: &Params) -> Result<Docum
         query,
     )
     .await?;
-    let page = buyer_page(visit, "Your orders").live().section("", orders);
+    let page = new_buyer_page(visit, "Your orders")
+        .live()
+        .section("", orders);
 
     if !visit.has_protocol_4() {
         return Ok(page);
@@ -99,10 +102,10 @@ pub(crate) async fn recent_changes_table(visit: &Visit<'_>, account: AccountId) 
         .await?;
     let rows = all.iter().take(PAGE_SIZE).map(|one| {
         [
-            cells::time(one.at_ms),
-            cells::order(one.order),
+            cells::time_cell(one.at_ms),
+            cells::order_cell(one.order),
             state_badge(one.state),
-            words(&one.note),
+            user_text_cell(&one.note),
         ]
     });
     Ok(Block::table(
@@ -112,8 +115,8 @@ pub(crate) async fn recent_changes_table(visit: &Visit<'_>, account: AccountId) 
     ))
 }
 
-pub(super) async fn disputed(visit: &Visit<'_>, query: &Params) -> Result<Document> {
-    visit.require_audience(Audience::Governance)?;
+pub(super) async fn disputed_orders_page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+    visit.check_viewer_may_see(Audience::Governance)?;
     let orders = orders_table(
         visit,
         Query::Disputes { from: 0 },
@@ -121,7 +124,7 @@ pub(super) async fn disputed(visit: &Visit<'_>, query: &Params) -> Result<Docume
         query,
     )
     .await?;
-    Ok(buyer_page(visit, "Disputed orders")
+    Ok(new_buyer_page(visit, "Disputed orders")
         .live()
         .section("", orders))
 }
@@ -147,8 +150,8 @@ pub(crate) async fn find_visible_order(visit: &Visit<'_>, id: u64) -> Result<Ord
     }
 
     // Only auditors learn that an order does not exist. Other callers are denied either way.
-    visit.require_audience(Audience::Auditors)?;
-    Err(not_found("there is no such order").hint("Check its number."))
+    visit.check_viewer_may_see(Audience::Auditors)?;
+    Err(not_found("there is no such order").with_hint("Check its number."))
 }
 
 /// Returns the current name of each line's product, and the path of its picture.
@@ -181,7 +184,7 @@ pub(crate) async fn product_names_and_images(
 }
 
 /// Returns the names of the forms that the caller can use for an order now.
-fn available_steps(visit: &Visit<'_>, order: &Order) -> Vec<&'static str> {
+fn available_order_forms(visit: &Visit<'_>, order: &Order) -> Vec<&'static str> {
     let text = String::new;
     let all = [
         ("accept_order", Step::Accept),
@@ -229,7 +232,7 @@ fn available_steps(visit: &Visit<'_>, order: &Order) -> Vec<&'static str> {
         .collect()
 }
 
-pub(crate) fn charge_facts(
+pub(crate) fn delivery_and_discount_facts(
     charges: &Charges,
 ) -> impl Iterator<Item = (&'static str, Cell)> + use<> {
     let text = format!("{} {}", variant_label(charges.fulfilment), charges.method);
@@ -238,15 +241,16 @@ pub(crate) fn charge_facts(
             "fulfilment",
             Cell::new(text.trim(), serde_json::json!(charges)).class("words"),
         )),
-        (!charges.location.is_empty()).then(|| ("location", words(&charges.location))),
-        (charges.delivery_fee > 0).then(|| ("delivery_fee", point(charges.delivery_fee))),
-        (charges.discount > 0).then(|| ("discount", point(charges.discount))),
+        (!charges.location.is_empty()).then(|| ("location", user_text_cell(&charges.location))),
+        (charges.delivery_fee > 0)
+            .then(|| ("delivery_fee", point_amount_cell(charges.delivery_fee))),
+        (charges.discount > 0).then(|| ("discount", point_amount_cell(charges.discount))),
     ]
     .into_iter()
     .flatten()
 }
 
-pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
+pub(super) async fn order_page(visit: &Visit<'_>, id: u64) -> Result<Document> {
     let OrderDetails {
         order,
         lines,
@@ -255,8 +259,8 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
 
     let figures = vec![
         ("state", state_badge(order.state)),
-        ("total", point(order.total)),
-        ("refunded", point(order.refunded)),
+        ("total", point_amount_cell(order.total)),
+        ("refunded", point_amount_cell(order.refunded)),
     ];
     let mut facts = vec![
         ("shop", frame::shop_cell(visit, &order.merchant)),
@@ -264,14 +268,14 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
     ];
     if let Some(at_ms) = order.deadline_ms {
         facts.extend([
-            ("deadline", cells::time(at_ms)),
+            ("deadline", cells::time_cell(at_ms)),
             (
                 "at_the_deadline",
-                words(translate_as_sentence(order.default_outcome())),
+                user_text_cell(translate_as_sentence(order.default_outcome())),
             ),
         ]);
     }
-    facts.extend(charges.iter().flat_map(charge_facts));
+    facts.extend(charges.iter().flat_map(delivery_and_discount_facts));
     facts.extend(
         order
             .referrer
@@ -279,9 +283,9 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
     );
     if let Some(paid) = order.payout {
         facts.extend([
-            ("proceeds", point(paid.proceeds)),
-            ("platform_fee", point(paid.fee)),
-            ("commission", point(paid.commission)),
+            ("proceeds", point_amount_cell(paid.proceeds)),
+            ("platform_fee", point_amount_cell(paid.fee)),
+            ("commission", point_amount_cell(paid.commission)),
         ]);
         facts.extend((paid.points > 0).then(|| {
             (
@@ -301,7 +305,10 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
     let head = [
         Block::Figures(figures),
         Block::Facts(facts),
-        visit.form_links(&available_steps(visit, &order), &format!("?order={id}")),
+        visit.form_links(
+            &available_order_forms(visit, &order),
+            &format!("?order={id}"),
+        ),
         Block::Links(address.into_iter().chain(thread).collect()),
     ];
 
@@ -309,16 +316,16 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
         .iter()
         .zip(product_names_and_images(visit, &lines).await?)
         .map(|(line, (name, image))| {
-            let [quantity, returning, returned] =
-                [line.quantity, line.returning, line.returned].map(|units| count(units.into()));
-            let return_by = order.return_by_ms(line).map(cells::time);
-            let stars = line.stars.map(|stars| count(stars.into()));
+            let [quantity, returning, returned] = [line.quantity, line.returning, line.returned]
+                .map(|units| count_cell(units.into()));
+            let return_by = order.return_by_ms(line).map(cells::time_cell);
+            let stars = line.stars.map(|stars| count_cell(stars.into()));
             let [return_by, stars] =
-                [return_by, stars].map(|cell| cell.unwrap_or_else(cells::none));
+                [return_by, stars].map(|cell| cell.unwrap_or_else(cells::empty_cell));
             [
                 frame::product_cell(line.product, &name).image(image),
-                words(&line.sku),
-                point(line.price),
+                user_text_cell(&line.sku),
+                point_amount_cell(line.price),
                 quantity,
                 returning,
                 returned,
@@ -343,14 +350,14 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
 
     let history = order.history.iter().map(|change| {
         [
-            cells::time(change.at_ms),
+            cells::time_cell(change.at_ms),
             state_badge(change.state),
-            words(&change.note),
+            user_text_cell(&change.note),
         ]
     });
     let history = Block::table(("history", ""), ["time", "state", "note"], history);
 
-    let page = buyer_page(visit, tr!("Order {}", id))
+    let page = new_buyer_page(visit, tr!("Order {}", id))
         .section("", head)
         .section("Goods", [lines])
         .section("History", [history]);

@@ -6,15 +6,15 @@ use wmall_ledger::AccountId;
 use wmall_pages::{Block, Document};
 use wmall_runtime::clock::now_ms;
 
-use super::frame::{buyer_page, viewer_member};
-use crate::cells::{self, count, point, words};
+use super::frame::{new_buyer_page, viewer_member};
+use crate::cells::{self, count_cell, point_amount_cell, user_text_cell};
 use crate::error::{Result, denied};
 use crate::http::Params;
 use crate::language::tr;
 use crate::pages::path::paginate;
 use crate::site::Visit;
 
-const DETAIL_LEVELS: [(Detail, &str); 3] = [
+const REPORT_DETAIL_LEVELS: [(Detail, &str); 3] = [
     (Detail::Market, "market"),
     (Detail::Category, "category"),
     (Detail::Product, "product"),
@@ -36,27 +36,27 @@ async fn report_blocks(
         .await?;
 
     let rows = all.iter().map(|one| {
-        let [market, category, product] = DETAIL_LEVELS.map(|(detail, name)| {
+        let [market, category, product] = REPORT_DETAIL_LEVELS.map(|(detail, name)| {
             let which = format!(
                 "provider={}&report={}&detail={name}",
                 provider.address(),
                 one.until_ms
             );
             match one.bought >= Some(detail) {
-                true => cells::link("Read", format!("/providers?{which}")),
-                false if visit.can_sign => cells::link(
+                true => cells::link_cell("Read", format!("/providers?{which}")),
+                false if visit.can_sign => cells::link_cell(
                     "Buy",
                     format!(
                         "/do/buy_provider_report?{which}&member={}",
                         member.address()
                     ),
                 ),
-                false => cells::none(),
+                false => cells::empty_cell(),
             }
         });
         [
-            cells::time(one.from_ms),
-            cells::time(one.until_ms),
+            cells::time_cell(one.from_ms),
+            cells::time_cell(one.until_ms),
             market,
             category,
             product,
@@ -68,7 +68,7 @@ async fn report_blocks(
         rows,
     );
 
-    let Some((detail, _)) = DETAIL_LEVELS
+    let Some((detail, _)) = REPORT_DETAIL_LEVELS
         .into_iter()
         .find(|(_, name)| *name == query.text("detail"))
     else {
@@ -79,7 +79,7 @@ async fn report_blocks(
         .query_mall(Query::ProviderReport {
             provider,
             member,
-            until_ms: query.get("report")?,
+            until_ms: query.parse_required("report")?,
             detail,
         })
         .await?;
@@ -92,7 +92,7 @@ async fn report_blocks(
 
     let (rows, links) = paginate(rows.into_iter(), "/providers", query)?;
     let name = |name: Option<String>, level| {
-        words(name.unwrap_or(if detail < level {
+        user_text_cell(name.unwrap_or(if detail < level {
             tr!("All")
         } else {
             tr!("All others")
@@ -102,8 +102,8 @@ async fn report_blocks(
         [
             name(row.category, Detail::Category),
             name(row.product, Detail::Product),
-            count(row.units),
-            point(row.sales),
+            count_cell(row.units),
+            point_amount_cell(row.sales),
         ]
     });
 
@@ -118,7 +118,7 @@ async fn report_blocks(
     ])
 }
 
-pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+pub(super) async fn data_providers_page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     let member = viewer_member(visit).ok_or_else(|| {
         denied(
             "this page is not public",
@@ -138,9 +138,9 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
                 .link(format!("/providers?provider={}", account.address()));
             [
                 name,
-                point(prices.market),
-                point(prices.category),
-                point(prices.product),
+                point_amount_cell(prices.market),
+                point_amount_cell(prices.category),
+                point_amount_cell(prices.product),
             ]
         },
     );
@@ -162,13 +162,13 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
             .map(|(_, name)| name),
     );
 
-    let page = buyer_page(visit, "Data providers").section("", [
+    let page = new_buyer_page(visit, "Data providers").section("", [
         Block::text("A provider's report sums the sales of the shops that have opted in. Figures are rounded, and groups of fewer than 20 buyers are left out."),
         Block::table(("providers", "Nothing is listed here."), ["data_provider", "total", "by_category", "by_product"], rows),
         Block::Facts(sharing.map(|provider| ("you_share_with", visit.names.account_cell(&provider))).into_iter().collect()),
         visit.form_links(&forms, ""),
     ]);
-    Ok(match query.optional("provider")? {
+    Ok(match query.parse_optional("provider")? {
         Some(provider) => page.section(
             "Report",
             report_blocks(visit, provider, member, query).await?,

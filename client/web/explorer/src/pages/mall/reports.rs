@@ -7,11 +7,11 @@ use wmall_pages::{Block, Document, Field};
 use wmall_runtime::clock::now_ms;
 use wmall_till::{Day, Grouping, SalesReport};
 
-use super::frame::{console_page, shop_path};
-use crate::cells::{self, count, point, words};
-use crate::error::{Result, denied, invalid, unavailable};
+use super::frame::{new_shop_console_page, shop_path};
+use crate::cells::{self, count_cell, point_amount_cell, user_text_cell};
+use crate::error::{Result, denied, invalid_input, unavailable};
 use crate::http::{Params, Reply};
-use crate::language::word;
+use crate::language::translate_text;
 use crate::pages::path::paginate;
 use crate::site::Visit;
 
@@ -20,17 +20,21 @@ async fn read_sales_report(
     merchant: AccountId,
     query: &Params,
 ) -> Result<SalesReport> {
-    visit.require_audience(Audience::Account(merchant))?;
-    let days = Day::range(query.optional("from")?, query.optional("to")?, now_ms());
+    visit.check_viewer_may_see(Audience::Account(merchant))?;
+    let days = Day::range(
+        query.parse_optional("from")?,
+        query.parse_optional("to")?,
+        now_ms(),
+    );
     if days.is_empty() {
-        return Err(invalid("the first day is after the last one"));
+        return Err(invalid_input("the first day is after the last one"));
     }
 
     Ok(SalesReport::read(
         &visit.site.chain,
         merchant,
         days,
-        query.optional("by")?.unwrap_or(Grouping::Day),
+        query.parse_optional("by")?.unwrap_or(Grouping::Day),
     )
     .await?)
 }
@@ -55,7 +59,7 @@ pub(super) async fn sales_page(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console_page(visit, &merchant, "Sales")?;
+    let page = new_shop_console_page(visit, &merchant, "Sales")?;
     let path = format!("{}/sales", shop_path(&merchant));
     let SalesReport {
         orders,
@@ -74,9 +78,9 @@ pub(super) async fn sales_page(
         ("commissions", commissions),
         ("proceeds", proceeds),
     ];
-    let figures = [("orders", count(orders))]
+    let figures = [("orders", count_cell(orders))]
         .into_iter()
-        .chain(amounts.map(|(key, units)| (key, point(units))));
+        .chain(amounts.map(|(key, units)| (key, point_amount_cell(units))));
 
     let fields = [
         Field::new("date", "from", "First day").optional(),
@@ -95,17 +99,17 @@ pub(super) async fn sales_page(
     let (rows, links) = paginate(rows.into_iter(), &path, query)?;
     let rows = rows.into_iter().map(|row| {
         [
-            words(row.day),
-            words(&row.sku),
-            words(if row.sku.is_empty() {
-                word(&row.name)
+            user_text_cell(row.day),
+            user_text_cell(&row.sku),
+            user_text_cell(if row.sku.is_empty() {
+                translate_text(&row.name)
             } else {
                 &row.name
             }),
-            count(row.quantity),
-            count(row.returned),
-            point(row.sales),
-            point(row.refunds),
+            count_cell(row.quantity),
+            count_cell(row.returned),
+            point_amount_cell(row.sales),
+            point_amount_cell(row.refunds),
         ]
     });
     let table = Block::table(
@@ -140,7 +144,7 @@ pub(super) async fn market_reports_page(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console_page(visit, &merchant, "Market reports")?;
+    let page = new_shop_console_page(visit, &merchant, "Market reports")?;
     let path = format!("{}/reports", shop_path(&merchant));
     let all: Vec<Report> = visit
         .query_mall(Query::Reports {
@@ -157,20 +161,20 @@ pub(super) async fn market_reports_page(
              is_bought,
          }| {
             let link = match is_bought {
-                true => cells::link("Read", format!("{path}?report={until_ms}")),
-                false if visit.can_sign => cells::link(
+                true => cells::link_cell("Read", format!("{path}?report={until_ms}")),
+                false if visit.can_sign => cells::link_cell(
                     "Buy",
                     format!(
                         "/do/buy_report?merchant={}&report={until_ms}",
                         merchant.address()
                     ),
                 ),
-                false => cells::none(),
+                false => cells::empty_cell(),
             };
             [
-                cells::time(*from_ms),
-                cells::time(*until_ms),
-                point(*price),
+                cells::time_cell(*from_ms),
+                cells::time_cell(*until_ms),
+                point_amount_cell(*price),
                 link,
             ]
         },
@@ -191,7 +195,7 @@ pub(super) async fn market_reports_page(
         ],
     );
 
-    let Some(until_ms) = query.optional("report")? else {
+    let Some(until_ms) = query.parse_optional("report")? else {
         return Ok(page);
     };
     let groups: Option<Vec<Group>> = visit
@@ -206,10 +210,10 @@ pub(super) async fn market_reports_page(
 
     let rows = groups.into_iter().map(|group| {
         [
-            words(group.category),
-            count(group.buyers.into()),
-            count(group.units),
-            point(group.sales),
+            user_text_cell(group.category),
+            count_cell(group.buyers.into()),
+            count_cell(group.units),
+            point_amount_cell(group.sales),
         ]
     });
     Ok(page.section(

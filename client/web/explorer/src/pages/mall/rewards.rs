@@ -7,14 +7,14 @@ use wmall_chain_runtime::wmall::WMALL_DECIMALS;
 use wmall_pages::{Block, Cell, Document};
 use wmall_runtime::clock::now_ms;
 
-use super::frame::buyer_page;
-use crate::cells::{self, count, variant_label, words};
+use super::frame::new_buyer_page;
+use crate::cells::{self, count_cell, user_text_cell, variant_label};
 use crate::error::Result;
 use crate::http::Params;
 use crate::names::format_with_separators;
 use crate::site::Visit;
 
-fn wmall_cell(units: u64) -> Cell {
+fn wmall_amount_cell(units: u64) -> Cell {
     Cell::new(
         format!("{} WMALL", format_with_separators(units, WMALL_DECIMALS)),
         units.to_string(),
@@ -22,17 +22,17 @@ fn wmall_cell(units: u64) -> Cell {
     .class("number")
 }
 
-pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+pub(super) async fn rewards_page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     let own = visit.viewer.accounts.first().copied();
-    let mut page = buyer_page(visit, "Invitations and rewards");
-    if let Some(account) = query.optional("account")?.or(own) {
-        visit.require_audience(Audience::Account(account))?;
+    let mut page = new_buyer_page(visit, "Invitations and rewards");
+    if let Some(account) = query.parse_optional("account")?.or(own) {
+        visit.check_viewer_may_see(Audience::Account(account))?;
         let contributor: Contributor = visit.query(queries::Contributor { account }).await?;
 
         let invitation = match visit.site.service.get() {
-            Some(service) => cells::id(service.invitation(&account)),
-            None if visit.can_sign => cells::id(account.address()),
-            None => cells::link(
+            Some(service) => cells::id_cell(service.invitation(&account)),
+            None if visit.can_sign => cells::id_cell(account.address()),
+            None => cells::link_cell(
                 "Copy this link",
                 format!("/app/#invite?by={}", account.address()),
             ),
@@ -55,9 +55,9 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         let rows = contributor.statements.iter().flat_map(|statement| {
             statement.lines.iter().map(|line| {
                 [
-                    words(&statement.month),
-                    words(variant_label(line.heading)),
-                    count(line.count),
+                    user_text_cell(&statement.month),
+                    user_text_cell(variant_label(line.heading)),
+                    count_cell(line.count),
                     Cell::text(line.amount()).class("number"),
                 ]
             })
@@ -68,8 +68,8 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
                 "",
                 [
                     Block::Figures(vec![
-                        ("rewards_to_claim", wmall_cell(contributor.claimable)),
-                        ("accounts_invited", count(contributor.invited)),
+                        ("rewards_to_claim", wmall_amount_cell(contributor.claimable)),
+                        ("accounts_invited", count_cell(contributor.invited)),
                     ]),
                     Block::Facts(
                         [("invitation", invitation)]
@@ -99,10 +99,10 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     ]
     .map(|(pool, fund)| {
         [
-            words(variant_label(pool)),
-            wmall_cell(fund.budget),
-            wmall_cell(fund.spent),
-            wmall_cell(fund.available()),
+            user_text_cell(variant_label(pool)),
+            wmall_amount_cell(fund.budget),
+            wmall_amount_cell(fund.spent),
+            wmall_amount_cell(fund.available()),
         ]
     });
 
@@ -110,7 +110,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         own.is_some_and(|own| visit.names.members.contains_key(&own)) || visit.viewer.governs;
     Ok(page.section("Campaign", [
         Block::text("Sellers, customers, communities and referrers earn WMALL from each fee. The rate falls over time."),
-        Block::Facts(vec![("reward_rate", Cell::text(crate::words::percent(overview.rate_bps.into())))]),
+        Block::Facts(vec![("reward_rate", Cell::text(crate::words::format_bps_as_percent(overview.rate_bps.into())))]),
         Block::table(("funds", ""), ["allocation", "budget", "rewarded", "left_to_earn"], rows),
         visit.form_links(if is_member { &["start_campaign", "fund_rewards"] } else { &[] }, ""),
     ]))

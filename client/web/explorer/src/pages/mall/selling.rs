@@ -9,8 +9,8 @@ use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document, Field, show_time};
 use wmall_runtime::clock::now_ms;
 
-use super::frame::{console_page, merchant_form_links, shop_path, stock_location_cell};
-use crate::cells::{self, badge, count, point, variant_label, words};
+use super::frame::{merchant_form_links, new_shop_console_page, shop_path, stock_location_cell};
+use crate::cells::{self, badge, count_cell, point_amount_cell, user_text_cell, variant_label};
 use crate::error::Result;
 use crate::http::Params;
 use crate::language::tr;
@@ -25,10 +25,11 @@ pub(super) fn delivery_methods_table(policy: &Policy) -> Block {
             Fulfilment::Shipping
         };
         [
-            words(&one.name),
-            words(variant_label(kind)),
-            point(one.fee),
-            one.free_from.map_or_else(cells::none, point),
+            user_text_cell(&one.name),
+            user_text_cell(variant_label(kind)),
+            point_amount_cell(one.fee),
+            one.free_from
+                .map_or_else(cells::empty_cell, point_amount_cell),
             stock_location_cell(&one.location),
         ]
     });
@@ -53,13 +54,13 @@ pub(super) async fn eligible_buyers_fact(
     policy: &Policy,
 ) -> Result<(&'static str, Cell)> {
     let Some(wanted) = &policy.verification else {
-        return Ok(("sells_to", words(tr!("Anyone"))));
+        return Ok(("sells_to", user_text_cell(tr!("Anyone"))));
     };
 
     let terms = visit.site.chain.purpose(&wanted.purpose).await?.terms;
     Ok((
         "sells_to",
-        words(tr!(
+        user_text_cell(tr!(
             "Buyers that {} has verified, until {} UTC",
             visit.names.name_or_address(&terms.issuer),
             show_time(terms.until_ms)
@@ -89,12 +90,12 @@ pub(super) async fn delivery_and_promotions_page(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console_page(visit, &merchant, "Delivery and promotions")?;
+    let page = new_shop_console_page(visit, &merchant, "Delivery and promotions")?;
     let policy: Policy = visit.query_mall(Query::Policy(merchant)).await?;
     let coupons: Vec<IssuedCoupon> = visit
         .query_mall(Query::Coupons {
             merchant,
-            after: query.optional("after")?,
+            after: query.parse_optional("after")?,
         })
         .await?;
 
@@ -102,20 +103,21 @@ pub(super) async fn delivery_and_promotions_page(
         .iter()
         .take(ROWS_PER_PAGE)
         .map(|IssuedCoupon { coupon, uses, .. }| {
-            let [max_uses, per_buyer] = [coupon.max_uses, coupon.per_buyer]
-                .map(|limit| limit.map_or_else(cells::none, |limit| count(limit.into())));
+            let [max_uses, per_buyer] = [coupon.max_uses, coupon.per_buyer].map(|limit| {
+                limit.map_or_else(cells::empty_cell, |limit| count_cell(limit.into()))
+            });
             let from = if coupon.from_ms == 0 {
-                cells::none()
+                cells::empty_cell()
             } else {
-                cells::time(coupon.from_ms)
+                cells::time_cell(coupon.from_ms)
             };
             [
-                words(&coupon.code),
-                words(Part::from(coupon.discount)),
-                point(coupon.min_total),
+                user_text_cell(&coupon.code),
+                user_text_cell(Part::from(coupon.discount)),
+                point_amount_cell(coupon.min_total),
                 from,
-                cells::time(coupon.until_ms),
-                count((*uses).into()),
+                cells::time_cell(coupon.until_ms),
+                count_cell((*uses).into()),
                 max_uses,
                 per_buyer,
             ]
@@ -135,7 +137,9 @@ pub(super) async fn delivery_and_promotions_page(
         eligible_buyers_fact(visit, &policy).await?,
         (
             "second_level",
-            Cell::text(crate::words::percent(policy.second_level_bps.into())),
+            Cell::text(crate::words::format_bps_as_percent(
+                policy.second_level_bps.into(),
+            )),
         ),
     ];
     Ok(page
@@ -187,8 +191,8 @@ pub(super) async fn inventory_page(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console_page(visit, &merchant, "Inventory")?;
-    let only_sku: Option<String> = query.optional("sku")?;
+    let page = new_shop_console_page(visit, &merchant, "Inventory")?;
+    let only_sku: Option<String> = query.parse_optional("sku")?;
 
     let first: Vec<Offer> = visit
         .query_mall(Query::Catalogue {
@@ -212,18 +216,18 @@ pub(super) async fn inventory_page(
         .await?;
     let levels = levels.iter().map(|one| {
         [
-            words(&one.sku),
+            user_text_cell(&one.sku),
             stock_location_cell(&one.location),
-            count(one.stock.available),
-            count(one.stock.reserved),
-            count(one.stock.sold),
+            count_cell(one.stock.available),
+            count_cell(one.stock.reserved),
+            count_cell(one.stock.sold),
         ]
     });
 
     let records: Vec<StockRecord> = visit
         .query_mall(Query::StockRecords {
             merchant,
-            before: query.optional("after")?,
+            before: query.parse_optional("after")?,
         })
         .await?;
     let rows = records.iter().flat_map(|record| {
@@ -241,14 +245,14 @@ pub(super) async fn inventory_page(
             .take(MAX_BATCH);
         lines.map(move |line| {
             [
-                cells::time(record.at_ms),
-                words(&kind),
+                cells::time_cell(record.at_ms),
+                user_text_cell(&kind),
                 stock_location_cell(&record.location),
-                words(&line.sku),
-                count(line.quantity.into()),
-                count(line.before),
+                user_text_cell(&line.sku),
+                count_cell(line.quantity.into()),
+                count_cell(line.before),
                 visit.names.account_cell(&record.by),
-                words(&record.reference),
+                user_text_cell(&record.reference),
             ]
         })
     });
@@ -299,8 +303,8 @@ pub(super) async fn customers_page(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let page = console_page(visit, &merchant, "Customers")?;
-    let all: Vec<ShopCustomer> = match query.optional("buyer")? {
+    let page = new_shop_console_page(visit, &merchant, "Customers")?;
+    let all: Vec<ShopCustomer> = match query.parse_optional("buyer")? {
         Some(buyer) => visit
             .query_mall::<Option<_>>(Query::Customer { merchant, buyer })
             .await?
@@ -310,7 +314,7 @@ pub(super) async fn customers_page(
             visit
                 .query_mall(Query::Customers {
                     merchant,
-                    after: query.optional("after")?,
+                    after: query.parse_optional("after")?,
                 })
                 .await?
         }
@@ -320,9 +324,9 @@ pub(super) async fn customers_page(
         let buyer = one.account.address();
         let link = |text, href| {
             if visit.can_sign {
-                cells::link(text, href)
+                cells::link_cell(text, href)
             } else {
-                cells::none()
+                cells::empty_cell()
             }
         };
         let form = format!(
@@ -332,14 +336,14 @@ pub(super) async fn customers_page(
         );
         [
             visit.names.account_cell(&one.account),
-            count(one.orders),
-            point(one.spent),
-            cells::order(one.last_order),
-            count(one.score),
+            count_cell(one.orders),
+            point_amount_cell(one.spent),
+            cells::order_cell(one.last_order),
+            count_cell(one.score),
             if one.is_blocked {
                 badge("blocked", "danger")
             } else {
-                cells::none()
+                cells::empty_cell()
             },
             link("Write", format!("/messages?with={buyer}")),
             link(

@@ -12,12 +12,12 @@ use wmall_proto::FileId;
 use wmall_runtime::clock::now_ms;
 use wmall_till::{MAX_DESCRIPTION_BYTES, MAX_IMAGE_BYTES, image_type};
 
-use super::frame::{self, buyer_page, rating_cell};
-use crate::cells::{self, badge, count, words};
+use super::frame::{self, new_buyer_page, rating_cell};
+use crate::cells::{self, badge, count_cell, user_text_cell};
 use crate::error::{Result, not_found};
 use crate::http::{Params, Reply};
 use crate::language::{protect_from_translation, tr};
-use crate::names::point;
+use crate::names::format_point_amount;
 use crate::site::Visit;
 
 /// The timeout for reading a description or an image from the store. After it, the page is shown
@@ -58,7 +58,7 @@ pub(crate) fn product_cards(
                 .iter()
                 .map(|variant| variant.price)
                 .min()
-                .map(|price| ("lowest_price", cells::point(price))),
+                .map(|price| ("lowest_price", cells::point_amount_cell(price))),
         );
         facts.extend([
             ("shop", frame::shop_cell(visit, &product.merchant)),
@@ -87,12 +87,12 @@ pub(crate) fn product_cards(
     }
 }
 
-pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+pub(super) async fn storefront_page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     let search = Search {
         text: query.text("words").into(),
-        category: query.optional("category")?,
-        merchant: query.optional("shop")?,
-        from: query.optional("from")?,
+        category: query.parse_optional("category")?,
+        merchant: query.parse_optional("shop")?,
+        from: query.parse_optional("from")?,
         at_ms: now_ms(),
     };
     let is_front = search
@@ -127,8 +127,8 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     ];
     let more = next.map(|from| ("more", query.url("/mall", &[("from", &from.to_string())])));
 
-    let mut page =
-        buyer_page(visit, title).section("", [query.filter_form("/mall", fields, "Find products")]);
+    let mut page = new_buyer_page(visit, title)
+        .section("", [query.filter_form("/mall", fields, "Find products")]);
     if !banners.is_empty() {
         page = page.section(
             "Featured",
@@ -155,7 +155,7 @@ pub(crate) async fn fetch_offer(visit: &Visit<'_>, id: u32) -> Result<Offer> {
             at_ms: now_ms(),
         })
         .await?;
-    found.ok_or_else(|| not_found("there is no such product").hint("Search the storefront."))
+    found.ok_or_else(|| not_found("there is no such product").with_hint("Search the storefront."))
 }
 
 async fn read_from_store(
@@ -175,7 +175,7 @@ async fn read_from_store(
 
 pub(super) async fn product_image(visit: &Visit<'_>, product: u32, index: usize) -> Result<Reply> {
     let missing =
-        || not_found("the store has no such image").hint("The merchant can import it again.");
+        || not_found("the store has no such image").with_hint("The merchant can import it again.");
     let id = *fetch_offer(visit, product)
         .await?
         .product
@@ -204,7 +204,7 @@ async fn description_blocks(visit: &Visit<'_>, id: FileHash) -> Vec<Block> {
     paragraphs
         .chain([Block::Facts(vec![(
             "description_cid",
-            cells::id(FileId(id.0)),
+            cells::id_cell(FileId(id.0)),
         )])])
         .collect()
 }
@@ -243,7 +243,7 @@ fn purchase_blocks(
             } else {
                 &one.name
             },
-            point(one.price)
+            format_point_amount(one.price)
         )
     };
 
@@ -282,7 +282,7 @@ pub(super) async fn product_page(visit: &Visit<'_>, id: u32, query: &Params) -> 
     let category = Params::default().url("/mall", &[("category", &details.category)]);
     let mut facts = vec![
         ("shop", frame::shop_cell(visit, &product.merchant)),
-        ("category", words(&details.category).link(category)),
+        ("category", user_text_cell(&details.category).link(category)),
         ("rating", rating_cell(product.ratings)),
         (
             "return_period",
@@ -307,12 +307,12 @@ pub(super) async fn product_page(visit: &Visit<'_>, id: u32, query: &Params) -> 
             .filter(|_| terms.referral_bps > 0);
         let text = tr!(
             "Earn {} of each order through this link",
-            crate::words::percent(terms.referral_bps.into())
+            crate::words::format_bps_as_percent(terms.referral_bps.into())
         );
         facts.extend(own.map(|own| {
             (
                 "referral",
-                cells::link(&text, format!("{path}?ref={}", own.address())),
+                cells::link_cell(&text, format!("{path}?ref={}", own.address())),
             )
         }));
     }
@@ -327,7 +327,7 @@ pub(super) async fn product_page(visit: &Visit<'_>, id: u32, query: &Params) -> 
     let attributes = details
         .attributes
         .iter()
-        .map(|one| [words(&one.name), words(&one.value)]);
+        .map(|one| [user_text_cell(&one.name), user_text_cell(&one.value)]);
     about.extend(
         (!details.attributes.is_empty())
             .then(|| Block::table(("attributes", ""), ["attribute", "value"], attributes)),
@@ -342,22 +342,22 @@ pub(super) async fn product_page(visit: &Visit<'_>, id: u32, query: &Params) -> 
         let sale = pricing.and_then(|pricing| {
             Some(tr!(
                 "{} after {} UTC",
-                point(pricing.list_price),
+                format_point_amount(pricing.list_price),
                 wmall_pages::show_time(pricing.sale_at(now_ms())?.until_ms)
             ))
         });
         let service = pricing
             .filter(|pricing| pricing.is_service)
             .map(|_| tr!("A service, with no delivery"));
-        let note = words(Vec::from_iter(sale.into_iter().chain(service)).join("; "));
+        let note = user_text_cell(Vec::from_iter(sale.into_iter().chain(service)).join("; "));
         let limit = one
             .limit
-            .map_or_else(cells::none, |limit| count(limit.into()));
+            .map_or_else(cells::empty_cell, |limit| count_cell(limit.into()));
         [
-            words(&one.sku),
-            words(&one.name),
-            cells::point(one.price),
-            count(one.available),
+            user_text_cell(&one.sku),
+            user_text_cell(&one.name),
+            cells::point_amount_cell(one.price),
+            count_cell(one.available),
             limit,
             note,
         ]
@@ -375,7 +375,7 @@ pub(super) async fn product_page(visit: &Visit<'_>, id: u32, query: &Params) -> 
         variants,
     );
 
-    let mut page = buyer_page(visit, protect_from_translation(&details.name))
+    let mut page = new_buyer_page(visit, protect_from_translation(&details.name))
         .half("", about)
         .half("Buy", purchase_blocks(visit, &offer, query))
         .section("Variants", [variants]);
@@ -383,7 +383,7 @@ pub(super) async fn product_page(visit: &Visit<'_>, id: u32, query: &Params) -> 
         page = page.section("Description", description_blocks(visit, id).await);
     }
     if visit.has_protocol_4() {
-        page = page.section("Shop", shop_terms(visit, product.merchant).await?);
+        page = page.section("Shop", shop_terms_blocks(visit, product.merchant).await?);
     }
 
     let ids = visit.site.bought_together(product).await;
@@ -406,7 +406,10 @@ pub(super) async fn product_page(visit: &Visit<'_>, id: u32, query: &Params) -> 
     })
 }
 
-async fn shop_terms(visit: &Visit<'_>, merchant: wmall_ledger::AccountId) -> Result<[Block; 3]> {
+async fn shop_terms_blocks(
+    visit: &Visit<'_>,
+    merchant: wmall_ledger::AccountId,
+) -> Result<[Block; 3]> {
     let policy: Policy = visit.query_mall(Query::Policy(merchant)).await?;
     let facts = vec![
         frame::credit_rating_fact(visit.query_mall(Query::ShopRating(merchant)).await?),

@@ -11,26 +11,26 @@ pub(super) use self::council::{
     admit_member, authorise_and_explain_decision, review_decision, set_parameter, set_status,
 };
 pub(super) use self::recovery::{keep_my_key, name_guardians, recover_account};
-use super::fields::{address, number, reference, text};
-use crate::error::{invalid, not_found_as_invalid};
+use super::fields::{address_field, number_field, reference_field, text_field};
+use crate::error::{invalid_input, not_found_as_invalid};
 use crate::http::Params;
 use crate::wallet::dialog::{Dialog, FormResult, Intent};
 use crate::wallet::{home, request};
 
 fn payment_fields(assets: Vec<(String, String)>) -> [Field; 4] {
-    let memo = text("memo", "Memo")
+    let memo = text_field("memo", "Memo")
         .optional()
         .hint("Validators and auditors can read it.");
     [
         Field::select("asset", "Asset", assets),
-        number("amount", "Amount"),
+        number_field("amount", "Amount"),
         memo,
-        reference(),
+        reference_field(),
     ]
 }
 
 pub(super) async fn send(form: &mut Dialog<'_>) -> FormResult {
-    let recipient = form.field(address("to", "Recipient's address"));
+    let recipient = form.add_field(address_field("to", "Recipient's address"));
     let assets = form
         .asset_options_with_balances(form.visit.names.assets.keys().copied().collect())
         .await?;
@@ -42,15 +42,15 @@ pub(super) async fn send(form: &mut Dialog<'_>) -> FormResult {
     };
     let info = info.map_err(not_found_as_invalid)?;
 
-    let to = recipient.get()?;
+    let to = recipient.parse_required()?;
     if !recipient.text().to_lowercase().starts_with("wmall1") {
-        return Err(invalid(
+        return Err(invalid_input(
             "the recipient must be an address, whose checksum catches typing mistakes",
         )
         .into());
     }
 
-    let units = amount.units(info.asset.decimals)?;
+    let units = amount.parse_units(info.asset.decimals)?;
     let note = payments::Note {
         memo: memo.text().into(),
         reference: reference.or_new_reference(),
@@ -71,7 +71,7 @@ pub(super) async fn request_payment(form: &mut Dialog<'_>) -> FormResult {
     let mut assets = Vec::from_iter(names.assets.keys().copied());
     assets.sort_by_cached_key(|asset| {
         (
-            names.program_of(*asset).is_none(),
+            names.points_program_of(*asset).is_none(),
             names.point_asset_id() != Some(*asset),
         )
     });
@@ -80,7 +80,7 @@ pub(super) async fn request_payment(form: &mut Dialog<'_>) -> FormResult {
     // The first payee is the default. Merchants come first, so that a staff member requests payment
     // to the merchant unless they select their own account.
     let own = form.key.account();
-    let mut payees = Vec::from_iter(form.visit.merchants().copied());
+    let mut payees = Vec::from_iter(form.visit.viewer_merchants().copied());
     payees.extend((!payees.contains(&own)).then_some(own));
     let options = payees.iter().map(|payee| {
         (
@@ -88,7 +88,7 @@ pub(super) async fn request_payment(form: &mut Dialog<'_>) -> FormResult {
             crate::language::protect_from_translation(&names.name_or_address(payee)),
         )
     });
-    let payee = form.field(Field::select("merchant", "Pay to", options));
+    let payee = form.add_field(Field::select("merchant", "Pay to", options));
     let inputs = form.ask(
         "Request a payment",
         "",
@@ -100,9 +100,9 @@ pub(super) async fn request_payment(form: &mut Dialog<'_>) -> FormResult {
             .map(|input| (input.name.into(), input.text().into()))
             .into(),
     );
-    Ok(Intent::Show(request::create(
+    Ok(Intent::Show(request::create_payment_request(
         form.visit,
-        payee.optional()?.unwrap_or(payees[0]),
+        payee.parse_optional()?.unwrap_or(payees[0]),
         &values,
     )?))
 }
@@ -133,8 +133,8 @@ pub(super) async fn sign_in_to_explorer(form: &mut Dialog<'_>) -> FormResult {
 
 pub(super) async fn grant_allowance(form: &mut Dialog<'_>) -> FormResult {
     let fields = [
-        address("account", "Address"),
-        number("units", "Units").value(256),
+        address_field("account", "Address"),
+        number_field("units", "Units").value(256),
     ];
     let [account, units] = form.ask(
         "Grant an allowance",
@@ -144,8 +144,8 @@ pub(super) async fn grant_allowance(form: &mut Dialog<'_>) -> FormResult {
 
     Ok(Intent::Act(
         members::Act::Sponsor {
-            account: account.get()?,
-            units: units.get()?,
+            account: account.parse_required()?,
+            units: units.parse_required()?,
         }
         .body(),
     ))

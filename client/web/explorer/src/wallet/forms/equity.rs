@@ -11,13 +11,13 @@ use wmall_client::Trade;
 use wmall_ledger::{Transaction, decode};
 use wmall_pages::Field;
 
-use super::fields::{file, number, text};
-use crate::error::{Result, invalid};
+use super::fields::{file_field, number_field, text_field};
+use crate::error::{Result, invalid_input};
 use crate::wallet::dialog::{Dialog, FormResult, Input, Intent};
 
 /// The names of the election form's fields. Each field selects one candidate, and there is one for
 /// each possible seat.
-const CANDIDATE_FIELDS: [&str; gov::MAX_SEATS] = [
+const CANDIDATE_FIELD_NAMES: [&str; gov::MAX_SEATS] = [
     "c1", "c2", "c3", "c4", "c5", "c6", "c7", "c8", "c9", "c10", "c11", "c12", "c13", "c14", "c15",
     "c16", "c17", "c18", "c19", "c20", "c21",
 ];
@@ -32,34 +32,34 @@ async fn place_order(
     let traded = names
         .wmall_asset_id()
         .into_iter()
-        .chain(form.points_assets());
+        .chain(form.loyalty_points_asset_ids());
     let fields = [
         Field::select(
             "asset",
             "Asset",
             traded.map(|asset| (names.symbol_or_id(asset), names.symbol_or_id(asset))),
         ),
-        number("amount", "Amount"),
-        number("price", "Limit price in POINT")
+        number_field("amount", "Amount"),
+        number_field("price", "Limit price in POINT")
             .hint("For one WMALL or one point. The auction's price may be better."),
-        number("days", "Valid for days").value(1),
+        number_field("days", "Valid for days").value(1),
     ];
     let [asset, amount, price, days] = form.ask(title, about, fields)?;
 
     let info = form.chain.asset_by_symbol(asset.text()).await?;
-    let units = amount.units(info.asset.decimals)?;
+    let units = amount.parse_units(info.asset.decimals)?;
     let terms = Terms {
         asset: info.id,
         side,
         units,
-        price: price.units(PRICE_DECIMALS)?,
+        price: price.parse_units(PRICE_DECIMALS)?,
         commission: None,
     };
     Ok(Intent::Act(
         market::Act::Place {
             terms,
             valid_for_ms: days.days_as_ms()?,
-            reference: form.reference(),
+            reference: form.reference_or_random(),
         }
         .body(),
     ))
@@ -103,12 +103,12 @@ pub(super) async fn cancel_order(form: &mut Dialog<'_>) -> FormResult {
     let [order] = form.ask(
         "Cancel an order",
         "What has not traded returns to you.",
-        [number("order", "Order")],
+        [number_field("order", "Order")],
     )?;
 
     Ok(Intent::Act(
         market::Act::Cancel {
-            order: order.get()?,
+            order: order.parse_required()?,
         }
         .body(),
     ))
@@ -123,15 +123,15 @@ pub(super) async fn trade_with_treasury(form: &mut Dialog<'_>) -> FormResult {
     let [side, amount] = form.ask(
         "Trade with the treasury",
         "",
-        [side, number("amount", "Amount in WMALL")],
+        [side, number_field("amount", "Amount in WMALL")],
     )?;
 
-    let trade = Trade::Treasury(side.choice()?);
-    let units = amount.units(WMALL_DECIMALS)?;
+    let trade = Trade::Treasury(side.parse_choice()?);
+    let units = amount.parse_units(WMALL_DECIMALS)?;
     Ok(Intent::Act(trade.body(
         units,
         form.chain.price(trade, units).await?,
-        form.reference(),
+        form.reference_or_random(),
     )))
 }
 
@@ -141,12 +141,12 @@ pub(super) async fn lock_wmall(form: &mut Dialog<'_>) -> FormResult {
     let [amount] = form.ask(
         "Lock WMALL",
         about,
-        [number("amount", "Total to keep locked")],
+        [number_field("amount", "Total to keep locked")],
     )?;
 
     Ok(Intent::Act(
         gov::Act::Lock {
-            units: amount.units(WMALL_DECIMALS)?,
+            units: amount.parse_units(WMALL_DECIMALS)?,
         }
         .body(),
     ))
@@ -169,9 +169,9 @@ pub(super) async fn elect(form: &mut Dialog<'_>) -> FormResult {
     });
     let options = Vec::from_iter([(String::new(), "None".into())].into_iter().chain(all));
 
-    let field = |name| form.field(Field::select(name, "Candidate", options.clone()).optional());
+    let field = |name| form.add_field(Field::select(name, "Candidate", options.clone()).optional());
     let choices = Vec::from_iter(
-        CANDIDATE_FIELDS
+        CANDIDATE_FIELD_NAMES
             .into_iter()
             .take(options.len() - 1)
             .map(field),
@@ -183,10 +183,10 @@ pub(super) async fn elect(form: &mut Dialog<'_>) -> FormResult {
     let chosen: BTreeSet<_> = choices
         .into_iter()
         .filter_map(Input::non_empty)
-        .map(Input::get)
+        .map(Input::parse_required)
         .collect::<Result<_>>()?;
     if chosen.is_empty() {
-        return Err(invalid("choose at least one candidate").into());
+        return Err(invalid_input("choose at least one candidate").into());
     }
 
     Ok(Intent::Act(
@@ -198,9 +198,10 @@ pub(super) async fn elect(form: &mut Dialog<'_>) -> FormResult {
 }
 
 pub(super) async fn stand_for_election(form: &mut Dialog<'_>) -> FormResult {
-    let fields = [file("Node's statement").hint("The file from wmall gov ready.")];
+    let fields = [file_field("Node's statement").hint("The file from wmall gov ready.")];
     let [node] = form.ask("Stand for election", "This locks the stake.", fields)?;
-    let node = decode(&node.file()).map_err(|_| invalid("this file is not a node's statement"))?;
+    let node =
+        decode(&node.file()).map_err(|_| invalid_input("this file is not a node's statement"))?;
     Ok(Intent::Act(gov::Act::Stand(node).body()))
 }
 
@@ -215,11 +216,11 @@ pub(super) async fn retire(form: &mut Dialog<'_>) -> FormResult {
 }
 
 pub(super) async fn propose(form: &mut Dialog<'_>) -> FormResult {
-    let decision = file("Decision file")
+    let decision = file_field("Decision file")
         .optional()
         .hint("Without one, the proposal is plain text.");
     let fields = [
-        text("title", "Title"),
+        text_field("title", "Title"),
         Field::new("textarea", "text", "Reasons").optional(),
         decision,
     ];
@@ -232,9 +233,9 @@ pub(super) async fn propose(form: &mut Dialog<'_>) -> FormResult {
     let decisions = match decode::<Transaction>(&decision.file()) {
         Ok(decision) => vec![decision.unsigned.body],
         Err(_) if decision.file().is_empty() => Vec::new(),
-        Err(_) => return Err(invalid("this file is not a decision").into()),
+        Err(_) => return Err(invalid_input("this file is not a decision").into()),
     };
-    let motion = Motion::new(title.text(), reasons.text(), decisions).map_err(invalid)?;
+    let motion = Motion::new(title.text(), reasons.text(), decisions).map_err(invalid_input)?;
     Ok(Intent::Act(gov::Act::Propose(motion).body()))
 }
 
@@ -247,30 +248,30 @@ pub(super) async fn vote(form: &mut Dialog<'_>) -> FormResult {
     let [proposal, choice] = form.ask(
         "Vote",
         "This replaces your earlier vote.",
-        [number("proposal", "Proposal"), choice],
+        [number_field("proposal", "Proposal"), choice],
     )?;
 
     Ok(Intent::Act(
         gov::Act::Vote {
-            proposal: proposal.get()?,
-            approves: choice.get()?,
+            proposal: proposal.parse_required()?,
+            approves: choice.parse_required()?,
         }
         .body(),
     ))
 }
 
 pub(super) async fn cast_ballot(form: &mut Dialog<'_>) -> FormResult {
-    let ballot = text("ballot", "Ballot")
+    let ballot = text_field("ballot", "Ballot")
         .hint("For ranked choice, list the options' numbers with the best first, such as 2,1.");
     let [proposal, ballot] = form.ask(
         "Vote",
         "This replaces your earlier vote.",
-        [number("proposal", "Proposal"), ballot],
+        [number_field("proposal", "Proposal"), ballot],
     )?;
 
     Ok(Intent::Act(
         gov::Act::Cast {
-            proposal: proposal.get()?,
+            proposal: proposal.parse_required()?,
             ballot: ballot.text().into(),
         }
         .body(),

@@ -7,15 +7,18 @@ use wmall_chain_runtime::reserve;
 use wmall_chain_runtime::wmall::WMALL_DECIMALS;
 use wmall_pages::Field;
 
-use super::fields::{number, text};
+use super::fields::{number_field, text_field};
 use crate::cells;
-use crate::error::invalid;
+use crate::error::invalid_input;
 use crate::language::{protect_from_translation, tr};
 use crate::names;
 use crate::wallet::dialog::{Dialog, FormResult, Intent};
 
 pub(super) async fn call_contract(form: &mut Dialog<'_>) -> FormResult {
-    let contract = form.chain.contract(form.hidden("contract")?).await?;
+    let contract = form
+        .chain
+        .contract(form.hidden_parameter("contract")?)
+        .await?;
     let names = &form.visit.names;
     let fields = [
         Field::select(
@@ -29,7 +32,7 @@ pub(super) async fn call_contract(form: &mut Dialog<'_>) -> FormResult {
         Field::new("textarea", "arguments", "Arguments")
             .optional()
             .hint("One per line."),
-        number("amount", "Amount").optional(),
+        number_field("amount", "Amount").optional(),
         Field::select(
             "asset",
             "Asset",
@@ -38,7 +41,7 @@ pub(super) async fn call_contract(form: &mut Dialog<'_>) -> FormResult {
                     .point_asset_id()
                     .into_iter()
                     .chain(names.wmall_asset_id())
-                    .chain(form.points_assets())
+                    .chain(form.loyalty_points_asset_ids())
                     .collect(),
             ),
         )
@@ -55,7 +58,7 @@ pub(super) async fn call_contract(form: &mut Dialog<'_>) -> FormResult {
         let info = form.chain.asset_by_symbol(asset.text()).await?;
         funds = Some(Funds {
             asset: info.id,
-            units: amount.units(info.asset.decimals)?,
+            units: amount.parse_units(info.asset.decimals)?,
         });
     }
 
@@ -77,13 +80,13 @@ pub(super) async fn call_contract(form: &mut Dialog<'_>) -> FormResult {
         .push(("owner", form.visit.account_link(&contract.owner)));
     Ok(Intent::Act(
         form.chain
-            .contract_call(call, form.key.account(), form.reference())
+            .contract_call(call, form.key.account(), form.reference_or_random())
             .await?,
     ))
 }
 
 fn evm_address_field() -> Field {
-    text("to", "EVM address").hint("It starts with 0x.")
+    text_field("to", "EVM address").hint("It starts with 0x.")
 }
 
 pub(super) async fn send_to_evm(form: &mut Dialog<'_>) -> FormResult {
@@ -91,15 +94,18 @@ pub(super) async fn send_to_evm(form: &mut Dialog<'_>) -> FormResult {
     let [to, amount] = form.ask(
         "Send to the EVM chain",
         about,
-        [evm_address_field(), number("amount", "Amount in WMALL")],
+        [
+            evm_address_field(),
+            number_field("amount", "Amount in WMALL"),
+        ],
     )?;
 
     Ok(Intent::Act(
         evm::Act::Send {
-            to: to.get()?,
-            units: amount.units(WMALL_DECIMALS)?,
+            to: to.parse_required()?,
+            units: amount.parse_units(WMALL_DECIMALS)?,
             timeout_s: 6 * 3600,
-            reference: form.reference(),
+            reference: form.reference_or_random(),
         }
         .body(),
     ))
@@ -116,44 +122,44 @@ pub(super) async fn withdraw_stablecoin(form: &mut Dialog<'_>) -> FormResult {
     let fields = [
         Field::select("gateway", "Gateway", gateways),
         evm_address_field(),
-        number("amount", "Amount in POINT"),
+        number_field("amount", "Amount in POINT"),
     ];
     let about =
         "The gateway pays at its vault's fixed price. If it declines, the POINT returns to you.";
     let [gateway, to, amount] = form.ask("Withdraw stablecoin", about, fields)?;
 
-    let units = amount.point_units()?;
+    let units = amount.parse_point_units()?;
     form.facts.push((
         "withdrawal_fee",
-        cells::point(form.chain.withdrawal_fee(units).await?),
+        cells::point_amount_cell(form.chain.withdrawal_fee(units).await?),
     ));
 
-    let account = gateway.get()?;
+    let account = gateway.parse_required()?;
     let quote = all
         .vaults
         .iter()
         .find(|vault| vault.gateway == account)
-        .ok_or_else(|| invalid("the gateway has no stablecoin vault"))?
+        .ok_or_else(|| invalid_input("the gateway has no stablecoin vault"))?
         .quote;
     if units < quote.minimum {
-        return Err(invalid(tr!(
+        return Err(invalid_input(tr!(
             "this gateway pays out at least {}",
-            names::point(quote.minimum)
+            names::format_point_amount(quote.minimum)
         ))
         .into());
     }
 
-    let to = to.get()?;
+    let to = to.parse_required()?;
     form.facts.extend([
-        ("to", cells::id(to)),
-        ("coin", cells::id(quote.coin)),
+        ("to", cells::id_cell(to)),
+        ("coin", cells::id_cell(quote.coin)),
         (
             "coins_per_point",
-            cells::words(names::format_with_separators(quote.price, quote.decimals)),
+            cells::user_text_cell(names::format_with_separators(quote.price, quote.decimals)),
         ),
     ]);
 
-    let reference = withdrawal_reference(to, &form.reference());
+    let reference = withdrawal_reference(to, &form.reference_or_random());
     Ok(Intent::Act(
         reserve::Act::Withdraw {
             gateway: account,

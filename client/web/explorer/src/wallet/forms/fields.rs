@@ -13,29 +13,29 @@ use crate::wallet::dialog::{Dialog, Input};
 
 type SelectOptions = Vec<(String, String)>;
 
-pub(super) fn text(name: &'static str, label: &'static str) -> Field {
+pub(super) fn text_field(name: &'static str, label: &'static str) -> Field {
     Field::new("text", name, label)
 }
 
-pub(super) fn number(name: &'static str, label: &'static str) -> Field {
+pub(super) fn number_field(name: &'static str, label: &'static str) -> Field {
     Field::new("decimal", name, label)
 }
 
-pub(super) fn address(name: &'static str, label: &'static str) -> Field {
-    text(name, label).hint("It starts with wmall1.")
+pub(super) fn address_field(name: &'static str, label: &'static str) -> Field {
+    text_field(name, label).hint("It starts with wmall1.")
 }
 
-pub(super) fn file(label: &'static str) -> Field {
+pub(super) fn file_field(label: &'static str) -> Field {
     Field::new("file", "file", label)
 }
 
-pub(super) fn reference() -> Field {
-    text("reference", "Reference")
+pub(super) fn reference_field() -> Field {
+    text_field("reference", "Reference")
         .optional()
         .hint("An order or receipt number. Each counts once.")
 }
 
-/// Returns the form fields that describe an uploaded file's format. [`file_options`] parses their
+/// Returns the form fields that describe an uploaded file's format. [`parse_file_options`] parses their
 /// submitted values.
 pub(super) fn file_format_fields() -> [Field; 3] {
     let marks = [
@@ -43,27 +43,29 @@ pub(super) fn file_format_fields() -> [Field; 3] {
         ("point", "Point: 1,234.50"),
         ("comma", "Comma: 1.234,50"),
     ];
-    let encoding = text("encoding", "Encoding")
+    let encoding = text_field("encoding", "Encoding")
         .optional()
         .hint("Such as utf-8, gbk or big5. It is usually detected.");
     [
         Field::select("decimal", "Decimal mark", marks),
         encoding,
-        text("sheet", "Sheet").optional(),
+        text_field("sheet", "Sheet").optional(),
     ]
 }
 
-pub(super) fn file_options([decimal, encoding, sheet]: [Input<'_>; 3]) -> Result<FileOptions> {
+pub(super) fn parse_file_options(
+    [decimal, encoding, sheet]: [Input<'_>; 3],
+) -> Result<FileOptions> {
     let mut options = FileOptions::default();
-    options.decimal = decimal.optional()?;
-    options.encoding = encoding.optional()?;
-    options.sheet = sheet.optional()?;
+    options.decimal = decimal.parse_optional()?;
+    options.encoding = encoding.parse_optional()?;
+    options.sheet = sheet.parse_optional()?;
     Ok(options)
 }
 
 impl Dialog<'_> {
     /// Returns the asset ids of all merchants' loyalty points, sorted.
-    pub(super) fn points_assets(&self) -> Vec<AssetId> {
+    pub(super) fn loyalty_points_asset_ids(&self) -> Vec<AssetId> {
         let mut all = Vec::from_iter(
             self.visit
                 .names
@@ -117,7 +119,7 @@ impl Dialog<'_> {
                 tr!(
                     "{} (you have {})",
                     names.symbol_or_id(asset),
-                    names.amount(asset, units)
+                    names.format_amount(asset, units)
                 ),
             )
         };

@@ -7,16 +7,20 @@ use wmall_chain_runtime::wmall::WMALL_DECIMALS;
 use wmall_mail::{Mailbox, parse_invitation};
 use wmall_pages::Field;
 
-use super::fields::{number, text};
-use crate::error::invalid;
+use super::fields::{number_field, text_field};
+use crate::error::invalid_input;
 use crate::wallet::dialog::{Dialog, FormResult, Intent};
 
 pub(super) async fn accept_invitation(form: &mut Dialog<'_>) -> FormResult {
     let about = "Its sender earns from your orders and fees, and so can estimate them. This costs you nothing, and cannot be changed.";
-    let [link] = form.ask("Accept invitation", about, [text("by", "Link or address")])?;
+    let [link] = form.ask(
+        "Accept invitation",
+        about,
+        [text_field("by", "Link or address")],
+    )?;
     Ok(Intent::Act(
         Act::Accept {
-            referrer: parse_invitation(link.text()).map_err(invalid)?,
+            referrer: parse_invitation(link.text()).map_err(invalid_input)?,
         }
         .body(),
     ))
@@ -29,21 +33,21 @@ pub(super) async fn claim_wmall(form: &mut Dialog<'_>) -> FormResult {
 
 pub(super) async fn start_campaign(form: &mut Dialog<'_>) -> FormResult {
     let fields = [
-        number("community", "Budget for activity in WMALL"),
-        number("marketing", "Budget for invitations in WMALL"),
-        number("price", "Lowest value of WMALL in POINT"),
-        number("rate", "First rate in percent").value(90),
-        number("half_life", "Half-life in days").value(365),
+        number_field("community", "Budget for activity in WMALL"),
+        number_field("marketing", "Budget for invitations in WMALL"),
+        number_field("price", "Lowest value of WMALL in POINT"),
+        number_field("rate", "First rate in percent").value(90),
+        number_field("half_life", "Half-life in days").value(365),
     ];
     let [community, marketing, price, rate, half_life] =
         form.ask("Start campaign", "It replaces the last campaign.", fields)?;
 
     let campaign = Campaign {
-        community: community.units(WMALL_DECIMALS)?,
-        marketing: marketing.units(WMALL_DECIMALS)?,
+        community: community.parse_units(WMALL_DECIMALS)?,
+        marketing: marketing.parse_units(WMALL_DECIMALS)?,
         rate_bps: rate.percent_as_bps()?,
         half_life_ms: half_life.days_as_ms()?,
-        price: price.units(PRICE_DECIMALS)?,
+        price: price.parse_units(PRICE_DECIMALS)?,
     };
     Ok(Intent::Decide(Act::Start(campaign).body()))
 }
@@ -54,7 +58,7 @@ pub(super) async fn fund_rewards(form: &mut Dialog<'_>) -> FormResult {
         "Allocation",
         [("community", "community"), ("marketing", "marketing")],
     );
-    let amount = number("amount", "Amount in WMALL")
+    let amount = number_field("amount", "Amount in WMALL")
         .optional()
         .hint("Without one, you take back what exceeds the budget.");
     let [pool, amount] = form.ask(
@@ -63,17 +67,17 @@ pub(super) async fn fund_rewards(form: &mut Dialog<'_>) -> FormResult {
         [pool, amount],
     )?;
 
-    let pool = pool.choice()?;
+    let pool = pool.parse_choice()?;
     let units = amount
         .non_empty()
-        .map(|amount| amount.units(WMALL_DECIMALS))
+        .map(|amount| amount.parse_units(WMALL_DECIMALS))
         .transpose()?;
     Ok(Intent::Act(
         units
             .map_or(Act::Reclaim { pool }, |units| Act::Fund {
                 pool,
                 units,
-                reference: form.reference(),
+                reference: form.reference_or_random(),
             })
             .body(),
     ))
@@ -105,8 +109,8 @@ pub(super) async fn admit_data_provider(form: &mut Dialog<'_>) -> FormResult {
 
     Ok(Intent::Decide(
         members::Act::SetDataProvider {
-            account: account.get()?,
-            is_admitted: is_admitted.get()?,
+            account: account.parse_required()?,
+            is_admitted: is_admitted.parse_required()?,
         }
         .body(),
     ))

@@ -12,31 +12,36 @@ use wmall_pages::{Cell, Field};
 use wmall_till::{Export, ExportOptions, Profile, member_number};
 
 use super::core::authorise_and_explain_decision;
-use super::fields::{address, file, file_format_fields, file_options, number, reference, text};
-use crate::cells::{self, count};
-use crate::error::{Result, denied, invalid, invalid_file, not_found_as_invalid, unavailable};
+use super::fields::{
+    address_field, file_field, file_format_fields, number_field, parse_file_options,
+    reference_field, text_field,
+};
+use crate::cells::{self, count_cell};
+use crate::error::{
+    Result, denied, invalid_file, invalid_input, not_found_as_invalid, unavailable,
+};
 use crate::language::tr;
-use crate::names::point;
-use crate::wallet::actions::{ActionPlan, Review};
+use crate::names::format_point_amount;
+use crate::wallet::actions::{ActionPlan, ActionReview};
 use crate::wallet::dialog::{Dialog, FormResult, Input, Intent};
-use crate::wallet::mall::import::parsing_facts;
+use crate::wallet::mall::import::describe_parsed_file;
 
 /// Returns the merchant that the URL names, or else the first merchant that the caller is or works
 /// for. Fails if the caller may not see that merchant's account.
 fn selected_merchant(form: &mut Dialog<'_>) -> Result<AccountId> {
     let first = form
         .visit
-        .merchants()
+        .viewer_merchants()
         .next()
         .copied()
         .unwrap_or(form.key.account());
     let merchant = form
-        .field(Field::new("hidden", "merchant", "").value(first.address()))
-        .optional()?;
-    let merchant = merchant.or(form.visit.merchants().next().copied());
+        .add_field(Field::new("hidden", "merchant", "").value(first.address()))
+        .parse_optional()?;
+    let merchant = merchant.or(form.visit.viewer_merchants().next().copied());
 
     form.visit
-        .require_audience(merchant.map_or(Audience::Auditors, Audience::Account))?;
+        .check_viewer_may_see(merchant.map_or(Audience::Auditors, Audience::Account))?;
     Ok(merchant.unwrap_or(first))
 }
 
@@ -74,21 +79,26 @@ fn member_secret_for(form: &Dialog<'_>, program: &Program) -> Result<MemberSecre
         .ok_or_else(|| denied("member numbers need the merchant's secret", hint))
 }
 
-fn member_id(form: &mut Dialog<'_>, program: &Program, number: Input<'_>) -> Result<MemberId> {
+fn hash_member_number(
+    form: &mut Dialog<'_>,
+    program: &Program,
+    number: Input<'_>,
+) -> Result<MemberId> {
     let number = member_number(number.text())
-        .map_err(invalid)?
-        .ok_or_else(|| invalid("the member number is empty"))?;
-    form.facts.push(("member_number", cells::words(number)));
+        .map_err(invalid_input)?
+        .ok_or_else(|| invalid_input("the member number is empty"))?;
+    form.facts
+        .push(("member_number", cells::user_text_cell(number)));
     Ok(member_secret_for(form, program)?.exact_member(number))
 }
 
 fn receipt_field(label: &'static str) -> Field {
-    text("reference", label).hint("Each number counts once, so it is safe to repeat.")
+    text_field("reference", label).hint("Each number counts once, so it is safe to repeat.")
 }
 
 fn till_entry_intent(merchant: AccountId, reference: Input<'_>, change: Change) -> FormResult {
     let entries = vec![Entry {
-        reference: reference.get()?,
+        reference: reference.parse_required()?,
         change,
     }];
     Ok(Intent::Act(
@@ -98,7 +108,7 @@ fn till_entry_intent(merchant: AccountId, reference: Input<'_>, change: Change) 
 
 pub(super) async fn convert(form: &mut Dialog<'_>) -> FormResult {
     let tradable = Vec::from_iter(
-        form.points_assets()
+        form.loyalty_points_asset_ids()
             .into_iter()
             .chain(form.visit.names.point_asset_id()),
     );
@@ -109,7 +119,7 @@ pub(super) async fn convert(form: &mut Dialog<'_>) -> FormResult {
             form.asset_options_with_balances(tradable.clone()).await?,
         ),
         Field::select("to", "To", form.asset_options(tradable).into_iter().rev()),
-        number("amount", "Points")
+        number_field("amount", "Points")
             .hint("The points to give. If you give POINT, the points to get."),
     ];
     let about = "Trade points at their merchants' rates. The result may be up to 0.5% worse than the quote.";
@@ -140,9 +150,9 @@ pub(super) async fn convert(form: &mut Dialog<'_>) -> FormResult {
             },
             from,
         ),
-        _ => return Err(invalid("choose two different assets").into()),
+        _ => return Err(invalid_input("choose two different assets").into()),
     };
-    let units = amount.units(counted.decimals)?;
+    let units = amount.parse_units(counted.decimals)?;
 
     let quote = form
         .chain
@@ -154,13 +164,13 @@ pub(super) async fn convert(form: &mut Dialog<'_>) -> FormResult {
         .map(|to| form.visit.names.amount_cell(to.asset, quote));
     form.facts.push((
         "current_quote",
-        in_points.unwrap_or_else(|| cells::point(quote)),
+        in_points.unwrap_or_else(|| cells::point_amount_cell(quote)),
     ));
 
     Ok(Intent::Act(trade.body(
         units,
         trade.limit(quote, DEFAULT_SLIPPAGE_BPS),
-        form.reference(),
+        form.reference_or_random(),
     )))
 }
 
@@ -168,17 +178,17 @@ pub(super) async fn redeem(form: &mut Dialog<'_>) -> FormResult {
     let asset = Field::select(
         "asset",
         "Points",
-        form.asset_options_with_balances(form.points_assets())
+        form.asset_options_with_balances(form.loyalty_points_asset_ids())
             .await?,
     );
-    let fields = [asset, number("amount", "Amount"), reference()];
+    let fields = [asset, number_field("amount", "Amount"), reference_field()];
     let [asset, amount, reference] =
         form.ask("Redeem", "Spend points on goods at their merchant.", fields)?;
 
     let Program {
         merchant, decimals, ..
     } = form.program_by_symbol(asset).await?;
-    let units = amount.units(decimals)?;
+    let units = amount.parse_units(decimals)?;
     Ok(Intent::Act(
         points::Act::Redeem {
             merchant,
@@ -200,21 +210,21 @@ pub(super) async fn withdraw(form: &mut Dialog<'_>) -> FormResult {
     );
     let fields = [
         gateway,
-        number("amount", "Amount in POINT"),
-        reference().hint(code),
+        number_field("amount", "Amount in POINT"),
+        reference_field().hint(code),
     ];
     let about = "Ask a gateway to pay out POINT as money. If it does not pay in time, the POINT returns to you.";
     let [gateway, amount, reference] = form.ask("Withdraw", about, fields)?;
 
-    let units = amount.point_units()?;
+    let units = amount.parse_point_units()?;
     let reference = reference.or_new_reference();
     form.facts.push((
         "withdrawal_fee",
-        cells::point(form.chain.withdrawal_fee(units).await?),
+        cells::point_amount_cell(form.chain.withdrawal_fee(units).await?),
     ));
     Ok(Intent::Act(
         reserve::Act::Withdraw {
-            gateway: gateway.get()?,
+            gateway: gateway.parse_required()?,
             units,
             reference,
         }
@@ -228,7 +238,7 @@ pub(super) async fn link_membership(form: &mut Dialog<'_>) -> FormResult {
     let fields = [Field::select(
         "asset",
         "Merchant",
-        form.asset_options(form.points_assets()),
+        form.asset_options(form.loyalty_points_asset_ids()),
     )];
     let [asset] = form.ask("Link a membership", about, fields)?;
 
@@ -242,10 +252,11 @@ pub(super) async fn link_membership(form: &mut Dialog<'_>) -> FormResult {
 
 pub(super) async fn award(form: &mut Dialog<'_>) -> FormResult {
     let program = selected_program(form).await?;
-    let customer = text("customer", "Customer").hint("A member number, or a wallet's address.");
+    let customer =
+        text_field("customer", "Customer").hint("A member number, or a wallet's address.");
     let fields = [
         customer,
-        number("amount", "Points"),
+        number_field("amount", "Points"),
         receipt_field("Receipt number"),
     ];
     let [customer, amount, reference] = form.ask("Award points", "", fields)?;
@@ -254,8 +265,8 @@ pub(super) async fn award(form: &mut Dialog<'_>) -> FormResult {
     // letters.
     let customer =
         match customer.text().to_lowercase().starts_with("wmall") || customer.text().len() >= 50 {
-            true => Customer::Account(customer.get()?),
-            false => Customer::Member(member_id(form, &program, customer)?),
+            true => Customer::Account(customer.parse_required()?),
+            false => Customer::Member(hash_member_number(form, &program, customer)?),
         };
 
     till_entry_intent(
@@ -263,7 +274,7 @@ pub(super) async fn award(form: &mut Dialog<'_>) -> FormResult {
         reference,
         Change::Award {
             customer,
-            units: amount.units(program.decimals)?,
+            units: amount.parse_units(program.decimals)?,
         },
     )
 }
@@ -272,11 +283,11 @@ pub(super) async fn refund(form: &mut Dialog<'_>) -> FormResult {
     let Program {
         merchant, decimals, ..
     } = selected_program(form).await?;
-    let amount = number("amount", "Points")
+    let amount = number_field("amount", "Points")
         .optional()
         .hint("If empty, all that remain of the sale.");
     let fields = [
-        text("sale", "Receipt number of the sale"),
+        text_field("sale", "Receipt number of the sale"),
         amount,
         receipt_field("Receipt number of the refund"),
     ];
@@ -285,9 +296,9 @@ pub(super) async fn refund(form: &mut Dialog<'_>) -> FormResult {
 
     let units = amount
         .non_empty()
-        .map(|amount| amount.units(decimals))
+        .map(|amount| amount.parse_units(decimals))
         .transpose()?;
-    let sale: String = sale.get()?;
+    let sale: String = sale.parse_required()?;
     if units.is_none() {
         let query = queries::TillEntry {
             merchant,
@@ -311,17 +322,17 @@ pub(super) async fn offer_link(form: &mut Dialog<'_>) -> FormResult {
     let program @ Program { merchant, .. } = selected_program(form).await?;
     let about = "The customer then chooses \"Link membership\" in the wallet, and gets the number's points.";
     let fields = [
-        text("customer", "Member number"),
-        address("account", "Customer's address"),
+        text_field("customer", "Member number"),
+        address_field("account", "Customer's address"),
     ];
     let [customer, account] = form.ask("Offer a link", about, fields)?;
 
-    let member = member_id(form, &program, customer)?;
+    let member = hash_member_number(form, &program, customer)?;
     Ok(Intent::Act(
         points::Act::OfferLink {
             merchant,
             member,
-            account: account.get()?,
+            account: account.parse_required()?,
         }
         .body(),
     ))
@@ -345,9 +356,9 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> FormResult {
         ("once", "Once: each row has the total"),
     ];
     let fields = [
-        file("Export"),
-        number("per", "Amount that earns one point").value("1.00"),
-        text("columns", "Other column names")
+        file_field("Export"),
+        number_field("per", "Amount that earns one point").value("1.00"),
+        text_field("columns", "Other column names")
             .optional()
             .hint(example),
         Field::select("profile", "Kind of till", tills),
@@ -362,10 +373,10 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> FormResult {
     let secret = member_secret_for(form, &program)?;
     let export = std::io::Cursor::new(export.file());
     let mut options = ExportOptions::default();
-    options.columns = columns.optional()?.unwrap_or_default();
-    let per = per.get()?;
-    options.lines = lines.optional()?;
-    options.file = file_options(format)?;
+    options.columns = columns.parse_optional()?.unwrap_or_default();
+    let per = per.parse_required()?;
+    options.lines = lines.parse_optional()?;
+    options.file = parse_file_options(format)?;
     options.profile = Profile::built_in(profile.text())
         .and_then(|text| text.parse().ok())
         .unwrap_or_default();
@@ -394,22 +405,25 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> FormResult {
             });
             tr!(
                 "about {}",
-                form.visit.names.amount(AssetId(fees.asset), units)
+                form.visit.names.format_amount(AssetId(fees.asset), units)
             )
         }
     };
 
     let mut facts = vec![
-        ("rows", count(totals.rows)),
-        ("members", count(totals.members)),
-        ("points_awarded", count(totals.points_awarded)),
-        ("points_reversed", count(totals.points_reversed)),
-        ("without_a_member", count(totals.without_member)),
-        ("too_small", count(totals.without_points)),
-        ("duplicates", count(totals.duplicates)),
-        ("fee", Cell::text(crate::language::word(&fee))),
+        ("rows", count_cell(totals.rows)),
+        ("members", count_cell(totals.members)),
+        ("points_awarded", count_cell(totals.points_awarded)),
+        ("points_reversed", count_cell(totals.points_reversed)),
+        ("without_a_member", count_cell(totals.without_member)),
+        ("too_small", count_cell(totals.without_points)),
+        ("duplicates", count_cell(totals.duplicates)),
+        ("fee", Cell::text(crate::language::translate_text(&fee))),
     ];
-    facts.extend(parsing_facts(&export.findings, &export.ignored_columns)?);
+    facts.extend(describe_parsed_file(
+        &export.findings,
+        &export.ignored_columns,
+    )?);
 
     let summary = tr!(
         "Record {} sales and {} refunds of {}",
@@ -417,7 +431,7 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> FormResult {
         totals.reversals,
         form.visit.names.name_or_address(&program.merchant)
     );
-    Ok(Intent::Import(Review {
+    Ok(Intent::Import(ActionReview {
         summary,
         facts,
         plan: ActionPlan::Import(Box::new((export, program, secret))),
@@ -427,8 +441,8 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> FormResult {
 pub(super) async fn set_rate(form: &mut Dialog<'_>) -> FormResult {
     let merchant = selected_merchant(form)?;
     let fields = [
-        number("price", "Price of one point in POINT"),
-        number("days", "Valid for days").value(30),
+        number_field("price", "Price of one point in POINT"),
+        number_field("days", "Valid for days").value(30),
     ];
     let [price, days] = form.ask(
         "Set the rate",
@@ -436,8 +450,9 @@ pub(super) async fn set_rate(form: &mut Dialog<'_>) -> FormResult {
         fields,
     )?;
 
-    let price = price.units(exchange::PRICE_DECIMALS)?;
-    form.facts.push(("valid_for_days", count(days.get()?)));
+    let price = price.parse_units(exchange::PRICE_DECIMALS)?;
+    form.facts
+        .push(("valid_for_days", count_cell(days.parse_required()?)));
     Ok(Intent::Act(
         exchange::Act::SetRate {
             merchant,
@@ -454,15 +469,15 @@ pub(super) async fn add_to_deposit(form: &mut Dialog<'_>) -> FormResult {
     let [amount] = form.ask(
         "Add to the deposit",
         about,
-        [number("amount", "Amount in POINT")],
+        [number_field("amount", "Amount in POINT")],
     )?;
 
-    let units = amount.point_units()?;
+    let units = amount.parse_point_units()?;
     Ok(Intent::Act(
         settlement::Act::Deposit {
             merchant,
             units,
-            reference: form.reference(),
+            reference: form.reference_or_random(),
         }
         .body(),
     ))
@@ -475,15 +490,15 @@ pub(super) async fn take_from_deposit(form: &mut Dialog<'_>) -> FormResult {
     let [amount] = form.ask(
         "Take from the deposit",
         about,
-        [number("amount", "Amount in POINT")],
+        [number_field("amount", "Amount in POINT")],
     )?;
 
-    let units = amount.point_units()?;
+    let units = amount.parse_point_units()?;
     Ok(Intent::Act(
         settlement::Act::Withdraw {
             merchant,
             units,
-            reference: form.reference(),
+            reference: form.reference_or_random(),
         }
         .body(),
     ))
@@ -496,32 +511,36 @@ pub(super) async fn add_staff(form: &mut Dialog<'_>) -> FormResult {
         ("finance", "Finance: shop, deposit and disputes"),
         ("rates", "Rates: rate and fee mode"),
     ];
-    let limit = number("amount", "Daily limit").hint("Points for a till, or POINT for finance.");
+    let limit =
+        number_field("amount", "Daily limit").hint("Points for a till, or POINT for finance.");
     let fields = [
-        address("account", "Address"),
+        address_field("account", "Address"),
         Field::select("right", "Right", rights),
         limit,
     ];
     let about = "All staff can see the merchant's whole account.";
     let [account, right, limit] = form.ask("Add or change staff", about, fields)?;
 
-    let right = right.choice()?;
+    let right = right.parse_choice()?;
     let (daily_limit, shown) = if right == Right::Till {
         let program = form
             .chain
             .points(&form.key.account())
             .await
             .map_err(not_found_as_invalid)?;
-        let units = limit.units(program.decimals)?;
-        (units, form.visit.names.amount(program.asset, units))
+        let units = limit.parse_units(program.decimals)?;
+        (units, form.visit.names.format_amount(program.asset, units))
     } else {
-        (limit.point_units()?, point(limit.point_units()?))
+        (
+            limit.parse_point_units()?,
+            format_point_amount(limit.parse_point_units()?),
+        )
     };
     form.facts.push(("daily_limit", Cell::text(shown)));
 
     Ok(Intent::Act(
         members::Act::Delegate {
-            account: account.get()?,
+            account: account.parse_required()?,
             right,
             daily_limit,
         }
@@ -531,10 +550,10 @@ pub(super) async fn add_staff(form: &mut Dialog<'_>) -> FormResult {
 
 pub(super) async fn remove_staff(form: &mut Dialog<'_>) -> FormResult {
     require_merchant_key(form)?;
-    let [account] = form.ask("Remove staff", "", [address("account", "Address")])?;
+    let [account] = form.ask("Remove staff", "", [address_field("account", "Address")])?;
     Ok(Intent::Act(
         members::Act::Dismiss {
-            account: account.get()?,
+            account: account.parse_required()?,
         }
         .body(),
     ))
@@ -543,7 +562,10 @@ pub(super) async fn remove_staff(form: &mut Dialog<'_>) -> FormResult {
 /// Serves the form with which a merchant disputes a settlement statement.
 pub(super) async fn dispute(form: &mut Dialog<'_>) -> FormResult {
     let merchant = selected_merchant(form)?;
-    let fields = [number("period", "Statement"), text("reason", "Reason")];
+    let fields = [
+        number_field("period", "Statement"),
+        text_field("reason", "Reason"),
+    ];
     let [period, reason] = form.ask(
         "Dispute a statement",
         "An arbiter can refund the statement's fee.",
@@ -553,8 +575,8 @@ pub(super) async fn dispute(form: &mut Dialog<'_>) -> FormResult {
     Ok(Intent::Act(
         settlement::Act::Dispute {
             merchant,
-            period: period.get()?,
-            reason: reason.get()?,
+            period: period.parse_required()?,
+            reason: reason.parse_required()?,
         }
         .body(),
     ))
@@ -562,35 +584,39 @@ pub(super) async fn dispute(form: &mut Dialog<'_>) -> FormResult {
 
 /// Serves the form on which an arbiter rules on a disputed settlement statement.
 pub(super) async fn rule(form: &mut Dialog<'_>) -> FormResult {
-    form.visit.require_audience(Audience::Governance)?;
-    let merchant = form.hidden("merchant")?;
+    form.visit.check_viewer_may_see(Audience::Governance)?;
+    let merchant = form.hidden_parameter("merchant")?;
     let about = "Only an arbiter may rule. The refund is at most the statement's fee.";
     let fields = [
-        number("period", "Statement"),
-        number("amount", "Refund in POINT").value(0),
-        text("reason", "Reason"),
+        number_field("period", "Statement"),
+        number_field("amount", "Refund in POINT").value(0),
+        text_field("reason", "Reason"),
     ];
     let [period, refund, reason] = form.ask("Rule on a dispute", about, fields)?;
 
-    let period = period.get()?;
-    let refund = refund.point_units()?;
+    let period = period.parse_required()?;
+    let refund = refund.parse_point_units()?;
     Ok(Intent::Act(
         settlement::Act::Rule {
             merchant,
             period,
             refund,
-            reason: reason.get()?,
+            reason: reason.parse_required()?,
         }
         .body(),
     ))
 }
 
 pub(super) async fn list_in_basket(form: &mut Dialog<'_>) -> FormResult {
-    let asset = Field::select("asset", "Points", form.asset_options(form.points_assets()));
+    let asset = Field::select(
+        "asset",
+        "Points",
+        form.asset_options(form.loyalty_points_asset_ids()),
+    );
     let fields = [
         asset,
-        number("amount", "Ceiling in POINT"),
-        number("haircut", "Haircut in percent"),
+        number_field("amount", "Ceiling in POINT"),
+        number_field("haircut", "Haircut in percent"),
     ];
     let [asset, ceiling, haircut] = form.ask(
         "List points in the basket",
@@ -599,7 +625,7 @@ pub(super) async fn list_in_basket(form: &mut Dialog<'_>) -> FormResult {
     )?;
 
     let merchant = form.program_by_symbol(asset).await?.merchant;
-    let ceiling = ceiling.point_units()?;
+    let ceiling = ceiling.parse_point_units()?;
     Ok(Intent::Decide(
         reserve::Act::List {
             merchant,
@@ -616,12 +642,12 @@ pub(super) async fn keep_awards_pending(form: &mut Dialog<'_>) -> FormResult {
     let [days] = form.ask(
         "Keep awards pending",
         about,
-        [number("days", "Days").value(14)],
+        [number_field("days", "Days").value(14)],
     )?;
 
     Ok(Intent::Act(
         points::Act::SetPending {
-            seconds: days.get::<u32>()?.saturating_mul(86_400),
+            seconds: days.parse_required::<u32>()?.saturating_mul(86_400),
         }
         .body(),
     ))

@@ -13,12 +13,14 @@ pub(super) use self::shop::{
     bid, buy_report, change_stock, change_terms, close_shop, delist, list_product, open_shop,
     upload_catalogue, withdraw_stake,
 };
-use super::fields::{number, text};
+use super::fields::{number_field, text_field};
 use crate::cells;
-use crate::error::{Result, invalid, not_found_as_invalid};
+use crate::error::{Result, invalid_input, not_found_as_invalid};
 use crate::language::tr;
-use crate::names::point;
-use crate::pages::mall::orders::{charge_facts, find_visible_order, product_names_and_images};
+use crate::names::format_point_amount;
+use crate::pages::mall::orders::{
+    delivery_and_discount_facts, find_visible_order, product_names_and_images,
+};
 use crate::wallet::dialog::{Dialog, FormResult, Intent};
 use crate::wallet::mall::cart;
 use crate::wallet::mall::checkout::Checkout;
@@ -28,19 +30,19 @@ const ALL_POINTS_OPTION: &str = "*";
 const PUBLIC_TEXT_HINT: &str = "Validators and auditors can read it, and it cannot be deleted.";
 
 fn reason_field() -> Field {
-    text("reason", "Reason").hint(PUBLIC_TEXT_HINT)
+    text_field("reason", "Reason").hint(PUBLIC_TEXT_HINT)
 }
 
 fn bucket_field() -> Field {
     let hint = "The store keeps descriptions in it. Buyers must not be able to write to it.";
-    text("bucket", "Bucket").optional().hint(hint)
+    text_field("bucket", "Bucket").optional().hint(hint)
 }
 
 /// Reads lines of `SKU = QUANTITY`.
 pub(super) fn parse_quantities(text: &str) -> Result<Vec<Units>> {
     text.lines()
         .filter(|line| !line.trim().is_empty())
-        .map(|line| line.parse().map_err(invalid))
+        .map(|line| line.parse().map_err(invalid_input))
         .collect()
 }
 
@@ -52,14 +54,14 @@ fn parse_returned_goods(text: &str) -> Result<Vec<Units>> {
     );
     // The ledger would treat an empty list as a return of everything.
     if all.is_empty() {
-        Err(invalid("name at least one unit to return"))
+        Err(invalid_input("name at least one unit to return"))
     } else {
         Ok(all)
     }
 }
 
 async fn load_order(form: &mut Dialog<'_>) -> Result<OrderDetails> {
-    find_visible_order(form.visit, form.hidden("order")?).await
+    find_visible_order(form.visit, form.hidden_parameter("order")?).await
 }
 
 async fn order_step_intent(
@@ -72,12 +74,12 @@ async fn order_step_intent(
     form.facts.extend(
         order
             .deadline_ms
-            .map(|_| ("in_escrow", cells::point(order.kept()))),
+            .map(|_| ("in_escrow", cells::point_amount_cell(order.kept()))),
     );
     form.facts
-        .extend((returning > 0).then(|| ("pending_return", cells::point(returning))));
+        .extend((returning > 0).then(|| ("pending_return", cells::point_amount_cell(returning))));
     form.facts
-        .extend((!step.note().is_empty()).then(|| ("note", cells::words(step.note()))));
+        .extend((!step.note().is_empty()).then(|| ("note", cells::user_text_cell(step.note()))));
 
     Ok(Intent::Act(
         Act::Update {
@@ -89,25 +91,28 @@ async fn order_step_intent(
 }
 
 pub(super) async fn checkout(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
+    let merchant = form.hidden_parameter("merchant")?;
     let shop = form.chain.shop(&merchant).await?;
     let names = &form.visit.names;
     let mut choices = wmall_client::Checkout::default();
 
     let methods = form.chain.shop_policy(&merchant).await?.methods;
     if !methods.is_empty() {
-        let options = methods
-            .iter()
-            .map(|one| (&one.name, format!("{}, {}", one.name, point(one.fee))));
+        let options = methods.iter().map(|one| {
+            (
+                &one.name,
+                format!("{}, {}", one.name, format_point_amount(one.fee)),
+            )
+        });
         choices.choices.method = form
-            .field(Field::select("method", "Delivery", options))
+            .add_field(Field::select("method", "Delivery", options))
             .text()
             .into();
     }
 
     if form.visit.has_protocol_4() {
         choices.choices.coupon = form
-            .field(text("coupon", "Coupon").optional())
+            .add_field(text_field("coupon", "Coupon").optional())
             .text()
             .into();
     }
@@ -118,10 +123,10 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> FormResult {
     let address = if shop.terms.address_bucket.is_empty() {
         ""
     } else {
-        form.field(address).text()
+        form.add_field(address).text()
     };
 
-    let mut owned = form.balances(form.points_assets()).await?;
+    let mut owned = form.balances(form.loyalty_points_asset_ids()).await?;
     owned.retain(|(_, units)| *units > 0);
     let all = (owned.len() > 1).then(|| {
         (
@@ -134,7 +139,7 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> FormResult {
             names.symbol_or_id(asset),
             tr!(
                 "Up to {}, and the rest in POINT",
-                names.amount(asset, units)
+                names.format_amount(asset, units)
             ),
         )
     };
@@ -159,7 +164,7 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> FormResult {
         .lines;
     lines.retain(|line| line.merchant == merchant);
     if lines.is_empty() {
-        return Err(invalid("your cart has nothing of this shop").into());
+        return Err(invalid_input("your cart has nothing of this shop").into());
     }
 
     choices.lines = cart::sku_quantities(&lines);
@@ -168,7 +173,10 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> FormResult {
 
     if pay_with.text() == ALL_POINTS_OPTION {
         for (asset, units) in owned {
-            let Some(merchant) = names.program_of(asset).map(|program| program.merchant) else {
+            let Some(merchant) = names
+                .points_program_of(asset)
+                .map(|program| program.merchant)
+            else {
                 continue;
             };
             let is_fresh = form
@@ -200,7 +208,7 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> FormResult {
         .map_err(not_found_as_invalid)?;
 
     form.facts
-        .extend(order.charges.iter().flat_map(charge_facts));
+        .extend(order.charges.iter().flat_map(delivery_and_discount_facts));
     let days = order.purchase.min_return_days;
     form.facts.push((
         "shortest_return_period",
@@ -222,7 +230,8 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> FormResult {
             (lines.join(", "), order.deliver_to(&lines.join("\n"))?)
         }
     };
-    form.facts.push(("deliver_to", cells::words(shown)));
+    form.facts
+        .push(("deliver_to", cells::user_text_cell(shown)));
 
     let rest = Checkout {
         carts: form.carts.clone(),
@@ -261,7 +270,7 @@ pub(super) async fn ship_order(form: &mut Dialog<'_>) -> FormResult {
     let [tracking] = form.ask(
         "Ship the order",
         "",
-        [text("tracking", "Tracking number")
+        [text_field("tracking", "Tracking number")
             .optional()
             .hint(PUBLIC_TEXT_HINT)],
     )?;
@@ -311,7 +320,7 @@ pub(super) async fn confirm_receipt(form: &mut Dialog<'_>) -> FormResult {
 
 pub(super) async fn return_goods(form: &mut Dialog<'_>) -> FormResult {
     /// The largest quantity up to which a drop-down list offers every value.
-    const MAX_LISTED_QUANTITY: u32 = 50;
+    const MAX_DROPDOWN_QUANTITY: u32 = 50;
     static FIELD_NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
         (0..mall::MAX_LINES)
             .map(|at| format!("line_{at}"))
@@ -335,11 +344,11 @@ pub(super) async fn return_goods(form: &mut Dialog<'_>) -> FormResult {
                 tr!("Return {} × {}", units, name),
             )
         };
-        let options = (1..line.kept().min(MAX_LISTED_QUANTITY))
+        let options = (1..line.kept().min(MAX_DROPDOWN_QUANTITY))
             .chain([line.kept()])
             .map(option);
         choices.push(
-            form.field(Field::select(
+            form.add_field(Field::select(
                 field,
                 "Item",
                 [(String::new(), tr!("Keep {}", name))]
@@ -352,7 +361,7 @@ pub(super) async fn return_goods(form: &mut Dialog<'_>) -> FormResult {
     let kind = if order
         .lines
         .iter()
-        .any(|line| line.kept() > MAX_LISTED_QUANTITY)
+        .any(|line| line.kept() > MAX_DROPDOWN_QUANTITY)
     {
         "textarea"
     } else {
@@ -405,8 +414,8 @@ pub(super) async fn dispute_order(form: &mut Dialog<'_>) -> FormResult {
 pub(super) async fn rule_on_order(form: &mut Dialog<'_>) -> FormResult {
     let order = load_order(form).await?;
     let refund =
-        number("refund", "Refund in POINT").hint("Include the price of a disputed return.");
-    let penalty = number("penalty", "Penalty from the stake in POINT").value(0);
+        number_field("refund", "Refund in POINT").hint("Include the price of a disputed return.");
+    let penalty = number_field("penalty", "Penalty from the stake in POINT").value(0);
     let [refund, penalty, reason] = form.ask(
         "Rule on the order",
         "The shop gets the rest of the payment.",
@@ -417,8 +426,8 @@ pub(super) async fn rule_on_order(form: &mut Dialog<'_>) -> FormResult {
         form,
         &order,
         mall::Step::Rule {
-            refund: refund.point_units()?,
-            penalty: penalty.point_units()?,
+            refund: refund.parse_point_units()?,
+            penalty: penalty.parse_point_units()?,
             reason: reason.text().into(),
         },
     )
@@ -432,8 +441,12 @@ pub(super) async fn rate_product(form: &mut Dialog<'_>) -> FormResult {
         .iter()
         .zip(product_names_and_images(form.visit, &order.lines).await?)
         .filter(|(line, _)| line.stars.is_none());
-    let options =
-        unrated.map(|(line, (name, _))| (&line.sku, format!("{name}, {}", point(line.price))));
+    let options = unrated.map(|(line, (name, _))| {
+        (
+            &line.sku,
+            format!("{name}, {}", format_point_amount(line.price)),
+        )
+    });
     let sku = Field::select("sku", "Product", options);
     let stars = Field::select("stars", "Stars", (1..=5).rev().map(|stars| (stars, stars)));
     let [sku, stars] = form.ask(
@@ -446,8 +459,8 @@ pub(super) async fn rate_product(form: &mut Dialog<'_>) -> FormResult {
         form,
         &order,
         mall::Step::Rate {
-            sku: sku.get()?,
-            stars: stars.get()?,
+            sku: sku.parse_required()?,
+            stars: stars.parse_required()?,
         },
     )
     .await
@@ -469,7 +482,7 @@ async fn refund(
         [Field::select("restock", "Returned goods", options)],
     )?;
 
-    order_step_intent(form, &order, step(restock.get()?)).await
+    order_step_intent(form, &order, step(restock.parse_required()?)).await
 }
 
 pub(super) async fn refund_return(form: &mut Dialog<'_>) -> FormResult {

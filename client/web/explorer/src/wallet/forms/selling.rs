@@ -10,9 +10,9 @@ use wmall_ledger::AccountId;
 use wmall_pages::Field;
 use wmall_till::{Moment, parse_discount};
 
-use super::fields::{number, reference, text};
+use super::fields::{number_field, reference_field, text_field};
 use super::mall::parse_quantities;
-use crate::error::{Result, invalid};
+use crate::error::{Result, invalid_input};
 use crate::language::protect_from_translation;
 use crate::wallet::dialog::{Dialog, FormResult, Input, Intent};
 
@@ -21,7 +21,7 @@ fn mall_intent(act: Act) -> FormResult {
 }
 
 async fn load_policy(form: &mut Dialog<'_>) -> Result<(AccountId, Policy)> {
-    let merchant = form.hidden("merchant")?;
+    let merchant = form.hidden_parameter("merchant")?;
     Ok((merchant, form.chain.shop_policy(&merchant).await?))
 }
 
@@ -43,26 +43,28 @@ fn location_field(name: &'static str, label: &'static str, policy: &Policy) -> F
 fn date_fields() -> [Field; 2] {
     let hint = "Such as 2027-11-11 in UTC, or 2027-11-11 20:00+08:00 in Beijing.";
     [
-        text("from", "First day").optional().hint(hint),
-        text("until", "Last day").hint(hint),
+        text_field("from", "First day").optional().hint(hint),
+        text_field("until", "Last day").hint(hint),
     ]
 }
 
 fn parse_start_ms(from: Input<'_>) -> Result<u64> {
-    Ok(from.optional::<Moment>()?.map_or(0, |from| from.start_ms))
+    Ok(from
+        .parse_optional::<Moment>()?
+        .map_or(0, |from| from.start_ms))
 }
 
 pub(super) async fn set_delivery_method(form: &mut Dialog<'_>) -> FormResult {
     let (merchant, mut policy) = load_policy(form).await?;
     let fields = [
-        text("name", "Name"),
+        text_field("name", "Name"),
         Field::select(
             "is_pickup",
             "Fulfilment",
             [("false", "shipping"), ("true", "pickup")],
         ),
-        number("fee", "Delivery fee in POINT").value(0),
-        number("free_from", "Free from").optional(),
+        number_field("fee", "Delivery fee in POINT").value(0),
+        number_field("free_from", "Free from").optional(),
         location_field("location", "Location", &policy),
     ];
     let about = "It replaces a method with the same name. The first method is the default.";
@@ -70,10 +72,13 @@ pub(super) async fn set_delivery_method(form: &mut Dialog<'_>) -> FormResult {
         form.ask("Set delivery method", about, fields)?;
 
     policy.set_method(DeliveryMethod {
-        name: name.get()?,
-        is_pickup: is_pickup.get()?,
-        fee: fee.point_units()?,
-        free_from: free_from.non_empty().map(Input::point_units).transpose()?,
+        name: name.parse_required()?,
+        is_pickup: is_pickup.parse_required()?,
+        fee: fee.parse_point_units()?,
+        free_from: free_from
+            .non_empty()
+            .map(Input::parse_point_units)
+            .transpose()?,
         location: location.text().into(),
     });
     mall_intent(Act::SetPolicy { merchant, policy })
@@ -139,12 +144,12 @@ pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> FormResult {
         ("true", "Pseudonyms, on the command line"),
     ];
     let fields = [
-        text("purpose", "Purpose for verified buyers")
+        text_field("purpose", "Purpose for verified buyers")
             .optional()
             .value(name)
             .hint("Create it with wmall credential open. Without one, anyone may buy."),
         Field::select("is_anonymous", "Verified buyers use", modes).value(is_anonymous),
-        number("second_level", "Second level's percentage of a commission")
+        number_field("second_level", "Second level's percentage of a commission")
             .value(show_amount(policy.second_level_bps.into(), 2)),
     ];
     let [purpose, is_anonymous, second_level] = form.ask(
@@ -153,8 +158,8 @@ pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> FormResult {
         fields,
     )?;
 
-    let is_anonymous = is_anonymous.get()?;
-    policy.verification = purpose.optional()?.map(|name| Verification {
+    let is_anonymous = is_anonymous.parse_required()?;
+    policy.verification = purpose.parse_optional()?.map(|name| Verification {
         purpose: PurposeId { owner, name },
         is_anonymous,
     });
@@ -164,27 +169,27 @@ pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> FormResult {
 
 /// Serves the form that sets whether a SKU is a service, which needs no delivery.
 pub(super) async fn mark_service(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
+    let merchant = form.hidden_parameter("merchant")?;
     let kind = Field::select(
         "is_service",
         "Fulfilment",
         [("true", "A service, with no delivery"), ("false", "Goods")],
     );
-    let [sku, is_service] = form.ask("Mark service", "", [text("sku", "SKU"), kind])?;
+    let [sku, is_service] = form.ask("Mark service", "", [text_field("sku", "SKU"), kind])?;
 
     mall_intent(Act::SetServices {
         merchant,
-        skus: vec![sku.get()?],
-        is_service: is_service.get()?,
+        skus: vec![sku.parse_required()?],
+        is_service: is_service.parse_required()?,
     })
 }
 
 pub(super) async fn set_sale_price(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
+    let merchant = form.hidden_parameter("merchant")?;
     let [from, until] = date_fields();
     let fields = [
-        text("sku", "SKU"),
-        number("price", "Price in POINT").optional(),
+        text_field("sku", "SKU"),
+        number_field("price", "Price in POINT").optional(),
         from,
         until.optional(),
     ];
@@ -196,32 +201,32 @@ pub(super) async fn set_sale_price(form: &mut Dialog<'_>) -> FormResult {
 
     let sale = match price.non_empty() {
         Some(price) => Some(SalePrice {
-            price: price.point_units()?,
+            price: price.parse_point_units()?,
             from_ms: parse_start_ms(from)?,
-            until_ms: until.get::<Moment>()?.end_ms,
+            until_ms: until.parse_required::<Moment>()?.end_ms,
         }),
         None => None,
     };
     mall_intent(Act::SetSales {
         merchant,
         markdowns: vec![Markdown {
-            sku: sku.get()?,
+            sku: sku.parse_required()?,
             sale,
         }],
     })
 }
 
 pub(super) async fn issue_coupon(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
+    let merchant = form.hidden_parameter("merchant")?;
     let [from, until] = date_fields();
     let fields = [
-        text("code", "Coupon"),
-        text("discount", "Discount").hint("A percentage such as 10%, or an amount of POINT."),
-        number("minimum", "Minimum").value(0),
+        text_field("code", "Coupon"),
+        text_field("discount", "Discount").hint("A percentage such as 10%, or an amount of POINT."),
+        number_field("minimum", "Minimum").value(0),
         from,
         until,
-        number("max_uses", "Maximum uses").optional(),
-        number("per_buyer", "Uses per buyer").optional(),
+        number_field("max_uses", "Maximum uses").optional(),
+        number_field("per_buyer", "Uses per buyer").optional(),
     ];
     let [code, discount, minimum, from, until, max_uses, per_buyer] = form.ask(
         "Issue coupon",
@@ -230,28 +235,28 @@ pub(super) async fn issue_coupon(form: &mut Dialog<'_>) -> FormResult {
     )?;
 
     let coupon = Coupon {
-        code: code.get()?,
-        discount: parse_discount(discount.text()).map_err(invalid)?,
-        min_total: minimum.point_units()?,
+        code: code.parse_required()?,
+        discount: parse_discount(discount.text()).map_err(invalid_input)?,
+        min_total: minimum.parse_point_units()?,
         from_ms: parse_start_ms(from)?,
-        until_ms: until.get::<Moment>()?.end_ms,
-        max_uses: max_uses.optional()?,
-        per_buyer: per_buyer.optional()?,
+        until_ms: until.parse_required::<Moment>()?.end_ms,
+        max_uses: max_uses.parse_optional()?,
+        per_buyer: per_buyer.parse_optional()?,
     };
     mall_intent(Act::SetCoupon { merchant, coupon })
 }
 
 pub(super) async fn end_coupon(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
+    let merchant = form.hidden_parameter("merchant")?;
     let [code] = form.ask(
         "End coupon",
         "Open orders are not affected.",
-        [text("code", "Coupon")],
+        [text_field("code", "Coupon")],
     )?;
 
     mall_intent(Act::EndCoupon {
         merchant,
-        code: code.get()?,
+        code: code.parse_required()?,
     })
 }
 
@@ -268,7 +273,7 @@ pub(super) async fn record_stock(form: &mut Dialog<'_>) -> FormResult {
         location_field("location", "Location", &policy),
         location_field("to", "Destination of a move", &policy),
         Field::new("textarea", "goods", "Goods").hint("One per line, as SKU = QUANTITY."),
-        reference(),
+        reference_field(),
     ];
     let [kind, location, to, goods, reference] = form.ask(
         "Record stock",
@@ -279,7 +284,7 @@ pub(super) async fn record_stock(form: &mut Dialog<'_>) -> FormResult {
     let movement = if kind.text() == "move" {
         Movement::MoveTo(to.text().into())
     } else {
-        kind.choice()?
+        kind.parse_choice()?
     };
     mall_intent(Act::Inventory {
         merchant,
@@ -291,9 +296,9 @@ pub(super) async fn record_stock(form: &mut Dialog<'_>) -> FormResult {
 }
 
 pub(super) async fn block_customer(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
-    let buyer = form.hidden("buyer")?;
-    let is_blocked = form.hidden("is_blocked")?;
+    let merchant = form.hidden_parameter("merchant")?;
+    let buyer = form.hidden_parameter("buyer")?;
+    let is_blocked = form.hidden_parameter("is_blocked")?;
     let [] = form.ask(
         if is_blocked {
             "Block orders"
@@ -331,15 +336,15 @@ pub(super) async fn share_sales(form: &mut Dialog<'_>) -> FormResult {
     )?;
 
     mall_intent(Act::ShareSales {
-        provider: provider.optional()?,
+        provider: provider.parse_optional()?,
     })
 }
 
 pub(super) async fn set_report_prices(form: &mut Dialog<'_>) -> FormResult {
     let fields = [
-        number("market", "Total"),
-        number("category", "By category"),
-        number("product", "By product"),
+        number_field("market", "Total"),
+        number_field("category", "By category"),
+        number_field("product", "By product"),
     ];
     let [market, category, product] = form.ask(
         "Set report prices",
@@ -348,23 +353,23 @@ pub(super) async fn set_report_prices(form: &mut Dialog<'_>) -> FormResult {
     )?;
 
     mall_intent(Act::OfferReports(ReportPrices {
-        market: market.point_units()?,
-        category: category.point_units()?,
-        product: product.point_units()?,
+        market: market.parse_point_units()?,
+        category: category.parse_point_units()?,
+        product: product.parse_point_units()?,
     }))
 }
 
 pub(super) async fn buy_provider_report(form: &mut Dialog<'_>) -> FormResult {
-    let member = form.hidden("member")?;
-    let provider = form.hidden("provider")?;
-    let until_ms = form.hidden("report")?;
+    let member = form.hidden_parameter("member")?;
+    let provider = form.hidden_parameter("provider")?;
+    let until_ms = form.hidden_parameter("report")?;
     let [detail] = form.ask(
         "Buy a market report",
         "What you have paid for a coarser level counts.",
         [Field::new("hidden", "detail", "")],
     )?;
 
-    let detail = detail.choice()?;
+    let detail = detail.parse_choice()?;
     let all: Vec<DataProvider> = form.visit.query_mall(Query::Providers).await?;
     let limit = all
         .iter()

@@ -3,13 +3,13 @@
 use wmall_chain_api::{AddressSecret, KeyFile};
 use wmall_pages::{Block, Document, Form};
 
-use crate::error::{Result, invalid};
+use crate::error::{Result, invalid_input};
 use crate::language::tr;
-use crate::pages::mall::frame::buyer_page;
+use crate::pages::mall::frame::new_buyer_page;
 use crate::pages::mall::orders::find_visible_order;
 use crate::site::Visit;
 
-pub(crate) async fn page(
+pub(crate) async fn delivery_address_page(
     visit: &Visit<'_>,
     key: &KeyFile,
     id: u64,
@@ -18,10 +18,9 @@ pub(crate) async fn page(
 ) -> Result<Document> {
     let order = find_visible_order(visit, id).await?.order;
     let mailbox = visit.site.mailbox(key);
-    let delivery = order
-        .delivery
-        .as_ref()
-        .ok_or_else(|| invalid("this order has no address").hint("Go back to the order."))?;
+    let delivery = order.delivery.as_ref().ok_or_else(|| {
+        invalid_input("this order has no address").with_hint("Go back to the order.")
+    })?;
 
     let gone = || vec![Block::text("The address is deleted.")];
     let form = (!order.awaits_shipping()).then(|| {
@@ -34,10 +33,10 @@ pub(crate) async fn page(
 
     let mut blocks = if delete {
         if order.awaits_shipping() {
-            return Err(
-                invalid("the order is not shipped, so the shop still needs its address")
-                    .hint("Delete it later."),
-            );
+            return Err(invalid_input(
+                "the order is not shipped, so the shop still needs its address",
+            )
+            .with_hint("Delete it later."));
         }
 
         match mailbox {
@@ -75,5 +74,5 @@ pub(crate) async fn page(
         "back_to_order",
         format!("/orders/{id}"),
     )]));
-    Ok(buyer_page(visit, tr!("Address of order {}", id)).section("", blocks))
+    Ok(new_buyer_page(visit, tr!("Address of order {}", id)).section("", blocks))
 }

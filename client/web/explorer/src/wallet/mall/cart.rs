@@ -94,7 +94,7 @@ pub(crate) fn order_reference(lines: &[CartLine]) -> String {
 }
 
 /// The cart files of all accounts on one chain.
-pub(crate) struct Carts {
+pub(crate) struct CartFiles {
     directory: PathBuf,
     chain: Hex,
     write_lock: Mutex<()>,
@@ -103,10 +103,10 @@ pub(crate) struct Carts {
 fn file_error(file: &Path, why: io::Error) -> PageError {
     let hint =
         "Free some space, or correct the file's permissions. Deleting the file empties the cart.";
-    unavailable("local", tr!("cannot use {}: {}", file.display(), why)).hint(hint)
+    unavailable("local", tr!("cannot use {}: {}", file.display(), why)).with_hint(hint)
 }
 
-impl Carts {
+impl CartFiles {
     pub(crate) fn new(directory: PathBuf, chain: Hex) -> Self {
         Self {
             directory,

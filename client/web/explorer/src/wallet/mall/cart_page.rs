@@ -6,17 +6,17 @@ use wmall_chain_runtime::mall::{MAX_LINES, OfferedVariant, Query};
 use wmall_ledger::AccountId;
 use wmall_pages::{Block, Document, Field, Form};
 
-use super::cart::{Cart, CartLine, Carts};
-use crate::cells::{self, badge, count, point, words};
-use crate::error::{Result, invalid, not_found};
+use super::cart::{Cart, CartFiles, CartLine};
+use crate::cells::{self, badge, count_cell, point_amount_cell, user_text_cell};
+use crate::error::{Result, invalid_input, not_found};
 use crate::http::{Params, Reply};
 use crate::language::{protect_from_translation, tr};
-use crate::pages::mall::frame::{buyer_page, product_cell};
+use crate::pages::mall::frame::{new_buyer_page, product_cell};
 use crate::pages::mall::storefront::{fetch_offer, product_cards};
 use crate::sign_in::random_token;
 use crate::site::Visit;
 
-const MAX_WISHES: usize = 100;
+const MAX_WISH_LIST_ITEMS: usize = 100;
 
 async fn shop_section(
     visit: &Visit<'_>,
@@ -50,15 +50,15 @@ async fn shop_section(
         };
         let (name, price) = variant
             .as_ref()
-            .map_or((cells::none(), cells::none()), |one| {
-                (words(&one.name), point(one.price))
+            .map_or((cells::empty_cell(), cells::empty_cell()), |one| {
+                (user_text_cell(&one.name), point_amount_cell(one.price))
             });
         [
             product_cell(line.product, &line.name),
             name,
             price,
-            count(line.quantity.into()),
-            point(cost(entry)),
+            count_cell(line.quantity.into()),
+            point_amount_cell(cost(entry)),
             stock,
         ]
     });
@@ -74,14 +74,14 @@ async fn shop_section(
             ["product", "variant", "price", "quantity", "sum", "stock"],
             rows,
         ),
-        Block::Figures(vec![("total", point(total))]),
+        Block::Figures(vec![("total", point_amount_cell(total))]),
         visit.form_links(&["checkout"], &format!("?merchant={}", merchant.address())),
     ])
 }
 
-pub(crate) async fn page(
+pub(crate) async fn cart_page(
     visit: &Visit<'_>,
-    carts: &Carts,
+    carts: &CartFiles,
     account: &AccountId,
 ) -> Result<Document> {
     let Cart {
@@ -89,7 +89,7 @@ pub(crate) async fn page(
         wishes,
         sent,
     } = carts.load_and_reconcile(&visit.site.chain, account).await?;
-    let mut page = buyer_page(visit, "Cart and wish list");
+    let mut page = new_buyer_page(visit, "Cart and wish list");
     if !sent.is_empty() {
         let notice = "An order is not confirmed yet. Its goods leave the cart once it is.";
         page = page.section("", [Block::Notice(notice.into())]);
@@ -150,16 +150,18 @@ pub(crate) async fn page(
     Ok(page.section("Wish list", [wished].into_iter().chain(remove)))
 }
 
-async fn new_line(visit: &Visit<'_>, account: &AccountId, form: &Params) -> Result<CartLine> {
-    let product = fetch_offer(visit, form.get("product")?).await?.product;
-    let sku = form.get::<String>("sku")?;
+async fn new_cart_line(visit: &Visit<'_>, account: &AccountId, form: &Params) -> Result<CartLine> {
+    let product = fetch_offer(visit, form.parse_required("product")?)
+        .await?
+        .product;
+    let sku = form.parse_required::<String>("sku")?;
     if !product.skus.contains(&sku) {
-        return Err(invalid("the shop no longer sells this variant"));
+        return Err(invalid_input("the shop no longer sells this variant"));
     }
 
     // Ignore an invalid referrer: a damaged link must not prevent a purchase.
     let referrer = form
-        .optional("ref")
+        .parse_optional("ref")
         .ok()
         .flatten()
         .filter(|referrer| referrer != account);
@@ -168,7 +170,7 @@ async fn new_line(visit: &Visit<'_>, account: &AccountId, form: &Params) -> Resu
     Ok(CartLine {
         merchant: product.merchant,
         sku,
-        quantity: form.get("quantity")?,
+        quantity: form.parse_required("quantity")?,
         product: product.id,
         name,
         referrer,
@@ -176,19 +178,24 @@ async fn new_line(visit: &Visit<'_>, account: &AccountId, form: &Params) -> Resu
     })
 }
 
-fn add_line(cart: &mut Cart, new: CartLine) -> Result<()> {
+fn add_cart_line(cart: &mut Cart, new: CartLine) -> Result<()> {
     let is_full = cart.lines.len() >= MAX_LINES;
     match cart
         .lines
         .iter_mut()
         .find(|line| (line.merchant, &line.sku) == (new.merchant, &new.sku))
     {
-        _ if new.quantity == 0 => return Err(invalid("the quantity must be at least 1")),
+        _ if new.quantity == 0 => return Err(invalid_input("the quantity must be at least 1")),
         Some(line) => {
             line.quantity = line.quantity.saturating_add(new.quantity);
             line.referrer = new.referrer.or(line.referrer);
         }
-        None if is_full => return Err(invalid(tr!("the cart has {} lines already", MAX_LINES))),
+        None if is_full => {
+            return Err(invalid_input(tr!(
+                "the cart has {} lines already",
+                MAX_LINES
+            )));
+        }
         None => cart.lines.push(new),
     }
     Ok(())
@@ -196,18 +203,18 @@ fn add_line(cart: &mut Cart, new: CartLine) -> Result<()> {
 
 pub(crate) async fn apply_cart_action(
     visit: &Visit<'_>,
-    carts: &Carts,
+    carts: &CartFiles,
     account: &AccountId,
     action: &str,
     form: &Params,
 ) -> Result<Reply> {
     match action {
         "add" => {
-            let line = new_line(visit, account, form).await?;
-            carts.update_cart(account, |cart| add_line(cart, line))?;
+            let line = new_cart_line(visit, account, form).await?;
+            carts.update_cart(account, |cart| add_cart_line(cart, line))?;
         }
         "set" => carts.update_cart(account, |cart| {
-            let quantity = form.get("quantity")?;
+            let quantity = form.parse_required("quantity")?;
             cart.lines
                 .iter_mut()
                 .filter(|line| line.nonce == form.text("line"))
@@ -216,13 +223,16 @@ pub(crate) async fn apply_cart_action(
             Ok(())
         })?,
         "wish" | "unwish" => {
-            let id = fetch_offer(visit, form.get("product")?).await?.product.id;
+            let id = fetch_offer(visit, form.parse_required("product")?)
+                .await?
+                .product
+                .id;
             carts.update_cart(account, |cart| {
                 cart.wishes.retain(|wish| *wish != id);
                 cart.wishes.extend((action == "wish").then_some(id));
-                (cart.wishes.len() <= MAX_WISHES)
+                (cart.wishes.len() <= MAX_WISH_LIST_ITEMS)
                     .then_some(())
-                    .ok_or_else(|| invalid("the wish list has 100 products already"))
+                    .ok_or_else(|| invalid_input("the wish list has 100 products already"))
             })?;
         }
         _ => return Err(not_found("there is no such page")),

@@ -7,8 +7,8 @@ use wmall_client::SealedAddress;
 use wmall_ledger::AccountId;
 use wmall_runtime::clock::now_ms;
 
-use super::cart::{CartLine, Carts, SentOrder};
-use crate::error::{Result, invalid};
+use super::cart::{CartFiles, CartLine, SentOrder};
+use crate::error::{Result, invalid_input};
 use crate::site::Site;
 
 /// How long after an order is sent its transaction, or a retry of it, may still execute.
@@ -17,7 +17,7 @@ const SENT_ORDER_EXPIRY_MS: u64 = 10 * 60_000;
 /// The steps before and after an order's transaction: storing the delivery address and updating the
 /// cart.
 pub(crate) struct Checkout {
-    pub(crate) carts: Arc<Carts>,
+    pub(crate) carts: Arc<CartFiles>,
     pub(crate) buyer: AccountId,
     pub(crate) lines: Vec<CartLine>,
     pub(crate) address: Option<SealedAddress>,
@@ -31,7 +31,7 @@ impl Checkout {
         self.carts.update_cart(&self.buyer, |cart| {
             if cart.sent.iter().any(|sent| merchant_of(&sent.lines) == merchant_of(&self.lines)) {
                 let hint = "Nothing was sent. Check your orders, and open the cart again in a few minutes.";
-                return Err(invalid("an earlier order at this shop is not confirmed yet").hint(hint));
+                return Err(invalid_input("an earlier order at this shop is not confirmed yet").with_hint(hint));
             }
             cart.sent.push(SentOrder { lines: self.lines.clone(), until_ms: now_ms() + SENT_ORDER_EXPIRY_MS });
             Ok(())

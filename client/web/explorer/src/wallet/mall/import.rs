@@ -9,12 +9,12 @@ use wmall_till::{
     BadRows, Catalogue, CatalogueColumns, FileOptions, Findings, Updated, spreadsheet,
 };
 
-use crate::cells::{self, count};
-use crate::error::{Result, invalid, invalid_file, not_found_as_invalid, unavailable};
+use crate::cells::{self, count_cell};
+use crate::error::{Result, invalid_file, invalid_input, not_found_as_invalid, unavailable};
 use crate::language::tr;
 use crate::site::{Site, Visit};
 
-type Facts = Vec<(&'static str, Cell)>;
+type LabelledCells = Vec<(&'static str, Cell)>;
 
 /// A checked catalogue that waits for its confirmation.
 pub(crate) struct CatalogueImport {
@@ -42,7 +42,7 @@ pub(crate) fn check_rows(bad: &BadRows) -> Result<()> {
 
 /// Describes how an uploaded file was parsed, as labelled values for the confirmation page. Fails
 /// if the file has bad rows.
-pub(crate) fn parsing_facts(found: &Findings, ignored: &[String]) -> Result<Facts> {
+pub(crate) fn describe_parsed_file(found: &Findings, ignored: &[String]) -> Result<LabelledCells> {
     check_rows(&found.bad_rows)?;
     let lists = [
         ("ignored_columns", ignored.join(", ")),
@@ -52,7 +52,7 @@ pub(crate) fn parsing_facts(found: &Findings, ignored: &[String]) -> Result<Fact
     Ok(lists
         .into_iter()
         .filter(|(_, text)| !text.is_empty())
-        .map(|(name, text)| (name, cells::words(text)))
+        .map(|(name, text)| (name, cells::user_text_cell(text)))
         .collect())
 }
 
@@ -78,7 +78,7 @@ impl CatalogueImport {
         columns: CatalogueColumns,
         options: FileOptions,
         bucket: Option<BucketName>,
-    ) -> Result<(Self, String, Facts)> {
+    ) -> Result<(Self, String, LabelledCells)> {
         let merchant = visit
             .site
             .chain
@@ -94,12 +94,12 @@ impl CatalogueImport {
             .map_err(|why| unavailable("internal", why))?
             .map_err(invalid_file)?;
 
-        let found = parsing_facts(&catalogue.findings, &catalogue.totals.ignored_columns)?;
+        let found = describe_parsed_file(&catalogue.findings, &catalogue.totals.ignored_columns)?;
         catalogue
             .check(&visit.site.chain.catalogue(merchant).await?)
             .map_err(invalid_file)?;
         if catalogue.needs_store && visit.site.required_store().map(|_| bucket.is_none())? {
-            return Err(invalid("name a bucket for the descriptions"));
+            return Err(invalid_input("name a bucket for the descriptions"));
         }
 
         let totals = &catalogue.totals;
@@ -121,9 +121,9 @@ impl CatalogueImport {
             "The chain's fee, for up to 64 products at a time"
         };
         let mut facts = vec![
-            ("units_on_hand", count(totals.stock)),
-            ("their_value", cells::point(totals.stock_value)),
-            ("fee", Cell::text(crate::language::word(fee))),
+            ("units_on_hand", count_cell(totals.stock)),
+            ("their_value", cells::point_amount_cell(totals.stock_value)),
+            ("fee", Cell::text(crate::language::translate_text(fee))),
         ];
         facts.extend(found);
 
@@ -151,7 +151,7 @@ impl CatalogueImport {
             .await;
         sent.map_err(|why| crate::error::PageError {
             code: "no_effect",
-            ..invalid(why).hint("Remove the cause, and send it again.")
+            ..invalid_input(why).with_hint("Remove the cause, and send it again.")
         })
     }
 }

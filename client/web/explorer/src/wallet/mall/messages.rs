@@ -8,15 +8,15 @@ use wmall_ledger::AccountId;
 use wmall_mail::{Letter, Mailbox, Relation, Thread};
 use wmall_pages::{Block, Cell, Document, Field, Form};
 
-use crate::cells::{self, badge, words};
-use crate::error::{Result, invalid, unavailable};
+use crate::cells::{self, badge, user_text_cell};
+use crate::error::{Result, invalid_input, unavailable};
 use crate::http::{Params, Reply, Request};
 use crate::language::{protect_from_translation, tr};
-use crate::pages::mall::frame::buyer_page;
+use crate::pages::mall::frame::new_buyer_page;
 use crate::pages::mall::orders::{find_visible_order, recent_changes_table};
 use crate::site::Visit;
 
-const PATH: &str = "/messages";
+const MESSAGES_URL_PATH: &str = "/messages";
 
 struct Inbox<'a> {
     visit: &'a Visit<'a>,
@@ -33,7 +33,7 @@ impl Inbox<'_> {
         self.visit
             .names
             .account_cell(account)
-            .link(format!("{PATH}?with={}", account.address()))
+            .link(format!("{MESSAGES_URL_PATH}?with={}", account.address()))
     }
 
     fn message_row(&self, letter: &Letter) -> [Cell; 4] {
@@ -44,12 +44,12 @@ impl Inbox<'_> {
         };
         let thread = letter.order.map_or_else(
             || self.contact_link(&other),
-            |id| cells::order(id).link(format!("{PATH}?order={id}")),
+            |id| cells::order_cell(id).link(format!("{MESSAGES_URL_PATH}?order={id}")),
         );
 
         let mut sender = self.visit.names.account_cell(&letter.from);
         if !letter.is_verified {
-            sender = words(tr!(
+            sender = user_text_cell(tr!(
                 "{} (sender not verified)",
                 self.visit.names.name_or_address(&letter.from)
             ));
@@ -58,13 +58,13 @@ impl Inbox<'_> {
         let text = letter
             .text
             .as_ref()
-            .map_or_else(|| badge("sealed to another key", "warning"), words);
-        [cells::time(letter.sent_ms), thread, sender, text]
+            .map_or_else(|| badge("sealed to another key", "warning"), user_text_cell);
+        [cells::time_cell(letter.sent_ms), thread, sender, text]
     }
 
-    fn form(&self, field: Field, button: &'static str) -> Block {
+    fn single_field_form(&self, field: Field, button: &'static str) -> Block {
         Block::Form(Form::post(
-            self.query.url(PATH, &[("after", "")]),
+            self.query.url(MESSAGES_URL_PATH, &[("after", "")]),
             [field],
             button,
         ))
@@ -75,7 +75,7 @@ impl Inbox<'_> {
     async fn apply_form(&self, form: &Params) -> Result<Option<String>> {
         match (
             self.thread,
-            form.optional("arbiter")?,
+            form.parse_optional("arbiter")?,
             form.text("relation"),
         ) {
             (Some(Thread::Order(id)), Some(arbiter), _) => {
@@ -91,15 +91,15 @@ impl Inbox<'_> {
             }
             (Some(Thread::With(other)), _, relation) => {
                 let relation: Relation =
-                    serde_json::from_value(relation.into()).map_err(invalid)?;
+                    serde_json::from_value(relation.into()).map_err(invalid_input)?;
                 self.mailbox.relate(other, relation).await?
             }
-            _ => return Err(invalid("choose a change")),
+            _ => return Err(invalid_input("choose a change")),
         }
         Ok(None)
     }
 
-    async fn overview(&self, page: Document) -> Result<Document> {
+    async fn add_overview_sections(&self, page: Document) -> Result<Document> {
         let updates = recent_changes_table(self.visit, self.owner).await?;
         let contacts = self.mailbox.contacts().await?;
         let followers = self.mailbox.followers(None).await?.into_iter().collect();
@@ -110,13 +110,17 @@ impl Inbox<'_> {
             ("follower", followers),
         ];
         let rows = lists.iter().flat_map(|(state, all)| {
-            all.iter()
-                .map(|one| [self.contact_link(one), words(crate::language::word(state))])
+            all.iter().map(|one| {
+                [
+                    self.contact_link(one),
+                    user_text_cell(crate::language::translate_text(state)),
+                ]
+            })
         });
         let shops = self.visit.viewer.accounts.iter().skip(1).map(|shop| {
             (
                 "messages_of_the_shop",
-                format!("{PATH}?shop={}", shop.address()),
+                format!("{MESSAGES_URL_PATH}?shop={}", shop.address()),
             )
         });
 
@@ -124,8 +128,11 @@ impl Inbox<'_> {
             "Contacts",
             [
                 Block::Links(shops.collect()),
-                self.query
-                    .filter_form(PATH, [Field::new("text", "with", "Address")], "Write"),
+                self.query.filter_form(
+                    MESSAGES_URL_PATH,
+                    [Field::new("text", "with", "Address")],
+                    "Write",
+                ),
                 Block::table(("contacts", ""), ["account", "state"], rows),
             ],
         ))
@@ -134,7 +141,7 @@ impl Inbox<'_> {
     async fn page(&self, mut head: Vec<Block>, draft: &str) -> Result<Document> {
         let found = self
             .mailbox
-            .read(self.thread, self.query.optional("after")?)
+            .read(self.thread, self.query.parse_optional("after")?)
             .await?;
 
         let is_party = self
@@ -147,7 +154,7 @@ impl Inbox<'_> {
         head.extend(
             self.thread
                 .filter(|_| is_party)
-                .map(|_| self.form(text, "Send the message")),
+                .map(|_| self.single_field_form(text, "Send the message")),
         );
 
         head.push(Block::table(
@@ -158,7 +165,12 @@ impl Inbox<'_> {
         head.push(Block::Links(
             found
                 .next
-                .map(|next| ("more", self.query.url(PATH, &[("after", &next)])))
+                .map(|next| {
+                    (
+                        "more",
+                        self.query.url(MESSAGES_URL_PATH, &[("after", &next)]),
+                    )
+                })
                 .into_iter()
                 .collect(),
         ));
@@ -166,7 +178,7 @@ impl Inbox<'_> {
         let title = match self.thread {
             None => {
                 return self
-                    .overview(buyer_page(self.visit, "Messages").section("", head))
+                    .add_overview_sections(new_buyer_page(self.visit, "Messages").section("", head))
                     .await;
             }
             Some(Thread::With(other)) => {
@@ -177,7 +189,7 @@ impl Inbox<'_> {
                 ];
                 let current = serde_json::json!(self.mailbox.contacts().await?.relation(&other));
                 head.push(
-                    self.form(
+                    self.single_field_form(
                         Field::select("relation", "This account", options)
                             .value(current.as_str().unwrap_or_default()),
                         "Save",
@@ -203,14 +215,14 @@ impl Inbox<'_> {
                 "Arbiter",
                 arbiters.map(|one| (one.account.address(), protect_from_translation(&one.name))),
             );
-            head.push(self.form(field, "Disclose the thread"));
+            head.push(self.single_field_form(field, "Disclose the thread"));
         }
 
-        Ok(buyer_page(self.visit, tr!("Messages: {}", title)).section("", head))
+        Ok(new_buyer_page(self.visit, tr!("Messages: {}", title)).section("", head))
     }
 }
 
-pub(crate) async fn respond(
+pub(crate) async fn serve_messages(
     visit: &Visit<'_>,
     key: &KeyFile,
     secret: Option<&AddressSecret>,
@@ -218,25 +230,25 @@ pub(crate) async fn respond(
 ) -> Result<Reply> {
     let no_mailbox = || {
         unavailable("no_mailbox", "this wallet has no mailbox")
-            .hint("Open it with --mailbox and the explorer's URL.")
+            .with_hint("Open it with --mailbox and the explorer's URL.")
     };
     let query = &request.query;
     let own = key.account();
 
-    let order = match query.optional("order")? {
+    let order = match query.parse_optional("order")? {
         Some(id) => Some(find_visible_order(visit, id).await?.order),
         None => None,
     };
     let thread = order
         .as_ref()
         .map(|order| Thread::Order(order.id))
-        .or(query.optional("with")?.map(Thread::With));
+        .or(query.parse_optional("with")?.map(Thread::With));
 
     let shop = order
         .as_ref()
         .filter(|order| order.buyer != own)
         .map(|order| order.merchant)
-        .or(query.optional("shop")?);
+        .or(query.parse_optional("shop")?);
     let owner = shop
         .filter(|shop| visit.viewer.accounts.contains(shop))
         .unwrap_or(own);
@@ -255,11 +267,11 @@ pub(crate) async fn respond(
         order,
     };
 
-    let form = request.form().await?;
+    let form = request.read_form().await?;
     let mut head = Vec::new();
     if request.is_post {
         match inbox.apply_form(&form).await {
-            Ok(None) => return Ok(Reply::Redirect(query.url(PATH, &[]))),
+            Ok(None) => return Ok(Reply::Redirect(query.url(MESSAGES_URL_PATH, &[]))),
             Ok(Some(done)) => head.push(Block::text(done)),
             Err(failed) => head.extend(failed.to_page_blocks()),
         }
@@ -281,8 +293,8 @@ pub(crate) async fn respond(
         Err(failed) if !form.text("text").is_empty() => {
             let text = Field::new("textarea", "text", "Message").value(form.text("text"));
             Ok(failed
-                .document()
-                .section("", [inbox.form(text, "Send the message")])
+                .to_document()
+                .section("", [inbox.single_field_form(text, "Send the message")])
                 .into())
         }
         page => page.map(Reply::Page),

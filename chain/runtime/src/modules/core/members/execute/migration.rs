@@ -1,6 +1,6 @@
 //! Converts the module's state when the protocol is upgraded.
 
-use super::{enforce_status, require_member, update_staff_permits};
+use super::{apply_member_status_effects, require_member, update_staff_permits};
 use crate::modules::core::members::freezes;
 use crate::modules::core::members::state::{MEMBER_ACCOUNTS_BY_ID, Status};
 use crate::modules::prelude::*;
@@ -30,12 +30,16 @@ pub(in crate::modules::core::members) fn migrate(
         }
     };
 
-    let page = context.scan(&MEMBER_ACCOUNTS_BY_ID, from.into()..=u32::MAX.into(), PAGE);
-    if page.len() == PAGE {
+    let page = context.scan(
+        &MEMBER_ACCOUNTS_BY_ID,
+        from.into()..=u32::MAX.into(),
+        MAX_ITEMS_PER_QUERY_PAGE,
+    );
+    if page.len() == MAX_ITEMS_PER_QUERY_PAGE {
         context.schedule_system(
             context.time,
             encode(&Migration::Members {
-                from: from.saturating_add(PAGE as u32),
+                from: from.saturating_add(MAX_ITEMS_PER_QUERY_PAGE as u32),
             }),
         );
     }
@@ -45,14 +49,18 @@ pub(in crate::modules::core::members) fn migrate(
         if member.status == Status::Suspended {
             context.schedule_system(context.time, encode(&Migration::Staff(account)));
         }
-        enforce_status(context, &member)
+        apply_member_status_effects(context, &member)
     })
 }
 
 fn migrate_freezes(context: &mut Context<'_, '_>, from: u32) -> Outcome {
-    let page = context.scan(&MEMBER_ACCOUNTS_BY_ID, from.into()..=u32::MAX.into(), PAGE);
-    if page.len() == PAGE {
-        let from = from.saturating_add(PAGE as u32);
+    let page = context.scan(
+        &MEMBER_ACCOUNTS_BY_ID,
+        from.into()..=u32::MAX.into(),
+        MAX_ITEMS_PER_QUERY_PAGE,
+    );
+    if page.len() == MAX_ITEMS_PER_QUERY_PAGE {
+        let from = from.saturating_add(MAX_ITEMS_PER_QUERY_PAGE as u32);
         context.schedule_system(context.time, encode(&Migration::Freezes { from }));
     }
 

@@ -5,10 +5,10 @@ use wmall_chain_runtime::{Audience, council, members};
 use wmall_ledger::decode;
 use wmall_pages::Field;
 
-use crate::error::{Result, invalid};
+use crate::error::{Result, invalid_input};
 use crate::language::tr;
 use crate::wallet::dialog::{Dialog, FormResult, Input, Intent};
-use crate::wallet::forms::fields::{address, file, number, text};
+use crate::wallet::forms::fields::{address_field, file_field, number_field, text_field};
 
 /// Checks that the caller may start a council decision. Returns the form's explanatory text, which
 /// says whether the decision becomes a proposal or a draft for the council to sign.
@@ -20,7 +20,7 @@ pub(in crate::wallet::forms) async fn authorise_and_explain_decision(
             "This becomes a proposal, which costs a deposit and needs two thirds of the seats.",
         );
     }
-    form.visit.require_audience(Audience::Governance)?;
+    form.visit.check_viewer_may_see(Audience::Governance)?;
     Ok("This drafts a decision, which takes effect once enough council members have signed it.")
 }
 
@@ -34,10 +34,10 @@ pub(in crate::wallet::forms) async fn admit_member(form: &mut Dialog<'_>) -> For
         ("holder", "Holder of WMALL"),
         ("community", "Community"),
     ];
-    let deposit = number("amount", "Required deposit in POINT").optional();
+    let deposit = number_field("amount", "Required deposit in POINT").optional();
     let fields = [
-        address("account", "Address"),
-        text("name", "Name"),
+        address_field("account", "Address"),
+        text_field("name", "Name"),
         Field::select("role", "Role", roles),
         deposit,
     ];
@@ -47,12 +47,14 @@ pub(in crate::wallet::forms) async fn admit_member(form: &mut Dialog<'_>) -> For
         fields,
     )?;
 
-    let deposit = deposit.non_empty().map_or(Ok(0), Input::point_units)?;
-    let roles = vec![role.choice()?];
+    let deposit = deposit
+        .non_empty()
+        .map_or(Ok(0), Input::parse_point_units)?;
+    let roles = vec![role.parse_choice()?];
     Ok(Intent::Decide(
         members::Act::Admit {
-            account: account.get()?,
-            name: name.get()?,
+            account: account.parse_required()?,
+            name: name.parse_required()?,
             roles,
             deposit,
         }
@@ -78,8 +80,8 @@ pub(in crate::wallet::forms) async fn set_status(form: &mut Dialog<'_>) -> FormR
 
     Ok(Intent::Decide(
         members::Act::SetStatus {
-            account: account.get()?,
-            status: status.choice()?,
+            account: account.parse_required()?,
+            status: status.parse_choice()?,
         }
         .body(),
     ))
@@ -90,7 +92,7 @@ pub(in crate::wallet::forms) async fn set_parameter(form: &mut Dialog<'_>) -> Fo
     let all = all
         .iter()
         .map(|found| (&found.name, tr!("{} (now {})", found.name, found.value)));
-    let value = number("value", "Value").hint("It applies from the next epoch.");
+    let value = number_field("value", "Value").hint("It applies from the next epoch.");
     let fields = [Field::select("name", "Parameter", all), value];
     let [name, value] = form.ask(
         "Set a parameter",
@@ -99,15 +101,16 @@ pub(in crate::wallet::forms) async fn set_parameter(form: &mut Dialog<'_>) -> Fo
     )?;
 
     Ok(Intent::Decide(
-        council::Act::ModuleParameters(vec![(name.get()?, value.get()?)]).body(),
+        council::Act::ModuleParameters(vec![(name.parse_required()?, value.parse_required()?)])
+            .body(),
     ))
 }
 
 pub(in crate::wallet::forms) async fn review_decision(form: &mut Dialog<'_>) -> FormResult {
-    form.visit.require_audience(Audience::Governance)?;
+    form.visit.check_viewer_may_see(Audience::Governance)?;
     let about = "Open the file that another council member has sent you.";
-    let [decision] = form.ask("Review a decision", about, [file("Decision file")])?;
-    Ok(Intent::Cosign(
-        decode(&decision.file()).map_err(|_| invalid("this file is not a decision"))?,
-    ))
+    let [decision] = form.ask("Review a decision", about, [file_field("Decision file")])?;
+    Ok(Intent::Cosign(decode(&decision.file()).map_err(|_| {
+        invalid_input("this file is not a decision")
+    })?))
 }

@@ -3,29 +3,29 @@
 use wmall_chain_runtime::recovery;
 use wmall_chain_runtime::recovery::Guardians;
 
-use crate::error::invalid;
+use crate::error::invalid_input;
 use crate::wallet::dialog::{Dialog, FormResult, Intent};
-use crate::wallet::forms::fields::{address, number};
+use crate::wallet::forms::fields::{address_field, number_field};
 
 pub(in crate::wallet::forms) async fn name_guardians(form: &mut Dialog<'_>) -> FormResult {
     let about =
         "If you lose your key, your guardians can replace it. You can object during the delay.";
     let fields = [
-        address("accounts", "Addresses").hint("Separate them with spaces."),
-        number("threshold", "How many must agree").value(1),
-        number("days", "Delay in days").value(7),
+        address_field("accounts", "Addresses").hint("Separate them with spaces."),
+        number_field("threshold", "How many must agree").value(1),
+        number_field("days", "Delay in days").value(7),
     ];
     let [accounts, threshold, days] = form.ask("Name guardians", about, fields)?;
 
     let accounts = accounts
-        .get::<String>()?
+        .parse_required::<String>()?
         .split_whitespace()
-        .map(|address| address.parse().map_err(invalid))
+        .map(|address| address.parse().map_err(invalid_input))
         .collect::<crate::error::Result<_>>()?;
     let guardians = Guardians {
         accounts,
-        threshold: threshold.get()?,
-        delay_s: days.get::<u32>()?.saturating_mul(86_400),
+        threshold: threshold.parse_required()?,
+        delay_s: days.parse_required::<u32>()?.saturating_mul(86_400),
     };
     Ok(Intent::Act(recovery::Act::SetGuardians(guardians).body()))
 }
@@ -36,15 +36,16 @@ pub(in crate::wallet::forms) async fn recover_account(form: &mut Dialog<'_>) -> 
         "Recover an account",
         about,
         [
-            address("account", "Address"),
-            address("key", "New public key").hint("It starts with wmallpk1."),
+            address_field("account", "Address"),
+            address_field("key", "New public key").hint("It starts with wmallpk1."),
         ],
     )?;
 
-    let key = wmall_chain_api::parse_public_key(&key.get::<String>()?).map_err(invalid)?;
+    let key = wmall_chain_api::parse_public_key(&key.parse_required::<String>()?)
+        .map_err(invalid_input)?;
     Ok(Intent::Act(
         recovery::Act::Recover {
-            account: account.get()?,
+            account: account.parse_required()?,
             key,
         }
         .body(),

@@ -9,10 +9,12 @@ use wmall_till::{DecimalMark, FileOptions};
 
 use super::bucket_field;
 use crate::cells;
-use crate::error::{invalid, not_found_as_invalid};
-use crate::wallet::actions::{ActionPlan, Review};
+use crate::error::{invalid_input, not_found_as_invalid};
+use crate::wallet::actions::{ActionPlan, ActionReview};
 use crate::wallet::dialog::{Dialog, FormResult, Intent};
-use crate::wallet::forms::fields::{file, file_format_fields, file_options, number, text};
+use crate::wallet::forms::fields::{
+    file_field, file_format_fields, number_field, parse_file_options, text_field,
+};
 use crate::wallet::mall::import::{CatalogueImport, single_product_file};
 
 pub(in crate::wallet::forms) async fn open_shop(form: &mut Dialog<'_>) -> FormResult {
@@ -30,19 +32,20 @@ pub(in crate::wallet::forms) async fn open_shop(form: &mut Dialog<'_>) -> FormRe
 
     let hint = "Buyers store their encrypted addresses in it. Without one, you take no addresses.";
     let fields = [
-        text("address_bucket", "Bucket for addresses")
+        text_field("address_bucket", "Bucket for addresses")
             .optional()
             .value(bucket)
             .hint(hint),
-        number("referral", "Referral commission in percent").value(show_amount(referral.into(), 2)),
-        number("earn", "Your points earned per POINT").value(show_amount(earn, decimals)),
+        number_field("referral", "Referral commission in percent")
+            .value(show_amount(referral.into(), 2)),
+        number_field("earn", "Your points earned per POINT").value(show_amount(earn, decimals)),
     ];
     let about = "Opening a shop pays its stake in POINT. Open orders keep the terms under which they were placed.";
     let [bucket, referral, earn] = form.ask("Terms of the shop", about, fields)?;
 
-    let earn = match earn.units(8)? {
+    let earn = match earn.parse_units(8)? {
         0 => 0,
-        _ => earn.units(
+        _ => earn.parse_units(
             form.chain
                 .points(&merchant)
                 .await
@@ -52,24 +55,24 @@ pub(in crate::wallet::forms) async fn open_shop(form: &mut Dialog<'_>) -> FormRe
     };
     let referral_bps = referral.percent_as_bps()?;
     let address_bucket = bucket
-        .optional::<BucketName>()?
+        .parse_optional::<BucketName>()?
         .map(|bucket| bucket.to_string())
         .unwrap_or_default();
 
     form.facts.extend([
         (
             "stake_to_pay",
-            cells::point(form.chain.parameter(&STAKE).await?.saturating_sub(staked)),
+            cells::point_amount_cell(form.chain.parameter(&STAKE).await?.saturating_sub(staked)),
         ),
         (
             "referral_commission",
-            Cell::text(crate::words::percent(referral_bps.into())),
+            Cell::text(crate::words::format_bps_as_percent(referral_bps.into())),
         ),
         (
             "earned_per_point",
             Cell::text(form.visit.names.format_points(&merchant, earn)),
         ),
-        ("address_bucket", cells::words(&address_bucket)),
+        ("address_bucket", cells::user_text_cell(&address_bucket)),
     ]);
 
     let address_key = AddressSecret::of(form.key).public();
@@ -107,21 +110,21 @@ pub(in crate::wallet::forms) async fn withdraw_stake(form: &mut Dialog<'_>) -> F
 }
 
 pub(in crate::wallet::forms) async fn list_product(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
-    let sku = form.field(text("sku", "SKU"));
+    let merchant = form.hidden_parameter("merchant")?;
+    let sku = form.add_field(text_field("sku", "SKU"));
     let fields = [
-        text("name", "Name").hint("A new product needs a name and a price."),
-        number("price", "Price in POINT"),
-        number("stock", "Units on hand"),
-        text("category", "Category"),
-        text("product", "Product code")
+        text_field("name", "Name").hint("A new product needs a name and a price."),
+        number_field("price", "Price in POINT"),
+        number_field("stock", "Units on hand"),
+        text_field("category", "Category"),
+        text_field("product", "Product code")
             .hint("Variants of one product share it. By default it is the SKU."),
-        text("variant", "Variant"),
-        text("limit", "Limit per buyer"),
-        number("return_days", "Return period in days"),
-        text("attributes", "Attributes").hint("Such as colour=red; material=clay"),
+        text_field("variant", "Variant"),
+        text_field("limit", "Limit per buyer"),
+        number_field("return_days", "Return period in days"),
+        text_field("attributes", "Attributes").hint("Such as colour=red; material=clay"),
         Field::new("textarea", "description", "Description"),
-        text("image", "CID of an image"),
+        text_field("image", "CID of an image"),
         bucket_field(),
     ];
     let [columns @ .., bucket] = form.ask(
@@ -144,11 +147,11 @@ pub(in crate::wallet::forms) async fn list_product(form: &mut Dialog<'_>) -> For
         file,
         Default::default(),
         options,
-        bucket.optional()?,
+        bucket.parse_optional()?,
     )
     .await?;
 
-    Ok(Intent::Import(Review {
+    Ok(Intent::Import(ActionReview {
         summary,
         facts,
         plan: ActionPlan::Catalogue(import.into()),
@@ -156,15 +159,15 @@ pub(in crate::wallet::forms) async fn list_product(form: &mut Dialog<'_>) -> For
 }
 
 pub(in crate::wallet::forms) async fn upload_catalogue(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
+    let merchant = form.hidden_parameter("merchant")?;
     let about = "A CSV or xlsx file with the columns sku, name, price and stock, and one row per variant. Products that it \
                  does not name stay listed.";
-    let columns = text("columns", "Other column names")
+    let columns = text_field("columns", "Other column names")
         .optional()
         .hint("Such as sku=stock_code,name=title");
     let [mark, encoding, sheet] = file_format_fields();
     let fields = [
-        file("Catalogue"),
+        file_field("Catalogue"),
         columns,
         bucket_field(),
         mark,
@@ -174,19 +177,19 @@ pub(in crate::wallet::forms) async fn upload_catalogue(form: &mut Dialog<'_>) ->
     let [catalogue, columns, bucket, format @ ..] =
         form.ask("Upload a catalogue", about, fields)?;
 
-    let columns = columns.optional()?.unwrap_or_default();
-    let options = file_options(format)?;
+    let columns = columns.parse_optional()?.unwrap_or_default();
+    let options = parse_file_options(format)?;
     let (import, summary, facts) = CatalogueImport::prepare(
         form.visit,
         &merchant,
         catalogue.file(),
         columns,
         options,
-        bucket.optional()?,
+        bucket.parse_optional()?,
     )
     .await?;
 
-    Ok(Intent::Import(Review {
+    Ok(Intent::Import(ActionReview {
         summary,
         facts,
         plan: ActionPlan::Catalogue(import.into()),
@@ -194,73 +197,75 @@ pub(in crate::wallet::forms) async fn upload_catalogue(form: &mut Dialog<'_>) ->
 }
 
 pub(in crate::wallet::forms) async fn change_stock(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
+    let merchant = form.hidden_parameter("merchant")?;
     let changes = [
         ("add", "Add"),
         ("remove", "Write off"),
         ("set", "Set the units on hand"),
     ];
     let fields = [
-        text("sku", "SKU"),
+        text_field("sku", "SKU"),
         Field::select("change", "Change", changes),
-        number("units", "Units"),
+        number_field("units", "Units"),
     ];
     let [sku, change, units] = form.ask("Change the stock", "", fields)?;
 
     let change = match change.text() {
-        "add" => StockChange::Add(units.get()?),
-        "remove" => StockChange::Remove(units.get()?),
-        "set" => StockChange::Set(units.get()?),
-        _ => return Err(invalid("choose a change").into()),
+        "add" => StockChange::Add(units.parse_required()?),
+        "remove" => StockChange::Remove(units.parse_required()?),
+        "set" => StockChange::Set(units.parse_required()?),
+        _ => return Err(invalid_input("choose a change").into()),
     };
     Ok(Intent::Act(
         Act::Stock {
             merchant,
-            sku: sku.get()?,
+            sku: sku.parse_required()?,
             change,
-            reference: form.reference(),
+            reference: form.reference_or_random(),
         }
         .body(),
     ))
 }
 
 pub(in crate::wallet::forms) async fn delist(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
+    let merchant = form.hidden_parameter("merchant")?;
     let [sku] = form.ask(
         "Delist a variant",
         "Open orders are not affected.",
-        [text("sku", "SKU")],
+        [text_field("sku", "SKU")],
     )?;
 
     Ok(Intent::Act(
         Act::Delist {
             merchant,
-            skus: vec![sku.get()?],
+            skus: vec![sku.parse_required()?],
         }
         .body(),
     ))
 }
 
 pub(in crate::wallet::forms) async fn bid(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
-    let keyword = text("keyword", "Keyword")
+    let merchant = form.hidden_parameter("merchant")?;
+    let keyword = text_field("keyword", "Keyword")
         .optional()
         .hint("Without one, the bid is for a banner.");
     let about = "The bid is for the next period. You can raise it, but not lower or withdraw it.";
     let fields = [
-        text("product", "Product code"),
+        text_field("product", "Product code"),
         keyword,
-        number("amount", "Bid in WMALL"),
+        number_field("amount", "Bid in WMALL"),
     ];
     let [product, keyword, amount] = form.ask("Bid for advertising", about, fields)?;
 
-    let target = keyword.optional()?.map_or(Target::Banner, Target::Keyword);
-    let units = amount.units(WMALL_DECIMALS)?;
+    let target = keyword
+        .parse_optional()?
+        .map_or(Target::Banner, Target::Keyword);
+    let units = amount.parse_units(WMALL_DECIMALS)?;
     Ok(Intent::Act(
         Act::Bid {
             merchant,
             target,
-            product: product.get()?,
+            product: product.parse_required()?,
             units,
         }
         .body(),
@@ -268,8 +273,8 @@ pub(in crate::wallet::forms) async fn bid(form: &mut Dialog<'_>) -> FormResult {
 }
 
 pub(in crate::wallet::forms) async fn buy_report(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden("merchant")?;
-    let until_ms = form.hidden("report")?;
+    let merchant = form.hidden_parameter("merchant")?;
+    let until_ms = form.hidden_parameter("report")?;
     let [] = form.ask("Buy a market report", "", [])?;
 
     let offered: Vec<Report> = form
