@@ -5,9 +5,6 @@
 
 mod load_generator;
 
-use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -15,7 +12,6 @@ use ed25519_zebra::{Signature, SigningKey, VerificationKeyBytes, batch};
 use jsonrpsee_ws_client::{WsClient, WsClientBuilder};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
-use tokio::task::JoinSet;
 use wmall_chain_api::{Bytes, ChainApiClient, GenesisFiles, Hex, KeyFile, Stage};
 use wmall_chain_runtime::records::Record;
 use wmall_devnet::{Devnet, NodeKind};
@@ -28,9 +24,8 @@ pub(crate) use self::load_generator::{
     LoadResults, TransactionWorkload, run_record_workload, run_workload_from_keys,
     submit_with_retries,
 };
-use crate::processor::cpu_seconds_of;
 use crate::report::Report;
-use crate::{RUNS_PER_MEASUREMENT, env_or, median, memory};
+use crate::{env_or, median, memory};
 
 pub(crate) const ACCOUNTS: usize = 10_000;
 pub(crate) const RECORD_BYTES: usize = 512;

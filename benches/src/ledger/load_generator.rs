@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use jsonrpsee_ws_client::{WsClient, WsClientBuilder};
+use jsonrpsee_ws_client::WsClient;
 use tokio::task::JoinSet;
 use wmall_chain_api::{Bytes, ChainApiClient, KeyFile, Stage};
 use wmall_devnet::Devnet;

@@ -86,219 +86,201 @@ type CommandFuture<'a> = Pin<Box<dyn Future<Output = Result<(), Failure>> + 'a>>
 /// Boxes a command's future, creating it in a separate stack frame. In an unoptimised build, a
 /// single frame for the futures of all commands would take megabytes, and every poll would touch
 /// that memory.
-fn box_command_future<'a>(
-    command: impl AsyncFnOnce() -> Result<(), Failure> + 'a,
-) -> CommandFuture<'a> {
+fn boxed<'a>(command: impl AsyncFnOnce() -> Result<(), Failure> + 'a) -> CommandFuture<'a> {
     Box::pin(async move { command().await })
 }
 
 fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
     match command {
-        Command::Put(args) => box_command_future(async move || transfer::put(context, args).await),
-        Command::Get(args) => box_command_future(async move || transfer::get(context, args).await),
+        Command::Put(args) => boxed(async move || transfer::put(context, args).await),
+        Command::Get(args) => boxed(async move || transfer::get(context, args).await),
         Command::Verify(args) => {
-            box_command_future(async move || verify::verify(context, &args.source, args.deep).await)
+            boxed(async move || verify::verify(context, &args.source, args.deep).await)
         }
-        Command::Ls(args) => box_command_future(async move || list::ls(context, args).await),
-        Command::Rm(args) => box_command_future(async move || remove::rm(context, args).await),
-        Command::Sync(args) => {
-            box_command_future(async move || tree::sync::sync(context, args).await)
-        }
-        Command::Mirror(args) => {
-            box_command_future(async move || objects::mirror::run(context, args).await)
-        }
-        Command::Undelete(args) => {
-            box_command_future(async move || remove::undelete(context, args).await)
-        }
+        Command::Ls(args) => boxed(async move || list::ls(context, args).await),
+        Command::Rm(args) => boxed(async move || remove::rm(context, args).await),
+        Command::Sync(args) => boxed(async move || tree::sync::sync(context, args).await),
+        Command::Mirror(args) => boxed(async move || objects::mirror::run(context, args).await),
+        Command::Undelete(args) => boxed(async move || remove::undelete(context, args).await),
         Command::Pool(LazySubcommands(command)) => {
-            box_command_future(async move || buckets::run_pool_command(context, command).await)
+            boxed(async move || buckets::run_pool_command(context, command).await)
         }
         Command::Bucket(LazySubcommands(command)) => {
-            box_command_future(async move || buckets::run_bucket_command(context, command).await)
+            boxed(async move || buckets::run_bucket_command(context, command).await)
         }
         Command::Seal(LazySubcommands(command)) => {
-            box_command_future(async move || objects::seal::run(context, command).await)
+            boxed(async move || objects::seal::run(context, command).await)
         }
         Command::File(LazySubcommands(command)) => {
-            box_command_future(async move || inspect::run_file_command(context, command).await)
+            boxed(async move || inspect::run_file_command(context, command).await)
         }
         Command::Chunk(LazySubcommands(command)) => {
-            box_command_future(async move || inspect::run_chunk_command(context, command).await)
+            boxed(async move || inspect::run_chunk_command(context, command).await)
         }
-        Command::Status => {
-            box_command_future(async move || status::print_cluster_status(context).await)
-        }
-        Command::Top => box_command_future(async move || top::run(context).await),
+        Command::Status => boxed(async move || status::print_cluster_status(context).await),
+        Command::Top => boxed(async move || top::run(context).await),
         Command::Config(LazySubcommands(ConfigCommand::Show { origin })) => {
-            box_command_future(async move || show_config::show_config_of_any_role(context, origin))
+            boxed(async move || show_config::show_config_of_any_role(context, origin))
         }
         Command::Dashboard { .. } => {
-            box_command_future(async move || identity::print_dashboard_sign_in_links(context).await)
+            boxed(async move || identity::print_dashboard_sign_in_links(context).await)
         }
         Command::Health { command, mailbox } => {
-            box_command_future(async move || health::run(context, command, mailbox.url).await)
+            boxed(async move || health::run(context, command, mailbox.url).await)
         }
-        Command::Doctor(args) => box_command_future(async move || {
-            doctor::run(context, &args.dir, args.node.as_deref()).await
-        }),
+        Command::Doctor(args) => {
+            boxed(async move || doctor::run(context, &args.dir, args.node.as_deref()).await)
+        }
         Command::Events(args) => {
-            box_command_future(async move || events::run_events_command(context, &args).await)
+            boxed(async move || events::run_events_command(context, &args).await)
         }
         Command::Capacity { command } => {
-            box_command_future(async move || capacity::run_capacity_command(context, command).await)
+            boxed(async move || capacity::run_capacity_command(context, command).await)
         }
         Command::Node(LazySubcommands(command)) => {
-            box_command_future(async move || topology::run_node_command(context, command).await)
+            boxed(async move || topology::run_node_command(context, command).await)
         }
         Command::Disk(LazySubcommands(command)) => {
-            box_command_future(async move || topology::run_disk_command(context, command).await)
+            boxed(async move || topology::run_disk_command(context, command).await)
         }
         Command::Layout(LazySubcommands(command)) => {
-            box_command_future(async move || layout::run(context, command).await)
+            boxed(async move || layout::run(context, command).await)
         }
-        Command::Pg(LazySubcommands(command)) => box_command_future(async move || {
-            topology::run_placement_group_command(context, command).await
-        }),
+        Command::Pg(LazySubcommands(command)) => {
+            boxed(async move || topology::run_placement_group_command(context, command).await)
+        }
         Command::Job(LazySubcommands(command)) => {
-            box_command_future(async move || job::run(context, command).await)
+            boxed(async move || job::run(context, command).await)
         }
         Command::Support(LazySubcommands(SupportCommand::Bundle { file })) => {
-            box_command_future(async move || support::write_support_bundle(context, &file).await)
+            boxed(async move || support::write_support_bundle(context, &file).await)
         }
-        Command::Migrate(args) => {
-            box_command_future(async move || migrate::run(context, &args).await)
-        }
+        Command::Migrate(args) => boxed(async move || migrate::run(context, &args).await),
         Command::Upgrade(LazySubcommands(command)) => {
-            box_command_future(async move || upgrade::run(context, command).await)
+            boxed(async move || upgrade::run(context, command).await)
         }
         Command::User(LazySubcommands(command)) => {
-            box_command_future(async move || identity::run_user_command(context, command).await)
+            boxed(async move || identity::run_user_command(context, command).await)
         }
-        Command::Audit(args) => {
-            box_command_future(async move || audit::run_audit_command(context, &args).await)
+        Command::Audit(args) => boxed(async move || audit::run_audit_command(context, &args).await),
+        Command::Proof(args) => {
+            boxed(async move || proof::create_proof(context, args.cid, args.chunk).await)
         }
-        Command::Proof(args) => box_command_future(async move || {
-            proof::create_proof(context, args.cid, args.chunk).await
-        }),
-        Command::VerifyProof(args) => box_command_future(async move || {
-            proof::verify_proof(&args.proof, args.cid, args.data.as_deref())
-        }),
+        Command::VerifyProof(args) => {
+            boxed(async move || proof::verify_proof(&args.proof, args.cid, args.data.as_deref()))
+        }
         Command::Meta(LazySubcommands(command)) => {
-            box_command_future(async move || meta::run(context, command).await)
+            boxed(async move || meta::run(context, command).await)
         }
         Command::Cluster(LazySubcommands(command)) => {
-            box_command_future(async move || cluster_init::run_cluster_command(command))
+            boxed(async move || cluster_init::run_cluster_command(command))
         }
-        Command::MetadataNode(LazySubcommands(command)) => box_command_future(async move || {
-            role::run_metadata_node_command(context, command).await
-        }),
+        Command::MetadataNode(LazySubcommands(command)) => {
+            boxed(async move || role::run_metadata_node_command(context, command).await)
+        }
         Command::DataNode(LazySubcommands(command)) => {
-            box_command_future(async move || role::run_data_node_command(context, command).await)
+            boxed(async move || role::run_data_node_command(context, command).await)
         }
-        Command::Gateway(LazySubcommands(command)) => box_command_future(async move || {
-            nodes::gateway::run_gateway_command(context, command).await
-        }),
+        Command::Gateway(LazySubcommands(command)) => {
+            boxed(async move || nodes::gateway::run_gateway_command(context, command).await)
+        }
         Command::Key(LazySubcommands(command)) => {
-            box_command_future(async move || cluster::keys::run_key_command(context, command).await)
+            boxed(async move || cluster::keys::run_key_command(context, command).await)
         }
-        Command::Share(args) => {
-            box_command_future(async move || cluster::keys::print_presigned_url(&args))
-        }
+        Command::Share(args) => boxed(async move || cluster::keys::print_presigned_url(&args)),
         Command::Chain(LazySubcommands(command)) => {
-            box_command_future(async move || commands::run(context, command).await)
+            boxed(async move || commands::run(context, command).await)
         }
-        Command::Asset(LazySubcommands(command)) => box_command_future(async move || {
-            chain::asset::run(context, &context.chain_client()?, command).await
-        }),
-        Command::Member(LazySubcommands(command)) => box_command_future(async move || {
+        Command::Asset(LazySubcommands(command)) => {
+            boxed(async move || chain::asset::run(context, &context.chain_client()?, command).await)
+        }
+        Command::Member(LazySubcommands(command)) => boxed(async move || {
             loyalty::member::run(context, &context.chain_client()?, command).await
         }),
         Command::Points(LazySubcommands(command)) => {
-            box_command_future(async move || loyalty::program::run(context, command).await)
+            boxed(async move || loyalty::program::run(context, command).await)
         }
-        Command::Reserve(LazySubcommands(command)) => box_command_future(async move || {
+        Command::Reserve(LazySubcommands(command)) => boxed(async move || {
             loyalty::reserve::run(context, &context.chain_client()?, command).await
         }),
-        Command::Exchange(LazySubcommands(command)) => box_command_future(async move || {
+        Command::Exchange(LazySubcommands(command)) => boxed(async move || {
             loyalty::exchange::run(context, &context.chain_client()?, command).await
         }),
         Command::Settlement(LazySubcommands(command)) => {
-            box_command_future(async move || loyalty::settlement::run(context, command).await)
+            boxed(async move || loyalty::settlement::run(context, command).await)
         }
-        Command::Equity(LazySubcommands(command)) => box_command_future(async move || {
+        Command::Equity(LazySubcommands(command)) => boxed(async move || {
             equity::shares::run(context, &context.chain_client()?, command).await
         }),
-        Command::Market(LazySubcommands(command)) => box_command_future(async move || {
+        Command::Market(LazySubcommands(command)) => boxed(async move || {
             equity::market::run(context, &context.chain_client()?, command).await
         }),
-        Command::Gov(LazySubcommands(command)) => box_command_future(async move || {
-            equity::gov::run(context, &context.chain_client()?, command).await
-        }),
+        Command::Gov(LazySubcommands(command)) => {
+            boxed(async move || equity::gov::run(context, &context.chain_client()?, command).await)
+        }
         Command::Mall(LazySubcommands(command)) => {
-            box_command_future(async move || mall::shop::run(context, command).await)
+            boxed(async move || mall::shop::run(context, command).await)
         }
-        Command::Order(LazySubcommands(command)) => box_command_future(async move || {
-            mall::order::run(context, &context.chain_client()?, command).await
-        }),
-        Command::Ads(LazySubcommands(command)) => box_command_future(async move || {
-            mall::ads::run(context, &context.chain_client()?, command).await
-        }),
+        Command::Order(LazySubcommands(command)) => {
+            boxed(async move || mall::order::run(context, &context.chain_client()?, command).await)
+        }
+        Command::Ads(LazySubcommands(command)) => {
+            boxed(async move || mall::ads::run(context, &context.chain_client()?, command).await)
+        }
         Command::Growth(LazySubcommands(command)) => {
-            box_command_future(async move || equity::growth::run(context, command).await)
+            boxed(async move || equity::growth::run(context, command).await)
         }
-        Command::Message(LazySubcommands(command)) => box_command_future(async move || {
+        Command::Message(LazySubcommands(command)) => boxed(async move || {
             mall::message::run(context, &context.chain_client()?, command).await
         }),
-        Command::Data(LazySubcommands(command)) => box_command_future(async move || {
-            mall::data::run(context, &context.chain_client()?, command).await
-        }),
-        Command::Channel(LazySubcommands(command)) => {
-            box_command_future(async move || privacy::channel::run(context, command).await)
+        Command::Data(LazySubcommands(command)) => {
+            boxed(async move || mall::data::run(context, &context.chain_client()?, command).await)
         }
-        Command::Bridge(LazySubcommands(command)) => box_command_future(async move || {
+        Command::Channel(LazySubcommands(command)) => {
+            boxed(async move || privacy::channel::run(context, command).await)
+        }
+        Command::Bridge(LazySubcommands(command)) => boxed(async move || {
             privacy::bridge::run(context, &context.chain_client()?, command).await
         }),
         Command::Contract(LazySubcommands(command)) => {
-            box_command_future(async move || extensions::contract::run(context, command).await)
+            boxed(async move || extensions::contract::run(context, command).await)
         }
         Command::Evm(LazySubcommands(command)) => {
-            box_command_future(async move || extensions::evm::run(context, command).await)
+            boxed(async move || extensions::evm::run(context, command).await)
         }
         Command::Private(LazySubcommands(command)) => {
-            box_command_future(async move || privacy::private::run(context, command).await)
+            boxed(async move || privacy::private::run(context, command).await)
         }
         Command::Credential(LazySubcommands(command)) => {
-            box_command_future(async move || privacy::credential::run(context, command).await)
+            boxed(async move || privacy::credential::run(context, command).await)
         }
-        Command::Hidden(LazySubcommands(command)) => box_command_future(async move || {
+        Command::Hidden(LazySubcommands(command)) => boxed(async move || {
             privacy::hidden::run(context, &context.chain_client()?, command).await
         }),
         Command::Explorer(LazySubcommands(command)) => {
-            box_command_future(async move || web::run_explorer_command(context, command).await)
+            boxed(async move || web::run_explorer_command(context, command).await)
         }
         Command::Wallet(LazySubcommands(command)) => {
-            box_command_future(async move || web::run_wallet_command(context, command).await)
+            boxed(async move || web::run_wallet_command(context, command).await)
         }
-        Command::Validator(LazySubcommands(command)) => box_command_future(async move || {
-            validator::run_validator_command(context, command).await
-        }),
+        Command::Validator(LazySubcommands(command)) => {
+            boxed(async move || validator::run_validator_command(context, command).await)
+        }
         Command::Devnet(LazySubcommands(command)) => {
-            box_command_future(async move || devnet::run(context, command).await)
+            boxed(async move || devnet::run(context, command).await)
         }
-        Command::Completions { shell } => {
-            box_command_future(async move || manual::print_completions(shell))
-        }
+        Command::Completions { shell } => boxed(async move || manual::print_completions(shell)),
         Command::Man {
             dir,
             markdown: true,
-        } => box_command_future(async move || reference::write_reference_pages(&dir)),
-        Command::Man { dir, .. } => box_command_future(async move || {
+        } => boxed(async move || reference::write_reference_pages(&dir)),
+        Command::Man { dir, .. } => boxed(async move || {
             manual::write_man_pages(&dir).inspect(|()| {
                 context.print_notice(format!("wrote the manual pages to {}", dir.display()))
             })
         }),
         Command::Schemas => {
-            box_command_future(async move || crate::output::line(&schemas::schema_document_text()))
+            boxed(async move || crate::output::line(&schemas::schema_document_text()))
         }
     }
 }

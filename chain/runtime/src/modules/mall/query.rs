@@ -556,7 +556,12 @@ fn order_ids_below(before: Option<u64>) -> [u64; 2] {
 }
 
 /// Returns a page of a shop's products, starting at the product id `from`.
-fn catalogue_page(state: Reader<'_>, shop: u32, from: u32, at_ms: u64) -> Read<Vec<Offer>> {
+fn catalogue_page(
+    state: Reader<'_>,
+    shop: u32,
+    from: u32,
+    at_ms: u64,
+) -> StateReadResult<Vec<Offer>> {
     let ids = read_page(
         state,
         &CATALOGUES,

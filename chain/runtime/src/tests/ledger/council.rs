@@ -25,6 +25,16 @@ fn change_validator_set_action(keys: &[u8], joining: Vec<Ready>) -> Body {
     .body()
 }
 
+fn readiness_with_invalid_address(chain: &Chain, validator: u8) -> Ready {
+    let public = signed_readiness_statement(chain, 0, validator).key;
+    Ready::sign(
+        &chain.id,
+        Epoch(0),
+        "no address".into(),
+        (public, &Ed25519Signer(key(validator))),
+    )
+}
+
 #[test]
 fn council_sets_the_validators_of_the_next_epoch() {
     let mut chain = Chain::without_fees();
@@ -56,13 +66,7 @@ fn council_sets_the_validators_of_the_next_epoch() {
         "one of three is too few"
     );
 
-    let mut bad_address = signed_readiness_statement(&chain, 0, 25);
-    bad_address = Ready::sign(
-        &chain.id,
-        Epoch(0),
-        "no address".into(),
-        (bad_address.key, &Ed25519Signer(key(25))),
-    );
+    let bad_address = readiness_with_invalid_address(&chain, 25);
     for (keys, joining, expected) in [
         (&wanted[..], vec![], Code::NotReady),
         (&wanted, vec![wrong_epoch], Code::NotReady),

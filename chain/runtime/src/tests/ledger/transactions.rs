@@ -3,18 +3,22 @@
 
 use crate::tests::*;
 
+fn send_with_nonce(
+    chain: &mut Chain,
+    sender: u8,
+    nonce: u64,
+    body: Body,
+) -> Result<(u16, u64), Skipped> {
+    let unsigned = chain.unsigned_transaction(sender, nonce, body);
+    chain.run_single_transaction(sign_transaction(unsigned, &[sender]))
+}
+
 #[test]
 fn each_failure_has_its_own_result_code() {
     let mut chain = Chain::without_fees();
     let done = Ok((0, 0));
     let code = |code: Code| Ok((code as u16, 0));
-    assert_eq!(
-        chain.run_single_transaction(sign_transaction(
-            chain.unsigned_transaction(1, 0, transfer(2, 5)),
-            &[1]
-        )),
-        done
-    );
+    assert_eq!(send_with_nonce(&mut chain, 1, 0, transfer(2, 5)), done);
     assert_eq!(
         (chain.balance(&account(1)), chain.balance(&account(2))),
         (995, 1005)
@@ -22,17 +26,11 @@ fn each_failure_has_its_own_result_code() {
 
     // A used nonce, a nonce gap, and an independent lane.
     assert_eq!(
-        chain.run_single_transaction(sign_transaction(
-            chain.unsigned_transaction(1, 0, transfer(2, 5)),
-            &[1]
-        )),
+        send_with_nonce(&mut chain, 1, 0, transfer(2, 5)),
         Err(Skipped::Used)
     );
     assert_eq!(
-        chain.run_single_transaction(sign_transaction(
-            chain.unsigned_transaction(1, 2, transfer(2, 5)),
-            &[1]
-        )),
+        send_with_nonce(&mut chain, 1, 2, transfer(2, 5)),
         Err(Skipped::Gap { next: 1 })
     );
     let other_lane = Unsigned {
@@ -176,10 +174,7 @@ fn each_failure_has_its_own_result_code() {
     let before = chain.balance(&account(1));
     for (nonce, (body, expected)) in (1..).zip(bad) {
         assert_eq!(
-            chain.run_single_transaction(sign_transaction(
-                chain.unsigned_transaction(1, nonce, body),
-                &[1]
-            )),
+            send_with_nonce(&mut chain, 1, nonce, body),
             code(expected),
             "{expected:?}"
         );
@@ -187,13 +182,7 @@ fn each_failure_has_its_own_result_code() {
     assert_eq!(chain.balance(&account(1)), before);
 
     // A transfer to self leaves the balance unchanged. An issue that would overflow fails.
-    assert_eq!(
-        chain.run_single_transaction(sign_transaction(
-            chain.unsigned_transaction(3, 0, transfer(3, 10)),
-            &[3]
-        )),
-        done
-    );
+    assert_eq!(send_with_nonce(&mut chain, 3, 0, transfer(3, 10)), done);
     assert_eq!(chain.balance(&account(3)), 1000);
     let most = Act::Issue {
         asset: POINTS_ASSET_ID,
@@ -202,22 +191,13 @@ fn each_failure_has_its_own_result_code() {
     }
     .body();
     assert_eq!(
-        chain.run_single_transaction(sign_transaction(
-            chain.unsigned_transaction(0, 0, most),
-            &[0]
-        )),
+        send_with_nonce(&mut chain, 0, 0, most),
         code(Code::Overflow)
     );
 
     // The maximum numbers of outputs and keys are accepted.
     for (nonce, body) in (0..).zip([to_many(256), many_keys(16)]) {
-        assert_eq!(
-            chain.run_single_transaction(sign_transaction(
-                chain.unsigned_transaction(2, nonce, body),
-                &[2]
-            )),
-            done
-        );
+        assert_eq!(send_with_nonce(&mut chain, 2, nonce, body), done);
     }
 }
 
@@ -354,13 +334,7 @@ fn multisig_account_enforces_its_threshold() {
     let mut keys = vec![test_public_key(5), test_public_key(6), test_public_key(7)];
     keys.sort_unstable();
     let shared = SetKeys { keys, threshold: 2 }.body();
-    assert_eq!(
-        chain.run_single_transaction(sign_transaction(
-            chain.unsigned_transaction(1, 0, shared),
-            &[1]
-        )),
-        Ok((0, 0))
-    );
+    assert_eq!(send_with_nonce(&mut chain, 1, 0, shared), Ok((0, 0)));
 
     for (by, expected) in [
         (&[1][..], Err(Skipped::NotAllowed)),

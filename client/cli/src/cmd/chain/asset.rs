@@ -185,7 +185,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCo
                 asset,
                 to,
                 units,
-                note: note.to_payment_note(),
+                note: note.into_payment_note(),
             };
             let plain = assets::Act::Issue { asset, to, units };
             send_payment(context, chain, &act, Some(plain.body()), &execute).await

@@ -160,7 +160,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
                     to,
                     units,
                     duration_ms,
-                    note: note.to_payment_note(),
+                    note: note.into_payment_note(),
                 },
                 None,
                 &execute,

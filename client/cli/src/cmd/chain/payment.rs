@@ -21,7 +21,7 @@ pub(crate) struct PaymentNoteArgs {
 }
 
 impl PaymentNoteArgs {
-    pub(crate) fn to_payment_note(self) -> Note {
+    pub(crate) fn into_payment_note(self) -> Note {
         Note {
             memo: self.memo.unwrap_or_default(),
             reference: self.reference.unwrap_or_default(),
@@ -77,7 +77,7 @@ pub(crate) async fn transfer(
         asset,
         to,
         units,
-        note: args.note.to_payment_note(),
+        note: args.note.into_payment_note(),
     };
 
     send_payment(context, chain, &act, Some(plain.body()), &args.execute).await
