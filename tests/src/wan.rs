@@ -1,5 +1,5 @@
 //! Simulates a wide-area network. Each site is a network namespace with a TUN device, and this process carries the
-//! packets between them, so the kernel needs no netem. Requires root and `site_ip` (iproute2).
+//! packets between them, so the kernel needs no netem. Requires root and `ip` (iproute2).
 
 use std::fs::File;
 use std::os::fd::AsFd;

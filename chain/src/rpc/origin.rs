@@ -1,4 +1,4 @@
-//! Decides which `RequestOrigin` headers the RPC server accepts. Any page open in a browser could otherwise make calls.
+//! Decides which `Origin` headers the RPC server accepts. Any page open in a browser could otherwise make calls.
 
 use std::net::IpAddr;
 
@@ -14,7 +14,7 @@ pub(super) enum RequestOrigin {
 }
 
 impl RequestOrigin {
-    /// Classifies a request by its `RequestOrigin` and `Host` headers.
+    /// Classifies a request by its `Origin` and `Host` headers.
     ///
     /// A request whose origin equals its host counts as coming from a program. If the server
     /// requires no token, that host must also be a loopback address, because a foreign page can

@@ -158,7 +158,7 @@ impl RecoveryHandler<'_> {
         newest
     }
 
-    /// Handles a `RecoveryState` response. Once a quorum has responded, returns their highest checkpoint if it is
+    /// Handles a `Recovery` response. Once a quorum has responded, returns their highest checkpoint if it is
     /// above the local stable checkpoint.
     pub(crate) fn on_recovery_response(
         &mut self,

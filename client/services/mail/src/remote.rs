@@ -106,7 +106,7 @@ impl ServiceUrl {
     ///
     /// # Errors
     ///
-    /// `unreachable_error`, or `not_found` if there is no such product.
+    /// `unreachable`, or `not_found` if there is no such product.
     pub async fn bought_together(&self, product: u32) -> Result<Vec<u32>> {
         self.fetch_json(
             self.http
@@ -119,7 +119,7 @@ impl ServiceUrl {
     ///
     /// # Errors
     ///
-    /// `unreachable_error`, `no_mailbox`, or as [`MailService::check`](crate::MailService::check).
+    /// `unreachable`, `no_mailbox`, or as [`MailService::check`](crate::MailService::check).
     pub async fn check(&self) -> Result<()> {
         self.fetch_json(self.http.get(format!("{}/app/mail", self.origin)))
             .await

@@ -60,7 +60,7 @@ struct Machine {
 
 impl Machine {
     /// Creates a cluster of four single-disk nodes in two zones, with a `3x` pool of one placement group and
-    /// a bucket `test_bucket_name`.
+    /// a bucket `b`.
     fn new() -> Self {
         let state = State::open(Box::new(MemoryStore::default())).unwrap();
         let mut machine = Self {

@@ -1,4 +1,4 @@
-//! Moves data off nodes and disks: `drain_node_or_disk`, `undrain` and `replace_node_or_disk`.
+//! Moves data off nodes and disks: `drain`, `undrain` and `replace`.
 
 use wmall_client::Client;
 use wmall_proto::job::Operation;

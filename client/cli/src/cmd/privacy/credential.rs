@@ -146,7 +146,7 @@ pub(crate) enum CredentialCommand {
     Vote {
         #[command(flatten)]
         purpose: CredentialPurposeArgs,
-        /// The option, as `show_purpose` lists it.
+        /// The option, as `show` lists it.
         option: String,
         #[command(flatten)]
         execute: ExecuteArgs,

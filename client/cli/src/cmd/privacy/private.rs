@@ -23,7 +23,7 @@ pub(crate) struct CollectionArgs {
 pub(crate) struct RecordArgs {
     #[command(flatten)]
     of: CollectionArgs,
-    /// Id of the record, as `put_record` printed it.
+    /// Id of the record, as `put` printed it.
     id: Hex,
 }
 

@@ -141,7 +141,7 @@ impl<'a> Dialog<'a> {
             .into())
     }
 
-    /// Returns the request's `reference_or_random` parameter, or a random reference if it is empty. The chain
+    /// Returns the request's `reference` parameter, or a random reference if it is empty. The chain
     /// uses the reference to apply an action only once, even if it is sent again.
     pub(super) fn reference_or_random(&self) -> String {
         Input {
