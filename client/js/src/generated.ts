@@ -1747,7 +1747,7 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     2400: ["no_effect", "there is no such contract"],
     2401: ["no_effect", "the code is not a valid contract"],
     2402: ["no_effect", "the contract has no such method"],
-    2403: ["no_effect", "the council has disabled the contract, or suspended its owner"],
+    2403: ["no_effect", "the contract is stopped or disabled, or its owner is suspended"],
     2404: ["no_effect", "the contract rejected the call"],
     2405: ["no_effect", "the contract trapped, exceeded its stack or memory, or sent the host an invalid request"],
     2406: ["no_effect", "the contract needs more work than the call's limit"],
