@@ -32,6 +32,7 @@ use super::cluster::{capacity, identity, topology, upgrade};
 use super::loyalty::{customers, exchange, program, statement, till};
 use super::nodes::doctor;
 use super::objects::inspect;
+use crate::cmd::chain::prelude::{Args, DecisionFileArgs};
 use crate::exit::Failure;
 
 /// Collects the output schemas of the commands, and the definitions that they share.
@@ -138,7 +139,7 @@ fn add_action_outputs(all: &mut OutputSchemas, command: &clap::Command, name: &s
     }
     if command
         .get_groups()
-        .any(|group| group.get_id() == "DecisionFile")
+        .any(|group| Some(group.get_id()) == DecisionFileArgs::group_id().as_ref())
     {
         all.add::<council::Decision>(&[name]);
     }

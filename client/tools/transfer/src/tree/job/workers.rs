@@ -19,14 +19,14 @@ const MAX_CONCURRENT_FILES: usize = 256;
 const MEMORY_BUDGET_BYTES: u64 = 112 << 20;
 
 /// Works on files concurrently, within the limits on files and memory.
-pub(in crate::tree) struct FileWorkerPool {
-    pub(in crate::tree) report: Arc<PassReport>,
+pub(crate) struct FileWorkerPool {
+    pub(crate) report: Arc<PassReport>,
     running: JoinSet<()>,
     memory: Arc<Semaphore>,
 }
 
 impl FileWorkerPool {
-    pub(in crate::tree) fn new(report: Arc<PassReport>) -> Self {
+    pub(crate) fn new(report: Arc<PassReport>) -> Self {
         Self {
             report,
             running: JoinSet::new(),
@@ -36,7 +36,7 @@ impl FileWorkerPool {
 
     /// Waits for capacity, then starts the work on one file. `size` is `None` for work that the progress bar does
     /// not count. Fails if the pass has to stop.
-    pub(in crate::tree) async fn start<
+    pub(crate) async fn start<
         F: Future<Output = Result<FileOutcome, TransferError>> + Send + 'static,
     >(
         &mut self,
@@ -78,7 +78,7 @@ impl FileWorkerPool {
     }
 
     /// Waits for all files in progress.
-    pub(in crate::tree) async fn finish(&mut self) -> Result<(), TransferError> {
+    pub(crate) async fn finish(&mut self) -> Result<(), TransferError> {
         while !self.running.is_empty() {
             self.join_one().await?;
         }
