@@ -21,6 +21,8 @@ WEED    := 4.18
 GARAGE  := 2.2.0
 MINIO   := 2025.01.20
 S3_CLIENTS := awscli=2.36 s3cmd=2.4 nginx=1.31 minio-client=2025.05
+# The oldest Firefox that the web application supports.
+FIREFOX := firefox=115 geckodriver=0.35
 PEERS   := $(if $(filter batches gateway wan,$(BENCH)),peers)
 # Benchmarks run on a network with an MTU of 1500, except those that need no network or bring their own.
 ISOLATED := $(if $(filter planner consensus state scale explorer operators wan,$(BENCH)),,./benches/isolated.sh)
@@ -125,6 +127,7 @@ check-scripts: sdk-tools
 	cd client/python && $(TOOLS)/python/bin/mypy --cache-dir $(TARGET)/mypy src examples ../../tests/ci ../../tests/compat
 	client/js/node_modules/.bin/tsc --noEmit -p client/js
 	client/js/node_modules/.bin/tsc -p client/web/app
+	python3 -B tests/ci/translations.py
 	client/web/app/build.sh target/app
 	@for file in target/app/*; do cmp -s $$file client/web/explorer/assets/app/$${file##*/} || { echo "$${file##*/} is out of date; run \`make app\`" >&2; exit 1; }; done
 	client/js/node_modules/.bin/eslint -c client/js/eslint.config.js client/js client/web/app tests/sdk tests/compat tests/releases tests/browser/*.mjs client/contracts
@@ -166,7 +169,7 @@ codecs: ## Generate the codecs of the Python and TypeScript SDKs from the Rust t
 figures: ## Generate the figures in the tables of limits and settings from the source
 	python3 -B tests/ci/figures.py
 
-app: sdk-tools ## Bundle the phone wallet and the till screen into the explorer's assets
+app: sdk-tools ## Bundle the web application into the explorer's assets
 	client/web/app/build.sh client/web/explorer/assets/app
 
 contracts: sdk-tools ## Compile the example contracts and the Solidity contracts
@@ -280,6 +283,8 @@ test-tools: tools nextest sdk-tools ## Install the additional tools for `test-al
 	  && $(TOOLS)/s3/bin/pip install -q -r tests/s3/requirements.txt && cp tests/s3/requirements.txt $(TOOLS)/s3/; }
 	-@command -v minio >/dev/null || $(call conda,minio,minio-server=$(MINIO))
 	@$(call conda,s3-clients,$(S3_CLIENTS))
+	@$(NEED); need gtk-launch libgtk-3-bin; need dbus-binding-tool "libdbus-glib-1-dev-bin libdbus-glib-1-2 libasound2 libxtst6 libx11-xcb1"
+	@$(call conda,firefox,$(FIREFOX))
 	@mkdir -p $(TOOLS)/browser && cd $(TOOLS)/browser \
 	  && { cmp -s $(CURDIR)/tests/browser/package-lock.json package-lock.json && test -d node_modules \
 	  || { cp $(CURDIR)/tests/browser/package*.json . && npm ci --prefer-offline --silent --no-audit --no-fund; }; }

@@ -2,9 +2,11 @@
 import { readFileSync } from "node:fs";
 import { axe, browser, explorer, problems } from "./driver.mjs";
 
-const source = readFileSync(new URL("../../client/web/app/zh.ts", import.meta.url), "utf8");
-const CHINESE = JSON.parse(source.slice(source.indexOf("{")).replace(/,\s*};\s*$/, "}"));
+const catalogue = readFileSync(new URL("../../client/web/explorer/assets/zh.tsv", import.meta.url), "utf8");
+const CHINESE = Object.fromEntries(catalogue.split("\n").map((row) => row.split("\t")));
 const PASSPHRASE = "correct 马 battery";
+// A zone whose midnight is hours away, so that a test stays within one day of the shop.
+const TIME_ZONE = Math.abs(new Date().getUTCHours() - 15) < 3 ? "America/New_York" : "Asia/Shanghai";
 // Passkeys need a host name.
 export const origin = `http://localhost:${new URL(explorer).port}`;
 
@@ -29,7 +31,7 @@ export class Phone {
   taps = 0;
 
   static async create(locale, { hasPasskey = false, clockOffset = 0, storageState } = {}) {
-    const context = await browser.newContext({ locale, storageState, viewport: { width: 360, height: 740 }, deviceScaleFactor: 2, isMobile: true, hasTouch: true, timezoneId: "Asia/Shanghai", reducedMotion: "reduce" });
+    const context = await browser.newContext({ locale, storageState, viewport: { width: 360, height: 740 }, deviceScaleFactor: 2, isMobile: true, hasTouch: true, timezoneId: TIME_ZONE, reducedMotion: "reduce" });
     const page = await context.newPage();
     page.setDefaultTimeout(120_000);
     page.on("pageerror", (error) => problems.push(error.stack));
@@ -60,12 +62,24 @@ export class Phone {
     const target = this.page.locator("main").locator("a, button, summary").filter({ hasText: this.t(text), visible: true }).first();
     await this.explained(target.waitFor());
     for (const [name, value] of Object.entries(fields)) {
-      const input = this.page.locator(`[name="${name}"]`);
+      const input = this.page.locator(`[name="${name}"]`).filter({ visible: true });
       const kind = await input.evaluate(({ type }) => type);
       await (kind === "file" ? input.setInputFiles(value) : kind === "select-one" ? input.selectOption(value) : input.fill(value));
     }
     this.taps += 1 + Object.keys(fields).length;
     await this.explained(target.tap());
+  }
+
+  /** Replaces a field's text with real key presses. A barcode scanner ends its text with "\n". */
+  async type(name, text) {
+    await this.explained(this.page.locator(`[name="${name}"]`).tap());
+    await this.page.keyboard.press("Control+A");
+    await this.page.keyboard.press("Backspace");
+    await this.page.keyboard.type(text);
+  }
+
+  async keypad(keys) {
+    for (const key of keys) await this.explained(this.page.locator(".keys").getByText(key, { exact: true }).tap());
   }
 
   /** Taps a button that needs the passkey or the passphrase. The passkey's prompt counts as a tap. */
@@ -88,11 +102,11 @@ export class Phone {
     return this.explained(this.page.textContent(".qr desc"));
   }
 
-  /** Films the other phone's code with the wallet's scanner. */
-  async scan(other) {
+  /** Films the other phone's code with the scanner that `open` starts. */
+  async scan(other, open = () => this.tab("Scan")) {
     const src = `data:image/png;base64,${(await other.explained(other.page.locator(".qr").screenshot())).toString("base64")}`;
     await this.page.evaluate(() => delete globalThis.scene);
-    await this.tab("Scan");
+    await open();
     await this.page.evaluate((src) => void (globalThis.scene = Object.assign(document.createElement("img"), { src })), src);
   }
 
@@ -100,7 +114,7 @@ export class Phone {
   async inspect(kind) {
     const { page, locale } = this;
     await page.locator(".spinner").first().waitFor({ state: "detached" });
-    if (process.env.WMALL_SCREENSHOTS) await page.screenshot({ path: `${process.env.WMALL_SCREENSHOTS}/${locale}-${kind}.png` });
+    if (process.env.WMALL_SCREENSHOTS) await page.screenshot({ path: `${process.env.WMALL_SCREENSHOTS}/${locale}-${kind}.png`, fullPage: true });
     if (await page.evaluate(() => document.documentElement.scrollWidth > 360)) problems.push(`${kind} is clipped in ${locale}`);
     if (locale === "zh-CN") return;
     if (!(await page.evaluate("'axe' in globalThis"))) await page.evaluate(axe);

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { mnemonicToEntropy } from "../../client/web/app/node_modules/@scure/bip39/index.js";
-import { wordlist } from "../../client/web/app/node_modules/@scure/bip39/wordlists/english.js";
+import { wordlist as english } from "../../client/web/app/node_modules/@scure/bip39/wordlists/english.js";
+import { wordlist as chinese } from "../../client/web/app/node_modules/@scure/bip39/wordlists/simplified-chinese.js";
 import { User, addressOf, explorer, keyOf, net, run, wmall } from "./driver.mjs";
 import { Phone, origin } from "./phone.mjs";
 
@@ -123,24 +124,26 @@ async function serveMembers(customer, till) {
   await till.tap(`bill-${till.locale}`);
   await till.sees("Amount paid");
   await till.inspect("till-refund");
-  await till.tap("Confirm", { amount: "4" });
-  await till.sees("Refunded", points(till, 400));
-  await till.tap("An award");
+  await till.tap("Confirm", { paid: "4" });
+  await till.sees("Refunded", "4.00 POINT");
+  await till.page.goto(`${origin}/app/till#refund`);
+  await till.inspect("till-refund-by-hand");
   await till.tap("Confirm", { sale: `sale-${till.locale}`, amount: "50" });
   await till.sees("Taken back");
   await till.tab("Charge");
   await till.tap("Show code", { amount: "3", reference: `bill-${till.locale}` });
-  await till.sees("This receipt number was used for something else.");
+  await till.tap("No, change it");
   await till.tap("Show code", { amount: "30", kind: "points", reference: `gift-${till.locale}` });
   await customer.scan(till);
   await customer.tap("Pay");
   await till.sees("Paid", points(till, 30));
-  await till.tab("Members");
+  await till.tab("Cards");
   await till.tap("Continue", { secret: `${net}/member.secret` });
   await till.tap("Look up", { member: `金卡-${till.locale}` });
   await till.tap("Award points");
   await till.sees("Member number or wallet");
   await till.tap("Award points", { amount: "100" });
+  await till.tap("Yes, continue");
   await till.sees("Awarded");
   await till.page.goBack();
   await till.tap("Redeem", { amount: "101" });
@@ -200,10 +203,10 @@ async function buyAndReturn(customer) {
   await customer.sees("<b>Picked</b>");
   await customer.inspect("product");
   await customer.tap("Add to cart", { quantity: "4" });
-  await customer.sees("2.00 POINT");
+  await customer.sees(`${customer.t("Before delivery and coupons")}2.00 POINT`);
   await customer.inspect("cart");
   await customer.tap("Check out");
-  await customer.sees("Noodle Bar", "Place order");
+  await customer.sees("Noodle Bar", "Place order", "× 4");
   await customer.inspect("checkout");
   await customer.tap("Place order", { address: "西湖区 1 号" });
   await customer.sees("Done");
@@ -214,7 +217,8 @@ async function buyAndReturn(customer) {
   ["accept", "ship"].forEach((step) => owner("order", step, order));
   await customer.tap("It has arrived");
   await customer.tap("Return items");
-  await customer.page.getByLabel(customer.t("More")).tap();
+  await customer.page.getByLabel(customer.t("One more")).tap();
+  await customer.sees(`${customer.t("Refund once they arrive")}0.50 POINT`);
   await customer.inspect("return");
   await customer.tap("Confirm");
   await customer.sees("Return under way");
@@ -260,6 +264,7 @@ async function recover(customer, friend) {
   await customer.inspect("guardians");
   // The wallet offers no waiting period that a test could sit out.
   const file = `${net}/${customer.locale}.key`;
+  const wordlist = customer.locale === "zh-CN" ? chinese : english;
   writeFileSync(file, `wmall ed25519 secret key v1\n${Buffer.from(mnemonicToEntropy(words.join(" "), wordlist)).toString("hex")}\n`, { mode: 0o600 });
   wmall("chain", "recovery", "guardians", friend.address, "--delay", "1s", "--key", file);
   await friend.tab("Me");
@@ -281,8 +286,8 @@ async function closeDay(till) {
   const text = totals.map(([label, value]) => till.t(label) + value).join("");
   await till.sees(text);
   await till.inspect("till-day");
-  await till.tap("Close the day");
-  await till.sees("Nothing yet.", text);
+  await till.tap("End the shift");
+  await till.sees(`${till.t("Payments received")}14.00 POINT${till.t("Points awarded")}1,000`);
 }
 
 async function readConsoleInChinese() {

@@ -20,7 +20,7 @@ pub use amount::{parse_amount, show_amount};
 pub use decoded::{DecodedEvent, DecodedReceipt, DecodedTransaction, DecodedView};
 pub use genesis_files::GenesisFiles;
 pub use inherited::{InheritedBalanceView, InheritedBalancesView};
-pub use member_secret::{MemberSecret, normalise_id};
+pub use member_secret::{MemberIds, MemberSecret, canonical_member, normalise_id};
 pub use openrpc::openrpc;
 pub use rpc::ChainApiClient;
 #[cfg(feature = "server")]

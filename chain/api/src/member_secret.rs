@@ -50,6 +50,18 @@ impl MemberSecret {
         self.exact_member(normalise_id(number))
     }
 
+    /// Returns the ids under which a normalised member number can have a card.
+    #[doc(hidden)]
+    pub fn member_ids(&self, number: &str) -> MemberIds {
+        let typed = self.exact_member(number);
+        let canonical = self.exact_member(&canonical_member(number));
+        if typed == canonical {
+            MemberIds::Canonical(typed)
+        } else {
+            MemberIds::Respelled { typed, canonical }
+        }
+    }
+
     /// Like [`Self::member`], but does not normalise `number`.
     pub fn exact_member(&self, number: &str) -> MemberId {
         MemberId(
@@ -59,6 +71,50 @@ impl MemberSecret {
                 .copied()
                 .unwrap_or_default(),
         )
+    }
+}
+
+/// The ids under which a member number can have a card. Internal and unstable.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(untagged)]
+pub enum MemberIds {
+    /// The number is in its canonical spelling.
+    Canonical(MemberId),
+    /// Clients up to release 0.3.0 hash the number as it is typed, so that id may have a card.
+    Respelled {
+        typed: MemberId,
+        canonical: MemberId,
+    },
+}
+
+/// Returns the one spelling of a normalised member number: an email address in lower case, and a
+/// number without thousands separators. Internal and unstable.
+#[doc(hidden)]
+pub fn canonical_member(number: &str) -> String {
+    if number.contains('@') {
+        return number.to_ascii_lowercase();
+    }
+
+    let whole = [".0", ".00", ",0", ",00"]
+        .iter()
+        .find_map(|zeros| number.strip_suffix(zeros))
+        .unwrap_or(number);
+    let is_digits = |group: &str| group.bytes().all(|byte| byte.is_ascii_digit());
+    let is_grouped_by = |separator: &char| {
+        whole.split_once(*separator).is_some_and(|(first, rest)| {
+            (1..=3).contains(&first.len())
+                && is_digits(first)
+                && !first.starts_with('0')
+                && rest
+                    .split(*separator)
+                    .all(|group| group.len() == 3 && is_digits(group))
+        })
+    };
+
+    match ",.' \u{a0}\u{202f}".chars().find(is_grouped_by) {
+        Some(separator) => whole.replace(separator, ""),
+        None => number.into(),
     }
 }
 

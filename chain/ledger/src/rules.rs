@@ -181,4 +181,8 @@ rules! {
     /// move to a new id only once for each such secret, so that two card numbers cannot both claim
     /// it.
     OneMovePerSecret,
+    /// The merchant or the customer can cancel an unpaid bill.
+    BillCancellations,
+    /// A merchant can appoint managers, and its staff's daily limits reset at its own midnight.
+    Managers,
 }

@@ -101,6 +101,8 @@ queries! {
     Members = Members { from: u32 } -> Vec<members::Member> as Members;
     Staff = Staff(merchant: AccountId) -> Vec<members::Staff> as Staff;
     AllStaff = AllStaff(merchant: AccountId) -> Vec<members::Staff> as Staff;
+    Managers = Managers(merchant: AccountId) -> Vec<members::Staff> as Staff;
+    TillSettings = TillSettings(merchant: AccountId) -> Option<members::TillSettings> as TillSettings;
     Offices = Offices(account: AccountId) -> members::Offices as Offices;
     Allowance = Allowance(account: AccountId) -> Option<u64> as Allowance;
     SignsFor = Signs { account: AccountId, author: AccountId, key: PublicKey } -> bool as Signs;

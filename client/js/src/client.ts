@@ -8,12 +8,15 @@ import type { SealedAddress } from "./delivery.js";
 import { WmallError } from "./errors.js";
 import { RESULT_CODES, RESULT_NAMES } from "./generated.js";
 import type { Action, ContractsCall, MallCharges, MallConversion, MallListing, MallStep, MarketSide } from "./generated.js";
+import type { BillsBill, PointsCustomer } from "./generated.js";
 import { Key, type MemberSecret } from "./keys.js";
 import { Network } from "./network.js";
 import { Reader, type AssetName } from "./reader.js";
 import { encodeAction, type Executed } from "./receipts.js";
 import type { Transport } from "./rpc.js";
+import { MAX_CONVERSIONS } from "./rules.js";
 import { estimate, execute, request, type Signers } from "./sending.js";
+import { recordForMember } from "./spellings.js";
 
 export interface ClientOptions {
   /** The access token for validators on other machines. */
@@ -60,8 +63,6 @@ export interface ContractCall {
   args?: string[];
   pay?: { asset: AssetName; units: bigint };
 }
-
-const MAX_CONVERSIONS = 8;
 
 function failure(result: number, transaction?: string): WmallError {
   const [code, reason] = RESULT_CODES[result] ?? ["no_effect", `result code ${result}`];
@@ -143,12 +144,45 @@ export class Client extends Reader {
     return this.execute(key, { bills: { pay: { bill, convert, until_ms: BigInt(untilMs) } } });
   }
 
-  /** Collects the points of a voucher, once. On a chain without fees, the account needs no allowance for that. */
+  /**
+   * Makes sure that the key cannot pay a bill any more, even with a transaction that is on its way. With `asTill`, nobody
+   * can. Returns false if the payment came first. Needs protocol 5.
+   */
+  async cancelBill(key: Key, { merchant, reference, units, in_points }: BillsBill, { asTill = false } = {}): Promise<boolean> {
+    const action = { mall: { cancel_bill: { bill: { merchant, reference, units, in_points }, as_till: asTill } } };
+    try {
+      await this.execute(key, action);
+      return true;
+    } catch (error) {
+      if ((error as WmallError).resultName === "too_late_to_cancel") return false;
+      throw error;
+    }
+  }
+
+  /** Returns the fee of a transaction of this size that adds these entries to the state. It has no proof. */
+  async feeFor(bytes: number, newEntries: number): Promise<{ asset: number; units: bigint }> {
+    const { fees } = await this.network.inquire((peer) => peer.validator.call("parameters", []));
+    const units = BigInt(fees.base) + BigInt(fees.per_byte) * BigInt(bytes) + BigInt(fees.per_leaf) * BigInt(newEntries);
+    return { asset: fees.asset, units };
+  }
+
+  /** Collects the points of a voucher, once. The voucher pays for that if it can, so the account may be empty. */
   async collect(key: Key, { merchant, reference: sale, units, seed }: Voucher): Promise<Executed> {
     const voucher = new Key(seed);
     const action = { points: { claim: { merchant, sale, voucher: voucher.address, units } } };
-    const signers = (await this.feeAsset()) === null ? { sponsor: voucher } : { cosigner: voucher };
-    await this.simulate(key, action, signers);
+
+    let signers: Signers = { sponsor: voucher };
+    try {
+      await this.simulate(key, action, signers);
+    } catch (error) {
+      if ((await this.feeAsset()) === null) throw error;
+
+      signers = { cosigner: voucher };
+      await this.simulate(key, action, signers).catch((own: WmallError) => {
+        throw own.resultName === "cannot_pay_fee" ? error : own;
+      });
+    }
+
     return this.execute(key, action, signers);
   }
 
@@ -169,12 +203,16 @@ export class Client extends Reader {
     if ((to.account === undefined) === (to.member === undefined)) {
       throw new WmallError("usage", "pass either `account` or `member`");
     }
-    const customer =
-      to.member === undefined
-        ? { account: to.account }
-        : { member: await this.member(points, to.member, to.secret ?? key.memberSecret()) };
-    const entries = [{ reference: to.reference, change: { award: { customer, units } } }];
-    return this.execute(key, { points: { record: { merchant: await this.merchant(points), entries } } });
+
+    const merchant = await this.merchant(points);
+    const record = (customer: PointsCustomer): Promise<Executed> => {
+      const entries = [{ reference: to.reference, change: { award: { customer, units } } }];
+      return this.execute(key, { points: { record: { merchant, entries } } });
+    };
+    if (to.member === undefined) return record({ account: to.account });
+
+    const secret = to.secret ?? key.memberSecret();
+    return recordForMember(await this.member(points, to.member, secret), to.member, secret, (member) => record({ member }));
   }
 
   /** Converts units of one merchant's points to `atLeast` units of another's, or fails with `slippage`. */

@@ -19,12 +19,14 @@ export interface ExplorerConfig {
   has_store: boolean;
   /** Whether it runs the mailbox service. */
   has_mail?: boolean;
+  /** The bucket for the photos and delivery addresses of shops that use the owner's pages. */
+  shop_bucket?: string | null;
   time_ms: number;
   nonce: string;
   ticket: string;
 }
 
-async function read<T>(request: Promise<Response>): Promise<T> {
+export async function read<T>(request: Promise<Response>): Promise<T> {
   const body = (await request
     .then((response) => response.json())
     .catch((error: unknown) => {
@@ -60,9 +62,9 @@ export class Explorer implements Transport {
     return config;
   }
 
-  /** Returns a client that verifies the explorer's responses against `chainId`. */
-  async client(chainId: string, { timeoutMs = 60_000 } = {}): Promise<Client> {
-    const length = Math.min((await this.config()).validators, 100);
+  /** Returns a client that verifies the explorer's responses against `chainId`. With the number of `validators`, it sends nothing yet. */
+  async client(chainId: string, { timeoutMs = 60_000, validators = 0 } = {}): Promise<Client> {
+    const length = Math.min(validators || (await this.config()).validators, 100);
     return new Client(
       Array.from({ length }, (_, index) => `${this.origin}/app/rpc/${index}`),
       chainId,

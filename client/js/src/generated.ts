@@ -328,7 +328,8 @@ export type MallAct =
   | { buy_provider_report: { member: string; provider: string; until_ms: bigint; detail: MallDetail; limit: bigint } }
   | { refund: { order: bigint; refund: BillsRefund } }
   | { set_rules: { merchant: string; rules: MallShopRules } }
-  | { refund_bill: { bill: BillsBill; refund: BillsRefund } };
+  | { refund_bill: { bill: BillsBill; refund: BillsRefund } }
+  | { cancel_bill: { bill: BillsBill; as_till: boolean } };
 export type MallOrderState =
   | "placed"
   | "accepted"
@@ -384,6 +385,7 @@ export type MembersRight =
   | "till"
   | "finance"
   | "rates";
+export type MembersTillSettings = { amount_per_point: bigint; usual_max_amount: bigint; time_zone: string; day_start_minute: number };
 export type MembersAct =
   | { admit: { account: string; name: string; roles: Array<MembersRole>; deposit: bigint } }
   | { set_status: { account: string; status: MembersStatus } }
@@ -391,7 +393,10 @@ export type MembersAct =
   | { dismiss: { account: string } }
   | { sponsor: { account: string; units: number } }
   | "leave"
-  | { set_data_provider: { account: string; is_admitted: boolean } };
+  | { set_data_provider: { account: string; is_admitted: boolean } }
+  | { appoint_manager: { account: string; daily_amount: bigint; daily_points: bigint } }
+  | { set_till: { merchant: string; account: string; daily_limit: bigint | null } }
+  | { set_till_settings: { merchant: string; settings: MembersTillSettings } };
 export type MembersMember = { account: string; id: number; name: string; roles: Array<MembersRole>; status: MembersStatus; deposit: bigint };
 export type MembersEvent =
   | { member: MembersMember }
@@ -720,6 +725,7 @@ export interface Types {
   MembersRole: MembersRole;
   MembersStatus: MembersStatus;
   MembersRight: MembersRight;
+  MembersTillSettings: MembersTillSettings;
   MembersAct: MembersAct;
   MembersMember: MembersMember;
   MembersEvent: MembersEvent;
@@ -829,6 +835,7 @@ export interface Tables {
   "market.orders": [bigint, MarketOrder];
   "market.auctions": [bigint, MarketAuction];
   "market.offer": [null, MarketOffer];
+  "members.till-settings": [string, MembersTillSettings];
   "members.members": [string, MembersMember];
   "payments.references": [[string, string], PaymentsReferenced];
   "reserve.point": [null, number];
@@ -1240,6 +1247,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "refund": ["struct", {"order": "u64", "refund": "BillsRefund"}],
         "set_rules": ["struct", {"merchant": "account", "rules": "MallShopRules"}],
         "refund_bill": ["struct", {"bill": "BillsBill", "refund": "BillsRefund"}],
+        "cancel_bill": ["struct", {"bill": "BillsBill", "as_till": "bool"}],
     }],
     "MallOrderState": ["enum", {
         "placed": "unit",
@@ -1303,6 +1311,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "finance": "unit",
         "rates": "unit",
     }],
+    "MembersTillSettings": ["struct", {"amount_per_point": "u64", "usual_max_amount": "u64", "time_zone": "string", "day_start_minute": "u16"}],
     "MembersAct": ["enum", {
         "admit": ["struct", {"account": "account", "name": "string", "roles": ["list", "MembersRole"], "deposit": "u64"}],
         "set_status": ["struct", {"account": "account", "status": "MembersStatus"}],
@@ -1311,6 +1320,9 @@ export const LAYOUTS: Record<string, Layout> = {
         "sponsor": ["struct", {"account": "account", "units": "u32"}],
         "leave": "unit",
         "set_data_provider": ["struct", {"account": "account", "is_admitted": "bool"}],
+        "appoint_manager": ["struct", {"account": "account", "daily_amount": "u64", "daily_points": "u64"}],
+        "set_till": ["struct", {"merchant": "account", "account": "account", "daily_limit": ["option", "u64"]}],
+        "set_till_settings": ["struct", {"merchant": "account", "settings": "MembersTillSettings"}],
     }],
     "MembersMember": ["struct", {"account": "account", "id": "u32", "name": "string", "roles": ["list", "MembersRole"], "status": "MembersStatus", "deposit": "u64"}],
     "MembersEvent": ["enum", {
@@ -1542,6 +1554,7 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "market.orders": [15, "orders", "position", "MarketOrder"],
     "market.auctions": [15, "auctions", "position", "MarketAuction"],
     "market.offer": [15, "offer", "unit", "MarketOffer"],
+    "members.till-settings": [8, "till-settings", "account", "MembersTillSettings"],
     "members.members": [8, "members", "account", "MembersMember"],
     "payments.references": [7, "references", ["tuple", ["account", "string"]], "PaymentsReferenced"],
     "reserve.point": [10, "point", "unit", "u32"],
@@ -1744,6 +1757,8 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     2301: ["no_effect", "the bill has expired"],
     2302: ["no_effect", "nobody has paid a bill with this merchant, reference and amount"],
     2303: ["no_effect", "the refund is empty, or exceeds what is left of the payment"],
+    2304: ["no_effect", "the bill was cancelled"],
+    2305: ["no_effect", "the bill is paid, so it cannot be cancelled"],
     2400: ["no_effect", "there is no such contract"],
     2401: ["no_effect", "the code is not a valid contract"],
     2402: ["no_effect", "the contract has no such method"],
@@ -1938,6 +1953,8 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     2301: ["bill_expired", "ask the cashier for a new code"],
     2302: ["bill_unpaid", "check the bill's reference, its --total, and whether it was paid --in-points"],
     2303: ["above_payment", "check the amount; to refund all that is left, give `wmall order refund` --all, or `wmall points refund-bill` no amount"],
+    2304: ["bill_cancelled", "ask the cashier for a new code"],
+    2305: ["too_late_to_cancel", "refund the payment instead"],
     2400: ["unknown_contract", "`wmall contract ls` lists the contracts"],
     2401: ["invalid_code", "build it as `wmall contract new` does; docs/design/contracts.md lists the rules"],
     2402: ["unknown_method", "`wmall contract show` lists its methods"],

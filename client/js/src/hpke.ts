@@ -1,6 +1,8 @@
 /** Encrypts short texts to one X25519 key, with HPKE (RFC 9180). */
 
-import { Aes128Gcm, CipherSuite, DhkemX25519HkdfSha256, HkdfSha256 } from "@hpke/core";
+import { Aes128Gcm, CipherSuite, HkdfSha256 } from "@hpke/core";
+// The X25519 of @hpke/core needs Web Crypto's, which older browsers lack.
+import { DhkemX25519HkdfSha256 } from "@hpke/dhkem-x25519";
 import { concatBytes } from "@noble/hashes/utils.js";
 
 const KEY_BYTES = 32;

@@ -8,6 +8,7 @@ import { hex } from "@scure/base";
 import { parseAccount, showAccount } from "./addresses.js";
 import { derive } from "./codec.js";
 import { WmallError } from "./errors.js";
+import { bareMember } from "./rules.js";
 
 const KEY_HEAD = "wmall ed25519 secret key v1";
 const MAX_FILE = 65536;
@@ -38,7 +39,7 @@ async function readSecret(path: string, head: string, isPrivate: boolean): Promi
   return parseSecret(buffer.subarray(0, bytesRead), head, path);
 }
 
-function parseSecret(buffer: Uint8Array, head: string, path: string): [Uint8Array, string] {
+export function parseSecret(buffer: Uint8Array, head: string, path: string): [Uint8Array, string] {
   const encoding = buffer[0] === 0xff ? "utf-16le" : buffer[0] === 0xfe ? "utf-16be" : "utf-8";
   const text = new TextDecoder(encoding).decode(buffer);
   const match = new RegExp(`^\\s*${head}\\s+([0-9a-fA-F]{64})(\\s|$)`).exec(text);
@@ -74,7 +75,15 @@ export class Key {
 
   /** Reads a key file. Rejects a file that other users can access. */
   static async load(path: string): Promise<Key> {
-    const [seed, rest] = await readSecret(path, KEY_HEAD, true);
+    return Key.fromFields(...(await readSecret(path, KEY_HEAD, true)));
+  }
+
+  /** Reads the contents of a key file. */
+  static parse(file: Uint8Array): Key {
+    return Key.fromFields(...parseSecret(file, KEY_HEAD, "the key"));
+  }
+
+  private static fromFields(seed: Uint8Array, rest: string): Key {
     const seeds = [...rest.matchAll(/^\s*previous[ \t]+([0-9a-fA-F]{64})\s*$/gm)];
     const key = Object.assign(new Key(seed), { previous: seeds.map((match) => new Key(hex.decode(match[1]))) });
     return key.forAccount(/^\s*account[ \t]+(\S+)\s*$/m.exec(rest)?.[1] ?? key.address);
@@ -132,12 +141,14 @@ export class MemberSecret {
     return new MemberSecret(parseSecret(file, MEMBER_HEAD, "the member secret")[0]);
   }
 
+  /** Returns the contents of such a file. */
+  toFile(): Uint8Array {
+    return utf8ToBytes(`${MEMBER_HEAD}\n${hex.encode(this.#secret)}\n`);
+  }
+
   /** Returns what the chain sees of a member number. As in imports, `1001.0`, `'1001` and `="1001"` are all `1001`. */
   member(number: string): Uint8Array {
-    const padding = "[\\s\x85\x1c-\x1f]+";
-    const trim = (text: string): string => text.replace(new RegExp(`^${padding}|${padding}$`, "g"), "");
-    const bare = trim(trim(number).replace(/^="(.*)"$/s, "$1").replace(/^'/, ""));
-    return this.exactMember(bare.replace(/^(\d+)[.,]00?$/, "$1"));
+    return this.exactMember(bareMember(number));
   }
 
   /** Like `member`, for the text as it is. */

@@ -13,8 +13,8 @@ import type { Explorer } from "./explorer.js";
 import { open, seal } from "./hpke.js";
 import type { Key } from "./keys.js";
 import type { Executed } from "./receipts.js";
+import { MAX_MESSAGE_BYTES } from "./rules.js";
 
-const MAX_TEXT = 4096;
 const SALT = 16;
 const MAX_PAGES = 200;
 
@@ -101,7 +101,16 @@ export class Mailbox {
 
   /** Returns the parties of a new message, and the proven keys of its other readers. */
   private async route(thread: Thread): Promise<{ from: string; to: string; order: number; readers: Uint8Array[] }> {
-    if ("with" in thread) return { from: this.account, to: thread.with, order: 0, readers: [await this.reader(thread.with)] };
+    if ("with" in thread) {
+      const readers = [await this.reader(thread.with)];
+      // A shop's managers read with its address secret.
+      for (const party of [thread.with, this.account].filter((one) => one !== this.key.address)) {
+        const key = (await this.chain.tableEntry("mall.shops", party))?.terms.address_key;
+        if (key?.some(Boolean)) readers.push(key);
+      }
+      return { from: this.account, to: thread.with, order: 0, readers };
+    }
+
     const [{ buyer, merchant }] = await this.chain.mallOrder(BigInt(thread.order));
     const readers = [(await this.chain.shop(merchant)).terms.address_key].filter((key) => key.some(Boolean));
     const [from, to] = buyer === this.key.address ? [buyer, merchant] : [merchant, buyer];
@@ -113,7 +122,7 @@ export class Mailbox {
   /** Seals a text of 1 to 4,096 bytes. Send it within ten minutes. */
   async seal(thread: Thread, text: string): Promise<Envelope> {
     const plain = utf8ToBytes(text.trim().replaceAll("\r\n", "\n"));
-    if (plain.length < 1 || plain.length > MAX_TEXT) throw new WmallError("invalid", `a message has 1 to ${MAX_TEXT} bytes`);
+    if (plain.length < 1 || plain.length > MAX_MESSAGE_BYTES) throw new WmallError("invalid", `a message has 1 to ${MAX_MESSAGE_BYTES} bytes`);
     const salted = concatBytes(randomBytes(SALT), plain);
     const { readers, ...parties } = await this.route(thread);
     const header = {

@@ -12,6 +12,7 @@ import { provenPage, provenValue } from "./merkle.js";
 import type { Network, Peer } from "./network.js";
 import { executed, transactionId, type Executed, type Place } from "./receipts.js";
 import { InvalidRequest, QUICK_CALL_MS, sleep } from "./rpc.js";
+import { bareMember, canonicalMember } from "./rules.js";
 
 const PAGE = 100;
 const MAX_PARTIAL_PAGES = 100;
@@ -234,15 +235,32 @@ export class Reader {
     return found.sort((one, other) => one.asset - other.asset);
   }
 
-  /** Returns what the chain sees of a member number, after checking that the secret is the current one. */
+  /**
+   * Returns what the chain sees of a member number, after checking that the secret is the current one. An email's letter
+   * case and thousands separators are ignored, unless this very spelling already has a card.
+   */
   async member(points: AssetName, number: string, secret: MemberSecret): Promise<Uint8Array> {
     const program = await this.tableEntry("points.programs", await this.merchant(points));
-    if (program && equalBytes(program.fingerprint, secret.fingerprint)) return secret.member(number);
-    throw new WmallError("usage", `this is not the member secret of ${points}; \`wmall points secret\` saves it`);
+    if (!program || !equalBytes(program.fingerprint, secret.fingerprint)) {
+      throw new WmallError("usage", `this is not the member secret of ${points}; \`wmall points secret\` saves it`);
+    }
+
+    const typed = secret.member(number);
+    const canonical = secret.exactMember(canonicalMember(bareMember(number)));
+    if (equalBytes(typed, canonical)) return typed;
+
+    const position = await this.positionOf(points, typed);
+    const card = await this.tableEntry("points.cards", position);
+    const isUsed = Object.values(card ?? {}).some(Boolean) || (await this.tableEntry("points.pending-units", position));
+    return isUsed ? typed : canonical;
   }
 
   private async cardPosition(points: AssetName, number: string, secret: MemberSecret): Promise<bigint> {
-    const customer = derive("table entry", encode("PointsCustomer", { member: await this.member(points, number, secret) }));
+    return this.positionOf(points, await this.member(points, number, secret));
+  }
+
+  private async positionOf(points: AssetName, member: Uint8Array): Promise<bigint> {
+    const customer = derive("table entry", encode("PointsCustomer", { member }));
     return (BigInt(await this.assetId(points)) << 96n) | bytesToNumberBE(customer.subarray(4, 16));
   }
 

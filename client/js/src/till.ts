@@ -1,5 +1,6 @@
 /** The calls of a shop's till. Each takes the shop's own reference, and counts once however often it is repeated. */
 
+import { bytesToHex, randomBytes } from "@noble/hashes/utils.js";
 import type { Client } from "./client.js";
 import { derive, encode } from "./codec.js";
 import type { Bill, Voucher } from "./codes.js";
@@ -9,64 +10,19 @@ import { Key, type MemberSecret } from "./keys.js";
 import type { AssetName } from "./reader.js";
 import type { Executed } from "./receipts.js";
 import { sleep } from "./rpc.js";
+import { recordForMember } from "./spellings.js";
+import { CREDIT, REDEEMED, entriesOf, receiptOf, salesOf, tillIdOf, totalsOf, type TillReport, type TillSale } from "./takings.js";
 
 /** How long `awaitPayment` waits after a bill has expired, for a block that is not final yet. */
 const GRACE_MS = 30_000;
 const MAX_PAGES = 1000;
-export const CREDIT = "credit:";
-/** Leaves the reference itself to an award on the same receipt. */
-const REDEEMED = "#redeemed";
-
-/** `paid` is in units of POINT, and the others in units of the shop's points. `credited` are refunds of bills. */
-export type TillKind = "paid" | "awarded" | "redeemed" | "reversed" | "credited";
-
-export interface TillEntry {
-  kind: TillKind;
-  reference: string;
-  units: bigint;
-  timeMs: number;
-  /** The bill, if a wallet has paid one. */
-  bill?: BillsBill;
-}
-
-/** What all tills of a shop have done, newest first. */
-export interface TillReport {
-  totals: Record<TillKind, bigint>;
-  entries: TillEntry[];
-  /** The `sinceMs` of the next report. */
-  untilMs: number;
-  /** False if the validator's index may lack the start of the period. */
-  isComplete: boolean;
-}
-
-function entriesOf({ action, events, timeMs, result, isRepeat }: Executed, merchant: string): TillEntry[] {
-  if (!action || result !== 0 || isRepeat) return [];
-  if ("bills" in action && action.bills.pay.bill.merchant === merchant) {
-    const { bill } = action.bills.pay;
-    return [{ kind: bill.in_points ? "redeemed" : "paid", reference: bill.reference, units: bill.units, timeMs, bill }];
-  }
-  if ("mall" in action && typeof action.mall === "object" && "refund_bill" in action.mall) {
-    const { bill } = action.mall.refund_bill;
-    const issued = events.flatMap((event) => ("ledger" in event && "issue" in event.ledger ? [event.ledger.issue.units] : []));
-    return bill.merchant === merchant && bill.in_points ? issued.map((units) => ({ kind: "credited", reference: bill.reference, units, timeMs })) : [];
-  }
-  const act = "points" in action ? action.points : undefined;
-  if (act && "redeem" in act && act.redeem.merchant === merchant) {
-    return [{ kind: "redeemed", reference: act.redeem.reference, units: act.redeem.units, timeMs }];
-  }
-  if (!act || !("record" in act) || act.record.merchant !== merchant) return [];
-  const outcomes = events.flatMap((event) => ("points" in event ? [event.points] : []));
-  return act.record.entries.flatMap(({ reference, change }, index): TillEntry[] => {
-    const outcome = outcomes[index];
-    const kind =
-      "award" in change ? (reference.startsWith(CREDIT) ? "credited" : "awarded") : "redeem" in change ? "redeemed" : "reversed";
-    const receipt = reference.endsWith(REDEEMED) ? reference.slice(0, -REDEEMED.length) : reference;
-    return "recorded" in outcome ? [{ kind, reference: receipt, units: outcome.recorded.units, timeMs }] : [];
-  });
-}
+/** Upper bounds for the transaction that collects a voucher. */
+const CLAIM_BYTES = 700;
+const CLAIM_ENTRIES = 6;
 
 export class Till {
-  private constructor(
+  /** Needs no connection, for a till that has kept its `program`. */
+  constructor(
     readonly chain: Client,
     private readonly key: Key,
     readonly program: PointsProgram,
@@ -80,13 +36,36 @@ export class Till {
     return new Till(chain, key, program, secret);
   }
 
+  /** Identifies this till in the entries of a report. */
+  get id(): string {
+    return tillIdOf(this.key.address);
+  }
+
+  /** Returns the units of points that an amount earns, if `amountPerPoint` earns one whole point. */
+  pointsFor(amount: bigint, amountPerPoint: bigint): bigint {
+    return (amount / amountPerPoint) * 10n ** BigInt(this.program.decimals);
+  }
+
   private record(reference: string, change: PointsChange): Promise<Executed> {
     return this.chain.execute(this.key, {
       points: { record: { merchant: this.program.merchant, entries: [{ reference, change }] } },
     });
   }
 
-  /** Asks for units of POINT, or with `inPoints` of the shop's points. Nothing is sent; show the bill's `codeLink`. */
+  /**
+   * Asks for units of POINT, or with `inPoints` of the shop's points. Nothing is sent; show the bill's `codeLink`. The
+   * bill gets a reference of its own, so tills can have equal receipt numbers. Award the sale's points under that reference.
+   */
+  newBill(receipt: string, units: bigint, options: { inPoints?: boolean; validForMs?: number } = {}): Bill {
+    return this.bill(`${receipt}#${this.id}${bytesToHex(randomBytes(5))}`, units, options);
+  }
+
+  /** Cancels a bill, and returns null. If a payment came first, returns that instead. Needs protocol 5. */
+  async cancel(bill: Bill): Promise<BillsPayment | null> {
+    return (await this.chain.cancelBill(this.key, bill, { asTill: true })) ? null : this.awaitPayment(bill);
+  }
+
+  /** Like `newBill`, for a reference that is unique among all tills of the shop. */
   bill(reference: string, units: bigint, { inPoints = false, validForMs = 300_000 } = {}): Bill {
     return { merchant: this.program.merchant, reference, units, in_points: inPoints, untilMs: this.chain.now() + validForMs };
   }
@@ -123,18 +102,35 @@ export class Till {
 
   /** Awards points to whoever first scans the voucher's `codeLink`. The same key and reference give the same voucher. */
   async voucher(reference: string, units: bigint): Promise<Voucher> {
+    const voucher = this.voucherCode(reference, units);
+    const account = new Key(voucher.seed).address;
+
+    await this.record(reference, { award: { customer: { account }, units } });
+    await this.prepayClaim(account);
+    return voucher;
+  }
+
+  /** Returns the voucher that `voucher` will record, so that a till can print it without a connection. */
+  voucherCode(reference: string, units: bigint): Voucher {
     const { merchant } = this.program;
     const sale = encode(["tuple", ["id", "account", "string"]], [this.chain.chainId, merchant, reference]);
-    const seed = derive("voucher seed", this.key.sign(derive("voucher", sale)));
-    await this.record(reference, { award: { customer: { account: new Key(seed).address }, units } });
-    return { merchant, reference, units, seed };
+    return { merchant, reference, units, seed: derive("voucher seed", this.key.sign(derive("voucher", sale))) };
+  }
+
+  /** On a chain with fees, gives a voucher the fee for collecting it, once. */
+  private async prepayClaim(voucher: string): Promise<void> {
+    const { asset, units } = await this.chain.feeFor(CLAIM_BYTES, CLAIM_ENTRIES);
+    const reference = `fee:${voucher}`;
+    if (units === 0n || (await this.chain.query("payments", { reference: { sender: this.key.address, reference } }))) return;
+
+    // Twice the fee also covers the charge for the claim's work, or a rise in fees.
+    await this.chain.transfer(this.key, voucher, asset, 2n * units, { reference });
   }
 
   /** Spends points under a member number. A wallet redeems by paying a bill `inPoints`. */
   async redeem(reference: string, units: bigint, member: string): Promise<Executed> {
-    return this.record(reference + REDEEMED, {
-      redeem: { member: await this.chain.member(this.program.asset, member, this.secret), units },
-    });
+    const card = await this.chain.member(this.program.asset, member, this.secret);
+    return recordForMember(card, member, this.secret, (id) => this.record(reference + REDEEMED, { redeem: { member: id, units } }));
   }
 
   /** Gives back all points that `redeem` has spent under this reference. */
@@ -178,8 +174,7 @@ export class Till {
   /** Sums what has become final after `sinceMs`, as one validator reports it. Keep `untilMs` for the next day. */
   async closeDay(sinceMs: number): Promise<TillReport> {
     const { merchant } = this.program;
-    const totals = { paid: 0n, awarded: 0n, redeemed: 0n, reversed: 0n, credited: 0n };
-    const report: TillReport = { totals, entries: [], untilMs: sinceMs, isComplete: false };
+    const report: TillReport = { totals: totalsOf([]), entries: [], untilMs: sinceMs, isComplete: false };
     let before = null;
     for (let pages = 0; pages < MAX_PAGES; pages++) {
       const { entries, next, firstIndexed } = await this.chain.activity(merchant, before);
@@ -190,7 +185,14 @@ export class Till {
       if (report.isComplete || !next) break;
       before = next;
     }
-    report.entries.forEach(({ kind, units }) => (totals[kind] += units));
-    return report;
+
+    return { ...report, totals: totalsOf(report.entries) };
+  }
+
+  /** Returns the sales after `sinceMs` with this receipt number or reference, newest first, as one validator reports them. */
+  async findSales(receipt: string, sinceMs: number): Promise<TillSale[]> {
+    const isWanted = (text: string): boolean => text.toLowerCase() === receipt.toLowerCase();
+    const { entries } = await this.closeDay(sinceMs);
+    return salesOf(entries.filter(({ reference }) => [reference, receiptOf(reference)].some(isWanted)));
   }
 }

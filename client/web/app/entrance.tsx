@@ -2,9 +2,10 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { useMayBeEvicted } from "./backup.js";
 import { AddressField } from "./scanner.js";
 import { typedAddress } from "./session.js";
-import { isTill, names, save } from "./storage.js";
+import { names, role, save } from "./storage.js";
 import { Alert, Await, Field, Form, Icon, Page, route, useLoad } from "./ui.js";
 import {
   MIN_PASSPHRASE,
@@ -24,7 +25,7 @@ type Opening = { onOpen: (seed: Uint8Array) => void };
 function Hero({ title, text }: { title: string; text: string }): VNode {
   return (
     <div class="hero welcome">
-      <Icon name={isTill ? "receipt" : "gift"} />
+      <Icon name={role === "wallet" ? "gift" : "receipt"} />
       <h1>{title}</h1>
       <p>{text}</p>
     </div>
@@ -97,18 +98,29 @@ function Restore({ onOpen, onCancel }: Opening & { onCancel: () => void }): VNod
 
 export function Welcome({ onOpen }: Opening): VNode {
   const [isRestoring, setRestoring] = useState(false);
+  const mayBeEvicted = useMayBeEvicted();
   if (isRestoring) return <Restore onOpen={onOpen} onCancel={() => setRestoring(false)} />;
+
   const about = t("Collect points at every shop, and spend them at any. No sign-up needed.");
-  const [title, text, button] = isTill
-    ? [t("Set up this till"), t("This device gets its own key, which the shop's owner then approves."), t("Continue")]
-    : route()[0] === "collect"
-      ? [t("Your points are waiting"), about, t("Collect my points")]
-      : [t("All your points in one wallet"), about, t("Create my wallet")];
+  const [title, text, button] = {
+    till: [t("Set up this till"), t("This device gets its own key, which the shop's owner then approves."), t("Continue")],
+    owner: [t("Run your shop"), t("This device gets a daily key with limits. Your shop's main key stays apart."), t("Continue")],
+    wallet:
+      route()[0] === "collect"
+        ? [t("Your points are waiting"), about, t("Collect my points")]
+        : [t("All your points in one wallet"), about, t("Create my wallet")],
+  }[role];
+
   return (
     <main>
       <Hero title={title} text={text} />
       <Protect origin={{}} button={button} onOpen={onOpen} />
-      {!isTill && (
+      {mayBeEvicted && role !== "wallet" && (
+        <p class="hint">
+          {t("Add this page to the home screen first. A browser may delete the key of a page that is only a tab.")}
+        </p>
+      )}
+      {role === "wallet" && (
         <button class="quiet" onClick={() => setRestoring(true)}>
           {t("I already have a wallet")}
         </button>
@@ -118,9 +130,19 @@ export function Welcome({ onOpen }: Opening): VNode {
 }
 
 export function UnlockForm({ vault, onOpen }: Opening & { vault: Vault }): VNode {
+  // Phones turn off Chinese and other input methods in a password field.
+  const [isShown, setShown] = useState(false);
   return (
     <Form button={t("Unlock")} submit={({ passphrase }) => unlock(vault, passphrase).then(onOpen)}>
-      {"salt" in vault.lock && <Field name="passphrase" kind="current-password" label={t("Passphrase")} />}
+      {"salt" in vault.lock && (
+        <>
+          <Field name="passphrase" kind={isShown ? undefined : "current-password"} label={t("Passphrase")} />
+          <label class="row">
+            <input type="checkbox" checked={isShown} onChange={() => setShown(!isShown)} />
+            {t("Show it, to type with any keyboard")}
+          </label>
+        </>
+      )}
     </Form>
   );
 }
@@ -130,9 +152,11 @@ export function Erase(): VNode {
     names().forEach((name) => save(name, null));
     location.reload();
   };
-  const warning = isTill
-    ? t("The owner must approve the till again.")
-    : t("I have my recovery phrase or a guardian. Otherwise my points are lost.");
+  const warning = {
+    till: t("The owner must approve the till again, and unsent awards are lost."),
+    owner: t("I have the shop's main key, which must approve this device again."),
+    wallet: t("I have my recovery phrase or a guardian. Otherwise my points are lost."),
+  }[role];
   return (
     <details>
       <summary>{t("Start over on this device")}</summary>

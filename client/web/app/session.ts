@@ -3,9 +3,9 @@
 import { randomBytes } from "@noble/hashes/utils.js";
 import { hex } from "@scure/base";
 import { showAccount } from "wmall/addresses";
-import { Explorer, Key, Mailbox, parseAccount, type Client } from "wmall";
-import { load, save } from "./storage.js";
-import { Notice, number, short, t } from "./words.js";
+import { Explorer, Key, Mailbox, parseAccount, type Client, type ExplorerConfig } from "wmall";
+import { load, role, save } from "./storage.js";
+import { Notice, isConnectionError, number, short, t } from "./words.js";
 
 export const SEND_TIMEOUT_MS = 20_000;
 
@@ -33,13 +33,34 @@ export const addressOf = (id: string): string => showAccount(parseAccount(id));
 /** Finds the address in typed text, or in a wallet's code. */
 export function typedAddress(text: string): string {
   try {
-    return addressOf(/wmall1[a-z0-9]+/i.exec(text.normalize("NFKC").replace(/\s/g, ""))?.[0] ?? "");
+    // The other codes contain addresses too, such as that of a bill's shop.
+    const compact = text.normalize("NFKC").replace(/\s/g, "");
+    const isOtherCode = /#(?!give\?)\w+\?/i.test(compact);
+    return addressOf((!isOtherCode && /wmall1[a-z0-9]+/i.exec(compact)?.[0]) || "");
   } catch {
     throw new Notice(t("This is not a wallet's address. Scan or copy it again."));
   }
 }
 
+/** Reads a value. A till keeps a copy, so that it can start without a connection. */
+export async function keptOffline<T>(name: string, read: () => Promise<T>): Promise<T> {
+  if (role !== "till") return read();
+
+  try {
+    const value = await read();
+    save(name, value);
+    return value;
+  } catch (error) {
+    const kept = load<T>(name);
+    if (!kept || !isConnectionError(error)) throw error;
+    return kept;
+  }
+}
+
 export class Session {
+  /** The account whose messages the session reads: its own, or the shop that it manages. */
+  account: string;
+  mailbox: Mailbox | null;
   /** Set when the app locks, which ends the work that uses the key. */
   isClosed = false;
   private readonly known = new Map<string, Promise<unknown>>();
@@ -49,20 +70,28 @@ export class Session {
     readonly key: Key,
     readonly explorer: Explorer,
     readonly chain: Client,
-    readonly hasStore: boolean,
-    readonly mailbox: Mailbox | null,
-  ) {}
+    readonly config: ExplorerConfig,
+  ) {
+    this.account = key.address;
+    this.mailbox = config.has_mail ? new Mailbox(explorer, chain, key) : null;
+  }
 
-  /** The first chain that the device sees stays the one that it trusts. */
-  static async open(seed: Uint8Array, account: string): Promise<Session> {
-    const key = new Key(seed).forAccount(account);
+  /** Switches to the mailbox of a shop that this key manages. */
+  manage(shop: string, addressSecret?: Uint8Array): void {
+    this.account = shop;
+    this.mailbox &&= new Mailbox(this.explorer, this.chain, this.key, { shop, addressSecret });
+  }
+
+  /** The first chain that the device sees stays the one that it trusts. `seed` encrypts what the device keeps. */
+  static async open(seed: Uint8Array, account: string, key = new Key(seed).forAccount(account)): Promise<Session> {
     const explorer = new Explorer(location.origin, key);
-    const { chain, has_store, has_mail } = await explorer.config();
+    const config = await keptOffline("config", () => explorer.config());
+    const { chain, validators } = config;
     if (!load("chain")) save("chain", chain);
     if (load("chain") !== chain) throw new OtherChain(chain);
-    const client = await explorer.client(chain, { timeoutMs: SEND_TIMEOUT_MS });
-    const session = new Session(seed, key, explorer, client, has_store, has_mail ? new Mailbox(explorer, client, key) : null);
-    await session.moneyAsset();
+    const client = await explorer.client(chain, { timeoutMs: SEND_TIMEOUT_MS, validators });
+    const session = new Session(seed, key, explorer, client, config);
+    if (role !== "till") await session.moneyAsset();
     return session;
   }
 

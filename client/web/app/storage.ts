@@ -1,9 +1,9 @@
-/** What the device keeps (docs/formats.md). The wallet and the till have separate names. */
+/** What the device keeps (docs/formats.md). The wallet, the till and the owner's pages have separate names. */
 
 import { base64 } from "@scure/base";
 
-export const isTill = location.pathname.endsWith("/till");
-const PREFIX = isTill ? "wmall.till.1." : "wmall.wallet.1.";
+export const role = (["till", "owner"] as const).find((name) => location.pathname.endsWith(`/${name}`)) ?? "wallet";
+const PREFIX = `wmall.${role}.1.`;
 
 function replace(_: string, value: unknown): unknown {
   return typeof value === "bigint"

@@ -99,6 +99,7 @@ const ICONS = {
   swap: "M5 8h14l-4-4M19 16H5l4 4",
   bank: "M4 9l8-5 8 5zM6 12v5M12 12v5M18 12v5M4 20h16",
   code: "M4 4h6v6H4zM14 4h6v6h-6zM4 14h6v6H4zM14 14h2M20 14v6h-6v-2",
+  chat: "M4 5h16v11H10l-4 4v-4H4z",
   back: "M15 5l-7 7 7 7",
   undo: "M8 4L4 8l4 4M4 8h10a6 6 0 0 1 0 12H8",
   done: "M5 13l5 5 9-11",
@@ -160,65 +161,143 @@ export function Page({ title, back, aside, children }: Parent & { title: string;
   );
 }
 
+/** Returns if the user has agreed to the question. Otherwise it ends the submission, and the form asks. */
+export type Ask = (question: string) => void;
+
+class Question extends Error {}
+
 /** A form that runs `submit` once at a time, and shows its error without losing what was typed. */
 export function Form({
   button,
   submit,
   isMinor,
   children,
-}: Parent & { button: string; submit: (values: Values) => unknown; isMinor?: boolean }): VNode {
-  const [state, setState] = useState<{ error?: unknown }>({});
+}: Parent & { button: string; submit: (values: Values, ask: Ask) => unknown; isMinor?: boolean }): VNode {
+  const [{ error, agreed }, setState] = useState<{ error?: unknown; agreed: string[] }>({ agreed: [] });
+  const form = useRef<HTMLFormElement>(null);
   const isBusy = useRef(false);
-  const run = async (event: Event): Promise<void> => {
-    event.preventDefault();
-    if (isBusy.current) return;
-    const values = Object.fromEntries(
-      [...new FormData(event.target as HTMLFormElement)].map(([name, value]) => [name, String(value).trim()]),
-    );
+
+  const run = async (answers: string[]): Promise<void> => {
+    if (isBusy.current || !form.current) return;
+    const values = Object.fromEntries([...new FormData(form.current)].map(([name, value]) => [name, String(value).trim()]));
+    const ask: Ask = (question) => {
+      if (!answers.includes(question)) throw new Question(question);
+    };
+
     isBusy.current = true;
-    setState({});
-    const error = await (async () => void (await submit(values)))().catch((thrown: unknown) => thrown);
+    setState({ agreed: [] });
+    const thrown = await (async () => void (await submit(values, ask)))().catch((reason: unknown) => reason);
     isBusy.current = false;
-    setState({ error });
+    setState({ error: thrown, agreed: answers });
   };
+  const onSubmit = (event: Event): void => {
+    event.preventDefault();
+    void run([]);
+  };
+  const dismiss = (): void => void (error instanceof Question && setState({ agreed: [] }));
+
+  // Enter asks again instead of agreeing, because a barcode scanner ends each code with Enter.
   return (
-    <form onSubmit={run}>
+    <form ref={form} onSubmit={onSubmit} onInput={dismiss}>
       {children}
-      <Alert error={state.error} />
-      <button class={isMinor ? "" : "primary"} disabled={isBusy.current}>
+      {error instanceof Question ? (
+        <div class="card centre attention" role="alert" ref={(box) => box?.scrollIntoView({ block: "center" })}>
+          <p>{error.message}</p>
+          <button type="button" onClick={() => run([...agreed, error.message])}>
+            {t("Yes, continue")}
+          </button>
+          <button type="button" class="primary" onClick={dismiss}>
+            {t("No, change it")}
+          </button>
+        </div>
+      ) : (
+        <Alert error={error} />
+      )}
+      <button class={isMinor ? "" : "primary"} disabled={isBusy.current} hidden={error instanceof Question}>
         {button}
       </button>
     </form>
   );
 }
 
+export function Details({ title, children }: Parent & { title: string }): VNode {
+  return (
+    <details>
+      <summary>{title}</summary>
+      <div class="stack">{children}</div>
+    </details>
+  );
+}
+
+export function FileField({
+  name,
+  label,
+  hint,
+  accept,
+  isOptional,
+  onFiles,
+}: FieldProps & { accept?: string; onFiles: (files: File[]) => void }): VNode {
+  return (
+    <label class="field">
+      <span>{isOptional ? t("{0} (optional)", label) : label}</span>
+      <input
+        type="file"
+        name={name}
+        accept={accept}
+        multiple={accept === "image/*"}
+        required={!isOptional}
+        onChange={({ currentTarget }) => onFiles([...(currentTarget.files ?? [])])}
+      />
+      {hint && <small>{hint}</small>}
+    </label>
+  );
+}
+
+/** Returns the start of a chosen file, which is enough for a key or a secret. */
+export const smallFile = async ([file]: File[]): Promise<Uint8Array> => new Uint8Array(await file.slice(0, 65_536).arrayBuffer());
+
 interface FieldProps {
   name: string;
   label: string;
   value?: string;
   hint?: string;
-  kind?: "amount" | "lines" | "new-password" | "current-password";
+  /** `keypad` is an amount that the page's own keypad types. */
+  kind?: "amount" | "keypad" | "date" | "lines" | "new-password" | "current-password";
   options?: [value: string, label: string][];
   isOptional?: boolean;
 }
 
 export function Field({ name, label, value, hint, kind, options, isOptional }: FieldProps): VNode {
-  const common = { name, defaultValue: value, required: !isOptional, spellcheck: false, autocapitalize: "off" as const };
+  const common = {
+    name,
+    defaultValue: value,
+    required: !isOptional,
+    spellcheck: false,
+    autocapitalize: "off" as const,
+    ref: (field: Element | null) => field?.setAttribute("autocorrect", "off"),
+  };
   const input = options ? (
     <select name={name}>
       {options.map(([option, text]) => (
-        <option value={option}>{text}</option>
+        <option
+          value={option}
+          ref={(element) => void (element && option === value && !element.defaultSelected && (element.defaultSelected = true))}
+        >
+          {text}
+        </option>
       ))}
     </select>
   ) : kind === "lines" ? (
     <textarea {...common} rows={4} autocomplete="off" />
+  ) : kind === "date" ? (
+    <input {...common} type="date" />
   ) : kind === "current-password" ? (
     <input {...common} type="password" autocomplete={kind} />
   ) : (
     <input
       {...common}
       class={kind}
-      inputMode={kind === "amount" ? "decimal" : "text"}
+      inputMode={kind === "amount" ? "decimal" : kind === "keypad" ? "none" : "text"}
       autocomplete={kind === "new-password" ? kind : "off"}
     />
   );

@@ -2,11 +2,12 @@
 
 import { concatBytes, randomBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 import { entropyToMnemonic, mnemonicToEntropy } from "@scure/bip39";
-import { wordlist } from "@scure/bip39/wordlists/english.js";
+import { wordlist as english } from "@scure/bip39/wordlists/english.js";
+import { wordlist as chinese } from "@scure/bip39/wordlists/simplified-chinese.js";
 import { showAccount } from "wmall/addresses";
 import { derive } from "wmall/codec";
 import { Key, parseAccount } from "wmall";
-import { isTill, load, save } from "./storage.js";
+import { load, role, save } from "./storage.js";
 import { Notice, t } from "./words.js";
 
 export const MIN_PASSPHRASE = 10;
@@ -30,7 +31,7 @@ export interface Origin {
 const own = (bytes: Uint8Array): Uint8Array<ArrayBuffer> => Uint8Array.from(bytes);
 const aes = (secret: Uint8Array): Promise<CryptoKey> =>
   crypto.subtle.importKey("raw", own(derive("vault", secret)), "AES-GCM", false, ["encrypt", "decrypt"]);
-const extensions = { prf: { eval: { first: own(utf8ToBytes(isTill ? "wmall till" : "wmall wallet")) } } };
+const extensions = { prf: { eval: { first: own(utf8ToBytes(`wmall ${role}`)) } } };
 
 export async function seal(secret: Uint8Array, plain: Uint8Array): Promise<Uint8Array> {
   const iv = own(randomBytes(12));
@@ -101,7 +102,7 @@ export async function protectWithPassphrase(
 
 export async function protectWithPasskey({ seed, account }: Origin): Promise<Uint8Array> {
   const id = concatBytes(
-    Uint8Array.of(seed || isTill ? 0 : DERIVED),
+    Uint8Array.of(seed || role !== "wallet" ? 0 : DERIVED),
     randomBytes(USER_BYTES - 1),
     account ? parseAccount(account) : new Uint8Array(),
   );
@@ -136,16 +137,19 @@ export async function unlock({ lock, sealed }: Vault, passphrase = ""): Promise<
   });
 }
 
-export const phraseOf = (seed: Uint8Array): string[] => entropyToMnemonic(seed, wordlist).split(" ");
+export const phraseOf = (seed: Uint8Array, inChinese: boolean): string[] =>
+  entropyToMnemonic(seed, inChinese ? chinese : english).split(" ");
 
-/** Reads a phrase in any case, with any separators and numbering between its words. */
+/** Reads a phrase in English or Chinese, in any case, with any separators and numbering between its words. */
 export function seedOf(phrase: string): Uint8Array {
   const words = [
     ...(phrase
       .normalize("NFKC")
       .toLowerCase()
-      .match(/[a-z]+/g) ?? []),
+      .match(/[a-z]+|\p{Script=Han}/gu) ?? []),
   ];
+  const wordlist = /\p{Script=Han}/u.test(phrase) ? chinese : english;
+
   const unknown = words.findIndex((word) => !wordlist.includes(word));
   if (words.length !== 24) throw new Notice(t("A recovery phrase has 24 words, but this has {0}.", words.length));
   if (unknown >= 0) throw new Notice(t("Word {0} is misspelled.", unknown + 1));

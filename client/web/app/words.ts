@@ -1,15 +1,17 @@
 /** Texts, numbers and errors in the reader's language. */
 
 import { WmallError, parseAmount, showAmount } from "wmall";
-import { isTill } from "./storage.js";
-import { CHINESE } from "./zh.js";
+import { role } from "./storage.js";
+
+/** The part of client/web/explorer/assets/zh.tsv that this bundle uses. `bundle.mjs` defines it. */
+declare const CHINESE: Record<string, string>;
 
 export const locale = navigator.languages.find((tag) => /^(en|zh)\b/i.test(tag)) ?? "en";
 export const isChinese = /^zh/i.test(locale);
 
-/** Translates a text, and fills in `{0}`, `{1}` and so on. */
-export function t(english: keyof typeof CHINESE, ...values: (string | number | bigint)[]): string {
-  return (isChinese ? CHINESE[english] : english).replace(/\{(\d)\}/g, (_, index: string) => String(values[Number(index)]));
+/** Translates a text, and fills in `{0}`, `{1}` and so on. The text must be a literal, so that the build finds it. */
+export function t(english: string, ...values: (string | number | bigint)[]): string {
+  return ((isChinese && CHINESE[english]) || english).replace(/\{(\d)\}/g, (_, index: string) => String(values[Number(index)]));
 }
 
 /** An error whose message is meant for the user. */
@@ -23,9 +25,16 @@ export function number(units: bigint, decimals: number): string {
 
 export const POINT_DECIMALS = 4;
 export const money = (units: bigint): string => `${number(units, POINT_DECIMALS)} POINT`;
-export const time = (ms: number | bigint): string =>
-  new Date(Number(ms)).toLocaleString(locale, { dateStyle: "medium", timeStyle: "short" });
+export const time = (ms: number | bigint, timeZone?: string): string =>
+  new Date(Number(ms)).toLocaleString(locale, { dateStyle: "medium", timeStyle: "short", timeZone });
 export const short = (address: string): string => `${address.slice(0, 10)}…${address.slice(-6)}`;
+
+/** Formats units as `typedAmount` reads them. */
+export const editable = (units: bigint, decimals = POINT_DECIMALS): string => number(units, decimals).replaceAll(",", "");
+
+/** Like `typedAmount`, but an empty text and 0 are allowed. */
+export const typedOrZero = (text: string | undefined, decimals: number): bigint =>
+  !text || /^0+([.,]0*)?$/.test(text.normalize("NFKC")) ? 0n : typedAmount(text, decimals);
 
 /** Reads a typed amount. Some keypads have only a comma, and Chinese ones type full-width characters. */
 export function typedAmount(text: string, decimals: number): bigint {
@@ -38,13 +47,20 @@ export function typedAmount(text: string, decimals: number): bigint {
   throw new Notice(decimals ? t("Enter an amount above 0, such as 12.50.") : t("Enter a whole number above 0, such as 1000."));
 }
 
-const CAUSES: [codes: string, text: string][] = [
-  ["unreachable timeout unconfirmed busy unavailable", t("No connection. Try again in a moment.")],
+const CONNECTION_CODES = "unreachable timeout unconfirmed busy unavailable";
+
+export const isConnectionError = (error: unknown): boolean =>
+  error instanceof WmallError && CONNECTION_CODES.split(" ").includes(error.code);
+
+/** The text for each error code. An earlier entry takes precedence. */
+export const CAUSES: [codes: string, text: string][] = [
+  [CONNECTION_CODES, t("No connection. Try again in a moment.")],
   ["corrupt", t("The server's answer could not be verified.")],
   ["insufficient_balance too_few_points", t("There are not enough points.")],
   ["cannot_pay_fee", t("The balance does not cover the network fee.")],
   ["no_allowance not_permitted", t("Collect points at any shop first. That renews your wallet's allowance.")],
   ["bill_paid", t("Someone else has paid this bill.")],
+  ["bill_cancelled", t("This bill was cancelled.")],
   ["bill_expired", t("This code has expired. Ask the cashier for a new one.")],
   ["already_claimed", t("These points were already collected, or the purchase was refunded.")],
   ["unknown_sale", t("The shop has no points for this receipt number.")],
@@ -70,8 +86,8 @@ const CAUSES: [codes: string, text: string][] = [
   ["not_returnable", t("The return period has ended.")],
   ["wrong_state already_rated", t("The order has changed in the meantime.")],
   ["not_attested", t("This provider cannot pay out that much.")],
-  ["daily_limit", t("This exceeds what is left of this till's daily limit.")],
-  [isTill ? "no_right denied" : "no_right", t("The shop has not given this device the right to do that.")],
+  ["daily_limit", t("This exceeds what is left of the daily limit of this device or its manager.")],
+  [role !== "wallet" ? "no_right denied" : "no_right", t("The shop has not given this device the right to do that.")],
   ["contract_disabled", t("This promotion has been stopped.")],
   ["no_link", t("The shop has not offered you this link yet.")],
   ["not_guardian", t("You are not a guardian of this wallet.")],

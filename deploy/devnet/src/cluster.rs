@@ -463,7 +463,7 @@ impl Devnet {
         }
 
         if options.explorer {
-            crate::explorer::make_mailbox(&store).await?;
+            crate::explorer::create_buckets(&store).await?;
         }
         crate::explorer::write_url(&self.layout, &self.state.nodes)?;
         crate::gateway::write_env(&store, &self.layout, &self.state.nodes).await?;

@@ -12,6 +12,7 @@ use crate::state::NodeEntry;
 
 pub(crate) const URL_FILE: &str = "explorer.url";
 const MAILBOX_BUCKET: &str = "mailbox";
+const SHOP_BUCKET: &str = "shop-files";
 
 /// Returns the command-line options for `wmall explorer run`. The list is empty if `node` is not an
 /// explorer.
@@ -25,6 +26,7 @@ pub(crate) fn command_line_options(layout: &Layout, node: &NodeEntry) -> Vec<Str
         format!("--listen={}", node.ops),
         "--allow-plain-http".into(),
         format!("--mailbox-bucket={MAILBOX_BUCKET}"),
+        format!("--shop-bucket={SHOP_BUCKET}"),
     ]
     .into_iter()
     .chain(auditor)
@@ -39,9 +41,18 @@ pub(crate) fn write_url(layout: &Layout, nodes: &[NodeEntry]) -> Result<(), Devn
     std::fs::write(&path, format!("http://{}\n", explorer.ops)).map_err(io_error_at(&path))
 }
 
-/// Creates the mailbox's bucket, unless it exists.
-pub(crate) async fn make_mailbox(store: &wmall_client::Client) -> Result<(), DevnetError> {
-    let bucket: BucketName = MAILBOX_BUCKET.parse().map_err(node_error)?;
+/// Creates the explorer's buckets, unless they exist.
+pub(crate) async fn create_buckets(store: &wmall_client::Client) -> Result<(), DevnetError> {
+    create_expiring_bucket(store, MAILBOX_BUCKET, wmall_mail::MESSAGES_PREFIX).await?;
+    create_expiring_bucket(store, SHOP_BUCKET, "addresses/").await
+}
+
+async fn create_expiring_bucket(
+    store: &wmall_client::Client,
+    name: &str,
+    prefix: &str,
+) -> Result<(), DevnetError> {
+    let bucket: BucketName = name.parse().map_err(node_error)?;
     match store
         .create_bucket(
             bucket.clone(),
@@ -62,11 +73,11 @@ pub(crate) async fn make_mailbox(store: &wmall_client::Client) -> Result<(), Dev
     }
 
     let objects = Selection {
-        prefix: wmall_mail::MESSAGES_PREFIX.into(),
+        prefix: prefix.into(),
         older_than_ms: 90 * wmall_ledger::DAY_MS,
     };
     let rule = LifecycleRule {
-        id: "messages".into(),
+        id: prefix.trim_end_matches('/').into(),
         objects,
         action: Action::Expire,
         filter: RuleFilter::default(),

@@ -22,6 +22,7 @@ mod protocol;
 mod recovery;
 mod retail;
 pub(crate) mod sdk;
+mod shop_day;
 mod successor;
 pub(crate) mod till;
 

@@ -709,6 +709,12 @@ fn cloned_data_node_is_rejected_and_reported() {
     wait_until("it is told apart", WAIT_TIMEOUT, || {
         count_disk_copied_events(&cluster) == 1
     });
+    // Until the clone has compared its pieces with the metadata, the missing ones still count as stable.
+    wait_until("the clone has reported what it lacks", WAIT_TIMEOUT, || {
+        second
+            .read_log()
+            .contains("finished the startup comparison")
+    });
     cluster.wait_status("everything is stable", WAIT_TIMEOUT, all_stable);
     cluster.assert_files_pass_deep_verify(&files);
 

@@ -190,6 +190,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "wmall-till",
         &[
+            "wmall-pages",
             "wmall-chain-api",
             "wmall-chain-runtime",
             "wmall-client",

@@ -91,35 +91,48 @@ fn boxed<'a>(command: impl AsyncFnOnce() -> Result<(), Failure> + 'a) -> Command
 }
 
 fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
+    use LazySubcommands as Lazy;
+
+    macro_rules! run {
+        ($run:path, $arguments:expr) => {
+            boxed(async move || $run(context, $arguments).await)
+        };
+    }
+    macro_rules! on_chain {
+        ($run:path, $command:ident) => {
+            boxed(async move || $run(context, &context.chain_client()?, $command).await)
+        };
+    }
+
     match command {
-        Command::Put(args) => boxed(async move || transfer::put(context, args).await),
-        Command::Get(args) => boxed(async move || transfer::get(context, args).await),
+        Command::Put(args) => run!(transfer::put, args),
+        Command::Get(args) => run!(transfer::get, args),
         Command::Verify(args) => {
             boxed(async move || verify::verify(context, &args.source, args.deep).await)
         }
-        Command::Ls(args) => boxed(async move || list::ls(context, args).await),
-        Command::Rm(args) => boxed(async move || remove::rm(context, args).await),
-        Command::Sync(args) => boxed(async move || tree::sync::sync(context, args).await),
-        Command::Mirror(args) => boxed(async move || objects::mirror::run(context, args).await),
-        Command::Undelete(args) => boxed(async move || remove::undelete(context, args).await),
-        Command::Pool(LazySubcommands(command)) => {
-            boxed(async move || buckets::run_pool_command(context, command).await)
+        Command::Ls(args) => run!(list::ls, args),
+        Command::Rm(args) => run!(remove::rm, args),
+        Command::Sync(args) => run!(tree::sync::sync, args),
+        Command::Mirror(args) => run!(objects::mirror::run, args),
+        Command::Undelete(args) => run!(remove::undelete, args),
+        Command::Pool(Lazy(command)) => {
+            run!(buckets::run_pool_command, command)
         }
-        Command::Bucket(LazySubcommands(command)) => {
-            boxed(async move || buckets::run_bucket_command(context, command).await)
+        Command::Bucket(Lazy(command)) => {
+            run!(buckets::run_bucket_command, command)
         }
-        Command::Seal(LazySubcommands(command)) => {
-            boxed(async move || objects::seal::run(context, command).await)
+        Command::Seal(Lazy(command)) => {
+            run!(objects::seal::run, command)
         }
-        Command::File(LazySubcommands(command)) => {
-            boxed(async move || inspect::run_file_command(context, command).await)
+        Command::File(Lazy(command)) => {
+            run!(inspect::run_file_command, command)
         }
-        Command::Chunk(LazySubcommands(command)) => {
-            boxed(async move || inspect::run_chunk_command(context, command).await)
+        Command::Chunk(Lazy(command)) => {
+            run!(inspect::run_chunk_command, command)
         }
         Command::Status => boxed(async move || status::print_cluster_status(context).await),
         Command::Top => boxed(async move || top::run(context).await),
-        Command::Config(LazySubcommands(ConfigCommand::Show { origin })) => {
+        Command::Config(Lazy(ConfigCommand::Show { origin })) => {
             boxed(async move || show_config::show_config_of_any_role(context, origin))
         }
         Command::Dashboard { .. } => {
@@ -132,143 +145,117 @@ fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
             boxed(async move || doctor::run(context, &args.dir, args.node.as_deref()).await)
         }
         Command::Events(args) => {
-            boxed(async move || events::run_events_command(context, &args).await)
+            run!(events::run_events_command, &args)
         }
         Command::Capacity { command } => {
-            boxed(async move || capacity::run_capacity_command(context, command).await)
+            run!(capacity::run_capacity_command, command)
         }
-        Command::Node(LazySubcommands(command)) => {
-            boxed(async move || topology::run_node_command(context, command).await)
+        Command::Node(Lazy(command)) => {
+            run!(topology::run_node_command, command)
         }
-        Command::Disk(LazySubcommands(command)) => {
-            boxed(async move || topology::run_disk_command(context, command).await)
+        Command::Disk(Lazy(command)) => {
+            run!(topology::run_disk_command, command)
         }
-        Command::Layout(LazySubcommands(command)) => {
-            boxed(async move || layout::run(context, command).await)
+        Command::Layout(Lazy(command)) => run!(layout::run, command),
+        Command::Pg(Lazy(command)) => {
+            run!(topology::run_placement_group_command, command)
         }
-        Command::Pg(LazySubcommands(command)) => {
-            boxed(async move || topology::run_placement_group_command(context, command).await)
-        }
-        Command::Job(LazySubcommands(command)) => {
-            boxed(async move || job::run(context, command).await)
-        }
-        Command::Support(LazySubcommands(SupportCommand::Bundle { file })) => {
+        Command::Job(Lazy(command)) => run!(job::run, command),
+        Command::Support(Lazy(SupportCommand::Bundle { file })) => {
             boxed(async move || support::write_support_bundle(context, &file).await)
         }
-        Command::Migrate(args) => boxed(async move || migrate::run(context, &args).await),
-        Command::Upgrade(LazySubcommands(command)) => {
-            boxed(async move || upgrade::run(context, command).await)
+        Command::Migrate(args) => run!(migrate::run, &args),
+        Command::Upgrade(Lazy(command)) => {
+            run!(upgrade::run, command)
         }
-        Command::User(LazySubcommands(command)) => {
-            boxed(async move || identity::run_user_command(context, command).await)
+        Command::User(Lazy(command)) => {
+            run!(identity::run_user_command, command)
         }
-        Command::Audit(args) => boxed(async move || audit::run_audit_command(context, &args).await),
+        Command::Audit(args) => run!(audit::run_audit_command, &args),
         Command::Proof(args) => {
             boxed(async move || proof::create_proof(context, args.cid, args.chunk).await)
         }
         Command::VerifyProof(args) => {
             boxed(async move || proof::verify_proof(&args.proof, args.cid, args.data.as_deref()))
         }
-        Command::Meta(LazySubcommands(command)) => {
-            boxed(async move || meta::run(context, command).await)
-        }
-        Command::Cluster(LazySubcommands(command)) => {
+        Command::Meta(Lazy(command)) => run!(meta::run, command),
+        Command::Cluster(Lazy(command)) => {
             boxed(async move || cluster_init::run_cluster_command(command))
         }
-        Command::MetadataNode(LazySubcommands(command)) => {
-            boxed(async move || role::run_metadata_node_command(context, command).await)
+        Command::MetadataNode(Lazy(command)) => {
+            run!(role::run_metadata_node_command, command)
         }
-        Command::DataNode(LazySubcommands(command)) => {
-            boxed(async move || role::run_data_node_command(context, command).await)
+        Command::DataNode(Lazy(command)) => {
+            run!(role::run_data_node_command, command)
         }
-        Command::Gateway(LazySubcommands(command)) => {
-            boxed(async move || nodes::gateway::run_gateway_command(context, command).await)
+        Command::Gateway(Lazy(command)) => {
+            run!(nodes::gateway::run_gateway_command, command)
         }
-        Command::Key(LazySubcommands(command)) => {
-            boxed(async move || cluster::keys::run_key_command(context, command).await)
+        Command::Key(Lazy(command)) => {
+            run!(cluster::keys::run_key_command, command)
         }
         Command::Share(args) => boxed(async move || cluster::keys::print_presigned_url(&args)),
-        Command::Chain(LazySubcommands(command)) => {
-            boxed(async move || commands::run(context, command).await)
-        }
-        Command::Asset(LazySubcommands(command)) => {
+        Command::Chain(Lazy(command)) => run!(commands::run, command),
+        Command::Asset(Lazy(command)) => {
             boxed(async move || chain::asset::run(context, &context.chain_client()?, command).await)
         }
-        Command::Member(LazySubcommands(command)) => boxed(async move || {
-            loyalty::member::run(context, &context.chain_client()?, command).await
-        }),
-        Command::Points(LazySubcommands(command)) => {
-            boxed(async move || loyalty::program::run(context, command).await)
+        Command::Member(Lazy(command)) => on_chain!(loyalty::member::run, command),
+        Command::Points(Lazy(command)) => {
+            run!(loyalty::program::run, command)
         }
-        Command::Reserve(LazySubcommands(command)) => boxed(async move || {
-            loyalty::reserve::run(context, &context.chain_client()?, command).await
-        }),
-        Command::Exchange(LazySubcommands(command)) => boxed(async move || {
-            loyalty::exchange::run(context, &context.chain_client()?, command).await
-        }),
-        Command::Settlement(LazySubcommands(command)) => {
-            boxed(async move || loyalty::settlement::run(context, command).await)
+        Command::Reserve(Lazy(command)) => on_chain!(loyalty::reserve::run, command),
+        Command::Exchange(Lazy(command)) => on_chain!(loyalty::exchange::run, command),
+        Command::Settlement(Lazy(command)) => {
+            run!(loyalty::settlement::run, command)
         }
-        Command::Equity(LazySubcommands(command)) => boxed(async move || {
-            equity::shares::run(context, &context.chain_client()?, command).await
-        }),
-        Command::Market(LazySubcommands(command)) => boxed(async move || {
-            equity::market::run(context, &context.chain_client()?, command).await
-        }),
-        Command::Gov(LazySubcommands(command)) => {
+        Command::Equity(Lazy(command)) => on_chain!(equity::shares::run, command),
+        Command::Market(Lazy(command)) => on_chain!(equity::market::run, command),
+        Command::Gov(Lazy(command)) => {
             boxed(async move || equity::gov::run(context, &context.chain_client()?, command).await)
         }
-        Command::Mall(LazySubcommands(command)) => {
-            boxed(async move || mall::shop::run(context, command).await)
+        Command::Mall(Lazy(command)) => {
+            run!(mall::shop::run, command)
         }
-        Command::Order(LazySubcommands(command)) => {
+        Command::Order(Lazy(command)) => {
             boxed(async move || mall::order::run(context, &context.chain_client()?, command).await)
         }
-        Command::Ads(LazySubcommands(command)) => {
+        Command::Ads(Lazy(command)) => {
             boxed(async move || mall::ads::run(context, &context.chain_client()?, command).await)
         }
-        Command::Growth(LazySubcommands(command)) => {
-            boxed(async move || equity::growth::run(context, command).await)
+        Command::Growth(Lazy(command)) => {
+            run!(equity::growth::run, command)
         }
-        Command::Message(LazySubcommands(command)) => boxed(async move || {
-            mall::message::run(context, &context.chain_client()?, command).await
-        }),
-        Command::Data(LazySubcommands(command)) => {
+        Command::Message(Lazy(command)) => on_chain!(mall::message::run, command),
+        Command::Data(Lazy(command)) => {
             boxed(async move || mall::data::run(context, &context.chain_client()?, command).await)
         }
-        Command::Channel(LazySubcommands(command)) => {
-            boxed(async move || privacy::channel::run(context, command).await)
+        Command::Channel(Lazy(command)) => {
+            run!(privacy::channel::run, command)
         }
-        Command::Bridge(LazySubcommands(command)) => boxed(async move || {
-            privacy::bridge::run(context, &context.chain_client()?, command).await
-        }),
-        Command::Contract(LazySubcommands(command)) => {
-            boxed(async move || extensions::contract::run(context, command).await)
+        Command::Bridge(Lazy(command)) => on_chain!(privacy::bridge::run, command),
+        Command::Contract(Lazy(command)) => {
+            run!(extensions::contract::run, command)
         }
-        Command::Evm(LazySubcommands(command)) => {
-            boxed(async move || extensions::evm::run(context, command).await)
+        Command::Evm(Lazy(command)) => {
+            run!(extensions::evm::run, command)
         }
-        Command::Private(LazySubcommands(command)) => {
-            boxed(async move || privacy::private::run(context, command).await)
+        Command::Private(Lazy(command)) => {
+            run!(privacy::private::run, command)
         }
-        Command::Credential(LazySubcommands(command)) => {
-            boxed(async move || privacy::credential::run(context, command).await)
+        Command::Credential(Lazy(command)) => {
+            run!(privacy::credential::run, command)
         }
-        Command::Hidden(LazySubcommands(command)) => boxed(async move || {
-            privacy::hidden::run(context, &context.chain_client()?, command).await
-        }),
-        Command::Explorer(LazySubcommands(command)) => {
-            boxed(async move || web::run_explorer_command(context, command).await)
+        Command::Hidden(Lazy(command)) => on_chain!(privacy::hidden::run, command),
+        Command::Explorer(Lazy(command)) => {
+            run!(web::run_explorer_command, command)
         }
-        Command::Wallet(LazySubcommands(command)) => {
-            boxed(async move || web::run_wallet_command(context, command).await)
+        Command::Wallet(Lazy(command)) => {
+            run!(web::run_wallet_command, command)
         }
-        Command::Validator(LazySubcommands(command)) => {
-            boxed(async move || validator::run_validator_command(context, command).await)
+        Command::Validator(Lazy(command)) => {
+            run!(validator::run_validator_command, command)
         }
-        Command::Devnet(LazySubcommands(command)) => {
-            boxed(async move || devnet::run(context, command).await)
-        }
+        Command::Devnet(Lazy(command)) => run!(devnet::run, command),
         Command::Completions { shell } => boxed(async move || manual::print_completions(shell)),
         Command::Man {
             dir,

@@ -51,6 +51,9 @@ pub(crate) struct RunExplorerArgs {
     /// Run the mailbox service, and keep its encrypted messages in this bucket.
     #[arg(long, value_name = "BUCKET")]
     mailbox_bucket: Option<wmall_proto::BucketName>,
+    /// Keep the photos that shop owners upload, and new shops' delivery addresses, in this bucket.
+    #[arg(long, value_name = "BUCKET", requires = "mailbox_bucket")]
+    shop_bucket: Option<wmall_proto::BucketName>,
     /// PEM file with the certificate for HTTPS.
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     tls_cert: Option<PathBuf>,
@@ -130,6 +133,7 @@ pub(crate) async fn run_explorer_command(
         url,
         auditors,
         mailbox_bucket,
+        shop_bucket,
         tls_cert,
         tls_key,
         allow_plain_http,
@@ -193,6 +197,9 @@ pub(crate) async fn run_explorer_command(
     .await
     .map_err(failed)?;
 
+    if let Some(bucket) = shop_bucket {
+        explorer.serve_shops(bucket);
+    }
     if let Some(bucket) = mailbox_bucket {
         explorer.serve_mail(context.open_store_client().await?, bucket);
     }

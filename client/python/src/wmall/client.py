@@ -6,6 +6,7 @@ from typing import Any
 
 from blake3 import blake3
 
+from ._spellings import record_for_member
 from .delivery import SealedAddress, address_key
 from .errors import WmallError
 from .generated import (
@@ -85,15 +86,18 @@ class Client(Reader):
 
         `key` belongs to the merchant or its till. A till needs the merchant's `secret` for member numbers.
         """
-        customer: PointsCustomer
+
+        def record(customer: PointsCustomer) -> Executed:
+            entry: PointsEntry = {"reference": reference, "change": {"award": {"customer": customer, "units": units}}}
+            return self.execute(key, {"points": {"record": {"merchant": self.merchant(points), "entries": [entry]}}})
+
         if account is not None and member is None:
-            customer = {"account": account}
-        elif member is not None and account is None:
-            customer = {"member": self.member(points, member, secret or key.member_secret())}
-        else:
+            return record({"account": account})
+        if member is None or account is not None:
             raise WmallError("usage", "pass either `account` or `member`")
-        entry: PointsEntry = {"reference": reference, "change": {"award": {"customer": customer, "units": units}}}
-        return self.execute(key, {"points": {"record": {"merchant": self.merchant(points), "entries": [entry]}}})
+
+        secret = secret or key.member_secret()
+        return record_for_member(self.member(points, member, secret), member, secret, lambda id: record({"member": id}))
 
     def convert(
         self, key: Key, sell: int | str, buy: int | str, units: int, *, at_least: int, reference: str = ""

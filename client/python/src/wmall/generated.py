@@ -568,6 +568,8 @@ MallAct_SetRulesFields = TypedDict("MallAct_SetRulesFields", {"merchant": str, "
 MallAct_SetRules = TypedDict("MallAct_SetRules", {"set_rules": MallAct_SetRulesFields})
 MallAct_RefundBillFields = TypedDict("MallAct_RefundBillFields", {"bill": BillsBill, "refund": BillsRefund})
 MallAct_RefundBill = TypedDict("MallAct_RefundBill", {"refund_bill": MallAct_RefundBillFields})
+MallAct_CancelBillFields = TypedDict("MallAct_CancelBillFields", {"bill": BillsBill, "as_till": bool})
+MallAct_CancelBill = TypedDict("MallAct_CancelBill", {"cancel_bill": MallAct_CancelBillFields})
 MallAct = (
     Literal["close", "unstake"]
     | MallAct_Open
@@ -592,6 +594,7 @@ MallAct = (
     | MallAct_Refund
     | MallAct_SetRules
     | MallAct_RefundBill
+    | MallAct_CancelBill
 )
 MallOrderState = (
     Literal["placed", "accepted", "shipped", "received", "returning", "disputed", "closed", "returned", "rejected", "cancelled", "expired"]
@@ -645,6 +648,7 @@ MembersStatus = (
 MembersRight = (
     Literal["till", "finance", "rates"]
 )
+MembersTillSettings = TypedDict("MembersTillSettings", {"amount_per_point": int, "usual_max_amount": int, "time_zone": str, "day_start_minute": int})
 MembersAct_AdmitFields = TypedDict("MembersAct_AdmitFields", {"account": str, "name": str, "roles": list[MembersRole], "deposit": int})
 MembersAct_Admit = TypedDict("MembersAct_Admit", {"admit": MembersAct_AdmitFields})
 MembersAct_SetStatusFields = TypedDict("MembersAct_SetStatusFields", {"account": str, "status": MembersStatus})
@@ -657,6 +661,12 @@ MembersAct_SponsorFields = TypedDict("MembersAct_SponsorFields", {"account": str
 MembersAct_Sponsor = TypedDict("MembersAct_Sponsor", {"sponsor": MembersAct_SponsorFields})
 MembersAct_SetDataProviderFields = TypedDict("MembersAct_SetDataProviderFields", {"account": str, "is_admitted": bool})
 MembersAct_SetDataProvider = TypedDict("MembersAct_SetDataProvider", {"set_data_provider": MembersAct_SetDataProviderFields})
+MembersAct_AppointManagerFields = TypedDict("MembersAct_AppointManagerFields", {"account": str, "daily_amount": int, "daily_points": int})
+MembersAct_AppointManager = TypedDict("MembersAct_AppointManager", {"appoint_manager": MembersAct_AppointManagerFields})
+MembersAct_SetTillFields = TypedDict("MembersAct_SetTillFields", {"merchant": str, "account": str, "daily_limit": int | None})
+MembersAct_SetTill = TypedDict("MembersAct_SetTill", {"set_till": MembersAct_SetTillFields})
+MembersAct_SetTillSettingsFields = TypedDict("MembersAct_SetTillSettingsFields", {"merchant": str, "settings": MembersTillSettings})
+MembersAct_SetTillSettings = TypedDict("MembersAct_SetTillSettings", {"set_till_settings": MembersAct_SetTillSettingsFields})
 MembersAct = (
     Literal["leave"]
     | MembersAct_Admit
@@ -665,6 +675,9 @@ MembersAct = (
     | MembersAct_Dismiss
     | MembersAct_Sponsor
     | MembersAct_SetDataProvider
+    | MembersAct_AppointManager
+    | MembersAct_SetTill
+    | MembersAct_SetTillSettings
 )
 MembersMember = TypedDict("MembersMember", {"account": str, "id": int, "name": str, "roles": list[MembersRole], "status": MembersStatus, "deposit": int})
 MembersEvent_Member = TypedDict("MembersEvent_Member", {"member": MembersMember})
@@ -1366,6 +1379,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "refund": ["struct", {"order": "u64", "refund": "BillsRefund"}],
         "set_rules": ["struct", {"merchant": "account", "rules": "MallShopRules"}],
         "refund_bill": ["struct", {"bill": "BillsBill", "refund": "BillsRefund"}],
+        "cancel_bill": ["struct", {"bill": "BillsBill", "as_till": "bool"}],
     }],
     "MallOrderState": ["enum", {
         "placed": "unit",
@@ -1429,6 +1443,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "finance": "unit",
         "rates": "unit",
     }],
+    "MembersTillSettings": ["struct", {"amount_per_point": "u64", "usual_max_amount": "u64", "time_zone": "string", "day_start_minute": "u16"}],
     "MembersAct": ["enum", {
         "admit": ["struct", {"account": "account", "name": "string", "roles": ["list", "MembersRole"], "deposit": "u64"}],
         "set_status": ["struct", {"account": "account", "status": "MembersStatus"}],
@@ -1437,6 +1452,9 @@ LAYOUTS: dict[str, list[Any]] = {
         "sponsor": ["struct", {"account": "account", "units": "u32"}],
         "leave": "unit",
         "set_data_provider": ["struct", {"account": "account", "is_admitted": "bool"}],
+        "appoint_manager": ["struct", {"account": "account", "daily_amount": "u64", "daily_points": "u64"}],
+        "set_till": ["struct", {"merchant": "account", "account": "account", "daily_limit": ["option", "u64"]}],
+        "set_till_settings": ["struct", {"merchant": "account", "settings": "MembersTillSettings"}],
     }],
     "MembersMember": ["struct", {"account": "account", "id": "u32", "name": "string", "roles": ["list", "MembersRole"], "status": "MembersStatus", "deposit": "u64"}],
     "MembersEvent": ["enum", {
@@ -1668,6 +1686,7 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "market.orders": (15, "orders", "position", "MarketOrder"),
     "market.auctions": (15, "auctions", "position", "MarketAuction"),
     "market.offer": (15, "offer", "unit", "MarketOffer"),
+    "members.till-settings": (8, "till-settings", "account", "MembersTillSettings"),
     "members.members": (8, "members", "account", "MembersMember"),
     "payments.references": (7, "references", ["tuple", ["account", "string"]], "PaymentsReferenced"),
     "reserve.point": (10, "point", "unit", "u32"),
@@ -1870,6 +1889,8 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     2301: ("no_effect", "the bill has expired"),
     2302: ("no_effect", "nobody has paid a bill with this merchant, reference and amount"),
     2303: ("no_effect", "the refund is empty, or exceeds what is left of the payment"),
+    2304: ("no_effect", "the bill was cancelled"),
+    2305: ("no_effect", "the bill is paid, so it cannot be cancelled"),
     2400: ("no_effect", "there is no such contract"),
     2401: ("no_effect", "the code is not a valid contract"),
     2402: ("no_effect", "the contract has no such method"),
@@ -2064,6 +2085,8 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     2301: ("bill_expired", "ask the cashier for a new code"),
     2302: ("bill_unpaid", "check the bill's reference, its --total, and whether it was paid --in-points"),
     2303: ("above_payment", "check the amount; to refund all that is left, give `wmall order refund` --all, or `wmall points refund-bill` no amount"),
+    2304: ("bill_cancelled", "ask the cashier for a new code"),
+    2305: ("too_late_to_cancel", "refund the payment instead"),
     2400: ("unknown_contract", "`wmall contract ls` lists the contracts"),
     2401: ("invalid_code", "build it as `wmall contract new` does; docs/design/contracts.md lists the rules"),
     2402: ("unknown_method", "`wmall contract show` lists its methods"),

@@ -107,6 +107,11 @@ class Key:
         return derive("reader key", self._key.private_bytes_raw())
 
 
+def _bare_member(number: str) -> str:
+    bare = re.sub(r'(?s)\A="(.*)"\Z', r"\1", number.strip(_SPACES)).removeprefix("'").strip(_SPACES)
+    return re.sub(r"\A([0-9]+)[.,]00?\Z", r"\1", bare)
+
+
 class MemberSecret:
     """The key of the hash that hides a merchant's member numbers. It cannot sign anything."""
 
@@ -121,8 +126,7 @@ class MemberSecret:
 
     def member(self, number: str) -> bytes:
         """Returns what the chain sees of a member number. As in imports, `1001.0`, `'1001` and `="1001"` are `1001`."""
-        bare = re.sub(r'(?s)\A="(.*)"\Z', r"\1", number.strip(_SPACES)).removeprefix("'").strip(_SPACES)
-        return self.exact_member(re.sub(r"\A([0-9]+)[.,]00?\Z", r"\1", bare))
+        return self.exact_member(_bare_member(number))
 
     def exact_member(self, number: str) -> bytes:
         """Like `member`, for the text as it is."""

@@ -111,7 +111,12 @@ class Mailbox:
     def _route(self, thread: int | str) -> tuple[Envelope, list[bytes]]:
         """Returns the parties of a new message, and the proven keys of its other readers."""
         if isinstance(thread, str):
-            return {"from": self._account, "to": thread, "order": 0}, [self._reader(thread)]
+            # A shop's managers read with its address secret.
+            parties = {thread, self._account} - {self._key.address}
+            shops = filter(None, (self._client.table_entry("mall.shops", party) for party in parties))
+            shop_keys = filter(any, (shop["terms"]["address_key"] for shop in shops))
+            return {"from": self._account, "to": thread, "order": 0}, [self._reader(thread), *shop_keys]
+
         order, _ = self._client.mall_order(thread)
         buyer = order["buyer"]
         merchant = order["merchant"]

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Literal
 
+from ._spellings import canonical_id
 from .addresses import parse_account, parse_id
 from .codec import decode, derive, encode
 from .errors import WmallError
@@ -223,13 +224,27 @@ class Reader:
         return sorted(found, key=lambda balance: balance.asset)
 
     def member(self, points: int | str, number: str, secret: MemberSecret) -> bytes:
-        """Returns what the chain sees of a member number, after checking that the secret is the current one."""
+        """Returns what the chain sees of a member number, after checking that the secret is the current one.
+
+        An email's letter case and thousands separators are ignored, unless this very spelling already has a card.
+        """
         if self.table_entry("points.programs", self.merchant(points))["fingerprint"] != secret.fingerprint:
             raise WmallError("usage", f"this is not the member secret of {points}; `wmall points secret` saves it")
-        return secret.member(number)
+
+        typed = secret.member(number)
+        canonical = canonical_id(number, secret)
+        if typed == canonical:
+            return typed
+
+        position = self._position_of(points, typed)
+        card = self.table_entry("points.cards", position) or {}
+        return typed if any(card.values()) or self.table_entry("points.pending-units", position) else canonical
 
     def _card_position(self, points: int | str, number: str, secret: MemberSecret) -> int:
-        customer = derive("table entry", encode("PointsCustomer", {"member": self.member(points, number, secret)}))
+        return self._position_of(points, self.member(points, number, secret))
+
+    def _position_of(self, points: int | str, member: bytes) -> int:
+        customer = derive("table entry", encode("PointsCustomer", {"member": member}))
         return self._asset_id(points) << 96 | int.from_bytes(customer[4:16])
 
     def pending_points(self, points: int | str, number: str, secret: MemberSecret) -> int:
@@ -248,6 +263,11 @@ class Reader:
         """Returns the balance, debt and link of a member number, proven."""
         card: PointsCard | None = self.table_entry("points.cards", self._card_position(points, number, secret))
         return card or {"balance": 0, "debt": 0, "account": None, "forwarded": 0, "offered": None}
+
+    def fee_for(self, size: int, new_entries: int) -> tuple[int, int]:
+        """Returns the asset and units of the fee for a transaction that adds these entries. It has no proof."""
+        fees = self._network.inquire(lambda peer: peer.current.call("parameters"))["fees"]
+        return fees["asset"], fees["base"] + fees["per_byte"] * size + fees["per_leaf"] * new_entries
 
     def query(self, module: str, query: Any) -> Any:
         """Runs a module's query at one validator. The response is JSON, and has no proof."""

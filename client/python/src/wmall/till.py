@@ -1,20 +1,25 @@
 """The calls of a shop's till. Each takes the shop's own reference, and counts once however often it is repeated."""
 
+import secrets
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import urlencode
 
+from ._spellings import record_for_member
 from .client import Client
 from .codec import derive, encode
 from .errors import WmallError
-from .generated import BillsPayment, PointsCard, PointsChange, PointsEntry, PointsProgram
+from .generated import BillsBill, BillsPayment, PointsCard, PointsChange, PointsEntry, PointsProgram
 from .keys import Key, MemberSecret
 from .receipts import Executed
 
 _GRACE_MS = 30_000
 _MAX_PAGES = 1000
+# Upper bounds for the transaction that collects a voucher.
+_CLAIM_BYTES = 700
+_CLAIM_ENTRIES = 6
 _CREDIT = "credit:"
 # Leaves the reference itself to an award on the same receipt.
 _REDEEMED = "#redeemed"
@@ -85,6 +90,10 @@ def _now_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
+def _identity(bill: Bill) -> BillsBill:
+    return {"merchant": bill.merchant, "reference": bill.reference, "units": bill.units, "in_points": bill.in_points}
+
+
 def _entries(done: Executed, merchant: str) -> Iterator[TillEntry]:
     action: Any = None if done.result or done.is_repeat else done.action
     events: list[Any] = done.events
@@ -117,13 +126,31 @@ class Till:
         entry: PointsEntry = {"reference": reference, "change": change}
         return self.chain.execute(self._key, {"points": {"record": {"merchant": self._merchant, "entries": [entry]}}})
 
+    def new_bill(self, receipt: str, units: int, *, in_points: bool = False, valid_for_ms: int = 300_000) -> Bill:
+        """Asks for units of POINT, or of the shop's points. Nothing is sent; show the bill's `code_link`.
+
+        The bill gets a reference of its own, so tills can have equal receipt numbers.
+        """
+        reference = f"{receipt}#{self._key.address[-4:]}{secrets.token_hex(5)}"
+        return self.bill(reference, units, in_points=in_points, valid_for_ms=valid_for_ms)
+
+    def cancel(self, bill: Bill) -> BillsPayment | None:
+        """Cancels a bill, and returns None. If a payment came first, returns that instead. Needs protocol 5."""
+        try:
+            self.chain.execute(self._key, {"mall": {"cancel_bill": {"bill": _identity(bill), "as_till": True}}})
+        except WmallError as error:
+            if error.result_name != "too_late_to_cancel":
+                raise
+            return self.await_payment(bill)
+        return None
+
     def bill(self, reference: str, units: int, *, in_points: bool = False, valid_for_ms: int = 300_000) -> Bill:
-        """Asks for units of POINT, or of the shop's points. Nothing is sent; show the bill's `code_link`."""
+        """Like `new_bill`, for a reference that is unique among all tills of the shop."""
         return Bill(self._merchant, reference, units, in_points, _now_ms() + valid_for_ms)
 
     def payment(self, bill: Bill) -> BillsPayment | None:
         """Returns the payment of a bill if it is proven final. None has no proof."""
-        key = {"merchant": bill.merchant, "reference": bill.reference, "units": bill.units, "in_points": bill.in_points}
+        key = _identity(bill)
         query = {"payment": {"bill": {**key, "units": str(bill.units)}, "party": self._merchant}}
         return self.chain.table_entry("bills.payments", key) if self.chain.query("bills", query) else None
 
@@ -157,12 +184,26 @@ class Till:
         sale = encode("id", self.chain.chain_id) + encode("account", self._merchant) + encode("string", reference)
         seed = derive("voucher seed", self._key.sign(derive("voucher", sale)))
         self.award(reference, units, account=Key(seed).address)
+        self._prepay_claim(Key(seed).address)
         return Voucher(self._merchant, reference, units, seed)
+
+    def _prepay_claim(self, voucher: str) -> None:
+        """On a chain with fees, gives a voucher the fee for collecting it, once."""
+        asset, units = self.chain.fee_for(_CLAIM_BYTES, _CLAIM_ENTRIES)
+        reference = f"fee:{voucher}"
+        earlier = {"reference": {"sender": self._key.address, "reference": reference}}
+
+        # Twice the fee also covers the charge for the claim's work, or a rise in fees.
+        if units and not self.chain.query("payments", earlier):
+            self.chain.transfer(self._key, voucher, asset, 2 * units, reference=reference)
 
     def redeem(self, reference: str, units: int, member: str) -> Executed:
         """Spends points under a member number. A wallet redeems by paying a bill `in_points`."""
-        id = self.chain.member(self._asset, member, self._secret)
-        return self._record(reference + _REDEEMED, {"redeem": {"member": id, "units": units}})
+
+        def record(card: bytes) -> Executed:
+            return self._record(reference + _REDEEMED, {"redeem": {"member": card, "units": units}})
+
+        return record_for_member(self.chain.member(self._asset, member, self._secret), member, self._secret, record)
 
     def refund_redemption(self, reference: str) -> Executed:
         """Gives back all points that `redeem` has spent under this reference."""

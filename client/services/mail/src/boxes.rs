@@ -164,7 +164,7 @@ impl MailStore {
             .collect()
     }
 
-    async fn read_json_for_update<T: DeserializeOwned>(
+    pub(crate) async fn read_json_for_update<T: DeserializeOwned>(
         &self,
         name: &str,
     ) -> Result<(Option<T>, Condition)> {
@@ -214,7 +214,7 @@ impl MailStore {
     }
 
     /// Applies `change` to an object with compare-and-swap, and retries on conflicts.
-    async fn update_json<T: Default + Serialize + DeserializeOwned>(
+    pub(crate) async fn update_json<T: Default + Serialize + DeserializeOwned>(
         &self,
         name: &str,
         change: impl Fn(&mut T) -> Result<()>,

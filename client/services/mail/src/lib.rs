@@ -14,6 +14,7 @@ mod protocol;
 mod remote;
 mod rules;
 mod service;
+mod shops;
 mod sign_in;
 
 pub use boxes::MESSAGES_PREFIX;
@@ -23,4 +24,5 @@ pub use mailbox::{Letter, Letters, Mailbox};
 pub use protocol::{Call, Contacts, Relation, Thread};
 pub use remote::{ServiceUrl, parse_invitation};
 pub use service::MailService;
+pub use shops::ShopApplication;
 pub use sign_in::{challenge, check_response, sign_challenge};

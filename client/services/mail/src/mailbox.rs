@@ -188,6 +188,15 @@ impl<'a> Mailbox<'a> {
             Thread::With(other) => {
                 header.to = other;
                 others.push(other);
+
+                // A shop's managers read with its address secret.
+                for party in [other, self.account]
+                    .into_iter()
+                    .filter(|party| *party != author)
+                {
+                    let shop = self.chain.latest_entry(&SHOPS, &party).await?;
+                    readers.extend(shop.and_then(|shop| ReaderId::new(shop.terms.address_key)));
+                }
             }
             Thread::Order(id) => {
                 let Order {

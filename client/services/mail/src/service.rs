@@ -39,7 +39,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// The mailbox service.
 pub struct MailService {
     chain: Arc<ChainClient>,
-    boxes: MailStore,
+    pub(crate) boxes: MailStore,
     calls: Semaphore,
     health: Mutex<Option<(Instant, Result<()>)>>,
 }
@@ -142,7 +142,7 @@ impl MailService {
                 self.check_may_act_for(caller, account, thread).await?;
                 let folder = match thread {
                     Some(thread) => Folder::Thread(thread),
-                    None if caller == account => Folder::All,
+                    None if self.manages(caller, account).await? => Folder::All,
                     None => Folder::Shop,
                 };
                 json!(self.boxes.list(&account, folder, after).await?)
@@ -202,6 +202,10 @@ impl MailService {
         Ok(self.chain.run_query(queries::Member { account }).await?)
     }
 
+    async fn manages(&self, caller: AccountId, account: AccountId) -> Result<bool> {
+        Ok(caller == account || self.chain.is_manager_of(caller, account).await?)
+    }
+
     async fn may_act_for(&self, caller: AccountId, account: AccountId) -> Result<bool> {
         if caller == account {
             return Ok(true);
@@ -220,7 +224,7 @@ impl MailService {
         account: AccountId,
         thread: Option<Thread>,
     ) -> Result<()> {
-        let is_allowed = caller == account
+        let is_allowed = self.manages(caller, account).await?
             || self.may_act_for(caller, account).await?
                 && match thread {
                     Some(Thread::Order(id)) => {
@@ -294,7 +298,8 @@ impl MailService {
         } else {
             Some(self.order_visible_to(caller, order).await?)
         };
-        let parties_match_thread = order.as_ref().map_or(from == caller, |order| {
+        let may_write_directly = order.is_none() && self.manages(caller, from).await?;
+        let parties_match_thread = order.as_ref().map_or(may_write_directly, |order| {
             [from, to]
                 == if caller == order.buyer {
                     [order.buyer, order.merchant]

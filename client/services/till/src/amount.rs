@@ -2,6 +2,8 @@
 
 use std::str::FromStr;
 
+use crate::language::tr;
+
 /// Amounts are kept with this many decimals. Further digits cannot change the points, and are
 /// dropped.
 const AMOUNT_DECIMALS: usize = 9;
@@ -219,7 +221,11 @@ impl Per {
         let points = i64::try_from(amount / self.0)
             .ok()
             .filter(|points| (-MAX_POINTS_PER_SALE..=MAX_POINTS_PER_SALE).contains(points));
-        points
-            .ok_or_else(|| format!("the amount would move more than {MAX_POINTS_PER_SALE} points"))
+        points.ok_or_else(|| {
+            tr!(
+                "the amount would move more than {} points",
+                MAX_POINTS_PER_SALE
+            )
+        })
     }
 }

@@ -15,10 +15,11 @@ use crate::amount::format_amount;
 use crate::error::{BadRow, TillError, invalid_line_error, quoted_excerpt};
 use crate::findings::{Findings, PREVIEW_ROWS};
 use crate::notation::AmountNotation;
+use crate::planner::{CONCURRENT_READS, award_or_deduct};
 use crate::profile::Profile;
 use crate::rows::{ColumnLayout, RowReader, is_totals_label, parse_column_names};
 use crate::text::FileOptions;
-use crate::till::{self, CONCURRENT_READS, Till, with_retries};
+use crate::till::{self, Till, with_retries};
 
 const MAX_MEMBERS: usize = 1_000_000;
 /// The largest balance that can be imported: a billion points, as a fixed-point number with nine
@@ -100,7 +101,7 @@ async fn check_member_secret_unchanged(till: &Till) -> Result<(), TillError> {
     let entries = [
         Entry {
             reference: sale.clone(),
-            change: till::award_or_deduct(marker, 1, false),
+            change: award_or_deduct(marker, 1, false),
         },
         Entry {
             reference: format!("{sale}-reversed"),
@@ -253,8 +254,15 @@ impl Balances {
 
             let member = till.secret.exact_member(number);
             let reference = format!("opening-{}", data_encoding::HEXLOWER.encode(&member.0));
-            let change = till::award_or_deduct(
-                member,
+            let card = till
+                .chain
+                .card_id(till.program.asset, till.secret.member_ids(number))
+                .await;
+            let change = award_or_deduct(
+                card.map_err(|error| TillError::Ledger {
+                    line,
+                    source: error.into(),
+                })?,
                 (points.abs() / fixed_point_per_base_unit(till)) as u64,
                 points < 0,
             );
@@ -300,8 +308,19 @@ impl Balances {
     /// Fails if no validator responds, or the token may not see the merchant.
     pub async fn compare(&self, till: &Till) -> Result<Comparison, ChainError> {
         let asset = till.program.asset;
-        let read = |(number, (_, own)): (String, (u64, i128))| async move {
-            let customer = Customer::Member(till.secret.exact_member(&number));
+
+        // Spellings of one member share a card, so their rows are added up.
+        let mut cards = BTreeMap::new();
+        for (number, (_, points)) in &self.members {
+            let id = till
+                .chain
+                .card_id(asset, till.secret.member_ids(number))
+                .await?;
+            cards.entry(id.0).or_insert((number.clone(), 0, id.0)).1 += points;
+        }
+
+        let read = |(number, own, id): (String, i128, [u8; 16])| async move {
+            let customer = Customer::Member(MemberId(id));
             let card = till.chain.card(asset, &customer).await?;
             Ok::<_, ChainError>((
                 number,
@@ -310,7 +329,7 @@ impl Balances {
                 till.chain.pending_points(asset, &customer).await?,
             ))
         };
-        let mut all = stream::iter(self.members.clone())
+        let mut all = stream::iter(std::collections::BTreeSet::from_iter(cards.into_values()))
             .map(read)
             .buffered(CONCURRENT_READS);
 

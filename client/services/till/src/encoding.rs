@@ -6,7 +6,9 @@ use std::str::FromStr;
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{GBK, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
+use crate::error::quoted;
 use crate::error::quoted_excerpt;
+use crate::language::tr;
 
 /// The number of bytes of non-ASCII lines to sample.
 const SAMPLE_BYTES: usize = 256 << 10;
@@ -86,7 +88,7 @@ fn detect_legacy_encoding(sample: &[u8], has_utf_8: bool) -> DetectedEncoding {
                 .take_while(|c| !c.is_ascii())
                 .take(8),
         );
-        format!("{text:?} in {}", encoding.name())
+        tr!("{} in {}", quoted(&text), encoding.name())
     };
 
     let other = [guess, WINDOWS_1252]
@@ -94,12 +96,12 @@ fn detect_legacy_encoding(sample: &[u8], has_utf_8: bool) -> DetectedEncoding {
         .find(|other| *other != encoding)
         .unwrap_or(GBK);
     let doubt = match has_utf_8 {
-        true => Some(format!(
+        true => Some(tr!(
             "some lines are UTF-8, and others have {}",
             example(encoding)
         )),
         false => (variety < MIN_DISTINCT_BYTES_FOR_CERTAINTY)
-            .then(|| format!("it has {}, or {}", example(encoding), example(other))),
+            .then(|| tr!("it has {}, or {}", example(encoding), example(other))),
     };
 
     DetectedEncoding {
@@ -118,7 +120,7 @@ fn describe_utf8_gbk_ambiguity(text: &str) -> Option<String> {
         .bytes()
         .all(|byte| byte.is_ascii() || (0xa1..0xe0).contains(&byte));
     fits.then(|| {
-        format!(
+        tr!(
             "it has {} in UTF-8, or {} in GBK",
             quoted_excerpt(word),
             quoted_excerpt(&GBK.decode(word.as_bytes()).0)
@@ -197,7 +199,7 @@ pub fn decode_text(bytes: &[u8]) -> io::Result<String> {
     let invalid = |cause: &str| {
         io::Error::new(
             io::ErrorKind::InvalidData,
-            format!("{cause}; save it as UTF-8"),
+            tr!("{}; save it as UTF-8", cause),
         )
     };
     let DetectedEncoding {
@@ -211,7 +213,7 @@ pub fn decode_text(bytes: &[u8]) -> io::Result<String> {
     }
 
     match doubt {
-        Some(doubt) => Err(invalid(&format!("the encoding is uncertain: {doubt}"))),
+        Some(doubt) => Err(invalid(&tr!("the encoding is uncertain: {}", doubt))),
         None => Ok(text.into()),
     }
 }

@@ -4,6 +4,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_client::{ClientError, MallError, RecordError};
 
+use crate::language::translate;
+
 /// Why an import or the connector failed.
 #[derive(Debug, thiserror::Error)]
 pub enum TillError {
@@ -65,14 +67,19 @@ pub(crate) fn invalid_line_error(
 ) -> TillError {
     TillError::Invalid {
         line,
-        why: why.into(),
-        hint,
+        why: translate(&why.into()).into(),
+        hint: translate(hint),
     }
 }
 
 /// Returns the first 40 characters of `text` in quotes, for use in an error message.
 pub(crate) fn quoted_excerpt(text: &str) -> String {
     format!("{:?}", text.chars().take(40).collect::<String>())
+}
+
+/// Returns a value with the quotes and escapes of `{:?}`.
+pub(crate) fn quoted(value: &impl std::fmt::Debug) -> String {
+    format!("{value:?}")
 }
 
 /// A row that cannot be read or recorded.

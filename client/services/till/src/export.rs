@@ -7,25 +7,34 @@ use wmall_chain_runtime::{explain, result_code};
 use wmall_client::{RecordError, Recording};
 
 use crate::amount::{DecimalMark, Per, format_amount};
-use crate::error::{BadRow, BadRows, TillError, invalid_line_error, quoted_excerpt};
+use crate::error::{BadRow, BadRows, TillError, invalid_line_error, quoted, quoted_excerpt};
 use crate::findings::{Findings, PREVIEW_ROWS, Totals};
+use crate::language::tr;
 use crate::notation::AmountNotation;
 use crate::profile::{FileFields, Lines, Profile};
 use crate::receipts::{self, DuplicateRefundDetector, SaleAtLine, SaleRow};
 use crate::repeats::{TempFileGroups, TempFileList};
 use crate::rows::{
-    ColumnLayout, Columns, RowReader, UNUSED_COLUMN, is_totals_label, normalise_name,
+    COLUMN_ROLES, ColumnLayout, Columns, ROLE_COUNT, RowReader, UNUSED_COLUMN, is_totals_label,
+    normalise_name,
 };
 use crate::sale::{ParsedSale, Refund, SaleStatus, parse_id, parse_reference};
+use crate::sale_cells::SaleCells;
 use crate::text::FileOptions;
 use crate::till::{self, DAILY_LIMIT_CODE, Till, with_retries};
+
+/// Indexes into `COLUMN_ROLES`.
+const STATUS_COLUMN: usize = 3;
+const TYPE_COLUMN: usize = 4;
+const SALE_COLUMN: usize = 6;
+const DIRECTION_COLUMN: usize = 8;
 
 const MAX_ROWS: u64 = 10_000_000;
 /// The import stops once this many sales of one batch exceed the daily limit.
 const MAX_DAILY_LIMIT_REJECTIONS: usize = 100;
+const REFUND_WITHOUT_SALE_WARNING: &str = "some refunds have only the reference of a sale outside this file, so equal refunds of one sale in different files count once; export a period that includes their sales";
 const BAD_ROW_HINT: &str = "correct the row; docs/guides/till.md lists the accepted forms";
-const COLUMNS_HINT: &str =
-    "name the file's columns, such as --columns reference=invoice,member=customer,amount=total";
+const COLUMNS_HINT: &str = "choose the till with --profile, or name the file's columns, such as --columns reference=invoice,member=customer,amount=total";
 
 /// How to read an export.
 #[derive(Debug, Clone, Default)]
@@ -48,7 +57,7 @@ impl ExportOptions {
     }
 
     /// Opens the file, and finds its columns by the names in `columns` or else in the profile.
-    fn open(&self, input: impl Read) -> Result<RowReader<7>, TillError> {
+    fn open(&self, input: impl Read) -> Result<RowReader<ROLE_COUNT>, TillError> {
         let missing = || {
             invalid_line_error(
                 1,
@@ -64,6 +73,11 @@ impl ExportOptions {
             kind,
             refunded,
             sale,
+            refund_id,
+            direction,
+            cancelled,
+            optional,
+            summary,
             ..
         } = self.profile.file.clone().ok_or_else(missing)?;
 
@@ -75,6 +89,9 @@ impl ExportOptions {
             kind,
             refunded,
             sale,
+            refund_id,
+            direction,
+            cancelled,
         ];
         let names = std::array::from_fn(|role| {
             let name = self.columns.0[role]
@@ -91,16 +108,20 @@ impl ExportOptions {
             free_text: None,
             hint: COLUMNS_HINT,
         };
-        let rows = RowReader::open(input, &layout, &self.file)?;
+        let mut rows = RowReader::open(input, &layout, &self.file)?;
+        rows.summary_starts = summary;
 
-        let is_needed =
-            |role: usize| self.columns.0[role].is_some() || !self.profile.statuses.others_are_paid;
+        let is_needed = |role: usize| {
+            self.columns.0[role].is_some()
+                || !(self.profile.statuses.others_are_paid
+                    || optional.iter().any(|name| name == COLUMN_ROLES[role]))
+        };
         match layout.names.iter().enumerate().find(|(role, name)| {
             *name != UNUSED_COLUMN && is_needed(*role) && !rows.has_column(*role)
         }) {
             Some((_, name)) => Err(invalid_line_error(
                 1,
-                format!("the header has no column {}", quoted_excerpt(name)),
+                tr!("the header has no column {}", quoted_excerpt(name)),
                 "name it in --columns, or leave it out, as in --columns status=none",
             )),
             None => Ok(rows),
@@ -131,18 +152,21 @@ fn format_sale_preview((line, amount, sale): &SaleAtLine) -> String {
     let effect = match &sale.refund {
         Some(Refund::Leaves(_)) if sale.points == 0 => "void".into(),
         Some(Refund::Leaves(kept)) => {
-            format!("{} points, of which refunds leave {kept}", sale.points)
+            tr!("{} points, of which refunds leave {}", sale.points, kept)
         }
         Some(Refund::Of { sale: Some(of), .. }) => {
-            format!("{} points, refunding {of:?}", sale.points)
+            tr!("{} points, refunding {}", sale.points, quoted(&of))
         }
-        _ => format!("{} points", sale.points),
+        _ => tr!("{} points", sale.points),
     };
     let member = sale.member.as_deref().unwrap_or_default();
-    format!(
-        "line {line}: reference {:?}, member {member:?}, amount {}: {effect}",
-        sale.reference,
-        format_amount(*amount)
+    tr!(
+        "line {}: reference {}, member {}, amount {}: {}",
+        line,
+        quoted(&sale.reference),
+        quoted(&member),
+        format_amount(*amount),
+        effect
     )
 }
 
@@ -200,7 +224,7 @@ impl Export {
             if this.totals.rows > MAX_ROWS {
                 return Err(invalid_line_error(
                     MAX_ROWS,
-                    format!("the file has more than {MAX_ROWS} rows"),
+                    tr!("the file has more than {} rows", MAX_ROWS),
                     "split it",
                 ));
             }
@@ -217,21 +241,69 @@ impl Export {
             .bad_rows
             .ok_or_record(notation.decimal_mark_index())?
         {
-            this.join_rows_into_sales(unresolved, mark, options.multi_row_receipt_mode(), per)?;
+            this.join_rows_into_sales(unresolved, mark, options, per)?;
         }
         Ok(this)
+    }
+
+    /// Returns what each of a row's columns says about its status.
+    fn parse_statuses(
+        &mut self,
+        line: u64,
+        cells: &SaleCells,
+        rows: &RowReader<ROLE_COUNT>,
+        profile: &Profile,
+    ) -> Result<Vec<SaleStatus>, TillError> {
+        let may_earn = cells.is_incoming && matches!(profile.member(&cells.member), Ok(Some(_)));
+        let columns = [(STATUS_COLUMN, &cells.status), (TYPE_COLUMN, &cells.kind)];
+
+        let mut statuses = Vec::from_iter(cells.is_cancelled.then_some(SaleStatus::Void));
+        for (_, text) in columns
+            .into_iter()
+            .filter(|(column, _)| rows.has_column(*column))
+        {
+            match profile.parse_sale_status(text) {
+                Ok(Some(known)) => statuses.push(known),
+                _ if !may_earn => {}
+                Ok(None) => {
+                    statuses.push(profile.unlisted_status());
+                    self.findings.warn(match profile.unlisted_status() {
+                        SaleStatus::Paid => tr!(
+                            "the status {} counts as paid; a --profile can change that",
+                            quoted_excerpt(text)
+                        ),
+                        _ => tr!(
+                            "rows with the status {} are not sales, and earn no points",
+                            quoted_excerpt(text)
+                        ),
+                    });
+                }
+                Err(why) => {
+                    let hint = "copy the profile with `wmall points connector profile`, and add the status";
+                    return Err(invalid_line_error(line, why, hint));
+                }
+            }
+        }
+
+        Ok(statuses)
     }
 
     /// Parses one row. Returns `None` if the row cannot affect any points.
     fn parse_row(
         &mut self,
         line: u64,
-        fields: [String; 7],
-        rows: &RowReader<7>,
+        fields: [String; ROLE_COUNT],
+        rows: &RowReader<ROLE_COUNT>,
         options: &ExportOptions,
         notation: &mut AmountNotation,
     ) -> Result<Option<RowAwaitingDecimalMark>, TillError> {
-        let [receipt, member, amount, status, kind, refunded, sale] = &fields;
+        let mut cells = SaleCells::new(fields, rows.has_column(DIRECTION_COLUMN));
+        let SaleCells {
+            receipt,
+            member,
+            amount,
+            ..
+        } = &cells;
         let bad_row = |why: String| invalid_line_error(line, why, BAD_ROW_HINT);
         let (ignored_hash, has_total_label) = rows.summarise_ignored_columns();
 
@@ -249,34 +321,40 @@ impl Export {
         }
 
         if has_total_label {
-            self.findings.warn(format!(
-                "line {line} counts as a sale, although a column calls it a total"
+            self.findings.warn(tr!(
+                "line {} counts as a sale, although a column calls it a total",
+                line
             ));
         }
 
-        let member = options.profile.member(member).map_err(bad_row)?;
-        let mut statuses = vec![SaleStatus::Paid];
-        for (_, text) in [(3, status), (4, kind)]
-            .into_iter()
-            .filter(|(role, _)| rows.has_column(*role))
-        {
-            match options.profile.parse_sale_status(text) {
-                Ok(Some(known)) => statuses.push(known),
-                _ if member.is_none() => {}
-                Ok(None) => self.findings.warn(format!(
-                    "the status {} counts as paid; a --profile can change that",
-                    quoted_excerpt(text)
-                )),
-                Err(why) => {
-                    return Err(invalid_line_error(
-                        line,
-                        why,
-                        "copy the profile with `wmall points connector profile`, and add the status",
-                    ));
-                }
-            }
-        }
+        let statuses = self.parse_statuses(line, &cells, rows, &options.profile)?;
         let status = statuses.iter().copied().max().unwrap_or(SaleStatus::Paid);
+        if status == SaleStatus::Refund {
+            cells.arrange_refund();
+        } else if !cells.is_incoming && status != SaleStatus::Void {
+            if statuses.contains(&SaleStatus::Refunded)
+                || statuses.contains(&SaleStatus::PartlyRefunded)
+            {
+                self.findings.warn("an outgoing refund names no sale; it counts only if the file also has the row of its sale".into());
+            }
+            self.not_paid += 1;
+            return Ok(None);
+        }
+
+        let SaleCells {
+            receipt,
+            member,
+            amount,
+            refunded,
+            sale,
+            ..
+        } = &cells;
+        if options.profile.members_are_payers
+            && (member.contains('*') || rows.has_column(DIRECTION_COLUMN))
+        {
+            self.findings.warn("members are the payers as the bill shows them: equal names share their points, and masked names earn none".into());
+        }
+        let member = options.profile.member(member).map_err(bad_row)?;
 
         // The member may be named in another row of the receipt or, for a refund, in the refunded
         // sale.
@@ -284,7 +362,7 @@ impl Export {
             || status == SaleStatus::Refund
             || !sale.is_empty();
         if member.is_none() && (!may_inherit || receipt.is_empty()) {
-            if amount.starts_with('-') && !rows.has_column(6) {
+            if amount.starts_with('-') && !rows.has_column(SALE_COLUMN) {
                 self.findings.warn("refunds without a member are skipped; if a column names their sale, add --columns sale=HEADER".into());
             }
             self.totals.without_member += 1;
@@ -336,9 +414,10 @@ impl Export {
         &mut self,
         mut unresolved: TempFileList<RowAwaitingDecimalMark>,
         mark: usize,
-        lines: Option<Lines>,
+        options: &ExportOptions,
         per: Per,
     ) -> Result<(), TillError> {
+        let lines = options.multi_row_receipt_mode();
         let Self {
             sales,
             totals,
@@ -353,10 +432,9 @@ impl Export {
             let (mut row, amounts) = row?;
             [row.statement.amount, row.statement.refunded] = amounts.map(|both| both[mark]);
             last_line = row.line;
-            row.statement
-                .member
-                .iter()
-                .try_for_each(|member| members.push(member, ()))?;
+            row.statement.member.iter().try_for_each(|member| {
+                members.push(&wmall_chain_api::canonical_member(member), ())
+            })?;
             references.push(&row.statement.reference.clone(), row)?;
         }
 
@@ -369,7 +447,7 @@ impl Export {
         let mut overlaps = DuplicateRefundDetector::new()?;
         references.for_each(|rows| {
             let rows = Vec::from_iter(rows.iter().map(|(_, row)| row));
-            let Some(found) = findings.bad_rows.ok_or_record(receipts::sale_and_refunds_of_rows(&rows, lines, per))? else {
+            let Some(mut found) = findings.bad_rows.ok_or_record(receipts::sale_and_refunds_of_rows(&rows, lines, per))? else {
                 return Ok(());
             };
 
@@ -382,10 +460,11 @@ impl Export {
             if let Some(first @ (_, _, sale)) = found.first() {
 overlaps.push(first)?;
 if matches!(&sale.refund, Some(Refund::Of { sale: Some(of), .. }) if *of == sale.reference) {
-findings.warn("some refunds have only the reference of a sale outside this file, so equal refunds of one sale in different files count once; export a period that includes their sales".into());
+findings.warn(REFUND_WITHOUT_SALE_WARNING.into());
 }
 }
 
+if options.profile.reports_refund_totals() { found.extend(receipts::rounding_refunds(&found, per)); }
 for placed in found {
                 let sorts_last = matches!(placed.2.refund, Some(Refund::Of { .. }));
                 ordered.push_numbered(placed.0 + if sorts_last { last_line } else { 0 }, 2 * last_line, placed)?;
@@ -414,6 +493,22 @@ for placed in found {
             );
         }
         Ok(())
+    }
+
+    /// Returns the sales in the batches that [`crate::SalePlanner`] takes, for a device that hashes their
+    /// members itself. Internal and unstable.
+    #[doc(hidden)]
+    pub fn batches_as_json(&mut self) -> Result<serde_json::Value, TillError> {
+        let mut batches = Vec::<Vec<_>>::new();
+        for placed in self.sales.read()? {
+            let (_, _, sale) = placed?;
+            match batches.last_mut() {
+                Some(batch) if till::fits_in_batch(batch, &sale) => batch.push(sale),
+                _ => batches.push(vec![sale]),
+            }
+        }
+
+        Ok(serde_json::json!(batches))
     }
 
     /// Like [`Self::record`], but fails at the end if the ledger has rejected a sale.
@@ -491,13 +586,10 @@ for placed in found {
             }
 
             for index in batch.unmatched {
-                self.findings.warn(format!(
-                    "line {}: the refund changes nothing, because its sale has no points on the ledger",
-                    lines[index]
-                ));
+                self.findings.warn(tr!("line {}: the refund changes nothing, because its sale has no points on the ledger", lines[index]));
             }
             for index in batch.skipped {
-                self.findings.warn(format!(
+                self.findings.warn(tr!(
                     "line {}: {}",
                     lines[index],
                     till::REFUND_SKIPPED_MESSAGE

@@ -71,6 +71,7 @@ pub struct Findings {
 impl Findings {
     /// Adds a warning, unless it is a duplicate or there are already 20 warnings.
     pub(crate) fn warn(&mut self, warning: String) {
+        let warning = crate::language::translate(&warning).to_owned();
         if self.warnings.len() < 20 && !self.warnings.contains(&warning) {
             self.warnings.push(warning);
         }

@@ -14,8 +14,10 @@ mod error;
 mod export;
 mod findings;
 mod formula;
+mod language;
 mod notation;
 mod notices;
+mod planner;
 mod profile;
 mod queue;
 mod receipts;
@@ -23,6 +25,7 @@ mod repeats;
 mod report;
 mod rows;
 mod sale;
+mod sale_cells;
 mod terms;
 #[cfg(test)]
 mod tests;
@@ -35,7 +38,7 @@ pub use amount::{DecimalMark, Per};
 pub use balances::{BalanceColumns, Balances, Comparison, Difference};
 pub use catalogue::{
     Catalogue, CatalogueColumns, CatalogueTotals, MAX_DESCRIPTION_BYTES, MAX_IMAGE_BYTES, Updated,
-    image_type,
+    image_type, store_product_file,
 };
 pub use connector::{Connector, ConnectorOptions, Source};
 pub use encoding::{Encoding, decode_text};
@@ -43,6 +46,8 @@ pub use error::{BadRow, BadRows, TillError};
 pub use export::{Export, ExportOptions};
 pub use findings::{Findings, Totals};
 pub use formula::{inert, spreadsheet};
+pub use language::with_translation;
+pub use planner::{DeviceBatch, SalePlanner};
 pub use profile::{Lines, Profile};
 pub use report::{Day, Grouping, SalesReport, SalesRow};
 pub use rows::{Columns, split_line_into_cells};

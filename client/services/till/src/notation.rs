@@ -2,6 +2,7 @@
 
 use crate::amount::{AmountText, DecimalMark};
 use crate::error::{TillError, invalid_line_error, quoted_excerpt};
+use crate::language::tr;
 
 const DECIMAL_MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
 
@@ -36,6 +37,17 @@ impl AmountNotation {
         line: u64,
         text: &str,
     ) -> Result<[i128; 2], TillError> {
+        self.parse_column(line, "amount", text)
+    }
+
+    /// Like [`Self::parse_with_both_marks`], with the role of the column for errors.
+    pub(crate) fn parse_column(
+        &mut self,
+        line: u64,
+        role: &str,
+        text: &str,
+    ) -> Result<[i128; 2], TillError> {
+        let role = crate::language::translate(role);
         let to_half_width = |c| {
             if ('！'..='９').contains(&c) {
                 char::from((c as u32 - 0xfee0) as u8)
@@ -49,15 +61,16 @@ impl AmountNotation {
         let Some(written) = written.filter(|_| values != [None; 2]) else {
             return Err(invalid_line_error(
                 line,
-                format!("the amount {} is not a number", quoted_excerpt(text)),
+                tr!("the {} {} is not a number", role, quoted_excerpt(text)),
                 self.hint,
             ));
         };
 
         let fits = [0, 1].map(|mark| self.fits[mark] && values[mark].is_some());
         if fits == [false; 2] {
-            let why = format!(
-                "the amount {} has another decimal mark than earlier rows or --decimal",
+            let why = tr!(
+                "the {} {} has another decimal mark than earlier rows or --decimal",
+                role,
                 quoted_excerpt(text)
             );
             return Err(invalid_line_error(
@@ -71,8 +84,9 @@ impl AmountNotation {
         if self.currency.is_empty() {
             self.currency = written.currency;
         } else if !written.currency.is_empty() && written.currency != self.currency {
-            let why = format!(
-                "the amount {} is not in {}, as earlier rows are",
+            let why = tr!(
+                "the {} {} is not in {}, as earlier rows are",
+                role,
                 quoted_excerpt(text),
                 self.currency
             );
@@ -93,8 +107,9 @@ impl AmountNotation {
     pub(crate) fn decimal_mark_index(self) -> Result<usize, TillError> {
         match (self.fits, self.ambiguous) {
             ([true, true], Some((line, text))) => {
-                let why = format!(
-                    "the amount {text} is ambiguous: its mark can separate decimals or thousands"
+                let why = tr!(
+                    "the amount {} is ambiguous: its mark can separate decimals or thousands",
+                    text
                 );
                 Err(invalid_line_error(
                     line,

@@ -367,7 +367,11 @@ impl Notifier {
                 .map_err(|why| format!("{}: {why}", path.display()))?;
             Ok(text
                 .lines()
-                .map(|number| (secret.member(number).0, normalise_id(number).into()))
+                .map(normalise_id)
+                .flat_map(|number| {
+                    [number, &wmall_chain_api::canonical_member(number)]
+                        .map(|spelling| (secret.exact_member(spelling).0, number.into()))
+                })
                 .collect())
         };
         tokio::task::spawn_blocking(read).await?

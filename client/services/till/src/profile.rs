@@ -5,21 +5,28 @@ use std::str::FromStr;
 
 use serde::Deserialize;
 
+use crate::error::quoted;
 use crate::error::quoted_excerpt;
+use crate::language::tr;
 use crate::rows::normalise_name;
 use crate::sale::{SaleStatus, member_number};
 
-const BUILT_IN_PROFILES: [(&str, &str); 4] = [
+const BUILT_IN_PROFILES: [(&str, &str); 6] = [
     ("default", include_str!("../profiles/default.toml")),
     ("woocommerce", include_str!("../profiles/woocommerce.toml")),
     ("shopify", include_str!("../profiles/shopify.toml")),
     ("square", include_str!("../profiles/square.toml")),
+    ("wechat", include_str!("../profiles/wechat.toml")),
+    ("alipay", include_str!("../profiles/alipay.toml")),
 ];
 /// The error values that a spreadsheet shows for a failed formula. `#N/A` is not treated as an
 /// error: it is a lookup without a result, so the sale has no member.
 const FORMULA_ERRORS: [&str; 7] = [
     "#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#ERROR!",
 ];
+
+/// The fewest letters and digits by which a masked payer counts as a member.
+const MIN_UNMASKED_CHARACTERS: usize = 5;
 
 /// How to find a receipt's amount when several rows of an export have the same receipt reference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -57,6 +64,8 @@ pub(crate) struct StatusWords {
     /// Whether an unlisted status counts as paid. If so, a file's header may also omit the
     /// profile's optional columns.
     pub(crate) others_are_paid: bool,
+    /// Whether a row with an unlisted status is skipped.
+    pub(crate) others_are_unpaid: bool,
 }
 
 /// The header name of each column in a till's export file. `|` separates alternative names.
@@ -72,6 +81,15 @@ pub(crate) struct FileFields {
     pub(crate) kind: Option<String>,
     pub(crate) refunded: Option<String>,
     pub(crate) sale: Option<String>,
+    pub(crate) refund_id: Option<String>,
+    pub(crate) direction: Option<String>,
+    pub(crate) cancelled: Option<String>,
+    /// The roles whose columns a file may lack.
+    #[serde(default)]
+    pub(crate) optional: Vec<String>,
+    /// The texts with which the summary below the rows can start.
+    #[serde(default)]
+    pub(crate) summary: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, Deserialize)]
@@ -112,6 +130,7 @@ pub(crate) struct WebhookFields {
     pub(crate) status: Option<String>,
     pub(crate) refunded: Option<String>,
     pub(crate) net: Option<String>,
+    pub(crate) cancelled: Option<String>,
     pub(crate) sale: Option<String>,
 }
 
@@ -121,6 +140,9 @@ pub(crate) struct WebhookFields {
 pub struct Profile {
     #[serde(default)]
     guests: Vec<String>,
+    /// Whether members are a payment provider's names for payers, which can be partly masked.
+    #[serde(default)]
+    pub(crate) members_are_payers: bool,
     #[serde(default)]
     pub(crate) statuses: StatusWords,
     pub(crate) file: Option<FileFields>,
@@ -148,7 +170,7 @@ impl FromStr for Profile {
         {
             *word = normalise_name(word);
             if !seen.insert(word.clone()) {
-                return Err(format!("[statuses] lists {word:?} twice"));
+                return Err(tr!("[statuses] lists {} twice", quoted(&word)));
             }
         }
 
@@ -177,7 +199,7 @@ impl Default for Profile {
 }
 
 impl Profile {
-    /// Returns the text of the profile `default`, `woocommerce`, `shopify` or `square`.
+    /// Returns the text of the profile `default`, `woocommerce`, `shopify`, `square`, `wechat` or `alipay`.
     pub fn built_in(name: &str) -> Option<&'static str> {
         BUILT_IN_PROFILES
             .into_iter()
@@ -189,13 +211,20 @@ impl Profile {
     #[doc(hidden)]
     pub fn member<'a>(&self, text: &'a str) -> Result<Option<&'a str>, String> {
         if FORMULA_ERRORS.contains(&text) {
-            return Err(format!(
+            return Err(tr!(
                 "the member {} is a spreadsheet's error",
                 quoted_excerpt(text)
             ));
         }
-        if text.contains("***") {
-            return Err(format!(
+        // A masked name, such as `*明`, fits too many people. A masked account keeps enough characters.
+        if self.members_are_payers
+            && text.contains('*')
+            && text.bytes().filter(u8::is_ascii_alphanumeric).count() < MIN_UNMASKED_CHARACTERS
+        {
+            return Ok(None);
+        }
+        if !self.members_are_payers && text.contains("***") {
+            return Err(tr!(
                 "the member {} is masked, so several customers may share it",
                 quoted_excerpt(text)
             ));
@@ -211,8 +240,23 @@ impl Profile {
         Ok(member_number(text)?.filter(|number| !is_guest(number)))
     }
 
+    pub(crate) fn unlisted_status(&self) -> SaleStatus {
+        if self.statuses.others_are_unpaid {
+            SaleStatus::Unpaid
+        } else {
+            SaleStatus::Paid
+        }
+    }
+
+    /// Whether this till's webhook reports the sum of a sale's refunds, instead of each refund.
+    pub(crate) fn reports_refund_totals(&self) -> bool {
+        self.webhook
+            .as_ref()
+            .is_some_and(|fields| fields.refunded.is_some() || fields.net.is_some())
+    }
+
     /// Translates the till's word for a sale's status. If the profile does not list the word,
-    /// returns `None` when `others_are_paid` is set, and an error otherwise.
+    /// returns `None` when [`Self::unlisted_status`] applies, and an error otherwise.
     pub(crate) fn parse_sale_status(&self, text: &str) -> Result<Option<SaleStatus>, String> {
         let StatusWords {
             paid,
@@ -222,6 +266,7 @@ impl Profile {
             void,
             unpaid,
             others_are_paid,
+            others_are_unpaid,
         } = &self.statuses;
         let word = normalise_name(text);
 
@@ -234,7 +279,7 @@ impl Profile {
             (unpaid, SaleStatus::Unpaid),
         ];
         match all.into_iter().find(|(words, _)| words.contains(&word)) {
-            None if !others_are_paid => Err(format!(
+            None if !others_are_paid && !others_are_unpaid => Err(tr!(
                 "the profile's [statuses] do not list {}",
                 quoted_excerpt(text)
             )),

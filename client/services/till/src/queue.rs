@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use wmall_chain_runtime::points::MemberId;
+use wmall_chain_api::MemberIds;
 use wmall_ledger::AccountId;
 use wmall_runtime::FolderLock;
 use wmall_runtime::folder::write_durably;
@@ -30,7 +30,7 @@ pub(crate) trait QueueItem:
 }
 
 /// A sale that waits for the ledger.
-pub(crate) type QueuedSale = Sale<MemberId>;
+pub(crate) type QueuedSale = Sale<MemberIds>;
 
 impl QueueItem for QueuedSale {
     fn key(&self) -> String {

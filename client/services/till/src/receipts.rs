@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bincode::{Decode, Encode};
+use wmall_chain_api::canonical_member;
 
 use crate::amount::Per;
 use crate::error::{TillError, invalid_line_error};
 use crate::findings::Findings;
+use crate::language::tr;
 use crate::profile::Lines;
 use crate::repeats::TempFileGroups;
 use crate::sale::{ParsedSale, Refund, Sale, SaleStatus};
@@ -30,7 +32,11 @@ fn merge_rows(rows: &[&SaleRow], lines: Option<Lines>) -> Result<SaleRow, TillEr
     let differs = |row: &SaleRow, what| {
         invalid_line_error(
             row.line,
-            format!("line {} has the same reference {what}", rows[0].line),
+            tr!(
+                "line {} has the same reference {}",
+                rows[0].line,
+                crate::language::translate(what)
+            ),
             LINES_HINT,
         )
     };
@@ -70,11 +76,12 @@ fn merge_rows(rows: &[&SaleRow], lines: Option<Lines>) -> Result<SaleRow, TillEr
 
     for row in &rows[1..] {
         if let Some(member) = &row.statement.member
-            && joined
-                .statement
-                .member
-                .get_or_insert_with(|| member.clone())
-                != member
+            && canonical_member(
+                joined
+                    .statement
+                    .member
+                    .get_or_insert_with(|| member.clone()),
+            ) != canonical_member(member)
         {
             return Err(differs(row, "with another member"));
         }
@@ -171,6 +178,39 @@ pub(crate) fn sale_and_refunds_of_rows(
     joined.into_iter().map(place).collect()
 }
 
+/// Returns a refund for each point that a sale keeps only because its refunds are rounded down one
+/// by one. With these, the sale keeps the same points as after a webhook with the refunded total.
+pub(crate) fn rounding_refunds(sale_and_refunds: &[SaleAtLine], per: Per) -> Vec<SaleAtLine> {
+    let [(_, amount, sale @ Sale { refund: None, .. }), refunds @ ..] = sale_and_refunds else {
+        return Vec::new();
+    };
+    let Some((line, ..)) = refunds.last() else {
+        return Vec::new();
+    };
+
+    let own = || {
+        refunds
+            .iter()
+            .filter(|(.., refund)| refund.sale_reference() == sale.reference)
+    };
+    let kept_amount = amount - own().map(|(_, amount, _)| amount.abs()).sum::<i128>();
+    let kept_points = sale.points + own().map(|(.., refund)| refund.points).sum::<i64>();
+    let excess = kept_points - per.points(kept_amount.max(0)).unwrap_or(kept_points);
+
+    let refund = |ordinal| Sale {
+        reference: crate::planner::derived_reference(&sale.reference, "rounding"),
+        member: sale.member.clone(),
+        points: -1,
+        refund: Some(Refund::Of {
+            sale: Some(sale.reference.clone()),
+            ordinal,
+        }),
+    };
+    (1..=excess.max(0) as u32)
+        .map(|ordinal| (*line, 0, refund(ordinal)))
+        .collect()
+}
+
 /// Finds refunds that a file may report twice: once through the status of the sale's row, and again
 /// as a negative row that does not name the sale. Each value is `(is_refund, line)`.
 pub(crate) struct DuplicateRefundDetector(TempFileGroups<(bool, u64)>);
@@ -182,7 +222,7 @@ impl DuplicateRefundDetector {
 
     /// Adds a candidate. Call this with the first result of [`sale_and_refunds_of_rows`] for each reference.
     pub(crate) fn push(&mut self, (line, amount, sale): &SaleAtLine) -> std::io::Result<()> {
-        let Some(member) = &sale.member else {
+        let Some(member) = &sale.member.as_deref().map(canonical_member) else {
             return Ok(());
         };
 
@@ -212,8 +252,9 @@ impl DuplicateRefundDetector {
             };
 
             for (_, (_, line)) in rows.iter().filter(|(_, (is_refund, _))| *is_refund) {
-                let why = format!(
-                    "the refund names no sale, and may repeat the one that line {sale} states"
+                let why = tr!(
+                    "the refund names no sale, and may repeat the one that line {} states",
+                    sale
                 );
                 findings
                     .bad_rows

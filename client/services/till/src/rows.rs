@@ -5,7 +5,8 @@ use std::str::FromStr;
 
 use csv::{ByteRecord, Reader, ReaderBuilder};
 
-use crate::error::{TillError, invalid_line_error, quoted_excerpt};
+use crate::error::{TillError, invalid_line_error, quoted, quoted_excerpt};
+use crate::language::tr;
 use crate::text::{self, FileOptions};
 use crate::workbook::BAD_CELL_MARKER;
 
@@ -17,7 +18,9 @@ const MAX_ROW_BYTES: u64 = 1 << 20;
 /// A sentinel row that is appended to the input. If a quote is never closed, the sentinel becomes
 /// part of the quoted field.
 const END_SENTINEL: &[u8] = b"\n\x01end\x01\n";
-const COLUMN_ROLES: [&str; 7] = [
+/// The number of columns that a till's export can have.
+pub(crate) const ROLE_COUNT: usize = 10;
+pub(crate) const COLUMN_ROLES: [&str; ROLE_COUNT] = [
     "reference",
     "member",
     "amount",
@@ -25,6 +28,9 @@ const COLUMN_ROLES: [&str; 7] = [
     "type",
     "refunded",
     "sale",
+    "refund_id",
+    "direction",
+    "cancelled",
 ];
 /// The placeholder name of a column that is not read. It matches no header, because spaces in
 /// headers become underscores.
@@ -66,7 +72,7 @@ pub(crate) fn parse_column_names<const N: usize>(
             .filter(|(_, name)| !name.is_empty())
         });
         let (role, name) = found.ok_or_else(|| {
-            format!(
+            tr!(
                 "write ROLE=HEADER, where ROLE is one of {}",
                 roles.join(", ")
             )
@@ -80,7 +86,7 @@ pub(crate) fn parse_column_names<const N: usize>(
 /// Overrides of the profile's header names, for each column role such as `amount`. The header name
 /// `none` means that the column is not read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Columns(pub(crate) [Option<String>; 7]);
+pub struct Columns(pub(crate) [Option<String>; ROLE_COUNT]);
 
 impl FromStr for Columns {
     type Err = String;
@@ -217,15 +223,44 @@ fn find_header<const N: usize>(
     }
 
     let found = Vec::from_iter(header.iter().take(20).map(|name| quoted_excerpt(name))).join(", ");
-    let why = format!(
-        "no header has the columns {:?}; the closest row has {found}",
-        Vec::from_iter(
+    let why = tr!(
+        "no header has the columns {}; the closest row has {}",
+        quoted(&Vec::from_iter(
             missing(&header)
                 .iter()
                 .filter_map(|names| names.split('|').next())
-        )
+        )),
+        found
     );
     Err(invalid_line_error(1, why, layout.hint))
+}
+
+/// A file as CSV text, before its layout is chosen.
+pub(crate) struct DecodedFile {
+    head: Vec<u8>,
+    rest: Box<dyn Read>,
+    detected: Option<crate::encoding::DetectedEncoding>,
+}
+
+impl DecodedFile {
+    pub(crate) fn read(input: impl Read, options: &FileOptions) -> Result<Self, TillError> {
+        let (mut rest, detected) = text::decode_file(input, options)?;
+        let mut head = Vec::new();
+        rest.by_ref()
+            .take(HEADER_SEARCH_BYTES)
+            .read_to_end(&mut head)?;
+
+        Ok(Self {
+            head,
+            rest,
+            detected,
+        })
+    }
+
+    /// Whether the file has the required columns of a layout.
+    pub(crate) fn matches<const N: usize>(&self, layout: &ColumnLayout<N>) -> bool {
+        find_header(&self.head, layout).is_ok()
+    }
 }
 
 /// Reads the rows below the header.
@@ -251,6 +286,9 @@ pub(crate) struct RowReader<const N: usize> {
     encoding_uncertainty: Option<String>,
     /// Whether an error has made the remaining rows unreadable.
     has_ended: bool,
+    /// The texts with which a summary can start. It lasts until the next row that is as wide as data.
+    pub(crate) summary_starts: Vec<String>,
+    is_in_summary: bool,
 }
 
 impl<const N: usize> RowReader<N> {
@@ -259,12 +297,17 @@ impl<const N: usize> RowReader<N> {
         layout: &ColumnLayout<N>,
         options: &FileOptions,
     ) -> Result<Self, TillError> {
-        let (mut input, detected) = text::decode_file(input, options)?;
-        let mut head = Vec::new();
-        input
-            .by_ref()
-            .take(HEADER_SEARCH_BYTES)
-            .read_to_end(&mut head)?;
+        Self::from_decoded(DecodedFile::read(input, options)?, layout)
+    }
+
+    pub(crate) fn from_decoded(
+        DecodedFile {
+            head,
+            rest: input,
+            detected,
+        }: DecodedFile,
+        layout: &ColumnLayout<N>,
+    ) -> Result<Self, TillError> {
         let (separator, above, header) = find_header(&head, layout)?;
 
         let whole: Box<dyn Read> = Box::new(Cursor::new(head).chain(input).chain(END_SENTINEL));
@@ -297,6 +340,8 @@ impl<const N: usize> RowReader<N> {
                 .filter(|found| found.is_mixed || !is_confirmed)
                 .and_then(|found| found.uncertainty),
             has_ended: false,
+            summary_starts: Vec::new(),
+            is_in_summary: false,
         };
 
         for _ in 0..=above {
@@ -312,7 +357,7 @@ impl<const N: usize> RowReader<N> {
         {
             return Err(invalid_line_error(
                 rows.line,
-                format!("two columns are named {name:?}"),
+                tr!("two columns are named {}", quoted(&name)),
                 "rename one of them",
             ));
         }
@@ -396,7 +441,14 @@ impl<const N: usize> RowReader<N> {
                     .get(*at)
                     .is_some_and(|name| normalise_name(name) == self.header[*at])
             });
-            if fields.is_empty() || is_comment || is_header {
+            let starts_summary = fields.first().is_some_and(|first| {
+                self.summary_starts
+                    .iter()
+                    .any(|start| first.trim_start_matches('`').starts_with(start))
+            });
+            self.is_in_summary =
+                (self.is_in_summary || starts_summary) && fields.len() < self.min_width;
+            if fields.is_empty() || is_comment || is_header || self.is_in_summary {
                 continue;
             }
 
@@ -419,7 +471,11 @@ impl<const N: usize> RowReader<N> {
                 {
                     return Err(invalid_line_error(
                         line,
-                        format!("the cell in column {column:?} {flaw}"),
+                        tr!(
+                            "the cell in column {} {}",
+                            quoted(&column),
+                            crate::language::translate(flaw)
+                        ),
                         "give each row its own text or number, and save the workbook in a spreadsheet",
                     ));
                 }
@@ -434,12 +490,12 @@ impl<const N: usize> RowReader<N> {
                 self.has_ended = true;
                 return Err(invalid_line_error(
                     line,
-                    format!("the file's encoding is uncertain: {doubt}"),
+                    tr!("the file's encoding is uncertain: {}", doubt),
                     ENCODING_HINT,
                 ));
             }
             if let Some(value) = values.iter().find(|value| value.contains('\u{fffd}')) {
-                let why = format!(
+                let why = tr!(
                     "{} is not valid {}",
                     quoted_excerpt(value),
                     self.encoding.unwrap_or_default()
@@ -469,7 +525,11 @@ impl<const N: usize> RowReader<N> {
             let first = *self.widths.1.get_or_insert(self.record.len());
             let is_uneven = width != first && width.max(first) > self.widths.0;
             if is_uneven && width < first {
-                let why = format!("the row has {width} fields, but the first row has {first}");
+                let why = tr!(
+                    "the row has {} fields, but the first row has {}",
+                    width,
+                    first
+                );
                 return Err(invalid_line_error(
                     line,
                     why,
@@ -477,8 +537,9 @@ impl<const N: usize> RowReader<N> {
                 ));
             }
             if is_uneven || fields.len() > self.header.len() || width < self.min_width {
-                let why = format!(
-                    "the row has {width} fields, but the header has {}",
+                let why = tr!(
+                    "the row has {} fields, but the header has {}",
+                    width,
                     self.header.len()
                 );
                 return Err(invalid_line_error(

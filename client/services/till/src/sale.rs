@@ -7,6 +7,7 @@ use wmall_chain_runtime::payments::MAX_REFERENCE;
 
 use crate::amount::Per;
 use crate::error::quoted_excerpt;
+use crate::language::tr;
 
 /// What exports contain in place of a missing value.
 const MISSING_VALUE_PLACEHOLDERS: [&str; 7] = ["", "-", "na", "n/a", "nan", "null", "none"];
@@ -22,16 +23,19 @@ pub(crate) fn parse_id<'a>(what: &str, text: &'a str) -> Result<&'a str, String>
         .split_once("E+")
         .is_some_and(|(before, power)| is_digits(power) && before.split(['.', ',']).all(is_digits));
     if is_rounded {
-        return Err(format!(
-            "the {what} {} is a number that a spreadsheet has rounded",
+        return Err(tr!(
+            "the {} {} is a number that a spreadsheet has rounded",
+            what,
             quoted_excerpt(text)
         ));
     }
 
     if text.len() > MAX_REFERENCE || text.contains(char::is_control) {
-        return Err(format!(
-            "the {what} {} has more than {MAX_REFERENCE} bytes, or a control character",
-            quoted_excerpt(text)
+        return Err(tr!(
+            "the {} {} has more than {} bytes, or a control character",
+            what,
+            quoted_excerpt(text),
+            MAX_REFERENCE
         ));
     }
 
@@ -57,6 +61,14 @@ pub(crate) fn parse_reference(text: &str) -> Result<&str, String> {
     Some(parse_id("reference", text)?)
         .filter(|id| !id.is_empty())
         .ok_or_else(|| "the reference is empty".into())
+}
+
+/// Whether a field that is blank by default has a value, such as the time of a cancellation.
+pub(crate) fn is_flag_set(text: &str) -> bool {
+    !MISSING_VALUE_PLACEHOLDERS
+        .iter()
+        .chain(&["0", "/", "false", "no", "否"])
+        .any(|blank| text.eq_ignore_ascii_case(blank))
 }
 
 /// The meaning of a status. If a row has two statuses, the later variant takes precedence.

@@ -1,3 +1,4 @@
+mod providers;
 mod sources;
 
 use wmall_chain_runtime::points::MemberId;
@@ -194,7 +195,7 @@ fn queue_survives_restart_and_rejects_damaged_files() {
     let open = |merchant| Queue::<QueuedSale>::open(directory.path(), &merchant);
     let sale = |reference: &str, points| QueuedSale {
         reference: reference.into(),
-        member: Some(MemberId([2; 16])),
+        member: Some(wmall_chain_api::MemberIds::Canonical(MemberId([2; 16]))),
         points,
         refund: None,
     };

@@ -3,16 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{StreamExt, TryStreamExt, stream};
-use wmall_chain_api::{KeyFile, MemberSecret};
-use wmall_chain_runtime::payments::MAX_REFERENCE;
-use wmall_chain_runtime::points::{
-    Change, Customer, ENTRY_CONFLICT, Entry, MAX_ENTRIES, MemberId, Program, Recorded,
-};
+use wmall_chain_api::{KeyFile, MemberIds, MemberSecret};
+use wmall_chain_runtime::points::{Customer, ENTRY_CONFLICT, Entry, MAX_ENTRIES, Program};
 use wmall_chain_runtime::{Code, explain};
 use wmall_client::{ChainClient, ChainError, RecordError, Recording};
 
-use crate::sale::{Refund, Sale};
+use crate::planner::SalePlanner;
+use crate::sale::Sale;
 
 pub(crate) const DAILY_LIMIT_CODE: u16 = 804;
 const UNKNOWN_SALE_CODE: u16 = 903;
@@ -29,7 +26,6 @@ const PER_ENTRY_REJECTION_CODES: [u16; 6] = [
 ];
 /// Attempts per batch while the chain is unreachable or slow.
 const MAX_BATCH_ATTEMPTS: u32 = 3;
-pub(crate) const CONCURRENT_READS: usize = 4;
 pub(crate) const REFUND_SKIPPED_MESSAGE: &str = "the refund is skipped, because its sale was recorded with a refunded total; if that total lacks it, import the sale again with the new total";
 
 /// The connection and the keys that record a merchant's sales.
@@ -57,17 +53,6 @@ pub(crate) struct BatchOutcome {
     /// The indexes of the refunds that cannot be attributed to anyone: they name no member, and no
     /// points are recorded for the refunded sale.
     pub(crate) unmatched: Vec<usize>,
-}
-
-/// Returns `reference#suffix`, the reference for an additional entry about a sale. `reference` is
-/// hashed if the result would be too long.
-fn derived_reference(reference: &str, suffix: &str) -> String {
-    let fits = reference.len() + suffix.len() < MAX_REFERENCE;
-    if fits {
-        format!("{reference}#{suffix}")
-    } else {
-        format!("{}#{suffix}", blake3::hash(reference.as_bytes()))
-    }
 }
 
 /// Whether the sale `next` can be added to `batch`. The batch must have room. A refund must also
@@ -121,17 +106,6 @@ pub(crate) async fn with_retries<T, F: Future<Output = Result<T, RecordError>>>(
     step().await
 }
 
-pub(crate) fn award_or_deduct(member: MemberId, units: u64, is_negative: bool) -> Change {
-    if is_negative {
-        Change::Deduct { member, units }
-    } else {
-        Change::Award {
-            customer: Customer::Member(member),
-            units,
-        }
-    }
-}
-
 impl Till {
     /// Replaces a sale's member number with the hashed id that the ledger stores.
     pub(crate) fn hash_member(
@@ -142,131 +116,77 @@ impl Till {
             points,
             refund,
         }: Sale<String>,
-    ) -> Sale<MemberId> {
+    ) -> Sale<MemberIds> {
         Sale {
             reference,
-            member: member.map(|number| self.secret.exact_member(&number)),
+            member: member.map(|number| self.secret.member_ids(&number)),
             points,
             refund,
         }
     }
 
-    fn points_to_base_units(&self, points: u64) -> u64 {
-        points.saturating_mul(10u64.saturating_pow(self.program.decimals.into()))
-    }
-
-    async fn recorded_entry(&self, reference: &str) -> Result<Option<Recorded>, ChainError> {
-        self.chain
-            .till_entry(&self.program.merchant, reference)
-            .await
-    }
-
-    /// Returns the reference for a receipt's award and, if the award is recorded, the units that
-    /// can still be reversed. The award gets a derived reference if another entry, such as a
-    /// redemption, has taken the receipt's own reference.
-    async fn award_reference_and_reversible_units(
-        &self,
-        receipt: &str,
-    ) -> Result<(String, Option<u64>), ChainError> {
-        match self.recorded_entry(receipt).await? {
-            // Only an award is reversible.
-            Some(first) if first.reversible.is_none() => {
-                let other = derived_reference(receipt, "earned");
-                let left = self
-                    .recorded_entry(&other)
-                    .await?
-                    .and_then(|first| first.reversible);
-                Ok((other, left))
-            }
-            first => Ok((receipt.into(), first.and_then(|award| award.reversible))),
+    /// Merges each card under a typed spelling into the card of the canonical one. The ledger redirects
+    /// the old id, so older tills follow. Only the merchant's own key can move cards.
+    async fn merge_respelled_cards(&self, sales: &[Sale<MemberIds>]) -> Result<(), RecordError> {
+        let Program {
+            merchant,
+            asset,
+            fingerprint,
+            ..
+        } = self.program;
+        if self.key.account() != merchant {
+            return Ok(());
         }
-    }
 
-    /// Returns the ledger entries that record a sale or a refund. Returns `None` to skip a refund
-    /// whose sale is already recorded with a refunded total, which may include it; see
-    /// [`REFUND_SKIPPED_MESSAGE`].
-    async fn plan_entries(&self, sale: &Sale<MemberId>) -> Result<Option<Vec<Entry>>, ChainError> {
-        let units = self.points_to_base_units(sale.points.unsigned_abs());
-        let plain_entries = |reference: &str| {
-            let member = sale.member.filter(|_| units > 0);
-            Vec::from_iter(member.map(|member| Entry {
-                reference: reference.into(),
-                change: award_or_deduct(member, units, sale.points < 0),
-            }))
-        };
-        let Some(refund) = &sale.refund else {
-            return Ok(Some(plain_entries(&sale.reference)));
-        };
-
-        let first_total = derived_reference(sale.sale_reference(), "refunded");
-        let has_totals = self.recorded_entry(&first_total).await?.is_some();
-        let (award, left) = self
-            .award_reference_and_reversible_units(sale.sale_reference())
-            .await?;
-        let reverse = |reference, units| Entry {
-            reference,
-            change: Change::Reverse {
-                sale: award.clone(),
-                units: Some(units),
-            },
-        };
-
-        Ok(Some(match refund {
-            Refund::Leaves(kept) => {
-                let mut entries = if left.is_none() {
-                    plain_entries(&award)
-                } else {
-                    Vec::new()
-                };
-                let left = left.unwrap_or(units);
-                // Derive the reversal's reference from the state that was just read. Two concurrent
-                // writers then choose the same reference, and the ledger applies only one reversal.
-                let reference = if has_totals {
-                    derived_reference(&sale.reference, &format!("refunded-from-{left}"))
-                } else {
-                    first_total
-                };
-
-                let excess = left.saturating_sub(self.points_to_base_units(*kept));
-                entries.extend((excess > 0).then(|| reverse(reference, excess)));
-                entries
+        for ids in sales.iter().filter_map(|sale| sale.member) {
+            let MemberIds::Respelled { typed, canonical } = ids else {
+                continue;
+            };
+            if self.chain.card_id(asset, ids).await? != typed {
+                continue;
             }
-            Refund::Of { .. } if has_totals && left > Some(0) => return Ok(None),
-            // There is nothing to reverse. Either a refunded total has already taken back all the
-            // points, or the buyer was not a member and earned none.
-            Refund::Of { .. } if has_totals || left.is_none() && sale.member.is_none() => {
-                Vec::new()
+
+            // Two cards with linked wallets stay apart, because a merge keeps only one link. The action also
+            // sets the fingerprint, which must not undo a rotation since this till started.
+            let is_linked = self
+                .chain
+                .card(asset, &Customer::Member(typed))
+                .await?
+                .account
+                .is_some()
+                && self
+                    .chain
+                    .card(asset, &Customer::Member(canonical))
+                    .await?
+                    .account
+                    .is_some();
+            if is_linked
+                || self.chain.protocol().await? < 4
+                || self.chain.points(&merchant).await?.fingerprint != fingerprint
+            {
+                continue;
             }
-            Refund::Of { sale: None, .. } if left.is_none() => plain_entries(&sale.reference),
-            Refund::Of { ordinal, .. } => match self.recorded_entry(&sale.reference).await? {
-                // An earlier import, which did not know the sale, has already recorded this refund
-                // as a plain deduction.
-                Some(first)
-                    if plain_entries("")
-                        .iter()
-                        .any(|entry| entry.content() == first.content) =>
-                {
-                    Vec::new()
-                }
-                _ => vec![reverse(
-                    derived_reference(&sale.reference, &format!("refund{}-{ordinal}", sale.points)),
-                    units,
-                )],
-            },
-        }))
+
+            // If the ledger rejects the merge, sales keep going to the typed spelling's card.
+            let merge = wmall_chain_runtime::points::Act::Rekey {
+                fingerprint,
+                moves: vec![(typed, canonical)],
+            };
+            self.chain.act(&self.key, merge.body()).await?;
+        }
+
+        Ok(())
     }
 
     /// Records one batch of sales, which must have been assembled with [`fits_in_batch`].
     pub(crate) async fn record_sales(
         &self,
-        sales: &[Sale<MemberId>],
+        sales: &[Sale<MemberIds>],
     ) -> Result<BatchOutcome, RecordError> {
-        let plans = Vec::from_iter(sales.iter().map(|sale| self.plan_entries(sale)));
-        let plans: Vec<_> = stream::iter(plans)
-            .buffered(CONCURRENT_READS)
-            .try_collect()
-            .await?;
+        self.merge_respelled_cards(sales).await?;
 
+        let planner = SalePlanner::new(&self.chain, self.program);
+        let plans = planner.plan_batch(sales).await?;
         let skipped = (0..plans.len())
             .filter(|index| plans[*index].is_none())
             .collect();
@@ -284,37 +204,20 @@ impl Till {
                 .await?
         };
 
-        // Retry an award under a derived reference if another kind of entry has taken its
-        // reference.
-        let mut renamed = Vec::new();
+        let mut replanned = Vec::new();
         for (index, code) in std::mem::take(&mut batch.rejected) {
-            if let (
-                ENTRY_CONFLICT,
-                [
-                    entry @ Entry {
-                        change: Change::Award { .. },
-                        ..
-                    },
-                ],
-            ) = (code, &plans[index][..])
-                && let (reference, _) = self
-                    .award_reference_and_reversible_units(&entry.reference)
+            if code == ENTRY_CONFLICT
+                && let Some(entries) = planner
+                    .resolve_conflict(&sales[index], &plans[index])
                     .await?
-                && reference != entry.reference
             {
-                renamed.push((
-                    index,
-                    vec![Entry {
-                        reference,
-                        ..entry.clone()
-                    }],
-                ));
+                replanned.push((index, entries));
             } else {
                 batch.rejected.push((index, code));
             }
         }
 
-        let second = self.record_entry_groups(renamed).await?;
+        let second = self.record_entry_groups(replanned).await?;
         add_entry_counts(&mut batch.entries, second.entries);
         batch.rejected.extend(second.rejected);
         batch.rejected.sort_unstable();

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::amount::{Per, parse_plain_number};
 use crate::profile::{Profile, SignatureEncoding, SignatureFormat, WebhookFields};
-use crate::sale::{ParsedSale, Sale, SaleStatus, parse_reference};
+use crate::sale::{ParsedSale, Sale, SaleStatus, is_flag_set, parse_reference};
 
 /// The currencies of ISO 4217 whose smallest unit is not a hundredth, with their decimals.
 const UNUSUAL_CURRENCY_DECIMALS: [(&str, u32); 2] = [
@@ -19,15 +19,21 @@ const UNUSUAL_CURRENCY_DECIMALS: [(&str, u32); 2] = [
 ];
 
 /// Returns the values at a path such as `refunds[].total`, where `[]` stands for each item of a
-/// list. JSON null gives an empty string.
-fn values_at_json_path(body: &Value, path: &str) -> Result<Vec<String>, String> {
+/// list. `[kind=refund]` stands for the items with that value. JSON null gives an empty string.
+pub(crate) fn values_at_json_path(body: &Value, path: &str) -> Result<Vec<String>, String> {
     let mut values = vec![body];
     for step in path.trim_end_matches('?').split('.') {
-        values = match step.strip_suffix("[]") {
-            Some(list) => values
+        values = match step.strip_suffix(']').and_then(|step| step.split_once('[')) {
+            Some((list, conditions)) => values
                 .into_iter()
                 .filter_map(|value| value[list].as_array())
                 .flatten()
+                .filter(|item| {
+                    conditions
+                        .split(',')
+                        .filter_map(|pair| pair.split_once('='))
+                        .all(|(name, value)| item[name] == value)
+                })
                 .collect(),
             None => values
                 .into_iter()
@@ -183,13 +189,26 @@ impl Webhook {
             .unwrap_or_default()
             .concat();
 
+        let is_cancelled = match &fields.cancelled {
+            Some(path) => is_flag_set(&values_at_json_path(body, path)?.concat()),
+            None => false,
+        };
+        let status = match status.map_or(SaleStatus::Paid, |known| {
+            known.unwrap_or(self.profile.unlisted_status())
+        }) {
+            // Unlike a void, a refund uses up the reference, in case the webhook of the payment is late.
+            SaleStatus::Paid | SaleStatus::PartlyRefunded if is_cancelled => SaleStatus::Refunded,
+            SaleStatus::Unpaid if is_cancelled => SaleStatus::Void,
+            status => status,
+        };
+
         let statement = ParsedSale {
             reference: parse_reference(&value_at_json_path(body, &fields.reference)?)?.into(),
             member: self
                 .profile
                 .member(&value_at_json_path(body, &fields.member)?)?
                 .map(Into::into),
-            status: status.flatten().unwrap_or(SaleStatus::Paid),
+            status,
             amount,
             refunded: self
                 .sum_amounts(body, fields.refunded.as_ref())?

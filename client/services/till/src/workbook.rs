@@ -6,7 +6,8 @@ use std::io::{self, BufReader, BufWriter, Read, Write};
 
 use calamine::{DataRef, Reader, SheetVisible, Xlsx};
 
-use crate::error::{TillError, invalid_line_error};
+use crate::error::{TillError, invalid_line_error, quoted};
+use crate::language::tr;
 
 /// Maximum unpacked size of a workbook, because `calamine` keeps the workbook's strings in memory.
 const MAX_UNPACKED_BYTES: u64 = 256 << 20;
@@ -22,7 +23,7 @@ pub(crate) const BAD_CELL_MARKER: char = '\u{1}';
 fn unreadable_workbook_error(why: impl std::fmt::Display) -> TillError {
     invalid_line_error(
         1,
-        format!("this is not a readable xlsx workbook: {why}"),
+        tr!("this is not a readable xlsx workbook: {}", why),
         "save it again as xlsx or CSV",
     )
 }
@@ -65,7 +66,7 @@ fn cell_text(cell: &DataRef<'_>, format: &str) -> String {
             format!("{:0>1$}", format_number(*value), format.len())
         }
         DataRef::Float(value) => format_number(*value),
-        DataRef::DateTime(date) => format!("{}{BAD_CELL_MARKER}is a date", date.as_f64()),
+        DataRef::DateTime(date) => mark_bad_cell(date.as_f64(), "is a date"),
         other => calamine::Data::from(other.clone())
             .to_string()
             .replace("\r\n", "\n")
@@ -136,7 +137,7 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
     else {
         return Err(invalid_line_error(
             1,
-            format!("the workbook has data in the sheets {names:?}"),
+            tr!("the workbook has data in the sheets {}", quoted(&names)),
             "choose one with --sheet",
         ));
     };
@@ -178,11 +179,11 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
         .replace('"', "\"\"")
         {
             _ if formulas.contains(&(row, column)) => {
-                format!("{BAD_CELL_MARKER}is a formula without a saved result")
+                mark_bad_cell("", "is a formula without a saved result")
             }
             value if value.is_empty() => continue,
             value if merged.contains(&(row, column)) => {
-                format!("{value}{BAD_CELL_MARKER}is merged over several rows")
+                mark_bad_cell(value, "is merged over several rows")
             }
             value => value,
         };
@@ -202,4 +203,8 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
     }
 
     Ok(out.into_inner().map_err(io::IntoInnerError::into_error)?)
+}
+
+fn mark_bad_cell(value: impl std::fmt::Display, flaw: &str) -> String {
+    format!("{value}{BAD_CELL_MARKER}{flaw}")
 }

@@ -1,29 +1,36 @@
 /** Finds the shop that has approved this till, and shows its screens. */
 
-import { equalBytes } from "@noble/curves/utils.js";
 import type { VNode } from "preact";
-import { MemberSecret, Till } from "wmall";
-import type { Session } from "../session.js";
+import { useEffect } from "preact/hooks";
 import { load, save } from "../storage.js";
 import { Await, Code, Copy, Page, Router, useLoad, useSession, type Screens, type Tab } from "../ui.js";
-import { unseal } from "../vault.js";
 import { t } from "../words.js";
+import { Award } from "./award.js";
+import { watchBills } from "./bills.js";
 import { BillScreen, Charge } from "./charge.js";
 import { Day } from "./day.js";
-import { Award, Members, Refund } from "./points.js";
-import { ShopContext, type Shop } from "./shared.js";
+import { Members } from "./members.js";
+import { sendQueuedAwards } from "./queue.js";
+import { RefundByHand } from "./refund-by-hand.js";
+import { Refund } from "./refund.js";
+import { ShopContext, employers, openShop } from "./shop.js";
 
-const SCREENS: Screens = { "": Charge, bill: BillScreen, award: Award, members: Members, refund: Refund, day: Day };
+const SCREENS: Screens = {
+  "": Charge,
+  bill: BillScreen,
+  award: Award,
+  members: Members,
+  refund: RefundByHand,
+  sales: Refund,
+  day: Day,
+};
 const TABS: Tab[] = [
   ["", "code", t("Charge")],
   ["award", "gift", t("Award")],
-  ["members", "person", t("Members")],
-  ["refund", "undo", t("Refund")],
+  ["members", "person", t("Cards")],
+  ["sales", "undo", t("Refund")],
   ["day", "receipt", t("Today")],
 ];
-
-const employers = async (session: Session): Promise<string[]> =>
-  (await session.query<{ merchants: string[] }>("members", { offices: session.key.address })).merchants;
 
 /** Any merchant can put any account on its staff, so the cashier confirms the shop. */
 function Approval({ onChoice }: { onChoice: () => void }): VNode {
@@ -36,7 +43,8 @@ function Approval({ onChoice }: { onChoice: () => void }): VNode {
   const choose = (merchant: string): void => {
     if (load("merchant") !== merchant) {
       save("days", null);
-      save("opened", new Date(session.chain.now()).setHours(0, 0, 0, 0));
+      save("shop", null);
+      save("opened", session.chain.now());
     }
     save("merchant", merchant);
     onChoice();
@@ -52,7 +60,7 @@ function Approval({ onChoice }: { onChoice: () => void }): VNode {
           ))
         }
       </Await>
-      <p>{t("Ask the shop's owner to add this address as staff, with the right “till”.")}</p>
+      <p>{t("Ask the shop's owner to scan this code under Tills.")}</p>
       <div class="card centre">
         <Code text={session.key.address} />
         <Copy text={session.key.address} />
@@ -61,19 +69,18 @@ function Approval({ onChoice }: { onChoice: () => void }): VNode {
   );
 }
 
-async function open(session: Session): Promise<Omit<Shop, "reopen"> | null> {
-  const merchant = load<string>("merchant");
-  if (!merchant || !(await employers(session)).includes(merchant)) return null;
-  const points = await session.pointsOf(merchant);
-  const sealed = load<Uint8Array>("secret");
-  const secret = sealed ? MemberSecret.parse(await unseal(session.seed, sealed)) : undefined;
-  const till = await Till.open(session.chain, session.key, points.asset, secret);
-  return { till, points, secret: secret && equalBytes(secret.fingerprint, till.program.fingerprint) ? secret : undefined };
-}
-
 export function TillApp(): VNode {
   const session = useSession();
-  const shop = useLoad(() => open(session));
+  const shop = useLoad(() => openShop(session), [], 60_000);
+  const till = shop.value?.till;
+  useEffect(() => {
+    if (!till) return;
+
+    watchBills(till);
+    const timer = setInterval(() => sendQueuedAwards(till), 3000);
+    return () => clearInterval(timer);
+  }, [till]);
+
   if (shop.value === null) return <Approval onChoice={shop.reload} />;
   if (!shop.value)
     return (

@@ -1,76 +1,69 @@
-/** Asks for a payment, and watches each bill until it is paid or has expired. */
+/** Asks for the payment of a sale, or of a part of it. */
 
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { codeLink, type Bill } from "wmall";
-import { sleep } from "wmall/rpc";
-import { newReference, quantity } from "../session.js";
-import { load, names, save } from "../storage.js";
-import { Alert, Code, Field, Form, Outcome, Page, Row, link, useEvent, useLoad, type Values } from "../ui.js";
-import { Notice, POINT_DECIMALS, money, t, time, typedAmount } from "../words.js";
-import { checkedReference, receiptNumber, useShop, type Shop } from "./shared.js";
-
-interface Shown {
-  bill: Bill;
-  state: "waiting" | "done" | "failed";
-  payer?: string;
-}
+import { codeLink } from "wmall";
+import type { BillsBill } from "wmall/generated";
+import { receiptOf } from "wmall/takings";
+import { quantity } from "../session.js";
+import { load, save } from "../storage.js";
+import { Alert, Code, Field, Form, Outcome, Page, Row, link, useEvent, useLoad, type Ask, type Values } from "../ui.js";
+import { Notice, POINT_DECIMALS, editable, money, t, time, typedAmount } from "../words.js";
+import { QueuedAwards } from "./award.js";
+import { cancelBill, keepBill, keptBills, paidReceipts, type KeptBill } from "./bills.js";
+import { Keypad } from "./keypad.js";
+import { checkedReference, plausibleAmount, receiptNumber } from "./shared.js";
+import { useShop, type Shop } from "./shop.js";
 
 const STATES = { waiting: t("Waiting for payment"), done: t("Paid"), failed: t("Expired without payment") };
-const amountOf = ({ points }: Shop, { units, in_points }: Bill): string => (in_points ? quantity(points, units) : money(units));
-const KEPT_RECEIPTS = 2000;
-const paidReceipts = (): string[] => load("receipts") ?? [];
-const watched = new Set<string>();
+const CANCELLED_STATES = { waiting: t("Cancelling"), done: t("Paid before it was cancelled"), failed: t("Cancelled") };
 
-async function watch({ till }: Shop, name: string): Promise<void> {
-  if (watched.has(name)) return;
-  watched.add(name);
-  for (let shown = load<Shown>(name); shown?.state === "waiting"; shown = load(name)) {
-    const { bill } = shown;
-    await till.awaitPayment(bill).then(
-      (paid) => {
-        if (paid) save("receipts", [...paidReceipts(), bill.reference].slice(-KEPT_RECEIPTS));
-        save(name, { bill, state: paid ? "done" : "failed", payer: paid?.payer });
-      },
-      () => sleep(3000),
-    );
-  }
-  watched.delete(name);
-}
+const titleOf = ({ state, isCancelled }: KeptBill): string => (isCancelled ? CANCELLED_STATES : STATES)[state];
+export const amountOf = ({ points }: Shop, { units, in_points }: BillsBill): string =>
+  in_points ? quantity(points, units) : money(units);
 
-function useBills(shop: Shop): [string, Shown][] {
-  useEvent("storage");
-  useEffect(() => names("bill.").forEach((name) => void watch(shop, name)), []);
-  return names("bill.").map((name) => [name, load(name) as Shown]);
-}
-
-export function Charge(): VNode {
+export function Charge({ params }: { params: Values }): VNode {
   const shop = useShop();
-  const [number] = useState(receiptNumber);
-  const earlier = useBills(shop).filter(([, { state }]) => state !== "failed");
-  const submit = async ({ amount, kind, reference }: Values): Promise<void> => {
+  const [number] = useState(() => params.receipt ?? receiptNumber());
+  useEvent("storage");
+  const earlier = keptBills().filter(([, { state }]) => state !== "failed");
+
+  const submit = ({ amount, part, kind, reference }: Values, ask: Ask): void => {
     const inPoints = kind === "points";
-    const bill = shop.till.bill(
-      checkedReference(reference),
-      typedAmount(amount, inPoints ? shop.points.decimals : POINT_DECIMALS),
-      { inPoints },
-    );
-    if (earlier.some(([, shown]) => shown.state === "waiting" && shown.bill.reference === reference))
-      throw new Notice(t("The first code for this receipt can still be paid until it expires. Use another number."));
-    // An earlier customer's payment must not pass for this one.
-    if (paidReceipts().includes(reference) || (await shop.till.chain.billPayment(bill)))
-      throw new Notice(t("This receipt number was used for something else."));
-    names("bill.")
-      .filter((name) => load<Shown>(name)?.state === "failed")
-      .forEach((name) => save(name, null));
-    const name = `bill.${Date.now()}-${newReference()}`;
-    save(name, { bill, state: "waiting" } satisfies Shown);
-    location.assign(link("bill", { name }));
+    const isSplit = part !== "";
+    if (isSplit && inPoints)
+      throw new Notice(t("To split a sale, charge it in POINT. The customer's points of this shop are used first."));
+
+    const total = plausibleAmount(shop, amount, inPoints, ask);
+    const units = isSplit ? typedAmount(part, POINT_DECIMALS) : total;
+    if (units > total) throw new Notice(t("The part cannot exceed the amount."));
+
+    const isOpen = ([, { state, bill }]: [string, KeptBill]): boolean =>
+      state === "waiting" && receiptOf(bill.reference) === reference;
+    if (keptBills().some(isOpen)) throw new Notice(t("The first code for this receipt can still be paid. Cancel it first."));
+    if (paidReceipts().includes(reference)) ask(t("Receipt {0} was paid before. Is this another sale?", reference));
+
+    const bill = shop.till.newBill(checkedReference(receiptOf(reference)), units, { inPoints });
+    location.assign(link("bill", { name: keepBill(shop.till, bill, units < total ? total : undefined) }));
   };
+
   return (
     <Page title={shop.points.name}>
+      {earlier.length > 0 && (
+        <div class="card list attention">
+          {earlier.map(([name, kept]) => (
+            <Row href={link("bill", { name })} title={titleOf(kept)} note={receiptOf(kept.bill.reference)}>
+              {amountOf(shop, kept.bill)}
+            </Row>
+          ))}
+        </div>
+      )}
+      <QueuedAwards />
       <Form button={t("Show code")} submit={submit}>
-        <Field name="amount" kind="amount" label={t("Amount")} />
+        <Keypad>
+          <Field name="amount" kind="keypad" label={t("Amount")} value={params.amount} />
+          <Field name="part" kind="keypad" isOptional label={t("Part by wallet")} />
+        </Keypad>
         <Field
           name="kind"
           label={t("The customer pays")}
@@ -81,60 +74,87 @@ export function Charge(): VNode {
         />
         <Field name="reference" label={t("Receipt number")} value={number} />
       </Form>
-      {earlier.length > 0 && (
-        <div class="card list attention">
-          {earlier.map(([name, { bill, state }]) => (
-            <Row href={link("bill", { name })} title={STATES[state]} note={bill.reference}>
-              {amountOf(shop, bill)}
-            </Row>
-          ))}
-        </div>
-      )}
     </Page>
   );
 }
 
-export function BillScreen({ params: { name } }: { params: Values }): VNode {
+function OpenBill({ name, kept: { bill, total } }: { name: string; kept: KeptBill }): VNode {
   const shop = useShop();
-  const shown = new Map(useBills(shop)).get(name);
   const connection = useLoad(() => shop.till.chain.hasPassed(0), [], 5000);
+  return (
+    <>
+      <div class="card centre">
+        <strong class="figure">{amountOf(shop, bill)}</strong>
+        <small>
+          {receiptOf(bill.reference)}
+          {total !== undefined && ` · ${t("Part of {0}", money(total))}`}
+        </small>
+        <Code text={codeLink(location.origin, shop.till.chain.chainId, bill)} />
+        <h2>{STATES.waiting}</h2>
+        <p class="hint">{t("The code can be paid until {0}.", time(bill.untilMs, shop.settings.time_zone))}</p>
+        <Alert error={connection.error} />
+      </div>
+      <button onClick={() => cancelBill(name)}>{t("Cancel or split")}</button>
+    </>
+  );
+}
+
+function BillOutcome({ kept }: { kept: KeptBill }): VNode {
+  const shop = useShop();
+  const { bill, state, payer = "", total = bill.units, isCancelled } = kept;
+  const { reference } = bill;
+  const amount = bill.in_points ? "" : editable(total);
+  return (
+    <>
+      <Outcome kind={state} title={titleOf(kept)}>
+        <strong class="figure">{amountOf(shop, bill)}</strong>
+        <small>{receiptOf(reference)}</small>
+        {state === "waiting" && (
+          <p>{t("It can still be paid until the ledger confirms. If that happens, it appears under Charge.")}</p>
+        )}
+        {state === "done" && total > bill.units && (
+          <h2 class="card attention">{t("Collect the other {0} in cash or by card.", money(total - bill.units))}</h2>
+        )}
+      </Outcome>
+      {state === "done" && isCancelled && (
+        <a class="button" href={link("sales", { receipt: reference })}>
+          {t("Refund it, if the customer has also paid another way")}
+        </a>
+      )}
+      <a class="button primary" href="#">
+        {t("Next customer")}
+      </a>
+      {state === "failed" && amount && (
+        <a class="button" href={link("", { amount, receipt: receiptOf(reference) })}>
+          {t("Split or change the amount")}
+        </a>
+      )}
+      <a class="button" href={link("award", { customer: payer, reference, total: amount })}>
+        {t("Award points")}
+      </a>
+    </>
+  );
+}
+
+export function BillScreen({ params: { name } }: { params: Values }): VNode {
+  useEvent("storage");
+  const kept = new Map(keptBills()).get(name);
+
+  // A code that leaves the screen is cancelled, so that nobody pays for a sale that was given up.
   useEffect(
     () => () => {
-      if (shown && load<Shown>(name)?.state !== "waiting") save(name, null);
+      if (!kept) return;
+      if (load<KeptBill>(name)?.state === "waiting") cancelBill(name);
+      else save(name, null);
     },
     [],
   );
-  if (!shown) return <Charge />;
-  const { bill, state, payer } = shown;
-  const amount = (
-    <>
-      <strong class="figure">{amountOf(shop, bill)}</strong>
-      <small>{bill.reference}</small>
-    </>
-  );
+
+  const { points } = useShop();
+  if (!kept) return <Charge params={{}} />;
   return (
-    <Page title={shop.points.name}>
-      {state === "waiting" ? (
-        <div class="card centre">
-          {amount}
-          <Code text={codeLink(location.origin, shop.till.chain.chainId, bill)} />
-          <h2>{STATES.waiting}</h2>
-          <p class="hint">{t("The code can be paid until {0}.", time(bill.untilMs))}</p>
-          <Alert error={connection.error} />
-        </div>
-      ) : (
-        <Outcome kind={state} title={STATES[state]}>
-          {amount}
-        </Outcome>
-      )}
-      <a class={state === "waiting" ? "button" : "button primary"} href="#">
-        {t("Next customer")}
-      </a>
-      {payer && (
-        <a class="button" href={link("award", { customer: payer, reference: bill.reference })}>
-          {t("Award points")}
-        </a>
-      )}
+    <Page title={points.name}>
+      {kept.state === "waiting" && !kept.isCancelled ? <OpenBill name={name} kept={kept} /> : <BillOutcome kept={kept} />}
     </Page>
   );
 }

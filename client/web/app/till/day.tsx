@@ -1,14 +1,19 @@
-/** The shop's totals since this till last closed the day. */
+/** The shop's takings on a calendar day, and the shifts of this till. */
 
-import type { VNode } from "preact";
-import { showAmount, type TillEntry, type TillKind, type TillReport } from "wmall";
+import type { ComponentChildren, VNode } from "preact";
+import type { TillEntry, TillKind, TillReport } from "wmall";
+import { receiptOf, totalsOf } from "wmall/takings";
+import { addDays, dateAt, startOf } from "../days.js";
 import { load, save } from "../storage.js";
-import { Await, Form, List, Page, Row, link, useEvent, useLoad } from "../ui.js";
-import { POINT_DECIMALS, money, number, t, time } from "../words.js";
-import { useShop } from "./shared.js";
+import { Await, Form, List, Page, Row, link, route, useEvent, useLoad, type Ask, type Values } from "../ui.js";
+import { money, number, t, time } from "../words.js";
+import { QueuedAwards } from "./award.js";
+import { keptBills } from "./bills.js";
+import { queuedAwards } from "./queue.js";
+import { useShop, type Shop } from "./shop.js";
 
-const SHOWN = 200;
-const KEPT = 31;
+const SHOWN_ENTRIES = 200;
+const KEPT_SHIFTS = 31;
 const KINDS: Record<TillKind, string> = {
   paid: t("Payments received"),
   awarded: t("Points awarded"),
@@ -17,71 +22,136 @@ const KINDS: Record<TillKind, string> = {
   credited: t("Points given as refunds"),
 };
 
-type Closed = Pick<TillReport, "totals" | "untilMs"> & { closedMs: number };
+type Shift = Pick<TillReport, "totals" | "untilMs"> & { closedMs: number };
 
-export function Day(): VNode {
-  const { till, points } = useShop();
-  useEvent("storage");
-  const closed = load<Closed[]>("days") ?? [];
-  const sinceMs = closed[0]?.untilMs ?? load<number>("opened") ?? 0;
-  const report = useLoad(() => till.closeDay(sinceMs), [sinceMs]);
-  const show = (kind: string, units: bigint): string => (kind === "paid" ? money(units) : number(units, points.decimals));
-  const sums = (totals: Closed["totals"]): VNode[] =>
-    Object.entries(totals).map(([kind, units]) => (
-      <Row title={KINDS[kind as TillKind]}>
-        <strong>{show(kind, units)}</strong>
-      </Row>
-    ));
-  const refund = ({ kind, reference: sale, bill }: TillEntry): string | undefined => {
-    if (!bill && kind === "redeemed") return link("refund", { sale, kind: "card" });
-    if (!bill) return kind === "awarded" ? link("refund", { sale }) : undefined;
-    return link("refund", {
-      sale,
-      kind: bill.in_points ? "points" : "money",
-      paid: showAmount(bill.units, bill.in_points ? points.decimals : POINT_DECIMALS),
-    });
-  };
-  const close = async (): Promise<void> => {
-    const { totals, untilMs } = await till.closeDay(sinceMs);
-    save("days", [{ totals, untilMs, closedMs: till.chain.now() }, ...closed].slice(0, KEPT));
-  };
+const show = ({ points }: Shop, kind: string, units: bigint): string =>
+  kind === "paid" ? money(units) : number(units, points.decimals);
+
+function Totals({ totals }: Pick<TillReport, "totals">): VNode {
+  const shop = useShop();
   return (
-    <Page title={t("Today")}>
-      <small>{t("All tills of {0}, since {1}", points.name, time(closed[0]?.closedMs ?? sinceMs))}</small>
+    <>
+      {Object.entries(totals).map(([kind, units]) => (
+        <Row title={KINDS[kind as TillKind]}>
+          <strong>{show(shop, kind, units)}</strong>
+        </Row>
+      ))}
+    </>
+  );
+}
+
+function Entry({ entry: { kind, reference, units, timeMs, till } }: { entry: TillEntry }): VNode {
+  const shop = useShop();
+  const isSale = kind !== "credited" && kind !== "reversed";
+  const note = [time(timeMs, shop.settings.time_zone), isSale && receiptOf(reference), till && t("Till {0}", till)];
+  return (
+    <Row
+      href={isSale ? link("sales", { receipt: reference }) : undefined}
+      title={KINDS[kind]}
+      note={note.filter(Boolean).join(" · ")}
+    >
+      {show(shop, kind, units)}
+    </Row>
+  );
+}
+
+/** What all tills have done from the shop's midnight to the next. The children follow the totals. */
+export function Takings({
+  day,
+  children,
+}: {
+  day?: string;
+  children: (fromMs: number, untilMs: number) => ComponentChildren;
+}): VNode {
+  const { till, settings } = useShop();
+  const today = dateAt(till.chain.now(), settings.time_zone);
+  const date = day && Date.parse(day) ? day : today;
+  const fromMs = startOf(date, settings.time_zone);
+  const untilMs = startOf(addDays(date, 1), settings.time_zone);
+
+  const report = useLoad(
+    async () => {
+      const { entries, isComplete } = await till.closeDay(fromMs - 1);
+      return { entries: entries.filter(({ timeMs }) => timeMs < untilMs), isComplete };
+    },
+    [fromMs],
+    date === today ? 30_000 : 0,
+  );
+  const dates = [-1, 0, 1].map((days) => addDays(date, days)).filter((one) => one <= today);
+
+  return (
+    <>
+      <div class="chips">
+        {dates.map((one) => (
+          <a class="chip" aria-current={one === date} href={link(route()[0], { day: one })}>
+            {one === today ? t("Today") : one}
+          </a>
+        ))}
+      </div>
       <Await of={report}>
-        {({ totals, entries, isComplete }) => (
+        {({ entries, isComplete }) => (
           <>
             {!isComplete && <p class="alert">{t("The oldest entries may be missing.")}</p>}
-            {entries.length > 0 && (
-              <>
-                <div class="card list">{sums(totals)}</div>
-                <Form button={t("Close the day")} submit={close} />
-              </>
-            )}
+            <h2>{t("All tills")}</h2>
+            <div class="card list">
+              <Totals totals={totalsOf(entries)} />
+            </div>
+            {children(fromMs, untilMs)}
             <List empty={t("Nothing yet.")}>
-              {entries.slice(0, SHOWN).map((entry) => (
-                <Row
-                  href={refund(entry)}
-                  title={KINDS[entry.kind]}
-                  note={`${time(entry.timeMs)} ${entry.kind === "credited" ? "" : entry.reference}`}
-                >
-                  {show(entry.kind, entry.units)}
-                </Row>
+              {entries.slice(0, SHOWN_ENTRIES).map((entry) => (
+                <Entry entry={entry} />
               ))}
             </List>
           </>
         )}
       </Await>
+    </>
+  );
+}
+
+function Shifts(): VNode {
+  const { till, settings } = useShop();
+  useEvent("storage");
+  const closed = load<Shift[]>("days") ?? [];
+
+  const close = async (_: Values, ask: Ask): Promise<void> => {
+    const unfinished = queuedAwards(till).length + keptBills().filter(([, { state }]) => state === "waiting").length;
+    if (unfinished > 0) ask(t("Unfinished bills and awards: {0}. They will count in the next shift. End this one?", unfinished));
+
+    const { entries, untilMs, isComplete } = await till.closeDay(closed[0]?.untilMs ?? load<number>("opened") ?? 0);
+    if (!isComplete) ask(t("The oldest entries may be missing."));
+
+    const totals = totalsOf(entries.filter((entry) => entry.till === till.id));
+    save("days", [{ totals, untilMs, closedMs: till.chain.now() }, ...closed].slice(0, KEPT_SHIFTS));
+  };
+
+  return (
+    <>
+      <h2>{t("Till {0}", till.id)}</h2>
+      <Form button={t("End the shift")} submit={close} />
       {closed.map(({ totals, closedMs }, index) => (
         <details key={closedMs} class="card list" open={index === 0}>
-          <summary>{t("Closed on {0}", time(closedMs))}</summary>
-          {sums(totals)}
+          <summary>{t("Closed on {0}", time(closedMs, settings.time_zone))}</summary>
+          <Totals totals={totals} />
         </details>
       ))}
       <button onClick={() => print()}>{t("Print")}</button>
-      <button class="quiet" onClick={() => location.reload()}>
-        {t("Lock")}
-      </button>
+    </>
+  );
+}
+
+export function Day({ params }: { params: Values }): VNode {
+  return (
+    <Page
+      title={t("Takings")}
+      aside={
+        <button class="quiet" onClick={() => location.reload()}>
+          {t("Lock")}
+        </button>
+      }
+    >
+      <QueuedAwards />
+      <Takings day={params.day}>{() => <Shifts />}</Takings>
     </Page>
   );
 }

@@ -1,22 +1,28 @@
-/** What the till's screens share: the shop, and a form whose entry counts once. */
+/** What the till's screens share: checks of what the cashier types, and a form whose entry counts once. */
 
-import { createContext, type ComponentChildren, type VNode } from "preact";
-import { useContext, useEffect, useState } from "preact/hooks";
-import { WmallError, type MemberSecret, type Till } from "wmall";
-import { newReference, type Points } from "../session.js";
+import type { ComponentChildren, VNode } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import { WmallError } from "wmall";
+import { receiptOf } from "wmall/takings";
+import { newReference, quantity } from "../session.js";
 import { load, names, save } from "../storage.js";
-import { Field, Form, Outcome, Row, type Values } from "../ui.js";
-import { Notice, t } from "../words.js";
+import { Field, Form, Outcome, Row, type Ask, type Values } from "../ui.js";
+import { Notice, POINT_DECIMALS, money, t, typedAmount } from "../words.js";
+import type { Shop } from "./shop.js";
 
-export interface Shop {
-  till: Till;
-  points: Points;
-  secret?: MemberSecret;
-  reopen(): void;
+/** Without an earning rule, the till judges points as if 0.10 POINT earned one. */
+const ASSUMED_AMOUNT_PER_POINT = 1000n;
+
+/** Reads an amount of POINT or of the shop's points, and asks if it exceeds the shop's usual sale. */
+export function plausibleAmount({ till, points, settings }: Shop, text: string, inPoints: boolean, ask: Ask): bigint {
+  const units = typedAmount(text, inPoints ? points.decimals : POINT_DECIMALS);
+  const usualPoints = till.pointsFor(settings.usual_max_amount, settings.amount_per_point || ASSUMED_AMOUNT_PER_POINT);
+
+  if (units > (inPoints ? usualPoints : settings.usual_max_amount)) {
+    ask(t("{0} is more than usual. Is it right?", inPoints ? quantity(points, units) : money(units)));
+  }
+  return units;
 }
-
-export const ShopContext = createContext<Shop>(null as never);
-export const useShop = (): Shop => useContext(ShopContext);
 
 /** Returns a receipt number that a cashier can read out and type, such as `261231-4F09A1C2`. */
 export function receiptNumber(): string {
@@ -24,13 +30,13 @@ export function receiptNumber(): string {
 }
 
 export function checkedReference(text: string): string {
-  if (!text || new TextEncoder().encode(text).length > 100 || /\p{Cc}/u.test(text))
+  if (!text || new TextEncoder().encode(receiptOf(text)).length > 100 || /\p{Cc}/u.test(text))
     throw new Notice(t("Enter a shorter receipt number, on one line."));
   return text;
 }
 
 export function typedMember({ secret }: Shop, text: string): string {
-  if (!secret) throw new Notice(t("Load the shop's member secret first, under Members."));
+  if (!secret) throw new Notice(t("Load the shop's member secret first, under Cards."));
   // A Chinese keyboard can type full-width digits.
   return text.replace(/[０-９]/g, (digit) => digit.normalize("NFKC"));
 }
@@ -48,12 +54,15 @@ export function EntryForm({
   name,
   button,
   reference,
+  check,
   submit,
   children,
 }: {
   name: string;
   button: string;
   reference?: string;
+  /** Asks about a new entry, and returns the values to record. */
+  check?: (values: Values, ask: Ask) => Promise<Values>;
   submit: (values: Values) => Promise<VNode>;
   children: ComponentChildren;
 }): VNode {
@@ -100,7 +109,10 @@ export function EntryForm({
           </Form>
         </div>
       ))}
-      <Form button={button} submit={run}>
+      <Form
+        button={button}
+        submit={async (values, ask) => run(load(drafts + values.reference) ? values : ((await check?.(values, ask)) ?? values))}
+      >
         {children}
         <Field
           name="reference"

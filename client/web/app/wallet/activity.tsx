@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Executed } from "wmall";
-import { CREDIT } from "wmall/till";
+import { CREDIT } from "wmall/takings";
 import { quantity, type Session } from "../session.js";
 import { Await, List, Outcome, Page, Row, link, useLoad, useSession, type Values } from "../ui.js";
 import { t, time } from "../words.js";
@@ -37,7 +37,7 @@ async function titleOf(session: Session, { action, sender }: Executed, isCredit:
   }
   const entries = action && "points" in action && "record" in action.points ? action.points.record.entries : [];
   if (isCredit) return entries[0]?.reference.startsWith(CREDIT) ? t("Refunded") : t("Received");
-  return sender === session.key.address ? t("Spent") : t("Taken back after a refund");
+  return sender === session.key.address ? t("Points spent") : t("Taken back after a refund");
 }
 
 async function describe(session: Session, done: Executed): Promise<{ title: string; amounts: VNode[] }> {

@@ -11,10 +11,11 @@ import { cart, change, type Line } from "./cart.js";
 import { Confirm, Heading, PayWith } from "./payments.js";
 import type { Payment } from "./pending.js";
 import { acceptKeptInvitation } from "./rewards.js";
-import { offerOf } from "./shop.js";
+import { nameOf, offerOf, priceOf, type Offer } from "./shop.js";
 
 interface Basket {
   lines: Line[];
+  offers: Offer[];
   name: string;
   shop: MallShop;
   methods: MallDeliveryMethod[];
@@ -38,14 +39,15 @@ async function read(session: Session, merchant: string): Promise<Basket> {
     // An invitation must not keep anyone from buying.
     acceptKeptInvitation(session).catch(() => undefined),
   ]);
-  if (shop.terms.address_bucket && !session.hasStore) throw new Notice(t("This service cannot pass on delivery addresses."));
+  if (shop.terms.address_bucket && !session.config.has_store)
+    throw new Notice(t("This service cannot pass on delivery addresses."));
   lines.forEach(({ sku, quantity }, index) => {
     const { variants, product } = offers[index];
     const left = variants.find((one) => one.sku === sku)?.available ?? 0;
     if (left < quantity) throw new Notice(t("{0}: only {1} left.", product.details.name, left));
   });
   const days = Math.min(...offers.map(({ product }) => product.details.return_days));
-  return { lines, name, shop, methods, days, reference: newReference() };
+  return { lines, offers, name, shop, methods, days, reference: newReference() };
 }
 
 export function ChargeRows({ charges }: { charges: MallCharges }): VNode {
@@ -65,7 +67,7 @@ export function ChargeRows({ charges }: { charges: MallCharges }): VNode {
   );
 }
 
-function Review({ basket: { lines, name, shop, methods, days, reference } }: { basket: Basket }): VNode {
+function Review({ basket: { lines, offers, name, shop, methods, days, reference } }: { basket: Basket }): VNode {
   const session = useSession();
   const { merchant } = shop;
   const [address, setAddress] = useState("");
@@ -87,7 +89,13 @@ function Review({ basket: { lines, name, shop, methods, days, reference } }: { b
       address: sealed?.digest ?? null,
       reference,
     };
-    return { action: { mall: { checkout: { purchase, choices } } }, reference, title: name, amount: money(total), address: sealed?.data };
+    return {
+      action: { mall: { checkout: { purchase, choices } } },
+      reference,
+      title: name,
+      amount: money(total),
+      address: sealed?.data,
+    };
   };
   const complete = async (total: bigint, convert: MallConversion[], values: Values): Promise<Payment> => {
     const sealed = values.address === undefined ? undefined : await sealAddress(shop, session.key.address, values.address);
@@ -103,7 +111,11 @@ function Review({ basket: { lines, name, shop, methods, days, reference } }: { b
       <Heading name={name} amount={quote.value ? money(quote.value.total) : "…"} />
       {methods.length > 1 && quote.value?.fulfilment !== "service" && (
         <div onChange={({ target }) => setChoices({ ...choices, method: (target as HTMLSelectElement).value })}>
-          <Field name="method" label={t("Delivery")} options={methods.map((one) => [one.name, `${one.name} · ${money(one.fee)}`])} />
+          <Field
+            name="method"
+            label={t("Delivery")}
+            options={methods.map((one) => [one.name, `${one.name} · ${money(one.fee)}`])}
+          />
         </div>
       )}
       <details>
@@ -115,11 +127,14 @@ function Review({ basket: { lines, name, shop, methods, days, reference } }: { b
       <Await of={quote}>
         {(charges) => (
           <>
-            {(charges.method || charges.discount > 0n) && (
-              <div class="card list">
-                <ChargeRows charges={charges} />
-              </div>
-            )}
+            <div class="card list">
+              {lines.map((line, index) => (
+                <Row title={nameOf(offers[index], line.sku)} note={`× ${line.quantity}`}>
+                  {money(priceOf(offers[index], line))}
+                </Row>
+              ))}
+              <ChargeRows charges={charges} />
+            </div>
             <PayWith total={charges.total} merchant={merchant}>
               {(convert) => (
                 <Confirm

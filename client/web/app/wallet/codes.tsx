@@ -1,6 +1,7 @@
 /** Scanning, and the screens that a till's codes open. */
 
 import type { VNode } from "preact";
+import { useEffect } from "preact/hooks";
 import type { MallConversion } from "wmall/generated";
 import { parseCode, type Bill, type Voucher, type WmallError } from "wmall";
 import { Scanner } from "../scanner.js";
@@ -11,6 +12,16 @@ import { Notice, money, t, time } from "../words.js";
 import { Confirm, Heading, PayWith } from "./payments.js";
 
 const unknownCode = (): Notice => new Notice(t("This code is incomplete, or not meant for this wallet."));
+
+/** A voucher that the ledger does not know can pay neither a fee nor an allowance. */
+const NOT_RECORDED = ["unknown_sale", "not_permitted", "no_allowance", "cannot_pay_fee"];
+
+/** The voucher may wait in the queue of a till without a connection. */
+class NotRecordedYet extends Notice {
+  constructor(readonly keptAs: string) {
+    super(t("These points cannot be collected yet. Your wallet keeps the code, so try again later."));
+  }
+}
 
 async function scanned({ chain }: Session): Promise<Bill | Voucher> {
   const link = location.hash;
@@ -62,8 +73,8 @@ export function Collect(): VNode {
     save(kept, location.hash);
     const points = await session.pointsOf(voucher.merchant);
     const { events, isRepeat } = await session.chain.collect(session.key, voucher).catch((error: WmallError) => {
-      if (["already_claimed", "unknown_sale", "above_sale"].includes(error.resultName ?? "")) save(kept, null);
-      throw error;
+      if (["already_claimed", "above_sale"].includes(error.resultName ?? "")) save(kept, null);
+      throw NOT_RECORDED.includes(error.resultName ?? "") ? new NotRecordedYet(kept) : error;
     });
     save(kept, null);
     const [units = voucher.units] = events.flatMap((event) =>
@@ -75,6 +86,13 @@ export function Collect(): VNode {
       : !isRepeat && !has("transfer") && t("You can spend them after the shop's return period.");
     return { amount: quantity(points, units), isRepeat, note };
   });
+
+  const { error, reload } = collected;
+  useEffect(() => {
+    const retry = error instanceof NotRecordedYet ? setTimeout(reload, 5000) : undefined;
+    return () => clearTimeout(retry);
+  }, [error]);
+
   return (
     <Page title={t("Collect points")}>
       <Await of={collected}>
@@ -88,6 +106,11 @@ export function Collect(): VNode {
       <a class="button primary" href="#">
         {t("Back to wallet")}
       </a>
+      {error instanceof NotRecordedYet && (
+        <a class="button quiet" href="#" onClick={() => save(error.keptAs, null)}>
+          {t("Discard")}
+        </a>
+      )}
     </Page>
   );
 }
@@ -130,7 +153,7 @@ export function Pay(): VNode {
               {bill.in_points ? (
                 confirm([])
               ) : (
-                <PayWith total={bill.units} merchant={bill.merchant}>
+                <PayWith isAtTill total={bill.units} merchant={bill.merchant}>
                   {confirm}
                 </PayWith>
               )}

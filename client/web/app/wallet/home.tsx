@@ -1,6 +1,7 @@
 /** The wallet's first screen. */
 
 import type { VNode } from "preact";
+import { useMayBeEvicted } from "../backup.js";
 import type { Session } from "../session.js";
 import { load } from "../storage.js";
 import { Avatar, Await, Form, Links, List, Page, Row, useLoad, useSession, type Tab } from "../ui.js";
@@ -43,6 +44,11 @@ export function Home(): VNode {
   const guarded = useLoad(() => protection(session), [], 60_000);
   const version = holdings.value?.map(({ asset, units }) => `${asset} ${units}`).join();
   const later = useLoad(async () => (version === undefined ? [] : awaited(session)), [version]).value ?? [];
+  const backupReason = useMayBeEvicted()
+    ? t(
+        "This browser may delete your only key after a week without a visit. Write down your phrase, and then add this page to the home screen.",
+      )
+    : t("Keep your points if you lose this phone.");
   const total = holdings.value?.reduce((sum, { worth }) => sum + worth, 0n);
   return (
     <Page title={t("My points")}>
@@ -76,7 +82,7 @@ export function Home(): VNode {
             </List>
             {all.length + later.length > 0 && !load("has-backup") && guarded.value?.guardians.accounts.length === 0 && (
               <div class="card list attention">
-                <Row href="#phrase" title={t("Back up your wallet")} note={t("Keep your points if you lose this phone.")} />
+                <Row href="#phrase" title={t("Back up your wallet")} note={backupReason} />
               </div>
             )}
             <h2>{t("Activity")}</h2>

@@ -3,10 +3,11 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { Key } from "wmall";
+import { Words } from "../backup.js";
 import { Erase, UnlockForm } from "../entrance.js";
 import { load, save } from "../storage.js";
 import { Await, Code, Copy, Field, Form, Page, Row, fullLink, useLoad, useSession } from "../ui.js";
-import { phraseOf, type Vault } from "../vault.js";
+import type { Vault } from "../vault.js";
 import { t } from "../words.js";
 import { act } from "./payments.js";
 
@@ -53,11 +54,7 @@ export function Phrase(): VNode {
       {!seed && vault && <UnlockForm vault={vault} onOpen={setSeed} />}
       {seed && (
         <>
-          <ol class="card words" lang="en">
-            {phraseOf(seed).map((word) => (
-              <li>{word}</li>
-            ))}
-          </ol>
+          <Words seed={seed} />
           {new Key(seed).address !== address && (
             <p class="card">
               {t("Write down this address too:")} <code>{address}</code>

@@ -3,19 +3,23 @@
 import type { VNode } from "preact";
 import { useRef, useState } from "preact/hooks";
 import type { Envelope, Letter, Mailbox, Relation, Thread } from "wmall";
+import { MAX_MESSAGE_BYTES } from "wmall/rules";
 import type { Session } from "../session.js";
+import { role } from "../storage.js";
 import { Await, Field, Form, List, Page, Row, link, useLoad, useSession, type Values } from "../ui.js";
 import { Notice, short, t, time } from "../words.js";
 import { STATES } from "./orders.js";
 
 const NOTICES_MS = 30 * 86_400_000;
+const isCustomer = role === "wallet";
 const RESEND_MS = 9 * 60_000;
-const textOf = ({ text }: Letter): string => text ?? t("This message was for your former key.");
+const textOf = ({ text }: Letter): string =>
+  text ?? (isCustomer ? t("This message was for your former key.") : t("This device has no key for this message."));
 
 /** Turns messages on, if they are not. */
 async function registered({ mailbox }: Session): Promise<Mailbox> {
   if (!mailbox) throw new Notice(t("This service has no messages."));
-  if (!(await mailbox.isRegistered())) await mailbox.register();
+  if (isCustomer && !(await mailbox.isRegistered())) await mailbox.register();
   return mailbox;
 }
 
@@ -30,8 +34,8 @@ function More({ screen, params, next }: { screen: string; params: Values; next: 
 
 export function Inbox({ params }: { params: Values }): VNode {
   const session = useSession();
-  const own = session.key.address;
-  const isOn = useLoad(async () => session.mailbox?.isRegistered());
+  const own = session.account;
+  const isOn = useLoad(async () => !isCustomer || session.mailbox?.isRegistered());
   const notices = useLoad(() => session.chain.orderNotices(own, session.chain.now() - NOTICES_MS), [], 15_000);
   const read = async (): Promise<{ rows: VNode[]; next: string | null }> => {
     const { letters = [], next = null } = (await session.mailbox?.read(null, params.after)) ?? {};
@@ -45,7 +49,7 @@ export function Inbox({ params }: { params: Values }): VNode {
     return { rows: [...rows.values()], next };
   };
   return (
-    <Page title={t("Messages")} back="#me">
+    <Page title={t("Messages")} back={isCustomer ? "#me" : undefined}>
       {isOn.value === false && <Form button={t("Turn on messages")} submit={() => registered(session).then(isOn.reload)} />}
       <Await of={useLoad(read, [], 15_000)}>
         {({ rows, next }) => (
@@ -60,7 +64,11 @@ export function Inbox({ params }: { params: Values }): VNode {
         {(all) => (
           <List empty={t("Nothing yet.")}>
             {all.slice(0, 30).map(({ order, state, at_ms }) => (
-              <Row href={link("order", { id: String(order) })} title={`${t("Order {0}", order)} · ${STATES[state]}`} note={time(at_ms)} />
+              <Row
+                href={link("order", { id: String(order) })}
+                title={`${t("Order {0}", order)} · ${STATES[state]}`}
+                note={time(at_ms)}
+              />
             ))}
           </List>
         )}
@@ -74,7 +82,7 @@ function Compose({ thread, onSent }: { thread: Thread; onSent: () => void }): VN
   const attempt = useRef<{ text: string; envelope: Envelope } | null>(null);
   const send = async ({ text }: Values): Promise<void> => {
     const mailbox = await registered(session);
-    if (new Blob([text]).size > 4096) throw new Notice(t("The message is too long."));
+    if (new Blob([text]).size > MAX_MESSAGE_BYTES) throw new Notice(t("The message is too long."));
     // After a lost response, the same envelope is stored only once.
     if (attempt.current?.text !== text || session.chain.now() - attempt.current.envelope.sent_ms > RESEND_MS) {
       attempt.current = { text, envelope: await mailbox.seal(thread, text) };
@@ -84,7 +92,12 @@ function Compose({ thread, onSent }: { thread: Thread; onSent: () => void }): VN
   };
   return (
     <Form button={t("Send message")} submit={send}>
-      <Field name="text" kind="lines" label={t("Your message")} hint={t("It is encrypted. The shop can reply until you block it.")} />
+      <Field
+        name="text"
+        kind="lines"
+        label={t("Your message")}
+        hint={isCustomer ? t("It is encrypted. The shop can reply until you block it.") : undefined}
+      />
     </Form>
   );
 }
@@ -93,14 +106,19 @@ function Consent({ other }: { other: string }): VNode | null {
   const session = useSession();
   const { value: contacts, reload } = useLoad(async () => session.mailbox?.contacts());
   const button = (text: string, relation: Relation): VNode => (
-    <Form key={text} isMinor button={text} submit={async () => (await registered(session)).relate(other, relation).then(reload)} />
+    <Form
+      key={text}
+      isMinor
+      button={text}
+      submit={async () => (await registered(session)).relate(other, relation).then(reload)}
+    />
   );
   if (!contacts) return null;
   if (contacts.blocked.includes(other)) return button(t("Unblock"), "neutral");
   return (
     <>
       {contacts.following.includes(other) ? button(t("Unfollow"), "neutral") : button(t("Follow"), "follow")}
-      {button(t("Block"), "block")}
+      {button(t("Block this account"), "block")}
     </>
   );
 }
@@ -127,14 +145,19 @@ export function Conversation({ params }: { params: Values }): VNode {
   const [sent, setSent] = useState(0);
   const party = useLoad(async () => {
     const [order] = params.order ? await session.chain.mallOrder(BigInt(params.order)) : [];
-    const other = order?.merchant ?? params.with;
+    const other = (isCustomer ? order?.merchant : order?.buyer) ?? params.with;
     return { other, name: await session.name(other), isDisputed: order?.state === "disputed" };
   });
-  const page = useLoad(async () => (await session.mailbox?.read(thread, params.after)) ?? { letters: [], next: null }, [sent], 8000);
+  const page = useLoad(
+    async () => (await session.mailbox?.read(thread, params.after)) ?? { letters: [], next: null },
+    [sent],
+    8000,
+  );
   const show = (letter: Letter): VNode => (
     <div class="card">
       <small>
-        {letter.from === session.key.address ? t("Me") : letter.from === party.value?.other ? party.value.name : short(letter.from)} · {time(letter.sentMs)}
+        {letter.from === session.account ? t("Me") : letter.from === party.value?.other ? party.value.name : short(letter.from)} ·{" "}
+        {time(letter.sentMs)}
         {!letter.isVerified && ` · ${t("Sender not verified")}`}
       </small>
       <p class="prose">{textOf(letter)}</p>
@@ -152,7 +175,7 @@ export function Conversation({ params }: { params: Values }): VNode {
         )}
       </Await>
       {party.value?.isDisputed && <Disclose order={Number(params.order)} />}
-      {party.value && <Consent key={`consent ${sent}`} other={party.value.other} />}
+      {isCustomer && party.value && <Consent key={`consent ${sent}`} other={party.value.other} />}
     </Page>
   );
 }

@@ -3,6 +3,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { ExchangeAct } from "wmall/generated";
+import { lowestProceeds, withdrawalFee } from "wmall/rules";
 import { AddressField } from "../scanner.js";
 import { newReference, quantity, typedAddress, type Holding } from "../session.js";
 import { Await, Field, Form, Page, useLoad, useSession, type Values } from "../ui.js";
@@ -50,7 +51,7 @@ function Move({
           </div>
           <Confirm button={t("Confirm")} payment={payment} />
           <button class="quiet" onClick={() => setPayment(undefined)}>
-            {t("Change")}
+            {t("Change it")}
           </button>
         </>
       )}
@@ -85,7 +86,7 @@ export function Give({ params }: { params: Values }): VNode {
       {(owned) => (
         <>
           <AddressField name="to" label={t("Their wallet's address")} value={params.to} />
-          <Field name="asset" label={t("From")} options={params.asset ? [[params.asset, params.asset]] : options(owned)} />
+          <Field name="asset" label={t("Take from")} options={params.asset ? [[params.asset, params.asset]] : options(owned)} />
           <Field name="amount" kind="amount" label={t("Amount")} value={params.amount} />
         </>
       )}
@@ -109,7 +110,7 @@ export function Convert(): VNode {
     const quoted = await quote(from ? given : many);
     const received = from || quoted === 0n ? quoted : (given * many) / quoted;
     const reference = newReference();
-    const sale = { units: given, limit: received, reference };
+    const sale = { units: given, limit: lowestProceeds(received), reference };
     const exchange: ExchangeAct = from
       ? to
         ? { convert: { from, to, ...sale } }
@@ -120,14 +121,18 @@ export function Convert(): VNode {
       reference,
       title: t("In exchange for {0}", quantity(source, given)),
       amount: quantity(target, received),
-      note: t("Any change stays in your wallet as POINT."),
+      note: t("You get at least {0}. Any change stays in your wallet as POINT.", quantity(target, from ? sale.limit : received)),
     };
   };
   return (
     <Move title={t("Convert")} role="merchant" prepare={prepare}>
       {(owned, shops) => (
         <>
-          <Field name="asset" label={t("From")} options={options(owned.filter(({ merchant, isMoney }) => merchant || isMoney))} />
+          <Field
+            name="asset"
+            label={t("Take from")}
+            options={options(owned.filter(({ merchant, isMoney }) => merchant || isMoney))}
+          />
           <Field name="amount" kind="amount" label={t("Amount")} />
           <Field name="to" label={t("Into")} options={[["", "POINT"], ...shops]} />
         </>
@@ -142,7 +147,7 @@ export function Withdraw(): VNode {
     const units = typedAmount(amount, POINT_DECIMALS);
     if (await session.query("payments", { reference: { sender: session.key.address, reference } }))
       throw new Notice(t("You have used this code before. Ask the provider for a new one."));
-    const fee = (units * (await session.chain.parameter("reserve.withdrawal_fee_bps")) + 9999n) / 10_000n;
+    const fee = withdrawalFee(units, await session.chain.parameter("reserve.withdrawal_fee_bps"));
     const note = t("The fee is {0}. If the provider does not pay in time, you get both back.", money(fee));
     return {
       action: { reserve: { withdraw: { gateway, units, reference } } },

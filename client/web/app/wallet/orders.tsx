@@ -10,7 +10,7 @@ import { ChargeRows } from "./checkout.js";
 import { act } from "./payments.js";
 import { Photo, Stepper, nameOf, offerOf, type Offer } from "./shop.js";
 
-const PAGE = 24;
+export const PAGE = 24;
 export const STATES: Record<MallOrderState, string> = {
   placed: t("Waiting for the shop"),
   accepted: t("Being prepared"),
@@ -24,27 +24,33 @@ export const STATES: Record<MallOrderState, string> = {
   cancelled: t("Cancelled"),
   expired: t("Expired and refunded"),
 };
-const NO_PERSONAL_DATA = t("It cannot be deleted, so leave out personal details.");
+export const NO_PERSONAL_DATA = t("It cannot be deleted, so leave out personal details.");
 
-type Item = MallLine & { offer: Offer };
+export type Item = MallLine & { offer: Offer };
 
 const productOf = (session: Session, id: number): Promise<Offer> => session.once(`product ${id}`, () => offerOf(session, id));
 
-async function read(session: Session, id: string): Promise<{ order: MallOrder; shop: string; items: Item[]; charges: MallCharges | null }> {
+async function read(
+  session: Session,
+  id: string,
+): Promise<{ order: MallOrder; shop: string; items: Item[]; charges: MallCharges | null }> {
   const [order, lines] = await session.chain.mallOrder(BigInt(id));
   const items = await Promise.all(lines.map(async (line) => ({ ...line, offer: await productOf(session, line.product) })));
   const charges = await session.once(`charges ${id}`, () => session.chain.tableEntry("mall.charges", BigInt(id)));
   return { order, items, charges, shop: await session.name(order.merchant) };
 }
 
-export function Orders({ params }: { params: Values }): VNode {
+export function Orders({ params, aside }: { params: Values; aside?: VNode }): VNode {
   const session = useSession();
-  const party = session.key.address;
+  const party = session.account;
+  const isShop = party !== session.key.address;
+  const before = params.before ? Number(params.before) : null;
+  const query = isShop
+    ? { orders: { merchant: party, only_open: !params.all, before } }
+    : { purchases: { buyer: party, before } };
   const page = useLoad(
     async () => {
-      const all = await session.query<{ id: number; merchant: string; state: MallOrderState; total: string }[]>("mall", {
-        purchases: { buyer: party, before: params.before ? Number(params.before) : null },
-      });
+      const all = await session.query<{ id: number; merchant: string; state: MallOrderState; total: string }[]>("mall", query);
       const rows = all.map(async ({ id, merchant, state, total }) => {
         const { lines } = await session.once(`order ${id}`, () =>
           session.query<{ lines: { product: number; sku: string }[] }>("mall", { order: { id, party } }),
@@ -56,7 +62,7 @@ export function Orders({ params }: { params: Values }): VNode {
             href={link("order", { id: String(id) })}
             lead={<Photo offer={offer} />}
             title={title}
-            note={`${await session.name(merchant)} · ${STATES[state]}`}
+            note={`${isShop ? t("Order {0}", id) : await session.name(merchant)} · ${STATES[state]}`}
           >
             {money(BigInt(total))}
           </Row>
@@ -68,13 +74,13 @@ export function Orders({ params }: { params: Values }): VNode {
     15_000,
   );
   return (
-    <Page title={t("Orders")}>
+    <Page title={t("Orders")} aside={aside}>
       <Await of={page}>
         {({ rows, last }) => (
           <>
             <List empty={t("Nothing yet.")}>{rows}</List>
             {last && (
-              <a class="button" href={link("orders", { before: String(last.id) })}>
+              <a class="button" href={link("orders", { ...params, before: String(last.id) })}>
                 {t("Show more")}
               </a>
             )}
@@ -85,15 +91,13 @@ export function Orders({ params }: { params: Values }): VNode {
   );
 }
 
-function Steps({
-  order: { id, state, delivery },
-  items,
-  onStep,
-}: {
+export interface StepProps {
   order: MallOrder;
   items: Item[];
   onStep: () => void;
-}): VNode {
+}
+
+function BuyerSteps({ order: { id, state, delivery }, items, onStep }: StepProps): VNode {
   const session = useSession();
   const [isForgotten, setForgotten] = useState(false);
   const take = (step: MallStep): Promise<void> => act(session, { mall: { update: { order: id, step } } }).then(onStep);
@@ -110,7 +114,7 @@ function Steps({
       )}
       {state === "returning" && <Form isMinor button={t("Keep the items after all")} submit={() => take("withdraw_return")} />}
       {state === "closed" && unrated.length > 0 && (
-        <Form button={t("Rate")} submit={({ sku, stars }) => take({ rate: { sku, stars: Number(stars) } })}>
+        <Form button={t("Rate it")} submit={({ sku, stars }) => take({ rate: { sku, stars: Number(stars) } })}>
           <Field name="sku" label={t("Product")} options={unrated.map(({ sku, offer }) => [sku, nameOf(offer, sku)])} />
           <Field
             name="stars"
@@ -151,7 +155,7 @@ function Steps({
   );
 }
 
-export function Order({ params: { id } }: { params: Values }): VNode {
+export function Order({ params: { id }, Steps = BuyerSteps }: { params: Values; Steps?: (props: StepProps) => VNode }): VNode {
   const session = useSession();
   const found = useLoad(() => read(session, id), [], 4000);
   const note = ({ quantity, returned, returning }: Item): string =>
@@ -165,7 +169,11 @@ export function Order({ params: { id } }: { params: Values }): VNode {
           <>
             <div class="hero">
               <p>{shop}</p>
-              <h2>{order.state === "shipped" && charges && charges.fulfilment !== "shipping" ? t("Handed over") : STATES[order.state]}</h2>
+              <h2>
+                {order.state === "shipped" && charges && charges.fulfilment !== "shipping"
+                  ? t("Handed over")
+                  : STATES[order.state]}
+              </h2>
               {order.deadline_ms !== null && <p>{t("This step ends by {0}", time(order.deadline_ms))}</p>}
             </div>
             <div class="card list">
@@ -192,7 +200,7 @@ export function Order({ params: { id } }: { params: Values }): VNode {
             <Steps key={order.state} order={order} items={items} onStep={found.reload} />
             {session.mailbox && (
               <a class="button" href={link("thread", { order: id })}>
-                {t("Write to the shop")}
+                {order.buyer === session.account ? t("Write to the shop") : t("Write to the customer")}
               </a>
             )}
             <div class="card list">
@@ -209,18 +217,14 @@ export function Order({ params: { id } }: { params: Values }): VNode {
   );
 }
 
-/** Previews the ledger's refund: the goods bear their share of the discount, and the last ones bring back the delivery fee. */
-function refundOf(order: MallOrder, items: Item[], charges: MallCharges | null, chosen: Map<string, number>): bigint {
-  const { goods = order.total, discount = 0n } = charges ?? {};
-  const value = items.reduce((sum, { sku, price, returned }) => sum + price * BigInt(returned + (chosen.get(sku) ?? 0)), 0n);
-  return (value === goods ? order.total : (value * (goods - discount)) / goods) - order.refunded;
-}
-
 export function Return({ params: { id } }: { params: Values }): VNode {
   const session = useSession();
   const [chosen, setChosen] = useState(new Map<string, number>());
+  const lines = [...chosen].map(([sku, quantity]) => ({ sku, quantity })).filter(({ quantity }) => quantity > 0);
+  const return_value = { order: Number(id), buyer: session.key.address, lines };
+  const refund = useLoad(() => session.chain.queryIfKnown("mall", { return_value }), [chosen]).value;
+
   const submit = async ({ reason }: Values): Promise<void> => {
-    const lines = [...chosen].map(([sku, quantity]) => ({ sku, quantity })).filter(({ quantity }) => quantity > 0);
     // The ledger takes an empty list for everything.
     if (lines.length === 0) throw new Notice(t("Choose what you send back."));
     await act(session, { mall: { update: { order: BigInt(id), step: { return: { lines, reason } } } } });
@@ -229,7 +233,7 @@ export function Return({ params: { id } }: { params: Values }): VNode {
   return (
     <Page title={t("Return items")} back={link("order", { id })}>
       <Await of={useLoad(() => read(session, id))}>
-        {({ order, items, charges }) => (
+        {({ items }) => (
           <Form button={t("Confirm")} submit={submit}>
             <div class="card list">
               {items
@@ -244,7 +248,7 @@ export function Return({ params: { id } }: { params: Values }): VNode {
                   </Row>
                 ))}
               <Row title={t("Refund once they arrive")}>
-                <strong>{money(refundOf(order, items, charges, chosen))}</strong>
+                <strong>{typeof refund === "string" ? money(BigInt(refund)) : "…"}</strong>
               </Row>
             </div>
             <Field name="reason" isOptional label={t("Reason")} hint={NO_PERSONAL_DATA} />

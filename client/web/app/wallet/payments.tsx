@@ -8,9 +8,11 @@ import { quantity, type Session } from "../session.js";
 import { load, names, save } from "../storage.js";
 import { Alert, Avatar, Await, Form, Outcome, Page, Row, link, useEvent, useLoad, useSession, type Values } from "../ui.js";
 import { Notice, money, number, t } from "../words.js";
-import { begin, pendingNames, type Payment, type Pending } from "./pending.js";
+import { begin, cancel, pendingNames, type Payment, type Pending } from "./pending.js";
 
 const STATES = { waiting: t("Waiting for confirmation"), done: t("Done"), failed: t("Nothing was paid") };
+const titleOf = ({ isCancelled }: Pending, state: Pending["state"]): string =>
+  isCancelled && state === "waiting" ? t("Cancelling") : STATES[state];
 const isOpen = ({ state, address }: Pending): boolean => state === "waiting" || (state === "done" && address !== undefined);
 
 /** Executes an action that moves no funds of the wallet, or that is safe to repeat. */
@@ -65,8 +67,10 @@ export function Confirm({
 export function PayWith({
   total,
   merchant,
+  isAtTill,
   children,
 }: {
+  isAtTill?: boolean;
   total: bigint;
   merchant: string;
   children: (convert: MallConversion[]) => VNode;
@@ -83,6 +87,7 @@ export function PayWith({
     <Await of={plan}>
       {([holdings, { convert, rest }]) => {
         const missing = rest - (holdings.find(({ isMoney }) => isMoney)?.units ?? 0n);
+        const covered = total - missing - ((total - missing) % 100n);
         const rows = holdings.map(({ merchant: shop, name, decimals, units }) => {
           const sale = convert.find((one) => one.merchant === shop);
           return (
@@ -107,6 +112,9 @@ export function PayWith({
               {rest > 0n && <Row title={t("POINT balance")}>{money(missing > 0n ? rest - missing : rest)}</Row>}
             </div>
             {missing > 0n ? <Alert error={new Notice(t("You need {0} more.", money(missing)))} /> : children(convert)}
+            {isAtTill && missing > 0n && covered > 0n && (
+              <p class="card attention">{t("You can pay {0} with points. Ask the cashier to split the sale.", money(covered))}</p>
+            )}
           </>
         );
       }}
@@ -122,7 +130,7 @@ export function PendingList(): VNode | null {
       pending && (
         <Row
           title={pending.title}
-          note={pending.problem ?? (pending.order ? t("Order placed") : STATES[pending.state])}
+          note={pending.problem ?? (pending.order ? t("Order placed") : titleOf(pending, pending.state))}
           href={link("payment", { name })}
         >
           {pending.amount}
@@ -152,14 +160,23 @@ export function PaymentScreen({ params: { name } }: { params: Values }): VNode {
   return (
     <Page title={t("Payment")}>
       {pending && state && (
-        <Outcome kind={state} title={STATES[state]}>
+        <Outcome kind={state} title={titleOf(pending, state)}>
           <strong class="figure">{pending.amount}</strong>
           <p>{pending.title}</p>
           {pending.problem && <p>{pending.problem}</p>}
-          {state === "waiting" && (
+          {pending.isCancelled && state === "done" && (
+            <p class="alert">{t("It was paid before it could be cancelled. Ask the shop for a refund.")}</p>
+          )}
+          {pending.isCancelled && state === "waiting" && (
+            <p class="hint">{t("It will not be sent again. Pay another way once the till says Cancelled.")}</p>
+          )}
+          {!pending.isCancelled && state === "waiting" && (
             <p class="hint">{t("Do not pay again. It is paid only once, even if you lose the connection.")}</p>
           )}
         </Outcome>
+      )}
+      {pending?.state === "waiting" && "bills" in pending.action && !pending.isCancelled && (
+        <button onClick={() => cancel(name)}>{t("Cancel and pay another way")}</button>
       )}
       {pending?.order && (
         <a class="button primary" href={link("order", { id: String(pending.order) })}>

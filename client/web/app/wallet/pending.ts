@@ -17,7 +17,7 @@ const RETRY_MS = 10 * 60_000;
 /** The longest time from the start of an attempt until its transactions have expired. */
 const ATTEMPT_MS = SEND_TIMEOUT_MS + 240_000;
 /** These failures would equally stop any earlier attempt. */
-const CONCLUSIVE = ["bill_paid", "bill_expired", "reference_used"];
+const CONCLUSIVE = ["bill_paid", "bill_expired", "bill_cancelled", "reference_used"];
 
 export interface Payment {
   action: Action;
@@ -35,6 +35,8 @@ export interface Pending extends Payment {
   state: "waiting" | "done" | "failed";
   retryUntilMs: number;
   inDoubtUntilMs: number;
+  /** Set when the customer gives up a bill. Its payment is not sent again, and the ledger is asked to cancel it. */
+  isCancelled?: boolean;
   order?: bigint;
   /** Why the payment has failed, or why its address is not stored yet. */
   problem?: string;
@@ -59,13 +61,24 @@ async function findSuccess(session: Session, { action, reference }: Payment): Pr
   return done;
 }
 
-async function advance(session: Session, pending: Pending, update: (change: Partial<Pending>) => void): Promise<void> {
+async function advance(
+  session: Session,
+  pending: Pending,
+  update: (change: Partial<Pending>) => void,
+  isGivenUp: () => boolean,
+): Promise<void> {
   const { chain, key } = session;
   const wasSent = pending.inDoubtUntilMs > 0;
   const mayRetry = chain.now() < pending.retryUntilMs;
   const isOver = !mayRetry && (!wasSent || (await chain.hasPassed(pending.inDoubtUntilMs)));
   let done = wasSent ? await findSuccess(session, pending) : null;
-  if (!done && mayRetry) {
+  if (!done && pending.isCancelled && "bills" in pending.action) {
+    // If the cancellation fails, as before protocol 5, the earlier attempts still expire.
+    const isCancelled = isOver || (await chain.cancelBill(key, pending.action.bills.pay.bill));
+    return isCancelled ? update({ state: "failed", problem: t("This bill was cancelled.") }) : undefined;
+  }
+
+  if (!done && mayRetry && !isGivenUp()) {
     update({ inDoubtUntilMs: chain.now() + ATTEMPT_MS });
     try {
       const sent = await chain.execute(key, pending.action);
@@ -84,9 +97,10 @@ async function advance(session: Session, pending: Pending, update: (change: Part
 /** One tab at a time works on a payment. */
 function follow(session: Session, name: string): void {
   const update = (change: Partial<Pending>): void => save(name, { ...load<Pending>(name), ...change });
+  const isGivenUp = (): boolean => !!load<Pending>(name)?.isCancelled;
   const step = async (): Promise<boolean> => {
     const pending = load<Pending>(name);
-    if (pending?.state === "waiting") await advance(session, pending, update).catch(() => undefined);
+    if (pending?.state === "waiting") await advance(session, pending, update, isGivenUp).catch(() => undefined);
     const { state, address, order } = load<Pending>(name) ?? {};
     if (pending?.state === "waiting" && state === "failed") pending.lines?.forEach((line) => changeCart(line, line.quantity));
     if (state !== "done" || !address || !order) return state === "waiting";
@@ -99,6 +113,11 @@ function follow(session: Session, name: string): void {
   void (async () => {
     while (!session.isClosed && (await navigator.locks.request(name, step))) await sleep(2000);
   })();
+}
+
+/** Gives up a bill's payment. This needs no connection. */
+export function cancel(name: string): void {
+  save(name, { ...load<Pending>(name), isCancelled: true, retryUntilMs: 0 });
 }
 
 export function resume(session: Session): void {

@@ -26,7 +26,7 @@ export interface Offer {
   bid: string | null;
 }
 
-const lowestPrice = ({ variants }: Offer): string =>
+export const lowestPrice = ({ variants }: Offer): string =>
   money(variants.map(({ price }) => BigInt(price)).sort((one, other) => Number(one - other))[0] ?? 0n);
 
 export async function offerOf(session: Session, id: number): Promise<Offer> {
@@ -50,7 +50,7 @@ export function Photo({ offer: { product }, index = 0 }: { offer: Offer; index?:
   return (
     <img
       class="photo"
-      src={`/mall/products/${product.id}/images/${index}`}
+      src={`/mall/products/${product.id}/images/${index}?${product.details.images[index].slice(0, 8)}`}
       alt=""
       loading="lazy"
       onError={() => setBroken(true)}
@@ -138,7 +138,9 @@ export function Storefront({ params }: { params: Values }): VNode {
 function Sales({ offer }: { offer: Offer }): VNode {
   const session = useSession();
   const pricing = { merchant: offer.product.merchant, skus: offer.variants.map(({ sku }) => sku) };
-  const all = useLoad(() => session.query<({ list_price: string; sale: { until_ms: number } | null } | null)[]>("mall", { pricing }));
+  const all = useLoad(() =>
+    session.query<({ list_price: string; sale: { until_ms: number } | null } | null)[]>("mall", { pricing }),
+  );
   const lines = offer.variants.map(({ name, price }, index) => {
     const { list_price = price, sale } = all.value?.[index] ?? {};
     if (!sale || list_price === price) return null;
@@ -219,7 +221,7 @@ export function Product({ params }: { params: Values }): VNode {
               ) : (
                 <Form button={t("Add to cart")} submit={(values) => add(merchant, values)}>
                   <div hidden={offer.variants.length === 1}>
-                    <Field name="sku" label={t("Option")} options={options} />
+                    <Field name="sku" label={t("Variant")} options={options} />
                   </div>
                   <Field name="quantity" label={t("Quantity")} kind="amount" value="1" />
                 </Form>
@@ -244,7 +246,7 @@ export function Product({ params }: { params: Values }): VNode {
   );
 }
 
-function priceOf({ variants }: Offer, { sku, quantity }: Line): bigint {
+export function priceOf({ variants }: Offer, { sku, quantity }: Line): bigint {
   return BigInt(variants.find((one) => one.sku === sku)?.price ?? 0) * BigInt(quantity);
 }
 
@@ -269,6 +271,9 @@ function ShopCart({ merchant, lines }: { merchant: string; lines: Line[] }): VNo
                 <Stepper value={line.quantity} onChange={(value) => change(line, value - line.quantity)} />
               </Row>
             ))}
+            <Row title={t("Total")} note={t("Before delivery and coupons")}>
+              <strong>{money(lines.reduce((sum, line, index) => sum + priceOf(offers[index], line), 0n))}</strong>
+            </Row>
           </div>
           <a class="button primary" href={link("checkout", { merchant })}>
             {t("Check out")}
@@ -291,7 +296,7 @@ export function Stepper({
   const set = (wanted: number): void => onChange(Math.max(0, Math.min(max, Math.floor(wanted) || 0)));
   return (
     <span class="stepper">
-      <button type="button" aria-label={t("Fewer")} onClick={() => set(value - 1)}>
+      <button type="button" aria-label={t("One fewer")} onClick={() => set(value - 1)}>
         −
       </button>
       <input
@@ -300,7 +305,7 @@ export function Stepper({
         value={value}
         onChange={({ currentTarget }) => set(Number(currentTarget.value))}
       />
-      <button type="button" aria-label={t("More")} onClick={() => set(value + 1)}>
+      <button type="button" aria-label={t("One more")} onClick={() => set(value + 1)}>
         +
       </button>
     </span>

@@ -8,7 +8,7 @@ use wmall_pages::{Block, Cell, Document};
 use wmall_proto::ErrorCode;
 use wmall_till::TillError;
 
-use crate::language::{is_chinese, translate_text};
+use crate::language::{is_chinese, tr, translate_text};
 
 #[derive(Debug, Clone)]
 pub(crate) struct PageError {
@@ -67,19 +67,32 @@ pub(crate) fn not_found_as_invalid(error: ChainError) -> PageError {
     }
 }
 
-/// Converts an importer's error, and names the form's fields in place of the command's options.
-pub(crate) fn invalid_file(why: TillError) -> PageError {
-    let hint = if let TillError::Invalid { hint, .. } = why {
-        format!("; {hint}")
-    } else {
-        String::new()
+/// Replaces the command's options in an importer's message with the labels of the form's fields.
+pub(crate) fn name_form_fields(message: &str) -> String {
+    let fields = [
+        ("--columns", tr!("Other column names")),
+        ("--encoding", tr!("Encoding")),
+        ("--sheet", tr!("Sheet")),
+        ("--lines", tr!("Rows of one receipt")),
+        ("--decimal", tr!("Decimal mark")),
+        ("--profile", tr!("Kind of till")),
+    ];
+
+    fields.iter().fold(message.into(), |text, (option, label)| {
+        text.replace(option, &format!("\"{label}\""))
+    })
+}
+
+pub(crate) fn invalid_file(error: TillError) -> PageError {
+    let reason = match error {
+        TillError::Invalid { line, why, hint } => name_form_fields(&tr!(
+            "line {}: {}; {}",
+            line,
+            translate_text(&why),
+            translate_text(hint)
+        )),
+        other => other.to_string(),
     };
-    let reason = format!("{why}{hint}")
-        .replace("--columns", "\"Other column names\"")
-        .replace("--encoding", "\"Encoding\"")
-        .replace("--sheet", "\"Sheet\"")
-        .replace("--lines", "\"Rows of one receipt\":")
-        .replace("--decimal point or --decimal comma", "\"Decimal mark\"");
 
     PageError {
         code: "invalid_file",

@@ -108,6 +108,12 @@ impl Explorer {
             .get_or_init(|| MailService::new(self.server.site.chain.clone(), store, bucket));
     }
 
+    /// Lets shop owners store photos and descriptions in `bucket`, and offers it to new shops for
+    /// delivery addresses. Needs [`Self::serve_mail`]. Only the first call has an effect.
+    pub fn serve_shops(&self, bucket: wmall_proto::BucketName) {
+        self.server.app.shop_bucket.get_or_init(|| bucket);
+    }
+
     /// Returns the explorer's URL.
     pub fn url(&self) -> &str {
         &self.server.url
@@ -256,6 +262,12 @@ impl Server {
             (true, _) => Err(not_found("the explorer changes nothing")
                 .with_hint("Use a wallet: wmall wallet open.")),
             (false, ["login"]) => Ok(self.sign_in_page(request)),
+            (false, ["applications"]) => Ok(crate::applications::applications_page(
+                visit,
+                self.app.required_mail()?,
+            )
+            .await?
+            .into()),
             (false, path) => pages::route(visit, path, &request.query).await,
         }
     }
@@ -313,6 +325,13 @@ impl Server {
                 .supports_phone_wallet()
                 .then(|| ("Wallet", "/app/".into())),
         );
+        if self.app.mail.get().is_some()
+            && visit
+                .viewer
+                .may_see(wmall_chain_runtime::Audience::Governance)
+        {
+            frame.pages.push(("Applications", "/applications".into()));
+        }
         frame.leave = frame.user.is_some().then_some(("Sign out", "/logout"));
         frame
             .user

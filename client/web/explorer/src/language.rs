@@ -65,6 +65,19 @@ pub(crate) fn translate_and_fill(template: &str, values: &[String]) -> String {
     wmall_pages::translation::fill_placeholders(translate_text(template), values)
 }
 
+/// Runs the importer on a blocking thread, with its messages in the request's language.
+pub(crate) async fn run_importer<T: Send + 'static>(
+    read: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, impl ToString> {
+    let is_chinese = is_chinese();
+    wmall_tasks::blocking(move || {
+        IS_CHINESE.sync_scope(is_chinese, || {
+            wmall_till::with_translation(translate_text, read)
+        })
+    })
+    .await
+}
+
 /// Like `format!` with plain `{}`, in the request's language.
 macro_rules! tr {
     ($template:literal $(, $value:expr)* $(,)?) => { $crate::language::translate_and_fill($template, &[$(ToString::to_string(&$value)),*]) };

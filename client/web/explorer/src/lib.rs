@@ -6,6 +6,7 @@
 #![warn(missing_docs)]
 
 mod app;
+mod applications;
 mod cells;
 mod error;
 mod explorer;

@@ -326,6 +326,12 @@ pub enum Act {
         bill: crate::bills::Bill,
         refund: Refund,
     },
+    /// Cancels an unpaid bill. With `as_till`, the merchant or its staff cancels it for everyone.
+    /// Otherwise the sender can no longer pay it, even with a transaction that is already signed.
+    CancelBill {
+        bill: crate::bills::Bill,
+        as_till: bool,
+    },
 }
 
 impl Act {

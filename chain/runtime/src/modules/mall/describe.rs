@@ -319,6 +319,9 @@ impl Action for Act {
                 let what = message!("the bill {bill}", bill = &bill.reference);
                 refund.describe(what, |units| bill.format_amount(units))
             }
+            Self::CancelBill { bill, .. } => {
+                say!("[Cancel|Cancelled] the bill {bill}", bill = &bill.reference)
+            }
             Self::SetRules { merchant, rules } => {
                 let term = |is_set| Part::from_variant_name(if is_set { "yes" } else { "no" });
                 say!("Set the rules of {merchant}", merchant)
@@ -366,6 +369,10 @@ impl Action for Act {
             | Self::Stock { merchant, .. }
             | Self::Bid { merchant, .. }
             | Self::SetRules { merchant, .. }
+            | Self::CancelBill {
+                bill: crate::bills::Bill { merchant, .. },
+                ..
+            }
             | Self::RefundBill {
                 bill: crate::bills::Bill { merchant, .. },
                 ..
@@ -437,7 +444,10 @@ impl Action for Act {
             | Self::Update { .. }
             | Self::Bid { .. }
             | Self::BuyReport { .. } => 0,
-            Self::Refund { .. } | Self::RefundBill { .. } | Self::SetRules { .. } => 5,
+            Self::Refund { .. }
+            | Self::RefundBill { .. }
+            | Self::SetRules { .. }
+            | Self::CancelBill { .. } => 5,
             _ => 4,
         }
     }
@@ -445,7 +455,7 @@ impl Action for Act {
     fn is_exit(&self) -> bool {
         matches!(
             self,
-            Self::Unstake | Self::Refund { .. } | Self::RefundBill { .. }
+            Self::Unstake | Self::CancelBill { .. } | Self::Refund { .. } | Self::RefundBill { .. }
         )
     }
 }

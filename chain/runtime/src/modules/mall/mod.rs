@@ -60,6 +60,8 @@ pub use self::reports::{Group, Report};
 pub use self::rules::{
     DEFAULT_RETURN_DAYS, MAX_BATCH, MAX_LINES, MAX_LISTINGS, MAX_VARIANTS, MIN_GROUP, PAGE_SIZE,
 };
+#[doc(hidden)]
+pub use self::rules::{MAX_CODE, MAX_TITLE};
 pub use self::state::{
     Attribute, Details, FileHash, PRODUCTS, Product, Ratings, SHOPS, Shop, Stock, Terms,
 };
@@ -235,6 +237,7 @@ impl Module for Mall {
             } => run_once_per_reference(context, &refund.reference, &act.body(), |context| {
                 crate::bills::refund_bill(context, bill, refund)
             }),
+            Act::CancelBill { bill, as_till } => crate::bills::cancel_bill(context, bill, as_till),
             Act::SetRules { merchant, rules } => {
                 context.put(
                     &SHOP_RULES,

@@ -14,6 +14,7 @@ use super::order::{
 use super::policy::{POLICIES, Policy};
 use super::promotions::{self, IssuedCoupon, Pricing};
 use super::providers::{self, DataProvider, PROVIDER_BY_SHOP, ProviderReport, ReportRow};
+use super::refund_tables::COUPON_MINIMUMS;
 use super::reports::{self, Group, Report};
 use super::rules::{MAX_LINES, PAGE_SIZE};
 use super::state::{CATALOGUES, SHOPS, Shop};
@@ -186,6 +187,13 @@ pub enum Query {
         until_ms: u64,
         detail: Detail,
     },
+    /// The units of POINT that returning `lines` of an open order would refund. Null unless the order
+    /// is that of `buyer`.
+    ReturnValue {
+        order: u64,
+        buyer: AccountId,
+        lines: Vec<Units>,
+    },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -219,6 +227,7 @@ pub(crate) enum Response {
     Sharing(Option<AccountId>),
     ProviderReports(Vec<ProviderReport>),
     ProviderReport(Option<Vec<ReportRow>>),
+    Amount(#[serde(with = "MaybeDecimal")] Option<u64>),
 }
 
 fn order_details(state: Reader<'_>, id: u64) -> Result<Option<OrderDetails>, StateError> {
@@ -335,6 +344,7 @@ impl ModuleQuery for Query {
                 ..
             }
             | Self::Purchases { buyer: account, .. }
+            | Self::ReturnValue { buyer: account, .. }
             | Self::Orders {
                 merchant: account, ..
             }
@@ -399,6 +409,11 @@ impl ModuleQuery for Query {
                 Response::Variants(read_offered_variants(state, merchant, skus)?)
             }
             Self::Search(search) => Response::Results(search.run(state, &state)?),
+            Self::ReturnValue {
+                order,
+                buyer,
+                lines,
+            } => Response::Amount(return_value(state, order, buyer, &lines)?),
             Self::Categories => Response::Categories(storefront::largest_categories(state)?),
             Self::Banners { at_ms } => Response::Offers(storefront::advertised_offers(
                 state,
@@ -574,4 +589,37 @@ fn catalogue_page(
         .into_iter()
         .filter_map(|id| shelf.offer(id, true).transpose());
     all.collect()
+}
+
+fn return_value(
+    state: Reader<'_>,
+    id: u64,
+    buyer: AccountId,
+    returned: &[Units],
+) -> StateReadResult<Option<u64>> {
+    let found = order_details(state, id)?.filter(|found| found.order.buyer == buyer);
+    let Some(OrderDetails {
+        order,
+        mut lines,
+        charges,
+    }) = found
+    else {
+        return Ok(None);
+    };
+
+    for line in &mut lines {
+        let wanted = returned
+            .iter()
+            .take(MAX_LINES)
+            .find(|units| units.sku == line.sku);
+        line.returning = wanted.map_or(0, |units| units.quantity.min(line.kept()));
+    }
+
+    let charges = charges.unwrap_or_else(|| Charges::plain(&order));
+    let minimum = state.get(&COUPON_MINIMUMS, &Position(id.into()))?;
+    Ok(Some(charges.refund_of_return(
+        &lines,
+        order.refunded,
+        minimum,
+    )))
 }

@@ -145,7 +145,7 @@ impl OrderEditor<'_, '_, '_> {
             "a refund of goods from the escrow must cover their price",
         )?;
 
-        members::charge_daily_limit(self.context, &self.order.merchant, units)?;
+        members::charge_daily_limit(self.context, &self.order.merchant, Right::Finance, units)?;
         self.release_stock(refund.restock)?;
         self.refund_and_mark_returned(units)?;
 

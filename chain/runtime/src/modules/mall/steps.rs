@@ -378,7 +378,12 @@ pub(super) fn apply_order_step(context: &mut Context<'_, '_>, order: u64, step: 
             }
 
             let value = escrow.pending_refund();
-            members::charge_daily_limit(escrow.context, &escrow.order.merchant, value)?;
+            members::charge_daily_limit(
+                escrow.context,
+                &escrow.order.merchant,
+                Right::Finance,
+                value,
+            )?;
             if restock {
                 escrow.move_stock(
                     |line| line.returning,

@@ -315,6 +315,9 @@ pub(super) const ACTION_BUILDERS: &[(&str, ActionBuilder)] = &[
             contract_call_action(contract_call(1, "fund", &[], 100), 80_000, ""),
         )
     }),
+    ("approve till", World::approve_till_as_manager),
+    ("award as staff", World::award_as_managers_staff),
+    ("cancel bill", World::cancel_bill),
     ("shield", World::shield),
     ("pay hidden", World::pay_hidden),
     ("unshield", World::unshield),

@@ -94,13 +94,17 @@ impl World {
             }
         }
 
+        self.check_counter_step(sender, body);
         if let Some(Bills::Pay { bill, .. }) = Bills::of(body) {
             self.paid_bills.push(bill);
         }
-        if let Some(Points::Record { entries, .. }) = Points::of(body)
+        if let Some(Points::Record { entries, merchant }) = Points::of(body)
             && let Change::Award { .. } = entries[0].change
         {
-            self.awards.push((sender, entries[0].reference.clone()));
+            self.awards.push((
+                party_number_of_account(&merchant),
+                entries[0].reference.clone(),
+            ));
         }
 
         // Record a merchant's price only once the chain runs this test's final protocol version.

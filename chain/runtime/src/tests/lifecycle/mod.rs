@@ -6,6 +6,7 @@ mod actions;
 mod bridges;
 mod cards;
 mod checks;
+mod counters;
 mod handover;
 mod incidents;
 mod notes;
@@ -59,6 +60,8 @@ enum Violation {
     CannotCashOut,
     CardChanged,
     CardsMerged,
+    CancelledBillPaid,
+    ManagerExceededLimit,
 }
 
 struct FrozenMember {
@@ -81,6 +84,10 @@ struct World {
     stolen_awards: BTreeMap<u8, (String, u64)>,
     awards: Vec<(u8, String)>,
     paid_bills: Vec<crate::bills::Bill>,
+    /// Each cancelled bill, with a party that can no longer pay it.
+    cancelled_bills: Vec<(crate::bills::Bill, u8)>,
+    /// The merchants whose manager has approved a till.
+    managed_merchants: Vec<u8>,
     /// The prices that the model has seen in force, as (merchant, price, time).
     prices: Vec<(u8, u64, u64)>,
     last_reference: u64,
@@ -177,6 +184,8 @@ impl World {
             stolen_awards: BTreeMap::new(),
             awards: Vec::new(),
             paid_bills: Vec::new(),
+            cancelled_bills: Vec::new(),
+            managed_merchants: Vec::new(),
             prices: Vec::new(),
             last_reference: 0,
             secrets: BTreeMap::new(),

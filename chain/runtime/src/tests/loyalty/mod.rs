@@ -1,6 +1,7 @@
 //! Tests of points, the exchange, the reserve and settlement.
 
 mod bills_and_vouchers;
+mod counters;
 mod cover;
 mod model;
 mod parameters;

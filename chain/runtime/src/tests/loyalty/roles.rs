@@ -363,7 +363,12 @@ fn another_module_cannot_reclaim_issue_or_post() {
             _ = crate::points::issue_bought_points(context, &account(TEA_SHOP), 1)
         }),
         UnauthorisedModuleRuntime(|context| {
-            _ = crate::members::charge_daily_limit(context, &account(TEA_SHOP), 1)
+            _ = crate::members::charge_daily_limit(
+                context,
+                &account(TEA_SHOP),
+                crate::members::Right::Till,
+                1,
+            )
         }),
         UnauthorisedModuleRuntime(|context| {
             let posting = crate::settlement::DepositPosting {

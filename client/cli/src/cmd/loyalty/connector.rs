@@ -41,7 +41,7 @@ pub(crate) enum ConnectorCommand {
     #[command(after_help = "wmall points connector profile woocommerce")]
     Profile {
         /// Its name.
-        #[arg(value_parser = ["default", "woocommerce", "shopify", "square"])]
+        #[arg(value_parser = ["default", "woocommerce", "shopify", "square", "wechat", "alipay"])]
         name: String,
     },
 }

@@ -35,14 +35,13 @@ impl PointsChangeArgs {
             return Ok((program, None));
         };
 
-        Ok((
-            program,
-            Some(
-                self.secret
-                    .load_verified(&program, Some(&self.acting.load_signing_key()?))?
-                    .exact_member(number),
-            ),
-        ))
+        let secret = self
+            .secret
+            .load_verified(&program, Some(&self.acting.load_signing_key()?))?;
+        let member = chain
+            .card_id(program.asset, secret.member_ids(number))
+            .await?;
+        Ok((program, Some(member)))
     }
 
     async fn record_points_change(
@@ -212,7 +211,10 @@ async fn show_balance(context: &Context, chain: &ChainClient, args: BalanceArgs)
             let member = args
                 .secret
                 .load_verified(&program, key.as_ref())?
-                .member(&args.member.unwrap_or_default());
+                .member_ids(wmall_chain_api::normalise_id(
+                    &args.member.unwrap_or_default(),
+                ));
+            let member = chain.card_id(program.asset, member).await?;
             (
                 Customer::Member(member),
                 chain.card(program.asset, &Customer::Member(member)).await?,
@@ -261,7 +263,8 @@ async fn run_link_command(
             let account = account.checked_account_id(chain).await?;
             let member = secret
                 .load_verified(&program, Some(&acting.load_signing_key()?))?
-                .member(&member);
+                .member_ids(wmall_chain_api::normalise_id(&member));
+            let member = chain.card_id(program.asset, member).await?;
             (
                 Act::OfferLink {
                     merchant: program.merchant,

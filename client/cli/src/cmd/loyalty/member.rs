@@ -41,6 +41,8 @@ pub(crate) enum StaffRightArg {
     Finance,
     /// Post rates and set the fee mode. Before protocol 4, `finance` does that.
     Rates,
+    /// All of these, and approve tills. Needs protocol 5.
+    Manager,
 }
 
 #[derive(Debug, Args)]
@@ -113,9 +115,12 @@ pub(crate) enum StaffCommand {
         /// What the key may do.
         #[arg(long)]
         right: StaffRightArg,
-        /// Limit per UTC day: points moved for `till`, and POINT withdrawn for `finance`.
-        #[arg(long, value_name = "AMOUNT", required_if_eq_any = [("right", "till"), ("right", "finance")])]
+        /// Limit per day: points moved for `till`, and POINT withdrawn or refunded for `finance` and `manager`.
+        #[arg(long, value_name = "AMOUNT", required_if_eq_any = [("right", "till"), ("right", "finance"), ("right", "manager")])]
         daily_limit: Option<String>,
+        /// For `manager`: the points that it and the tills that it approves can move per day.
+        #[arg(long, value_name = "POINTS", required_if_eq("right", "manager"))]
+        daily_points: Option<String>,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -269,28 +274,36 @@ async fn run_staff_command(
             account,
             right,
             daily_limit,
+            daily_points,
             execute: args,
         } => {
-            let daily_limit = daily_limit.unwrap_or_default();
-            let (right, daily_limit) = match right {
-                StaffRightArg::Finance => (
-                    Right::Finance,
-                    parse_point_amount(&daily_limit).map_err(Failure::usage)?,
-                ),
-                StaffRightArg::Rates => (Right::Rates, 0),
-                StaffRightArg::Till => {
-                    let decimals = chain
-                        .points(&args.load_signing_key()?.account())
-                        .await?
-                        .decimals;
-                    (Right::Till, parse_amount(&daily_limit, decimals)?)
-                }
-            };
+            if daily_points.is_some() && !matches!(right, StaffRightArg::Manager) {
+                return Err(Failure::usage("--daily-points is only for --right manager")
+                    .hint("use --daily-limit"));
+            }
 
-            let act = Act::Delegate {
-                account: account.checked_account_id(chain).await?,
+            let account = account.checked_account_id(chain).await?;
+            let daily_limit = daily_limit.unwrap_or_default();
+            let amount = || parse_point_amount(&daily_limit).map_err(Failure::usage);
+            let points = async |text: &str| -> Outcome<u64> {
+                let program = chain.points(&args.load_signing_key()?.account()).await?;
+                parse_amount(text, program.decimals)
+            };
+            let delegate = |right, daily_limit| Act::Delegate {
+                account,
                 right,
                 daily_limit,
+            };
+
+            let act = match right {
+                StaffRightArg::Finance => delegate(Right::Finance, amount()?),
+                StaffRightArg::Rates => delegate(Right::Rates, 0),
+                StaffRightArg::Till => delegate(Right::Till, points(&daily_limit).await?),
+                StaffRightArg::Manager => Act::AppointManager {
+                    account,
+                    daily_amount: amount()?,
+                    daily_points: points(&daily_points.unwrap_or_default()).await?,
+                },
             };
             sign_and_send_transaction(context, chain, act.body(), &args).await
         }
@@ -320,14 +333,27 @@ async fn run_staff_command(
                 None => chain.run_query(queries::Staff { merchant }).await?,
             };
 
-            let has_till = all.iter().any(|staff| staff.right == Right::Till);
+            let managers = chain
+                .run_query_if_supported(queries::Managers { merchant })
+                .await?
+                .unwrap_or_default();
+            let settings = chain
+                .run_query_if_supported(queries::TillSettings { merchant })
+                .await?
+                .flatten()
+                .unwrap_or_default();
+
+            let has_till = all
+                .iter()
+                .chain(&managers)
+                .any(|staff| staff.right == Right::Till);
             let decimals = if has_till {
                 chain.points(&merchant).await?.decimals
             } else {
                 0
             };
 
-            let today = wmall_runtime::clock::now_ms() / 86_400_000;
+            let today = settings.day_at(wmall_runtime::clock::now_ms());
             let row = |staff: &Staff| {
                 let show = |units| {
                     if staff.right == Right::Till {
@@ -336,10 +362,13 @@ async fn run_staff_command(
                         format_point_amount(units)
                     }
                 };
-                let used = if staff.day == today { staff.used } else { 0 };
+                let is_manager = managers
+                    .iter()
+                    .any(|manager| manager.account == staff.account);
+                let used = if staff.day >= today { staff.used } else { 0 };
                 vec![
                     staff.account.address(),
-                    variant_name(staff.right),
+                    variant_name(staff.right) + if is_manager { " (manager)" } else { "" },
                     show(staff.daily_limit),
                     show(used),
                 ]
@@ -348,7 +377,7 @@ async fn run_staff_command(
             context.format.print(&all, |all| {
                 format_table(
                     &["account", "right", "daily limit", "used today"],
-                    all.iter().map(row),
+                    all.iter().chain(&managers).map(row),
                 )
             })
         }

@@ -146,7 +146,17 @@ pub(super) async fn rotate_member_secret(
     args: RotateSecretArgs,
 ) -> Outcome {
     let key = load_key_file(&args.sign.key)?;
-    let numbers = read_member_numbers(&args.members, args.lost_secret)?;
+    let mut numbers = read_member_numbers(&args.members, args.lost_secret)?;
+
+    // A customer's card can also be under the canonical spelling of the listed number.
+    for number in Vec::from_iter(
+        numbers
+            .keys()
+            .map(|number| wmall_chain_api::canonical_member(number)),
+    ) {
+        numbers.entry(number).or_default();
+    }
+
     let program = chain.points(&key.account()).await?;
 
     let failed = |error: &dyn std::error::Error| {

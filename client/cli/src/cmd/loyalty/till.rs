@@ -20,7 +20,7 @@ pub(crate) struct ImportSourceArgs {
     /// Amount of a sale that earns one point, such as 1.00. The remainder earns nothing.
     #[arg(long, value_name = "AMOUNT")]
     pub(super) per: Per,
-    /// The kind of till: woocommerce, shopify, square, or a TOML file.
+    /// The kind of till: woocommerce, shopify, square, wechat, alipay, or a TOML file.
     #[arg(long, value_name = "NAME|FILE", default_value = "default")]
     profile: PathBuf,
 }
@@ -35,7 +35,7 @@ impl ImportSourceArgs {
 
         text.map_err(|why| why.to_string()).and_then(|text| text.parse()).map_err(|why| {
     Failure::with_error_code("bad_config", format!("the profile {name} cannot be used: {}", why.trim_end()))
-      .hint("name woocommerce, shopify or square, or start a file with `wmall points connector profile default`")
+      .hint("name woocommerce, shopify, square, wechat or alipay, or start a file with `wmall points connector profile default`")
   })
     }
 }

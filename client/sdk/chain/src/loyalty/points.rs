@@ -4,12 +4,13 @@
 
 use wmall_base::clock::now_ms;
 use wmall_chain_api::KeyFile;
+use wmall_chain_api::MemberIds;
 use wmall_chain_runtime::exchange::{RATES, Rate};
 use wmall_chain_runtime::explain;
 use wmall_chain_runtime::members::{MEMBERS, Member};
 use wmall_chain_runtime::points::{
-    Act, CARDS, Card, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MERCHANTS, PENDING_UNITS,
-    PROGRAMS, Program, Recorded,
+    Act, CARDS, Card, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MERCHANTS, MemberId,
+    PENDING_UNITS, PROGRAMS, Program, Recorded,
 };
 use wmall_chain_runtime::queries::{self, TypedQuery};
 use wmall_chain_runtime::reserve::Backing;
@@ -105,6 +106,47 @@ impl ChainClient {
             .proven_entry_or_query(&CARDS, &customer.position(asset), query)
             .await?
             .unwrap_or_default())
+    }
+
+    /// Whether an account can act as a merchant's manager now, without a proof. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn is_manager_of(
+        &self,
+        account: AccountId,
+        merchant: AccountId,
+    ) -> Result<bool, ChainError> {
+        // The offices omit a merchant that is suspended.
+        if !self
+            .run_query(queries::Offices { account })
+            .await?
+            .merchants
+            .contains(&merchant)
+        {
+            return Ok(false);
+        }
+
+        let managers = self
+            .run_query_if_supported(queries::Managers { merchant })
+            .await?;
+        Ok(managers
+            .iter()
+            .flatten()
+            .any(|manager| manager.account == account))
+    }
+
+    /// Returns the id that holds a member's points: that of the typed spelling while it has a card,
+    /// and otherwise the canonical one. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn card_id(&self, asset: AssetId, ids: MemberIds) -> Result<MemberId, ChainError> {
+        let (typed, canonical) = match ids {
+            MemberIds::Canonical(id) => return Ok(id),
+            MemberIds::Respelled { typed, canonical } => (typed, canonical),
+        };
+
+        let customer = Customer::Member(typed);
+        let is_used = self.card(asset, &customer).await? != Card::default()
+            || self.pending_points(asset, &customer).await? > 0;
+        Ok(if is_used { typed } else { canonical })
     }
 
     /// Returns the exchange rate between a merchant's points and POINT, if the merchant has posted

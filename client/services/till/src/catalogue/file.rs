@@ -9,10 +9,14 @@ use serde::Serialize;
 use wmall_chain_runtime::mall::{Attribute, Details, FileHash, Listing, Variant};
 use wmall_ledger::json::Decimal;
 
-use crate::error::{TillError, invalid_line_error, quoted_excerpt};
+use super::platforms::{FileRows, Platform};
+use crate::error::{TillError, invalid_line_error, quoted, quoted_excerpt};
 use crate::findings::{Findings, PREVIEW_ROWS};
+use crate::language::tr;
 use crate::notation::AmountNotation;
-use crate::rows::{ColumnLayout, RowReader, UNUSED_COLUMN, is_totals_label, parse_column_names};
+use crate::rows::{
+    ColumnLayout, DecodedFile, RowReader, UNUSED_COLUMN, is_totals_label, parse_column_names,
+};
 use crate::sale::parse_id;
 use crate::text::FileOptions;
 
@@ -31,7 +35,21 @@ const DEFAULT_COLUMN_NAMES: [&str; 12] = [
     "description",
     "image",
 ];
-const MAX_ROWS: usize = 200_000;
+/// The Chinese headers of the same columns.
+const CHINESE_COLUMN_NAMES: [&str; 12] = [
+    "sku编码|商家编码|规格编码|货号|商品编码|商品编号|商品条码|条码",
+    "售价|销售价|零售价|价格|单价|价格(元)|价格（元）",
+    "库存|库存数量|库存量",
+    "限购|限购数量",
+    "退货天数",
+    "款号|spu编码",
+    "规格|商品规格|规格名称",
+    "商品名称|名称|品名|商品标题",
+    "分类|商品分类|类别|类目",
+    "属性|商品属性",
+    "描述|商品描述",
+    "图片|商品图片",
+];
 const MAX_CATALOGUE_FILE_BYTES: u64 = 256 << 20;
 /// Numbers are parsed with nine decimals. Dividing by this leaves the four decimals of a price.
 const PRICE_DIVISOR: i128 = 100_000;
@@ -148,7 +166,7 @@ fn parse_attributes(text: &str) -> Result<Vec<Attribute>, String> {
     split_list_cell(text)
         .map(|item| {
             attribute(item)
-                .ok_or_else(|| format!("the attribute {} is not NAME=VALUE", quoted_excerpt(item)))
+                .ok_or_else(|| tr!("the attribute {} is not NAME=VALUE", quoted_excerpt(item)))
         })
         .collect()
 }
@@ -260,12 +278,40 @@ fn parse_row(
     Ok(row)
 }
 
-/// Replaces "the amount" in an error message with the column's role.
-fn name_column_in_error(mut error: TillError, role: &str) -> TillError {
-    if let TillError::Invalid { why, .. } = &mut error {
-        *why = why.replacen("the amount", &format!("the {role}"), 1);
+/// Reads the rows of a file that has the catalogue's own columns.
+fn read_own_columns(
+    file: DecodedFile,
+    columns: &CatalogueColumns,
+    findings: &mut Findings,
+) -> Result<FileRows<12>, TillError> {
+    let is_default = |column: usize| columns.0[column] == DEFAULT_COLUMN_NAMES[column];
+    let names = std::array::from_fn(|column| {
+        let chinese = CHINESE_COLUMN_NAMES[column]
+            .split('|')
+            .filter(|name| is_default(column) && !columns.0.iter().any(|taken| taken == name));
+        Vec::from_iter([columns.0[column].as_str()].into_iter().chain(chinese)).join("|")
+    });
+    let hint = "name the file's columns, such as --columns sku=stock_code,name=title";
+    let layout = ColumnLayout {
+        names,
+        required: 1,
+        essential: &[0],
+        free_text: Some(10),
+        hint,
+    };
+    let reader = RowReader::from_decoded(file, &layout)?;
+
+    for (column, name) in columns.0.iter().enumerate() {
+        if !is_default(column) && name != UNUSED_COLUMN && !reader.has_column(column) {
+            return Err(invalid_line_error(
+                1,
+                tr!("the header has no column {}", quoted_excerpt(name)),
+                "correct --columns",
+            ));
+        }
     }
-    error
+
+    FileRows::read(reader, findings)
 }
 
 /// Reads a catalogue file. Returns the rows with their line numbers, and their totals.
@@ -275,17 +321,8 @@ pub(super) fn read_catalogue_rows(
     options: &FileOptions,
     findings: &mut Findings,
 ) -> Result<(Vec<(u64, CatalogueRow)>, CatalogueTotals), TillError> {
-    let hint = "name the file's columns, such as --columns sku=stock_code,name=title";
-    let layout = ColumnLayout {
-        names: columns.0.clone(),
-        required: 1,
-        essential: &[0],
-        free_text: Some(10),
-        hint,
-    };
     let mut input = input.take(MAX_CATALOGUE_FILE_BYTES);
-    let mut raw = Vec::new();
-    let mut rows = RowReader::open(&mut input, &layout, options)?;
+    let file = DecodedFile::read(&mut input, options)?;
     if input.limit() == 0 {
         return Err(invalid_line_error(
             1,
@@ -294,35 +331,24 @@ pub(super) fn read_catalogue_rows(
         ));
     }
 
-    findings.encoding = rows.encoding;
-    let bad = &mut findings.bad_rows;
-    let is_renamed = |(column, name): &(usize, &String)| {
-        ![DEFAULT_COLUMN_NAMES[*column], UNUSED_COLUMN].contains(&name.as_str())
+    let FileRows {
+        rows,
+        ignored_columns,
+    } = match Platform::detect(&file) {
+        Some(platform) if *columns == CatalogueColumns::default() => {
+            platform.read(file, findings)?
+        }
+        _ => read_own_columns(file, columns, findings)?,
     };
-    if let Some((_, name)) = columns
-        .0
-        .iter()
-        .enumerate()
-        .filter(is_renamed)
-        .find(|(at, _)| !rows.has_column(*at))
-    {
-        return Err(invalid_line_error(
-            1,
-            format!("the header has no column {}", quoted_excerpt(name)),
-            "correct --columns",
-        ));
-    }
 
+    let bad = &mut findings.bad_rows;
     let mut notation = AmountNotation::new(options.decimal, BAD_ROW_HINT);
     let mut totals = CatalogueTotals {
-        ignored_columns: rows.ignored_columns(),
+        ignored_columns,
         ..CatalogueTotals::default()
     };
-    while let Some(next) = rows.next().transpose() {
-        let Some((line, fields)) = bad.ok_or_record(next)? else {
-            continue;
-        };
-
+    let mut raw = Vec::new();
+    for (line, fields) in rows {
         let [sku, .., name, _, _, _, _] = &fields;
         if if sku.is_empty() {
             fields.iter().any(|text| is_totals_label(text))
@@ -335,14 +361,6 @@ pub(super) fn read_catalogue_rows(
             continue;
         }
 
-        if raw.len() == MAX_ROWS {
-            return Err(invalid_line_error(
-                line,
-                format!("the file has more than {MAX_ROWS} rows"),
-                "split it",
-            ));
-        }
-
         let mut numbers = [None; 4];
         for ((number, text), role) in numbers
             .iter_mut()
@@ -350,9 +368,8 @@ pub(super) fn read_catalogue_rows(
             .zip(&DEFAULT_COLUMN_NAMES[1..])
         {
             if !(text.is_empty() || *role == "limit" && text.eq_ignore_ascii_case("none")) {
-                let read = notation.parse_with_both_marks(line, text.trim_end_matches("POINT"));
-                *number =
-                    bad.ok_or_record(read.map_err(|error| name_column_in_error(error, role)))?;
+                let read = notation.parse_column(line, role, text.trim_end_matches("POINT"));
+                *number = bad.ok_or_record(read)?;
             }
         }
         raw.push((line, fields, numbers));
@@ -372,8 +389,9 @@ pub(super) fn read_catalogue_rows(
         match all.get(*seen.entry(row.sku.clone()).or_insert(all.len())) {
             Some((_, first)) if *first == row => totals.duplicates += 1,
             Some((first, _)) => {
-                let why = format!(
-                    "line {first} has the SKU {} with other values",
+                let why = tr!(
+                    "line {} has the SKU {} with other values",
+                    first,
                     quoted_excerpt(&row.sku)
                 );
                 bad.ok_or_record::<()>(Err(invalid_line_error(line, why, "keep one row per SKU")))?;
@@ -399,16 +417,19 @@ pub(super) fn read_catalogue_rows(
         )| {
             let name = name
                 .as_ref()
-                .map(|name| format!(", name {name:?}"))
+                .map(|name| tr!(", name {}", quoted(&name)))
                 .unwrap_or_default();
             let price = price.map(|price| {
-                format!(
+                tr!(
                     ", price {}",
                     crate::amount::format_amount(i128::from(price) * PRICE_DIVISOR)
                 )
             });
-            format!(
-                "line {line}: SKU {sku:?}{name}{}",
+            tr!(
+                "line {}: SKU {}{}{}",
+                line,
+                quoted(&sku),
+                name,
                 price.unwrap_or_default()
             )
         },

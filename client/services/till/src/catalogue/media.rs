@@ -12,6 +12,7 @@ use wmall_proto::{BucketName, FileId};
 use super::file::{BAD_ROW_HINT, CatalogueRow};
 use super::plan::MediaIds;
 use crate::error::{TillError, invalid_line_error, quoted_excerpt};
+use crate::language::tr;
 
 /// Maximum size of a product's description.
 pub const MAX_DESCRIPTION_BYTES: u64 = 64 << 10;
@@ -62,7 +63,11 @@ impl MediaCell<'_> {
         let bad = |why: &str| {
             invalid_line_error(
                 line,
-                format!("the image {} {why}", quoted_excerpt(self.text)),
+                tr!(
+                    "the image {} {}",
+                    quoted_excerpt(self.text),
+                    crate::language::translate(why)
+                ),
                 BAD_ROW_HINT,
             )
         };
@@ -94,7 +99,7 @@ impl MediaCell<'_> {
         let read = std::fs::File::open(path)
             .and_then(|file| file.take(MAX_IMAGE_BYTES + 1).read_to_end(&mut bytes));
         let is_small =
-            read.map_err(|why| bad(&format!("cannot be read: {why}")))? as u64 <= MAX_IMAGE_BYTES;
+            read.map_err(|why| bad(&tr!("cannot be read: {}", why)))? as u64 <= MAX_IMAGE_BYTES;
         image_type(&bytes)
             .filter(|_| is_small)
             .map(|_| bytes)
@@ -151,18 +156,28 @@ async fn upload_cell(
         invalid_line_error(line, "a description or an image must be stored", hint)
     })?;
 
+    let bytes = cell.read_content(line, directory)?;
+    store_product_file(client, bucket, &bytes)
+        .await
+        .map_err(|source| TillError::Store { line, source })
+}
+
+/// Stores a product's description or image. Internal and unstable.
+#[doc(hidden)]
+pub async fn store_product_file(
+    client: &Client,
+    bucket: &BucketName,
+    mut bytes: &[u8],
+) -> Result<FileHash, wmall_client::ClientError> {
     // The name is derived from the content, so a new version does not replace a file that the
     // ledger still refers to.
-    let bytes = cell.read_content(line, directory)?;
-    let name = format!("products/{}", blake3::hash(&bytes)).parse().ok();
+    let name = format!("products/{}", blake3::hash(bytes)).parse().ok();
     let options = PutOptions {
         object: name.map(|name| (bucket.clone(), name)),
         ..PutOptions::default()
     };
-    let stored = client.put(&mut bytes.as_slice(), &options).await;
-    stored
-        .map(|stored| FileHash(stored.id.0))
-        .map_err(|source| TillError::Store { line, source })
+
+    Ok(FileHash(client.put(&mut bytes, &options).await?.id.0))
 }
 
 /// Stores the descriptions and images that are not CIDs already, and returns the id of every

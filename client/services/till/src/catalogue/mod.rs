@@ -6,6 +6,7 @@
 mod file;
 mod media;
 mod plan;
+mod platforms;
 #[cfg(test)]
 mod tests;
 
@@ -22,7 +23,7 @@ use wmall_proto::BucketName;
 
 use self::file::CatalogueRow;
 pub use self::file::{CatalogueColumns, CatalogueTotals};
-pub use self::media::{MAX_DESCRIPTION_BYTES, MAX_IMAGE_BYTES, image_type};
+pub use self::media::{MAX_DESCRIPTION_BYTES, MAX_IMAGE_BYTES, image_type, store_product_file};
 use self::plan::{MediaIds, plan_listings};
 use crate::amount::DecimalMark;
 use crate::error::{TillError, invalid_line_error, quoted_excerpt};

@@ -8,6 +8,7 @@ use wmall_chain_runtime::mall::{
 
 use super::file::{BAD_ROW_HINT, CatalogueRow};
 use crate::error::{TillError, invalid_line_error, quoted_excerpt};
+use crate::language::tr;
 
 /// The ids of descriptions and images, by the text of their cells.
 #[derive(Default)]
@@ -35,7 +36,11 @@ fn common_column_value<T: PartialEq + Clone>(
                 "give it in one row of the product, and put what differs in the column `variant`";
             Err(invalid_line_error(
                 line,
-                format!("line {first} gives the same product another {what}"),
+                tr!(
+                    "line {} gives the same product another {}",
+                    first,
+                    crate::language::translate(what)
+                ),
                 hint,
             ))
         }
@@ -52,7 +57,7 @@ fn merge_details(
     let unnamed = || {
         invalid_line_error(
             rows[0].0,
-            format!(
+            tr!(
                 "the product {} is new, and has no name",
                 quoted_excerpt(code)
             ),
@@ -96,7 +101,7 @@ fn merge_variant(
     if known.is_none() && row.price.is_none() {
         return Err(invalid_line_error(
             *line,
-            format!(
+            tr!(
                 "the SKU {} is new, and has no price",
                 quoted_excerpt(&row.sku)
             ),
@@ -155,7 +160,7 @@ pub(super) fn plan_listings(
         let listed = by_sku.get(&row.sku).map(|(code, _)| *code);
         let code = row.product.as_ref().or(listed).unwrap_or(&row.sku);
         if let Some(other) = listed.filter(|other| *other != code) {
-            let why = format!(
+            let why = tr!(
                 "the SKU {} is listed under the product {}",
                 quoted_excerpt(&row.sku),
                 quoted_excerpt(other)
@@ -185,9 +190,10 @@ pub(super) fn plan_listings(
             .filter(|variant| !by_sku.contains_key(&variant.sku))
             .count();
         if known.map_or(0, |known| known.skus.len()) + new > MAX_VARIANTS {
-            let why = format!(
-                "the product {} would have more than {MAX_VARIANTS} variants",
-                quoted_excerpt(code)
+            let why = tr!(
+                "the product {} would have more than {} variants",
+                quoted_excerpt(code),
+                MAX_VARIANTS
             );
             return Err(invalid_line_error(
                 line,

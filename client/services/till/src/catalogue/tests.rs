@@ -255,3 +255,90 @@ fn remapped_column_loses_its_default_role() {
     assert_eq!(read.totals.ignored_columns, ["cost"]);
     assert!(Catalogue::read(&b"stock_code,title\n1,Globe\n"[..], &columns, None, None).is_err());
 }
+
+/// Returns each variant as `product|name|category|sku|variant|price|stock`.
+fn listed_variants(lines: &[&str]) -> Vec<String> {
+    let mut all = Vec::new();
+    for Listing { details, variants } in
+        plan_listings_from_file(lines.join("\n").as_bytes(), &[]).unwrap()
+    {
+        let product = [details.code, details.name, details.category].join("|");
+        all.extend(variants.iter().map(|one| {
+            format!(
+                "{product}|{}|{}|{}|{:?}",
+                one.sku,
+                one.name,
+                one.price.unwrap(),
+                one.stock
+            )
+        }));
+    }
+    all
+}
+
+#[test]
+fn shopify_export_needs_no_skus_and_can_have_long_handles() {
+    let file = [
+        "Handle,Title,Body (HTML),Type,Published,Option1 Value,Variant SKU,Variant Inventory Qty,Variant Price,Image Src",
+        "mug,Mug,<p>Clay &amp; glaze</p><p>1 < 2</p>,Kitchen,TRUE,Default Title,,-2,3.50,https://example.com/1.jpg",
+        "mug,,,,,,,,,https://example.com/2.jpg",
+        "draft,Draft,,,false,Small,,1,1.00,",
+        "draft,,,,,Large,,1,1.00,",
+        "spring-harvest-green-tea-from-the-west-lake,Tea,,,true,Small,,4,1.00,",
+        "spring-harvest-green-tea-from-the-west-lake,,,,,Large,,5,2.00,",
+    ];
+    let variants = listed_variants(&file);
+    assert_eq!(variants[0], "mug|Mug|Kitchen|mug||35000|Some(0)");
+    assert_eq!(variants.len(), 3);
+    assert_eq!(variants[1][..43], variants[2][..43]);
+
+    let read = Catalogue::read(
+        file.join("\n").as_bytes(),
+        &CatalogueColumns::default(),
+        None,
+        None,
+    )
+    .unwrap();
+    assert_eq!(
+        read.rows[0].1.description.as_deref(),
+        Some("Clay & glaze\n1 < 2")
+    );
+}
+
+#[test]
+fn woocommerce_variations_join_their_parent_in_either_language() {
+    for header in [
+        "ID,Type,SKU,Name,Published,Stock,Regular price,Categories,Parent,Attribute 1 value(s)",
+        "ID,类型,SKU,名称,已发布,库存,常规售价,分类,父级,属性 1 值",
+    ] {
+        let file = [
+            header,
+            "2,variation,,Tea - Small,1,parent,1,,id:1,Small",
+            "1,variable,,Tea,1,9,,\"Drinks > Green, Gifts\",,\"Small, Large\"",
+            "3,variation,T-L,Tea - Large,1,5,2,,id:1,Large",
+            "4,simple,MUG,Mug,1,,3,,,Blue",
+            "5,grouped,SET,Set,1,,,,,",
+            "6,external,POT,Pot,1,,7,,,",
+        ];
+        assert_eq!(
+            listed_variants(&file),
+            [
+                "id:1|Tea|Green|id:2|Small|10000|None",
+                "id:1|Tea|Green|T-L|Large|20000|Some(5)",
+                "MUG|Mug|Other|MUG||30000|None"
+            ]
+        );
+    }
+}
+
+#[test]
+fn chinese_headers_are_recognised() {
+    let file = [
+        "商品编码,商品名称,分类,规格,零售价,库存",
+        "A1,绿茶,茶叶,100克,4.5元,20",
+    ];
+    assert_eq!(
+        listed_variants(&file),
+        ["A1|绿茶|茶叶|A1|100克|45000|Some(20)"]
+    );
+}

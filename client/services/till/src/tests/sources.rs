@@ -365,10 +365,11 @@ fn built_in_profiles_read_their_webhooks() {
             json!({ "id": 1, "status": status, "customer_id": customer, "total": "30.00", "refunds": refunds }),
         )
     };
-    let shopify = |status, net, test| {
+    let shopify = |status, refunded, test| {
+        let refunds = json!([{ "transactions": [{ "kind": "refund", "status": "success", "amount": refunded }] }]);
         (
             "shopify",
-            json!({ "name": "#1", "email": "a@example.com", "financial_status": status, "total_price": "30.00", "current_total_price": net, "test": test }),
+            json!({ "name": "#1", "email": "a@example.com", "financial_status": status, "total_price": "30.00", "refunds": refunds, "test": test }),
         )
     };
     let square = |currency, refunded: Value| {
@@ -393,7 +394,7 @@ fn built_in_profiles_read_their_webhooks() {
         (woo("pending", 7, json!([])), None),
         (woo("completed", 0, json!([])), None),
         (
-            shopify("partially_refunded", "20.00", false),
+            shopify("partially_refunded", "10.00", false),
             Some((30, Some(Leaves(20)))),
         ),
         (

@@ -41,6 +41,9 @@ static FILES: LazyLock<Vec<AppFile>> = LazyLock::new(|| {
     files! {
         "" => "wallet.html", "text/html; charset=utf-8";
         "till" => "till.html", "text/html; charset=utf-8";
+        "owner" => "owner.html", "text/html; charset=utf-8";
+        "owner.js" => "owner.js", "text/javascript; charset=utf-8";
+        "owner.json" => "owner.json", "application/manifest+json";
         "main.js" => "main.js", "text/javascript; charset=utf-8";
         "worker.js" => "worker.js", "text/javascript";
         "style.css" => "style.css", "text/css";

@@ -1,10 +1,12 @@
-//! Serves the phone wallet and the till screen under `/app/`. Their source is in `client/web/app`.
+//! Serves the phone wallet, the till screen and the owner's pages under `/app/`. Their source
+//! is in `client/web/app`.
 //!
-//! Both apps keep their keys and verify proofs on the device. This server signs nothing: it relays
+//! The apps keep their keys and verify proofs on the device. This server signs nothing: it relays
 //! the apps' calls to the validators, and their encrypted messages and delivery addresses to the
 //! store.
 
 mod files;
+mod owner;
 mod relay;
 
 use std::sync::OnceLock;
@@ -40,6 +42,7 @@ pub(crate) struct App {
     seal: CookieSigner,
     relay: Relay,
     pub(crate) mail: OnceLock<MailService>,
+    pub(crate) shop_bucket: OnceLock<wmall_proto::BucketName>,
 }
 
 impl App {
@@ -66,6 +69,7 @@ impl App {
             seal: CookieSigner::new(),
             relay: Relay::new(&site.chain),
             mail: OnceLock::new(),
+            shop_bucket: OnceLock::new(),
         }
     }
 
@@ -132,9 +136,7 @@ impl App {
         request: &Request,
         id: u64,
     ) -> Result<Value> {
-        let buyer = self
-            .session_account(request)?
-            .ok_or_else(|| denied("this page is not public", "Sign in again."))?;
+        let buyer = self.signed_in_account(request)?;
         let bytes = request.read_body(MAX_BODY_BYTES).await?;
 
         let found: Option<WholeOrder> = site
@@ -176,17 +178,58 @@ impl App {
         Ok(Value::Null)
     }
 
-    async fn serve_mail(&self, request: &Request) -> Result<(StatusCode, Value)> {
-        let no_mailbox = || {
+    fn signed_in_account(&self, request: &Request) -> Result<AccountId> {
+        self.session_account(request)?
+            .ok_or_else(|| denied("this page is not public", "Sign in again."))
+    }
+
+    pub(crate) fn required_mail(&self) -> Result<&MailService> {
+        self.mail.get().ok_or_else(|| {
             unavailable("no_mailbox", "this explorer runs no mailbox service")
                 .with_hint("Its operator adds --mailbox-bucket.")
-        };
-        let service = self.mail.get().ok_or_else(no_mailbox)?;
+        })
+    }
+
+    /// Serves a call of the owner's pages, for a manager of `merchant`.
+    async fn serve_owner(
+        &self,
+        site: &Site,
+        request: &Request,
+        merchant: AccountId,
+        call: &str,
+    ) -> Result<Value> {
+        if !site
+            .chain
+            .is_manager_of(self.signed_in_account(request)?, merchant)
+            .await?
+        {
+            return Err(denied(
+                "this page is not public",
+                "Use the key of one of the shop's managers.",
+            ));
+        }
+
+        match call {
+            "sales" => owner::read_sales_file(request).await,
+            "entries" => owner::plan_sales(site, request, merchant).await,
+            "files" => {
+                let bucket = self.shop_bucket.get().ok_or_else(|| {
+                    unavailable("no_shop_bucket", "this explorer stores no photos")
+                        .with_hint("Its operator adds --shop-bucket.")
+                })?;
+
+                self.required_mail()?.count_upload(merchant).await?;
+                owner::store_product_file(site, request, bucket).await
+            }
+            _ => Err(not_found("there is no such page")),
+        }
+    }
+
+    async fn serve_mail(&self, request: &Request) -> Result<(StatusCode, Value)> {
+        let service = self.required_mail()?;
 
         let result = if request.is_post {
-            let caller = self
-                .session_account(request)?
-                .ok_or_else(|| denied("this page is not public", "Sign in again."))?;
+            let caller = self.signed_in_account(request)?;
             let call = serde_json::from_slice(&request.read_body(MAX_BODY_BYTES).await?)
                 .map_err(invalid_input)?;
             service.serve(caller, call).await
@@ -212,6 +255,7 @@ impl App {
                     "validators": site.chain.addresses().len(),
                     "has_store": site.store.is_some(),
                     "has_mail": self.mail.get().is_some(),
+                    "shop_bucket": self.shop_bucket.get(),
                     "time_ms": now_ms(),
                     "ticket": self.seal.sign("challenge", &nonce, now_ms() + CHALLENGE_LIFETIME_MS),
                     "nonce": nonce,
@@ -239,6 +283,24 @@ impl App {
                 )
                 .await?;
                 Ok(json!(site.bought_together(&offer.product).await))
+            }
+            (true, ["applications"]) => {
+                let account = self.signed_in_account(request)?;
+                let form = request.read_form().await?;
+
+                self.required_mail()?
+                    .apply(account, form.text("name"), form.text("contact"))
+                    .await?;
+                Ok(Value::Null)
+            }
+            (true, ["shops", merchant, call]) => {
+                Box::pin(self.serve_owner(
+                    site,
+                    request,
+                    merchant.parse().map_err(invalid_input)?,
+                    call,
+                ))
+                .await
             }
             (true, ["session"]) => self.sign_in(site, request).await,
             (true, ["addresses", order]) => {

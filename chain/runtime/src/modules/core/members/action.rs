@@ -1,5 +1,6 @@
 //! Actions of the members module, and their descriptions.
 
+use super::settings::TillSettings;
 use super::state::{Member, Right, Role, Status};
 use crate::modules::prelude::*;
 use crate::point::describe_point_amount;
@@ -45,6 +46,27 @@ pub enum Act {
     SetDataProvider {
         account: AccountId,
         is_admitted: bool,
+    },
+    /// A merchant appoints a manager, which has every staff right and approves tills. Each day it can
+    /// move `daily_amount` units of POINT and, together with its tills, `daily_points` units of points.
+    AppointManager {
+        account: AccountId,
+        #[serde(with = "Decimal")]
+        daily_amount: u64,
+        #[serde(with = "Decimal")]
+        daily_points: u64,
+    },
+    /// A merchant or its manager approves a till or changes its limit. Null removes the till.
+    SetTill {
+        merchant: AccountId,
+        account: AccountId,
+        #[serde(with = "MaybeDecimal")]
+        daily_limit: Option<u64>,
+    },
+    /// A merchant or its manager replaces the settings of its tills.
+    SetTillSettings {
+        merchant: AccountId,
+        settings: TillSettings,
     },
 }
 
@@ -104,7 +126,24 @@ impl Action for Act {
                     right = Part::from_variant_name(right)
                 )
             }
-            Self::Dismiss { account } => say!("[Remove|Removed] {account} from the staff", account),
+            Self::AppointManager {
+                account,
+                daily_amount,
+                ..
+            } => say!("[Appoint|Appointed] {account} as a manager", account)
+                .note("daily_limit", describe_point_amount(daily_amount)),
+            Self::SetTill {
+                merchant,
+                account,
+                daily_limit: Some(units),
+            } => say!("[Approve|Approved] the till {account}", account)
+                .note("daily_limit", describe_merchant_points(merchant, units)),
+            Self::SetTillSettings { merchant, .. } => {
+                say!("Set the till settings of {merchant}", merchant)
+            }
+            Self::Dismiss { account } | Self::SetTill { account, .. } => {
+                say!("[Remove|Removed] {account} from the staff", account)
+            }
             Self::Sponsor { account, units } => {
                 say!(
                     "[Raise|Raised] the allowance of {account} to {units}",
@@ -129,16 +168,22 @@ impl Action for Act {
     }
 
     fn named(self) -> Vec<AccountId> {
-        let (Self::Admit { account, .. }
-        | Self::SetStatus { account, .. }
-        | Self::Delegate { account, .. }
-        | Self::Dismiss { account }
-        | Self::SetDataProvider { account, .. }
-        | Self::Sponsor { account, .. }) = self
-        else {
-            return Vec::new();
-        };
-        vec![account]
+        match self {
+            Self::Admit { account, .. }
+            | Self::SetStatus { account, .. }
+            | Self::Delegate { account, .. }
+            | Self::Dismiss { account }
+            | Self::SetDataProvider { account, .. }
+            | Self::AppointManager { account, .. }
+            | Self::SetTillSettings {
+                merchant: account, ..
+            }
+            | Self::Sponsor { account, .. } => vec![account],
+            Self::SetTill {
+                merchant, account, ..
+            } => vec![merchant, account],
+            Self::Leave => Vec::new(),
+        }
     }
 
     fn since(&self) -> u16 {
@@ -151,6 +196,7 @@ impl Action for Act {
                 ..
             } => 4,
             Self::SetDataProvider { .. } => 4,
+            Self::AppointManager { .. } | Self::SetTill { .. } | Self::SetTillSettings { .. } => 5,
             Self::Admit { roles, .. } if roles.iter().any(is_new) => 3,
             _ => 2,
         }

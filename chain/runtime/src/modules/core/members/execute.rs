@@ -11,9 +11,10 @@ use super::error::Error;
 use super::freezes;
 use super::parameters::SPONSOR_QUOTA;
 use super::state::{
-    DAILY_SPONSORED_UNITS, DEPARTURE_TIMES_MS, LAST_MEMBER_ID, MAX_MEMBER_NAME, MAX_STAFF,
-    MEMBER_ACCOUNTS_BY_ID, MEMBERS, MEMBERS_WITH_WITHDRAWN_STAFF_PERMITS, Member,
+    DAILY_SPONSORED_UNITS, DEPARTURE_TIMES_MS, LAST_MEMBER_ID, MANAGERS, MAX_MEMBER_NAME,
+    MAX_STAFF, MEMBER_ACCOUNTS_BY_ID, MEMBERS, MEMBERS_WITH_WITHDRAWN_STAFF_PERMITS, Member,
     PERMIT_GRANT_COUNTS, Right, Role, STAFF_BY_MERCHANT, STAFF_DISMISSAL_TIMES_MS, Staff, Status,
+    TILL_APPROVERS,
 };
 use crate::framework::positions::all::first_debt;
 use crate::modules::prelude::*;
@@ -40,7 +41,8 @@ pub(crate) fn require_sender_is_active_member(context: &Context<'_, '_>) -> Outc
     ensure(member.status == Status::Active, Error::MemberNotActive).map(|()| member)
 }
 
-/// Returns a merchant of any status, if the sender is that merchant or its staff with `right`.
+/// Returns a merchant of any status, if the sender is that merchant, its staff with `right`, or its
+/// manager.
 pub(crate) fn authorize_merchant_or_staff(
     context: &Context<'_, '_>,
     merchant: &AccountId,
@@ -51,7 +53,8 @@ pub(crate) fn authorize_merchant_or_staff(
     let is_authorized = sender == *merchant
         || member
             .find_staff(context, &sender)
-            .is_some_and(|staff| staff.right == right);
+            .is_some_and(|staff| staff.right == right)
+        || member.find_manager(context, &sender).is_some();
     if is_authorized && sender != *merchant && context.is_rule_active(Rule::Suspensions) {
         member.check_not_frozen(context)?;
     }
@@ -63,10 +66,12 @@ pub(crate) fn authorize_merchant_or_staff(
     }
 }
 
-/// Counts `units` against the sender's daily limit, unless the sender is the merchant itself.
+/// Counts `units` against the sender's daily limit, unless the sender is the merchant itself. They are
+/// points under the right `Till`, and POINT under `Finance`.
 pub(crate) fn charge_daily_limit(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
+    right: Right,
     units: u64,
 ) -> Outcome {
     if context.sender == *merchant || units == 0 {
@@ -77,6 +82,7 @@ pub(crate) fn charge_daily_limit(
         MEMBERS_MODULE,
         &Request::Spend {
             merchant: *merchant,
+            right,
             units,
         },
     )
@@ -90,7 +96,11 @@ pub(crate) fn refill_allowance(context: &mut Context<'_, '_>, account: AccountId
 /// A request from another module.
 #[derive(Encode, Decode)]
 pub(super) enum Request {
-    Spend { merchant: AccountId, units: u64 },
+    Spend {
+        merchant: AccountId,
+        right: Right,
+        units: u64,
+    },
     Refill(AccountId),
 }
 
@@ -374,11 +384,11 @@ pub(super) fn leave_consortium(context: &mut Context<'_, '_>) -> Outcome {
 
 pub(super) fn grant_staff_right(
     context: &mut Context<'_, '_>,
+    merchant: &Member,
     account: AccountId,
     right: Right,
     daily_limit: u64,
 ) -> Outcome {
-    let merchant = require_active_member(context, &context.sender, Role::Merchant)?;
     require(
         context,
         account != merchant.account,
@@ -441,6 +451,10 @@ pub(super) fn dismiss_staff(
     )?;
 
     context.delete(&STAFF_BY_MERCHANT, &merchant.staff_table_key(&account));
+    if context.is_rule_active(Rule::Managers) {
+        context.delete(&MANAGERS, &merchant.staff_table_key(&account));
+        context.delete(&TILL_APPROVERS, &merchant.staff_table_key(&account));
+    }
     if context.is_rule_active(Rule::KeyHistory) {
         context.put(
             &STAFF_DISMISSAL_TIMES_MS,

@@ -1,11 +1,14 @@
 //! The members module: the council admits the businesses of the points protocol, and merchants delegate to staff.
 
 mod action;
+mod daily_limits;
 mod error;
 mod execute;
 mod freezes;
+mod managers;
 mod parameters;
 mod query;
+mod settings;
 mod state;
 
 use wmall_ledger::council;
@@ -20,7 +23,7 @@ pub(crate) use self::execute::{
 };
 use self::query::Query;
 pub use self::query::{Offices, offices};
-use self::state::STAFF_BY_MERCHANT;
+pub use self::settings::{TILL_SETTINGS, TillSettings};
 pub(crate) use self::state::{DATA_PROVIDERS, DEPARTURE_TIMES_MS, MEMBER_ACCOUNTS_BY_ID};
 pub use self::state::{MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, Right, Role, Staff, Status};
 use crate::modules::prelude::*;
@@ -34,7 +37,7 @@ impl Module for MembersModule {
     const HAS_DECISIONS: bool = true;
     const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
-    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&MEMBERS];
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&MEMBERS, &TILL_SETTINGS];
 
     type Act = Act;
     type Due = execute::Migration;
@@ -73,7 +76,25 @@ impl Module for MembersModule {
                 account,
                 right,
                 daily_limit,
-            } => grant_staff_right(context, account, right, daily_limit),
+            } => {
+                let merchant = require_active_member(context, &context.sender, Role::Merchant)?;
+                managers::end_management(context, &merchant, &account)?;
+                grant_staff_right(context, &merchant, account, right, daily_limit)
+            }
+            Act::AppointManager {
+                account,
+                daily_amount,
+                daily_points,
+            } => managers::appoint_manager(context, account, daily_amount, daily_points),
+            Act::SetTill {
+                merchant,
+                account,
+                daily_limit,
+            } => managers::set_till(context, &merchant, account, daily_limit),
+            Act::SetTillSettings { merchant, settings } => {
+                managers::authorize_manager(context, &merchant)?;
+                settings.save(context, &merchant)
+            }
             Act::Sponsor { account, units } => execute::sponsor_allowance(context, &account, units),
             Act::SetDataProvider {
                 account,
@@ -89,7 +110,9 @@ impl Module for MembersModule {
             }
             Act::Leave => execute::leave_consortium(context),
             Act::Dismiss { account } => {
-                dismiss_staff(context, &require_member(context, &context.sender)?, account)
+                let merchant = require_member(context, &context.sender)?;
+                managers::end_management(context, &merchant, &account)?;
+                dismiss_staff(context, &merchant, account)
             }
         }
     }
@@ -101,34 +124,20 @@ impl Module for MembersModule {
             return Err(Fault::Forbidden.into());
         }
 
-        let (merchant, units) = match decode_payload(request)? {
-            Request::Spend { merchant, units } => (merchant, units),
+        match decode_payload(request)? {
+            Request::Spend {
+                merchant,
+                right,
+                units,
+            } => {
+                let merchant = require_member(context, &merchant)?;
+                daily_limits::spend_daily_limit(context, &merchant, right, units)
+            }
             Request::Refill(account) => {
                 context.grant_allowance(&account, context.parameter(&wmall_ledger::ALLOWANCE))?;
-                return Ok(());
+                Ok(())
             }
-        };
-
-        let merchant = require_member(context, &merchant)?;
-        let mut staff = merchant
-            .find_staff(context, &context.sender)
-            .ok_or(Error::NoRight)?;
-        if !try_add_to_daily_total(
-            &mut staff.day,
-            &mut staff.used,
-            context.time.0,
-            units,
-            staff.daily_limit,
-        ) {
-            return Err(Error::DailyLimit.into());
         }
-
-        context.put(
-            &STAFF_BY_MERCHANT,
-            &merchant.staff_table_key(&staff.account),
-            &staff,
-        );
-        Ok(())
     }
 
     fn migration(from: u16) -> Option<Vec<u8>> {

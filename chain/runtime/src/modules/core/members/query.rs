@@ -4,8 +4,9 @@ use wmall_ledger::{
     FREEZES, Freeze, KEY_RETIREMENT_TIMES, PERMITS, RESTRICTED, SUSPENDED, council,
 };
 
+use super::settings::{TILL_SETTINGS, TillSettings};
 use super::state::{
-    MAX_STAFF, MEMBER_ACCOUNTS_BY_ID, MEMBERS, Member, PERMIT_GRANT_COUNTS, Right, Role,
+    MANAGERS, MAX_STAFF, MEMBER_ACCOUNTS_BY_ID, MEMBERS, Member, PERMIT_GRANT_COUNTS, Right, Role,
     STAFF_BY_MERCHANT, STAFF_DISMISSAL_TIMES_MS, Staff, Status,
 };
 use crate::framework::positions::OpenPositions;
@@ -55,6 +56,11 @@ pub(crate) enum Query {
     /// The ids of the earlier chains that this chain continues, in hexadecimal. Messages and
     /// vouchers signed for those chains remain valid here.
     Predecessors,
+    /// The managers of a merchant, each with its daily limit in points. `all_staff` lists them with the
+    /// right `finance`, and their limit in POINT.
+    Managers(AccountId),
+    /// The settings of a merchant's tills, if it has saved any.
+    TillSettings(AccountId),
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -70,6 +76,7 @@ pub(crate) enum Response {
     Positions(OpenPositions),
     Frozen(Vec<AccountId>),
     Chains(Vec<String>),
+    TillSettings(Option<TillSettings>),
 }
 
 /// An account's staff and governance roles.
@@ -148,8 +155,10 @@ impl ModuleQuery for Query {
             | Self::Signs { .. }
             | Self::Signed { .. }
             | Self::Predecessors
+            | Self::TillSettings(_)
             | Self::Frozen => Audience::Everyone,
-            Self::AllStaff(account)
+            Self::Managers(account)
+            | Self::AllStaff(account)
             | Self::Positions { account, .. }
             | Self::Staff(account)
             | Self::Allowance(account)
@@ -207,11 +216,17 @@ impl ModuleQuery for Query {
             Self::Staff(merchant) => {
                 // Return only `Till` and `Finance` staff, because clients of release 0.2.0 cannot
                 // decode any other right.
-                let mut staff = list_staff(state, &merchant)?;
+                let mut staff = list_staff(state, &STAFF_BY_MERCHANT, &merchant)?;
                 staff.retain(|staff| matches!(staff.right, Right::Till | Right::Finance));
                 Response::Staff(staff)
             }
-            Self::AllStaff(merchant) => Response::Staff(list_staff(state, &merchant)?),
+            Self::AllStaff(merchant) => {
+                Response::Staff(list_staff(state, &STAFF_BY_MERCHANT, &merchant)?)
+            }
+            Self::Managers(merchant) => Response::Staff(list_staff(state, &MANAGERS, &merchant)?),
+            Self::TillSettings(merchant) => {
+                Response::TillSettings(state.get(&TILL_SETTINGS, &merchant)?)
+            }
             Self::Positions { account, at_ms } => {
                 Response::Positions(open_positions_of(state, account, at_ms)?)
             }
@@ -220,14 +235,13 @@ impl ModuleQuery for Query {
     }
 }
 
-fn list_staff(state: Reader<'_>, merchant: &AccountId) -> StateReadResult<Vec<Staff>> {
+fn list_staff(
+    state: Reader<'_>,
+    table: &Table<Position, Staff>,
+    merchant: &AccountId,
+) -> StateReadResult<Vec<Staff>> {
     let id = state.get(&MEMBERS, merchant)?.map_or(0, |member| member.id);
-    read_page(
-        state,
-        &STAFF_BY_MERCHANT,
-        key_range_of_group(id, 0),
-        MAX_STAFF,
-    )
+    read_page(state, table, key_range_of_group(id, 0), MAX_STAFF)
 }
 
 /// Returns an account's current freeze, if it had started by this time.

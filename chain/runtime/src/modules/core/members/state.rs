@@ -133,6 +133,20 @@ impl Member {
         position_in_group(self.id, u128::from_be_bytes(account.prefix()))
     }
 
+    pub(super) fn find_manager(
+        &self,
+        context: &Context<'_, '_>,
+        account: &AccountId,
+    ) -> Option<Staff> {
+        if !context.is_rule_active(Rule::Managers) {
+            return None;
+        }
+
+        context
+            .get(&MANAGERS, &self.staff_table_key(account))
+            .filter(|manager| manager.account == *account)
+    }
+
     pub(super) fn find_staff(
         &self,
         context: &Context<'_, '_>,
@@ -151,7 +165,7 @@ pub struct Staff {
     pub account: AccountId,
     /// What it may do.
     pub right: Right,
-    /// The most that this staff key may move per UTC day. With the right `till` this counts units
+    /// The most that this staff key may move per day. With the right `till` this counts units
     /// of the merchant's loyalty points, and with `finance` it counts units of POINT withdrawn.
     #[serde(with = "Decimal")]
     pub daily_limit: u64,
@@ -161,3 +175,11 @@ pub struct Staff {
     #[serde(with = "Decimal")]
     pub used: u64,
 }
+
+/// The managers, by their positions in `STAFF_BY_MERCHANT`, where each has the right `finance`. The
+/// entry here gives the right `till`, with a limit of its own. Released clients could not decode a
+/// new [`Right`]. Needs protocol 5.
+pub(super) const MANAGERS: Table<Position, Staff> = Table::new(MEMBERS_MODULE, "managers");
+/// The manager that approved a till, by the till's position in `STAFF_BY_MERCHANT`. Needs protocol 5.
+pub(super) const TILL_APPROVERS: Table<Position, AccountId> =
+    Table::new(MEMBERS_MODULE, "till-approvers");

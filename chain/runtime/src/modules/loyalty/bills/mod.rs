@@ -1,12 +1,15 @@
-//! The bills module: a customer pays a till's bill once, with any mix of points. An unpaid bill is not on the ledger.
+//! The bills module: a customer pays a till's bill once, with any mix of points. The ledger
+//! learns of a bill only when it is paid or cancelled.
 
 mod action;
+mod cancel;
 mod error;
 mod query;
 mod refund;
 mod state;
 
 pub use self::action::{Act, Event};
+pub(crate) use self::cancel::cancel_bill;
 use self::error::Error;
 pub use self::refund::Refund;
 pub(crate) use self::refund::refund_bill;
@@ -50,6 +53,7 @@ impl Module for Bills {
             return Ok(());
         }
 
+        cancel::check_not_cancelled(context, &bill)?;
         ensure(context.time.0 <= until_ms, Error::BillExpired)?;
         require(
             context,

@@ -117,6 +117,6 @@ pub(crate) fn refund_bill(context: &mut Context<'_, '_>, bill: &Bill, refund: &R
         return Refund::pay(context, &payer, units);
     }
     settlement::check_good_standing(context, &merchant)?;
-    members::charge_daily_limit(context, &bill.merchant, units)?;
+    members::charge_daily_limit(context, &bill.merchant, Right::Till, units)?;
     points::award_purchase(context, &bill.merchant, &payer, units)
 }

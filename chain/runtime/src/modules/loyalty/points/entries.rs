@@ -313,7 +313,7 @@ pub(super) fn record_till_entries(
     if program != before {
         context.put(&PROGRAMS, merchant, &program);
     }
-    members::charge_daily_limit(context, merchant, moved)
+    members::charge_daily_limit(context, merchant, Right::Till, moved)
 }
 
 /// Whether `change` is a retry of the entry `first`, differing only in that the same member number

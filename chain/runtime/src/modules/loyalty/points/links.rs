@@ -39,7 +39,7 @@ pub(super) fn offer_to_link_card_to_wallet(
 
     // The wallet that accepts the link receives the card's balance, so that balance counts against
     // the till's daily limit.
-    members::charge_daily_limit(context, merchant, balance)
+    members::charge_daily_limit(context, merchant, Right::Till, balance)
 }
 
 /// Links the sender's wallet to the member number that the merchant has offered, if there is an

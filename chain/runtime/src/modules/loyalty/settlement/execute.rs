@@ -170,7 +170,7 @@ pub(super) fn withdraw_from_deposit(
         &merchant.account,
     )?;
     save_deposit(context, merchant, deposit);
-    members::charge_daily_limit(context, &merchant.account, units)
+    members::charge_daily_limit(context, &merchant.account, members::Right::Finance, units)
 }
 
 pub(super) fn unpaid_statement(

@@ -16,7 +16,6 @@ use crate::http::Params;
 use crate::language::{protect_from_translation, tr, translate_text};
 use crate::pages::account::merchant_tabs;
 use crate::pages::asset::MerchantRateAndDeposit;
-use crate::pages::history::DAY_MS;
 use crate::pages::path::ROWS_PER_PAGE;
 use crate::site::Visit;
 
@@ -132,7 +131,18 @@ pub(crate) async fn staff_page(visit: &Visit<'_>, merchant: AccountId) -> Result
         None => visit.query(queries::Staff { merchant }).await?,
     };
 
-    let rows = all.iter().map(|staff| {
+    let managers = crate::names::query_if_supported(&visit.rpc, queries::Managers { merchant })
+        .await?
+        .unwrap_or_default();
+    let settings = crate::names::query_if_supported(&visit.rpc, queries::TillSettings { merchant })
+        .await?
+        .flatten()
+        .unwrap_or_default();
+
+    let rows = all.iter().chain(&managers).map(|staff| {
+        let is_manager = managers
+            .iter()
+            .any(|manager| manager.account == staff.account);
         let amount = |units| {
             if staff.right == Right::Till {
                 visit.names.amount_cell(program.asset, units)
@@ -140,14 +150,18 @@ pub(crate) async fn staff_page(visit: &Visit<'_>, merchant: AccountId) -> Result
                 cells::point_amount_cell(units)
             }
         };
-        let used = if staff.day == now_ms() / DAY_MS {
+        let used = if staff.day >= settings.day_at(now_ms()) {
             staff.used
         } else {
             0
         };
         [
             Cell::text(staff.account.address()).class("words"),
-            Cell::text(variant_label(staff.right)),
+            Cell::text(if is_manager {
+                tr!("manager")
+            } else {
+                variant_label(staff.right)
+            }),
             amount(staff.daily_limit),
             amount(used),
         ]

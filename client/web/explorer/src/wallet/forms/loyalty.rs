@@ -79,7 +79,7 @@ fn member_secret_for(form: &Dialog<'_>, program: &Program) -> Result<MemberSecre
         .ok_or_else(|| denied("member numbers need the merchant's secret", hint))
 }
 
-fn hash_member_number(
+async fn hash_member_number(
     form: &mut Dialog<'_>,
     program: &Program,
     number: Input<'_>,
@@ -89,7 +89,8 @@ fn hash_member_number(
         .ok_or_else(|| invalid_input("the member number is empty"))?;
     form.facts
         .push(("member_number", cells::user_text_cell(number)));
-    Ok(member_secret_for(form, program)?.exact_member(number))
+    let ids = member_secret_for(form, program)?.member_ids(number);
+    Ok(form.visit.site.chain.card_id(program.asset, ids).await?)
 }
 
 fn receipt_field(label: &'static str) -> Field {
@@ -266,7 +267,7 @@ pub(super) async fn award(form: &mut Dialog<'_>) -> FormResult {
     let customer =
         match customer.text().to_lowercase().starts_with("wmall") || customer.text().len() >= 50 {
             true => Customer::Account(customer.parse_required()?),
-            false => Customer::Member(hash_member_number(form, &program, customer)?),
+            false => Customer::Member(hash_member_number(form, &program, customer).await?),
         };
 
     till_entry_intent(
@@ -327,7 +328,7 @@ pub(super) async fn offer_link(form: &mut Dialog<'_>) -> FormResult {
     ];
     let [customer, account] = form.ask("Offer a link", about, fields)?;
 
-    let member = hash_member_number(form, &program, customer)?;
+    let member = hash_member_number(form, &program, customer).await?;
     Ok(Intent::Act(
         points::Act::OfferLink {
             merchant,
@@ -346,6 +347,8 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> FormResult {
     let [mark, encoding, sheet] = file_format_fields();
     let tills = [
         ("default", "Any"),
+        ("wechat", "WeChat Pay"),
+        ("alipay", "Alipay"),
         ("woocommerce", "WooCommerce"),
         ("shopify", "Shopify"),
         ("square", "Square"),
@@ -381,7 +384,7 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> FormResult {
         .and_then(|text| text.parse().ok())
         .unwrap_or_default();
 
-    let read = wmall_tasks::blocking(move || Export::inspect(export, &options, per));
+    let read = crate::language::run_importer(move || Export::inspect(export, &options, per));
     let export = read
         .await
         .map_err(|why| unavailable("internal", why))?

@@ -87,8 +87,9 @@ impl CatalogueImport {
             .map_err(not_found_as_invalid)?
             .merchant;
 
-        let read =
-            wmall_tasks::blocking(move || Catalogue::inspect(&file[..], &columns, &options, None));
+        let read = crate::language::run_importer(move || {
+            Catalogue::inspect(&file[..], &columns, &options, None)
+        });
         let catalogue = read
             .await
             .map_err(|why| unavailable("internal", why))?

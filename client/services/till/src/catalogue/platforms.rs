@@ -1,0 +1,343 @@
+//! Converts the product exports of Shopify and WooCommerce to the rows of a catalogue file.
+
+use std::collections::BTreeMap;
+
+use crate::error::{TillError, invalid_line_error, quoted_excerpt};
+use crate::findings::Findings;
+use crate::language::tr;
+use crate::rows::{ColumnLayout, DecodedFile, RowReader};
+use wmall_chain_runtime::mall::{MAX_CODE, MAX_TITLE};
+
+const MAX_ROWS: usize = 200_000;
+
+/// The data rows of a file with their line numbers, and the columns that are not read.
+pub(super) struct FileRows<const N: usize> {
+    pub(super) rows: Vec<(u64, [String; N])>,
+    pub(super) ignored_columns: Vec<String>,
+}
+
+impl<const N: usize> FileRows<N> {
+    pub(super) fn read(
+        mut reader: RowReader<N>,
+        findings: &mut Findings,
+    ) -> Result<Self, TillError> {
+        findings.encoding = reader.encoding;
+
+        let mut rows = Vec::new();
+        while let Some(next) = reader.next().transpose() {
+            rows.extend(findings.bad_rows.ok_or_record(next)?);
+            if let Some((line, _)) = rows.get(MAX_ROWS) {
+                return Err(invalid_line_error(
+                    *line,
+                    tr!("the file has more than {} rows", MAX_ROWS),
+                    "split it",
+                ));
+            }
+        }
+
+        Ok(Self {
+            rows,
+            ignored_columns: reader.ignored_columns(),
+        })
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Platform {
+    Shopify,
+    WooCommerce,
+}
+
+/// A row of either platform.
+struct PlatformRow {
+    line: u64,
+    /// Shopify's handle, or WooCommerce's numeric id.
+    id: String,
+    price: String,
+    name: String,
+    sku: String,
+    stock: String,
+    category: String,
+    description: String,
+    image: String,
+    /// The SKU or `id:NUMBER` of a WooCommerce variation's product.
+    parent: String,
+    /// What distinguishes a variant, such as `Red / L`.
+    options: String,
+    is_published: bool,
+}
+
+impl PlatformRow {
+    fn new((line, cells): (u64, [String; 14])) -> Self {
+        let [
+            id,
+            price,
+            name,
+            sku,
+            stock,
+            category,
+            description,
+            image,
+            parent,
+            published,
+            status,
+            options @ ..,
+        ] = cells;
+        let options = options
+            .into_iter()
+            .filter(|option| !["", "Default Title"].contains(&option.as_str()));
+        let is_hidden = |cell: &String| {
+            ["false", "0", "-1", "'-1", "draft", "archived", "external"]
+                .contains(&cell.to_lowercase().as_str())
+        };
+
+        Self {
+            line,
+            id,
+            price,
+            name,
+            sku,
+            stock,
+            category,
+            description,
+            image,
+            parent,
+            options: Vec::from_iter(options).join(" / "),
+            is_published: !is_hidden(&published) && !is_hidden(&status),
+        }
+    }
+}
+
+/// Shortens a text for display to at most `max` bytes.
+fn shorten(text: &str, max: usize) -> String {
+    if text.len() <= max {
+        return text.into();
+    }
+
+    format!(
+        "{}…",
+        &text[..text.floor_char_boundary(max - '…'.len_utf8())]
+    )
+}
+
+/// Shortens an id to the ledger's limit. A hash keeps long ids distinct, and the same in each import.
+fn shorten_id(id: &str) -> String {
+    if id.len() <= MAX_CODE {
+        return id.into();
+    }
+
+    let suffix = format!("~{:.10}", blake3::hash(id.as_bytes()).to_hex().as_str());
+    format!(
+        "{}{suffix}",
+        &id[..id.floor_char_boundary(MAX_CODE - suffix.len())]
+    )
+}
+
+/// Returns the words of an HTML description, with a line for each block. It is never shown as HTML.
+fn text_of_html(html: &str) -> String {
+    let mut pieces = html.split('<');
+    let mut text = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let is_tag =
+            piece.starts_with(|first: char| first.is_ascii_alphabetic() || "/!".contains(first));
+        let Some((tag, content)) = piece.split_once('>').filter(|_| is_tag) else {
+            text.extend(["<", piece]);
+            continue;
+        };
+
+        match tag
+            .trim_end_matches('/')
+            .split(' ')
+            .next()
+            .unwrap_or_default()
+        {
+            "script" | "style" => {}
+            "br" | "p" | "/p" | "div" | "li" | "tr" | "/h1" | "/h2" | "/h3" => {
+                text.extend(["\n", content])
+            }
+            "td" | "th" => text.extend([" ", content]),
+            _ => text.push_str(content),
+        }
+    }
+
+    // WooCommerce writes a line break as a backslash and an `n`.
+    let text = html_escape::decode_html_entities(&text).replace("\\n", "\n");
+    Vec::from_iter(text.lines().map(str::trim).filter(|line| !line.is_empty())).join("\n")
+}
+
+impl Platform {
+    pub(super) fn detect(file: &DecodedFile) -> Option<Self> {
+        [Self::Shopify, Self::WooCommerce]
+            .into_iter()
+            .find(|platform| file.matches(&platform.layout()))
+    }
+
+    /// Returns the headers of the cells of [`PlatformRow::new`]. The first three identify the platform.
+    fn layout(self) -> ColumnLayout<14> {
+        let names = match self {
+            Self::Shopify => [
+                "handle|url_handle",
+                "variant_price|price",
+                "title",
+                "variant_sku|sku",
+                "variant_inventory_qty|inventory_quantity",
+                "type",
+                "body_(html)|description",
+                "image_src|product_image_url",
+                crate::rows::UNUSED_COLUMN,
+                "published|published_on_online_store",
+                "status",
+                "option1_value",
+                "option2_value",
+                "option3_value",
+            ],
+            Self::WooCommerce => [
+                "id",
+                "regular_price|常规售价|常规价格",
+                "name|名称",
+                "sku",
+                "stock|库存",
+                "categories|分类",
+                "description|描述",
+                "images|图片",
+                "parent|父级",
+                "published|已发布",
+                "type|类型",
+                "attribute_1_value(s)|属性_1_值",
+                "attribute_2_value(s)|属性_2_值",
+                "attribute_3_value(s)|属性_3_值",
+            ],
+        };
+
+        ColumnLayout {
+            names: names.map(Into::into),
+            required: 3,
+            essential: &[0],
+            free_text: Some(6),
+            hint: "export it again",
+        }
+    }
+
+    /// Returns the code of the product that starts in this row.
+    fn product_code(self, row: &PlatformRow) -> String {
+        match self {
+            Self::Shopify => row.id.clone(),
+            Self::WooCommerce if !row.sku.is_empty() => row.sku.clone(),
+            Self::WooCommerce if !row.id.is_empty() => format!("id:{}", row.id),
+            Self::WooCommerce => row.name.clone(),
+        }
+    }
+
+    /// Returns the cells of a variant in the order of a catalogue file.
+    fn catalogue_cells(self, product: &PlatformRow, variant: &PlatformRow) -> [String; 12] {
+        // The attributes of a simple WooCommerce product are not options.
+        let has_options = self == Self::Shopify || !variant.parent.is_empty();
+        let options = if has_options { &variant.options } else { "" };
+        let sku = match self {
+            _ if !variant.sku.is_empty() => variant.sku.clone(),
+            Self::Shopify if !options.is_empty() => format!("{}/{options}", variant.id),
+            _ => self.product_code(variant),
+        };
+
+        // A negative stock counts backorders, and `parent` stands for a stock that variants share.
+        let stock = match variant.stock.trim_start_matches('\'') {
+            oversold if oversold.starts_with('-') => "0",
+            "parent" => "",
+            units => units,
+        };
+        let first_category = product.category.split(',').next().unwrap_or_default();
+        let category = html_escape::decode_html_entities(
+            first_category.rsplit('>').next().unwrap_or_default().trim(),
+        );
+
+        [
+            shorten_id(&sku),
+            variant.price.clone(),
+            stock.into(),
+            String::new(),
+            String::new(),
+            shorten_id(&self.product_code(product)),
+            shorten(options, MAX_CODE),
+            shorten(&product.name, MAX_TITLE),
+            shorten(&category, MAX_CODE),
+            String::new(),
+            text_of_html(&product.description),
+            String::new(),
+        ]
+    }
+
+    /// Reads an export, and returns a row for each variant that is published and has a price.
+    pub(super) fn read(
+        self,
+        file: DecodedFile,
+        findings: &mut Findings,
+    ) -> Result<FileRows<12>, TillError> {
+        let FileRows {
+            rows,
+            ignored_columns,
+        } = FileRows::read(RowReader::from_decoded(file, &self.layout())?, findings)?;
+        let all = Vec::from_iter(rows.into_iter().map(PlatformRow::new));
+        if all.iter().any(|row| !row.image.is_empty()) {
+            findings.warn("the export's images are links, which are not downloaded; add photos on the owner's pages".into());
+        }
+
+        let mut products = BTreeMap::new();
+        for row in all
+            .iter()
+            .filter(|row| row.parent.is_empty() && !row.name.is_empty())
+        {
+            products.entry(self.product_code(row)).or_insert(row);
+            products.entry(format!("id:{}", row.id)).or_insert(row);
+        }
+
+        // The rows without a price are parents, groups and further images.
+        let mut rows = Vec::new();
+        for variant in all.iter().filter(|row| !row.price.is_empty()) {
+            let code = if variant.parent.is_empty() {
+                self.product_code(variant)
+            } else {
+                variant.parent.clone()
+            };
+            let orphan = || {
+                invalid_line_error(
+                    variant.line,
+                    tr!(
+                        "no row has the name of the product {}",
+                        quoted_excerpt(&code)
+                    ),
+                    "export it again",
+                )
+            };
+            let Some(product) = findings
+                .bad_rows
+                .ok_or_record(products.get(&code).ok_or_else(orphan))?
+            else {
+                continue;
+            };
+
+            let is_free = variant.price.chars().all(|digit| "0.,".contains(digit));
+            if is_free || !product.is_published || !variant.is_published {
+                findings.warn(
+                    "products that are free, unpublished or sold elsewhere are skipped".into(),
+                );
+                continue;
+            }
+
+            let cells = self.catalogue_cells(product, variant);
+            if let [_, _, stock, ..] = &cells
+                && stock.is_empty()
+            {
+                findings.warn(
+                    "new products without a stock figure are sold out until you set their stock"
+                        .into(),
+                );
+            }
+            rows.push((variant.line, cells));
+        }
+
+        Ok(FileRows {
+            rows,
+            ignored_columns,
+        })
+    }
+}

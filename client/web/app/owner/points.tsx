@@ -1,0 +1,110 @@
+/** The earning rule, and the rate of the shop's points. */
+
+import type { VNode } from "preact";
+import type { Action } from "wmall";
+import type { ExchangePosted } from "wmall/generated";
+import { DAY_MS, MINUTE_MS, dateAt, startOf } from "../days.js";
+import type { Session } from "../session.js";
+import { useShop } from "../till/shop.js";
+import { Await, Field, Page, Row, useLoad, useSession, type Ask, type Values } from "../ui.js";
+import { POINT_DECIMALS, editable, number, t, time, typedAmount, typedOrZero } from "../words.js";
+import { ActionForm, PRICE_DECIMALS } from "./shared.js";
+
+const showPrice = (price: bigint): string => `${number(price, PRICE_DECIMALS)} POINT`;
+
+/** Returns the price in force, followed by a change that is still to come. */
+export async function postedPrices({ chain }: Session, merchant: string): Promise<ExchangePosted[]> {
+  const rate = await chain.tableEntry("exchange.rates", merchant);
+  if (!rate?.next) return rate ? [rate.current] : [];
+  return rate.next.from_ms <= chain.now() ? [rate.next] : [rate.current, rate.next];
+}
+
+/** Posts a price for as long as the chain allows. Posting the same price renews it. */
+export function RateForm({ merchant, current, onDone }: { merchant: string; current?: bigint; onDone: () => void }): VNode {
+  const { chain } = useSession();
+  const setRate = async (values: Values, ask: Ask): Promise<Action> => {
+    const price = typedAmount(values.price, PRICE_DECIMALS);
+    if (price !== current) {
+      const maxChange = Number(await chain.parameter("exchange.max_change_bps")) / 100;
+      ask(
+        t("100 points will be worth {0}. A rate can change by only {1}% a day. Is it right?", showPrice(100n * price), maxChange),
+      );
+    }
+
+    const valid_for_ms = 1000n * (await chain.parameter("exchange.max_validity_s"));
+    return { exchange: { set_rate: { merchant, price, valid_for_ms } } };
+  };
+
+  return (
+    <ActionForm button={current ? t("Renew the rate") : t("Post the rate")} action={setRate} onDone={onDone}>
+      <Field
+        name="price"
+        kind="amount"
+        label={t("The value of one point, in POINT")}
+        value={current ? editable(current, PRICE_DECIMALS) : "0.01"}
+      />
+    </ActionForm>
+  );
+}
+
+export function PointsSettings(): VNode {
+  const session = useSession();
+  const merchant = session.account;
+  const { settings, reopen } = useShop();
+  const prices = useLoad(() => postedPrices(session, merchant));
+  const zones = [...new Set([settings.time_zone, ...Intl.supportedValuesOf("timeZone")])].sort();
+
+  const saveRule = ({ per, usual, zone }: Values): Action => {
+    const midnight = startOf(dateAt(session.chain.now(), zone), zone);
+    const changed = {
+      amount_per_point: typedOrZero(per, POINT_DECIMALS),
+      usual_max_amount: typedAmount(usual, POINT_DECIMALS),
+      time_zone: zone,
+      day_start_minute: (midnight % DAY_MS) / MINUTE_MS,
+    };
+    return { members: { set_till_settings: { merchant, settings: changed } } };
+  };
+
+  return (
+    <Page title={t("Earning rule and rate")} back="#more">
+      <ActionForm button={t("Save the rule")} action={saveRule} onDone={reopen}>
+        <Field
+          name="per"
+          kind="amount"
+          label={t("The amount that earns one point")}
+          value={settings.amount_per_point ? editable(settings.amount_per_point) : "1.00"}
+          hint={t("For tills and uploaded sales. With 2.00, a sale of 25.00 earns 12 points.")}
+        />
+        <Field
+          name="usual"
+          kind="amount"
+          label={t("Tills ask before a sale above")}
+          value={editable(settings.usual_max_amount)}
+        />
+        <Field
+          name="zone"
+          label={t("Time zone")}
+          value={settings.time_zone}
+          options={zones.map((zone) => [zone, zone])}
+          hint={t("The shop's day ends at midnight there.")}
+        />
+      </ActionForm>
+      <h2>{t("Rate")}</h2>
+      <Await of={prices}>
+        {(all) => (
+          <>
+            <div class="card list">
+              {all.map(({ price, from_ms, until_ms }) => (
+                <Row
+                  title={showPrice(price)}
+                  note={`${time(from_ms, settings.time_zone)} – ${time(until_ms, settings.time_zone)}`}
+                />
+              ))}
+            </div>
+            <RateForm merchant={merchant} current={all.at(-1)?.price} onDone={prices.reload} />
+          </>
+        )}
+      </Await>
+    </Page>
+  );
+}

@@ -1,0 +1,117 @@
+/** The settlement statements: the movements of the deposit and of the points, by period. */
+
+import type { VNode } from "preact";
+import type { SettlementLineKind } from "wmall/generated";
+import type { Session } from "../session.js";
+import { useShop } from "../till/shop.js";
+import { Await, Page, Row, link, useLoad, useSession, type Values } from "../ui.js";
+import { Notice, money, number, t, time } from "../words.js";
+
+const LINES: Record<SettlementLineKind, [sign: string, label: string]> = {
+  points_sold: ["−", t("Points that customers spent or sold")],
+  points_bought: ["+", t("Points that customers bought")],
+  fee: ["−", t("Fee")],
+  deposit: ["+", t("Paid in")],
+  withdrawal: ["−", t("Withdrawal")],
+  payout: ["−", t("Earnings paid out")],
+  refund: ["+", t("Fee refunded")],
+  sales: ["+", t("Completed orders")],
+  returns: ["−", t("Refunds of orders")],
+  mall_fee: ["−", t("Fee on orders")],
+  commissions: ["−", t("Commissions")],
+  proceeds: ["−", t("Paid to the shop's account")],
+};
+const POINT_FIGURES = {
+  opening: t("At the start"),
+  awarded: t("Points awarded"),
+  bought: t("Points that customers bought"),
+  redeemed: t("Points redeemed"),
+  reversed: t("Points taken back"),
+  sold: t("Points that customers spent or sold"),
+  burnt: t("Discarded by customers"),
+  closing: t("Held by customers"),
+};
+
+interface Period {
+  number: number;
+  from_ms: number;
+  until_ms: number;
+  opening: string;
+  closing: string;
+  lines: { kind: SettlementLineKind; count: number; units: string }[];
+}
+
+interface Statement {
+  period: Period;
+  /** The number of the open period. */
+  latest: number;
+  required: string;
+  points: Record<string, string> | null;
+}
+
+async function readStatement(session: Session, wanted: number): Promise<Statement> {
+  const merchant = session.account;
+  const query = <T,>(request: object): Promise<T> => session.query<T>("settlement", request);
+  const deposit = await query<{ open: Period; required: string } | null>({ deposit: merchant });
+  if (!deposit) throw new Notice(t("Top up the deposit first, under Main key."));
+
+  const { open, required } = deposit;
+  const [closed] = wanted ? await query<{ period: Period }[]>({ statements: { merchant, from: wanted } }) : [];
+  const period = closed?.period ?? { ...open, lines: [...open.lines, ...(await query<Period["lines"]>({ sales: merchant }))] };
+  const liability = closed
+    ? { closed_liability: { merchant, period: period.number } }
+    : { liability: { merchant, at_ms: session.chain.now() } };
+
+  return { period, required, latest: open.number, points: await query(liability) };
+}
+
+export function Statements({ params }: { params: Values }): VNode {
+  const session = useSession();
+  const shop = useShop();
+  const zone = shop.settings.time_zone;
+  return (
+    <Page title={t("Statements")} back="#more">
+      <Await of={useLoad(() => readStatement(session, Number(params.period)))}>
+        {({ period, latest, required, points }) => (
+          <>
+            <div class="chips">
+              {[period.number - 1, period.number, period.number + 1]
+                .filter((one) => one >= 1 && one <= latest)
+                .map((one) => (
+                  <a class="chip" aria-current={one === period.number} href={link("statements", { period: String(one) })}>
+                    {one === latest ? t("Current period") : t("Period {0}", one)}
+                  </a>
+                ))}
+            </div>
+            <small>
+              {shop.points.name} · {time(period.from_ms, zone)} – {time(period.until_ms, zone)}
+            </small>
+            <h2>{t("Deposit")}</h2>
+            <div class="card list">
+              <Row title={t("At the start")}>{money(BigInt(period.opening))}</Row>
+              {period.lines.map(({ kind, count, units }) => (
+                <Row title={LINES[kind][1]} note={`× ${count}`}>
+                  {LINES[kind][0] + money(BigInt(units))}
+                </Row>
+              ))}
+              <Row title={t("Balance")} note={period.number === latest ? t("Required: {0}", money(BigInt(required))) : undefined}>
+                <strong>{money(BigInt(period.closing))}</strong>
+              </Row>
+            </div>
+            {points && (
+              <>
+                <h2>{t("Points")}</h2>
+                <div class="card list">
+                  {Object.entries(POINT_FIGURES).map(([figure, label]) => (
+                    <Row title={label}>{number(BigInt(points[figure]), shop.points.decimals)}</Row>
+                  ))}
+                </div>
+              </>
+            )}
+            <button onClick={() => print()}>{t("Print")}</button>
+          </>
+        )}
+      </Await>
+    </Page>
+  );
+}

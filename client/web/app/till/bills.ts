@@ -1,0 +1,70 @@
+/** Follows each bill until it is paid, cancelled or expired, across reloads and lost connections. */
+
+import type { Bill, Till, WmallError } from "wmall";
+import type { BillsPayment } from "wmall/generated";
+import { sleep } from "wmall/rpc";
+import { receiptOf } from "wmall/takings";
+import { newReference } from "../session.js";
+import { load, names, save } from "../storage.js";
+
+const KEPT_RECEIPTS = 2000;
+/** How soon a bill's watcher notices a cancellation. */
+const WATCH_MS = 1000;
+
+export interface KeptBill {
+  bill: Bill;
+  state: "waiting" | "done" | "failed";
+  payer?: string;
+  /** The amount of the whole sale, if the bill is only a part of it. */
+  total?: bigint;
+  /** Whether the cashier has given the bill up. It can still be paid while its state is `waiting`. */
+  isCancelled?: boolean;
+}
+
+export const keptBills = (): [string, KeptBill][] => names("bill.").map((name) => [name, load(name) as KeptBill]);
+export const paidReceipts = (): string[] => load("receipts") ?? [];
+export const cancelBill = (name: string): void => save(name, { ...load<KeptBill>(name), isCancelled: true });
+
+function finish(name: string, paid: BillsPayment | null): void {
+  const kept = load<KeptBill>(name);
+  if (!kept) return;
+
+  if (paid) save("receipts", [...paidReceipts(), receiptOf(kept.bill.reference)].slice(-KEPT_RECEIPTS));
+  save(name, { ...kept, state: paid ? "done" : "failed", payer: paid?.payer });
+}
+
+const watched = new Set<string>();
+
+async function watch(till: Till, name: string): Promise<void> {
+  if (watched.has(name)) return;
+  watched.add(name);
+
+  // If the ledger cannot cancel, as before protocol 5, the bill is watched until it expires.
+  let canCancel = true;
+  for (let kept = load<KeptBill>(name); kept?.state === "waiting"; kept = load(name)) {
+    const isCancelling: boolean = !!kept.isCancelled && canCancel && till.chain.now() < kept.bill.untilMs;
+    try {
+      finish(name, await (isCancelling ? till.cancel(kept.bill) : till.awaitPayment(kept.bill, AbortSignal.timeout(WATCH_MS))));
+    } catch (error) {
+      const { result, code } = error as WmallError;
+      if (isCancelling && (result !== undefined || code === "refused")) canCancel = false;
+      if (!(error instanceof DOMException)) await sleep(2000);
+    }
+  }
+
+  watched.delete(name);
+}
+
+export function watchBills(till: Till): void {
+  names("bill.").forEach((name) => void watch(till, name));
+}
+
+/** Stores a new bill, starts to watch it, and returns its name. */
+export function keepBill(till: Till, bill: Bill, total?: bigint): string {
+  for (const [name, { state }] of keptBills()) if (state === "failed") save(name, null);
+
+  const name = `bill.${Date.now()}-${newReference()}`;
+  save(name, { bill, total, state: "waiting" } satisfies KeptBill);
+  watchBills(till);
+  return name;
+}

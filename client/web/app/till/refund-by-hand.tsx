@@ -1,0 +1,107 @@
+/** Refunds a sale that the validators' index no longer lists, from its typed details. */
+
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { WmallError, type Executed } from "wmall";
+import { quantity } from "../session.js";
+import { Field, Form, Page, link, type Values } from "../ui.js";
+import { Notice, POINT_DECIMALS, t, typedAmount } from "../words.js";
+import { EntryForm, Recorded } from "./shared.js";
+import { useShop } from "./shop.js";
+
+/** With `kind`, refunds a paid bill. Otherwise takes back the points of a sale. */
+export function RefundByHand({ params }: { params: Values }): VNode {
+  const { till, points } = useShop();
+  const [credited, setCredited] = useState<VNode>();
+  const outcome = (title: string, done: Executed): VNode => {
+    const moved = done.events.flatMap((event) =>
+      "points" in event && "recorded" in event.points ? [quantity(points, event.points.recorded.units)] : [],
+    );
+    return <Recorded isRepeat={done.isRepeat} title={title} amount={moved[0] ?? ""} />;
+  };
+  const reverse = async ({ sale, amount, reference }: Values): Promise<VNode> =>
+    outcome(t("Taken back"), await till.refund(reference, sale, amount ? typedAmount(amount, points.decimals) : null));
+  const show = (done: Executed | null): void => {
+    if (!done) throw new Notice(t("This payment was refunded before. To give more, award points."));
+    const isPending = !done.isRepeat && !done.events.some((event) => "ledger" in event && "issue" in event.ledger);
+    setCredited(
+      <>
+        {outcome(t("Refunded"), done)}
+        <p class="hint">{t("If the sale has earned points, take them back separately.")}</p>
+        {isPending && <p class="hint">{t("The points wait for the return period, or repay an earlier refund.")}</p>}
+      </>,
+    );
+  };
+  const credit = async ({ sale, paid, amount }: Values): Promise<void> => {
+    const in_points = params.kind === "points";
+    const [units, refunded] = [paid, amount || paid].map((text) =>
+      typedAmount(text, in_points ? points.decimals : POINT_DECIMALS),
+    );
+    if (refunded > units) throw new Notice(t("A refund cannot exceed its payment."));
+    const done = await till
+      .refundPayment({ merchant: till.program.merchant, reference: sale, units, in_points }, refunded)
+      .catch((error: unknown) => {
+        throw error instanceof WmallError && error.code === "not_found"
+          ? new Notice(t("No payment has this receipt number and amount."))
+          : error;
+      });
+    show(done);
+  };
+  const kinds = [
+    ["", t("An award")],
+    ["money", t("A payment")],
+    ["points", t("A wallet's redemption")],
+    ["card", t("A card's redemption")],
+  ];
+  const sale = <Field name="sale" label={t("Receipt number of the sale")} value={params.sale} />;
+  return (
+    <Page title={t("Refund")} back="#sales">
+      <div class="chips">
+        {kinds.map(([kind, label]) => (
+          <a class="chip" aria-current={kind === (params.kind ?? "")} href={link("refund", { kind, sale: params.sale ?? "" })}>
+            {label}
+          </a>
+        ))}
+      </div>
+      {credited ??
+        (params.kind === "card" ? (
+          <Form
+            button={t("Confirm")}
+            submit={(values) =>
+              till.refundRedemption(values.sale).then(
+                (done) => show(done.isRepeat ? null : done),
+                (error: WmallError) => {
+                  throw error.code === "not_found" ? new Notice(t("The shop has no points for this receipt number.")) : error;
+                },
+              )
+            }
+          >
+            {sale}
+          </Form>
+        ) : params.kind ? (
+          <Form button={t("Confirm")} submit={credit}>
+            {sale}
+            <Field name="paid" kind="amount" label={t("Amount paid")} value={params.paid} />
+            <Field
+              name="amount"
+              kind="amount"
+              isOptional
+              label={t("Refund only")}
+              hint={t("The customer gets the value in our points. A payment is refunded once.")}
+            />
+          </Form>
+        ) : (
+          <EntryForm name="refund" button={t("Confirm")} submit={reverse}>
+            {sale}
+            <Field
+              name="amount"
+              kind="amount"
+              isOptional
+              label={t("Points")}
+              hint={t("Leave it empty to take back all of the sale's points.")}
+            />
+          </EntryForm>
+        ))}
+    </Page>
+  );
+}

@@ -1,0 +1,165 @@
+/** Finds a sale by its receipt, and undoes its payment and its points together. */
+
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import type { TillSale } from "wmall";
+import { CREDIT, REDEEMED, receiptOf, salesOf } from "wmall/takings";
+import { DAY_MS } from "../days.js";
+import { quantity } from "../session.js";
+import { Await, Field, Form, List, Outcome, Page, Row, link, useLoad, type Values } from "../ui.js";
+import { Notice, POINT_DECIMALS, editable, t, time, typedOrZero } from "../words.js";
+import { amountOf } from "./charge.js";
+import { useShop, type Shop } from "./shop.js";
+
+const RECENT_SALES = 20;
+/** A search goes back further only while it has found nothing. */
+const SEARCH_DAYS = [1, 7, 31, 366];
+
+/** What is left to refund of a sale: units of its bill, of its redemption, and of its award. */
+interface Refundable {
+  paid: bigint;
+  redeemed: bigint;
+  awarded: bigint;
+}
+
+async function search({ till }: Shop, receipt: string, minDays: number): Promise<TillSale[]> {
+  if (!receipt) return salesOf((await till.closeDay(till.chain.now() - DAY_MS)).entries).slice(0, RECENT_SALES);
+
+  for (const days of SEARCH_DAYS.filter((one) => one >= minDays)) {
+    const sales = await till.findSales(receipt, till.chain.now() - days * DAY_MS);
+    if (sales.length > 0) return sales;
+  }
+  return [];
+}
+
+async function refundable({ till: { chain, program } }: Shop, { reference, bill, redeemed }: TillSale): Promise<Refundable> {
+  const entry = (name: string): Promise<{ reversible: string | null } | null> =>
+    chain.query("points", { entry: { merchant: program.merchant, reference: name } }) as ReturnType<typeof entry>;
+  const payment = bill && (await chain.billPayment(bill));
+
+  return {
+    paid: bill && payment && !(await entry(CREDIT + payment.transaction)) ? bill.units : 0n,
+    redeemed: redeemed > 0n && !(await entry(CREDIT + reference + REDEEMED)) ? redeemed : 0n,
+    awarded: BigInt((await entry(reference))?.reversible ?? 0),
+  };
+}
+
+function RefundForm({ sale: { reference, bill }, left }: { sale: TillSale; left: Refundable }): VNode {
+  const shop = useShop();
+  const { till, points } = shop;
+  const [done, setDone] = useState<VNode[]>();
+  const decimals = bill?.in_points ? points.decimals : POINT_DECIMALS;
+
+  // Each step has a fixed reference, so pressing the button again completes an interrupted refund.
+  const submit = async (values: Values): Promise<void> => {
+    const paid = typedOrZero(values.paid, decimals);
+    const awarded = typedOrZero(values.awarded, points.decimals);
+    if (paid > left.paid || awarded > left.awarded) throw new Notice(t("A refund cannot exceed its payment."));
+    if (paid + awarded === 0n && !values.redeemed) throw new Notice(t("Enter an amount above 0, such as 12.50."));
+
+    const lines = [];
+    if (bill && paid > 0n) {
+      const isNew = await till.refundPayment(bill, paid);
+      lines.push(
+        isNew ? t("{0} returned as our points", amountOf(shop, { ...bill, units: paid })) : t("The payment was refunded before."),
+      );
+    }
+    if (values.redeemed) {
+      await till.refundRedemption(reference);
+      lines.push(t("{0} returned to the card", quantity(points, left.redeemed)));
+    }
+    if (awarded > 0n) {
+      await till.refund(`${reference}#left-${left.awarded}`.slice(-128), reference, awarded);
+      lines.push(t("{0} taken back", quantity(points, awarded)));
+    }
+
+    setDone(lines.map((line) => <p>{line}</p>));
+  };
+
+  if (done)
+    return (
+      <Outcome kind="done" title={t("Refunded")}>
+        {done}
+      </Outcome>
+    );
+  if (left.paid + left.redeemed + left.awarded === 0n) return <p class="card empty">{t("Nothing is left to refund.")}</p>;
+  return (
+    <Form button={t("Confirm")} submit={submit}>
+      {left.paid > 0n && (
+        <Field
+          name="paid"
+          kind="amount"
+          label={t("Give back")}
+          value={editable(left.paid, decimals)}
+          hint={t("The customer gets the value in our points. A payment is refunded once.")}
+        />
+      )}
+      {left.redeemed > 0n && (
+        <label class="row">
+          <input type="checkbox" name="redeemed" defaultChecked />
+          {t("Return {0} to the card", quantity(points, left.redeemed))}
+        </label>
+      )}
+      {left.awarded > 0n && (
+        <Field name="awarded" kind="amount" label={t("Points to take back")} value={editable(left.awarded, points.decimals)} />
+      )}
+      <p class="hint">{t("For a partial refund, lower the figures. Give back any cash or card payment yourself.")}</p>
+    </Form>
+  );
+}
+
+function Sale({ sale }: { sale: TillSale }): VNode {
+  const shop = useShop();
+  const { reference, timeMs, bill, awarded } = sale;
+  return (
+    <>
+      <div class="card list">
+        <Row title={time(timeMs, shop.settings.time_zone)} note={reference} />
+        {bill && <Row title={t("Amount paid")}>{amountOf(shop, bill)}</Row>}
+        {awarded > 0n && <Row title={t("Points awarded")}>{quantity(shop.points, awarded)}</Row>}
+      </div>
+      <Await of={useLoad(() => refundable(shop, sale))}>{(left) => <RefundForm sale={sale} left={left} />}</Await>
+    </>
+  );
+}
+
+export function Refund({ params: { receipt = "", days = "0", at } }: { params: Values }): VNode {
+  const shop = useShop();
+  const found = useLoad(async () =>
+    (await search(shop, receipt, Number(days))).filter(({ timeMs }) => !at || timeMs === Number(at)),
+  );
+  const row = ({ reference, timeMs, bill, awarded, redeemed }: TillSale): VNode => (
+    <Row
+      href={link("sales", { receipt: reference, days, at: String(timeMs) })}
+      title={receiptOf(reference)}
+      note={time(timeMs, shop.settings.time_zone)}
+    >
+      {bill ? amountOf(shop, bill) : quantity(shop.points, awarded || redeemed)}
+    </Row>
+  );
+
+  return (
+    <Page title={t("Refund")} back={receipt && "#sales"}>
+      {!receipt && (
+        <Form button={t("Find the sale")} submit={(values) => location.assign(link("sales", values))}>
+          <Field name="receipt" label={t("Receipt number")} />
+        </Form>
+      )}
+      <Await of={found}>
+        {(sales) =>
+          receipt && sales.length === 1 ? <Sale sale={sales[0]} /> : <List empty={t("No sale was found.")}>{sales.map(row)}</List>
+        }
+      </Await>
+      {receipt && days === "0" && (
+        <a class="button quiet" href={link("sales", { receipt: receiptOf(receipt), days: "366" })}>
+          {t("Other sales with this number")}
+        </a>
+      )}
+      {found.value?.length === 0 && receipt && (
+        <a class="button" href={link("refund", { sale: receipt })}>
+          {t("Enter the details by hand")}
+        </a>
+      )}
+    </Page>
+  );
+}

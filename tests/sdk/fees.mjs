@@ -1,0 +1,18 @@
+// On a chain with fees, empty wallets collect the vouchers of a TypeScript till and of a Python till.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { Till, parseCode } from "wmall";
+import { connect, partyKey } from "./parties.mjs";
+
+const operator = await connect(await partyKey("operator"));
+const shop = await connect(await partyKey("merchant-1"));
+const feeAsset = await shop.chain.feeAsset();
+await operator.chain.transfer(operator.key, shop.address, feeAsset, 10_000n);
+
+const till = await Till.open(shop.chain, shop.key, "TEA");
+const fromPython = parseCode(execFileSync("python", ["counter.py"], { encoding: "utf8" }), shop.chain.chainId);
+for (const voucher of [fromPython, await till.voucher("with fees", 70n)]) {
+  const wallet = await connect();
+  await wallet.chain.collect(wallet.key, voucher);
+  assert.deepEqual((await wallet.chain.balances(wallet.address)).map(({ units }) => units), [70n]);
+}

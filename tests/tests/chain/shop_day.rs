@@ -1,0 +1,120 @@
+//! A shop's day on a production devnet, through the SDK and in browsers.
+
+use serde_json::{Value, json};
+use wmall_chain_api::MemberSecret;
+use wmall_chain_runtime::points::{Change, Customer, Entry};
+
+use super::assets::{User, enact_council_subcommand};
+use super::explorer::run_browser_script;
+use super::points::{split_args, start_production_style_chain};
+use super::sdk::InstalledSdks;
+use super::*;
+
+#[test]
+fn shared_rules_match_the_rust_sdk() {
+    let rules: Value = serde_json::from_str(include_str!("../../sdk/rules.json")).unwrap();
+    let cases = |name: &str| rules[name].as_array().unwrap();
+    let number = |value: &Value| value.as_u64().unwrap();
+
+    assert_eq!(rules["max_message_bytes"], wmall_mail::MAX_TEXT);
+    assert_eq!(rules["max_image_bytes"], wmall_till::MAX_IMAGE_BYTES);
+    assert_eq!(
+        rules["default_return_days"],
+        wmall_chain_runtime::mall::DEFAULT_RETURN_DAYS
+    );
+    for case in cases("lowest_proceeds") {
+        let sale = wmall_client::Trade::Sell(wmall_ledger::council());
+        assert_eq!(
+            case[1],
+            sale.limit(number(&case[0]), wmall_client::DEFAULT_SLIPPAGE_BPS)
+        );
+    }
+    for case in cases("withdrawal_fees") {
+        assert_eq!(
+            case[2],
+            wmall_chain_runtime::reserve::withdrawal_fee(number(&case[0]), number(&case[1]))
+        );
+    }
+    for case in cases("members") {
+        assert_eq!(
+            case[1],
+            wmall_chain_api::canonical_member(case[0].as_str().unwrap())
+        );
+    }
+}
+
+#[test]
+#[ignore = "test-all: needs Python and Node.js"]
+fn seeded_day_matches_the_cash_book() {
+    let cluster = &start_production_style_chain(&["2", "--explorer"]);
+    let installed = InstalledSdks::new(cluster);
+    let variables = format!(
+        "export PARTIES={0}/parties WMALL_CA={0}/rpc/rpc.pem",
+        cluster.path("net")
+    );
+    installed.run_shell_script(&format!("{variables}; node rules.mjs; node day.mjs"));
+
+    enact_council_subcommand(
+        cluster,
+        &split_args("parameters --set fees.base=10 --set fees.per_leaf=3"),
+    );
+    enact_council_subcommand(cluster, &["seats"]);
+    wait_for_all_validators(cluster, "fees are charged", |status| status["epoch"] == 1);
+    installed.run_shell_script(&format!("{variables}; node fees.mjs"));
+}
+
+#[test]
+#[ignore = "test-all: needs Chromium and Firefox"]
+fn new_shop_gets_through_a_day_in_browsers() {
+    run_browser_script(&start_production_style_chain(&["1", "--explorer"]), "day");
+}
+
+#[tokio::test]
+#[ignore = "test-all: starts a production devnet"]
+async fn respelled_members_keep_one_balance() {
+    let cluster = &start_production_style_chain(&["1"]);
+    let shop = User::from_devnet_account(cluster, "merchant-1");
+    let key = KeyFile::load(shop.key.as_ref()).unwrap();
+    let run =
+        |command: &str| cluster.run_json(&split_args(&format!("{command} --key {}", shop.key)));
+    let balance =
+        |member: &str| run(&format!("points balance --member {member}"))["balance"].clone();
+
+    // Release 0.3.0 hashes each spelling as it is. The customer `Bo@x` has spent everything.
+    let id = |member| MemberSecret::of(&key).exact_member(member);
+    let award = |member| Change::Award {
+        customer: Customer::Member(id(member)),
+        units: 10,
+    };
+    let changes = [
+        award("Ann@x"),
+        award("ann@x"),
+        award("1,001"),
+        award("Bo@x"),
+        Change::Redeem {
+            member: id("Bo@x"),
+            units: 10,
+        },
+    ];
+    let entries = Vec::from_iter((1..).zip(changes).map(|(number, change)| Entry {
+        reference: format!("R{number}"),
+        change,
+    }));
+    chain_client(cluster)
+        .record_entries(&key, key.account(), &entries)
+        .await
+        .unwrap();
+    run("points award --member 1,001 --points 1 --reference by-hand");
+    assert_eq!(balance("1,001"), "11");
+
+    let rows =
+        "reference;member;amount\nR1;Ann@x;10\nR3;1,001;10\nR4;Bo@x;10\nR6;ANN@x;5\nR7;1001;5\n";
+    let file = cluster.write("sales.csv", rows.as_bytes());
+    for _ in 0..2 {
+        run(&format!("points import {file} --per 1"));
+        assert_eq!(
+            json!(["Ann@x", "ann@x", "1,001", "1001", "Bo@x"].map(balance)),
+            json!(["25", "25", "16", "16", "0"])
+        );
+    }
+}
