@@ -1,7 +1,7 @@
 /** A till on the command line. docs/guides/sdk.md lists its variables and commands. */
 
 import { createInterface } from "node:readline";
-import { Client, Key, MemberSecret, Till, WmallError, codeLink, parseAmount, showAmount } from "wmall";
+import { type Bill, Client, Key, MemberSecret, Till, WmallError, codeLink, parseAmount, showAmount } from "wmall";
 
 const { WMALL_VALIDATORS = "", WMALL_CHAIN = "", WMALL_KEY = "", WMALL_MERCHANT = "", WMALL_EXPLORER = "" } = process.env;
 const { WMALL_TOKEN, WMALL_MEMBER_SECRET } = process.env;
@@ -9,12 +9,21 @@ const chain = new Client(WMALL_VALIDATORS.split(","), WMALL_CHAIN, { token: WMAL
 const secret = WMALL_MEMBER_SECRET ? await MemberSecret.load(WMALL_MEMBER_SECRET) : undefined;
 const till = await Till.open(chain, await Key.load(WMALL_KEY), WMALL_MERCHANT, secret);
 const { decimals } = till.program;
+const references = new Map<string, string>();
 let sinceMs = Date.now() - 86_400_000;
+
+/** Returns the same bill for a repeated receipt, so that the receipt is paid once. */
+function billOf(receipt: string, amount: string): Bill {
+  const units = parseAmount(amount, 4);
+  const reference = references.get(receipt) ?? till.newBill(receipt, units).reference;
+  references.set(receipt, reference);
+  return till.bill(reference, units);
+}
 
 async function run([command, receipt, value, member]: string[]): Promise<string> {
   switch (command) {
     case "charge": {
-      const bill = till.bill(receipt, parseAmount(value, 4));
+      const bill = billOf(receipt, value);
       console.log(codeLink(WMALL_EXPLORER, chain.chainId, bill));
       return (await till.awaitPayment(bill)) ? "paid" : "expired";
     }
@@ -34,7 +43,7 @@ async function run([command, receipt, value, member]: string[]): Promise<string>
       await till.refundRedemption(receipt);
       return "restored";
     case "credit":
-      return (await till.refundPayment(till.bill(receipt, parseAmount(value, 4)))) ? "credited" : "credited before";
+      return (await till.refundPayment(billOf(receipt, value))) ? "credited" : "credited before";
     case "close": {
       const { totals, untilMs } = await till.closeDay(sinceMs);
       sinceMs = untilMs;

@@ -16,6 +16,7 @@ import type { Executed } from "./receipts.js";
 import { MAX_MESSAGE_BYTES } from "./rules.js";
 
 const SALT = 16;
+const MAX_COPIES = 3;
 const MAX_PAGES = 200;
 
 /** The conversation with an account, or that of an order. */
@@ -134,7 +135,8 @@ export class Mailbox {
       key: hex.encode(this.key.public),
     };
     const id = idOf(header);
-    const copies = await Promise.all([this.publicKey, ...readers].map((reader) => seal(reader, id, salted)));
+    // A manager that writes to another shop has no room for its own copy, and reads that of its shop.
+    const copies = await Promise.all([this.publicKey, ...readers].slice(-MAX_COPIES).map((reader) => seal(reader, id, salted)));
     return { ...header, signature: base64.encode(this.key.sign(id)), copies: copies.map(base64.encode) };
   }
 

@@ -4,7 +4,7 @@ import sys
 import time
 from os import environ as env
 
-from wmall import Client, Key, MemberSecret, Till, WmallError, code_link, parse_amount, show_amount
+from wmall import Bill, Client, Key, MemberSecret, Till, WmallError, code_link, parse_amount, show_amount
 
 validators = env["WMALL_VALIDATORS"].split(",")
 chain = Client(validators, env["WMALL_CHAIN"], token=env.get("WMALL_TOKEN"), ca_file=env.get("WMALL_CA"))
@@ -13,12 +13,20 @@ till = Till(chain, Key.load(env["WMALL_KEY"]), env["WMALL_MERCHANT"], secret)
 explorer = env["WMALL_EXPLORER"]
 decimals = till.program["decimals"]
 since_ms = int(time.time() * 1000) - 86_400_000
+references: dict[str, str] = {}
+
+
+def bill_of(receipt: str, amount: str) -> Bill:
+    """Returns the same bill for a repeated receipt, so that the receipt is paid once."""
+    units = parse_amount(amount, 4)
+    return till.bill(references.setdefault(receipt, till.new_bill(receipt, units).reference), units)
+
 
 for line in sys.stdin:
     try:
         match line.split():
             case ["charge", receipt, amount]:
-                bill = till.bill(receipt, parse_amount(amount, 4))
+                bill = bill_of(receipt, amount)
                 print(code_link(explorer, chain.chain_id, bill), flush=True)
                 print("paid" if till.await_payment(bill) else "expired")
             case ["award", receipt, points]:
@@ -38,7 +46,7 @@ for line in sys.stdin:
                 till.refund_redemption(receipt)
                 print("restored")
             case ["credit", receipt, amount]:
-                done = till.refund_payment(till.bill(receipt, parse_amount(amount, 4)))
+                done = till.refund_payment(bill_of(receipt, amount))
                 print("credited" if done else "credited before")
             case ["close"]:
                 report = till.close_day(since_ms)

@@ -90,45 +90,41 @@ fn boxed<'a>(command: impl AsyncFnOnce() -> Result<(), Failure> + 'a) -> Command
     Box::pin(async move { command().await })
 }
 
+/// Boxes a command that needs a client of the chain.
+macro_rules! on_chain {
+    ($run:path, $context:ident, $command:ident) => {
+        boxed(async move || $run($context, &$context.chain_client()?, $command).await)
+    };
+}
+
 fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
     use LazySubcommands as Lazy;
 
-    macro_rules! run {
-        ($run:path, $arguments:expr) => {
-            boxed(async move || $run(context, $arguments).await)
-        };
-    }
-    macro_rules! on_chain {
-        ($run:path, $command:ident) => {
-            boxed(async move || $run(context, &context.chain_client()?, $command).await)
-        };
-    }
-
     match command {
-        Command::Put(args) => run!(transfer::put, args),
-        Command::Get(args) => run!(transfer::get, args),
+        Command::Put(args) => boxed(async move || transfer::put(context, args).await),
+        Command::Get(args) => boxed(async move || transfer::get(context, args).await),
         Command::Verify(args) => {
             boxed(async move || verify::verify(context, &args.source, args.deep).await)
         }
-        Command::Ls(args) => run!(list::ls, args),
-        Command::Rm(args) => run!(remove::rm, args),
-        Command::Sync(args) => run!(tree::sync::sync, args),
-        Command::Mirror(args) => run!(objects::mirror::run, args),
-        Command::Undelete(args) => run!(remove::undelete, args),
+        Command::Ls(args) => boxed(async move || list::ls(context, args).await),
+        Command::Rm(args) => boxed(async move || remove::rm(context, args).await),
+        Command::Sync(args) => boxed(async move || tree::sync::sync(context, args).await),
+        Command::Mirror(args) => boxed(async move || objects::mirror::run(context, args).await),
+        Command::Undelete(args) => boxed(async move || remove::undelete(context, args).await),
         Command::Pool(Lazy(command)) => {
-            run!(buckets::run_pool_command, command)
+            boxed(async move || buckets::run_pool_command(context, command).await)
         }
         Command::Bucket(Lazy(command)) => {
-            run!(buckets::run_bucket_command, command)
+            boxed(async move || buckets::run_bucket_command(context, command).await)
         }
         Command::Seal(Lazy(command)) => {
-            run!(objects::seal::run, command)
+            boxed(async move || objects::seal::run(context, command).await)
         }
         Command::File(Lazy(command)) => {
-            run!(inspect::run_file_command, command)
+            boxed(async move || inspect::run_file_command(context, command).await)
         }
         Command::Chunk(Lazy(command)) => {
-            run!(inspect::run_chunk_command, command)
+            boxed(async move || inspect::run_chunk_command(context, command).await)
         }
         Command::Status => boxed(async move || status::print_cluster_status(context).await),
         Command::Top => boxed(async move || top::run(context).await),
@@ -145,76 +141,76 @@ fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
             boxed(async move || doctor::run(context, &args.dir, args.node.as_deref()).await)
         }
         Command::Events(args) => {
-            run!(events::run_events_command, &args)
+            boxed(async move || events::run_events_command(context, &args).await)
         }
         Command::Capacity { command } => {
-            run!(capacity::run_capacity_command, command)
+            boxed(async move || capacity::run_capacity_command(context, command).await)
         }
         Command::Node(Lazy(command)) => {
-            run!(topology::run_node_command, command)
+            boxed(async move || topology::run_node_command(context, command).await)
         }
         Command::Disk(Lazy(command)) => {
-            run!(topology::run_disk_command, command)
+            boxed(async move || topology::run_disk_command(context, command).await)
         }
-        Command::Layout(Lazy(command)) => run!(layout::run, command),
+        Command::Layout(Lazy(command)) => boxed(async move || layout::run(context, command).await),
         Command::Pg(Lazy(command)) => {
-            run!(topology::run_placement_group_command, command)
+            boxed(async move || topology::run_placement_group_command(context, command).await)
         }
-        Command::Job(Lazy(command)) => run!(job::run, command),
+        Command::Job(Lazy(command)) => boxed(async move || job::run(context, command).await),
         Command::Support(Lazy(SupportCommand::Bundle { file })) => {
             boxed(async move || support::write_support_bundle(context, &file).await)
         }
-        Command::Migrate(args) => run!(migrate::run, &args),
+        Command::Migrate(args) => boxed(async move || migrate::run(context, &args).await),
         Command::Upgrade(Lazy(command)) => {
-            run!(upgrade::run, command)
+            boxed(async move || upgrade::run(context, command).await)
         }
         Command::User(Lazy(command)) => {
-            run!(identity::run_user_command, command)
+            boxed(async move || identity::run_user_command(context, command).await)
         }
-        Command::Audit(args) => run!(audit::run_audit_command, &args),
+        Command::Audit(args) => boxed(async move || audit::run_audit_command(context, &args).await),
         Command::Proof(args) => {
             boxed(async move || proof::create_proof(context, args.cid, args.chunk).await)
         }
         Command::VerifyProof(args) => {
             boxed(async move || proof::verify_proof(&args.proof, args.cid, args.data.as_deref()))
         }
-        Command::Meta(Lazy(command)) => run!(meta::run, command),
+        Command::Meta(Lazy(command)) => boxed(async move || meta::run(context, command).await),
         Command::Cluster(Lazy(command)) => {
             boxed(async move || cluster_init::run_cluster_command(command))
         }
         Command::MetadataNode(Lazy(command)) => {
-            run!(role::run_metadata_node_command, command)
+            boxed(async move || role::run_metadata_node_command(context, command).await)
         }
         Command::DataNode(Lazy(command)) => {
-            run!(role::run_data_node_command, command)
+            boxed(async move || role::run_data_node_command(context, command).await)
         }
         Command::Gateway(Lazy(command)) => {
-            run!(nodes::gateway::run_gateway_command, command)
+            boxed(async move || nodes::gateway::run_gateway_command(context, command).await)
         }
         Command::Key(Lazy(command)) => {
-            run!(cluster::keys::run_key_command, command)
+            boxed(async move || cluster::keys::run_key_command(context, command).await)
         }
         Command::Share(args) => boxed(async move || cluster::keys::print_presigned_url(&args)),
-        Command::Chain(Lazy(command)) => run!(commands::run, command),
+        Command::Chain(Lazy(command)) => boxed(async move || commands::run(context, command).await),
         Command::Asset(Lazy(command)) => {
             boxed(async move || chain::asset::run(context, &context.chain_client()?, command).await)
         }
-        Command::Member(Lazy(command)) => on_chain!(loyalty::member::run, command),
+        Command::Member(Lazy(command)) => on_chain!(loyalty::member::run, context, command),
         Command::Points(Lazy(command)) => {
-            run!(loyalty::program::run, command)
+            boxed(async move || loyalty::program::run(context, command).await)
         }
-        Command::Reserve(Lazy(command)) => on_chain!(loyalty::reserve::run, command),
-        Command::Exchange(Lazy(command)) => on_chain!(loyalty::exchange::run, command),
+        Command::Reserve(Lazy(command)) => on_chain!(loyalty::reserve::run, context, command),
+        Command::Exchange(Lazy(command)) => on_chain!(loyalty::exchange::run, context, command),
         Command::Settlement(Lazy(command)) => {
-            run!(loyalty::settlement::run, command)
+            boxed(async move || loyalty::settlement::run(context, command).await)
         }
-        Command::Equity(Lazy(command)) => on_chain!(equity::shares::run, command),
-        Command::Market(Lazy(command)) => on_chain!(equity::market::run, command),
+        Command::Equity(Lazy(command)) => on_chain!(equity::shares::run, context, command),
+        Command::Market(Lazy(command)) => on_chain!(equity::market::run, context, command),
         Command::Gov(Lazy(command)) => {
             boxed(async move || equity::gov::run(context, &context.chain_client()?, command).await)
         }
         Command::Mall(Lazy(command)) => {
-            run!(mall::shop::run, command)
+            boxed(async move || mall::shop::run(context, command).await)
         }
         Command::Order(Lazy(command)) => {
             boxed(async move || mall::order::run(context, &context.chain_client()?, command).await)
@@ -223,39 +219,39 @@ fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
             boxed(async move || mall::ads::run(context, &context.chain_client()?, command).await)
         }
         Command::Growth(Lazy(command)) => {
-            run!(equity::growth::run, command)
+            boxed(async move || equity::growth::run(context, command).await)
         }
-        Command::Message(Lazy(command)) => on_chain!(mall::message::run, command),
+        Command::Message(Lazy(command)) => on_chain!(mall::message::run, context, command),
         Command::Data(Lazy(command)) => {
             boxed(async move || mall::data::run(context, &context.chain_client()?, command).await)
         }
         Command::Channel(Lazy(command)) => {
-            run!(privacy::channel::run, command)
+            boxed(async move || privacy::channel::run(context, command).await)
         }
-        Command::Bridge(Lazy(command)) => on_chain!(privacy::bridge::run, command),
+        Command::Bridge(Lazy(command)) => on_chain!(privacy::bridge::run, context, command),
         Command::Contract(Lazy(command)) => {
-            run!(extensions::contract::run, command)
+            boxed(async move || extensions::contract::run(context, command).await)
         }
         Command::Evm(Lazy(command)) => {
-            run!(extensions::evm::run, command)
+            boxed(async move || extensions::evm::run(context, command).await)
         }
         Command::Private(Lazy(command)) => {
-            run!(privacy::private::run, command)
+            boxed(async move || privacy::private::run(context, command).await)
         }
         Command::Credential(Lazy(command)) => {
-            run!(privacy::credential::run, command)
+            boxed(async move || privacy::credential::run(context, command).await)
         }
-        Command::Hidden(Lazy(command)) => on_chain!(privacy::hidden::run, command),
+        Command::Hidden(Lazy(command)) => on_chain!(privacy::hidden::run, context, command),
         Command::Explorer(Lazy(command)) => {
-            run!(web::run_explorer_command, command)
+            boxed(async move || web::run_explorer_command(context, command).await)
         }
         Command::Wallet(Lazy(command)) => {
-            run!(web::run_wallet_command, command)
+            boxed(async move || web::run_wallet_command(context, command).await)
         }
         Command::Validator(Lazy(command)) => {
-            run!(validator::run_validator_command, command)
+            boxed(async move || validator::run_validator_command(context, command).await)
         }
-        Command::Devnet(Lazy(command)) => run!(devnet::run, command),
+        Command::Devnet(Lazy(command)) => boxed(async move || devnet::run(context, command).await),
         Command::Completions { shell } => boxed(async move || manual::print_completions(shell)),
         Command::Man {
             dir,

@@ -26,6 +26,7 @@ from .rpc import _InvalidRequestError, to_bytes, to_text
 
 _MAX_TEXT = 4096
 _SALT = 16
+_MAX_COPIES = 3
 _MAX_PAGES = 2000
 
 Envelope = dict[str, Any]
@@ -141,7 +142,8 @@ class Mailbox:
             "digest": blake3(salted).hexdigest(),
             "key": self._key.public.hex(),
         }
-        copies = [_copy(envelope, salted, reader) for reader in (self._public, *readers)]
+        # A manager that writes to another shop has no room for its own copy, and reads that of its shop.
+        copies = [_copy(envelope, salted, reader) for reader in (self._public, *readers)[-_MAX_COPIES:]]
         return {**envelope, "signature": to_text(self._key.sign(_id(envelope))), "copies": copies}
 
     def send(self, envelope: Envelope) -> None:

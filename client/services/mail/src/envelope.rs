@@ -17,7 +17,7 @@ use crate::error::{MailCode, Result, invalid_input_error, mail_error};
 pub const MAX_TEXT: usize = 4096;
 const SALT_BYTES: usize = 16;
 const HPKE_OVERHEAD: usize = 48;
-const MAX_READERS: usize = 4;
+pub(crate) const MAX_READERS: usize = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ciphertext(#[serde(with = "Base64")] pub(crate) Vec<u8>);

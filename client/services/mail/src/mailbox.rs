@@ -236,7 +236,9 @@ impl<'a> Mailbox<'a> {
             );
         }
 
-        Envelope::seal(header, text, self.key, &readers)
+        // A manager that writes to another shop has no room for its own copy, and reads that of its shop.
+        let excess = readers.len().saturating_sub(crate::envelope::MAX_READERS);
+        Envelope::seal(header, text, self.key, &readers[excess..])
     }
 
     /// Stores a message durably for both parties.

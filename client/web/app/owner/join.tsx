@@ -99,7 +99,7 @@ export function Join({ onChoice }: { onChoice: () => void }): VNode {
       {applicant && <Application account={applicant} />}
       {shops.value?.map(([id, name]) => (
         <button class="primary" onClick={() => choose(id)}>
-          {t("Work for {0}", name)}
+          {t("Manage {0}", name)}
         </button>
       ))}
       <a class="button primary" href="#main-key">

@@ -12,7 +12,7 @@ const LINES: Record<SettlementLineKind, [sign: string, label: string]> = {
   points_bought: ["+", t("Points that customers bought")],
   fee: ["−", t("Fee")],
   deposit: ["+", t("Paid in")],
-  withdrawal: ["−", t("Withdrawal")],
+  withdrawal: ["−", t("Taken out")],
   payout: ["−", t("Earnings paid out")],
   refund: ["+", t("Fee refunded")],
   sales: ["+", t("Completed orders")],

@@ -61,7 +61,7 @@ function Review({ file: { totals, warnings, batches }, secret }: { file: ReadFil
   return (
     <Form button={t("Record these sales")} submit={record}>
       <div class="card list">
-        <Row title={t("Rows")} note={t("Without a member: {0}", totals.without_member)}>
+        <Row title={t("Rows in the file")} note={t("Without a member: {0}", totals.without_member)}>
           {String(totals.rows)}
         </Row>
         <Row title={t("Customers")}>{String(totals.members)}</Row>

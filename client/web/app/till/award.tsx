@@ -168,7 +168,7 @@ export function Award({ params }: { params: Values }): VNode {
         <Keypad>
           {settings.amount_per_point > 0n && (
             <div onInput={fillPoints}>
-              <Field name="total" kind="keypad" isOptional label={t("Amount")} value={params.total} />
+              <Field name="total" kind="keypad" isOptional label={t("Sale amount")} value={params.total} />
             </div>
           )}
           <Field name="amount" kind="keypad" label={t("Points")} value={earnedBy(shop, params.total)} />

@@ -61,7 +61,7 @@ export function Charge({ params }: { params: Values }): VNode {
       <QueuedAwards />
       <Form button={t("Show code")} submit={submit}>
         <Keypad>
-          <Field name="amount" kind="keypad" label={t("Amount")} value={params.amount} />
+          <Field name="amount" kind="keypad" label={t("Sale amount")} value={params.amount} />
           <Field name="part" kind="keypad" isOptional label={t("Part by wallet")} />
         </Keypad>
         <Field

@@ -34,13 +34,14 @@ fn seed_phrase_of(key: &KeyFile) -> String {
         .unwrap_or_default()
 }
 
-/// Reads a seed phrase in any case, with any separators and numbering between its words.
+/// Reads an English or Chinese seed phrase in any case, with any separators and numbering between its words.
 fn key_from_seed_phrase(phrase: &str) -> Result<KeyFile> {
+    let is_chinese = |letter: char| ('\u{4e00}'..='\u{9fff}').contains(&letter);
     let phrase = phrase.to_lowercase();
     let words = Vec::from_iter(
         phrase
             .split(|letter: char| !letter.is_alphabetic())
-            .filter(|word| !word.is_empty()),
+            .flat_map(|run| run.split_inclusive(is_chinese)),
     );
     if words.len() != 24 {
         return Err(invalid_input(tr!(
@@ -277,7 +278,11 @@ mod tests {
             .enumerate()
             .map(|(at, word)| format!("{}. {word},\r\n", at + 1))
             .collect();
+        let chinese = Mnemonic::from_entropy_in(bip39::Language::SimplifiedChinese, &key.seed());
+        let chinese = chinese.unwrap().to_string();
         for written in [
+            &chinese,
+            &chinese.replace(' ', ""),
             &phrase,
             &numbered,
             &format!("\u{feff} {}\u{a0}", phrase.to_uppercase()),
