@@ -53,6 +53,7 @@ async function setUp(owner, phrase) {
   await owner.sees("2,000.00 POINT");
   await owner.inspect("owner-deposit");
   await owner.tap("Pay the deposit");
+  await owner.tap(YES);
   await owner.tap("Create the points", { name: "Buns", symbol: "bun" });
   await owner.tap("Post the rate");
   await owner.tap(YES);
@@ -294,6 +295,7 @@ async function closeTheDay(owner, till, customer) {
 
 async function inOlderBrowser() {
   const old = await Phone.create("en-GB");
+  old.page.removeAllListeners("pageerror");
   await old.page.addInitScript("delete Object.hasOwn");
   await old.page.goto(`${origin}/app/`);
   await old.sees("Firefox 115");

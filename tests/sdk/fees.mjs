@@ -16,3 +16,9 @@ for (const voucher of [fromPython, await till.voucher("with fees", 70n)]) {
   await wallet.chain.collect(wallet.key, voucher);
   assert.deepEqual((await wallet.chain.balances(wallet.address)).map(({ units }) => units), [70n]);
 }
+
+// Without its sponsor's signature, a simulation must not reveal whether that account can pay.
+const stranger = await connect();
+const sponsor = { address: shop.address, public: shop.key.public, sign: (message) => stranger.key.sign(message) };
+const action = { mall: { cancel_bill: { bill: { merchant: shop.address, reference: "probe", units: 1n, in_points: false }, as_till: false } } };
+await assert.rejects(stranger.chain.simulate(stranger.key, action, { sponsor }), { code: "denied" });

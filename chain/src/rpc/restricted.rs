@@ -147,7 +147,17 @@ impl RestrictedApi {
         }
 
         let own = *self.viewer.accounts.first().ok_or_else(role_denied_error)?;
+        let transaction = transaction.clone();
         let check = move |api: Api| {
+            // A sponsor agrees to a simulation by signing a draft that has always been expired.
+            let is_signed = || {
+                Transaction::check(&transaction.0, &api.node.ledger.chain, &wmall_rbft::Zip215)
+                    .is_ok()
+            };
+            if sends && unsigned.valid_until_ms == 0 && is_signed() {
+                return Ok(());
+            }
+
             let state = api.node.ledger.state();
             let state = Reader(&*state);
             let may = || -> Result<bool, wmall_ledger::StateError> {

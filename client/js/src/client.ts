@@ -179,7 +179,7 @@ export class Client extends Reader {
 
       signers = { cosigner: voucher };
       await this.simulate(key, action, signers).catch((own: WmallError) => {
-        throw own.resultName === "cannot_pay_fee" ? error : own;
+        throw own.result === undefined || own.resultName === "cannot_pay_fee" ? error : own;
       });
     }
 

@@ -72,11 +72,11 @@ export class Mailbox {
     private readonly explorer: Explorer,
     private readonly chain: Client,
     private readonly key: Key,
-    { shop = key.address, addressSecret }: { shop?: string; addressSecret?: Uint8Array } = {},
+    { shop = key.address, addressSecret }: { shop?: string; addressSecret?: Uint8Array | Uint8Array[] } = {},
   ) {
     this.account = shop;
     this.secrets = [key, ...key.previous].flatMap((one) => [one.readerSecret(), one.addressSecret()]);
-    if (addressSecret) this.secrets.push(addressSecret);
+    if (addressSecret) this.secrets.push(...[addressSecret].flat());
   }
 
   private get publicKey(): Uint8Array {

@@ -250,9 +250,11 @@ export class Reader {
     if (equalBytes(typed, canonical)) return typed;
 
     const position = await this.positionOf(points, typed);
-    const card = await this.tableEntry("points.cards", position);
-    const isUsed = Object.values(card ?? {}).some(Boolean) || (await this.tableEntry("points.pending-units", position));
-    return isUsed ? typed : canonical;
+    const { debt, ...held } = (await this.tableEntry("points.cards", position)) ?? { debt: 0n };
+    if (Object.values(held).some(Boolean) || (await this.tableEntry("points.pending-units", position))) return typed;
+
+    // A late refund can put debt on an emptied card. That card must not hide the canonical one.
+    return debt && !(await this.tableEntry("points.cards", await this.positionOf(points, canonical))) ? typed : canonical;
   }
 
   private async cardPosition(points: AssetName, number: string, secret: MemberSecret): Promise<bigint> {

@@ -79,7 +79,8 @@ export function request(key: Key, body: Body, { sponsor, cosigner }: Signers): R
 export async function estimate(validator: Validator, chain: Uint8Array, { keys, payer, body }: Request): Promise<[Unsigned, number]> {
   const parties = { sender: keys[0].address, fee_payer: payer, signatures: distinct(keys).length };
   const unsigned: Unsigned = { version: 1, chain, ...parties, lane: 0, nonce: 0n, valid_until_ms: 0n, max_fee: 0n, body };
-  const draft = encodeTransaction(unsigned, keys, { draft: true });
+  // A validator simulates with a sponsor only if that has signed. The draft has expired, so it cannot execute.
+  const draft = encodeTransaction(unsigned, keys, { draft: payer === null });
   if (draft.length > MAX_TRANSACTION) {
     throw new WmallError("usage", `the transaction has ${draft.length} bytes, but the limit is ${MAX_TRANSACTION}`);
   }

@@ -106,7 +106,10 @@ export class Till {
     const account = new Key(voucher.seed).address;
 
     await this.record(reference, { award: { customer: { account }, units } });
-    await this.prepayClaim(account);
+    await this.prepayClaim(account).catch((error: WmallError) => {
+      // If the till cannot pay, the voucher is still valid, and its collector pays the fee.
+      if (error.result === undefined && error.code !== "refused") throw error;
+    });
     return voucher;
   }
 

@@ -15,6 +15,7 @@ CAUSES.unshift(
   ["no_shop shop_closed", t("Open the online shop first, under Main key.")],
   ["deposit_overdue", t("Top up the deposit first, under Main key.")],
   ["quota_exceeded", t("Today's limit is reached. Try again tomorrow.")],
+  ["uploads_busy", t("Other files are being read. Try again in a minute.")],
   ["no_shop_bucket", t("This service cannot store photos or descriptions.")],
   ["no_mailbox", t("This service has no messages.")],
 );

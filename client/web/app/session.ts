@@ -77,7 +77,7 @@ export class Session {
   }
 
   /** Switches to the mailbox of a shop that this key manages. */
-  manage(shop: string, addressSecret?: Uint8Array): void {
+  manage(shop: string, addressSecret: Uint8Array[]): void {
     this.account = shop;
     this.mailbox &&= new Mailbox(this.explorer, this.chain, this.key, { shop, addressSecret });
   }

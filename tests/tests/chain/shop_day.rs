@@ -117,4 +117,16 @@ async fn respelled_members_keep_one_balance() {
             json!(["25", "25", "16", "16", "0"])
         );
     }
+
+    for (number, member) in ["2,002", "2002"].into_iter().enumerate() {
+        let rows = format!("member;points\n{member};500\n");
+        let file = cluster.write(&format!("opening-{number}.csv"), rows.as_bytes());
+        run(&format!("points connector opening {file}"));
+    }
+    assert_eq!(balance("2002"), "500");
+
+    let members = cluster.write("members.txt", b"Ann@x\n1001\n2002\n");
+    let secret = cluster.path("new.secret");
+    run(&format!("points rotate-secret {members} -O {secret}"));
+    assert_eq!(balance(&format!("Ann@x --member-secret {secret}")), "25");
 }

@@ -238,7 +238,13 @@ class Reader:
 
         position = self._position_of(points, typed)
         card = self.table_entry("points.cards", position) or {}
-        return typed if any(card.values()) or self.table_entry("points.pending-units", position) else canonical
+        debt = card.pop("debt", 0)
+        if any(card.values()) or self.table_entry("points.pending-units", position):
+            return typed
+
+        # A late refund can put debt on an emptied card. That card must not hide the canonical one.
+        is_only_card = debt and not self.table_entry("points.cards", self._position_of(points, canonical))
+        return typed if is_only_card else canonical
 
     def _card_position(self, points: int | str, number: str, secret: MemberSecret) -> int:
         return self._position_of(points, self.member(points, number, secret))

@@ -79,7 +79,8 @@ def _prepare(chain: bytes, keys: Sequence[Key], body: Body, peer: Peer) -> _Atte
         "signatures": len({key.public for key in keys}),
         "body": body,
     }
-    draft = encode_transaction(unsigned, keys, draft=True)
+    # A validator simulates with a sponsor only if that has signed. The draft has expired, so it cannot execute.
+    draft = encode_transaction({**unsigned, "valid_until_ms": 0}, keys, draft=len(keys) == 1)
     if len(draft) > _MAX_TRANSACTION:
         raise WmallError("usage", f"the transaction has {len(draft)} bytes, but the limit is {_MAX_TRANSACTION}")
     unsigned["max_fee"] = min(2 * abs(int(call("estimate", to_text(draft))["fee"])), (1 << 64) - 1)

@@ -184,7 +184,13 @@ class Till:
         sale = encode("id", self.chain.chain_id) + encode("account", self._merchant) + encode("string", reference)
         seed = derive("voucher seed", self._key.sign(derive("voucher", sale)))
         self.award(reference, units, account=Key(seed).address)
-        self._prepay_claim(Key(seed).address)
+
+        try:
+            self._prepay_claim(Key(seed).address)
+        except WmallError as error:
+            # If the till cannot pay, the voucher is still valid, and its collector pays the fee.
+            if error.result is None and error.code != "refused":
+                raise
         return Voucher(self._merchant, reference, units, seed)
 
     def _prepay_claim(self, voucher: str) -> None:

@@ -55,8 +55,14 @@ impl MailService {
         }
 
         // Anyone can apply, so one quota covers all applicants. It also bounds the list's size.
+        let listed = self.applications().await?;
+        let counter = if listed.iter().any(|other| other.account == account) {
+            "changed-applications"
+        } else {
+            "applications"
+        };
         self.boxes
-            .spend_quota("applications", MAX_DAILY_APPLICATIONS)
+            .spend_quota(counter, MAX_DAILY_APPLICATIONS)
             .await?;
 
         let add = |list: &mut ApplicationList| {

@@ -7,6 +7,7 @@ use std::str::FromStr;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use schemars::JsonSchema;
 use serde::Serialize;
+use wmall_chain_api::canonical_member;
 use wmall_chain_runtime::points::{Change, Customer, ENTRY_CONFLICT, Entry, MAX_ENTRIES, MemberId};
 use wmall_chain_runtime::{explain, result_code};
 use wmall_client::{ChainError, RecordError, Recording};
@@ -128,6 +129,33 @@ async fn check_member_secret_unchanged(till: &Till) -> Result<(), TillError> {
     }
 }
 
+/// Returns the reference of a member's opening balance, and the card that gets it.
+///
+/// The reference ignores the spelling, so that a reformatted file opens no balance twice. A spelling
+/// has its own if the file lists another one too, or if release 0.3.0 has recorded it.
+async fn opening_reference_and_card(
+    till: &Till,
+    number: &str,
+    is_sole_spelling: bool,
+) -> Result<(String, MemberId), ChainError> {
+    let [typed, canonical] = [number, &canonical_member(number)].map(|spelling| {
+        let id = till.secret.exact_member(spelling);
+        format!("opening-{}", data_encoding::HEXLOWER.encode(&id.0))
+    });
+    let merchant = &till.program.merchant;
+    let keeps_own = typed == canonical
+        || !is_sole_spelling
+        || till.chain.till_entry(merchant, &typed).await?.is_some();
+    let reference = if keeps_own { typed } else { canonical };
+
+    let ids = till.secret.member_ids(number);
+    let card = till
+        .chain
+        .card_id_for_entry(&till.program, ids, &reference)
+        .await?;
+    Ok((reference, card))
+}
+
 impl Balances {
     /// Reads a CSV or xlsx file, and lists its bad rows in `findings`.
     ///
@@ -238,6 +266,11 @@ impl Balances {
     pub async fn open(&mut self, till: &Till) -> Result<Recording, TillError> {
         self.findings.bad_rows.check()?;
 
+        let mut spellings = BTreeMap::<String, u32>::new();
+        for number in self.members.keys() {
+            *spellings.entry(canonical_member(number)).or_default() += 1;
+        }
+
         let mut groups = Vec::new();
         for (number, &(line, points)) in self.members.iter().filter(|(_, (_, points))| *points != 0)
         {
@@ -252,17 +285,15 @@ impl Balances {
                 ));
             }
 
-            let member = till.secret.exact_member(number);
-            let reference = format!("opening-{}", data_encoding::HEXLOWER.encode(&member.0));
-            let card = till
-                .chain
-                .card_id(till.program.asset, till.secret.member_ids(number))
-                .await;
-            let change = award_or_deduct(
-                card.map_err(|error| TillError::Ledger {
+            let is_sole_spelling = spellings[&canonical_member(number)] == 1;
+            let (reference, card) = opening_reference_and_card(till, number, is_sole_spelling)
+                .await
+                .map_err(|error| TillError::Ledger {
                     line,
                     source: error.into(),
-                })?,
+                })?;
+            let change = award_or_deduct(
+                card,
                 (points.abs() / fixed_point_per_base_unit(till)) as u64,
                 points < 0,
             );

@@ -49,6 +49,9 @@ pub struct ExportOptions {
     pub lines: Option<Lines>,
     /// The format of the file.
     pub file: FileOptions,
+    /// A lower limit on the rows. Internal and unstable.
+    #[doc(hidden)]
+    pub max_rows: Option<u64>,
 }
 
 impl ExportOptions {
@@ -217,14 +220,15 @@ impl Export {
             not_paid: 0,
         };
 
+        let max_rows = options.max_rows.unwrap_or(MAX_ROWS);
         let mut notation = AmountNotation::new(options.file.decimal, BAD_ROW_HINT);
         let mut unresolved = TempFileList::<RowAwaitingDecimalMark>::new()?;
         while let Some(next) = rows.next().transpose() {
             this.totals.rows += 1;
-            if this.totals.rows > MAX_ROWS {
+            if this.totals.rows > max_rows {
                 return Err(invalid_line_error(
-                    MAX_ROWS,
-                    tr!("the file has more than {} rows", MAX_ROWS),
+                    max_rows,
+                    tr!("the file has more than {} rows", max_rows),
                     "split it",
                 ));
             }
@@ -297,7 +301,8 @@ impl Export {
         options: &ExportOptions,
         notation: &mut AmountNotation,
     ) -> Result<Option<RowAwaitingDecimalMark>, TillError> {
-        let mut cells = SaleCells::new(fields, rows.has_column(DIRECTION_COLUMN));
+        let is_bill = options.profile.members_are_payers;
+        let mut cells = SaleCells::new(fields, rows.has_column(DIRECTION_COLUMN), is_bill);
         let SaleCells {
             receipt,
             member,
@@ -330,7 +335,7 @@ impl Export {
         let statuses = self.parse_statuses(line, &cells, rows, &options.profile)?;
         let status = statuses.iter().copied().max().unwrap_or(SaleStatus::Paid);
         if status == SaleStatus::Refund {
-            cells.arrange_refund();
+            cells.arrange_refund(is_bill);
         } else if !cells.is_incoming && status != SaleStatus::Void {
             if statuses.contains(&SaleStatus::Refunded)
                 || statuses.contains(&SaleStatus::PartlyRefunded)
@@ -349,9 +354,7 @@ impl Export {
             sale,
             ..
         } = &cells;
-        if options.profile.members_are_payers
-            && (member.contains('*') || rows.has_column(DIRECTION_COLUMN))
-        {
+        if is_bill && (member.contains('*') || rows.has_column(DIRECTION_COLUMN)) {
             self.findings.warn("members are the payers as the bill shows them: equal names share their points, and masked names earn none".into());
         }
         let member = options.profile.member(member).map_err(bad_row)?;
@@ -444,10 +447,19 @@ impl Export {
         })?;
 
         let mut ordered = TempFileGroups::new()?;
+        let mut put_in_order = |placed: SaleAtLine| {
+            let sorts_last = matches!(placed.2.refund, Some(Refund::Of { .. }));
+            let rank = placed.0 + if sorts_last { last_line } else { 0 };
+            ordered.push_numbered(rank, 2 * last_line, placed)
+        };
+
+        let rounds_totals = options.profile.rounds_refund_totals();
+        let mut by_sale = rounds_totals.then(TempFileGroups::new).transpose()?;
         let mut overlaps = DuplicateRefundDetector::new()?;
         references.for_each(|rows| {
             let rows = Vec::from_iter(rows.iter().map(|(_, row)| row));
-            let Some(mut found) = findings.bad_rows.ok_or_record(receipts::sale_and_refunds_of_rows(&rows, lines, per))? else {
+            let found = receipts::sale_and_refunds_of_rows(&rows, lines, per);
+            let Some(found) = findings.bad_rows.ok_or_record(found)? else {
                 return Ok(());
             };
 
@@ -458,20 +470,35 @@ impl Export {
             }
 
             if let Some(first @ (_, _, sale)) = found.first() {
-overlaps.push(first)?;
-if matches!(&sale.refund, Some(Refund::Of { sale: Some(of), .. }) if *of == sale.reference) {
-findings.warn(REFUND_WITHOUT_SALE_WARNING.into());
-}
-}
+                overlaps.push(first)?;
+                if let Some(Refund::Of { sale: Some(of), .. }) = &sale.refund
+                    && *of == sale.reference
+                {
+                    findings.warn(REFUND_WITHOUT_SALE_WARNING.into());
+                }
+            }
 
-if options.profile.reports_refund_totals() { found.extend(receipts::rounding_refunds(&found, per)); }
-for placed in found {
-                let sorts_last = matches!(placed.2.refund, Some(Refund::Of { .. }));
-                ordered.push_numbered(placed.0 + if sorts_last { last_line } else { 0 }, 2 * last_line, placed)?;
+            for placed in found {
+                if let Some(by_sale) = &mut by_sale {
+                    let (.., sale) = &placed;
+                    by_sale.push(
+                        sale.sale_reference(),
+                        (sale.refund.is_some(), placed.clone()),
+                    )?;
+                }
+                put_in_order(placed)?;
             }
             Ok(())
         })?;
         overlaps.report_as_bad_rows(findings)?;
+
+        if let Some(by_sale) = by_sale {
+            by_sale.for_each(|group| {
+                let group = Vec::from_iter(group.iter().map(|(_, (_, placed))| placed.clone()));
+                let refunds = receipts::rounding_refunds(&group, per);
+                Ok(refunds.into_iter().try_for_each(&mut put_in_order)?)
+            })?;
+        }
 
         ordered.for_each(|group| {
             for (_, placed) in group {

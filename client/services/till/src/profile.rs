@@ -248,11 +248,14 @@ impl Profile {
         }
     }
 
-    /// Whether this till's webhook reports the sum of a sale's refunds, instead of each refund.
-    pub(crate) fn reports_refund_totals(&self) -> bool {
-        self.webhook
-            .as_ref()
-            .is_some_and(|fields| fields.refunded.is_some() || fields.net.is_some())
+    /// Whether a sale's refunds are rounded as one sum. That holds for a source that can also report
+    /// only the sum: in its webhook, or in another kind of bill.
+    pub(crate) fn rounds_refund_totals(&self) -> bool {
+        self.members_are_payers
+            || self
+                .webhook
+                .as_ref()
+                .is_some_and(|fields| fields.refunded.is_some() || fields.net.is_some())
     }
 
     /// Translates the till's word for a sale's status. If the profile does not list the word,

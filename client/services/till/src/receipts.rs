@@ -188,13 +188,16 @@ pub(crate) fn rounding_refunds(sale_and_refunds: &[SaleAtLine], per: Per) -> Vec
         return Vec::new();
     };
 
-    let own = || {
-        refunds
+    let kept_amount = amount
+        - refunds
             .iter()
-            .filter(|(.., refund)| refund.sale_reference() == sale.reference)
-    };
-    let kept_amount = amount - own().map(|(_, amount, _)| amount.abs()).sum::<i128>();
-    let kept_points = sale.points + own().map(|(.., refund)| refund.points).sum::<i64>();
+            .map(|(_, amount, _)| amount.abs())
+            .sum::<i128>();
+    let kept_points = sale.points
+        + refunds
+            .iter()
+            .map(|(.., refund)| refund.points)
+            .sum::<i64>();
     let excess = kept_points - per.points(kept_amount.max(0)).unwrap_or(kept_points);
 
     let refund = |ordinal| Sale {

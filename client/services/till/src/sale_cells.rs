@@ -6,6 +6,7 @@ use crate::sale::is_flag_set;
 use crate::webhook::values_at_json_path;
 
 const INCOMING_DIRECTIONS: [&str; 5] = ["收入", "收", "income", "in", "credit"];
+const OUTGOING_DIRECTIONS: [&str; 6] = ["支出", "支", "不计收支", "expense", "out", "debit"];
 
 pub(crate) struct SaleCells {
     pub(crate) receipt: String,
@@ -38,7 +39,8 @@ fn is_nonzero(amount: &str) -> bool {
 }
 
 impl SaleCells {
-    pub(crate) fn new(fields: [String; ROLE_COUNT], has_direction: bool) -> Self {
+    /// `is_bill` says that the file is a payment provider's bill, and not a till's list of sales.
+    pub(crate) fn new(fields: [String; ROLE_COUNT], has_direction: bool, is_bill: bool) -> Self {
         // WeChat Pay puts a backtick before each value, so that spreadsheets keep long numbers.
         let has_backticks = fields[2].starts_with('`');
         let [
@@ -66,6 +68,18 @@ impl SaleCells {
             status = word.trim_end_matches(['(', '（']).into();
         }
 
+        // In a till's list, a row is a sale unless it says otherwise, and a negative row is a refund.
+        let is_among = |words: &[&str]| {
+            words
+                .iter()
+                .any(|word| word.eq_ignore_ascii_case(&direction))
+        };
+        let is_incoming = if is_bill && has_direction {
+            is_among(&INCOMING_DIRECTIONS)
+        } else {
+            !is_among(&OUTGOING_DIRECTIONS) || amount.contains(['-', '−', '－', '(', '（'])
+        };
+
         Self {
             receipt,
             member,
@@ -75,16 +89,13 @@ impl SaleCells {
             sale,
             refund_id,
             refunded: sum_of_refund_list(&refunded).unwrap_or(refunded),
-            is_incoming: !has_direction
-                || INCOMING_DIRECTIONS
-                    .iter()
-                    .any(|word| word.eq_ignore_ascii_case(&direction)),
+            is_incoming,
             is_cancelled: is_flag_set(&cancelled),
         }
     }
 
     /// Moves a refund's id, its sale and its amount to `receipt`, `sale` and `amount`.
-    pub(crate) fn arrange_refund(&mut self) {
+    pub(crate) fn arrange_refund(&mut self, is_bill: bool) {
         let has_id = is_flag_set(&self.refund_id);
         if is_nonzero(&self.refunded) && (has_id || !is_nonzero(&self.amount)) {
             self.amount = std::mem::take(&mut self.refunded);
@@ -94,7 +105,7 @@ impl SaleCells {
             // Alipay requires a refund's id to be unique only within its sale.
             let reference = format!("{}/{}", self.receipt, self.refund_id);
             self.sale = std::mem::replace(&mut self.receipt, reference);
-        } else if !self.is_incoming && self.sale.is_empty() {
+        } else if is_bill && !self.is_incoming && self.sale.is_empty() {
             // Alipay's statement extends the sale's number. The row may also refund one of the shop's
             // own purchases, so it must not take points from its counterparty.
             self.sale = self

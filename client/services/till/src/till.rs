@@ -142,18 +142,14 @@ impl Till {
             let MemberIds::Respelled { typed, canonical } = ids else {
                 continue;
             };
-            if self.chain.card_id(asset, ids).await? != typed {
+            let card = self.chain.card(asset, &Customer::Member(typed)).await?;
+            if card.debt == 0 && self.chain.card_id(asset, ids).await? != typed {
                 continue;
             }
 
             // Two cards with linked wallets stay apart, because a merge keeps only one link. The action also
             // sets the fingerprint, which must not undo a rotation since this till started.
-            let is_linked = self
-                .chain
-                .card(asset, &Customer::Member(typed))
-                .await?
-                .account
-                .is_some()
+            let is_linked = card.account.is_some()
                 && self
                     .chain
                     .card(asset, &Customer::Member(canonical))

@@ -16,7 +16,7 @@ import { Apply, Join } from "./join.js";
 import { MainKey } from "./main-key.js";
 import { LoadAddressSecret, ShopOrder, ShopOrders } from "./orders.js";
 import { PointsSettings } from "./points.js";
-import { addressSecret, staffOf } from "./shared.js";
+import { addressSecrets, staffOf } from "./shared.js";
 import { Statements } from "./statements.js";
 import { Tills } from "./tills.js";
 import { Today } from "./today.js";
@@ -34,7 +34,7 @@ function More(): VNode {
         <Row href="#statements" title={t("Statements")} note={t("Your deposit and your points, by period.")} />
         <Row href="#main-key" title={t("Main key")} note={t("Money, limits, and opening the online shop.")} />
       </div>
-      {!load("address-secret") && <LoadAddressSecret />}
+      {!load("address-secrets") && <LoadAddressSecret />}
       <button onClick={() => location.reload()}>{t("Lock")}</button>
       <Erase />
     </Page>
@@ -74,7 +74,7 @@ async function openAsManager(session: Session): ReturnType<typeof openShop> {
   const managers = await staffOf(session, merchant, "managers");
   if (!managers.some(({ account }) => account === session.key.address)) return null;
 
-  session.manage(merchant, await addressSecret(session));
+  session.manage(merchant, await addressSecrets(session));
   return shop;
 }
 

@@ -15,11 +15,13 @@ type Done = { onDone: () => void };
 
 export function DepositForm({ amount, onDone }: Done & { amount?: string }): VNode {
   const merchant = useSession().account;
-  const deposit = (values: Values, _: Ask, reference: string): Action => ({
-    settlement: { deposit: { merchant, units: typedAmount(values.amount, POINT_DECIMALS), reference } },
-  });
+  const deposit = (values: Values, ask: Ask, reference: string): Action => {
+    const units = typedAmount(values.amount, POINT_DECIMALS);
+    ask(t("Pay {0} into the deposit?", money(units)));
+    return { settlement: { deposit: { merchant, units, reference } } };
+  };
   return (
-    <ActionForm button={t("Pay the deposit")} action={deposit} onDone={onDone}>
+    <ActionForm button={t("Pay the deposit")} action={deposit} keepAs="deposit" onDone={onDone}>
       <Field
         name="amount"
         kind="amount"
@@ -81,7 +83,7 @@ export function TransferForm({ to, onDone }: Done & { to: string }): VNode {
   };
 
   return (
-    <ActionForm button={t("Send")} action={transfer} onDone={onDone}>
+    <ActionForm button={t("Send")} action={transfer} keepAs="transfer" onDone={onDone}>
       <AddressField
         name="to"
         label={t("Address")}

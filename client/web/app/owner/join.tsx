@@ -4,27 +4,34 @@ import { equalBytes } from "@noble/curves/utils.js";
 import { randomBytes } from "@noble/hashes/utils.js";
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { Key } from "wmall";
+import { Key, type WmallError } from "wmall";
 import { Words } from "../backup.js";
 import { Session } from "../session.js";
 import { load, save } from "../storage.js";
 import { employers } from "../till/shop.js";
-import { Await, Code, Copy, Details, Field, Form, Outcome, Page, useLoad, useSession, type Values } from "../ui.js";
+import { Await, Code, Copy, Details, Field, Form, Outcome, Page, useLoad, useSession, type Ask, type Values } from "../ui.js";
 import { seedOf } from "../vault.js";
-import { Notice, t } from "../words.js";
+import { t } from "../words.js";
 import { post } from "./shared.js";
 
 export function Apply(): VNode {
   const [seed] = useState(() => randomBytes(32));
   const [isWritten, setWritten] = useState(false);
 
-  const send = async ({ phrase, name, contact }: Values): Promise<void> => {
-    // The device never stores the main key, so the paper copy must be right.
-    if (!equalBytes(seedOf(phrase), seed)) throw new Notice(t("A word is wrong, or the words are in another order."));
+  const send = async ({ phrase, name, contact }: Values, ask: Ask): Promise<void> => {
+    // The device never stores the main key, so the paper copy counts. It may be from before a reload.
+    const written = seedOf(phrase);
+    if (!equalBytes(written, seed))
+      ask(t("These are not the words that were just shown. Are they on your paper, and known only to you?"));
 
-    const { address } = new Key(seed);
-    const applicant = await Session.open(seed, address);
-    if (applicant.mailbox) await post(applicant, "applications", new URLSearchParams({ name, contact }));
+    const { address } = new Key(written);
+    const applicant = await Session.open(written, address);
+    try {
+      if (applicant.mailbox) await post(applicant, "applications", new URLSearchParams({ name, contact }));
+    } catch (error) {
+      if ((error as WmallError).code !== "quota_exceeded") throw error;
+      ask(t("Today's list of applications is full. Will you send your address to the council yourself?"));
+    }
 
     save("applicant", address);
     location.assign("#");

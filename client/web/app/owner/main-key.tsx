@@ -27,8 +27,8 @@ import {
 import { seal, seedOf } from "../vault.js";
 import { Notice, POINT_DECIMALS, editable, money, short, t, typedAmount, typedOrZero } from "../words.js";
 import { DepositForm, OpenShopForm, TransferForm, WithdrawForm } from "./funds.js";
-import { RateForm } from "./points.js";
-import { ActionForm, staffOf, type Staff } from "./shared.js";
+import { RateForm, postedPrices } from "./points.js";
+import { ActionForm, keepAddressSecret, staffOf, type Staff } from "./shared.js";
 
 interface Business {
   name: string;
@@ -36,7 +36,8 @@ interface Business {
   /** The deposit that a new member must pay, or null once it has. */
   firstDeposit: bigint | null;
   program: PointsProgram | null;
-  hasRate: boolean;
+  /** The price that was posted last. */
+  price?: bigint;
   shop: MallShop | null;
   managers: Staff[];
 }
@@ -53,18 +54,19 @@ async function readBusiness(session: Session): Promise<Business> {
     balance: await chain.balance(account, await session.moneyAsset()),
     firstDeposit: (await chain.query("settlement", { deposit: account })) ? null : required,
     program: await chain.tableEntry("points.programs", account),
-    hasRate: !!(await chain.tableEntry("exchange.rates", account)),
+    price: (await postedPrices(session, account)).at(-1)?.price,
     shop: await chain.tableEntry("mall.shops", account),
     managers: await staffOf(session, account, "managers"),
   };
 }
 
 /** Gives this device the secrets that read member numbers, addresses and messages. Neither can sign. */
-async function keepSecrets({ seed, key }: Session, program: PointsProgram): Promise<void> {
+async function keepSecrets(session: Session, program: PointsProgram): Promise<void> {
+  const { seed, key } = session;
   const secret = key.memberSecret();
   if (equalBytes(secret.fingerprint, program.fingerprint)) save("secret", await seal(seed, secret.toFile()));
 
-  save("address-secret", await seal(seed, key.addressSecret()));
+  for (const one of [key, ...key.previous]) await keepAddressSecret(session, one.addressSecret());
   save("merchant", key.address);
   save("applicant", null);
 }
@@ -114,7 +116,7 @@ function AppointForm({ device, program, onDone }: { device: string; program: Poi
 
 function Tasks({ business, device, onDone }: { business: Business; device: string; onDone: () => void }): VNode {
   const { account } = useSession();
-  const { firstDeposit, program, hasRate, shop, managers } = business;
+  const { firstDeposit, program, price, shop, managers } = business;
   const step = (number: number, title: string, form: VNode): VNode => (
     <div key={number} class="stack">
       <h2>{t("Step {0} of 4: {1}", number, title)}</h2>
@@ -124,7 +126,7 @@ function Tasks({ business, device, onDone }: { business: Business; device: strin
 
   if (firstDeposit !== null) return step(1, t("Deposit"), <DepositForm amount={editable(firstDeposit)} onDone={onDone} />);
   if (!program) return step(2, t("Points"), <CreatePointsForm onDone={onDone} />);
-  if (!hasRate) return step(3, t("Rate"), <RateForm merchant={account} onDone={onDone} />);
+  if (!price) return step(3, t("Rate"), <RateForm merchant={account} onDone={onDone} />);
 
   const appointment = <AppointForm device={device} program={program} onDone={onDone} />;
   if (!managers.some((manager) => manager.account === device)) return step(4, t("Daily keys"), appointment);
@@ -138,6 +140,9 @@ function Tasks({ business, device, onDone }: { business: Business; device: strin
       <div class="card list">
         <Details title={t("Online shop")}>
           <OpenShopForm shop={shop} decimals={program.decimals} onDone={onDone} />
+        </Details>
+        <Details title={t("Rate")}>
+          <RateForm merchant={account} current={price} onDone={onDone} />
         </Details>
         <Details title={t("Top up the deposit")}>
           <DepositForm onDone={onDone} />

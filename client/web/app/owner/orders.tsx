@@ -7,29 +7,28 @@ import { useState } from "preact/hooks";
 import { openAddress, type Action } from "wmall";
 import type { MallOrder, MallStep } from "wmall/generated";
 import { parseSecret } from "wmall/keys";
-import { save } from "../storage.js";
 import { useShop } from "../till/shop.js";
 import { Await, Details, Field, FileField, Form, Row, smallFile, useLoad, useSession, type Ask, type Values } from "../ui.js";
-import { seal } from "../vault.js";
 import { NO_PERSONAL_DATA, Order, Orders, type StepProps } from "../wallet/orders.js";
 import { Notice, POINT_DECIMALS, editable, money, t, typedAmount } from "../words.js";
-import { ActionForm, addressSecret } from "./shared.js";
+import { ActionForm, addressSecrets, keepAddressSecret } from "./shared.js";
 
 /** For a manager that was appointed without the main key on this device. */
 export function LoadAddressSecret({ onDone }: { onDone?: () => void }): VNode {
-  const { seed, chain, account } = useSession();
+  const session = useSession();
   const { reopen } = useShop();
   const [files, setFiles] = useState<File[]>([]);
 
-  const submit = async (): Promise<void> => {
-    const { terms } = await chain.shop(account);
+  const submit = async (_: Values, ask: Ask): Promise<void> => {
+    const { terms } = await session.chain.shop(session.account);
     const [secret] = await smallFile(files)
       .then((file) => parseSecret(file, "wmall address secret 1", ""))
       .catch(() => []);
-    if (!secret || !equalBytes(x25519.getPublicKey(secret), terms.address_key))
-      throw new Notice(t("This file is not the shop's current address secret."));
+    if (!secret) throw new Notice(t("This file is not an address secret."));
+    if (!equalBytes(x25519.getPublicKey(secret), terms.address_key))
+      ask(t("This is not the shop's current address secret. Keep it for older orders?"));
 
-    save("address-secret", await seal(seed, secret));
+    await keepAddressSecret(session, secret);
     reopen();
     onDone?.();
   };
@@ -53,9 +52,10 @@ function Address({ order }: { order: MallOrder }): VNode {
       if (!session.mailbox) throw new Notice(t("This service cannot pass on delivery addresses."));
 
       const data = await session.mailbox.address(Number(order.id));
-      const secret = await addressSecret(session);
       if (!data) return t("The address is not stored. Ask the customer for it.");
-      return secret ? openAddress(order, data, secret).catch(() => null) : null;
+
+      const secrets = await addressSecrets(session);
+      return Promise.any(secrets.map((secret) => openAddress(order, data, secret))).catch(() => null);
     },
     [],
     10_000,
@@ -103,7 +103,14 @@ function RefundForm({ order, onStep }: Omit<StepProps, "items">): VNode {
       {!!late.value && <Row title={t("Refunded after completion")}>{money(late.value)}</Row>}
       {left > 0n && (
         <Details title={t("Refund without a return")}>
-          <ActionForm key={String(left)} isMinor button={t("Give back")} action={refund} onDone={onDone}>
+          <ActionForm
+            key={String(left)}
+            isMinor
+            button={t("Give back")}
+            action={refund}
+            keepAs={`refund-${order.id}`}
+            onDone={onDone}
+          >
             <Field name="amount" kind="amount" label={t("Amount in POINT")} value={editable(left)} hint={hint} />
           </ActionForm>
         </Details>

@@ -19,24 +19,29 @@ export async function postedPrices({ chain }: Session, merchant: string): Promis
   return rate.next.from_ms <= chain.now() ? [rate.next] : [rate.current, rate.next];
 }
 
-/** Posts a price for as long as the chain allows. Posting the same price renews it. */
+/** Returns the action that posts a price for as long as the chain allows. Posting the same price renews it. */
+async function postPrice({ chain }: Session, merchant: string, price: bigint): Promise<Action> {
+  const valid_for_ms = 1000n * (await chain.parameter("exchange.max_validity_s"));
+  return { exchange: { set_rate: { merchant, price, valid_for_ms } } };
+}
+
+/** Needs the main key. */
 export function RateForm({ merchant, current, onDone }: { merchant: string; current?: bigint; onDone: () => void }): VNode {
-  const { chain } = useSession();
+  const session = useSession();
   const setRate = async (values: Values, ask: Ask): Promise<Action> => {
     const price = typedAmount(values.price, PRICE_DECIMALS);
     if (price !== current) {
-      const maxChange = Number(await chain.parameter("exchange.max_change_bps")) / 100;
+      const maxChange = Number(await session.chain.parameter("exchange.max_change_bps")) / 100;
       ask(
         t("100 points will be worth {0}. A rate can change by only {1}% a day. Is it right?", showPrice(100n * price), maxChange),
       );
     }
 
-    const valid_for_ms = 1000n * (await chain.parameter("exchange.max_validity_s"));
-    return { exchange: { set_rate: { merchant, price, valid_for_ms } } };
+    return postPrice(session, merchant, price);
   };
 
   return (
-    <ActionForm button={current ? t("Renew the rate") : t("Post the rate")} action={setRate} onDone={onDone}>
+    <ActionForm button={t("Post the rate")} action={setRate} onDone={onDone}>
       <Field
         name="price"
         kind="amount"
@@ -101,7 +106,16 @@ export function PointsSettings(): VNode {
                 />
               ))}
             </div>
-            <RateForm merchant={merchant} current={all.at(-1)?.price} onDone={prices.reload} />
+            {all.slice(-1).map(({ price }) => (
+              <ActionForm
+                button={t("Renew the rate")}
+                action={() => postPrice(session, merchant, price)}
+                onDone={prices.reload}
+              />
+            ))}
+            <a class="button quiet" href="#main-key">
+              {t("Change it with the main key")}
+            </a>
           </>
         )}
       </Await>

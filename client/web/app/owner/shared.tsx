@@ -1,13 +1,14 @@
 /** What the owner's screens share: a form that sends an action, and the explorer's calls for managers. */
 
+import { equalBytes } from "@noble/curves/utils.js";
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Action, WmallError } from "wmall";
 import { read } from "wmall/explorer";
 import { addressOf, newReference, type Session } from "../session.js";
-import { load } from "../storage.js";
-import { Form, useSession, type Ask, type Values } from "../ui.js";
-import { unseal } from "../vault.js";
+import { load, save } from "../storage.js";
+import { Form, useEvent, useSession, type Ask, type Values } from "../ui.js";
+import { seal, unseal } from "../vault.js";
 import { act } from "../wallet/payments.js";
 import { Notice, t } from "../words.js";
 
@@ -26,9 +27,14 @@ export async function staffOf(session: Session, merchant: string, query: "manage
   return (all ?? []).map((staff) => ({ ...staff, account: addressOf(staff.account) }));
 }
 
-export async function addressSecret({ seed }: Session): Promise<Uint8Array | undefined> {
-  const sealed = load<Uint8Array>("address-secret");
-  return sealed ? unseal(seed, sealed) : undefined;
+/** Returns the shop's address secrets that this device has been given. Open orders can need older ones. */
+export function addressSecrets({ seed }: Session): Promise<Uint8Array[]> {
+  return Promise.all((load<Uint8Array[]>("address-secrets") ?? []).map((sealed) => unseal(seed, sealed)));
+}
+
+export async function keepAddressSecret(session: Session, secret: Uint8Array): Promise<void> {
+  const others = (await addressSecrets(session)).filter((other) => !equalBytes(other, secret));
+  save("address-secrets", await Promise.all([secret, ...others].map((one) => seal(session.seed, one))));
 }
 
 /** Posts to a path below the explorer's `/app/`. The explorer words invalid input in the reader's language. */
@@ -44,19 +50,42 @@ interface ActionFormProps {
   isMinor?: boolean;
   /** `reference` stays the same until the action has succeeded, so a retry counts once. */
   action: (values: Values, ask: Ask, reference: string) => Action | Promise<Action>;
+  /** For a payment: the name under which the device keeps the action until its outcome is known. */
+  keepAs?: string;
   onDone?: () => unknown;
   children?: ComponentChildren;
 }
 
 /** A form that sends one action with the session's key. */
-export function ActionForm({ action, onDone, children, ...looks }: ActionFormProps): VNode {
+export function ActionForm({ action, keepAs, onDone, children, ...looks }: ActionFormProps): VNode {
   const session = useSession();
   const [reference, setReference] = useState(newReference);
   const [isDone, setDone] = useState(false);
+  const [isSending, setSending] = useState(false);
+  useEvent("storage");
 
+  const name = `unconfirmed.${session.account}.${keepAs}`;
+  const send = async (wanted: Action): Promise<void> => {
+    const isRetry = !!load(name);
+    if (keepAs) save(name, wanted);
+    setSending(!isRetry);
+
+    try {
+      await act(session, wanted);
+      save(name, null);
+    } catch (error) {
+      const { result, inDoubtUntilMs } = error as WmallError;
+      if (result !== undefined || !(isRetry || inDoubtUntilMs)) save(name, null);
+      throw error;
+    } finally {
+      setSending(false);
+    }
+  };
+
+  const unconfirmed = isSending ? null : load<Action>(name);
   const submit = async (values: Values, ask: Ask): Promise<void> => {
     setDone(false);
-    await act(session, await action(values, ask, reference)).catch((error: WmallError) => {
+    await send(unconfirmed ?? (await action(values, ask, reference))).catch((error: WmallError) => {
       if (error.inDoubtUntilMs) throw new Notice(t("Not confirmed yet. Press the button again: it counts only once."));
       throw error.resultName === "out_of_bounds"
         ? new Notice(t("A text is too long, or a value is not allowed. Check the hints."))
@@ -69,8 +98,8 @@ export function ActionForm({ action, onDone, children, ...looks }: ActionFormPro
   };
 
   return (
-    <Form {...looks} submit={submit}>
-      {children}
+    <Form {...looks} button={unconfirmed ? t("Finish") : looks.button} submit={submit}>
+      {unconfirmed ? <p class="card attention">{t("An interrupted entry")}</p> : children}
       {isDone && (
         <p class="credit" role="status">
           {t("Saved")}

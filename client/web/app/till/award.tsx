@@ -1,10 +1,11 @@
 /** Awards points for a sale, with or without a connection. */
 
 import type { VNode } from "preact";
+import { useState } from "preact/hooks";
 import { codeLink } from "wmall";
 import { sleep } from "wmall/rpc";
 import { receiptOf } from "wmall/takings";
-import { dateAt } from "../days.js";
+import { dateAt, startOf } from "../days.js";
 import { AddressField } from "../scanner.js";
 import { quantity, typedAddress } from "../session.js";
 import { load, save } from "../storage.js";
@@ -12,6 +13,7 @@ import { Code, Field, Form, Outcome, Page, Row, useEvent, useSession, type Ask, 
 import { Notice, POINT_DECIMALS, editable, isConnectionError, t, typedAmount } from "../words.js";
 import { Keypad } from "./keypad.js";
 import { enqueue, queueName, queuedAwards, type QueuedAward } from "./queue.js";
+import { referencesOf, rememberReference } from "./references.js";
 import { EntryForm, Recorded, checkedReference, plausibleAmount, typedMember } from "./shared.js";
 import { useShop, type Shop } from "./shop.js";
 
@@ -54,9 +56,11 @@ async function checkAward(shop: Shop, ownAddress: string, values: Values, ask: A
     throw new Notice(t("This is the shop's own code. Scan the customer's."));
   plausibleAmount(shop, values.amount, true, ask);
 
-  // Tills can have equal receipt numbers, and can start them again each day.
-  const today = dateAt(till.chain.now(), settings.time_zone).replaceAll("-", "");
-  const unique = receiptOf(reference) === reference ? `${reference}#${till.id}00${today}` : reference;
+  // Tills can have equal receipt numbers, and can start them again each day. On one till and day, a number is one sale.
+  const today = dateAt(till.chain.now(), settings.time_zone);
+  const known =
+    receiptOf(reference) === reference ? referencesOf(reference, startOf(today, settings.time_zone)).at(0) : reference;
+  const unique = known ?? `${reference}#${till.id}00${today.replaceAll("-", "")}`;
   const isTaken = async (candidate: string): Promise<boolean> =>
     !!(await till.chain.query("points", { entry: { merchant, reference: candidate } }));
   const member = to && "member" in to ? to.member : null;
@@ -69,10 +73,9 @@ async function checkAward(shop: Shop, ownAddress: string, values: Values, ask: A
   const [isReceiptTaken, isRepeat, card] = found;
   if (member && card && !Object.values(card).some(Boolean)) ask(t("Member {0} has no points here. Is the number right?", member));
   if (isRepeat) return { ...values, reference: unique, repeat: "yes" };
-  if (isReceiptTaken) ask(t("Receipt {0} has already earned points. Is this another sale?", reference));
+  if (isReceiptTaken && !known) ask(t("Receipt {0} has already earned points. Is this another sale?", reference));
 
-  const isQueued = queuedAwards(till).some((award) => award.reference === unique);
-  return isReceiptTaken || isQueued ? { ...values, reference: unique } : values;
+  return isReceiptTaken || known ? { ...values, reference: unique } : values;
 }
 
 function AwardOutcome({ award, isRepeat }: { award: QueuedAward; isRepeat: boolean }): VNode {
@@ -115,15 +118,25 @@ function AwardOutcome({ award, isRepeat }: { award: QueuedAward; isRepeat: boole
 export function QueuedAwards(): VNode {
   const { till, points } = useShop();
   useEvent("storage");
+  const [retried, setRetried] = useState<QueuedAward[]>([]);
   const all = queuedAwards(till);
   const waiting = all.filter(({ isDelayed, problem }) => isDelayed && !problem).length;
+  const retriedBesides = (award: QueuedAward): QueuedAward[] => retried.filter(({ reference }) => reference !== award.reference);
   const discard = (award: QueuedAward, ask: Ask): void => {
     ask(t("The customer will not get these points. Discard them?"));
+    setRetried(retriedBesides(award));
     save(queueName(award), null);
+  };
+  const retry = (award: QueuedAward): void => {
+    enqueue(till, award);
+    setRetried([...retriedBesides(award), award]);
   };
 
   return (
     <>
+      {retried.map((award) => (
+        <AwardOutcome key={award.reference} award={award} isRepeat={false} />
+      ))}
       {waiting > 0 && <p class="card attention">{t("Awards waiting for a connection: {0}", waiting)}</p>}
       {all
         .filter(({ problem }) => problem)
@@ -132,7 +145,7 @@ export function QueuedAwards(): VNode {
             <Row title={`${t("Not awarded")} · ${receiptOf(award.reference)}`} note={award.problem}>
               {quantity(points, award.units)}
             </Row>
-            <Form isMinor button={t("Try again")} submit={() => enqueue(till, award)} />
+            <Form isMinor button={t("Try again")} submit={() => retry(award)} />
             <Form isMinor button={t("Discard")} submit={(_, ask) => discard(award, ask)} />
           </div>
         ))}
@@ -149,6 +162,7 @@ export function Award({ params }: { params: Values }): VNode {
     const units = typedAmount(amount, points.decimals);
     const award = { merchant: till.program.merchant, reference, units, to: recipientOf(shop, customer), isDelayed: !!offline };
     enqueue(till, award);
+    rememberReference(reference, till.chain.now());
     return <AwardOutcome award={award} isRepeat={!!repeat} />;
   };
   const fillPoints = ({ target }: Event): void => {

@@ -6,6 +6,7 @@ import { sleep } from "wmall/rpc";
 import { receiptOf } from "wmall/takings";
 import { newReference } from "../session.js";
 import { load, names, save } from "../storage.js";
+import { rememberReference } from "./references.js";
 
 const KEPT_RECEIPTS = 2000;
 /** How soon a bill's watcher notices a cancellation. */
@@ -25,11 +26,14 @@ export const keptBills = (): [string, KeptBill][] => names("bill.").map((name) =
 export const paidReceipts = (): string[] => load("receipts") ?? [];
 export const cancelBill = (name: string): void => save(name, { ...load<KeptBill>(name), isCancelled: true });
 
-function finish(name: string, paid: BillsPayment | null): void {
+function finish(till: Till, name: string, paid: BillsPayment | null): void {
   const kept = load<KeptBill>(name);
   if (!kept) return;
 
-  if (paid) save("receipts", [...paidReceipts(), receiptOf(kept.bill.reference)].slice(-KEPT_RECEIPTS));
+  if (paid) {
+    save("receipts", [...paidReceipts(), receiptOf(kept.bill.reference)].slice(-KEPT_RECEIPTS));
+    rememberReference(kept.bill.reference, till.chain.now());
+  }
   save(name, { ...kept, state: paid ? "done" : "failed", payer: paid?.payer });
 }
 
@@ -44,7 +48,11 @@ async function watch(till: Till, name: string): Promise<void> {
   for (let kept = load<KeptBill>(name); kept?.state === "waiting"; kept = load(name)) {
     const isCancelling: boolean = !!kept.isCancelled && canCancel && till.chain.now() < kept.bill.untilMs;
     try {
-      finish(name, await (isCancelling ? till.cancel(kept.bill) : till.awaitPayment(kept.bill, AbortSignal.timeout(WATCH_MS))));
+      finish(
+        till,
+        name,
+        await (isCancelling ? till.cancel(kept.bill) : till.awaitPayment(kept.bill, AbortSignal.timeout(WATCH_MS))),
+      );
     } catch (error) {
       const { result, code } = error as WmallError;
       if (isCancelling && (result !== undefined || code === "refused")) canCancel = false;

@@ -108,7 +108,7 @@ function BillOutcome({ kept }: { kept: KeptBill }): VNode {
     <>
       <Outcome kind={state} title={titleOf(kept)}>
         <strong class="figure">{amountOf(shop, bill)}</strong>
-        <small>{receiptOf(reference)}</small>
+        <small>{reference}</small>
         {state === "waiting" && (
           <p>{t("It can still be paid until the ledger confirms. If that happens, it appears under Charge.")}</p>
         )}
@@ -117,7 +117,7 @@ function BillOutcome({ kept }: { kept: KeptBill }): VNode {
         )}
       </Outcome>
       {state === "done" && isCancelled && (
-        <a class="button" href={link("sales", { receipt: reference })}>
+        <a class="button" href={link("sales", { receipt: reference, exact: "1" })}>
           {t("Refund it, if the customer has also paid another way")}
         </a>
       )}

@@ -46,7 +46,7 @@ function Entry({ entry: { kind, reference, units, timeMs, till } }: { entry: Til
   const note = [time(timeMs, shop.settings.time_zone), isSale && receiptOf(reference), till && t("Till {0}", till)];
   return (
     <Row
-      href={isSale ? link("sales", { receipt: reference }) : undefined}
+      href={isSale ? link("sales", { receipt: reference, exact: "1" }) : undefined}
       title={KINDS[kind]}
       note={note.filter(Boolean).join(" · ")}
     >

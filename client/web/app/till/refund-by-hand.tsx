@@ -2,10 +2,11 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { WmallError, type Executed } from "wmall";
+import type { Executed, WmallError } from "wmall";
 import { quantity } from "../session.js";
 import { Field, Form, Page, link, type Values } from "../ui.js";
 import { Notice, POINT_DECIMALS, t, typedAmount } from "../words.js";
+import { referencesOf } from "./references.js";
 import { EntryForm, Recorded } from "./shared.js";
 import { useShop } from "./shop.js";
 
@@ -38,14 +39,20 @@ export function RefundByHand({ params }: { params: Values }): VNode {
       typedAmount(text, in_points ? points.decimals : POINT_DECIMALS),
     );
     if (refunded > units) throw new Notice(t("A refund cannot exceed its payment."));
-    const done = await till
-      .refundPayment({ merchant: till.program.merchant, reference: sale, units, in_points }, refunded)
-      .catch((error: unknown) => {
-        throw error instanceof WmallError && error.code === "not_found"
-          ? new Notice(t("No payment has this receipt number and amount."))
-          : error;
-      });
-    show(done);
+
+    const bills = [...new Set([sale, ...referencesOf(sale)])].map((reference) => ({
+      merchant: till.program.merchant,
+      reference,
+      units,
+      in_points,
+    }));
+    const payments = await Promise.all(bills.map((bill) => till.chain.billPayment(bill)));
+    const found = bills.filter((_, index) => payments[index]);
+    if (found.length === 0) throw new Notice(t("No payment has this receipt number and amount."));
+    if (found.length > 1 && !payments[0])
+      throw new Notice(t("Several payments match. Enter the full number from the customer's wallet."));
+
+    show(await till.refundPayment(found[0], refunded));
   };
   const kinds = [
     ["", t("An award")],

@@ -6,9 +6,11 @@ import type { TillSale } from "wmall";
 import { CREDIT, REDEEMED, receiptOf, salesOf } from "wmall/takings";
 import { DAY_MS } from "../days.js";
 import { quantity } from "../session.js";
+import { save } from "../storage.js";
 import { Await, Field, Form, List, Outcome, Page, Row, link, useLoad, type Values } from "../ui.js";
-import { Notice, POINT_DECIMALS, editable, t, time, typedOrZero } from "../words.js";
+import { Notice, POINT_DECIMALS, editable, explain, t, time, typedOrZero } from "../words.js";
 import { amountOf } from "./charge.js";
+import { queueName, queuedAwards } from "./queue.js";
 import { useShop, type Shop } from "./shop.js";
 
 const RECENT_SALES = 20;
@@ -22,11 +24,13 @@ interface Refundable {
   awarded: bigint;
 }
 
-async function search({ till }: Shop, receipt: string, minDays: number): Promise<TillSale[]> {
+async function search({ till }: Shop, { receipt, days: minDays = "0", exact, at }: Values): Promise<TillSale[]> {
   if (!receipt) return salesOf((await till.closeDay(till.chain.now() - DAY_MS)).entries).slice(0, RECENT_SALES);
 
-  for (const days of SEARCH_DAYS.filter((one) => one >= minDays)) {
-    const sales = await till.findSales(receipt, till.chain.now() - days * DAY_MS);
+  const isChosen = ({ reference, timeMs }: TillSale): boolean =>
+    (!exact || reference === receipt) && (!at || timeMs === Number(at));
+  for (const days of SEARCH_DAYS.filter((one) => one >= Number(minDays))) {
+    const sales = (await till.findSales(receipt, till.chain.now() - days * DAY_MS)).filter(isChosen);
     if (sales.length > 0) return sales;
   }
   return [];
@@ -57,20 +61,33 @@ function RefundForm({ sale: { reference, bill }, left }: { sale: TillSale; left:
     if (paid > left.paid || awarded > left.awarded) throw new Notice(t("A refund cannot exceed its payment."));
     if (paid + awarded === 0n && !values.redeemed) throw new Notice(t("Enter an amount above 0, such as 12.50."));
 
-    const lines = [];
-    if (bill && paid > 0n) {
-      const isNew = await till.refundPayment(bill, paid);
-      lines.push(
-        isNew ? t("{0} returned as our points", amountOf(shop, { ...bill, units: paid })) : t("The payment was refunded before."),
-      );
-    }
-    if (values.redeemed) {
-      await till.refundRedemption(reference);
-      lines.push(t("{0} returned to the card", quantity(points, left.redeemed)));
-    }
-    if (awarded > 0n) {
-      await till.refund(`${reference}#left-${left.awarded}`.slice(-128), reference, awarded);
-      lines.push(t("{0} taken back", quantity(points, awarded)));
+    // An award that the till still holds must not follow its own refund.
+    const unsent = queuedAwards(till).find((award) => award.reference === reference);
+    if (unsent && !unsent.problem) throw new Notice(t("Awards waiting for a connection: {0}", 1));
+    if (unsent && paid === left.paid) save(queueName(unsent), null);
+
+    const lines: string[] = [];
+    try {
+      if (bill && paid > 0n) {
+        const isNew = await till.refundPayment(bill, paid);
+        lines.push(
+          isNew
+            ? t("{0} returned as our points", amountOf(shop, { ...bill, units: paid }))
+            : t("The payment was refunded before."),
+        );
+      }
+      if (values.redeemed) {
+        await till.refundRedemption(reference);
+        lines.push(t("{0} returned to the card", quantity(points, left.redeemed)));
+      }
+      if (awarded > 0n) {
+        await till.refund(`${reference}#left-${left.awarded}`.slice(-128), reference, awarded);
+        lines.push(t("{0} taken back", quantity(points, awarded)));
+      }
+    } catch (error) {
+      throw lines.length > 0
+        ? new Notice(t("Done so far: {0}. The rest is not done: {1}", lines.join("; "), explain(error)))
+        : error;
     }
 
     setDone(lines.map((line) => <p>{line}</p>));
@@ -123,14 +140,13 @@ function Sale({ sale }: { sale: TillSale }): VNode {
   );
 }
 
-export function Refund({ params: { receipt = "", days = "0", at } }: { params: Values }): VNode {
+export function Refund({ params }: { params: Values }): VNode {
+  const { receipt = "", days = "0" } = params;
   const shop = useShop();
-  const found = useLoad(async () =>
-    (await search(shop, receipt, Number(days))).filter(({ timeMs }) => !at || timeMs === Number(at)),
-  );
+  const found = useLoad(() => search(shop, params));
   const row = ({ reference, timeMs, bill, awarded, redeemed }: TillSale): VNode => (
     <Row
-      href={link("sales", { receipt: reference, days, at: String(timeMs) })}
+      href={link("sales", { receipt: reference, days, exact: "1", at: String(timeMs) })}
       title={receiptOf(reference)}
       note={time(timeMs, shop.settings.time_zone)}
     >

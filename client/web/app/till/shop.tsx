@@ -7,7 +7,7 @@ import { MemberSecret, Till } from "wmall";
 import type { MembersTillSettings } from "wmall/generated";
 import { knownTimeZone } from "../days.js";
 import { Scanner } from "../scanner.js";
-import { keptOffline, type Points, type Session } from "../session.js";
+import { addressOf, keptOffline, type Points, type Session } from "../session.js";
 import { load, save } from "../storage.js";
 import { FileField, Form, smallFile, useSession } from "../ui.js";
 import { seal, unseal } from "../vault.js";
@@ -28,14 +28,14 @@ export const ShopContext = createContext<Shop>(null as never);
 export const useShop = (): Shop => useContext(ShopContext);
 
 export const employers = async (session: Session): Promise<string[]> =>
-  (await session.query<{ merchants: string[] }>("members", { offices: session.key.address })).merchants;
+  (await session.query<{ merchants: string[] }>("members", { offices: session.key.address })).merchants.map(addressOf);
 
 /** Returns the shop that the user has chosen, or null unless this device is on its staff. */
 export async function openShop(session: Session): Promise<Omit<Shop, "reopen"> | null> {
   const { chain, key, seed } = session;
   const found = await keptOffline("shop", async () => {
     const merchant = load<string>("merchant");
-    if (!merchant || !(await employers(session)).includes(merchant)) return null;
+    if (!merchant || !(await employers(session)).includes(addressOf(merchant))) return null;
 
     const points = await session.pointsOf(merchant);
     const hasSettings = await chain.queryIfKnown("members", { till_settings: merchant });

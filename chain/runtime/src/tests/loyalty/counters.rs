@@ -77,10 +77,28 @@ fn manager_shares_its_points_limit_with_its_tills() {
     );
 
     chain.send_ok(TEA_SHOP, deposit(TEA_SHOP, 100));
-    chain.send_ok(MANAGER, set_rate(TEA_SHOP, MERCHANT_RATES[0], DAY));
     let withdrawals =
         [8, 7].map(|units| result_of(chain, MANAGER, withdraw_excess_deposit(TEA_SHOP, units)));
     assert_eq!(withdrawals, ["daily_limit", "ok"]);
+}
+
+#[test]
+fn manager_renews_the_rate_but_cannot_change_it() {
+    let chain = &mut chain_with_manager();
+    let price = MERCHANT_RATES[0];
+
+    for (who, price, expected) in [
+        (MANAGER, price, "ok"),
+        (MANAGER, price + 1, "no_right"),
+        (TEA_SHOP, price + 1, "ok"),
+        (MANAGER, price, "no_right"),
+        (MANAGER, price + 1, "ok"),
+    ] {
+        assert_eq!(
+            result_of(chain, who, set_rate(TEA_SHOP, price, DAY)),
+            expected
+        );
+    }
 }
 
 #[test]

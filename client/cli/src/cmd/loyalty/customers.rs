@@ -39,7 +39,7 @@ impl PointsChangeArgs {
             .secret
             .load_verified(&program, Some(&self.acting.load_signing_key()?))?;
         let member = chain
-            .card_id(program.asset, secret.member_ids(number))
+            .card_id_for_entry(&program, secret.member_ids(number), &self.reference)
             .await?;
         Ok((program, Some(member)))
     }

@@ -140,6 +140,38 @@ async fn move_cards_to_new_secret(
     Err(PlanError::Rejected(rejection).into())
 }
 
+/// Returns the moves that take one customer's card to the new secret, under its canonical spelling.
+async fn moves_of_card<'a>(
+    chain: &ChainClient,
+    asset: wmall_ledger::AssetId,
+    new_secret: &MemberSecret,
+    number: &'a str,
+    from: MemberId,
+) -> Outcome<Vec<CustomerCardMove<'a>>> {
+    let typed = new_secret.exact_member(number);
+    let to = chain.card_id(asset, new_secret.member_ids(number)).await?;
+
+    // A card with a linked wallet keeps its spelling, because a merge keeps only one link.
+    if to == typed
+        || chain
+            .card(asset, &Customer::Member(from))
+            .await?
+            .account
+            .is_some()
+    {
+        return Ok(vec![CustomerCardMove {
+            number,
+            from,
+            to: typed,
+        }]);
+    }
+
+    // The second move redirects the tills that hash a number as it is typed.
+    Ok([from, typed]
+        .map(|from| CustomerCardMove { number, from, to })
+        .into())
+}
+
 pub(super) async fn rotate_member_secret(
     context: &Context,
     chain: &ChainClient,
@@ -221,11 +253,7 @@ pub(super) async fn rotate_member_secret(
             .hint("check both receipts; nothing was changed"));
         }
 
-        moves.push(CustomerCardMove {
-            number,
-            from,
-            to: new_secret.exact_member(number),
-        });
+        moves.extend(moves_of_card(chain, program.asset, &new_secret, number, from).await?);
     }
 
     // Save the new secret before it takes effect, so that an interrupted run can continue.
@@ -254,7 +282,7 @@ pub(super) async fn rotate_member_secret(
         });
         context.print_notice(format!(
             "the cards of {} sales are under their numbers; pass {} as --member-secret from now on{}",
-            moves.len(),
+            owners.len(),
             args.out.display(),
             rest.unwrap_or_default()
         ));
@@ -271,7 +299,7 @@ pub(super) async fn rotate_member_secret(
     context.print_notice(format!(
         "moved {} member numbers; pass {} as --member-secret from now on. Keep the old secret: you need it to move a number that the \
          file lacks",
-        moves.len(),
+        owners.len(),
         args.out.display()
     ));
     Ok(())

@@ -144,9 +144,35 @@ impl ChainClient {
         };
 
         let customer = Customer::Member(typed);
-        let is_used = self.card(asset, &customer).await? != Card::default()
-            || self.pending_points(asset, &customer).await? > 0;
-        Ok(if is_used { typed } else { canonical })
+        let mut card = self.card(asset, &customer).await?;
+        let has_debt = std::mem::take(&mut card.debt) > 0;
+        if card != Card::default() || self.pending_points(asset, &customer).await? > 0 {
+            return Ok(typed);
+        }
+
+        // A late refund can put debt on an emptied card. That card must not hide the canonical one.
+        let is_only_card =
+            has_debt && self.card(asset, &Customer::Member(canonical)).await? == Card::default();
+        Ok(if is_only_card { typed } else { canonical })
+    }
+
+    /// Like [`Self::card_id`], but a retried entry keeps the id of its first attempt. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn card_id_for_entry(
+        &self,
+        program: &Program,
+        ids: MemberIds,
+        reference: &str,
+    ) -> Result<MemberId, ChainError> {
+        if let MemberIds::Respelled { typed, canonical } = ids
+            && let Some(first) = self.till_entry(&program.merchant, reference).await?
+            && let Customer::Member(id) = first.customer
+            && [typed, canonical].contains(&id)
+        {
+            return Ok(id);
+        }
+
+        self.card_id(program.asset, ids).await
     }
 
     /// Returns the exchange rate between a merchant's points and POINT, if the merchant has posted

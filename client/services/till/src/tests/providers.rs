@@ -59,6 +59,29 @@ fn wechat_trade_bill_counts_each_successful_refund() {
 }
 
 #[test]
+fn sale_refunded_in_fractions_keeps_no_point() {
+    let bill = [
+        "支付宝交易号,业务类型,对方账户,商家实收（元）,退款批次号",
+        "1,交易,林,10.00,",
+        "1,退款,林,-4.50,a",
+        "1,退款,林,-5.50,b",
+    ];
+    assert_eq!(points("alipay", &bill), (10, 10));
+}
+
+#[test]
+fn direction_in_a_tills_own_file_skips_only_expenses() {
+    let file = [
+        "单号,会员号,实收金额,收支",
+        "S1,1001,40,收款",
+        "S2,1001,5,",
+        "R1,1001,-30,支出",
+        "E1,茶厂,900,支出",
+    ];
+    assert_eq!(points("default", &file), (45, 30));
+}
+
+#[test]
 fn wechat_app_bill_counts_only_takings() {
     let bill = [
         "-----微信支付账单明细列表-----,,,,,",

@@ -210,7 +210,7 @@ impl App {
         }
 
         match call {
-            "sales" => owner::read_sales_file(request).await,
+            "sales" => owner::read_sales_file(request, merchant).await,
             "entries" => owner::plan_sales(site, request, merchant).await,
             "files" => {
                 let bucket = self.shop_bucket.get().ok_or_else(|| {

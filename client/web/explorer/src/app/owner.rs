@@ -1,8 +1,10 @@
 //! The calls of the owner's pages that need the server: storing a product's files, and reading a
 //! sales file. The device hashes the member numbers and signs the entries.
 
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+
 use serde_json::{Value, json};
-use tokio::sync::Semaphore;
 use wmall_chain_api::Hex;
 use wmall_ledger::AccountId;
 use wmall_proto::BucketName;
@@ -21,7 +23,34 @@ const MAX_BATCH_BYTES: usize = 256 << 10;
 const MAX_LISTED_BAD_ROWS: usize = 20;
 
 /// Limits the memory and the processor time that uploads take from payments.
-static UPLOAD_PERMITS: Semaphore = Semaphore::const_new(4);
+const MAX_CONCURRENT_UPLOADS: usize = 4;
+
+static UPLOADING_SHOPS: Mutex<BTreeSet<AccountId>> = Mutex::new(BTreeSet::new());
+
+/// The right to read one sales file. A shop holds at most one.
+struct UploadPermit(AccountId);
+
+impl UploadPermit {
+    fn try_acquire(merchant: AccountId) -> Result<Self> {
+        let mut shops = UPLOADING_SHOPS
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if shops.len() < MAX_CONCURRENT_UPLOADS && shops.insert(merchant) {
+            return Ok(Self(merchant));
+        }
+
+        Err(unavailable("uploads_busy", "other files are being read"))
+    }
+}
+
+impl Drop for UploadPermit {
+    fn drop(&mut self) {
+        UPLOADING_SHOPS
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .remove(&self.0);
+    }
+}
 
 /// Stores a product's photo or description, and returns its id.
 pub(super) async fn store_product_file(
@@ -49,6 +78,7 @@ fn export_options(params: &Params) -> Result<ExportOptions> {
     let mut options = ExportOptions::default();
     options.profile = profile.parse().map_err(invalid_input)?;
     options.columns = params.parse_optional("columns")?.unwrap_or_default();
+    options.max_rows = Some(MAX_SALES_FILE_ROWS);
     options.lines = params.parse_optional("lines")?;
     options.file.decimal = params.parse_optional("decimal")?;
     options.file.encoding = params.parse_optional("encoding")?;
@@ -57,22 +87,15 @@ fn export_options(params: &Params) -> Result<ExportOptions> {
 }
 
 /// Reads a sales file. Returns its totals, its problems, and its sales in the batches to send.
-pub(super) async fn read_sales_file(request: &Request) -> Result<Value> {
+pub(super) async fn read_sales_file(request: &Request, merchant: AccountId) -> Result<Value> {
     let options = export_options(&request.query)?;
     let per = request.query.parse_required("per")?;
-    let permit = UPLOAD_PERMITS.acquire().await;
+    let permit = UploadPermit::try_acquire(merchant)?;
     let file = request.read_body(MAX_SALES_FILE_BYTES).await?;
 
     let read = move || {
         let _permit = permit;
         let mut export = Export::inspect(&file[..], &options, per).map_err(invalid_file)?;
-        if export.totals.rows > MAX_SALES_FILE_ROWS {
-            return Err(invalid_input(tr!(
-                "the file has more than {} rows",
-                MAX_SALES_FILE_ROWS
-            )));
-        }
-
         let batches = export.batches_as_json().map_err(invalid_file)?;
         let findings = export.findings;
         let problems = findings.bad_rows.rows.iter().take(MAX_LISTED_BAD_ROWS);

@@ -22,6 +22,15 @@ pub(super) fn authorize_manager(
     ensure(is_authorized, Error::NoRight).map(|()| member)
 }
 
+/// Fails if the sender acts as the merchant's manager.
+pub(crate) fn reject_manager(context: &Context<'_, '_>, merchant: &Member) -> Outcome {
+    let sender = context.sender;
+    let is_manager =
+        sender != merchant.account && merchant.find_manager(context, &sender).is_some();
+
+    ensure(!is_manager, Error::NoRight)
+}
+
 pub(super) fn appoint_manager(
     context: &mut Context<'_, '_>,
     account: AccountId,

@@ -27,6 +27,7 @@ pub use self::settings::{TILL_SETTINGS, TillSettings};
 pub(crate) use self::state::{DATA_PROVIDERS, DEPARTURE_TIMES_MS, MEMBER_ACCOUNTS_BY_ID};
 pub use self::state::{MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, Right, Role, Staff, Status};
 use crate::modules::prelude::*;
+pub(crate) use managers::reject_manager;
 
 pub(crate) struct MembersModule;
 

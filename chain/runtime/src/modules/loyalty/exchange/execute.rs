@@ -206,14 +206,19 @@ pub(super) fn change_rate(
     } else {
         Right::Finance
     };
-    check_good_standing(
-        context,
-        &members::authorize_merchant_or_staff(context, merchant, right)?,
-    )?;
+    let member = members::authorize_merchant_or_staff(context, merchant, right)?;
+    check_good_standing(context, &member)?;
 
     let asset = points::load_program(context, merchant)?.asset;
+    let terms_of = |rate: &Rate| (rate.mode, rate.next.unwrap_or(rate.current).price);
     let before = context.get(&RATES, merchant);
+    let terms = before.as_ref().map(terms_of);
     let rate = change(context, before)?;
+
+    // A manager only renews. Trading around a new price would take money past its daily limits.
+    if terms != Some(terms_of(&rate)) {
+        members::reject_manager(context, &member)?;
+    }
     context.put(&RATES, merchant, &rate);
 
     emit_event(
