@@ -80,7 +80,8 @@ async function approveTill(owner, till) {
   await till.page.goto(`${origin}/app/till`);
   await till.approve("Continue");
   await manage(owner, "tills");
-  await owner.tap("Approve the till", { account: await till.code() });
+  till.address = await till.code();
+  await owner.tap("Approve the till", { account: till.address });
   await owner.sees("Saved");
   await till.tap(till.t("Work for {0}", SHOP));
 
@@ -121,8 +122,14 @@ async function atTheCounter(one, two, customer) {
   await one.sees("Paid");
   await one.tap("Award points");
   await one.sees("Member number or wallet");
+  const payer = await one.page.inputValue("[name=customer]");
   await one.tap("Award points");
   await one.sees("Awarded", points(one, 30));
+  await one.tap("Next customer");
+  await one.tab("Charge");
+  await one.tab("Award");
+  await one.tap("Award points", { total: "3", customer: payer, reference: "0001" });
+  await one.sees("Already recorded");
 
   await customer.page.goto(abandoned);
   await customer.page.locator("form button").waitFor();
@@ -293,6 +300,13 @@ async function closeTheDay(owner, till, customer) {
   await customer.inspect("home-eviction");
 }
 
+async function removeTill(owner, till) {
+  await charge(till, "1", "0002");
+  await manage(owner, "tills");
+  for (const step of [owner.t("Till {0}", till.address.slice(-4)), "Remove", YES]) await owner.tap(step);
+  await till.sees("This till was removed. If a customer has just paid, the owner sees it under Today.");
+}
+
 async function inOlderBrowser() {
   const old = await Phone.create("en-GB");
   old.page.removeAllListeners("pageerror");
@@ -311,4 +325,5 @@ await run(async () => {
   const voucher = await cashSale(two, "50");
   await Promise.all([atTheCounter(one, two, customer), online(owner, voucher).then(() => uploadSales(owner))]);
   await closeTheDay(owner, one, customer);
+  await removeTill(owner, two);
 });

@@ -104,6 +104,7 @@ export class Phone {
 
   /** Films the other phone's code with the scanner that `open` starts. */
   async scan(other, open = () => this.tab("Scan")) {
+    await other.explained(other.page.locator(".qr").evaluate((code) => code.scrollIntoView({ block: "center" })));
     const src = `data:image/png;base64,${(await other.explained(other.page.locator(".qr").screenshot())).toString("base64")}`;
     await this.page.evaluate(() => delete globalThis.scene);
     await open();

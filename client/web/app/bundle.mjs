@@ -5,7 +5,7 @@ import { build } from "esbuild";
 const rows = readFileSync("../explorer/assets/zh.tsv", "utf8").split("\n");
 const catalogue = new Map(rows.map((row) => row.split("\t")));
 
-for (const entry of ["main.tsx", "owner.tsx", "worker.ts", "style.css"]) {
+for (const entry of ["main.tsx", "till.tsx", "owner.tsx", "worker.ts", "style.css"]) {
   const options = {
     entryPoints: [entry],
     outdir: process.argv[2],

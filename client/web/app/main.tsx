@@ -1,10 +1,7 @@
-/** The entry point of the wallet and the till. */
+/** The entry point of the wallet. */
 
 import { start } from "./start.js";
-import { role } from "./storage.js";
-import { TillApp } from "./till/app.js";
 import { WalletApp } from "./wallet/app.js";
 import { t } from "./words.js";
 
-if (role === "till") start(t("Wmall Till"), <TillApp />);
-else start(t("Wmall Wallet"), <WalletApp />);
+start(t("Wmall Wallet"), <WalletApp />);

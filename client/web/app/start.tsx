@@ -106,6 +106,14 @@ function isSupported(): boolean {
   return features.every(Boolean);
 }
 
+async function keepFilesOffline(): Promise<void> {
+  const { serviceWorker } = navigator;
+  serviceWorker.addEventListener("controllerchange", () => serviceWorker.controller?.postMessage(role));
+
+  await serviceWorker.register("/app/worker.js");
+  (await serviceWorker.ready).active?.postMessage(role);
+}
+
 export function start(title: string, screens: VNode): void {
   // The HTML names the supported browsers. It also stays if a browser cannot parse this script.
   if (!isSupported()) return;
@@ -115,5 +123,5 @@ export function start(title: string, screens: VNode): void {
   document.body.replaceChildren();
   addEventListener("hashchange", () => scrollTo(0, 0));
   render(<Guard screens={screens} />, document.body);
-  navigator.serviceWorker?.register("/app/worker.js").catch(() => undefined);
+  keepFilesOffline().catch(() => undefined);
 }

@@ -2,11 +2,17 @@
 
 interface WorkerEvent extends Event {
   request: Request;
+  data: string;
   waitUntil(work: Promise<unknown>): void;
   respondWith(response: Promise<Response>): void;
 }
 
-const FILES = ["", "till", "main.js", "style.css", "icon.png"].map((name) => `/app/${name}`);
+/** The files that each app needs. The owner's pages do not work without a connection. */
+const FILES_BY_ROLE: Record<string, string[]> = {
+  wallet: ["/app/", "/app/main.js", "/app/style.css", "/app/icon.png"],
+  till: ["/app/till", "/app/till.js", "/app/style.css", "/app/icon.png"],
+};
+const FILES = Object.values(FILES_BY_ROLE).flat();
 
 async function newest(path: string): Promise<Response> {
   const cache = await caches.open("app");
@@ -21,7 +27,15 @@ async function newest(path: string): Promise<Response> {
     : fresh;
 }
 
-addEventListener("install", (event) => (event as WorkerEvent).waitUntil(Promise.all(FILES.map(newest))));
+// An older worker would keep the till's page without its script, so this one takes over at once.
+declare function skipWaiting(): Promise<void>;
+addEventListener("install", () => void skipWaiting());
+
+// Each app sends its role when it starts, so that a customer never downloads the till.
+addEventListener("message", (event: Event) => {
+  const files = FILES_BY_ROLE[(event as WorkerEvent).data] ?? [];
+  (event as WorkerEvent).waitUntil(Promise.all(files.map(newest)));
+});
 addEventListener("fetch", (event) => {
   const { pathname } = new URL((event as WorkerEvent).request.url);
   if (FILES.includes(pathname)) (event as WorkerEvent).respondWith(newest(pathname));

@@ -127,6 +127,9 @@ async fn respelled_members_keep_one_balance() {
 
     let members = cluster.write("members.txt", b"Ann@x\n1001\n2002\n");
     let secret = cluster.path("new.secret");
-    run(&format!("points rotate-secret {members} -O {secret}"));
+    cluster.run(&split_args(&format!(
+        "points rotate-secret {members} -O {secret} --key {}",
+        shop.key
+    )));
     assert_eq!(balance(&format!("Ann@x --member-secret {secret}")), "25");
 }

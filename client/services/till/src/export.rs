@@ -259,16 +259,20 @@ impl Export {
         profile: &Profile,
     ) -> Result<Vec<SaleStatus>, TillError> {
         let may_earn = cells.is_incoming && matches!(profile.member(&cells.member), Ok(Some(_)));
+        let ignores_other_types = profile
+            .file
+            .as_ref()
+            .is_some_and(|file| file.ignores_other_types);
         let columns = [(STATUS_COLUMN, &cells.status), (TYPE_COLUMN, &cells.kind)];
 
         let mut statuses = Vec::from_iter(cells.is_cancelled.then_some(SaleStatus::Void));
-        for (_, text) in columns
+        for (column, text) in columns
             .into_iter()
             .filter(|(column, _)| rows.has_column(*column))
         {
             match profile.parse_sale_status(text) {
                 Ok(Some(known)) => statuses.push(known),
-                _ if !may_earn => {}
+                _ if !may_earn || column == TYPE_COLUMN && ignores_other_types => {}
                 Ok(None) => {
                     statuses.push(profile.unlisted_status());
                     self.findings.warn(match profile.unlisted_status() {

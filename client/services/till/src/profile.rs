@@ -90,6 +90,9 @@ pub(crate) struct FileFields {
     /// The texts with which the summary below the rows can start.
     #[serde(default)]
     pub(crate) summary: Vec<String>,
+    /// Whether a type that `[statuses]` does not list says nothing about its row.
+    #[serde(default)]
+    pub(crate) ignores_other_types: bool,
 }
 
 #[derive(Debug, Clone, Copy, Deserialize)]

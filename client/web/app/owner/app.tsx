@@ -2,15 +2,16 @@
 
 import type { VNode } from "preact";
 import { Erase } from "../entrance.js";
-import type { Session } from "../session.js";
+import { quantity, type Session } from "../session.js";
 import { load } from "../storage.js";
 import { Refund } from "../till/refund.js";
 import { RefundByHand } from "../till/refund-by-hand.js";
 import { ShopContext, openShop } from "../till/shop.js";
-import { Await, Page, Router, Row, route, useEvent, useLoad, useSession, type Screens, type Tab } from "../ui.js";
+import { Await, Details, Page, Router, Row, route, useEvent, useLoad, useSession, type Screens, type Tab } from "../ui.js";
 import { Conversation, Inbox } from "../wallet/messages.js";
 import { t } from "../words.js";
 import { Coupons } from "./coupons.js";
+import { TransferForm } from "./funds.js";
 import { EditProduct, Goods } from "./goods.js";
 import { Apply, Join } from "./join.js";
 import { MainKey } from "./main-key.js";
@@ -21,6 +22,18 @@ import { Statements } from "./statements.js";
 import { Tills } from "./tills.js";
 import { Today } from "./today.js";
 import { Upload } from "./upload.js";
+
+function DailyFunds(): VNode | null {
+  const session = useSession();
+  const { value: holdings = [], reload } = useLoad(() => session.holdings());
+  if (holdings.length === 0 && !load(`unconfirmed.${session.key.address}.transfer`)) return null;
+
+  return (
+    <Details title={t("This daily key holds {0}", holdings.map((held) => quantity(held, held.units)).join(", "))}>
+      <TransferForm to={session.account} onDone={reload} />
+    </Details>
+  );
+}
 
 function More(): VNode {
   useEvent("storage");
@@ -34,6 +47,7 @@ function More(): VNode {
         <Row href="#statements" title={t("Statements")} note={t("Your deposit and your points, by period.")} />
         <Row href="#main-key" title={t("Main key")} note={t("Money, limits, and opening the online shop.")} />
       </div>
+      <DailyFunds />
       {!load("address-secrets") && <LoadAddressSecret />}
       <button onClick={() => location.reload()}>{t("Lock")}</button>
       <Erase />

@@ -81,7 +81,9 @@ function RefundForm({ order, onStep }: Omit<StepProps, "items">): VNode {
   const { chain } = useSession();
   const late = useLoad(async () => (await chain.tableEntry("mall.late-refunds", order.id))?.units ?? 0n);
   const left = order.total - order.refunded - (late.value ?? 0n);
-  const hint = order.payout ? t("The order is complete, so the daily key's own account pays this.") : undefined;
+  const hint = order.payout
+    ? t("The order is complete, so the daily key's own account pays this. Fund it under Main key.")
+    : undefined;
 
   const refund = ({ amount }: Values, ask: Ask, reference: string): Action => {
     const units = typedAmount(amount, POINT_DECIMALS);

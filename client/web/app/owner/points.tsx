@@ -47,6 +47,7 @@ export function RateForm({ merchant, current, onDone }: { merchant: string; curr
         kind="amount"
         label={t("The value of one point, in POINT")}
         value={current ? editable(current, PRICE_DECIMALS) : "0.01"}
+        hint={current ? t("A change starts after a delay. Earning rule and rate shows when.") : undefined}
       />
     </ActionForm>
   );

@@ -7,7 +7,7 @@ import type { Action, WmallError } from "wmall";
 import { read } from "wmall/explorer";
 import { addressOf, newReference, type Session } from "../session.js";
 import { load, save } from "../storage.js";
-import { Form, useEvent, useSession, type Ask, type Values } from "../ui.js";
+import { Form, Row, useEvent, useSession, type Ask, type Values } from "../ui.js";
 import { seal, unseal } from "../vault.js";
 import { act } from "../wallet/payments.js";
 import { Notice, t } from "../words.js";
@@ -45,6 +45,14 @@ export function post<T>({ explorer }: Session, path: string, body: BodyInit): Pr
   });
 }
 
+/** An action whose outcome is unknown, with the question that the owner has agreed to. */
+export interface Unconfirmed {
+  action: Action;
+  question: string;
+  /** The screen that can finish it. */
+  link: string;
+}
+
 interface ActionFormProps {
   button: string;
   isMinor?: boolean;
@@ -64,14 +72,14 @@ export function ActionForm({ action, keepAs, onDone, children, ...looks }: Actio
   const [isSending, setSending] = useState(false);
   useEvent("storage");
 
-  const name = `unconfirmed.${session.account}.${keepAs}`;
-  const send = async (wanted: Action): Promise<void> => {
+  const name = `unconfirmed.${session.key.address}.${keepAs}`;
+  const send = async (wanted: Unconfirmed): Promise<void> => {
     const isRetry = !!load(name);
     if (keepAs) save(name, wanted);
     setSending(!isRetry);
 
     try {
-      await act(session, wanted);
+      await act(session, wanted.action);
       save(name, null);
     } catch (error) {
       const { result, inDoubtUntilMs } = error as WmallError;
@@ -82,10 +90,13 @@ export function ActionForm({ action, keepAs, onDone, children, ...looks }: Actio
     }
   };
 
-  const unconfirmed = isSending ? null : load<Action>(name);
+  const unconfirmed = isSending ? null : load<Unconfirmed>(name);
   const submit = async (values: Values, ask: Ask): Promise<void> => {
     setDone(false);
-    await send(unconfirmed ?? (await action(values, ask, reference))).catch((error: WmallError) => {
+    let question = "";
+    const wanted = unconfirmed?.action ?? (await action(values, (text) => ask((question = text)), reference));
+
+    await send(unconfirmed ?? { action: wanted, question, link: location.hash }).catch((error: WmallError) => {
       if (error.inDoubtUntilMs) throw new Notice(t("Not confirmed yet. Press the button again: it counts only once."));
       throw error.resultName === "out_of_bounds"
         ? new Notice(t("A text is too long, or a value is not allowed. Check the hints."))
@@ -99,7 +110,13 @@ export function ActionForm({ action, keepAs, onDone, children, ...looks }: Actio
 
   return (
     <Form {...looks} button={unconfirmed ? t("Finish") : looks.button} submit={submit}>
-      {unconfirmed ? <p class="card attention">{t("An interrupted entry")}</p> : children}
+      {unconfirmed ? (
+        <div class="card list attention" ref={(box) => box?.closest("details")?.setAttribute("open", "")}>
+          <Row title={t("An interrupted entry")} note={unconfirmed.question} />
+        </div>
+      ) : (
+        children
+      )}
       {isDone && (
         <p class="credit" role="status">
           {t("Saved")}

@@ -3,12 +3,14 @@
 import type { VNode } from "preact";
 import { DAY_MS } from "../days.js";
 import type { Session } from "../session.js";
+import { load, names } from "../storage.js";
 import { Takings } from "../till/day.js";
 import { useShop, type Shop } from "../till/shop.js";
 import { Await, Page, Row, useLoad, useSession, type Values } from "../ui.js";
 import { PAGE } from "../wallet/orders.js";
 import { money, t, time } from "../words.js";
 import { postedPrices } from "./points.js";
+import type { Unconfirmed } from "./shared.js";
 
 const RENEW_RATE_WITHIN_MS = 14 * DAY_MS;
 const MAX_ORDER_PAGES = 200;
@@ -18,6 +20,7 @@ interface ListedOrder {
   state: string;
   total: string;
   refunded: string;
+  payout: unknown;
   history: { at_ms: number }[];
 }
 
@@ -41,7 +44,8 @@ async function reminders(session: Session, { settings }: Shop): Promise<VNode[]>
   const rateEndMs = Number(prices.at(-1)?.until_ms ?? session.chain.now());
   const waiting = open.filter(({ state }) => ["placed", "accepted", "returning"].includes(state)).length;
 
-  const rows = [];
+  const unconfirmed = names("unconfirmed.").map((name) => load(name) as Unconfirmed);
+  const rows = unconfirmed.map(({ link, question }) => <Row href={link} title={t("An interrupted entry")} note={question} />);
   if (rateEndMs < session.chain.now() + RENEW_RATE_WITHIN_MS)
     rows.push(
       <Row
@@ -63,19 +67,27 @@ async function reminders(session: Session, { settings }: Shop): Promise<VNode[]>
   return rows;
 }
 
+/** Returns what remains, after refunds, of each order that was placed in a period. */
+async function netAmounts(session: Session, fromMs: number, untilMs: number): Promise<bigint[]> {
+  const amounts = [];
+  for (const { id, total, refunded, payout, history } of await ordersSince(session, fromMs, false)) {
+    if (history[0].at_ms >= untilMs) continue;
+
+    const late = payout ? await session.chain.tableEntry("mall.late-refunds", BigInt(id)) : null;
+    amounts.push(BigInt(total) - BigInt(refunded) - (late?.units ?? 0n));
+  }
+  return amounts;
+}
+
 function OnlineTakings({ fromMs, untilMs }: { fromMs: number; untilMs: number }): VNode {
   const session = useSession();
-  const placed = useLoad(
-    async () => (await ordersSince(session, fromMs, false)).filter(({ history }) => history[0].at_ms < untilMs),
-    [fromMs],
-    60_000,
-  );
+  const placed = useLoad(() => netAmounts(session, fromMs, untilMs), [fromMs], 60_000);
   return (
     <Await of={placed}>
       {(all) => (
         <div class="card list">
           <Row title={t("Online orders: {0}", all.length)} note={t("Less their returns")}>
-            <strong>{money(all.reduce((sum, { total, refunded }) => sum + BigInt(total) - BigInt(refunded), 0n))}</strong>
+            <strong>{money(all.reduce((sum, amount) => sum + amount, 0n))}</strong>
           </Row>
         </div>
       )}

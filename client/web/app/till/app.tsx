@@ -6,7 +6,7 @@ import { load, save } from "../storage.js";
 import { Await, Code, Copy, Page, Router, useLoad, useSession, type Screens, type Tab } from "../ui.js";
 import { t } from "../words.js";
 import { Award } from "./award.js";
-import { watchBills } from "./bills.js";
+import { keptBills, watchBills } from "./bills.js";
 import { BillScreen, Charge } from "./charge.js";
 import { Day } from "./day.js";
 import { Members } from "./members.js";
@@ -51,6 +51,9 @@ function Approval({ onChoice }: { onChoice: () => void }): VNode {
   };
   return (
     <Page title={t("Set up this till")}>
+      {keptBills().some(([, { state }]) => state === "waiting") && (
+        <p class="card attention">{t("This till was removed. If a customer has just paid, the owner sees it under Today.")}</p>
+      )}
       <Await of={shops}>
         {(all) =>
           all.map(([id, name]) => (

@@ -134,9 +134,11 @@ export function QueuedAwards(): VNode {
 
   return (
     <>
-      {retried.map((award) => (
-        <AwardOutcome key={award.reference} award={award} isRepeat={false} />
-      ))}
+      {retried
+        .filter((award) => !load<QueuedAward>(queueName(award))?.problem)
+        .map((award) => (
+          <AwardOutcome key={award.reference} award={award} isRepeat={false} />
+        ))}
       {waiting > 0 && <p class="card attention">{t("Awards waiting for a connection: {0}", waiting)}</p>}
       {all
         .filter(({ problem }) => problem)

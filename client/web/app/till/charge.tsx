@@ -7,13 +7,27 @@ import type { BillsBill } from "wmall/generated";
 import { receiptOf } from "wmall/takings";
 import { quantity } from "../session.js";
 import { load, save } from "../storage.js";
-import { Alert, Code, Field, Form, Outcome, Page, Row, link, useEvent, useLoad, type Ask, type Values } from "../ui.js";
+import {
+  Alert,
+  Code,
+  Field,
+  Form,
+  Outcome,
+  Page,
+  Row,
+  link,
+  useEvent,
+  useLoad,
+  useSession,
+  type Ask,
+  type Values,
+} from "../ui.js";
 import { Notice, POINT_DECIMALS, editable, money, t, time, typedAmount } from "../words.js";
 import { QueuedAwards } from "./award.js";
 import { cancelBill, keepBill, keptBills, paidReceipts, type KeptBill } from "./bills.js";
 import { Keypad } from "./keypad.js";
 import { checkedReference, plausibleAmount, receiptNumber } from "./shared.js";
-import { useShop, type Shop } from "./shop.js";
+import { employers, useShop, type Shop } from "./shop.js";
 
 const STATES = { waiting: t("Waiting for payment"), done: t("Paid"), failed: t("Expired without payment") };
 const CANCELLED_STATES = { waiting: t("Cancelling"), done: t("Paid before it was cancelled"), failed: t("Cancelled") };
@@ -80,7 +94,14 @@ export function Charge({ params }: { params: Values }): VNode {
 
 function OpenBill({ name, kept: { bill, total } }: { name: string; kept: KeptBill }): VNode {
   const shop = useShop();
-  const connection = useLoad(() => shop.till.chain.hasPassed(0), [], 5000);
+  const session = useSession();
+
+  // A till that was removed cannot see payments, so it must stop showing codes.
+  const checkApproval = async (): Promise<void> => {
+    if (!(await employers(session)).includes(bill.merchant)) shop.reopen();
+  };
+  const connection = useLoad(checkApproval, [], 2000);
+
   return (
     <>
       <div class="card centre">

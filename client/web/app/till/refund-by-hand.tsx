@@ -50,7 +50,12 @@ export function RefundByHand({ params }: { params: Values }): VNode {
     const found = bills.filter((_, index) => payments[index]);
     if (found.length === 0) throw new Notice(t("No payment has this receipt number and amount."));
     if (found.length > 1 && !payments[0])
-      throw new Notice(t("Several payments match. Enter the full number from the customer's wallet."));
+      throw new Notice(
+        t(
+          "Several payments match. Enter one of these, listed newest first: {0}",
+          found.map(({ reference }) => reference).join(", "),
+        ),
+      );
 
     show(await till.refundPayment(found[0], refunded));
   };

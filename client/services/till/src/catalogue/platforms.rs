@@ -2,13 +2,29 @@
 
 use std::collections::BTreeMap;
 
+use unicode_normalization::UnicodeNormalization;
+use wmall_chain_api::normalise_id;
+use wmall_chain_runtime::mall::{MAX_CODE, MAX_TITLE};
+
 use crate::error::{TillError, invalid_line_error, quoted_excerpt};
 use crate::findings::Findings;
 use crate::language::tr;
-use crate::rows::{ColumnLayout, DecodedFile, RowReader};
-use wmall_chain_runtime::mall::{MAX_CODE, MAX_TITLE};
+use crate::rows::{ColumnLayout, DecodedFile, RowReader, is_totals_label};
 
 const MAX_ROWS: usize = 200_000;
+/// A spreadsheet can rewrite `true` in its own language.
+const PUBLISHED_WORDS: [&str; 10] = [
+    "",
+    "1",
+    "1,0",
+    "1,00",
+    "true",
+    "yes",
+    "是",
+    "wahr",
+    "vrai",
+    "verdadero",
+];
 
 /// The data rows of a file with their line numbers, and the columns that are not read.
 pub(super) struct FileRows<const N: usize> {
@@ -65,9 +81,21 @@ struct PlatformRow {
     /// What distinguishes a variant, such as `Red / L`.
     options: String,
     is_published: bool,
+    /// Whether a WooCommerce product has its prices in other rows.
+    is_group: bool,
 }
 
 impl PlatformRow {
+    /// False for a group, a further image, or a spreadsheet's totals.
+    fn is_variant(&self) -> bool {
+        let is_unnamed = self.name.is_empty() && self.options.is_empty() && self.parent.is_empty();
+        if self.price.is_empty() {
+            return !self.is_group && !is_unnamed;
+        }
+
+        !(is_unnamed && is_totals_label(&self.id))
+    }
+
     fn new((line, cells): (u64, [String; 14])) -> Self {
         let [
             id,
@@ -86,24 +114,26 @@ impl PlatformRow {
         let options = options
             .into_iter()
             .filter(|option| !["", "Default Title"].contains(&option.as_str()));
-        let is_hidden = |cell: &String| {
-            ["false", "0", "-1", "'-1", "draft", "archived", "external"]
-                .contains(&cell.to_lowercase().as_str())
-        };
+        let published = normalise_id(&published).to_lowercase();
+        let status = status.to_lowercase();
 
         Self {
             line,
-            id,
+            id: normalise_id(&id).nfc().collect(),
             price,
             name,
-            sku,
+            sku: normalise_id(&sku).nfc().collect(),
             stock,
             category,
             description,
             image,
-            parent,
+            parent: normalise_id(&parent).nfc().collect(),
             options: Vec::from_iter(options).join(" / "),
-            is_published: !is_hidden(&published) && !is_hidden(&status),
+            is_published: PUBLISHED_WORDS.contains(&published.as_str())
+                && !["draft", "archived", "external"].contains(&status.as_str()),
+            is_group: ["variable", "grouped"]
+                .iter()
+                .any(|kind| status.starts_with(kind)),
         }
     }
 }
@@ -290,9 +320,9 @@ impl Platform {
             products.entry(format!("id:{}", row.id)).or_insert(row);
         }
 
-        // The rows without a price are parents, groups and further images.
         let mut rows = Vec::new();
-        for variant in all.iter().filter(|row| !row.price.is_empty()) {
+        let mut skipped = Vec::new();
+        for variant in all.iter().filter(|row| row.is_variant()) {
             let code = if variant.parent.is_empty() {
                 self.product_code(variant)
             } else {
@@ -317,9 +347,7 @@ impl Platform {
 
             let is_free = variant.price.chars().all(|digit| "0.,".contains(digit));
             if is_free || !product.is_published || !variant.is_published {
-                findings.warn(
-                    "products that are free, unpublished or sold elsewhere are skipped".into(),
-                );
+                skipped.push(&product.name);
                 continue;
             }
 
@@ -335,6 +363,9 @@ impl Platform {
             rows.push((variant.line, cells));
         }
 
+        if let Some(first) = skipped.first() {
+            findings.warn(tr!("{} variants are skipped as unpublished, external or without a price, such as {}; any that are listed stay on sale until you delist them", skipped.len(), quoted_excerpt(first)));
+        }
         Ok(FileRows {
             rows,
             ignored_columns,

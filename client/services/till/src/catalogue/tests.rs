@@ -314,11 +314,13 @@ fn woocommerce_variations_join_their_parent_in_either_language() {
         let file = [
             header,
             "2,variation,,Tea - Small,1,parent,1,,id:1,Small",
-            "1,variable,,Tea,1,9,,\"Drinks > Green, Gifts\",,\"Small, Large\"",
+            "1.0,variable,,Tea,1,9,,\"Drinks > Green, Gifts\",,\"Small, Large\"",
             "3,variation,T-L,Tea - Large,1,5,2,,id:1,Large",
             "4,simple,MUG,Mug,1,,3,,,Blue",
             "5,grouped,SET,Set,1,,,,,",
             "6,external,POT,Pot,1,,7,,,",
+            "7,simple,NEW,Draft,-1.0,,7,,,",
+            "Total,,,,,14,20,,,",
         ];
         assert_eq!(
             listed_variants(&file),

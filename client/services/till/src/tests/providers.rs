@@ -121,6 +121,13 @@ fn alipay_bills_count_takings_and_their_refunds() {
         "已收入:1笔,20.00元",
     ];
     assert_eq!(points("alipay", &statement), (20, 4));
+
+    let categorised = [
+        "交易分类,对方账号,收/支,金额,交易状态,交易订单号",
+        "转账红包,lin,收入,100.00,交易成功,1",
+        "餐饮美食,lin,收入,7.00,交易成功,2",
+    ];
+    assert_eq!(points("alipay", &categorised), (7, 0));
 }
 
 fn assert_file_and_webhook_leave(expected: u64, name: &str, file: &str, body: &Value) {

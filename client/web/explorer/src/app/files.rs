@@ -8,6 +8,17 @@ use axum::response::{IntoResponse, Redirect, Response};
 
 use crate::http::Request;
 
+pub(super) fn compress(plain: &[u8]) -> Option<Vec<u8>> {
+    let mut gzip = Vec::new();
+    let mut encoder = flate2::read::GzEncoder::new(plain, flate2::Compression::best());
+
+    encoder.read_to_end(&mut gzip).ok().map(|_| gzip)
+}
+
+pub(super) fn accepts_gzip(request: &Request) -> bool {
+    request.header(header::ACCEPT_ENCODING).contains("gzip")
+}
+
 struct AppFile {
     path: &'static str,
     kind: &'static str,
@@ -18,14 +29,11 @@ struct AppFile {
 
 impl AppFile {
     fn new(path: &'static str, content_type: &'static str, plain: &'static [u8]) -> Self {
-        let mut gzip = Vec::new();
-        let read =
-            flate2::read::GzEncoder::new(plain, flate2::Compression::best()).read_to_end(&mut gzip);
         Self {
             path,
             kind: content_type,
             plain,
-            gzip: read.is_ok().then_some(gzip),
+            gzip: compress(plain),
             tag: format!("W/\"{}\"", blake3::hash(plain)),
         }
     }
@@ -44,6 +52,7 @@ static FILES: LazyLock<Vec<AppFile>> = LazyLock::new(|| {
         "owner" => "owner.html", "text/html; charset=utf-8";
         "owner.js" => "owner.js", "text/javascript; charset=utf-8";
         "owner.json" => "owner.json", "application/manifest+json";
+        "till.js" => "till.js", "text/javascript; charset=utf-8";
         "main.js" => "main.js", "text/javascript; charset=utf-8";
         "worker.js" => "worker.js", "text/javascript";
         "style.css" => "style.css", "text/css";
@@ -68,11 +77,7 @@ pub(super) fn serve_static_file(request: &Request, path: &str) -> Option<Respons
     let canonical = format!("/app/{path}");
 
     Some(
-        match file
-            .gzip
-            .as_deref()
-            .filter(|_| request.header(header::ACCEPT_ENCODING).contains("gzip"))
-        {
+        match file.gzip.as_deref().filter(|_| accepts_gzip(request)) {
             _ if request.path != canonical => Redirect::to(&canonical).into_response(),
             _ if request.header(header::IF_NONE_MATCH) == file.tag => {
                 (StatusCode::NOT_MODIFIED, headers).into_response()

@@ -30,6 +30,8 @@ use crate::sign_in::{CookieSigner, random_token};
 use crate::site::Site;
 
 const CHALLENGE_LIFETIME_MS: u64 = 60_000;
+/// Compressing a smaller response saves nothing, and a larger one would delay other requests.
+const COMPRESSED_RESPONSE_BYTES: std::ops::Range<usize> = 512..64 << 10;
 /// The lifetime of a session, which limits how long a replaced key keeps read access. The app signs
 /// in again automatically.
 const SESSION_LIFETIME_MS: u64 = 5 * 60_000;
@@ -336,11 +338,17 @@ impl App {
         };
 
         let (status, body) = result.unwrap_or_else(|error| (error.status, error.to_json()));
-        (
-            status,
-            [(header::CONTENT_TYPE, "application/json")],
-            body.to_string(),
-        )
-            .into_response()
+        let body = body.to_string();
+        let headers = [(header::CONTENT_TYPE, "application/json")];
+
+        // Only the ledger's responses are compressed, because they hold no token.
+        if let ["rpc", _] = path
+            && COMPRESSED_RESPONSE_BYTES.contains(&body.len())
+            && files::accepts_gzip(request)
+            && let Some(gzip) = files::compress(body.as_bytes())
+        {
+            return (status, headers, [(header::CONTENT_ENCODING, "gzip")], gzip).into_response();
+        }
+        (status, headers, body).into_response()
     }
 }
