@@ -145,7 +145,7 @@ impl<K: Ord + Clone> Ledger<K> {
     ///
     /// # Errors
     ///
-    /// Fails, and allocates nothing, if [`Bounds::admit_given_usage`] rejects the request.
+    /// Fails, and allocates nothing, if [`Bounds::admit`] rejects the request.
     pub fn take(&mut self, who: &K, privileged: bool, amount: u64) -> Result<Taken, Refusal> {
         let taken = match self.bounds.admit(self.standing(who), privileged, amount)? {
             ShareKind::Room => Taken {

@@ -12,7 +12,7 @@ import { provenPage, provenValue } from "./merkle.js";
 import type { Network, Peer } from "./network.js";
 import { executed, transactionId, type Executed, type Place } from "./receipts.js";
 import { InvalidRequest, QUICK_CALL_MS, sleep } from "./rpc.js";
-import { bareMember, canonicalMember } from "./rules.js";
+import { canonicalId } from "./spellings.js";
 
 const PAGE = 100;
 const MAX_PARTIAL_PAGES = 100;
@@ -246,7 +246,7 @@ export class Reader {
     }
 
     const typed = secret.member(number);
-    const canonical = secret.exactMember(canonicalMember(bareMember(number)));
+    const canonical = canonicalId(number, secret);
     if (equalBytes(typed, canonical)) return typed;
 
     const position = await this.positionOf(points, typed);

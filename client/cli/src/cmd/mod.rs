@@ -192,9 +192,7 @@ fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
         }
         Command::Share(args) => boxed(async move || cluster::keys::print_presigned_url(&args)),
         Command::Chain(Lazy(command)) => boxed(async move || commands::run(context, command).await),
-        Command::Asset(Lazy(command)) => {
-            boxed(async move || chain::asset::run(context, &context.chain_client()?, command).await)
-        }
+        Command::Asset(Lazy(command)) => on_chain!(chain::asset::run, context, command),
         Command::Member(Lazy(command)) => on_chain!(loyalty::member::run, context, command),
         Command::Points(Lazy(command)) => {
             boxed(async move || loyalty::program::run(context, command).await)
@@ -206,25 +204,17 @@ fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
         }
         Command::Equity(Lazy(command)) => on_chain!(equity::shares::run, context, command),
         Command::Market(Lazy(command)) => on_chain!(equity::market::run, context, command),
-        Command::Gov(Lazy(command)) => {
-            boxed(async move || equity::gov::run(context, &context.chain_client()?, command).await)
-        }
+        Command::Gov(Lazy(command)) => on_chain!(equity::gov::run, context, command),
         Command::Mall(Lazy(command)) => {
             boxed(async move || mall::shop::run(context, command).await)
         }
-        Command::Order(Lazy(command)) => {
-            boxed(async move || mall::order::run(context, &context.chain_client()?, command).await)
-        }
-        Command::Ads(Lazy(command)) => {
-            boxed(async move || mall::ads::run(context, &context.chain_client()?, command).await)
-        }
+        Command::Order(Lazy(command)) => on_chain!(mall::order::run, context, command),
+        Command::Ads(Lazy(command)) => on_chain!(mall::ads::run, context, command),
         Command::Growth(Lazy(command)) => {
             boxed(async move || equity::growth::run(context, command).await)
         }
         Command::Message(Lazy(command)) => on_chain!(mall::message::run, context, command),
-        Command::Data(Lazy(command)) => {
-            boxed(async move || mall::data::run(context, &context.chain_client()?, command).await)
-        }
+        Command::Data(Lazy(command)) => on_chain!(mall::data::run, context, command),
         Command::Channel(Lazy(command)) => {
             boxed(async move || privacy::channel::run(context, command).await)
         }

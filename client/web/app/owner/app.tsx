@@ -17,7 +17,7 @@ import { Apply, Join } from "./join.js";
 import { MainKey } from "./main-key.js";
 import { LoadAddressSecret, ShopOrder, ShopOrders } from "./orders.js";
 import { PointsSettings } from "./points.js";
-import { addressSecrets, staffOf } from "./shared.js";
+import { addressSecrets, staffOf, unconfirmedName } from "./shared.js";
 import { Statements } from "./statements.js";
 import { Tills } from "./tills.js";
 import { Today } from "./today.js";
@@ -26,7 +26,7 @@ import { Upload } from "./upload.js";
 function DailyFunds(): VNode | null {
   const session = useSession();
   const { value: holdings = [], reload } = useLoad(() => session.holdings());
-  if (holdings.length === 0 && !load(`unconfirmed.${session.key.address}.transfer`)) return null;
+  if (holdings.length === 0 && !load(unconfirmedName(session, "transfer"))) return null;
 
   return (
     <Details title={t("This daily key holds {0}", holdings.map((held) => quantity(held, held.units)).join(", "))}>

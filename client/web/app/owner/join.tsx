@@ -8,7 +8,7 @@ import { Key, type WmallError } from "wmall";
 import { Words } from "../backup.js";
 import { Session } from "../session.js";
 import { load, save } from "../storage.js";
-import { employers } from "../till/shop.js";
+import { namedEmployers } from "../till/shop.js";
 import { Await, Code, Copy, Details, Field, Form, Outcome, Page, useLoad, useSession, type Ask, type Values } from "../ui.js";
 import { seedOf } from "../vault.js";
 import { t } from "../words.js";
@@ -91,11 +91,7 @@ function Application({ account }: { account: string }): VNode {
 export function Join({ onChoice }: { onChoice: () => void }): VNode {
   const session = useSession();
   const applicant = load<string>("applicant");
-  const shops = useLoad(
-    async () => Promise.all((await employers(session)).map(async (id) => [id, await session.name(id)])),
-    [],
-    3000,
-  );
+  const shops = useLoad(() => namedEmployers(session), [], 3000);
   const choose = (merchant: string): void => {
     save("merchant", merchant);
     onChoice();

@@ -53,6 +53,8 @@ export interface Unconfirmed {
   link: string;
 }
 
+export const unconfirmedName = ({ key }: Session, form?: string): string => `unconfirmed.${key.address}.${form}`;
+
 interface ActionFormProps {
   button: string;
   isMinor?: boolean;
@@ -72,7 +74,7 @@ export function ActionForm({ action, keepAs, onDone, children, ...looks }: Actio
   const [isSending, setSending] = useState(false);
   useEvent("storage");
 
-  const name = `unconfirmed.${session.key.address}.${keepAs}`;
+  const name = unconfirmedName(session, keepAs);
   const send = async (wanted: Unconfirmed): Promise<void> => {
     const isRetry = !!load(name);
     if (keepAs) save(name, wanted);

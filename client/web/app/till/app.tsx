@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
+import { addressOf } from "../session.js";
 import { load, save } from "../storage.js";
 import { Await, Code, Copy, Page, Router, useLoad, useSession, type Screens, type Tab } from "../ui.js";
 import { t } from "../words.js";
@@ -13,7 +14,7 @@ import { Members } from "./members.js";
 import { sendQueuedAwards } from "./queue.js";
 import { RefundByHand } from "./refund-by-hand.js";
 import { Refund } from "./refund.js";
-import { ShopContext, employers, openShop } from "./shop.js";
+import { ShopContext, namedEmployers, openShop } from "./shop.js";
 
 const SCREENS: Screens = {
   "": Charge,
@@ -35,13 +36,11 @@ const TABS: Tab[] = [
 /** Any merchant can put any account on its staff, so the cashier confirms the shop. */
 function Approval({ onChoice }: { onChoice: () => void }): VNode {
   const session = useSession();
-  const shops = useLoad(
-    async () => Promise.all((await employers(session)).map(async (id) => [id, await session.name(id)])),
-    [],
-    2000,
-  );
+  const shops = useLoad(() => namedEmployers(session), [], 2000);
   const choose = (merchant: string): void => {
-    if (load("merchant") !== merchant) {
+    // Release 0.3.0 stores the shop as a hexadecimal id.
+    const previous = load<string>("merchant");
+    if (!previous || addressOf(previous) !== merchant) {
       save("days", null);
       save("shop", null);
       save("opened", session.chain.now());

@@ -30,6 +30,9 @@ export const useShop = (): Shop => useContext(ShopContext);
 export const employers = async (session: Session): Promise<string[]> =>
   (await session.query<{ merchants: string[] }>("members", { offices: session.key.address })).merchants.map(addressOf);
 
+export const namedEmployers = async (session: Session): Promise<[address: string, name: string][]> =>
+  Promise.all((await employers(session)).map(async (id) => [id, await session.name(id)]));
+
 /** Returns the shop that the user has chosen, or null unless this device is on its staff. */
 export async function openShop(session: Session): Promise<Omit<Shop, "reopen"> | null> {
   const { chain, key, seed } = session;

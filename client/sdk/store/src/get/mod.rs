@@ -86,7 +86,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As [`Client::manifest_with_size`]. Also `RangeOutOfBounds` if `range` is empty or starts at or after the end of
+    /// As [`Client::manifest`]. Also `RangeOutOfBounds` if `range` is empty or starts at or after the end of
     /// the file. Unreadable chunks are reported by [`Download::next`].
     ///
     /// # Examples
@@ -252,7 +252,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As [`Client::manifest_with_size`].
+    /// As [`Client::manifest`].
     pub async fn complete_manifest(
         &self,
         page: FilePage,
