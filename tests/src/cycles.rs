@@ -21,7 +21,7 @@ type PossibleValues = Vec<Option<u64>>;
 struct Rng(u64);
 
 impl Rng {
-    fn next_below(&mut self, sides: u64) -> u64 {
+    fn random_below(&mut self, sides: u64) -> u64 {
         self.0 = self
             .0
             .wrapping_mul(6_364_136_223_846_793_005)
@@ -88,7 +88,7 @@ pub fn run_kill_cycles(rounds: u64, seed: u64) -> OutcomeCounts {
     for round in (0..3 * rounds).take_while(|round| *round < rounds || !is_compacted()) {
         let running = start_commands(&cluster, &mut rng, round, &model);
         let batches = BatchLoad::start(&cluster, "small", round);
-        std::thread::sleep(Duration::from_millis(rng.next_below(900)));
+        std::thread::sleep(Duration::from_millis(rng.random_below(900)));
 
         cluster
             .nodes()
@@ -138,14 +138,14 @@ fn start_commands(
     round: u64,
     model: &BTreeMap<u64, PossibleValues>,
 ) -> Vec<RunningCommand> {
-    let first = rng.next_below(OBJECT_NAME_COUNT);
+    let first = rng.random_below(OBJECT_NAME_COUNT);
     let mut running = Vec::new();
     for i in 0..CONCURRENT_COMMANDS {
         // Use distinct names, so that each command's effect can be identified.
         let name = (first + i) % OBJECT_NAME_COUNT;
         let object = format!("b/{name}");
         let exists = model[&name] != [None];
-        let operation = match rng.next_below(6) {
+        let operation = match rng.random_below(6) {
             0 | 1 if exists => Operation::Remove,
             2 if exists => Operation::Get(cluster.path(&format!("got-{round}-{i}"))),
             _ => Operation::Put(round * 100 + i),

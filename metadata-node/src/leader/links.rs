@@ -54,7 +54,7 @@ impl LinkMonitor {
             .clone()
     }
 
-    /// Measures the links while this member is the leader, until aborted.
+    /// Measures the network links between nodes while this member is the leader, until aborted.
     pub(crate) async fn run(self: Arc<Self>, every: Duration) {
         loop {
             tokio::time::sleep(every).await;

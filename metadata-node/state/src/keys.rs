@@ -340,7 +340,7 @@ pub(crate) fn parse_release_queue_key(key: &[u8]) -> Option<u64> {
 }
 
 /// Key of a single-chunk file that a metadata rebuild derived from a chunk.
-pub(crate) fn derived_file_key(id: &FileId) -> Vec<u8> {
+pub(crate) fn rebuilt_file_key(id: &FileId) -> Vec<u8> {
     build_key(b'y', &[&id.0])
 }
 

@@ -81,7 +81,7 @@ struct SimFile {
 struct Rng(u64);
 
 impl Rng {
-    fn next_below(&mut self, sides: usize) -> usize {
+    fn random_below(&mut self, sides: usize) -> usize {
         self.0 = self
             .0
             .wrapping_mul(6_364_136_223_846_793_005)
@@ -174,7 +174,7 @@ impl SimDisk {
             .collect();
 
         let mut entries = world.durable_entries.clone();
-        if how != Crash::Drop && rng.next_below(2) == 0 {
+        if how != Crash::Drop && rng.random_below(2) == 0 {
             entries = world.entries.clone();
         }
 
@@ -247,11 +247,11 @@ fn file_state_after_crash(file: &FileState, how: Crash, rng: &mut Rng) -> FileSt
 
     let kept = match how {
         Crash::Drop => 0,
-        Crash::Tear => rng.next_below(sectors.len() + 1),
+        Crash::Tear => rng.random_below(sectors.len() + 1),
         Crash::Reorder => sectors.len(),
     };
     for (offset, data) in sectors.into_iter().take(kept) {
-        if how == Crash::Tear || rng.next_below(2) == 0 {
+        if how == Crash::Tear || rng.random_below(2) == 0 {
             durable[offset..offset + data.len()].copy_from_slice(data);
         }
     }

@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn single_default_chunk_needs_no_block() {
+    fn one_chunk_file_has_no_manifest_block() {
         let chunk = ChunkId::of(b"x");
         let one = Manifest::new(1, DEFAULT_CHUNK_SIZE, vec![chunk]).unwrap();
         assert!(one.blocks().is_empty());

@@ -119,12 +119,12 @@ pub(crate) struct ContentCache {
 }
 
 /// Bytes that count against the memory budget until they are sent.
-struct LeasedBytes {
+struct BudgetedBytes {
     bytes: Bytes,
     _lease: Arc<Option<MemoryLease>>,
 }
 
-impl AsRef<[u8]> for LeasedBytes {
+impl AsRef<[u8]> for BudgetedBytes {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -271,7 +271,7 @@ impl Download {
                 .into_iter()
                 .filter(|bytes| !bytes.is_empty())
                 .map(|bytes| {
-                    Bytes::from_owner(LeasedBytes {
+                    Bytes::from_owner(BudgetedBytes {
                         bytes,
                         _lease: lease.clone(),
                     })

@@ -381,7 +381,7 @@ impl State {
                 if let Some(file) = file_of_one_chunk(*chunk, *length) {
                     context
                         .txn
-                        .put(keys::derived_file_key(&file), &(*pool, *chunk));
+                        .put(keys::rebuilt_file_key(&file), &(*pool, *chunk));
                 }
             }
             Ok(())
@@ -393,7 +393,7 @@ impl State {
         let missing = || RpcError::not_found(format!("file {id}"));
         let stored = self
             .store
-            .get(&keys::derived_file_key(id))?
+            .get(&keys::rebuilt_file_key(id))?
             .ok_or_else(missing)?;
         let (pool, chunk): (PoolId, ChunkId) = decode(&stored)?;
         let record: ChunkRecord = self.chunk_record(pool, &chunk)?.ok_or_else(missing)?;

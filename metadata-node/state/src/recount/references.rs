@@ -1,7 +1,7 @@
 //! Recounts the references to files, chunk lists and chunks.
 //!
-//! In key order, a file comes before its chunk lists. Only the file's pools have to be remembered
-//! until then, which takes two bytes per list.
+//! The scan runs in key order, so it reads each file before the file's chunk lists. Until it reaches
+//! a list, it remembers only the file's pools, which takes two bytes per list.
 
 use std::collections::BTreeMap;
 

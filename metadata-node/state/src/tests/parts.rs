@@ -59,7 +59,7 @@ impl Store for CountingStore {
 }
 
 /// Returns a machine and the counter of its database operations.
-fn counting_machine() -> (Machine, Arc<AtomicU64>) {
+fn machine_with_operation_counter() -> (Machine, Arc<AtomicU64>) {
     let m = Machine::new();
     let count = Arc::new(AtomicU64::new(0));
     let state = State::open(Box::new(CountingStore(
@@ -186,7 +186,7 @@ fn chunk_reference_count(m: &Machine, n: u64) -> u64 {
 
 #[test]
 fn repeated_chunk_needs_few_database_operations() {
-    let (mut m, count) = counting_machine();
+    let (mut m, count) = machine_with_operation_counter();
     let numbers = vec![7; 3 * PART_CHUNKS as usize + 100];
     for part in commit_part_commands(test_upload_id(1), Some(&test_bucket_name()), &numbers) {
         let cost = count_database_operations(&mut m, &count, part);
@@ -211,7 +211,7 @@ fn repeated_chunk_needs_few_database_operations() {
 
 #[test]
 fn no_entry_of_a_long_file_touches_more_than_a_part() {
-    let (mut m, count) = counting_machine();
+    let (mut m, count) = machine_with_operation_counter();
     let numbers: Vec<u64> = (0..2 * PART_CHUNKS + 100).collect();
     for part in commit_part_commands(test_upload_id(1), Some(&test_bucket_name()), &numbers) {
         let cost = count_database_operations(&mut m, &count, part);

@@ -37,7 +37,7 @@ const SIMULATED_POOL: PoolId = PoolId(2);
 struct Rng(u64);
 
 impl Rng {
-    fn next_below(&mut self, sides: u64) -> u64 {
+    fn random_below(&mut self, sides: u64) -> u64 {
         self.0 = self
             .0
             .wrapping_mul(6_364_136_223_846_793_005)
@@ -46,7 +46,7 @@ impl Rng {
     }
 
     fn one_in(&mut self, n: u64) -> bool {
-        self.next_below(n) == 0
+        self.random_below(n) == 0
     }
 }
 
@@ -155,11 +155,11 @@ impl Sim {
         let mut m = Machine::new();
         let mut rng = Rng(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
         let strict = rng.one_in(2);
-        let scheme: Scheme = ["2x", "3x", "rs:2+1", "rs:2+2"][rng.next_below(4) as usize]
+        let scheme: Scheme = ["2x", "3x", "rs:2+1", "rs:2+2"][rng.random_below(4) as usize]
             .parse()
             .unwrap();
 
-        let nodes = scheme.width() as u64 + 1 + rng.next_below(3);
+        let nodes = scheme.width() as u64 + 1 + rng.random_below(3);
         for i in 5..=nodes {
             m.register(i as u8, i as u8).unwrap();
         }
@@ -170,7 +170,7 @@ impl Sim {
             .values()
             .map(|d| placement_candidate(&topology, d.id))
             .collect();
-        let pg_bits = rng.next_below(3) as u8;
+        let pg_bits = rng.random_below(3) as u8;
         let rows =
             wmall_placement::propose_rows(&candidates, scheme.width(), pg_bits, seed).unwrap();
         let name = "sim".parse().unwrap();
@@ -246,14 +246,14 @@ impl Sim {
     }
 
     fn any_disk(&mut self) -> DiskId {
-        let n = self.rng.next_below(self.disks.len() as u64) as usize;
+        let n = self.rng.random_below(self.disks.len() as u64) as usize;
         *self.disks.keys().nth(n).unwrap()
     }
 
     /// Uploads and commits a chunk, using the current or an earlier cluster map. Some disks miss the write.
     fn put(&mut self) {
         let n = if self.next_chunk > 0 && self.rng.one_in(5) {
-            self.rng.next_below(self.next_chunk)
+            self.rng.random_below(self.next_chunk)
         } else {
             self.next_chunk
         };
@@ -265,7 +265,7 @@ impl Sim {
             _ => self.m.state.topology(),
         };
         let (_, row) = topology.row_of(SIMULATED_POOL, &chunk).unwrap();
-        let upload = UploadId::new(self.m.index, [self.rng.next_below(256) as u8; 10]);
+        let upload = UploadId::new(self.m.index, [self.rng.random_below(256) as u8; 10]);
 
         let mut promises = Vec::new();
         let row_version = row.version;
@@ -703,7 +703,7 @@ impl Sim {
 
     fn step(&mut self) {
         let disk = self.any_disk();
-        match self.rng.next_below(32) {
+        match self.rng.random_below(32) {
             0..=6 => self.put(),
             7..=9 => drop(self.run_repair_planner(true)),
             10..=14 => self.backfill(disk),

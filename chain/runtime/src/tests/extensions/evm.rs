@@ -156,7 +156,7 @@ fn refund_needs_quorum_and_block_past_deadline() {
 }
 
 #[test]
-fn burns_release_once_within_limit_despite_bad_burn() {
+fn each_valid_burn_unlocks_once_within_daily_limit() {
     let mut chain = Chain::with_evm_bridge();
     let first = chain.send_to_evm(LIMIT).unwrap().id;
     chain.advance_time(DAY);

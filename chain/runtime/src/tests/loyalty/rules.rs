@@ -392,7 +392,7 @@ fn overdue_shortfall_stops_awards_but_not_sales() {
 }
 
 #[test]
-fn round_trips_can_only_double_the_requirement() {
+fn buying_and_selling_at_most_doubles_required_deposit() {
     let mut chain = Chain::consortium();
     chain.send_ok(ALICE, buy(TEA_SHOP, 9000));
     chain.send_ok(ALICE, sell(TEA_SHOP, 9000));

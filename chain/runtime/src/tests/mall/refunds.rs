@@ -49,7 +49,7 @@ impl Chain {
 }
 
 #[test]
-fn refunds_repeat_before_shipping_and_after_closing() {
+fn order_can_be_refunded_in_several_parts() {
     let mut chain = protocol_5_chain_with_shops();
     chain.send_ok(ALICE, order(purchase(&[("mug", 3), ("pot", 1)])));
     chain.fails(ALICE, refund(1, refund_for_amount(1)), "not_party");

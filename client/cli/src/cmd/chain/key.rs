@@ -92,7 +92,7 @@ pub(crate) async fn run_key_command(context: &Context, command: KeyCommand) -> O
             passphrase,
         } => {
             let key = load_key_file(&file)?;
-            key.seal(&out, &passphrase.read(true)?)
+            key.seal(&out, &passphrase.read_passphrase(true)?)
                 .map_err(encrypted_key_failure)?;
             context.print_notice(format!("created {}", out.display()));
             key
@@ -102,7 +102,7 @@ pub(crate) async fn run_key_command(context: &Context, command: KeyCommand) -> O
             out,
             passphrase,
         } => {
-            let passphrase = passphrase.read(false)?;
+            let passphrase = passphrase.read_passphrase(false)?;
             // Earlier releases treated a byte order mark in the passphrase file as part of the passphrase.
             let key = KeyFile::unseal(&file, &passphrase)
                 .or_else(|_| KeyFile::unseal(&file, &format!("\u{feff}{passphrase}")));
@@ -136,7 +136,7 @@ fn encrypted_key_failure(error: SealError) -> Failure {
 impl PassphraseArgs {
     /// Reads the passphrase from the file or the terminal. At the terminal, a new passphrase must be entered
     /// twice.
-    fn read(&self, is_new: bool) -> Outcome<String> {
+    fn read_passphrase(&self, is_new: bool) -> Outcome<String> {
         let found = match &self.passphrase_file {
             Some(file) => {
                 let text = wmall_runtime::text::read(file)

@@ -28,7 +28,7 @@ pub(crate) struct ContractCallArgs {
 pub(crate) struct ContractDecisionArgs {
     /// Id of the contract.
     contract: u32,
-    /// Draft the opposite decision.
+    /// Draft a decision that undoes an earlier use of this command.
     #[arg(long)]
     undo: bool,
     #[command(flatten)]

@@ -47,7 +47,7 @@ pub(crate) struct PlaceOrderArgs {
     /// Address of the account that recommended the shop, and earns its commission, unless you have accepted an invitation.
     #[arg(long, value_name = "ACCOUNT")]
     referrer: Option<Recipient>,
-    /// Your own id for the order. It counts once, so running the command again is safe.
+    /// Your own id for the order. An id places at most one order, so running the command again is safe.
     #[arg(
         long,
         value_name = "TEXT",

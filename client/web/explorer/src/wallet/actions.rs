@@ -28,7 +28,7 @@ use crate::site::Site;
 
 const MAX_STORED_ACTIONS: usize = 64;
 /// How long the user has to confirm an action after the wallet has prepared it for review.
-const REVIEW_LIFETIME: Duration = Duration::from_secs(600);
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long the request that confirms an action waits for its outcome. After that, the browser is
 /// sent to a status page that updates itself.
 const MAX_OUTCOME_WAIT: Duration = Duration::from_secs(10);
@@ -220,7 +220,7 @@ async fn sign_decision(site: &Site, key: &KeyFile, checked: CheckedDraft) -> Act
 
 impl Action {
     async fn run(&self, plan: ActionPlan, site: &Site, key: KeyFile) -> Result<ActionState> {
-        if self.created.elapsed() > REVIEW_LIFETIME {
+        if self.created.elapsed() > CONFIRMATION_TIMEOUT {
             return Err(invalid_input("the review is more than ten minutes old")
                 .with_hint("Nothing was sent. Start the action again."));
         }

@@ -78,7 +78,7 @@ impl Sim {
         let chunk = sim_disk
             .pieces
             .keys()
-            .nth(self.rng.next_below(sim_disk.pieces.len().max(1) as u64) as usize)
+            .nth(self.rng.random_below(sim_disk.pieces.len().max(1) as u64) as usize)
             .copied();
         if let Some(chunk) = chunk.filter(|_| sim_disk.alive) {
             sim_disk.pieces.remove(&chunk);

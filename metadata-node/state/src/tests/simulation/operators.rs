@@ -86,7 +86,7 @@ impl Sim {
     /// cancels that job.
     pub(crate) fn start_or_change_job(&mut self, disk: DiskId) {
         let disks: Vec<DiskId> = self.disks.keys().copied().collect();
-        let successor = disks[self.rng.next_below(disks.len() as u64) as usize];
+        let successor = disks[self.rng.random_below(disks.len() as u64) as usize];
         let successor = Some(successor).filter(|s| *s != disk && self.rng.one_in(3));
         let kind = if successor.is_some() {
             JobKind::Replace
@@ -101,7 +101,7 @@ impl Sim {
             .into_iter()
             .find(|j| !j.state.has_ended() && j.disks.contains(&disk));
         let change = [JobChange::Pause, JobChange::Resume, JobChange::Cancel]
-            [self.rng.next_below(3) as usize];
+            [self.rng.random_below(3) as usize];
         let operate = match active {
             Some(job) => Operate::ChangeJob {
                 number: job.number,

@@ -89,7 +89,7 @@ impl Sim {
         }
 
         self.m.state.write().answers.set_size_and_age_limits(600, 0);
-        let at = self.rng.next_below(self.replays.sent.len() as u64) as usize;
+        let at = self.rng.random_below(self.replays.sent.len() as u64) as usize;
         let (envelope, first_answer) = self.replays.sent[at].clone();
         if first_answer
             .as_ref()
@@ -129,7 +129,7 @@ impl Sim {
             return self.retry_earlier_request();
         }
 
-        let (_, mut commit) = self.replays.seen[self.rng.next_below(count) as usize].clone();
+        let (_, mut commit) = self.replays.seen[self.rng.random_below(count) as usize].clone();
         if self.rng.one_in(3)
             && let Command::CommitFile { chunks, .. } = &mut commit
         {
@@ -146,7 +146,7 @@ impl Sim {
 
     /// Permanently deletes a random object.
     pub(crate) fn purge_random_object(&mut self) {
-        let n = self.rng.next_below(self.next_chunk.max(1));
+        let n = self.rng.random_below(self.next_chunk.max(1));
         let bucket = "s".parse().unwrap();
         let name = format!("n{n}").parse().unwrap();
         let condition = Condition::None;

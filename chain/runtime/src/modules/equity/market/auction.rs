@@ -228,7 +228,7 @@ pub(super) fn run_auction(context: &mut Context<'_, '_>, asset: AssetId) -> Outc
             units,
         };
         if context.is_rule_active(Rule::ReferencePrice) && context.get(&WMALL, &()) == Some(asset) {
-            super::treasury::record_hourly_trade(context, &auction);
+            super::treasury::add_to_hourly_totals(context, &auction);
         }
 
         context.put(

@@ -66,7 +66,7 @@ pub(super) fn last_auctions_range(asset: AssetId, pair: &Pair, count: u64) -> Ra
 }
 
 /// Adds an auction of WMALL to the hourly totals, and prunes the hours older than a day.
-pub(super) fn record_hourly_trade(context: &mut Context<'_, '_>, auction: &Auction) {
+pub(super) fn add_to_hourly_totals(context: &mut Context<'_, '_>, auction: &Auction) {
     let mut hours = context.get(&HOURLY_TRADES, &()).unwrap_or_default();
     let (value, units) = hours.entry(auction.time_ms / HOUR_MS).or_default();
     *value = value.saturating_add(u128::from(auction.price).saturating_mul(auction.units.into()));
