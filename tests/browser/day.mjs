@@ -130,6 +130,10 @@ async function atTheCounter(one, two, customer) {
   await one.tab("Award");
   await one.tap("Award points", { total: "3", customer: payer, reference: "0001" });
   await one.sees("Already recorded");
+  await one.tap("Next customer");
+  await one.tap("Award points", { total: "3", customer: two.address });
+  await one.sees("This code belongs to a shop or a till, not to a customer. Is it right?");
+  await one.tap("No, change it");
 
   await customer.page.goto(abandoned);
   await customer.page.locator("form button").waitFor();
@@ -300,6 +304,19 @@ async function closeTheDay(owner, till, customer) {
   await customer.inspect("home-eviction");
 }
 
+/** Both tills redeem from one card under the same receipt number. */
+async function redeemAtBothTills(tills) {
+  for (const [index, till] of tills.entries()) {
+    await till.tab("Today");
+    await till.tab("Cards");
+    await till.type("member", "1001\n");
+    await till.keypad("10");
+    await till.type("reference", "0003\n");
+    await till.sees("Redeemed", `${till.t("Member {0}", 1001)}${60 - 10 * index}`);
+    await till.inspect("till-redeemed");
+  }
+}
+
 async function removeTill(owner, till) {
   await charge(till, "1", "0002");
   await manage(owner, "tills");
@@ -325,5 +342,6 @@ await run(async () => {
   const voucher = await cashSale(two, "50");
   await Promise.all([atTheCounter(one, two, customer), online(owner, voucher).then(() => uploadSales(owner))]);
   await closeTheDay(owner, one, customer);
+  await redeemAtBothTills([one, two]);
   await removeTill(owner, two);
 });

@@ -7,7 +7,7 @@ import { connect, partyKey } from "./parties.mjs";
 const operator = await connect(await partyKey("operator"));
 const shop = await connect(await partyKey("merchant-1"));
 const feeAsset = await shop.chain.feeAsset();
-await operator.chain.transfer(operator.key, shop.address, feeAsset, 10_000n);
+await operator.chain.transfer(operator.key, shop.address, feeAsset, 100_000n);
 
 const till = await Till.open(shop.chain, shop.key, "TEA");
 const fromPython = parseCode(execFileSync("python", ["counter.py"], { encoding: "utf8" }), shop.chain.chainId);
@@ -16,6 +16,12 @@ for (const voucher of [fromPython, await till.voucher("with fees", 70n)]) {
   await wallet.chain.collect(wallet.key, voucher);
   assert.deepEqual((await wallet.chain.balances(wallet.address)).map(({ units }) => units), [70n]);
 }
+
+// A validator that exaggerates the fee cannot make the till give its funds to a voucher.
+const funds = await shop.chain.balance(shop.address, feeAsset);
+shop.chain.feeFor = async () => ({ asset: feeAsset, units: funds / 3n });
+await till.voucher("with a false fee", 1n);
+assert.ok((await shop.chain.balance(shop.address, feeAsset)) > funds / 2n);
 
 // Without its sponsor's signature, a simulation must not reveal whether that account can pay.
 const stranger = await connect();

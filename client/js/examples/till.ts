@@ -7,17 +7,14 @@ const { WMALL_VALIDATORS = "", WMALL_CHAIN = "", WMALL_KEY = "", WMALL_MERCHANT 
 const { WMALL_TOKEN, WMALL_MEMBER_SECRET } = process.env;
 const chain = new Client(WMALL_VALIDATORS.split(","), WMALL_CHAIN, { token: WMALL_TOKEN });
 const secret = WMALL_MEMBER_SECRET ? await MemberSecret.load(WMALL_MEMBER_SECRET) : undefined;
-const till = await Till.open(chain, await Key.load(WMALL_KEY), WMALL_MERCHANT, secret);
+const key = await Key.load(WMALL_KEY);
+const till = await Till.open(chain, key, WMALL_MERCHANT, secret);
 const { decimals } = till.program;
-const references = new Map<string, string>();
 let sinceMs = Date.now() - 86_400_000;
 
-/** Returns the same bill for a repeated receipt, so that the receipt is paid once. */
+/** Returns a bill that differs between tills, and is the same after a restart, so that a receipt is paid once. */
 function billOf(receipt: string, amount: string): Bill {
-  const units = parseAmount(amount, 4);
-  const reference = references.get(receipt) ?? till.newBill(receipt, units).reference;
-  references.set(receipt, reference);
-  return till.bill(reference, units);
+  return till.bill(`${receipt}@${key.address.slice(-8)}`, parseAmount(amount, 4));
 }
 
 async function run([command, receipt, value, member]: string[]): Promise<string> {

@@ -19,6 +19,7 @@ const MAX_PAGES = 1000;
 /** Upper bounds for the transaction that collects a voucher. */
 const CLAIM_BYTES = 700;
 const CLAIM_ENTRIES = 6;
+const MAX_CLAIM_FEE_IN_AWARD_FEES = 8n;
 
 export class Till {
   /** Needs no connection, for a till that has kept its `program`. */
@@ -105,8 +106,8 @@ export class Till {
     const voucher = this.voucherCode(reference, units);
     const account = new Key(voucher.seed).address;
 
-    await this.record(reference, { award: { customer: { account }, units } });
-    await this.prepayClaim(account).catch((error: WmallError) => {
+    const award = await this.record(reference, { award: { customer: { account }, units } });
+    await this.prepayClaim(account, award).catch((error: WmallError) => {
       // If the till cannot pay, the voucher is still valid, and its collector pays the fee.
       if (error.result === undefined && error.code !== "refused") throw error;
     });
@@ -121,13 +122,18 @@ export class Till {
   }
 
   /** On a chain with fees, gives a voucher the fee for collecting it, once. */
-  private async prepayClaim(voucher: string): Promise<void> {
-    const { asset, units } = await this.chain.feeFor(CLAIM_BYTES, CLAIM_ENTRIES);
+  private async prepayClaim(voucher: string, award: Executed): Promise<void> {
+    const [paid] = award.events.flatMap((event) => ("ledger" in event && "fee" in event.ledger ? [event.ledger.fee] : []));
     const reference = `fee:${voucher}`;
-    if (units === 0n || (await this.chain.query("payments", { reference: { sender: this.key.address, reference } }))) return;
+    if (!paid || (await this.chain.query("payments", { reference: { sender: this.key.address, reference } }))) return;
+
+    // The estimate has no proof, so the award's proven fee sets the asset and bounds the amount.
+    const estimate = (await this.chain.feeFor(CLAIM_BYTES, CLAIM_ENTRIES)).units;
+    const limit = MAX_CLAIM_FEE_IN_AWARD_FEES * paid.units;
+    const units = estimate < limit ? estimate : limit;
 
     // Twice the fee also covers the charge for the claim's work, or a rise in fees.
-    await this.chain.transfer(this.key, voucher, asset, 2n * units, { reference });
+    if (units > 0n) await this.chain.transfer(this.key, voucher, paid.asset, 2n * units, { reference });
   }
 
   /** Spends points under a member number. A wallet redeems by paying a bill `inPoints`. */

@@ -9,17 +9,16 @@ from wmall import Bill, Client, Key, MemberSecret, Till, WmallError, code_link, 
 validators = env["WMALL_VALIDATORS"].split(",")
 chain = Client(validators, env["WMALL_CHAIN"], token=env.get("WMALL_TOKEN"), ca_file=env.get("WMALL_CA"))
 secret = MemberSecret.load(env["WMALL_MEMBER_SECRET"]) if "WMALL_MEMBER_SECRET" in env else None
-till = Till(chain, Key.load(env["WMALL_KEY"]), env["WMALL_MERCHANT"], secret)
+key = Key.load(env["WMALL_KEY"])
+till = Till(chain, key, env["WMALL_MERCHANT"], secret)
 explorer = env["WMALL_EXPLORER"]
 decimals = till.program["decimals"]
 since_ms = int(time.time() * 1000) - 86_400_000
-references: dict[str, str] = {}
 
 
 def bill_of(receipt: str, amount: str) -> Bill:
-    """Returns the same bill for a repeated receipt, so that the receipt is paid once."""
-    units = parse_amount(amount, 4)
-    return till.bill(references.setdefault(receipt, till.new_bill(receipt, units).reference), units)
+    """Returns a bill that differs between tills, and is the same after a restart, so that a receipt is paid once."""
+    return till.bill(f"{receipt}@{key.address[-8:]}", parse_amount(amount, 4))
 
 
 for line in sys.stdin:

@@ -19,6 +19,10 @@ export function startOf(date: string, timeZone: string): number {
   return within * MINUTE_MS;
 }
 
+/** Returns the minute of the UTC day at which a time zone's current day has begun. */
+export const midnightMinute = (nowMs: number, timeZone: string): number =>
+  (startOf(dateAt(nowMs, timeZone), timeZone) % DAY_MS) / MINUTE_MS;
+
 /** Returns a time zone's name, or the device's zone if the browser does not know that name. */
 export function knownTimeZone(timeZone?: string): string {
   try {

@@ -41,6 +41,7 @@ interface Loading<T> {
 export function useLoad<T>(read: () => Promise<T>, inputs: unknown[] = [], everyMs = 0): Loading<T> {
   const [state, setState] = useState<{ value?: T; error?: unknown; inputs: unknown[] }>();
   const [round, setRound] = useState(0);
+  const isFresh = (loaded: typeof state): boolean => !!loaded?.inputs.every((input, index) => input === inputs[index]);
   useEffect(() => {
     let isCurrent = true;
     const run = async (isFirst = false): Promise<void> => {
@@ -50,15 +51,15 @@ export function useLoad<T>(read: () => Promise<T>, inputs: unknown[] = [], every
           (value) => ({ value, error: undefined }),
           (error: unknown) => ({ error }),
         );
-        if (isCurrent) setState((before) => ({ ...(isFirst ? {} : before), ...result, inputs }));
+        // A failed reload keeps the earlier value, so that the screen keeps its forms and their outcomes.
+        if (isCurrent) setState((before) => ({ ...(isFresh(before) ? before : {}), ...result, inputs }));
       }
       if (everyMs) setTimeout(run, everyMs);
     };
     void run(true);
     return () => void (isCurrent = false);
   }, [...inputs, round]);
-  const isFresh = state?.inputs.every((input, index) => input === inputs[index]);
-  return { ...(isFresh ? state : {}), reload: () => setRound((count) => count + 1) };
+  return { ...(isFresh(state) ? state : {}), reload: () => setRound((count) => count + 1) };
 }
 
 export function Alert({ error }: { error: unknown }): VNode | null {

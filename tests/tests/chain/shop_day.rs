@@ -123,6 +123,8 @@ async fn respelled_members_keep_one_balance() {
         let file = cluster.write(&format!("opening-{number}.csv"), rows.as_bytes());
         run(&format!("points connector opening {file}"));
     }
+    let both = cluster.write("both.csv", b"member;points\n2,002;500\n2002;0\n");
+    run(&format!("points connector opening {both}"));
     assert_eq!(balance("2002"), "500");
 
     let members = cluster.write("members.txt", b"Ann@x\n1001\n2002\n");

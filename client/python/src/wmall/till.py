@@ -20,6 +20,7 @@ _MAX_PAGES = 1000
 # Upper bounds for the transaction that collects a voucher.
 _CLAIM_BYTES = 700
 _CLAIM_ENTRIES = 6
+_MAX_CLAIM_FEE_IN_AWARD_FEES = 8
 _CREDIT = "credit:"
 # Leaves the reference itself to an award on the same receipt.
 _REDEEMED = "#redeemed"
@@ -183,25 +184,32 @@ class Till:
         """Awards points to whoever first scans the `code_link`. The same key and reference give the same voucher."""
         sale = encode("id", self.chain.chain_id) + encode("account", self._merchant) + encode("string", reference)
         seed = derive("voucher seed", self._key.sign(derive("voucher", sale)))
-        self.award(reference, units, account=Key(seed).address)
+        award = self.award(reference, units, account=Key(seed).address)
 
         try:
-            self._prepay_claim(Key(seed).address)
+            self._prepay_claim(Key(seed).address, award)
         except WmallError as error:
             # If the till cannot pay, the voucher is still valid, and its collector pays the fee.
             if error.result is None and error.code != "refused":
                 raise
         return Voucher(self._merchant, reference, units, seed)
 
-    def _prepay_claim(self, voucher: str) -> None:
+    def _prepay_claim(self, voucher: str, award: Executed) -> None:
         """On a chain with fees, gives a voucher the fee for collecting it, once."""
-        asset, units = self.chain.fee_for(_CLAIM_BYTES, _CLAIM_ENTRIES)
+        events: list[Any] = list(award.events)
+        paid = next((event["ledger"]["fee"] for event in events if "fee" in event.get("ledger", {})), None)
         reference = f"fee:{voucher}"
         earlier = {"reference": {"sender": self._key.address, "reference": reference}}
+        if not paid or self.chain.query("payments", earlier):
+            return
+
+        # The estimate has no proof, so the award's proven fee sets the asset and bounds the amount.
+        _, estimate = self.chain.fee_for(_CLAIM_BYTES, _CLAIM_ENTRIES)
+        units = min(estimate, _MAX_CLAIM_FEE_IN_AWARD_FEES * paid["units"])
 
         # Twice the fee also covers the charge for the claim's work, or a rise in fees.
-        if units and not self.chain.query("payments", earlier):
-            self.chain.transfer(self._key, voucher, asset, 2 * units, reference=reference)
+        if units > 0:
+            self.chain.transfer(self._key, voucher, paid["asset"], 2 * units, reference=reference)
 
     def redeem(self, reference: str, units: int, member: str) -> Executed:
         """Spends points under a member number. A wallet redeems by paying a bill `in_points`."""

@@ -66,14 +66,22 @@ impl MailService {
             .await?;
 
         let add = |list: &mut ApplicationList| {
-            list.applications
-                .retain(|other| other.account != account && other.is_current());
-            list.applications.push(ShopApplication {
-                account,
-                name: name.into(),
-                contact: contact.into(),
-                sent_ms: now_ms(),
-            });
+            let all = &mut list.applications;
+            all.retain(ShopApplication::is_current);
+
+            // A change does not extend an application's life, or changes could grow the list too.
+            match all.iter_mut().find(|other| other.account == account) {
+                Some(earlier) => {
+                    earlier.name = name.into();
+                    earlier.contact = contact.into();
+                }
+                None => all.push(ShopApplication {
+                    account,
+                    name: name.into(),
+                    contact: contact.into(),
+                    sent_ms: now_ms(),
+                }),
+            }
             Ok(())
         };
         self.boxes

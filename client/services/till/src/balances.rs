@@ -129,31 +129,19 @@ async fn check_member_secret_unchanged(till: &Till) -> Result<(), TillError> {
     }
 }
 
-/// Returns the reference of a member's opening balance, and the card that gets it.
+/// Returns the reference of a member's opening balance.
 ///
 /// The reference ignores the spelling, so that a reformatted file opens no balance twice. A spelling
-/// has its own if the file lists another one too, or if release 0.3.0 has recorded it.
-async fn opening_reference_and_card(
-    till: &Till,
-    number: &str,
-    is_sole_spelling: bool,
-) -> Result<(String, MemberId), ChainError> {
+/// has its own only if release 0.3.0 has recorded it.
+async fn opening_reference(till: &Till, number: &str) -> Result<String, ChainError> {
     let [typed, canonical] = [number, &canonical_member(number)].map(|spelling| {
         let id = till.secret.exact_member(spelling);
         format!("opening-{}", data_encoding::HEXLOWER.encode(&id.0))
     });
-    let merchant = &till.program.merchant;
-    let keeps_own = typed == canonical
-        || !is_sole_spelling
-        || till.chain.till_entry(merchant, &typed).await?.is_some();
-    let reference = if keeps_own { typed } else { canonical };
 
-    let ids = till.secret.member_ids(number);
-    let card = till
-        .chain
-        .card_id_for_entry(&till.program, ids, &reference)
-        .await?;
-    Ok((reference, card))
+    let merchant = &till.program.merchant;
+    let keeps_own = typed == canonical || till.chain.till_entry(merchant, &typed).await?.is_some();
+    Ok(if keeps_own { typed } else { canonical })
 }
 
 impl Balances {
@@ -258,20 +246,15 @@ impl Balances {
         )
     }
 
-    /// Records each member's opening balance once. The rows that the ledger rejects are added to `findings`.
-    ///
-    /// # Errors
-    ///
-    /// [`TillError::Invalid`] if the file has a bad row, or [`TillError::Ledger`].
-    pub async fn open(&mut self, till: &Till) -> Result<Recording, TillError> {
-        self.findings.bad_rows.check()?;
+    /// Returns the entries of the opening balances, each with its line, in file order.
+    async fn opening_entries(&self, till: &Till) -> Result<Vec<(usize, Vec<Entry>)>, TillError> {
+        let ledger_error = |line, error: ChainError| TillError::Ledger {
+            line,
+            source: error.into(),
+        };
 
-        let mut spellings = BTreeMap::<String, u32>::new();
-        for number in self.members.keys() {
-            *spellings.entry(canonical_member(number)).or_default() += 1;
-        }
-
-        let mut groups = Vec::new();
+        // The spellings of one member share a reference, so their rows are added up.
+        let mut by_reference = BTreeMap::new();
         for (number, &(line, points)) in self.members.iter().filter(|(_, (_, points))| *points != 0)
         {
             if points % fixed_point_per_base_unit(till) != 0 {
@@ -285,21 +268,38 @@ impl Balances {
                 ));
             }
 
-            let is_sole_spelling = spellings[&canonical_member(number)] == 1;
-            let (reference, card) = opening_reference_and_card(till, number, is_sole_spelling)
+            let reference = opening_reference(till, number)
                 .await
-                .map_err(|error| TillError::Ledger {
-                    line,
-                    source: error.into(),
-                })?;
-            let change = award_or_deduct(
-                card,
-                (points.abs() / fixed_point_per_base_unit(till)) as u64,
-                points < 0,
-            );
+                .map_err(|error| ledger_error(line, error))?;
+            let (_, _, sum) = by_reference.entry(reference).or_insert((line, number, 0));
+            *sum += points;
+        }
+        by_reference.retain(|_, (_, _, sum)| *sum != 0);
+
+        let mut groups = Vec::new();
+        for (reference, (line, number, points)) in by_reference {
+            let card = till
+                .chain
+                .card_id_for_entry(&till.program, till.secret.member_ids(number), &reference)
+                .await
+                .map_err(|error| ledger_error(line, error))?;
+            let units = (points.abs() / fixed_point_per_base_unit(till)) as u64;
+            let change = award_or_deduct(card, units, points < 0);
             groups.push((line as usize, vec![Entry { reference, change }]));
         }
+
         groups.sort_by_key(|(line, _)| *line);
+        Ok(groups)
+    }
+
+    /// Records each member's opening balance once. The rows that the ledger rejects are added to `findings`.
+    ///
+    /// # Errors
+    ///
+    /// [`TillError::Invalid`] if the file has a bad row, or [`TillError::Ledger`].
+    pub async fn open(&mut self, till: &Till) -> Result<Recording, TillError> {
+        self.findings.bad_rows.check()?;
+        let groups = self.opening_entries(till).await?;
 
         check_member_secret_unchanged(till).await?;
         let mut recording = Recording::default();

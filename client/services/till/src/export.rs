@@ -265,7 +265,7 @@ impl Export {
             .is_some_and(|file| file.ignores_other_types);
         let columns = [(STATUS_COLUMN, &cells.status), (TYPE_COLUMN, &cells.kind)];
 
-        let mut statuses = Vec::from_iter(cells.is_cancelled.then_some(SaleStatus::Void));
+        let mut statuses = Vec::new();
         for (column, text) in columns
             .into_iter()
             .filter(|(column, _)| rows.has_column(*column))
@@ -293,6 +293,10 @@ impl Export {
             }
         }
 
+        if cells.is_cancelled {
+            let status = statuses.iter().copied().max().unwrap_or(SaleStatus::Paid);
+            statuses.push(status.after_cancellation());
+        }
         Ok(statuses)
     }
 
@@ -340,7 +344,7 @@ impl Export {
         let status = statuses.iter().copied().max().unwrap_or(SaleStatus::Paid);
         if status == SaleStatus::Refund {
             cells.arrange_refund(is_bill);
-        } else if !cells.is_incoming && status != SaleStatus::Void {
+        } else if !cells.is_incoming && status != SaleStatus::Void && !cells.names_another_sale() {
             if statuses.contains(&SaleStatus::Refunded)
                 || statuses.contains(&SaleStatus::PartlyRefunded)
             {

@@ -132,6 +132,8 @@ pub(crate) struct WebhookFields {
     pub(crate) decimals: u8,
     pub(crate) status: Option<String>,
     pub(crate) refunded: Option<String>,
+    /// The sale's amount in the currency of `refunded`.
+    pub(crate) refunded_out_of: Option<String>,
     pub(crate) net: Option<String>,
     pub(crate) cancelled: Option<String>,
     pub(crate) sale: Option<String>,

@@ -85,6 +85,17 @@ pub(crate) enum SaleStatus {
     Void,
 }
 
+impl SaleStatus {
+    /// Returns the status of a sale that is also marked as cancelled.
+    pub(crate) fn after_cancellation(self) -> Self {
+        match self {
+            // Unlike a void, a refund uses up the reference, in case the payment is reported later.
+            Self::Paid | Self::PartlyRefunded | Self::Refunded => Self::Refunded,
+            Self::Refund | Self::Unpaid | Self::Void => Self::Void,
+        }
+    }
+}
+
 /// How a [`Sale`] takes points back.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

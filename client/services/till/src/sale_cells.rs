@@ -94,6 +94,10 @@ impl SaleCells {
         }
     }
 
+    pub(crate) fn names_another_sale(&self) -> bool {
+        !["", "-", &self.receipt].contains(&self.sale.as_str())
+    }
+
     /// Moves a refund's id, its sale and its amount to `receipt`, `sale` and `amount`.
     pub(crate) fn arrange_refund(&mut self, is_bill: bool) {
         let has_id = is_flag_set(&self.refund_id);

@@ -154,6 +154,21 @@ impl Webhook {
             })
     }
 
+    /// Returns the refunded part of `amount`. The refunds may be in the customer's currency.
+    fn refunded_amount(&self, body: &Value, amount: i128) -> Result<Option<i128>, String> {
+        let refunded = self.sum_amounts(body, self.fields.refunded.as_ref())?;
+        let paid = self.sum_amounts(body, self.fields.refunded_out_of.as_ref())?;
+        let Some((refunded, paid)) = refunded.zip(paid.filter(|paid| ![0, amount].contains(paid)))
+        else {
+            return Ok(refunded);
+        };
+
+        let product = refunded
+            .checked_mul(amount)
+            .ok_or("the refunded amount is too large")?;
+        Ok(Some(product / paid))
+    }
+
     /// Returns the sale in a request, or `None` if it cannot affect any points.
     pub(crate) fn parse(&self, body: &[u8]) -> Result<Option<Sale<String>>, String> {
         let fields = &self.fields;
@@ -193,14 +208,12 @@ impl Webhook {
             Some(path) => is_flag_set(&values_at_json_path(body, path)?.concat()),
             None => false,
         };
-        let status = match status.map_or(SaleStatus::Paid, |known| {
+        let mut status = status.map_or(SaleStatus::Paid, |known| {
             known.unwrap_or(self.profile.unlisted_status())
-        }) {
-            // Unlike a void, a refund uses up the reference, in case the webhook of the payment is late.
-            SaleStatus::Paid | SaleStatus::PartlyRefunded if is_cancelled => SaleStatus::Refunded,
-            SaleStatus::Unpaid if is_cancelled => SaleStatus::Void,
-            status => status,
-        };
+        });
+        if is_cancelled {
+            status = status.after_cancellation();
+        }
 
         let statement = ParsedSale {
             reference: parse_reference(&value_at_json_path(body, &fields.reference)?)?.into(),
@@ -211,7 +224,7 @@ impl Webhook {
             status,
             amount,
             refunded: self
-                .sum_amounts(body, fields.refunded.as_ref())?
+                .refunded_amount(body, amount)?
                 .or(implied_refund)
                 .unwrap_or(0),
             sale: (!sale.is_empty())

@@ -7,11 +7,13 @@ import { useState } from "preact/hooks";
 import { openAddress, type Action } from "wmall";
 import type { MallOrder, MallStep } from "wmall/generated";
 import { parseSecret } from "wmall/keys";
+import type { Session } from "../session.js";
+import { load } from "../storage.js";
 import { useShop } from "../till/shop.js";
 import { Await, Details, Field, FileField, Form, Row, smallFile, useLoad, useSession, type Ask, type Values } from "../ui.js";
 import { NO_PERSONAL_DATA, Order, Orders, type StepProps } from "../wallet/orders.js";
 import { Notice, POINT_DECIMALS, editable, money, t, typedAmount } from "../words.js";
-import { ActionForm, addressSecrets, keepAddressSecret } from "./shared.js";
+import { ActionForm, addressSecrets, keepAddressSecret, unconfirmedName } from "./shared.js";
 
 /** For a manager that was appointed without the main key on this device. */
 export function LoadAddressSecret({ onDone }: { onDone?: () => void }): VNode {
@@ -77,9 +79,14 @@ function Restock(): VNode {
   );
 }
 
+const refundName = ({ id }: MallOrder): string => `refund-${id}`;
+
+/** An interrupted refund can be finished even if it has left nothing to refund. */
+const isRefundUnconfirmed = (session: Session, order: MallOrder): boolean => !!load(unconfirmedName(session, refundName(order)));
+
 function RefundForm({ order, onStep }: Omit<StepProps, "items">): VNode {
-  const { chain } = useSession();
-  const late = useLoad(async () => (await chain.tableEntry("mall.late-refunds", order.id))?.units ?? 0n);
+  const session = useSession();
+  const late = useLoad(async () => (await session.chain.tableEntry("mall.late-refunds", order.id))?.units ?? 0n);
   const left = order.total - order.refunded - (late.value ?? 0n);
   const hint = order.payout
     ? t("The order is complete, so the daily key's own account pays this. Fund it under Main key.")
@@ -103,14 +110,14 @@ function RefundForm({ order, onStep }: Omit<StepProps, "items">): VNode {
   return (
     <>
       {!!late.value && <Row title={t("Refunded after completion")}>{money(late.value)}</Row>}
-      {left > 0n && (
+      {(left > 0n || isRefundUnconfirmed(session, order)) && (
         <Details title={t("Refund without a return")}>
           <ActionForm
             key={String(left)}
             isMinor
             button={t("Give back")}
             action={refund}
-            keepAs={`refund-${order.id}`}
+            keepAs={refundName(order)}
             onDone={onDone}
           >
             <Field name="amount" kind="amount" label={t("Amount in POINT")} value={editable(left)} hint={hint} />
@@ -125,6 +132,7 @@ function ShopSteps({ order, items, onStep }: StepProps): VNode {
   const { id, state, delivery, payout, deadline_ms } = order;
   const isUnshipped = state === "placed" || state === "accepted";
   const hasReturn = items.some(({ returning }) => returning > 0);
+  const isRefundable = isRefundUnconfirmed(useSession(), order) || (!hasReturn && (payout || deadline_ms !== null));
   const reason = <Field name="reason" label={t("Reason")} hint={NO_PERSONAL_DATA} />;
   const form = (button: string, step: (values: Values) => MallStep, fields?: VNode): VNode => (
     <ActionForm button={button} action={(values) => ({ mall: { update: { order: id, step: step(values) } } })} onDone={onStep}>
@@ -153,7 +161,7 @@ function ShopSteps({ order, items, onStep }: StepProps): VNode {
           {form(t("Ask an arbiter"), (values) => ({ dispute: { reason: values.reason } }), reason)}
         </Details>
       )}
-      {!hasReturn && (payout || deadline_ms !== null) && <RefundForm order={order} onStep={onStep} />}
+      {isRefundable && <RefundForm order={order} onStep={onStep} />}
     </>
   );
 }

@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import type { Action } from "wmall";
 import type { ExchangePosted } from "wmall/generated";
-import { DAY_MS, MINUTE_MS, dateAt, startOf } from "../days.js";
+import { midnightMinute } from "../days.js";
 import type { Session } from "../session.js";
 import { useShop } from "../till/shop.js";
 import { Await, Field, Page, Row, useLoad, useSession, type Ask, type Values } from "../ui.js";
@@ -61,12 +61,11 @@ export function PointsSettings(): VNode {
   const zones = [...new Set([settings.time_zone, ...Intl.supportedValuesOf("timeZone")])].sort();
 
   const saveRule = ({ per, usual, zone }: Values): Action => {
-    const midnight = startOf(dateAt(session.chain.now(), zone), zone);
     const changed = {
       amount_per_point: typedOrZero(per, POINT_DECIMALS),
       usual_max_amount: typedAmount(usual, POINT_DECIMALS),
       time_zone: zone,
-      day_start_minute: (midnight % DAY_MS) / MINUTE_MS,
+      day_start_minute: midnightMinute(session.chain.now(), zone),
     };
     return { members: { set_till_settings: { merchant, settings: changed } } };
   };
@@ -107,7 +106,7 @@ export function PointsSettings(): VNode {
                 />
               ))}
             </div>
-            {all.slice(-1).map(({ price }) => (
+            {(all.length === 1 ? all : []).map(({ price }) => (
               <ActionForm
                 button={t("Renew the rate")}
                 action={() => postPrice(session, merchant, price)}

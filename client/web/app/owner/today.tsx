@@ -1,7 +1,7 @@
 /** The owner's first screen: what needs attention, and the day's takings. */
 
 import type { VNode } from "preact";
-import { DAY_MS } from "../days.js";
+import { DAY_MS, midnightMinute } from "../days.js";
 import type { Session } from "../session.js";
 import { load, names } from "../storage.js";
 import { Takings } from "../till/day.js";
@@ -63,6 +63,8 @@ async function reminders(session: Session, { settings }: Shop): Promise<VNode[]>
       />,
     );
   if (settings.amount_per_point === 0n) rows.push(<Row href="#points" title={t("Set the earning rule")} />);
+  else if (settings.day_start_minute !== midnightMinute(session.chain.now(), settings.time_zone))
+    rows.push(<Row href="#points" title={t("Save the rule")} note={t("The clocks have changed, so daily limits do not end at midnight.")} />);
   if (waiting > 0) rows.push(<Row href="#orders" title={t("Orders that wait for you: {0}", waiting)} />);
   return rows;
 }

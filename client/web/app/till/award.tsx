@@ -5,15 +5,14 @@ import { useState } from "preact/hooks";
 import { codeLink } from "wmall";
 import { sleep } from "wmall/rpc";
 import { receiptOf } from "wmall/takings";
-import { dateAt, startOf } from "../days.js";
 import { AddressField } from "../scanner.js";
-import { quantity, typedAddress } from "../session.js";
+import { addressOf, quantity, typedAddress } from "../session.js";
 import { load, save } from "../storage.js";
 import { Code, Field, Form, Outcome, Page, Row, useEvent, useSession, type Ask, type Values } from "../ui.js";
 import { Notice, POINT_DECIMALS, editable, isConnectionError, t, typedAmount } from "../words.js";
 import { Keypad } from "./keypad.js";
 import { enqueue, queueName, queuedAwards, type QueuedAward } from "./queue.js";
-import { referencesOf, rememberReference } from "./references.js";
+import { rememberReference, saleReference } from "./references.js";
 import { EntryForm, Recorded, checkedReference, plausibleAmount, typedMember } from "./shared.js";
 import { useShop, type Shop } from "./shop.js";
 
@@ -46,9 +45,20 @@ function earnedBy({ till, points, settings }: Shop, total = ""): string {
   }
 }
 
+/** Whether a recipient is a member of the consortium or one of this shop's tills. Other wallets are private. */
+async function isShopAccount({ till: { chain, program } }: Shop, to: QueuedAward["to"]): Promise<boolean> {
+  if (!to || !("account" in to)) return false;
+
+  const [member, staff] = await Promise.all([
+    chain.query("members", { member: to.account }),
+    chain.query("members", { staff: program.merchant }) as Promise<{ account: string }[]>,
+  ]);
+  return !!member || staff.some(({ account }) => addressOf(account) === to.account);
+}
+
 /** Asks about anything unusual, and returns the values with a reference that no other sale has. */
 async function checkAward(shop: Shop, ownAddress: string, values: Values, ask: Ask): Promise<Values> {
-  const { till, settings } = shop;
+  const { till } = shop;
   const { merchant } = till.program;
   const reference = checkedReference(values.reference);
   const to = recipientOf(shop, values.customer);
@@ -56,26 +66,28 @@ async function checkAward(shop: Shop, ownAddress: string, values: Values, ask: A
     throw new Notice(t("This is the shop's own code. Scan the customer's."));
   plausibleAmount(shop, values.amount, true, ask);
 
-  // Tills can have equal receipt numbers, and can start them again each day. On one till and day, a number is one sale.
-  const today = dateAt(till.chain.now(), settings.time_zone);
-  const known =
-    receiptOf(reference) === reference ? referencesOf(reference, startOf(today, settings.time_zone)).at(0) : reference;
-  const unique = known ?? `${reference}#${till.id}00${today.replaceAll("-", "")}`;
+  const { unique, isKnown, isAwardedElsewhere } = saleReference(shop, reference);
+  const askIfAnotherSale = (): void => ask(t("Receipt {0} has already earned points. Is this another sale?", receiptOf(reference)));
+  if (isAwardedElsewhere) askIfAnotherSale();
+
   const isTaken = async (candidate: string): Promise<boolean> =>
     !!(await till.chain.query("points", { entry: { merchant, reference: candidate } }));
   const member = to && "member" in to ? to.member : null;
-  const found = await unlessOffline(Promise.all([isTaken(reference), isTaken(unique), member ? till.lookUp(member) : null]));
+  const found = await unlessOffline(
+    Promise.all([isTaken(reference), isTaken(unique), member ? till.lookUp(member) : null, isShopAccount(shop, to)]),
+  );
   if (!found) {
     if (member) ask(t("Member {0} cannot be checked without a connection. Is the number right?", member));
     return { ...values, reference: unique, offline: "yes" };
   }
 
-  const [isReceiptTaken, isRepeat, card] = found;
+  const [isReceiptTaken, isRepeat, card, isShop] = found;
+  if (isShop) ask(t("This code belongs to a shop or a till, not to a customer. Is it right?"));
   if (member && card && !Object.values(card).some(Boolean)) ask(t("Member {0} has no points here. Is the number right?", member));
   if (isRepeat) return { ...values, reference: unique, repeat: "yes" };
-  if (isReceiptTaken && !known) ask(t("Receipt {0} has already earned points. Is this another sale?", reference));
+  if (isReceiptTaken && !isKnown) askIfAnotherSale();
 
-  return isReceiptTaken || known ? { ...values, reference: unique } : values;
+  return isReceiptTaken || isKnown ? { ...values, reference: unique } : values;
 }
 
 function AwardOutcome({ award, isRepeat }: { award: QueuedAward; isRepeat: boolean }): VNode {
@@ -164,7 +176,7 @@ export function Award({ params }: { params: Values }): VNode {
     const units = typedAmount(amount, points.decimals);
     const award = { merchant: till.program.merchant, reference, units, to: recipientOf(shop, customer), isDelayed: !!offline };
     enqueue(till, award);
-    rememberReference(reference, till.chain.now());
+    rememberReference(reference, till.chain.now(), true);
     return <AwardOutcome award={award} isRepeat={!!repeat} />;
   };
   const fillPoints = ({ target }: Event): void => {

@@ -138,7 +138,7 @@ function BillOutcome({ kept }: { kept: KeptBill }): VNode {
         )}
       </Outcome>
       {state === "done" && isCancelled && (
-        <a class="button" href={link("sales", { receipt: reference, exact: "1" })}>
+        <a class="button" href={link("sales", { receipt: reference, exact: "1", stands: "1" })}>
           {t("Refund it, if the customer has also paid another way")}
         </a>
       )}

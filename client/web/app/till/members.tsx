@@ -4,18 +4,26 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { AddressField } from "../scanner.js";
 import { quantity, typedAddress } from "../session.js";
-import { Await, Field, Form, Page, Row, link, useLoad, useSession, type Values } from "../ui.js";
+import { Await, Field, Form, Page, Row, link, useLoad, useSession, type Ask, type Values } from "../ui.js";
 import { number, t, typedAmount } from "../words.js";
-import { EntryForm, Recorded, typedMember } from "./shared.js";
+import { Keypad } from "./keypad.js";
+import { rememberReference, saleReference } from "./references.js";
+import { EntryForm, Recorded, checkedReference, plausibleAmount, typedMember } from "./shared.js";
 import { LoadSecret, useShop } from "./shop.js";
 
 function Card({ member }: { member: string }): VNode {
   const { key } = useSession();
-  const { till, points, secret } = useShop();
+  const shop = useShop();
+  const { till, points, secret } = shop;
   const [isOffered, setOffered] = useState(false);
   const card = useLoad(() => till.lookUp(member));
+  const check = async (values: Values, ask: Ask): Promise<Values> => {
+    plausibleAmount(shop, values.amount, true, ask);
+    return { ...values, reference: saleReference(shop, checkedReference(values.reference)).unique };
+  };
   const redeem = async ({ amount, reference }: Values): Promise<VNode> => {
     const units = typedAmount(amount, points.decimals);
+    rememberReference(reference, till.chain.now());
     const { isRepeat } = await till.redeem(reference, units, member);
     card.reload();
     return <Recorded isRepeat={isRepeat} title={t("Redeemed")} amount={quantity(points, units)} />;
@@ -39,8 +47,10 @@ function Card({ member }: { member: string }): VNode {
           </div>
           {pending > 0n && <Row title={t("Available after the return period")}>{number(pending, points.decimals)}</Row>}
           {debt > 0n && <Row title={t("Owed after refunds")}>{number(debt, points.decimals)}</Row>}
-          <EntryForm name={`redeem.${encodeURIComponent(member)}`} button={t("Redeem")} submit={redeem}>
-            <Field name="amount" kind="amount" label={t("Points")} />
+          <EntryForm name={`redeem.${encodeURIComponent(member)}`} button={t("Redeem")} check={check} submit={redeem}>
+            <Keypad>
+              <Field name="amount" kind="keypad" label={t("Points")} />
+            </Keypad>
           </EntryForm>
           <a class="button" href={link("award", { customer: member })}>
             {t("Award points")}

@@ -4,11 +4,22 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Executed, WmallError } from "wmall";
 import { quantity } from "../session.js";
-import { Field, Form, Page, link, type Values } from "../ui.js";
+import { Field, Form, Page, link, type Ask, type Values } from "../ui.js";
 import { Notice, POINT_DECIMALS, t, typedAmount } from "../words.js";
 import { referencesOf } from "./references.js";
 import { EntryForm, Recorded } from "./shared.js";
 import { useShop } from "./shop.js";
+
+/** Returns the reference of the sale that this till has recorded under a receipt number, or else the number itself. */
+function referenceOfSale(receipt: string, ask?: Ask): string {
+  const known = referencesOf(receipt);
+  if (known.length <= 1) return known[0] ?? receipt;
+
+  if (!known.includes(receipt))
+    throw new Notice(t("Several sales match. Enter one of these, listed newest first: {0}", known.join(", ")));
+  ask?.(t("These sales have the same number, listed newest first: {0}. Do you mean {1}?", known.join(", "), receipt));
+  return receipt;
+}
 
 /** With `kind`, refunds a paid bill. Otherwise takes back the points of a sale. */
 export function RefundByHand({ params }: { params: Values }): VNode {
@@ -20,8 +31,14 @@ export function RefundByHand({ params }: { params: Values }): VNode {
     );
     return <Recorded isRepeat={done.isRepeat} title={title} amount={moved[0] ?? ""} />;
   };
-  const reverse = async ({ sale, amount, reference }: Values): Promise<VNode> =>
-    outcome(t("Taken back"), await till.refund(reference, sale, amount ? typedAmount(amount, points.decimals) : null));
+  const checkSale = async (values: Values, ask: Ask): Promise<Values> => {
+    referenceOfSale(values.sale, ask);
+    return values;
+  };
+  const reverse = async ({ sale, amount, reference }: Values): Promise<VNode> => {
+    const units = amount ? typedAmount(amount, points.decimals) : null;
+    return outcome(t("Taken back"), await till.refund(reference, referenceOfSale(sale), units));
+  };
   const show = (done: Executed | null): void => {
     if (!done) throw new Notice(t("This payment was refunded before. To give more, award points."));
     const isPending = !done.isRepeat && !done.events.some((event) => "ledger" in event && "issue" in event.ledger);
@@ -79,8 +96,8 @@ export function RefundByHand({ params }: { params: Values }): VNode {
         (params.kind === "card" ? (
           <Form
             button={t("Confirm")}
-            submit={(values) =>
-              till.refundRedemption(values.sale).then(
+            submit={(values, ask) =>
+              till.refundRedemption(referenceOfSale(values.sale, ask)).then(
                 (done) => show(done.isRepeat ? null : done),
                 (error: WmallError) => {
                   throw error.code === "not_found" ? new Notice(t("The shop has no points for this receipt number.")) : error;
@@ -103,7 +120,7 @@ export function RefundByHand({ params }: { params: Values }): VNode {
             />
           </Form>
         ) : (
-          <EntryForm name="refund" button={t("Confirm")} submit={reverse}>
+          <EntryForm name="refund" button={t("Confirm")} check={checkSale} submit={reverse}>
             {sale}
             <Field
               name="amount"

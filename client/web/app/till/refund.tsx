@@ -48,11 +48,18 @@ async function refundable({ till: { chain, program } }: Shop, { reference, bill,
   };
 }
 
-function RefundForm({ sale: { reference, bill }, left }: { sale: TillSale; left: Refundable }): VNode {
+interface SaleProps {
+  sale: TillSale;
+  /** Whether the sale was paid twice, so that the customer keeps its points. */
+  stands: boolean;
+}
+
+function RefundForm({ sale: { reference, bill }, stands, left }: SaleProps & { left: Refundable }): VNode {
   const shop = useShop();
   const { till, points } = shop;
   const [done, setDone] = useState<VNode[]>();
   const decimals = bill?.in_points ? points.decimals : POINT_DECIMALS;
+  const toTakeBack = stands ? 0n : left.awarded;
 
   // Each step has a fixed reference, so pressing the button again completes an interrupted refund.
   const submit = async (values: Values): Promise<void> => {
@@ -64,7 +71,7 @@ function RefundForm({ sale: { reference, bill }, left }: { sale: TillSale; left:
     // An award that the till still holds must not follow its own refund.
     const unsent = queuedAwards(till).find((award) => award.reference === reference);
     if (unsent && !unsent.problem) throw new Notice(t("Awards waiting for a connection: {0}", 1));
-    if (unsent && paid === left.paid) save(queueName(unsent), null);
+    if (unsent && paid === left.paid && !stands) save(queueName(unsent), null);
 
     const lines: string[] = [];
     try {
@@ -118,14 +125,14 @@ function RefundForm({ sale: { reference, bill }, left }: { sale: TillSale; left:
         </label>
       )}
       {left.awarded > 0n && (
-        <Field name="awarded" kind="amount" label={t("Points to take back")} value={editable(left.awarded, points.decimals)} />
+        <Field name="awarded" kind="amount" label={t("Points to take back")} value={editable(toTakeBack, points.decimals)} />
       )}
       <p class="hint">{t("For a partial refund, lower the figures. Give back any cash or card payment yourself.")}</p>
     </Form>
   );
 }
 
-function Sale({ sale }: { sale: TillSale }): VNode {
+function Sale({ sale, stands }: SaleProps): VNode {
   const shop = useShop();
   const { reference, timeMs, bill, awarded } = sale;
   return (
@@ -135,7 +142,7 @@ function Sale({ sale }: { sale: TillSale }): VNode {
         {bill && <Row title={t("Amount paid")}>{amountOf(shop, bill)}</Row>}
         {awarded > 0n && <Row title={t("Points awarded")}>{quantity(shop.points, awarded)}</Row>}
       </div>
-      <Await of={useLoad(() => refundable(shop, sale))}>{(left) => <RefundForm sale={sale} left={left} />}</Await>
+      <Await of={useLoad(() => refundable(shop, sale))}>{(left) => <RefundForm sale={sale} stands={stands} left={left} />}</Await>
     </>
   );
 }
@@ -163,7 +170,11 @@ export function Refund({ params }: { params: Values }): VNode {
       )}
       <Await of={found}>
         {(sales) =>
-          receipt && sales.length === 1 ? <Sale sale={sales[0]} /> : <List empty={t("No sale was found.")}>{sales.map(row)}</List>
+          receipt && sales.length === 1 ? (
+            <Sale sale={sales[0]} stands={!!params.stands} />
+          ) : (
+            <List empty={t("No sale was found.")}>{sales.map(row)}</List>
+          )
         }
       </Await>
       {receipt && days === "0" && (

@@ -92,13 +92,32 @@ fn manager_renews_the_rate_but_cannot_change_it() {
         (MANAGER, price + 1, "no_right"),
         (TEA_SHOP, price + 1, "ok"),
         (MANAGER, price, "no_right"),
-        (MANAGER, price + 1, "ok"),
+        (MANAGER, price + 1, "no_right"),
     ] {
         assert_eq!(
             result_of(chain, who, set_rate(TEA_SHOP, price, DAY)),
             expected
         );
     }
+
+    chain.run_empty_block_after(DAY);
+    chain.send_ok(MANAGER, set_rate(TEA_SHOP, price + 1, DAY));
+}
+
+#[test]
+fn offices_omit_only_the_suspended_employer() {
+    let chain = &mut chain_with_manager();
+    let appointment = Membership::Delegate {
+        account: account(MANAGER),
+        right: Right::Finance,
+        daily_limit: 1,
+    };
+    chain.send_ok(NOODLE_SHOP, appointment.body());
+    chain.send_ok(COUNCIL, set_status(TEA_SHOP, Status::Suspended));
+
+    let query = serde_json::json!({ "offices": account(MANAGER) });
+    let offices: crate::members::Offices = chain.query_module("members", query);
+    assert_eq!(offices.merchants, [account(NOODLE_SHOP)]);
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Converts the product exports of Shopify and WooCommerce to the rows of a catalogue file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use unicode_normalization::UnicodeNormalization;
 use wmall_chain_api::normalise_id;
-use wmall_chain_runtime::mall::{MAX_CODE, MAX_TITLE};
+use wmall_chain_runtime::mall::{MAX_CODE, MAX_TITLE, MAX_VARIANTS};
 
 use crate::error::{TillError, invalid_line_error, quoted_excerpt};
 use crate::findings::Findings;
@@ -12,6 +12,7 @@ use crate::language::tr;
 use crate::rows::{ColumnLayout, DecodedFile, RowReader, is_totals_label};
 
 const MAX_ROWS: usize = 200_000;
+const OPTION_SEPARATOR: &str = " / ";
 /// A spreadsheet can rewrite `true` in its own language.
 const PUBLISHED_WORDS: [&str; 10] = [
     "",
@@ -128,7 +129,7 @@ impl PlatformRow {
             description,
             image,
             parent: normalise_id(&parent).nfc().collect(),
-            options: Vec::from_iter(options).join(" / "),
+            options: Vec::from_iter(options).join(OPTION_SEPARATOR),
             is_published: PUBLISHED_WORDS.contains(&published.as_str())
                 && !["draft", "archived", "external"].contains(&status.as_str()),
             is_group: ["variable", "grouped"]
@@ -148,6 +149,20 @@ fn shorten(text: &str, max: usize) -> String {
         "{}…",
         &text[..text.floor_char_boundary(max - '…'.len_utf8())]
     )
+}
+
+/// Shortens the longest of a variant's options first, so that a long colour does not hide the size.
+fn shorten_options(options: &str) -> String {
+    let cut_to = |max| {
+        let parts = options.split(OPTION_SEPARATOR).map(|one| shorten(one, max));
+        Vec::from_iter(parts).join(OPTION_SEPARATOR)
+    };
+
+    ('…'.len_utf8()..=MAX_CODE)
+        .rev()
+        .map(cut_to)
+        .find(|name| name.len() <= MAX_CODE)
+        .unwrap_or_else(|| shorten(options, MAX_CODE))
 }
 
 /// Shortens an id to the ledger's limit. A hash keeps long ids distinct, and the same in each import.
@@ -193,6 +208,42 @@ fn text_of_html(html: &str) -> String {
     // WooCommerce writes a line break as a backslash and an `n`.
     let text = html_escape::decode_html_entities(&text).replace("\\n", "\n");
     Vec::from_iter(text.lines().map(str::trim).filter(|line| !line.is_empty())).join("\n")
+}
+
+/// Clears each SKU that an earlier variant has. Shopify allows that, and the mall does not.
+fn clear_shared_skus(rows: &mut [PlatformRow]) {
+    let mut owners = BTreeMap::new();
+    for row in rows.iter_mut().filter(|row| !row.sku.is_empty()) {
+        let variant = (row.id.clone(), row.options.clone());
+        if *owners.entry(row.sku.clone()).or_insert(variant.clone()) != variant {
+            row.sku.clear();
+        }
+    }
+}
+
+/// The variants of one product that have been read.
+#[derive(Default)]
+struct ProductVariants {
+    skus: BTreeSet<String>,
+    /// The full options behind each shortened name.
+    options_by_name: BTreeMap<String, String>,
+}
+
+impl ProductVariants {
+    /// Adds a variant, and makes its name distinct. Returns false if the product is full.
+    fn add(&mut self, cells: &mut [String; 12], options: &str) -> bool {
+        let [sku, _, _, _, _, _, name, ..] = cells;
+        if self.skus.len() == MAX_VARIANTS && !self.skus.contains(sku) {
+            return false;
+        }
+        self.skus.insert(sku.clone());
+
+        let first = self.options_by_name.entry(name.clone());
+        if first.or_insert(options.into()) != options {
+            *name = shorten_id(options);
+        }
+        true
+    }
 }
 
 impl Platform {
@@ -287,7 +338,7 @@ impl Platform {
             String::new(),
             String::new(),
             shorten_id(&self.product_code(product)),
-            shorten(options, MAX_CODE),
+            shorten_options(options),
             shorten(&product.name, MAX_TITLE),
             shorten(&category, MAX_CODE),
             String::new(),
@@ -306,7 +357,10 @@ impl Platform {
             rows,
             ignored_columns,
         } = FileRows::read(RowReader::from_decoded(file, &self.layout())?, findings)?;
-        let all = Vec::from_iter(rows.into_iter().map(PlatformRow::new));
+        let mut all = Vec::from_iter(rows.into_iter().map(PlatformRow::new));
+        if self == Self::Shopify {
+            clear_shared_skus(&mut all);
+        }
         if all.iter().any(|row| !row.image.is_empty()) {
             findings.warn("the export's images are links, which are not downloaded; add photos on the owner's pages".into());
         }
@@ -322,6 +376,7 @@ impl Platform {
 
         let mut rows = Vec::new();
         let mut skipped = Vec::new();
+        let mut listed = BTreeMap::<_, ProductVariants>::new();
         for variant in all.iter().filter(|row| row.is_variant()) {
             let code = if variant.parent.is_empty() {
                 self.product_code(variant)
@@ -351,7 +406,17 @@ impl Platform {
                 continue;
             }
 
-            let cells = self.catalogue_cells(product, variant);
+            let mut cells = self.catalogue_cells(product, variant);
+            let siblings = listed.entry(product.line).or_default();
+            if !siblings.add(&mut cells, &variant.options) {
+                findings.warn(tr!(
+                    "only the first {} variants of {} are listed; split the product to sell the others",
+                    MAX_VARIANTS,
+                    quoted_excerpt(&product.name)
+                ));
+                continue;
+            }
+
             if let [_, _, stock, ..] = &cells
                 && stock.is_empty()
             {

@@ -306,6 +306,24 @@ fn shopify_export_needs_no_skus_and_can_have_long_handles() {
 }
 
 #[test]
+fn shopify_export_can_share_skus_and_exceed_the_variant_limit() {
+    let colour = "A colour whose name is far longer than the limit";
+    let mut file = vec![
+        "Handle,Title,Option1 Value,Option2 Value,Variant SKU,Variant Price".to_owned(),
+        format!("hat,Hat,{colour},S,H,1.00"),
+        format!("hat,,{colour} too,S,H,1.00"),
+    ];
+    file.extend((2..40).map(|size| format!("hat,,{colour},{size},H,1.00")));
+
+    let variants = listed_variants(&Vec::from_iter(file.iter().map(String::as_str)));
+    let column = |index| variants.iter().map(move |row| row.split('|').nth(index));
+    let skus = std::collections::BTreeSet::from_iter(column(3));
+    let names = std::collections::BTreeSet::from_iter(column(4));
+    assert_eq!([variants.len(), skus.len(), names.len()], [32; 3]);
+    assert!(names.contains(&Some("A colour whose name is fa… / 2")));
+}
+
+#[test]
 fn woocommerce_variations_join_their_parent_in_either_language() {
     for header in [
         "ID,Type,SKU,Name,Published,Stock,Regular price,Categories,Parent,Attribute 1 value(s)",

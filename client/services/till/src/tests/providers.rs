@@ -79,6 +79,13 @@ fn direction_in_a_tills_own_file_skips_only_expenses() {
         "E1,茶厂,900,支出",
     ];
     assert_eq!(points("default", &file), (45, 30));
+
+    let unsigned = [
+        "单号,会员号,实收金额,状态,原单号,收支",
+        "S1,1001,40,已支付,,收入",
+        "R1,1001,30,退款成功,S1,支出",
+    ];
+    assert_eq!(points("default", &unsigned), (40, 30));
 }
 
 #[test]
@@ -128,6 +135,13 @@ fn alipay_bills_count_takings_and_their_refunds() {
         "餐饮美食,lin,收入,7.00,交易成功,2",
     ];
     assert_eq!(points("alipay", &categorised), (7, 0));
+
+    let from_website = [
+        "交易号,交易对方,商品名称,金额（元）,收/支,交易状态",
+        "1,林,转账,500.00,收入,交易成功",
+        "2,林,绿茶,7.00,收入,交易成功",
+    ];
+    assert_eq!(points("alipay", &from_website), (7, 0));
 }
 
 fn assert_file_and_webhook_leave(expected: u64, name: &str, file: &str, body: &Value) {
@@ -153,6 +167,26 @@ fn assert_file_and_webhook_leave(expected: u64, name: &str, file: &str, body: &V
         [expected; 2],
         "{file}"
     );
+}
+
+#[test]
+fn shopify_refund_in_another_currency_is_converted() {
+    let body = json!({
+        "name": "#1", "email": "a@example.com", "financial_status": "partially_refunded",
+        "total_price": "600.00", "total_price_set": { "presentment_money": { "amount": "90000" } },
+        "refunds": [{ "transactions": [{ "kind": "refund", "status": "success", "amount": "30000" }] }],
+    });
+    let file = "Name,Email,Financial Status,Total,Refunded Amount\n#1,a@example.com,partially_refunded,600.00,200.00";
+    assert_file_and_webhook_leave(400, "shopify", file, &body);
+}
+
+#[test]
+fn cancelled_order_in_a_file_uses_up_its_reference() {
+    let file = [
+        "Name,Email,Financial Status,Total,Refunded Amount,Cancelled at",
+        "#1,a@example.com,paid,90.00,0.00,2026-01-02",
+    ];
+    assert_eq!(points("shopify", &file), (90, 90));
 }
 
 #[test]

@@ -6,8 +6,9 @@ use wmall_ledger::{
 
 use super::settings::{TILL_SETTINGS, TillSettings};
 use super::state::{
-    MANAGERS, MAX_STAFF, MEMBER_ACCOUNTS_BY_ID, MEMBERS, Member, PERMIT_GRANT_COUNTS, Right, Role,
-    STAFF_BY_MERCHANT, STAFF_DISMISSAL_TIMES_MS, Staff, Status,
+    MANAGERS, MAX_STAFF, MEMBER_ACCOUNTS_BY_ID, MEMBERS, MEMBERS_WITH_WITHDRAWN_STAFF_PERMITS,
+    Member, PERMIT_GRANT_COUNTS, Right, Role, STAFF_BY_MERCHANT, STAFF_DISMISSAL_TIMES_MS, Staff,
+    Status,
 };
 use crate::framework::positions::OpenPositions;
 use crate::framework::positions::all::open_positions_of;
@@ -132,11 +133,11 @@ pub fn offices(state: Reader<'_>, account: &AccountId) -> Result<Offices, StateE
             &STAFF_BY_MERCHANT,
             &position_in_group(id as u32, u128::from_be_bytes(account.prefix())),
         )?;
-        merchants.extend(
-            staff
-                .filter(|staff| staff.account == *account)
-                .map(|_| merchant),
-        );
+        let is_employed = staff.is_some_and(|staff| staff.account == *account)
+            && state
+                .get(&MEMBERS_WITH_WITHDRAWN_STAFF_PERMITS, &merchant)?
+                .is_none();
+        merchants.extend(is_employed.then_some(merchant));
         if merchants.len() == posts {
             break;
         }

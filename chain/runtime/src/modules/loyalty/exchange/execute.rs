@@ -215,8 +215,9 @@ pub(super) fn change_rate(
     let terms = before.as_ref().map(terms_of);
     let rate = change(context, before)?;
 
-    // A manager only renews. Trading around a new price would take money past its daily limits.
-    if terms != Some(terms_of(&rate)) {
+    // A manager only renews. Trading around a new price would take money past its daily limits,
+    // and posting a pending price again would postpone the owner's change.
+    if terms != Some(terms_of(&rate)) || rate.next.is_some() {
         members::reject_manager(context, &member)?;
     }
     context.put(&RATES, merchant, &rate);
