@@ -161,7 +161,7 @@ async function atTheCounter(one, two, customer) {
   await two.type("part", "5\n");
   await customer.page.goto(await two.code());
   await customer.tap("Pay");
-  await two.sees(two.t("Collect the other {0} in cash or by card.", "15.00 POINT"));
+  await two.sees(two.t("Collect the other {0} in cash or by card.", "15.00"));
   await two.inspect("till-split");
 
   // The first sale comes back, to the other till.
@@ -170,6 +170,11 @@ async function atTheCounter(one, two, customer) {
   await two.type("receipt", "0001\n");
   await two.tap("Confirm");
   await two.sees("Refunded", points(two, 30));
+  await two.tab("Today");
+  await two.page.locator(".row", { hasText: two.t("Points given as refunds") }).filter({ hasText: "· 0001" }).waitFor();
+  await two.tab("Refund");
+  await two.type("receipt", "0001\n");
+  await two.sees("Given back as points", "Points taken back");
 
   // The first till loses its connection, and a new shift unlocks it meanwhile.
   await one.tab("Today");
@@ -205,6 +210,10 @@ async function online(owner, voucher) {
   await owner.sees("4.00 POINT", owner.t("{0} available", 9));
   await owner.page.locator("img.photo").evaluate((image) => image.decode());
   await owner.inspect("owner-goods");
+  await owner.tap("Search", { q: "tea" });
+  await owner.sees("No product matches.");
+  await owner.tap("Search", { q: "rye" });
+  await owner.sees("Rye loaf");
   await manage(owner, "coupons");
   await owner.tap("Issue the coupon", { code: "NEW", amount: "25" });
   await owner.tap(YES);

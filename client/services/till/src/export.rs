@@ -1,5 +1,6 @@
 //! Checks a whole till export, and then sends it to the ledger in batches.
 
+use std::collections::BTreeSet;
 use std::io::Read;
 
 use wmall_chain_runtime::points::ENTRY_CONFLICT;
@@ -149,6 +150,8 @@ pub struct Export {
     pub ignored_columns: Vec<String>,
     /// Number of rows whose status is void or unpaid.
     pub not_paid: u64,
+    /// The references of a bill's rows in which the shop is the buyer.
+    own_purchases: BTreeSet<String>,
 }
 
 fn format_sale_preview((line, amount, sale): &SaleAtLine) -> String {
@@ -218,6 +221,7 @@ impl Export {
             findings,
             ignored_columns: rows.ignored_columns(),
             not_paid: 0,
+            own_purchases: BTreeSet::new(),
         };
 
         let max_rows = options.max_rows.unwrap_or(MAX_ROWS);
@@ -281,7 +285,7 @@ impl Export {
                             quoted_excerpt(text)
                         ),
                         _ => tr!(
-                            "rows with the status {} are not sales, and earn no points",
+                            "rows with the status or type {} are not sales, and earn no points",
                             quoted_excerpt(text)
                         ),
                     });
@@ -342,7 +346,14 @@ impl Export {
 
         let statuses = self.parse_statuses(line, &cells, rows, &options.profile)?;
         let status = statuses.iter().copied().max().unwrap_or(SaleStatus::Paid);
+        if cells.is_spending && status != SaleStatus::Refund {
+            self.own_purchases.insert(cells.receipt.clone());
+        }
+
         if status == SaleStatus::Refund {
+            if is_bill && !cells.is_incoming && cells.sale.is_empty() {
+                self.findings.warn("a refund in this bill may be of the shop's own purchase; it takes points back only if its sale has earned some".into());
+            }
             cells.arrange_refund(is_bill);
         } else if !cells.is_incoming && status != SaleStatus::Void && !cells.names_another_sale() {
             if statuses.contains(&SaleStatus::Refunded)
@@ -433,6 +444,8 @@ impl Export {
             sales,
             totals,
             findings,
+            not_paid,
+            own_purchases,
             ..
         } = self;
 
@@ -441,6 +454,12 @@ impl Export {
         let mut last_line = 0;
         for row in unresolved.read()? {
             let (mut row, amounts) = row?;
+            let refunded_sale = row.statement.sale.as_ref();
+            if refunded_sale.is_some_and(|sale| own_purchases.contains(sale)) {
+                *not_paid += 1;
+                continue;
+            }
+
             [row.statement.amount, row.statement.refunded] = amounts.map(|both| both[mark]);
             last_line = row.line;
             row.statement.member.iter().try_for_each(|member| {

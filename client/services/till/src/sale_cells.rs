@@ -19,6 +19,8 @@ pub(crate) struct SaleCells {
     refund_id: String,
     /// False for the shop's own spending, and for moves between its accounts.
     pub(crate) is_incoming: bool,
+    /// True for a bill's row that pays someone else.
+    pub(crate) is_spending: bool,
     pub(crate) is_cancelled: bool,
 }
 
@@ -90,6 +92,7 @@ impl SaleCells {
             refund_id,
             refunded: sum_of_refund_list(&refunded).unwrap_or(refunded),
             is_incoming,
+            is_spending: is_bill && direction == "支出",
             is_cancelled: is_flag_set(&cancelled),
         }
     }

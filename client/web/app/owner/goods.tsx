@@ -8,7 +8,7 @@ import type { MallDetails, MallVariant } from "wmall/generated";
 import { DEFAULT_RETURN_DAYS, MAX_IMAGE_BYTES } from "wmall/rules";
 import { newReference, type Session } from "../session.js";
 import { Await, Field, FileField, List, Page, Row, link, useLoad, useSession, type Ask, type Values } from "../ui.js";
-import { Photo, lowestPrice, type Offer } from "../wallet/shop.js";
+import { Photo, ProductSearch, lowestPrice, type Offer } from "../wallet/shop.js";
 import { Notice, POINT_DECIMALS, editable, t, typedAmount, typedOrZero } from "../words.js";
 import { ActionForm, post } from "./shared.js";
 
@@ -202,13 +202,28 @@ export function EditProduct({ params }: { params: Values }): VNode {
   );
 }
 
+interface GoodsPage {
+  offers: Offer[];
+  /** The `from` of the next page. */
+  next: number | null;
+}
+
+/** Returns a page of the catalogue, or of the goods on sale that match the text `q`. */
+async function goodsPage(session: Session, { q, from }: Values): Promise<GoodsPage> {
+  if (q) return (await session.chain.search(q, { merchant: session.account, from: from ? Number(from) : undefined })) as GoodsPage;
+
+  const offers = await catalogueFrom(session, Number(from ?? 0));
+  const [next] = offers.length ? await catalogueFrom(session, offers[offers.length - 1].product.id + 1) : [];
+  return { offers, next: next?.product.id ?? null };
+}
+
 export function Goods({ params }: { params: Values }): VNode {
   const session = useSession();
-  const page = useLoad(async () => {
-    const offers = await catalogueFrom(session, Number(params.from ?? 0));
-    const [next] = offers.length ? await catalogueFrom(session, offers[offers.length - 1].product.id + 1) : [];
-    return { offers, next, shop: await session.chain.tableEntry("mall.shops", session.account) };
-  });
+  const { q = "" } = params;
+  const page = useLoad(async () => ({
+    ...(await goodsPage(session, params)),
+    shop: await session.chain.tableEntry("mall.shops", session.account),
+  }));
   const stockOf = ({ variants }: Offer): string =>
     variants.length
       ? t(
@@ -219,6 +234,7 @@ export function Goods({ params }: { params: Values }): VNode {
 
   return (
     <Page title={t("Goods")}>
+      <ProductSearch page="goods" text={q} />
       <Await of={page}>
         {({ offers, next, shop }) => (
           <>
@@ -231,7 +247,7 @@ export function Goods({ params }: { params: Values }): VNode {
                 {t("Open the online shop first, under Main key.")}
               </a>
             )}
-            <List empty={t("Nothing yet.")}>
+            <List empty={q ? t("No product matches.") : t("Nothing yet.")}>
               {offers.map((offer) => (
                 <Row
                   href={link("product", { id: String(offer.product.id) })}
@@ -243,8 +259,8 @@ export function Goods({ params }: { params: Values }): VNode {
                 </Row>
               ))}
             </List>
-            {next && (
-              <a class="button" href={link("goods", { from: String(next.product.id) })}>
+            {next !== null && (
+              <a class="button" href={link("goods", { q, from: String(next) })}>
                 {t("Show more")}
               </a>
             )}

@@ -22,7 +22,7 @@ import {
   type Ask,
   type Values,
 } from "../ui.js";
-import { Notice, POINT_DECIMALS, editable, money, t, time, typedAmount } from "../words.js";
+import { Notice, POINT_DECIMALS, editable, money, number, t, time, typedAmount } from "../words.js";
 import { QueuedAwards } from "./award.js";
 import { cancelBill, keepBill, keptBills, paidReceipts, type KeptBill } from "./bills.js";
 import { Keypad } from "./keypad.js";
@@ -134,7 +134,7 @@ function BillOutcome({ kept }: { kept: KeptBill }): VNode {
           <p>{t("It can still be paid until the ledger confirms. If that happens, it appears under Charge.")}</p>
         )}
         {state === "done" && total > bill.units && (
-          <h2 class="card attention">{t("Collect the other {0} in cash or by card.", money(total - bill.units))}</h2>
+          <h2 class="card attention">{t("Collect the other {0} in cash or by card.", number(total - bill.units, POINT_DECIMALS))}</h2>
         )}
       </Outcome>
       {state === "done" && isCancelled && (

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import type { TillEntry, TillKind, TillReport } from "wmall";
-import { receiptOf, totalsOf } from "wmall/takings";
+import { CREDIT, entriesOf, receiptOf, totalsOf } from "wmall/takings";
 import { addDays, dateAt, startOf } from "../days.js";
 import { load, save } from "../storage.js";
 import { Await, Form, List, Page, Row, link, route, useEvent, useLoad, type Ask, type Values } from "../ui.js";
@@ -40,10 +40,20 @@ function Totals({ totals }: Pick<TillReport, "totals">): VNode {
   );
 }
 
+/** Returns the reference of the sale that a refund belongs to. The refund of a payment names only its transaction. */
+async function refundedSale({ till }: Shop, refund: string): Promise<string> {
+  if (!refund.startsWith(CREDIT)) return refund.replace(/#left-\d+$/, "");
+
+  const sale = refund.slice(CREDIT.length);
+  if (!/^[0-9a-f]{64}$/.test(sale)) return sale;
+  return entriesOf(await till.chain.transaction(sale), till.program.merchant)[0]?.reference ?? "";
+}
+
 function Entry({ entry: { kind, reference, units, timeMs, till } }: { entry: TillEntry }): VNode {
   const shop = useShop();
   const isSale = kind !== "credited" && kind !== "reversed";
-  const note = [time(timeMs, shop.settings.time_zone), isSale && receiptOf(reference), till && t("Till {0}", till)];
+  const sale = useLoad(async () => (isSale ? reference : refundedSale(shop, reference)), [reference]).value ?? "";
+  const note = [time(timeMs, shop.settings.time_zone), receiptOf(isSale ? reference : sale), till && t("Till {0}", till)];
   return (
     <Row
       href={isSale ? link("sales", { receipt: reference, exact: "1" }) : undefined}

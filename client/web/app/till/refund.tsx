@@ -22,6 +22,8 @@ interface Refundable {
   paid: bigint;
   redeemed: bigint;
   awarded: bigint;
+  /** The units of points that earlier refunds have given back. */
+  givenBack: bigint;
 }
 
 async function search({ till }: Shop, { receipt, days: minDays = "0", exact, at }: Values): Promise<TillSale[]> {
@@ -40,11 +42,14 @@ async function refundable({ till: { chain, program } }: Shop, { reference, bill,
   const entry = (name: string): Promise<{ reversible: string | null } | null> =>
     chain.query("points", { entry: { merchant: program.merchant, reference: name } }) as ReturnType<typeof entry>;
   const payment = bill && (await chain.billPayment(bill));
+  const paymentRefund = payment && (await entry(CREDIT + payment.transaction));
+  const redemptionRefund = redeemed > 0n ? await entry(CREDIT + reference + REDEEMED) : null;
 
   return {
-    paid: bill && payment && !(await entry(CREDIT + payment.transaction)) ? bill.units : 0n,
-    redeemed: redeemed > 0n && !(await entry(CREDIT + reference + REDEEMED)) ? redeemed : 0n,
+    paid: bill && payment && !paymentRefund ? bill.units : 0n,
+    redeemed: redemptionRefund ? 0n : redeemed,
     awarded: BigInt((await entry(reference))?.reversible ?? 0),
+    givenBack: BigInt(paymentRefund?.reversible ?? 0) + BigInt(redemptionRefund?.reversible ?? 0),
   };
 }
 
@@ -135,14 +140,20 @@ function RefundForm({ sale: { reference, bill }, stands, left }: SaleProps & { l
 function Sale({ sale, stands }: SaleProps): VNode {
   const shop = useShop();
   const { reference, timeMs, bill, awarded } = sale;
+  const remaining = useLoad(() => refundable(shop, sale));
+  const givenBack = remaining.value?.givenBack ?? 0n;
+  const takenBack = awarded - (remaining.value?.awarded ?? awarded);
+
   return (
     <>
       <div class="card list">
         <Row title={time(timeMs, shop.settings.time_zone)} note={reference} />
         {bill && <Row title={t("Amount paid")}>{amountOf(shop, bill)}</Row>}
         {awarded > 0n && <Row title={t("Points awarded")}>{quantity(shop.points, awarded)}</Row>}
+        {givenBack > 0n && <Row title={t("Given back as points")}>{quantity(shop.points, givenBack)}</Row>}
+        {takenBack > 0n && <Row title={t("Points taken back")}>{quantity(shop.points, takenBack)}</Row>}
       </div>
-      <Await of={useLoad(() => refundable(shop, sale))}>{(left) => <RefundForm sale={sale} stands={stands} left={left} />}</Await>
+      <Await of={remaining}>{(left) => <RefundForm sale={sale} stands={stands} left={left} />}</Await>
     </>
   );
 }

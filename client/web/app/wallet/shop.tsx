@@ -69,6 +69,16 @@ function CartLink(): VNode {
   );
 }
 
+export function ProductSearch({ page, text }: { page: string; text?: string }): VNode {
+  return (
+    <div class="inline">
+      <Form button={t("Search")} submit={({ q }) => location.assign(link(page, { q }))}>
+        <input type="search" name="q" defaultValue={text} placeholder={t("Search products")} aria-label={t("Search products")} />
+      </Form>
+    </div>
+  );
+}
+
 export function Storefront({ params }: { params: Values }): VNode {
   const session = useSession();
   const categories =
@@ -82,17 +92,7 @@ export function Storefront({ params }: { params: Values }): VNode {
   });
   return (
     <Page title={t("Shops")} aside={<CartLink />}>
-      <div class="inline">
-        <Form button={t("Search")} submit={({ q }) => location.assign(link("shop", { q }))}>
-          <input
-            type="search"
-            name="q"
-            defaultValue={params.q}
-            placeholder={t("Search products")}
-            aria-label={t("Search products")}
-          />
-        </Form>
-      </div>
+      <ProductSearch page="shop" text={params.q} />
       <div class="chips">
         {categories.map(({ name }) => (
           <a

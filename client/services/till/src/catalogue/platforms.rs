@@ -211,13 +211,22 @@ fn text_of_html(html: &str) -> String {
 }
 
 /// Clears each SKU that an earlier variant has. Shopify allows that, and the mall does not.
-fn clear_shared_skus(rows: &mut [PlatformRow]) {
+fn clear_shared_skus(rows: &mut [PlatformRow], findings: &mut Findings) {
     let mut owners = BTreeMap::new();
+    let mut shared = Vec::new();
     for row in rows.iter_mut().filter(|row| !row.sku.is_empty()) {
         let variant = (row.id.clone(), row.options.clone());
         if *owners.entry(row.sku.clone()).or_insert(variant.clone()) != variant {
-            row.sku.clear();
+            shared.push(std::mem::take(&mut row.sku));
         }
+    }
+
+    if let Some(first) = shared.first() {
+        findings.warn(tr!(
+            "{} variants repeat the SKU of another, such as {}, so they get one from their handle and options",
+            shared.len(),
+            quoted_excerpt(first)
+        ));
     }
 }
 
@@ -359,7 +368,7 @@ impl Platform {
         } = FileRows::read(RowReader::from_decoded(file, &self.layout())?, findings)?;
         let mut all = Vec::from_iter(rows.into_iter().map(PlatformRow::new));
         if self == Self::Shopify {
-            clear_shared_skus(&mut all);
+            clear_shared_skus(&mut all, findings);
         }
         if all.iter().any(|row| !row.image.is_empty()) {
             findings.warn("the export's images are links, which are not downloaded; add photos on the owner's pages".into());

@@ -122,6 +122,7 @@ fn alipay_bills_count_takings_and_their_refunds() {
         "对方账号 ,收/支 ,金额 ,交易状态 ,交易订单号 ,",
         "lin***@example.com ,不计收支 ,4.00 ,退款成功 ,11_1\t,",
         "lin***@example.com ,收入 ,20.00 ,交易成功 ,11\t,",
+        "tea***@example.com ,不计收支 ,90.00 ,退款成功 ,12_1\t,",
         "tea***@example.com ,支出 ,900.00 ,交易成功 ,12\t,",
         "lin***@example.com ,不计收支 ,60.00 ,交易关闭 ,13\t,",
         "------------",
