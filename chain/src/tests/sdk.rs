@@ -146,6 +146,14 @@ async fn history_and_ingest_cope_with_short_indexes() {
         nonce += 1;
     }
 
+    // Otherwise the second validator could give the ingest a nonce that the last record has used.
+    let newest = chain.wait_for_status(2, "it answers", |_| true).await;
+    chain
+        .wait_for_status(1, "it has every record", |s| {
+            s.final_height >= newest.height
+        })
+        .await;
+
     let all = chain.sdk_client(&[0, 1, 2].map(|i| chain.rpc_address(i)), TEST_TIMEOUT);
     let history = all
         .history(Subject::Topic("t".into()), PlaceView::default(), 1)
