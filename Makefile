@@ -184,10 +184,11 @@ audit: ## Check the licences, sources and bans of all dependencies
 bench: tools $(PEERS) $(if $(filter contracts,$(BENCH)),sdk-tools) ## Run benchmarks and their baselines; results are in docs/benchmarks.md
 	$(CARGO) build --release -p wmall-cli -p wmall-benches --features wmall-benches/peers --target-dir $(TARGET)/bench
 	PATH="$(TOOLS)/peers/bin:$$PATH" WMALL_BIN=$(RELEASE) $(if $(filter older operators,$(BENCH)),WMALL_OLD_BIN=$(OLD_BIN)) \
+	  $(if $(filter token,$(BENCH)),SOFTHSM2_CONF=$(TARGET)/softhsm/conf WMALL_KEY_PASSPHRASE_FILE=$(TARGET)/softhsm/pin) \
 	  $(ISOLATED) $(RELEASE)-benches $(BENCH)
 
 bench-chain: ## Run all ledger and archive benchmarks at all sizes (over an hour, 11 GiB of memory)
-	for name in ledger accounts allowances due contracts points mall export privacy explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
+	for name in ledger token accounts allowances due contracts points mall export privacy explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
 	for name in state snapshots; do WMALL_LEAVES=10000000 $(MAKE) bench BENCH=$$name; done
 	WMALL_VALIDATORS=7 WMALL_TRANSACTIONS=20000 $(MAKE) bench BENCH=ledger
 	WMALL_VALIDATORS=21 WMALL_TRANSACTIONS=14000 $(MAKE) bench BENCH=ledger
@@ -277,7 +278,7 @@ sdk-tools: tool-cache # Install what builds and checks the SDKs and the contract
 test-tools: tools nextest sdk-tools ## Install the additional tools for `test-all` and `soak`
 	@$(NEED); need promtool prometheus; need amtool prometheus-alertmanager; \
 	need systemd-analyze systemd; need chromium-headless-shell chromium-headless-shell; need curl curl; need openssl openssl; \
-	need rclone rclone; need restic restic; need aria2c aria2; \
+	need rclone rclone; need restic restic; need aria2c aria2; need softhsm2-util softhsm2; \
 	if [ "$$(id -u)" = 0 ]; then need mount mount; need mkfs.ext4 e2fsprogs; need ip iproute2; need faketime faketime; fi
 	@cmp -s tests/s3/requirements.txt $(TOOLS)/s3/requirements.txt || { python3 -m venv $(TOOLS)/s3 \
 	  && $(TOOLS)/s3/bin/pip install -q -r tests/s3/requirements.txt && cp tests/s3/requirements.txt $(TOOLS)/s3/; }

@@ -47,6 +47,7 @@ mod snapshots;
 mod state;
 mod statements;
 mod sync;
+mod token;
 mod transfers;
 mod upgrade;
 
@@ -96,7 +97,7 @@ impl BenchmarkSelection {
                 options.settings.upload_grace = pool_move::UPLOAD_GRACE_PERIOD;
                 options.settings.condemned_grace = pool_move::UPLOAD_GRACE_PERIOD;
             }
-            Some("ledger" | "opaque" | "points" | "mall") => {
+            Some("ledger" | "token" | "opaque" | "points" | "mall") => {
                 options.settings.merchants = if self.is_explicitly_selected("points")
                     || self.is_explicitly_selected("mall")
                 {
@@ -434,6 +435,9 @@ fn run_long_benchmarks(
 ) -> Result<()> {
     if which.is_explicitly_selected("ledger") {
         runtime.block_on(ledger::run(devnet, report))?;
+    }
+    if which.is_explicitly_selected("token") {
+        runtime.block_on(token::run(devnet, report))?;
     }
     if which.is_explicitly_selected("accounts") {
         runtime.block_on(accounts::run(devnet, binary, report))?;

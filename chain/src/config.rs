@@ -1,5 +1,7 @@
 //! A validator's configuration: `RawConfig` is the file as written, and `Config` is the validated form.
 
+mod node_file;
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -11,7 +13,11 @@ use wmall_runtime::config::{self, ConfigError};
 use wmall_runtime::logging::{LogConfig, TracesConfig};
 use wmall_runtime::ops::OpsConfig;
 
-/// The contents of `validator.toml`.
+pub use node_file::NodeFile;
+
+const MAX_UPSTREAMS: usize = 8;
+
+/// The contents of `validator.toml`, except for [`NodeConfig::upstream`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RawConfig {
@@ -67,6 +73,18 @@ pub struct MovedValidator {
     #[serde(deserialize_with = "deserialize_key")]
     pub key: Hex,
     /// The validator's new address.
+    pub address: Address,
+}
+
+/// A validator or a follower through which this follower reaches the chain.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Upstream {
+    /// The node's public key, as shown by `wmall chain key show`.
+    #[serde(deserialize_with = "deserialize_key")]
+    pub key: Hex,
+    /// The address at which the node listens for peers.
     pub address: Address,
 }
 
@@ -136,10 +154,64 @@ pub struct Config {
     pub raw: RawConfig,
 }
 
-impl Config {
+/// A validated configuration with all settings, including those that [`Config`] cannot hold.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct NodeConfig {
+    /// The other settings.
+    pub config: Config,
+    /// The only nodes that this follower connects to. If empty, it connects to every validator.
+    pub upstream: Vec<Upstream>,
+}
+
+impl From<Config> for NodeConfig {
+    fn from(config: Config) -> Self {
+        Self {
+            config,
+            upstream: Vec::new(),
+        }
+    }
+}
+
+impl NodeConfig {
     /// Loads and validates a configuration file, and resolves its relative paths.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
-        let mut raw: RawConfig = config::load(path)?;
+        let NodeFile { raw, upstream } = config::load(path)?;
+
+        let keys = std::collections::BTreeSet::from_iter(upstream.iter().map(|node| node.key));
+        if upstream.len() > keys.len().min(MAX_UPSTREAMS)
+            || upstream.iter().any(|node| !node.address.can_be_dialled())
+        {
+            return Err(ConfigError::Invalid {
+                path: path.display().to_string(),
+                why: format!(
+                    "`upstream` takes up to {MAX_UPSTREAMS} different keys, each with an address that this node can connect to"
+                ),
+            });
+        }
+
+        let config = Config::resolve_and_validate(raw, path)?;
+        Ok(Self { config, upstream })
+    }
+
+    /// Returns the settings as a file holds them. Internal and unstable.
+    #[doc(hidden)]
+    pub fn into_file(self) -> NodeFile {
+        NodeFile {
+            raw: self.config.raw,
+            upstream: self.upstream,
+        }
+    }
+}
+
+impl Config {
+    /// Loads and validates a configuration file, and resolves its relative paths. A file with
+    /// `upstream` needs [`NodeConfig::load`].
+    pub fn load(path: &Path) -> Result<Self, ConfigError> {
+        Self::resolve_and_validate(config::load(path)?, path)
+    }
+
+    fn resolve_and_validate(mut raw: RawConfig, path: &Path) -> Result<Self, ConfigError> {
         for relative in [&mut raw.genesis, &mut raw.key, &mut raw.data_dir] {
             config::beside(path, relative);
         }
@@ -239,6 +311,29 @@ impl RawConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn upstreams_are_read_and_misspelt_keys_keep_their_line() {
+        let directory = tempfile::tempdir().unwrap();
+        let load = |more: &str| {
+            let path = directory.path().join("validator.toml");
+            std::fs::write(&path, format!("name = 'v'\n{more}\nlisten = '[::]:7600'")).unwrap();
+            NodeConfig::load(&path).map_err(|error| error.to_string())
+        };
+        let key = Hex(wmall_chain_api::KeyFile::of_seed([1; 32]).public());
+        let node = format!("{{ key = '{key}', address = 'edge.example:7600' }}");
+
+        assert_eq!(
+            load(&format!("upstream = [{node}]")).unwrap().upstream[0].key,
+            key
+        );
+        assert!(
+            load(&format!("upstream = [{node}, {node}]"))
+                .unwrap_err()
+                .contains("different keys")
+        );
+        assert!(load("upstreams = []").unwrap_err().contains("line 2"));
+    }
 
     #[test]
     fn load_resolves_paths_and_validates_advertise() {

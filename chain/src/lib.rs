@@ -31,7 +31,12 @@ mod workers;
 #[cfg(test)]
 mod tests;
 
-pub use config::{AccessConfig, Config, FollowersConfig, MovedValidator, RawConfig, RpcConfig};
+#[doc(hidden)]
+pub use config::NodeFile;
+pub use config::{
+    AccessConfig, Config, FollowersConfig, MovedValidator, NodeConfig, RawConfig, RpcConfig,
+    Upstream,
+};
 #[cfg(feature = "testing")]
 pub use consensus::equivocation::begin_equivocating;
 pub use error::RunError;
@@ -42,10 +47,12 @@ pub use network::{
     attack::{occupy_follower_slots, run_byzantine_validator},
     lying::start_corrupting_responses,
 };
-pub use node::check::check;
+pub use node::check::{check, check_node};
+#[doc(hidden)]
+pub use node::init::init_with_new_key;
 pub use node::init::{InitError, InitOptions, init};
 pub use node::resume::resume;
-pub use node::run::run;
+pub use node::run::{run, run_node};
 pub use node::snapshot::take_snapshot;
 pub use storage::snapshots::{SuccessionError, check_succession, succeed};
 #[cfg(feature = "testing")]

@@ -215,7 +215,7 @@ impl TestChain {
                 );
                 let (inside, parts) = oneshot::channel();
                 let _ = tries.send(parts);
-                match run_on_disks(config.clone(), disks, stop.clone(), inside).await {
+                match run_on_disks(config.clone().into(), disks, stop.clone(), inside).await {
                     // Within one process, the previous run's sockets take a moment to close.
                     Err(RunError::Listen { .. } | RunError::Endpoint { .. }) => {
                         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -377,7 +377,7 @@ impl TestChain {
         open_data_dir(
             &self.configs[i],
             &real_disk_opener(&self.data_dir(i)),
-            &key,
+            &key.into(),
             &self.genesis,
         )
         .unwrap()

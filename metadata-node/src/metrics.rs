@@ -297,10 +297,13 @@ impl ClusterMetrics {
             .map(|p| (p.code, p.severity))
             .chain(CHAIN_NETWORK.codes.map(|code| (code, Severity::Warning)))
             .chain(wmall_client_light::BACKLOG_CODES.map(|code| (code, Severity::Warning)))
-            .chain([(
-                wmall_client_light::BACKING_UNREACHABLE_FINDING_CODE,
-                Severity::Warning,
-            )])
+            .chain([
+                (
+                    wmall_client_light::BACKING_UNREACHABLE_FINDING_CODE,
+                    Severity::Warning,
+                ),
+                (wmall_client_light::UPSTREAM_FAILING, Severity::Warning),
+            ])
             .filter(|_| chain_findings.is_some());
 
         for (code, severity) in TABLE

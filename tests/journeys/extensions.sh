@@ -7,8 +7,12 @@ modules=$(dirname "$0")/../../client/contracts/node_modules
 
 # The package's launcher would leave its child running when it is killed.
 anvil=("$modules"/@foundry-rs/anvil-*/bin/anvil)
-"${anvil[0]}" --host "$net.0.1" --block-time 1 --slots-in-an-epoch 2 >anvil.log &
+"${anvil[0]}" --host "$net.0.1" --port 8546 --block-time 1 --slots-in-an-epoch 2 >anvil.log &
 running[anvil]=$!
+eventually grep -q Listening anvil.log
+node "$modules/../test/provider.mjs" "http://$net.0.1:8546" 1 "$net.0.1" 8545 >provider.log &
+running[provider]=$!
+eventually grep -q http provider.log
 fill 127.0.0.1:8545 "$net.0.1:8545"
 
 typed 'evm: Try it' 1,8

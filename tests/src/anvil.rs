@@ -41,3 +41,18 @@ pub fn start() -> (KillOnDrop, String) {
     std::thread::spawn(|| lines.count());
     (anvil, url)
 }
+
+/// Starts a provider with seeded faults in front of anvil, and returns its URL. `WMALL_SEED` chooses
+/// other faults.
+pub fn start_faulty_provider(anvil_url: &str) -> (KillOnDrop, String) {
+    let seed = std::env::var("WMALL_SEED").unwrap_or("1".into());
+    let mut node = Command::new("node");
+    node.arg(repository_root().join("client/contracts/test/provider.mjs"))
+        .args([anvil_url, &seed])
+        .stdout(Stdio::piped());
+    let mut provider = KillOnDrop(node.spawn().expect("`make sdk-tools` installs Node.js"));
+
+    let mut lines = BufReader::new(provider.0.stdout.take().unwrap()).lines();
+    let url = lines.next().unwrap().unwrap();
+    (provider, url)
+}

@@ -47,9 +47,9 @@ async fn run(path: &Path) -> Result<(), Box<dyn Error>> {
     shutdown.on_signals()?;
 
     if path.ends_with("validator.toml") {
-        let config = wmall_chain::Config::load(path)?;
-        wmall_runtime::logging::init(&config.raw.log);
-        wmall_chain::run(config, shutdown).await?;
+        let node = wmall_chain::NodeConfig::load(path)?;
+        wmall_runtime::logging::init(&node.config.raw.log);
+        wmall_chain::run_node(node, shutdown).await?;
     } else if path.ends_with("metadata-node.toml") {
         wmall_metadata_node::run(wmall_metadata_node::Config::load(path)?, shutdown).await?;
     } else {
@@ -70,7 +70,7 @@ fn inject_faults(path: &Path, faults: &str) -> Result<(), Box<dyn Error>> {
             "full" => data_node_faults.full = true,
             "slow" => data_node_faults.slow = true,
             "lies" => wmall_chain::start_corrupting_responses(
-                &wmall_chain::Config::load(path)?.raw.data_dir,
+                &wmall_chain::NodeConfig::load(path)?.config.raw.data_dir,
             ),
             "equivocates" => wmall_chain::begin_equivocating(),
             "abort-at" => wmall_chain::abort_at(words.next().ok_or("abort-at needs a point")?),

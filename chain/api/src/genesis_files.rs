@@ -42,6 +42,23 @@ impl GenesisFiles {
         self.0.add(key, address)
     }
 
+    /// Returns what a validator at this address signs to join the genesis. Internal and unstable.
+    #[doc(hidden)]
+    pub fn entry_digest(&self, address: &str) -> Result<Vec<u8>, FileError> {
+        self.0.entry_digest(address)
+    }
+
+    /// Like [`Self::add`], with a signature of [`Self::entry_digest`]. Internal and unstable.
+    #[doc(hidden)]
+    pub fn add_signed(
+        &self,
+        key: [u8; 32],
+        address: &str,
+        signature: [u8; 64],
+    ) -> Result<PathBuf, FileError> {
+        self.0.add_signed(key, address, signature)
+    }
+
     /// Copies the genesis to a new directory. The copy is renamed into place once it is complete.
     pub fn copy_to(&self, destination: &Path) -> Result<(), FileError> {
         self.0.copy_to(destination)

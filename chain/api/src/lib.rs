@@ -44,3 +44,5 @@ pub use wmall_chain_base::{SESSION_HEADER, verify_session};
 // Exported only for other crates of this workspace. Not part of the stable API.
 #[doc(hidden)]
 pub use rpc::is_unknown_query;
+#[doc(hidden)]
+pub use wmall_chain_base::add_signature;

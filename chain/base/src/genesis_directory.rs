@@ -128,13 +128,29 @@ impl GenesisDirectory {
     /// Adds a validator's file, signed with its key, and returns the file's path. Fails if the key was
     /// already added.
     pub fn add(&self, key: &KeyFile, address: &str) -> Result<PathBuf, FileError> {
-        let address = address.to_string();
-        let (chain, sections) = self.read_chain_file()?;
-        let signature = key
-            .signer()
-            .sign(&chain.signing_digest(&sections, &address));
+        let signature = key.signer().sign(&self.entry_digest(address)?);
+        self.add_signed(key.public(), address, signature)
+    }
 
-        let public = Hex(key.public());
+    /// Returns what a validator at this address signs to join the genesis. Internal and unstable.
+    #[doc(hidden)]
+    pub fn entry_digest(&self, address: &str) -> Result<Vec<u8>, FileError> {
+        let (chain, sections) = self.read_chain_file()?;
+        Ok(chain
+            .signing_digest(&sections, &address.to_string())
+            .to_vec())
+    }
+
+    /// Like [`Self::add`], with a signature of [`Self::entry_digest`]. Internal and unstable.
+    #[doc(hidden)]
+    pub fn add_signed(
+        &self,
+        key: wmall_rbft::PublicKey,
+        address: &str,
+        signature: wmall_rbft::Signature,
+    ) -> Result<PathBuf, FileError> {
+        let address = address.to_string();
+        let public = Hex(key);
         let path = self
             .directory
             .join(VALIDATORS_DIR)

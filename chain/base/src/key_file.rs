@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use ed25519_zebra::{SigningKey, VerificationKey};
 use rustix::rand::{GetRandomFlags, getrandom};
@@ -12,9 +12,14 @@ use wmall_ledger::{AccountId, Signed, Transaction, Unsigned, parse_key};
 use wmall_rbft::{Ed25519Signer, PublicKey, Signer};
 
 use crate::encoded::Hex;
-use crate::files::{FileError, io_error_at, malformed_file_error, read_key, write_new_file};
+use crate::files::{
+    FileError, io_error_at, malformed_file_error, read_key, read_text_file, write_new_file,
+};
+use crate::sealed_key::SealError;
 
 const FILE_HEADER: &str = "wmall ed25519 secret key v1";
+/// The first line of a file that stands in for a key in a PKCS#11 token. Internal and unstable.
+pub const TOKEN_KEY_HEADER: &str = "wmall pkcs11 key v1";
 /// Permission bits that must be clear on a key file: all group and world access.
 const FORBIDDEN_MODE_BITS: u32 = 0o077;
 /// Permission bits that must be clear on a systemd credential. systemd grants read access with an ACL, which
@@ -29,6 +34,40 @@ pub(crate) fn random_bytes() -> std::io::Result<[u8; 32]> {
         filled += getrandom(&mut bytes[filled..], GetRandomFlags::empty())?;
     }
     Ok(bytes)
+}
+
+/// Reads a key file's text, unless other users can access the file. Internal and unstable.
+pub fn read_private_file(path: &Path) -> Result<String, FileError> {
+    let metadata = fs::metadata(path).map_err(io_error_at(path))?;
+    let credentials = std::env::var_os("CREDENTIALS_DIRECTORY");
+    let forbidden = if credentials.is_some_and(|directory| path.starts_with(directory)) {
+        FORBIDDEN_CREDENTIAL_MODE_BITS
+    } else {
+        FORBIDDEN_MODE_BITS
+    };
+
+    if metadata.permissions().mode() & forbidden != 0 {
+        return Err(malformed_file_error(
+            path,
+            "other users can access this key file; restrict it with `chmod 600`",
+        ));
+    }
+    read_key(path)
+}
+
+/// Durably creates a file that only its owner can access. Internal and unstable.
+pub fn write_private_file(path: &Path, text: &str) -> Result<(), FileError> {
+    write_new_file(path, text, 0o600)
+}
+
+/// Adds a signature by `key` to a transaction, replacing any earlier one by that key. Internal and unstable.
+pub fn add_signature(transaction: &mut Transaction, key: PublicKey, signer: &dyn Signer) {
+    let signature = signer.sign(&transaction.unsigned.id().0);
+
+    let signatures = &mut transaction.signatures;
+    signatures.retain(|signed| signed.key != key);
+    signatures.push(Signed { key, signature });
+    signatures.sort_by_key(|signed| signed.key);
 }
 
 /// An Ed25519 secret key, and the account for which it signs.
@@ -46,33 +85,58 @@ impl KeyFile {
         Ok(Self::of_seed(random_bytes()?))
     }
 
-    /// Reads a key file. Rejects a file that other users can access.
+    /// Reads a key file. Rejects a file that other users can access. An encrypted file is opened with
+    /// the [configured passphrase](Self::configured_passphrase).
     pub fn load(path: &Path) -> Result<Self, FileError> {
-        let mode = fs::metadata(path)
-            .map_err(io_error_at(path))?
-            .permissions()
-            .mode();
-        let credentials = std::env::var_os("CREDENTIALS_DIRECTORY");
-        let is_credential = credentials.is_some_and(|directory| path.starts_with(directory));
-        if mode
-            & (if is_credential {
-                FORBIDDEN_CREDENTIAL_MODE_BITS
-            } else {
-                FORBIDDEN_MODE_BITS
-            })
-            != 0
-        {
-            return Err(malformed_file_error(
-                path,
-                "other users can access this key file; restrict it with `chmod 600`",
-            ));
+        Self::load_with_passphrase(path, Self::configured_passphrase)
+    }
+
+    /// Returns the first line of the file that `WMALL_KEY_PASSPHRASE_FILE` names, or else of the
+    /// systemd credential `key-passphrase`. It is the passphrase of an encrypted key, or a token's PIN.
+    ///
+    /// # Errors
+    ///
+    /// Fails if that file cannot be read.
+    pub fn configured_passphrase() -> Result<Option<String>, FileError> {
+        let credential = std::env::var_os("CREDENTIALS_DIRECTORY")
+            .map(|directory| Path::new(&directory).join("key-passphrase"))
+            .filter(|path| path.exists());
+        let named = std::env::var_os("WMALL_KEY_PASSPHRASE_FILE").filter(|name| !name.is_empty());
+        let Some(path) = named.map(PathBuf::from).or(credential) else {
+            return Ok(None);
+        };
+
+        let text = read_text_file(&path)?;
+        match text.lines().next() {
+            None | Some("") => Err(malformed_file_error(&path, "its first line is empty")),
+            Some(passphrase) => Ok(Some(passphrase.into())),
+        }
+    }
+
+    /// Like [`Self::load`]. `passphrase` is called only for an encrypted file. Internal and unstable.
+    #[doc(hidden)]
+    pub fn load_with_passphrase(
+        path: &Path,
+        passphrase: impl FnOnce() -> Result<Option<String>, FileError>,
+    ) -> Result<Self, FileError> {
+        let text = read_private_file(path)?;
+        if text.starts_with(TOKEN_KEY_HEADER) {
+            let why =
+                "this key is in a PKCS#11 token, which signs only for a validator or the council";
+            return Err(malformed_file_error(path, why));
         }
 
-        let text = read_key(path)?;
         if text.starts_with("-----BEGIN ENCRYPTED PRIVATE KEY-----") {
-            let why = "this key is encrypted, as in a wallet's keystore; `wmall chain key import FILE OUT` writes a key file \
-                       for it, and `wmall wallet open --keystore FILE` opens it";
-            return Err(malformed_file_error(path, why));
+            let why = "this key is encrypted; WMALL_KEY_PASSPHRASE_FILE names the file with its passphrase, \
+                       `wmall chain key import FILE OUT` writes a plain key file, and `wmall wallet open --keystore FILE` \
+                       opens a wallet's keystore";
+            let passphrase = passphrase()?.ok_or_else(|| malformed_file_error(path, why))?;
+            return Self::unseal(path, &passphrase).map_err(|error| match error {
+                SealError::File(error) => error,
+                SealError::Passphrase(_) => {
+                    malformed_file_error(path, "wrong passphrase, or the file is damaged")
+                }
+            });
         }
 
         let mut lines = text.lines();
@@ -160,15 +224,7 @@ impl KeyFile {
 
     /// Adds this key's signature to a transaction, replacing any earlier signature by the same key.
     pub fn add_to(&self, transaction: &mut Transaction) {
-        let id = transaction.unsigned.id();
-        let key = self.public();
-        let signatures = &mut transaction.signatures;
-        signatures.retain(|signed| signed.key != key);
-        signatures.push(Signed {
-            key,
-            signature: self.signer().sign(&id.0),
-        });
-        signatures.sort_by_key(|signed| signed.key);
+        add_signature(transaction, self.public(), &self.signer());
     }
 
     /// Generates a replacement key for the same account. The result keeps the replaced keys, so

@@ -31,6 +31,8 @@ pub use encoded::{Bytes, Hex};
 pub use files::{FileError, read_secret, write_secret};
 pub use genesis_directory::{GenesisDirectory, GenesisError};
 pub use key_file::{KeyFile, deserialize_key, deserialize_keys, parse_public_key};
+#[doc(hidden)]
+pub use key_file::{TOKEN_KEY_HEADER, add_signature, read_private_file, write_private_file};
 pub use parameters::{FeeView, ParametersView};
 pub use sealed_key::SealError;
 // Exported only for other crates of this workspace. Not part of the stable API.

@@ -44,6 +44,7 @@ pub struct StatusView {
     /// - `updating`: catching up.
     /// - `rejoining`: not voting, because it has lost its vote log.
     /// - `diverged`: not voting, because its state differs from the quorum's.
+    /// - `keyless`: the PKCS#11 token with its key is slow or absent.
     /// - `forked`: stopped, because it has seen two certified histories.
     pub state: String,
     /// The time of the last block, in milliseconds since the Unix epoch.
@@ -154,7 +155,11 @@ impl StatusView {
     pub fn abstains(&self) -> bool {
         let is_barred = self.rejoin.is_some() || self.adopting_height.is_some();
         self.seat.is_some()
-            && (is_barred || matches!(&*self.state, "rejoining" | "diverged" | "forked"))
+            && (is_barred
+                || matches!(
+                    &*self.state,
+                    "rejoining" | "diverged" | "forked" | "keyless"
+                ))
     }
 
     /// Returns whether the validator is connected to too few others to collect a quorum of votes.
@@ -187,7 +192,7 @@ impl StatusView {
     pub fn is_behind(&self) -> bool {
         matches!(
             &*self.state,
-            "" | "negotiating" | "updating" | "diverged" | "forked"
+            "" | "negotiating" | "updating" | "diverged" | "forked" | "keyless"
         ) || self.seat.is_none() && self.connected == 0
     }
 }
@@ -250,4 +255,7 @@ pub struct BacklogView {
     /// The addresses of the gateways that hold money for the reserve, but may not pay it out.
     #[serde(default)]
     pub unreachable_backing: Vec<String>,
+    /// The upstreams of the responding follower that fail, each with the cause.
+    #[serde(default)]
+    pub failing_upstreams: Vec<String>,
 }

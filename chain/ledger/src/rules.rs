@@ -185,4 +185,6 @@ rules! {
     BillCancellations,
     /// A merchant can appoint managers, and its staff's daily limits reset at its own midnight.
     Managers,
+    /// A contract can pad the table index of `call_indirect`, as current compilers do.
+    PaddedTableIndexes,
 }

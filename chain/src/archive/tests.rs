@@ -72,10 +72,11 @@ async fn segments_ignore_differing_batch_signatures() {
         |parts: &ValidatorParts, digest| parts.batches.get(&digest).map(|held| held.batch.clone());
     let origin = Peers::bind(
         chain.configs[3].raw.listen,
-        key.clone(),
+        key.clone().into(),
         own.network_handles(),
         inbound,
         Arc::default(),
+        Default::default(),
     )
     .unwrap();
 

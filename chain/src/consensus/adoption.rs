@@ -141,6 +141,23 @@ impl Engine {
         }
     }
 
+    /// Starts a task for each upstream, which finds the checkpoints to catch up to.
+    pub(super) fn spawn_upstream_pollers(&mut self) {
+        let EngineParts { peers, ledger, .. } = &self.parts;
+        for node in &peers.upstreams.nodes {
+            let own = self.parts.local_events.clone();
+            let found = move |certificate| drop(own.send(LocalEvent::Found(Box::new(certificate))));
+
+            let upstreams = peers.upstreams.clone();
+            self.tasks.spawn_boxed(upstreams.poll(
+                node.key.0,
+                peers.clone(),
+                ledger.clone(),
+                found,
+            ));
+        }
+    }
+
     /// Starts the task that follows the archive while peers cannot be relied on: when this validator has no
     /// blocks, has no quorum of peers, or is behind a certificate in the archive.
     ///

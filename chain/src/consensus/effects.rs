@@ -6,6 +6,7 @@ mod system_transactions;
 use std::time::Instant;
 
 use tracing::Instrument;
+use wmall_chain_api::FileError;
 use wmall_chain_runtime::duties;
 use wmall_ledger::Reader;
 use wmall_rbft::{Batch, Certificate, Committed, Digest, Message, Outbox, Output, Rbft, To};
@@ -90,7 +91,7 @@ impl Engine {
         if let Some(second) = super::equivocation::conflicting_vote(
             message,
             &self.parts.ledger.chain,
-            &self.parts.key.signer(),
+            &self.parts.key,
         ) {
             self.parts.peers.send(to, &OutgoingMessage::from(&second));
         }
@@ -209,7 +210,7 @@ impl Engine {
             ledger.config.window(),
             &durable,
         );
-        let signer = (key.public(), Box::new(key.signer()) as Box<_>);
+        let signer = (key.public(), Box::new(key.clone()) as Box<_>);
         self.replica = Rbft::new(ledger.chain, parameters.config(), signer, durable)?;
         tracing::info!(
             name: "consensus_goes_on_from_a_state_that_was_fetched",
@@ -244,8 +245,32 @@ impl Engine {
     }
 
     /// Updates the links to the validators of the current epoch. Each is dialled at its address in the state,
-    /// then at any address that `moved` in the configuration gives for it.
+    /// then at any address that `moved` in the configuration gives for it. A follower with upstreams dials
+    /// only those.
     pub(super) fn update_validator_links(&self) -> Result<(), RunError> {
+        let upstreams = &self.parts.peers.upstreams.nodes;
+        if !upstreams.is_empty() {
+            if self
+                .replica
+                .set()
+                .seat_of(&self.parts.key.public())
+                .is_some()
+            {
+                return Err(RunError::File(FileError::Malformed {
+                    path: "the configuration".into(),
+                    why:
+                        "this node has a seat, so it must reach every validator; remove `upstream`"
+                            .into(),
+                }));
+            }
+
+            let links = upstreams
+                .iter()
+                .map(|node| (node.key.0, vec![node.address.to_string()]));
+            self.parts.peers.set_validators(&Vec::from_iter(links));
+            return Ok(());
+        }
+
         let state = self.parts.ledger.state();
         let mut members = Vec::new();
         for key in self.replica.set().keys() {
@@ -266,6 +291,10 @@ impl Engine {
         let doing = match replica.doing() {
             _ if self.parts.ledger.fork_description().is_some() => "forked",
             _ if self.is_starting => "negotiating",
+            // Without a quorum of upstreams, the replica never completes its recovery.
+            "negotiating" | "locating" if self.parts.peers.upstreams.reach().is_some() => {
+                "watching"
+            }
             "active" | "changing" | "locating"
                 if self.parts.status.height_required_to_vote().is_some() =>
             {

@@ -21,6 +21,9 @@ impl Engine {
         (event, _share): PeerEventWithPermit,
     ) -> Result<(), RunError> {
         match event {
+            // A follower with upstreams executes only certified checkpoints. Too few validators reach
+            // it to make a block final that it had executed ahead of its checkpoint.
+            PeerEvent::Message(_) if !self.parts.peers.upstreams.nodes.is_empty() => {}
             PeerEvent::Message(verified) => {
                 // Sample only current proposals. Those queued while this validator was offline would skew the
                 // estimate.

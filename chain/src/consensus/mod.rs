@@ -22,12 +22,14 @@ mod metrics;
 mod pending;
 mod quotas;
 mod relay;
+mod signer;
 mod state;
 mod transactions;
 
 pub(crate) use self::adoption::adopt_stable_checkpoint;
 pub(crate) use self::event::LocalEvent;
 pub(crate) use self::metrics::EngineMetrics;
+pub(crate) use self::signer::EngineSigner;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -36,7 +38,6 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{Receiver, UnboundedReceiver, UnboundedSender};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use wmall_chain_api::KeyFile;
 use wmall_ledger::{CertifiedCheckpoint, Transaction};
 use wmall_proto::exact::lower;
 use wmall_rbft::{
@@ -97,7 +98,7 @@ pub(crate) struct EngineParts {
     pub(crate) status: Arc<ConsensusStatus>,
     pub(crate) archive: Arc<ArchiveStatus>,
     pub(crate) syncer: Arc<Syncer>,
-    pub(crate) key: KeyFile,
+    pub(crate) key: EngineSigner,
     pub(crate) votes: VoteLog,
     pub(crate) executor: Executor,
     pub(crate) peers: Arc<Peers>,
@@ -139,6 +140,9 @@ pub(crate) struct Engine {
     in_flight: BTreeMap<Digest, Instant>,
     /// Earliest time at which the next batch may be built.
     next_batch_at: Instant,
+    /// Selects the peer to which a follower first offers its transactions. It changes when that peer
+    /// loses them.
+    relay_turn: usize,
     /// Target checkpoint of the running catch-up, if any.
     syncing: Option<Sequence>,
     /// Checkpoint that was requested during the running catch-up, and is the next target.
@@ -206,6 +210,7 @@ impl Engine {
             submitted: BTreeMap::new(),
             in_flight: BTreeMap::new(),
             next_batch_at: Instant::now(),
+            relay_turn: 0,
             syncing: None,
             next_sync_target: None,
             has_catch_up_failed: false,
@@ -231,6 +236,7 @@ impl Engine {
             self.start()?;
             self.adopt_archive_certificates(&newer);
             self.spawn_archive_follower();
+            self.spawn_upstream_pollers();
         }
 
         loop {
@@ -314,7 +320,9 @@ impl Engine {
 
         if now >= self.maintenance_at {
             self.maintenance_at = now.plus(EXPIRY_SWEEP_INTERVAL_MS);
-            self.parts.mempool.requeue_overdue_relayed_transactions();
+            if self.parts.mempool.requeue_overdue_relayed_transactions() {
+                self.relay_turn += 1;
+            }
             // Leave a margin, because a block's time may lag slightly behind the local clock.
             self.parts.mempool.drop_expired_transactions(
                 Time(now.0.saturating_sub(EXPIRY_SWEEP_INTERVAL_MS)),
@@ -407,19 +415,20 @@ impl Engine {
 
     /// Appends new records to the vote log, and carries out the outputs that no longer wait for a sync.
     fn flush(&mut self) -> Result<(), RunError> {
-        loop {
+        while !self.parts.key.has_given_up() {
             self.append_records();
             let Some(output) = self.outbox.pop() else {
                 return Ok(());
             };
             self.perform_output(output)?;
         }
+        Ok(())
     }
 
     /// Starts writing the new records to the vote log. `LocalEvent::VotesSynced` reports the
     /// result.
     fn append_records(&mut self) {
-        if self.records.is_empty() {
+        if self.records.is_empty() || self.parts.key.has_given_up() {
             return;
         }
 
@@ -493,6 +502,7 @@ impl Engine {
                     } else {
                         BUSY_BACKOFF
                     };
+                self.relay_turn += usize::from(!back.is_empty());
                 self.parts.mempool.requeue_transactions(back);
             }
         }

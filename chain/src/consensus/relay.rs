@@ -14,14 +14,20 @@ use crate::network::{Peers, Request, Response};
 /// Timeout for one relay attempt, across all peers.
 pub(crate) const RELAY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Sends transactions to the first validator that accepts any of them. Returns those that must be retried.
+/// Sends transactions to the first peer that accepts any of them, starting with the one that `turn`
+/// selects. Returns the transactions that must be retried.
 pub(crate) async fn relay_transactions(
     peers: Arc<Peers>,
+    turn: usize,
     transactions: Vec<Transaction>,
 ) -> Vec<Transaction> {
     let request = Request::Submit(transactions.iter().map(encode).collect());
+    let mut connected = peers.connected_validators();
+    let first = turn.checked_rem(connected.len()).unwrap_or(0);
+    connected.rotate_left(first);
+
     let asked = async {
-        for peer in peers.connected_validators() {
+        for peer in connected {
             match peers.send_request(&peer, &request).await {
                 Ok(Response::Submitted(again)) if again.iter().all(|waits| *waits) => {
                     tracing::debug!(

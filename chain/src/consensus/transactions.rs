@@ -57,12 +57,7 @@ impl Engine {
             return self.spawn_transaction_relay(transactions);
         }
 
-        let batch = Batch::sign(
-            &ledger.chain,
-            key.public(),
-            join_batch(&transactions),
-            &key.signer(),
-        );
+        let batch = Batch::sign(&ledger.chain, key.public(), join_batch(&transactions), key);
 
         if batch.payload.len() < max / 4 {
             self.next_batch_at =
@@ -168,10 +163,11 @@ impl Engine {
         self.parts.mempool.record_relayed(&transactions);
         self.next_batch_at = Instant::now() + 2 * relay::RELAY_TIMEOUT;
         let peers = self.parts.peers.clone();
+        let turn = self.relay_turn;
         let own = self.parts.local_events.clone();
         self.tasks.spawn_boxed(async move {
             let _ = own.send(LocalEvent::Relayed(
-                relay::relay_transactions(peers, transactions).await,
+                relay::relay_transactions(peers, turn, transactions).await,
             ));
         });
     }

@@ -167,10 +167,11 @@ impl Mempool {
 
     /// Requeues the relayed transactions that no block has included in time, and drops those that cannot execute
     /// any more.
-    pub(crate) fn requeue_overdue_relayed_transactions(&self) {
+    /// Returns whether there were any.
+    pub(crate) fn requeue_overdue_relayed_transactions(&self) -> bool {
         let overdue = self.lock_tracker().take_overdue_relayed(RELAY_RETRY_DELAY);
         if overdue.is_empty() {
-            return;
+            return false;
         }
 
         let senders = Vec::from_iter(
@@ -184,6 +185,7 @@ impl Mempool {
         let now = self.ledger.state().head().time;
         self.recheck_accounts(senders.into_iter(), now);
         self.wake_batch_builder();
+        true
     }
 
     /// Reads the nonce of every lane again, after a snapshot has replaced the state.

@@ -55,7 +55,7 @@ pub async fn run_byzantine_validator(
     for victim in victims {
         let own = LocalIdentity {
             chain,
-            key: key.clone(),
+            key: key.clone().into(),
             process: [9; 16],
         };
         attacks.spawn_boxed(attack_one_validator(
@@ -104,6 +104,10 @@ fn batch_with_expired_transaction(
         module: u16::MAX,
         payload: vec![7; 60 << 10],
     };
+    let Some(key) = key.file() else {
+        return Vec::new();
+    };
+
     let payload = join_batch(&[key.sign(Unsigned::new(chain, key.account(), nonce, 0, body))]);
     Message::encode_batch(&Batch::sign(chain, key.public(), payload, &key.signer()))
 }
@@ -120,7 +124,7 @@ pub async fn occupy_follower_slots(
         for _ in 0..count {
             let own = LocalIdentity {
                 chain: genesis.id(),
-                key: KeyFile::generate()?,
+                key: KeyFile::generate()?.into(),
                 process: [9; 16],
             };
             followers.spawn_boxed(stay_connected(socket.clone(), own, *victim));

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use quinn::{Connection, RecvStream, SendStream};
-use wmall_chain_api::KeyFile;
+use wmall_keys::SigningKey;
 use wmall_ledger::{decode, encode};
-use wmall_rbft::{ChainId, PublicKey, Signature, Zip215};
-use wmall_rbft::{Checker, Signer};
+use wmall_rbft::{ChainId, Checker, PublicKey, Signature, Zip215};
 
 use super::wire::{read_frame, write_frame};
 
@@ -20,7 +19,7 @@ const MAX_HELLO_BYTES: usize = 1024;
 #[derive(Clone)]
 pub(super) struct LocalIdentity {
     pub(super) chain: ChainId,
-    pub(super) key: KeyFile,
+    pub(super) key: SigningKey,
     /// Random id of this process, which distinguishes two processes that use the same key.
     pub(super) process: [u8; 16],
 }
@@ -86,10 +85,13 @@ impl LocalIdentity {
             process,
             signature: [0; 64],
         };
-        hello.signature = self
-            .key
-            .signer()
-            .sign(&signing_digest(connection, end, &hello)?);
+
+        let digest = signing_digest(connection, end, &hello)?;
+        let key = self.key.clone();
+        let signed = wmall_tasks::blocking(move || key.sign(&digest)).await;
+        hello.signature = signed
+            .map_err(|e| e.to_string())?
+            .map_err(|e| e.to_string())?;
 
         write_frame(stream, encode(&hello))
             .await

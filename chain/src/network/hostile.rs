@@ -66,10 +66,11 @@ async fn dialling_oneself_is_not_a_duplicate_key() {
     let key = KeyFile::load(&raw.key).unwrap();
     let peers = Peers::bind(
         raw.listen,
-        key,
+        key.into(),
         chain.open_stopped_validator(0).network_handles(),
         to_engine,
         Arc::default(),
+        Default::default(),
     )
     .unwrap();
     wmall_tasks::spawn(peers.clone().serve());

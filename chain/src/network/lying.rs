@@ -1,5 +1,5 @@
 //! Fault injection for tests: makes a validator corrupt its first response of each kind (checkpoint, blocks,
-//! snapshot, file). Later responses are correct.
+//! snapshot, file, tip). Later responses are correct.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -41,6 +41,10 @@ pub(super) fn corrupt_response(directory: &Path, mut response: Response) -> Resp
             snapshot.index.parts[0].root.0[0] ^= 1
         }
         Response::File(bytes) if !bytes.is_empty() && corrupted.insert("file") => bytes[0] ^= 1,
+        Response::Tip(tip) if tip.certificate.is_some() && corrupted.insert("tip") => tip
+            .certificate
+            .iter_mut()
+            .for_each(|forged| forged.vote.sequence.0 += 1000),
         _ => {}
     }
     response

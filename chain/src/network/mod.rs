@@ -36,7 +36,8 @@ use std::time::Duration;
 use tokio::sync::mpsc::Sender;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use wmall_chain_api::{Hex, KeyFile, LinkView};
+use wmall_chain_api::{Hex, LinkView};
+use wmall_keys::SigningKey;
 use wmall_proto::share::Bounds;
 use wmall_rbft::{Digest, PublicKey, To};
 use wmall_transport::progress;
@@ -45,6 +46,7 @@ use wmall_transport::{Room, admit};
 use crate::mempool::TransactionSource;
 use crate::storage::batch_log::BatchLog;
 use crate::storage::ledger::Ledger;
+use crate::sync::Upstreams;
 use crate::workers::{WorkerPools, WorkerQuota};
 use callers::InboundPeers;
 use follower_limits::FollowerLimits;
@@ -59,7 +61,9 @@ pub(crate) use self::hello::Hello;
 pub(crate) use self::inbox::{InboxQueues, PeerEvent, PeerEventWithPermit, create_inbox_queues};
 pub(crate) use self::rules::MessageRules;
 pub(crate) use self::vote_queue::OutgoingMessage;
-pub(crate) use self::wire::{MAX_SUBMIT_REQUEST_BYTES, Request, Response};
+pub(crate) use self::wire::{
+    ChainTip, MAX_SUBMIT_REQUEST_BYTES, Request, Response, ValidatorReach,
+};
 
 /// Limits on incoming connections that have not completed the handshake, in total and per source address.
 const HANDSHAKE_LIMITS: Bounds = Bounds {
@@ -113,6 +117,8 @@ pub(crate) struct Peers {
     handshake_slots: Room<IpAddr>,
     follower_limits: FollowerLimits,
     pub(crate) followers: Arc<FollowerPolicy>,
+    /// If there are upstreams, they are dialled in place of the validators.
+    pub(crate) upstreams: Arc<Upstreams>,
     to_engine: InboxQueues<Sender<PeerEventWithPermit>>,
 }
 
@@ -124,10 +130,11 @@ impl Peers {
     /// Binds the UDP socket for peer connections.
     pub(crate) fn bind(
         address: SocketAddr,
-        key: KeyFile,
+        key: SigningKey,
         handles: NetworkHandles,
         to_engine: InboxQueues<Sender<PeerEventWithPermit>>,
         followers: Arc<FollowerPolicy>,
+        upstreams: Upstreams,
     ) -> Result<Arc<Self>, String> {
         let socket = Socket::bind(address)?;
         let peers = handles
@@ -154,6 +161,7 @@ impl Peers {
             handshake_slots: Room::new(HANDSHAKE_LIMITS),
             follower_limits: FollowerLimits::new(),
             followers,
+            upstreams: Arc::new(upstreams),
             to_engine,
         }))
     }
@@ -261,7 +269,26 @@ impl Peers {
         })
     }
 
-    /// Returns the keys of the validators that are currently connected.
+    /// Returns how many validators this node reaches, by itself or through an upstream. `None` if it has
+    /// upstreams, and none of them works.
+    pub(crate) fn validator_reach(&self) -> Option<ValidatorReach> {
+        if !self.upstreams.nodes.is_empty() {
+            return self.upstreams.reach();
+        }
+
+        let sets = self.handles.rules.validator_sets();
+        let own = self.own.key.public();
+        let has_seat = sets
+            .iter()
+            .last()
+            .is_some_and(|set| set.seat_of(&own).is_some());
+        Some(ValidatorReach {
+            connected: self.connected_validators().len() as u64 + u64::from(has_seat),
+            hops: 0,
+        })
+    }
+
+    /// Returns the keys of the validators, or of the upstreams, that are currently connected.
     pub(crate) fn connected_validators(&self) -> Vec<PublicKey> {
         let links = lock(&self.links);
         let members = links.values().filter(|peer| peer.addresses.is_some());

@@ -11,7 +11,9 @@ use wmall_rbft::PublicKey;
 
 use super::followers::PeerAccessLevel;
 use super::followers::candidate_and_next_validator_keys;
-use super::wire::{MIN_BYTES_PER_REQUEST_TIMEOUT, Request, StreamClass, read_request, write_frame};
+use super::wire::{
+    MIN_BYTES_PER_REQUEST_TIMEOUT, Request, Response, StreamClass, read_request, write_frame,
+};
 use super::{Peers, REQUEST_TIMEOUT};
 
 /// Stream priority of responses, lower than that of every message class.
@@ -89,8 +91,12 @@ impl Peers {
         let respond = self.handles.respond.clone();
         #[cfg(any(test, feature = "testing"))]
         let directory = self.handles.ledger.directory.clone();
+        let reach = self.validator_reach();
         let make = move || {
-            let response = respond(request, &source);
+            let mut response = respond(request, &source);
+            if let Response::Tip(tip) = &mut response {
+                tip.reach = reach;
+            }
             #[cfg(any(test, feature = "testing"))]
             let response = super::lying::corrupt_response(&directory, response);
             encode(&response)

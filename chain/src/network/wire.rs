@@ -7,7 +7,7 @@ use quinn::{RecvStream, SendStream, VarInt};
 use wmall_archive::{SegmentStart, StoredBlock};
 use wmall_ledger::{Checkpoint, decode, encode};
 use wmall_proto::FileId;
-use wmall_rbft::{Digest, MAX_BATCH_BYTES, MAX_MESSAGE, Sequence};
+use wmall_rbft::{Certificate, Digest, Epoch, MAX_BATCH_BYTES, MAX_MESSAGE, Sequence};
 
 use crate::storage::snapshots::LocalSnapshot;
 
@@ -76,6 +76,25 @@ pub(crate) enum Request {
         /// Offset of the first byte to return.
         offset: u64,
     },
+    /// Requests the certificate that a follower in this epoch needs next.
+    Tip(Epoch),
+}
+
+/// How well a node is connected to the validators. It has no proof, and is used only for health reports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct ValidatorReach {
+    /// The number of validators that the nearest node without upstreams is connected to.
+    pub(crate) connected: u64,
+    /// The number of upstreams on the way to that node.
+    pub(crate) hops: u8,
+}
+
+/// What an upstream knows about the end of the chain.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct ChainTip {
+    /// The certificate that ends the requested epoch, or else the newest one.
+    pub(crate) certificate: Option<Certificate>,
+    pub(crate) reach: Option<ValidatorReach>,
 }
 
 /// A peer's response to a [`Request`].
@@ -97,6 +116,8 @@ pub(crate) enum Response {
     Snapshot(Box<LocalSnapshot>),
     /// Response to [`Request::File`]: the next bytes, or none at the end of the file.
     File(Vec<u8>),
+    /// Response to [`Request::Tip`].
+    Tip(Box<ChainTip>),
 }
 
 /// Why a frame could not be read or written.

@@ -1,13 +1,14 @@
 //! Checks for problems that would keep a validator from starting, without changing anything.
 
-use wmall_chain_api::{GenesisFiles, KeyFile};
+use wmall_chain_api::GenesisFiles;
 use wmall_client_store::ClientConfig;
+use wmall_keys::SigningKey;
 use wmall_ledger::Genesis;
 use wmall_runtime::listeners;
 use wmall_transport::Identity;
 
 use super::init::InitRecord;
-use crate::config::Config;
+use crate::config::{Config, NodeConfig};
 use crate::error::RunError;
 use crate::rpc::RemoteAccess;
 
@@ -15,7 +16,12 @@ use crate::rpc::RemoteAccess;
 ///
 /// The validator may be running, so locks and ports that are in use are not errors.
 pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
-    let raw = &config.raw;
+    check_node(&config.clone().into())
+}
+
+/// Like [`check`], with all settings.
+pub fn check_node(node: &NodeConfig) -> Result<bool, Box<dyn std::error::Error>> {
+    let raw = &node.config.raw;
     listeners::check([("listen", Some(raw.listen))])?;
     listeners::check([
         ("rpc.listen", raw.rpc.as_ref().map(|rpc| rpc.listen)),
@@ -28,14 +34,14 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     }
 
     let genesis = GenesisFiles::new(&raw.genesis).load()?;
-    if let Some(store) = load_archive_store_config(config, &genesis)? {
+    if let Some(store) = load_archive_store_config(node, &genesis)? {
         Identity::load(&store.identity_dir)?.check_key()?;
     }
 
     let is_initialised = InitRecord::exists(&raw.data_dir);
     // `validator init` creates a missing key.
     if is_initialised || raw.key.exists() {
-        let key = KeyFile::load(&raw.key)?;
+        let key = SigningKey::load(&raw.key)?;
         is_initialised
             .then(|| InitRecord::read(&raw.data_dir, &key, &genesis.id()))
             .transpose()?;
@@ -45,13 +51,13 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
 }
 
 /// Loads the client configuration for the archive's store. It must be set if and only if the chain has an
-/// archive.
+/// archive, but a follower with upstreams can do without it.
 pub(crate) fn load_archive_store_config(
-    config: &Config,
+    node: &NodeConfig,
     genesis: &Genesis,
 ) -> Result<Option<ClientConfig>, RunError> {
-    match (&genesis.archive, &config.raw.archive) {
-        (Some(_), None) => Err(RunError::NoStore),
+    match (&genesis.archive, &node.config.raw.archive) {
+        (Some(_), None) if node.upstream.is_empty() => Err(RunError::NoStore),
         (None, Some(_)) => Err(RunError::NoArchive),
         (_, path) => Ok(path
             .as_deref()

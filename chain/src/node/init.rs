@@ -10,6 +10,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use wmall_chain_api::{FileError, Hex, KeyFile};
+use wmall_keys::SigningKey;
 use wmall_rbft::{ChainId, PublicKey};
 use wmall_runtime::folder::write_durably;
 
@@ -70,22 +71,41 @@ fn io_error_at(path: &Path) -> impl FnOnce(std::io::Error) -> InitError + '_ {
 
 /// Creates the validator's data directory, and its key if there is none. Returns the public key.
 pub fn init(config: &Config, options: InitOptions) -> Result<Hex, InitError> {
+    prepare_directory(config, options)?;
+
+    let path = &config.raw.key;
+    if path.exists() {
+        return init_data_dir(config, SigningKey::load(path)?.public(), false);
+    }
+
+    let key = KeyFile::generate().map_err(io_error_at(path))?;
+    key.save(path)?;
+    init_data_dir(config, key.public(), true)
+}
+
+/// Like [`init`], with a function that generates the key and writes its file. Internal and unstable.
+#[doc(hidden)]
+pub fn init_with_new_key<E: From<InitError>>(
+    config: &Config,
+    options: InitOptions,
+    create_key: impl FnOnce(&Path) -> Result<PublicKey, E>,
+) -> Result<Hex, E> {
+    prepare_directory(config, options)?;
+    Ok(init_data_dir(config, create_key(&config.raw.key)?, true)?)
+}
+
+/// Fails if the data directory is initialised, and otherwise creates it. The key can be inside it.
+fn prepare_directory(config: &Config, options: InitOptions) -> Result<(), InitError> {
     let directory = &config.raw.data_dir;
-    let key_path = &config.raw.key;
     if InitRecord::exists(directory) && !options.rejoin {
         return Err(InitError::Exists(directory.display().to_string()));
     }
+    fs::create_dir_all(directory).map_err(io_error_at(directory))
+}
 
-    fs::create_dir_all(directory).map_err(io_error_at(directory))?;
-    let fresh = !key_path.exists();
-    let key = if fresh {
-        let key = KeyFile::generate().map_err(io_error_at(key_path))?;
-        key.save(key_path)?;
-        key
-    } else {
-        KeyFile::load(key_path)?
-    };
-
+/// Writes the identity record. `fresh` says that the key was just generated.
+fn init_data_dir(config: &Config, key: PublicKey, fresh: bool) -> Result<Hex, InitError> {
+    let directory = &config.raw.data_dir;
     move_vote_log_aside(directory).map_err(io_error_at(directory))?;
 
     let was_closed = || {
@@ -98,7 +118,7 @@ pub fn init(config: &Config, options: InitOptions) -> Result<Hex, InitError> {
     let closed = (fresh && config.raw.followers.is_none()) || was_closed() == Some(true);
     let record = InitRecord {
         version: 1,
-        key: Hex(key.public()),
+        key: Hex(key),
         chain: None,
         fresh,
         closed,
@@ -137,7 +157,11 @@ impl InitRecord {
     }
 
     /// Reads a data directory's identity record. Fails if it belongs to another key or chain.
-    pub(crate) fn read(directory: &Path, key: &KeyFile, chain: &ChainId) -> Result<Self, RunError> {
+    pub(crate) fn read(
+        directory: &Path,
+        key: &SigningKey,
+        chain: &ChainId,
+    ) -> Result<Self, RunError> {
         let shown = directory.display();
         let text = fs::read(directory.join(INIT_RECORD_FILE)).map_err(|e| {
             RunError::Folders(format!("{shown} is not a validator's data directory: {e}"))

@@ -22,6 +22,9 @@ pub(crate) async fn monitor_validator_status(api: Api) {
     let mut active = BTreeSet::new();
 
     loop {
+        let signing = api.clone();
+        let _ = wmall_tasks::blocking(move || signing.sign_protocol_support()).await;
+
         tokio::time::sleep(STATUS_CHECK_INTERVAL).await;
         let status = api.status_view();
 

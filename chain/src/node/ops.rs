@@ -186,7 +186,12 @@ impl Ops for ValidatorOps {
     }
 
     fn readiness(&self) -> Readiness {
+        if let Some(problem) = self.api.key_problem() {
+            return Readiness::NotReady(problem);
+        }
+
         let status = self.api.status_view();
+        let upstreams = self.api.upstream_problems();
         let degraded = match status.state.as_str() {
             state if !matches!(state, "active" | "waiting" | "changing" | "watching") => {
                 return Readiness::NotReady(format!("the validator's state is `{state}`"));
@@ -202,6 +207,7 @@ impl Ops for ValidatorOps {
                     status.clock_ahead_ms
                 )
             }
+            _ if !upstreams.is_empty() => format!("upstreams fail: {}", upstreams.join("; ")),
             "active" => return Readiness::Ready,
             "waiting" => format!(
                 "the chain is waiting for the archive: {}",

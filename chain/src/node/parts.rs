@@ -84,6 +84,7 @@ impl ValidatorParts {
             consensus: self.consensus.clone(),
             status: self.sync.clone(),
             restoring: tokio::sync::Mutex::default(),
+            last_source: std::sync::Mutex::default(),
         }
     }
 

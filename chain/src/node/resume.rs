@@ -7,7 +7,8 @@
 
 use std::io::ErrorKind;
 
-use wmall_chain_api::{GenesisFiles, KeyFile};
+use wmall_chain_api::GenesisFiles;
+use wmall_keys::SigningKey;
 use wmall_ledger::Reader;
 use wmall_runtime::FolderLock;
 
@@ -24,7 +25,7 @@ use crate::error::RunError;
 pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
     let directory = &config.raw.data_dir;
     let _lock = FolderLock::acquire(directory)?;
-    let key = KeyFile::load(&config.raw.key)?;
+    let key = SigningKey::load(&config.raw.key)?;
     let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
     let OpenedDataDir {
         parts, mut votes, ..

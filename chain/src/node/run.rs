@@ -3,8 +3,9 @@
 use std::sync::{Arc, Weak};
 
 use tokio::sync::{mpsc, oneshot};
-use wmall_chain_api::{GenesisFiles, KeyFile};
+use wmall_chain_api::GenesisFiles;
 use wmall_client_store::ClientConfig;
+use wmall_keys::SigningKey;
 use wmall_rbft::Rbft;
 use wmall_runtime::control::Control;
 use wmall_runtime::metrics::Metrics;
@@ -22,37 +23,45 @@ use crate::archive::{
     ArchiveReader, ArchiveSettings, SegmentCatalog, archive_snapshots, run_archive_tasks,
     wait_for_unsupported_level,
 };
-use crate::config::{Config, FollowersConfig};
-use crate::consensus::{Engine, EngineMetrics, EngineParts, EventChannels, LocalEvent};
+use crate::config::{Config, FollowersConfig, NodeConfig};
+use crate::consensus::{
+    Engine, EngineMetrics, EngineParts, EngineSigner, EventChannels, LocalEvent,
+};
 use crate::error::RunError;
 use crate::execution::Executor;
 use crate::index::{refill_index, update_index};
 use crate::network::{FollowerPolicy, Peers, create_inbox_queues};
 use crate::rpc;
 use crate::storage::reader::BlockReader;
-use crate::sync::ArchiveRecovery;
+use crate::sync::{ArchiveRecovery, Upstreams};
 
 /// Runs a validator until shutdown is requested or a fatal error occurs.
 ///
 /// The future is boxed so that it is compiled once here, instead of in every program that runs a validator.
 pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
-    let disks = real_disk_opener(&config.raw.data_dir);
-    Box::pin(run_on_disks(config, disks, shutdown, oneshot::channel().0))
+    run_node(config.into(), shutdown)
+}
+
+/// Like [`run`], with all settings.
+pub fn run_node(node: NodeConfig, shutdown: Shutdown) -> Running<RunError> {
+    let disks = real_disk_opener(&node.config.raw.data_dir);
+    Box::pin(run_on_disks(node, disks, shutdown, oneshot::channel().0))
 }
 
 /// Runs a validator with its logs on the given `disks`. Tests and benchmarks receive its components through
 /// `parts_sender`.
 pub(crate) async fn run_on_disks(
-    config: Config,
+    node: NodeConfig,
     disks: LogDiskOpener,
     shutdown: Shutdown,
     parts_sender: oneshot::Sender<Weak<ValidatorParts>>,
 ) -> Result<(), RunError> {
-    let key = KeyFile::load(&config.raw.key)?;
+    let config = &node.config;
+    let key = SigningKey::load(&config.raw.key)?;
     let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
     let rule = genesis.archive;
     let time = genesis.time;
-    let store = load_archive_store_config(&config, &genesis)?;
+    let store = load_archive_store_config(&node, &genesis)?;
 
     let _lock = FolderLock::acquire(&config.raw.data_dir)?;
     let control = Control::bind(&config.raw.data_dir).map_err(RunError::Control)?;
@@ -74,13 +83,14 @@ pub(crate) async fn run_on_disks(
     let (to_engine, inbox) = create_inbox_queues();
     let address = config.raw.listen;
     let chain = parts.ledger.chain;
-    let followers = follower_policy(&config, is_closed, &parts);
+    let followers = follower_policy(config, is_closed, &parts);
     let peers = Peers::bind(
         address,
         key.clone(),
         parts.network_handles(),
         to_engine,
         followers,
+        Upstreams::new(node.upstream.clone()),
     );
     let peers = peers.map_err(|why| RunError::Listen { address, why })?;
 
@@ -92,10 +102,11 @@ pub(crate) async fn run_on_disks(
 
     let durable = votes.logged_state().clone();
     let archived = durable.archived;
+    let signer = EngineSigner::new(key.clone(), shutdown.clone());
     let replica = Rbft::new(
         chain,
         parameters,
-        (key.public(), Box::new(key.signer()) as Box<_>),
+        (key.public(), Box::new(signer.clone())),
         durable,
     )?;
     let (reader, catalog) = open_block_reader(&parts, rule.and(store.as_ref()))?;
@@ -162,7 +173,7 @@ pub(crate) async fn run_on_disks(
         status: parts.consensus.clone(),
         archive: parts.archive.clone(),
         syncer: Arc::new(parts.syncer(peers.clone(), executor.clone())),
-        key,
+        key: signer,
         votes,
         executor,
         peers: peers.clone(),

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use wmall_chain_api::{GenesisFiles, KeyFile};
+use wmall_chain_api::GenesisFiles;
+use wmall_keys::SigningKey;
 use wmall_rbft::Sequence;
 use wmall_runtime::FolderLock;
 use wmall_runtime::control::{Answering, ControlError, command};
@@ -36,7 +37,7 @@ pub fn take_snapshot(config: &Config) -> Result<Sequence, RunError> {
 /// Takes the snapshot directly from the data directory of a stopped validator.
 fn snapshot_stopped_validator(config: &Config) -> Result<Sequence, RunError> {
     let _lock = FolderLock::acquire(&config.raw.data_dir)?;
-    let key = KeyFile::load(&config.raw.key)?;
+    let key = SigningKey::load(&config.raw.key)?;
     let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
     let ledger = open_data_dir(
         config,

@@ -4,9 +4,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use wmall_chain_api::{GenesisFiles, KeyFile};
+use wmall_chain_api::{FileError, GenesisFiles};
 use wmall_chain_runtime::Sections;
 use wmall_journal::{Disk, RealDisk};
+use wmall_keys::SigningKey;
 use wmall_ledger::{Genesis, LightClient, Reader};
 use wmall_rbft::{ChainId, Durable, Epoch, Nonce, Record, Sequence, ValidatorSet};
 use wmall_runtime::TimedDisk;
@@ -76,7 +77,7 @@ pub(crate) fn real_disk_opener(directory: &Path) -> LogDiskOpener {
 pub(crate) fn open_data_dir(
     config: &Config,
     disks: &LogDiskOpener,
-    key: &KeyFile,
+    key: &SigningKey,
     genesis: &Genesis,
 ) -> Result<OpenedDataDir, RunError> {
     let disk = |log| disks(log).map_err(|e| log_error(log, e.into()));
@@ -232,12 +233,20 @@ fn open_channel_key_records(
     config: &Config,
     sections: &Sections,
     chain: &ChainId,
-    key: &KeyFile,
+    key: &SigningKey,
 ) -> Result<Option<Arc<KeyRecords>>, RunError> {
     let directory = &config.raw.data_dir;
-    let records = wmall_chain_runtime::channels::channel_name(sections)
-        .map(|_| KeyRecords::open(directory, chain, key).map(Arc::new));
-    records.transpose().map_err(|e| {
+    if wmall_chain_runtime::channels::channel_name(sections).is_none() {
+        return Ok(None);
+    }
+
+    // The key that decrypts a channel's archive is derived from the secret of the voting key.
+    let key = key.file().ok_or_else(|| FileError::Malformed {
+        path: config.raw.key.display().to_string(),
+        why: "a channel's validator cannot use a token; give it a key file of its own, which can be encrypted".into(),
+    })?;
+    let records = KeyRecords::open(directory, chain, key);
+    records.map(|records| Some(Arc::new(records))).map_err(|e| {
         RunError::Folders(format!(
             "cannot read the channel's keys in {}: {e}",
             directory.display()

@@ -502,7 +502,10 @@ impl ChainApiServer for Api {
 
     async fn backlog(&self) -> RpcResult<BacklogView> {
         self.run_blocking(|this| {
-            books::report_overdue_work(&this.node.ledger).map_err(state_unavailable_error)
+            let mut backlog =
+                books::report_overdue_work(&this.node.ledger).map_err(state_unavailable_error)?;
+            backlog.failing_upstreams = this.upstream_problems();
+            Ok(backlog)
         })
         .await
     }

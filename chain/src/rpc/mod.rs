@@ -26,12 +26,13 @@ use std::time::Instant;
 
 use jsonrpsee::core::RpcResult;
 use jsonrpsee::types::ErrorObjectOwned;
-use wmall_chain_api::{AccountView, ApiCode, BlockView, Bytes, DecodedView, HoldingView, KeyFile};
+use wmall_chain_api::{AccountView, ApiCode, BlockView, Bytes, DecodedView, HoldingView};
 use wmall_chain_runtime::council::Support;
+use wmall_keys::SigningKey;
 use wmall_ledger::{
     ASSET_TERMS, AccountId, AssetId, MAX_LANES, NEWEST_PROTOCOL, Reader, StateError, encode,
 };
-use wmall_rbft::{PublicKey, Sequence};
+use wmall_rbft::{PublicKey, Sequence, Signer};
 use wmall_runtime::ops::Telemetry;
 
 use crate::archive::ArchiveStatus;
@@ -83,8 +84,9 @@ pub(crate) struct RpcHandles {
 pub(crate) struct Api {
     name: String,
     key: PublicKey,
-    /// This validator's announcement of its newest protocol version.
-    support: Support,
+    signing_key: SigningKey,
+    /// This validator's announcement of its newest protocol version, once its key has signed it.
+    support: Arc<OnceLock<Support>>,
     node: Arc<RpcHandles>,
     submissions: Arc<submissions::SubmissionCombiner>,
     /// Since when transactions have been waiting without a new block.
@@ -112,14 +114,9 @@ fn state_unavailable_error(why: StateError) -> ErrorObjectOwned {
 }
 
 impl Api {
-    pub(crate) fn new(config: &RawConfig, key: &KeyFile, handles: RpcHandles) -> Self {
+    pub(crate) fn new(config: &RawConfig, key: &SigningKey, handles: RpcHandles) -> Self {
         audit_copy::AuditCopy::remove_stale_copy(&handles.ledger.directory);
 
-        let support = Support::sign(
-            &handles.ledger.chain,
-            NEWEST_PROTOCOL,
-            (key.public(), &key.signer()),
-        );
         let name = config.name.to_string();
         let subscribers = WorkerQuota::new_for_client();
         let products = Arc::new(ProductIndex::new(&handles.ledger.directory).into());
@@ -128,10 +125,11 @@ impl Api {
         let node = Arc::new(handles);
         let stalled_since = Arc::default();
 
-        Self {
+        let api = Self {
             name,
             key: key.public(),
-            support,
+            signing_key: key.clone(),
+            support: Arc::default(),
             node,
             submissions,
             stalled_since,
@@ -139,7 +137,33 @@ impl Api {
             telemetry: Arc::default(),
             unread: None,
             products,
+        };
+
+        // A token can be absent, and must not keep the validator from reporting that.
+        if key.file().is_some() {
+            api.sign_protocol_support();
         }
+        api
+    }
+
+    /// Signs the announcement of the newest protocol version, unless that is done. Can block on a token.
+    pub(crate) fn sign_protocol_support(&self) {
+        let chain = &self.node.ledger.chain;
+        let sign = |signer: &dyn Signer| Support::sign(chain, NEWEST_PROTOCOL, (self.key, signer));
+        if self.support.get().is_none()
+            && let Ok(support) = self.signing_key.with_signer(sign)
+        {
+            self.support.get_or_init(|| support);
+        }
+    }
+
+    /// Describes why this node's key cannot sign promptly, if that is so.
+    pub(crate) fn key_problem(&self) -> Option<String> {
+        self.signing_key.problem()
+    }
+
+    pub(crate) fn upstream_problems(&self) -> Vec<String> {
+        self.node.peers.upstreams.problems()
     }
 
     /// Attaches the process's telemetry, which enables `chain_report` for operators.

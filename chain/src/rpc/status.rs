@@ -7,7 +7,7 @@ use wmall_chain_api::{
     Bytes, DiskView, Hex, ProgressView, ProtocolView, RejoinView, ReleaseView, StatusView,
 };
 use wmall_chain_runtime::{gov, reserve, rewards, settlement};
-use wmall_ledger::{Reader, encode};
+use wmall_ledger::{NEWEST_PROTOCOL, Reader, encode};
 use wmall_proto::Release;
 
 use super::Api;
@@ -20,8 +20,12 @@ impl Api {
     pub(crate) fn status_view(&self) -> StatusView {
         let heights = self.node.ledger.heights();
         let consensus = self.node.consensus.latest_report();
-        let connected = self.node.peers.connected_validators().len() as u64
-            + u64::from(consensus.seat.is_some());
+        let reach = self.node.peers.validator_reach();
+        let state = match consensus.state {
+            state @ ("forked" | "diverged") => state,
+            _ if self.key_problem().is_some() => "keyless",
+            state => state,
+        };
         let stalled_ms = self
             .stalled_since()
             .map_or(0, |since| since.elapsed().as_millis() as u64);
@@ -58,8 +62,8 @@ impl Api {
             view: consensus.view,
             epoch: consensus.epoch,
             validators: consensus.validator_count as u64,
-            connected,
-            state: consensus.state.to_string(),
+            connected: reach.map_or(0, |reach| reach.connected),
+            state: state.into(),
             block_time_ms,
             pool,
             archive_error: self.node.archive.error(),
@@ -106,8 +110,8 @@ impl Api {
             protocol: protocol.map(|(current, next)| ProtocolView {
                 current,
                 next,
-                newest: self.support.newest,
-                support: Bytes(encode(&self.support)),
+                newest: NEWEST_PROTOCOL,
+                support: Bytes(self.support.get().map(encode).unwrap_or_default()),
             }),
         }
     }

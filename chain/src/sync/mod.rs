@@ -8,11 +8,12 @@ mod peers;
 mod progress;
 mod segments;
 mod serve;
+mod upstreams;
 mod verifier;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
-use wmall_rbft::Certificate;
+use wmall_rbft::{Certificate, PublicKey};
 
 use crate::execution::Executor;
 use crate::network::Peers;
@@ -22,6 +23,7 @@ use crate::storage::ledger::Ledger;
 pub(crate) use self::archive::{ArchiveRecovery, MinimumLagToUseArchive};
 pub(crate) use self::progress::SyncStatus;
 pub(crate) use self::serve::PeerRequestHandler;
+pub(crate) use self::upstreams::Upstreams;
 
 /// The handles needed to catch up with the chain, whether from peers or from the archive.
 pub(crate) struct Syncer {
@@ -32,6 +34,9 @@ pub(crate) struct Syncer {
     pub(crate) status: Arc<SyncStatus>,
     /// Held while a snapshot is fetched and restored, so that only one source does that at a time.
     pub(crate) restoring: tokio::sync::Mutex<()>,
+    /// The peer that completed the last catch-up. It is asked first, so that a peer that stalls delays
+    /// only one catch-up.
+    pub(crate) last_source: Mutex<Option<PublicKey>>,
 }
 
 impl Syncer {

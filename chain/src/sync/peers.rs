@@ -5,6 +5,7 @@
 //! root. A lying peer therefore wastes only one response before the next peer is tried.
 
 use std::collections::BTreeMap;
+use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use tokio::io::AsyncWriteExt;
@@ -59,6 +60,12 @@ pub(crate) async fn sync_to_checkpoint(
     let wanted = certificate.vote.sequence;
     let mut last_error = String::from("no peer is connected");
     let mut failures: BTreeMap<PublicKey, u32> = BTreeMap::new();
+    let last_source = || {
+        syncer
+            .last_source
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    };
 
     for _ in 0..MAX_PASSES_OVER_PEERS {
         if ledger.state().head().sequence >= wanted {
@@ -67,7 +74,7 @@ pub(crate) async fn sync_to_checkpoint(
 
         let mut connected = peers.connected_validators();
         // Try the peers with the fewest failures first.
-        connected.sort_by_key(|peer| failures.get(peer).copied());
+        connected.sort_by_key(|peer| (failures.get(peer).copied(), *last_source() != Some(*peer)));
         for peer in connected {
             if let Err(why) = restore_snapshot_from_peer(&peer, syncer).await {
                 tracing::warn!(
@@ -82,7 +89,10 @@ pub(crate) async fn sync_to_checkpoint(
             }
 
             match sync_blocks_from_peer(&peer, certificate, syncer).await {
-                Ok(()) if ledger.state().head().sequence >= wanted => return Ok(()),
+                Ok(()) if ledger.state().head().sequence >= wanted => {
+                    *last_source() = Some(peer);
+                    return Ok(());
+                }
                 Ok(()) => {}
                 Err(why) => {
                     tracing::warn!(

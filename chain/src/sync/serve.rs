@@ -9,7 +9,7 @@ use wmall_rbft::Sequence;
 
 use crate::archive::ArchiveStatus;
 use crate::mempool::{Mempool, TransactionSource};
-use crate::network::{Request, Response};
+use crate::network::{ChainTip, Request, Response};
 use crate::status::ConsensusStatus;
 use crate::storage::ledger::Ledger;
 
@@ -55,6 +55,11 @@ impl PeerRequestHandler {
                         .collect(),
                 )
             }
+            // The network fills in the reach.
+            Request::Tip(epoch) => Response::Tip(Box::new(ChainTip {
+                certificate: super::upstreams::next_certificate(&self.ledger, epoch),
+                reach: None,
+            })),
             Request::Segment => self
                 .archive
                 .open_segment_start()

@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use wmall_chain_api::KeyFile;
 use wmall_client_store::ClientConfig;
 use wmall_ledger::{ArchiveRule, Genesis};
 use wmall_rbft::Sequence;
@@ -45,7 +44,7 @@ impl EmptyValidator {
         .validate()?;
         init(&config, InitOptions::default())?;
 
-        let key = KeyFile::load(&config.raw.key)?;
+        let key = wmall_keys::SigningKey::load(&config.raw.key)?;
         let parts = open_data_dir(
             &config,
             &real_disk_opener(&config.raw.data_dir),
@@ -59,6 +58,7 @@ impl EmptyValidator {
             parts.network_handles(),
             create_inbox_queues().0,
             Arc::default(),
+            Default::default(),
         )?;
         let api = Api::new(
             &config.raw,

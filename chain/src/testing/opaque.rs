@@ -39,7 +39,7 @@ pub async fn run_with_opaque_load(
 ) -> HarnessResult<()> {
     let (parts_sender, parts) = oneshot::channel();
     let disks = real_disk_opener(&config.raw.data_dir);
-    let running = run_on_disks(config, disks, Shutdown::new(), parts_sender);
+    let running = run_on_disks(config.into(), disks, Shutdown::new(), parts_sender);
     let loading = wmall_tasks::spawn(async move {
         let parts = parts.await?.upgrade().ok_or("the validator has stopped")?;
         generate_load(&parts, max_in_flight.max(ENVELOPES_PER_BATCH), ordered).await

@@ -102,7 +102,7 @@ fn foreign_or_copied_vote_log_is_treated_as_lost() {
         let opened = open_data_dir(
             &chain.configs[i],
             &real_disk_opener(&chain.data_dir(i)),
-            &key,
+            &key.into(),
             &chain.genesis,
         )
         .unwrap();

@@ -44,7 +44,7 @@ impl GoldenChain {
         open_data_dir(
             &self.config,
             &crash::simulated_disks(disk),
-            &key,
+            &key.into(),
             &self.genesis,
         )
     }

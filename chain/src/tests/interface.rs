@@ -222,15 +222,16 @@ async fn slow_subscriber_is_dropped_with_resume_height() {
     // two.
     let peers = Peers::bind(
         free_addresses(1)[0],
-        chain.user.clone(),
+        chain.user.clone().into(),
         parts.network_handles(),
         crate::network::create_inbox_queues().0,
         Arc::default(),
+        Default::default(),
     )
     .unwrap();
     let methods = Api::new(
         &chain.configs[0].raw,
-        &chain.user,
+        &chain.user.clone().into(),
         parts.rpc_handles(peers, parts.block_reader(None)),
     )
     .into_rpc();

@@ -9,7 +9,8 @@ use wasm_encoder::{BlockType, Encode, InstructionSink};
 use wasmparser::{FuncValidator, FunctionBody, Operator, ValidatorResources};
 
 use crate::limits::{
-    FRAME_OVERHEAD, InvalidCode, MAX_STACK_SLOTS, STEPS_PER_MEMORY_PAGE, check_count_limit,
+    FRAME_OVERHEAD, InvalidCode, MAX_LOCALS, MAX_STACK_SLOTS, STEPS_PER_MEMORY_PAGE,
+    check_count_limit,
 };
 
 /// Steps charged for the injected metering code itself: once on entry to a function, and once in
@@ -154,7 +155,7 @@ impl MeteringCounters {
             let (count, kind) = group?;
             check_count_limit(
                 count.saturating_add(validator.len_locals()),
-                128,
+                MAX_LOCALS,
                 "locals in a function",
             )?;
             validator.define_locals(body.range().start, count, kind)?;

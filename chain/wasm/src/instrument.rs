@@ -35,6 +35,16 @@ const BASE_LOAD_WORK: u64 = 1024;
 const LOAD_WORK_PER_CODE_BYTE: u64 = 3;
 const LOAD_WORK_PER_SECTION_ITEM: u64 = 32;
 
+/// The encodings of instructions that a module may use. Internal and unstable.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Encodings {
+    /// The table index of `call_indirect` is one zero byte, as in WebAssembly 1.0.
+    Short,
+    /// That index can be padded to five bytes, as LLVM does by default from version 19.
+    Padded,
+}
+
 /// A validated WebAssembly module, rewritten with instructions that meter its steps, stack and
 /// memory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -266,6 +276,12 @@ impl ModuleRewriter {
 ///
 /// Returns [`InvalidCode`] if the module is malformed, exceeds a limit, or uses floats or another unsupported feature.
 pub fn instrument(code: &[u8]) -> Result<Instrumented, InvalidCode> {
+    instrument_with(code, Encodings::Short)
+}
+
+/// Like [`instrument`], with a choice of encodings. Internal and unstable.
+#[doc(hidden)]
+pub fn instrument_with(code: &[u8], encodings: Encodings) -> Result<Instrumented, InvalidCode> {
     check_count_limit(code.len(), MAX_CODE as u64, "bytes")?;
     if !Parser::is_core_wasm(code) {
         return Err(InvalidCode::NotWasm);
@@ -273,7 +289,12 @@ pub fn instrument(code: &[u8]) -> Result<Instrumented, InvalidCode> {
 
     let mut validator = Validator::new_with_features(ALLOWED_WASM_FEATURES);
     let mut parser = Parser::new(0);
-    parser.set_features(ALLOWED_WASM_FEATURES);
+    // The padded index came with reference types. Only the parser knows of them, so the validator
+    // still rejects their types, their instructions and a second table.
+    parser.set_features(match encodings {
+        Encodings::Short => ALLOWED_WASM_FEATURES,
+        Encodings::Padded => ALLOWED_WASM_FEATURES | WasmFeatures::REFERENCE_TYPES,
+    });
     let mut rewriter = ModuleRewriter::default();
     let mut sections = BTreeMap::new();
 

@@ -6,6 +6,7 @@
 #![warn(missing_docs)]
 
 mod counters;
+mod diagnosis;
 mod host;
 mod instrument;
 mod limits;
@@ -13,7 +14,11 @@ mod program;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use diagnosis::explain_rejection;
 pub use host::{Function, Host, Stop};
+#[doc(hidden)]
+pub use instrument::{Encodings, instrument_with};
 pub use instrument::{Instrumented, instrument};
 pub use limits::{InvalidCode, MAX_CODE, is_method};
 pub use program::{Program, Run};

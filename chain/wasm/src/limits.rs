@@ -4,6 +4,8 @@
 pub const MAX_CODE: usize = 48 << 10;
 /// Maximum memory, in pages of 64 KiB.
 pub(crate) const MAX_MEMORY_PAGES: u64 = 64;
+/// Maximum number of locals in a function, including its parameters.
+pub(crate) const MAX_LOCALS: u64 = 128;
 /// Maximum total size of the active stack frames. A frame's size is its number of locals, plus its
 /// deepest operand stack, plus [`FRAME_OVERHEAD`].
 pub(crate) const MAX_STACK_SLOTS: u32 = 16 << 10;

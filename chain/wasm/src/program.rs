@@ -13,8 +13,8 @@ use wasmi_core::LimiterError;
 
 use crate::host::{Function, Host, Stop};
 use crate::instrument::{
-    Instrumented, MEMORY_EXPORT_NAME, START_FUNCTION_EXPORT_NAME, STEP_COUNTER_EXPORT_NAME,
-    instrument,
+    Encodings, Instrumented, MEMORY_EXPORT_NAME, START_FUNCTION_EXPORT_NAME,
+    STEP_COUNTER_EXPORT_NAME, instrument_with,
 };
 use crate::limits::{FRAME_OVERHEAD, InvalidCode, MAX_STACK_SLOTS, STEPS_PER_WORK_UNIT};
 
@@ -191,18 +191,25 @@ impl Program {
     ///
     /// # Errors
     ///
-    /// As [`instrument`].
+    /// As [`crate::instrument()`].
     pub fn load(code: &[u8]) -> Result<Arc<Self>, InvalidCode> {
-        static CACHE: Mutex<BTreeMap<[u8; 32], Arc<Program>>> = Mutex::new(BTreeMap::new());
+        Self::load_with(code, Encodings::Short)
+    }
+
+    /// Like [`Self::load`], with a choice of encodings. Internal and unstable.
+    #[doc(hidden)]
+    pub fn load_with(code: &[u8], encodings: Encodings) -> Result<Arc<Self>, InvalidCode> {
+        type Cache = BTreeMap<([u8; 32], Encodings), Arc<Program>>;
+        static CACHE: Mutex<Cache> = Mutex::new(BTreeMap::new());
         let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
-        let hash = blake3::hash(code).into();
+        let hash = (blake3::hash(code).into(), encodings);
         if let Some(known) = cache().get(&hash) {
             return Ok(known.clone());
         }
 
         // Treat a panic during compilation as invalid code. Otherwise a contract that triggers a
         // parser bug would stop every validator.
-        let compiled = catch_unwind(|| Self::compile(code));
+        let compiled = catch_unwind(|| Self::compile_with(code, encodings));
         let program = Arc::new(
             compiled
                 .map_err(|_| InvalidCode::Unsupported("code on which the compiler fails"))??,
@@ -227,9 +234,13 @@ impl Program {
     ///
     /// # Errors
     ///
-    /// As [`instrument`].
+    /// As [`crate::instrument()`].
     pub fn compile(code: &[u8]) -> Result<Self, InvalidCode> {
-        let instrumented = instrument(code)?;
+        Self::compile_with(code, Encodings::Short)
+    }
+
+    fn compile_with(code: &[u8], encodings: Encodings) -> Result<Self, InvalidCode> {
+        let instrumented = instrument_with(code, encodings)?;
 
         let mut config = Config::default();
         // Set the interpreter's own stack limits so high that the injected stack counter always

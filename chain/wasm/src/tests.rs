@@ -297,3 +297,64 @@ fn node_counts_the_same_steps_and_the_counters_change_no_result() {
     assert!(own.iter().filter(|run| run.result.is_ok()).count() > 100 && own[1500].result.is_ok());
     assert!(own.iter().filter(|run| run.steps > WORK_LIMIT * 8).count() > 20);
 }
+
+/// Returns a module whose method `run` has these instructions, and that has a table.
+fn module_with_table(instructions: &[u8]) -> Vec<u8> {
+    let sections: [(u8, &[u8]); 5] = [
+        (1, &[1, 0x60, 0, 0]),
+        (3, &[1, 0]),
+        (4, &[1, 0x70, 0, 1]),
+        (5, &[1, 0, 1]),
+        (7, b"\x01\x03run\0\0"),
+    ];
+    let mut module = wasm::Module::new();
+    for (id, data) in sections {
+        module.section(&wasm::RawSection { id, data });
+    }
+
+    let mut body = wasm::Function::new([]);
+    body.raw(instructions.iter().copied()).instruction(&End);
+    module.section(wasm::CodeSection::new().function(&body));
+    module.finish()
+}
+
+#[test]
+fn padding_admits_no_other_reference_types_and_rejections_are_explained() {
+    let rejection = |instructions: &[u8], encodings| {
+        let code = module_with_table(instructions);
+        let error = Program::load_with(&code, encodings).err()?;
+        Some(explain_rejection(&code, encodings, &error))
+    };
+
+    // The second load must not find the first in the cache.
+    let padded_call = [0x41, 0, 0x11, 0, 0x80, 0x80, 0x80, 0x80, 0];
+    assert_eq!(rejection(&padded_call, Encodings::Padded), None);
+    assert!(
+        rejection(&padded_call, Encodings::Short)
+            .unwrap()
+            .contains("needs protocol 5")
+    );
+    assert!(rejection(&[0x41, 0, 0x11, 0, 1], Encodings::Padded).is_some());
+
+    for (instructions, expected) in [
+        (
+            &[0x41, 0, 0x25, 0, 0x1a][..],
+            "reference types; compile with clang's -mno-reference-types",
+        ),
+        (&[0xfc, 16, 0, 0x1a], "reference types"),
+        (&[0xd0, 0x70, 0x1a], "reference types"),
+        (&[0x43, 0, 0, 0, 0, 0x1a], "floats"),
+        (
+            &[0x41, 0, 0xfd, 15, 0x1a],
+            "SIMD; compile with clang's -mno-simd128",
+        ),
+        (&[0x12, 0], "tail calls"),
+        (&[0xfe, 3, 0], "atomics"),
+    ] {
+        let why = rejection(instructions, Encodings::Padded).unwrap();
+        assert!(
+            why.starts_with(&format!("the function \"run\" uses {expected}")),
+            "{why}"
+        );
+    }
+}

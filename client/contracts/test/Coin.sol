@@ -3,7 +3,7 @@ pragma solidity 0.8.39;
 
 import {ERC20} from "@openzeppelin/contracts/token/ERC20/ERC20.sol";
 
-/// A stablecoin for tests and trials. Its creator gets a million, and anyone can block a recipient.
+/// A stablecoin for tests and trials. Its creator gets a million, and anyone can block an account.
 contract Coin is ERC20("Test dollar", "TEST") {
     mapping(address => bool) public blocked;
 
@@ -16,7 +16,7 @@ contract Coin is ERC20("Test dollar", "TEST") {
     }
 
     function _update(address from, address to, uint256 amount) internal override {
-        require(!blocked[to], "blocked");
+        require(!blocked[from] && !blocked[to], "blocked");
         super._update(from, to, amount);
     }
 }

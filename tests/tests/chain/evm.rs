@@ -1,4 +1,5 @@
-//! The bridge and a stablecoin gateway against anvil. Each daemon has a holder's token of a restricted chain.
+//! The bridge and a stablecoin gateway against anvil, behind a faulty provider. Each daemon has a holder's
+//! token of a restricted chain.
 
 use serde_json::json;
 use wmall_chain_runtime::evm::{Act, Attestation};
@@ -16,9 +17,12 @@ const MILLION: u128 = 1_000_000;
 /// A devnet and an anvil EVM node.
 struct BridgedChains {
     cluster: Cluster,
+    /// The URL of anvil itself, for the test's own calls.
     url: String,
+    /// The URL that `wmall` uses.
+    provider: String,
     runtime: tokio::runtime::Runtime,
-    _anvil: KillOnDrop,
+    _processes: [KillOnDrop; 2],
 }
 
 fn run_node_script(name: &str, args: &[&str]) -> String {
@@ -45,12 +49,14 @@ fn json_string(value: &Value) -> String {
 
 impl BridgedChains {
     fn up() -> Self {
-        let (_anvil, url) = anvil::start();
+        let (anvil, url) = anvil::start();
+        let (process, provider) = anvil::start_faulty_provider(&url);
         Self {
             cluster: start_production_style_chain(&["1", "--equity"]),
             url,
             runtime: tokio::runtime::Runtime::new().unwrap(),
-            _anvil,
+            provider,
+            _processes: [anvil, process],
         }
     }
 
@@ -69,6 +75,23 @@ impl BridgedChains {
         self.rpc("anvil_mine", json!([17]));
     }
 
+    fn set_base_fee_gwei(&self, gwei: u64) {
+        self.rpc(
+            "anvil_setNextBlockBaseFeePerGas",
+            json!([format!("{:#x}", gwei * 1_000_000_000)]),
+        );
+        self.rpc("anvil_mine", json!([1]));
+    }
+
+    /// Returns the number of calls that the provider has answered.
+    fn provider_calls(&self) -> u64 {
+        let provider = wmall_evm::Node::new(&self.provider, false).unwrap();
+        let count = self
+            .runtime
+            .block_on(provider.request("provider_calls", json!([])));
+        count.unwrap().as_u64().unwrap()
+    }
+
     /// Replaces the last EVM block with an empty block.
     fn reorg_last_block(&self) {
         self.rpc("anvil_reorg", json!([1, []]));
@@ -83,8 +106,10 @@ impl BridgedChains {
     }
 
     fn run_evm_command(&self, command: &str) -> Value {
-        self.cluster
-            .run_json(&split_args(&format!("evm {command} --rpc {}", self.url)))
+        self.cluster.run_json(&split_args(&format!(
+            "evm {command} --rpc {}",
+            self.provider
+        )))
     }
 
     /// Funds a new key with ether, and returns its address.
@@ -185,7 +210,7 @@ fn bridge_transfers_once_despite_faults() {
         &split_args(&format!(
             "evm deploy {} --evm-key {key} --rpc {}",
             terms(&signers[..4]),
-            chains.url
+            chains.provider
         )),
     );
     chains.mine_until_final();
@@ -270,7 +295,10 @@ fn bridge_transfers_once_despite_faults() {
     chains.wait_for_transfer_state(&burnt, "delivered");
     chains.wait_for_transfer_state(&late, "refunded");
 
+    // The pause ignores the signer's limit of 200 gwei.
+    chains.set_base_fee_gwei(300);
     chains.run_daemon_command("liar", "pause");
+    chains.set_base_fee_gwei(1);
     enact_council_decision(
         cluster,
         &split_args(&format!("evm committee {}", terms(&signers[1..]))),
@@ -292,13 +320,16 @@ fn bridge_transfers_once_despite_faults() {
     ["a", "b", "d"]
         .iter()
         .for_each(|name| chains.run_daemon_command(name, "resume"));
-    chains.wait_for_transfer_state(&send("--amount 5"), "awaits_finality");
-    chains.mine_until_final();
+    chains.wait_for_bridge_status("the ledger resumes", |status| {
+        status["bridge"]["paused_by"].is_null()
+    });
+    (0..5).for_each(|_| drop(send("--amount 1")));
     chains.wait_for_bridge_status("all is settled", |status| {
+        chains.mine_until_final();
         status["bridge"]["pending"] == "0" && status["problems"] == json!([])
     });
 
-    let cover = format!("evm cover --amount 1 --rpc {}", chains.url);
+    let cover = format!("evm cover --amount 1 --rpc {}", chains.provider);
     assert_contains(
         &shop.run_expecting_failure(cluster, &split_args(&cover)),
         "only 0 WMALL is unbacked",
@@ -318,38 +349,34 @@ fn bridge_transfers_once_despite_faults() {
     );
 }
 
-#[test]
-#[ignore = "test-all: needs anvil and ethers"]
-fn stuck_withdrawal_pays_once_after_queue_restore() {
-    /// The price of 1 POINT in the smallest units of the stablecoin, which has 18 decimals.
-    const COIN_UNITS_PER_POINT: u128 = 140_000 * MILLION * MILLION;
-    let chains = &BridgedChains::up();
+/// The price of 1 POINT in the smallest units of the stablecoin, which has 18 decimals.
+const COIN_UNITS_PER_POINT: u128 = 140_000 * MILLION * MILLION;
+
+/// A stablecoin, a holder of coins worth 500 POINT, and the vault of the gateway `coins`.
+struct VaultFixture {
+    coin: String,
+    /// The holder's key file and address.
+    key: String,
+    own: String,
+    /// The address of the gateway's health and metrics.
+    ops: String,
+}
+
+fn open_vault(chains: &BridgedChains) -> VaultFixture {
     let cluster = &chains.cluster;
-    let alice = User::new(cluster, "alice");
     let key = cluster.path("own.evm");
     let own = chains.create_funded_evm_key(&cluster.run_json(&["evm", "key", "new", &key]));
 
     let coin = run_node_script("ethers.mjs", &[&chains.url]);
-    let [payee, blocked] = [1, 2].map(|digit| format!("0x{digit:1<40}"));
+    let funds = (500 * COIN_UNITS_PER_POINT).to_string();
     run_node_script(
         "ethers.mjs",
-        &[
-            &chains.url,
-            &coin,
-            "transfer",
-            &own,
-            &(500 * COIN_UNITS_PER_POINT).to_string(),
-        ],
-    );
-    run_node_script(
-        "ethers.mjs",
-        &[&chains.url, &coin, "setBlocked", &blocked, "true"],
+        &[&chains.url, &coin, "transfer", &own, &funds],
     );
 
-    // No other test listens on this address.
-    let [_, high, middle, low] = std::process::id().to_be_bytes();
-    let ops = format!("127.{}.{middle}.{low}:7790", high + 100);
-    let identity = chains.init_daemon("gateway", "coins", &format!("ops.listen = {ops:?}"));
+    let ops = wmall_runtime::ports::free().unwrap().to_string();
+    let settings = format!("max_fee_gwei = 5000\nmax_tip_gwei = 1000\nops.listen = {ops:?}");
+    let identity = chains.init_daemon("gateway", "coins", &settings);
     enact_council_decision(
         cluster,
         &split_args(&format!(
@@ -368,6 +395,138 @@ fn stuck_withdrawal_pays_once_after_queue_restore() {
         chains.mine_until_final();
         status["terms"][0]["price"] == "0.14"
     });
+
+    VaultFixture {
+        coin,
+        key,
+        own,
+        ops,
+    }
+}
+
+#[test]
+#[ignore = "test-all: needs anvil and ethers"]
+fn vault_reports_frozen_and_stray_coins_and_obeys_its_owner() {
+    let chains = &BridgedChains::up();
+    let cluster = &chains.cluster;
+    let alice = User::new(cluster, "alice");
+    let VaultFixture {
+        coin,
+        key,
+        own,
+        ops,
+    } = &open_vault(chains);
+    let vault = &json_string(&chains.status()["vaults"][0]["address"]);
+    let call_coin = |function, to: &str, value: &str| {
+        run_node_script("ethers.mjs", &[&chains.url, coin, function, to, value])
+    };
+    let failure_of = |command: &str| {
+        let command = format!("evm {command} --rpc {}", chains.provider);
+        cluster.run_expecting_failure(&split_args(&command)).stderr
+    };
+
+    // Whatever the provider does to a deposit, each command pays once.
+    let deposit = format!("deposit {} --amount 10 --evm-key {key}", alice.address);
+    (0..4).for_each(|_| drop(chains.run_evm_command(&deposit)));
+    assert_eq!(chains.balance(coin, vault), 40 * COIN_UNITS_PER_POINT);
+
+    // Deposits that are not credited yet are no surplus.
+    call_coin("transfer", vault, &(25 * COIN_UNITS_PER_POINT).to_string());
+    assert_eq!(chains.status()["surpluses"][0]["units"], "250000");
+
+    // A frozen vault mints no POINT, and takes no more coins.
+    call_coin("setBlocked", vault, "true");
+    chains.mine_until_final();
+    let daemon = chains.spawn("coins", "gateway run");
+    assert_contains(&chains.status()["problems"].to_string(), "frozen");
+    assert_contains(&failure_of(&deposit), "frozen");
+    wait_until("health reports the gateway", WAIT_TIMEOUT, || {
+        let health = cluster.run_json_ignoring_exit_code(&["health"]);
+        let has_passed = |text: String| !text.contains("wmall_evm_finalized_block 0");
+        http_get(ops, "/metrics").is_ok_and(has_passed)
+            && health.to_string().contains("EVM_DEGRADED")
+    });
+    assert_eq!(alice.balance(cluster, 1), 0);
+
+    // To ethers, only an empty text is false.
+    call_coin("setBlocked", vault, "");
+    wait_until("the gateway is idle", WAIT_TIMEOUT, || {
+        let metrics = http_get(ops, "/metrics").unwrap_or_default();
+        assert!(!metrics.contains("wmall_evm_vault_surplus 650000"));
+        metrics.contains("wmall_evm_vault_surplus 250000")
+    });
+    assert_eq!(alice.balance(cluster, 1), 400_000);
+
+    // An idle gateway makes 8 calls, and perhaps a retry, in every twelfth pass, and its passes are a second apart.
+    let idle_since = std::time::Instant::now();
+    let before = chains.provider_calls();
+    std::thread::sleep(Duration::from_secs(6));
+    let calls = chains.provider_calls() - before;
+    assert!(
+        calls <= 10 * (1 + idle_since.elapsed().as_secs() / 12),
+        "{calls}"
+    );
+    drop(daemon);
+
+    // The first owner signs a printed call in its own wallet, and the second owner uses a key file.
+    let offer = chains.run_evm_command(&format!("owner transfer {own}"));
+    let call = json!({ "from": ETHERS_SIGNER_ACCOUNT, "to": offer["to"], "data": offer["data"] });
+    chains.rpc("eth_sendTransaction", json!([call]));
+    let as_owner =
+        |command: &str| chains.run_evm_command(&format!("owner {command} --evm-key {key}"));
+    as_owner("accept");
+
+    let sender = format!("0x{:1<40}", 3);
+    assert_contains(
+        &failure_of(&format!("owner sweep {sender} --amount 3.51")),
+        "back POINT",
+    );
+    as_owner(&format!("sweep {sender} --amount 3.5"));
+    assert_eq!(chains.balance(coin, &sender), 25 * COIN_UNITS_PER_POINT);
+
+    as_owner("configure --minimum 3");
+    assert_eq!(chains.status()["terms"][0]["minimum"], "30000");
+
+    // The gateway's staff burns a withdrawal while the daemon is down, and the owner settles it elsewhere.
+    let withdrawal = format!("evm withdraw {sender} --amount 5 --reference w");
+    alice.send_and_wait(cluster, &split_args(&withdrawal));
+    let gateway = KeyFile::load(cluster.path("coins/account.key").as_ref()).unwrap();
+    let chain = chain_client(cluster);
+    chains.runtime.block_on(async {
+        let query = wmall_chain_runtime::queries::Withdrawals {
+            gateway: gateway.account(),
+            from: 0,
+            holder: None,
+        };
+        let mut open = Vec::new();
+        while open.is_empty() {
+            open = chain.run_query(query.clone()).await.unwrap();
+        }
+        let burn = wmall_chain_runtime::reserve::Act::Pay {
+            withdrawal: open[0].id,
+        };
+        chain.planner(&gateway).run(burn.body()).await.unwrap();
+    });
+    assert_eq!(chains.status()["surpluses"], json!([]));
+
+    let id = wmall_evm::payout_id(&alice.id(), 50_000, &format!("{sender} w"));
+    as_owner(&format!("pay {id} --to {own}"));
+    assert_eq!(chains.balance(coin, own), 465 * COIN_UNITS_PER_POINT);
+}
+
+#[test]
+#[ignore = "test-all: needs anvil and ethers"]
+fn stuck_withdrawal_pays_once_after_queue_restore() {
+    let chains = &BridgedChains::up();
+    let cluster = &chains.cluster;
+    let alice = User::new(cluster, "alice");
+    let VaultFixture { coin, key, ops, .. } = open_vault(chains);
+
+    let [payee, blocked] = [1, 2].map(|digit| format!("0x{digit:1<40}"));
+    run_node_script(
+        "ethers.mjs",
+        &[&chains.url, &coin, "setBlocked", &blocked, "true"],
+    );
 
     let daemon = chains.spawn("coins", "gateway run");
     let deposit = |amount| {
@@ -417,7 +576,7 @@ fn stuck_withdrawal_pays_once_after_queue_restore() {
     let stuck = withdraw(&payee, 20);
     let mut versions = BTreeSet::new();
     let mut until_replaced = |count| {
-        chains.wait_for_bridge_status("the fees are raised", |_| {
+        wait_until("the fees are raised", WAIT_TIMEOUT, || {
             let pending = chains.rpc("txpool_content", json!([]))["pending"].clone();
             versions.extend((pending != json!({})).then(|| pending.to_string()));
             versions.len() >= count

@@ -12,6 +12,7 @@ pub(crate) mod explorer;
 mod full_disk;
 mod incidents;
 mod insights;
+mod keys;
 mod load;
 mod mall;
 mod payments;

@@ -2,4 +2,5 @@
 
 mod addresses;
 mod rpc;
+mod upstreams;
 mod wan;

@@ -150,7 +150,8 @@ fn drain_the_evm_queues(cluster: &Cluster) {
         "anvil_loadState",
         json!([saved_text(cluster, "anvil.state")]),
     );
-    cluster.write("coins/rpc.url", url.as_bytes());
+    let (_provider, provider_url) = anvil::start_faulty_provider(&url);
+    cluster.write("coins/rpc.url", provider_url.as_bytes());
 
     let command = format!(
         "--config {} evm gateway run",

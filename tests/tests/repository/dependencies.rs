@@ -105,8 +105,18 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         &["wmall-ledger", "wmall-chain-runtime", "wmall-chain-base"],
     ),
     (
+        "wmall-keys",
+        &[
+            "wmall-base",
+            "wmall-chain-base",
+            "wmall-ledger",
+            "wmall-rbft",
+        ],
+    ),
+    (
         "wmall-chain",
         &[
+            "wmall-keys",
             "wmall-tasks",
             "wmall-proto",
             "wmall-kv",

@@ -1,7 +1,8 @@
 //! Submits a validator's own system transactions.
 
+use wmall_chain_api::add_signature;
 use wmall_chain_runtime::{Modules, duties, gov};
-use wmall_ledger::{Body, REMEMBERED, Reader, Unsigned, estimate};
+use wmall_ledger::{Body, REMEMBERED, Reader, Transaction, Unsigned, estimate};
 use wmall_rbft::{Evidence, Time};
 
 use crate::consensus::{Engine, EngineParts};
@@ -38,10 +39,15 @@ impl Engine {
         let now = clock.now().max(ledger.state().head().time.plus(1));
         let until = now.0 + SYSTEM_TRANSACTION_VALIDITY_MS;
         let unsigned = Unsigned::new(&ledger.chain, lane.0, next, until, body);
-        let transaction = key.sign(Unsigned {
-            lane: SYSTEM_TRANSACTION_NONCE_LANE,
-            ..unsigned
-        });
+        let mut transaction = Transaction {
+            unsigned: Unsigned {
+                lane: SYSTEM_TRANSACTION_NONCE_LANE,
+                signatures: 1,
+                ..unsigned
+            },
+            signatures: Vec::new(),
+        };
+        add_signature(&mut transaction, key.public(), key);
 
         let expected = {
             let state = ledger.state();

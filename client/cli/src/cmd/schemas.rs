@@ -302,6 +302,13 @@ fn add_extension_outputs(all: &mut OutputSchemas) {
     all.add::<Vec<scenario::TestedCall>>(&["contract test"]);
     all.add::<evm_status::EvmStatus>(&["evm status"]);
     all.add::<evm_status::Crossing>(&["evm show", "evm return", "evm deposit"]);
+    all.add::<wmall_evm::OwnerCall>(&[
+        "evm owner configure",
+        "evm owner pay",
+        "evm owner sweep",
+        "evm owner transfer",
+        "evm owner accept",
+    ]);
     all.add::<wmall_evm::Relayed>(&["evm relay"]);
     all.add::<evm_options::EvmIdentity>(&[
         "evm key new",

@@ -19,6 +19,27 @@ pub const BACKLOG_CODES: [&str; 4] = [
 /// currently allowed to pay that money out.
 pub const BACKING_UNREACHABLE_FINDING_CODE: &str = "BACKING_UNREACHABLE";
 
+/// The code of a health warning: a follower cannot use one of its upstreams.
+pub const UPSTREAM_FAILING: &str = "UPSTREAM_FAILING";
+
+/// Returns the warning about the failing upstreams in these reports of nodes, each with its name.
+pub(crate) fn upstream_finding<'a>(
+    reports: impl Iterator<Item = (&'a str, &'a BacklogView)>,
+) -> Option<Finding> {
+    let failing = Vec::from_iter(reports.flat_map(|(name, backlog)| {
+        let problems = backlog.failing_upstreams.iter();
+        problems.map(move |problem| format!("{name} cannot follow {problem}"))
+    }));
+
+    (!failing.is_empty()).then(|| Finding {
+        code: UPSTREAM_FAILING,
+        severity: Severity::Warning,
+        what: failing.join("; "),
+        advice: "start the upstream, and check that its `followers.allow` lists the follower's key",
+        muted: false,
+    })
+}
+
 pub(crate) fn backlog_findings(
     BacklogView {
         lag_ms,

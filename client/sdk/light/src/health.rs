@@ -341,6 +341,18 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
             })
         },
     },
+    ChainPromise {
+        code: "VALIDATOR_KEY_UNAVAILABLE",
+        severity: Severity::Error,
+        promise: "Each node's PKCS#11 token signs within a second",
+        advice: "the node's log and /healthz give the cause; reconnect the token, or correct its PIN and restart \
+             the node",
+        diagnose: |answers| {
+            list_matching_validators("the token with the key is slow or absent", answers, |s| {
+                s.state == "keyless"
+            })
+        },
+    },
 ];
 
 /// The code of the warning that an explorer's mailbox service cannot store messages.
@@ -360,6 +372,7 @@ pub fn finding_codes() -> Vec<&'static str> {
         .chain(crate::backlog::BACKLOG_CODES)
         .chain([
             crate::backlog::BACKING_UNREACHABLE_FINDING_CODE,
+            crate::backlog::UPSTREAM_FAILING,
             MAILBOX_FAILING,
         ])
         .chain([wmall_proto::health::TOO_FEW_NODES_CHECK.code])
@@ -412,6 +425,7 @@ fn explain_chain_stop(answers: &StatusReports) -> Option<String> {
             list_matching_validators("; cut off or far behind", answers, |s| {
                 is_cut_off_or_far_behind(answers, s)
             }),
+            list_matching_validators("; key unavailable", answers, |s| s.state == "keyless"),
             list_matching_validators("; vote log lost", answers, |s| s.rejoin.is_some()),
             group_by_reason(answers, |s| {
                 Some(format!(
@@ -511,9 +525,8 @@ pub(crate) fn is_cut_off_or_far_behind(answers: &StatusReports, status: &StatusV
 pub(crate) fn estimate_voters(answers: &StatusReports) -> Option<VoterCounts> {
     let newest =
         received_statuses(answers).max_by_key(|status| (status.epoch, status.connected))?;
-    let count = newest
-        .connected
-        .saturating_sub(received_statuses(answers).filter(|s| s.abstains()).count() as u64);
+    let abstaining = received_statuses(answers).filter(|s| s.abstains() && !s.is_cut_off());
+    let count = newest.connected.saturating_sub(abstaining.count() as u64);
 
     // `newest.connected` may or may not include the validators that are cut off or far behind. To
     // avoid discounting them twice, subtract them from the size of the set, and use that as a cap.

@@ -22,7 +22,7 @@ mod witnesses;
 #[cfg(test)]
 mod tests;
 
-pub use backlog::{BACKING_UNREACHABLE_FINDING_CODE, BACKLOG_CODES};
+pub use backlog::{BACKING_UNREACHABLE_FINDING_CODE, BACKLOG_CODES, UPSTREAM_FAILING};
 pub use dial::{Dialer, QUICK_CALL_TIMEOUT};
 pub use epochs::Epochs;
 pub use error::{ChainError, failed};

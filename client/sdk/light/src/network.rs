@@ -159,22 +159,28 @@ impl Network {
     }
 
     /// Returns the health findings about scheduled actions, disputes, the EVM bridge and the
-    /// backing of POINT, as reported by the validator with the newest block.
+    /// backing of POINT, as reported by the validator with the newest block, and about
+    /// the upstreams of followers.
     pub async fn backlog_findings(&self) -> Vec<wmall_proto::health::Finding> {
         let ask = |client: WsClient| async move {
             let (status, backlog) =
                 tokio::try_join!(client.status(), client.backlog()).map_err(failed)?;
-            Ok((self.dialer.ensure_same_chain(status)?.height, backlog))
+            Ok((self.dialer.ensure_same_chain(status)?, backlog))
         };
 
-        let all = self
-            .ask_each(ask)
-            .await
-            .into_iter()
-            .filter_map(|(_, answer)| answer.ok());
-        all.max_by_key(|(height, _)| *height)
-            .map(|(_, backlog)| crate::backlog::backlog_findings(&backlog))
-            .unwrap_or_default()
+        let answers = self.ask_each(ask).await.into_iter();
+        let all = Vec::from_iter(answers.filter_map(|(_, answer)| answer.ok()));
+
+        let mut findings = all
+            .iter()
+            .max_by_key(|(status, _)| status.height)
+            .map(|(_, backlog)| crate::backlog::backlog_findings(backlog))
+            .unwrap_or_default();
+        findings.extend(crate::backlog::upstream_finding(
+            all.iter()
+                .map(|(status, backlog)| (status.name.as_str(), backlog)),
+        ));
+        findings
     }
 
     /// Connects to a validator at which block `height` is final, or else to the validator closest

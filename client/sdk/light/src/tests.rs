@@ -227,6 +227,10 @@ fn each_condition_of_a_validator_has_a_finding() {
         ),
         (found(|s| s.followers_open = true), "FOLLOWERS_OPEN"),
         (
+            found(|s| s.state = "keyless".into()),
+            "VALIDATOR_KEY_UNAVAILABLE",
+        ),
+        (
             found(|s| {
                 s.height += 1;
                 s.underbacked_assets = vec![2];

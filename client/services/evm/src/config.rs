@@ -33,11 +33,14 @@ pub struct Config {
     pub relay: bool,
     /// The highest price of gas.
     pub max_fee_gwei: u64,
+    /// The highest part of that price that goes to a block's producer.
+    pub max_tip_gwei: u64,
     /// The number of the vault's payouts that the ledger has no record of, because it was restarted
     /// as a successor chain without its last blocks. The gateway stops withdrawals until the
     /// operator has accounted for these payouts and entered their number here.
     pub lost_payouts: u64,
-    /// The pause between two passes of the daemon's work loop.
+    /// The pause between two passes of the daemon's work loop. An idle daemon calls the EVM node in
+    /// fewer passes.
     #[serde(rename = "poll", with = "duration")]
     pub poll_ms: u64,
     /// How long to wait before resending a pending transaction with higher fees.
@@ -60,6 +63,7 @@ impl Default for Config {
             allow_plain_http: false,
             relay: false,
             max_fee_gwei: Wallet::MAX_FEE_GWEI,
+            max_tip_gwei: Wallet::MAX_TIP_GWEI,
             lost_payouts: 0,
             poll_ms: 5000,
             resend_ms: 60_000,

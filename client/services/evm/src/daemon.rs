@@ -16,10 +16,11 @@ use wmall_runtime::{FolderLock, Ops, Readiness, Shutdown, supervisor};
 
 use crate::config::Config;
 use crate::error::{NonFatalProblems, Result, invalid_error};
-use crate::gateway::Gateway;
+use crate::gateway::{Gateway, payable_withdrawals};
 use crate::key::EvmKey;
-use crate::ledger::execute_ledger_action;
+use crate::ledger::{bridge, execute_ledger_action};
 use crate::node::Node;
+use crate::pass::Activity;
 use crate::queue::GatewayQueueCursors;
 use crate::relay::relay;
 use crate::signer::Signer;
@@ -104,6 +105,7 @@ impl Daemon {
 
         let wallet = Wallet {
             max_fee_gwei: config.max_fee_gwei,
+            max_tip_gwei: config.max_tip_gwei,
             patience: Duration::from_millis(config.resend_ms),
             replaces_pending: true,
             ..Wallet::new(
@@ -128,21 +130,49 @@ impl Daemon {
         }
     }
 
+    /// Whether the ledger has work for a daemon in this role. This does not call the EVM node.
+    async fn has_work_on_ledger(&self, role: Role) -> Result<bool> {
+        Ok(match role {
+            Role::Signer => {
+                let bridge = bridge(&self.chain).await?;
+                bridge.pending > 0 || bridge.next.is_some()
+            }
+            Role::Gateway => !payable_withdrawals(&self.chain, self.key.account())
+                .await?
+                .is_empty(),
+        })
+    }
+
+    /// Sleeps until the next pass that has to run.
+    async fn wait_for_next_pass(&self, role: Role, activity: Activity) {
+        let poll = Duration::from_millis(self.config.poll_ms);
+        sleep(poll).await;
+
+        for _ in 0..activity.skippable_passes() {
+            // After an error the pass runs, and reports that error.
+            if self.has_work_on_ledger(role).await.unwrap_or(true) {
+                return;
+            }
+            sleep(poll).await;
+        }
+    }
+
     /// Runs `pass` forever, and records each outcome in `health`. Logs an outcome only when it
     /// changes.
     async fn run_task_loop(
         &self,
         health: &DaemonHealth,
         task: &'static str,
-        mut pass: impl AsyncFnMut(&mut NonFatalProblems) -> Result<()>,
+        mut pass: impl AsyncFnMut(&mut NonFatalProblems) -> Result<Activity>,
     ) {
         loop {
             let mut problems = NonFatalProblems::default();
             let result = timeout(WORK_LOOP_ITERATION_TIMEOUT, Box::pin(pass(&mut problems)))
                 .await
                 .unwrap_or(Err(invalid_error("a pass took over ten minutes")));
+            let activity = *result.as_ref().unwrap_or(&Activity::Busy);
             let outcome = result
-                .map(|()| problems.0)
+                .map(|_| problems.0)
                 .map_err(|why| format!("{task}: {why}"));
 
             if health.tasks.borrow().get(task) != Some(&outcome) {
@@ -156,7 +186,7 @@ impl Daemon {
             health
                 .tasks
                 .send_modify(|tasks| drop(tasks.insert(task, outcome)));
-            sleep(Duration::from_millis(self.config.poll_ms)).await;
+            self.wait_for_next_pass(health.role, activity).await;
         }
     }
 
@@ -174,6 +204,11 @@ impl Daemon {
         let queued = gauge(
             "wmall_evm_queued",
             "A gateway's deposits and payouts that are not final on both chains.",
+        )?;
+
+        let surplus = gauge(
+            "wmall_evm_vault_surplus",
+            "The value of the vault's coins that nobody is owed, in units of POINT.",
         )?;
 
         let health = DaemonHealth {
@@ -195,7 +230,7 @@ impl Daemon {
         );
         let mut saved = queue.clone();
         let working = self.run_task_loop(&health, role.name(), async |problems| {
-            let block = match role {
+            let outcome = match role {
                 Role::Signer => self.signer().attest_and_check_bridge(problems).await,
                 Role::Gateway => {
                     Gateway::open(&self.chain, &self.key, &self.wallet)
@@ -220,16 +255,24 @@ impl Daemon {
             {
                 saved = queue.clone();
             }
-            block.map(|number| set(&finalized, number))
+
+            let outcome = outcome?;
+            set(&finalized, outcome.finalized_block);
+            if let Some(units) = outcome.surplus {
+                if units > surplus.get().unsigned_abs() {
+                    tracing::warn!(units, "the vault has coins that nobody is owed; `wmall evm owner sweep` returns them");
+                }
+                set(&surplus, units);
+            }
+            Ok(Activity::busy_if(outcome.has_work))
         });
 
         // Relay in a separate loop, so that a stuck transaction does not delay the attestations.
         let relaying = async {
             if role == Role::Signer && self.config.relay {
                 let pass = async |problems: &mut NonFatalProblems| {
-                    relay(&self.chain, &self.wallet, None)
-                        .await
-                        .map(|done| problems.0 = done.problems)
+                    problems.0 = relay(&self.chain, &self.wallet, None).await?.problems;
+                    Ok(Activity::Idle)
                 };
                 self.run_task_loop(&health, "relay", pass).await;
             }
@@ -275,7 +318,7 @@ impl Daemon {
                     .await?;
                 last = Some((Instant::now(), is_healthy));
             }
-            Ok(())
+            Ok(Activity::Busy)
         };
         self.run_task_loop(health, "report", pass).await;
     }

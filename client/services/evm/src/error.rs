@@ -89,6 +89,8 @@ pub enum EvmError {
     InDoubt { hash: Hex, nonce: u64 },
     #[error("EVM transaction 0x{0} failed in its block")]
     Failed(Hex),
+    #[error("the stablecoin does not let the vault pay out; its issuer may have frozen the vault")]
+    VaultFrozen,
     #[error("{0}")]
     Invalid(String),
 }
@@ -108,8 +110,15 @@ impl EvmError {
                 "evm_reverted",
                 "`wmall evm status` shows the state and the limits",
             ),
+            Self::VaultFrozen => (
+                "evm_reverted",
+                "use another gateway; `wmall evm status` lists them",
+            ),
             Self::NoGas(_) => ("evm_gas", "send ether to that address"),
-            Self::TooExpensive(_) => ("evm_gas", "wait, or raise --max-fee-gwei"),
+            Self::TooExpensive(_) => (
+                "evm_gas",
+                "wait, or raise --max-fee-gwei; for a daemon, that is `max_fee_gwei` in evm.toml",
+            ),
             Self::InDoubt { .. } => (
                 "evm_pending",
                 "do not pay again until a block explorer shows what used that nonce",

@@ -5,17 +5,19 @@
 use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::evm::{Vault, payee_in};
 use wmall_chain_runtime::queries;
-use wmall_chain_runtime::reserve::{
-    Act, GATEWAYS, PAYOUT_COUNTS, PAYOUTS, WITHDRAWALS, Withdrawal, payout_position,
-};
+use wmall_chain_runtime::reserve::{Act, WITHDRAWALS, Withdrawal};
 use wmall_client::ChainClient;
-use wmall_ledger::{Position, Table, is_reserved};
+use wmall_ledger::is_reserved;
 
+use crate::backing::{
+    VaultBooks, attested_units, deposit_reference, payout_numbers, proven_payout, proven_withdrawal,
+};
 use crate::error::{EvmError, NonFatalProblems, Result, Revert, invalid_error};
-use crate::ledger::{execute_ledger_action, not_found, query_varying_validator, vault_of};
+use crate::ledger::{execute_ledger_action, query_varying_validator, vault_of};
 use crate::node::{At, Block};
+use crate::pass::PassOutcome;
 use crate::queue::{Cursor, GatewayQueueCursors};
-use crate::vault::{VaultContract, encode_pay_call, payout_id};
+use crate::vault::{VaultContract, VaultStatus, encode_pay_call, payout_id};
 use crate::wallet::Wallet;
 
 /// Maximum number of withdrawals that one pass pays, so that deposits are not starved.
@@ -50,6 +52,37 @@ fn is_payment_specific(error: &EvmError) -> bool {
     )
 }
 
+/// Returns the gateway's open withdrawals, as one validator lists them.
+///
+/// Frozen members are left out. The ledger would reject their payments, which would block the other
+/// withdrawals.
+pub(crate) async fn payable_withdrawals(
+    chain: &ChainClient,
+    gateway: wmall_ledger::AccountId,
+) -> Result<Vec<Withdrawal>> {
+    let mut all = Vec::<Withdrawal>::new();
+    while all.len() < MAX_LISTED_WITHDRAWALS {
+        let query = queries::Withdrawals {
+            gateway,
+            from: all.last().map_or(0, |last| last.id.saturating_add(1)),
+            holder: None,
+        };
+        let page: Vec<Withdrawal> = query_varying_validator(chain, query).await?;
+        if page.is_empty() {
+            break;
+        }
+        all.extend(page);
+    }
+
+    if !all.is_empty() {
+        let frozen: Option<Vec<wmall_ledger::AccountId>> = chain
+            .run_query_if_supported(queries::FrozenMembers {})
+            .await?;
+        all.retain(|listed| !frozen.iter().flatten().any(|id| *id == listed.holder));
+    }
+    Ok(all)
+}
+
 impl<'a> Gateway<'a> {
     pub(crate) async fn open(
         chain: &'a ChainClient,
@@ -69,40 +102,52 @@ impl<'a> Gateway<'a> {
     }
 
     /// Runs one iteration of the gateway's work. Mints POINT for finalized deposits, and pays
-    /// withdrawals. Also checks that the vault holds enough stablecoin to back the POINT that the
-    /// gateway has attested on the ledger. Returns the number of the finalized EVM block.
+    /// withdrawals. Also checks that the vault can pay out the POINT that the gateway has attested.
     pub(crate) async fn process_deposits_and_withdrawals(
         &self,
         queue: &mut GatewayQueueCursors,
         lost_payouts: u64,
         problems: &mut NonFatalProblems,
-    ) -> Result<u64> {
+    ) -> Result<PassOutcome> {
         problems.ok_or_record("finalized EVM blocks", self.finalized.check_recent());
 
-        let final_deposits = self.contract.status(At::Finalized).await?.deposits;
+        let head = self.wallet.node.pin_latest().await?;
+        let books = VaultBooks::read(&self.contract, head).await?;
+        let final_deposits = self.final_deposit_count(queue, &books.status).await?;
+        if books.status.operator != self.wallet.key.address() {
+            problems.add("the vault's owner has stopped this daemon's key, so it cannot pay out");
+        }
+
+        // Coins that cannot be paid out back nothing, so no POINT is minted or burnt for them.
+        match self.contract.check_can_pay_out(&books.status, head).await {
+            Err(frozen @ EvmError::VaultFrozen) => {
+                problems.add(format!("deposits and withdrawals are stopped: {frozen}"));
+                return Ok(PassOutcome::idle(self.finalized.number));
+            }
+            checked => checked?,
+        }
+
+        // Read the attested amount before anything below changes it, so that it matches `books`.
+        let attested = attested_units(self.chain, &self.vault).await?;
+        let has_deposits = queue.deposits.has_items_before(books.status.deposits);
         for number in queue.deposits.advance(final_deposits) {
+            let credited = self.credit_deposit(number).await;
             if problems
-                .ok_or_record(
-                    format!("deposit {number}"),
-                    self.credit_deposit(number).await,
-                )
+                .ok_or_record(format!("deposit {number}"), credited)
                 .is_some()
             {
                 queue.deposits.open.remove(&number);
             }
         }
 
-        let paid = self.contract.payout_count().await?;
-        let burnt = self
-            .chain
-            .latest_entry(&PAYOUT_COUNTS, &self.vault.member)
-            .await?
-            .unwrap_or(0);
+        let burnt = payout_numbers(self.chain, &self.vault).await?.end;
         let owed = self
             .pay_queued_withdrawals(&mut queue.payouts, burnt, problems)
             .await?;
 
-        let unexplained = paid.saturating_sub(burnt.saturating_sub(self.vault.first_payout));
+        let unexplained = books
+            .payouts
+            .saturating_sub(burnt.saturating_sub(self.vault.first_payout));
         // The setting `lost_payouts` says how many vault payouts are allowed to have no record on
         // the ledger. Warn if it is higher than the real number, because a payout made with a
         // stolen key could then go unnoticed.
@@ -114,38 +159,56 @@ impl<'a> Gateway<'a> {
                 "`lost_payouts` is too high; set it to {unexplained}"
             ));
         }
+
+        let mut has_withdrawals = false;
         if unexplained > lost_payouts {
             problems.add(format!("withdrawals are stopped: the ledger lacks {unexplained} of the vault's payouts; see `lost_payouts`"));
         } else if queue.payouts.has_room() && queue.payouts.next >= burnt {
-            self.process_withdrawals(owed, problems).await?;
+            has_withdrawals = self.process_withdrawals(owed, problems).await?;
         }
 
         let balance = self
-            .balance_without_unfinalized_deposits(final_deposits)
+            .balance_without_unfinalized_deposits(&books.status, final_deposits, head)
             .await?;
-        let books = self
-            .chain
-            .latest_entry(&GATEWAYS, &Position(self.vault.member.into()))
-            .await?;
-        if books.is_some_and(|books| books.attested.saturating_add(owed) > balance) {
+        if attested.saturating_add(owed) > balance {
             problems.add("the vault is worth less than the POINT that this gateway has attested");
         }
-        Ok(self.finalized.number)
+
+        let has_work = has_withdrawals || has_deposits || queue.payouts.has_items_before(burnt);
+        Ok(PassOutcome {
+            finalized_block: self.finalized.number,
+            has_work,
+            // Without new or unfinished items, the vault owes nothing but the attested amount.
+            surplus: (!has_work).then(|| balance.saturating_sub(attested)),
+        })
+    }
+
+    /// Returns the number of finalized deposits, without a call if there is no new deposit.
+    async fn final_deposit_count(
+        &self,
+        queue: &GatewayQueueCursors,
+        latest: &VaultStatus,
+    ) -> Result<u64> {
+        if latest.deposits == queue.deposits.next {
+            return Ok(latest.deposits);
+        }
+
+        // A lagging replica can report an older finalized block than before.
+        let finalized = self.contract.status(self.finalized.at).await?;
+        Ok(finalized.deposits.max(queue.deposits.next))
     }
 
     /// Returns the vault's balance minus the deposits that are not final, whose POINT has not been
     /// minted yet.
-    async fn balance_without_unfinalized_deposits(&self, final_deposits: u64) -> Result<u64> {
-        let latest = self.contract.status(At::Latest).await?;
-        let mut balance = latest.balance;
-        for number in (final_deposits..latest.deposits).take(MAX_UNFINALIZED_DEPOSITS_CHECKED) {
-            // Count an unreadable deposit as 0. It is not final, so a reorganisation of the EVM
-            // chain may have removed it.
-            let units = self
-                .contract
-                .deposited(number, At::Latest)
-                .await
-                .map_or(0, |(_, units)| units);
+    async fn balance_without_unfinalized_deposits(
+        &self,
+        status: &VaultStatus,
+        final_deposits: u64,
+        at: At,
+    ) -> Result<u64> {
+        let mut balance = status.balance;
+        for number in (final_deposits..status.deposits).take(MAX_UNFINALIZED_DEPOSITS_CHECKED) {
+            let (_, units) = self.contract.deposited(number, at).await?;
             balance = balance.saturating_sub(units);
         }
         Ok(balance)
@@ -154,13 +217,13 @@ impl<'a> Gateway<'a> {
     /// Mints the POINT for a finalized deposit. The mint carries a reference that names the
     /// deposit, so a repeated call mints nothing more.
     async fn credit_deposit(&self, number: u64) -> Result<()> {
-        let (to, units) = self.contract.deposited(number, At::Finalized).await?;
+        let (to, units) = self.contract.deposited(number, self.finalized.at).await?;
         if is_reserved(&to) {
             tracing::warn!(number, "a deposit names no account, and stays in the vault");
             return Ok(());
         }
 
-        let reference = format!("{} deposit {number}", self.vault.address);
+        let reference = deposit_reference(&self.vault, number);
         if self
             .chain
             .reference(&self.key.account(), &reference)
@@ -202,10 +265,9 @@ impl<'a> Gateway<'a> {
         let mut owed = 0;
         cursor.next = cursor.next.max(self.vault.first_payout);
         for number in cursor.advance(burnt) {
-            let payout = self.proven_withdrawal(&PAYOUTS, number).await?;
-            let payout = payout.ok_or_else(|| not_found("no validator proves a queued payout"))?;
+            let payout = proven_payout(self.chain, &self.vault, number).await?;
             let id = payout_id(&payout.holder, payout.units, &payout.reference);
-            let is_final = self.contract.is_paid(id, At::Finalized).await?;
+            let is_final = self.contract.is_paid(id, self.finalized.at).await?;
             // Nothing is left to do if the payout is final, or if the withdrawal's reference has no
             // EVM address. The latter means that the gateway's staff has paid by other means.
             let Some(to) = payee_in(&payout.reference).filter(|_| !is_final) else {
@@ -231,62 +293,22 @@ impl<'a> Gateway<'a> {
         Ok(owed)
     }
 
-    async fn proven_withdrawal(
+    /// Pays or declines open withdrawals. Returns whether there were any.
+    async fn process_withdrawals(
         &self,
-        table: &Table<Position, Withdrawal>,
-        number: u64,
-    ) -> Result<Option<Withdrawal>> {
-        let at = payout_position(self.vault.member, number);
-        match self.chain.table_entry(table, &at).await {
-            Ok(found) => Ok(found),
-            // A lagging validator refuses to prove that the entry is absent, so ask the validator
-            // that is furthest ahead.
-            Err(_) => Ok(self.chain.latest_entry(table, &at).await?),
-        }
-    }
-
-    async fn open_withdrawals(&self) -> Result<Vec<Withdrawal>> {
-        let mut all = Vec::<Withdrawal>::new();
-        while all.len() < MAX_LISTED_WITHDRAWALS {
-            let from = all.last().map_or(0, |last| last.id.saturating_add(1));
-            let page: Vec<Withdrawal> = query_varying_validator(
-                self.chain,
-                queries::Withdrawals {
-                    gateway: self.vault.gateway,
-                    from,
-                    holder: None,
-                },
-            )
-            .await?;
-            if page.is_empty() {
-                break;
-            }
-            all.extend(page);
-        }
-        Ok(all)
-    }
-
-    async fn process_withdrawals(&self, owed: u64, problems: &mut NonFatalProblems) -> Result<()> {
-        let frozen: Option<Vec<wmall_ledger::AccountId>> = self
-            .chain
-            .run_query_if_supported(queries::FrozenMembers {})
-            .await?;
-        let mut open = self.open_withdrawals().await?;
-        // Skip frozen members. The ledger would reject their payments, which would block the other
-        // withdrawals.
-        open.retain(|listed| {
-            !frozen
-                .iter()
-                .flatten()
-                .any(|account| *account == listed.holder)
-        });
+        owed: u64,
+        problems: &mut NonFatalProblems,
+    ) -> Result<bool> {
+        let open = payable_withdrawals(self.chain, self.vault.gateway).await?;
 
         let mut paid = 0;
-        for listed in open {
+        for listed in &open {
             // The list and the proof may come from different block heights, so a listed withdrawal
             // may have no proof. Skip it for now. If it stays open, the ledger's health report
             // shows it.
-            let Ok(Some(withdrawal)) = self.proven_withdrawal(&WITHDRAWALS, listed.id).await else {
+            let Ok(Some(withdrawal)) =
+                proven_withdrawal(self.chain, &self.vault, &WITHDRAWALS, listed.id).await
+            else {
                 continue;
             };
             let id = withdrawal.id;
@@ -320,7 +342,7 @@ impl<'a> Gateway<'a> {
                 break;
             }
         }
-        Ok(())
+        Ok(!open.is_empty())
     }
 
     /// Decides to pay only if the call would succeed now. An error postpones the withdrawal.
@@ -334,7 +356,8 @@ impl<'a> Gateway<'a> {
         }: &Withdrawal,
         owed: u64,
     ) -> Result<PayoutDecision> {
-        let status = self.contract.status(At::Latest).await?;
+        let head = self.wallet.node.pin_latest().await?;
+        let status = self.contract.status(head).await?;
         let Some(to) = payee_in(reference).filter(|_| status.check(*units).is_ok()) else {
             return Ok(PayoutDecision::Decline);
         };
@@ -354,6 +377,8 @@ impl<'a> Gateway<'a> {
                 Ok(PayoutDecision::Pay { calldata: call })
             }
             Err(EvmError::Reverted(Revert::BadRecipient | Revert::Other)) => {
+                // The recipient is not at fault if the coin has just frozen the vault.
+                self.contract.check_can_pay_out(&status, head).await?;
                 Ok(PayoutDecision::Decline)
             }
             Err(why) => Err(why),

@@ -6,14 +6,19 @@
 #![warn(missing_docs)]
 
 mod abi;
+mod backing;
 mod config;
 mod daemon;
 mod error;
+mod fees;
 mod gateway;
 mod key;
 mod ledger;
 mod messages;
 mod node;
+mod owner;
+mod pass;
+mod provider;
 mod queue;
 mod relay;
 mod signer;
@@ -21,6 +26,8 @@ mod token;
 mod vault;
 mod wallet;
 
+#[doc(hidden)]
+pub use backing::VaultBooks;
 pub use config::Config;
 pub use daemon::{Daemon, Role};
 pub use error::{EvmError, Revert};
@@ -28,6 +35,8 @@ pub use key::EvmKey;
 pub use ledger::{bridge, overview, vault_of};
 pub use messages::Message;
 pub use node::{At, Mined, Node};
+#[doc(hidden)]
+pub use owner::{OwnerCall, VaultOwner};
 pub use relay::{Relayed, approvals, relay};
 pub use signer::Signer;
 pub use token::{TokenContract, TokenStatus};

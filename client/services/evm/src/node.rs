@@ -1,6 +1,7 @@
-//! JSON-RPC calls to one trusted EVM node. Error messages omit the node's URL, which can contain an
-//! API key.
+//! Reads blocks, contracts and receipts from one trusted EVM node.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use data_encoding::HEXLOWER_PERMISSIVE as HEX;
@@ -9,18 +10,15 @@ use wmall_chain_api::Hex;
 use wmall_chain_runtime::evm::{EvmAddress, keccak};
 
 use crate::abi::{Word, decode_words, to_number};
-use crate::error::{EvmError, Result, Revert, invalid_error};
+use crate::error::{EvmError, Result, invalid_error};
+use crate::provider::{Provider, RequestKind};
 
-const RPC_REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
-const MAX_RESPONSE_BYTES: usize = 8 << 20;
-/// The JSON-RPC error code of a reverted call.
-const REVERTED_ERROR_CODE: i64 = 3;
-
-/// A client of an EVM node.
+/// A client of an EVM node. It retries its reads, and waits out rate limits.
 #[derive(Clone)]
 pub struct Node {
-    client: reqwest::Client,
-    url: reqwest::Url,
+    pub(crate) provider: Provider,
+    /// The highest block in which this client has found a transaction.
+    newest_receipt_block: Arc<AtomicU64>,
 }
 
 /// The block whose state a call reads.
@@ -84,7 +82,7 @@ fn strip_hex_prefix(value: &Value) -> Result<&str> {
         .ok_or_else(malformed)
 }
 
-fn parse_bytes(value: &Value) -> Result<Vec<u8>> {
+pub(crate) fn parse_bytes(value: &Value) -> Result<Vec<u8>> {
     HEX.decode(strip_hex_prefix(value)?.as_bytes())
         .map_err(|_| malformed())
 }
@@ -97,85 +95,46 @@ fn parse_address(value: &Value) -> Option<EvmAddress> {
     value.as_str()?.parse().ok()
 }
 
-fn parse_quantity<T: TryFrom<u128>>(value: &Value) -> Result<T> {
+pub(crate) fn parse_quantity<T: TryFrom<u128>>(value: &Value) -> Result<T> {
     u128::from_str_radix(strip_hex_prefix(value)?, 16)
         .ok()
         .and_then(|number| number.try_into().ok())
         .ok_or_else(malformed)
 }
 
-fn unreachable(error: reqwest::Error) -> EvmError {
-    let error = error.without_url();
-    let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |error| {
-        error.source()
-    });
-    EvmError::Unreachable(causes.last().map(ToString::to_string).unwrap_or_default())
+fn parse_block(block: &Value) -> Result<Block> {
+    Ok(Block {
+        at: At::Hash(parse_word(&block["hash"])?),
+        number: parse_quantity(&block["number"])?,
+        time_s: parse_quantity(&block["timestamp"])?,
+        base_fee: parse_quantity::<u64>(&block["baseFeePerGas"])?.into(),
+    })
 }
 
 impl Node {
     /// Creates a client. Plain HTTP needs a loopback address or `allow_plain_http`, because anyone
     /// who can alter the node's responses can forge deposits.
     pub fn new(url: &str, allow_plain_http: bool) -> Result<Self> {
-        let url = reqwest::Url::parse(url.trim())
-            .map_err(|why| invalid_error(format!("the EVM node's URL is invalid: {why}")))?;
-        let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-        let is_local = host == "localhost"
-            || host
-                .parse::<std::net::IpAddr>()
-                .is_ok_and(|ip| ip.is_loopback());
-
-        let client = reqwest::Client::builder()
-            .timeout(RPC_REQUEST_TIMEOUT)
-            .redirect(reqwest::redirect::Policy::none());
-        let client = match url.scheme() {
-            "http" if is_local || allow_plain_http => client.no_proxy().tls_certs_only([]),
-            "https" => client,
-            _ => {
-                return Err(invalid_error(
-                    "the EVM node's URL needs https, or http with loopback or --allow-plain-http",
-                ));
-            }
-        };
-
         Ok(Self {
-            client: client.build().map_err(unreachable)?,
-            url,
+            provider: Provider::new(url, allow_plain_http)?,
+            newest_receipt_block: Arc::default(),
         })
     }
 
-    /// Calls any method, and returns its result.
+    /// Calls any method once, and returns its result.
     pub async fn request(&self, method: &str, params: Value) -> Result<Value> {
-        let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
-        let request = self
-            .client
-            .post(self.url.clone())
-            .header("content-type", "application/json")
-            .body(request.to_string());
-        let mut response = request.send().await.map_err(unreachable)?;
+        self.provider.request_once(method, params).await
+    }
 
-        let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(unreachable)? {
-            body.extend(chunk);
-            if body.len() > MAX_RESPONSE_BYTES {
-                return Err(EvmError::Unreachable("its response exceeds 8 MiB".into()));
-            }
-        }
-
-        let body: Value = serde_json::from_slice(&body).unwrap_or_default();
-        let error = &body["error"];
-        match (error["code"].as_i64(), parse_bytes(&error["data"])) {
-            (Some(_), Ok(data)) if !data.is_empty() => {
-                Err(EvmError::Reverted(Revert::from_revert_data(&data)))
-            }
-            (Some(REVERTED_ERROR_CODE), _) => Err(EvmError::Reverted(Revert::Other)),
-            (Some(_), _) => Err(EvmError::Rejected(format!(
-                "{:.200}",
-                error["message"].as_str().unwrap_or_default()
-            ))),
-            (None, _) => body.get("result").cloned().ok_or_else(|| {
-                EvmError::Unreachable(format!("HTTP {} without a result", response.status()))
-            }),
-        }
+    async fn read<T>(
+        &self,
+        method: &str,
+        params: Value,
+        parse: impl Fn(&Value) -> Result<T>,
+    ) -> Result<T> {
+        self.provider
+            .request(RequestKind::Read, method, params, parse)
+            .await
     }
 
     pub(crate) async fn request_quantity<T: TryFrom<u128>>(
@@ -183,7 +142,21 @@ impl Node {
         method: &str,
         params: Value,
     ) -> Result<T> {
-        parse_quantity(&self.request(method, params).await?)
+        self.read(method, params, parse_quantity).await
+    }
+
+    /// Calls a method whose parameters are `subject` and a block. A replica that lacks the block
+    /// fails instead of returning an older value.
+    pub(crate) async fn quantity_in_block<T: TryFrom<u128>>(
+        &self,
+        method: &str,
+        subject: Value,
+        block: &Block,
+    ) -> Result<T> {
+        let params = json!([subject, format!("{:#x}", block.number)]);
+        self.provider
+            .request(RequestKind::ReadOfBlock, method, params, parse_quantity)
+            .await
     }
 
     /// Returns the id of the node's chain.
@@ -202,15 +175,36 @@ impl Node {
 
     /// Returns the block `latest` or `finalized`.
     pub(crate) async fn block(&self, tag: &str) -> Result<Block> {
-        let block = self
-            .request("eth_getBlockByNumber", json!([tag, false]))
-            .await?;
-        Ok(Block {
-            at: At::Hash(parse_word(&block["hash"])?),
-            number: parse_quantity(&block["number"])?,
-            time_s: parse_quantity(&block["timestamp"])?,
-            base_fee: parse_quantity::<u64>(&block["baseFeePerGas"])?.into(),
-        })
+        self.read("eth_getBlockByNumber", json!([tag, false]), parse_block)
+            .await
+    }
+
+    /// Returns the latest block, once it includes every transaction that this client has seen mined.
+    pub(crate) async fn head(&self) -> Result<Block> {
+        let parse = |block: &Value| {
+            let block = parse_block(block)?;
+            if block.number < self.newest_receipt_block.load(Ordering::Relaxed) {
+                return Err(EvmError::Rejected(
+                    "its latest block is older than one that it has reported".into(),
+                ));
+            }
+            Ok(block)
+        };
+
+        let params = json!(["latest", false]);
+        self.provider
+            .request(
+                RequestKind::ReadOfBlock,
+                "eth_getBlockByNumber",
+                params,
+                parse,
+            )
+            .await
+    }
+
+    /// Returns the latest block, for several reads that must agree with each other.
+    pub async fn pin_latest(&self) -> Result<At> {
+        Ok(self.head().await?.at)
     }
 
     /// Whether a transaction's block is final.
@@ -248,49 +242,101 @@ impl Node {
         call: Vec<u8>,
         at: At,
     ) -> Result<[Word; N]> {
-        let block = match at {
-            At::Latest => json!("latest"),
-            At::Finalized => json!("finalized"),
-            At::Hash(hash) => json!({ "blockHash": hex(&hash), "requireCanonical": true }),
+        let call = json!({ "to": contract, "data": hex(&call) });
+        self.simulate(call, at, decode_words).await
+    }
+
+    /// Runs a call without a transaction, and decodes its output.
+    pub(crate) async fn simulate<T>(
+        &self,
+        call: Value,
+        at: At,
+        decode: impl Fn(&[u8]) -> Result<T>,
+    ) -> Result<T> {
+        let (kind, block) = match at {
+            At::Latest => (RequestKind::Read, json!("latest")),
+            At::Finalized => (RequestKind::Read, json!("finalized")),
+            At::Hash(hash) => (
+                RequestKind::ReadOfBlock,
+                json!({ "blockHash": hex(&hash), "requireCanonical": true }),
+            ),
         };
-        decode_words(&parse_bytes(
-            &self
-                .request(
-                    "eth_call",
-                    json!([{ "to": contract, "data": hex(&call) }, block]),
-                )
-                .await?,
-        )?)
+        self.provider
+            .request(kind, "eth_call", json!([call, block]), |output| {
+                decode(&parse_bytes(output)?)
+            })
+            .await
     }
 
     /// Returns a mined transaction, or `None` if no block contains it. Fails with
     /// [`EvmError::Failed`] if the transaction failed in its block.
     pub async fn mined(&self, hash: Hex) -> Result<Option<Mined>> {
+        let params = json!([hex(&hash.0)]);
         let receipt = self
-            .request("eth_getTransactionReceipt", json!([hex(&hash.0)]))
+            .read("eth_getTransactionReceipt", params, |found| {
+                Ok(found.clone())
+            })
             .await?;
         if receipt.is_null() {
             return Ok(None);
         }
+        self.parse_receipt(hash, &receipt).map(Some)
+    }
+
+    /// Like [`Self::mined`], but asks again for a few seconds, because a lagging replica may lack the
+    /// receipt. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn mined_despite_lag(&self, hash: Hex) -> Result<Option<Mined>> {
+        let parse = |receipt: &Value| match receipt {
+            Value::Null => Err(EvmError::NoContract),
+            found => self.parse_receipt(hash, found),
+        };
+
+        let params = json!([hex(&hash.0)]);
+        match self.read("eth_getTransactionReceipt", params, parse).await {
+            Err(EvmError::NoContract) => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    fn parse_receipt(&self, hash: Hex, receipt: &Value) -> Result<Mined> {
+        let block = parse_quantity(&receipt["blockNumber"])?;
+        self.newest_receipt_block
+            .fetch_max(block, Ordering::Relaxed);
         if parse_quantity::<u8>(&receipt["status"])? != 1 {
             return Err(EvmError::Failed(hash));
         }
 
-        Ok(Some(Mined {
+        Ok(Mined {
             hash,
-            block: parse_quantity(&receipt["blockNumber"])?,
+            block,
             gas: parse_quantity(&receipt["gasUsed"])?,
             created: parse_address(&receipt["contractAddress"]),
             logs: receipt["logs"].clone(),
-        }))
+        })
+    }
+
+    /// Returns the contract that a transaction has created.
+    pub(crate) async fn created_contract(&self, hash: Hex) -> Result<EvmAddress> {
+        let mined = self.mined_despite_lag(hash).await?;
+        mined
+            .and_then(|mined| mined.created)
+            .ok_or(EvmError::NoContract)
+    }
+
+    /// Whether a transaction is pending or in a block.
+    pub(crate) async fn knows_transaction(&self, hash: Hex) -> Result<bool> {
+        self.read("eth_getTransactionByHash", json!([hex(&hash.0)]), |found| {
+            Ok(!found.is_null())
+        })
+        .await
     }
 
     pub(crate) async fn transaction_input(&self, hash: Hex) -> Result<Vec<u8>> {
-        parse_bytes(
-            &self
-                .request("eth_getTransactionByHash", json!([hex(&hash.0)]))
-                .await?["input"],
-        )
+        self.read("eth_getTransactionByHash", json!([hex(&hash.0)]), |found| {
+            parse_bytes(&found["input"])
+        })
+        .await
     }
 }
 

@@ -12,7 +12,7 @@ use wmall_runtime::folder::write_durably;
 use crate::error::{Result, invalid_error};
 
 const QUEUE_FILE_NAME: &str = "queue.json";
-const MAX_UNFINISHED_ITEMS: usize = 256;
+pub(crate) const MAX_UNFINISHED_ITEMS: usize = 256;
 
 /// The gateway's progress through one queue.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -32,6 +32,11 @@ impl Cursor {
             self.next += 1;
         }
         self.open.clone()
+    }
+
+    /// Whether any of the first `length` items is unfinished.
+    pub(crate) fn has_items_before(&self, length: u64) -> bool {
+        self.next < length || !self.open.is_empty()
     }
 
     pub(crate) fn has_room(&self) -> bool {

@@ -10,7 +10,6 @@ use wmall_ledger::TransactionId;
 use crate::error::{EvmError, NonFatalProblems, Result, Revert};
 use crate::ledger::{bridge, fetch_committee_votes, open_transfers};
 use crate::messages::{Message, quorum_signatures, valid_signatures};
-use crate::node::At;
 use crate::token::TokenContract;
 use crate::wallet::Wallet;
 
@@ -51,7 +50,7 @@ pub async fn relay(
 ) -> Result<Relayed> {
     let bridge = bridge(chain).await?;
     let token = TokenContract::open(&wallet.node, &bridge.token).await?;
-    let mut status = token.status(At::Latest).await?;
+    let mut status = token.status(wallet.node.pin_latest().await?).await?;
     let mut done = Relayed::default();
 
     let Some(mandate) = bridge
@@ -107,13 +106,22 @@ pub async fn relay(
 
     let is_open = !status.is_paused && bridge.open_mandate().is_some();
     let mut problems = NonFatalProblems::default();
+    let transfers = open_transfers(chain).await?;
+    let mut head = None;
     for OpenTransfer {
         transfer, votes, ..
-    } in &open_transfers(chain).await?
+    } in &transfers
     {
-        if only.is_some_and(|id| id != transfer.id)
-            || token.is_minted(transfer.id, At::Latest).await?
-        {
+        if only.is_some_and(|id| id != transfer.id) {
+            continue;
+        }
+
+        // Each mint takes a block, and a provider keeps only the state of its newest blocks.
+        let at = match head {
+            Some(at) => at,
+            None => *head.insert(wallet.node.pin_latest().await?),
+        };
+        if token.is_minted(transfer.id, at).await? {
             continue;
         }
 
@@ -129,12 +137,16 @@ pub async fn relay(
             continue;
         };
 
+        head = None;
         match token.mint(wallet, transfer, signatures).await {
             Ok(_) => done.sent += 1,
             Err(EvmError::Reverted(Revert::Expired)) => {}
             Err(EvmError::Reverted(Revert::OutsideLimits | Revert::Paused)) => done.waiting += 1,
             // The failure is harmless, because another relay has already minted this transfer.
-            Err(_) if token.is_minted(transfer.id, At::Latest).await? => {}
+            Err(_)
+                if token
+                    .is_minted(transfer.id, wallet.node.pin_latest().await?)
+                    .await? => {}
             Err(why @ (EvmError::Reverted(_) | EvmError::Failed(_))) => {
                 problems.add(format!("transfer {}: {why}", transfer.id))
             }

@@ -15,6 +15,7 @@ use crate::error::{EvmError, NonFatalProblems, Result, invalid_error};
 use crate::ledger::{bridge, execute_ledger_action, fetch_committee_votes, open_transfers};
 use crate::messages::{Message, mandate_hash};
 use crate::node::{At, Block};
+use crate::pass::PassOutcome;
 use crate::token::{TokenContract, TokenStatus};
 use crate::wallet::Wallet;
 
@@ -134,82 +135,105 @@ impl Signer<'_> {
         self.attest(Vec::from_iter(attestation)).await
     }
 
-    /// Votes on each unfinished transfer from the ledger to the EVM chain. Reports that its tokens
-    /// were minted, or that its deadline has passed. If neither is the case, signs an approval to
-    /// mint them.
-    async fn attest_transfers(
+    /// Returns this signer's missing vote on an unfinished transfer to the EVM chain. The vote
+    /// reports that its tokens were minted, or that its deadline has passed. If neither is the case,
+    /// the vote is an approval to mint them.
+    async fn vote_on_transfer(
         &self,
-        BridgeSnapshot {
-            bridge,
-            token,
-            block,
-            ..
-        }: &BridgeSnapshot<'_>,
+        view: &BridgeSnapshot<'_>,
         mandate: &Mandate,
+        open: &OpenTransfer,
+    ) -> Result<Option<Attestation>> {
+        let transfer = &open.transfer;
+        let id = transfer.id;
+        let minted = Attestation::Minted { transfer: id };
+        if transfer.progress != Progress::Open || self.has_voted(&open.votes, &minted, mandate) {
+            return Ok(None);
+        }
+
+        let attestation = if view.token.is_minted(id, view.block.at).await? {
+            minted
+        } else if view.block.time_s > transfer.deadline_s {
+            Attestation::Expired {
+                transfer: id,
+                block: view.block.number,
+                time_s: view.block.time_s,
+            }
+        } else if open.is_frozen {
+            // Without approvals the transfer expires, and its sender gets a refund.
+            return Ok(None);
+        } else {
+            let committee = mandate.number;
+            Attestation::Approve {
+                transfer: id,
+                signature: self.sign(
+                    &view.bridge,
+                    Message::Mint {
+                        committee,
+                        transfer,
+                    },
+                ),
+            }
+        };
+
+        // The list of transfers is unverified, so check the transfer against a proof.
+        let is_due = !self.has_voted(&open.votes, &attestation, mandate)
+            && self.chain.table_entry(&TRANSFERS, &id).await? == Some(*transfer);
+        Ok(is_due.then_some(attestation))
+    }
+
+    /// Returns this signer's missing vote on a finalized burn.
+    async fn vote_on_burn(
+        &self,
+        view: &BridgeSnapshot<'_>,
+        mandate: &Mandate,
+        number: u64,
+    ) -> Result<Option<Attestation>> {
+        if self.chain.table_entry(&BURNS, &number).await?.is_some() {
+            return Ok(None);
+        }
+
+        let (to, units) = view.token.burnt(number, view.block.at).await?;
+        self.attestation_if_not_yet_voted(Attestation::Burnt { number, to, units }, mandate)
+            .await
+    }
+
+    /// Submits one transaction with the votes on the first items that lack one. If an item fails, the
+    /// votes before it are still submitted, so that the next pass gets further.
+    async fn attest_each<T>(
+        &self,
+        items: impl IntoIterator<Item = T>,
+        vote_on: impl AsyncFn(T) -> Result<Option<Attestation>>,
     ) -> Result<()> {
         let mut all = Vec::new();
-        for OpenTransfer {
-            transfer,
-            votes,
-            is_frozen,
-            ..
-        } in &open_transfers(self.chain).await?
-        {
-            let id = transfer.id;
-            let attestation = if token.is_minted(id, block.at).await? {
-                Attestation::Minted { transfer: id }
-            } else if block.time_s > transfer.deadline_s {
-                Attestation::Expired {
-                    transfer: id,
-                    block: block.number,
-                    time_s: block.time_s,
-                }
-            } else if *is_frozen {
-                // Without approvals the transfer expires, and its sender gets a refund.
-                continue;
-            } else {
-                Attestation::Approve {
-                    transfer: id,
-                    signature: self.sign(
-                        bridge,
-                        Message::Mint {
-                            committee: mandate.number,
-                            transfer,
-                        },
-                    ),
-                }
-            };
-
-            // The list of transfers is unverified, so check the transfer against a proof.
-            if !self.has_voted(votes, &attestation, mandate)
-                && transfer.progress == Progress::Open
-                && self.chain.table_entry(&TRANSFERS, &id).await? == Some(*transfer)
-            {
-                all.push(attestation);
-            }
-            if all.len() == MAX_ATTESTATIONS {
+        let mut outcome = Ok(());
+        for item in items {
+            outcome = vote_on(item).await.map(|vote| all.extend(vote));
+            if outcome.is_err() || all.len() == MAX_ATTESTATIONS {
                 break;
             }
         }
 
-        self.attest(all).await
+        self.attest(all).await.and(outcome)
+    }
+
+    async fn attest_transfers(&self, view: &BridgeSnapshot<'_>, mandate: &Mandate) -> Result<()> {
+        let transfers = open_transfers(self.chain).await?;
+        self.attest_each(transfers, async |open| {
+            self.vote_on_transfer(view, mandate, &open).await
+        })
+        .await
     }
 
     async fn attest_burns(&self, view: &BridgeSnapshot<'_>, mandate: &Mandate) -> Result<()> {
-        let mut all = Vec::new();
-        for number in (view.bridge.next_burn..view.status.burns).take(MAX_ATTESTATIONS) {
-            let (to, units) = view.token.burnt(number, view.block.at).await?;
-            if let Some(attestation) = self
-                .attestation_if_not_yet_voted(Attestation::Burnt { number, to, units }, mandate)
-                .await?
-                && self.chain.table_entry(&BURNS, &number).await?.is_none()
-            {
-                all.push(attestation);
-            }
-        }
-        self.attest(all).await
+        let numbers = (view.bridge.next_burn..view.status.burns).take(MAX_ATTESTATIONS);
+        self.attest_each(numbers, async |number| {
+            self.vote_on_burn(view, mandate, number).await
+        })
+        .await
     }
 
+    /// Adds the bridge's problems to `problems`, and returns the token's latest state.
     async fn check_bridge_health(
         &self,
         BridgeSnapshot {
@@ -219,7 +243,7 @@ impl Signer<'_> {
             ..
         }: &BridgeSnapshot<'_>,
         problems: &mut NonFatalProblems,
-    ) -> Result<()> {
+    ) -> Result<TokenStatus> {
         problems.ok_or_record("finalized EVM blocks", block.check_recent());
         problems.ok_or_record(
             "this signer cannot pause the token",
@@ -251,15 +275,14 @@ impl Signer<'_> {
             .into_iter()
             .filter(|(holds, _)| !holds)
             .for_each(|(_, problem)| problems.add(problem));
-        Ok(())
+        Ok(latest)
     }
 
-    /// Submits the missing attestations and checks the bridge's health. Returns the number of the
-    /// finalized block.
+    /// Submits the missing attestations and checks the bridge's health.
     pub(crate) async fn attest_and_check_bridge(
         &self,
         problems: &mut NonFatalProblems,
-    ) -> Result<u64> {
+    ) -> Result<PassOutcome> {
         // Read the EVM block before the ledger. Every transfer that was minted up to that block is
         // then already in the ledger's state.
         let block = self.wallet.node.block("finalized").await?;
@@ -290,9 +313,11 @@ impl Signer<'_> {
             problems.ok_or_record("burns", self.attest_burns(&view, own).await);
         }
 
-        self.check_bridge_health(&view, problems)
-            .await
-            .map(|()| view.block.number)
+        let latest = self.check_bridge_health(&view, problems).await?;
+        Ok(PassOutcome {
+            has_work: latest.burns > view.bridge.next_burn,
+            ..PassOutcome::idle(view.block.number)
+        })
     }
 
     /// Stops the ledger's side of the bridge.
@@ -300,20 +325,20 @@ impl Signer<'_> {
         execute_ledger_action(self.chain, self.key, Act::Pause.body()).await
     }
 
-    /// Stops the token's mints and burns. This does not need the ledger.
+    /// Stops the token's mints and burns. This does not need the ledger, and ignores the wallet's
+    /// limits on fees.
     pub async fn pause_token(&self, token: &Token) -> Result<()> {
         let token = TokenContract::open(&self.wallet.node, token).await?;
+        let wallet = &self.wallet.for_emergency();
         for _ in 1..MAX_TOKEN_PAUSE_ATTEMPTS {
-            match token.pause(self.wallet).await {
+            match token.pause(wallet).await {
                 // This signer's relay task sends with the same EVM key, and may have used the nonce
-                // first. Wait and retry.
-                Err(EvmError::InDoubt { .. } | EvmError::Rejected(_)) => {
-                    tokio::time::sleep(std::time::Duration::from_secs(1)).await
-                }
+                // first. A second pause is harmless.
+                Err(EvmError::InDoubt { .. }) => {}
                 result => return result.map(drop),
             }
         }
-        token.pause(self.wallet).await.map(drop)
+        token.pause(wallet).await.map(drop)
     }
 
     /// Votes to end the current pause on both chains. Once a quorum has voted, a relay resumes the
@@ -322,7 +347,7 @@ impl Signer<'_> {
         let bridge = bridge(self.chain).await?;
         let status = TokenContract::open(&self.wallet.node, &bridge.token)
             .await?
-            .status(At::Latest)
+            .status(self.wallet.node.pin_latest().await?)
             .await?;
         if !status.is_paused && bridge.paused_by.is_none() {
             return Err(invalid_error("no signer has paused the bridge"));

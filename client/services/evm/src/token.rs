@@ -9,7 +9,7 @@ use wmall_ledger::{AccountId, TransactionId};
 
 use crate::abi::AbiValue::{self, Word};
 use crate::abi::{abi_address, abi_bytes, abi_uint, encode, encode_call, to_number};
-use crate::error::{EvmError, Result, invalid_error};
+use crate::error::{Result, invalid_error};
 use crate::messages::encode_signer_addresses;
 use crate::node::{At, Mined, Node};
 use crate::wallet::Wallet;
@@ -98,11 +98,7 @@ impl<'a> TokenContract<'a> {
         ledger: [u8; 32],
         mandate: &Mandate,
     ) -> Result<Token> {
-        let address = node
-            .mined(hash)
-            .await?
-            .and_then(|mined| mined.created)
-            .ok_or(EvmError::NoContract)?;
+        let address = node.created_contract(hash).await?;
         if node.transaction_input(hash).await? != creation_code(ledger, mandate) {
             return Err(invalid_error(
                 "the token was deployed with other code, signers or limits, or for another ledger",
@@ -168,7 +164,7 @@ impl<'a> TokenContract<'a> {
 
     async fn send(&self, wallet: &Wallet, function: &str, arguments: &[AbiValue]) -> Result<Mined> {
         // Check that the contract exists, because a call to an address without code would succeed.
-        self.status(At::Latest).await?;
+        self.status(self.node.pin_latest().await?).await?;
         wallet
             .send(Some(self.address), encode_call(function, arguments))
             .await

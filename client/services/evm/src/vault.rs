@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use serde_json::json;
 use wmall_chain_api::{Hex, parse_amount};
 use wmall_chain_runtime::evm::{EvmAddress, Vault, VaultQuote, keccak};
 use wmall_chain_runtime::point::POINT_DECIMALS;
@@ -12,7 +13,7 @@ use wmall_ledger::json::Decimal;
 use crate::abi::AbiValue::Word;
 use crate::abi::{abi_address, abi_uint, encode, encode_call, to_address, to_number};
 use crate::error::{EvmError, Result, Revert, invalid_error};
-use crate::node::{At, Mined, Node};
+use crate::node::{At, Mined, Node, hex};
 use crate::wallet::Wallet;
 
 /// A client of a gateway's vault contract. Its EVM node has been checked to serve the contract's
@@ -81,15 +82,17 @@ pub(crate) fn encode_pay_call(id: Hex, to: EvmAddress, units: u64) -> Vec<u8> {
     )
 }
 
+pub(crate) async fn coin_decimals(node: &Node, coin: EvmAddress) -> Result<u64> {
+    node.call_view_function(coin, encode_call("decimals()", &[]), At::Latest)
+        .await
+        .map(|[decimals]| to_number(decimals))
+}
+
 /// Returns how many decimals a price may have, so that each base unit of POINT is a whole number of
 /// the coin's base units.
 async fn price_decimals(node: &Node, coin: EvmAddress) -> Result<u8> {
-    match node
-        .call_view_function(coin, encode_call("decimals()", &[]), At::Latest)
-        .await?
-        .map(to_number)
-    {
-        [decimals @ 4..=18] => Ok(decimals as u8 - POINT_DECIMALS),
+    match coin_decimals(node, coin).await? {
+        decimals @ 4..=18 => Ok(decimals as u8 - POINT_DECIMALS),
         _ => Err(invalid_error("the stablecoin must have 4 to 18 decimals")),
     }
 }
@@ -212,11 +215,41 @@ impl<'a> VaultContract<'a> {
             != [[0; 32]])
     }
 
-    pub(crate) async fn payout_count(&self) -> Result<u64> {
+    pub(crate) async fn payout_count(&self, at: At) -> Result<u64> {
         self.node
-            .call_view_function(self.address, encode_call("payouts()", &[]), At::Latest)
+            .call_view_function(self.address, encode_call("payouts()", &[]), at)
             .await
             .map(|[count]| to_number(count))
+    }
+
+    /// Fails with [`EvmError::VaultFrozen`] unless the coin lets the vault transfer its whole balance.
+    /// `status` must be that of the block `at`.
+    pub async fn check_can_pay_out(&self, status: &VaultStatus, at: At) -> Result<()> {
+        // No issuer has a reason to block this address. ERC-20 requires that a transfer of 0 is
+        // treated like any other, so the check also works for an empty vault.
+        let recipient = to_address(keccak(b"wmall payout probe"));
+        let amount = u128::from(status.balance) * u128::from(status.rate);
+        let transfer = encode_call(
+            "transfer(address,uint256)",
+            &[abi_address(recipient), abi_uint(amount)],
+        );
+
+        // A coin reports a failure by reverting or by returning false. Some return nothing.
+        let call = json!({ "from": self.address, "to": status.coin, "data": hex(&transfer) });
+        match self
+            .node
+            .simulate(call, at, |output| Ok(output != [0; 32]))
+            .await
+        {
+            Ok(false) | Err(EvmError::Reverted(_)) => Err(EvmError::VaultFrozen),
+            // Some nodes report a revert without data like any other error. It was a revert if the
+            // node answers another call in this block.
+            Err(EvmError::Rejected(_)) => {
+                self.payout_count(at).await?;
+                Err(EvmError::VaultFrozen)
+            }
+            simulated => simulated.map(drop),
+        }
     }
 
     /// Returns the recipient and the units of a deposit.
@@ -239,22 +272,20 @@ impl<'a> VaultContract<'a> {
     }
 
     /// Approves and deposits the wallet's coins, to buy `units` of POINT for the ledger account
-    /// `to`.
+    /// `to`. An approval that an earlier attempt has made is used as it is.
     pub async fn deposit(&self, wallet: &Wallet, to: AccountId, units: u64) -> Result<Mined> {
-        let status = self.status(At::Latest).await?;
+        let head = self.node.pin_latest().await?;
+        let status = self.status(head).await?;
         status.check(units)?;
+        self.check_can_pay_out(&status, head).await?;
 
         let amount = u128::from(units) * u128::from(status.rate);
+        let is_short = |held: &[u8]| *held < encode(&[abi_uint(amount)])[..];
         let own = || abi_address(wallet.key.address());
-        let [balance] = self
-            .node
-            .call_view_function(
-                status.coin,
-                encode_call("balanceOf(address)", &[own()]),
-                At::Latest,
-            )
-            .await?;
-        if balance[..] < encode(&[abi_uint(amount)])[..] {
+        let read_coin = |call| self.node.call_view_function(status.coin, call, head);
+
+        let [balance] = read_coin(encode_call("balanceOf(address)", &[own()])).await?;
+        if is_short(&balance) {
             return Err(EvmError::Reverted(Revert::Underfunded));
         }
 
@@ -267,20 +298,18 @@ impl<'a> VaultContract<'a> {
                 ),
             )
         };
-        let allowance = encode_call(
+        let [allowance] = read_coin(encode_call(
             "allowance(address,address)",
             &[own(), abi_address(self.address)],
-        );
-        // Some coins require an allowance to be reset to zero before it is changed.
-        if self
-            .node
-            .call_view_function(status.coin, allowance, At::Latest)
-            .await?
-            != [[0; 32]]
-        {
-            approve(0).await?;
+        ))
+        .await?;
+        if is_short(&allowance) {
+            // Some coins require an allowance to be reset to zero before it is changed.
+            if allowance != [0; 32] {
+                approve(0).await?;
+            }
+            approve(amount).await?;
         }
-        approve(amount).await?;
 
         wallet
             .send(

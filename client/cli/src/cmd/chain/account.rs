@@ -22,15 +22,17 @@ pub(crate) enum AccountArg {
     Key(PathBuf),
 }
 
+pub(super) fn key_file_failure(file: &Path, error: &wmall_chain_api::FileError) -> Failure {
+    let failure = Failure::local("cannot load the key file", error);
+    if file.exists() {
+        failure
+    } else {
+        failure.hint("check the path; `wmall chain key new FILE` creates a key")
+    }
+}
+
 pub(crate) fn load_key_file(file: &Path) -> Outcome<KeyFile> {
-    KeyFile::load(file).map_err(|e| {
-        let failure = Failure::local("cannot load the key file", &e);
-        if file.exists() {
-            failure
-        } else {
-            failure.hint("check the path; `wmall chain key new FILE` creates a key")
-        }
-    })
+    KeyFile::load(file).map_err(|error| key_file_failure(file, &error))
 }
 
 /// Returns the account's id, loading its key file if necessary.

@@ -268,7 +268,13 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
     match command {
         ChainCommand::Council(command) => council::run(context, &chain, command).await,
         ChainCommand::Ready { key, address, out } => {
-            council::write_readiness_statement(&chain, &load_key_file(&key)?, &address, &out).await
+            council::write_readiness_statement(
+                &chain,
+                &super::protected_key::open_signing_key(&key)?,
+                &address,
+                &out,
+            )
+            .await
         }
         ChainCommand::Audit { from, to, trust } => {
             export::audit_block_range(context, &chain, from, to, trust).await

@@ -9,7 +9,8 @@ use wmall_chain_runtime::channels::{self, channel_name};
 use wmall_ledger::{Genesis, NEWEST_PROTOCOL, Predecessor};
 use wmall_proto::BucketName;
 
-use super::account::{load_key_file, parse_key};
+use super::account::parse_key;
+use super::protected_key::open_signing_key;
 use crate::cmd::prelude::*;
 
 #[derive(Debug, Subcommand)]
@@ -182,7 +183,12 @@ pub(crate) fn run_genesis_command(context: &Context, command: GenesisCommand) ->
             ))
         }
         GenesisCommand::Add { dir, key, address } => {
-            let added = GenesisFiles::new(&dir).add(&load_key_file(&key)?, &address.to_string());
+            let key = open_signing_key(&key)?;
+            let files = GenesisFiles::new(&dir);
+            let address = address.to_string();
+
+            let signature = key.sign(&files.entry_digest(&address).map_err(|e| failed(&e))?)?;
+            let added = files.add_signed(key.public(), &address, signature);
             line(&added.map_err(|e| failed(&e))?.display().to_string())
         }
         GenesisCommand::Verify { dir, successor_of } => {

@@ -1,8 +1,10 @@
 //! `wmall chain key`: creates and shows account keys, and exports and imports passphrase-encrypted copies.
 
 use wmall_chain_api::SealError;
+use wmall_keys::SigningKey;
 
 use super::account::load_key_file;
+use super::protected_key::{ProtectionArgs, open_public_key};
 use super::transaction::ExecuteArgs;
 use crate::cmd::prelude::*;
 
@@ -13,8 +15,10 @@ pub(crate) enum KeyCommand {
         /// Key file to create.
         file: PathBuf,
         /// The existing account that the key will sign for, once its guardians or the council have agreed.
-        #[arg(long)]
+        #[arg(long, conflicts_with_all = ["encrypt", "pkcs11_module"])]
         account: Option<AccountId>,
+        #[command(flatten)]
+        protection: ProtectionArgs,
     },
     /// Print the public key and the account's address of a key file.
     Show {
@@ -72,20 +76,27 @@ pub(crate) struct KeySummary {
 }
 
 pub(crate) async fn run_key_command(context: &Context, command: KeyCommand) -> Outcome {
-    let key = match command {
+    let key: SigningKey = match command {
         KeyCommand::Rotate { out, execute } => {
             return super::recovery::rotate_account_key(context, &out, &execute).await;
         }
-        KeyCommand::New { file, account } => {
+        KeyCommand::New {
+            file, protection, ..
+        } if !protection.is_plain() => {
+            let key = protection.create_key(&file)?;
+            context.print_notice(format!("created {}", file.display()));
+            key
+        }
+        KeyCommand::New { file, account, .. } => {
             let key =
                 KeyFile::generate().map_err(|e| Failure::local("cannot generate a key", &e))?;
             let key = key.for_account(account.unwrap_or(key.account()));
             key.save(&file)
                 .map_err(|e| Failure::local("cannot write the key file", &e))?;
             context.print_notice(format!("created {}", file.display()));
-            key
+            key.into()
         }
-        KeyCommand::Show { file } => load_key_file(&file)?,
+        KeyCommand::Show { file } => open_public_key(&file)?,
         KeyCommand::Export {
             file,
             out,
@@ -95,7 +106,7 @@ pub(crate) async fn run_key_command(context: &Context, command: KeyCommand) -> O
             key.seal(&out, &passphrase.read_passphrase(true)?)
                 .map_err(encrypted_key_failure)?;
             context.print_notice(format!("created {}", out.display()));
-            key
+            key.into()
         }
         KeyCommand::Import {
             file,
@@ -111,7 +122,7 @@ pub(crate) async fn run_key_command(context: &Context, command: KeyCommand) -> O
             key.save(&out)
                 .map_err(|e| Failure::local("cannot write the key file", &e))?;
             context.print_notice(format!("created {}", out.display()));
-            key
+            key.into()
         }
     };
 
@@ -136,7 +147,7 @@ fn encrypted_key_failure(error: SealError) -> Failure {
 impl PassphraseArgs {
     /// Reads the passphrase from the file or the terminal. At the terminal, a new passphrase must be entered
     /// twice.
-    fn read_passphrase(&self, is_new: bool) -> Outcome<String> {
+    pub(super) fn read_passphrase(&self, is_new: bool) -> Outcome<String> {
         let found = match &self.passphrase_file {
             Some(file) => {
                 let text = wmall_runtime::text::read(file)

@@ -16,6 +16,7 @@ pub(crate) mod key;
 pub(crate) mod payment;
 pub(crate) mod positions;
 pub(crate) mod prelude;
+pub(crate) mod protected_key;
 pub(crate) mod receipt;
 mod recovery;
 pub(crate) mod status;

@@ -295,19 +295,21 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
             address,
             out,
         } => {
-            let key = load_key_file(&sign.key)?;
+            let key = crate::cmd::chain::protected_key::open_signing_key(&sign.key)?;
             let member = member.checked_account_id(chain).await?;
             if key.account() == member {
                 return Err(Failure::usage("this is the member's key, not a node's")
                     .hint("use the node's validator.key"));
             }
 
-            let node = Node::sign(
-                &chain.genesis().id(),
-                &member,
-                address.to_string(),
-                (key.public(), &key.signer()),
-            );
+            let node = key.with_signer(|signer| {
+                Node::sign(
+                    &chain.genesis().id(),
+                    &member,
+                    address.to_string(),
+                    (key.public(), signer),
+                )
+            })?;
             check_safe_to_overwrite::<Node>(&out)?;
             replace_file_atomically(&out, &encode(&node))?;
 

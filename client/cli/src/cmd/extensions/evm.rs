@@ -4,13 +4,14 @@ use wmall_chain_runtime::evm::{Act, EvmAddress, Token, Vault, withdrawal_referen
 use wmall_chain_runtime::members::Status;
 use wmall_chain_runtime::reserve;
 use wmall_client::PlanError;
-use wmall_evm::{At, Role, TokenContract, VaultContract, Wallet, bridge, overview, vault_of};
+use wmall_evm::{At, Role, TokenContract, VaultContract, Wallet, bridge};
 use wmall_ledger::TransactionId;
 
 use super::evm_daemon::{self, InitArgs, VaultArgs};
 use super::evm_options::{
-    self, BridgeCommitteeArgs, EvmNodeArgs, KeyCommand, WalletArgs, parse_hash,
+    self, BridgeCommitteeArgs, EvmNodeArgs, KeyCommand, WalletArgs, chosen_vault, parse_hash,
 };
+use super::evm_owner::{self, OwnerCommand};
 use super::evm_status::{self, Crossing};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::{format_wmall, parse_wmall};
@@ -156,7 +157,7 @@ pub(crate) enum EvmCommand {
     /// Initialise and run a member of the committee.
     #[command(subcommand)]
     Signer(RoleCommand<InitArgs>),
-    /// As a signer, stop both sides of the bridge.
+    /// As a signer, stop both sides of the bridge, whatever the gas costs.
     #[command(after_help = "wmall --config evm.toml evm pause")]
     Pause {
         /// The token's address, for when the ledger does not respond.
@@ -174,6 +175,9 @@ pub(crate) enum EvmCommand {
         after_help = "wmall --config evm.toml evm vault --coin $COIN --price 0.14 --owner $EVM_ADDRESS --daily-limit 50000 --minimum 50"
     )]
     Vault(VaultArgs),
+    /// As a vault's owner, change its terms, settle a payout, or take coins out.
+    #[command(subcommand)]
+    Owner(OwnerCommand),
 }
 
 impl EvmCommand {
@@ -189,17 +193,8 @@ impl StablecoinArgs {
     /// Returns the stablecoin vault of the payment gateway that `--gateway` names. Without that
     /// option, there must be exactly one vault. Fails if the gateway is not an active member.
     async fn active_gateway_vault(&self, chain: &ChainClient) -> Outcome<Vault> {
-        let gateway = match (self.gateway, &overview(chain).await?.vaults[..]) {
-            (Some(gateway), _) | (None, &[Vault { gateway, .. }]) => gateway,
-            (None, all) => {
-                let why = format!("{} gateways have a stablecoin vault", all.len());
-                return Err(
-                    Failure::usage(why).hint("choose one from `wmall evm status` with --gateway")
-                );
-            }
-        };
-
-        if chain.member(&gateway).await?.status != Status::Active {
+        let vault = chosen_vault(chain, self.gateway).await?;
+        if chain.member(&vault.gateway).await?.status != Status::Active {
             return Err(Failure::with_error_code(
                 "refused",
                 "the gateway has left, or is suspended or revoked",
@@ -207,7 +202,7 @@ impl StablecoinArgs {
             .hint("choose another with --gateway"));
         }
 
-        Ok(vault_of(chain, &gateway).await?)
+        Ok(vault)
     }
 }
 
@@ -447,6 +442,7 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
         EvmCommand::Gateway(command) => evm_daemon::run(context, Role::Gateway, command).await,
         EvmCommand::Pause { token } => evm_daemon::pause_bridge(context, token).await,
         EvmCommand::Resume => evm_daemon::vote_to_resume_bridge(context).await,
+        EvmCommand::Owner(command) => evm_owner::run(context, &command).await,
         EvmCommand::Vault(args) => evm_daemon::deploy_vault(context, args).await,
     }
 }

@@ -1,7 +1,7 @@
 //! The options and keys that the `wmall evm` commands share.
 
-use wmall_chain_runtime::evm::{EvmAddress, Mandate, Signatory};
-use wmall_evm::{EvmKey, Node, Wallet};
+use wmall_chain_runtime::evm::{EvmAddress, Mandate, Signatory, Vault};
+use wmall_evm::{EvmKey, Node, Wallet, overview, vault_of};
 
 use crate::cmd::equity::units::parse_wmall;
 use crate::cmd::files::read_at_most;
@@ -45,18 +45,53 @@ pub(crate) struct WalletArgs {
     /// File with the EVM key that signs and pays for gas, from `evm key`.
     #[arg(long, value_name = "FILE", env = "WMALL_EVM_KEY")]
     evm_key: PathBuf,
+    #[command(flatten)]
+    fees: FeeArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct FeeArgs {
     /// The highest price of gas.
     #[arg(long, value_name = "GWEI", default_value_t = Wallet::MAX_FEE_GWEI)]
     max_fee_gwei: u64,
+    /// The highest part of that price that goes to a block's producer.
+    #[arg(long, value_name = "GWEI", default_value_t = Wallet::MAX_TIP_GWEI)]
+    max_tip_gwei: u64,
+}
+
+impl FeeArgs {
+    pub(super) fn wallet(&self, context: &Context, node: Node, key: &Path) -> Outcome<Wallet> {
+        let mut wallet = Wallet::new(node, EvmKey::load(key)?);
+        wallet.max_fee_gwei = self.max_fee_gwei;
+        wallet.max_tip_gwei = self.max_tip_gwei;
+        wallet.timeout = context.timeout.unwrap_or(wallet.timeout);
+        Ok(wallet)
+    }
 }
 
 impl WalletArgs {
     pub(super) fn load_evm_wallet(&self, context: &Context) -> Outcome<Wallet> {
-        let mut wallet = Wallet::new(self.node.required_node()?, EvmKey::load(&self.evm_key)?);
-        wallet.max_fee_gwei = self.max_fee_gwei;
-        wallet.timeout = context.timeout.unwrap_or(wallet.timeout);
-        Ok(wallet)
+        self.fees
+            .wallet(context, self.node.required_node()?, &self.evm_key)
     }
+}
+
+/// Returns the vault of a payment gateway. Without a gateway, there must be exactly one vault.
+pub(super) async fn chosen_vault(
+    chain: &ChainClient,
+    gateway: Option<AccountId>,
+) -> Outcome<Vault> {
+    let gateway = match (gateway, &overview(chain).await?.vaults[..]) {
+        (Some(gateway), _) | (None, &[Vault { gateway, .. }]) => gateway,
+        (None, all) => {
+            let why = format!("{} gateways have a stablecoin vault", all.len());
+            return Err(
+                Failure::usage(why).hint("choose one from `wmall evm status` with --gateway")
+            );
+        }
+    };
+
+    Ok(vault_of(chain, &gateway).await?)
 }
 
 #[derive(Debug, Args)]

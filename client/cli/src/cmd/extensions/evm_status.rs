@@ -1,13 +1,13 @@
 //! `wmall evm status` and `wmall evm show`.
 
 use wmall_chain_runtime::evm::{
-    BURNS, Bridge, Mandate, Outbound, Overview, Progress, TRANSFERS, quorum,
+    BURNS, Bridge, Mandate, Outbound, Overview, Progress, TRANSFERS, Vault, quorum,
 };
 use wmall_chain_runtime::queries;
 use wmall_chain_runtime::reserve;
 use wmall_evm::{
-    At, Mined, Node, TokenContract, TokenStatus, VaultContract, VaultStatus, approvals, bridge,
-    overview, payout_id, vault_of,
+    At, EvmError, Mined, Node, TokenContract, TokenStatus, VaultBooks, VaultContract, VaultStatus,
+    approvals, bridge, overview, payout_id, vault_of,
 };
 use wmall_ledger::{LedgerEvent, TransactionId};
 
@@ -26,6 +26,18 @@ pub(crate) struct EvmStatus {
     token: Option<TokenStatus>,
     /// The state of each stablecoin vault on the EVM chain that the given node serves.
     terms: Vec<VaultStatus>,
+    /// The vaults with coins that nobody is owed. A vault is missing if the caller may not read its
+    /// gateway's records.
+    surpluses: Vec<VaultSurplus>,
+}
+
+/// The coins in a vault that nobody is owed, such as those that were sent straight to it.
+#[derive(Serialize, JsonSchema)]
+struct VaultSurplus {
+    gateway: AccountId,
+    /// The value of the coins, in units of POINT.
+    #[serde(with = "Decimal")]
+    units: u64,
 }
 
 #[derive(Clone, Copy, Serialize, JsonSchema)]
@@ -97,6 +109,7 @@ fn describe_evm_status(
         ledger,
         token,
         terms,
+        surpluses,
     }: &EvmStatus,
 ) -> String {
     let mut rows = vec![(
@@ -169,6 +182,13 @@ fn describe_evm_status(
                 ),
             ));
         }
+        for surplus in surpluses.iter().filter(|one| one.gateway == vault.gateway) {
+            let value = format_point_amount(surplus.units);
+            rows.push((
+                "surplus",
+                format!("coins worth {value} POINT back nothing; `evm owner sweep` returns them"),
+            ));
+        }
     }
 
     format_fields(
@@ -181,6 +201,34 @@ fn describe_evm_status(
     )
 }
 
+impl EvmStatus {
+    async fn add_vault(
+        &mut self,
+        chain: &ChainClient,
+        node: &Node,
+        vault: &Vault,
+    ) -> Result<(), EvmError> {
+        let contract = VaultContract::open(node, vault).await?;
+        let head = node.pin_latest().await?;
+        let books = VaultBooks::read(&contract, head).await?;
+        self.terms.push(books.status.clone());
+
+        match contract.check_can_pay_out(&books.status, head).await {
+            Err(frozen @ EvmError::VaultFrozen) => {
+                let problem = format!("vault {}: {frozen}", vault.address);
+                self.ledger.problems.push(problem);
+            }
+            checked => checked?,
+        }
+
+        let gateway = vault.gateway;
+        if let Ok(units @ 1..) = books.surplus(chain, vault, &contract).await {
+            self.surpluses.push(VaultSurplus { gateway, units });
+        }
+        Ok(())
+    }
+}
+
 pub(super) async fn print_evm_status(
     context: &Context,
     chain: &ChainClient,
@@ -190,6 +238,7 @@ pub(super) async fn print_evm_status(
         ledger: overview(chain).await?,
         token: None,
         terms: Vec::new(),
+        surpluses: Vec::new(),
     };
 
     if let Some(node) = &node {
@@ -198,7 +247,7 @@ pub(super) async fn print_evm_status(
             let status = async {
                 TokenContract::open(node, token)
                     .await?
-                    .status(At::Latest)
+                    .status(node.pin_latest().await?)
                     .await
             };
             shown.token = status.await.map_err(|why| warn(token.address, why)).ok();
@@ -216,16 +265,10 @@ pub(super) async fn print_evm_status(
             ));
         }
 
-        for vault in &shown.ledger.vaults {
-            let status = async {
-                VaultContract::open(node, vault)
-                    .await?
-                    .status(At::Latest)
-                    .await
-            };
-            shown
-                .terms
-                .extend(status.await.map_err(|why| warn(vault.address, why)));
+        for vault in shown.ledger.vaults.clone() {
+            if let Err(why) = shown.add_vault(chain, node, &vault).await {
+                warn(vault.address, why);
+            }
         }
     }
 
@@ -317,7 +360,7 @@ async fn burn_or_deposit_status(
         && let Ok(token) = TokenContract::open(node, &bridge.token).await
         && let Some(number) = token.burn_in(mined)
     {
-        let (to, units) = token.burnt(number, At::Latest).await?;
+        let (to, units) = token.burnt(number, node.pin_latest().await?).await?;
         let state = match chain.latest_entry(&BURNS, &number).await? {
             _ if !is_final => CrossingState::AwaitsFinality,
             None => CrossingState::AwaitsSigners,
@@ -334,7 +377,7 @@ async fn burn_or_deposit_status(
         if let Ok(vault) = VaultContract::open(node, vault).await
             && let Some(number) = vault.deposit_in(mined)
         {
-            let (to, units) = vault.deposited(number, At::Latest).await?;
+            let (to, units) = vault.deposited(number, node.pin_latest().await?).await?;
             let state = if is_final {
                 CrossingState::Deposited
             } else {
@@ -439,10 +482,16 @@ pub(super) async fn show_cross_chain_transfer(
         .hint("do not send it again; docs/guides/evm.md has the steps after a successor chain"));
     }
 
-    let found = match node.mined(id).await? {
+    let mut found = match node.mined(id).await? {
         Some(mined) => burn_or_deposit_status(chain, node, &mined).await?,
         None => stablecoin_withdrawal_status(chain, node, id).await?,
     };
+    if found.is_none()
+        && let Some(mined) = node.mined_despite_lag(id).await?
+    {
+        found = burn_or_deposit_status(chain, node, &mined).await?;
+    }
+
     let not_found = Failure::with_error_code(
         "not_found",
         "no block of either chain has a transfer, a burn, a deposit or a withdrawal with this id",

@@ -34,7 +34,7 @@ pub(crate) fn show_config_of_any_role(context: &Context, with_origin: bool) -> R
     } else if has(&["listen"]) && has(&["metadata"]) {
         settings::<wmall_gateway::ConfigFile>(&file)
     } else if has(&["name", "listen"]) {
-        settings::<wmall_chain::RawConfig>(&file)
+        settings::<wmall_chain::NodeFile>(&file)
     } else {
         settings::<wmall_client::ClientConfig>(&file)
     };

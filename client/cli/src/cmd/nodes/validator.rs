@@ -3,11 +3,13 @@
 use std::path::Path;
 
 use clap::{Args, Subcommand};
-use wmall_chain::{Config, InitOptions};
+use wmall_chain::{Config, InitError, InitOptions, NodeConfig};
+use wmall_chain_api::Hex;
 
 use super::node_config;
 use super::role::{self, RoleCommand};
 use super::show_config::show_config;
+use crate::cmd::chain::protected_key::ProtectionArgs;
 use crate::cmd::consent;
 use crate::cmd::context::Context;
 use crate::exit::Failure;
@@ -20,6 +22,8 @@ pub(crate) struct ValidatorInitArgs {
     /// starts, so that it cannot contradict its earlier votes.
     #[arg(long)]
     pub(crate) rejoin: bool,
+    #[command(flatten)]
+    protection: ProtectionArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -43,11 +47,32 @@ pub(crate) enum ValidatorCommand {
     },
 }
 
+impl From<InitError> for Failure {
+    fn from(error: InitError) -> Self {
+        Self::node_stopped("validator init", &error)
+    }
+}
+
+/// Creates the data directory, and the key if there is none. Returns the public key.
+fn init_validator(config: &Config, args: &ValidatorInitArgs) -> Result<Hex, Failure> {
+    let options = InitOptions {
+        rejoin: args.rejoin,
+    };
+    if args.protection.is_plain() {
+        return Ok(wmall_chain::init(config, options)?);
+    }
+
+    wmall_chain::init_with_new_key(config, options, |file| {
+        Ok(args.protection.create_key(file)?.public())
+    })
+}
+
 pub(crate) async fn run_validator_command(
     context: &Context,
     command: ValidatorCommand,
 ) -> Result<(), Failure> {
-    let config = Config::load(context.node_config_path()?)?;
+    let node = NodeConfig::load(context.node_config_path()?)?;
+    let config = &node.config;
     let command = match command {
         ValidatorCommand::Role(command) => command,
         ValidatorCommand::Resume { height, yes } => {
@@ -62,7 +87,7 @@ pub(crate) async fn run_validator_command(
             )
             .await?;
 
-            wmall_chain::resume(&config, height)
+            wmall_chain::resume(config, height)
                 .map_err(|why| Failure::from_validator_error(&why))?;
             return line(&format!(
                 "ready to vote after block {height}; start the validator once every member has run this \
@@ -70,7 +95,7 @@ pub(crate) async fn run_validator_command(
             ));
         }
         ValidatorCommand::Snapshot => {
-            let taken = wmall_chain::take_snapshot(&config)
+            let taken = wmall_chain::take_snapshot(config)
                 .map_err(|why| Failure::from_validator_error(&why))?;
             return line(&format!("{taken} is the block height of the snapshot"));
         }
@@ -80,17 +105,11 @@ pub(crate) async fn run_validator_command(
         RoleCommand::CheckConfig => node_config::report_config_check(
             context.node_config_path()?,
             "validator",
-            wmall_chain::check(&config),
+            wmall_chain::check_node(&node),
         ),
-        RoleCommand::ShowConfig => show_config::<wmall_chain::RawConfig>(context),
+        RoleCommand::ShowConfig => show_config::<wmall_chain::NodeFile>(context),
         RoleCommand::Init(args) => {
-            let key = wmall_chain::init(
-                &config,
-                InitOptions {
-                    rejoin: args.rejoin,
-                },
-            );
-            let key = key.map_err(|e| Failure::node_stopped("validator init", &e))?;
+            let key = init_validator(config, &args)?;
             line(&format!(
                 "validator {key}: start it with `validator run`, or first add it to a new chain with \
                  `chain genesis add`"
@@ -103,11 +122,12 @@ pub(crate) async fn run_validator_command(
                 "validator",
                 config.raw.name.as_str(),
             );
-            let load = |file: &Path| Config::load(file).map(|config| config.raw);
-            role::reload_on_hangup(context.node_config_path()?, config.raw.clone(), load)?;
+            let load = |file: &Path| NodeConfig::load(file).map(NodeConfig::into_file);
+            role::reload_on_hangup(context.node_config_path()?, node.clone().into_file(), load)?;
 
             let result =
-                wmall_chain::run(config, role::install_shutdown_handlers(exit_with_parent)?).await;
+                wmall_chain::run_node(node, role::install_shutdown_handlers(exit_with_parent)?)
+                    .await;
             result.map_err(|why| Failure::from_validator_error(&why))
         }
     }

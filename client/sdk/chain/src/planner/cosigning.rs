@@ -59,47 +59,23 @@ impl Planner<'_> {
         draft: Transaction,
         role: SigningAs,
     ) -> Result<CheckedDraft, PlanError> {
-        let unsigned = &draft.unsigned;
-        let id = unsigned.id();
-        let is_intact = draft
-            .signatures
-            .iter()
-            .all(|signed| Zip215.check(&signed.key, &id.0, &signed.signature));
-        let is_council = matches!(role, SigningAs::Council | SigningAs::LaterCouncil);
-        let is_decision = unsigned.sender == council()
-            && unsigned.fee_payer.is_none()
-            && has_decisions(&unsigned.body);
+        self.chain.check_draft_is_intact(&draft, role)?;
 
-        ensure_draft_condition(
-            decode_act(&unsigned.body).is_some(),
-            InvalidDraft::UnknownAction,
-        )?;
-        ensure_draft_condition(is_decision || !is_council, InvalidDraft::NoDecision)?;
-        ensure_draft_condition(
-            unsigned.chain == self.chain.genesis().id().0.0,
-            InvalidDraft::OtherChain,
-        )?;
-        ensure_draft_condition(
-            unsigned.valid_until_ms >= wmall_base::clock::now_ms(),
-            InvalidDraft::Expired,
-        )?;
-        ensure_draft_condition(is_intact, InvalidDraft::InvalidSignature)?;
-
+        let signer = self.key.public();
         match role {
             SigningAs::Party => ensure_draft_condition(
                 self.signs_for_any_party(&draft).await?,
                 InvalidDraft::NotParty,
             )?,
             SigningAs::Council | SigningAs::LaterCouncil => {
-                self.check_council_member(&draft, role).await?
+                self.chain
+                    .check_council_member(&draft, signer, role)
+                    .await?
             }
             SigningAs::Auditor => drop(self.audit(&draft).await?),
         }
 
-        Ok(CheckedDraft {
-            draft,
-            signer: self.key.public(),
-        })
+        Ok(CheckedDraft { draft, signer })
     }
 
     /// Decrypts the amounts of a hidden payment, as its auditor.
@@ -149,31 +125,72 @@ impl Planner<'_> {
         }
         Ok(false)
     }
+}
 
-    /// Checks that the planner's key and all earlier signers are on the council, and that the draft
-    /// declares enough signatures.
-    async fn check_council_member(
+impl ChainClient {
+    /// Like [`Planner::check_draft`] for a council member whose key is not a file. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn check_decision_for_signer(
+        &self,
+        draft: Transaction,
+        signer: PublicKey,
+        role: SigningAs,
+    ) -> Result<CheckedDraft, PlanError> {
+        self.check_draft_is_intact(&draft, role)?;
+        self.check_council_member(&draft, signer, role).await?;
+        Ok(CheckedDraft { draft, signer })
+    }
+
+    /// Makes the checks of a draft that do not depend on who signs it.
+    fn check_draft_is_intact(
         &self,
         draft: &Transaction,
         role: SigningAs,
     ) -> Result<(), InvalidDraft> {
-        let Ok((members, needed)) = self.chain.council().await else {
-            let is_founder = self
-                .chain
-                .genesis()
-                .council
-                .keys
-                .contains(&self.key.public());
+        let unsigned = &draft.unsigned;
+        let id = unsigned.id();
+        let is_intact = draft
+            .signatures
+            .iter()
+            .all(|signed| Zip215.check(&signed.key, &id.0, &signed.signature));
+        let is_council = matches!(role, SigningAs::Council | SigningAs::LaterCouncil);
+        let is_decision = unsigned.sender == council()
+            && unsigned.fee_payer.is_none()
+            && has_decisions(&unsigned.body);
+
+        ensure_draft_condition(
+            decode_act(&unsigned.body).is_some(),
+            InvalidDraft::UnknownAction,
+        )?;
+        ensure_draft_condition(is_decision || !is_council, InvalidDraft::NoDecision)?;
+        ensure_draft_condition(
+            unsigned.chain == self.genesis().id().0.0,
+            InvalidDraft::OtherChain,
+        )?;
+        ensure_draft_condition(
+            unsigned.valid_until_ms >= wmall_base::clock::now_ms(),
+            InvalidDraft::Expired,
+        )?;
+        ensure_draft_condition(is_intact, InvalidDraft::InvalidSignature)
+    }
+
+    /// Checks that `signer` and all earlier signers are on the council, and that the draft declares
+    /// enough signatures.
+    async fn check_council_member(
+        &self,
+        draft: &Transaction,
+        signer: PublicKey,
+        role: SigningAs,
+    ) -> Result<(), InvalidDraft> {
+        let Ok((members, needed)) = self.council().await else {
+            let is_founder = self.genesis().council.keys.contains(&signer);
             return ensure_draft_condition(
                 is_founder || role == SigningAs::LaterCouncil,
                 InvalidDraft::CouncilUnknown,
             );
         };
 
-        ensure_draft_condition(
-            members.contains(&self.key.public()),
-            InvalidDraft::NotOnCouncil,
-        )?;
+        ensure_draft_condition(members.contains(&signer), InvalidDraft::NotOnCouncil)?;
 
         let are_members = draft
             .signatures
@@ -198,9 +215,18 @@ impl CheckedDraft {
     ///
     /// [`InvalidDraft::NotParty`] if the draft was checked for another key, and
     /// [`InvalidDraft::Complete`] if a further signature would make the draft invalid.
-    pub fn sign(mut self, key: &KeyFile) -> Result<Transaction, InvalidDraft> {
+    pub fn sign(self, key: &KeyFile) -> Result<Transaction, InvalidDraft> {
         ensure_draft_condition(key.public() == self.signer, InvalidDraft::NotParty)?;
-        key.add_to(&mut self.draft);
+        self.sign_with(&key.signer())
+    }
+
+    /// Like [`Self::sign`], with the signer of the key that the draft was checked for. Internal and unstable.
+    #[doc(hidden)]
+    pub fn sign_with(
+        mut self,
+        signer: &dyn wmall_rbft::Signer,
+    ) -> Result<Transaction, InvalidDraft> {
+        wmall_chain_api::add_signature(&mut self.draft, self.signer, signer);
         ensure_draft_condition(
             self.draft.signatures.len() <= self.draft.unsigned.signatures.into(),
             InvalidDraft::Complete,

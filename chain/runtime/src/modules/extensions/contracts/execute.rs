@@ -5,7 +5,7 @@ use wmall_ledger::AcceptedPayments;
 use wmall_wasm::Function;
 
 use wmall_ledger::WORK_UNIT;
-use wmall_wasm::{MAX_CODE, Program};
+use wmall_wasm::{Encodings, MAX_CODE, Program, explain_rejection};
 
 use super::action::{Call, Event, Funds, MODULE_NAME};
 use super::error::Error;
@@ -41,10 +41,16 @@ fn join_arguments(context: &mut Context<'_, '_>, arguments: &[String]) -> Outcom
     Ok(input)
 }
 
-fn compile(code: &[u8]) -> Outcome<Arc<Program>> {
-    Program::load(code).map_err(|why| {
+fn compile(context: &Context<'_, '_>, code: &[u8]) -> Outcome<Arc<Program>> {
+    let encodings = if context.is_rule_active(Rule::PaddedTableIndexes) {
+        Encodings::Padded
+    } else {
+        Encodings::Short
+    };
+
+    Program::load_with(code, encodings).map_err(|why| {
         Error::InvalidCode {
-            reason: why.to_string(),
+            reason: explain_rejection(code, encodings, &why),
         }
         .into()
     })
@@ -53,7 +59,10 @@ fn compile(code: &[u8]) -> Outcome<Arc<Program>> {
 fn load_program(context: &Context<'_, '_>, contract: &Contract) -> Outcome<Arc<Program>> {
     ensure(contract.is_enabled, Error::Disabled)?;
     context.charge(contract.load_work);
-    compile(&context.get(&CODE, &contract.code).ok_or(Error::OverLimit)?)
+    compile(
+        context,
+        &context.get(&CODE, &contract.code).ok_or(Error::OverLimit)?,
+    )
 }
 
 /// Calls `run` with a prepaid work limit, and returns its result and the work used.
@@ -88,7 +97,7 @@ pub(super) fn deploy(
         )?;
         let input = join_arguments(context, arguments)?;
 
-        let program = compile(&code)?;
+        let program = compile(context, &code)?;
         let module = &program.instrumented;
         context.charge(module.load_work);
         let has_method = |name: &str| module.methods.iter().any(|method| method == name);

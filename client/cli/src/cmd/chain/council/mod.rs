@@ -17,9 +17,10 @@ use wmall_rbft::{Epoch, PublicKey, ValidatorSet};
 pub(crate) use self::decision::{Decision, compare_decision_with_chain};
 pub(crate) use self::parameters::AllParameters;
 pub(crate) use self::upgrade::check_validators_support_upgrade;
-use super::account::{Recipient, SignArgs, load_key_file, parse_key};
+use super::account::{Recipient, SignArgs, parse_key};
 use super::amount::{AmountArgs, AssetArg, AssetLabels};
 use super::draft::check_safe_to_overwrite;
+use super::protected_key::open_signing_key;
 use crate::cmd::prelude::*;
 
 // The option of the commands that draft a decision.
@@ -234,18 +235,17 @@ pub(crate) async fn run(
             print_decision(context, chain, &read_decision(&file)?).await
         }
         CouncilCommand::Sign { sign, force, file } => {
-            let key = load_key_file(&sign.key)?;
+            let key = open_signing_key(&sign.key)?;
             let role = if force {
                 SigningAs::LaterCouncil
             } else {
                 SigningAs::Council
             };
 
-            let signed = chain
-                .planner(&key)
-                .check_draft(read_decision(&file)?, role)
-                .await?
-                .sign(&key)?;
+            let checked = chain
+                .check_decision_for_signer(read_decision(&file)?, key.public(), role)
+                .await?;
+            let signed = key.with_signer(|signer| checked.sign_with(signer))??;
 
             print_decision(context, chain, &signed).await?;
             replace_file_atomically(&file, &encode(&signed))
@@ -348,23 +348,22 @@ pub(crate) async fn check_enough_validators_running(
 /// Writes a validator's signed statement that it is ready to join the validator set.
 pub(crate) async fn write_readiness_statement(
     chain: &ChainClient,
-    key: &KeyFile,
+    key: &wmall_keys::SigningKey,
     address: &wmall_proto::Address,
     out: &Path,
 ) -> Outcome {
     let epoch = Epoch(chain.validators().await?.epoch);
-    let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
-
-    check_safe_to_overwrite::<Ready>(out)?;
-    replace_file_atomically(
-        out,
-        &encode(&Ready::sign(
+    let ready = key.with_signer(|signer| {
+        Ready::sign(
             &chain.genesis().id(),
             epoch,
             address.to_string(),
-            signer,
-        )),
-    )?;
+            (key.public(), signer),
+        )
+    })?;
+
+    check_safe_to_overwrite::<Ready>(out)?;
+    replace_file_atomically(out, &encode(&ready))?;
 
     line(&format!(
         "{}: give this file to the council, which adds the validator with `chain council seats --add`",

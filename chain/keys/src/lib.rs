@@ -1,0 +1,12 @@
+//! Signing keys of validators and council members. A key is in a file, which can be encrypted, or in a
+//! PKCS#11 token. Unlike a file, a token can be slow or absent, so signing can fail.
+//!
+//! This crate is internal and unstable.
+
+mod key;
+mod pkcs11;
+mod token;
+mod token_file;
+
+pub use key::{KeyError, SigningKey};
+pub use token_file::TokenLocation;

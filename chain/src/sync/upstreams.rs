@@ -1,0 +1,140 @@
+//! Follows the chain through a few upstream nodes, instead of a quorum of validators.
+//!
+//! A follower with upstreams polls each of them for the newest checkpoint certificate, verifies it, and
+//! catches up to it like a validator that has fallen behind. A certificate carries a quorum's
+//! signatures, so an upstream can withhold blocks but cannot forge any, and one correct upstream is
+//! enough.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use wmall_chain_api::Hex;
+use wmall_ledger::{CertifiedCheckpoint, decode};
+use wmall_rbft::{Certificate, Epoch, PublicKey, VoteKind, Zip215};
+
+use crate::config::Upstream;
+use crate::network::{ChainTip, Peers, Request, Response, ValidatorReach};
+use crate::storage::ledger::Ledger;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_TIMEOUT: Duration = Duration::from_secs(5);
+/// A report that has passed through more followers is ignored. Otherwise two followers that are each
+/// other's upstream would keep repeating an old report.
+const MAX_HOPS: u8 = 8;
+
+/// This node's upstreams, with the result of the last poll of each. Empty for a node without upstreams.
+#[derive(Default)]
+pub(crate) struct Upstreams {
+    pub(crate) nodes: Vec<Upstream>,
+    polls: Mutex<BTreeMap<PublicKey, Result<ValidatorReach, String>>>,
+}
+
+impl Upstreams {
+    pub(crate) fn new(nodes: Vec<Upstream>) -> Self {
+        Self {
+            nodes,
+            polls: Mutex::default(),
+        }
+    }
+
+    fn lock_polls(&self) -> MutexGuard<'_, BTreeMap<PublicKey, Result<ValidatorReach, String>>> {
+        self.polls.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the best connection to the validators that a working upstream reports.
+    pub(crate) fn reach(&self) -> Option<ValidatorReach> {
+        let polls = self.lock_polls();
+        let working = polls.values().flatten();
+        working
+            .max_by_key(|reach| (reach.connected, std::cmp::Reverse(reach.hops)))
+            .copied()
+    }
+
+    /// Describes each upstream whose last poll has failed.
+    pub(crate) fn problems(&self) -> Vec<String> {
+        let polls = self.lock_polls();
+        let problem = |node: &Upstream| {
+            let why = polls.get(&node.key.0)?.as_ref().err()?;
+            Some(format!("{}: {why}", node.address))
+        };
+        self.nodes.iter().filter_map(problem).collect()
+    }
+
+    /// Polls one upstream forever, and passes each verified certificate that is new to `found`.
+    pub(crate) async fn poll(
+        self: Arc<Self>,
+        upstream: PublicKey,
+        peers: Arc<Peers>,
+        ledger: Arc<Ledger>,
+        found: impl Fn(Certificate),
+    ) {
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+
+            let asking = request_tip(&upstream, &peers, &ledger, &found);
+            let polled = tokio::time::timeout(POLL_TIMEOUT, asking)
+                .await
+                .unwrap_or(Err("it does not respond".into()));
+
+            let earlier = self.lock_polls().insert(upstream, polled.clone());
+            match (earlier.map(|poll| poll.map(drop)), polled) {
+                (earlier, Err(why)) if earlier != Some(Err(why.clone())) => {
+                    tracing::warn!(key = %Hex(upstream), why, "an upstream has failed")
+                }
+                (Some(Err(_)), Ok(_)) => {
+                    tracing::info!(key = %Hex(upstream), "following an upstream")
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+async fn request_tip(
+    upstream: &PublicKey,
+    peers: &Peers,
+    ledger: &Ledger,
+    found: &impl Fn(Certificate),
+) -> Result<ValidatorReach, String> {
+    let sets = peers.message_rules().validator_sets();
+    let set = sets.iter().last().ok_or("no validator set is known")?;
+    let request = Request::Tip(set.epoch());
+    let Response::Tip(tip) = peers.send_request(upstream, &request).await? else {
+        return Err("it has diverged from the chain".into());
+    };
+
+    let ChainTip { certificate, reach } = *tip;
+    let is_new = |new: &Certificate| {
+        new.vote.epoch == set.epoch() && new.vote.sequence.0 > ledger.heights().stable
+    };
+    if let Some(certificate) = certificate.filter(is_new) {
+        let is_valid = certificate.vote.kind == VoteKind::Checkpoint
+            && certificate.verify(&ledger.chain, set, &Zip215).is_ok();
+        if !is_valid {
+            return Err("it has sent a forged certificate".into());
+        }
+        found(certificate);
+    }
+
+    match reach {
+        Some(reach) if reach.hops < MAX_HOPS => Ok(ValidatorReach {
+            connected: reach.connected.min(set.size() as u64),
+            hops: reach.hops + 1,
+        }),
+        _ => Err("it has no working upstream itself".into()),
+    }
+}
+
+/// Returns the certificate that a follower in `epoch` needs next: the one that ends the epoch, or else
+/// the newest.
+pub(crate) fn next_certificate(ledger: &Ledger, epoch: Epoch) -> Option<Certificate> {
+    let state = ledger.state();
+    let stable = state.stable_checkpoint()?;
+    if stable.checkpoint.epoch <= epoch {
+        return Some(stable.certificate.clone());
+    }
+
+    let end = state.encoded_epoch_end_checkpoint(epoch).ok()??;
+    Some(decode::<CertifiedCheckpoint>(&end).ok()?.certificate)
+}
