@@ -15,7 +15,6 @@ use crate::encoded::Hex;
 use crate::files::{
     FileError, io_error_at, malformed_file_error, read_key, read_text_file, write_new_file,
 };
-use crate::sealed_key::SealError;
 
 const FILE_HEADER: &str = "wmall ed25519 secret key v1";
 /// The first line of a file that stands in for a key in a PKCS#11 token. Internal and unstable.
@@ -131,12 +130,7 @@ impl KeyFile {
                        `wmall chain key import FILE OUT` writes a plain key file, and `wmall wallet open --keystore FILE` \
                        opens a wallet's keystore";
             let passphrase = passphrase()?.ok_or_else(|| malformed_file_error(path, why))?;
-            return Self::unseal(path, &passphrase).map_err(|error| match error {
-                SealError::File(error) => error,
-                SealError::Passphrase(_) => {
-                    malformed_file_error(path, "wrong passphrase, or the file is damaged")
-                }
-            });
+            return Self::load_encrypted(path, &passphrase);
         }
 
         let mut lines = text.lines();

@@ -71,6 +71,16 @@ impl KeyFile {
         Ok(key.with_metadata_lines(path, text.lines())?)
     }
 
+    /// Like [`Self::unseal`], with the errors of [`Self::load`].
+    pub(crate) fn load_encrypted(path: &Path, passphrase: &str) -> Result<Self, FileError> {
+        Self::unseal(path, passphrase).map_err(|error| match error {
+            SealError::File(error) => error,
+            SealError::Passphrase(_) => {
+                malformed_file_error(path, "wrong passphrase, or the file is damaged")
+            }
+        })
+    }
+
     fn decrypt_pem_block(path: &Path, text: &str, passphrase: &str) -> Result<Self, SealError> {
         let wrong_format = || malformed_file_error(path, "not a passphrase-encrypted Ed25519 key");
         let (label, sealed) = SecretDocument::from_pem(text).map_err(|_| wrong_format())?;

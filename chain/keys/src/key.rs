@@ -10,6 +10,7 @@ use wmall_chain_base::{FileError, Hex, KeyFile, read_private_file};
 use wmall_ledger::AccountId;
 use wmall_rbft::{PublicKey, Signature, Signer};
 
+use crate::error::KeyError;
 use crate::pkcs11::TokenSession;
 use crate::token::TokenKey;
 use crate::token_file::{TokenFile, TokenLocation};
@@ -18,23 +19,6 @@ use crate::token_file::{TokenFile, TokenLocation};
 const SIGN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often [`SigningKey::sign_patiently`] asks whether to keep waiting.
 const WAIT_STEP: Duration = Duration::from_millis(200);
-
-/// Why a key cannot be created, or cannot sign.
-#[derive(Debug, Clone, thiserror::Error)]
-pub enum KeyError {
-    #[error("the token's PIN is not set; WMALL_KEY_PASSPHRASE_FILE names the file that holds it")]
-    NoPin,
-    #[error(
-        "the token rejects the PIN, which is not tried again, because that could lock the token"
-    )]
-    PinRejected,
-    #[error("the token does not respond")]
-    Timeout,
-    #[error("the token cannot be used: {0}")]
-    Token(String),
-    #[error("{0}")]
-    File(String),
-}
 
 #[derive(Clone)]
 enum KeyLocation {

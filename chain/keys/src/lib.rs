@@ -3,10 +3,12 @@
 //!
 //! This crate is internal and unstable.
 
+mod error;
 mod key;
 mod pkcs11;
 mod token;
 mod token_file;
 
-pub use key::{KeyError, SigningKey};
+pub use error::KeyError;
+pub use key::SigningKey;
 pub use token_file::TokenLocation;

@@ -9,7 +9,7 @@ use cryptoki::session::{Session, UserType};
 use cryptoki::types::AuthPin;
 use wmall_rbft::{PublicKey, Signature};
 
-use crate::key::KeyError;
+use crate::error::KeyError;
 use crate::token_file::TokenLocation;
 
 /// The DER encoding of Ed25519's object identifier, 1.3.101.112 (RFC 8410).

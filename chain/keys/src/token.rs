@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use cryptoki::object::ObjectHandle;
 use wmall_rbft::{Checker, PublicKey, Signature, Zip215};
 
-use crate::key::KeyError;
+use crate::error::KeyError;
 use crate::pkcs11::TokenSession;
 use crate::token_file::TokenFile;
 

@@ -148,13 +148,9 @@ impl Engine {
             let own = self.parts.local_events.clone();
             let found = move |certificate| drop(own.send(LocalEvent::Found(Box::new(certificate))));
 
-            let upstreams = peers.upstreams.clone();
-            self.tasks.spawn_boxed(upstreams.poll(
-                node.key.0,
-                peers.clone(),
-                ledger.clone(),
-                found,
-            ));
+            let polling =
+                crate::sync::poll_upstream(node.key.0, peers.clone(), ledger.clone(), found);
+            self.tasks.spawn_boxed(polling);
         }
     }
 

@@ -25,6 +25,7 @@ mod requests;
 mod rules;
 mod socket;
 mod tls;
+mod upstreams;
 mod vote_queue;
 mod wire;
 
@@ -46,7 +47,6 @@ use wmall_transport::{Room, admit};
 use crate::mempool::TransactionSource;
 use crate::storage::batch_log::BatchLog;
 use crate::storage::ledger::Ledger;
-use crate::sync::Upstreams;
 use crate::workers::{WorkerPools, WorkerQuota};
 use callers::InboundPeers;
 use follower_limits::FollowerLimits;
@@ -60,6 +60,7 @@ pub(crate) use self::followers::FollowerPolicy;
 pub(crate) use self::hello::Hello;
 pub(crate) use self::inbox::{InboxQueues, PeerEvent, PeerEventWithPermit, create_inbox_queues};
 pub(crate) use self::rules::MessageRules;
+pub(crate) use self::upstreams::Upstreams;
 pub(crate) use self::vote_queue::OutgoingMessage;
 pub(crate) use self::wire::{
     ChainTip, MAX_SUBMIT_REQUEST_BYTES, Request, Response, ValidatorReach,
@@ -118,7 +119,7 @@ pub(crate) struct Peers {
     follower_limits: FollowerLimits,
     pub(crate) followers: Arc<FollowerPolicy>,
     /// If there are upstreams, they are dialled in place of the validators.
-    pub(crate) upstreams: Arc<Upstreams>,
+    pub(crate) upstreams: Upstreams,
     to_engine: InboxQueues<Sender<PeerEventWithPermit>>,
 }
 
@@ -161,7 +162,7 @@ impl Peers {
             handshake_slots: Room::new(HANDSHAKE_LIMITS),
             follower_limits: FollowerLimits::new(),
             followers,
-            upstreams: Arc::new(upstreams),
+            upstreams,
             to_engine,
         }))
     }

@@ -30,10 +30,10 @@ use crate::consensus::{
 use crate::error::RunError;
 use crate::execution::Executor;
 use crate::index::{refill_index, update_index};
-use crate::network::{FollowerPolicy, Peers, create_inbox_queues};
+use crate::network::{FollowerPolicy, Peers, Upstreams, create_inbox_queues};
 use crate::rpc;
 use crate::storage::reader::BlockReader;
-use crate::sync::{ArchiveRecovery, Upstreams};
+use crate::sync::ArchiveRecovery;
 
 /// Runs a validator until shutdown is requested or a fatal error occurs.
 ///

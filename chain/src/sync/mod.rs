@@ -23,7 +23,7 @@ use crate::storage::ledger::Ledger;
 pub(crate) use self::archive::{ArchiveRecovery, MinimumLagToUseArchive};
 pub(crate) use self::progress::SyncStatus;
 pub(crate) use self::serve::PeerRequestHandler;
-pub(crate) use self::upstreams::Upstreams;
+pub(crate) use self::upstreams::poll_upstream;
 
 /// The handles needed to catch up with the chain, whether from peers or from the archive.
 pub(crate) struct Syncer {

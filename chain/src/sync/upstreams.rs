@@ -5,15 +5,12 @@
 //! signatures, so an upstream can withhold blocks but cannot forge any, and one correct upstream is
 //! enough.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use wmall_chain_api::Hex;
 use wmall_ledger::{CertifiedCheckpoint, decode};
 use wmall_rbft::{Certificate, Epoch, PublicKey, VoteKind, Zip215};
 
-use crate::config::Upstream;
 use crate::network::{ChainTip, Peers, Request, Response, ValidatorReach};
 use crate::storage::ledger::Ledger;
 
@@ -23,71 +20,21 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 /// other's upstream would keep repeating an old report.
 const MAX_HOPS: u8 = 8;
 
-/// This node's upstreams, with the result of the last poll of each. Empty for a node without upstreams.
-#[derive(Default)]
-pub(crate) struct Upstreams {
-    pub(crate) nodes: Vec<Upstream>,
-    polls: Mutex<BTreeMap<PublicKey, Result<ValidatorReach, String>>>,
-}
+/// Polls one upstream forever, and passes each verified certificate that is new to `found`.
+pub(crate) async fn poll_upstream(
+    upstream: PublicKey,
+    peers: Arc<Peers>,
+    ledger: Arc<Ledger>,
+    found: impl Fn(Certificate),
+) {
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
 
-impl Upstreams {
-    pub(crate) fn new(nodes: Vec<Upstream>) -> Self {
-        Self {
-            nodes,
-            polls: Mutex::default(),
-        }
-    }
-
-    fn lock_polls(&self) -> MutexGuard<'_, BTreeMap<PublicKey, Result<ValidatorReach, String>>> {
-        self.polls.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns the best connection to the validators that a working upstream reports.
-    pub(crate) fn reach(&self) -> Option<ValidatorReach> {
-        let polls = self.lock_polls();
-        let working = polls.values().flatten();
-        working
-            .max_by_key(|reach| (reach.connected, std::cmp::Reverse(reach.hops)))
-            .copied()
-    }
-
-    /// Describes each upstream whose last poll has failed.
-    pub(crate) fn problems(&self) -> Vec<String> {
-        let polls = self.lock_polls();
-        let problem = |node: &Upstream| {
-            let why = polls.get(&node.key.0)?.as_ref().err()?;
-            Some(format!("{}: {why}", node.address))
-        };
-        self.nodes.iter().filter_map(problem).collect()
-    }
-
-    /// Polls one upstream forever, and passes each verified certificate that is new to `found`.
-    pub(crate) async fn poll(
-        self: Arc<Self>,
-        upstream: PublicKey,
-        peers: Arc<Peers>,
-        ledger: Arc<Ledger>,
-        found: impl Fn(Certificate),
-    ) {
-        loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
-
-            let asking = request_tip(&upstream, &peers, &ledger, &found);
-            let polled = tokio::time::timeout(POLL_TIMEOUT, asking)
-                .await
-                .unwrap_or(Err("it does not respond".into()));
-
-            let earlier = self.lock_polls().insert(upstream, polled.clone());
-            match (earlier.map(|poll| poll.map(drop)), polled) {
-                (earlier, Err(why)) if earlier != Some(Err(why.clone())) => {
-                    tracing::warn!(key = %Hex(upstream), why, "an upstream has failed")
-                }
-                (Some(Err(_)), Ok(_)) => {
-                    tracing::info!(key = %Hex(upstream), "following an upstream")
-                }
-                _ => {}
-            }
-        }
+        let asking = request_tip(&upstream, &peers, &ledger, &found);
+        let polled = tokio::time::timeout(POLL_TIMEOUT, asking)
+            .await
+            .unwrap_or(Err("it does not respond".into()));
+        peers.upstreams.record_poll(upstream, polled);
     }
 }
 

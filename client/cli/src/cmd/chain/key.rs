@@ -4,7 +4,7 @@ use wmall_chain_api::SealError;
 use wmall_keys::SigningKey;
 
 use super::account::load_key_file;
-use super::protected_key::{ProtectionArgs, open_public_key};
+use super::protected_key::{PassphraseArgs, ProtectionArgs, open_public_key};
 use super::transaction::ExecuteArgs;
 use crate::cmd::prelude::*;
 
@@ -54,13 +54,6 @@ pub(crate) enum KeyCommand {
         #[command(flatten)]
         execute: ExecuteArgs,
     },
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct PassphraseArgs {
-    /// Read the passphrase from the first line of this file. [default: prompt for it]
-    #[arg(long, value_name = "FILE")]
-    pub(crate) passphrase_file: Option<PathBuf>,
 }
 
 /// A public key and the id of its account.
@@ -141,41 +134,5 @@ fn encrypted_key_failure(error: SealError) -> Failure {
     match error {
         SealError::Passphrase(_) => Failure::with_error_code("denied", error.to_string()),
         SealError::File(error) => Failure::local("cannot use the encrypted key file", &error),
-    }
-}
-
-impl PassphraseArgs {
-    /// Reads the passphrase from the file or the terminal. At the terminal, a new passphrase must be entered
-    /// twice.
-    pub(super) fn read_passphrase(&self, is_new: bool) -> Outcome<String> {
-        let found = match &self.passphrase_file {
-            Some(file) => {
-                let text = wmall_runtime::text::read(file)
-                    .map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
-                text.lines().next().unwrap_or_default().to_string()
-            }
-            None => {
-                let ask = |what: &str| {
-                    rpassword::prompt_password(what).map_err(|e| {
-                        Failure::local(
-                            "cannot prompt for the passphrase (use --passphrase-file instead)",
-                            &e,
-                        )
-                    })
-                };
-
-                let first = ask("Passphrase: ")?;
-                if is_new && ask("Repeat the passphrase: ")? != first {
-                    return Err(Failure::usage("the passphrases do not match"));
-                }
-                first
-            }
-        };
-
-        if found.is_empty() {
-            Err(Failure::usage("the passphrase must not be empty"))
-        } else {
-            Ok(found)
-        }
     }
 }

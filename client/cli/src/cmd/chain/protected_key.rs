@@ -6,7 +6,6 @@ use wmall_chain_api::FileError;
 use wmall_keys::{KeyError, SigningKey, TokenLocation};
 
 use super::account::key_file_failure;
-use super::key::PassphraseArgs;
 use crate::cmd::prelude::*;
 
 /// Where a new key is kept. The passphrase or PIN comes from WMALL_KEY_PASSPHRASE_FILE, or from the terminal.
@@ -21,6 +20,49 @@ pub(crate) struct ProtectionArgs {
     /// The label of that token.
     #[arg(long, value_name = "LABEL", requires = "pkcs11_module")]
     pkcs11_token: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct PassphraseArgs {
+    /// Read the passphrase from the first line of this file. [default: prompt for it]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) passphrase_file: Option<PathBuf>,
+}
+
+impl PassphraseArgs {
+    /// Reads the passphrase from the file or the terminal. At the terminal, a new passphrase must be entered
+    /// twice.
+    pub(super) fn read_passphrase(&self, is_new: bool) -> Outcome<String> {
+        let found = match &self.passphrase_file {
+            Some(file) => {
+                let text = wmall_runtime::text::read(file)
+                    .map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
+                text.lines().next().unwrap_or_default().to_string()
+            }
+            None => {
+                let ask = |what: &str| {
+                    rpassword::prompt_password(what).map_err(|e| {
+                        Failure::local(
+                            "cannot prompt for the passphrase (use --passphrase-file instead)",
+                            &e,
+                        )
+                    })
+                };
+
+                let first = ask("Passphrase: ")?;
+                if is_new && ask("Repeat the passphrase: ")? != first {
+                    return Err(Failure::usage("the passphrases do not match"));
+                }
+                first
+            }
+        };
+
+        if found.is_empty() {
+            Err(Failure::usage("the passphrase must not be empty"))
+        } else {
+            Ok(found)
+        }
+    }
 }
 
 impl From<KeyError> for Failure {
