@@ -56,7 +56,11 @@ async function raiseBaseFee() {
 const seenTransactions = new Set();
 
 async function answer(method, params) {
-  if (method === "eth_maxPriorityFeePerGas" && chance(0.2) && (await isMining())) return { result: hex(5000n * GWEI) };
+  if (method === "eth_maxPriorityFeePerGas") {
+    // A test that stops mining counts replacements, and a dear first tip would leave room for few.
+    if (!(await isMining())) return { result: hex(GWEI) };
+    if (chance(0.2)) return { result: hex(5000n * GWEI) };
+  }
   if (method !== "eth_sendRawTransaction") return chance(0.25) ? askReplica(method, params) : forward(method, params);
 
   // A dear block after a transaction would be the one that a test's reorganisation removes.
