@@ -184,7 +184,7 @@ audit: ## Check the licences, sources and bans of all dependencies
 bench: tools $(PEERS) $(if $(filter contracts,$(BENCH)),sdk-tools) ## Run benchmarks and their baselines; results are in docs/benchmarks.md
 	$(CARGO) build --release -p wmall-cli -p wmall-benches --features wmall-benches/peers --target-dir $(TARGET)/bench
 	PATH="$(TOOLS)/peers/bin:$$PATH" WMALL_BIN=$(RELEASE) $(if $(filter older operators,$(BENCH)),WMALL_OLD_BIN=$(OLD_BIN)) \
-	  $(if $(filter token,$(BENCH)),SOFTHSM2_CONF=$(TARGET)/softhsm/conf WMALL_KEY_PASSPHRASE_FILE=$(TARGET)/softhsm/pin) \
+	  $(if $(filter token,$(BENCH)),SOFTHSM2_CONF=$(TARGET)/softhsm/softhsm.conf CREDENTIALS_DIRECTORY=$(TARGET)/softhsm) \
 	  $(ISOLATED) $(RELEASE)-benches $(BENCH)
 
 bench-chain: ## Run all ledger and archive benchmarks at all sizes (over an hour, 11 GiB of memory)

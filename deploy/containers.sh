@@ -100,7 +100,7 @@ compose --profile chain --profile gateway down --timeout 5 >/dev/null 2>&1
 mkdir "$work/machine"
 cat >"$work/machine/Dockerfile" <<END
 FROM debian:bookworm-slim
-RUN apt-get update -qq && apt-get install -y -qq --no-install-recommends systemd-sysv dbus ansible-core python3-apt >/dev/null
+RUN apt-get update -qq && apt-get install -y -qq --no-install-recommends systemd-sysv dbus ansible-core python3-apt softhsm2 >/dev/null
 CMD ["/lib/systemd/systemd"]
 END
 podman build --quiet --network host -t wmall-machine "$work/machine" >/dev/null
@@ -140,6 +140,38 @@ rm -f /bin/kill
 systemctl reload wmall-metadata-node@metadata-1 wmall-data-node@data-1 wmall-validator@validator-1 wmall-gateway@gateway-1
 wmall health
 test "$(systemctl list-units --plain --no-legend --state=running 'wmall-*' | wc -l)" = 11
+
+# The steps of docs/guides/validator.md for an encrypted key, and for a follower's key in a token.
+echo 4711 >pin
+mkdir -p /etc/credstore.encrypted /etc/systemd/system/wmall-validator@{validator-2,token}.service.d /var/lib/wmall/token
+systemd-creds encrypt --name=key-passphrase pin /etc/credstore.encrypted/wmall-pin
+credential=$'[Service]\nLoadCredentialEncrypted=key-passphrase:/etc/credstore.encrypted/wmall-pin'
+echo "$credential" >/etc/systemd/system/wmall-validator@validator-2.service.d/pin.conf
+printf '%s\n' "$credential" ReadWritePaths=/var/lib/softhsm >/etc/systemd/system/wmall-validator@token.service.d/pin.conf
+wmall chain key export /var/lib/wmall/validator-2/validator.key encrypted.key --passphrase-file pin >/dev/null
+mv encrypted.key /var/lib/wmall/validator-2/validator.key
+
+usermod -aG softhsm wmall
+cd /var/lib/wmall/token
+cp -r ../validator-1/genesis .
+upstream="{ key = '$(wmall -o json chain key show ../validator-1/validator.key | grep -oP '"public_key": *"\K\w+')', address = '127.0.0.1:7601' }"
+printf '%s\n' 'name = "token"' 'listen = "127.0.0.1:7605"' 'genesis = "genesis"' "upstream = [$upstream]" \
+  '[rpc]' 'listen = "127.0.0.1:8605"' >validator.toml
+printf '%s\n' '[chain]' 'genesis = "genesis"' 'validators = ["127.0.0.1:8605"]' >client.toml
+chown -R wmall:wmall .
+runuser -u wmall -- softhsm2-util --init-token --free --label bank --pin 4711 --so-pin 0815 >/dev/null
+WMALL_KEY_PASSPHRASE_FILE=/machine/pin runuser -u wmall -- wmall --config validator.toml validator init \
+  --pkcs11-module /usr/lib/softhsm/libsofthsm2.so --pkcs11-token bank >/dev/null
+key=$(wmall -o json chain key show validator.key | grep -oP '"public_key": *"\K\w+')
+cd /machine
+
+systemctl daemon-reload
+sed -i -e '/^allow = \[\]/d' -e "s/^\[followers\]/&\nallow = ['$key']/" /var/lib/wmall/validator-1/validator.toml
+systemctl restart wmall-validator@validator-1 wmall-validator@validator-2
+systemctl start wmall-validator@token
+systemctl stop wmall-validator@validator-4
+record
+timeout 60 sh -c 'until wmall --config /var/lib/wmall/token/client.toml chain status | grep -q watching; do sleep 0.5; done'
 END
 podman run --detach --name wmall-machine --privileged --systemd=always -v "$work/machine:/machine" wmall-machine >/dev/null
 timeout 60 podman exec wmall-machine sh -c 'until systemctl is-system-running --wait; do sleep 0.2; done'

@@ -21,6 +21,8 @@ use crate::{
 pub struct Cluster {
     pub(crate) dir: TempDir,
     pub(crate) observer: std::sync::Mutex<Option<Observer>>,
+    /// Variables for the nodes that the test restarts.
+    pub node_environment: Vec<(&'static str, PathBuf)>,
 }
 
 impl Cluster {
@@ -94,6 +96,7 @@ impl Cluster {
         let cluster = Self {
             dir: tempfile::tempdir().unwrap(),
             observer: Default::default(),
+            node_environment: Vec::new(),
         };
 
         let mut command = Command::new(program);
@@ -401,9 +404,16 @@ impl Cluster {
 
         let net = self.devnet_dir_arg();
         let args = [&["devnet", verb, node, "--dir", &net], options].concat();
-        let output = wmall(&args);
+        let output = self.run_as_node(&args);
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "wmall {args:?} failed: {stderr}");
+    }
+
+    /// Runs `wmall` to completion with [`Self::node_environment`].
+    pub fn run_as_node(&self, args: &[&str]) -> std::process::Output {
+        let mut command = Command::new(wmall_binary_path());
+        command.args(args).envs(self.node_environment.clone());
+        command.stdin(Stdio::null()).output().unwrap()
     }
 
     /// Returns the path of a node's configuration.

@@ -138,6 +138,7 @@ impl RestoredCluster {
         let cluster = Cluster {
             dir: tempfile::tempdir().unwrap(),
             observer: Default::default(),
+            node_environment: Vec::new(),
         };
         unpack(release, cluster.dir.path());
         reissue_certificates(cluster.dir.path());

@@ -34,6 +34,7 @@ pub mod schemas;
 pub mod segments;
 pub mod sites;
 pub mod skip;
+pub mod softhsm;
 pub mod status;
 pub mod surface;
 mod wait;

@@ -36,7 +36,8 @@ pub(crate) fn io_error_at(path: &Path) -> impl FnOnce(io::Error) -> FileError + 
     }
 }
 
-pub(crate) fn malformed_file_error(path: &Path, why: impl ToString) -> FileError {
+/// Returns the error for a file with invalid contents.
+pub fn malformed_file_error(path: &Path, why: impl ToString) -> FileError {
     FileError::Malformed {
         path: path.display().to_string(),
         why: why.to_string(),

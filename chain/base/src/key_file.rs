@@ -105,7 +105,11 @@ impl KeyFile {
             return Ok(None);
         };
 
-        let text = read_text_file(&path)?;
+        let text = wmall_base::text::read(&path).map_err(|why| {
+            let why =
+                format!("cannot read the key's passphrase (WMALL_KEY_PASSPHRASE_FILE): {why}");
+            malformed_file_error(&path, why)
+        })?;
         match text.lines().next() {
             None | Some("") => Err(malformed_file_error(&path, "its first line is empty")),
             Some(passphrase) => Ok(Some(passphrase.into())),

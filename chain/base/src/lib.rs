@@ -28,6 +28,8 @@ pub use code::ApiCode;
 pub use conditions::{ArchiveView, DiskView, RejoinView};
 pub use config::{ChainAccess, ChainConfig};
 pub use encoded::{Bytes, Hex};
+#[doc(hidden)]
+pub use files::malformed_file_error;
 pub use files::{FileError, read_secret, write_secret};
 pub use genesis_directory::{GenesisDirectory, GenesisError};
 pub use key_file::{KeyFile, deserialize_key, deserialize_keys, parse_public_key};

@@ -12,7 +12,7 @@ use wmall_rbft::{PublicKey, Signature, Signer};
 
 use crate::error::KeyError;
 use crate::pkcs11::TokenSession;
-use crate::token::TokenKey;
+use crate::token::{PROBE_MESSAGE, TokenKey};
 use crate::token_file::{TokenFile, TokenLocation};
 
 /// How long [`SigningKey::sign`] waits for a token.
@@ -121,6 +121,11 @@ impl SigningKey {
             KeyLocation::File(_) => None,
             KeyLocation::Token(key) => key.problem(),
         }
+    }
+
+    /// Fails unless the key can sign now.
+    pub fn probe(&self) -> Result<(), KeyError> {
+        self.sign(PROBE_MESSAGE).map(drop)
     }
 
     /// Tries once to sign. Blocks while a token works.

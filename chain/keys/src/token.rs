@@ -18,7 +18,7 @@ use crate::token_file::TokenFile;
 const MAX_QUEUED_REQUESTS: usize = 64;
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 /// No protocol signs a message of this form.
-const PROBE_MESSAGE: &[u8] = b"wmall token probe, which authorises nothing";
+pub(crate) const PROBE_MESSAGE: &[u8] = b"wmall token probe, which authorises nothing";
 /// A token that takes longer for one signature is reported as slow.
 const SLOW_SIGNATURE: Duration = Duration::from_secs(1);
 /// After a failure, requests fail at once for this long, so that callers cannot flood a token with logins.

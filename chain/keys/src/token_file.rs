@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use wmall_chain_base::{FileError, Hex, TOKEN_KEY_HEADER, write_private_file};
+use wmall_chain_base::{
+    FileError, Hex, TOKEN_KEY_HEADER, malformed_file_error, write_private_file,
+};
 
 /// Where a PKCS#11 token is.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -24,23 +26,18 @@ pub(crate) struct TokenFile {
     pub(crate) token: TokenLocation,
 }
 
-fn malformed(path: &Path, why: impl ToString) -> FileError {
-    FileError::Malformed {
-        path: path.display().to_string(),
-        why: why.to_string(),
-    }
-}
-
 impl TokenFile {
     /// Parses the text of a key file. Returns `None` if the file holds the key itself.
     pub(crate) fn parse(path: &Path, text: &str) -> Result<Option<Self>, FileError> {
         text.strip_prefix(TOKEN_KEY_HEADER)
-            .map(|fields| toml::from_str(fields).map_err(|why| malformed(path, why.message())))
+            .map(|fields| {
+                toml::from_str(fields).map_err(|why| malformed_file_error(path, why.message()))
+            })
             .transpose()
     }
 
     pub(crate) fn save(&self, path: &Path) -> Result<(), FileError> {
-        let fields = toml::to_string(self).map_err(|why| malformed(path, why))?;
+        let fields = toml::to_string(self).map_err(|why| malformed_file_error(path, why))?;
         write_private_file(path, &format!("{TOKEN_KEY_HEADER}\n{fields}"))
     }
 }

@@ -23,7 +23,11 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 pub(crate) async fn refill_index(index: Arc<TransactionIndex>, blocks: BlockReader) {
     let mut is_failing = false;
     loop {
-        let lacking = index.missing_blocks(blocks.ledger.heights().executed);
+        let mut lacking = index.missing_blocks(blocks.ledger.heights().executed);
+        if blocks.pruned.is_none() {
+            let first_local = blocks.ledger.blocks.first_retained_height();
+            lacking.start = lacking.start.max(first_local.0);
+        }
         if lacking.is_empty() {
             tokio::time::sleep(IDLE_CHECK_INTERVAL).await;
             continue;

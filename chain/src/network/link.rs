@@ -40,6 +40,8 @@ pub(super) struct OutgoingLink {
     added: [Notify; StreamClass::ALL.len()],
     /// The current connection, which requests also use.
     connection: watch::Sender<Option<Connection>>,
+    /// Why the last attempt to connect has failed.
+    dial_failure: Mutex<Option<String>>,
     /// Notified when the peer rejects this process because another one with the same key is connected.
     pub(super) refused_as_twin: Notify,
 }
@@ -64,6 +66,7 @@ impl OutgoingLink {
             batches,
             added,
             connection,
+            dial_failure: Mutex::default(),
             refused_as_twin,
         }
     }
@@ -99,6 +102,21 @@ impl OutgoingLink {
         self.connection.borrow().clone()
     }
 
+    fn lock_dial_failure(&self) -> MutexGuard<'_, Option<String>> {
+        self.dial_failure
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the current connection, or says why there is none.
+    pub(super) fn require_connection(&self) -> Result<Connection, String> {
+        self.connection()
+            .ok_or_else(|| match &*self.lock_dial_failure() {
+                Some(why) => format!("not connected: {why}"),
+                None => "not connected".into(),
+            })
+    }
+
     /// Subscribes to changes of the current connection.
     pub(super) fn watch_connection(&self) -> watch::Receiver<Option<Connection>> {
         self.connection.subscribe()
@@ -119,13 +137,14 @@ impl OutgoingLink {
                             %address, why,
                             "cannot connect to a validator"
                         );
+                        *self.lock_dial_failure() = Some(why);
                         continue;
                     }
                 };
 
                 let begun = Instant::now();
                 self.send_until_connection_closes(&connection).await;
-                self.report_rejection(&connection);
+                *self.lock_dial_failure() = self.report_rejection(&connection);
                 if begun.elapsed() > MAX_BACKOFF {
                     pause = INITIAL_BACKOFF;
                 }
@@ -139,10 +158,10 @@ impl OutgoingLink {
 
     /// Reports why the peer closed the connection, if it rejected this node. For `CLOSE_CODE_DUPLICATE_KEY` (another
     /// process with this node's key is connected), notifies `refused_as_twin`. For `CLOSE_CODE_NOT_ALLOWED`,
-    /// logs a warning.
-    fn report_rejection(&self, connection: &Connection) {
+    /// logs a warning and returns the cause.
+    fn report_rejection(&self, connection: &Connection) -> Option<String> {
         let Some(ConnectionError::ApplicationClosed(closed)) = connection.close_reason() else {
-            return;
+            return None;
         };
 
         if closed.error_code == CLOSE_CODE_DUPLICATE_KEY {
@@ -151,7 +170,9 @@ impl OutgoingLink {
             let validator = wmall_chain_api::Hex(self.key);
             tracing::warn!(name: "a_validator_rejects_this_node_its_operator_must_add_this_node_s_key_to_followers_allow", %validator, "a validator rejected this node; a follower needs its key in that validator's \
                  `followers.allow`, and a validator needs a seat");
+            return Some("its `followers.allow` does not list this node".into());
         }
+        None
     }
 
     async fn dial(
@@ -181,7 +202,7 @@ impl OutgoingLink {
                     let peer = own
                         .handshake_as_dialler(&connection)
                         .await
-                        .inspect_err(|_| self.report_rejection(&connection));
+                        .map_err(|why| self.report_rejection(&connection).unwrap_or(why));
                     peer.map(|peer| (connection, peer))
                 }
                 Ok(Err(error)) => Err(error.to_string()),

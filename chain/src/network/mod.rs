@@ -380,8 +380,9 @@ impl Peers {
     ) -> Result<Response, String> {
         let connection = lock(&self.links)
             .get(peer)
-            .and_then(|entry| entry.link.connection());
-        let connection = connection.ok_or("not connected")?;
+            .ok_or("not connected")?
+            .link
+            .require_connection()?;
 
         let asked = async {
             let stream = connection.open_bi().await.map_err(|e| e.to_string())?;

@@ -1,4 +1,4 @@
-//! Checks for problems that would keep a validator from starting, without changing anything.
+//! Checks for problems that would keep a validator from starting or signing, without changing anything.
 
 use wmall_chain_api::GenesisFiles;
 use wmall_client_store::ClientConfig;
@@ -42,6 +42,7 @@ pub fn check_node(node: &NodeConfig) -> Result<bool, Box<dyn std::error::Error>>
     // `validator init` creates a missing key.
     if is_initialised || raw.key.exists() {
         let key = SigningKey::load(&raw.key)?;
+        key.probe()?;
         is_initialised
             .then(|| InitRecord::read(&raw.data_dir, &key, &genesis.id()))
             .transpose()?;

@@ -5,6 +5,7 @@ pub(crate) mod init;
 pub(crate) mod monitor;
 pub(crate) mod ops;
 pub(crate) mod parts;
+mod prune;
 pub(crate) mod resume;
 pub(crate) mod run;
 pub(crate) mod snapshot;

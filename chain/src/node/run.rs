@@ -17,6 +17,7 @@ use super::check::load_archive_store_config;
 use super::monitor::monitor_validator_status;
 use super::ops::{NODE_ROLE_NAME, ValidatorOps};
 use super::parts::ValidatorParts;
+use super::prune::prune_follower_blocks;
 use super::snapshot::control_socket_handler;
 use super::start::{LogDiskOpener, OpenedDataDir, open_data_dir, real_disk_opener};
 use crate::archive::{
@@ -138,6 +139,11 @@ pub(crate) async fn run_on_disks(
     let mut tasks = tokio::task::JoinSet::new();
     tasks.spawn_boxed(control.serve(control_socket_handler(executor.clone())));
     let outgrown = wait_for_unsupported_level(store.clone(), &name);
+
+    if rule.is_some() && store.is_none() {
+        let pruning = prune_follower_blocks(parts.ledger.clone(), parts.index.clone());
+        tasks.spawn_boxed(pruning);
+    }
 
     // Consensus waits on this channel before it starts. If the chain has no archive, the closure
     // below never runs and the sender `found` is dropped, which ends the wait.

@@ -37,7 +37,7 @@ pub(crate) trait PrunedBlocks: Send + Sync {
 pub(crate) struct BlockReader {
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) workers: Arc<WorkerPools>,
-    /// `None` if the chain has no archive, and so never prunes.
+    /// `None` if the chain has no archive, or this node has no access to it.
     pub(crate) pruned: Option<Arc<dyn PrunedBlocks>>,
 }
 

@@ -2,6 +2,7 @@
 //! client as final stays readable with the same hash, or the chain stops and `wmall health` explains why.
 
 mod every_feature;
+mod infrastructure;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -91,7 +92,9 @@ impl ArchivedChain {
             });
 
             let config = self.cluster.node_config(validator).display().to_string();
-            let output = wmall(&["--config", &config, "validator", "init", "--rejoin"]);
+            let output =
+                self.cluster
+                    .run_as_node(&["--config", &config, "validator", "init", "--rejoin"]);
             assert!(output.status.success(), "{output:?}");
 
             self.cluster.control_node("start", validator, &[]);
@@ -215,7 +218,9 @@ impl ArchivedChain {
 
         let net = self.cluster.path("net");
         let start = |validator: &str| {
-            let output = wmall(&["devnet", "start", validator, "--dir", &net]);
+            let output = self
+                .cluster
+                .run_as_node(&["devnet", "start", validator, "--dir", &net]);
             assert!(
                 output.status.success() || self.must_rejoin(validator),
                 "{output:?}"
@@ -309,7 +314,9 @@ impl ArchivedChain {
             let resume = ["--config", &config, "validator", "resume", "--height"];
             wmall_fails(&[&resume[..], &[&right]].concat()).expect(5, "unsafe");
             wmall_fails(&[&resume[..], &[&wrong, "--yes"]].concat()).expect(5, "unsafe");
-            let resumed = wmall(&[&resume[..], &[&right, "--yes"]].concat());
+            let resumed = self
+                .cluster
+                .run_as_node(&[&resume[..], &[&right, "--yes"]].concat());
             assert!(resumed.status.success(), "{resumed:?}");
         }
 
@@ -581,12 +588,14 @@ fn fork_during_store_outage_stops_chain() {
 }
 
 #[test]
-#[ignore = "test-all"]
+#[ignore = "test-all: needs SoftHSM"]
 fn final_blocks_survive_random_incidents() {
     let number = |name: &str, default| std::env::var(name).map_or(default, |n| n.parse().unwrap());
     let rounds = number("WMALL_ROUNDS", 3);
     let mut random = Rng::new(number("WMALL_SEED", 18));
     let mut net = ArchivedChain::up(3, &["--data", "5"]);
+
+    let mut infrastructure = infrastructure::Infrastructure::install(&mut net);
 
     let nodes =
         ["validator", "metadata", "data"].map(|role| (1..=3).map(move |n| format!("{role}-{n}")));
@@ -651,8 +660,13 @@ fn final_blocks_survive_random_incidents() {
             net.resume();
         }
         net.grow_past_height(net.last_final_height());
+
+        infrastructure.assert_follower_agrees(&net);
+        let incident = infrastructure.inject_next_incident(&mut net);
+        *counts.entry(incident).or_insert(0) += 1;
     }
 
+    infrastructure.assert_follower_agrees(&net);
     net.assert_final_blocks_are_readable();
     println!(
         "{counts:?}; {} blocks, none lost or contradicted",

@@ -3,54 +3,50 @@
 use std::process::{Command, Output, Stdio};
 
 use wmall_tests::anvil::KillOnDrop;
+use wmall_tests::softhsm::{self, SoftToken};
 use wmall_tests::wmall_binary_path;
 
 use super::assets::assert_contains;
 use super::*;
 
-const SOFTHSM_MODULE: &str = "/usr/lib/softhsm/libsofthsm2.so";
 /// The first two validators use tokens, and the third an encrypted file.
 const NODES: [&str; 4] = ["one", "two", "three", "four"];
 
-struct Machines(tempfile::TempDir);
+/// A directory with a subdirectory and a token for each node, and for the council.
+struct Machines {
+    directory: tempfile::TempDir,
+    tokens: std::collections::BTreeMap<&'static str, SoftToken>,
+}
 
 impl Machines {
+    fn new() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let names = NODES.into_iter().chain(["council"]);
+        let tokens = names.map(|name| (name, SoftToken::create(&directory.path().join(name))));
+
+        Self {
+            tokens: tokens.collect(),
+            directory,
+        }
+    }
+
     fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
+        self.directory.path().join(name)
     }
 
-    /// Gives a machine a token, and the systemd credential with its PIN.
-    fn install(&self, machine: &str) {
-        let home = self.path(machine);
-        std::fs::create_dir_all(home.join("tokens")).unwrap();
-        std::fs::write(home.join("key-passphrase"), "4711\n").unwrap();
-        let settings = format!("directories.tokendir = {}/tokens\n", home.display());
-        std::fs::write(home.join("softhsm.conf"), settings).unwrap();
-
-        let mut init = self.command(
-            machine,
-            "softhsm2-util",
-            "--init-token --free --label bank --pin 4711 --so-pin 0815",
-        );
-        assert!(init.output().unwrap().status.success());
-    }
-
-    fn command(&self, machine: &str, program: impl AsRef<Path>, arguments: &str) -> Command {
-        let mut command = Command::new(program.as_ref());
+    fn command(&self, machine: &str, arguments: &str) -> Command {
+        let mut command = Command::new(wmall_binary_path());
         command
             .args(arguments.split_whitespace())
-            .current_dir(&self.0)
-            .env("SOFTHSM2_CONF", self.path(machine).join("softhsm.conf"))
-            .env("CREDENTIALS_DIRECTORY", self.path(machine))
+            .current_dir(&self.directory)
+            .envs(self.tokens[machine].environment())
             .env("WMALL_CONFIG", "client.toml")
             .stdin(Stdio::null());
         command
     }
 
     fn try_run(&self, machine: &str, arguments: &str) -> Output {
-        self.command(machine, wmall_binary_path(), arguments)
-            .output()
-            .unwrap()
+        self.command(machine, arguments).output().unwrap()
     }
 
     #[track_caller]
@@ -74,11 +70,7 @@ impl Machines {
     }
 
     fn spawn(&self, machine: &str, arguments: &str) -> KillOnDrop {
-        KillOnDrop(
-            self.command(machine, wmall_binary_path(), arguments)
-                .spawn()
-                .unwrap(),
-        )
+        KillOnDrop(self.command(machine, arguments).spawn().unwrap())
     }
 
     fn start(&self, node: &str) -> KillOnDrop {
@@ -86,12 +78,6 @@ impl Machines {
             node,
             &format!("--config {node}/validator.toml validator run"),
         )
-    }
-
-    fn set_token_present(&self, machine: &str, is_present: bool) {
-        let mut names = ["tokens", "unplugged"].map(|name| self.path(machine).join(name));
-        names.rotate_left(is_present.into());
-        std::fs::rename(&names[0], &names[1]).unwrap();
     }
 
     /// Waits until the first validators have these states.
@@ -111,8 +97,7 @@ impl Machines {
 
 /// Creates the genesis and the validators' directories.
 fn found_chain(machines: &Machines) {
-    let in_token = format!("--pkcs11-module {SOFTHSM_MODULE} --pkcs11-token bank");
-    machines.install("council");
+    let in_token = format!("--pkcs11-module {} --pkcs11-token bank", softhsm::MODULE);
     machines.run("council", &format!("chain key new council/key {in_token}"));
     let council = machines.json("chain key show council/key")["public_key"].clone();
     machines.run(
@@ -132,7 +117,6 @@ fn found_chain(machines: &Machines) {
         let config = format!(
             "name = '{node}'\nlisten = '{listen}'\ngenesis = '../genesis'\n[rpc]\nlisten = '{rpc}'\nindex_blocks = 1000\n"
         );
-        machines.install(node);
         std::fs::write(machines.path(node).join("validator.toml"), config).unwrap();
 
         machines.run(
@@ -155,7 +139,7 @@ fn found_chain(machines: &Machines) {
 #[test]
 #[ignore = "test-all: needs SoftHSM"]
 fn validators_wait_for_absent_tokens_and_never_vote_twice() {
-    let machines = &Machines(tempfile::tempdir().unwrap());
+    let machines = &Machines::new();
     found_chain(machines);
     let key_file =
         |node: &str| std::fs::read_to_string(machines.path(node).join("validator.key")).unwrap();
@@ -167,14 +151,14 @@ fn validators_wait_for_absent_tokens_and_never_vote_twice() {
     machines.sign_decision();
 
     // An idle validator notices that its token is gone.
-    machines.set_token_present("one", false);
+    machines.tokens["one"].set_present(false);
     machines.wait_for_states(&["keyless", "active", "active", "active"]);
     let health = machines.json("health").to_string();
     assert_contains(&health, "VALIDATOR_KEY_UNAVAILABLE");
     assert_contains(&health, "CHAIN_AT_RISK");
 
     // Without two tokens there is no quorum, and the decision waits.
-    machines.set_token_present("two", false);
+    machines.tokens["two"].set_present(false);
     machines.wait_for_states(&["keyless"; 2]);
     let mut submitting = machines.spawn("council", "--timeout 3m chain submit decision");
     wait_until("the decision is pending", WAIT_TIMEOUT, || {
@@ -196,8 +180,8 @@ fn validators_wait_for_absent_tokens_and_never_vote_twice() {
     let _one = machines.start("one");
     machines.wait_for_states(&["keyless"; 2]);
 
-    machines.set_token_present("one", true);
-    machines.set_token_present("two", true);
+    machines.tokens["one"].set_present(true);
+    machines.tokens["two"].set_present(true);
     assert!(submitting.0.wait().unwrap().success());
     wait_until("all vote in the next epoch", WAIT_TIMEOUT, || {
         let status = machines.json("chain status");
@@ -210,6 +194,10 @@ fn validators_wait_for_absent_tokens_and_never_vote_twice() {
         machines.json("chain history --topic equivocation"),
         serde_json::json!([])
     );
+
+    std::fs::write(machines.path("two/key-passphrase"), "1234").unwrap();
+    let checked = machines.try_run("two", "--config two/validator.toml validator check-config");
+    assert_contains(&String::from_utf8_lossy(&checked.stderr), "rejects the PIN");
 
     // A wrong PIN signs nothing.
     machines.run("council", "chain council seats --out decision");

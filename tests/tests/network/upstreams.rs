@@ -173,8 +173,17 @@ fn follower_needs_only_one_correct_upstream() {
 
     drop(liar);
     pay_through_inner();
+
+    // The follower has no archive, and prunes the blocks that its snapshots do not need.
+    let first_block = || inside("chain status")["validators"][0]["first_block"].as_u64();
+    let before_pruning = first_block();
+    wait_until("the follower prunes", WAIT_TIMEOUT, || {
+        operator.send_and_wait(cluster, &split_args(&payment));
+        first_block() > before_pruning
+    });
     wait_until("health names the upstream", WAIT_TIMEOUT, || {
         let health = inside("health").to_string();
-        health.contains("UPSTREAM_FAILING") && health.contains(&edges[0].listen.to_string())
+        let cause = format!("{}: not connected: ", edges[0].listen);
+        health.contains("UPSTREAM_FAILING") && health.contains(&cause)
     });
 }

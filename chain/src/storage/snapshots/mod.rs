@@ -271,6 +271,11 @@ impl Snapshots {
         is_next && stable.0 >= self.not_before.load(Ordering::Relaxed) && !self.is_taking_snapshot()
     }
 
+    /// Rounds a height down to a multiple of the snapshot interval.
+    pub(crate) fn start_of_interval(&self, height: Sequence) -> Sequence {
+        Sequence(height.0 / self.interval * self.interval)
+    }
+
     /// Whether a snapshot is being taken.
     pub(crate) fn is_taking_snapshot(&self) -> bool {
         let taking = self.taking.lock().unwrap_or_else(PoisonError::into_inner);

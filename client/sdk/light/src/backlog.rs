@@ -35,7 +35,7 @@ pub(crate) fn upstream_finding<'a>(
         code: UPSTREAM_FAILING,
         severity: Severity::Warning,
         what: failing.join("; "),
-        advice: "start the upstream, and check that its `followers.allow` lists the follower's key",
+        advice: "check that the upstream runs, has this key and address, and lists the follower in `followers.allow`",
         muted: false,
     })
 }

@@ -348,9 +348,11 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         advice: "the node's log and /healthz give the cause; reconnect the token, or correct its PIN and restart \
              the node",
         diagnose: |answers| {
-            list_matching_validators("the token with the key is slow or absent", answers, |s| {
-                s.state == "keyless"
-            })
+            list_matching_validators(
+                "the token with the key is slow, is absent or rejects the PIN",
+                answers,
+                |s| s.state == "keyless",
+            )
         },
     },
 ];
@@ -414,8 +416,8 @@ fn explain_chain_stop(answers: &StatusReports) -> Option<String> {
 
     if count < quorum && received_statuses(answers).all(|status| status.seat.is_none()) {
         return Some(format!(
-            "only followers respond, and they are connected to {count} of {size} validators; the other \
-             validators are down, or do not list these followers in `followers.allow`"
+            "only followers respond, and they are connected to {count} of {size} validators; the chain \
+             may still run, if the others cannot be reached, or do not list these followers in `followers.allow`"
         ));
     }
 

@@ -87,8 +87,14 @@ impl ChainLinks {
                     other.key == link.key && other.path.is_some_and(|path| path.is_between_sites())
                 });
 
+            // A validator proves its key in each handshake, so without the key it cannot connect.
+            let far_end = self.validator_status_and_links(link.key);
+            let mut ends = [from].into_iter().chain(far_end.map(|(status, _)| status));
+            let have_keys = ends.all(|status| status.state != "keyless");
+
             link.path.is_some()
-                || is_settled(link)
+                || have_keys
+                    && is_settled(link)
                     && (is_hidden || reverse.any(|back| back.key == from.key && is_settled(back)))
         })
     }

@@ -44,6 +44,7 @@ impl Revert {
             ("AlreadyDone()", Self::AlreadyDone),
             ("NoQuorum()", Self::NoQuorum),
             ("NotAuthorized()", Self::NotAuthorized),
+            ("OwnableUnauthorizedAccount(address)", Self::NotAuthorized),
             ("WeakCommittee()", Self::WeakCommittee),
             ("BadRecipient()", Self::BadRecipient),
             ("OutsideLimits()", Self::OutsideLimits),

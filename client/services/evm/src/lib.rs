@@ -11,6 +11,7 @@ mod config;
 mod daemon;
 mod error;
 mod fees;
+mod fields;
 mod gateway;
 mod key;
 mod ledger;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use data_encoding::HEXLOWER_PERMISSIVE as HEX;
 use serde_json::{Value, json};
 use wmall_chain_api::Hex;
 use wmall_chain_runtime::evm::{EvmAddress, keccak};
 
 use crate::abi::{Word, decode_words, to_number};
 use crate::error::{EvmError, Result, invalid_error};
+use crate::fields::{hex, parse_address, parse_bytes, parse_quantity, parse_word};
 use crate::provider::{Provider, RequestKind};
 
 /// A client of an EVM node. It retries its reads, and waits out rate limits.
@@ -65,41 +65,6 @@ impl Mined {
             .ok()
             .map(to_number)
     }
-}
-
-fn malformed() -> EvmError {
-    EvmError::Unreachable("a field is missing or malformed".into())
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    format!("0x{}", HEX.encode(bytes))
-}
-
-fn strip_hex_prefix(value: &Value) -> Result<&str> {
-    value
-        .as_str()
-        .and_then(|text| text.strip_prefix("0x"))
-        .ok_or_else(malformed)
-}
-
-pub(crate) fn parse_bytes(value: &Value) -> Result<Vec<u8>> {
-    HEX.decode(strip_hex_prefix(value)?.as_bytes())
-        .map_err(|_| malformed())
-}
-
-fn parse_word(value: &Value) -> Result<Word> {
-    parse_bytes(value)?.try_into().map_err(|_| malformed())
-}
-
-fn parse_address(value: &Value) -> Option<EvmAddress> {
-    value.as_str()?.parse().ok()
-}
-
-pub(crate) fn parse_quantity<T: TryFrom<u128>>(value: &Value) -> Result<T> {
-    u128::from_str_radix(strip_hex_prefix(value)?, 16)
-        .ok()
-        .and_then(|number| number.try_into().ok())
-        .ok_or_else(malformed)
 }
 
 fn parse_block(block: &Value) -> Result<Block> {

@@ -12,8 +12,9 @@ use wmall_client::ChainClient;
 use crate::abi::{AbiValue, abi_address, abi_uint, encode_call};
 use crate::backing::{VaultBooks, payout_numbers, proven_payout};
 use crate::error::{Result, invalid_error};
+use crate::fields::hex;
 use crate::ledger::not_found;
-use crate::node::{At, Mined, Node, hex};
+use crate::node::{At, Mined, Node};
 use crate::vault::{VaultContract, coin_decimals, encode_pay_call, payout_id};
 use crate::wallet::Wallet;
 
@@ -135,8 +136,9 @@ impl<'a> VaultOwner<'a> {
             let surplus = self.surplus(head).await?;
             if base_units > u128::from(surplus) * u128::from(status.rate) {
                 return Err(invalid_error(format!(
-                    "only coins worth {} POINT are surplus; the others back POINT, and need --force",
-                    show_trimmed(surplus, POINT_DECIMALS)
+                    "only coins worth {} POINT, at {} coins each, are surplus; the others back POINT, and need --force",
+                    show_trimmed(surplus, POINT_DECIMALS),
+                    status.price
                 )));
             }
         }

@@ -5,11 +5,11 @@
 
 use std::time::{Duration, Instant};
 
-use data_encoding::HEXLOWER_PERMISSIVE as HEX;
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 use crate::error::{EvmError, Result, Revert, invalid_error};
+use crate::fields::parse_bytes;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_RESPONSE_BYTES: usize = 8 << 20;
@@ -104,10 +104,7 @@ fn unreachable(error: reqwest::Error) -> EvmError {
 
 fn result_of_response(status: StatusCode, body: &Value) -> Result<Value> {
     let error = &body["error"];
-    let digits = error["data"]
-        .as_str()
-        .and_then(|text| text.strip_prefix("0x"));
-    let revert_data = digits.and_then(|digits| HEX.decode(digits.as_bytes()).ok());
+    let revert_data = parse_bytes(&error["data"]).ok();
 
     match (error["code"].as_i64(), revert_data) {
         (Some(_), Some(data)) if !data.is_empty() => {

@@ -13,7 +13,8 @@ use wmall_ledger::json::Decimal;
 use crate::abi::AbiValue::Word;
 use crate::abi::{abi_address, abi_uint, encode, encode_call, to_address, to_number};
 use crate::error::{EvmError, Result, Revert, invalid_error};
-use crate::node::{At, Mined, Node, hex};
+use crate::fields::hex;
+use crate::node::{At, Mined, Node};
 use crate::wallet::Wallet;
 
 /// A client of a gateway's vault contract. Its EVM node has been checked to serve the contract's
@@ -98,6 +99,11 @@ async fn price_decimals(node: &Node, coin: EvmAddress) -> Result<u8> {
 }
 
 impl VaultStatus {
+    /// Whether the vault's owner has stopped deposits and the daemon's payouts.
+    pub fn is_stopped(&self) -> bool {
+        self.operator == EvmAddress::default()
+    }
+
     /// Checks the amount of a deposit or a withdrawal.
     pub fn check(&self, units: u64) -> Result<()> {
         if (self.minimum..=self.daily_limit).contains(&units) {
@@ -200,6 +206,14 @@ impl<'a> VaultContract<'a> {
             deposits,
             balance,
         })
+    }
+
+    /// Returns the account that can take the coins out.
+    pub async fn owner(&self, at: At) -> Result<EvmAddress> {
+        self.node
+            .call_view_function(self.address, encode_call("owner()", &[]), at)
+            .await
+            .map(|[owner]| to_address(owner))
     }
 
     /// Whether the vault has paid a [withdrawal](payout_id).

@@ -14,8 +14,9 @@ use wmall_chain_runtime::evm::{EvmAddress, keccak};
 
 use crate::error::{EvmError, Result};
 use crate::fees::{Fees, WEI_PER_GWEI};
+use crate::fields::hex;
 use crate::key::{EvmKey, SIGNATURE_RECOVERY_ID_OFFSET};
-use crate::node::{Mined, Node, hex};
+use crate::node::{Mined, Node};
 use crate::provider::RequestKind;
 
 /// The first and the longest pause between two checks of a pending transaction.

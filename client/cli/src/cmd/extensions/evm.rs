@@ -357,11 +357,13 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             let chain = &context.chain_client()?;
             let vault = cash.active_gateway_vault(chain).await?;
             if let Some(node) = node.optional_node()? {
-                VaultContract::open(&node, &vault)
-                    .await?
-                    .status(At::Latest)
-                    .await?
-                    .check(cash.amount)?;
+                let contract = VaultContract::open(&node, &vault).await?;
+                let status = contract.status(At::Latest).await?;
+                status.check(cash.amount)?;
+
+                if status.is_stopped() {
+                    eprintln!("warning: the vault's owner has stopped it, so the withdrawal waits");
+                }
             }
 
             let act = reserve::Act::Withdraw {

@@ -1,7 +1,7 @@
 //! `wmall evm status` and `wmall evm show`.
 
 use wmall_chain_runtime::evm::{
-    BURNS, Bridge, Mandate, Outbound, Overview, Progress, TRANSFERS, Vault, quorum,
+    BURNS, Bridge, EvmAddress, Mandate, Outbound, Overview, Progress, TRANSFERS, Vault, quorum,
 };
 use wmall_chain_runtime::queries;
 use wmall_chain_runtime::reserve;
@@ -29,6 +29,8 @@ pub(crate) struct EvmStatus {
     /// The vaults with coins that nobody is owed. A vault is missing if the caller may not read its
     /// gateway's records.
     surpluses: Vec<VaultSurplus>,
+    /// The owner of each vault in `terms`, in the same order.
+    owners: Vec<EvmAddress>,
 }
 
 /// The coins in a vault that nobody is owed, such as those that were sent straight to it.
@@ -110,6 +112,7 @@ fn describe_evm_status(
         token,
         terms,
         surpluses,
+        owners,
     }: &EvmStatus,
 ) -> String {
     let mut rows = vec![(
@@ -167,7 +170,9 @@ fn describe_evm_status(
                 vault.gateway.address()
             ),
         ));
-        for one in terms.iter().filter(|one| one.gateway == vault.gateway) {
+        let vaults = terms.iter().zip(owners);
+        for (one, owner) in vaults.filter(|(one, _)| one.gateway == vault.gateway) {
+            rows.push(("owner", owner.to_string()));
             rows.push((
                 "price",
                 format!("{} of the coin {} for 1 POINT", one.price, one.coin),
@@ -211,7 +216,13 @@ impl EvmStatus {
         let contract = VaultContract::open(node, vault).await?;
         let head = node.pin_latest().await?;
         let books = VaultBooks::read(&contract, head).await?;
+        self.owners.push(contract.owner(head).await?);
         self.terms.push(books.status.clone());
+
+        if books.status.is_stopped() {
+            let problem = format!("vault {}: its owner has stopped it", vault.address);
+            self.ledger.problems.push(problem);
+        }
 
         match contract.check_can_pay_out(&books.status, head).await {
             Err(frozen @ EvmError::VaultFrozen) => {
@@ -239,6 +250,7 @@ pub(super) async fn print_evm_status(
         token: None,
         terms: Vec::new(),
         surpluses: Vec::new(),
+        owners: Vec::new(),
     };
 
     if let Some(node) = &node {
@@ -482,15 +494,16 @@ pub(super) async fn show_cross_chain_transfer(
         .hint("do not send it again; docs/guides/evm.md has the steps after a successor chain"));
     }
 
-    let mut found = match node.mined(id).await? {
+    // Waiting for a lagging replica takes time, so it comes last.
+    let found = match node.mined(id).await? {
         Some(mined) => burn_or_deposit_status(chain, node, &mined).await?,
-        None => stablecoin_withdrawal_status(chain, node, id).await?,
+        None => match stablecoin_withdrawal_status(chain, node, id).await? {
+            None if let Some(mined) = node.mined_despite_lag(id).await? => {
+                burn_or_deposit_status(chain, node, &mined).await?
+            }
+            withdrawal => withdrawal,
+        },
     };
-    if found.is_none()
-        && let Some(mined) = node.mined_despite_lag(id).await?
-    {
-        found = burn_or_deposit_status(chain, node, &mined).await?;
-    }
 
     let not_found = Failure::with_error_code(
         "not_found",
