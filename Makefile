@@ -188,7 +188,7 @@ bench: tools $(PEERS) $(if $(filter contracts,$(BENCH)),sdk-tools) ## Run benchm
 	  $(ISOLATED) $(RELEASE)-benches $(BENCH)
 
 bench-chain: ## Run all ledger and archive benchmarks at all sizes (over an hour, 11 GiB of memory)
-	for name in ledger token accounts allowances due contracts points mall export privacy explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
+	for name in ledger token accounts allowances due contracts points currencies mall export privacy explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
 	for name in state snapshots; do WMALL_LEAVES=10000000 $(MAKE) bench BENCH=$$name; done
 	WMALL_VALIDATORS=7 WMALL_TRANSACTIONS=20000 $(MAKE) bench BENCH=ledger
 	WMALL_VALIDATORS=21 WMALL_TRANSACTIONS=14000 $(MAKE) bench BENCH=ledger

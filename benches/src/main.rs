@@ -14,6 +14,7 @@ mod child;
 mod consensus;
 mod contract_floods;
 mod contracts;
+mod currencies;
 mod disk;
 mod escrow;
 mod execution;
@@ -97,14 +98,10 @@ impl BenchmarkSelection {
                 options.settings.upload_grace = pool_move::UPLOAD_GRACE_PERIOD;
                 options.settings.condemned_grace = pool_move::UPLOAD_GRACE_PERIOD;
             }
-            Some("ledger" | "token" | "opaque" | "points" | "mall") => {
-                options.settings.merchants = if self.is_explicitly_selected("points")
-                    || self.is_explicitly_selected("mall")
-                {
-                    4
-                } else {
-                    0
-                };
+            Some("ledger" | "token" | "opaque" | "points" | "mall" | "currencies") => {
+                let needs_shops =
+                    ["points", "mall", "currencies"].map(|name| self.is_explicitly_selected(name));
+                options.settings.merchants = if needs_shops.contains(&true) { 4 } else { 0 };
                 options.validators = env_or("WMALL_VALIDATORS", 4) as u32;
                 options.settings.segment_blocks = 0;
                 // Match the validators that `wmall chain init` creates.
@@ -445,6 +442,9 @@ fn run_long_benchmarks(
     if which.is_explicitly_selected("points") {
         runtime.block_on(points::run(devnet, (directory, binary), report))?;
         statements::run(report)?;
+    }
+    if which.is_explicitly_selected("currencies") {
+        runtime.block_on(currencies::run(devnet, report))?;
     }
     if which.is_explicitly_selected("grants") {
         runtime.block_on(grants::run(devnet, (directory, binary), report))?;

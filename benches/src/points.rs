@@ -26,11 +26,13 @@ const TRANSACTION_BYTES: usize = 256;
 /// Units of TEA in each conversion. Four TEA convert to one NOODLE.
 const UNITS_PER_CONVERSION: u64 = 4;
 
-struct PointsBenchmark<'a> {
+/// A chain with four merchants.
+pub(crate) struct PointsBenchmark<'a> {
     devnet: &'a Devnet,
-    client: ChainClient,
-    merchants: Vec<KeyFile>,
-    count: usize,
+    pub(crate) client: ChainClient,
+    pub(crate) merchants: Vec<KeyFile>,
+    /// The number of transactions per run.
+    pub(crate) count: usize,
 }
 
 fn award_entry(reference: String, to: AccountId, units: u64) -> Entry {
@@ -66,8 +68,23 @@ pub(crate) async fn send_all(client: &ChainClient, key: &KeyFile, bodies: &[Body
     Ok(())
 }
 
-impl PointsBenchmark<'_> {
-    async fn points_supply(&self, merchant: usize) -> Result<u64> {
+impl<'a> PointsBenchmark<'a> {
+    pub(crate) fn connect(devnet: &'a Devnet) -> Result<Self> {
+        let config = ClientConfig::load(&devnet.layout().client())?
+            .chain
+            .context("the client configuration has no chain")?;
+        let merchants =
+            (1..=4).map(|n| KeyFile::load(&devnet.layout().key(&format!("merchant-{n}"))));
+
+        Ok(Self {
+            devnet,
+            client: ChainClient::new(&config, Duration::from_secs(60))?,
+            merchants: merchants.collect::<Result<_, _>>()?,
+            count: env_or("WMALL_TRANSACTIONS", 32_000) as usize,
+        })
+    }
+
+    pub(crate) async fn points_supply(&self, merchant: usize) -> Result<u64> {
         let asset = self
             .client
             .points(&self.merchants[merchant].account())
@@ -76,13 +93,13 @@ impl PointsBenchmark<'_> {
         Ok(self.client.asset(asset).await?.asset.supply)
     }
 
-    /// Returns new keys that each have enough TEA for their transactions.
-    async fn create_funded_customers(&self) -> Result<Vec<KeyFile>> {
+    /// Returns new keys that each have enough of a merchant's points for their transactions.
+    pub(crate) async fn create_funded_customers(&self, merchant: usize) -> Result<Vec<KeyFile>> {
         let keys = (0..SENDER_COUNT)
             .map(|_| KeyFile::generate())
             .collect::<Result<Vec<_>, _>>()?;
 
-        let shop = &self.merchants[0];
+        let shop = &self.merchants[merchant];
         for some in keys.chunks(points::MAX_ENTRIES) {
             let units = UNITS_PER_CONVERSION * (self.count / SENDER_COUNT + 2) as u64;
             let entries = Vec::from_iter(
@@ -96,7 +113,7 @@ impl PointsBenchmark<'_> {
         Ok(keys)
     }
 
-    async fn measure_transaction_rate(
+    pub(crate) async fn measure_transaction_rate(
         &self,
         keys: &[KeyFile],
         body: impl Fn(&KeyFile, u64) -> Body,
@@ -120,7 +137,7 @@ impl PointsBenchmark<'_> {
 
     /// Returns the transfers, awards and conversions per second.
     async fn measure_rates_by_action(&self, tea: AssetId) -> Result<[f64; 3]> {
-        let keys = self.create_funded_customers().await?;
+        let keys = self.create_funded_customers(0).await?;
         let payee = |key: &KeyFile, nonce: u64| {
             keys[(usize::from(key.public()[0]) * 4 + nonce as usize) % SENDER_COUNT].account()
         };
@@ -191,7 +208,7 @@ impl PointsBenchmark<'_> {
             .await?;
         }
 
-        let keys = self.create_funded_customers().await?;
+        let keys = self.create_funded_customers(0).await?;
         let before = self.points_supply(1).await?;
         let from = self.merchants[0].account();
         let to = self.merchants[1].account();
@@ -259,25 +276,7 @@ fn measure_import(
 
 /// Runs the part of the `points` benchmark that needs a chain with four merchants.
 pub(crate) async fn run(devnet: &Devnet, paths: (&Path, &Path), report: &mut Report) -> Result<()> {
-    let config = ClientConfig::load(&devnet.layout().client())?
-        .chain
-        .context("the client configuration has no chain")?;
-    let merchants = (1..=4).map(|n| {
-        KeyFile::load(
-            &devnet
-                .layout()
-                .root()
-                .join(format!("accounts/merchant-{n}.key")),
-        )
-    });
-    let client = ChainClient::new(&config, Duration::from_secs(60))?;
-    let count = env_or("WMALL_TRANSACTIONS", 32_000) as usize;
-    let shops = PointsBenchmark {
-        devnet,
-        client,
-        merchants: merchants.collect::<Result<_, _>>()?,
-        count,
-    };
+    let shops = PointsBenchmark::connect(devnet)?;
 
     let tea = shops.client.asset_by_symbol("TEA").await?.id;
     let mut runs = Vec::new();

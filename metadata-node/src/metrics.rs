@@ -297,6 +297,7 @@ impl ClusterMetrics {
             .map(|p| (p.code, p.severity))
             .chain(CHAIN_NETWORK.codes.map(|code| (code, Severity::Warning)))
             .chain(wmall_client_light::BACKLOG_CODES.map(|code| (code, Severity::Warning)))
+            .chain(wmall_client_light::EXPIRY_CODES.map(|code| (code, Severity::Warning)))
             .chain([
                 (
                     wmall_client_light::BACKING_UNREACHABLE_FINDING_CODE,

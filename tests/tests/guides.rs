@@ -13,7 +13,8 @@ use wmall_tests::{repository_root, wmall_binary_path};
 const LINE_BREAK_PLACEHOLDER: char = '\x0b';
 
 /// The journey scripts that have a dedicated test, each with the guides that it covers.
-const GUIDES_BY_JOURNEY_SCRIPT: [(&str, &[&str]); 6] = [
+const GUIDES_BY_JOURNEY_SCRIPT: [(&str, &[&str]); 7] = [
+    ("currencies", &["currencies"]),
     ("equity", &["equity", "association"]),
     (
         "mall",
@@ -175,6 +176,12 @@ fn documented_commands_work_in_order() {
 #[ignore = "test-all: follows whole guides"]
 fn equity_guides_work() {
     assert_journey_covers_its_guides("equity");
+}
+
+#[test]
+#[ignore = "test-all: follows whole guides"]
+fn currencies_guide_works() {
+    assert_journey_covers_its_guides("currencies");
 }
 
 #[test]

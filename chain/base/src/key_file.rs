@@ -12,9 +12,7 @@ use wmall_ledger::{AccountId, Signed, Transaction, Unsigned, parse_key};
 use wmall_rbft::{Ed25519Signer, PublicKey, Signer};
 
 use crate::encoded::Hex;
-use crate::files::{
-    FileError, io_error_at, malformed_file_error, read_key, read_text_file, write_new_file,
-};
+use crate::files::{FileError, io_error_at, malformed_file_error, read_key, write_new_file};
 
 const FILE_HEADER: &str = "wmall ed25519 secret key v1";
 /// The first line of a file that stands in for a key in a PKCS#11 token. Internal and unstable.

@@ -258,4 +258,13 @@ pub struct BacklogView {
     /// The upstreams of the responding follower that fail, each with the cause.
     #[serde(default)]
     pub failing_upstreams: Vec<String>,
+    /// The currencies whose exchange rate is stale or about to expire, each with the cause.
+    #[serde(default)]
+    pub expiring_rates: Vec<String>,
+    /// The gateways whose foreign funds are worth less than their POINT, each with the gap.
+    #[serde(default)]
+    pub short_backing: Vec<String>,
+    /// A notice that the term of the foundation's committee is about to end, or has ended.
+    #[serde(default)]
+    pub ending_term: Option<String>,
 }

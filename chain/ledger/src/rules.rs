@@ -187,4 +187,14 @@ rules! {
     Managers,
     /// A contract can pad the table index of `call_indirect`, as current compilers do.
     PaddedTableIndexes,
+    /// Merchants and gateways can use currencies other than that of POINT.
+    Currencies,
+    /// A consumer with a certificate can lock WMALL and vote.
+    ConsumerVotes,
+    /// A class of members can have reserved seats, and a stake of its own.
+    MemberClasses,
+    /// The foundation's committee can have a term.
+    CommitteeTerms,
+    /// POINT's basket can require a credit rating.
+    RatedBasket,
 }

@@ -42,7 +42,7 @@ pub use modules::core::{
 };
 pub use modules::equity::{equity, gov, growth, market, rewards, wmall};
 pub use modules::extensions::{contracts, evm};
-pub use modules::loyalty::{bills, exchange, point, points, reserve, settlement};
+pub use modules::loyalty::{bills, currencies, exchange, point, points, reserve, settlement};
 pub use modules::mall;
 pub use modules::privacy::{channels, credentials, private, shielded};
 pub use statement::{BadStatement, Change, Served, Statement};

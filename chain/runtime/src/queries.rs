@@ -13,8 +13,8 @@ use wmall_rbft::PublicKey;
 
 use crate::framework::module::{Module, ModuleQuery};
 use crate::{
-    OpenPositions, channels, contracts, equity, evm, exchange, gov, growth, issuers, market,
-    members, payments, points, private, recovery, reserve, rewards, settlement, shielded,
+    OpenPositions, channels, contracts, currencies, equity, evm, exchange, gov, growth, issuers,
+    market, members, payments, points, private, recovery, reserve, rewards, settlement, shielded,
 };
 
 /// A quantity that JSON carries as a string of digits.
@@ -156,6 +156,14 @@ queries! {
         -> Option<DecimalText>;
     IsReturned = IsReturned { gateway: AccountId, withdrawal: u64 } -> bool as IsReturned;
     UnreachableGateways = Unreachable -> Vec<reserve::Gateway> as Unreachable;
+    ForeignGateways = Foreign -> Vec<reserve::ForeignGateway> as Foreign;
+    WithdrawalAmounts = WithdrawalAmounts { gateway: AccountId, withdrawals: Vec<u64>, holder: Option<AccountId> }
+        -> Vec<Option<currencies::Money>> as WithdrawalAmounts;
+}
+
+queries! {
+    currencies::Currencies;
+    Currencies = Overview -> currencies::Overview as Overview;
 }
 
 queries! {
@@ -208,6 +216,8 @@ queries! {
     Proposals = Proposals { from: u64 } -> Vec<gov::Proposal> as Proposals;
     ProposalFailure = Failure(proposal: u64) -> Option<u16> as Failure;
     Polls = Polls { from: u64 } -> Vec<(u64, gov::Poll)> as Polls;
+    Franchise = Franchise -> gov::Franchise as Franchise;
+    IsCertified = IsCertified { account: AccountId, at_ms: u64 } -> bool as IsCertified;
 }
 
 queries! {

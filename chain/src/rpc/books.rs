@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use jsonrpsee::core::RpcResult;
 use wmall_chain_api::{ApiCode, BacklogView};
+use wmall_chain_runtime::point::POINT_DECIMALS;
 use wmall_chain_runtime::{check_invariants, explain, is_audited, late_disputes};
+use wmall_chain_runtime::{currencies, equity, reserve, show_trimmed};
 use wmall_ledger::DAY_MS;
 use wmall_ledger::{FAILED_ACTIONS, Reader, StateError};
 
@@ -17,7 +19,8 @@ use crate::storage::ledger::Ledger;
 /// - how late scheduled actions are running, and which of them failed in the last day;
 /// - how many disputes are late;
 /// - problems of the EVM bridge;
-/// - the gateways at which money that backs the reserve cannot be reached.
+/// - the gateways at which money that backs the reserve cannot be reached, or has lost value;
+/// - exchange rates and the committee's term, if they are about to expire.
 pub(super) fn report_overdue_work(ledger: &Ledger) -> Result<BacklogView, StateError> {
     let state = ledger.view();
     let block_ms = state.head.time.0;
@@ -38,12 +41,28 @@ pub(super) fn report_overdue_work(ledger: &Ledger) -> Result<BacklogView, StateE
         .collect();
     view.late_disputes = late_disputes(&state, now_ms)? as u64;
     view.evm = wmall_chain_runtime::evm::problems(Reader(&state), now_ms)?;
-    view.unreachable_backing =
-        wmall_chain_runtime::reserve::gateways_unable_to_pay_out(Reader(&state))?
-            .iter()
-            .map(|gateway| gateway.account.address())
-            .collect();
+    view.unreachable_backing = reserve::gateways_unable_to_pay_out(Reader(&state))?
+        .iter()
+        .map(|gateway| gateway.account.address())
+        .collect();
+
+    view.expiring_rates = currencies::expiring_rates(Reader(&state), now_ms)?;
+    view.short_backing = reserve::foreign_gateways(Reader(&state))?
+        .iter()
+        .filter(|gateway| gateway.gap > 0)
+        .map(describe_gap)
+        .collect();
+    view.ending_term = equity::ending_term(Reader(&state), now_ms)?;
     Ok(view)
+}
+
+fn describe_gap(gateway: &reserve::ForeignGateway) -> String {
+    format!(
+        "the {} of the gateway {} is worth {} POINT too little",
+        gateway.funds.currency,
+        gateway.account.address(),
+        show_trimmed(gateway.gap, POINT_DECIMALS)
+    )
 }
 
 /// Audits the final state, and returns a broken invariant if there is one. The audit reads a copy,

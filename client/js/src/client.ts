@@ -5,6 +5,7 @@ import { blake3 } from "@noble/hashes/blake3.js";
 import { bytesToHex, utf8ToBytes } from "@noble/hashes/utils.js";
 import type { Bill, Voucher } from "./codes.js";
 import type { SealedAddress } from "./delivery.js";
+import { priceAction } from "./currencies.js";
 import { WmallError } from "./errors.js";
 import { RESULT_CODES, RESULT_NAMES } from "./generated.js";
 import type { Action, ContractsCall, MallCharges, MallConversion, MallListing, MallStep, MarketSide } from "./generated.js";
@@ -263,9 +264,16 @@ export class Client extends Reader {
     return this.execute(key, { mall: { open: { address_key, address_bucket: addressBucket, referral_bps: referralBps, earn } } });
   }
 
-  /** Adds or changes up to 64 products. Finance staff must name the `merchant`. */
-  async listProducts(key: Key, products: MallListing[], { merchant = key.address }: { merchant?: string } = {}): Promise<Executed> {
-    return this.execute(key, { mall: { list: { merchant, products } } });
+  /**
+   * Adds or changes up to 64 products. Finance staff must name the `merchant`. A shop with a foreign currency needs its
+   * code as `currency`, in which the prices then are.
+   */
+  async listProducts(
+    key: Key,
+    products: MallListing[],
+    { merchant = key.address, currency = null }: { merchant?: string; currency?: string | null } = {},
+  ): Promise<Executed> {
+    return this.execute(key, priceAction(merchant, currency, { products }));
   }
 
   /** Returns what an order would cost now, or throws the error of its method or coupon. The figures have no proof. */

@@ -123,6 +123,15 @@ export type CredentialsEvent =
   | { paid: { pseudonym: Uint8Array } };
 export type CredentialsHolder = { issuer: string; account: string; request: Uint8Array; backup: Uint8Array; certificates: Array<CredentialsWeeklyCertificate> };
 export type CredentialsPurpose = { terms: CredentialsPurposeTerms; enrolled: bigint; votes: Array<bigint> };
+export type CurrenciesCurrency = { code: string; symbol: string; decimals: number };
+export type CurrenciesReportedRate = { currency: string; price: bigint };
+export type CurrenciesAct =
+  | { name: CurrenciesCurrency }
+  | { list: CurrenciesCurrency }
+  | { set_reporters: { accounts: Array<string> } }
+  | { post: { as_of_ms: bigint; rates: Array<CurrenciesReportedRate> } };
+export type CurrenciesCurrencyRate = { price: bigint; bid: bigint; ask: bigint; until_ms: bigint; is_bounded: boolean; day: bigint; opening: bigint };
+export type CurrenciesForeignCurrency = { currency: CurrenciesCurrency; rate: CurrenciesCurrencyRate | null };
 export type DutiesAct =
   | { address: string }
   | { rejoin: { nonce: bigint } }
@@ -136,7 +145,10 @@ export type EquityAct =
   | "list"
   | "claim"
   | { spend: { asset: number; to: string; units: bigint } }
-  | { set_committee: EquityCommittee };
+  | { set_committee: EquityCommittee }
+  | { elect_committee: EquityCommittee }
+  | { appoint_chair: { account: string; daily_point: bigint; daily_wmall: bigint } }
+  | { pay_as_chair: { asset: number; to: string; units: bigint; reference: string } };
 export type EquityAllocation =
   | "financing"
   | "community"
@@ -147,6 +159,8 @@ export type EquityAllocation =
   | "team"
   | "validators";
 export type EquityGrant = { allocation: EquityAllocation; beneficiary: string; released: bigint };
+export type EquityChair = { account: string; daily_point: bigint; daily_wmall: bigint; day: bigint; paid_point: bigint; paid_wmall: bigint };
+export type EquityCommitteeTerm = { keys: Array<Uint8Array>; threshold: number; until_ms: bigint; grace_until_ms: bigint; chair: EquityChair | null };
 export type EvmToken = { evm_chain: bigint; address: Uint8Array; deployment: Uint8Array };
 export type EvmSignatory = { account: string; address: Uint8Array };
 export type EvmMandate = { number: bigint; signers: Array<EvmSignatory>; daily_limit: bigint; minimum: bigint };
@@ -179,20 +193,30 @@ export type EvmVault = { gateway: string; member: number; evm_chain: bigint; add
 export type ExchangeFeeMode =
   | "settled"
   | "spread";
+export type ExchangePosted = { price: bigint; from_ms: bigint; until_ms: bigint };
+export type ExchangeRate = { mode: ExchangeFeeMode; current: ExchangePosted; next: ExchangePosted | null; recent: Array<ExchangePosted> };
+export type ExchangeForeignRate = { merchant: string; currency: string; rate: ExchangeRate };
 export type ExchangeAct =
   | { set_rate: { merchant: string; price: bigint; valid_for_ms: bigint } }
   | { set_mode: { merchant: string; mode: ExchangeFeeMode } }
   | { sell: { merchant: string; units: bigint; limit: bigint; reference: string } }
   | { buy: { merchant: string; units: bigint; limit: bigint; reference: string } }
-  | { convert: { from: string; to: string; units: bigint; limit: bigint; reference: string } };
-export type ExchangePosted = { price: bigint; from_ms: bigint; until_ms: bigint };
+  | { convert: { from: string; to: string; units: bigint; limit: bigint; reference: string } }
+  | { set_foreign_rate: { merchant: string; currency: string; price: bigint; valid_for_ms: bigint } };
 export type ExchangeEvent =
   | { rate: { asset: number; mode: ExchangeFeeMode; current: ExchangePosted; next: ExchangePosted | null } }
   | { sold: { asset: number; units: bigint; point: bigint } }
   | { bought: { asset: number; units: bigint; point: bigint } };
-export type ExchangeRate = { mode: ExchangeFeeMode; current: ExchangePosted; next: ExchangePosted | null; recent: Array<ExchangePosted> };
 export type GovCandidate = { member: string; key: Uint8Array; address: string; stake: bigint; is_retiring: boolean };
 export type GovNodeOwner = { member: string; stake: bigint };
+export type GovMemberClass =
+  | "enterprise"
+  | "non_profit"
+  | "academic"
+  | "partner"
+  | "regulator"
+  | "consumer_representative";
+export type GovClassTerms = { class: GovMemberClass; reserved_seats: number; stake: bigint | null };
 export type GovElection = { number: number; from_ms: bigint; until_ms: bigint; next_ms: bigint; votes: Array<[string, bigint]> };
 export type GovLock = { locked: bigint; unlocking: bigint; unlock_ms: bigint; group: string };
 export type GovVoter = { locked: bigint; weight: bigint; regrouped_ms: bigint };
@@ -215,7 +239,10 @@ export type GovAct =
   | { answer: { roll_call: bigint; connected: Array<Uint8Array> } }
   | { cancel: { proposal: bigint } }
   | { propose_poll: { motion: GovMotion; script: number; options: Array<string> } }
-  | { cast: { proposal: bigint; ballot: string } };
+  | { cast: { proposal: bigint; ballot: string } }
+  | { set_voter_issuer: { issuer: string | null } }
+  | { set_class: { member: string; class: GovMemberClass } }
+  | { set_class_terms: GovClassTerms };
 export type GovEvent =
   | { proposed: { proposal: bigint } };
 export type GovPoll = { script: number; options: Array<string>; ballots: number; turnout: bigint; winner: number | null };
@@ -304,6 +331,11 @@ export type MallDetail =
   | "product";
 export type BillsRefund = { lines: Array<MallUnits>; units: bigint | null; restock: boolean; reference: string };
 export type MallShopRules = { return_voids_coupon: boolean; only_invited_referrers: boolean };
+export type MallPriceChange =
+  | { products: Array<MallListing> }
+  | { markdowns: Array<MallMarkdown> }
+  | { coupon: MallCoupon }
+  | { policy: MallPolicy };
 export type MallAct =
   | { open: MallTerms }
   | "close"
@@ -329,7 +361,9 @@ export type MallAct =
   | { refund: { order: bigint; refund: BillsRefund } }
   | { set_rules: { merchant: string; rules: MallShopRules } }
   | { refund_bill: { bill: BillsBill; refund: BillsRefund } }
-  | { cancel_bill: { bill: BillsBill; as_till: boolean } };
+  | { cancel_bill: { bill: BillsBill; as_till: boolean } }
+  | { set_currency: { currency: string | null } }
+  | { in_currency: { currency: string; merchant: string; change: MallPriceChange } };
 export type MallOrderState =
   | "placed"
   | "accepted"
@@ -455,6 +489,8 @@ export type RecoveryAct =
   | { set_guardians: RecoveryGuardians }
   | { recover: { account: string; key: Uint8Array } }
   | "object";
+export type ReserveFunds = { currency: string; held: bigint; reserved: bigint; first_payout: bigint };
+export type CurrenciesMoney = { currency: string; units: bigint };
 export type ReserveAct =
   | { open: { symbol: string } }
   | { list: { merchant: string; ceiling: bigint; haircut_bps: number } }
@@ -468,7 +504,12 @@ export type ReserveAct =
   | { move: { from: string; to: string; units: bigint } }
   | { liquidate: { merchant: string } }
   | { write_off: { merchant: string; units: bigint; reference: string } }
-  | { cancel: { gateway: string; withdrawal: bigint } };
+  | { cancel: { gateway: string; withdrawal: bigint } }
+  | { name_currency: { held: CurrenciesMoney } }
+  | { attest_foreign: { to: string; money: CurrenciesMoney; reference: string } }
+  | { top_up: { money: CurrenciesMoney; reference: string } }
+  | { take_surplus: { money: CurrenciesMoney; reference: string } }
+  | { transfer: { to: string; units: bigint; reference: string } };
 export type ReserveGateway = { account: string; id: number; attested: bigint; pending: bigint; day: bigint; today: bigint };
 export type ReserveWithdrawal = { id: bigint; holder: string; units: bigint; fee: bigint; reference: string; until_ms: bigint };
 export type ReserveListing = { merchant: string; asset: number; ceiling: bigint; haircut_bps: number; points: bigint; minted: bigint };
@@ -547,7 +588,8 @@ export type Action =
   | { bills: BillsAct }
   | { contracts: ContractsAct }
   | { evm: EvmAct }
-  | { growth: GrowthAct };
+  | { growth: GrowthAct }
+  | { currencies: CurrenciesAct };
 export type DecodedEvent =
   | { ledger: LedgerEvent }
   | { assets: AssetsAssetCreated }
@@ -629,6 +671,11 @@ export interface Types {
   CredentialsEvent: CredentialsEvent;
   CredentialsHolder: CredentialsHolder;
   CredentialsPurpose: CredentialsPurpose;
+  CurrenciesCurrency: CurrenciesCurrency;
+  CurrenciesReportedRate: CurrenciesReportedRate;
+  CurrenciesAct: CurrenciesAct;
+  CurrenciesCurrencyRate: CurrenciesCurrencyRate;
+  CurrenciesForeignCurrency: CurrenciesForeignCurrency;
   DutiesAct: DutiesAct;
   DutiesEquivocation: DutiesEquivocation;
   EquityIncome: EquityIncome;
@@ -637,6 +684,8 @@ export interface Types {
   EquityAct: EquityAct;
   EquityAllocation: EquityAllocation;
   EquityGrant: EquityGrant;
+  EquityChair: EquityChair;
+  EquityCommitteeTerm: EquityCommitteeTerm;
   EvmToken: EvmToken;
   EvmSignatory: EvmSignatory;
   EvmMandate: EvmMandate;
@@ -649,12 +698,15 @@ export interface Types {
   EvmBurn: EvmBurn;
   EvmVault: EvmVault;
   ExchangeFeeMode: ExchangeFeeMode;
-  ExchangeAct: ExchangeAct;
   ExchangePosted: ExchangePosted;
-  ExchangeEvent: ExchangeEvent;
   ExchangeRate: ExchangeRate;
+  ExchangeForeignRate: ExchangeForeignRate;
+  ExchangeAct: ExchangeAct;
+  ExchangeEvent: ExchangeEvent;
   GovCandidate: GovCandidate;
   GovNodeOwner: GovNodeOwner;
+  GovMemberClass: GovMemberClass;
+  GovClassTerms: GovClassTerms;
   GovElection: GovElection;
   GovLock: GovLock;
   GovVoter: GovVoter;
@@ -701,6 +753,7 @@ export interface Types {
   MallDetail: MallDetail;
   BillsRefund: BillsRefund;
   MallShopRules: MallShopRules;
+  MallPriceChange: MallPriceChange;
   MallAct: MallAct;
   MallOrderState: MallOrderState;
   MallEvent: MallEvent;
@@ -749,6 +802,8 @@ export interface Types {
   RecordsRecorded: RecordsRecorded;
   RecoveryGuardians: RecoveryGuardians;
   RecoveryAct: RecoveryAct;
+  ReserveFunds: ReserveFunds;
+  CurrenciesMoney: CurrenciesMoney;
   ReserveAct: ReserveAct;
   ReserveGateway: ReserveGateway;
   ReserveWithdrawal: ReserveWithdrawal;
@@ -803,16 +858,23 @@ export interface Tables {
   "credentials.issuers": [string, CredentialsIssuer];
   "credentials.holders": [bigint, CredentialsHolder];
   "credentials.purposes": [CredentialsPurposeId, CredentialsPurpose];
+  "currencies.point-currency": [null, CurrenciesCurrency];
+  "currencies.foreign": [string, CurrenciesForeignCurrency];
+  "currencies.reporters": [null, Array<string>];
   "equity.income": [null, EquityIncome];
   "equity.grants": [null, Array<EquityGrant>];
+  "equity.committee-term": [null, EquityCommitteeTerm];
   "evm.bridge": [null, EvmBridge];
   "evm.transfers": [string, EvmOutbound];
   "evm.burns": [bigint, EvmBurn];
   "evm.vaults": [bigint, EvmVault];
+  "exchange.foreign-rates": [bigint, ExchangeForeignRate];
   "exchange.rates": [string, ExchangeRate];
   "gov.candidates": [null, Array<GovCandidate>];
   "gov.nodes": [Uint8Array, GovNodeOwner];
   "gov.offenders": [Uint8Array, null];
+  "gov.classes": [string, GovMemberClass];
+  "gov.class-terms": [null, Array<GovClassTerms>];
   "gov.election": [null, GovElection];
   "gov.ranking": [null, Array<string>];
   "gov.locks": [string, GovLock];
@@ -823,9 +885,11 @@ export interface Tables {
   "gov.roll-call": [null, GovRollCall];
   "gov.presence": [null, Array<GovPresence>];
   "mall.charges": [bigint, MallCharges];
+  "mall.currencies": [string, string];
   "mall.orders": [bigint, MallOrder];
   "mall.lines": [bigint, Array<MallLine>];
   "mall.policies": [string, MallPolicy];
+  "mall.foreign-policies": [string, MallPolicy];
   "mall.shop-rules": [string, MallShopRules];
   "mall.late-refunds": [bigint, MallLateRefunds];
   "mall.coupon-minimums": [bigint, bigint];
@@ -848,6 +912,8 @@ export interface Tables {
   "private.readers": [string, Uint8Array];
   "private.collections": [string, PrivateCollection];
   "private.records": [bigint, PrivatePrivateRecord];
+  "reserve.funds": [bigint, ReserveFunds];
+  "reserve.withdrawal-amounts": [bigint, CurrenciesMoney];
   "reserve.gateways": [bigint, ReserveGateway];
   "reserve.withdrawals": [bigint, ReserveWithdrawal];
   "reserve.payouts": [bigint, ReserveWithdrawal];
@@ -1017,6 +1083,16 @@ export const LAYOUTS: Record<string, Layout> = {
     }],
     "CredentialsHolder": ["struct", {"issuer": "account", "account": "account", "request": "bytes", "backup": "bytes", "certificates": ["list", "CredentialsWeeklyCertificate"]}],
     "CredentialsPurpose": ["struct", {"terms": "CredentialsPurposeTerms", "enrolled": "u64", "votes": ["list", "u64"]}],
+    "CurrenciesCurrency": ["struct", {"code": "string", "symbol": "string", "decimals": "u8"}],
+    "CurrenciesReportedRate": ["struct", {"currency": "string", "price": "u64"}],
+    "CurrenciesAct": ["enum", {
+        "name": "CurrenciesCurrency",
+        "list": "CurrenciesCurrency",
+        "set_reporters": ["struct", {"accounts": ["list", "account"]}],
+        "post": ["struct", {"as_of_ms": "u64", "rates": ["list", "CurrenciesReportedRate"]}],
+    }],
+    "CurrenciesCurrencyRate": ["struct", {"price": "u64", "bid": "u64", "ask": "u64", "until_ms": "u64", "is_bounded": "bool", "day": "u64", "opening": "u64"}],
+    "CurrenciesForeignCurrency": ["struct", {"currency": "CurrenciesCurrency", "rate": ["option", "CurrenciesCurrencyRate"]}],
     "DutiesAct": ["enum", {
         "address": "string",
         "rejoin": ["struct", {"nonce": "u64"}],
@@ -1032,6 +1108,9 @@ export const LAYOUTS: Record<string, Layout> = {
         "claim": "unit",
         "spend": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
         "set_committee": "EquityCommittee",
+        "elect_committee": "EquityCommittee",
+        "appoint_chair": ["struct", {"account": "account", "daily_point": "u64", "daily_wmall": "u64"}],
+        "pay_as_chair": ["struct", {"asset": "u32", "to": "account", "units": "u64", "reference": "string"}],
     }],
     "EquityAllocation": ["enum", {
         "financing": "unit",
@@ -1044,6 +1123,8 @@ export const LAYOUTS: Record<string, Layout> = {
         "validators": "unit",
     }],
     "EquityGrant": ["struct", {"allocation": "EquityAllocation", "beneficiary": "account", "released": "u64"}],
+    "EquityChair": ["struct", {"account": "account", "daily_point": "u64", "daily_wmall": "u64", "day": "u64", "paid_point": "u64", "paid_wmall": "u64"}],
+    "EquityCommitteeTerm": ["struct", {"keys": ["list", ["fixed", 32]], "threshold": "u8", "until_ms": "u64", "grace_until_ms": "u64", "chair": ["option", "EquityChair"]}],
     "EvmToken": ["struct", {"evm_chain": "u64", "address": ["fixed", 20], "deployment": ["fixed", 32]}],
     "EvmSignatory": ["struct", {"account": "account", "address": ["fixed", 20]}],
     "EvmMandate": ["struct", {"number": "u64", "signers": ["list", "EvmSignatory"], "daily_limit": "u64", "minimum": "u64"}],
@@ -1080,22 +1161,33 @@ export const LAYOUTS: Record<string, Layout> = {
         "settled": "unit",
         "spread": "unit",
     }],
+    "ExchangePosted": ["struct", {"price": "u64", "from_ms": "u64", "until_ms": "u64"}],
+    "ExchangeRate": ["struct", {"mode": "ExchangeFeeMode", "current": "ExchangePosted", "next": ["option", "ExchangePosted"], "recent": ["list", "ExchangePosted"]}],
+    "ExchangeForeignRate": ["struct", {"merchant": "account", "currency": "string", "rate": "ExchangeRate"}],
     "ExchangeAct": ["enum", {
         "set_rate": ["struct", {"merchant": "account", "price": "u64", "valid_for_ms": "u64"}],
         "set_mode": ["struct", {"merchant": "account", "mode": "ExchangeFeeMode"}],
         "sell": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
         "buy": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
         "convert": ["struct", {"from": "account", "to": "account", "units": "u64", "limit": "u64", "reference": "string"}],
+        "set_foreign_rate": ["struct", {"merchant": "account", "currency": "string", "price": "u64", "valid_for_ms": "u64"}],
     }],
-    "ExchangePosted": ["struct", {"price": "u64", "from_ms": "u64", "until_ms": "u64"}],
     "ExchangeEvent": ["enum", {
         "rate": ["struct", {"asset": "u32", "mode": "ExchangeFeeMode", "current": "ExchangePosted", "next": ["option", "ExchangePosted"]}],
         "sold": ["struct", {"asset": "u32", "units": "u64", "point": "u64"}],
         "bought": ["struct", {"asset": "u32", "units": "u64", "point": "u64"}],
     }],
-    "ExchangeRate": ["struct", {"mode": "ExchangeFeeMode", "current": "ExchangePosted", "next": ["option", "ExchangePosted"], "recent": ["list", "ExchangePosted"]}],
     "GovCandidate": ["struct", {"member": "account", "key": ["fixed", 32], "address": "string", "stake": "u64", "is_retiring": "bool"}],
     "GovNodeOwner": ["struct", {"member": "account", "stake": "u64"}],
+    "GovMemberClass": ["enum", {
+        "enterprise": "unit",
+        "non_profit": "unit",
+        "academic": "unit",
+        "partner": "unit",
+        "regulator": "unit",
+        "consumer_representative": "unit",
+    }],
+    "GovClassTerms": ["struct", {"class": "GovMemberClass", "reserved_seats": "u8", "stake": ["option", "u64"]}],
     "GovElection": ["struct", {"number": "u32", "from_ms": "u64", "until_ms": "u64", "next_ms": "u64", "votes": ["list", ["tuple", ["account", "u64"]]]}],
     "GovLock": ["struct", {"locked": "u64", "unlocking": "u64", "unlock_ms": "u64", "group": "string"}],
     "GovVoter": ["struct", {"locked": "u64", "weight": "u64", "regrouped_ms": "u64"}],
@@ -1120,6 +1212,9 @@ export const LAYOUTS: Record<string, Layout> = {
         "cancel": ["struct", {"proposal": "u64"}],
         "propose_poll": ["struct", {"motion": "GovMotion", "script": "u32", "options": ["list", "string"]}],
         "cast": ["struct", {"proposal": "u64", "ballot": "string"}],
+        "set_voter_issuer": ["struct", {"issuer": ["option", "account"]}],
+        "set_class": ["struct", {"member": "account", "class": "GovMemberClass"}],
+        "set_class_terms": "GovClassTerms",
     }],
     "GovEvent": ["enum", {
         "proposed": ["struct", {"proposal": "u64"}],
@@ -1222,6 +1317,12 @@ export const LAYOUTS: Record<string, Layout> = {
     }],
     "BillsRefund": ["struct", {"lines": ["list", "MallUnits"], "units": ["option", "u64"], "restock": "bool", "reference": "string"}],
     "MallShopRules": ["struct", {"return_voids_coupon": "bool", "only_invited_referrers": "bool"}],
+    "MallPriceChange": ["enum", {
+        "products": ["list", "MallListing"],
+        "markdowns": ["list", "MallMarkdown"],
+        "coupon": "MallCoupon",
+        "policy": "MallPolicy",
+    }],
     "MallAct": ["enum", {
         "open": "MallTerms",
         "close": "unit",
@@ -1248,6 +1349,8 @@ export const LAYOUTS: Record<string, Layout> = {
         "set_rules": ["struct", {"merchant": "account", "rules": "MallShopRules"}],
         "refund_bill": ["struct", {"bill": "BillsBill", "refund": "BillsRefund"}],
         "cancel_bill": ["struct", {"bill": "BillsBill", "as_till": "bool"}],
+        "set_currency": ["struct", {"currency": ["option", "string"]}],
+        "in_currency": ["struct", {"currency": "string", "merchant": "account", "change": "MallPriceChange"}],
     }],
     "MallOrderState": ["enum", {
         "placed": "unit",
@@ -1391,6 +1494,8 @@ export const LAYOUTS: Record<string, Layout> = {
         "recover": ["struct", {"account": "account", "key": ["fixed", 32]}],
         "object": "unit",
     }],
+    "ReserveFunds": ["struct", {"currency": "string", "held": "u64", "reserved": "u64", "first_payout": "u64"}],
+    "CurrenciesMoney": ["struct", {"currency": "string", "units": "u64"}],
     "ReserveAct": ["enum", {
         "open": ["struct", {"symbol": "string"}],
         "list": ["struct", {"merchant": "account", "ceiling": "u64", "haircut_bps": "u16"}],
@@ -1405,6 +1510,11 @@ export const LAYOUTS: Record<string, Layout> = {
         "liquidate": ["struct", {"merchant": "account"}],
         "write_off": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
         "cancel": ["struct", {"gateway": "account", "withdrawal": "u64"}],
+        "name_currency": ["struct", {"held": "CurrenciesMoney"}],
+        "attest_foreign": ["struct", {"to": "account", "money": "CurrenciesMoney", "reference": "string"}],
+        "top_up": ["struct", {"money": "CurrenciesMoney", "reference": "string"}],
+        "take_surplus": ["struct", {"money": "CurrenciesMoney", "reference": "string"}],
+        "transfer": ["struct", {"to": "account", "units": "u64", "reference": "string"}],
     }],
     "ReserveGateway": ["struct", {"account": "account", "id": "u32", "attested": "u64", "pending": "u64", "day": "u64", "today": "u64"}],
     "ReserveWithdrawal": ["struct", {"id": "u64", "holder": "account", "units": "u64", "fee": "u64", "reference": "string", "until_ms": "u64"}],
@@ -1494,6 +1604,7 @@ export const MODULES: Record<string, [number, Layout, Layout]> = {
     "contracts": [24, "ContractsAct", "ContractsEvent"],
     "evm": [25, "EvmAct", "unit"],
     "growth": [26, "GrowthAct", "unit"],
+    "currencies": [27, "CurrenciesAct", "unit"],
 };
 
 /** The module and name of each table, and the layouts of its keys and values. */
@@ -1522,16 +1633,23 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "credentials.issuers": [20, "issuers", "account", "CredentialsIssuer"],
     "credentials.holders": [20, "holders", "position", "CredentialsHolder"],
     "credentials.purposes": [20, "purposes", "CredentialsPurposeId", "CredentialsPurpose"],
+    "currencies.point-currency": [27, "point-currency", "unit", "CurrenciesCurrency"],
+    "currencies.foreign": [27, "foreign", "string", "CurrenciesForeignCurrency"],
+    "currencies.reporters": [27, "reporters", "unit", ["list", "account"]],
     "equity.income": [13, "income", "unit", "EquityIncome"],
     "equity.grants": [13, "grants", "unit", ["list", "EquityGrant"]],
+    "equity.committee-term": [13, "committee-term", "unit", "EquityCommitteeTerm"],
     "evm.bridge": [25, "bridge", "unit", "EvmBridge"],
     "evm.transfers": [25, "transfers", "id", "EvmOutbound"],
     "evm.burns": [25, "burns", "u64", "EvmBurn"],
     "evm.vaults": [25, "vaults", "position", "EvmVault"],
+    "exchange.foreign-rates": [11, "foreign-rates", "position", "ExchangeForeignRate"],
     "exchange.rates": [11, "rates", "account", "ExchangeRate"],
     "gov.candidates": [16, "candidates", "unit", ["list", "GovCandidate"]],
     "gov.nodes": [16, "nodes", ["fixed", 32], "GovNodeOwner"],
     "gov.offenders": [16, "offenders", ["fixed", 32], "unit"],
+    "gov.classes": [16, "classes", "account", "GovMemberClass"],
+    "gov.class-terms": [16, "class-terms", "unit", ["list", "GovClassTerms"]],
     "gov.election": [16, "election", "unit", "GovElection"],
     "gov.ranking": [16, "ranking", "unit", ["list", "account"]],
     "gov.locks": [16, "locks", "account", "GovLock"],
@@ -1542,9 +1660,11 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "gov.roll-call": [16, "roll-call", "unit", "GovRollCall"],
     "gov.presence": [16, "presence", "unit", ["list", "GovPresence"]],
     "mall.charges": [17, "charges", "position", "MallCharges"],
+    "mall.currencies": [17, "currencies", "account", "string"],
     "mall.orders": [17, "orders", "position", "MallOrder"],
     "mall.lines": [17, "lines", "position", ["list", "MallLine"]],
     "mall.policies": [17, "policies", "account", "MallPolicy"],
+    "mall.foreign-policies": [17, "foreign-policies", "account", "MallPolicy"],
     "mall.shop-rules": [17, "shop-rules", "account", "MallShopRules"],
     "mall.late-refunds": [17, "late-refunds", "position", "MallLateRefunds"],
     "mall.coupon-minimums": [17, "coupon-minimums", "position", "u64"],
@@ -1567,6 +1687,8 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "private.readers": [19, "readers", "account", ["fixed", 32]],
     "private.collections": [19, "collections", "string", "PrivateCollection"],
     "private.records": [19, "records", "position", "PrivatePrivateRecord"],
+    "reserve.funds": [10, "funds", "position", "ReserveFunds"],
+    "reserve.withdrawal-amounts": [10, "withdrawal-amounts", "position", "CurrenciesMoney"],
     "reserve.gateways": [10, "gateways", "position", "ReserveGateway"],
     "reserve.withdrawals": [10, "withdrawals", "position", "ReserveWithdrawal"],
     "reserve.payouts": [10, "payouts", "position", "ReserveWithdrawal"],
@@ -1656,12 +1778,18 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1011: ["no_effect", "the merchant is neither revoked nor overdue with its deposit"],
     1012: ["no_effect", "the gateway has already recorded this withdrawal as paid"],
     1013: ["no_effect", "the recipient no longer has the POINT that this correction takes back"],
+    1014: ["no_effect", "the amount is not in the gateway's currency"],
+    1015: ["no_effect", "the gateway has named its currency, which cannot change"],
+    1016: ["no_effect", "the gateway's money is worth less than the POINT that it backs"],
+    1017: ["no_effect", "both gateways must sign a transfer of reserves, and the sender must pay its fee"],
+    1018: ["no_effect", "the merchant's credit rating is below what the basket requires (reserve.min_credit_rating)"],
     1100: ["no_effect", "the merchant has not posted a rate"],
     1101: ["stale_rate", "the merchant's rate has expired; the merchant must post it again"],
     1102: ["no_effect", "the rate would change too much within a day (exchange.max_change_bps, by default 20%)"],
     1103: ["no_effect", "the rate has changed 48 times within a day"],
     1104: ["slippage", "the result would be worse than the trade's limit; get a new quote"],
     1105: ["no_effect", "the trade is too small to yield anything"],
+    1106: ["no_effect", "a rate can change its currency only after a day without changes"],
     1200: ["no_effect", "the merchant has not paid its deposit yet"],
     1201: ["empty_deposit", "the merchant's deposit does not cover this trade; sell fewer points, or try later"],
     1202: ["deposit_overdue", "the merchant has not covered the shortfall of its deposit"],
@@ -1674,6 +1802,11 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1302: ["no_effect", "the council has not declared the listing of WMALL yet"],
     1303: ["no_effect", "WMALL is already listed"],
     1304: ["no_effect", "no dividends have accrued to this account since its last claim"],
+    1305: ["no_effect", "the foundation's committee has a term, so only a vote changes its keys"],
+    1306: ["no_effect", "the foundation has no committee whose term or grace period is running"],
+    1307: ["no_effect", "only the foundation's committee appoints its chair"],
+    1308: ["no_effect", "only the chair pays from the foundation by itself"],
+    1309: ["no_effect", "the payment exceeds the chair's daily limit, or is in neither POINT nor WMALL"],
     1400: ["no_effect", "this account has no rewards to claim; they become claimable when their period is paid"],
     1401: ["no_effect", "only an attestor may report on the store"],
     1402: ["no_effect", "a report must be on the period that ended last"],
@@ -1703,6 +1836,8 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1614: ["no_effect", "the proposal has not passed, or is no longer waiting for its execution"],
     1615: ["no_effect", "a proposal with a script takes a ballot, and any other takes yes or no"],
     1616: ["no_effect", "a script counts at most 1,000 ballots"],
+    1617: ["no_effect", "a consumer needs this week's certificate from the voters' issuer"],
+    1618: ["no_effect", "consumers have already cast 512 different ballots in this poll"],
     1700: ["no_effect", "the merchant has not opened a shop"],
     1701: ["no_effect", "the shop is closed, or its stake is too low"],
     1702: ["no_effect", "the shop does not sell this product or variant"],
@@ -1727,6 +1862,7 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1721: ["no_effect", "the shop takes no orders from this buyer"],
     1722: ["no_effect", "this account has not ordered from the shop"],
     1723: ["no_effect", "the account is not an active data provider"],
+    1724: ["no_effect", "the prices are not in the shop's currency"],
     1800: ["no_effect", "the council has not connected that chain"],
     1801: ["no_effect", "the other chain's validators have not certified this"],
     1802: ["no_effect", "the transfer has already been claimed or settled"],
@@ -1783,6 +1919,11 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     2601: ["no_effect", "this account has already accepted another invitation"],
     2602: ["no_effect", "an account cannot be invited by itself, or by an account that it has invited"],
     2603: ["no_effect", "there is no WMALL to pay out"],
+    2700: ["no_effect", "no decision has named the currency of POINT yet"],
+    2701: ["no_effect", "the currency is not listed"],
+    2702: ["no_effect", "the currency has no valid exchange rate"],
+    2703: ["no_effect", "only an appointed reporter posts exchange rates"],
+    2704: ["no_effect", "the rates have expired, are older than the reporter's last ones, or are dated in the future"],
 };
 
 /** The name and the hint of each result code. */
@@ -1852,12 +1993,18 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1011: ["not_in_default", "`wmall points show` shows the merchant's standing"],
     1012: ["already_paid", "send the money once, if that has not happened yet"],
     1013: ["already_spent", "correct to a higher amount now, and again once the recipient has more POINT"],
+    1014: ["wrong_currency", "`wmall reserve show` shows each gateway's currency; give it with --currency"],
+    1015: ["has_currency", "admit another account for another currency, and move the reserves there"],
+    1016: ["backing_gap", "the gateway adds money, and records it with `wmall reserve top-up`"],
+    1017: ["transfer_not_signed", "have the other gateway sign the draft of `wmall reserve transfer`"],
+    1018: ["rating_too_low", "`wmall mall rating` shows the rating"],
     1100: ["no_rate", "the merchant runs `wmall exchange rate`"],
     1101: ["stale_rate", "`wmall points show` shows the merchant's rate and deposit"],
     1102: ["steep_rate_change", "change the rate in smaller steps, over several days"],
     1103: ["too_many_rate_changes", "try later"],
     1104: ["slippage", "`wmall exchange quote` shows the current result"],
     1105: ["trade_too_small", "trade a larger amount"],
+    1106: ["currency_change_too_soon", "post the rate in its present currency, or wait for a day"],
     1200: ["no_deposit", "the merchant runs `wmall settlement deposit`"],
     1201: ["empty_deposit", "`wmall points show` shows the merchant's rate and deposit"],
     1202: ["deposit_overdue", "the merchant runs `wmall settlement deposit`; `wmall points show` shows the shortfall"],
@@ -1870,6 +2017,11 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1302: ["not_listed", "the council runs `wmall equity list`"],
     1303: ["already_listed", "`wmall equity show` shows the date of the listing"],
     1304: ["no_dividend", "claim again after the next split of the income"],
+    1305: ["committee_is_elected", "propose the draft of `wmall equity committee`"],
+    1306: ["no_term", "elect one by proposing the draft of `wmall equity committee --term`"],
+    1307: ["not_committee", "send the transaction from the foundation's account, with the committee's signatures"],
+    1308: ["not_chair", "`wmall equity show` names the chair"],
+    1309: ["above_chair_limit", "wait for the next UTC day, or have the committee sign the payment"],
     1400: ["no_reward", "claim again after the period is paid"],
     1401: ["not_attestor", "sign with an attestor's key; the council appoints them with `wmall equity attestors`"],
     1402: ["wrong_period", "report again, on the period that ended last"],
@@ -1899,6 +2051,8 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1614: ["not_cancellable", "`wmall gov proposals` shows its stage"],
     1615: ["wrong_ballot", "use `wmall gov ballot` with a script, and `wmall gov vote` without"],
     1616: ["too_many_ballots", "propose it again with the built-in vote"],
+    1617: ["no_certificate", "ask the issuer that `wmall gov show` names"],
+    1618: ["too_many_consumer_ballots", "cast a ballot that another consumer has cast, such as a single option"],
     1700: ["no_shop", "the merchant runs `wmall mall open`"],
     1701: ["shop_closed", "the merchant can run `wmall mall open`"],
     1702: ["not_for_sale", "`wmall mall product` lists a product's SKUs; a merchant adds them with `wmall mall open` and `import`"],
@@ -1923,6 +2077,7 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1721: ["buyer_blocked", "ask the shop"],
     1722: ["not_customer", "`wmall mall customer ls` lists the customers"],
     1723: ["not_data_provider", "`wmall data report providers` lists those with prices; the council admits one with `wmall data report admit`"],
+    1724: ["wrong_shop_currency", "`wmall mall shop` shows it; a foreign currency needs a client of release 0.4.0 or later"],
     1800: ["unknown_peer", "the council runs `wmall bridge connect`"],
     1801: ["not_certified", "check the other chain's configuration, and run `wmall bridge relay` again"],
     1802: ["transfer_done", "do nothing; another relay has finished the transfer"],
@@ -1979,4 +2134,9 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     2601: ["has_referrer", "a referrer cannot be changed; `wmall growth account` shows it"],
     2602: ["own_invitation", "give the invitation to someone else"],
     2603: ["nothing_to_pay", "`wmall growth account` shows your rewards, and `wmall growth show` the funds"],
+    2700: ["no_point_currency", "the council runs `wmall currency name`"],
+    2701: ["unknown_currency", "`wmall currency show` lists the currencies; the council adds one with `wmall currency list`"],
+    2702: ["stale_currency", "try again once the reporters have posted rates; `wmall currency show` shows their last reports"],
+    2703: ["not_reporter", "the council appoints reporters with `wmall currency reporters`"],
+    2704: ["outdated_report", "post the source's newest rates, and check the clock"],
 };

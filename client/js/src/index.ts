@@ -3,6 +3,7 @@
 export { parseAccount } from "./addresses.js";
 export { parseAmount, showAmount } from "./amounts.js";
 export { Client, type Award, type ClientOptions, type ContractCall, type Funding, type PurchaseOptions } from "./client.js";
+export { costOf, payoutOf, showMoney, type Currency, type ForeignCurrency } from "./currencies.js";
 export { addressObject, openAddress, sealAddress, type SealedAddress } from "./delivery.js";
 export { WmallError } from "./errors.js";
 export type { Action, DecodedEvent } from "./generated.js";

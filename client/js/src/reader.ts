@@ -5,6 +5,7 @@ import { concatBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 import { base64, hex } from "@scure/base";
 import { parseAccount, parseId } from "./addresses.js";
 import { decode, derive, encode } from "./codec.js";
+import type { Currency, ForeignCurrency } from "./currencies.js";
 import { WmallError, check } from "./errors.js";
 import { TABLES, type BillsBill, type BillsPayment, type Checkpoint, type PointsCard, type Tables, type Unsigned } from "./generated.js";
 import type { MemberSecret } from "./keys.js";
@@ -329,6 +330,29 @@ export class Reader {
     throw new WmallError("not_found", "there is no quote: a merchant has no rate, or the quantity is too large");
   }
 
+  /** Whether the chain has currencies, as one validator reports it. An older release refuses to prove their tables. */
+  private async hasCurrencies(): Promise<boolean> {
+    return this.network.inquire(async ({ status }) => (status.protocol?.current ?? 1) >= 5);
+  }
+
+  /** Returns the currency of which one POINT is one unit, proven. Null until a decision names it. */
+  async pointCurrency(): Promise<Currency | null> {
+    return (await this.hasCurrencies()) ? this.tableEntry("currencies.point-currency", null) : null;
+  }
+
+  /** Returns the foreign currency of a merchant's prices and tills, proven. Null means POINT. */
+  async shopCurrency(merchant: string): Promise<ForeignCurrency | null> {
+    const code = (await this.hasCurrencies()) && (await this.tableEntry("mall.currencies", merchant));
+    return code ? this.tableEntry("currencies.foreign", code) : null;
+  }
+
+  /** Returns the foreign currency in which a gateway pays withdrawals, proven. Null means that of POINT. */
+  async gatewayCurrency(gateway: string): Promise<ForeignCurrency | null> {
+    const member = (await this.hasCurrencies()) && (await this.tableEntry("members.members", gateway));
+    const funds = member && (await this.tableEntry("reserve.funds", BigInt(member.id)));
+    return funds ? this.tableEntry("currencies.foreign", funds.currency) : null;
+  }
+
   /** Returns the shop of the merchant with this address, proven. */
   async shop(merchant: string): Promise<Tables["mall.shops"][1]> {
     const shop = await this.tableEntry("mall.shops", merchant);
@@ -336,9 +360,13 @@ export class Reader {
     return shop;
   }
 
-  /** Returns a shop's delivery methods, locations and conditions, proven. */
-  async shopPolicy(merchant: string): Promise<Tables["mall.policies"][1]> {
-    const policy = await this.tableEntry("mall.policies", merchant);
+  /**
+   * Returns a shop's delivery methods, locations and conditions, proven. The fees of a shop with a foreign currency are
+   * converted at the rate of the policy's last change, unless `inShopCurrency` is set.
+   */
+  async shopPolicy(merchant: string, { inShopCurrency = false } = {}): Promise<Tables["mall.policies"][1]> {
+    const isForeign = inShopCurrency && (await this.shopCurrency(merchant));
+    const policy = await this.tableEntry(isForeign ? "mall.foreign-policies" : "mall.policies", merchant);
     return policy ?? { methods: [], locations: [], verification: null, second_level_bps: 0 };
   }
 

@@ -33,6 +33,7 @@ export interface Status {
   height: number;
   final_height: number;
   validators: number;
+  protocol?: { current: number } | null;
 }
 
 /** The results of the methods that the SDK calls, if the validator is correct. */

@@ -1,7 +1,8 @@
 /** Manages how a shop sells. Reads have no proof. */
 
 import type { Client } from "./client.js";
-import type { MallCoupon, MallDetail, MallMarkdown, MallMovement, MallPolicy } from "./generated.js";
+import { priceAction } from "./currencies.js";
+import type { MallCoupon, MallDetail, MallMarkdown, MallMovement, MallPolicy, MallPriceChange } from "./generated.js";
 import type { Key } from "./keys.js";
 import type { Executed } from "./receipts.js";
 
@@ -16,23 +17,31 @@ export interface ShopCustomer {
   is_blocked: boolean;
 }
 
-/** A shop, as its merchant or its staff. Staff must name the `merchant`. */
+/**
+ * A shop, as its merchant or its staff. Staff must name the `merchant`. A shop with a foreign currency needs its code as
+ * `currency`; prices, fees and coupons are then in that currency.
+ */
 export class Shop {
   constructor(
     private readonly chain: Client,
     private readonly key: Key,
     readonly merchant: string = key.address,
+    readonly currency: string | null = null,
   ) {}
+
+  private changePrices(change: MallPriceChange): Promise<Executed> {
+    return this.chain.execute(this.key, priceAction(this.merchant, this.currency, change));
+  }
 
   /** Replaces these parts of the policy. */
   async setPolicy(changes: Partial<MallPolicy>): Promise<Executed> {
-    const policy = { ...(await this.chain.shopPolicy(this.merchant)), ...changes };
-    return this.chain.execute(this.key, { mall: { set_policy: { merchant: this.merchant, policy } } });
+    const current = await this.chain.shopPolicy(this.merchant, { inShopCurrency: !!this.currency });
+    return this.changePrices({ policy: { ...current, ...changes } });
   }
 
   /** Starts, replaces or ends the sales of up to 256 variants. */
   setSales(markdowns: MallMarkdown[]): Promise<Executed> {
-    return this.chain.execute(this.key, { mall: { set_sales: { merchant: this.merchant, markdowns } } });
+    return this.changePrices({ markdowns });
   }
 
   /** States whether variants are services, which need no delivery. */
@@ -43,7 +52,7 @@ export class Shop {
   /** Adds a coupon, or replaces its terms. */
   setCoupon(terms: Pick<MallCoupon, "code" | "discount" | "until_ms"> & Partial<MallCoupon>): Promise<Executed> {
     const coupon = { min_total: 0n, from_ms: 0n, max_uses: null, per_buyer: null, ...terms };
-    return this.chain.execute(this.key, { mall: { set_coupon: { merchant: this.merchant, coupon } } });
+    return this.changePrices({ coupon });
   }
 
   endCoupon(code: string): Promise<Executed> {

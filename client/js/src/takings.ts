@@ -1,10 +1,15 @@
 /** Reads a shop's transactions as its tills' entries, and groups those into sales. */
 
+import { parseAmount } from "./amounts.js";
+import { MONEY_DECIMALS } from "./currencies.js";
 import type { BillsBill } from "./generated.js";
 import type { Executed } from "./receipts.js";
 
-/** What makes a receipt's number unique: the end of its till's address, and ten hexadecimal digits. */
-const SALE_SUFFIX = /#([a-z0-9]{4})[0-9a-f]{10}$/;
+/**
+ * What follows a receipt's number: the amount of a bill in a foreign currency, such as `[SGD 12.50]`, and then the end of
+ * the till's address and ten hexadecimal digits, which make the reference unique.
+ */
+const SALE_SUFFIX = /(?:\[(?<currency>[A-Z]{3}) (?<amount>\d{1,14}(?:\.\d{1,4})?)\])?#(?<till>[a-z0-9]{4})[0-9a-f]{10}$/;
 export const CREDIT = "credit:";
 /** Leaves the reference itself to an award on the same receipt. */
 export const REDEEMED = "#redeemed";
@@ -75,10 +80,16 @@ export const tillIdOf = (address: string): string => address.slice(-4);
 /** Returns the number that the shop gave to a sale's receipt. */
 export const receiptOf = (reference: string): string => reference.replace(SALE_SUFFIX, "");
 
+/** Returns the amount that a till states for a bill in a foreign currency. The ledger knows only the bill's POINT. */
+export function statedAmountOf({ reference }: BillsBill): { currency: string; text: string; units: bigint } | null {
+  const { currency, amount } = SALE_SUFFIX.exec(reference)?.groups ?? {};
+  return currency ? { currency, text: amount, units: parseAmount(amount, MONEY_DECIMALS) } : null;
+}
+
 export function entriesOf(done: Executed, merchant: string): TillEntry[] {
   return changesOf(done, merchant).map((entry) => ({
     ...entry,
-    till: entry.bill ? SALE_SUFFIX.exec(entry.reference)?.[1] : tillIdOf(done.sender ?? ""),
+    till: entry.bill ? SALE_SUFFIX.exec(entry.reference)?.groups?.till : tillIdOf(done.sender ?? ""),
   }));
 }
 

@@ -4,6 +4,7 @@ import { bytesToHex, randomBytes } from "@noble/hashes/utils.js";
 import type { Client } from "./client.js";
 import { derive, encode } from "./codec.js";
 import type { Bill, Voucher } from "./codes.js";
+import { costOf, showCoins } from "./currencies.js";
 import { WmallError } from "./errors.js";
 import type { BillsBill, BillsPayment, PointsCard, PointsChange, PointsProgram } from "./generated.js";
 import { Key, type MemberSecret } from "./keys.js";
@@ -59,6 +60,18 @@ export class Till {
    */
   newBill(receipt: string, units: bigint, options: { inPoints?: boolean; validForMs?: number } = {}): Bill {
     return this.bill(`${receipt}#${this.id}${bytesToHex(randomBytes(5))}`, units, options);
+  }
+
+  /**
+   * Like `newBill`, for an amount in the shop's currency. A foreign currency is converted to POINT at the current
+   * exchange rate, and the bill's reference states the amount. Refunds return the POINT that was paid.
+   */
+  async newBillInShopCurrency(receipt: string, amount: bigint, options: { validForMs?: number } = {}): Promise<Bill> {
+    const listed = await this.chain.shopCurrency(this.program.merchant);
+    if (!listed) return this.newBill(receipt, amount, options);
+
+    const stated = `${receipt}[${listed.currency.code} ${showCoins(amount, listed.currency.decimals)}]`;
+    return this.newBill(stated, costOf(amount, listed, this.chain.now()), options);
   }
 
   /** Cancels a bill, and returns null. If a payment came first, returns that instead. Needs protocol 5. */

@@ -3,9 +3,11 @@
 import { randomBytes } from "@noble/hashes/utils.js";
 import { hex } from "@scure/base";
 import { showAccount } from "wmall/addresses";
-import { Explorer, Key, Mailbox, parseAccount, type Client, type ExplorerConfig } from "wmall";
+import type { BillsBill } from "wmall/generated";
+import { statedAmountOf } from "wmall/takings";
+import { Explorer, Key, Mailbox, parseAccount, payoutOf, type Client, type Currency, type ExplorerConfig } from "wmall";
 import { load, role, save } from "./storage.js";
-import { Notice, isConnectionError, number, short, t } from "./words.js";
+import { Notice, isConnectionError, money, moneyIn, number, short, showPointAs, t } from "./words.js";
 
 export const SEND_TIMEOUT_MS = 20_000;
 
@@ -21,9 +23,18 @@ export interface Points {
 /** `worth` is in units of POINT, and has no proof. */
 export type Holding = Points & { units: bigint; worth: bigint };
 
-export function quantity({ name, decimals, merchant }: Points, units: bigint, withSign = false): string {
-  const amount = (withSign && units > 0n ? "+" : "") + number(units, decimals).replace("-", "−");
+export function quantity({ name, decimals, merchant, isMoney }: Points, units: bigint, withSign = false): string {
+  const signed = (amount: string): string => (withSign && units > 0n ? "+" : "") + amount.replace("-", "−");
+  if (isMoney) return signed(money(units));
+
+  const amount = signed(number(units, decimals));
   return merchant ? t("{0} {1} points", amount, name) : `${amount} ${name}`;
+}
+
+/** Shows the POINT of a bill, which is what the payer signs. The till's own figure in a foreign currency follows. */
+export function billAmount(bill: BillsBill): string {
+  const stated = statedAmountOf(bill);
+  return money(bill.units) + (stated ? ` (${stated.currency} ${stated.text})` : "");
 }
 
 export const newReference = (): string => hex.encode(randomBytes(8));
@@ -92,6 +103,16 @@ export class Session {
     const client = await explorer.client(chain, { timeoutMs: SEND_TIMEOUT_MS, validators });
     const session = new Session(seed, key, explorer, client, config);
     if (role !== "till") await session.moneyAsset();
+
+    // A till must start without a connection, so it shows the kept currency until it has read the current one.
+    showPointAs(load<Currency>("currency") ?? null);
+    const refreshed = client.pointCurrency().then((currency) => {
+      save("currency", currency);
+      showPointAs(currency);
+    });
+    if (role === "till") refreshed.catch(() => undefined);
+    else await refreshed;
+
     return session;
   }
 
@@ -153,6 +174,13 @@ export class Session {
         };
       });
     return (await Promise.all(valued)).sort((one, other) => Number(other.worth - one.worth));
+  }
+
+  /** Says what a withdrawal pays at a gateway with a foreign currency. Empty for any other gateway. */
+  async foreignPayout(gateway: string, units: bigint): Promise<string> {
+    const listed = await this.chain.gatewayCurrency(gateway);
+    if (!listed) return "";
+    return ` ${t("At the current rate, you get {0}.", moneyIn(listed.currency, payoutOf(units, listed, this.chain.now())))}`;
   }
 
   /** Lists the active members with a role as options: an address and a name. A review shows the proven name. */

@@ -1,6 +1,6 @@
 /** Texts, numbers and errors in the reader's language. */
 
-import { WmallError, parseAmount, showAmount } from "wmall";
+import { WmallError, parseAmount, showAmount, showMoney, type Currency } from "wmall";
 import { role } from "./storage.js";
 
 /** The part of client/web/explorer/assets/zh.tsv that this bundle uses. `bundle.mjs` defines it. */
@@ -17,14 +17,27 @@ export function t(english: string, ...values: (string | number | bigint)[]): str
 /** An error whose message is meant for the user. */
 export class Notice extends Error {}
 
+const withSeparators = (text: string): string => text.replace(/\d+/, (whole) => BigInt(whole).toLocaleString("en"));
+
 export function number(units: bigint, decimals: number): string {
-  return showAmount(units, decimals)
-    .replace(/(\.\d\d\d*?)0+$/, "$1")
-    .replace(/\d+/, (whole) => BigInt(whole).toLocaleString("en"));
+  return withSeparators(showAmount(units, decimals).replace(/(\.\d\d\d*?)0+$/, "$1"));
 }
 
 export const POINT_DECIMALS = 4;
-export const money = (units: bigint): string => `${number(units, POINT_DECIMALS)} POINT`;
+let pointCurrency: Currency | null = null;
+
+/** From now on, `money` shows POINT with this currency's symbol. */
+export const showPointAs = (currency: Currency | null): void => void (pointCurrency = currency);
+
+/** Formats an amount of a foreign currency or, without one, of POINT. */
+export function moneyIn(foreign: Currency | null | undefined, units: bigint): string {
+  const currency = foreign ?? pointCurrency;
+  return currency ? withSeparators(showMoney(units, currency)) : `${number(units, POINT_DECIMALS)} POINT`;
+}
+
+export const money = (units: bigint): string => moneyIn(null, units);
+/** Adds a foreign currency's code to the label of an amount. */
+export const inCurrency = (label: string, foreign?: Currency): string => (foreign ? `${label} (${foreign.code})` : label);
 export const time = (ms: number | bigint, timeZone?: string): string =>
   new Date(Number(ms)).toLocaleString(locale, { dateStyle: "medium", timeStyle: "short", timeZone });
 export const short = (address: string): string => `${address.slice(0, 10)}…${address.slice(-6)}`;
@@ -68,6 +81,10 @@ export const CAUSES: [codes: string, text: string][] = [
   ["entry_conflict reference_used", t("This receipt number was used for something else.")],
   ["slippage terms_changed", t("The price has changed. Check it and try again.")],
   ["stale_rate no_rate empty_deposit", t("The shop's points cannot be converted at the moment.")],
+  ["stale_currency", t("There is no current exchange rate for this currency. Try again later.")],
+  ["wrong_shop_currency", t("The shop has changed its currency. Reload this page.")],
+  ["no_certificate", t("Your certificate has expired, or you have none.")],
+  ["no_weight", t("You have no weight in this vote. Lock WMALL first.")],
   ["member_not_active shop_closed no_shop deposit_overdue suspended", t("The shop cannot do business at the moment.")],
   ["trade_too_small", t("The amount is too small.")],
   ["out_of_stock not_for_sale", t("A product is sold out, or has too few left.")],

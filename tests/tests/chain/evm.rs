@@ -512,6 +512,57 @@ fn vault_reports_frozen_and_stray_coins_and_obeys_its_owner() {
     let id = wmall_evm::payout_id(&alice.id(), 50_000, &format!("{sender} w"));
     as_owner(&format!("pay {id} --to {own}"));
     assert_eq!(chains.balance(coin, own), 465 * COIN_UNITS_PER_POINT);
+
+    as_owner("configure --minimum 2");
+    check_vault_in_a_foreign_currency(chains, &alice, coin, key);
+}
+
+/// The gateway's vault holds 4.90 coins for 35 POINT, and the gateway now names the coin's currency.
+fn check_vault_in_a_foreign_currency(chains: &BridgedChains, alice: &User, coin: &str, key: &str) {
+    let cluster = &chains.cluster;
+    let decide = |command: &str| enact_council_decision(cluster, &split_args(command));
+    let reporters = ["one", "two", "three"].map(|name| User::new(cluster, name));
+    decide("currency name CNY");
+    decide("currency list USD");
+    let addresses = Vec::from_iter(reporters.iter().map(|user| user.address.as_str()));
+    decide(&format!("currency reporters {}", addresses.join(" ")));
+
+    let today = wmall_till::Day::of(wmall_runtime::clock::now_ms() - 60_000);
+    let rates = cluster.write(
+        "rates.csv",
+        format!("Date,CNY,USD\n{today},8,1\n").as_bytes(),
+    );
+    for reporter in &reporters {
+        reporter.send_and_wait(cluster, &["currency", "post", &rates]);
+    }
+    let gateway_key = cluster.path("coins/account.key");
+    cluster.run(&split_args(&format!(
+        "reserve currency USD --held 4.9 --key {gateway_key}"
+    )));
+
+    // 7 coins mint POINT at the bid of 7.96, and 16.08 POINT withdraw 2 coins at the ask of 8.04.
+    let _daemon = chains.spawn("coins", "gateway run");
+    let before = alice.balance(cluster, 1);
+    chains.run_evm_command(&format!(
+        "deposit {} --amount 7 --evm-key {key}",
+        alice.address
+    ));
+    wait_until("the deposit is credited", WAIT_TIMEOUT, || {
+        chains.mine_until_final();
+        alice.balance(cluster, 1) == before + 557_200
+    });
+
+    let payee = format!("0x{:1<40}", 4);
+    let withdrawal = format!("evm withdraw {payee} --amount 16.08 --reference abroad");
+    alice.send_and_wait(cluster, &split_args(&withdrawal));
+    wait_until("the withdrawal is paid", WAIT_TIMEOUT, || {
+        chains.mine_until_final();
+        chains.balance(coin, &payee) > 0
+    });
+
+    // The vault pays whole units of 0.000014 coins.
+    let one_coin = COIN_UNITS_PER_POINT * 100 / 14;
+    assert_eq!(chains.balance(coin, &payee), 1_999_998 * one_coin / MILLION);
 }
 
 #[test]

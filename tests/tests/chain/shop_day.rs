@@ -69,6 +69,13 @@ fn new_shop_gets_through_a_day_in_browsers() {
     run_browser_script(&start_production_style_chain(&["1", "--explorer"]), "day");
 }
 
+#[test]
+#[ignore = "test-all: needs Chromium"]
+fn customer_pays_abroad_and_votes_from_a_phone() {
+    let cluster = start_production_style_chain(&["2", "--explorer", "--equity"]);
+    run_browser_script(&cluster, "abroad");
+}
+
 #[tokio::test]
 #[ignore = "test-all: starts a production devnet"]
 async fn respelled_members_keep_one_balance() {

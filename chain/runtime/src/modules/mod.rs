@@ -42,6 +42,7 @@ impl Registry for Modules {
         AnyModule::of::<extensions::contracts::Contracts>(),
         AnyModule::of::<extensions::evm::Evm>(),
         AnyModule::of::<equity::growth::Growth>(),
+        AnyModule::of::<loyalty::currencies::Currencies>(),
     ];
 
     fn uncovered_account(state: Reader<'_>) -> Result<Option<String>, StateError> {

@@ -28,3 +28,4 @@ pub(crate) const BILLS_MODULE: u16 = 23;
 pub(crate) const CONTRACTS_MODULE: u16 = 24;
 pub(crate) const EVM_MODULE: u16 = 25;
 pub(crate) const GROWTH_MODULE: u16 = 26;
+pub(crate) const CURRENCIES_MODULE: u16 = 27;

@@ -42,6 +42,7 @@ const HELP_COMMAND_GROUPS: &[CommandGroup] = &[
             "exchange",
             "settlement",
             "reserve",
+            "currency",
             "member",
             "mall",
             "order",

@@ -30,6 +30,7 @@ use crate::cmd::equity::market::MarketCommand;
 use crate::cmd::equity::shares::EquityCommand;
 use crate::cmd::extensions::contract::ContractCommand;
 use crate::cmd::extensions::evm::EvmCommand;
+use crate::cmd::loyalty::currency::CurrencyCommand;
 use crate::cmd::loyalty::exchange::ExchangeCommand;
 use crate::cmd::loyalty::member::MemberCommand;
 use crate::cmd::loyalty::program::PointsCommand;
@@ -376,6 +377,9 @@ pub(crate) enum Command {
     /// Mint and withdraw POINT, and show its backing.
     #[command(subcommand)]
     Reserve(LazySubcommands<ReserveCommand>),
+    /// Name the currency of POINT, list others, and post their exchange rates.
+    #[command(subcommand)]
+    Currency(LazySubcommands<CurrencyCommand>),
     /// Post rates, and sell, buy or convert points.
     #[command(subcommand)]
     Exchange(LazySubcommands<ExchangeCommand>),

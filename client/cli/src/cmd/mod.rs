@@ -53,6 +53,9 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         format: output,
         quiet,
     };
+    if output == crate::format::Format::Table {
+        chain::amount::show_currency_symbols();
+    }
 
     // Nodes and daemons set up logging from their own configuration.
     let is_node_command = matches!(
@@ -198,6 +201,7 @@ fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
             boxed(async move || loyalty::program::run(context, command).await)
         }
         Command::Reserve(Lazy(command)) => on_chain!(loyalty::reserve::run, context, command),
+        Command::Currency(Lazy(command)) => on_chain!(loyalty::currency::run, context, command),
         Command::Exchange(Lazy(command)) => on_chain!(loyalty::exchange::run, context, command),
         Command::Settlement(Lazy(command)) => {
             boxed(async move || loyalty::settlement::run(context, command).await)

@@ -4,7 +4,7 @@ use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 use wmall_chain_api::{BlockView, ValidatorsView};
-use wmall_chain_runtime::{gov, growth, mall, market, members, reserve};
+use wmall_chain_runtime::{currencies, equity, gov, growth, mall, market, members};
 use wmall_client::{Audited, IngestedFile, PutSummary, VerifyReport};
 use wmall_devnet::NodeView;
 use wmall_insight::diagnosis::Diagnosed;
@@ -285,8 +285,9 @@ fn add_loyalty_outputs(all: &mut OutputSchemas) {
     all.add::<till::Imported>(&["points import"]);
     all.add::<super::loyalty::connector::OpeningBalances>(&["points connector opening"]);
     all.add::<wmall_till::Comparison>(&["points connector compare"]);
-    all.add::<super::loyalty::reserve::ShownBacking>(&["reserve show"]);
-    all.add::<Vec<reserve::Withdrawal>>(&["reserve withdrawals"]);
+    all.add::<super::loyalty::backing::ShownBacking>(&["reserve show"]);
+    all.add::<Vec<super::loyalty::backing::ShownWithdrawal>>(&["reserve withdrawals"]);
+    all.add::<currencies::Overview>(&["currency show"]);
     all.add::<exchange::Quote>(&["exchange quote"]);
     all.add::<Vec<statement::ShownSettlement>>(&["settlement ls", "settlement disputes"]);
     all.add::<statement::ShownSettlement>(&["settlement show", "settlement verify"]);
@@ -343,7 +344,7 @@ fn add_equity_and_mall_outputs(all: &mut OutputSchemas) {
     all.add::<Vec<market::Order>>(&["market orders"]);
     all.add::<market::Book>(&["market book"]);
     all.add::<[market::TreasuryQuote; 2]>(&["market treasury"]);
-    all.add::<mall::Shop>(&["mall shop"]);
+    all.add::<super::mall::shop::ShownShop>(&["mall shop"]);
     all.add::<super::mall::catalogue::ImportedCatalogue>(&["mall import"]);
     all.add::<Vec<mall::Offer>>(&["mall ls", "mall search", "data together"]);
     all.add::<super::mall::catalogue::ShownProduct>(&["mall product"]);
@@ -379,6 +380,8 @@ fn add_equity_and_mall_outputs(all: &mut OutputSchemas) {
     all.add::<Vec<mall::ProviderReport>>(&["data report ls"]);
     all.add::<Vec<mall::ReportRow>>(&["data report show"]);
     all.add::<gov::Association>(&["gov show"]);
+    all.add::<gov::Franchise>(&["gov classes"]);
+    all.add::<Option<equity::CommitteeTerm>>(&["equity term"]);
     all.add::<gov::VotingPower>(&["gov power"]);
     all.add::<Vec<gov::Proposal>>(&["gov proposals"]);
     all.add::<proposals::ShownProposal>(&["gov proposals"]);

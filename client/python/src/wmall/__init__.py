@@ -3,6 +3,7 @@
 from .addresses import parse_account
 from .amounts import parse_amount, show_amount
 from .client import Client
+from .currencies import cost_of, payout_of, show_money
 from .delivery import SealedAddress, address_object, open_address, seal_address
 from .errors import WmallError
 from .generated import Action, DecodedEvent
@@ -38,12 +39,15 @@ __all__ = [
     "WmallError",
     "address_object",
     "code_link",
+    "cost_of",
     "decode_action",
     "encode_action",
     "encode_transaction",
     "open_address",
     "parse_account",
     "parse_amount",
+    "payout_of",
     "seal_address",
     "show_amount",
+    "show_money",
 ]

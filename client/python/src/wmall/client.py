@@ -15,6 +15,7 @@ from .generated import (
     ContractsFunds,
     MallConversion,
     MallListing,
+    MallPriceChange,
     MallPurchase,
     MallStep,
     MallTarget,
@@ -153,9 +154,21 @@ class Client(Reader):
         }
         return self.execute(key, {"mall": {"open": terms}})
 
-    def list_products(self, key: Key, products: list[MallListing], *, merchant: str | None = None) -> Executed:
-        """Adds or changes up to 64 products. Finance staff must name the `merchant`."""
-        return self.execute(key, {"mall": {"list": {"merchant": merchant or key.address, "products": products}}})
+    def list_products(
+        self, key: Key, products: list[MallListing], *, merchant: str | None = None, currency: str | None = None
+    ) -> Executed:
+        """Adds or changes up to 64 products. Finance staff must name the `merchant`.
+
+        A shop with a foreign currency needs its code as `currency`, in which the prices then are.
+        """
+        merchant = merchant or key.address
+        if currency is None:
+            return self.execute(key, {"mall": {"list": {"merchant": merchant, "products": products}}})
+
+        change: MallPriceChange = {"products": products}
+        return self.execute(
+            key, {"mall": {"in_currency": {"currency": currency, "merchant": merchant, "change": change}}}
+        )
 
     def quote_order(
         self, merchant: str, lines: Sequence[tuple[str, int]], *, method: str = "", coupon: str = ""

@@ -233,6 +233,22 @@ CredentialsEvent = (
 )
 CredentialsHolder = TypedDict("CredentialsHolder", {"issuer": str, "account": str, "request": bytes, "backup": bytes, "certificates": list[CredentialsWeeklyCertificate]})
 CredentialsPurpose = TypedDict("CredentialsPurpose", {"terms": CredentialsPurposeTerms, "enrolled": int, "votes": list[int]})
+CurrenciesCurrency = TypedDict("CurrenciesCurrency", {"code": str, "symbol": str, "decimals": int})
+CurrenciesReportedRate = TypedDict("CurrenciesReportedRate", {"currency": str, "price": int})
+CurrenciesAct_Name = TypedDict("CurrenciesAct_Name", {"name": CurrenciesCurrency})
+CurrenciesAct_List = TypedDict("CurrenciesAct_List", {"list": CurrenciesCurrency})
+CurrenciesAct_SetReportersFields = TypedDict("CurrenciesAct_SetReportersFields", {"accounts": list[str]})
+CurrenciesAct_SetReporters = TypedDict("CurrenciesAct_SetReporters", {"set_reporters": CurrenciesAct_SetReportersFields})
+CurrenciesAct_PostFields = TypedDict("CurrenciesAct_PostFields", {"as_of_ms": int, "rates": list[CurrenciesReportedRate]})
+CurrenciesAct_Post = TypedDict("CurrenciesAct_Post", {"post": CurrenciesAct_PostFields})
+CurrenciesAct = (
+    CurrenciesAct_Name
+    | CurrenciesAct_List
+    | CurrenciesAct_SetReporters
+    | CurrenciesAct_Post
+)
+CurrenciesCurrencyRate = TypedDict("CurrenciesCurrencyRate", {"price": int, "bid": int, "ask": int, "until_ms": int, "is_bounded": bool, "day": int, "opening": int})
+CurrenciesForeignCurrency = TypedDict("CurrenciesForeignCurrency", {"currency": CurrenciesCurrency, "rate": CurrenciesCurrencyRate | None})
 DutiesAct_Address = TypedDict("DutiesAct_Address", {"address": str})
 DutiesAct_RejoinFields = TypedDict("DutiesAct_RejoinFields", {"nonce": int})
 DutiesAct_Rejoin = TypedDict("DutiesAct_Rejoin", {"rejoin": DutiesAct_RejoinFields})
@@ -251,16 +267,26 @@ EquityAct_Create = TypedDict("EquityAct_Create", {"create": EquityAct_CreateFiel
 EquityAct_SpendFields = TypedDict("EquityAct_SpendFields", {"asset": int, "to": str, "units": int})
 EquityAct_Spend = TypedDict("EquityAct_Spend", {"spend": EquityAct_SpendFields})
 EquityAct_SetCommittee = TypedDict("EquityAct_SetCommittee", {"set_committee": EquityCommittee})
+EquityAct_ElectCommittee = TypedDict("EquityAct_ElectCommittee", {"elect_committee": EquityCommittee})
+EquityAct_AppointChairFields = TypedDict("EquityAct_AppointChairFields", {"account": str, "daily_point": int, "daily_wmall": int})
+EquityAct_AppointChair = TypedDict("EquityAct_AppointChair", {"appoint_chair": EquityAct_AppointChairFields})
+EquityAct_PayAsChairFields = TypedDict("EquityAct_PayAsChairFields", {"asset": int, "to": str, "units": int, "reference": str})
+EquityAct_PayAsChair = TypedDict("EquityAct_PayAsChair", {"pay_as_chair": EquityAct_PayAsChairFields})
 EquityAct = (
     Literal["list", "claim"]
     | EquityAct_Create
     | EquityAct_Spend
     | EquityAct_SetCommittee
+    | EquityAct_ElectCommittee
+    | EquityAct_AppointChair
+    | EquityAct_PayAsChair
 )
 EquityAllocation = (
     Literal["financing", "community", "research", "business", "foundation", "marketing", "team", "validators"]
 )
 EquityGrant = TypedDict("EquityGrant", {"allocation": EquityAllocation, "beneficiary": str, "released": int})
+EquityChair = TypedDict("EquityChair", {"account": str, "daily_point": int, "daily_wmall": int, "day": int, "paid_point": int, "paid_wmall": int})
+EquityCommitteeTerm = TypedDict("EquityCommitteeTerm", {"keys": list[bytes], "threshold": int, "until_ms": int, "grace_until_ms": int, "chair": EquityChair | None})
 EvmToken = TypedDict("EvmToken", {"evm_chain": int, "address": bytes, "deployment": bytes})
 EvmSignatory = TypedDict("EvmSignatory", {"account": str, "address": bytes})
 EvmMandate = TypedDict("EvmMandate", {"number": int, "signers": list[EvmSignatory], "daily_limit": int, "minimum": int})
@@ -321,6 +347,9 @@ EvmVault = TypedDict("EvmVault", {"gateway": str, "member": int, "evm_chain": in
 ExchangeFeeMode = (
     Literal["settled", "spread"]
 )
+ExchangePosted = TypedDict("ExchangePosted", {"price": int, "from_ms": int, "until_ms": int})
+ExchangeRate = TypedDict("ExchangeRate", {"mode": ExchangeFeeMode, "current": ExchangePosted, "next": ExchangePosted | None, "recent": list[ExchangePosted]})
+ExchangeForeignRate = TypedDict("ExchangeForeignRate", {"merchant": str, "currency": str, "rate": ExchangeRate})
 ExchangeAct_SetRateFields = TypedDict("ExchangeAct_SetRateFields", {"merchant": str, "price": int, "valid_for_ms": int})
 ExchangeAct_SetRate = TypedDict("ExchangeAct_SetRate", {"set_rate": ExchangeAct_SetRateFields})
 ExchangeAct_SetModeFields = TypedDict("ExchangeAct_SetModeFields", {"merchant": str, "mode": ExchangeFeeMode})
@@ -331,14 +360,16 @@ ExchangeAct_BuyFields = TypedDict("ExchangeAct_BuyFields", {"merchant": str, "un
 ExchangeAct_Buy = TypedDict("ExchangeAct_Buy", {"buy": ExchangeAct_BuyFields})
 ExchangeAct_ConvertFields = TypedDict("ExchangeAct_ConvertFields", {"from": str, "to": str, "units": int, "limit": int, "reference": str})
 ExchangeAct_Convert = TypedDict("ExchangeAct_Convert", {"convert": ExchangeAct_ConvertFields})
+ExchangeAct_SetForeignRateFields = TypedDict("ExchangeAct_SetForeignRateFields", {"merchant": str, "currency": str, "price": int, "valid_for_ms": int})
+ExchangeAct_SetForeignRate = TypedDict("ExchangeAct_SetForeignRate", {"set_foreign_rate": ExchangeAct_SetForeignRateFields})
 ExchangeAct = (
     ExchangeAct_SetRate
     | ExchangeAct_SetMode
     | ExchangeAct_Sell
     | ExchangeAct_Buy
     | ExchangeAct_Convert
+    | ExchangeAct_SetForeignRate
 )
-ExchangePosted = TypedDict("ExchangePosted", {"price": int, "from_ms": int, "until_ms": int})
 ExchangeEvent_RateFields = TypedDict("ExchangeEvent_RateFields", {"asset": int, "mode": ExchangeFeeMode, "current": ExchangePosted, "next": ExchangePosted | None})
 ExchangeEvent_Rate = TypedDict("ExchangeEvent_Rate", {"rate": ExchangeEvent_RateFields})
 ExchangeEvent_SoldFields = TypedDict("ExchangeEvent_SoldFields", {"asset": int, "units": int, "point": int})
@@ -350,9 +381,12 @@ ExchangeEvent = (
     | ExchangeEvent_Sold
     | ExchangeEvent_Bought
 )
-ExchangeRate = TypedDict("ExchangeRate", {"mode": ExchangeFeeMode, "current": ExchangePosted, "next": ExchangePosted | None, "recent": list[ExchangePosted]})
 GovCandidate = TypedDict("GovCandidate", {"member": str, "key": bytes, "address": str, "stake": int, "is_retiring": bool})
 GovNodeOwner = TypedDict("GovNodeOwner", {"member": str, "stake": int})
+GovMemberClass = (
+    Literal["enterprise", "non_profit", "academic", "partner", "regulator", "consumer_representative"]
+)
+GovClassTerms = TypedDict("GovClassTerms", {"class": GovMemberClass, "reserved_seats": int, "stake": int | None})
 GovElection = TypedDict("GovElection", {"number": int, "from_ms": int, "until_ms": int, "next_ms": int, "votes": list[tuple[str, int]]})
 GovLock = TypedDict("GovLock", {"locked": int, "unlocking": int, "unlock_ms": int, "group": str})
 GovVoter = TypedDict("GovVoter", {"locked": int, "weight": int, "regrouped_ms": int})
@@ -381,6 +415,11 @@ GovAct_ProposePollFields = TypedDict("GovAct_ProposePollFields", {"motion": GovM
 GovAct_ProposePoll = TypedDict("GovAct_ProposePoll", {"propose_poll": GovAct_ProposePollFields})
 GovAct_CastFields = TypedDict("GovAct_CastFields", {"proposal": int, "ballot": str})
 GovAct_Cast = TypedDict("GovAct_Cast", {"cast": GovAct_CastFields})
+GovAct_SetVoterIssuerFields = TypedDict("GovAct_SetVoterIssuerFields", {"issuer": str | None})
+GovAct_SetVoterIssuer = TypedDict("GovAct_SetVoterIssuer", {"set_voter_issuer": GovAct_SetVoterIssuerFields})
+GovAct_SetClassFields = TypedDict("GovAct_SetClassFields", {"member": str, "class": GovMemberClass})
+GovAct_SetClass = TypedDict("GovAct_SetClass", {"set_class": GovAct_SetClassFields})
+GovAct_SetClassTerms = TypedDict("GovAct_SetClassTerms", {"set_class_terms": GovClassTerms})
 GovAct = (
     Literal["hand_over", "retire"]
     | GovAct_Lock
@@ -394,6 +433,9 @@ GovAct = (
     | GovAct_Cancel
     | GovAct_ProposePoll
     | GovAct_Cast
+    | GovAct_SetVoterIssuer
+    | GovAct_SetClass
+    | GovAct_SetClassTerms
 )
 GovEvent_ProposedFields = TypedDict("GovEvent_ProposedFields", {"proposal": int})
 GovEvent_Proposed = TypedDict("GovEvent_Proposed", {"proposed": GovEvent_ProposedFields})
@@ -527,6 +569,16 @@ MallDetail = (
 )
 BillsRefund = TypedDict("BillsRefund", {"lines": list[MallUnits], "units": int | None, "restock": bool, "reference": str})
 MallShopRules = TypedDict("MallShopRules", {"return_voids_coupon": bool, "only_invited_referrers": bool})
+MallPriceChange_Products = TypedDict("MallPriceChange_Products", {"products": list[MallListing]})
+MallPriceChange_Markdowns = TypedDict("MallPriceChange_Markdowns", {"markdowns": list[MallMarkdown]})
+MallPriceChange_Coupon = TypedDict("MallPriceChange_Coupon", {"coupon": MallCoupon})
+MallPriceChange_Policy = TypedDict("MallPriceChange_Policy", {"policy": MallPolicy})
+MallPriceChange = (
+    MallPriceChange_Products
+    | MallPriceChange_Markdowns
+    | MallPriceChange_Coupon
+    | MallPriceChange_Policy
+)
 MallAct_Open = TypedDict("MallAct_Open", {"open": MallTerms})
 MallAct_ListFields = TypedDict("MallAct_ListFields", {"merchant": str, "products": list[MallListing]})
 MallAct_List = TypedDict("MallAct_List", {"list": MallAct_ListFields})
@@ -570,6 +622,10 @@ MallAct_RefundBillFields = TypedDict("MallAct_RefundBillFields", {"bill": BillsB
 MallAct_RefundBill = TypedDict("MallAct_RefundBill", {"refund_bill": MallAct_RefundBillFields})
 MallAct_CancelBillFields = TypedDict("MallAct_CancelBillFields", {"bill": BillsBill, "as_till": bool})
 MallAct_CancelBill = TypedDict("MallAct_CancelBill", {"cancel_bill": MallAct_CancelBillFields})
+MallAct_SetCurrencyFields = TypedDict("MallAct_SetCurrencyFields", {"currency": str | None})
+MallAct_SetCurrency = TypedDict("MallAct_SetCurrency", {"set_currency": MallAct_SetCurrencyFields})
+MallAct_InCurrencyFields = TypedDict("MallAct_InCurrencyFields", {"currency": str, "merchant": str, "change": MallPriceChange})
+MallAct_InCurrency = TypedDict("MallAct_InCurrency", {"in_currency": MallAct_InCurrencyFields})
 MallAct = (
     Literal["close", "unstake"]
     | MallAct_Open
@@ -595,6 +651,8 @@ MallAct = (
     | MallAct_SetRules
     | MallAct_RefundBill
     | MallAct_CancelBill
+    | MallAct_SetCurrency
+    | MallAct_InCurrency
 )
 MallOrderState = (
     Literal["placed", "accepted", "shipped", "received", "returning", "disputed", "closed", "returned", "rejected", "cancelled", "expired"]
@@ -811,6 +869,8 @@ RecoveryAct = (
     | RecoveryAct_SetGuardians
     | RecoveryAct_Recover
 )
+ReserveFunds = TypedDict("ReserveFunds", {"currency": str, "held": int, "reserved": int, "first_payout": int})
+CurrenciesMoney = TypedDict("CurrenciesMoney", {"currency": str, "units": int})
 ReserveAct_OpenFields = TypedDict("ReserveAct_OpenFields", {"symbol": str})
 ReserveAct_Open = TypedDict("ReserveAct_Open", {"open": ReserveAct_OpenFields})
 ReserveAct_ListFields = TypedDict("ReserveAct_ListFields", {"merchant": str, "ceiling": int, "haircut_bps": int})
@@ -837,6 +897,16 @@ ReserveAct_WriteOffFields = TypedDict("ReserveAct_WriteOffFields", {"merchant": 
 ReserveAct_WriteOff = TypedDict("ReserveAct_WriteOff", {"write_off": ReserveAct_WriteOffFields})
 ReserveAct_CancelFields = TypedDict("ReserveAct_CancelFields", {"gateway": str, "withdrawal": int})
 ReserveAct_Cancel = TypedDict("ReserveAct_Cancel", {"cancel": ReserveAct_CancelFields})
+ReserveAct_NameCurrencyFields = TypedDict("ReserveAct_NameCurrencyFields", {"held": CurrenciesMoney})
+ReserveAct_NameCurrency = TypedDict("ReserveAct_NameCurrency", {"name_currency": ReserveAct_NameCurrencyFields})
+ReserveAct_AttestForeignFields = TypedDict("ReserveAct_AttestForeignFields", {"to": str, "money": CurrenciesMoney, "reference": str})
+ReserveAct_AttestForeign = TypedDict("ReserveAct_AttestForeign", {"attest_foreign": ReserveAct_AttestForeignFields})
+ReserveAct_TopUpFields = TypedDict("ReserveAct_TopUpFields", {"money": CurrenciesMoney, "reference": str})
+ReserveAct_TopUp = TypedDict("ReserveAct_TopUp", {"top_up": ReserveAct_TopUpFields})
+ReserveAct_TakeSurplusFields = TypedDict("ReserveAct_TakeSurplusFields", {"money": CurrenciesMoney, "reference": str})
+ReserveAct_TakeSurplus = TypedDict("ReserveAct_TakeSurplus", {"take_surplus": ReserveAct_TakeSurplusFields})
+ReserveAct_TransferFields = TypedDict("ReserveAct_TransferFields", {"to": str, "units": int, "reference": str})
+ReserveAct_Transfer = TypedDict("ReserveAct_Transfer", {"transfer": ReserveAct_TransferFields})
 ReserveAct = (
     ReserveAct_Open
     | ReserveAct_List
@@ -851,6 +921,11 @@ ReserveAct = (
     | ReserveAct_Liquidate
     | ReserveAct_WriteOff
     | ReserveAct_Cancel
+    | ReserveAct_NameCurrency
+    | ReserveAct_AttestForeign
+    | ReserveAct_TopUp
+    | ReserveAct_TakeSurplus
+    | ReserveAct_Transfer
 )
 ReserveGateway = TypedDict("ReserveGateway", {"account": str, "id": int, "attested": int, "pending": int, "day": int, "today": int})
 ReserveWithdrawal = TypedDict("ReserveWithdrawal", {"id": int, "holder": str, "units": int, "fee": int, "reference": str, "until_ms": int})
@@ -948,6 +1023,7 @@ Action_Bills = TypedDict("Action_Bills", {"bills": BillsAct})
 Action_Contracts = TypedDict("Action_Contracts", {"contracts": ContractsAct})
 Action_Evm = TypedDict("Action_Evm", {"evm": EvmAct})
 Action_Growth = TypedDict("Action_Growth", {"growth": GrowthAct})
+Action_Currencies = TypedDict("Action_Currencies", {"currencies": CurrenciesAct})
 Action = (
     Action_Assets
     | Action_Records
@@ -975,6 +1051,7 @@ Action = (
     | Action_Contracts
     | Action_Evm
     | Action_Growth
+    | Action_Currencies
 )
 DecodedEvent_Ledger = TypedDict("DecodedEvent_Ledger", {"ledger": LedgerEvent})
 DecodedEvent_Assets = TypedDict("DecodedEvent_Assets", {"assets": AssetsAssetCreated})
@@ -1149,6 +1226,16 @@ LAYOUTS: dict[str, list[Any]] = {
     }],
     "CredentialsHolder": ["struct", {"issuer": "account", "account": "account", "request": "bytes", "backup": "bytes", "certificates": ["list", "CredentialsWeeklyCertificate"]}],
     "CredentialsPurpose": ["struct", {"terms": "CredentialsPurposeTerms", "enrolled": "u64", "votes": ["list", "u64"]}],
+    "CurrenciesCurrency": ["struct", {"code": "string", "symbol": "string", "decimals": "u8"}],
+    "CurrenciesReportedRate": ["struct", {"currency": "string", "price": "u64"}],
+    "CurrenciesAct": ["enum", {
+        "name": "CurrenciesCurrency",
+        "list": "CurrenciesCurrency",
+        "set_reporters": ["struct", {"accounts": ["list", "account"]}],
+        "post": ["struct", {"as_of_ms": "u64", "rates": ["list", "CurrenciesReportedRate"]}],
+    }],
+    "CurrenciesCurrencyRate": ["struct", {"price": "u64", "bid": "u64", "ask": "u64", "until_ms": "u64", "is_bounded": "bool", "day": "u64", "opening": "u64"}],
+    "CurrenciesForeignCurrency": ["struct", {"currency": "CurrenciesCurrency", "rate": ["option", "CurrenciesCurrencyRate"]}],
     "DutiesAct": ["enum", {
         "address": "string",
         "rejoin": ["struct", {"nonce": "u64"}],
@@ -1164,6 +1251,9 @@ LAYOUTS: dict[str, list[Any]] = {
         "claim": "unit",
         "spend": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
         "set_committee": "EquityCommittee",
+        "elect_committee": "EquityCommittee",
+        "appoint_chair": ["struct", {"account": "account", "daily_point": "u64", "daily_wmall": "u64"}],
+        "pay_as_chair": ["struct", {"asset": "u32", "to": "account", "units": "u64", "reference": "string"}],
     }],
     "EquityAllocation": ["enum", {
         "financing": "unit",
@@ -1176,6 +1266,8 @@ LAYOUTS: dict[str, list[Any]] = {
         "validators": "unit",
     }],
     "EquityGrant": ["struct", {"allocation": "EquityAllocation", "beneficiary": "account", "released": "u64"}],
+    "EquityChair": ["struct", {"account": "account", "daily_point": "u64", "daily_wmall": "u64", "day": "u64", "paid_point": "u64", "paid_wmall": "u64"}],
+    "EquityCommitteeTerm": ["struct", {"keys": ["list", ["fixed", 32]], "threshold": "u8", "until_ms": "u64", "grace_until_ms": "u64", "chair": ["option", "EquityChair"]}],
     "EvmToken": ["struct", {"evm_chain": "u64", "address": ["fixed", 20], "deployment": ["fixed", 32]}],
     "EvmSignatory": ["struct", {"account": "account", "address": ["fixed", 20]}],
     "EvmMandate": ["struct", {"number": "u64", "signers": ["list", "EvmSignatory"], "daily_limit": "u64", "minimum": "u64"}],
@@ -1212,22 +1304,33 @@ LAYOUTS: dict[str, list[Any]] = {
         "settled": "unit",
         "spread": "unit",
     }],
+    "ExchangePosted": ["struct", {"price": "u64", "from_ms": "u64", "until_ms": "u64"}],
+    "ExchangeRate": ["struct", {"mode": "ExchangeFeeMode", "current": "ExchangePosted", "next": ["option", "ExchangePosted"], "recent": ["list", "ExchangePosted"]}],
+    "ExchangeForeignRate": ["struct", {"merchant": "account", "currency": "string", "rate": "ExchangeRate"}],
     "ExchangeAct": ["enum", {
         "set_rate": ["struct", {"merchant": "account", "price": "u64", "valid_for_ms": "u64"}],
         "set_mode": ["struct", {"merchant": "account", "mode": "ExchangeFeeMode"}],
         "sell": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
         "buy": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
         "convert": ["struct", {"from": "account", "to": "account", "units": "u64", "limit": "u64", "reference": "string"}],
+        "set_foreign_rate": ["struct", {"merchant": "account", "currency": "string", "price": "u64", "valid_for_ms": "u64"}],
     }],
-    "ExchangePosted": ["struct", {"price": "u64", "from_ms": "u64", "until_ms": "u64"}],
     "ExchangeEvent": ["enum", {
         "rate": ["struct", {"asset": "u32", "mode": "ExchangeFeeMode", "current": "ExchangePosted", "next": ["option", "ExchangePosted"]}],
         "sold": ["struct", {"asset": "u32", "units": "u64", "point": "u64"}],
         "bought": ["struct", {"asset": "u32", "units": "u64", "point": "u64"}],
     }],
-    "ExchangeRate": ["struct", {"mode": "ExchangeFeeMode", "current": "ExchangePosted", "next": ["option", "ExchangePosted"], "recent": ["list", "ExchangePosted"]}],
     "GovCandidate": ["struct", {"member": "account", "key": ["fixed", 32], "address": "string", "stake": "u64", "is_retiring": "bool"}],
     "GovNodeOwner": ["struct", {"member": "account", "stake": "u64"}],
+    "GovMemberClass": ["enum", {
+        "enterprise": "unit",
+        "non_profit": "unit",
+        "academic": "unit",
+        "partner": "unit",
+        "regulator": "unit",
+        "consumer_representative": "unit",
+    }],
+    "GovClassTerms": ["struct", {"class": "GovMemberClass", "reserved_seats": "u8", "stake": ["option", "u64"]}],
     "GovElection": ["struct", {"number": "u32", "from_ms": "u64", "until_ms": "u64", "next_ms": "u64", "votes": ["list", ["tuple", ["account", "u64"]]]}],
     "GovLock": ["struct", {"locked": "u64", "unlocking": "u64", "unlock_ms": "u64", "group": "string"}],
     "GovVoter": ["struct", {"locked": "u64", "weight": "u64", "regrouped_ms": "u64"}],
@@ -1252,6 +1355,9 @@ LAYOUTS: dict[str, list[Any]] = {
         "cancel": ["struct", {"proposal": "u64"}],
         "propose_poll": ["struct", {"motion": "GovMotion", "script": "u32", "options": ["list", "string"]}],
         "cast": ["struct", {"proposal": "u64", "ballot": "string"}],
+        "set_voter_issuer": ["struct", {"issuer": ["option", "account"]}],
+        "set_class": ["struct", {"member": "account", "class": "GovMemberClass"}],
+        "set_class_terms": "GovClassTerms",
     }],
     "GovEvent": ["enum", {
         "proposed": ["struct", {"proposal": "u64"}],
@@ -1354,6 +1460,12 @@ LAYOUTS: dict[str, list[Any]] = {
     }],
     "BillsRefund": ["struct", {"lines": ["list", "MallUnits"], "units": ["option", "u64"], "restock": "bool", "reference": "string"}],
     "MallShopRules": ["struct", {"return_voids_coupon": "bool", "only_invited_referrers": "bool"}],
+    "MallPriceChange": ["enum", {
+        "products": ["list", "MallListing"],
+        "markdowns": ["list", "MallMarkdown"],
+        "coupon": "MallCoupon",
+        "policy": "MallPolicy",
+    }],
     "MallAct": ["enum", {
         "open": "MallTerms",
         "close": "unit",
@@ -1380,6 +1492,8 @@ LAYOUTS: dict[str, list[Any]] = {
         "set_rules": ["struct", {"merchant": "account", "rules": "MallShopRules"}],
         "refund_bill": ["struct", {"bill": "BillsBill", "refund": "BillsRefund"}],
         "cancel_bill": ["struct", {"bill": "BillsBill", "as_till": "bool"}],
+        "set_currency": ["struct", {"currency": ["option", "string"]}],
+        "in_currency": ["struct", {"currency": "string", "merchant": "account", "change": "MallPriceChange"}],
     }],
     "MallOrderState": ["enum", {
         "placed": "unit",
@@ -1523,6 +1637,8 @@ LAYOUTS: dict[str, list[Any]] = {
         "recover": ["struct", {"account": "account", "key": ["fixed", 32]}],
         "object": "unit",
     }],
+    "ReserveFunds": ["struct", {"currency": "string", "held": "u64", "reserved": "u64", "first_payout": "u64"}],
+    "CurrenciesMoney": ["struct", {"currency": "string", "units": "u64"}],
     "ReserveAct": ["enum", {
         "open": ["struct", {"symbol": "string"}],
         "list": ["struct", {"merchant": "account", "ceiling": "u64", "haircut_bps": "u16"}],
@@ -1537,6 +1653,11 @@ LAYOUTS: dict[str, list[Any]] = {
         "liquidate": ["struct", {"merchant": "account"}],
         "write_off": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
         "cancel": ["struct", {"gateway": "account", "withdrawal": "u64"}],
+        "name_currency": ["struct", {"held": "CurrenciesMoney"}],
+        "attest_foreign": ["struct", {"to": "account", "money": "CurrenciesMoney", "reference": "string"}],
+        "top_up": ["struct", {"money": "CurrenciesMoney", "reference": "string"}],
+        "take_surplus": ["struct", {"money": "CurrenciesMoney", "reference": "string"}],
+        "transfer": ["struct", {"to": "account", "units": "u64", "reference": "string"}],
     }],
     "ReserveGateway": ["struct", {"account": "account", "id": "u32", "attested": "u64", "pending": "u64", "day": "u64", "today": "u64"}],
     "ReserveWithdrawal": ["struct", {"id": "u64", "holder": "account", "units": "u64", "fee": "u64", "reference": "string", "until_ms": "u64"}],
@@ -1626,6 +1747,7 @@ MODULES: dict[str, tuple[int, Any, Any]] = {
     "contracts": (24, "ContractsAct", "ContractsEvent"),
     "evm": (25, "EvmAct", "unit"),
     "growth": (26, "GrowthAct", "unit"),
+    "currencies": (27, "CurrenciesAct", "unit"),
 }
 
 # The module and name of each table, and the layouts of its keys and values.
@@ -1654,16 +1776,23 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "credentials.issuers": (20, "issuers", "account", "CredentialsIssuer"),
     "credentials.holders": (20, "holders", "position", "CredentialsHolder"),
     "credentials.purposes": (20, "purposes", "CredentialsPurposeId", "CredentialsPurpose"),
+    "currencies.point-currency": (27, "point-currency", "unit", "CurrenciesCurrency"),
+    "currencies.foreign": (27, "foreign", "string", "CurrenciesForeignCurrency"),
+    "currencies.reporters": (27, "reporters", "unit", ["list", "account"]),
     "equity.income": (13, "income", "unit", "EquityIncome"),
     "equity.grants": (13, "grants", "unit", ["list", "EquityGrant"]),
+    "equity.committee-term": (13, "committee-term", "unit", "EquityCommitteeTerm"),
     "evm.bridge": (25, "bridge", "unit", "EvmBridge"),
     "evm.transfers": (25, "transfers", "id", "EvmOutbound"),
     "evm.burns": (25, "burns", "u64", "EvmBurn"),
     "evm.vaults": (25, "vaults", "position", "EvmVault"),
+    "exchange.foreign-rates": (11, "foreign-rates", "position", "ExchangeForeignRate"),
     "exchange.rates": (11, "rates", "account", "ExchangeRate"),
     "gov.candidates": (16, "candidates", "unit", ["list", "GovCandidate"]),
     "gov.nodes": (16, "nodes", ["fixed", 32], "GovNodeOwner"),
     "gov.offenders": (16, "offenders", ["fixed", 32], "unit"),
+    "gov.classes": (16, "classes", "account", "GovMemberClass"),
+    "gov.class-terms": (16, "class-terms", "unit", ["list", "GovClassTerms"]),
     "gov.election": (16, "election", "unit", "GovElection"),
     "gov.ranking": (16, "ranking", "unit", ["list", "account"]),
     "gov.locks": (16, "locks", "account", "GovLock"),
@@ -1674,9 +1803,11 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "gov.roll-call": (16, "roll-call", "unit", "GovRollCall"),
     "gov.presence": (16, "presence", "unit", ["list", "GovPresence"]),
     "mall.charges": (17, "charges", "position", "MallCharges"),
+    "mall.currencies": (17, "currencies", "account", "string"),
     "mall.orders": (17, "orders", "position", "MallOrder"),
     "mall.lines": (17, "lines", "position", ["list", "MallLine"]),
     "mall.policies": (17, "policies", "account", "MallPolicy"),
+    "mall.foreign-policies": (17, "foreign-policies", "account", "MallPolicy"),
     "mall.shop-rules": (17, "shop-rules", "account", "MallShopRules"),
     "mall.late-refunds": (17, "late-refunds", "position", "MallLateRefunds"),
     "mall.coupon-minimums": (17, "coupon-minimums", "position", "u64"),
@@ -1699,6 +1830,8 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "private.readers": (19, "readers", "account", ["fixed", 32]),
     "private.collections": (19, "collections", "string", "PrivateCollection"),
     "private.records": (19, "records", "position", "PrivatePrivateRecord"),
+    "reserve.funds": (10, "funds", "position", "ReserveFunds"),
+    "reserve.withdrawal-amounts": (10, "withdrawal-amounts", "position", "CurrenciesMoney"),
     "reserve.gateways": (10, "gateways", "position", "ReserveGateway"),
     "reserve.withdrawals": (10, "withdrawals", "position", "ReserveWithdrawal"),
     "reserve.payouts": (10, "payouts", "position", "ReserveWithdrawal"),
@@ -1788,12 +1921,18 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1011: ("no_effect", "the merchant is neither revoked nor overdue with its deposit"),
     1012: ("no_effect", "the gateway has already recorded this withdrawal as paid"),
     1013: ("no_effect", "the recipient no longer has the POINT that this correction takes back"),
+    1014: ("no_effect", "the amount is not in the gateway's currency"),
+    1015: ("no_effect", "the gateway has named its currency, which cannot change"),
+    1016: ("no_effect", "the gateway's money is worth less than the POINT that it backs"),
+    1017: ("no_effect", "both gateways must sign a transfer of reserves, and the sender must pay its fee"),
+    1018: ("no_effect", "the merchant's credit rating is below what the basket requires (reserve.min_credit_rating)"),
     1100: ("no_effect", "the merchant has not posted a rate"),
     1101: ("stale_rate", "the merchant's rate has expired; the merchant must post it again"),
     1102: ("no_effect", "the rate would change too much within a day (exchange.max_change_bps, by default 20%)"),
     1103: ("no_effect", "the rate has changed 48 times within a day"),
     1104: ("slippage", "the result would be worse than the trade's limit; get a new quote"),
     1105: ("no_effect", "the trade is too small to yield anything"),
+    1106: ("no_effect", "a rate can change its currency only after a day without changes"),
     1200: ("no_effect", "the merchant has not paid its deposit yet"),
     1201: ("empty_deposit", "the merchant's deposit does not cover this trade; sell fewer points, or try later"),
     1202: ("deposit_overdue", "the merchant has not covered the shortfall of its deposit"),
@@ -1806,6 +1945,11 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1302: ("no_effect", "the council has not declared the listing of WMALL yet"),
     1303: ("no_effect", "WMALL is already listed"),
     1304: ("no_effect", "no dividends have accrued to this account since its last claim"),
+    1305: ("no_effect", "the foundation's committee has a term, so only a vote changes its keys"),
+    1306: ("no_effect", "the foundation has no committee whose term or grace period is running"),
+    1307: ("no_effect", "only the foundation's committee appoints its chair"),
+    1308: ("no_effect", "only the chair pays from the foundation by itself"),
+    1309: ("no_effect", "the payment exceeds the chair's daily limit, or is in neither POINT nor WMALL"),
     1400: ("no_effect", "this account has no rewards to claim; they become claimable when their period is paid"),
     1401: ("no_effect", "only an attestor may report on the store"),
     1402: ("no_effect", "a report must be on the period that ended last"),
@@ -1835,6 +1979,8 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1614: ("no_effect", "the proposal has not passed, or is no longer waiting for its execution"),
     1615: ("no_effect", "a proposal with a script takes a ballot, and any other takes yes or no"),
     1616: ("no_effect", "a script counts at most 1,000 ballots"),
+    1617: ("no_effect", "a consumer needs this week's certificate from the voters' issuer"),
+    1618: ("no_effect", "consumers have already cast 512 different ballots in this poll"),
     1700: ("no_effect", "the merchant has not opened a shop"),
     1701: ("no_effect", "the shop is closed, or its stake is too low"),
     1702: ("no_effect", "the shop does not sell this product or variant"),
@@ -1859,6 +2005,7 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1721: ("no_effect", "the shop takes no orders from this buyer"),
     1722: ("no_effect", "this account has not ordered from the shop"),
     1723: ("no_effect", "the account is not an active data provider"),
+    1724: ("no_effect", "the prices are not in the shop's currency"),
     1800: ("no_effect", "the council has not connected that chain"),
     1801: ("no_effect", "the other chain's validators have not certified this"),
     1802: ("no_effect", "the transfer has already been claimed or settled"),
@@ -1915,6 +2062,11 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     2601: ("no_effect", "this account has already accepted another invitation"),
     2602: ("no_effect", "an account cannot be invited by itself, or by an account that it has invited"),
     2603: ("no_effect", "there is no WMALL to pay out"),
+    2700: ("no_effect", "no decision has named the currency of POINT yet"),
+    2701: ("no_effect", "the currency is not listed"),
+    2702: ("no_effect", "the currency has no valid exchange rate"),
+    2703: ("no_effect", "only an appointed reporter posts exchange rates"),
+    2704: ("no_effect", "the rates have expired, are older than the reporter's last ones, or are dated in the future"),
 }
 
 # The name and the hint of each result code.
@@ -1984,12 +2136,18 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     1011: ("not_in_default", "`wmall points show` shows the merchant's standing"),
     1012: ("already_paid", "send the money once, if that has not happened yet"),
     1013: ("already_spent", "correct to a higher amount now, and again once the recipient has more POINT"),
+    1014: ("wrong_currency", "`wmall reserve show` shows each gateway's currency; give it with --currency"),
+    1015: ("has_currency", "admit another account for another currency, and move the reserves there"),
+    1016: ("backing_gap", "the gateway adds money, and records it with `wmall reserve top-up`"),
+    1017: ("transfer_not_signed", "have the other gateway sign the draft of `wmall reserve transfer`"),
+    1018: ("rating_too_low", "`wmall mall rating` shows the rating"),
     1100: ("no_rate", "the merchant runs `wmall exchange rate`"),
     1101: ("stale_rate", "`wmall points show` shows the merchant's rate and deposit"),
     1102: ("steep_rate_change", "change the rate in smaller steps, over several days"),
     1103: ("too_many_rate_changes", "try later"),
     1104: ("slippage", "`wmall exchange quote` shows the current result"),
     1105: ("trade_too_small", "trade a larger amount"),
+    1106: ("currency_change_too_soon", "post the rate in its present currency, or wait for a day"),
     1200: ("no_deposit", "the merchant runs `wmall settlement deposit`"),
     1201: ("empty_deposit", "`wmall points show` shows the merchant's rate and deposit"),
     1202: ("deposit_overdue", "the merchant runs `wmall settlement deposit`; `wmall points show` shows the shortfall"),
@@ -2002,6 +2160,11 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     1302: ("not_listed", "the council runs `wmall equity list`"),
     1303: ("already_listed", "`wmall equity show` shows the date of the listing"),
     1304: ("no_dividend", "claim again after the next split of the income"),
+    1305: ("committee_is_elected", "propose the draft of `wmall equity committee`"),
+    1306: ("no_term", "elect one by proposing the draft of `wmall equity committee --term`"),
+    1307: ("not_committee", "send the transaction from the foundation's account, with the committee's signatures"),
+    1308: ("not_chair", "`wmall equity show` names the chair"),
+    1309: ("above_chair_limit", "wait for the next UTC day, or have the committee sign the payment"),
     1400: ("no_reward", "claim again after the period is paid"),
     1401: ("not_attestor", "sign with an attestor's key; the council appoints them with `wmall equity attestors`"),
     1402: ("wrong_period", "report again, on the period that ended last"),
@@ -2031,6 +2194,8 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     1614: ("not_cancellable", "`wmall gov proposals` shows its stage"),
     1615: ("wrong_ballot", "use `wmall gov ballot` with a script, and `wmall gov vote` without"),
     1616: ("too_many_ballots", "propose it again with the built-in vote"),
+    1617: ("no_certificate", "ask the issuer that `wmall gov show` names"),
+    1618: ("too_many_consumer_ballots", "cast a ballot that another consumer has cast, such as a single option"),
     1700: ("no_shop", "the merchant runs `wmall mall open`"),
     1701: ("shop_closed", "the merchant can run `wmall mall open`"),
     1702: ("not_for_sale", "`wmall mall product` lists a product's SKUs; a merchant adds them with `wmall mall open` and `import`"),
@@ -2055,6 +2220,7 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     1721: ("buyer_blocked", "ask the shop"),
     1722: ("not_customer", "`wmall mall customer ls` lists the customers"),
     1723: ("not_data_provider", "`wmall data report providers` lists those with prices; the council admits one with `wmall data report admit`"),
+    1724: ("wrong_shop_currency", "`wmall mall shop` shows it; a foreign currency needs a client of release 0.4.0 or later"),
     1800: ("unknown_peer", "the council runs `wmall bridge connect`"),
     1801: ("not_certified", "check the other chain's configuration, and run `wmall bridge relay` again"),
     1802: ("transfer_done", "do nothing; another relay has finished the transfer"),
@@ -2111,4 +2277,9 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     2601: ("has_referrer", "a referrer cannot be changed; `wmall growth account` shows it"),
     2602: ("own_invitation", "give the invitation to someone else"),
     2603: ("nothing_to_pay", "`wmall growth account` shows your rewards, and `wmall growth show` the funds"),
+    2700: ("no_point_currency", "the council runs `wmall currency name`"),
+    2701: ("unknown_currency", "`wmall currency show` lists the currencies; the council adds one with `wmall currency list`"),
+    2702: ("stale_currency", "try again once the reporters have posted rates; `wmall currency show` shows their last reports"),
+    2703: ("not_reporter", "the council appoints reporters with `wmall currency reporters`"),
+    2704: ("outdated_report", "post the source's newest rates, and check the clock"),
 }

@@ -13,6 +13,8 @@ from .errors import WmallError
 from .generated import (
     TABLES,
     Checkpoint,
+    CurrenciesCurrency,
+    CurrenciesForeignCurrency,
     Holding,
     MallLine,
     MallOrder,
@@ -287,6 +289,30 @@ class Reader:
             raise WmallError("not_found", "there is no quote: a merchant has no rate, or the quantity is too large")
         return int(quoted)
 
+    def _currency_entry(self, table: str, key: Any) -> Any:
+        """Reads a table of protocol 5. An older release refuses to prove it."""
+        protocol = self._network.inquire(lambda peer: peer.status.get("protocol") or {})
+        return self.table_entry(table, key) if protocol.get("current", 1) >= 5 else None
+
+    def point_currency(self) -> CurrenciesCurrency | None:
+        """Returns the currency of which one POINT is one unit, proven. None until a decision names it."""
+        currency: CurrenciesCurrency | None = self._currency_entry("currencies.point-currency", None)
+        return currency
+
+    def _foreign_currency(self, code: str | None) -> CurrenciesForeignCurrency | None:
+        listed: CurrenciesForeignCurrency | None = self.table_entry("currencies.foreign", code) if code else None
+        return listed
+
+    def shop_currency(self, merchant: str) -> CurrenciesForeignCurrency | None:
+        """Returns the foreign currency of a merchant's prices and tills, proven. None means POINT."""
+        return self._foreign_currency(self._currency_entry("mall.currencies", merchant))
+
+    def gateway_currency(self, gateway: str) -> CurrenciesForeignCurrency | None:
+        """Returns the foreign currency in which a gateway pays withdrawals, proven. None means that of POINT."""
+        member = self.table_entry("members.members", gateway)
+        funds = member and self._currency_entry("reserve.funds", member["id"])
+        return self._foreign_currency(funds and funds["currency"])
+
     def shop(self, merchant: str) -> MallShop:
         """Returns the shop of the merchant with this address, proven."""
         shop: MallShop | None = self.table_entry("mall.shops", merchant)
@@ -294,9 +320,15 @@ class Reader:
             raise WmallError("not_found", f"{merchant} has no shop")
         return shop
 
-    def shop_policy(self, merchant: str) -> MallPolicy:
-        """Returns a shop's delivery methods, locations and conditions, proven."""
-        policy: MallPolicy | None = self.table_entry("mall.policies", merchant)
+    def shop_policy(self, merchant: str, *, in_shop_currency: bool = False) -> MallPolicy:
+        """Returns a shop's delivery methods, locations and conditions, proven.
+
+        The fees of a shop with a foreign currency are converted at the rate of the policy's last change, unless
+        `in_shop_currency` is set.
+        """
+        is_foreign = in_shop_currency and self.shop_currency(merchant)
+        table = "mall.foreign-policies" if is_foreign else "mall.policies"
+        policy: MallPolicy | None = self.table_entry(table, merchant)
         return policy or {"methods": [], "locations": [], "verification": None, "second_level_bps": 0}
 
     def credit_rating(self, account: str, role: Literal["shop", "buyer"]) -> Any:

@@ -10,24 +10,33 @@ from .receipts import Executed
 
 
 class Shop:
-    """A shop, as its merchant or its staff. Staff must name the `merchant`."""
+    """A shop, as its merchant or its staff. Staff must name the `merchant`.
 
-    def __init__(self, client: Client, key: Key, merchant: str | None = None) -> None:
+    A shop with a foreign currency needs its code as `currency`. Prices, fees and coupons are then in that currency.
+    """
+
+    def __init__(self, client: Client, key: Key, merchant: str | None = None, currency: str | None = None) -> None:
         self._client = client
         self._key = key
         self.merchant = merchant or key.address
+        self.currency = currency
 
     def _execute(self, name: str, **fields: object) -> Executed:
         action: Any = {"mall": {name: fields}}
         return self._client.execute(self._key, action)
 
+    def _change_prices(self, name: str, **change: object) -> Executed:
+        if self.currency:
+            return self._execute("in_currency", currency=self.currency, merchant=self.merchant, change=change)
+        return self._execute(name, merchant=self.merchant, **change)
+
     def set_policy(self, policy: MallPolicy) -> Executed:
-        """Replaces the policy that `Client.shop_policy` returns."""
-        return self._execute("set_policy", merchant=self.merchant, policy=policy)
+        """Replaces the policy that `Client.shop_policy` returns with `in_shop_currency`."""
+        return self._change_prices("set_policy", policy=policy)
 
     def set_sales(self, markdowns: Sequence[MallMarkdown]) -> Executed:
         """Starts, replaces or ends the sales of up to 256 variants."""
-        return self._execute("set_sales", merchant=self.merchant, markdowns=list(markdowns))
+        return self._change_prices("set_sales", markdowns=list(markdowns))
 
     def set_services(self, skus: Sequence[str], *, is_service: bool = True) -> Executed:
         """States whether variants are services, which need no delivery."""
@@ -35,7 +44,7 @@ class Shop:
 
     def set_coupon(self, coupon: MallCoupon) -> Executed:
         """Adds a coupon, or replaces its terms."""
-        return self._execute("set_coupon", merchant=self.merchant, coupon=coupon)
+        return self._change_prices("set_coupon", coupon=coupon)
 
     def end_coupon(self, code: str) -> Executed:
         """Makes a coupon expire now."""

@@ -10,6 +10,7 @@ from urllib.parse import urlencode
 from ._spellings import record_for_member
 from .client import Client
 from .codec import derive, encode
+from .currencies import cost_of, show_coins
 from .errors import WmallError
 from .generated import BillsBill, BillsPayment, PointsCard, PointsChange, PointsEntry, PointsProgram
 from .keys import Key, MemberSecret
@@ -134,6 +135,20 @@ class Till:
         """
         reference = f"{receipt}#{self._key.address[-4:]}{secrets.token_hex(5)}"
         return self.bill(reference, units, in_points=in_points, valid_for_ms=valid_for_ms)
+
+    def new_bill_in_shop_currency(self, receipt: str, amount: int, *, valid_for_ms: int = 300_000) -> Bill:
+        """Like `new_bill`, for an amount in the shop's currency.
+
+        A foreign currency is converted to POINT at the current exchange rate, and the bill's reference states the
+        amount. Refunds return the POINT that was paid.
+        """
+        listed = self.chain.shop_currency(self._merchant)
+        if listed is None:
+            return self.new_bill(receipt, amount, valid_for_ms=valid_for_ms)
+
+        currency = listed["currency"]
+        stated = f"{receipt}[{currency['code']} {show_coins(amount, currency['decimals'])}]"
+        return self.new_bill(stated, cost_of(amount, listed), valid_for_ms=valid_for_ms)
 
     def cancel(self, bill: Bill) -> BillsPayment | None:
         """Cancels a bill, and returns None. If a payment came first, returns that instead. Needs protocol 5."""

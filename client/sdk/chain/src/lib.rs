@@ -42,6 +42,7 @@ pub use loyalty::settlement::StatementProof;
 pub use mall::checkout::{Checkout, PayWith, PricedOrder};
 pub use mall::delivery::SealedAddress;
 pub use mall::orders::MallError;
+pub use mall::prices::PriceList;
 pub use planner::cosigning::{CheckedDraft, SigningAs};
 pub use planner::error::{InvalidDraft, PlanError, Rejection};
 pub use planner::plan::{Plan, Planner};

@@ -38,7 +38,7 @@ impl ChainClient {
 
     /// Reads a proven value. With `recheck`, an absent value is read again from the validator that
     /// is furthest ahead, because it may just have been written through another validator.
-    async fn proven_value<V: Decode<()>>(
+    pub(crate) async fn proven_value<V: Decode<()>>(
         &self,
         key: &Key,
         recheck: bool,

@@ -1,5 +1,5 @@
 //! Builds health warnings about late or failed scheduled actions, undecided disputes, a degraded
-//! EVM bridge, and money that backs POINT but cannot be paid out.
+//! EVM bridge, the money that backs POINT, and rates and terms that expire.
 
 use wmall_chain_base::BacklogView;
 use wmall_proto::health::{Finding, Severity};
@@ -21,6 +21,11 @@ pub const BACKING_UNREACHABLE_FINDING_CODE: &str = "BACKING_UNREACHABLE";
 
 /// The code of a health warning: a follower cannot use one of its upstreams.
 pub const UPSTREAM_FAILING: &str = "UPSTREAM_FAILING";
+
+/// The codes of the health warnings about exchange rates, the value of gateways' foreign funds, and
+/// the term of the foundation's committee. Internal and unstable.
+#[doc(hidden)]
+pub const EXPIRY_CODES: [&str; 3] = ["RATE_EXPIRING", "BACKING_SHORT", "COMMITTEE_EXPIRING"];
 
 /// Returns the warning about the failing upstreams in these reports of nodes, each with its name.
 pub(crate) fn upstream_finding<'a>(
@@ -47,11 +52,13 @@ pub(crate) fn backlog_findings(
         late_disputes,
         evm,
         unreachable_backing,
+        expiring_rates,
+        short_backing,
+        ending_term,
         ..
     }: &BacklogView,
 ) -> Vec<Finding> {
-    // Keep these checks in the order of `BACKLOG_CODES`, followed by `BACKING_UNREACHABLE_FINDING_CODE`. They
-    // are paired with their codes by position.
+    // These checks are paired by position with the codes at the end of the function.
     let checks = [
         (
             (*lag_ms > MAX_SCHEDULE_LAG_MS)
@@ -86,6 +93,18 @@ pub(crate) fn backlog_findings(
             }),
             "see `wmall reserve show`; resume each gateway, or have it return the money",
         ),
+        (
+            (!expiring_rates.is_empty()).then(|| expiring_rates.join("; ")),
+            "`wmall currency show` lists the reports; have the reporters run `wmall currency post`",
+        ),
+        (
+            (!short_backing.is_empty()).then(|| short_backing.join("; ")),
+            "the gateway cannot mint until it adds money with `wmall reserve top-up`",
+        ),
+        (
+            ending_term.clone(),
+            "elect the next committee with `wmall equity committee`",
+        ),
     ];
 
     let finding = |(code, (what, advice)): (_, (Option<String>, _))| {
@@ -100,6 +119,7 @@ pub(crate) fn backlog_findings(
     BACKLOG_CODES
         .into_iter()
         .chain([BACKING_UNREACHABLE_FINDING_CODE])
+        .chain(EXPIRY_CODES)
         .zip(checks)
         .filter_map(finding)
         .collect()
@@ -120,9 +140,17 @@ mod tests {
         view.late_disputes = 1;
         view.evm.push("the bridge is halted".into());
         view.unreachable_backing.push("a gateway".into());
+        view.expiring_rates.push("SGD has a stale rate".into());
+        view.short_backing.push("a gap".into());
+        view.ending_term = Some("the term ends".into());
         assert_eq!(
             Vec::from_iter(backlog_findings(&view).iter().map(|found| found.code)),
-            [&BACKLOG_CODES[..], &[BACKING_UNREACHABLE_FINDING_CODE]].concat()
+            [
+                &BACKLOG_CODES[..],
+                &[BACKING_UNREACHABLE_FINDING_CODE],
+                &EXPIRY_CODES
+            ]
+            .concat()
         );
     }
 }

@@ -372,6 +372,7 @@ pub fn finding_codes() -> Vec<&'static str> {
         .chain(STORE_NETWORK.codes)
         .chain(CHAIN_NETWORK.codes)
         .chain(crate::backlog::BACKLOG_CODES)
+        .chain(crate::backlog::EXPIRY_CODES)
         .chain([
             crate::backlog::BACKING_UNREACHABLE_FINDING_CODE,
             crate::backlog::UPSTREAM_FAILING,

@@ -22,6 +22,8 @@ mod witnesses;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use backlog::EXPIRY_CODES;
 pub use backlog::{BACKING_UNREACHABLE_FINDING_CODE, BACKLOG_CODES, UPSTREAM_FAILING};
 pub use dial::{Dialer, QUICK_CALL_TIMEOUT};
 pub use epochs::Epochs;

@@ -1,12 +1,13 @@
-//! Compares a vault's coins with the POINT that they back. Amounts are in units of POINT.
+//! Compares a vault's coins with the POINT that they back. Amounts are in the vault's units.
 
 use std::ops::Range;
 
 use wmall_chain_runtime::evm::{Vault, payee_in};
-use wmall_chain_runtime::reserve::{GATEWAYS, PAYOUT_COUNTS, PAYOUTS, Withdrawal, payout_position};
+use wmall_chain_runtime::reserve::{PAYOUT_COUNTS, PAYOUTS, Withdrawal, payout_position};
 use wmall_client::ChainClient;
 use wmall_ledger::{Position, Table, is_reserved};
 
+use crate::currency::{attested_units, units_to_pay};
 use crate::error::{Result, invalid_error};
 use crate::ledger::not_found;
 use crate::node::At;
@@ -16,14 +17,6 @@ use crate::vault::{VaultContract, VaultStatus, payout_id};
 /// Returns the ledger's reference of a deposit, which keeps it from being credited twice.
 pub(crate) fn deposit_reference(vault: &Vault, number: u64) -> String {
     format!("{} deposit {number}", vault.address)
-}
-
-/// Returns the money that the gateway has attested and not paid out.
-pub(crate) async fn attested_units(chain: &ChainClient, vault: &Vault) -> Result<u64> {
-    let books = chain
-        .latest_entry(&GATEWAYS, &Position(vault.member.into()))
-        .await?;
-    Ok(books.map_or(0, |books| books.attested))
 }
 
 /// Returns the numbers of the payouts whose POINT the ledger has burnt since the vault was opened.
@@ -151,7 +144,7 @@ impl VaultBooks {
                 missing -= 1;
             } else if !contract.is_paid(id, self.at).await? {
                 missing -= 1;
-                sum = sum.saturating_add(payout.units);
+                sum = sum.saturating_add(units_to_pay(chain, vault, &payout, Some(number)).await?);
             }
         }
         Ok(sum)

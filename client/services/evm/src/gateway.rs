@@ -10,8 +10,9 @@ use wmall_client::ChainClient;
 use wmall_ledger::is_reserved;
 
 use crate::backing::{
-    VaultBooks, attested_units, deposit_reference, payout_numbers, proven_payout, proven_withdrawal,
+    VaultBooks, deposit_reference, payout_numbers, proven_payout, proven_withdrawal,
 };
+use crate::currency::{VaultCurrency, attested_units, units_to_pay};
 use crate::error::{EvmError, NonFatalProblems, Result, Revert, invalid_error};
 use crate::ledger::{execute_ledger_action, query_varying_validator, vault_of};
 use crate::node::{At, Block};
@@ -230,17 +231,9 @@ impl<'a> Gateway<'a> {
             .await?
             .is_none()
         {
-            execute_ledger_action(
-                self.chain,
-                self.key,
-                Act::Attest {
-                    to,
-                    units,
-                    reference,
-                }
-                .body(),
-            )
-            .await?;
+            let currency = VaultCurrency::read(self.chain, &self.vault).await?;
+            let attestation = currency.attestation(to, units, reference);
+            execute_ledger_action(self.chain, self.key, attestation.body()).await?;
             tracing::info!(number, units, "credited a deposit");
         }
         Ok(())
@@ -275,16 +268,16 @@ impl<'a> Gateway<'a> {
                 continue;
             };
 
+            let units = units_to_pay(self.chain, &self.vault, &payout, Some(number)).await?;
             match self
-                .send_payout(payout.id, encode_pay_call(id, to, payout.units))
+                .send_payout(payout.id, encode_pay_call(id, to, units))
                 .await
             {
                 Ok(()) => {}
                 Err(why) if is_payment_specific(&why) => {
-                    owed += payout.units;
+                    owed += units;
                     problems.add(format!(
-                        "payout 0x{id} of {} units to {to} is burnt but unpaid: {why}",
-                        payout.units
+                        "payout 0x{id} of {units} units to {to} is burnt but unpaid: {why}"
                     ));
                 }
                 Err(why) => return Err(why),
@@ -346,28 +339,23 @@ impl<'a> Gateway<'a> {
     }
 
     /// Decides to pay only if the call would succeed now. An error postpones the withdrawal.
-    async fn decide_payout(
-        &self,
-        Withdrawal {
-            holder,
-            units,
-            reference,
-            ..
-        }: &Withdrawal,
-        owed: u64,
-    ) -> Result<PayoutDecision> {
+    async fn decide_payout(&self, withdrawal: &Withdrawal, owed: u64) -> Result<PayoutDecision> {
+        let units = units_to_pay(self.chain, &self.vault, withdrawal, None).await?;
         let head = self.wallet.node.pin_latest().await?;
         let status = self.contract.status(head).await?;
-        let Some(to) = payee_in(reference).filter(|_| status.check(*units).is_ok()) else {
+        let Some(to) = payee_in(&withdrawal.reference).filter(|_| status.check(units).is_ok())
+        else {
             return Ok(PayoutDecision::Decline);
         };
-        let call = encode_pay_call(payout_id(holder, *units, reference), to, *units);
+
+        let id = payout_id(&withdrawal.holder, withdrawal.units, &withdrawal.reference);
+        let call = encode_pay_call(id, to, units);
         match self
             .wallet
             .prepare_transaction(Some(self.vault.address), call.clone())
             .await
         {
-            Ok(_) if status.balance < owed.saturating_add(*units) => {
+            Ok(_) if status.balance < owed.saturating_add(units) => {
                 Err(invalid_error("earlier payouts need the vault's coins"))
             }
             // `AlreadyDone` means that the vault has already paid this withdrawal. The ledger was

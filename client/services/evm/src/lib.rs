@@ -8,6 +8,7 @@
 mod abi;
 mod backing;
 mod config;
+mod currency;
 mod daemon;
 mod error;
 mod fees;
@@ -30,6 +31,8 @@ mod wallet;
 #[doc(hidden)]
 pub use backing::VaultBooks;
 pub use config::Config;
+#[doc(hidden)]
+pub use currency::VaultCurrency;
 pub use daemon::{Daemon, Role};
 pub use error::{EvmError, Revert};
 pub use key::EvmKey;

@@ -11,6 +11,7 @@ use wmall_client::ChainClient;
 
 use crate::abi::{AbiValue, abi_address, abi_uint, encode_call};
 use crate::backing::{VaultBooks, payout_numbers, proven_payout};
+use crate::currency::{VaultCurrency, units_to_pay};
 use crate::error::{Result, invalid_error};
 use crate::fields::hex;
 use crate::ledger::not_found;
@@ -112,7 +113,8 @@ impl<'a> VaultOwner<'a> {
             let to = to
                 .or(payee_in(&payout.reference))
                 .ok_or_else(|| invalid_error("the withdrawal names no EVM address"))?;
-            return Ok(self.call_with_data(encode_pay_call(id, to, payout.units)));
+            let units = units_to_pay(self.chain, &self.vault, &payout, Some(number)).await?;
+            return Ok(self.call_with_data(encode_pay_call(id, to, units)));
         }
 
         Err(not_found("the gateway has no payout with this id"))
@@ -135,10 +137,16 @@ impl<'a> VaultOwner<'a> {
         if token == status.coin && !may_take_backing {
             let surplus = self.surplus(head).await?;
             if base_units > u128::from(surplus) * u128::from(status.rate) {
+                let currency = VaultCurrency::read(self.chain, &self.vault).await?;
+                let worth = match currency.code() {
+                    Some(_) => currency.show(surplus),
+                    None => {
+                        let point = show_trimmed(surplus, POINT_DECIMALS);
+                        format!("{point} POINT, at {} coins each,", status.price)
+                    }
+                };
                 return Err(invalid_error(format!(
-                    "only coins worth {} POINT, at {} coins each, are surplus; the others back POINT, and need --force",
-                    show_trimmed(surplus, POINT_DECIMALS),
-                    status.price
+                    "only coins worth {worth} are surplus; the others back POINT, and need --force"
                 )));
             }
         }

@@ -23,6 +23,7 @@ use wmall_chain_runtime::{bills, exchange, reserve};
 use wmall_ledger::{AccountId, LedgerEvent, Receipt, Transaction, Unsigned, decode};
 use wmall_runtime::folder::write_durably;
 
+use crate::http::{is_loopback, root_cause};
 use crate::queue::{self, PushOutcome, Queue, QueueItem};
 use crate::till::Till;
 
@@ -232,16 +233,11 @@ impl Notifier {
         members_file: Option<PathBuf>,
     ) -> Result<Self, BoxError> {
         let url: reqwest::Url = url.parse()?;
-        let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-        let is_local = host == "localhost"
-            || host
-                .parse::<std::net::IpAddr>()
-                .is_ok_and(|ip| ip.is_loopback());
         let mut client = reqwest::Client::builder()
             .timeout(POST_TIMEOUT)
             .redirect(reqwest::redirect::Policy::none());
         match url.scheme() {
-            "http" if is_local => client = client.no_proxy().tls_certs_only([]),
+            "http" if is_loopback(&url) => client = client.no_proxy().tls_certs_only([]),
             "https" => {}
             _ => {
                 return Err(
@@ -403,15 +399,6 @@ impl Notifier {
                 .send()
                 .await;
 
-            let root_cause = |error: reqwest::Error| {
-                let error = error.without_url();
-                let deepest =
-                    std::iter::successors(Some(&error as &dyn std::error::Error), |error| {
-                        error.source()
-                    })
-                    .last();
-                deepest.map(ToString::to_string).unwrap_or_default()
-            };
             match sent.map_err(root_cause)?.status().as_u16() {
                 200..=299 => queue::with_lock(&self.queue, |queue| queue.remove(0)).await?,
                 422 => {

@@ -30,7 +30,7 @@ impl Day {
     }
 
     /// Returns the start of the day, in milliseconds since the Unix epoch.
-    fn start_ms(self) -> u64 {
+    pub(crate) fn start_ms(self) -> u64 {
         self.0 * DAY_MS
     }
 

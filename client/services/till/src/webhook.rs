@@ -7,16 +7,8 @@ use serde_json::Value;
 
 use crate::amount::{Per, parse_plain_number};
 use crate::profile::{Profile, SignatureEncoding, SignatureFormat, WebhookFields};
+use crate::rates::iso_currency;
 use crate::sale::{ParsedSale, Sale, SaleStatus, is_flag_set, parse_reference};
-
-/// The currencies of ISO 4217 whose smallest unit is not a hundredth, with their decimals.
-const UNUSUAL_CURRENCY_DECIMALS: [(&str, u32); 2] = [
-    (
-        "BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX VND VUV XAF XOF XPF",
-        0,
-    ),
-    ("BHD IQD JOD KWD LYD OMR TND", 3),
-];
 
 /// Returns the values at a path such as `refunds[].total`, where `[]` stands for each item of a
 /// list. `[kind=refund]` stands for the items with that value. JSON null gives an empty string.
@@ -134,11 +126,8 @@ impl Webhook {
         let Some(path) = path else { return Ok(None) };
         let decimals = match &self.fields.minor_units_of {
             Some(path) => {
-                let currency = value_at_json_path(body, path)?.to_uppercase();
-                UNUSUAL_CURRENCY_DECIMALS
-                    .iter()
-                    .find(|(all, _)| all.split(' ').any(|code| code == currency))
-                    .map_or(2, |known| known.1)
+                let currency = iso_currency(&value_at_json_path(body, path)?);
+                currency.map_or(2, |known| known.decimals.into())
             }
             None => self.fields.decimals.into(),
         };

@@ -1,13 +1,14 @@
 /** Issues and ends coupons for online orders. */
 
 import type { VNode } from "preact";
-import type { Action } from "wmall";
+import type { Action, Currency } from "wmall";
+import { priceAction } from "wmall/currencies";
 import { addDays, dateAt, startOf } from "../days.js";
 import type { Session } from "../session.js";
 import { useShop } from "../till/shop.js";
 import { Await, Field, List, Page, Row, useLoad, useSession, type Ask, type Values } from "../ui.js";
-import { POINT_DECIMALS, money, t, typedAmount, typedOrZero } from "../words.js";
-import { ActionForm } from "./shared.js";
+import { POINT_DECIMALS, inCurrency, moneyIn, t, typedAmount, typedOrZero } from "../words.js";
+import { ActionForm, queryPrices } from "./shared.js";
 
 const MAX_PAGES = 20;
 
@@ -16,10 +17,10 @@ interface IssuedCoupon {
   uses: number;
 }
 
-async function runningCoupons(session: Session): Promise<IssuedCoupon[]> {
+async function runningCoupons(session: Session, currency?: Currency): Promise<IssuedCoupon[]> {
   const all: IssuedCoupon[] = [];
   for (let pages = 0; pages < MAX_PAGES; pages++) {
-    const page = await session.query<IssuedCoupon[]>("mall", {
+    const page = await queryPrices<IssuedCoupon[]>(session, currency, {
       coupons: { merchant: session.account, after: all.at(-1)?.coupon.code ?? null },
     });
     if (page.length === 0) break;
@@ -29,14 +30,15 @@ async function runningCoupons(session: Session): Promise<IssuedCoupon[]> {
   return all.filter(({ coupon }) => coupon.until_ms > session.chain.now());
 }
 
-const showDiscount = (discount: { amount: string | bigint } | { share: number }): string =>
-  "share" in discount ? `${discount.share / 100}%` : money(BigInt(discount.amount));
+const showDiscount = (discount: { amount: string | bigint } | { share: number }, currency?: Currency): string =>
+  "share" in discount ? `${discount.share / 100}%` : moneyIn(currency, BigInt(discount.amount));
 
 export function Coupons(): VNode {
   const session = useSession();
   const merchant = session.account;
-  const zone = useShop().settings.time_zone;
-  const coupons = useLoad(() => runningCoupons(session), [], 10_000);
+  const { settings, currency } = useShop();
+  const zone = settings.time_zone;
+  const coupons = useLoad(() => runningCoupons(session, currency), [currency?.code], 10_000);
 
   const issue = ({ code, kind, amount, minimum, last, uses, each }: Values, ask: Ask): Action => {
     const discount =
@@ -52,8 +54,8 @@ export function Coupons(): VNode {
       per_buyer: limitOf(each),
     };
 
-    ask(t("Anyone who knows the code gets {0} off. Continue?", showDiscount(discount)));
-    return { mall: { set_coupon: { merchant, coupon } } };
+    ask(t("Anyone who knows the code gets {0} off. Continue?", showDiscount(discount, currency)));
+    return priceAction(merchant, currency?.code ?? null, { coupon });
   };
 
   return (
@@ -64,7 +66,7 @@ export function Coupons(): VNode {
             {all.map(({ coupon: { code, discount, until_ms }, uses }) => (
               <Row
                 key={code}
-                title={`${code} · −${showDiscount(discount)}`}
+                title={`${code} · −${showDiscount(discount, currency)}`}
                 note={t("Until {0}. Uses: {1}", dateAt(Math.min(until_ms - 1, Date.UTC(9999)), zone), uses)}
               >
                 <ActionForm
@@ -87,12 +89,12 @@ export function Coupons(): VNode {
             label={t("Unit")}
             options={[
               ["share", t("% off")],
-              ["amount", t("POINT off")],
+              ["amount", currency ? t("{0} off", currency.code) : t("POINT off")],
             ]}
           />
         </div>
         <Field name="last" kind="date" label={t("Last day")} value={addDays(dateAt(session.chain.now(), zone), 30)} />
-        <Field name="minimum" isOptional label={t("Smallest order, in POINT")} />
+        <Field name="minimum" isOptional label={currency ? inCurrency(t("Minimum"), currency) : t("Smallest order, in POINT")} />
         <div class="pair">
           <Field name="uses" isOptional label={t("Uses in all")} value="100" />
           <Field name="each" isOptional label={t("Per customer")} value="1" />

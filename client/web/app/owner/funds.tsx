@@ -106,7 +106,8 @@ export function WithdrawForm({ onDone }: Done): VNode {
     const units = typedAmount(amount, POINT_DECIMALS);
     const fee = withdrawalFee(units, await session.chain.parameter("reserve.withdrawal_fee_bps"));
 
-    ask(t("Withdraw {0} through {1}, for a fee of {2}?", money(units), await session.name(gateway), money(fee)));
+    const question = t("Withdraw {0} through {1}, for a fee of {2}?", money(units), await session.name(gateway), money(fee));
+    ask(question + (await session.foreignPayout(gateway, units)));
     return { reserve: { withdraw: { gateway, units, reference } } };
   };
 

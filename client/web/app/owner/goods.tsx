@@ -3,14 +3,16 @@
 import { hex } from "@scure/base";
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { Action } from "wmall";
+import type { Action, Currency } from "wmall";
 import type { MallDetails, MallVariant } from "wmall/generated";
 import { DEFAULT_RETURN_DAYS, MAX_IMAGE_BYTES } from "wmall/rules";
+import { priceAction } from "wmall/currencies";
 import { newReference, type Session } from "../session.js";
+import { useShop } from "../till/shop.js";
 import { Await, Field, FileField, List, Page, Row, link, useLoad, useSession, type Ask, type Values } from "../ui.js";
 import { Photo, ProductSearch, lowestPrice, type Offer } from "../wallet/shop.js";
-import { Notice, POINT_DECIMALS, editable, t, typedAmount, typedOrZero } from "../words.js";
-import { ActionForm, post } from "./shared.js";
+import { Notice, POINT_DECIMALS, editable, inCurrency, t, typedAmount, typedOrZero } from "../words.js";
+import { ActionForm, post, queryPrices } from "./shared.js";
 
 const PHOTO_PIXELS = 1280;
 const SHORT_TEXT_HINT = t("Up to 32 letters, or 10 Chinese characters.");
@@ -34,10 +36,10 @@ interface Draft {
 type OwnOffer = Offer & { variants: { limit: number | null; stock: { available: number; reserved: number } }[] };
 
 const newVariant = (): ShownVariant => ({ sku: newReference().slice(0, 8).toUpperCase(), name: "", limit: null });
-const catalogueFrom = (session: Session, from: number): Promise<OwnOffer[]> =>
-  session.query("mall", { catalogue: { merchant: session.account, from, at_ms: session.chain.now() } });
+const catalogueFrom = (session: Session, from: number, currency?: Currency): Promise<OwnOffer[]> =>
+  queryPrices(session, currency, { catalogue: { merchant: session.account, from, at_ms: session.chain.now() } });
 
-async function readDraft(session: Session, id: number): Promise<Draft> {
+async function readDraft(session: Session, id: number, currency?: Currency): Promise<Draft> {
   if (!id) {
     const variant = newVariant();
     const details = {
@@ -59,7 +61,7 @@ async function readDraft(session: Session, id: number): Promise<Draft> {
   if (offer?.product.id !== id || !product) throw new Notice(t("No product matches."));
 
   const skus = offer.variants.map(({ sku }) => sku);
-  const pricing = await session.query<{ list_price: string }[]>("mall", { pricing: { merchant: session.account, skus } });
+  const pricing = await queryPrices<{ list_price: string }[]>(session, currency, { pricing: { merchant: session.account, skus } });
   const variants = skus.map((sku, index) => {
     const { name, limit, stock } = offer.variants[index];
     return {
@@ -114,7 +116,7 @@ function typedVariant({ sku, limit, ...shown }: ShownVariant, index: number, val
   };
 }
 
-function ProductForm({ draft }: { draft: Draft }): VNode {
+function ProductForm({ draft, currency }: { draft: Draft; currency?: Currency }): VNode {
   const session = useSession();
   const merchant = session.account;
   const [variants, setVariants] = useState(draft.variants);
@@ -129,22 +131,19 @@ function ProductForm({ draft }: { draft: Draft }): VNode {
       category: values.category,
       return_days: Number(typedOrZero(values.days, 0)),
     };
-    const action = {
-      mall: {
-        list: { merchant, products: [{ details, variants: variants.map((one, index) => typedVariant(one, index, values)) }] },
-      },
-    };
+    const products = [{ details, variants: variants.map((one, index) => typedVariant(one, index, values)) }];
 
     if (values.description !== draft.description)
       details.description = values.description ? await store(values.description) : null;
     if (photos.length > 0) details.images = [];
     for (const photo of photos) details.images.push(await store(await shrink(photo)));
-    return action;
+    return priceAction(merchant, currency?.code ?? null, { products });
   };
   const delist = (_: Values, ask: Ask): Action => {
     ask(t("Customers will no longer see this product. Continue?"));
     return { mall: { delist: { merchant, skus: listed } } };
   };
+  const priceLabel = currency ? inCurrency(t("Price"), currency) : t("Price in POINT");
   const leave = (): void => location.assign("#goods");
 
   return (
@@ -172,7 +171,7 @@ function ProductForm({ draft }: { draft: Draft }): VNode {
               <Field name={`option${index}`} label={t("Variant")} value={name} hint={SHORT_TEXT_HINT} />
             )}
             <div class="pair">
-              <Field name={`price${index}`} kind="amount" label={t("Price in POINT")} value={price} />
+              <Field name={`price${index}`} kind="amount" label={priceLabel} value={price} />
               <Field name={`stock${index}`} kind="amount" label={t("Units on hand")} value={stock} />
             </div>
           </div>
@@ -195,9 +194,12 @@ function ProductForm({ draft }: { draft: Draft }): VNode {
 
 export function EditProduct({ params }: { params: Values }): VNode {
   const session = useSession();
+  const { currency } = useShop();
+  const found = useLoad(() => readDraft(session, Number(params.id), currency), [currency?.code]);
+
   return (
     <Page title={t("Product")} back="#goods">
-      <Await of={useLoad(() => readDraft(session, Number(params.id)))}>{(draft) => <ProductForm draft={draft} />}</Await>
+      <Await of={found}>{(draft) => <ProductForm draft={draft} currency={currency} />}</Await>
     </Page>
   );
 }
@@ -209,10 +211,10 @@ interface GoodsPage {
 }
 
 /** Returns a page of the catalogue, or of the goods on sale that match the text `q`. */
-async function goodsPage(session: Session, { q, from }: Values): Promise<GoodsPage> {
+async function goodsPage(session: Session, { q, from }: Values, currency?: Currency): Promise<GoodsPage> {
   if (q) return (await session.chain.search(q, { merchant: session.account, from: from ? Number(from) : undefined })) as GoodsPage;
 
-  const offers = await catalogueFrom(session, Number(from ?? 0));
+  const offers = await catalogueFrom(session, Number(from ?? 0), currency);
   const [next] = offers.length ? await catalogueFrom(session, offers[offers.length - 1].product.id + 1) : [];
   return { offers, next: next?.product.id ?? null };
 }
@@ -220,10 +222,16 @@ async function goodsPage(session: Session, { q, from }: Values): Promise<GoodsPa
 export function Goods({ params }: { params: Values }): VNode {
   const session = useSession();
   const { q = "" } = params;
-  const page = useLoad(async () => ({
-    ...(await goodsPage(session, params)),
-    shop: await session.chain.tableEntry("mall.shops", session.account),
-  }));
+  const { currency } = useShop();
+  const page = useLoad(
+    async () => ({
+      ...(await goodsPage(session, params, currency)),
+      shop: await session.chain.tableEntry("mall.shops", session.account),
+    }),
+    [currency?.code],
+  );
+  // A search reports POINT.
+  const priceOf = (offer: Offer): string => lowestPrice(offer, q ? undefined : currency);
   const stockOf = ({ variants }: Offer): string =>
     variants.length
       ? t(
@@ -238,7 +246,7 @@ export function Goods({ params }: { params: Values }): VNode {
       <Await of={page}>
         {({ offers, next, shop }) => (
           <>
-            {shop?.is_open ? (
+            {shop?.is_open || (shop && currency) ? (
               <a class="button primary" href="#product">
                 {t("Add a product")}
               </a>
@@ -255,7 +263,7 @@ export function Goods({ params }: { params: Values }): VNode {
                   title={offer.product.details.name}
                   note={stockOf(offer)}
                 >
-                  {offer.variants.length > 0 && lowestPrice(offer)}
+                  {offer.variants.length > 0 && priceOf(offer)}
                 </Row>
               ))}
             </List>

@@ -27,7 +27,7 @@ import {
 import { seal, seedOf } from "../vault.js";
 import { Notice, POINT_DECIMALS, editable, money, short, t, typedAmount, typedOrZero } from "../words.js";
 import { DepositForm, OpenShopForm, TransferForm, WithdrawForm } from "./funds.js";
-import { RateForm, postedPrices } from "./points.js";
+import { RateForm, postedPrices, useCurrencyOptions, type PostedPrice } from "./points.js";
 import { ActionForm, keepAddressSecret, staffOf, type Staff } from "./shared.js";
 
 interface Business {
@@ -37,7 +37,9 @@ interface Business {
   firstDeposit: bigint | null;
   program: PointsProgram | null;
   /** The price that was posted last. */
-  price?: bigint;
+  price?: PostedPrice;
+  /** The code of the foreign currency of its prices and tills. */
+  currency?: string;
   shop: MallShop | null;
   managers: Staff[];
 }
@@ -54,7 +56,8 @@ async function readBusiness(session: Session): Promise<Business> {
     balance: await chain.balance(account, await session.moneyAsset()),
     firstDeposit: (await chain.query("settlement", { deposit: account })) ? null : required,
     program: await chain.tableEntry("points.programs", account),
-    price: (await postedPrices(session, account)).at(-1)?.price,
+    price: (await postedPrices(session, account)).at(-1),
+    currency: (await chain.shopCurrency(account))?.currency.code,
     shop: await chain.tableEntry("mall.shops", account),
     managers: await staffOf(session, account, "managers"),
   };
@@ -114,6 +117,24 @@ function AppointForm({ device, program, onDone }: { device: string; program: Poi
   );
 }
 
+function CurrencyChoice({ current, onDone }: { current?: string; onDone: () => void }): VNode | null {
+  const options = useCurrencyOptions();
+  if (options.length === 1) return null;
+
+  const choose = ({ currency }: Values, ask: Ask): Action => {
+    ask(t("Prices, delivery fees and coupons keep their numbers. A shop with products is closed, so that you can correct them before you open it again."));
+    return { mall: { set_currency: { currency: currency || null } } };
+  };
+
+  return (
+    <Details title={t("Currency")}>
+      <ActionForm button={t("Choose currency")} action={choose} onDone={onDone}>
+        <Field name="currency" label={t("Currency")} options={options} value={current} hint={t("Reload the tills afterwards.")} />
+      </ActionForm>
+    </Details>
+  );
+}
+
 function Tasks({ business, device, onDone }: { business: Business; device: string; onDone: () => void }): VNode {
   const { account } = useSession();
   const { firstDeposit, program, price, shop, managers } = business;
@@ -144,6 +165,7 @@ function Tasks({ business, device, onDone }: { business: Business; device: strin
         <Details title={t("Rate")}>
           <RateForm merchant={account} current={price} onDone={onDone} />
         </Details>
+        <CurrencyChoice current={business.currency} onDone={onDone} />
         <Details title={t("Top up the deposit")}>
           <DepositForm onDone={onDone} />
         </Details>

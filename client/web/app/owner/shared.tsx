@@ -3,7 +3,7 @@
 import { equalBytes } from "@noble/curves/utils.js";
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { Action, WmallError } from "wmall";
+import type { Action, Currency, WmallError } from "wmall";
 import { read } from "wmall/explorer";
 import { addressOf, newReference, type Session } from "../session.js";
 import { load, save } from "../storage.js";
@@ -25,6 +25,11 @@ export interface Staff {
 export async function staffOf(session: Session, merchant: string, query: "managers" | "all_staff"): Promise<Staff[]> {
   const all = (await session.chain.queryIfKnown("members", { [query]: merchant })) as Staff[] | null;
   return (all ?? []).map((staff) => ({ ...staff, account: addressOf(staff.account) }));
+}
+
+/** Runs a query for the shop's prices or coupons, which come in the shop's own currency. */
+export function queryPrices<T>(session: Session, currency: Currency | undefined, query: object): Promise<T> {
+  return session.query("mall", currency ? { in_shop_currency: query } : query);
 }
 
 /** Returns the shop's address secrets that this device has been given. Open orders can need older ones. */

@@ -4,8 +4,8 @@ import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { codeLink } from "wmall";
 import type { BillsBill } from "wmall/generated";
-import { receiptOf } from "wmall/takings";
-import { quantity } from "../session.js";
+import { receiptOf, statedAmountOf } from "wmall/takings";
+import { billAmount, quantity } from "../session.js";
 import { load, save } from "../storage.js";
 import {
   Alert,
@@ -22,7 +22,7 @@ import {
   type Ask,
   type Values,
 } from "../ui.js";
-import { Notice, POINT_DECIMALS, editable, money, number, t, time, typedAmount } from "../words.js";
+import { Notice, POINT_DECIMALS, editable, inCurrency, money, moneyIn, number, t, time, typedAmount } from "../words.js";
 import { QueuedAwards } from "./award.js";
 import { cancelBill, keepBill, keptBills, paidReceipts, type KeptBill } from "./bills.js";
 import { Keypad } from "./keypad.js";
@@ -33,8 +33,16 @@ const STATES = { waiting: t("Waiting for payment"), done: t("Paid"), failed: t("
 const CANCELLED_STATES = { waiting: t("Cancelling"), done: t("Paid before it was cancelled"), failed: t("Cancelled") };
 
 const titleOf = ({ state, isCancelled }: KeptBill): string => (isCancelled ? CANCELLED_STATES : STATES)[state];
-export const amountOf = ({ points }: Shop, { units, in_points }: BillsBill): string =>
-  in_points ? quantity(points, units) : money(units);
+/** Leaves room in a bill's reference for its amount in a foreign currency. */
+const MAX_FOREIGN_RECEIPT_BYTES = 80;
+
+/** Returns a bill's amount in the unit in which the cashier has typed it. */
+export const typedUnitsOf = (bill: BillsBill): bigint => statedAmountOf(bill)?.units ?? bill.units;
+
+export function amountOf({ points, currency }: Shop, bill: BillsBill): string {
+  if (bill.in_points) return quantity(points, bill.units);
+  return currency && statedAmountOf(bill)?.currency === currency.code ? moneyIn(currency, typedUnitsOf(bill)) : billAmount(bill);
+}
 
 export function Charge({ params }: { params: Values }): VNode {
   const shop = useShop();
@@ -42,7 +50,7 @@ export function Charge({ params }: { params: Values }): VNode {
   useEvent("storage");
   const earlier = keptBills().filter(([, { state }]) => state !== "failed");
 
-  const submit = ({ amount, part, kind, reference }: Values, ask: Ask): void => {
+  const submit = async ({ amount, part, kind, reference }: Values, ask: Ask): Promise<void> => {
     const inPoints = kind === "points";
     const isSplit = part !== "";
     if (isSplit && inPoints)
@@ -57,7 +65,13 @@ export function Charge({ params }: { params: Values }): VNode {
     if (keptBills().some(isOpen)) throw new Notice(t("The first code for this receipt can still be paid. Cancel it first."));
     if (paidReceipts().includes(reference)) ask(t("Receipt {0} was paid before. Is this another sale?", reference));
 
-    const bill = shop.till.newBill(checkedReference(receiptOf(reference)), units, { inPoints });
+    const bill =
+      shop.currency && !inPoints
+        ? await shop.till.newBillInShopCurrency(checkedReference(receiptOf(reference), MAX_FOREIGN_RECEIPT_BYTES), units)
+        : shop.till.newBill(checkedReference(receiptOf(reference)), units, { inPoints });
+    if (!inPoints && statedAmountOf(bill)?.currency !== shop.currency?.code)
+      throw new Notice(t("The shop has changed its currency. Reload this page."));
+
     location.assign(link("bill", { name: keepBill(shop.till, bill, units < total ? total : undefined) }));
   };
 
@@ -75,7 +89,7 @@ export function Charge({ params }: { params: Values }): VNode {
       <QueuedAwards />
       <Form button={t("Show code")} submit={submit}>
         <Keypad>
-          <Field name="amount" kind="keypad" label={t("Sale amount")} value={params.amount} />
+          <Field name="amount" kind="keypad" label={inCurrency(t("Sale amount"), shop.currency)} value={params.amount} />
           <Field name="part" kind="keypad" isOptional label={t("Part by wallet")} />
         </Keypad>
         <Field
@@ -108,7 +122,7 @@ function OpenBill({ name, kept: { bill, total } }: { name: string; kept: KeptBil
         <strong class="figure">{amountOf(shop, bill)}</strong>
         <small>
           {receiptOf(bill.reference)}
-          {total !== undefined && ` · ${t("Part of {0}", money(total))}`}
+          {total !== undefined && ` · ${t("Part of {0}", moneyIn(shop.currency, total))}`}
         </small>
         <Code text={codeLink(location.origin, shop.till.chain.chainId, bill)} />
         <h2>{STATES.waiting}</h2>
@@ -122,19 +136,23 @@ function OpenBill({ name, kept: { bill, total } }: { name: string; kept: KeptBil
 
 function BillOutcome({ kept }: { kept: KeptBill }): VNode {
   const shop = useShop();
-  const { bill, state, payer = "", total = bill.units, isCancelled } = kept;
+  const { bill, state, payer = "", total = typedUnitsOf(bill), isCancelled } = kept;
+  const rest = total - typedUnitsOf(bill);
   const { reference } = bill;
   const amount = bill.in_points ? "" : editable(total);
   return (
     <>
       <Outcome kind={state} title={titleOf(kept)}>
         <strong class="figure">{amountOf(shop, bill)}</strong>
-        <small>{reference}</small>
+        <small>
+          {reference}
+          {statedAmountOf(bill) && ` · ${money(bill.units)}`}
+        </small>
         {state === "waiting" && (
           <p>{t("It can still be paid until the ledger confirms. If that happens, it appears under Charge.")}</p>
         )}
-        {state === "done" && total > bill.units && (
-          <h2 class="card attention">{t("Collect the other {0} in cash or by card.", number(total - bill.units, POINT_DECIMALS))}</h2>
+        {state === "done" && rest > 0n && (
+          <h2 class="card attention">{t("Collect the other {0} in cash or by card.", number(rest, POINT_DECIMALS))}</h2>
         )}
       </Outcome>
       {state === "done" && isCancelled && (

@@ -23,7 +23,7 @@ function referenceOfSale(receipt: string, ask?: Ask): string {
 
 /** With `kind`, refunds a paid bill. Otherwise takes back the points of a sale. */
 export function RefundByHand({ params }: { params: Values }): VNode {
-  const { till, points } = useShop();
+  const { till, points, currency } = useShop();
   const [credited, setCredited] = useState<VNode>();
   const outcome = (title: string, done: Executed): VNode => {
     const moved = done.events.flatMap((event) =>
@@ -50,6 +50,8 @@ export function RefundByHand({ params }: { params: Values }): VNode {
       </>,
     );
   };
+  // The ledger knows a bill in a foreign currency only by its POINT.
+  const unit = currency && params.kind !== "points" ? " (POINT)" : "";
   const credit = async ({ sale, paid, amount }: Values): Promise<void> => {
     const in_points = params.kind === "points";
     const [units, refunded] = [paid, amount || paid].map((text) =>
@@ -110,12 +112,12 @@ export function RefundByHand({ params }: { params: Values }): VNode {
         ) : params.kind ? (
           <Form button={t("Confirm")} submit={credit}>
             {sale}
-            <Field name="paid" kind="amount" label={t("Amount paid")} value={params.paid} />
+            <Field name="paid" kind="amount" label={t("Amount paid") + unit} value={params.paid} />
             <Field
               name="amount"
               kind="amount"
               isOptional
-              label={t("Refund only")}
+              label={t("Refund only") + unit}
               hint={t("The customer gets the value in our points. A payment is refunded once.")}
             />
           </Form>

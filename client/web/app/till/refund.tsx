@@ -3,13 +3,13 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { TillSale } from "wmall";
-import { CREDIT, REDEEMED, receiptOf, salesOf } from "wmall/takings";
+import { CREDIT, REDEEMED, receiptOf, salesOf, statedAmountOf } from "wmall/takings";
 import { DAY_MS } from "../days.js";
 import { quantity } from "../session.js";
 import { save } from "../storage.js";
 import { Await, Field, Form, List, Outcome, Page, Row, link, useLoad, type Values } from "../ui.js";
 import { Notice, POINT_DECIMALS, editable, explain, t, time, typedOrZero } from "../words.js";
-import { amountOf } from "./charge.js";
+import { amountOf, typedUnitsOf } from "./charge.js";
 import { queueName, queuedAwards } from "./queue.js";
 import { useShop, type Shop } from "./shop.js";
 
@@ -68,7 +68,9 @@ function RefundForm({ sale: { reference, bill }, stands, left }: SaleProps & { l
 
   // Each step has a fixed reference, so pressing the button again completes an interrupted refund.
   const submit = async (values: Values): Promise<void> => {
-    const paid = typedOrZero(values.paid, decimals);
+    // A part of a foreign amount returns the same part of the POINT that was paid, whatever today's rate is.
+    const typed = typedOrZero(values.paid, decimals);
+    const paid = bill ? (typed * bill.units) / (typedUnitsOf(bill) || 1n) : typed;
     const awarded = typedOrZero(values.awarded, points.decimals);
     if (paid > left.paid || awarded > left.awarded) throw new Notice(t("A refund cannot exceed its payment."));
     if (paid + awarded === 0n && !values.redeemed) throw new Notice(t("Enter an amount above 0, such as 12.50."));
@@ -84,7 +86,7 @@ function RefundForm({ sale: { reference, bill }, stands, left }: SaleProps & { l
         const isNew = await till.refundPayment(bill, paid);
         lines.push(
           isNew
-            ? t("{0} returned as our points", amountOf(shop, { ...bill, units: paid }))
+            ? t("{0} returned as our points", amountOf(shop, paid === bill.units ? bill : { ...bill, reference: "", units: paid }))
             : t("The payment was refunded before."),
         );
       }
@@ -114,12 +116,12 @@ function RefundForm({ sale: { reference, bill }, stands, left }: SaleProps & { l
   if (left.paid + left.redeemed + left.awarded === 0n) return <p class="card empty">{t("Nothing is left to refund.")}</p>;
   return (
     <Form button={t("Confirm")} submit={submit}>
-      {left.paid > 0n && (
+      {bill && left.paid > 0n && (
         <Field
           name="paid"
           kind="amount"
-          label={t("Give back")}
-          value={editable(left.paid, decimals)}
+          label={[t("Give back"), statedAmountOf(bill)?.currency].filter(Boolean).join(" · ")}
+          value={editable(typedUnitsOf(bill), decimals)}
           hint={t("The customer gets the value in our points. A payment is refunded once.")}
         />
       )}

@@ -7,19 +7,19 @@ import { receiptOf } from "wmall/takings";
 import { newReference, quantity } from "../session.js";
 import { load, names, save } from "../storage.js";
 import { Field, Form, Outcome, Row, type Ask, type Values } from "../ui.js";
-import { Notice, POINT_DECIMALS, money, t, typedAmount } from "../words.js";
+import { Notice, POINT_DECIMALS, moneyIn, t, typedAmount } from "../words.js";
 import type { Shop } from "./shop.js";
 
 /** Without an earning rule, the till judges points as if 0.10 POINT earned one. */
 const ASSUMED_AMOUNT_PER_POINT = 1000n;
 
-/** Reads an amount of POINT or of the shop's points, and asks if it exceeds the shop's usual sale. */
-export function plausibleAmount({ till, points, settings }: Shop, text: string, inPoints: boolean, ask: Ask): bigint {
+/** Reads an amount of money or of the shop's points, and asks if it exceeds the shop's usual sale. */
+export function plausibleAmount({ till, points, settings, currency }: Shop, text: string, inPoints: boolean, ask: Ask): bigint {
   const units = typedAmount(text, inPoints ? points.decimals : POINT_DECIMALS);
   const usualPoints = till.pointsFor(settings.usual_max_amount, settings.amount_per_point || ASSUMED_AMOUNT_PER_POINT);
 
   if (units > (inPoints ? usualPoints : settings.usual_max_amount)) {
-    ask(t("{0} is more than usual. Is it right?", inPoints ? quantity(points, units) : money(units)));
+    ask(t("{0} is more than usual. Is it right?", inPoints ? quantity(points, units) : moneyIn(currency, units)));
   }
   return units;
 }
@@ -29,8 +29,8 @@ export function receiptNumber(): string {
   return `${new Date().toLocaleDateString("sv").slice(2).replaceAll("-", "")}-${newReference().slice(0, 8).toUpperCase()}`;
 }
 
-export function checkedReference(text: string): string {
-  if (!text || new TextEncoder().encode(receiptOf(text)).length > 100 || /\p{Cc}/u.test(text))
+export function checkedReference(text: string, maxBytes = 100): string {
+  if (!text || new TextEncoder().encode(receiptOf(text)).length > maxBytes || /\p{Cc}/u.test(text))
     throw new Notice(t("Enter a shorter receipt number, on one line."));
   return text;
 }

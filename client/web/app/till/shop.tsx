@@ -3,7 +3,7 @@
 import { equalBytes } from "@noble/curves/utils.js";
 import { createContext, type VNode } from "preact";
 import { useContext, useState } from "preact/hooks";
-import { MemberSecret, Till } from "wmall";
+import { MemberSecret, Till, type Currency } from "wmall";
 import type { MembersTillSettings } from "wmall/generated";
 import { knownTimeZone } from "../days.js";
 import { Scanner } from "../scanner.js";
@@ -20,6 +20,8 @@ export interface Shop {
   till: Till;
   points: Points;
   settings: MembersTillSettings;
+  /** The foreign currency of the amounts that the shop's staff type, if it has one. */
+  currency?: Currency;
   secret?: MemberSecret;
   reopen(): void;
 }
@@ -43,16 +45,18 @@ export async function openShop(session: Session): Promise<Omit<Shop, "reopen"> |
     const points = await session.pointsOf(merchant);
     const hasSettings = await chain.queryIfKnown("members", { till_settings: merchant });
     const saved = hasSettings ? await chain.tableEntry("members.till-settings", merchant) : null;
-    return { points, saved, program: (await Till.open(chain, key, points.asset)).program };
+    const currency = (await chain.shopCurrency(merchant))?.currency;
+    return { points, saved, currency, program: (await Till.open(chain, key, points.asset)).program };
   });
   if (!found) return null;
 
-  const { points, saved, program } = found;
+  const { points, saved, currency, program } = found;
   const sealed = load<Uint8Array>("secret");
   const secret = sealed ? MemberSecret.parse(await unseal(seed, sealed)) : key.memberSecret();
   return {
     till: new Till(chain, key, program, secret),
     points,
+    currency,
     settings: { ...(saved ?? DEFAULT_SETTINGS), time_zone: knownTimeZone(saved?.time_zone) },
     secret: equalBytes(secret.fingerprint, program.fingerprint) ? secret : undefined,
   };

@@ -18,6 +18,7 @@ import { PaymentScreen } from "./payments.js";
 import { resume } from "./pending.js";
 import { Invite, Rewards } from "./rewards.js";
 import { Cart, Product, Storefront } from "./shop.js";
+import { Election, Proposal, Votes } from "./votes.js";
 
 const SCREENS: Screens = {
   "": Home,
@@ -43,6 +44,9 @@ const SCREENS: Screens = {
   thread: Conversation,
   rewards: Rewards,
   invite: Invite,
+  votes: Votes,
+  proposal: Proposal,
+  election: Election,
   code: MyCode,
   phrase: Phrase,
   membership: Membership,

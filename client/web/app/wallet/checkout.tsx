@@ -1,6 +1,7 @@
 /** Turns the cart's lines of one shop into an order. */
 
 import type { VNode } from "preact";
+import { costOf } from "wmall";
 import { useState } from "preact/hooks";
 import type { MallCharges, MallChoices, MallConversion, MallDeliveryMethod, MallShop } from "wmall/generated";
 import { sealAddress, type SealedAddress } from "wmall";
@@ -29,12 +30,22 @@ function inCart(merchant: string): Line[] {
   return lines;
 }
 
+/** Returns a shop's delivery methods, with the fees in POINT at the current exchange rate. */
+async function deliveryMethods({ chain }: Session, merchant: string): Promise<Basket["methods"]> {
+  const listed = await chain.shopCurrency(merchant);
+  const { methods } = await chain.shopPolicy(merchant, { inShopCurrency: !!listed });
+  if (!listed) return methods;
+
+  const cost = (amount: bigint): bigint => costOf(amount, listed, chain.now());
+  return methods.map((one) => ({ ...one, fee: cost(one.fee), free_from: one.free_from && cost(one.free_from) }));
+}
+
 async function read(session: Session, merchant: string): Promise<Basket> {
   const lines = inCart(merchant);
-  const [name, shop, { methods }, offers] = await Promise.all([
+  const [name, shop, methods, offers] = await Promise.all([
     session.name(merchant),
     session.chain.shop(merchant),
-    session.chain.shopPolicy(merchant),
+    deliveryMethods(session, merchant),
     Promise.all(lines.map(({ product }) => offerOf(session, product))),
     // An invitation must not keep anyone from buying.
     acceptKeptInvitation(session).catch(() => undefined),

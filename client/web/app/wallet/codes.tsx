@@ -5,10 +5,10 @@ import { useEffect } from "preact/hooks";
 import type { MallConversion } from "wmall/generated";
 import { parseCode, type Bill, type Voucher, type WmallError } from "wmall";
 import { Scanner } from "../scanner.js";
-import { quantity, type Session } from "../session.js";
+import { billAmount, quantity, type Session } from "../session.js";
 import { save } from "../storage.js";
 import { Await, Field, Form, Outcome, Page, link, useLoad, useSession } from "../ui.js";
-import { Notice, money, t, time } from "../words.js";
+import { Notice, t, time } from "../words.js";
 import { Confirm, Heading, PayWith } from "./payments.js";
 
 const unknownCode = (): Notice => new Notice(t("This code is incomplete, or not meant for this wallet."));
@@ -126,7 +126,7 @@ export function Pay(): VNode {
       untilMs,
       shop,
       paid,
-      amount: bill.in_points ? quantity(await session.pointsOf(bill.merchant), bill.units) : money(bill.units),
+      amount: bill.in_points ? quantity(await session.pointsOf(bill.merchant), bill.units) : billAmount(bill),
     };
   });
   return (

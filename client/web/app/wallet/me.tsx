@@ -12,11 +12,17 @@ import { t } from "../words.js";
 import { act } from "./payments.js";
 
 export function Me(): VNode {
+  const { chain } = useSession();
+  const franchise = useLoad(() => chain.queryIfKnown("gov", "franchise") as Promise<{ voter_issuer: string | null } | null>);
+
   return (
     <Page title={t("Me")}>
       <div class="card list">
         <Row href="#messages" title={t("Messages")} note={t("From shops, and about your orders.")} />
         <Row href="#rewards" title={t("Invitations and rewards")} note={t("Invite friends, and earn WMALL.")} />
+        {franchise.value?.voter_issuer && (
+          <Row href="#votes" title={t("Your vote")} note={t("Lock WMALL, and vote in the association.")} />
+        )}
         <Row href="#code" title={t("My code")} note={t("Friends and shops scan it to give you points.")} />
         <Row href="#phrase" title={t("Recovery phrase")} note={t("Keep your points if you lose this phone.")} />
         <Row href="#guardians" title={t("Guardians")} note={t("People who can help you back in.")} />
@@ -24,7 +30,7 @@ export function Me(): VNode {
       </div>
       <button onClick={() => location.reload()}>{t("Lock")}</button>
       <Erase />
-      <p class="hint">{t("This device verifies your balances against ledger {0}.", useSession().chain.chainId.slice(0, 16))}</p>
+      <p class="hint">{t("This device verifies your balances against ledger {0}.", chain.chainId.slice(0, 16))}</p>
     </Page>
   );
 }

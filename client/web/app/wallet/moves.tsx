@@ -154,7 +154,7 @@ export function Withdraw(): VNode {
       reference,
       title: t("Withdrawal through {0}", await session.name(gateway)),
       amount: money(units),
-      note,
+      note: note + (await session.foreignPayout(gateway, units)),
     };
   };
   return (

@@ -2,10 +2,11 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import type { Currency } from "wmall";
 import { addressOf, type Session } from "../session.js";
 import { cart, change, type Line } from "./cart.js";
 import { Await, Field, Form, Icon, Page, Row, link, useEvent, useLoad, useSession, type Values } from "../ui.js";
-import { Notice, money, t, time, typedAmount } from "../words.js";
+import { Notice, money, moneyIn, t, time, typedAmount } from "../words.js";
 
 /** A product as the mall's queries report it. */
 export interface Offer {
@@ -26,8 +27,8 @@ export interface Offer {
   bid: string | null;
 }
 
-export const lowestPrice = ({ variants }: Offer): string =>
-  money(variants.map(({ price }) => BigInt(price)).sort((one, other) => Number(one - other))[0] ?? 0n);
+export const lowestPrice = ({ variants }: Offer, currency?: Currency): string =>
+  moneyIn(currency, variants.map(({ price }) => BigInt(price)).sort((one, other) => Number(one - other))[0] ?? 0n);
 
 export async function offerOf(session: Session, id: number): Promise<Offer> {
   const offer = await session.query<Offer | null>("mall", { product: { id, at_ms: session.chain.now() } });

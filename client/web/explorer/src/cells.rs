@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 use wmall_chain_api::show_amount;
+use wmall_chain_runtime::currencies::Currency;
 use wmall_chain_runtime::point::POINT_DECIMALS;
 use wmall_ledger::{AccountId, AssetId, TransactionId};
 use wmall_pages::{Cell, show_time};
@@ -87,6 +88,16 @@ pub(crate) fn point_amount_cell(units: impl Into<i128>) -> Cell {
         names::format_point_amount(units.unsigned_abs() as u64)
     );
     Cell::new(text, amount_json("POINT", units, POINT_DECIMALS)).class("number")
+}
+
+/// Returns a table cell for an amount of a foreign currency or, without one, of POINT.
+pub(crate) fn money_cell(currency: Option<&Currency>, units: u64) -> Cell {
+    let Some(currency) = currency else {
+        return point_amount_cell(units);
+    };
+
+    let value = amount_json(&currency.code, units.into(), POINT_DECIMALS);
+    Cell::new(crate::money::format_money(currency, units), value).class("number")
 }
 
 pub(crate) fn account_path(account: &AccountId) -> String {

@@ -316,9 +316,12 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
             let is_machine_readable = request.wants_json() || request.path.ends_with(".csv");
             let is_chinese = !is_machine_readable
                 && language::prefers_chinese(request.header(header::ACCEPT_LANGUAGE));
-            language::IS_CHINESE
-                .scope(is_chinese, handler.handle(&request))
-                .await
+            let page = language::IS_CHINESE.scope(is_chinese, handler.handle(&request));
+            if is_machine_readable {
+                page.await
+            } else {
+                crate::money::with_currency_symbols(page).await
+            }
         };
 
         let mut response = match request.path.as_str() {

@@ -12,6 +12,7 @@ mod error;
 mod explorer;
 mod http;
 mod language;
+mod money;
 mod names;
 mod pages;
 mod sign_in;

@@ -13,13 +13,14 @@ use wmall_chain_runtime::point::POINT_DECIMALS;
 use wmall_chain_runtime::points::Program;
 use wmall_chain_runtime::queries::{self, TypedQuery};
 use wmall_chain_runtime::reserve::Backing;
-use wmall_chain_runtime::{account_name, wmall};
+use wmall_chain_runtime::{account_name, currencies, wmall};
 use wmall_ledger::json::Decimal;
 use wmall_ledger::{AccountId, AssetId, council};
 
 pub(crate) use self::rpc::{query, query_as, query_if_supported};
 use crate::error::Result;
 use crate::language::tr;
+use crate::money::{format_point_as_money, group_thousands};
 
 /// Maximum number of entries loaded for each of assets, members and points programs. The rest are
 /// shown by id.
@@ -46,6 +47,7 @@ pub(crate) struct NameDirectory {
     /// The equity module's summary of the WMALL token and of the network's income. `None` until the
     /// council has created WMALL.
     pub(crate) equity: Option<Overview>,
+    pub(crate) currencies: currencies::Overview,
 }
 
 /// Reads a list that a module returns in pages.
@@ -73,13 +75,7 @@ async fn read_all_pages<T, Q: TypedQuery<Response = Vec<T>>>(
 pub(crate) fn format_with_separators(units: u64, decimals: u8) -> String {
     let plain = show_amount(units, decimals);
     let (whole, fraction) = plain.split_once('.').unwrap_or((&plain, ""));
-    let digit = |(at, digit): (usize, char)| {
-        (at > 0 && (whole.len() - at) % 3 == 0)
-            .then_some(',')
-            .into_iter()
-            .chain([digit])
-    };
-    let whole: String = whole.chars().enumerate().flat_map(digit).collect();
+    let whole = group_thousands(whole);
 
     let fraction_digits = fraction
         .trim_end_matches('0')
@@ -93,7 +89,8 @@ pub(crate) fn format_with_separators(units: u64, decimals: u8) -> String {
 }
 
 pub(crate) fn format_point_amount(units: u64) -> String {
-    format!("{} POINT", format_with_separators(units, POINT_DECIMALS))
+    format_point_as_money(units)
+        .unwrap_or_else(|| format!("{} POINT", format_with_separators(units, POINT_DECIMALS)))
 }
 
 /// Shortens an address or an id.
@@ -137,6 +134,9 @@ impl NameDirectory {
                 .collect(),
             backing: query(rpc, queries::Backing { at_ms: now_ms }).await?,
             equity: query(rpc, queries::EquityOverview {}).await?,
+            currencies: query_if_supported(rpc, queries::Currencies {})
+                .await?
+                .unwrap_or_default(),
         })
     }
 
@@ -190,6 +190,12 @@ impl NameDirectory {
 
     /// Formats an amount of an asset with the asset's symbol, as in `1,250 TEA`.
     pub(crate) fn format_amount(&self, asset: AssetId, units: u64) -> String {
+        if let Some(money) =
+            format_point_as_money(units).filter(|_| self.point_asset_id() == Some(asset))
+        {
+            return money;
+        }
+
         format!(
             "{} {}",
             format_with_separators(units, self.decimals(asset)),

@@ -197,6 +197,10 @@ impl Site {
         };
 
         let names = self.cached_names(&rpc, status.height).await?;
+        if let Some(currency) = &names.currencies.point {
+            crate::money::show_point_as(currency);
+        }
+
         let lag = self
             .median_final_height()
             .saturating_sub(status.final_height);

@@ -1,17 +1,22 @@
 //! Renders the modules' descriptions with symbols and names.
 
 use wmall_chain_runtime::exchange::PRICE_DECIMALS;
+use wmall_chain_runtime::point::point_units_in;
 use wmall_chain_runtime::{Part, describe_event, description, first_use};
 use wmall_ledger::{Body, Event, LedgerEvent, Receipt};
 use wmall_pages::{Cell, show_time};
 
 use crate::cells;
 use crate::language::{tr, translate_message, translate_text};
-use crate::names::{NameDirectory, format_with_separators};
+use crate::names::{NameDirectory, format_point_amount, format_with_separators};
 
 /// Returns a renderer for the parts of a message, which shows names and symbols instead of ids.
 pub(crate) fn message_part_renderer(names: &NameDirectory) -> impl Fn(&Part) -> Option<String> {
     |part| {
+        if let Some(units) = point_units_in(part) {
+            return Some(format_point_amount(units));
+        }
+
         Some(match part {
             Part::Text(text) => text.clone(),
             Part::Amount { asset, units } => names.format_amount(*asset, *units),

@@ -1,6 +1,7 @@
 //! Merchants' points, and their exchange through POINT.
 
 pub mod bills;
+pub mod currencies;
 pub mod exchange;
 pub mod point;
 pub mod points;

@@ -28,6 +28,15 @@ pub(crate) fn pay_fee(context: &mut Context<'_, '_>, from: &AccountId, units: u6
     Ok(())
 }
 
+/// Returns the units in a part that is an amount of POINT. Internal and unstable.
+#[doc(hidden)]
+pub fn point_units_in(part: &Part) -> Option<u64> {
+    match part {
+        Part::Quantity { units, .. } if *part == describe_point_amount(units) => Some(*units),
+        _ => None,
+    }
+}
+
 pub(crate) fn describe_point_amount(units: &u64) -> Part {
     Part::Quantity {
         units: *units,

@@ -332,9 +332,79 @@ pub enum Act {
         bill: crate::bills::Bill,
         as_till: bool,
     },
+    /// A merchant chooses the foreign currency of its shop and its tills or, with null, POINT. Stored
+    /// amounts keep their numbers, so a shop with products is closed until the merchant opens it again.
+    SetCurrency { currency: Option<String> },
+    /// Changes the prices of a shop with this foreign currency. The amounts are in units of 0.0001 of it.
+    InCurrency {
+        currency: String,
+        merchant: AccountId,
+        change: PriceChange,
+    },
+}
+
+/// The content of an action that states prices.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum PriceChange {
+    /// As in the action `list`.
+    Products(Vec<Listing>),
+    /// As in the action `set_sales`.
+    Markdowns(Vec<Markdown>),
+    /// As in the action `set_coupon`.
+    Coupon(Coupon),
+    /// As in the action `set_policy`.
+    Policy(Policy),
+}
+
+impl PriceChange {
+    /// Returns the action with the same content for a shop whose prices are in POINT.
+    pub(super) fn into_plain_action(self, merchant: AccountId) -> Act {
+        match self {
+            Self::Products(products) => Act::List { merchant, products },
+            Self::Markdowns(markdowns) => Act::SetSales {
+                merchant,
+                markdowns,
+            },
+            Self::Coupon(coupon) => Act::SetCoupon { merchant, coupon },
+            Self::Policy(policy) => Act::SetPolicy { merchant, policy },
+        }
+    }
 }
 
 impl Act {
+    /// Returns the merchant whose prices the action states in POINT, if it states any.
+    pub fn repriced_shop(&self) -> Option<AccountId> {
+        match self {
+            Self::List { merchant, .. }
+            | Self::SetSales { merchant, .. }
+            | Self::SetCoupon { merchant, .. }
+            | Self::SetPolicy { merchant, .. } => Some(*merchant),
+            _ => None,
+        }
+    }
+
+    /// Marks the action's prices as amounts of a foreign currency. Other actions stay unchanged.
+    #[must_use]
+    pub fn in_currency(self, currency: String) -> Self {
+        let (merchant, change) = match self {
+            Self::List { merchant, products } => (merchant, PriceChange::Products(products)),
+            Self::SetSales {
+                merchant,
+                markdowns,
+            } => (merchant, PriceChange::Markdowns(markdowns)),
+            Self::SetCoupon { merchant, coupon } => (merchant, PriceChange::Coupon(coupon)),
+            Self::SetPolicy { merchant, policy } => (merchant, PriceChange::Policy(policy)),
+            other => return other,
+        };
+        Self::InCurrency {
+            currency,
+            merchant,
+            change,
+        }
+    }
+
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
         encode_action_body(MALL_MODULE, self)

@@ -257,7 +257,7 @@ pub(super) fn list_products(
     merchant: &Member,
     products: Vec<Listing>,
 ) -> Outcome {
-    shops::load_shop_taking_orders(context, merchant)?;
+    shops::check_may_list(context, merchant)?;
     require(
         context,
         (1..=MAX_LISTINGS).contains(&products.len()),

@@ -1,10 +1,12 @@
 //! Computes the cost of an order and the refund for a return. Quotes and orders use the same
 //! function.
 
+use super::currency::{HasPrices, ShopCurrency};
 use super::error::Error;
 use super::order::{Line, Order};
-use super::policy::{DeliveryMethod, POLICIES};
+use super::policy::{DeliveryMethod, Policy};
 use super::promotions::{self, IssuedCoupon, Pricing, not_for_sale_error};
+use crate::currencies::stale_rate_error;
 use crate::members::MEMBERS;
 use crate::modules::prelude::*;
 
@@ -126,13 +128,14 @@ impl Charges {
     }
 }
 
-/// The inputs to the price of an order.
+/// The inputs to the price of an order, in POINT.
 pub(super) struct Cart {
     /// Each SKU with its quantity and, if it is listed, its pricing.
     lines: Vec<(String, u32, Option<Pricing>)>,
     methods: Vec<DeliveryMethod>,
     coupon: Option<IssuedCoupon>,
     choices: Choices,
+    currency: Option<ShopCurrency>,
 }
 
 impl Cart {
@@ -153,22 +156,37 @@ impl Cart {
             ))
         };
 
+        let mut lines: Vec<_> = lines
+            .into_iter()
+            .map(line)
+            .collect::<StateReadResult<_>>()?;
+        let currency = ShopCurrency::load(state, &merchant)?;
+        let mut policy = Policy::load_as_stated(state, &merchant, currency.as_ref())?;
+        let mut coupon = promotions::find_coupon(state, shop, &choices.coupon)?;
+
+        if let Some(ShopCurrency { rate, .. }) = &currency {
+            lines
+                .iter_mut()
+                .for_each(|(.., pricing)| pricing.convert(rate));
+            policy.convert(rate);
+            coupon.convert(rate);
+        }
+
         Ok(Self {
-            lines: lines
-                .into_iter()
-                .map(line)
-                .collect::<StateReadResult<_>>()?,
-            methods: state
-                .entry(&POLICIES, &merchant)?
-                .unwrap_or_default()
-                .methods,
-            coupon: promotions::find_coupon(state, shop, &choices.coupon)?,
+            lines,
+            methods: policy.methods,
+            coupon,
             choices,
+            currency,
         })
     }
 
     /// Returns the charges at a time, and the pricing of each line.
     pub(super) fn compute_charges(self, at_ms: u64) -> Outcome<(Charges, Vec<Pricing>)> {
+        if let Some(stale) = self.currency.filter(|shop| shop.rate.is_stale(at_ms)) {
+            return Err(stale_rate_error(&stale.code));
+        }
+
         let mut charges = Charges::default();
         let mut pricings = Vec::new();
         for (sku, quantity, pricing) in &self.lines {

@@ -3,6 +3,7 @@
 use super::action::{Act, Conversion, Movement, Purchase, Step, StockChange, Target, Units};
 use super::policy::{DeliveryMethod, Policy, Verification};
 use super::promotions::{Coupon, Markdown, SalePrice};
+use crate::currencies::describe_in_currency;
 use crate::modules::prelude::*;
 use crate::point::describe_point_amount;
 use crate::wmall::describe_wmall_amount;
@@ -195,6 +196,34 @@ fn describe_coupon(coupon: &Coupon) -> Description {
     description
 }
 
+/// Changes the unit of all amounts in a part from POINT to a currency.
+fn change_unit(part: &mut Part, currency: &str) {
+    match part {
+        Part::Quantity {
+            units, decimals, ..
+        } => *part = describe_in_currency(*units, *decimals, currency),
+        Part::List(items) => items
+            .iter_mut()
+            .for_each(|item| change_unit(item, currency)),
+        Part::Phrase(phrase) => phrase
+            .arguments
+            .values_mut()
+            .for_each(|argument| change_unit(argument, currency)),
+        _ => {}
+    }
+}
+
+fn describe_in_shop_currency(plain: &Act, currency: &str) -> Description {
+    let mut description = plain.describe(None);
+    let arguments = description.sentence.arguments.values_mut();
+    let notes = description.notes.iter_mut().map(|(_, note)| note);
+
+    arguments
+        .chain(notes)
+        .for_each(|part| change_unit(part, currency));
+    description
+}
+
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         match self {
@@ -322,6 +351,15 @@ impl Action for Act {
             Self::CancelBill { bill, .. } => {
                 say!("[Cancel|Cancelled] the bill {bill}", bill = &bill.reference)
             }
+            Self::SetCurrency { currency } => say!(
+                "Set the shop's currency to {code}",
+                code = currency.clone().unwrap_or("POINT".into())
+            ),
+            Self::InCurrency {
+                currency,
+                merchant,
+                change,
+            } => describe_in_shop_currency(&change.clone().into_plain_action(*merchant), currency),
             Self::SetRules { merchant, rules } => {
                 let term = |is_set| Part::from_variant_name(if is_set { "yes" } else { "no" });
                 say!("Set the rules of {merchant}", merchant)
@@ -369,6 +407,7 @@ impl Action for Act {
             | Self::Stock { merchant, .. }
             | Self::Bid { merchant, .. }
             | Self::SetRules { merchant, .. }
+            | Self::InCurrency { merchant, .. }
             | Self::CancelBill {
                 bill: crate::bills::Bill { merchant, .. },
                 ..
@@ -395,6 +434,7 @@ impl Action for Act {
             | Self::Unstake
             | Self::Update { .. }
             | Self::Refund { .. }
+            | Self::SetCurrency { .. }
             | Self::OfferReports(_) => Vec::new(),
         }
     }
@@ -447,6 +487,8 @@ impl Action for Act {
             Self::Refund { .. }
             | Self::RefundBill { .. }
             | Self::SetRules { .. }
+            | Self::SetCurrency { .. }
+            | Self::InCurrency { .. }
             | Self::CancelBill { .. } => 5,
             _ => 4,
         }

@@ -83,4 +83,7 @@ errors! {
     NotProvider = 1723, "not_data_provider",
         "the account is not an active data provider",
         "`wmall data report providers` lists those with prices; the council admits one with `wmall data report admit`";
+    WrongShopCurrency = 1724, "wrong_shop_currency",
+        "the prices are not in the shop's currency",
+        "`wmall mall shop` shows it; a foreign currency needs a client of release 0.4.0 or later";
 }

@@ -5,6 +5,7 @@ mod action;
 mod ads;
 mod catalogue;
 mod charges;
+mod currency;
 mod describe;
 mod error;
 mod escrow;
@@ -36,11 +37,12 @@ mod words;
 
 use self::action::Due;
 pub use self::action::{
-    Act, Conversion, Detail, Event, Listing, Movement, Purchase, ReportPrices, Step, StockChange,
-    Target, Units, Variant,
+    Act, Conversion, Detail, Event, Listing, Movement, PriceChange, Purchase, ReportPrices, Step,
+    StockChange, Target, Units, Variant,
 };
 pub use self::ads::{Auction, Bid};
 pub use self::charges::{CHARGES, Charges, Choices, Fulfilment, OrderQuote};
+pub use self::currency::SHOP_CURRENCIES;
 use self::error::Error;
 pub use self::index::Category;
 pub use self::inventory::{LocalStock, RecordedUnits, StockRecord};
@@ -50,7 +52,8 @@ pub use self::order::{Change, Delivery, LINES, Line, ORDERS, Order, OrderState, 
 pub use self::parameters::STAKE;
 pub(crate) use self::place::{MAX_CONVERSIONS, sell_points};
 pub use self::policy::{
-    DeliveryMethod, MAX_METHODS, POLICIES, Policy, SHOP_RULES, ShopRules, Verification,
+    DeliveryMethod, FOREIGN_POLICIES, MAX_METHODS, POLICIES, Policy, SHOP_RULES, ShopRules,
+    Verification,
 };
 pub use self::promotions::{Coupon, Discount, IssuedCoupon, Markdown, Pricing, SalePrice};
 pub use self::providers::{DataProvider, ProviderReport, ReportRow};
@@ -100,6 +103,12 @@ fn place_order_unless_duplicate(
     })
 }
 
+/// Fails unless prices in this currency, or in POINT if it is empty, are those of the merchant's shop.
+fn check_shop_currency(context: &Context<'_, '_>, merchant: &AccountId, stated: &str) -> Outcome {
+    let own = currency::currency_entry(context, merchant)?.unwrap_or_default();
+    ensure(own == stated, Error::WrongShopCurrency)
+}
+
 pub(crate) struct Mall;
 
 impl Module for Mall {
@@ -108,8 +117,14 @@ impl Module for Mall {
     const SINCE: u16 = 3;
     const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
-    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] =
-        &[&SHOPS, &PRODUCTS, &POLICIES, &SHOP_RULES];
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[
+        &SHOPS,
+        &PRODUCTS,
+        &POLICIES,
+        &SHOP_RULES,
+        &SHOP_CURRENCIES,
+        &FOREIGN_POLICIES,
+    ];
 
     type Act = Act;
     type Due = Due;
@@ -119,7 +134,21 @@ impl Module for Mall {
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        let (act, currency) = match act {
+            Act::InCurrency {
+                currency,
+                merchant,
+                change,
+            } => (change.into_plain_action(merchant), currency),
+            plain => (plain, String::new()),
+        };
+        if let Some(merchant) = act.repriced_shop() {
+            check_shop_currency(context, &merchant, &currency)?;
+        }
+
         match act {
+            Act::InCurrency { .. } => Err(Code::Malformed.into()),
+            Act::SetCurrency { currency } => shops::set_shop_currency(context, currency),
             Act::Open(terms) => shops::open_shop(context, terms),
             Act::Close => shops::close_shop(context),
             Act::Unstake => shops::withdraw_shop_stake(context),

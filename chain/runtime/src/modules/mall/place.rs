@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::action::{Conversion, Purchase, Units};
 use super::charges::{Cart, Charges, Choices};
+use super::currency::HasPrices;
 use super::error::Error;
 use super::escrow::{OrderEditor, move_between_stock_counters};
 use super::inventory::StockBin;
@@ -287,8 +288,9 @@ pub(super) fn place_order(
         trust::record_placed_order(context, member.id, &order, &charges, person);
     }
     if rules.return_voids_coupon
-        && let Some(issued) = promotions::find_coupon(context, member.id, &charges.coupon)?
+        && let Some(mut issued) = promotions::find_coupon(context, member.id, &charges.coupon)?
     {
+        issued.convert_for_shop(context, &merchant)?;
         context.put(
             &COUPON_MINIMUMS,
             &Position(id.into()),

@@ -2,13 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use super::currency::{HasPrices, ShopCurrency};
 use super::error::Error;
 use crate::credentials::{self, PURPOSES, PurposeId};
+use crate::currencies::CurrencyRate;
 use crate::modules::prelude::*;
 use crate::point::MAX_AMOUNT;
 
-/// The policy of each shop that has set one.
+/// The policy of each shop that has set one. If the shop has a foreign currency, the fees are
+/// converted at the exchange rate of the policy's last change.
 pub const POLICIES: Table<AccountId, Policy> = Table::new(MALL_MODULE, "policies");
+/// The policies of the shops with a foreign currency, with the fees in that currency. Needs protocol 5.
+pub const FOREIGN_POLICIES: Table<AccountId, Policy> = Table::new(MALL_MODULE, "foreign-policies");
 /// The rules of each shop that has set them. Needs protocol 5.
 pub const SHOP_RULES: Table<AccountId, ShopRules> = Table::new(MALL_MODULE, "shop-rules");
 
@@ -85,6 +90,15 @@ pub struct Policy {
     pub second_level_bps: u16,
 }
 
+impl HasPrices for Policy {
+    fn convert(&mut self, rate: &CurrencyRate) {
+        for method in &mut self.methods {
+            method.fee = rate.cost(method.fee);
+            method.free_from = method.free_from.map(|least| rate.threshold(least));
+        }
+    }
+}
+
 fn are_valid_names<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> bool {
     let count = names.len();
     count <= MAX_METHODS
@@ -111,6 +125,30 @@ impl Policy {
             .then(|| context.get(&POLICIES, merchant))
             .flatten()
             .unwrap_or_default()
+    }
+
+    /// Returns a shop's policy, with the fees as the shop has stated them.
+    pub(super) fn load_as_stated(
+        state: &impl StateSource,
+        merchant: &AccountId,
+        currency: Option<&ShopCurrency>,
+    ) -> StateReadResult<Self> {
+        let table = currency.map_or(&POLICIES, |_| &FOREIGN_POLICIES);
+        Ok(state.entry(table, merchant)?.unwrap_or_default())
+    }
+
+    /// Stores a policy whose fees are in the shop's currency.
+    pub(super) fn store(
+        mut self,
+        context: &mut Context<'_, '_>,
+        merchant: &AccountId,
+        currency: Option<&ShopCurrency>,
+    ) {
+        if let Some(currency) = currency {
+            context.put(&FOREIGN_POLICIES, merchant, &self);
+            self.convert(&currency.rate);
+        }
+        context.put(&POLICIES, merchant, &self);
     }
 
     pub(super) fn check_location(&self, location: &String) -> Outcome {
@@ -153,7 +191,7 @@ impl Policy {
         person.ok_or(Error::NotVerified.into())
     }
 
-    pub(super) fn save(&self, context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
+    pub(super) fn save(self, context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
         let are_named = are_valid_names(self.methods.iter().map(|method| &method.name))
             && are_valid_names(self.locations.iter());
         let rule =
@@ -191,7 +229,8 @@ impl Policy {
             "there is no such purpose; `wmall credential open` creates one",
         )?;
 
-        context.put(&POLICIES, merchant, self);
+        let currency = ShopCurrency::load(context, merchant)?;
+        self.store(context, merchant, currency.as_ref());
         Ok(())
     }
 }

@@ -2,9 +2,11 @@
 
 use wmall_ledger::TableKey;
 
+use super::currency::HasPrices;
 use super::error::Error;
 use super::rules::{MAX_BATCH, MAX_CODE};
 use super::state::PRODUCT_VARIANTS;
+use crate::currencies::CurrencyRate;
 use crate::modules::prelude::*;
 use crate::point::describe_point_amount;
 
@@ -85,6 +87,15 @@ impl Pricing {
     pub fn price_at(&self, at_ms: u64) -> u64 {
         self.sale_at(at_ms)
             .map_or(self.list_price, |sale| sale.price)
+    }
+}
+
+impl HasPrices for Pricing {
+    fn convert(&mut self, rate: &CurrencyRate) {
+        self.list_price = rate.cost(self.list_price);
+        if let Some(sale) = &mut self.sale {
+            sale.price = rate.cost(sale.price);
+        }
     }
 }
 
@@ -209,6 +220,15 @@ pub struct IssuedCoupon {
     pub coupon: Coupon,
     /// Number of orders that have used the coupon, except orders that ended before shipping.
     pub uses: u32,
+}
+
+impl HasPrices for IssuedCoupon {
+    fn convert(&mut self, rate: &CurrencyRate) {
+        self.coupon.min_total = rate.threshold(self.coupon.min_total);
+        if let Discount::Amount(units) = &mut self.coupon.discount {
+            *units = rate.cost(*units);
+        }
+    }
 }
 
 /// Returns a coupon's position, ignoring white space and the case and width of ASCII characters in

@@ -3,6 +3,7 @@
 use super::action::{Detail, Target, Units};
 use super::ads::{self, Auction};
 use super::charges::{CHARGES, Cart, Charges, Choices, OrderQuote};
+use super::currency::{HasPrices, ShopCurrency};
 use super::index::Category;
 use super::inventory::{self, LocalStock, StockRecord};
 use super::notices::{self, OrderNotice};
@@ -194,6 +195,9 @@ pub enum Query {
         buyer: AccountId,
         lines: Vec<Units>,
     },
+    /// Runs a query for products, prices, coupons or a policy, and leaves the amounts in the shop's own
+    /// currency instead of converting them to POINT.
+    InShopCurrency(Box<Query>),
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -324,6 +328,7 @@ impl ModuleQuery for Query {
 
     fn audience(&self) -> Audience {
         match *self {
+            Self::InShopCurrency(ref query) => query.audience(),
             Self::Shop(_)
             | Self::Product { .. }
             | Self::Variants { .. }
@@ -391,6 +396,36 @@ impl ModuleQuery for Query {
     }
 
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
+        let shop = match self {
+            Self::InShopCurrency(query) => return query.run_without_conversion(state),
+            Self::Variants { merchant, .. }
+            | Self::Policy(merchant)
+            | Self::Pricing { merchant, .. }
+            | Self::Coupons { merchant, .. }
+            | Self::Coupon { merchant, .. } => ShopCurrency::load(&state, &merchant)?,
+            _ => None,
+        };
+
+        let mut response = self.run_without_conversion(state)?;
+        match (&mut response, shop.map(|shop| shop.rate)) {
+            (Response::Product(offer), _) => {
+                storefront::convert_offers(state, offer.as_mut_slice())?
+            }
+            (Response::Offers(offers), _) => storefront::convert_offers(state, offers)?,
+            (Response::Variants(variants), Some(rate)) => variants.convert(&rate),
+            (Response::Policy(policy), Some(rate)) => policy.convert(&rate),
+            (Response::Pricing(pricings), Some(rate)) => pricings.convert(&rate),
+            (Response::Coupons(coupons), Some(rate)) => coupons.convert(&rate),
+            (Response::Coupon(coupon), Some(rate)) => coupon.convert(&rate),
+            _ => {}
+        }
+        Ok(response)
+    }
+}
+
+impl Query {
+    /// Runs the query. Only searches and quotes are converted from a shop's currency.
+    fn run_without_conversion(self, state: Reader<'_>) -> Result<Response, StateError> {
         // 0 is neither a member id nor an order number, so it matches nothing.
         let member = |merchant| {
             Ok::<_, StateError>(
@@ -401,6 +436,7 @@ impl ModuleQuery for Query {
         };
 
         Ok(match self {
+            Self::InShopCurrency(query) => query.run_without_conversion(state)?,
             Self::Shop(merchant) => Response::Shop(state.get(&SHOPS, &merchant)?),
             Self::Product { id, at_ms } => {
                 Response::Product(OfferReader::new(state, at_ms).offer(id, false)?)
@@ -437,15 +473,7 @@ impl ModuleQuery for Query {
                 [from, u64::MAX].map(|id| Position(id.into())),
             )?),
             Self::Purchases { buyer, before } => {
-                let mut all = orders_in_index_range(
-                    state,
-                    &ORDERS_BY_BUYER,
-                    order_ids_below(before).map(|id| buyer_order_index_key(&buyer, id)),
-                )?;
-                // The index key holds only a prefix of the buyer's id, so drop the orders of other
-                // buyers with the same prefix.
-                all.retain(|order| order.buyer == buyer);
-                Response::Orders(all)
+                Response::Orders(purchases_page(state, buyer, before)?)
             }
             Self::Orders {
                 merchant,
@@ -482,7 +510,12 @@ impl ModuleQuery for Query {
                     })?,
             ),
             Self::Policy(merchant) => {
-                Response::Policy(state.get(&POLICIES, &merchant)?.unwrap_or_default())
+                let currency = ShopCurrency::load(&state, &merchant)?;
+                Response::Policy(Policy::load_as_stated(
+                    &state,
+                    &merchant,
+                    currency.as_ref(),
+                )?)
             }
             Self::Pricing { merchant, skus } => {
                 let all = skus
@@ -518,7 +551,7 @@ impl ModuleQuery for Query {
                 inventory::read_stock_records_page(state, member(merchant)?, before)?,
             ),
             Self::ShopRating(merchant) => {
-                Response::Rating(CreditRating::of_shop(state, &merchant)?)
+                Response::Rating(CreditRating::of_shop(&state, &merchant)?)
             }
             Self::BuyerRating(buyer) => Response::Rating(CreditRating::of_buyer(state, &buyer)?),
             Self::Customer { merchant, buyer } => {
@@ -568,6 +601,20 @@ impl ModuleQuery for Query {
 fn order_ids_below(before: Option<u64>) -> [u64; 2] {
     let highest = before.map_or(MAX_INDEX_KEY_FIELD, |before| before.saturating_sub(1));
     [highest, 0]
+}
+
+fn purchases_page(
+    state: Reader<'_>,
+    buyer: AccountId,
+    before: Option<u64>,
+) -> StateReadResult<Vec<Order>> {
+    let bounds = order_ids_below(before).map(|id| buyer_order_index_key(&buyer, id));
+    let mut all = orders_in_index_range(state, &ORDERS_BY_BUYER, bounds)?;
+
+    // The index key holds only a prefix of the buyer's id, so drop the orders of other buyers with
+    // the same prefix.
+    all.retain(|order| order.buyer == buyer);
+    Ok(all)
 }
 
 /// Returns a page of a shop's products, starting at the product id `from`.

@@ -1,10 +1,12 @@
 //! Opens and closes shops, and keeps their stakes.
 
+use super::currency::{SHOP_CURRENCIES, ShopCurrency, currency_entry};
 use super::error::Error;
 use super::order::OPEN_ORDERS;
 use super::parameters::STAKE;
-use super::state::{Ratings, SHOPS, Shop, Terms};
-use crate::members::{self, MEMBERS, Member};
+use super::policy::Policy;
+use super::state::{CATALOGUES, Ratings, SHOPS, Shop, Terms};
+use crate::members::{self, MEMBERS, Member, Role};
 use crate::modules::prelude::*;
 use crate::point::point_asset_id;
 use crate::points::load_program;
@@ -27,6 +29,18 @@ pub(super) fn load_shop_taking_orders(
     } else {
         Err(Error::ShopClosed.into())
     }
+}
+
+/// Fails unless the shop takes orders. A shop that has changed its currency may be closed, so that it
+/// can correct its prices before it opens again.
+pub(super) fn check_may_list(context: &Context<'_, '_>, merchant: &Member) -> Outcome {
+    if currency_entry(context, &merchant.account)?.is_none() {
+        return load_shop_taking_orders(context, merchant).map(drop);
+    }
+
+    let shop = load_shop(context, &merchant.account)?;
+    check_good_standing(context, merchant)?;
+    ensure(shop.stake >= context.parameter(&STAKE), Error::ShopClosed)
 }
 
 /// Like [`load_shop_taking_orders`], for queries.
@@ -104,6 +118,28 @@ pub(super) fn close_shop(context: &mut Context<'_, '_>) -> Outcome {
     };
     context.put(&SHOPS, &shop.merchant, &shop);
     Ok(())
+}
+
+/// Sets the sender's currency. Its stored amounts then mean that currency, so a shop with products is closed.
+pub(super) fn set_shop_currency(context: &mut Context<'_, '_>, code: Option<String>) -> Outcome {
+    let member = members::require_active_member(context, &context.sender, Role::Merchant)?;
+    let merchant = &member.account;
+    let old = ShopCurrency::load(context, merchant)?;
+    if old.as_ref().map(|old| &old.code) == code.as_ref() {
+        return Ok(());
+    }
+
+    let new = code.map(|code| ShopCurrency::with_valid_rate(context, code));
+    let new = new.transpose()?;
+    Policy::load_as_stated(context, merchant, old.as_ref())?.store(context, merchant, new.as_ref());
+    let code = new.map(|new| new.code).unwrap_or_default();
+    context.put(&SHOP_CURRENCIES, merchant, &code);
+
+    let products = context.scan(&CATALOGUES, key_range_of_group(member.id, 0), 1);
+    if products.is_empty() {
+        return Ok(());
+    }
+    close_shop(context)
 }
 
 pub(super) fn withdraw_shop_stake(context: &mut Context<'_, '_>) -> Outcome {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use super::action::Target;
+use super::currency::HasPrices;
 use super::index::{CATEGORIES, CATEGORIES_BY_SIZE, Category};
 use super::inventory::StockBin;
 use super::matching::{MAX_QUERY_CHARS, SearchIndex, keywords, query_clauses};
@@ -14,6 +15,7 @@ use super::rules::PAGE_SIZE;
 use super::state::{PRODUCT_VARIANTS, PRODUCTS, Product, Ratings, Stock, StoredVariant};
 use super::words::search_key_for_category;
 use super::{ads, shops};
+use crate::currencies::CurrencyRate;
 use crate::modules::prelude::*;
 
 /// Maximum number of lookups in the search index for one response. Each lookup yields about a page
@@ -61,6 +63,21 @@ pub struct Offer {
     /// was bid for the slot. Otherwise null.
     #[serde(with = "MaybeDecimal")]
     pub bid: Option<u64>,
+}
+
+impl HasPrices for OfferedVariant {
+    fn convert(&mut self, rate: &CurrencyRate) {
+        self.price = rate.cost(self.price);
+    }
+}
+
+/// Converts the prices of the offers whose shops have a foreign currency.
+pub(super) fn convert_offers(state: Reader<'_>, offers: &mut [Offer]) -> StateReadResult<()> {
+    offers.iter_mut().try_for_each(|offer| {
+        offer
+            .variants
+            .convert_for_shop(&state, &offer.product.merchant)
+    })
 }
 
 /// The published ranking function. Search shows the highest score first, and the older product
@@ -248,6 +265,12 @@ impl Search {
     ///
     /// Returns [`StateError`] if the state or the index cannot be read.
     pub fn run(&self, state: Reader<'_>, index: &dyn SearchIndex) -> Result<Results, StateError> {
+        let mut results = self.find(state, index)?;
+        convert_offers(state, &mut results.offers)?;
+        Ok(results)
+    }
+
+    fn find(&self, state: Reader<'_>, index: &dyn SearchIndex) -> Result<Results, StateError> {
         let category = self.category.as_ref().map(|name| {
             search_key_for_category(&String::from_iter(name.chars().take(MAX_QUERY_CHARS)))
         });

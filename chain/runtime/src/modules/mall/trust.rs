@@ -84,15 +84,13 @@ impl CreditRating {
         ))
     }
 
-    pub(super) fn of_shop(state: Reader<'_>, merchant: &AccountId) -> StateReadResult<Self> {
-        let id = state.get(&MEMBERS, merchant)?.map_or(0, |member| member.id);
-        let shortfalls = state.get(&RECENT_SHORTFALLS, &id)?.unwrap_or_default();
-        Ok(Self::new(
-            state
-                .get(&SHOP_TRACK_RECORDS, merchant)?
-                .unwrap_or_default(),
-            &shortfalls,
-        ))
+    pub(crate) fn of_shop(state: &impl StateSource, merchant: &AccountId) -> StateReadResult<Self> {
+        let id = state
+            .entry(&MEMBERS, merchant)?
+            .map_or(0, |member| member.id);
+        let shortfalls = state.entry(&RECENT_SHORTFALLS, &id)?.unwrap_or_default();
+        let conduct = state.entry(&SHOP_TRACK_RECORDS, merchant)?;
+        Ok(Self::new(conduct.unwrap_or_default(), &shortfalls))
     }
 }
 

@@ -3,6 +3,9 @@
 mod administration;
 mod association;
 mod auctions;
+mod classes;
+pub(super) mod committee;
+pub(super) mod consumers;
 mod governance;
 mod income;
 mod model;

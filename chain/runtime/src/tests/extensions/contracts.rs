@@ -313,6 +313,62 @@ fn poll_damps_weights_and_refunds_on_failure() {
 }
 
 #[test]
+fn consumers_share_equal_ballots_and_cannot_fail_a_poll() {
+    let mut chain = Chain::with_certified_consumers();
+    let approval = Contracts::SetApproved {
+        contract: 1,
+        is_approved: true,
+    };
+    chain.send_ok(
+        TEA_SHOP,
+        deploy_contract_action(code!("ranked-choice"), &[]),
+    );
+    chain.send_ok(COUNCIL, approval.body());
+    chain.send_ok(COUNCIL, Gov::HandOver.body());
+
+    let poll = Gov::ProposePoll {
+        motion: Motion::new("title", "", Vec::new()).unwrap(),
+        script: 1,
+        options: to_owned_strings(&["a", "b", "c"]),
+    };
+    chain.send_ok(TEA_SHOP, poll.body());
+    let cast = |ballot: &str| {
+        let ballot = ballot.into();
+        Gov::Cast {
+            proposal: 1,
+            ballot,
+        }
+        .body()
+    };
+
+    chain.send_ok(TEA_SHOP, cast("1"));
+    for who in [ALICE, BOB] {
+        chain.send_ok(who, lock_wmall_action(900));
+    }
+    chain.certify(&[(DAVE, "d")]);
+    chain.send_ok(DAVE, lock_wmall_action(900));
+
+    // A consumer holds one of the two places, however often it changes its ballot.
+    for ballot in ["1", "3", "3,1", "1,3", "2,3"] {
+        chain.send_ok(ALICE, cast(ballot));
+    }
+    chain.send_ok(BOB, cast("2,1"));
+    chain.fails(DAVE, cast("3,1"), "too_many_consumer_ballots");
+    chain.send_ok(DAVE, cast("2,1"));
+    chain.send_ok(DAVE, cast("2"));
+
+    chain.advance_time(8 * DAY);
+    let polls: Vec<(u64, gov::Poll)> = chain.query_module("gov", json!({ "polls": { "from": 1 } }));
+    let gov::Poll {
+        ballots,
+        turnout,
+        winner,
+        ..
+    } = polls[0].1;
+    assert_eq!((ballots, turnout, winner), (4, 140, Some(2)));
+}
+
+#[test]
 fn ranked_choice_counts_max_ballots_within_limit() {
     let mut chain = Chain::with_listed_wmall(&[TEA_SHOP]).upgraded();
     chain.send_ok(

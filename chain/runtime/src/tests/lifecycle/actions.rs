@@ -144,11 +144,7 @@ pub(super) const ACTION_BUILDERS: &[(&str, ActionBuilder)] = &[
         let percent = world.pick(&[85, 100, 115])?;
         action_that_may_fail(
             merchant,
-            set_rate(
-                merchant,
-                world.current_points_price(merchant) * percent / 100,
-                80 * DAY,
-            ),
+            world.post_stated_price(merchant, world.stated_price(merchant) * percent / 100),
         )
     }),
     ("deposit", |world, _| {
@@ -318,6 +314,13 @@ pub(super) const ACTION_BUILDERS: &[(&str, ActionBuilder)] = &[
     ("approve till", World::approve_till_as_manager),
     ("award as staff", World::award_as_managers_staff),
     ("cancel bill", World::cancel_bill),
+    ("move exchange rates", World::move_exchange_rates),
+    ("post rate in CNY", World::post_rate_in_cny),
+    ("change shop currency", World::change_shop_currency),
+    ("attest SGD", World::attest_in_sgd),
+    ("transfer reserves", World::transfer_reserves),
+    ("vote as consumer", World::vote_as_consumer),
+    ("pay as chair", World::pay_as_chair),
     ("shield", World::shield),
     ("pay hidden", World::pay_hidden),
     ("unshield", World::unshield),

@@ -115,13 +115,14 @@ impl World {
         {
             self.prices.push((
                 sender,
-                self.current_points_price(sender),
+                self.stated_price(sender),
                 self.chain.last_block_time_ms(),
             ));
         }
     }
 
-    /// Returns the POINT that the parties' points of a merchant are worth at a price.
+    /// Returns the POINT that the parties' points of a merchant are worth at a price in the
+    /// currency of its rate.
     fn value_of_points(&self, merchant: u8, price: u64) -> u64 {
         let units = PARTIES
             .map(|who| self.chain.balance_of(who, points_asset_of(merchant)))
@@ -134,7 +135,7 @@ impl World {
             .unwrap()
             .decimals;
 
-        crate::exchange::Price::new(price, decimals, 10_000)
+        crate::exchange::Price::new(self.price_for_sellers(merchant, price), decimals, 10_000)
             .proceeds(units)
             .unwrap()
     }
@@ -159,11 +160,10 @@ impl World {
             .iter()
             .filter(is_recent)
             .map(|(_, price, _)| *price)
-            .fold(self.current_points_price(who), u64::max);
+            .fold(self.stated_price(who), u64::max);
 
         let owed = self.value_of_points(who, price);
-        if self.chain.deposit(who).open.closing < owed
-            || price > self.current_points_price(who) && owed > 0
+        if self.chain.deposit(who).open.closing < owed || price > self.stated_price(who) && owed > 0
         {
             self.record_violation(
                 Violation::MerchantLeftShort,
@@ -196,7 +196,7 @@ impl World {
         }
 
         let is_short = self.chain.deposit(who).open.closing
-            < self.value_of_points(who, self.current_points_price(who));
+            < self.value_of_points(who, self.stated_price(who));
         let mut offered = self
             .positions(who)
             .into_iter()
@@ -299,14 +299,14 @@ impl World {
 
     fn sell_all_points(&mut self) {
         for merchant in MERCHANTS {
-            let owed = self.value_of_points(merchant, self.current_points_price(merchant));
+            let owed = self.value_of_points(merchant, self.stated_price(merchant));
             let funds =
                 attest_gateway_deposit(merchant, 2 * owed + STARTING_FUNDS, &self.next_reference());
             self.send_ok(GATEWAY, funds);
             self.send_ok(merchant, deposit(merchant, 2 * owed + STARTING_FUNDS));
             self.send_ok(
                 merchant,
-                set_rate(merchant, self.current_points_price(merchant), DAY),
+                self.post_stated_price(merchant, self.stated_price(merchant)),
             );
 
             for who in PARTIES {
@@ -338,6 +338,7 @@ impl World {
             self.advance_time(15 * DAY);
         }
 
+        self.renew_exchange_rates();
         self.sell_all_points();
         for merchant in MERCHANTS {
             self.send_ok(COUNCIL, set_status(merchant, Status::Revoked));
@@ -356,6 +357,8 @@ impl World {
             self.close_positions();
         }
 
+        self.renew_exchange_rates();
+        self.close_sgd_gap();
         for who in PARTIES {
             self.withdraw_everything(who);
         }

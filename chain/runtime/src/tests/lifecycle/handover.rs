@@ -43,6 +43,9 @@ impl World {
 
     pub(super) fn stand_for_election(&mut self, who: u8) -> Option<PlannedAction> {
         (self.is_handed_over() && MEMBERS.contains(&who)).then_some(())?;
+
+        // A member that is a candidate must retire before it can stand again.
+        self.send(who, Gov::Retire.body());
         action_that_may_fail(
             who,
             Gov::Stand(self.chain.signed_candidate_node(who, 200 + who)).body(),

@@ -3,10 +3,12 @@
 //! the handover and successor chains.
 
 mod actions;
+mod association;
 mod bridges;
 mod cards;
 mod checks;
 mod counters;
+mod currencies;
 mod handover;
 mod incidents;
 mod notes;
@@ -62,6 +64,12 @@ enum Violation {
     CardsMerged,
     CancelledBillPaid,
     ManagerExceededLimit,
+    LiarMovedRate,
+    RoundTripGained,
+    MintedWithGap,
+    InactiveGatewayMovedReserves,
+    PersonVotedTwice,
+    ChairExceededLimit,
 }
 
 struct FrozenMember {
@@ -88,7 +96,8 @@ struct World {
     cancelled_bills: Vec<(crate::bills::Bill, u8)>,
     /// The merchants whose manager has approved a till.
     managed_merchants: Vec<u8>,
-    /// The prices that the model has seen in force, as (merchant, price, time).
+    /// The prices that the model has seen in force, as (merchant, price, time). A price is in the
+    /// currency of the merchant's rate.
     prices: Vec<(u8, u64, u64)>,
     last_reference: u64,
     /// How often each merchant has replaced its member secret.
@@ -204,7 +213,7 @@ impl World {
     }
 
     fn charge_fees(&mut self) {
-        let others = [ARBITER, TILL, FINANCE_STAFF]
+        let others = [ARBITER, TILL, FINANCE_STAFF, BROKER, MARKET_MAKER]
             .into_iter()
             .chain(GENESIS_VALIDATORS)
             .chain(crate::tests::extensions::evm::HONEST_SIGNERS);
@@ -351,6 +360,10 @@ impl World {
             if step == STEPS_PER_RUN / 5 {
                 self.upgrade();
             }
+            if step == STEPS_PER_RUN / 3 && self.last_protocol > 4 {
+                self.turn_currencies_on();
+                self.extend_association();
+            }
             // Skip the handover under protocol 4. Some decisions fail there, and the model would
             // mistake them for failed timers.
             if step == STEPS_PER_RUN / 2 && self.last_protocol > 4 {
@@ -362,6 +375,11 @@ impl World {
                 2 => {
                     let pause = self.pick(&[MINUTE, MINUTE, HOUR, DAY, 4 * DAY]).unwrap();
                     self.advance_time(pause);
+
+                    // The reporters miss enough days for their rates to go stale at times.
+                    if pause > HOUR && self.random_below(3) > 0 {
+                        self.renew_exchange_rates();
+                    }
                 }
                 _ => self.send_random_action(),
             }

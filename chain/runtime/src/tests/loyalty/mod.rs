@@ -3,6 +3,8 @@
 mod bills_and_vouchers;
 mod counters;
 mod cover;
+mod currencies;
+mod foreign_gateways;
 mod model;
 mod parameters;
 mod roles;

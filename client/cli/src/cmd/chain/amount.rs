@@ -2,9 +2,12 @@
 //! `2.50`. Units count the asset's smallest denomination, such as `250`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::{StreamExt, stream};
+use wmall_chain_runtime::currencies::Currency;
 use wmall_chain_runtime::issuers::AssetInfo;
+use wmall_chain_runtime::point::{POINT, point_units_in};
 use wmall_chain_runtime::{Part, Style, description};
 use wmall_client::PlanError;
 
@@ -99,7 +102,32 @@ pub(crate) fn parse_amount(text: &str, decimals: u8) -> Outcome<u64> {
 }
 
 /// The symbols and decimals of some assets.
-pub(crate) struct AssetLabels(BTreeMap<AssetId, AssetInfo>);
+pub(crate) struct AssetLabels {
+    assets: BTreeMap<AssetId, AssetInfo>,
+    /// POINT and its currency, once a decision has named it.
+    money: Option<(AssetId, Currency)>,
+}
+
+/// Whether this process prints for people. Text within JSON always names POINT, because programs read it.
+static SHOWS_CURRENCY_SYMBOLS: AtomicBool = AtomicBool::new(false);
+
+pub(crate) fn show_currency_symbols() {
+    SHOWS_CURRENCY_SYMBOLS.store(true, Ordering::Relaxed);
+}
+
+/// Returns the currency with whose symbol the output shows POINT, if any.
+pub(crate) async fn shown_currency(chain: &ChainClient) -> Option<Currency> {
+    SHOWS_CURRENCY_SYMBOLS
+        .load(Ordering::Relaxed)
+        .then_some(())?;
+    chain.point_currency().await.ok()?
+}
+
+async fn fetch_point_currency(chain: &ChainClient) -> Option<(AssetId, Currency)> {
+    let currency = shown_currency(chain).await?;
+    let asset = chain.table_entry(&POINT, &()).await.ok()??;
+    Some((asset, currency))
+}
 
 impl AssetLabels {
     /// Looks up the assets. An asset whose lookup fails, for example because an older validator
@@ -111,18 +139,16 @@ impl AssetLabels {
         let assets = BTreeSet::from_iter(assets)
             .into_iter()
             .take(MAX_ASSET_LOOKUPS);
-        let found: Vec<_> = stream::iter(assets)
+        let lookups = stream::iter(assets)
             .map(|id| chain.asset(id))
-            .buffered(MAX_CONCURRENT_ASSET_LOOKUPS)
-            .collect()
-            .await;
-        Self(
-            found
-                .into_iter()
-                .flatten()
-                .map(|info| (info.id, info))
-                .collect(),
-        )
+            .buffered(MAX_CONCURRENT_ASSET_LOOKUPS);
+        let (found, money) = tokio::join!(lookups.collect::<Vec<_>>(), fetch_point_currency(chain));
+
+        let found = found.into_iter().flatten();
+        Self {
+            assets: found.map(|info| (info.id, info)).collect(),
+            money,
+        }
     }
 
     /// Renders text with asset symbols and decimals. Calls `render` twice: first to collect the
@@ -161,7 +187,7 @@ impl AssetLabels {
                 Some(labels.format_amount(*points.get(merchant)?, *units))
             }
             Part::Asset(asset) => Some(labels.name(*asset)),
-            _ => None,
+            _ => Some(labels.money.as_ref()?.1.show(point_units_in(part)?)),
         })
     }
 
@@ -172,7 +198,7 @@ impl AssetLabels {
     }
 
     pub(crate) fn get(&self, asset: AssetId) -> Option<&AssetInfo> {
-        self.0.get(&asset)
+        self.assets.get(&asset)
     }
 
     /// Returns an asset's symbol, or else a text such as `asset 1`.
@@ -181,8 +207,11 @@ impl AssetLabels {
         terms.map_or_else(|| format!("asset {asset}"), |terms| terms.symbol.clone())
     }
 
-    /// Returns a text such as `2.50 TEA`.
+    /// Returns a text such as `2.50 TEA` or, for POINT with a named currency, `¥2.50`.
     pub(crate) fn format_amount(&self, asset: AssetId, units: u64) -> String {
+        if let Some((_, currency)) = self.money.as_ref().filter(|(point, _)| *point == asset) {
+            return currency.show(units);
+        }
         let Some(info) = self.get(asset) else {
             return format!("{units} units of asset {asset}");
         };

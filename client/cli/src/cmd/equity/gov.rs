@@ -1,9 +1,10 @@
 //! `wmall gov`: locked WMALL, candidates, elections and proposals.
 
-use wmall_chain_runtime::gov::{Act, Association, Contender, Node};
+use wmall_chain_runtime::gov::{Act, Association, Contender, MemberClass, Node};
 use wmall_ledger::{decode, encode, show_key};
 use wmall_proto::Address;
 
+use super::classes::{self, ClassTermsArgs, parse_class};
 use super::proposals::{self, ProposalMotionArgs};
 use super::units::{format_wmall, parse_wmall};
 use crate::cmd::chain::draft::check_safe_to_overwrite;
@@ -21,7 +22,7 @@ pub(crate) enum GovCommand {
     /// Show the seats, the candidates and the election, as one validator reports them.
     #[command(after_help = "wmall gov show")]
     Show,
-    /// As a member, lock or unlock WMALL. Unlocked WMALL returns after some weeks.
+    /// As a member or a certified consumer, lock or unlock WMALL. Unlocked WMALL returns after some weeks.
     #[command(after_help = "wmall gov lock --total 250000 --key shop.key")]
     Lock {
         /// The WMALL that is locked from now on, in total. 0 unlocks all.
@@ -30,10 +31,10 @@ pub(crate) enum GovCommand {
         #[command(flatten)]
         execute: ExecuteArgs,
     },
-    /// Show a member's locked WMALL and voting weight, as one validator reports them.
+    /// Show a voter's locked WMALL and voting weight, as one validator reports them.
     #[command(after_help = "wmall gov power shop.key")]
     Power {
-        /// Address or key file of the member, or the symbol of its points.
+        /// Address or key file of the voter, or the symbol of its points.
         member: MerchantArg,
     },
     /// With a node's key, state that the node runs for a member.
@@ -134,6 +135,35 @@ pub(crate) enum GovCommand {
         #[command(flatten)]
         out: DecisionFileArgs,
     },
+    /// Draft a decision that lets consumers vote with certificates from an issuer.
+    #[command(after_help = "wmall gov consumers $ACCOUNT --out decision.bin")]
+    Consumers {
+        /// Address of an issuer of credentials with the attribute `person`.
+        #[arg(required_unless_present = "off")]
+        issuer: Option<AccountId>,
+        /// End the consumers' vote.
+        #[arg(long, conflicts_with = "issuer")]
+        off: bool,
+        #[command(flatten)]
+        out: DecisionFileArgs,
+    },
+    /// Draft a decision that assigns a member to a class.
+    #[command(after_help = "wmall gov class $ACCOUNT academic --out decision.bin")]
+    Class {
+        /// Address of the member, or the symbol of its points.
+        member: MerchantArg,
+        /// enterprise, non-profit, academic, partner, regulator or consumer-representative.
+        #[arg(value_parser = parse_class)]
+        class: MemberClass,
+        #[command(flatten)]
+        out: DecisionFileArgs,
+    },
+    /// Draft a decision that sets the reserved seats and the stake of a class.
+    #[command(after_help = "wmall gov class-terms academic --seats 1 --stake 0 --out decision.bin")]
+    ClassTerms(ClassTermsArgs),
+    /// Show the classes' terms and who certifies consumers, as one validator reports them.
+    #[command(after_help = "wmall gov classes")]
+    Classes,
     /// Draft the council decision that hands its powers to the association. This cannot be undone.
     #[command(after_help = "wmall gov hand-over --out decision.bin")]
     HandOver {
@@ -289,6 +319,19 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
             };
             return draft_and_save_decision(context, chain, act.body(), &out).await;
         }
+        GovCommand::Consumers { issuer, out, .. } => {
+            let act = Act::SetVoterIssuer { issuer };
+            return draft_and_save_decision(context, chain, act.body(), &out).await;
+        }
+        GovCommand::Class { member, class, out } => {
+            let member = member.resolve_account(chain).await?;
+            let act = Act::SetClass { member, class };
+            return draft_and_save_decision(context, chain, act.body(), &out).await;
+        }
+        GovCommand::ClassTerms(args) => {
+            return classes::draft_class_terms(context, chain, args).await;
+        }
+        GovCommand::Classes => return classes::show_classes(context, chain).await,
         GovCommand::Ready {
             sign,
             member,

@@ -1,5 +1,7 @@
 //! The commands of WMALL: `equity`, `market` and `gov`, and the storage rewards under `node`.
 
+mod classes;
+mod committee;
 pub(crate) mod gov;
 pub(crate) mod growth;
 pub(crate) mod market;

@@ -5,6 +5,7 @@ use wmall_chain_runtime::equity::{
 };
 use wmall_chain_runtime::rewards::{self, Attestors, Budget};
 
+use super::committee::{self, ChairArgs, ChairPaymentArgs};
 use super::units::format_wmall;
 use crate::cmd::chain::account::parse_key;
 use crate::cmd::chain::amount::parse_symbol;
@@ -112,9 +113,25 @@ pub(crate) enum EquityCommand {
     Committee {
         #[command(flatten)]
         committee: CommitteeArgs,
+        /// Give this committee and every later one a term. It then needs an odd size, and a majority to sign.
+        #[arg(long)]
+        term: bool,
         #[command(flatten)]
         out: DecisionFileArgs,
     },
+    /// Show the committee's term and its chair, proven.
+    #[command(after_help = "wmall equity term")]
+    Term,
+    /// As the committee, appoint the chair, who pays from the foundation up to a daily limit.
+    #[command(
+        after_help = "wmall equity chair $ACCOUNT --daily-point 500 --as-account foundation --key member.key --draft chair.bin"
+    )]
+    Chair(ChairArgs),
+    /// As the chair, pay from the foundation.
+    #[command(
+        after_help = "wmall equity pay $ACCOUNT --amount 120 --reference invoice-7 --key chair.key"
+    )]
+    Pay(ChairPaymentArgs),
     /// Draft a decision that sets the budgets of the rewards per period.
     #[command(after_help = "wmall equity budget --trade 1000 --storage 500 --out decision.bin")]
     Budget {
@@ -324,7 +341,7 @@ async fn show_earnings(context: &Context, chain: &ChainClient, account: &Account
     })
 }
 
-pub(super) async fn checked_recipient_account_ids(
+pub(crate) async fn checked_recipient_account_ids(
     chain: &ChainClient,
     recipients: impl IntoIterator<Item = Recipient>,
 ) -> Outcome<Vec<AccountId>> {
@@ -409,9 +426,21 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityC
                 out,
             )
         }
-        EquityCommand::Committee { committee, out } => {
-            (Act::SetCommittee(committee.into()).body(), out)
+        EquityCommand::Committee {
+            committee,
+            term,
+            out,
+        } => {
+            let act = if term {
+                Act::ElectCommittee
+            } else {
+                Act::SetCommittee
+            };
+            (act(committee.into()).body(), out)
         }
+        EquityCommand::Term => return committee::show_term(context, chain).await,
+        EquityCommand::Chair(args) => return committee::appoint_chair(context, chain, args).await,
+        EquityCommand::Pay(args) => return committee::pay_as_chair(context, chain, args).await,
         EquityCommand::Budget {
             trade,
             storage,

@@ -4,7 +4,7 @@ use wmall_chain_runtime::evm::{Act, EvmAddress, Token, Vault, withdrawal_referen
 use wmall_chain_runtime::members::Status;
 use wmall_chain_runtime::reserve;
 use wmall_client::PlanError;
-use wmall_evm::{At, Role, TokenContract, VaultContract, Wallet, bridge};
+use wmall_evm::{At, Role, TokenContract, VaultContract, VaultCurrency, Wallet, bridge};
 use wmall_ledger::TransactionId;
 
 use super::evm_daemon::{self, InitArgs, VaultArgs};
@@ -20,7 +20,7 @@ use crate::cmd::nodes::role::RoleCommand;
 
 #[derive(Debug, Args)]
 pub(crate) struct StablecoinArgs {
-    /// The amount of POINT.
+    /// The amount of POINT. A deposit at a gateway with a foreign currency is in that currency.
     #[arg(long, value_parser = parse_point_amount)]
     amount: u64,
     /// Address of the gateway. [default: the only one with a vault]
@@ -302,6 +302,41 @@ async fn relay_transfers_to_evm(context: &Context, wallet: &Wallet, id: Option<H
     }
 }
 
+/// Fails if the ledger would not credit a deposit in a foreign currency now. A vault returns no coins by itself.
+async fn check_foreign_deposit(
+    chain: &ChainClient,
+    gateway: &AccountId,
+    code: &str,
+    amount: u64,
+) -> Outcome {
+    let rate = chain.foreign_currency(code).await?.rate;
+    let gateways = chain
+        .run_query(wmall_chain_runtime::queries::ForeignGateways {})
+        .await?;
+    let max = chain.parameter(&reserve::MAX_DEPOSIT).await?;
+
+    let why = match rate.filter(|rate| !rate.is_stale(now_ms())) {
+        None => format!("{code} has no valid exchange rate"),
+        Some(rate) if rate.proceeds(amount) > max => {
+            format!(
+                "the ledger credits at most {} POINT for one deposit",
+                format_point_amount(max)
+            )
+        }
+        _ if gateways
+            .iter()
+            .any(|one| one.account == *gateway && one.gap > 0) =>
+        {
+            "the gateway cannot mint until it has added to its funds".into()
+        }
+        _ => return Ok(()),
+    };
+    Err(
+        Failure::with_error_code("refused", format!("{why}; no coins were sent"))
+            .hint("see `wmall currency show` and `wmall reserve show`"),
+    )
+}
+
 pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
     match command {
         EvmCommand::Status(node) => {
@@ -359,7 +394,10 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             if let Some(node) = node.optional_node()? {
                 let contract = VaultContract::open(&node, &vault).await?;
                 let status = contract.status(At::Latest).await?;
-                status.check(cash.amount)?;
+                let listed = chain.gateway_currency(&vault.gateway).await?;
+                let pays = listed.and_then(|listed| listed.payout(cash.amount));
+                let currency = VaultCurrency::read(chain, &vault).await?;
+                currency.check(&status, currency.units_in(pays.unwrap_or(cash.amount)))?;
 
                 if status.is_stopped() {
                     eprintln!("warning: the vault's owner has stopped it, so the withdrawal waits");
@@ -377,15 +415,18 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             let chain = &context.chain_client()?;
             let wallet = wallet.load_evm_wallet(context)?;
             let to = to.checked_account_id(chain).await?;
-            let vault =
-                VaultContract::open(&wallet.node, &cash.active_gateway_vault(chain).await?).await?;
+            let vault = cash.active_gateway_vault(chain).await?;
+            let contract = VaultContract::open(&wallet.node, &vault).await?;
 
-            Crossing::awaiting_finality(
-                &vault.deposit(&wallet, to, cash.amount).await?,
-                to,
-                format!("{} POINT", format_point_amount(cash.amount)),
-            )
-            .print(context)
+            let currency = VaultCurrency::read(chain, &vault).await?;
+            let units = currency.units_in(cash.amount);
+            if let Some(code) = currency.code() {
+                check_foreign_deposit(chain, &vault.gateway, code, cash.amount).await?;
+                currency.check(&contract.status(At::Latest).await?, units)?;
+            }
+
+            let mined = contract.deposit(&wallet, to, units).await?;
+            Crossing::awaiting_finality(&mined, to, currency.show(units)).print(context)
         }
         EvmCommand::Relay { id, wallet } => {
             relay_transfers_to_evm(context, &wallet.load_evm_wallet(context)?, id).await

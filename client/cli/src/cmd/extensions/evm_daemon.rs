@@ -206,10 +206,16 @@ pub(super) async fn deploy_vault(context: &Context, args: VaultArgs) -> Outcome 
     } = open_daemon(context)?;
     let evm_chain = wallet.node.chain_id().await?;
 
+    // With a foreign currency, the limit is in coins at the vault's price.
+    let listed = chain.gateway_currency(&key.account()).await.ok().flatten();
+    let coins = (price.parse::<f64>().unwrap_or(1.0) * daily_limit as f64) as u64;
+    let rate = listed.and_then(|listed| listed.rate);
+    let largest_deposit = rate.map_or(daily_limit, |rate| rate.value(coins));
+
     let parameters = chain.module_parameters().await?;
     if let Some(max) = parameters
         .iter()
-        .find(|one| one.name == MAX_DEPOSIT.name && one.value < daily_limit)
+        .find(|one| one.name == MAX_DEPOSIT.name && one.value < largest_deposit)
     {
         let why = format!(
             "the ledger credits at most {} POINT for one deposit",

@@ -6,8 +6,8 @@ use wmall_chain_runtime::evm::{
 use wmall_chain_runtime::queries;
 use wmall_chain_runtime::reserve;
 use wmall_evm::{
-    At, EvmError, Mined, Node, TokenContract, TokenStatus, VaultBooks, VaultContract, VaultStatus,
-    approvals, bridge, overview, payout_id, vault_of,
+    At, EvmError, Mined, Node, TokenContract, TokenStatus, VaultBooks, VaultContract,
+    VaultCurrency, VaultStatus, approvals, bridge, overview, payout_id, vault_of,
 };
 use wmall_ledger::{LedgerEvent, TransactionId};
 
@@ -31,6 +31,8 @@ pub(crate) struct EvmStatus {
     surpluses: Vec<VaultSurplus>,
     /// The owner of each vault in `terms`, in the same order.
     owners: Vec<EvmAddress>,
+    #[serde(skip)]
+    currencies: Vec<VaultCurrency>,
 }
 
 /// The coins in a vault that nobody is owed, such as those that were sent straight to it.
@@ -113,6 +115,7 @@ fn describe_evm_status(
         terms,
         surpluses,
         owners,
+        currencies,
     }: &EvmStatus,
 ) -> String {
     let mut rows = vec![(
@@ -170,29 +173,29 @@ fn describe_evm_status(
                 vault.gateway.address()
             ),
         ));
-        let vaults = terms.iter().zip(owners);
-        for (one, owner) in vaults.filter(|(one, _)| one.gateway == vault.gateway) {
-            rows.push(("owner", owner.to_string()));
-            rows.push((
-                "price",
-                format!("{} of the coin {} for 1 POINT", one.price, one.coin),
-            ));
-            rows.push((
-                "limits",
-                format!(
-                    "{} to {} POINT; it holds {}",
-                    format_point_amount(one.minimum),
-                    format_point_amount(one.daily_limit),
-                    format_point_amount(one.balance)
+        let vaults = terms.iter().zip(owners).zip(currencies);
+        for ((one, owner), currency) in vaults.filter(|((one, _), _)| one.gateway == vault.gateway)
+        {
+            let price = match currency.code() {
+                Some(code) => format!(
+                    "1 of the coin {} is 1 {code}, at the exchange rate",
+                    one.coin
                 ),
-            ));
-        }
-        for surplus in surpluses.iter().filter(|one| one.gateway == vault.gateway) {
-            let value = format_point_amount(surplus.units);
-            rows.push((
-                "surplus",
-                format!("coins worth {value} POINT back nothing; `evm owner sweep` returns them"),
-            ));
+                None => format!("{} of the coin {} for 1 POINT", one.price, one.coin),
+            };
+            let [least, most, balance] =
+                [one.minimum, one.daily_limit, one.balance].map(|units| currency.show(units));
+            rows.push(("owner", owner.to_string()));
+            rows.push(("price", price));
+            rows.push(("limits", format!("{least} to {most}; it holds {balance}")));
+
+            for surplus in surpluses.iter().filter(|one| one.gateway == vault.gateway) {
+                let value = currency.show(surplus.units);
+                rows.push((
+                    "surplus",
+                    format!("coins worth {value} back nothing; `evm owner sweep` returns them"),
+                ));
+            }
         }
     }
 
@@ -216,7 +219,9 @@ impl EvmStatus {
         let contract = VaultContract::open(node, vault).await?;
         let head = node.pin_latest().await?;
         let books = VaultBooks::read(&contract, head).await?;
+        let currency = VaultCurrency::read(chain, vault).await?;
         self.owners.push(contract.owner(head).await?);
+        self.currencies.push(currency);
         self.terms.push(books.status.clone());
 
         if books.status.is_stopped() {
@@ -251,6 +256,7 @@ pub(super) async fn print_evm_status(
         terms: Vec::new(),
         surpluses: Vec::new(),
         owners: Vec::new(),
+        currencies: Vec::new(),
     };
 
     if let Some(node) = &node {
@@ -386,10 +392,11 @@ async fn burn_or_deposit_status(
     }
 
     for vault in &vaults {
-        if let Ok(vault) = VaultContract::open(node, vault).await
-            && let Some(number) = vault.deposit_in(mined)
+        if let Ok(contract) = VaultContract::open(node, vault).await
+            && let Some(number) = contract.deposit_in(mined)
         {
-            let (to, units) = vault.deposited(number, node.pin_latest().await?).await?;
+            let (to, units) = contract.deposited(number, node.pin_latest().await?).await?;
+            let amount = VaultCurrency::read(chain, vault).await?.show(units);
             let state = if is_final {
                 CrossingState::Deposited
             } else {
@@ -397,11 +404,7 @@ async fn burn_or_deposit_status(
             };
             return Ok(Some(Crossing {
                 state,
-                ..Crossing::awaiting_finality(
-                    mined,
-                    to,
-                    format!("{} POINT", format_point_amount(units)),
-                )
+                ..Crossing::awaiting_finality(mined, to, amount)
             }));
         }
     }

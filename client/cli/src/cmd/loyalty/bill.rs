@@ -10,13 +10,13 @@ use crate::cmd::chain::prelude::*;
 pub(crate) struct RefundBillArgs {
     /// The till's reference of the bill.
     bill: String,
-    /// The bill's amount, such as 4.50.
+    /// The bill's amount, such as 4.50. For a bill in a foreign currency, give the POINT that was paid.
     #[arg(long, value_name = "AMOUNT")]
     total: String,
     /// The bill was paid in the merchant's own points, which a till gives back. Otherwise finance staff pay POINT.
     #[arg(long)]
     in_points: bool,
-    /// The amount to refund. [default: all that is left]
+    /// The amount to refund, in the unit of --total. [default: all that is left]
     #[arg(long)]
     amount: Option<String>,
     /// Your own id for the refund. It counts once, so running the command again is safe.

@@ -5,6 +5,7 @@ use wmall_chain_runtime::point::POINT_DECIMALS;
 use wmall_chain_runtime::points::Program;
 use wmall_client::{DEFAULT_SLIPPAGE_BPS, Trade};
 
+use super::currency::{CurrencyChoice, parse_currency_or_point};
 use super::merchant::{MerchantActionArgs, MerchantArg, parse_percent_as_bps};
 use crate::cmd::chain::prelude::*;
 
@@ -76,8 +77,11 @@ pub(crate) enum ExchangeCommand {
     /// As a merchant, post the price of one point. A change takes effect after a delay.
     #[command(after_help = "wmall exchange rate --key shop.key 0.01 --valid 30days")]
     Rate {
-        /// Price in POINT, with up to 8 decimals, such as 0.01.
+        /// Price in POINT or in the --currency, with up to 8 decimals, such as 0.01.
         price: String,
+        /// The price's currency: a listed one, or POINT. Required while the rate is in a foreign currency.
+        #[arg(long, value_name = "CODE", value_parser = parse_currency_or_point)]
+        currency: Option<CurrencyChoice>,
         /// How long consumers can trade at this price.
         #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "30days")]
         valid: Duration,
@@ -194,6 +198,56 @@ async fn show_quote(
     })
 }
 
+async fn post_rate(
+    context: &Context,
+    chain: &ChainClient,
+    price: &str,
+    currency: Option<CurrencyChoice>,
+    valid: Duration,
+    acting: &MerchantActionArgs,
+) -> Outcome {
+    let merchant = acting.resolve_merchant(chain).await?;
+    let price = parse_amount(price, PRICE_DECIMALS)?;
+    let valid_for_ms = valid.as_millis().try_into().unwrap_or(u64::MAX);
+
+    if currency.is_none()
+        && let Ok(program) = chain.points(&merchant).await
+        && let Some(stated) = chain.foreign_rate(program.asset).await?
+    {
+        let code = stated.currency;
+        return Err(
+            Failure::usage(format!("the current rate is in {code}")).hint(format!(
+                "add --currency {code}, or --currency POINT to change that"
+            )),
+        );
+    }
+
+    let currency = currency.and_then(|choice| choice.0);
+    let is_foreign = currency.is_some();
+    let act = match currency {
+        Some(currency) => Act::SetForeignRate {
+            merchant,
+            currency,
+            price,
+            valid_for_ms,
+        },
+        None => Act::SetRate {
+            merchant,
+            price,
+            valid_for_ms,
+        },
+    };
+    sign_and_send_transaction(context, chain, act.body(), &acting.execute).await?;
+
+    let rate = chain.rate(&merchant).await.ok().flatten();
+    let next = rate.and_then(|rate| rate.next);
+    if let Some(next) = next.filter(|next| is_foreign || next.price == price) {
+        let from = format_timestamp(next.from_ms);
+        context.print_notice(format!("note: the new rate applies from {from}"));
+    }
+    Ok(())
+}
+
 pub(crate) async fn run(
     context: &Context,
     chain: &ChainClient,
@@ -205,33 +259,10 @@ pub(crate) async fn run(
         }
         ExchangeCommand::Rate {
             price,
+            currency,
             valid,
             acting,
-        } => {
-            let merchant = acting.resolve_merchant(chain).await?;
-            let price = parse_amount(&price, PRICE_DECIMALS)?;
-            let act = Act::SetRate {
-                merchant,
-                price,
-                valid_for_ms: valid.as_millis().try_into().unwrap_or(u64::MAX),
-            };
-            sign_and_send_transaction(context, chain, act.body(), &acting.execute).await?;
-
-            if let Some(next) = chain
-                .rate(&merchant)
-                .await
-                .ok()
-                .flatten()
-                .and_then(|rate| rate.next)
-                .filter(|next| next.price == price)
-            {
-                context.print_notice(format!(
-                    "note: the new rate applies from {}",
-                    format_timestamp(next.from_ms)
-                ));
-            }
-            Ok(())
-        }
+        } => post_rate(context, chain, &price, currency, valid, &acting).await,
         ExchangeCommand::Mode { mode, acting } => {
             let mode = if matches!(mode, FeeModeArg::Settled) {
                 FeeMode::Settled

@@ -1,7 +1,9 @@
-//! The commands of the points protocol: `member`, `points`, `reserve`, `exchange` and `settlement`.
+//! The commands of the points protocol: `member`, `points`, `reserve`, `currency`, `exchange` and `settlement`.
 
+pub(crate) mod backing;
 mod bill;
 pub(crate) mod connector;
+pub(crate) mod currency;
 pub(crate) mod customers;
 pub(crate) mod exchange;
 pub(crate) mod member;

@@ -127,6 +127,8 @@ pub(crate) struct MerchantPoints {
     /// The total points that customers owe to this merchant.
     debt: String,
     rate: Option<ShownRate>,
+    /// The newest price in the foreign currency in which the merchant states it, such as `0.008 SGD`.
+    foreign_rate: Option<String>,
     /// Whether the merchant's exchange rate has expired. Always false while `blocked` gives a
     /// reason why the merchant cannot award points.
     is_stale: bool,
@@ -164,7 +166,11 @@ impl MerchantPoints {
             chain.asset(asset),
             chain.rate(&merchant)
         )?;
-        let (deposit, liability) = tokio::try_join!(chain.deposit(&member), chain.cover(&member))?;
+        let (deposit, liability, foreign) = tokio::try_join!(
+            chain.deposit(&member),
+            chain.cover(&member),
+            chain.foreign_rate(asset)
+        )?;
 
         let cover = liability.map_or(0, |liability| liability.cover);
         let now = wmall_runtime::clock::now_ms();
@@ -182,6 +188,10 @@ impl MerchantPoints {
             held: show_amount(held, decimals),
             debt: show_amount(debt, decimals),
             rate: rate.map(|rate| rate.at(now).into()),
+            foreign_rate: foreign.map(|stated| {
+                let price = ShownRate::from(stated.rate.at(u64::MAX)).price;
+                format!("{price} {}", stated.currency)
+            }),
             is_stale: blocked.is_none() && rate.is_some_and(|rate| rate.at(now).until_ms <= now),
             next_rate: rate
                 .and_then(|rate| rate.next)
@@ -261,6 +271,7 @@ impl MerchantPoints {
                     )
                 }),
             ),
+            ("stated as", self.foreign_rate.clone()),
             ("fee mode", self.mode.map(variant_name)),
             (
                 "pending",

@@ -1,26 +1,174 @@
 //! `wmall reserve`: creates POINT, mints and withdraws it, and shows its backing.
 
 use clap::builder::NonEmptyStringValueParser;
+use wmall_chain_runtime::currencies::Money;
 use wmall_chain_runtime::queries;
-use wmall_chain_runtime::reserve::{Act, Backing, Gateway, Valued, Withdrawal};
+use wmall_chain_runtime::reserve::Act;
 use wmall_client::Trade;
 
+use super::backing::{format_money, list_withdrawals, show_reserve_backing};
+use super::currency::parse_currency_code;
 use super::exchange::TradeArgs;
-use super::merchant::{MerchantArg, format_point_amount, parse_percent_as_bps, parse_point_amount};
+use super::merchant::{MerchantArg, parse_percent_as_bps, parse_point_amount};
 use crate::cmd::chain::amount::parse_symbol;
 use crate::cmd::chain::prelude::*;
 
 /// The options of a deposit or a withdrawal of money.
 #[derive(Debug, Args)]
 pub(crate) struct DepositOrWithdrawalArgs {
-    /// Amount of POINT, such as 12.50.
+    /// Amount of POINT, such as 12.50, or of the --currency.
     #[arg(long, value_parser = parse_point_amount)]
     amount: u64,
+    /// The gateway's foreign currency, if the amount is in that currency.
+    #[arg(long, value_name = "CODE", value_parser = parse_currency_code)]
+    currency: Option<String>,
     /// Your own id for the payment. It counts once, so running the command again is safe.
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     reference: String,
     #[command(flatten)]
     execute: ExecuteArgs,
+}
+
+impl DepositOrWithdrawalArgs {
+    fn attestation(&self, to: AccountId) -> Act {
+        let units = self.amount;
+        let reference = self.reference.clone();
+
+        match self.currency.clone() {
+            Some(currency) => Act::AttestForeign {
+                to,
+                money: Money { currency, units },
+                reference,
+            },
+            None => Act::Attest {
+                to,
+                units,
+                reference,
+            },
+        }
+    }
+}
+
+/// The options of a withdrawal.
+#[derive(Debug, Args)]
+pub(crate) struct WithdrawalArgs {
+    /// Address of the gateway; `wmall reserve show` lists them.
+    #[arg(value_parser = parse_account)]
+    gateway: AccountArg,
+    #[command(flatten)]
+    money: DepositOrWithdrawalArgs,
+}
+
+/// Returns the withdrawal at this gateway that has already used the reference, if any.
+async fn first_withdrawal(
+    chain: &ChainClient,
+    at: &AccountId,
+    money: &DepositOrWithdrawalArgs,
+) -> Outcome<Option<Act>> {
+    let sender = money.execute.load_signing_key()?.account();
+    let Some(used) = chain.reference(&sender, &money.reference).await? else {
+        return Ok(None);
+    };
+
+    let (_, sent) = chain
+        .receipt_in_block(used.transaction.into(), used.height)
+        .await?;
+    let act = sent.and_then(|sent| Act::of(&sent.unsigned.body));
+    Ok(act.filter(|act| matches!(act, Act::Withdraw { gateway, .. } if gateway == at)))
+}
+
+/// Burns the POINT of a withdrawal. A gateway with a foreign currency also learns what to send.
+async fn pay_withdrawal(
+    context: &Context,
+    chain: &ChainClient,
+    withdrawal: u64,
+    execute: &ExecuteArgs,
+) -> Outcome {
+    let query = queries::WithdrawalAmounts {
+        gateway: execute.load_signing_key()?.account(),
+        withdrawals: vec![withdrawal],
+        holder: None,
+    };
+    let paid =
+        sign_and_send_transaction(context, chain, Act::Pay { withdrawal }.body(), execute).await;
+
+    // The ledger keeps the amount after the payment, so a repeated command shows it too.
+    let amounts = chain.run_query(query).await.unwrap_or_default();
+    for money in amounts.iter().flatten() {
+        let amount = format_money(money.units, &money.currency);
+        context.print_notice(format!("note: withdrawal {withdrawal} is for {amount}"));
+    }
+    paid
+}
+
+/// Withdraws POINT. At a gateway with a foreign currency, also says what that pays.
+async fn withdraw(context: &Context, chain: &ChainClient, args: WithdrawalArgs) -> Outcome {
+    let WithdrawalArgs { gateway, money } = args;
+    let gateway = account_id_of(gateway)?;
+    let listed = match chain.gateway_currency(&gateway).await {
+        // The ledger explains best why an account is no gateway.
+        Err(wmall_client::ChainError::NotFound(_)) => None,
+        listed => listed?,
+    };
+
+    let mut units = money.amount;
+    if let Some(code) = &money.currency {
+        let rate = listed
+            .as_ref()
+            .filter(|listed| listed.currency.code == *code);
+        let rate = rate.and_then(|listed| listed.rate).ok_or_else(|| {
+            Failure::usage(format!("this gateway does not pay {code}"))
+                .hint("`wmall reserve show` lists the gateways with their currencies")
+        })?;
+        units = rate.cost(money.amount);
+
+        // The rate may have moved, and other POINT under the same reference would be a conflict.
+        if let Some(first) = first_withdrawal(chain, &gateway, &money).await? {
+            return sign_and_send_transaction(context, chain, first.body(), &money.execute).await;
+        }
+    }
+    if let Some((listed, amount)) = listed
+        .as_ref()
+        .and_then(|one| Some((one, one.payout(units)?)))
+    {
+        let pays = sanitize_for_terminal(&listed.currency.show(amount));
+        context.print_notice(format!(
+            "note: at the current rate, the gateway pays {pays}"
+        ));
+    }
+
+    let act = Act::Withdraw {
+        gateway,
+        units,
+        reference: money.reference,
+    };
+    sign_and_send_transaction(context, chain, act.body(), &money.execute).await
+}
+
+/// The options of a change to a gateway's foreign funds.
+#[derive(Debug, Args)]
+pub(crate) struct FundsArgs {
+    /// Amount of the gateway's currency, such as 12.50.
+    #[arg(long, value_parser = parse_point_amount)]
+    amount: u64,
+    /// The gateway's currency.
+    #[arg(long, value_name = "CODE", value_parser = parse_currency_code)]
+    currency: String,
+    /// Your own id for the change. It counts once, so running the command again is safe.
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+    reference: String,
+    #[command(flatten)]
+    execute: ExecuteArgs,
+}
+
+impl FundsArgs {
+    fn into_action(self, build: fn(Money, String) -> Act) -> (Act, ExecuteArgs) {
+        let money = Money {
+            currency: self.currency,
+            units: self.amount,
+        };
+        (build(money, self.reference), self.execute)
+    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -67,13 +215,7 @@ pub(crate) enum ReserveCommand {
     #[command(
         after_help = "wmall reserve withdraw --key alice.key $ACCOUNT --amount 20 --reference payout-1"
     )]
-    Withdraw {
-        /// Address of the gateway; `wmall reserve show` lists them.
-        #[arg(value_parser = parse_account)]
-        gateway: AccountArg,
-        #[command(flatten)]
-        money: DepositOrWithdrawalArgs,
-    },
+    Withdraw(WithdrawalArgs),
     /// List a gateway's open withdrawals, as one validator reports them.
     #[command(after_help = "wmall reserve withdrawals gateway.key")]
     Withdrawals {
@@ -108,6 +250,44 @@ pub(crate) enum ReserveCommand {
         gateway: AccountArg,
         /// Id of the withdrawal.
         withdrawal: u64,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As a gateway, state that you hold a foreign currency. This cannot be undone.
+    #[command(after_help = "wmall reserve currency SGD --held 0 --key gateway.key")]
+    Currency {
+        /// Code of a listed currency.
+        #[arg(value_name = "CODE", value_parser = parse_currency_code)]
+        currency: String,
+        /// The amount of that currency which already backs your POINT.
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
+        held: u64,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As a gateway, record money of your own that you have added to your foreign funds.
+    #[command(
+        after_help = "wmall reserve top-up --amount 100 --currency SGD --reference own-1 --key gateway.key"
+    )]
+    TopUp(FundsArgs),
+    /// As a gateway, take out foreign funds that exceed the POINT which they back.
+    #[command(
+        after_help = "wmall reserve take-surplus --amount 100 --currency SGD --reference gain-1 --key gateway.key"
+    )]
+    TakeSurplus(FundsArgs),
+    /// As a gateway, move reserves to another gateway. Both sign, so add --draft.
+    #[command(
+        after_help = "wmall reserve transfer $ACCOUNT --amount 5000 --reference wire-1 --key gateway.key --draft move.bin"
+    )]
+    Transfer {
+        /// Address of the gateway that receives the money.
+        to: AccountId,
+        /// The POINT that the money backs.
+        #[arg(long, value_parser = parse_point_amount)]
+        amount: u64,
+        /// Your own id for the transfer. It counts once.
+        #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+        reference: String,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -198,141 +378,6 @@ pub(crate) enum ReserveCommand {
     },
 }
 
-fn describe_reserve_backing(backing: &Backing, labels: &AssetLabels) -> String {
-    let gateway = |gateway: &Gateway| {
-        vec![
-            gateway.account.address(),
-            format_point_amount(gateway.attested),
-            format_point_amount(gateway.pending),
-        ]
-    };
-    let holding = |Valued { listing, value }: &Valued| {
-        let haircut = show_amount(listing.haircut_bps.into(), 2);
-        let state = if *value < listing.minted {
-            "underbacked"
-        } else {
-            "covered"
-        };
-        vec![
-            labels.format_amount(listing.asset, listing.points),
-            format_point_amount(*value),
-            format_point_amount(listing.minted),
-            format_point_amount(listing.ceiling),
-            format!("{haircut}%"),
-            state.into(),
-        ]
-    };
-
-    let totals = [
-        ("supply", backing.supply),
-        ("money", backing.money),
-        ("basket", backing.minted),
-    ];
-    format!(
-        "{}\n{}\n\n{}",
-        format_fields(
-            totals.map(|(name, units)| (name, format!("{} POINT", format_point_amount(units))))
-        ),
-        format_table(
-            &["gateway", "attested", "being withdrawn"],
-            backing.gateways.iter().map(gateway)
-        ),
-        format_table(
-            &[
-                "in the basket",
-                "value",
-                "minted",
-                "ceiling",
-                "haircut",
-                "state"
-            ],
-            backing.basket.iter().map(holding)
-        ),
-    )
-}
-
-/// The reserves that back the currency POINT. Also lists the gateways whose part of those reserves
-/// cannot be withdrawn at present.
-#[derive(Serialize, JsonSchema)]
-pub(crate) struct ShownBacking {
-    #[serde(flatten)]
-    backing: Backing,
-    /// The payment gateways that hold reserve money but cannot pay it out, because they are
-    /// suspended, are revoked or no longer have the gateway role.
-    unreachable: Vec<Gateway>,
-}
-
-async fn show_reserve_backing(context: &Context, chain: &ChainClient) -> Outcome {
-    let backing = chain.backing().await?;
-    let unreachable = chain
-        .run_query_if_supported(queries::UnreachableGateways {})
-        .await?
-        .unwrap_or_default();
-    let labels =
-        AssetLabels::fetch(chain, backing.basket.iter().map(|held| held.listing.asset)).await;
-
-    context.format.print(
-        &ShownBacking {
-            backing,
-            unreachable,
-        },
-        |shown| {
-            let warning = |gateway: &Gateway| {
-                format!(
-                    "\n\n{} POINT are out of reach: the gateway {} may not pay out",
-                    format_point_amount(gateway.attested),
-                    gateway.account.address()
-                )
-            };
-            describe_reserve_backing(&shown.backing, &labels)
-                + &String::from_iter(shown.unreachable.iter().map(warning))
-        },
-    )
-}
-
-async fn list_withdrawals(
-    context: &Context,
-    chain: &ChainClient,
-    gateway: AccountArg,
-    holder: Option<AccountArg>,
-) -> Outcome {
-    let holder = holder.map(account_id_of).transpose()?;
-    let gateway = chain.member(&account_id_of(gateway)?).await?.account;
-
-    let fetch = async |from| {
-        Ok(chain
-            .run_query(queries::Withdrawals {
-                gateway,
-                from,
-                holder,
-            })
-            .await?)
-    };
-    let row = |Withdrawal {
-                   id,
-                   units,
-                   fee,
-                   until_ms,
-                   reference,
-                   holder,
-               }: &Withdrawal| {
-        let reference = reference.escape_debug().to_string();
-        vec![
-            id.to_string(),
-            format_point_amount(*units),
-            format_point_amount(*fee),
-            format_timestamp(*until_ms),
-            reference,
-            holder.address(),
-        ]
-    };
-
-    let columns = &["id", "amount", "fee", "deadline", "reference", "holder"];
-    PagedListing::new(context.format, columns)
-        .print_all_by_id(fetch, |open: &Withdrawal| open.id, row)
-        .await
-}
-
 pub(crate) async fn run(
     context: &Context,
     chain: &ChainClient,
@@ -362,34 +407,34 @@ pub(crate) async fn run(
         ReserveCommand::Withdrawals { gateway, holder } => {
             return list_withdrawals(context, chain, gateway, holder).await;
         }
-        ReserveCommand::Attest {
-            account,
-            money:
-                DepositOrWithdrawalArgs {
-                    amount,
-                    reference,
-                    execute,
-                },
-        } => (
-            Act::Attest {
-                to: account.checked_account_id(chain).await?,
-                units: amount,
-                reference,
-            },
+        ReserveCommand::Attest { account, money } => {
+            let to = account.checked_account_id(chain).await?;
+            (money.attestation(to), money.execute)
+        }
+        ReserveCommand::Withdraw(args) => return withdraw(context, chain, args).await,
+        ReserveCommand::Currency {
+            currency,
+            held: units,
             execute,
-        ),
-        ReserveCommand::Withdraw {
-            gateway,
-            money:
-                DepositOrWithdrawalArgs {
-                    amount,
-                    reference,
-                    execute,
-                },
+        } => {
+            let held = Money { currency, units };
+            (Act::NameCurrency { held }, execute)
+        }
+        ReserveCommand::TopUp(args) => {
+            args.into_action(|money, reference| Act::TopUp { money, reference })
+        }
+        ReserveCommand::TakeSurplus(args) => {
+            args.into_action(|money, reference| Act::TakeSurplus { money, reference })
+        }
+        ReserveCommand::Transfer {
+            to,
+            amount: units,
+            reference,
+            execute,
         } => (
-            Act::Withdraw {
-                gateway: account_id_of(gateway)?,
-                units: amount,
+            Act::Transfer {
+                to,
+                units,
                 reference,
             },
             execute,
@@ -470,7 +515,7 @@ pub(crate) async fn run(
         ReserveCommand::Pay {
             withdrawal,
             execute,
-        } => (Act::Pay { withdrawal }, execute),
+        } => return pay_withdrawal(context, chain, withdrawal, &execute).await,
         ReserveCommand::Decline {
             withdrawal,
             execute,

@@ -10,6 +10,7 @@ use wmall_ledger::{decode, encode};
 
 use super::merchant::{MerchantActionArgs, MerchantArg, parse_point_amount};
 use super::statement::ShownSettlement;
+use crate::cmd::chain::amount::shown_currency;
 use crate::cmd::chain::prelude::*;
 
 /// The first bytes of a proof file.
@@ -134,6 +135,9 @@ async fn list_statements(
 ) -> Outcome {
     let (member, deposit) = fetch_member_and_deposit(chain, merchant).await?;
 
+    let currency = shown_currency(chain).await;
+    let row = |shown: &ShownSettlement| shown.table_row(currency.as_ref());
+
     let mut listing = PagedListing::new(context.format, ShownSettlement::TABLE_COLUMNS);
     let mut from = 1;
     while from < deposit.open.number {
@@ -144,17 +148,11 @@ async fn list_statements(
         let mut page: Vec<Statement> = chain.run_query(query).await?;
         page.retain(|statement| (from..deposit.open.number).contains(&statement.period.number));
 
-        listing.print_page(
-            &Vec::from_iter(page.iter().map(ShownSettlement::from)),
-            ShownSettlement::table_row,
-        )?;
+        listing.print_page(&Vec::from_iter(page.iter().map(ShownSettlement::from)), row)?;
         from = page.last().map_or(u32::MAX, |last| last.period.number + 1);
     }
 
-    listing.print_page(
-        &[ShownSettlement::from(&deposit.open)],
-        ShownSettlement::table_row,
-    )?;
+    listing.print_page(&[ShownSettlement::from(&deposit.open)], row)?;
     listing.end()
 }
 
@@ -298,7 +296,7 @@ fn verify_exported_statement(context: &Context, file: &Path, genesis: Option<Pat
     }
 
     context.print_notice(format!("verified: the statement is as of block {height}"));
-    context.format.print(&shown, ShownSettlement::describe)
+    context.format.print(&shown, |shown| shown.describe(None))
 }
 
 pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcome {
@@ -349,12 +347,20 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
                 }
             };
 
-            return context.format.print(&shown, ShownSettlement::describe);
+            let currency = shown_currency(chain).await;
+            return context
+                .format
+                .print(&shown, |shown| shown.describe(currency.as_ref()));
         }
         SettlementCommand::Disputes => {
             let disputed: Vec<Statement> = chain.run_query(queries::DisputedStatements {}).await?;
+            let currency = shown_currency(chain).await;
             let row = |(shown, statement): (&ShownSettlement, &Statement)| {
-                [shown.table_row(), vec![statement.period.merchant.address()]].concat()
+                [
+                    shown.table_row(currency.as_ref()),
+                    vec![statement.period.merchant.address()],
+                ]
+                .concat()
             };
             return context.format.print(
                 &Vec::from_iter(disputed.iter().map(ShownSettlement::from)),

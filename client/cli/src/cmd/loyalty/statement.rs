@@ -3,10 +3,11 @@
 //! `wmall settlement verify` renders an export again to compare it, so the JSON and the CSV are part of the proof's
 //! format: changing them needs a new version of the proof file.
 
+use wmall_chain_runtime::currencies::Currency;
 use wmall_chain_runtime::settlement::{Liability, LineKind, Period, Statement};
 use wmall_till::{inert, spreadsheet};
 
-use super::merchant::format_point_amount;
+use super::merchant::{format_point_amount, parse_point_amount};
 use crate::cmd::chain::prelude::*;
 
 /// One line of a merchant's settlement statement: the number and total amount of one kind of credit
@@ -114,12 +115,23 @@ impl From<&Statement> for ShownSettlement {
     }
 }
 
+/// Rewrites an amount of the export format, such as `-2.5000`, with a currency's symbol and decimals.
+fn with_symbol(amount: &str, currency: Option<&Currency>) -> String {
+    let digits = amount.trim_start_matches('-');
+    let sign = &amount[..amount.len() - digits.len()];
+
+    match currency.zip(parse_point_amount(digits).ok()) {
+        Some((currency, units)) => format!("{sign}{}", currency.show(units)),
+        None => amount.into(),
+    }
+}
+
 impl ShownSettlement {
     pub(crate) const TABLE_COLUMNS: &[&str] = &[
         "merchant", "period", "from", "until", "net", "state", "dispute",
     ];
 
-    pub(crate) fn table_row(&self) -> Vec<String> {
+    pub(crate) fn table_row(&self, currency: Option<&Currency>) -> Vec<String> {
         let [name, dispute] =
             [&self.name, self.dispute.as_deref().unwrap_or_default()].map(sanitize_for_terminal);
         vec![
@@ -127,7 +139,7 @@ impl ShownSettlement {
             self.period.to_string(),
             format_timestamp(self.from_ms),
             format_timestamp(self.until_ms),
-            self.net.clone(),
+            with_symbol(&self.net, currency),
             self.state.into(),
             dispute,
         ]
@@ -169,7 +181,7 @@ impl ShownSettlement {
             .filter_map(|(name, text)| Some((name, text?)))
     }
 
-    pub(crate) fn describe(&self) -> String {
+    pub(crate) fn describe(&self, currency: Option<&Currency>) -> String {
         let head = [
             (
                 "merchant",
@@ -186,9 +198,15 @@ impl ShownSettlement {
             ),
         ];
 
+        let rows = self.amount_rows().map(|mut row| {
+            row[2] = with_symbol(&row[2], currency);
+            row
+        });
+        let unit = currency.map_or("point", |_| "amount");
+
         format_fields(head.into_iter().chain(self.status_fields()))
             + "\n"
-            + &format_table(&["item", "count", "point"], self.amount_rows())
+            + &format_table(&["item", "count", unit], rows)
     }
 
     pub(crate) fn to_csv(&self) -> std::io::Result<Vec<u8>> {

@@ -6,6 +6,7 @@ use wmall_chain_runtime::mall::{
 use wmall_proto::{BucketName, FileId};
 use wmall_till::{Catalogue, CatalogueColumns, CatalogueTotals, Findings, Updated};
 
+use super::prices::ShopPricesArgs;
 use crate::cmd::chain::prelude::*;
 use crate::cmd::loyalty::merchant::{MerchantArg, format_point_amount, resolve_merchant_account};
 use crate::cmd::loyalty::till::{
@@ -71,7 +72,7 @@ pub(crate) struct ImportedCatalogue {
 }
 
 impl ImportedCatalogue {
-    fn describe(&self) -> String {
+    fn describe(&self, unit: &str) -> String {
         let CatalogueTotals {
             variants,
             duplicates,
@@ -102,7 +103,7 @@ impl ImportedCatalogue {
                 (
                     "stock",
                     format!(
-                        "{stock} units, worth {} POINT",
+                        "{stock} units, worth {} {unit}",
                         format_point_amount(*stock_value)
                     ),
                 )
@@ -142,6 +143,7 @@ pub(super) async fn import_catalogue(context: &Context, args: ImportArgs) -> Out
     report_import_problems(context, &args.file, &catalogue.findings)?;
 
     let mut products = None;
+    let mut unit = String::from("in the shop's currency");
     if let Some(key) = args.key.filter(|_| !args.dry_run) {
         let key = load_key_file(&key)?;
         let chain = context.chain_client()?;
@@ -159,10 +161,13 @@ pub(super) async fn import_catalogue(context: &Context, args: ImportArgs) -> Out
             Some(bucket) => Some((context.connect().await?, bucket)),
             None => None,
         };
-        let current = chain.catalogue(merchant).await?;
+        let prices = chain.price_list(merchant).await?;
+        unit = prices.currency().map_or("POINT", |one| &one.code).into();
+
+        let current = prices.catalogue().await?;
         products = Some(
             catalogue
-                .send((&chain, store.as_ref()), (&key, merchant), &current)
+                .send_in_shop_currency(&prices, store.as_ref(), &key, &current)
                 .await
                 .map_err(failed)?,
         );
@@ -174,7 +179,7 @@ pub(super) async fn import_catalogue(context: &Context, args: ImportArgs) -> Out
             products,
             findings: catalogue.findings,
         },
-        ImportedCatalogue::describe,
+        |imported| imported.describe(&unit),
     )
 }
 
@@ -196,11 +201,10 @@ fn format_purchase_limit(variant: &OfferedVariant) -> String {
 pub(super) async fn list_products(
     context: &Context,
     chain: &ChainClient,
-    merchant: &MerchantArg,
+    args: &ShopPricesArgs,
 ) -> Outcome {
-    let all = chain
-        .catalogue(merchant.resolve_account(chain).await?)
-        .await?;
+    let prices = args.open(context, chain).await?;
+    let all = prices.catalogue().await?;
     context.format.print(&all, |all| {
         let rows = all.iter().flat_map(
             |Offer {
@@ -216,10 +220,7 @@ pub(super) async fn list_products(
                     [
                         &[product.id.to_string()][..],
                         &texts,
-                        &[
-                            format_point_amount(variant.price),
-                            format_purchase_limit(variant),
-                        ],
+                        &[prices.format(variant.price), format_purchase_limit(variant)],
                         &counts,
                     ]
                     .concat()

@@ -9,6 +9,7 @@ mod inventory;
 pub(crate) mod message;
 pub(crate) mod order;
 pub(crate) mod policy;
+mod prices;
 mod promotions;
 mod providers;
 pub(crate) mod reports;

@@ -5,20 +5,16 @@ use wmall_chain_runtime::credentials::PurposeId;
 use wmall_chain_runtime::mall::{Act, DeliveryMethod, Policy, Verification};
 use wmall_chain_runtime::mall::{SHOP_RULES, ShopRules};
 
+use super::prices::ShopPricesArgs;
 use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::trimmed;
-use crate::cmd::loyalty::merchant::{
-    MerchantActionArgs, MerchantArg, format_point_amount, parse_percent_as_bps, parse_point_amount,
-};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, parse_percent_as_bps, parse_point_amount};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyCommand {
-    /// Show a shop's delivery methods, locations and conditions, proven.
+    /// Show a shop's delivery methods, locations and conditions, proven unless the fees are converted.
     #[command(after_help = "wmall mall policy show TEA")]
-    Show {
-        /// Symbol of the merchant's points, or its address.
-        merchant: MerchantArg,
-    },
+    Show(ShopPricesArgs),
     /// Add a delivery method, or change the given terms of the one with this name.
     #[command(
         after_help = "wmall mall policy delivery Post --fee 3.50 --free-from 50 --key shop.key"
@@ -26,7 +22,7 @@ pub(crate) enum PolicyCommand {
     Delivery {
         /// The name that buyers choose.
         name: String,
-        /// POINT per order.
+        /// The fee per order, in the shop's currency.
         #[arg(long, value_name = "AMOUNT", value_parser = parse_point_amount)]
         fee: Option<u64>,
         /// The price of the goods, after any coupon, from which there is no fee.
@@ -132,10 +128,10 @@ pub(crate) struct ShownPolicy {
     rules: ShopRules,
 }
 
-async fn show_policy(context: &Context, chain: &ChainClient, merchant: &MerchantArg) -> Outcome {
-    let merchant = merchant.resolve_account(chain).await?;
-    let policy = chain.shop_policy(&merchant).await?;
-    let rules = fetch_shop_rules(chain, &merchant).await?;
+async fn show_policy(context: &Context, chain: &ChainClient, args: &ShopPricesArgs) -> Outcome {
+    let prices = args.open(context, chain).await?;
+    let policy = prices.policy().await?;
+    let rules = fetch_shop_rules(chain, &prices.merchant()).await?;
 
     let mut buyers = "anyone".to_string();
     if let Some(Verification {
@@ -221,8 +217,10 @@ async fn show_policy(context: &Context, chain: &ChainClient, merchant: &Merchant
                 vec![
                     sanitize_for_terminal(&one.name),
                     kind.into(),
-                    format_point_amount(one.fee),
-                    one.free_from.map(format_point_amount).unwrap_or_default(),
+                    prices.format(one.fee),
+                    one.free_from
+                        .map(|least| prices.format(least))
+                        .unwrap_or_default(),
                     format_location(&one.location),
                 ]
             };
@@ -248,7 +246,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
     use PolicyCommand::{Delivery, Location, Rules, SecondLevel, Show, Verify};
 
     let acting = match &command {
-        Show { merchant } => return show_policy(context, chain, merchant).await,
+        Show(args) => return show_policy(context, chain, args).await,
         Rules {
             return_voids_coupon,
             only_invited_referrers,
@@ -277,7 +275,8 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
     };
 
     let merchant = acting.resolve_merchant(chain).await?;
-    let mut policy = chain.shop_policy(&merchant).await?;
+    let prices = chain.price_list(merchant).await?;
+    let mut policy = prices.policy().await?;
 
     match command {
         Delivery {
@@ -356,13 +355,13 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
             }
         }
         SecondLevel { percent, .. } => policy.second_level_bps = percent,
-        Show { .. } | Rules { .. } | Location { .. } => {}
+        Show(_) | Rules { .. } | Location { .. } => {}
     }
 
     sign_and_send_transaction(
         context,
         chain,
-        Act::SetPolicy { merchant, policy }.body(),
+        prices.action(Act::SetPolicy { merchant, policy }).body(),
         &acting.execute,
     )
     .await

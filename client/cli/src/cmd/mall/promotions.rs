@@ -1,14 +1,12 @@
 //! `wmall mall sale` and `wmall mall coupon`: manage a shop's temporary sale prices and its
 //! coupons.
 
-use wmall_chain_runtime::Part;
 use wmall_chain_runtime::mall::{Act, Coupon, Discount, IssuedCoupon, Markdown, Query, SalePrice};
 use wmall_till::{Moment, parse_discount};
 
+use super::prices::{ShopPricesArgs, ShownPrices};
 use crate::cmd::chain::prelude::*;
-use crate::cmd::loyalty::merchant::{
-    MerchantActionArgs, MerchantArg, format_point_amount, parse_point_amount,
-};
+use crate::cmd::loyalty::merchant::{MerchantActionArgs, parse_point_amount};
 
 #[derive(Debug, Args)]
 pub(crate) struct SalePriceArgs {
@@ -32,7 +30,7 @@ pub(crate) struct SalePriceArgs {
 pub(crate) struct CouponArgs {
     /// What buyers type. Its case does not matter.
     code: String,
-    /// A percentage of the goods such as 10%, or an amount of POINT.
+    /// A percentage of the goods such as 10%, or an amount in the shop's currency.
     #[arg(long, value_parser = parse_discount)]
     discount: Option<Discount>,
     /// The lowest price of the goods.
@@ -102,10 +100,7 @@ pub(crate) enum CouponCommand {
     },
     /// List a shop's coupons with their uses, as one validator reports them.
     #[command(after_help = "wmall mall coupon ls TEA")]
-    Ls {
-        /// Symbol of the merchant's points, or its address.
-        merchant: MerchantArg,
-    },
+    Ls(ShopPricesArgs),
 }
 
 pub(super) async fn set_sale_prices(
@@ -142,14 +137,19 @@ pub(super) async fn set_sale_prices(
         .collect::<Result<_, String>>()
         .map_err(Failure::usage)?;
 
-    let act = Act::SetSales {
-        merchant: args.acting.resolve_merchant(chain).await?,
+    let merchant = args.acting.resolve_merchant(chain).await?;
+    let prices = chain.price_list(merchant).await?;
+    let act = prices.action(Act::SetSales {
+        merchant,
         markdowns,
-    };
+    });
     sign_and_send_transaction(context, chain, act.body(), &args.acting.execute).await
 }
 
-fn coupon_row(IssuedCoupon { coupon, uses, .. }: &IssuedCoupon) -> Vec<String> {
+fn coupon_row(
+    prices: &ShownPrices<'_>,
+    IssuedCoupon { coupon, uses, .. }: &IssuedCoupon,
+) -> Vec<String> {
     let [max_uses, per_buyer] = [coupon.max_uses, coupon.per_buyer]
         .map(|limit| limit.map(|limit| limit.to_string()).unwrap_or_default());
     let from = if coupon.from_ms == 0 {
@@ -157,12 +157,11 @@ fn coupon_row(IssuedCoupon { coupon, uses, .. }: &IssuedCoupon) -> Vec<String> {
     } else {
         format_timestamp(coupon.from_ms)
     };
-    let discount = Part::from(coupon.discount).to_string();
 
     vec![
         sanitize_for_terminal(&coupon.code),
-        discount,
-        format_point_amount(coupon.min_total),
+        prices.format_discount(coupon.discount),
+        prices.format(coupon.min_total),
         from,
         format_timestamp(coupon.until_ms),
         uses.to_string(),
@@ -179,11 +178,12 @@ pub(super) async fn run_coupon_command(
     let (act, acting) = match command {
         CouponCommand::Set(args) => {
             let merchant = args.acting.resolve_merchant(chain).await?;
+            let prices = chain.price_list(merchant).await?;
             let known: Option<IssuedCoupon> = chain
-                .mall(Query::Coupon {
+                .mall(prices.query(Query::Coupon {
                     merchant,
                     code: args.code.clone(),
-                })
+                }))
                 .await?;
 
             let coupon = args
@@ -192,7 +192,10 @@ pub(super) async fn run_coupon_command(
                     Failure::usage("a new coupon needs a discount and a last day")
                         .hint("give --discount and --to")
                 })?;
-            (Act::SetCoupon { merchant, coupon }, args.acting)
+            (
+                prices.action(Act::SetCoupon { merchant, coupon }),
+                args.acting,
+            )
         }
         CouponCommand::End { code, acting } => (
             Act::EndCoupon {
@@ -201,14 +204,14 @@ pub(super) async fn run_coupon_command(
             },
             acting,
         ),
-        CouponCommand::Ls { merchant } => {
-            let merchant = merchant.resolve_account(chain).await?;
+        CouponCommand::Ls(args) => {
+            let prices = args.open(context, chain).await?;
             let fetch = async |last: Option<IssuedCoupon>| {
                 Ok(chain
-                    .mall(Query::Coupons {
-                        merchant,
+                    .mall(prices.query(Query::Coupons {
+                        merchant: prices.merchant(),
                         after: last.map(|last| last.coupon.code),
-                    })
+                    }))
                     .await?)
             };
 
@@ -223,7 +226,7 @@ pub(super) async fn run_coupon_command(
                 "per buyer",
             ];
             return PagedListing::new(context.format, columns)
-                .print_all_by_cursor(fetch, coupon_row)
+                .print_all_by_cursor(fetch, |coupon| coupon_row(&prices, coupon))
                 .await;
         }
     };

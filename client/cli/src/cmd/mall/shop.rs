@@ -8,10 +8,12 @@ use super::catalogue::{self, ImportArgs, SearchArgs, format_rating};
 use super::customers::{self, CustomerCommand, RatingArgs};
 use super::inventory::{self, InventoryCommand};
 use super::policy::{self, PolicyCommand};
+use super::prices::ShopPricesArgs;
 use super::promotions::{self, CouponCommand, SalePriceArgs};
 use super::reports::{self, ReportCommand, SalesReportArgs};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::trimmed;
+use crate::cmd::loyalty::currency::{CurrencyChoice, parse_currency_or_point};
 use crate::cmd::loyalty::merchant::{
     MerchantActionArgs, MerchantArg, format_point_amount, parse_percent_as_bps,
 };
@@ -67,6 +69,17 @@ pub(crate) enum MallCommand {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantArg,
     },
+    /// Choose the currency of your prices, delivery fees, coupons and tills.
+    ///
+    /// Existing amounts keep their numbers, so a shop with products is closed until you open it again.
+    #[command(after_help = "wmall mall currency SGD --key shop.key")]
+    Currency {
+        /// Code of a listed currency, or POINT.
+        #[arg(value_name = "CODE", value_parser = parse_currency_or_point)]
+        currency: CurrencyChoice,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
     /// Save the secret that opens delivery addresses, for the staff that ships orders.
     #[command(after_help = "wmall mall secret --key shop.key -O address.secret")]
     Secret {
@@ -85,10 +98,7 @@ pub(crate) enum MallCommand {
     Import(ImportArgs),
     /// List a shop's variants with their list prices and main stock, as one validator reports them.
     #[command(after_help = "wmall mall ls TEA")]
-    Ls {
-        /// Symbol of the merchant's points, or its address.
-        merchant: MerchantArg,
-    },
+    Ls(ShopPricesArgs),
     /// Change the main stock of a variant.
     #[command(after_help = "wmall mall stock MUG --add 50 --reference delivery-7 --key shop.key")]
     Stock {
@@ -220,6 +230,39 @@ async fn open_shop(context: &Context, chain: &ChainClient, args: OpenShopArgs) -
     sign_and_send_transaction(context, chain, Act::Open(terms).body(), &args.execute).await
 }
 
+async fn set_currency(
+    context: &Context,
+    chain: &ChainClient,
+    CurrencyChoice(currency): CurrencyChoice,
+    execute: &ExecuteArgs,
+) -> Outcome {
+    sign_and_send_transaction(
+        context,
+        chain,
+        Act::SetCurrency { currency }.body(),
+        execute,
+    )
+    .await?;
+
+    let merchant = execute.load_signing_key()?.account();
+    let shop = chain.latest_entry(&SHOPS, &merchant).await.ok().flatten();
+    if shop.is_some_and(|shop| !shop.is_open) {
+        context.print_notice(
+            "note: the shop is closed; correct its prices, delivery fees and coupons, then run `wmall mall open`",
+        );
+    }
+    Ok(())
+}
+
+/// A shop with its currency.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ShownShop {
+    #[serde(flatten)]
+    shop: Shop,
+    /// The foreign currency in which the shop states its prices, if any.
+    currency: Option<String>,
+}
+
 async fn show_shop(context: &Context, chain: &ChainClient, merchant: &MerchantArg) -> Outcome {
     let shop = chain.shop(&merchant.resolve_account(chain).await?).await?;
     let earned = match shop.terms.earn {
@@ -247,18 +290,23 @@ async fn show_shop(context: &Context, chain: &ChainClient, merchant: &MerchantAr
         }
     };
 
+    let prices = chain.price_list(shop.merchant).await?;
+    let currency = prices.currency().map(|currency| currency.code.clone());
+
     context.format.print(
-        &shop,
-        |Shop {
-             merchant,
-             stake,
-             terms,
-             ratings,
-             ..
-         }| {
+        &ShownShop { shop, currency },
+        |ShownShop { shop, currency }| {
+            let Shop {
+                merchant,
+                stake,
+                terms,
+                ratings,
+                ..
+            } = shop;
             format_fields([
                 ("merchant", merchant.address()),
                 ("state", state.clone()),
+                ("prices in", currency.clone().unwrap_or("POINT".into())),
                 ("stake", format!("{} POINT", format_point_amount(*stake))),
                 ("rating", format_rating(*ratings)),
                 ("buyers earn", earned),
@@ -301,9 +349,10 @@ pub(crate) async fn run(context: &Context, command: MallCommand) -> Outcome {
             Ok(())
         }
         MallCommand::Import(args) => catalogue::import_catalogue(context, args).await,
-        MallCommand::Ls { merchant } => {
-            catalogue::list_products(context, &chain()?, &merchant).await
+        MallCommand::Currency { currency, execute } => {
+            set_currency(context, &chain()?, currency, &execute).await
         }
+        MallCommand::Ls(args) => catalogue::list_products(context, &chain()?, &args).await,
         MallCommand::Stock {
             sku,
             change: StockChangeArgs { add, remove, set },

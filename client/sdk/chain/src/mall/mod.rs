@@ -3,4 +3,5 @@
 pub(crate) mod checkout;
 pub(crate) mod delivery;
 pub(crate) mod orders;
+pub(crate) mod prices;
 mod selling;

@@ -101,17 +101,26 @@ impl ChainClient {
     ///
     /// [`ChainError::Refused`] if the shop has more than a million products.
     pub async fn catalogue(&self, merchant: AccountId) -> Result<Vec<Offer>, ChainError> {
+        self.read_catalogue(merchant, |page| page).await
+    }
+
+    /// Reads all pages of a catalogue. `wrap` can change the query of each page.
+    pub(super) async fn read_catalogue(
+        &self,
+        merchant: AccountId,
+        wrap: impl Fn(Query) -> Query,
+    ) -> Result<Vec<Offer>, ChainError> {
         let mut all = Vec::<Offer>::new();
         while all.len() <= MAX_CATALOGUE_PRODUCTS {
             let from = all
                 .last()
                 .map_or(0, |last| last.product.id.saturating_add(1));
             let page: Vec<Offer> = self
-                .mall(Query::Catalogue {
+                .mall(wrap(Query::Catalogue {
                     merchant,
                     from,
                     at_ms: now_ms(),
-                })
+                }))
                 .await?;
             if page.is_empty() {
                 return Ok(all);

@@ -16,6 +16,8 @@ use crate::planner::error::Rejection;
 
 impl ChainClient {
     /// Returns a shop's newest policy, proven. To change it, send it back in the action `SetPolicy`.
+    /// The fees of a shop with a [foreign currency](Self::price_list) are converted at the rate of the
+    /// policy's last change.
     ///
     /// # Errors
     ///

@@ -98,6 +98,8 @@ impl FromStr for CatalogueColumns {
 pub(super) struct CatalogueRow {
     pub(super) sku: String,
     pub(super) price: Option<u64>,
+    /// `POINT` or a currency's code, if the price names one.
+    pub(super) unit: Option<String>,
     pub(super) stock: Option<u32>,
     /// The variant's purchase limit. `None` keeps the current limit, and `Some(None)` removes it.
     pub(super) limit: Option<Option<u32>>,
@@ -196,7 +198,7 @@ fn parse_row(
 ) -> Result<CatalogueRow, String> {
     let [
         sku,
-        _,
+        price_text,
         _,
         limit_text,
         _,
@@ -221,6 +223,10 @@ fn parse_row(
             PRICE_DIVISOR,
             "the price is negative or too large, or has more than 4 decimals",
         )?,
+        unit: price_text
+            .split(|letter: char| !letter.is_ascii_uppercase())
+            .find(|word| word.len() >= 3)
+            .map(|word| word.replace("RMB", "CNY")),
         stock: divide_exactly(
             stock,
             COUNT_DIVISOR,

@@ -16,8 +16,8 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::KeyFile;
-use wmall_chain_runtime::mall::{Act, MAX_LISTINGS, Offer};
-use wmall_client::{ChainClient, Client};
+use wmall_chain_runtime::mall::{Act, Listing, MAX_LISTINGS, Offer};
+use wmall_client::{ChainClient, Client, PriceList};
 use wmall_ledger::{AccountId, encode};
 use wmall_proto::BucketName;
 
@@ -28,6 +28,7 @@ use self::plan::{MediaIds, plan_listings};
 use crate::amount::DecimalMark;
 use crate::error::{TillError, invalid_line_error, quoted_excerpt};
 use crate::findings::Findings;
+use crate::language::tr;
 use crate::text::FileOptions;
 
 /// No more products are added to a transaction once it reaches this size.
@@ -129,6 +130,34 @@ impl Catalogue {
         plan_listings(&self.rows, current, &MediaIds::default()).map(drop)
     }
 
+    /// Checks that a shop with a foreign currency gets no price that names another currency.
+    ///
+    /// # Errors
+    ///
+    /// [`TillError::Invalid`] with the first such line.
+    pub fn check_currency(&self, prices: &PriceList<'_>) -> Result<(), TillError> {
+        let Some(own) = prices.currency() else {
+            return Ok(());
+        };
+
+        let mut stated = self
+            .rows
+            .iter()
+            .filter_map(|(line, row)| Some((line, row.unit.as_ref()?)));
+        match stated.find(|(_, unit)| **unit != own.code) {
+            Some((line, unit)) => Err(invalid_line_error(
+                *line,
+                tr!(
+                    "the price is in {}, but the shop's currency is {}",
+                    unit,
+                    own.code
+                ),
+                "convert the prices to the shop's currency",
+            )),
+            None => Ok(()),
+        }
+    }
+
     /// Stores the descriptions and images in `store`, and lists the products that differ from `current`. `key` belongs
     /// to the merchant or its finance staff.
     ///
@@ -140,6 +169,39 @@ impl Catalogue {
         (chain, store): (&ChainClient, Option<&(Client, BucketName)>),
         (key, merchant): (&KeyFile, AccountId),
         current: &[Offer],
+    ) -> Result<Updated, TillError> {
+        let list = |products| Act::List { merchant, products };
+        self.send_with(chain, store, key, current, list).await
+    }
+
+    /// Like [`Self::send`], for a file whose prices are in the shop's own currency. `current` comes from
+    /// [`PriceList::catalogue`].
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::send`].
+    pub async fn send_in_shop_currency(
+        &self,
+        prices: &PriceList<'_>,
+        store: Option<&(Client, BucketName)>,
+        key: &KeyFile,
+        current: &[Offer],
+    ) -> Result<Updated, TillError> {
+        self.check_currency(prices)?;
+
+        let merchant = prices.merchant();
+        let list = |products| prices.action(Act::List { merchant, products });
+        self.send_with(prices.chain(), store, key, current, list)
+            .await
+    }
+
+    async fn send_with(
+        &self,
+        chain: &ChainClient,
+        store: Option<&(Client, BucketName)>,
+        key: &KeyFile,
+        current: &[Offer],
+        list: impl Fn(Vec<Listing>) -> Act,
     ) -> Result<Updated, TillError> {
         self.check(current)?;
         let files = media::upload_media(&self.rows, store, self.directory.as_deref()).await?;
@@ -157,7 +219,7 @@ impl Catalogue {
                 products.push(listing);
             }
             chain
-                .mall_act(key, &Act::List { merchant, products })
+                .mall_act(key, &list(products))
                 .await
                 .map_err(|source| TillError::Listing { line, source })?;
         }

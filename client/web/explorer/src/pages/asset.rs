@@ -13,12 +13,13 @@ use wmall_ledger::{AccountId, Receipt, decode};
 use wmall_pages::{Block, Cell, Document, Plot, Shape, show_time};
 use wmall_runtime::clock::now_ms;
 
+use super::currencies::add_currency_sections;
 use super::path::paginate;
 use crate::cells::{self, badge, empty_cell, variant_label};
 use crate::error::{Result, not_found, translate_as_sentence};
 use crate::http::Params;
 use crate::language::{tr, translate_text};
-use crate::names::Asset;
+use crate::names::{Asset, format_with_separators};
 use crate::site::Visit;
 use crate::words::{format_bps_as_percent, format_point_price};
 
@@ -369,9 +370,12 @@ pub(super) async fn asset_page(visit: &Visit<'_>, name: &str) -> Result<Document
                 Block::Links(links),
             ],
         );
-        return Ok(backing.into_iter().fold(page, |page, backing| {
-            add_backing_sections(visit, page, backing)
-        }));
+        return match backing {
+            Some(backing) => {
+                add_currency_sections(visit, add_backing_sections(visit, page, backing)).await
+            }
+            None => Ok(page),
+        };
     };
 
     let market = MerchantRateAndDeposit::load(visit, program).await?;
@@ -380,6 +384,15 @@ pub(super) async fn asset_page(visit: &Visit<'_>, name: &str) -> Result<Document
         ("deposit", market.deposit_cell()),
         ("coverage", market.coverage_cell()),
     ]);
+    if !names.currencies.foreign.is_empty()
+        && let Some(stated) = visit.site.chain.foreign_rate(asset.id).await?
+    {
+        let price = format_with_separators(stated.rate.at(now_ms()).price, PRICE_DECIMALS);
+        facts.push((
+            "stated_as",
+            Cell::text(format!("{price} {}", stated.currency)),
+        ));
+    }
     facts.push(("issuer_address", cells::id_cell(program.merchant.address())));
     facts.push((
         "under_member_numbers",

@@ -6,6 +6,7 @@ mod block;
 mod chain;
 mod contracts;
 mod council;
+mod currencies;
 mod equity;
 pub(crate) mod history;
 mod loyalty;

@@ -21,6 +21,8 @@ impl Module for KeysModule {
 
     fn run(SetKeys { keys, threshold }: SetKeys, context: &mut Context<'_, '_>) -> Outcome {
         let account = context.sender;
+        crate::equity::check_may_change_keys(context, &account)?;
+
         let retires_a_key = context.is_rule_active(Rule::KeyReplacement)
             && context
                 .account(&account)

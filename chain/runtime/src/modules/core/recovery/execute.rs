@@ -7,6 +7,7 @@ use wmall_ledger::council;
 use super::error::Error;
 use super::parameters::DELAY;
 use super::state::{GUARDIANS_AND_REQUESTS, Guardians, KeyRequest, MAX_GUARDIANS, Protection};
+use crate::equity::check_may_change_keys;
 use crate::gov::LOCKED;
 use crate::keys::KeyReplaced;
 use crate::members;
@@ -66,6 +67,7 @@ pub(super) fn replace_key(
     key: PublicKey,
     notice: &KeyReplaced,
 ) -> Outcome {
+    check_may_change_keys(context, &notice.account)?;
     context
         .replace_key(&notice.account, key)
         .map_err(|_| Code::BadKeys)?;
@@ -121,6 +123,7 @@ pub(super) fn request_key_replacement(
     account: &AccountId,
     key: PublicKey,
 ) -> Outcome {
+    check_may_change_keys(context, account)?;
     let by = context.sender;
     let mut protection = load_guardians_and_requests(context, account);
     let Protection {
@@ -220,6 +223,7 @@ fn has_acted_as_member(context: &Context<'_, '_>, account: &AccountId) -> Outcom
                 .is_some_and(|gateway| gateway.today > 0)
             || context
                 .get(&LOCKED, account)
+                .filter(|lock| !crate::gov::has_been_consumer(context, account, lock))
                 .is_some_and(|lock| lock.locked > 0 || lock.unlock_ms > 0)))
 }
 

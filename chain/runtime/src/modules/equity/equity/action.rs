@@ -3,6 +3,8 @@
 use wmall_ledger::json::HexadecimalList;
 
 use crate::modules::prelude::*;
+use crate::point::describe_point_amount;
+use crate::wmall::describe_wmall_amount;
 
 /// The accounts that receive each share (allocation) of the WMALL supply. The foundation is not
 /// listed, because it has [an account of its own](crate::wmall::foundation).
@@ -27,7 +29,7 @@ pub struct Committee {
     pub threshold: u8,
 }
 
-/// An action of the equity module. All but `Claim` are decisions of the council.
+/// An action of the equity module. All but `Claim`, `AppointChair` and `PayAsChair` are decisions of the council.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "EquityAction")]
@@ -55,6 +57,25 @@ pub enum Act {
     },
     /// Replaces the foundation's committee.
     SetCommittee(Committee),
+    /// Replaces the foundation's committee with one that has a term. Every later committee has one too.
+    ElectCommittee(Committee),
+    /// The foundation's committee appoints its chair, who can pay this much per UTC day. Two limits
+    /// of 0 remove the chair.
+    AppointChair {
+        account: AccountId,
+        #[serde(with = "Decimal")]
+        daily_point: u64,
+        #[serde(with = "Decimal")]
+        daily_wmall: u64,
+    },
+    /// The chair pays POINT or WMALL from the foundation. The reference is optional.
+    PayAsChair {
+        asset: AssetId,
+        to: AccountId,
+        #[serde(with = "Decimal")]
+        units: u64,
+        reference: String,
+    },
 }
 
 impl Act {
@@ -74,6 +95,8 @@ pub(crate) enum Due {
     /// Excludes all module accounts from dividends. Before protocol 4, some of them earned
     /// dividends.
     Migrate,
+    /// The grace period of the foundation's committee has ended.
+    EndTerm,
 }
 
 impl Action for Act {
@@ -108,6 +131,31 @@ impl Action for Act {
                     to
                 )
             }
+            Self::ElectCommittee(committee) => with_committee(
+                say!("[Elect|Elected] the foundation's committee for a term"),
+                committee,
+            ),
+            Self::AppointChair {
+                account,
+                daily_point,
+                daily_wmall,
+            } => say!(
+                "[Appoint|Appointed] {account} as the foundation's chair, for {point} and {wmall} a day",
+                account,
+                point = describe_point_amount(daily_point),
+                wmall = describe_wmall_amount(daily_wmall)
+            ),
+            Self::PayAsChair {
+                asset,
+                to,
+                units,
+                reference,
+            } => say!(
+                "[Pay|Paid] {amount} from the foundation to {to}",
+                amount = describe_amount(asset, units),
+                to
+            )
+            .with_reference(reference),
             Self::SetCommittee(committee) => {
                 with_committee(say!("Set the foundation's committee"), committee)
             }
@@ -129,12 +177,27 @@ impl Action for Act {
                 ]
             }
             Self::Spend { to, .. } => vec![to],
-            Self::List | Self::Claim | Self::SetCommittee(_) => Vec::new(),
+            Self::AppointChair { account, .. } => vec![account],
+            Self::PayAsChair { to, .. } => vec![to, crate::wmall::foundation()],
+            Self::List | Self::Claim | Self::SetCommittee(_) | Self::ElectCommittee(_) => {
+                Vec::new()
+            }
         }
     }
 
     fn electorate(&self) -> Option<Electorate> {
-        matches!(self, Self::Spend { .. } | Self::SetCommittee(_)).then_some(Electorate::Weight)
+        matches!(
+            self,
+            Self::Spend { .. } | Self::SetCommittee(_) | Self::ElectCommittee(_)
+        )
+        .then_some(Electorate::Weight)
+    }
+
+    fn since(&self) -> u16 {
+        match self {
+            Self::ElectCommittee(_) | Self::AppointChair { .. } | Self::PayAsChair { .. } => 5,
+            _ => 0,
+        }
     }
 
     fn is_exit(&self) -> bool {

@@ -19,4 +19,19 @@ errors! {
     NoDividend = 1304, "no_dividend",
         "no dividends have accrued to this account since its last claim",
         "claim again after the next split of the income";
+    CommitteeIsElected = 1305, "committee_is_elected",
+        "the foundation's committee has a term, so only a vote changes its keys",
+        "propose the draft of `wmall equity committee`";
+    NoTerm = 1306, "no_term",
+        "the foundation has no committee whose term or grace period is running",
+        "elect one by proposing the draft of `wmall equity committee --term`";
+    NotCommittee = 1307, "not_committee",
+        "only the foundation's committee appoints its chair",
+        "send the transaction from the foundation's account, with the committee's signatures";
+    NotChair = 1308, "not_chair",
+        "only the chair pays from the foundation by itself",
+        "`wmall equity term` names the chair";
+    AboveChairLimit = 1309, "above_chair_limit",
+        "the payment exceeds the chair's daily limit, or is in neither POINT nor WMALL",
+        "wait for the next UTC day, or have the committee sign the payment";
 }

@@ -2,25 +2,16 @@
 
 use wmall_ledger::{AssetTerms, fee_pot, held};
 
-use super::action::{Beneficiaries, Committee, Due};
+use super::action::{Beneficiaries, Due};
 use super::error::Error;
 use super::parameters::PERIOD;
 use super::state::{GRANTS, Grant};
 use super::vesting::{Allocation, LAST_MONTH, months_after};
 use crate::modules::prelude::*;
 use crate::wmall::{
-    FOUNDATION_ACCOUNT, LISTED, Request, TREASURY_ACCOUNT, UNRELEASED_ACCOUNT, VALIDATORS_ACCOUNT,
-    WMALL, WMALL_DECIMALS, WMALL_SUPPLY, foundation, module_accounts,
+    LISTED, Request, TREASURY_ACCOUNT, UNRELEASED_ACCOUNT, VALIDATORS_ACCOUNT, WMALL,
+    WMALL_DECIMALS, WMALL_SUPPLY, foundation, module_accounts,
 };
-
-pub(super) fn set_foundation_committee(
-    context: &mut Context<'_, '_>,
-    Committee { keys, threshold }: Committee,
-) -> Outcome {
-    context
-        .set_keys_of_pot(FOUNDATION_ACCOUNT, keys, threshold)
-        .map_err(|_| Code::BadKeys.into())
-}
 
 pub(super) fn create_wmall_asset(
     context: &mut Context<'_, '_>,

@@ -1,6 +1,7 @@
 //! The equity module: creates WMALL, releases its allocations, pays dividends, and keeps the treasury.
 
 mod action;
+mod committee;
 mod error;
 mod execute;
 mod income;
@@ -14,18 +15,23 @@ use wmall_ledger::council;
 
 use self::action::Due;
 pub use self::action::{Act, Beneficiaries, Committee};
+pub(crate) use self::committee::check_may_change_keys;
+#[doc(hidden)]
+pub use self::committee::ending_term;
+use self::committee::set_foundation_committee;
 pub(crate) use self::error::Error;
 use self::execute::{
     create_wmall_asset, declare_wmall_listed, pay_from_treasury, release_vested_allocations,
-    schedule_income_split, set_foundation_committee,
+    schedule_income_split,
 };
 pub(crate) use self::income::income_shares;
 pub use self::income::{INCOME_TOTALS, Income};
 pub use self::query::Overview;
 use self::query::{Query, load_equity_overview};
-pub use self::state::{GRANTS, Grant};
+pub use self::state::{COMMITTEE_TERM, Chair, CommitteeTerm, GRANTS, Grant};
 pub use self::vesting::{Allocation, LAST_MONTH, months_after};
 use crate::modules::prelude::*;
+use crate::payments::run_once_per_reference;
 use crate::point::POINT;
 use crate::wmall::{DIVIDENDS_ACCOUNT, LISTED, Request, WMALL};
 
@@ -39,7 +45,7 @@ impl Module for EquityModule {
     const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] =
-        &[&WMALL, &LISTED, &GRANTS, &INCOME_TOTALS];
+        &[&WMALL, &LISTED, &GRANTS, &INCOME_TOTALS, &COMMITTEE_TERM];
     type Act = Act;
     type Due = Due;
     type Event = ();
@@ -50,6 +56,20 @@ impl Module for EquityModule {
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         match act {
             Act::Claim => income::claim_dividends(context),
+            Act::AppointChair {
+                account,
+                daily_point,
+                daily_wmall,
+            } => committee::appoint_chair(context, account, daily_point, daily_wmall),
+            Act::PayAsChair { units: 0, .. } => require(context, false, ZERO_AMOUNT_MESSAGE),
+            Act::PayAsChair {
+                asset,
+                to,
+                units,
+                ref reference,
+            } => run_once_per_reference(context, reference, &act.body(), |context| {
+                committee::pay_as_chair(context, &to, asset, units)
+            }),
             _ if context.sender != council() => Err(Code::NotCouncil.into()),
             Act::Create {
                 symbol,
@@ -67,6 +87,7 @@ impl Module for EquityModule {
                 pay_from_treasury(context, &to, asset, units)
             }
             Act::SetCommittee(committee) => set_foundation_committee(context, committee),
+            Act::ElectCommittee(committee) => committee::start_term(context, committee),
         }
     }
 
@@ -75,6 +96,7 @@ impl Module for EquityModule {
             Due::Release { month } => release_vested_allocations(context, month),
             Due::Migrate if context.get(&WMALL, &()).is_none() => Ok(()),
             Due::Migrate => execute::exclude_module_accounts_from_dividends(context),
+            Due::EndTerm => committee::end_term(context),
             Due::Split => income::split_income(context).map(|()| schedule_income_split(context)),
         }
     }

@@ -3,6 +3,7 @@
 use wmall_ledger::json::HexadecimalList;
 
 use super::candidates::Node;
+use super::classes::{ClassTerms, MemberClass};
 use super::proposals::Motion;
 use crate::modules::prelude::*;
 use crate::wmall::describe_wmall_amount;
@@ -13,9 +14,8 @@ pub const PROPOSAL_PAGE: usize = 25;
 /// The module's name, which is the topic of its events.
 pub(super) const NAME: &str = "gov";
 
-/// An action of the governance module. `Lock`, `SetGroup` and `Answer` can be used while the
-/// council still governs. The others become available when `HandOver` passes its powers to the
-/// members' association.
+/// An action of the governance module. Elections and proposals become available when `HandOver`
+/// passes the council's powers to the members' association.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "GovAction")]
@@ -24,7 +24,7 @@ pub(super) const NAME: &str = "gov";
 pub enum Act {
     /// The council hands its powers to the association for good, which opens the first election.
     HandOver,
-    /// A member locks or unlocks WMALL, so that `units` are locked.
+    /// A member or a certified consumer locks or unlocks WMALL, so that `units` are locked.
     Lock {
         #[serde(with = "Decimal")]
         units: u64,
@@ -39,7 +39,7 @@ pub enum Act {
     /// A merchant registers a follower, a node that follows the chain without voting. It replaces
     /// the merchant's previous follower.
     Follow(Node),
-    /// A member approves these candidates in the open election.
+    /// A voter approves these candidates in the open election.
     Elect { candidates: Vec<AccountId> },
     /// A member or a validator opens a vote. The event `proposed` has its id.
     Propose(Motion),
@@ -65,6 +65,15 @@ pub enum Act {
     /// Votes in a poll that `ProposePoll` opened. The script that counts the poll's ballots defines
     /// the format of `ballot`.
     Cast { proposal: u64, ballot: String },
+    /// The council chooses the issuer whose certificates let consumers vote. Null ends their vote.
+    SetVoterIssuer { issuer: Option<AccountId> },
+    /// The council assigns a member to a class.
+    SetClass {
+        member: AccountId,
+        class: MemberClass,
+    },
+    /// The council replaces the reserved seats and the stake of a class.
+    SetClassTerms(ClassTerms),
 }
 
 impl Act {
@@ -120,6 +129,24 @@ impl Action for Act {
                     address
                 )
             }
+            Self::SetVoterIssuer {
+                issuer: Some(issuer),
+            } => say!("Let consumers vote with certificates from {issuer}", issuer),
+            Self::SetVoterIssuer { issuer: None } => say!("[End|Ended] the consumers' vote"),
+            Self::SetClass { member, class } => say!(
+                "Set the class of {member} to {class}",
+                member,
+                class = Part::from_variant_name(class)
+            ),
+            Self::SetClassTerms(terms) => say!(
+                "[Reserve|Reserved] {count} seats for the class {class}, with a stake of {stake}",
+                count = terms.reserved_seats,
+                class = Part::from_variant_name(terms.class),
+                stake = terms.stake.as_ref().map_or_else(
+                    || message!("the usual amount").into(),
+                    describe_wmall_amount
+                )
+            ),
             Self::Retire => say!("[Retire|Retired] as a candidate"),
             Self::Follow(Node { address, .. }) => {
                 say!("[Add|Added] a follower at {address}", address)
@@ -160,30 +187,38 @@ impl Action for Act {
     }
 
     fn named(self) -> Vec<AccountId> {
-        if let Self::SetGroup { member, .. } = self {
-            vec![member]
-        } else {
-            Vec::new()
+        match self {
+            Self::SetGroup { member, .. } | Self::SetClass { member, .. } => vec![member],
+            Self::SetVoterIssuer { issuer } => issuer.into_iter().collect(),
+            _ => Vec::new(),
         }
     }
 
     fn electorate(&self) -> Option<Electorate> {
-        matches!(self, Self::SetGroup { .. } | Self::Cancel { .. }).then_some(Electorate::Seats)
+        matches!(
+            self,
+            Self::SetGroup { .. }
+                | Self::Cancel { .. }
+                | Self::SetVoterIssuer { .. }
+                | Self::SetClass { .. }
+                | Self::SetClassTerms(_)
+        )
+        .then_some(Electorate::Seats)
     }
 
     fn since(&self) -> u16 {
-        if matches!(
-            self,
-            Self::Cancel { .. } | Self::ProposePoll { .. } | Self::Cast { .. }
-        ) {
-            4
-        } else {
-            0
+        match self {
+            Self::Cancel { .. } | Self::ProposePoll { .. } | Self::Cast { .. } => 4,
+            Self::SetVoterIssuer { .. } | Self::SetClass { .. } | Self::SetClassTerms(_) => 5,
+            _ => 0,
         }
     }
 
     fn is_protective(&self) -> bool {
-        matches!(self, Self::Cancel { .. })
+        matches!(
+            self,
+            Self::Cancel { .. } | Self::SetVoterIssuer { issuer: None }
+        )
     }
 
     fn is_exit(&self) -> bool {

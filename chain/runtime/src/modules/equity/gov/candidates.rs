@@ -3,9 +3,10 @@
 use wmall_ledger::is_address;
 use wmall_rbft::{ChainId, Checker, Signature, Signer, Zip215};
 
+use super::classes::required_stake;
 use super::error::Error;
 use super::locks::{self, Lock};
-use super::parameters::{PENALTY, STAKE};
+use super::parameters::PENALTY;
 use crate::members::require_sender_is_active_member;
 use crate::members::{self, MEMBERS, Role, Status};
 use crate::modules::prelude::*;
@@ -157,7 +158,7 @@ pub(super) fn is_current_or_next_validator(seats: &wmall_ledger::Seats, key: &Pu
 /// different node key.
 pub(super) fn stand_for_election(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> {
     let member = require_sender_is_active_member(context)?.account;
-    let stake = context.parameter(&STAKE);
+    let stake = required_stake(context, &member);
     let mut all = load_candidates(context);
 
     register_node(context, &node, stake)?;

@@ -5,9 +5,11 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::candidates::load_candidates;
+use super::classes::with_reserved_seats_first;
+use super::consumers::require_voter;
 use super::due::Due;
 use super::error::Error;
-use super::locks::{self, Lock};
+use super::locks::{self, BallotOwner, Lock};
 use super::parameters::{BALLOT, MIN_SUPPORT, TERM, TURNOUT};
 use super::rotation::MAX_SEATS;
 use crate::modules::prelude::*;
@@ -27,6 +29,16 @@ const ELECTION_TURNOUT_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "election
 const BY_ELECTION_SEAT_COUNT: Table<(), u8> = Table::new(GOV_MODULE, "vacancies");
 /// The number of validator seats until the next regular election, including vacant seats.
 pub(super) const TERM_SEAT_COUNT: Table<(), u8> = Table::new(GOV_MODULE, "size");
+
+/// The consumers' part of the open election. Needs protocol 5.
+const CONSUMER_VOTES: Table<(), ConsumerVotes> = Table::new(GOV_MODULE, "election-consumers");
+
+#[derive(Default, Encode, Decode)]
+struct ConsumerVotes {
+    election: u32,
+    turnout: u64,
+    votes: Vec<(AccountId, u64)>,
+}
 
 /// An election.
 #[derive(
@@ -77,7 +89,7 @@ pub(super) fn cast_election_ballot(
     chosen: Vec<AccountId>,
 ) -> Outcome {
     if context.is_rule_active(Rule::ActiveElectorate) {
-        crate::members::require_sender_is_active_member(context)?;
+        require_voter(context)?;
     }
 
     let mut election = context
@@ -96,7 +108,11 @@ pub(super) fn cast_election_ballot(
         .into_iter()
         .filter(|candidate| !candidate.is_retiring);
     let mut votes = BTreeMap::from_iter(standing.map(|candidate| (candidate.member, 0u64)));
-    let (voter, weight) = locks::voter_and_weight(context, election.from_ms)?;
+    let BallotOwner {
+        voter,
+        weight,
+        is_consumer,
+    } = locks::ballot_owner(context, election.from_ms)?;
     let earlier = context
         .get(&LAST_BALLOT_BY_VOTER, &voter)
         .filter(|(number, ..)| *number == election.number);
@@ -131,6 +147,11 @@ pub(super) fn cast_election_ballot(
         );
     }
 
+    if is_consumer {
+        let ballots = [(earlier_weight, &earlier[..]), (weight, &chosen[..])];
+        replace_consumer_ballot(context, election.number, ballots);
+    }
+
     context.put(
         &LAST_BALLOT_BY_VOTER,
         &voter,
@@ -138,6 +159,67 @@ pub(super) fn cast_election_ballot(
     );
     context.put(&ELECTION, &(), &election);
     Ok(())
+}
+
+fn load_consumer_votes(context: &Context<'_, '_>, election: u32) -> ConsumerVotes {
+    let stored = context.get(&CONSUMER_VOTES, &());
+    stored
+        .filter(|part| part.election == election)
+        .unwrap_or_default()
+}
+
+/// Replaces a ballot in the consumers' part. Each ballot is a weight with its candidates.
+fn replace_consumer_ballot(
+    context: &mut Context<'_, '_>,
+    election: u32,
+    [(old_weight, old), (weight, chosen)]: [(u64, &[AccountId]); 2],
+) {
+    let part = load_consumer_votes(context, election);
+    let mut votes = BTreeMap::from_iter(part.votes);
+    for member in old {
+        votes
+            .entry(*member)
+            .and_modify(|sum| *sum = sum.saturating_sub(old_weight));
+    }
+    for member in chosen {
+        let sum = votes.entry(*member).or_default();
+        *sum = sum.saturating_add(weight);
+    }
+
+    let part = ConsumerVotes {
+        election,
+        turnout: part
+            .turnout
+            .saturating_sub(old_weight)
+            .saturating_add(weight),
+        votes: votes.into_iter().filter(|(_, sum)| *sum > 0).collect(),
+    };
+    context.put(&CONSUMER_VOTES, &(), &part);
+}
+
+/// Takes the consumers' ballots out of the open election. Unlike a proposal, an election cannot be
+/// cancelled, so an issuer that has invented persons would otherwise choose the validators.
+pub(super) fn drop_consumers_ballots(context: &mut Context<'_, '_>) {
+    let election = context.get(&ELECTION, &());
+    let Some((mut election, turnout)) = election.zip(context.get(&ELECTION_TURNOUT_WEIGHT, &()))
+    else {
+        return;
+    };
+
+    let part = load_consumer_votes(context, election.number);
+    let dropped = BTreeMap::from_iter(part.votes);
+    for (member, sum) in &mut election.votes {
+        *sum = sum.saturating_sub(dropped.get(member).copied().unwrap_or(0));
+    }
+    election.votes.retain(|(_, sum)| *sum > 0);
+
+    context.put(&ELECTION, &(), &election);
+    context.put(
+        &ELECTION_TURNOUT_WEIGHT,
+        &(),
+        &turnout.saturating_sub(part.turnout),
+    );
+    context.delete(&CONSUMER_VOTES, &());
 }
 
 /// Closes the election and ranks the candidates. A tie goes to the candidate that stood first.
@@ -215,6 +297,18 @@ pub(super) fn close_election(context: &mut Context<'_, '_>) {
     ranking.retain(|member| groups.insert(Lock::load(context, member).voter(member)));
 
     if let Some(count) = vacancies {
+        // The vacant seat may be a reserved one.
+        let holders = standing
+            .iter()
+            .filter(|one| seats.contains(&one.key) || elected.contains(&one.member))
+            .map(|one| one.member);
+        let all = holders
+            .chain(ranking.clone())
+            .map(|member| (member, member));
+        let mut ordered = with_reserved_seats_first(context, all, MAX_SEATS);
+        ordered.retain(|member| ranking.contains(member));
+
+        ranking = ordered;
         ranking.truncate(count.into());
         ranking = [elected, ranking].concat();
     } else if context.is_rule_active(Rule::ByElections) && !ranking.is_empty() {

@@ -56,4 +56,10 @@ errors! {
     TooManyBallots = 1616, "too_many_ballots",
         "a script counts at most 1,000 ballots",
         "propose it again with the built-in vote";
+    NoCertificate = 1617, "no_certificate",
+        "a consumer needs this week's certificate from the voters' issuer",
+        "ask the issuer that `wmall gov classes` names";
+    TooManyConsumerBallots = 1618, "too_many_consumer_ballots",
+        "consumers have already cast 512 different ballots in this poll",
+        "cast a ballot that another consumer has cast, such as a single option";
 }

@@ -4,18 +4,24 @@
 //! before every open vote has ended, so the same WMALL cannot be moved to another account and vote
 //! again.
 
+use super::consumers::{
+    MAX_GROUP_NAME_BYTES, Person, are_of_different_issuers, is_group_of_person, require_voter,
+};
 use super::due::Due;
 use super::error::Error;
 use super::parameters::{MAX_WEIGHT, MIN_SUPPORT, TURNOUT, UNLOCK};
-use crate::members::{self, require_sender_is_active_member};
+use crate::members;
 use crate::modules::prelude::*;
 use crate::wmall::{LOCKS_ACCOUNT, ONE_WMALL, listed_wmall};
 
-/// Each member's locked WMALL.
+/// The members that first locked WMALL as consumers. Needs protocol 5.
+const FORMER_CONSUMERS: Table<AccountId, ()> = Table::new(GOV_MODULE, "former-consumers");
+/// The locked WMALL of each member and consumer.
 pub const LOCKED: Table<AccountId, Lock> = Table::new(GOV_MODULE, "locks");
 /// The voters: controlling groups, and members without a group; see [`Lock::voter`].
 pub const VOTERS: Table<AccountId, Voter> = Table::new(GOV_MODULE, "voters");
-/// The sum of all voters' weights.
+/// The sum of the members' weights, of which a vote's turnout is a share. It leaves consumers out, or
+/// those who have lost interest or their certificates would put every turnout out of reach.
 pub(super) const TOTAL_VOTING_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "total-weight");
 /// The time by which every weighted vote and election opened so far has ended. WMALL that a member
 /// unlocks is not paid back before this time.
@@ -103,7 +109,7 @@ fn voting_weight_of_inactive_members(context: &Context<'_, '_>) -> u64 {
     let mut voters = std::collections::BTreeMap::new();
     for member in members::inactive_members(context) {
         let lock = Lock::load(context, &member);
-        if lock.locked > 0 {
+        if lock.locked > 0 && !lock.is_of_consumer() {
             let voter = voters
                 .entry(lock.voter(&member))
                 .or_insert_with_key(|id| context.get(&VOTERS, id).unwrap_or_default());
@@ -121,25 +127,25 @@ fn voting_weight_of_inactive_members(context: &Context<'_, '_>) -> u64 {
         .fold(0, u64::saturating_add)
 }
 
-/// Changes a voter, and computes its weight again.
+/// Changes the voter of an account with this lock, and computes its weight again.
 fn update_voter(
     context: &mut Context<'_, '_>,
-    id: &AccountId,
+    account: &AccountId,
+    lock: &Lock,
     change: impl FnOnce(&mut Voter),
 ) -> Voter {
+    let id = &lock.voter(account);
     let mut voter = context.get(&VOTERS, id).unwrap_or_default();
-    let others = context
-        .get(&TOTAL_VOTING_WEIGHT, &())
-        .unwrap_or(0)
-        .saturating_sub(voter.weight);
+    let before = voter.weight;
 
     change(&mut voter);
     voter.weight = voting_weight(context, voter.locked);
-    context.put(
-        &TOTAL_VOTING_WEIGHT,
-        &(),
-        &others.saturating_add(voter.weight),
-    );
+
+    if !lock.is_of_consumer() {
+        let total = context.get(&TOTAL_VOTING_WEIGHT, &()).unwrap_or(0);
+        let total = total.saturating_sub(before).saturating_add(voter.weight);
+        context.put(&TOTAL_VOTING_WEIGHT, &(), &total);
+    }
     context.put(&VOTERS, id, &voter);
     voter
 }
@@ -154,8 +160,24 @@ impl Lock {
         }
     }
 
+    /// Whether the account last locked or voted as a consumer, and not as a member.
+    pub(super) fn is_of_consumer(&self) -> bool {
+        is_group_of_person(&self.group)
+    }
+
     pub(super) fn load(context: &Context<'_, '_>, member: &AccountId) -> Self {
         context.get(&LOCKED, member).unwrap_or_default()
+    }
+
+    /// Moves the lock into the group of this person or, for a member, out of any person's group.
+    /// Returns whether the group has changed.
+    fn join_group_of(&mut self, person: Option<&Person>) -> bool {
+        let group = match person {
+            Some(person) => person.group.clone(),
+            None if self.is_of_consumer() => String::new(),
+            None => return false,
+        };
+        std::mem::replace(&mut self.group, group) != self.group
     }
 
     /// Stores the lock, and updates the member's voting weight and the locked amount on which it
@@ -163,16 +185,24 @@ impl Lock {
     fn save(&self, context: &mut Context<'_, '_>, member: &AccountId) -> Outcome {
         let before = Self::load(context, member);
         let pot = context.pot(LOCKS_ACCOUNT);
-        update_voter(context, &before.voter(member), |voter| {
+        update_voter(context, member, &before, |voter| {
             voter.locked = voter.locked.saturating_sub(before.locked)
         });
 
-        let regrouped_ms = if before.group != self.group && self.locked > 0 {
+        if before.is_of_consumer() && !self.is_of_consumer() {
+            context.put(&FORMER_CONSUMERS, member, &());
+        }
+
+        // WMALL that a consumer locks for the first time, or that was certified by an earlier issuer,
+        // has not voted in any vote in which the consumer has weight.
+        let is_new_consumer = self.is_of_consumer() && before.locked == 0
+            || are_of_different_issuers(&before.group, &self.group);
+        let regrouped_ms = if before.group != self.group && self.locked > 0 && !is_new_consumer {
             context.time.0
         } else {
             0
         };
-        update_voter(context, &self.voter(member), |voter| {
+        update_voter(context, member, self, |voter| {
             voter.locked = voter.locked.saturating_add(self.locked);
             voter.regrouped_ms = voter.regrouped_ms.max(regrouped_ms);
         });
@@ -182,24 +212,50 @@ impl Lock {
     }
 }
 
-/// Returns the id under which the sender votes (its controlling group's, or else its own), and that
-/// voter's weight in a vote that was opened at `opened_ms`.
-pub(super) fn voter_and_weight(
-    context: &mut Context<'_, '_>,
-    opened_ms: u64,
-) -> Outcome<(AccountId, u64)> {
-    let member = require_sender_is_active_member(context)?.account;
-    let id = Lock::load(context, &member).voter(&member);
-    let voter = update_voter(context, &id, |_| {});
+/// Whether an account has locked WMALL as a consumer. Its later locks are then no consent to a
+/// membership, of which it may not know.
+pub(crate) fn has_been_consumer(
+    context: &Context<'_, '_>,
+    account: &AccountId,
+    lock: &Lock,
+) -> bool {
+    lock.is_of_consumer()
+        || context.is_rule_active(Rule::ConsumerVotes)
+            && context.get(&FORMER_CONSUMERS, account).is_some()
+}
+
+/// The voter for which the sender casts a ballot.
+pub(super) struct BallotOwner {
+    /// The id of the sender's controlling group, or else its own.
+    pub(super) voter: AccountId,
+    pub(super) weight: u64,
+    pub(super) is_consumer: bool,
+}
+
+/// Returns the sender's voter, with its weight in a vote that was opened at `opened_ms`.
+pub(super) fn ballot_owner(context: &mut Context<'_, '_>, opened_ms: u64) -> Outcome<BallotOwner> {
+    let person = require_voter(context)?;
+    let account = context.sender;
+    let mut lock = Lock::load(context, &account);
+    if lock.join_group_of(person.as_ref()) {
+        lock.save(context, &account)?;
+    }
+
+    let voter = update_voter(context, &account, &lock, |_| {});
     let weight = VoteRules::for_vote_opened_at(context, opened_ms).map_or(voter.weight, |rules| {
         capped_voting_weight(voter.locked, rules.max_weight)
     });
 
+    let since_ms = person.as_ref().map_or(0, |person| person.since_ms);
     ensure(
-        weight > 0 && voter.regrouped_ms < opened_ms,
+        weight > 0 && voter.regrouped_ms.max(since_ms) < opened_ms,
         Error::NoWeight,
     )?;
-    Ok((id, weight))
+    Ok(BallotOwner {
+        voter: lock.voter(&account),
+        weight,
+        is_consumer: person.is_some(),
+    })
 }
 
 /// Records that a weighted vote opens now, with the voting parameters that apply to it.
@@ -249,7 +305,7 @@ pub(super) fn set_locked_wmall(context: &mut Context<'_, '_>, units: u64) -> Out
         lock.unlock_ms = at_ms.max(lock.unlock_ms);
         context.schedule(Time(at_ms), encode(&Due::Unlock(member)));
     } else {
-        require_sender_is_active_member(context)?;
+        lock.join_group_of(require_voter(context)?.as_ref());
         transfer_if_nonzero(
             context,
             &member,
@@ -334,15 +390,19 @@ pub(super) fn set_controlling_group(
     members::require_member(context, member)?;
     require(
         context,
-        group.is_empty() || is_valid_text(&group, 64),
+        group.is_empty() || is_valid_text(&group, MAX_GROUP_NAME_BYTES),
         "a group's name has at most 64 bytes",
     )?;
 
-    Lock {
-        group,
-        ..Lock::load(context, member)
-    }
-    .save(context, member)
+    // The council can admit a consumer without consent, and must not make its lock a member's too.
+    let lock = Lock::load(context, member);
+    require(
+        context,
+        !lock.is_of_consumer(),
+        "the account must first lock WMALL as a member",
+    )?;
+
+    Lock { group, ..lock }.save(context, member)
 }
 
 /// Returns the total voting weight, excluding that of suspended and revoked members.

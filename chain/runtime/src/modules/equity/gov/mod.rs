@@ -2,6 +2,8 @@
 
 mod action;
 mod candidates;
+mod classes;
+mod consumers;
 mod due;
 mod elections;
 mod error;
@@ -22,10 +24,13 @@ use self::action::{Event, NAME};
 pub use self::candidates::{
     CANDIDATES, Candidate, MAX_CANDIDATES, NODES, Node, NodeOwner, OFFENDERS, may_follow,
 };
+pub use self::classes::{CLASS_TERMS, CLASSES, ClassTerms, MemberClass};
+pub use self::consumers::PERSON_ATTRIBUTE;
 use self::due::Due;
 pub use self::elections::{ELECTION, Election, RANKING};
 use self::error::Error;
 use self::execute::{change_locked_amount, hand_over_council_powers};
+pub(crate) use self::locks::has_been_consumer;
 pub use self::locks::{LOCKED, Lock, VOTERS, Voter};
 pub use self::polls::{POLLS, Poll};
 pub use self::proposals::{
@@ -33,7 +38,7 @@ pub use self::proposals::{
     PROPOSALS, Proposal, SeatVote, Stage,
 };
 use self::query::Query;
-pub use self::query::{Association, Contender, VotingPower, association};
+pub use self::query::{Association, Contender, Franchise, VotingPower, association};
 pub(crate) use self::roll_call::ROLL_CALL_ATTENDANCE;
 pub use self::roll_call::{PRESENCE, Presence, ROLL_CALL, RollCall, unanswered};
 pub use self::rotation::{MAX_SEATS, MIN_SEATS};
@@ -57,6 +62,8 @@ impl Module for Gov {
         &PROPOSALS,
         &PROPOSAL_FAILURES,
         &POLLS,
+        &CLASSES,
+        &CLASS_TERMS,
     ];
     type Act = Act;
     type Due = Due;
@@ -68,13 +75,21 @@ impl Module for Gov {
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         let sender = context.sender;
         match act {
-            Act::HandOver | Act::Cancel { .. } | Act::SetGroup { .. } if sender != council() => {
+            _ if sender != council() && (act == Act::HandOver || act.electorate().is_some()) => {
                 Err(Code::NotCouncil.into())
             }
             Act::HandOver => hand_over_council_powers(context),
             Act::SetGroup { member, group } => {
                 locks::set_controlling_group(context, &member, group)
             }
+            Act::SetVoterIssuer { issuer } => {
+                if consumers::set_voter_issuer(context, issuer)? {
+                    elections::drop_consumers_ballots(context);
+                }
+                Ok(())
+            }
+            Act::SetClass { member, class } => classes::set_class(context, &member, class),
+            Act::SetClassTerms(terms) => classes::set_class_terms(context, terms),
             Act::Lock { units } => change_locked_amount(context, units),
             Act::Answer {
                 roll_call,

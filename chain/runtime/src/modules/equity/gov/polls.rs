@@ -1,6 +1,7 @@
 //! Votes that a script counts. The ledger supplies the weights and checks the quorum; the script picks the winner.
 
 use super::error::Error;
+use super::locks::BallotOwner;
 use crate::contracts::{self, CODE, approved_script, run_script};
 use crate::modules::prelude::*;
 
@@ -10,6 +11,9 @@ const MAX_OPTION_OR_BALLOT_BYTES: usize = 64;
 /// The most ballots that a script will count. A poll that receives more fails as a whole, because
 /// rejecting only the late ballots would favour the early voters.
 const MAX_BALLOTS: usize = 1000;
+/// The most different ballots that consumers can add to a poll. Their equal ballots are counted as one,
+/// so any number of consumers can vote. A ballot that only names one option is always accepted.
+const MAX_CONSUMER_BALLOTS: u32 = if cfg!(test) { 2 } else { 512 };
 /// The work limit for checking a ballot, on top of loading the script.
 const BALLOT_CHECK_WORK_LIMIT: u64 = 16 << 10;
 /// The total work limit of a tally.
@@ -21,6 +25,14 @@ pub const POLLS: Table<Position, Poll> = Table::new(GOV_MODULE, "polls");
 const BALLOTS: Table<Position, (u64, String)> = Table::new(GOV_MODULE, "poll-ballots");
 /// The index of each voter's ballot in `BALLOTS`, by proposal and voter.
 const BALLOT_INDEXES: Table<(u64, AccountId), u32> = Table::new(GOV_MODULE, "poll-places");
+/// The index in `BALLOTS` that consumers share, by proposal and text. Like the tables below, it needs protocol 5.
+const SHARED_BALLOT_INDEXES: Table<(u64, String), u32> = Table::new(GOV_MODULE, "poll-shared");
+/// The number of shared ballots, and the indexes of those that all their consumers have replaced, by proposal.
+const SHARED_BALLOT_COUNTS: Table<u64, (u32, Vec<u32>)> =
+    Table::new(GOV_MODULE, "poll-shared-counts");
+/// The index and the weight of each consumer's part in a shared ballot, by proposal and voter.
+const CONSUMER_BALLOTS: Table<(u64, AccountId), (u32, u64)> =
+    Table::new(GOV_MODULE, "poll-consumers");
 
 /// A choice among options. The proposal passes if the first option wins.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -29,7 +41,7 @@ pub struct Poll {
     pub script: u32,
     /// The options, which ballots number from 1.
     pub options: Vec<String>,
-    /// The number of voters so far.
+    /// The number of ballots so far. Consumers' equal ballots count as one.
     pub ballots: u32,
     /// The total voting weight of the ballots cast so far.
     pub turnout: u64,
@@ -82,14 +94,24 @@ pub(super) fn open_poll(
     Ok(())
 }
 
+/// Lets another text use the index of a shared ballot, so that one consumer cannot use up all of them.
+fn free_shared_ballot(context: &mut Context<'_, '_>, proposal: u64, place: u32, text: &str) {
+    let (count, mut free) = context
+        .get(&SHARED_BALLOT_COUNTS, &proposal)
+        .unwrap_or_default();
+    free.push(place);
+
+    context.put(&SHARED_BALLOT_COUNTS, &proposal, &(count, free));
+    context.delete(&SHARED_BALLOT_INDEXES, &(proposal, text.into()));
+}
+
 impl Poll {
     /// Casts or replaces a ballot.
     pub(super) fn cast_ballot(
         mut self,
         context: &mut Context<'_, '_>,
         proposal: u64,
-        voter: AccountId,
-        weight: u64,
+        owner: BallotOwner,
         ballot: String,
     ) -> Outcome {
         require(
@@ -114,6 +136,22 @@ impl Poll {
             limit,
         )?;
 
+        if owner.is_consumer {
+            self.record_consumer_ballot(context, proposal, owner, ballot)?;
+        } else {
+            self.record_member_ballot(context, proposal, owner, ballot)?;
+        }
+        context.put(&POLLS, &Position(proposal.into()), &self);
+        Ok(())
+    }
+
+    fn record_member_ballot(
+        &mut self,
+        context: &mut Context<'_, '_>,
+        proposal: u64,
+        BallotOwner { voter, weight, .. }: BallotOwner,
+        ballot: String,
+    ) -> Outcome {
         let place = context
             .get(&BALLOT_INDEXES, &(proposal, voter))
             .unwrap_or(self.ballots);
@@ -124,8 +162,66 @@ impl Poll {
 
         context.put(&BALLOT_INDEXES, &(proposal, voter), &place);
         context.put(&BALLOTS, &at, &(weight, ballot));
-        context.put(&POLLS, &Position(proposal.into()), &self);
         Ok(())
+    }
+
+    /// Moves a consumer's weight to the shared ballot with this text.
+    fn record_consumer_ballot(
+        &mut self,
+        context: &mut Context<'_, '_>,
+        proposal: u64,
+        BallotOwner { voter, weight, .. }: BallotOwner,
+        ballot: String,
+    ) -> Outcome {
+        if let Some((place, earlier)) = context.get(&CONSUMER_BALLOTS, &(proposal, voter)) {
+            let at = ballot_table_key(proposal, place);
+            let (sum, text) = context.get(&BALLOTS, &at).unwrap_or_default();
+            if sum == earlier {
+                free_shared_ballot(context, proposal, place, &text);
+            }
+            context.put(&BALLOTS, &at, &(sum.saturating_sub(earlier), text));
+            self.turnout = self.turnout.saturating_sub(earlier);
+        }
+
+        let place = self.shared_ballot_index(context, proposal, &ballot)?;
+        let at = ballot_table_key(proposal, place);
+        let others = context.get(&BALLOTS, &at).map_or(0, |(sum, _)| sum);
+        self.turnout = add_checked(self.turnout, weight)?;
+
+        context.put(&BALLOTS, &at, &(add_checked(others, weight)?, ballot));
+        context.put(&CONSUMER_BALLOTS, &(proposal, voter), &(place, weight));
+        Ok(())
+    }
+
+    fn shared_ballot_index(
+        &mut self,
+        context: &mut Context<'_, '_>,
+        proposal: u64,
+        ballot: &str,
+    ) -> Outcome<u32> {
+        let key = (proposal, ballot.into());
+        if let Some(place) = context.get(&SHARED_BALLOT_INDEXES, &key) {
+            return Ok(place);
+        }
+
+        let (mut count, mut free) = context
+            .get(&SHARED_BALLOT_COUNTS, &proposal)
+            .unwrap_or_default();
+        let place = free.pop().unwrap_or(self.ballots);
+        if place == self.ballots {
+            let is_one_option = (1..=self.options.len()).any(|number| number.to_string() == ballot);
+            ensure(
+                is_one_option || count < MAX_CONSUMER_BALLOTS,
+                Error::TooManyConsumerBallots,
+            )?;
+
+            count = count.saturating_add(1);
+            self.ballots = place.saturating_add(1);
+        }
+
+        context.put(&SHARED_BALLOT_COUNTS, &proposal, &(count, free));
+        context.put(&SHARED_BALLOT_INDEXES, &key, &place);
+        Ok(place)
     }
 
     /// Runs the script to pick the winner, and returns whether the first option has won. A failure
@@ -148,6 +244,7 @@ impl Poll {
         arguments.extend(
             ballots
                 .iter()
+                .filter(|(_, (weight, _))| *weight > 0)
                 .map(|(_, (weight, ballot))| format!("{weight} {ballot}")),
         );
 

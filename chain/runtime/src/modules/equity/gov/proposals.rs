@@ -6,7 +6,7 @@ use wmall_ledger::{FAILED_ACTIONS, council};
 use super::candidates::{OFFENDERS, load_candidates, owner_of_replaced_key};
 use super::due::Due;
 use super::error::Error;
-use super::locks::{self, TOTAL_VOTING_WEIGHT};
+use super::locks::{self, BallotOwner, TOTAL_VOTING_WEIGHT};
 use super::parameters::{DELAY, DEPOSIT, QUORUM, VOTING};
 use super::polls;
 use crate::council::Act as Decision;
@@ -332,7 +332,7 @@ pub(super) fn vote_on_proposal(context: &mut Context<'_, '_>, id: u64, approves:
         }
     } else {
         ensure(polls::find_poll(context, id).is_none(), Error::WrongBallot)?;
-        let (voter, weight) = locks::voter_and_weight(context, proposal.from_ms)?;
+        let BallotOwner { voter, weight, .. } = locks::ballot_owner(context, proposal.from_ms)?;
 
         if let Some((approved, weight)) = context.get(&BALLOTS, &(id, voter)) {
             let sum = if approved {
@@ -360,8 +360,8 @@ pub(super) fn cast_poll_ballot(context: &mut Context<'_, '_>, id: u64, ballot: S
     let proposal = Proposal::load(context, id)?;
     ensure(context.time.0 < proposal.until_ms, Error::ProposalNotOpen)?;
     let poll = polls::find_poll(context, id).ok_or(Error::WrongBallot)?;
-    let (voter, weight) = locks::voter_and_weight(context, proposal.from_ms)?;
-    poll.cast_ballot(context, id, voter, weight, ballot)
+    let owner = locks::ballot_owner(context, proposal.from_ms)?;
+    poll.cast_ballot(context, id, owner, ballot)
 }
 
 /// Ends a vote. The deposit goes to the treasury if the turnout was too low, unless the script

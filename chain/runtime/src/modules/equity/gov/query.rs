@@ -2,6 +2,8 @@
 
 use super::action::PROPOSAL_PAGE;
 use super::candidates::{CANDIDATES, Candidate, OFFENDERS};
+use super::classes::{CLASS_TERMS, CLASSES, ClassTerms, MemberClass};
+use super::consumers::{VOTER_ISSUER, certified_person};
 use super::elections::{ELECTION, Election, RANKING};
 use super::locks::{self, LOCKED, Lock, VOTERS};
 use super::polls::{POLLS, Poll};
@@ -40,7 +42,7 @@ pub struct Association {
     pub election: Option<Election>,
     /// The validators, and then the other candidates.
     pub contenders: Vec<Contender>,
-    /// The weight of all voters.
+    /// The weight of all members.
     pub total_weight: u64,
     /// The number of proposals so far.
     pub proposals: u64,
@@ -53,6 +55,31 @@ pub struct VotingPower {
     pub lock: Lock,
     /// The voting weight of the member, or of its controlling group if it has one.
     pub weight: u64,
+}
+
+/// Who votes besides the members, and how the classes of members stand for election.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Franchise {
+    /// The issuer whose certificates let consumers vote, if any.
+    pub voter_issuer: Option<AccountId>,
+    /// The terms of the classes that have any.
+    pub classes: Vec<ClassTerms>,
+    /// The class of each candidate that is not an enterprise.
+    pub candidates: Vec<(AccountId, MemberClass)>,
+}
+
+fn read_franchise(state: Reader<'_>) -> StateReadResult<Franchise> {
+    let mut candidates = Vec::new();
+    for Candidate { member, .. } in state.get(&CANDIDATES, &())?.unwrap_or_default() {
+        candidates.extend(state.get(&CLASSES, &member)?.map(|class| (member, class)));
+    }
+
+    Ok(Franchise {
+        voter_issuer: state.get(&VOTER_ISSUER, &())?.map(|(issuer, _)| issuer),
+        classes: state.get(&CLASS_TERMS, &())?.unwrap_or_default(),
+        candidates,
+    })
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -69,6 +96,10 @@ pub(crate) enum Query {
     Failure(u64),
     /// Up to 25 polls with their proposals' ids, starting at an id.
     Polls { from: u64 },
+    /// The consumers' issuer, and the classes of members.
+    Franchise,
+    /// Whether an account is a consumer that may lock WMALL and vote at a time.
+    IsCertified { account: AccountId, at_ms: u64 },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -80,6 +111,8 @@ pub(crate) enum Response {
     Proposals(Vec<Proposal>),
     Failure(Option<u16>),
     Polls(Vec<(u64, Poll)>),
+    Franchise(Franchise),
+    IsCertified(bool),
 }
 
 /// Returns the seats, the candidates and the election.
@@ -135,16 +168,22 @@ impl ModuleQuery for Query {
 
     fn audience(&self) -> Audience {
         match *self {
-            Self::Association | Self::Failure(_) | Self::Polls { .. } | Self::Proposals { .. } => {
-                Audience::Everyone
-            }
-            Self::Power(account) => Audience::Account(account),
+            Self::Association
+            | Self::Franchise
+            | Self::Failure(_)
+            | Self::Polls { .. }
+            | Self::Proposals { .. } => Audience::Everyone,
+            Self::Power(account) | Self::IsCertified { account, .. } => Audience::Account(account),
         }
     }
 
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
             Self::Association => Response::Association(association(state)?),
+            Self::Franchise => Response::Franchise(read_franchise(state)?),
+            Self::IsCertified { account, at_ms } => {
+                Response::IsCertified(certified_person(&state, account, at_ms)?.is_some())
+            }
             Self::Failure(id) => {
                 Response::Failure(state.get(&proposals::PROPOSAL_FAILURES, &Position(id.into()))?)
             }

@@ -7,6 +7,7 @@ use super::candidates::{
     CANDIDATES, Candidate, MAX_CANDIDATES, NODES, OFFENDERS, load_candidates,
     owner_of_replaced_key, prune_and_save_candidates,
 };
+use super::classes::with_reserved_seats_first;
 use super::due::Due;
 use super::elections::{self, RANKING, TERM_SEAT_COUNT};
 use super::error::Error;
@@ -274,12 +275,9 @@ pub(super) fn rotate_validator_set(context: &mut Context<'_, '_>, seats: Vec<Pub
         .iter()
         .flatten()
         .filter_map(|member| all.iter().find(|known| known.member == *member));
-    let winners = Vec::from_iter(
-        ranked
-            .filter(|known| is_eligible(known))
-            .map(|known| known.key)
-            .filter(is_running),
-    );
+    let ranked =
+        Vec::from_iter(ranked.filter(|known| is_eligible(known) && is_running(&known.key)));
+    let winners = Vec::from_iter(ranked.iter().map(|known| known.key));
 
     let size = if context.is_rule_active(Rule::ByElections) {
         mark_unfit_if_group_has_winner(context, &all, &winners, &mut current);
@@ -311,6 +309,10 @@ pub(super) fn rotate_validator_set(context: &mut Context<'_, '_>, seats: Vec<Pub
         })
     };
 
+    let size = size.max(MIN_SEATS);
+    let ranked = ranked.iter().map(|known| (known.member, known.key));
+    let winners = with_reserved_seats_first(context, ranked, size);
+
     let successions = Vec::from_iter(seats.iter().filter_map(|old| {
         let member = owner_of_replaced_key(context, old)?;
         Some(KeySuccession {
@@ -318,12 +320,9 @@ pub(super) fn rotate_validator_set(context: &mut Context<'_, '_>, seats: Vec<Pub
             new: all.iter().find(|known| known.member == member)?.key,
         })
     }));
-    let Some(keys) = next_validator_set_with_one_key_per_member(
-        &current,
-        &winners,
-        size.max(MIN_SEATS),
-        &successions,
-    ) else {
+    let Some(keys) =
+        next_validator_set_with_one_key_per_member(&current, &winners, size, &successions)
+    else {
         return;
     };
 

@@ -1,6 +1,7 @@
 //! Actions of the exchange module, and their descriptions.
 
-use super::rate::{FeeMode, Posted, describe_price};
+use super::rate::{FeeMode, PRICE_DECIMALS, Posted, describe_price};
+use crate::currencies::describe_in_currency;
 use crate::modules::prelude::*;
 use crate::point::describe_point_amount;
 
@@ -55,6 +56,14 @@ pub enum Act {
         #[serde(with = "Decimal")]
         limit: u64,
         reference: String,
+    },
+    /// Like `SetRate`, with the price in units of 0.00000001 of a foreign currency.
+    SetForeignRate {
+        merchant: AccountId,
+        currency: String,
+        #[serde(with = "Decimal")]
+        price: u64,
+        valid_for_ms: u64,
     },
 }
 
@@ -129,6 +138,16 @@ impl Action for Act {
                 price = describe_price(price),
                 merchant
             ),
+            Self::SetForeignRate {
+                merchant,
+                currency,
+                price,
+                ..
+            } => say!(
+                "[Post|Posted] a rate of {price} per point of {merchant}",
+                price = describe_in_currency(*price, PRICE_DECIMALS, currency),
+                merchant
+            ),
             Self::SetMode { merchant, mode } => {
                 say!(
                     "Set the fee mode of {merchant} to {mode}",
@@ -187,6 +206,7 @@ impl Action for Act {
     fn named(self) -> Vec<AccountId> {
         match self {
             Self::SetRate { merchant, .. }
+            | Self::SetForeignRate { merchant, .. }
             | Self::SetMode { merchant, .. }
             | Self::Sell { merchant, .. }
             | Self::Buy { merchant, .. } => vec![merchant],
@@ -201,15 +221,26 @@ impl Action for Act {
             Self::Sell { units, .. }
             | Self::Convert { units, .. }
             | Self::Buy { limit: units, .. } => units,
-            Self::SetRate { .. } | Self::SetMode { .. } => 0,
+            Self::SetRate { .. } | Self::SetForeignRate { .. } | Self::SetMode { .. } => 0,
         }
     }
 
     fn visibility(&self) -> Option<Visibility> {
-        matches!(self, Self::SetRate { .. } | Self::SetMode { .. }).then_some(Visibility {
+        matches!(
+            self,
+            Self::SetRate { .. } | Self::SetForeignRate { .. } | Self::SetMode { .. }
+        )
+        .then_some(Visibility {
             audience: Audience::Everyone,
             is_batch: false,
         })
+    }
+
+    fn since(&self) -> u16 {
+        match self {
+            Self::SetForeignRate { .. } => 5,
+            _ => 0,
+        }
     }
 
     fn is_exit(&self) -> bool {

@@ -22,4 +22,7 @@ errors! {
     TradeTooSmall = 1105, "trade_too_small",
         "the trade is too small to yield anything",
         "trade a larger amount";
+    CurrencyChangeTooSoon = 1106, "currency_change_too_soon",
+        "a rate can change its currency only after a day without changes",
+        "post the rate in its present currency, or wait for a day";
 }

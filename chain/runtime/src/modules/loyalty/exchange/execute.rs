@@ -2,11 +2,13 @@
 
 use super::action::{Event, MODULE_NAME};
 use super::error::Error;
+use super::foreign::StatedRate;
 use super::market::PointsMarket;
 use super::parameters::CUT_NOTICE;
 use super::parameters::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
-use super::rate::{FeeMode, PRICES, Posted, RATES, Rate};
+use super::rate::{FeeMode, PRICES, Posted, Rate};
 use super::rate::{RATE_CUTS, RateCut};
+use crate::currencies::{stale_rate_error, valid_rate};
 use crate::growth::reward_fee_payment;
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
@@ -40,7 +42,8 @@ impl PointsSaleProceeds {
 }
 
 impl PointsMarket {
-    /// Loads the prices at which a merchant's points trade, and fails if the rate has expired.
+    /// Loads the prices at which a merchant's points trade, and fails if the rate or its
+    /// currency's exchange rate has expired.
     ///
     /// Set `needs_standing` for a trade that adds exposure to the merchant: the merchant must then
     /// be in good standing. A merchant that is not in good standing cannot post rates, so its last
@@ -52,23 +55,29 @@ impl PointsMarket {
     ) -> Outcome<Self> {
         let program = points::load_program(context, merchant)?;
         let now_ms = context.time.0;
-        let rate = context.get(&RATES, merchant).ok_or(Error::NoRate)?;
+        let stated = StatedRate::load(context, &program)?.ok_or(Error::NoRate)?;
         if context.is_rule_active(Rule::Suspensions) {
             members::require_member(context, merchant)?.check_not_frozen(context)?;
         }
 
-        let is_stale = rate.at(now_ms).until_ms <= now_ms;
-        if needs_standing || is_stale {
-            match check_good_standing(context, &members::require_member(context, merchant)?) {
-                Err(failure) if needs_standing => return Err(failure),
-                Ok(()) if is_stale => return Err(Error::StaleRate.into()),
+        let staleness = match &stated.foreign {
+            _ if stated.rate.at(now_ms).until_ms <= now_ms => Some(Error::StaleRate.into()),
+            Some((code, exchange)) if exchange.is_stale(now_ms) => Some(stale_rate_error(code)),
+            _ => None,
+        };
+        if needs_standing || staleness.is_some() {
+            let standing =
+                check_good_standing(context, &members::require_member(context, merchant)?);
+            match (standing, staleness) {
+                (Err(failure), _) if needs_standing => return Err(failure),
+                (Ok(()), Some(stale)) => return Err(stale),
                 _ => {}
             }
         }
 
         Ok(Self::new(
             program,
-            &rate,
+            &stated,
             now_ms,
             context.parameter(&FEE),
             context.parameter(&SPREAD),
@@ -199,7 +208,7 @@ pub(crate) fn ensure_within_slippage_limit(holds: bool) -> Outcome {
 pub(super) fn change_rate(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
-    change: impl FnOnce(&mut Context<'_, '_>, Option<Rate>) -> Outcome<Rate>,
+    change: impl FnOnce(&mut Context<'_, '_>, Option<StatedRate>) -> Outcome<StatedRate>,
 ) -> Outcome {
     let right = if context.is_rule_active(Rule::RatesRight) {
         Right::Rates
@@ -209,24 +218,37 @@ pub(super) fn change_rate(
     let member = members::authorize_merchant_or_staff(context, merchant, right)?;
     check_good_standing(context, &member)?;
 
-    let asset = points::load_program(context, merchant)?.asset;
-    let terms_of = |rate: &Rate| (rate.mode, rate.next.unwrap_or(rate.current).price);
-    let before = context.get(&RATES, merchant);
+    let program = points::load_program(context, merchant)?;
+    let terms_of = |stated: &StatedRate| {
+        let Rate {
+            mode,
+            current,
+            next,
+            ..
+        } = stated.rate;
+        (
+            mode,
+            next.unwrap_or(current).price,
+            stated.currency().cloned(),
+        )
+    };
+    let before = StatedRate::load(context, &program)?;
     let terms = before.as_ref().map(terms_of);
-    let rate = change(context, before)?;
+    let stated = change(context, before)?;
 
     // A manager only renews. Trading around a new price would take money past its daily limits,
     // and posting a pending price again would postpone the owner's change.
-    if terms != Some(terms_of(&rate)) || rate.next.is_some() {
+    if terms != Some(terms_of(&stated)) || stated.rate.next.is_some() {
         members::reject_manager(context, &member)?;
     }
-    context.put(&RATES, merchant, &rate);
+    stated.save(context, &program);
 
+    let rate = stated.in_point();
     emit_event(
         context,
         MODULE_NAME,
         &Event::Rate {
-            asset,
+            asset: program.asset,
             mode: rate.mode,
             current: rate.current,
             next: rate.next,
@@ -235,7 +257,33 @@ pub(super) fn change_rate(
     Ok(())
 }
 
-pub(super) fn post_price(
+/// Posts a price in a foreign currency or, with `None`, in POINT.
+pub(super) fn post_price_in(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    currency: Option<String>,
+    price: u64,
+    valid_for_ms: u64,
+) -> Outcome {
+    change_rate(context, merchant, |context, before| {
+        let (rate, foreign) = match before {
+            Some(same) if same.currency() == currency.as_ref() => (Some(same.rate), same.foreign),
+            other => {
+                let with_rate = |code: String| {
+                    valid_rate(context, &code, context.time.0).map(|rate| (code, rate))
+                };
+                let foreign = currency.map(with_rate).transpose()?;
+                let restated = other.map(|old| old.restate(context, merchant, foreign.clone()));
+                (restated.transpose()?.map(|new| new.rate), foreign)
+            }
+        };
+
+        let rate = post_price(context, merchant, rate, price, valid_for_ms)?;
+        Ok(StatedRate { rate, foreign })
+    })
+}
+
+fn post_price(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     rate: Option<Rate>,

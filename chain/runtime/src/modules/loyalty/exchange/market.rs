@@ -1,7 +1,9 @@
 //! The prices at which a merchant's points trade.
 
+use super::foreign::StatedRate;
 use super::parameters::{FEE, SPREAD};
-use super::rate::{FeeMode, Price, RATES, Rate};
+use super::rate::{FeeMode, Price, RATES};
+use crate::currencies::CurrencyRate;
 use crate::modules::prelude::*;
 use crate::points::{PROGRAMS, Program};
 
@@ -20,11 +22,12 @@ pub(crate) struct PointsMarket {
 impl PointsMarket {
     pub(super) fn new(
         program: Program,
-        rate: &Rate,
+        stated: &StatedRate,
         now_ms: u64,
         fee_bps: u64,
         spread_bps: u64,
     ) -> Self {
+        let rate = &stated.rate;
         let (fee_bps, spread_bps) = if rate.mode == FeeMode::Settled {
             (fee_bps, 0)
         } else {
@@ -33,8 +36,8 @@ impl PointsMarket {
         let price = rate.at(now_ms).price;
         Self {
             program,
-            price,
-            purchase_price: rate.at(u64::MAX).price.max(price),
+            price: stated.convert(price, CurrencyRate::proceeds),
+            purchase_price: stated.convert(rate.at(u64::MAX).price.max(price), CurrencyRate::cost),
             fee_bps,
             spread_bps,
         }
@@ -48,10 +51,13 @@ impl PointsMarket {
     ) -> StateReadResult<Option<Self>> {
         let fee_bps = state.value(&FEE)?;
         let spread_bps = state.value(&SPREAD)?;
-        let found = state
-            .entry(&PROGRAMS, merchant)?
-            .zip(state.entry(&RATES, merchant)?);
-        Ok(found.map(|(program, rate)| Self::new(program, &rate, now_ms, fee_bps, spread_bps)))
+        let Some(program) = state.entry(&PROGRAMS, merchant)? else {
+            // Protocol 4 charges for this read.
+            return state.entry(&RATES, merchant).map(|_| None);
+        };
+
+        let stated = StatedRate::load(state, &program)?;
+        Ok(stated.map(|stated| Self::new(program, &stated, now_ms, fee_bps, spread_bps)))
     }
 
     /// Returns the current price multiplied by `bps / 10_000`.

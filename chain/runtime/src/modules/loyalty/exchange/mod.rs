@@ -3,6 +3,7 @@
 mod action;
 mod error;
 mod execute;
+mod foreign;
 mod market;
 mod parameters;
 mod positions;
@@ -13,7 +14,9 @@ use self::action::MODULE_NAME;
 pub use self::action::{Act, Event};
 pub(crate) use self::error::Error;
 pub(crate) use self::execute::ensure_within_slippage_limit;
-use self::execute::{change_rate, convert_points, post_price};
+use self::execute::{change_rate, convert_points, post_price_in};
+use self::foreign::reprice_foreign_rates;
+pub use self::foreign::{FOREIGN_RATES, ForeignRate};
 pub(crate) use self::market::PointsMarket;
 use self::query::Query;
 pub(crate) use self::rate::describe_price;
@@ -30,10 +33,10 @@ impl Module for Exchange {
     const SINCE: u16 = 2;
     const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
-    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&RATES];
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&RATES, &FOREIGN_RATES];
 
     type Act = Act;
-    type Due = NoScheduledAction;
+    type Due = u128;
     type Event = Event;
     type Query = Query;
     type Positions = Self;
@@ -46,7 +49,7 @@ impl Module for Exchange {
             Act::Sell { limit, .. } | Act::Buy { limit, .. } | Act::Convert { limit, .. } => {
                 std::mem::take(limit)
             }
-            Act::SetRate { .. } | Act::SetMode { .. } => 0,
+            Act::SetRate { .. } | Act::SetForeignRate { .. } | Act::SetMode { .. } => 0,
         };
 
         let body = act.body();
@@ -55,14 +58,17 @@ impl Module for Exchange {
                 merchant,
                 price,
                 valid_for_ms,
-            } => change_rate(context, &merchant, |context, rate| {
-                post_price(context, &merchant, rate, price, valid_for_ms)
-            }),
-            Act::SetMode { merchant, mode } => change_rate(context, &merchant, |_, rate| {
-                Ok(Rate {
-                    mode,
-                    ..rate.ok_or(Error::NoRate)?
-                })
+            } => post_price_in(context, &merchant, None, price, valid_for_ms),
+            Act::SetForeignRate {
+                merchant,
+                currency,
+                price,
+                valid_for_ms,
+            } => post_price_in(context, &merchant, Some(currency), price, valid_for_ms),
+            Act::SetMode { merchant, mode } => change_rate(context, &merchant, |_, stated| {
+                let mut stated = stated.ok_or(Error::NoRate)?;
+                stated.rate.mode = mode;
+                Ok(stated)
             }),
             Act::Sell {
                 merchant,
@@ -95,6 +101,16 @@ impl Module for Exchange {
                 convert_points(context, &from, &to, units, limit)
             }),
         }
+    }
+
+    fn run_due(from: u128, context: &mut Context<'_, '_>) -> Outcome {
+        reprice_foreign_rates(context, from)
+    }
+
+    /// Serves the notice that exchange rates have changed.
+    fn serve(caller: u16, _: &[u8], context: &mut Context<'_, '_>) -> Outcome {
+        ensure(caller == CURRENCIES_MODULE, Fault::Forbidden)?;
+        reprice_foreign_rates(context, 0)
     }
 
     fn describe_event(event: Event) -> Option<Message> {

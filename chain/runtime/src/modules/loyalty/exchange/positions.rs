@@ -1,9 +1,11 @@
 //! A merchant's debt to its customers for the value that their points lost in a recent rate cut.
 
 use super::Exchange;
+use super::Price;
+use super::foreign::StatedRate;
 use super::parameters::CUT_NOTICE;
-use super::rate::{RATE_CUTS, describe_price};
-use super::{Price, RATES};
+use super::rate::{PRICE_DECIMALS, RATE_CUTS, describe_price};
+use crate::currencies::{CurrencyRate, describe_in_currency};
 use crate::framework::positions::PositionCollector;
 use crate::modules::prelude::*;
 use crate::point::POINT;
@@ -26,22 +28,33 @@ impl Positions for Exchange {
             .at_ms
             .saturating_add(state.value(&CUT_NOTICE)?.saturating_mul(1000));
         let found = state
-            .entry(&RATES, account)?
-            .zip(state.entry(&PROGRAMS, account)?)
+            .entry(&PROGRAMS, account)?
             .zip(state.entry(&POINT, &())?);
-        let Some(((rate, program), point)) = found.filter(|_| now_ms < until_ms) else {
+        let Some((program, point)) = found.filter(|_| now_ms < until_ms) else {
+            return Ok(None);
+        };
+        let Some(stated) = StatedRate::load(state, &program)? else {
             return Ok(None);
         };
 
+        let rate = &stated.rate;
         let lowest = rate.at(now_ms).price.min(rate.at(u64::MAX).price);
-        let loss = Price::new(cut.from_price.saturating_sub(lowest), program.decimals, BPS);
+        let loss = match cut.from_price.saturating_sub(lowest) {
+            0 => return Ok(None),
+            loss => stated.convert(loss, CurrencyRate::value),
+        };
+        let loss = Price::new(loss, program.decimals, BPS);
         let units = loss
             .proceeds(state.supply(program.asset)?)
             .unwrap_or(u64::MAX);
 
+        let price = match stated.currency() {
+            Some(code) => describe_in_currency(cut.from_price, PRICE_DECIMALS, code),
+            None => describe_price(&cut.from_price),
+        };
         let description = message!(
             "Recent cut of the rate, until the rate is {price} again",
-            price = describe_price(&cut.from_price)
+            price
         );
         Ok((units > 0).then(|| {
             OpenPosition::new(description, point, units)

@@ -4,7 +4,7 @@ use super::error::Error;
 use crate::modules::prelude::*;
 use crate::point::POINT_DECIMALS;
 
-/// The rate of each merchant.
+/// The rate of each merchant, in POINT.
 pub const RATES: Table<AccountId, Rate> = Table::new(EXCHANGE_MODULE, "rates");
 /// The latest cuts of each merchant's rate. Needs protocol 5.
 pub(super) const RATE_CUTS: Table<AccountId, RateCut> = Table::new(EXCHANGE_MODULE, "cuts");
@@ -13,7 +13,7 @@ pub(super) const RATE_CUTS: Table<AccountId, RateCut> = Table::new(EXCHANGE_MODU
 /// previous one.
 #[derive(Encode, Decode)]
 pub(super) struct RateCut {
-    /// The highest price from which the rate was cut.
+    /// The highest price from which the rate was cut, in the rate's currency.
     pub(super) from_price: u64,
     /// The time of the last cut.
     pub(super) at_ms: u64,
@@ -74,9 +74,18 @@ impl Rate {
             .unwrap_or(self.current)
     }
 
-    /// Posts a price in place of any pending change. If it equals the current price, that price's
-    /// validity is extended instead.
-    pub(super) fn post_price(&mut self, new: Posted, now_ms: u64, max_change_bps: u64) -> Outcome {
+    /// Returns the rate with each of its prices changed.
+    pub(super) fn map_prices(&self, change: impl Fn(Posted) -> Posted) -> Self {
+        Self {
+            mode: self.mode,
+            current: change(self.current),
+            next: self.next.map(&change),
+            recent: self.recent.iter().copied().map(&change).collect(),
+        }
+    }
+
+    /// Makes a change that has taken effect the current price, and drops one that is still pending.
+    pub(super) fn apply_due_change(&mut self, now_ms: u64) {
         if let Some(next) = self.next.take().filter(|next| next.from_ms <= now_ms) {
             self.recent.push(Posted {
                 until_ms: next.from_ms,
@@ -85,8 +94,13 @@ impl Rate {
             self.current = next;
         }
 
-        let is_within_a_day = |old: &Posted, of: u64| old.until_ms.saturating_add(DAY_MS) > of;
         self.recent.retain(|old| is_within_a_day(old, now_ms));
+    }
+
+    /// Posts a price in place of any pending change. If it equals the current price, that price's
+    /// validity is extended instead.
+    pub(super) fn post_price(&mut self, new: Posted, now_ms: u64, max_change_bps: u64) -> Outcome {
+        self.apply_due_change(now_ms);
 
         if new.price == self.current.price {
             let until_ms = now_ms.saturating_add(new.until_ms.saturating_sub(new.from_ms));
@@ -115,6 +129,10 @@ impl Rate {
         self.next = Some(new);
         Ok(())
     }
+}
+
+fn is_within_a_day(old: &Posted, of_ms: u64) -> bool {
+    old.until_ms.saturating_add(DAY_MS) > of_ms
 }
 
 fn widening_mul(one: u64, other: u64) -> u128 {

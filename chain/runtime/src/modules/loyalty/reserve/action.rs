@@ -1,5 +1,6 @@
 //! Actions of the reserve module, and their descriptions.
 
+use crate::currencies::Money;
 use crate::modules::prelude::*;
 use crate::point::describe_point_amount;
 
@@ -94,6 +95,26 @@ pub enum Act {
         #[serde(with = "Decimal")]
         withdrawal: u64,
     },
+    /// A gateway names its foreign currency, once, and states how much of it already backs its POINT.
+    NameCurrency { held: Money },
+    /// Like `Attest`, for a gateway with a foreign currency. It mints POINT at the currency's bid.
+    AttestForeign {
+        to: AccountId,
+        money: Money,
+        reference: String,
+    },
+    /// A gateway has added money of its own to its foreign funds.
+    TopUp { money: Money, reference: String },
+    /// A gateway takes money out of its foreign funds, as far as they exceed the POINT that they back.
+    TakeSurplus { money: Money, reference: String },
+    /// A gateway passes `units` of attested POINT to another gateway, with money of the same value.
+    /// Both sign.
+    Transfer {
+        to: AccountId,
+        #[serde(with = "Decimal")]
+        units: u64,
+        reference: String,
+    },
 }
 
 impl Act {
@@ -186,6 +207,32 @@ impl Action for Act {
                 from,
                 to
             ),
+            Self::NameCurrency { held } => {
+                say!("Set the gateway's currency, with funds of {held}", held)
+            }
+            Self::AttestForeign {
+                to,
+                money,
+                reference,
+            } => say!("[Mint|Minted] POINT for {money} from {to}", money, to)
+                .with_reference(reference),
+            Self::TopUp { money, reference } => {
+                say!("[Add|Added] {money} to the gateway's funds", money).with_reference(reference)
+            }
+            Self::TakeSurplus { money, reference } => {
+                say!("[Take|Took] {money} out of the gateway's funds", money)
+                    .with_reference(reference)
+            }
+            Self::Transfer {
+                to,
+                units,
+                reference,
+            } => say!(
+                "[Move|Moved] reserves for {amount} to {to}",
+                amount = describe_point_amount(units),
+                to
+            )
+            .with_reference(reference),
             Self::Liquidate { merchant } => {
                 say!(
                     "[Liquidate|Liquidated] the basket's points of {merchant}",
@@ -214,6 +261,8 @@ impl Action for Act {
             | Self::Correct {
                 gateway: account, ..
             }
+            | Self::AttestForeign { to: account, .. }
+            | Self::Transfer { to: account, .. }
             | Self::Move { to: account, .. }
             | Self::Cancel {
                 gateway: account, ..
@@ -231,7 +280,12 @@ impl Action for Act {
             | Self::Redeem {
                 merchant: account, ..
             } => vec![account],
-            Self::Open { .. } | Self::Pay { .. } | Self::Decline { .. } => Vec::new(),
+            Self::Open { .. }
+            | Self::Pay { .. }
+            | Self::Decline { .. }
+            | Self::NameCurrency { .. }
+            | Self::TopUp { .. }
+            | Self::TakeSurplus { .. } => Vec::new(),
         }
     }
 
@@ -250,6 +304,13 @@ impl Action for Act {
         }
     }
 
+    fn cosigner(&self) -> Option<AccountId> {
+        match self {
+            Self::Transfer { to, .. } => Some(*to),
+            _ => None,
+        }
+    }
+
     fn electorate(&self) -> Option<Electorate> {
         matches!(
             self,
@@ -264,7 +325,12 @@ impl Action for Act {
             | Self::Move { .. }
             | Self::Liquidate { .. }
             | Self::WriteOff { .. } => 4,
-            Self::Cancel { .. } => 5,
+            Self::Cancel { .. }
+            | Self::NameCurrency { .. }
+            | Self::AttestForeign { .. }
+            | Self::TopUp { .. }
+            | Self::TakeSurplus { .. }
+            | Self::Transfer { .. } => 5,
             _ => 0,
         }
     }

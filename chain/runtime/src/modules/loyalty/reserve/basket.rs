@@ -2,8 +2,10 @@
 
 use super::error::Error;
 use super::money;
+use super::parameters::MIN_RATING;
 use super::state::{BASKET, BASKET_ACCOUNT, Listing};
 use crate::exchange::PointsMarket;
+use crate::mall::CreditRating;
 use crate::members::{self, MEMBERS};
 use crate::modules::prelude::*;
 use crate::point::{pay_fee, point_asset_id};
@@ -131,6 +133,15 @@ fn load_listing(
     Ok((market, listing))
 }
 
+fn check_credit_rating(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome {
+    if !context.is_rule_active(Rule::RatedBasket) {
+        return Ok(());
+    }
+
+    let score = CreditRating::of_shop(context, merchant)?.score;
+    ensure(score >= context.parameter(&MIN_RATING), Error::RatingTooLow)
+}
+
 /// Deposits the sender's points, and returns the POINT minted.
 pub(super) fn mint_against_deposited_points(
     context: &mut Context<'_, '_>,
@@ -138,6 +149,7 @@ pub(super) fn mint_against_deposited_points(
     units: u64,
 ) -> Outcome<u64> {
     let (market, mut listing) = load_listing(context, merchant, true)?;
+    check_credit_rating(context, merchant)?;
     ensure(
         listing_value_at_posted_rate(&market, &listing) >= listing.minted,
         Error::Underbacked,

@@ -46,4 +46,20 @@ errors! {
     AlreadySpent = 1013, "already_spent",
         "the recipient no longer has the POINT that this correction takes back",
         "correct to a higher amount now, and again once the recipient has more POINT";
+    WrongCurrency = 1014, "wrong_currency",
+        "the amount is not in the gateway's currency",
+        "`wmall reserve show` shows each gateway's currency; give it with --currency";
+    HasCurrency = 1015, "has_currency",
+        "the gateway has named its currency, which cannot change",
+        "admit another account for another currency, and move the reserves there";
+    BackingGap = 1016, "backing_gap",
+        "the gateway's money is worth less than the POINT that it backs",
+        "the gateway adds money, and records it with `wmall reserve top-up`",
+        { gap: Part } => "the gateway's money is worth {gap} less than the POINT that it backs";
+    TransferNotSigned = 1017, "transfer_not_signed",
+        "both gateways must sign a transfer of reserves, and the sender must pay its fee",
+        "have the other gateway sign the draft of `wmall reserve transfer`";
+    RatingTooLow = 1018, "rating_too_low",
+        "the merchant's credit rating is below what the basket requires (reserve.min_credit_rating)",
+        "`wmall mall rating` shows the rating";
 }

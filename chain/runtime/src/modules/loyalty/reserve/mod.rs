@@ -4,6 +4,7 @@ mod action;
 mod basket;
 mod error;
 mod execute;
+mod funds;
 mod money;
 mod parameters;
 mod positions;
@@ -16,13 +17,14 @@ pub use self::action::Act;
 pub use self::basket::{MAX_LISTINGS, Valued, basket};
 pub(crate) use self::error::Error;
 use self::execute::create_point_asset;
+pub use self::funds::{FUNDS, Funds, WITHDRAWAL_AMOUNTS};
 pub use self::money::{
     GATEWAYS, Gateway, PAYOUT_COUNTS, PAYOUTS, WITHDRAWALS, Withdrawal, payout_position,
     withdrawal_fee,
 };
 pub use self::parameters::{DEADLINE, MAX_DEPOSIT, WITHDRAWAL_FEE};
 use self::query::Query;
-pub use self::query::{Backing, gateways_unable_to_pay_out};
+pub use self::query::{Backing, ForeignGateway, foreign_gateways, gateways_unable_to_pay_out};
 pub use self::state::{BASKET, Listing, basket_account, withdrawals_account};
 use crate::exchange::ensure_within_slippage_limit;
 use crate::modules::prelude::*;
@@ -44,7 +46,7 @@ impl Module for Reserve {
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const DUE_IS_BATCH: bool = false;
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] =
-        &[&POINT, &BASKET, &GATEWAYS, &PAYOUT_COUNTS];
+        &[&POINT, &BASKET, &GATEWAYS, &PAYOUT_COUNTS, &FUNDS];
 
     type Act = Act;
     type Due = (u32, u64);
@@ -70,10 +72,13 @@ impl Module for Reserve {
             }
             Act::Attest { units: 0, .. }
             | Act::Move { units: 0, .. }
+            | Act::Transfer { units: 0, .. }
             | Act::WriteOff { units: 0, .. }
             | Act::Withdraw { units: 0, .. }
             | Act::Redeem { units: 0, .. } => require(context, false, ZERO_AMOUNT_MESSAGE),
-            Act::Attest { reference, .. } | Act::Withdraw { reference, .. }
+            Act::Attest { reference, .. }
+            | Act::AttestForeign { reference, .. }
+            | Act::Withdraw { reference, .. }
                 if reference.is_empty() =>
             {
                 require(context, false, INVALID_REFERENCE_MESSAGE)
@@ -90,6 +95,31 @@ impl Module for Reserve {
                 reference,
             } => run_once_per_reference(context, &reference, &body, |context| {
                 money::attest_deposit(context, &to, units, &reference)
+            }),
+            Act::NameCurrency { held } => money::name_gateway_currency(context, held),
+            Act::AttestForeign {
+                to,
+                money,
+                reference,
+            } => run_once_per_reference(context, &reference, &body, |context| {
+                money::attest_foreign_deposit(context, &to, &money, &reference)
+            }),
+            Act::TopUp { money, reference } => {
+                run_once_per_reference(context, &reference, &body, |context| {
+                    money::adjust_funds(context, &money, true)
+                })
+            }
+            Act::TakeSurplus { money, reference } => {
+                run_once_per_reference(context, &reference, &body, |context| {
+                    money::adjust_funds(context, &money, false)
+                })
+            }
+            Act::Transfer {
+                to,
+                units,
+                reference,
+            } => run_once_per_reference(context, &reference, &body, |context| {
+                money::transfer_reserves(context, to, units)
             }),
             Act::Withdraw {
                 gateway,
@@ -189,6 +219,18 @@ impl Module for Reserve {
                     "the withdrawals of member {id} do not add up, or are not covered"
                 )));
             }
+
+            let mut reserved = 0u128;
+            for withdrawal in open {
+                let money = state.get(&WITHDRAWAL_AMOUNTS, &payout_position(id, withdrawal.id))?;
+                reserved = reserved.saturating_add(money.map_or(0, |money| money.units.into()));
+            }
+            let funds = state.get(&FUNDS, &Position(id.into()))?;
+            if reserved != funds.map_or(0, |funds| funds.reserved.into()) {
+                return Ok(Some(format!(
+                    "member {id} reserves another amount than its withdrawals pay"
+                )));
+            }
         }
 
         for Listing { asset, points, .. } in listings {
@@ -204,7 +246,8 @@ impl Module for Reserve {
     /// Lets a gateway read its own withdrawals and payouts, if the entry exists. It gets no proof
     /// of absence, because such a proof can contain another gateway's withdrawal.
     fn readers(key: &Key, state: Reader<'_>) -> StateReadResult<Vec<Audience>> {
-        let Some(at) = WITHDRAWALS.position_of(key).or(PAYOUTS.position_of(key)) else {
+        let at = WITHDRAWALS.position_of(key).or(PAYOUTS.position_of(key));
+        let Some(at) = at.or(WITHDRAWAL_AMOUNTS.position_of(key)) else {
             return Ok(Vec::new());
         };
         let gateway = state

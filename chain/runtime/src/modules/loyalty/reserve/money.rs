@@ -3,8 +3,10 @@
 use wmall_ledger::HoldTerms;
 
 use super::error::Error;
+use super::funds::ForeignBooks;
 use super::parameters::{CORRECTION, DAILY_LIMIT, DEADLINE, MAX_DEPOSIT, WITHDRAWAL_FEE};
 use super::state::ISSUER_ACCOUNT;
+use crate::currencies::Money;
 use crate::members::{self, Role, Status};
 use crate::modules::prelude::*;
 use crate::point::point_asset_id;
@@ -60,6 +62,13 @@ pub struct Gateway {
     pub today: u64,
 }
 
+impl Gateway {
+    /// Returns the attested POINT that no open withdrawal claims.
+    pub(super) fn unclaimed(&self) -> u64 {
+        self.attested.saturating_sub(self.pending)
+    }
+}
+
 /// A request to pay out money. Amounts are in units of POINT.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Withdrawal {
@@ -108,7 +117,65 @@ pub(super) fn attest_deposit(
     units: u64,
     reference: &str,
 ) -> Outcome {
-    let mut gateway = active_gateway(context, context.sender)?;
+    let gateway = active_gateway(context, context.sender)?;
+    let is_domestic = ForeignBooks::load(context, gateway.id).is_none();
+    ensure(is_domestic, Error::WrongCurrency)?;
+
+    mint_for_deposit(context, gateway, to, units, reference)
+}
+
+pub(super) fn attest_foreign_deposit(
+    context: &mut Context<'_, '_>,
+    to: &AccountId,
+    money: &Money,
+    reference: &str,
+) -> Outcome {
+    let gateway = active_gateway(context, context.sender)?;
+    let books = ForeignBooks::load_for(context, gateway.id, money)?;
+    let units = books.deposit(context, gateway.unclaimed(), money.units, reference)?;
+
+    mint_for_deposit(context, gateway, to, units, reference)
+}
+
+/// Records that the sender holds a foreign currency from now on.
+pub(super) fn name_gateway_currency(context: &mut Context<'_, '_>, held: Money) -> Outcome {
+    let gateway = active_gateway(context, context.sender)?;
+    require(
+        context,
+        gateway.pending == 0,
+        "a gateway pays or declines its open withdrawals before it names a currency",
+    )?;
+
+    context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);
+    let first_payout = context.get(&PAYOUT_COUNTS, &gateway.id).unwrap_or(0);
+    ForeignBooks::open(context, gateway.id, held, gateway.unclaimed(), first_payout)
+}
+
+/// Adds to the sender's foreign funds, or takes a surplus out. A revoked gateway can do so too.
+pub(super) fn adjust_funds(
+    context: &mut Context<'_, '_>,
+    money: &Money,
+    is_top_up: bool,
+) -> Outcome {
+    let member = members::require_member(context, &context.sender)?;
+    member.check_not_frozen(context)?;
+    let books = ForeignBooks::load_for(context, member.id, money)?;
+    if is_top_up {
+        return books.top_up(context, money.units);
+    }
+
+    let gateway = context.get(&GATEWAYS, &Position(member.id.into()));
+    let owed = gateway.map_or(0, |gateway| gateway.unclaimed());
+    books.take_surplus(context, owed, money.units)
+}
+
+fn mint_for_deposit(
+    context: &mut Context<'_, '_>,
+    mut gateway: Gateway,
+    to: &AccountId,
+    units: u64,
+    reference: &str,
+) -> Outcome {
     let limit = context.parameter(&DAILY_LIMIT);
     if units > context.parameter(&MAX_DEPOSIT)
         || !try_add_to_daily_total(
@@ -158,6 +225,10 @@ pub(super) fn request_withdrawal(
         until_ms,
     })?;
 
+    if let Some(books) = ForeignBooks::load(context, gateway.id) {
+        books.reserve(context, id, units)?;
+    }
+
     let withdrawal = Withdrawal {
         id,
         holder,
@@ -196,6 +267,10 @@ pub(super) fn remove_withdrawal(
     gateway.pending = gateway.pending.saturating_sub(withdrawal.units);
     if is_paid {
         gateway.attested = gateway.attested.saturating_sub(withdrawal.units);
+    }
+
+    if let Some(books) = ForeignBooks::load(context, gateway.id) {
+        books.release(context, id, is_paid);
     }
 
     context.put(&GATEWAYS, &gateway_position, &gateway);
@@ -269,18 +344,20 @@ pub fn withdrawal_fee(units: u64, rate_bps: u64) -> u64 {
 }
 
 /// Lowers a gateway's attested money by up to `units`, except what open withdrawals need.
-/// Returns the part of `units` that could not be deducted.
+/// Returns the part of `units` that could not be deducted, and the gateway's foreign funds.
 fn reduce_attested_money(
     context: &mut Context<'_, '_>,
     gateway: &AccountId,
     units: u64,
-) -> Outcome<u64> {
+) -> Outcome<(u64, Option<ForeignBooks>)> {
     let at = Position(members::require_member(context, gateway)?.id.into());
     let mut gateway = context.get(&GATEWAYS, &at).ok_or(Error::NotAttested)?;
-    let taken = units.min(gateway.attested.saturating_sub(gateway.pending));
+    let taken = units.min(gateway.unclaimed());
     gateway.attested = gateway.attested.saturating_sub(taken);
     context.put(&GATEWAYS, &at, &gateway);
-    Ok(units.saturating_sub(taken))
+
+    let books = ForeignBooks::load(context, gateway.id);
+    Ok((units.saturating_sub(taken), books))
 }
 
 /// Lowers an attestation to `units`, and burns the difference from its recipient.
@@ -334,9 +411,16 @@ pub(super) fn correct_attestation(
             context.get(&SUCCESSOR_GATEWAYS, heir)
         });
         let liable = Vec::from_iter([gateway].into_iter().chain(heirs.take(moves)));
-        let left = liable.iter().try_fold(excess, |left, gateway| {
-            reduce_attested_money(context, gateway, left)
-        })?;
+        let left = liable
+            .iter()
+            .try_fold(excess, |due, debtor| -> Outcome<u64> {
+                let (left, books) = reduce_attested_money(context, debtor, due)?;
+                if let Some(books) = books {
+                    let reference = (*debtor == gateway).then_some(key.1.as_str());
+                    books.correct(context, reference, due.saturating_sub(left), before)?;
+                }
+                Ok(left)
+            })?;
         ensure(left == 0, Error::NotAttested)?;
     }
     Ok(())
@@ -354,14 +438,42 @@ pub(super) fn reassign_revoked_gateway_money(
         "only a revoked gateway's money can be moved",
     )?;
 
-    ensure(
-        reduce_attested_money(context, from, units)? == 0,
-        Error::NotAttested,
-    )?;
+    send_reserves(context, from, units)?;
     context.put(&SUCCESSOR_GATEWAYS, from, &to);
+    receive_reserves(context, to, units)
+}
 
+/// Moves reserves from the sender to a gateway that has signed too.
+pub(super) fn transfer_reserves(
+    context: &mut Context<'_, '_>,
+    to: AccountId,
+    units: u64,
+) -> Outcome {
+    let from = active_gateway(context, context.sender)?.account;
+    require(context, from != to, "reserves move to another gateway")?;
+
+    // A fee payer may have signed without reading the action, so its signature is no consent.
+    let is_sponsored = context.fee_payer().is_some_and(|payer| payer != from);
+    ensure(
+        !is_sponsored && context.acts_for(&to),
+        Error::TransferNotSigned,
+    )?;
+
+    send_reserves(context, &from, units)?;
+    receive_reserves(context, to, units)
+}
+
+fn send_reserves(context: &mut Context<'_, '_>, from: &AccountId, units: u64) -> Outcome {
+    let (left, books) = reduce_attested_money(context, from, units)?;
+    ensure(left == 0, Error::NotAttested)?;
+    books.map_or(Ok(()), |books| books.send_value(context, units))
+}
+
+fn receive_reserves(context: &mut Context<'_, '_>, to: AccountId, units: u64) -> Outcome {
     let mut gateway = active_gateway(context, to)?;
     gateway.attested = add_checked(gateway.attested, units)?;
     context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);
-    Ok(())
+
+    let books = ForeignBooks::load(context, gateway.id);
+    books.map_or(Ok(()), |books| books.receive_value(context, units))
 }

@@ -15,4 +15,7 @@ parameters! {
     [since 4]
     CORRECTION = "reserve.correction_s", SECONDS_PER_DAY, (0, 30 * SECONDS_PER_DAY),
         "Time in which a gateway can lower its own attestation, in seconds";
+    [since 5]
+    MIN_RATING = "reserve.min_credit_rating", 0, (0, 99),
+        "Lowest credit rating of a merchant whose points the basket accepts";
 }

@@ -1,8 +1,10 @@
 //! Queries of the reserve module.
 
 use super::basket::{Valued, basket, redemption_cost};
+use super::funds::{FUNDS, Funds, WITHDRAWAL_AMOUNTS};
 use super::money::{GATEWAYS, Gateway, PAID_WITHDRAWALS, WITHDRAWALS, Withdrawal};
 use super::state::BASKET;
+use crate::currencies::{Money, last_rate};
 use crate::exchange::PointsMarket;
 use crate::members::{MEMBERS, Role};
 use crate::modules::prelude::*;
@@ -30,6 +32,23 @@ pub struct Backing {
     pub gateways: Vec<Gateway>,
     /// The whole basket.
     pub basket: Vec<Valued>,
+}
+
+/// A gateway that holds a foreign currency, valued at that currency's last exchange rate.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct ForeignGateway {
+    /// The gateway's account.
+    pub account: AccountId,
+    /// Its money.
+    pub funds: Funds,
+    /// The value of that money in units of POINT. What open withdrawals will pay counts as the POINT
+    /// that they will burn.
+    #[serde(with = "Decimal")]
+    pub value: u64,
+    /// By how many units `value` is below the attested POINT. A gateway with a gap cannot mint.
+    #[serde(with = "Decimal")]
+    pub gap: u64,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -66,6 +85,15 @@ pub(crate) enum Query {
     },
     /// The gateways that hold money backing POINT, but cannot pay withdrawals.
     Unreachable,
+    /// The first 256 gateways that hold a foreign currency.
+    Foreign,
+    /// The money that up to 256 withdrawals pay, each null unless it is in a foreign currency. With
+    /// `holder`, who may make this query, only that holder's open withdrawals have an amount.
+    WithdrawalAmounts {
+        gateway: AccountId,
+        withdrawals: Vec<u64>,
+        holder: Option<AccountId>,
+    },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -77,6 +105,8 @@ pub(crate) enum Response {
     Quote(#[serde(with = "MaybeDecimal")] Option<u64>),
     IsReturned(bool),
     Unreachable(Vec<Gateway>),
+    Foreign(Vec<ForeignGateway>),
+    WithdrawalAmounts(Vec<Option<Money>>),
 }
 
 pub(super) fn read_point_backing(
@@ -135,16 +165,60 @@ pub fn gateways_unable_to_pay_out(state: Reader<'_>) -> Result<Vec<Gateway>, Sta
     Ok(found)
 }
 
+/// Returns the first 256 gateways that hold a foreign currency. Internal and unstable.
+#[doc(hidden)]
+pub fn foreign_gateways(state: Reader<'_>) -> Result<Vec<ForeignGateway>, StateError> {
+    let mut all = Vec::new();
+    for (at, funds) in state.scan(&FUNDS, 0..=u128::MAX, MAX_ITEMS_PER_QUERY_PAGE)? {
+        let rate = last_rate(&state, &funds.currency)?;
+        let Some((gateway, rate)) = state.get(&GATEWAYS, &at)?.zip(rate) else {
+            continue;
+        };
+
+        let unreserved = rate.value(funds.held.saturating_sub(funds.reserved));
+        let value = unreserved.saturating_add(gateway.pending);
+        all.push(ForeignGateway {
+            account: gateway.account,
+            funds,
+            value,
+            gap: gateway.attested.saturating_sub(value),
+        });
+    }
+    Ok(all)
+}
+
+fn read_withdrawal_amounts(
+    state: Reader<'_>,
+    gateway: &AccountId,
+    withdrawals: &[u64],
+    holder: Option<AccountId>,
+) -> StateReadResult<Vec<Option<Money>>> {
+    let gateway = state.get(&MEMBERS, gateway)?.map_or(0, |member| member.id);
+    let read = |id: &u64| {
+        let at = position_in_group(gateway, (*id).into());
+        let owner = state.get(&WITHDRAWALS, &at)?.map(|open| open.holder);
+        let money = state.get(&WITHDRAWAL_AMOUNTS, &at)?;
+        Ok(money.filter(|_| holder.is_none() || holder == owner))
+    };
+
+    let page = withdrawals.iter().take(MAX_ITEMS_PER_QUERY_PAGE);
+    page.map(read).collect()
+}
+
 impl ModuleQuery for Query {
     type Response = Response;
 
     fn audience(&self) -> Audience {
         match *self {
             Self::Unreachable
+            | Self::Foreign
             | Self::Backing { .. }
             | Self::IsReturned { .. }
             | Self::Quote { .. } => Audience::Everyone,
             Self::Withdrawals {
+                gateway, holder, ..
+            }
+            | Self::WithdrawalAmounts {
                 gateway, holder, ..
             } => Audience::Account(holder.unwrap_or(gateway)),
         }
@@ -153,6 +227,17 @@ impl ModuleQuery for Query {
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
             Self::Unreachable => Response::Unreachable(gateways_unable_to_pay_out(state)?),
+            Self::Foreign => Response::Foreign(foreign_gateways(state)?),
+            Self::WithdrawalAmounts {
+                gateway,
+                withdrawals,
+                holder,
+            } => Response::WithdrawalAmounts(read_withdrawal_amounts(
+                state,
+                &gateway,
+                &withdrawals,
+                holder,
+            )?),
             Self::Backing { at_ms } => Response::Backing(read_point_backing(state, at_ms)?),
             Self::Withdrawals {
                 gateway,

@@ -15,7 +15,7 @@ pub use self::action::{Act, is_pseudonymous_action};
 use self::action::{Event, MODULE_NAME};
 use self::error::Error;
 pub use self::purposes::Enrol;
-pub(crate) use self::purposes::{is_certified, sender_pseudonym};
+pub(crate) use self::purposes::{certified_attribute, is_certified, sender_pseudonym};
 use self::query::Query;
 pub use self::state::{
     Allowance, HOLDERS, Holder, ISSUERS, Issuer, PURPOSES, Purpose, PurposeId, PurposeTerms,

@@ -3,8 +3,8 @@
 use super::error::Error;
 use super::issuing::{MAX_TEXT_BYTES, are_valid_names};
 use super::state::{
-    Enrolment, HOLDERS, ISSUERS, PLAIN_CERTIFICATES, PSEUDONYMS, PURPOSES, Purpose, PurposeId,
-    PurposeTerms, SESSIONS, holder_position, week_of,
+    Enrolment, HOLDERS, ISSUERS, Issuer, PLAIN_CERTIFICATES, PSEUDONYMS, PURPOSES, Purpose,
+    PurposeId, PurposeTerms, SESSIONS, WeeklyCertificate, holder_position, week_of,
 };
 use crate::assets::MAX_AHEAD_MS;
 use crate::modules::prelude::*;
@@ -257,34 +257,55 @@ pub(crate) fn is_certified(context: &Context<'_, '_>, id: &PurposeId) -> bool {
         return false;
     };
 
-    let signed = context
-        .get(&HOLDERS, &holder_position(&terms.issuer, &context.sender))
-        .map(|holder| holder.certificates);
-    let Some(issuer) = context
-        .get(&ISSUERS, &terms.issuer)
-        .filter(|issuer| !issuer.key.is_empty())
-    else {
-        return false;
-    };
-    let plain = context.get(
-        &PLAIN_CERTIFICATES,
-        &(terms.issuer, issuer.key, context.sender),
-    );
-
-    // Prefer a certificate without a signature, so that the issuer can use one to correct a signed
-    // certificate for the same week.
-    let current = plain
-        .into_iter()
-        .chain(signed)
-        .flatten()
-        .find(|certificate| certificate.week == week_of(context.time.0));
-    current.is_some_and(|certificate| {
+    let current = current_certificate(context, terms.issuer, context.sender, context.time.0);
+    current.ok().flatten().is_some_and(|(_, certificate)| {
         terms
             .requires
             .iter()
             .zip(&certificate.values)
             .all(|(required, value)| required.iter().all(|text| text == value))
     })
+}
+
+/// Returns an account's certificate for the current week, with its issuer.
+fn current_certificate(
+    state: &impl StateSource,
+    issuer: AccountId,
+    holder: AccountId,
+    now_ms: u64,
+) -> StateReadResult<Option<(Issuer, WeeklyCertificate)>> {
+    let signed = state
+        .entry(&HOLDERS, &holder_position(&issuer, &holder))?
+        .map(|holder| holder.certificates);
+    let registered = state.entry(&ISSUERS, &issuer)?;
+    let Some(registered) = registered.filter(|issuer| !issuer.key.is_empty()) else {
+        return Ok(None);
+    };
+    let plain = state.entry(
+        &PLAIN_CERTIFICATES,
+        &(issuer, registered.key.clone(), holder),
+    )?;
+
+    // Prefer a certificate without a signature, so that the issuer can use one to correct a signed
+    // certificate for the same week.
+    let mut all = plain.into_iter().chain(signed).flatten();
+    let current = all.find(|certificate| certificate.week == week_of(now_ms));
+    Ok(current.map(|certificate| (registered, certificate)))
+}
+
+/// Returns the value of an attribute in an account's certificate for the current week.
+pub(crate) fn certified_attribute(
+    state: &impl StateSource,
+    issuer: AccountId,
+    holder: AccountId,
+    name: &str,
+    now_ms: u64,
+) -> StateReadResult<Option<String>> {
+    let current = current_certificate(state, issuer, holder, now_ms)?;
+    Ok(current.and_then(|(issuer, certificate)| {
+        let mut attributes = issuer.attributes.into_iter().zip(certificate.values);
+        attributes.find_map(|(known, value)| (known == name).then_some(value))
+    }))
 }
 
 /// Pays the purpose's owner, and returns the payer's pseudonym.

@@ -2,12 +2,13 @@
 
 use serde_json::json;
 use wmall_chain_runtime::decode_act;
+use wmall_chain_runtime::equity::COMMITTEE_TERM;
 use wmall_chain_runtime::gov::{
     Association, Contender, PROPOSAL_PAGE, Poll, Proposal, Stage, VotingPower,
 };
 use wmall_chain_runtime::queries;
 use wmall_chain_runtime::wmall::Electorate;
-use wmall_ledger::show_key;
+use wmall_ledger::{AccountId, show_key};
 use wmall_pages::{Block, Cell, Document};
 use wmall_runtime::clock::now_ms;
 
@@ -16,7 +17,7 @@ use crate::cells::{self, badge, count_cell, variant_label};
 use crate::error::{Result, not_found};
 use crate::http::Params;
 use crate::language::{protect_from_translation, tr, translate_text};
-use crate::names::shorten_id;
+use crate::names::{query_if_supported, shorten_id};
 use crate::site::Visit;
 use crate::words;
 
@@ -28,6 +29,63 @@ fn member_form_links(visit: &Visit<'_>, all: &[&'static str], query: &str) -> Bl
         .first()
         .is_some_and(|own| visit.names.members.contains_key(own));
     visit.form_links(if is_member { all } else { &[] }, query)
+}
+
+/// Returns the viewer's account if it can vote: as a member, or as a certified consumer.
+async fn voter(visit: &Visit<'_>) -> Result<Option<AccountId>> {
+    let Some(&account) = visit.viewer.accounts.first() else {
+        return Ok(None);
+    };
+    if visit.names.members.contains_key(&account) {
+        return Ok(Some(account));
+    }
+
+    let at_ms = now_ms();
+    let query = queries::IsCertified { account, at_ms };
+    let is_certified = query_if_supported(&visit.rpc, query).await?;
+    Ok((is_certified == Some(true)).then_some(account))
+}
+
+/// Returns the links to a wallet's forms, if its account can vote.
+async fn voter_form_links(visit: &Visit<'_>, all: &[&'static str], query: &str) -> Result<Block> {
+    let can_vote = voter(visit).await?.is_some();
+    Ok(visit.form_links(if can_vote { all } else { &[] }, query))
+}
+
+/// Returns the sections on classes and on the foundation's committee, if the association has them.
+async fn add_franchise_sections(visit: &Visit<'_>, mut page: Document) -> Result<Document> {
+    let franchise = query_if_supported(&visit.rpc, queries::Franchise {}).await?;
+    let Some(franchise) = franchise else {
+        return Ok(page);
+    };
+
+    if !franchise.classes.is_empty() {
+        let rows = franchise.classes.iter().map(|terms| {
+            let stake = terms.stake.zip(visit.names.wmall_asset_id());
+            [
+                Cell::text(variant_label(terms.class)),
+                count_cell(terms.reserved_seats.into()),
+                stake.map_or_else(cells::empty_cell, |(units, asset)| {
+                    visit.names.amount_cell(asset, units)
+                }),
+            ]
+        });
+        let table = Block::table(("classes", ""), ["class", "reserved_seats", "stake"], rows);
+        page = page.section("Classes of members", [table]);
+    }
+
+    if let Some(term) = visit.site.chain.table_entry(&COMMITTEE_TERM, &()).await? {
+        let mut facts = vec![
+            ("term_ends", cells::time_cell(term.until_ms)),
+            ("can_spend_until", cells::time_cell(term.grace_until_ms)),
+        ];
+        facts.extend(
+            term.chair
+                .map(|chair| ("chair", visit.names.account_cell(&chair.account))),
+        );
+        page = page.section("The foundation's committee", [Block::Facts(facts)]);
+    }
+    Ok(page)
 }
 
 fn election_contender_row(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
@@ -64,20 +122,14 @@ fn election_contender_row(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
 }
 
 async fn voting_power_blocks(visit: &Visit<'_>) -> Result<Vec<Block>> {
-    let member = visit
-        .viewer
-        .accounts
-        .first()
-        .filter(|own| visit.names.members.contains_key(own));
+    let member = voter(visit).await?;
     let Some((member, asset)) = member.zip(visit.names.wmall_asset_id()) else {
         return Ok(vec![Block::text(
             "Admitted members lock WMALL to vote. The weight is the square root of the amount.",
         )]);
     };
 
-    let VotingPower { lock, weight } = visit
-        .query(queries::VotingPower { member: *member })
-        .await?;
+    let VotingPower { lock, weight } = visit.query(queries::VotingPower { member }).await?;
     let mut facts = vec![
         ("your_weight", count_cell(weight)),
         ("locked", visit.names.amount_cell(asset, lock.locked)),
@@ -108,7 +160,7 @@ pub(crate) async fn association_page(visit: &Visit<'_>) -> Result<Document> {
                 ("next_election", cells::time_cell(election.next_ms)),
                 ("total_weight", count_cell(all.total_weight)),
             ]),
-            member_form_links(
+            voter_form_links(
                 visit,
                 if election.until_ms > now_ms() {
                     &["elect"]
@@ -116,7 +168,8 @@ pub(crate) async fn association_page(visit: &Visit<'_>) -> Result<Document> {
                     &[]
                 },
                 "",
-            ),
+            )
+            .await?,
             Block::Links(vec![("proof_file", "/association/proof".into())]),
         ],
     };
@@ -140,10 +193,11 @@ pub(crate) async fn association_page(visit: &Visit<'_>) -> Result<Document> {
         "",
     );
 
-    Ok(new_equity_page("Association")
+    let page = new_equity_page("Association")
         .half("Election", election)
         .half("Your vote", voting_power_blocks(visit).await?)
-        .section("Validators and candidates", [table, candidacy]))
+        .section("Validators and candidates", [table, candidacy]);
+    add_franchise_sections(visit, page).await
 }
 
 fn proposal_stage_badge(proposal: &Proposal) -> Cell {
@@ -290,7 +344,7 @@ pub(crate) async fn proposal_page(visit: &Visit<'_>, id: u64) -> Result<Document
             ("voting_ends", cells::time_cell(one.until_ms)),
             ("due", cells::time_cell(one.due_ms)),
         ]),
-        member_form_links(
+        voter_form_links(
             visit,
             if one.stage == Stage::Voting {
                 &form
@@ -298,7 +352,8 @@ pub(crate) async fn proposal_page(visit: &Visit<'_>, id: u64) -> Result<Document
                 &[]
             },
             &format!("?proposal={id}"),
-        ),
+        )
+        .await?,
         Block::Links(vec![("proof_file", format!("/proposals/{id}/proof"))]),
     ];
 

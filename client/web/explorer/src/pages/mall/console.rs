@@ -92,10 +92,11 @@ pub(super) async fn shop_overview_page(
             ("rating", rating_cell(ratings)),
         ]),
         Block::Facts(facts),
-        owner_forms(if is_open {
-            &["change_terms", "close_shop"]
-        } else {
-            &["open_shop", "withdraw_stake"]
+        owner_forms(match (is_open, visit.names.currencies.foreign.is_empty()) {
+            (true, true) => &["change_terms", "close_shop"],
+            (true, false) => &["change_terms", "choose_currency", "close_shop"],
+            (false, true) => &["open_shop", "withdraw_stake"],
+            (false, false) => &["open_shop", "choose_currency", "withdraw_stake"],
         }),
     ];
 
@@ -143,12 +144,13 @@ pub(super) async fn catalogue_page(
 ) -> Result<Document> {
     let page = new_shop_console_page(visit, &merchant, "Catalogue")?;
     let from = query.parse_optional("from")?.unwrap_or(0);
+    let prices = visit.site.chain.price_list(merchant).await?;
     let all: Vec<Offer> = visit
-        .query_mall(Query::Catalogue {
+        .query_mall(prices.query(Query::Catalogue {
             merchant,
             from,
             at_ms: now_ms(),
-        })
+        }))
         .await?;
 
     let rows = all.iter().take(ROWS_PER_PAGE).flat_map(
@@ -166,7 +168,7 @@ pub(super) async fn catalogue_page(
                     code,
                     name,
                     user_text_cell(&variant.name),
-                    point_amount_cell(variant.price),
+                    cells::money_cell(prices.currency(), variant.price),
                     available,
                     reserved,
                     sold,

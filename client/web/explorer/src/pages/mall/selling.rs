@@ -1,23 +1,26 @@
 //! The console's pages for delivery and promotions, the inventory, and the customers.
 
 use wmall_chain_runtime::Part;
+use wmall_chain_runtime::currencies::Currency;
 use wmall_chain_runtime::mall::{
-    Fulfilment, IssuedCoupon, LocalStock, MAX_BATCH, Movement, Offer, PAGE_SIZE, Policy, Query,
-    ShopCustomer, StockRecord,
+    Discount, Fulfilment, IssuedCoupon, LocalStock, MAX_BATCH, Movement, Offer, PAGE_SIZE, Policy,
+    Query, ShopCustomer, StockRecord,
 };
 use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document, Field, show_time};
 use wmall_runtime::clock::now_ms;
 
 use super::frame::{merchant_form_links, new_shop_console_page, shop_path, stock_location_cell};
-use crate::cells::{self, badge, count_cell, point_amount_cell, user_text_cell, variant_label};
+use crate::cells::{
+    self, badge, count_cell, money_cell, point_amount_cell, user_text_cell, variant_label,
+};
 use crate::error::Result;
 use crate::http::Params;
 use crate::language::tr;
 use crate::pages::path::ROWS_PER_PAGE;
 use crate::site::Visit;
 
-pub(super) fn delivery_methods_table(policy: &Policy) -> Block {
+pub(super) fn delivery_methods_table(policy: &Policy, currency: Option<&Currency>) -> Block {
     let rows = policy.methods.iter().map(|one| {
         let kind = if one.is_pickup {
             Fulfilment::Pickup
@@ -27,9 +30,9 @@ pub(super) fn delivery_methods_table(policy: &Policy) -> Block {
         [
             user_text_cell(&one.name),
             user_text_cell(variant_label(kind)),
-            point_amount_cell(one.fee),
+            money_cell(currency, one.fee),
             one.free_from
-                .map_or_else(cells::empty_cell, point_amount_cell),
+                .map_or_else(cells::empty_cell, |least| money_cell(currency, least)),
             stock_location_cell(&one.location),
         ]
     });
@@ -91,12 +94,16 @@ pub(super) async fn delivery_and_promotions_page(
     query: &Params,
 ) -> Result<Document> {
     let page = new_shop_console_page(visit, &merchant, "Delivery and promotions")?;
-    let policy: Policy = visit.query_mall(Query::Policy(merchant)).await?;
+    let prices = visit.site.chain.price_list(merchant).await?;
+    let currency = prices.currency();
+    let policy: Policy = visit
+        .query_mall(prices.query(Query::Policy(merchant)))
+        .await?;
     let coupons: Vec<IssuedCoupon> = visit
-        .query_mall(Query::Coupons {
+        .query_mall(prices.query(Query::Coupons {
             merchant,
             after: query.parse_optional("after")?,
-        })
+        }))
         .await?;
 
     let rows = coupons
@@ -113,8 +120,11 @@ pub(super) async fn delivery_and_promotions_page(
             };
             [
                 user_text_cell(&coupon.code),
-                user_text_cell(Part::from(coupon.discount)),
-                point_amount_cell(coupon.min_total),
+                match (coupon.discount, currency) {
+                    (Discount::Amount(units), Some(_)) => money_cell(currency, units),
+                    (discount, _) => user_text_cell(Part::from(discount)),
+                },
+                money_cell(currency, coupon.min_total),
                 from,
                 cells::time_cell(coupon.until_ms),
                 count_cell((*uses).into()),
@@ -146,7 +156,7 @@ pub(super) async fn delivery_and_promotions_page(
         .section(
             "Delivery",
             [
-                delivery_methods_table(&policy),
+                delivery_methods_table(&policy, currency),
                 merchant_form_links(
                     visit,
                     &merchant,

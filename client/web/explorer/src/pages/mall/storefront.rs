@@ -423,7 +423,7 @@ async fn shop_terms_blocks(
     });
     Ok([
         Block::Facts(facts),
-        super::selling::delivery_methods_table(&policy),
+        super::selling::delivery_methods_table(&policy, None),
         Block::Links(write.into_iter().collect()),
     ])
 }

@@ -124,8 +124,7 @@ pub(super) async fn withdraw_stablecoin(form: &mut Dialog<'_>) -> FormResult {
         evm_address_field(),
         number_field("amount", "Amount in POINT"),
     ];
-    let about =
-        "The gateway pays at its vault's fixed price. If it declines, the POINT returns to you.";
+    let about = "If the gateway declines, the POINT returns to you.";
     let [gateway, to, amount] = form.ask("Withdraw stablecoin", about, fields)?;
 
     let units = amount.parse_point_units()?;
@@ -141,10 +140,20 @@ pub(super) async fn withdraw_stablecoin(form: &mut Dialog<'_>) -> FormResult {
         .find(|vault| vault.gateway == account)
         .ok_or_else(|| invalid_input("the gateway has no stablecoin vault"))?
         .quote;
-    if units < quote.minimum {
+    let listed = super::loyalty::add_foreign_payout(form, &account, units).await?;
+    let is_foreign = listed.is_some();
+
+    // The vault states its minimum in units with a fixed price in coins.
+    let coins =
+        u128::from(quote.minimum) * u128::from(quote.price) / 10u128.pow(quote.decimals.into());
+    let rate = listed.and_then(|listed| listed.rate);
+    let minimum = rate.map_or(quote.minimum, |rate| {
+        rate.cost(coins.try_into().unwrap_or(u64::MAX))
+    });
+    if units < minimum {
         return Err(invalid_input(tr!(
             "this gateway pays out at least {}",
-            names::format_point_amount(quote.minimum)
+            names::format_point_amount(minimum)
         ))
         .into());
     }
@@ -153,11 +162,12 @@ pub(super) async fn withdraw_stablecoin(form: &mut Dialog<'_>) -> FormResult {
     form.facts.extend([
         ("to", cells::id_cell(to)),
         ("coin", cells::id_cell(quote.coin)),
-        (
-            "coins_per_point",
-            cells::user_text_cell(names::format_with_separators(quote.price, quote.decimals)),
-        ),
     ]);
+    if !is_foreign {
+        let price = names::format_with_separators(quote.price, quote.decimals);
+        form.facts
+            .push(("coins_per_point", cells::user_text_cell(price)));
+    }
 
     let reference = withdrawal_reference(to, &form.reference_or_random());
     Ok(Intent::Act(

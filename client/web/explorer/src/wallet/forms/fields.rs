@@ -13,6 +13,18 @@ use crate::wallet::dialog::{Dialog, Input};
 
 type SelectOptions = Vec<(String, String)>;
 
+/// Returns a choice between POINT, whose value is empty, and the listed currencies.
+pub(super) fn currency_field(names: &crate::names::NameDirectory) -> Field {
+    let codes = names.currencies.foreign.iter();
+    let codes = codes.map(|one| [(); 2].map(|()| one.listed.currency.code.as_str()).into());
+    Field::select(
+        "currency",
+        "Currency",
+        [("", "POINT")].into_iter().chain(codes),
+    )
+    .optional()
+}
+
 pub(super) fn text_field(name: &'static str, label: &'static str) -> Field {
     Field::new("text", name, label)
 }

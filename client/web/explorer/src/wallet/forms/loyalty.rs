@@ -201,6 +201,22 @@ pub(super) async fn redeem(form: &mut Dialog<'_>) -> FormResult {
 }
 
 /// Serves the form that asks a gateway to pay out POINT as money.
+/// Adds to the review what a withdrawal pays, if the gateway holds a foreign currency. Returns that currency.
+pub(super) async fn add_foreign_payout(
+    form: &mut Dialog<'_>,
+    gateway: &wmall_ledger::AccountId,
+    units: u64,
+) -> crate::error::Result<Option<wmall_chain_runtime::currencies::ForeignCurrency>> {
+    let Some(listed) = form.chain.gateway_currency(gateway).await? else {
+        return Ok(None);
+    };
+
+    let amount = listed.payout(units).unwrap_or(0);
+    let cell = cells::money_cell(Some(&listed.currency), amount);
+    form.facts.push(("paid_at_the_current_rate", cell));
+    Ok(Some(listed))
+}
+
 pub(super) async fn withdraw(form: &mut Dialog<'_>) -> FormResult {
     let code =
         "The code that the gateway gave you for this withdrawal. Each withdrawal needs a new one.";
@@ -223,9 +239,12 @@ pub(super) async fn withdraw(form: &mut Dialog<'_>) -> FormResult {
         "withdrawal_fee",
         cells::point_amount_cell(form.chain.withdrawal_fee(units).await?),
     ));
+
+    let gateway = gateway.parse_required()?;
+    add_foreign_payout(form, &gateway, units).await?;
     Ok(Intent::Act(
         reserve::Act::Withdraw {
-            gateway: gateway.parse_required()?,
+            gateway,
             units,
             reference,
         }
@@ -443,8 +462,18 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> FormResult {
 
 pub(super) async fn set_rate(form: &mut Dialog<'_>) -> FormResult {
     let merchant = selected_merchant(form)?;
+    let names = &form.visit.names;
+    let mut currency = None;
+    if !names.currencies.foreign.is_empty() {
+        let asset = form.chain.points(&merchant).await?.asset;
+        let stated = form.chain.foreign_rate(asset).await?;
+        let current = stated.map(|stated| stated.currency).unwrap_or_default();
+        currency = Some(form.add_field(super::fields::currency_field(names).value(current)));
+    }
+
+    let label = currency.map_or("Price of one point in POINT", |_| "Price of one point");
     let fields = [
-        number_field("price", "Price of one point in POINT"),
+        number_field("price", label),
         number_field("days", "Valid for days").value(30),
     ];
     let [price, days] = form.ask(
@@ -456,14 +485,22 @@ pub(super) async fn set_rate(form: &mut Dialog<'_>) -> FormResult {
     let price = price.parse_units(exchange::PRICE_DECIMALS)?;
     form.facts
         .push(("valid_for_days", count_cell(days.parse_required()?)));
-    Ok(Intent::Act(
-        exchange::Act::SetRate {
+
+    let valid_for_ms = days.days_as_ms()?;
+    let act = match currency.and_then(|currency| currency.non_empty()) {
+        Some(currency) => exchange::Act::SetForeignRate {
+            merchant,
+            currency: currency.text().into(),
+            price,
+            valid_for_ms,
+        },
+        None => exchange::Act::SetRate {
             merchant,
             price,
-            valid_for_ms: days.days_as_ms()?,
-        }
-        .body(),
-    ))
+            valid_for_ms,
+        },
+    };
+    Ok(Intent::Act(act.body()))
 }
 
 pub(super) async fn add_to_deposit(form: &mut Dialog<'_>) -> FormResult {

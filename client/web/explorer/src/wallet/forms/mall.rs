@@ -10,8 +10,8 @@ use wmall_pages::{Cell, Field};
 use wmall_runtime::clock::now_ms;
 
 pub(super) use self::shop::{
-    bid, buy_report, change_stock, change_terms, close_shop, delist, list_product, open_shop,
-    upload_catalogue, withdraw_stake,
+    bid, buy_report, change_stock, change_terms, choose_currency, close_shop, delist, list_product,
+    open_shop, upload_catalogue, withdraw_stake,
 };
 use super::fields::{number_field, text_field};
 use crate::cells;
@@ -96,7 +96,12 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> FormResult {
     let names = &form.visit.names;
     let mut choices = wmall_client::Checkout::default();
 
-    let methods = form.chain.shop_policy(&merchant).await?.methods;
+    // The proven policy of a shop with a foreign currency has the fees of an earlier exchange rate.
+    let policy: mall::Policy = match form.chain.price_list(merchant).await?.currency() {
+        Some(_) => form.chain.mall(mall::Query::Policy(merchant)).await?,
+        None => form.chain.shop_policy(&merchant).await?,
+    };
+    let methods = policy.methods;
     if !methods.is_empty() {
         let options = methods.iter().map(|one| {
             (

@@ -38,7 +38,7 @@ pub(super) async fn run(name: &str, dialog: &mut Dialog<'_>) -> FormResult {
         extensions: call_contract send_to_evm withdraw_stablecoin;
         mall: checkout accept_order ship_order reject_order withdraw_order confirm_receipt return_goods
             refund_return refund_order keep_goods release_payment dispute_order rule_on_order rate_product open_shop change_terms
-            close_shop withdraw_stake list_product upload_catalogue change_stock delist bid buy_report;
+            choose_currency close_shop withdraw_stake list_product upload_catalogue change_stock delist bid buy_report;
         selling: set_delivery_method remove_delivery_method set_locations change_conditions mark_service set_sale_price
             issue_coupon end_coupon record_stock block_customer share_sales set_report_prices buy_provider_report;
         growth: accept_invitation claim_wmall start_campaign fund_rewards turn_on_messages admit_data_provider;

@@ -6,7 +6,7 @@ use wmall_chain_runtime::mall::{
     Act, Coupon, DataProvider, DeliveryMethod, Markdown, Movement, Policy, Query, ReportPrices,
     SalePrice, Verification,
 };
-use wmall_ledger::AccountId;
+use wmall_client::PriceList;
 use wmall_pages::Field;
 use wmall_till::{Moment, parse_discount};
 
@@ -20,9 +20,33 @@ fn mall_intent(act: Act) -> FormResult {
     Ok(Intent::Act(act.body()))
 }
 
-async fn load_policy(form: &mut Dialog<'_>) -> Result<(AccountId, Policy)> {
+/// Returns the prices of the shop that the form is for.
+pub(super) async fn load_prices<'a>(form: &mut Dialog<'a>) -> Result<PriceList<'a>> {
     let merchant = form.hidden_parameter("merchant")?;
-    Ok((merchant, form.chain.shop_policy(&merchant).await?))
+    Ok(form.chain.price_list(merchant).await?)
+}
+
+/// Labels a field for an amount in the shop's currency. `labels` are for POINT and for any other currency.
+pub(super) fn price_field(
+    name: &'static str,
+    labels: [&'static str; 2],
+    prices: &PriceList<'_>,
+) -> Field {
+    match prices.currency() {
+        None => number_field(name, labels[0]),
+        Some(_) => number_field(name, labels[1]).hint("In the shop's currency."),
+    }
+}
+
+async fn load_policy<'a>(form: &mut Dialog<'a>) -> Result<(PriceList<'a>, Policy)> {
+    let prices = load_prices(form).await?;
+    let policy = prices.policy().await?;
+    Ok((prices, policy))
+}
+
+fn policy_intent(prices: &PriceList<'_>, policy: Policy) -> FormResult {
+    let merchant = prices.merchant();
+    mall_intent(prices.action(Act::SetPolicy { merchant, policy }))
 }
 
 fn location_field(name: &'static str, label: &'static str, policy: &Policy) -> Field {
@@ -55,7 +79,7 @@ fn parse_start_ms(from: Input<'_>) -> Result<u64> {
 }
 
 pub(super) async fn set_delivery_method(form: &mut Dialog<'_>) -> FormResult {
-    let (merchant, mut policy) = load_policy(form).await?;
+    let (prices, mut policy) = load_policy(form).await?;
     let fields = [
         text_field("name", "Name"),
         Field::select(
@@ -63,7 +87,7 @@ pub(super) async fn set_delivery_method(form: &mut Dialog<'_>) -> FormResult {
             "Fulfilment",
             [("false", "shipping"), ("true", "pickup")],
         ),
-        number_field("fee", "Delivery fee in POINT").value(0),
+        price_field("fee", ["Delivery fee in POINT", "Delivery fee"], &prices).value(0),
         number_field("free_from", "Free from").optional(),
         location_field("location", "Location", &policy),
     ];
@@ -81,11 +105,11 @@ pub(super) async fn set_delivery_method(form: &mut Dialog<'_>) -> FormResult {
             .transpose()?,
         location: location.text().into(),
     });
-    mall_intent(Act::SetPolicy { merchant, policy })
+    policy_intent(&prices, policy)
 }
 
 pub(super) async fn remove_delivery_method(form: &mut Dialog<'_>) -> FormResult {
-    let (merchant, mut policy) = load_policy(form).await?;
+    let (prices, mut policy) = load_policy(form).await?;
     let name = Field::select(
         "name",
         "Delivery",
@@ -101,11 +125,11 @@ pub(super) async fn remove_delivery_method(form: &mut Dialog<'_>) -> FormResult 
     )?;
 
     policy.methods.retain(|one| one.name != name.text());
-    mall_intent(Act::SetPolicy { merchant, policy })
+    policy_intent(&prices, policy)
 }
 
 pub(super) async fn set_locations(form: &mut Dialog<'_>) -> FormResult {
-    let (merchant, mut policy) = load_policy(form).await?;
+    let (prices, mut policy) = load_policy(form).await?;
     let names = Field::new("textarea", "locations", "Locations")
         .optional()
         .value(policy.locations.join("\n"));
@@ -122,14 +146,14 @@ pub(super) async fn set_locations(form: &mut Dialog<'_>) -> FormResult {
         .filter(|name| !name.is_empty())
         .map(Into::into)
         .collect();
-    mall_intent(Act::SetPolicy { merchant, policy })
+    policy_intent(&prices, policy)
 }
 
 pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> FormResult {
-    let (merchant, mut policy) = load_policy(form).await?;
+    let (prices, mut policy) = load_policy(form).await?;
     let none = Verification {
         purpose: PurposeId {
-            owner: merchant,
+            owner: prices.merchant(),
             name: String::new(),
         },
         is_anonymous: false,
@@ -164,7 +188,7 @@ pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> FormResult {
         is_anonymous,
     });
     policy.second_level_bps = second_level.percent_as_bps()?;
-    mall_intent(Act::SetPolicy { merchant, policy })
+    policy_intent(&prices, policy)
 }
 
 /// Serves the form that sets whether a SKU is a service, which needs no delivery.
@@ -185,11 +209,12 @@ pub(super) async fn mark_service(form: &mut Dialog<'_>) -> FormResult {
 }
 
 pub(super) async fn set_sale_price(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden_parameter("merchant")?;
+    let prices = load_prices(form).await?;
+    let merchant = prices.merchant();
     let [from, until] = date_fields();
     let fields = [
         text_field("sku", "SKU"),
-        number_field("price", "Price in POINT").optional(),
+        price_field("price", ["Price in POINT", "Price"], &prices).optional(),
         from,
         until.optional(),
     ];
@@ -207,21 +232,23 @@ pub(super) async fn set_sale_price(form: &mut Dialog<'_>) -> FormResult {
         }),
         None => None,
     };
-    mall_intent(Act::SetSales {
+    mall_intent(prices.action(Act::SetSales {
         merchant,
         markdowns: vec![Markdown {
             sku: sku.parse_required()?,
             sale,
         }],
-    })
+    }))
 }
 
 pub(super) async fn issue_coupon(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden_parameter("merchant")?;
+    let prices = load_prices(form).await?;
+    let merchant = prices.merchant();
     let [from, until] = date_fields();
     let fields = [
         text_field("code", "Coupon"),
-        text_field("discount", "Discount").hint("A percentage such as 10%, or an amount of POINT."),
+        text_field("discount", "Discount")
+            .hint("A percentage such as 10%, or an amount in the shop's currency."),
         number_field("minimum", "Minimum").value(0),
         from,
         until,
@@ -243,7 +270,7 @@ pub(super) async fn issue_coupon(form: &mut Dialog<'_>) -> FormResult {
         max_uses: max_uses.parse_optional()?,
         per_buyer: per_buyer.parse_optional()?,
     };
-    mall_intent(Act::SetCoupon { merchant, coupon })
+    mall_intent(prices.action(Act::SetCoupon { merchant, coupon }))
 }
 
 pub(super) async fn end_coupon(form: &mut Dialog<'_>) -> FormResult {
@@ -261,7 +288,8 @@ pub(super) async fn end_coupon(form: &mut Dialog<'_>) -> FormResult {
 }
 
 pub(super) async fn record_stock(form: &mut Dialog<'_>) -> FormResult {
-    let (merchant, policy) = load_policy(form).await?;
+    let (prices, policy) = load_policy(form).await?;
+    let merchant = prices.merchant();
     let kinds = [
         ("receipt", "Goods received"),
         ("count", "Stock count"),

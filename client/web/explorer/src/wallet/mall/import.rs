@@ -96,8 +96,10 @@ impl CatalogueImport {
             .map_err(invalid_file)?;
 
         let found = describe_parsed_file(&catalogue.findings, &catalogue.totals.ignored_columns)?;
+        let prices = visit.site.chain.price_list(merchant).await?;
+        catalogue.check_currency(&prices).map_err(invalid_file)?;
         catalogue
-            .check(&visit.site.chain.catalogue(merchant).await?)
+            .check(&prices.catalogue().await?)
             .map_err(invalid_file)?;
         if catalogue.needs_store && visit.site.required_store().map(|_| bucket.is_none())? {
             return Err(invalid_input("name a bucket for the descriptions"));
@@ -123,7 +125,10 @@ impl CatalogueImport {
         };
         let mut facts = vec![
             ("units_on_hand", count_cell(totals.stock)),
-            ("their_value", cells::point_amount_cell(totals.stock_value)),
+            (
+                "their_value",
+                cells::money_cell(prices.currency(), totals.stock_value),
+            ),
             ("fee", Cell::text(crate::language::translate_text(fee))),
         ];
         facts.extend(found);
@@ -140,15 +145,12 @@ impl CatalogueImport {
     }
 
     pub(crate) async fn run(self, site: &Site, key: &KeyFile) -> Result<Updated> {
-        let current = site.chain.catalogue(self.merchant).await?;
+        let prices = site.chain.price_list(self.merchant).await?;
+        let current = prices.catalogue().await?;
         let store = site.store.clone().zip(self.bucket);
         let sent = self
             .catalogue
-            .send(
-                (&site.chain, store.as_ref()),
-                (key, self.merchant),
-                &current,
-            )
+            .send_in_shop_currency(&prices, store.as_ref(), key, &current)
             .await;
         sent.map_err(|why| crate::error::PageError {
             code: "no_effect",

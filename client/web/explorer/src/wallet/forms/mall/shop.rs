@@ -13,8 +13,9 @@ use crate::error::{invalid_input, not_found_as_invalid};
 use crate::wallet::actions::{ActionPlan, ActionReview};
 use crate::wallet::dialog::{Dialog, FormResult, Intent};
 use crate::wallet::forms::fields::{
-    file_field, file_format_fields, number_field, parse_file_options, text_field,
+    currency_field, file_field, file_format_fields, number_field, parse_file_options, text_field,
 };
+use crate::wallet::forms::selling::{load_prices, price_field};
 use crate::wallet::mall::import::{CatalogueImport, single_product_file};
 
 pub(in crate::wallet::forms) async fn open_shop(form: &mut Dialog<'_>) -> FormResult {
@@ -91,6 +92,19 @@ pub(in crate::wallet::forms) async fn change_terms(form: &mut Dialog<'_>) -> For
     open_shop(form).await
 }
 
+pub(in crate::wallet::forms) async fn choose_currency(form: &mut Dialog<'_>) -> FormResult {
+    let prices = form.chain.price_list(form.key.account()).await?;
+    let current = prices.currency().map_or("", |currency| &currency.code);
+    let field = currency_field(&form.visit.names).value(current);
+
+    let about = "Prices, delivery fees and coupons keep their numbers. A shop with products is closed, so that you can \
+                 correct them before you open it again.";
+    let [currency] = form.ask("Choose currency", about, [field])?;
+
+    let currency = currency.parse_optional()?;
+    Ok(Intent::Act(Act::SetCurrency { currency }.body()))
+}
+
 pub(in crate::wallet::forms) async fn close_shop(form: &mut Dialog<'_>) -> FormResult {
     let [] = form.ask(
         "Close the shop",
@@ -110,11 +124,12 @@ pub(in crate::wallet::forms) async fn withdraw_stake(form: &mut Dialog<'_>) -> F
 }
 
 pub(in crate::wallet::forms) async fn list_product(form: &mut Dialog<'_>) -> FormResult {
-    let merchant = form.hidden_parameter("merchant")?;
+    let prices = load_prices(form).await?;
+    let merchant = prices.merchant();
     let sku = form.add_field(text_field("sku", "SKU"));
     let fields = [
         text_field("name", "Name").hint("A new product needs a name and a price."),
-        number_field("price", "Price in POINT"),
+        price_field("price", ["Price in POINT", "Price"], &prices),
         number_field("stock", "Units on hand"),
         text_field("category", "Category"),
         text_field("product", "Product code")

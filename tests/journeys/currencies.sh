@@ -1,0 +1,39 @@
+#!/usr/bin/env bash
+# Follows the guide to currencies.
+# shellcheck source-path=SCRIPTDIR
+source "$(dirname "$0")/reader.sh"
+
+address_of() { field account chain key show "$1"; }
+
+typed 'currencies: Use several currencies'
+typed 'currencies: Name the currencies'
+
+typed 'currencies: Post exchange rates' 1
+fill FIRST "$(address_of one.key)"
+fill SECOND "$(address_of two.key)"
+fill THIRD "$(address_of three.key)"
+typed 'currencies: Post exchange rates' 2,4
+eventually prints 'SGD +S\$ +5\.2 +5\.174 +5\.226 +valid' currency show
+typed 'currencies: Post exchange rates' 5
+
+gateway='currencies: Run a gateway in a foreign currency'
+typed "$gateway" 1
+fill BANK "$(address_of bank.key)"
+typed "$gateway" 2,4
+fill ALICE "$(address_of alice.key)"
+typed "$gateway" 5
+printed '¥5174\.00'
+wmall chain allowance grant "$(address_of alice.key)" --key shops/accounts/operator.key
+typed "$gateway" 6
+eventually prints '100\.0000 SGD for 522\.6000 POINT' reserve withdrawals bank.key
+
+typed "$gateway" 7,9
+eventually reports BACKING_SHORT health
+eventually prints '439\.4000 POINT short' reserve show
+typed "$gateway" 10,14
+eventually reports '"held":"12000000".*"gap":"0"' reserve show
+
+typed 'currencies: Sell in your own currency' 1,5
+eventually prints 'BOWL.* 58\.7925' mall ls NOODLE
+eventually prints 'BOWL.* S\$12\.50' mall ls NOODLE --shop-currency
+typed 'currencies: Sell in your own currency' 6,7
