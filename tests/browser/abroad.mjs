@@ -104,7 +104,8 @@ async function vote(customer) {
   decide("gov", "consumers", addressOf("arbiter"));
   as("merchant-1", "chain", "transfer", customer.address, "--amount", "900", "--asset", "WMALL");
   decide("gov", "hand-over");
-  wmall("gov", "ready", "--key", `${net}/validator-1/validator.key`, "--member", addressOf("merchant-1"), "--address", "127.0.0.1:1", "--out", `${net}/node`);
+  wmall("chain", "key", "new", `${net}/node.key`);
+  wmall("gov", "ready", "--key", `${net}/node.key`, "--member", addressOf("merchant-1"), "--address", "127.0.0.1:1", "--out", `${net}/node`);
   as("merchant-1", "gov", "stand", `${net}/node`);
   as("merchant-1", "gov", "propose", "--title", "Open on <b>Sundays</b>", "--text", "Shops would like to.");
 

@@ -18,9 +18,9 @@ typed 'currencies: Post exchange rates' 5
 
 gateway='currencies: Run a gateway in a foreign currency'
 typed "$gateway" 1
-fill BANK "$(address_of bank.key)"
+fill BANK_ACCOUNT "$(address_of bank.key)"
 typed "$gateway" 2,4
-fill ALICE "$(address_of alice.key)"
+fill ALICE_ACCOUNT "$(address_of alice.key)"
 typed "$gateway" 5
 printed '¥5174\.00'
 wmall chain allowance grant "$(address_of alice.key)" --key shops/accounts/operator.key
@@ -35,5 +35,5 @@ eventually reports '"held":"12000000".*"gap":"0"' reserve show
 
 typed 'currencies: Sell in your own currency' 1,5
 eventually prints 'BOWL.* 58\.7925' mall ls NOODLE
-eventually prints 'BOWL.* S\$12\.50' mall ls NOODLE --shop-currency
+eventually prints 'BOWL.* S.12\.50' mall ls NOODLE --shop-currency
 typed 'currencies: Sell in your own currency' 6,7

@@ -17,10 +17,10 @@ decide() { wmall chain council sign --key shops/accounts/operator.key decision &
 
 typed 'association: Try it' 1,2
 for name in certifier alice chair one two three; do wmall chain key new $name.key; done
-fill ISSUER "$(address_of certifier.key)"
-fill CONSUMER "$(address_of alice.key)"
-fill CHAIR "$(address_of chair.key)"
-fill MEMBER "$(address_of shops/accounts/merchant-2.key)"
+fill ISSUER_ACCOUNT "$(address_of certifier.key)"
+fill CONSUMER_ACCOUNT "$(address_of alice.key)"
+fill CHAIR_ACCOUNT "$(address_of chair.key)"
+fill MEMBER_ACCOUNT "$(address_of shops/accounts/merchant-2.key)"
 for name in one two three; do fill "KEY_${name^^}" "$(field key chain key show $name.key)"; done
 
 typed 'association: Let consumers vote' 1,2

@@ -330,26 +330,29 @@ export class Reader {
     throw new WmallError("not_found", "there is no quote: a merchant has no rate, or the quantity is too large");
   }
 
-  /** Whether the chain has currencies, as one validator reports it. An older release refuses to prove their tables. */
-  private async hasCurrencies(): Promise<boolean> {
-    return this.network.inquire(async ({ status }) => (status.protocol?.current ?? 1) >= 5);
+  /** Reads a table of protocol 5. Validators of an older release refuse to prove it to most tokens. */
+  private async currencyEntry<Name extends keyof Tables>(table: Name, key: Tables[Name][0]): Promise<Tables[Name][1] | null> {
+    return this.tableEntry(table, key).catch(async (error: WmallError) => {
+      if (error.code !== "denied" || (await this.network.inquire(async ({ status }) => (status.protocol?.current ?? 1) >= 5))) throw error;
+      return null;
+    });
   }
 
   /** Returns the currency of which one POINT is one unit, proven. Null until a decision names it. */
   async pointCurrency(): Promise<Currency | null> {
-    return (await this.hasCurrencies()) ? this.tableEntry("currencies.point-currency", null) : null;
+    return this.currencyEntry("currencies.point-currency", null);
   }
 
   /** Returns the foreign currency of a merchant's prices and tills, proven. Null means POINT. */
   async shopCurrency(merchant: string): Promise<ForeignCurrency | null> {
-    const code = (await this.hasCurrencies()) && (await this.tableEntry("mall.currencies", merchant));
+    const code = await this.currencyEntry("mall.currencies", merchant);
     return code ? this.tableEntry("currencies.foreign", code) : null;
   }
 
   /** Returns the foreign currency in which a gateway pays withdrawals, proven. Null means that of POINT. */
   async gatewayCurrency(gateway: string): Promise<ForeignCurrency | null> {
-    const member = (await this.hasCurrencies()) && (await this.tableEntry("members.members", gateway));
-    const funds = member && (await this.tableEntry("reserve.funds", BigInt(member.id)));
+    const member = await this.tableEntry("members.members", gateway);
+    const funds = member && (await this.currencyEntry("reserve.funds", BigInt(member.id)));
     return funds ? this.tableEntry("currencies.foreign", funds.currency) : null;
   }
 

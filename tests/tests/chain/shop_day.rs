@@ -43,15 +43,18 @@ fn shared_rules_match_the_rust_sdk() {
     }
 }
 
+/// Returns the shell command that tells a script where a production devnet's parties are.
+fn export_parties(cluster: &Cluster) -> String {
+    let net = cluster.path("net");
+    format!("export PARTIES={net}/parties WMALL_CA={net}/rpc/rpc.pem")
+}
+
 #[test]
 #[ignore = "test-all: needs Python and Node.js"]
 fn seeded_day_matches_the_cash_book() {
     let cluster = &start_production_style_chain(&["2", "--explorer"]);
     let installed = InstalledSdks::new(cluster);
-    let variables = format!(
-        "export PARTIES={0}/parties WMALL_CA={0}/rpc/rpc.pem",
-        cluster.path("net")
-    );
+    let variables = export_parties(cluster);
     installed.run_shell_script(&format!("{variables}; node rules.mjs; node day.mjs"));
 
     enact_council_subcommand(
@@ -70,10 +73,13 @@ fn new_shop_gets_through_a_day_in_browsers() {
 }
 
 #[test]
-#[ignore = "test-all: needs Chromium"]
+#[ignore = "test-all: needs Chromium and Python"]
 fn customer_pays_abroad_and_votes_from_a_phone() {
     let cluster = start_production_style_chain(&["2", "--explorer", "--equity"]);
     run_browser_script(&cluster, "abroad");
+
+    let script = format!("{}; timeout 120 python abroad.py", export_parties(&cluster));
+    InstalledSdks::new(&cluster).run_shell_script(&script);
 }
 
 #[tokio::test]

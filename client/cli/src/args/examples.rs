@@ -281,6 +281,7 @@ mod tests {
             "HEX" => ids[..32].to_string(),
             "TOKEN" => token.clone(),
             "HOST:PORT" => "h:1".into(),
+            word if word.ends_with("_ACCOUNT") || word.starts_with("KEY_") => ids.clone(),
             word => word.to_string(),
         };
 

@@ -148,6 +148,7 @@ class Network:
                 self._light = self._light or light
             numbers = ("epoch", "block_time_ms", "height", "final_height", "connected", "validators")
             status = {name: int(report[name]) for name in numbers} | {"stalled_ms": int(report.get("stalled_ms", 0))}
+            status["protocol"] = int((report.get("protocol") or {"current": 1})["current"])
             texts = {name: str(report[name]) for name in ("state", "key")}
             peer = Peer(validator, {**status, **texts, "seat": report["seat"]}, self._light, height)
             # A validator that cannot prove its epoch adds nothing to what the client knows.

@@ -290,9 +290,13 @@ class Reader:
         return int(quoted)
 
     def _currency_entry(self, table: str, key: Any) -> Any:
-        """Reads a table of protocol 5. An older release refuses to prove it."""
-        protocol = self._network.inquire(lambda peer: peer.status.get("protocol") or {})
-        return self.table_entry(table, key) if protocol.get("current", 1) >= 5 else None
+        """Reads a table of protocol 5. Validators of an older release refuse to prove it to most tokens."""
+        try:
+            return self.table_entry(table, key)
+        except WmallError as error:
+            if error.code != "denied" or self._network.inquire(lambda peer: peer.status["protocol"] >= 5):
+                raise
+            return None
 
     def point_currency(self) -> CurrenciesCurrency | None:
         """Returns the currency of which one POINT is one unit, proven. None until a decision names it."""

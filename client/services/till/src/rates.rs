@@ -95,10 +95,12 @@ impl ReferenceRates {
                 let why = format!("the rate of {} {problem}", quoted_excerpt(&code));
                 invalid_line_error(found.line, why, hint)
             };
-            let rate = parse_plain_number(text)
-                .and_then(|rate| u128::try_from(rate).ok())
-                .filter(|rate| *rate > 0)
-                .ok_or_else(|| invalid("is not a number above 0", "write it like 1.4513"))?;
+            let not_a_number = format!(
+                "is {}, which is not a plain number above 0",
+                quoted_excerpt(text)
+            );
+            let rate =
+                parse_rate(text).ok_or_else(|| invalid(&not_a_number, "write it like 1.4513"))?;
             if *per_euro.entry(code.clone()).or_insert(rate) != rate {
                 let hint = "give each currency one rate, as the price of one euro";
                 return Err(invalid("has two values", hint));
@@ -155,6 +157,17 @@ impl ReferenceRates {
     }
 }
 
+/// Accepts a decimal comma, unless it could be a thousands separator.
+fn parse_rate(text: &str) -> Option<u128> {
+    let text = match text.split_once(',') {
+        Some((whole, fraction)) if fraction.len() != 3 => format!("{whole}.{fraction}"),
+        _ => text.into(),
+    };
+
+    let rate = parse_plain_number(&text).filter(|rate| *rate > 0)?;
+    rate.try_into().ok()
+}
+
 fn with_root_cause(error: reqwest::Error) -> io::Error {
     io::Error::other(root_cause(error))
 }
@@ -205,19 +218,20 @@ fn parse_day(line: u64, text: &str) -> Result<Day, TillError> {
 fn read_csv(text: &str, mut visit: impl FnMut(Quotation)) -> Result<(), TillError> {
     let mut rows = (1..)
         .zip(text.split("\r\n").flat_map(|part| part.split(['\r', '\n'])))
-        .map(|(line, text)| (line, split_line_into_cells(text)))
-        .filter(|(_, cells)| cells.iter().any(|cell| !cell.trim().is_empty()));
+        .map(|(line, text)| (line, text, split_line_into_cells(text)))
+        .filter(|(.., cells)| cells.iter().any(|cell| !cell.trim().is_empty()));
 
     let is_date = |cell: &String| cell.trim().eq_ignore_ascii_case("date");
     let (header, date_column) = rows
-        .find_map(|(_, cells)| Some((cells.iter().position(is_date)?, cells)))
+        .find_map(|(.., cells)| Some((cells.iter().position(is_date)?, cells)))
         .map(|(column, cells)| (cells, column))
         .ok_or_else(|| invalid_line_error(1, "no row has the column `Date`", FORMAT_HINT))?;
 
-    for (line, cells) in rows {
+    for (line, text, cells) in rows {
         // A missing or extra cell would give the following currencies their neighbours' rates.
         let width = |row: &[String]| row.iter().rposition(|cell| !cell.trim().is_empty());
-        if width(&cells) > width(&header) || Some(cells.len() - 1) < width(&header) {
+        let separators = text.matches([',', ';', '\t', '|']).count();
+        if width(&cells) > width(&header) || Some(separators) < width(&header) {
             let why = "the row does not have as many cells as the header";
             return Err(invalid_line_error(
                 line,
@@ -226,7 +240,7 @@ fn read_csv(text: &str, mut visit: impl FnMut(Quotation)) -> Result<(), TillErro
             ));
         }
 
-        let day = parse_day(line, &cells[date_column])?;
+        let day = parse_day(line, cells.get(date_column).map_or("", String::as_str))?;
         let columns = header.iter().zip(cells);
         for (currency, rate) in columns.filter(|(name, _)| iso_currency(name).is_some()) {
             visit(Quotation {
@@ -323,6 +337,7 @@ mod tests {
         for same in [
             DAILY_CSV.into(),
             zipped(DAILY_CSV),
+            "Date;CNY;SGD;USD\n2026-03-06;7,8;1,5000;\n".into(),
             Vec::from_iter(utf_16.flat_map(u16::to_le_bytes)),
             "Date,USD,CNY,SGD,\n2026-03-06,N/A,7.8,1.5,\n2026-03-05,1.1,7,1,\n".into(),
             "\u{feff}sep=;\r\"sgd\";\"DATE\";\"cny\";note\r\r1.5;2026-03-06;7.8;checked".into(),
@@ -343,6 +358,7 @@ mod tests {
             ("Date,CNY,SGD\n2026-03-06,7.8\n", "line 2: the row"),
             ("Date,CNY\n03/06/2026,7.8\n", "is not a day"),
             ("Date,CNY\n2026-03-06,0\n", "above 0"),
+            ("Date;IDR\n2026-03-06;17,487\n", "\"17,487\""),
         ] {
             let error = ReferenceRates::read(text.as_bytes()).unwrap_err();
             assert!(error.to_string().contains(expected), "{text}: {error}");

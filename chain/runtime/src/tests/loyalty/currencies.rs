@@ -54,10 +54,7 @@ fn currencies_need_protocol_5_and_decisions() {
     chain.fails(TEA_SHOP, set_shop_currency(Some("CNY")), "unknown_currency");
     chain.send_ok(COUNCIL, cny);
     chain.fails(TEA_SHOP, set_shop_currency(Some("CNY")), "stale_currency");
-    assert_eq!(
-        chain.rate_warnings(),
-        "CNY has no rate, which needs 3 reports"
-    );
+    assert_eq!(chain.rate_warnings(), "");
 
     let other = Currencies::Name(currency("USD", "$"));
     chain.fails(COUNCIL, other.body(), "out_of_bounds");

@@ -13,6 +13,8 @@ use crate::cmd::files::read_at_most;
 
 /// The decimals with which a table shows rates. JSON has all of them.
 const SHOWN_DECIMALS: u8 = 8;
+/// A report that differs from the current rate by more than a twentieth gets a warning.
+const UNUSUAL_MOVE_DIVISOR: u64 = 20;
 
 fn parse_iso_currency(text: &str) -> Result<Currency, &'static str> {
     iso_currency(text).ok_or("write a code of ISO 4217, such as CNY or SGD")
@@ -37,12 +39,25 @@ pub(crate) fn parse_currency_or_point(text: &str) -> Result<CurrencyChoice, &'st
     code.transpose().map(CurrencyChoice)
 }
 
+/// Returns the code unless it is that of POINT's own currency, which means POINT.
+pub(crate) async fn only_if_foreign(
+    chain: &ChainClient,
+    code: Option<String>,
+) -> Outcome<Option<String>> {
+    let Some(code) = code else {
+        return Ok(None);
+    };
+
+    let own = chain.point_currency().await?;
+    Ok(own.is_none_or(|own| own.code != code).then_some(code))
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct CurrencyArgs {
     /// Code of the currency in ISO 4217, such as CNY.
     #[arg(value_name = "CODE", value_parser = parse_iso_currency)]
     currency: Currency,
-    /// What stands before an amount. [default: the currency's usual symbol]
+    /// What stands before an amount. [default: the usual symbol or, if another currency has that, the code]
     #[arg(long)]
     symbol: Option<String>,
     /// Decimals of the smallest coin. [default: as in ISO 4217]
@@ -53,8 +68,14 @@ pub(crate) struct CurrencyArgs {
 }
 
 impl CurrencyArgs {
-    fn currency(&self) -> Currency {
-        let usual = self.currency.clone();
+    fn currency(&self, known: &Overview) -> Currency {
+        let mut usual = self.currency.clone();
+        let foreign = known.foreign.iter().map(|one| &one.listed.currency);
+        let mut all = known.point.iter().chain(foreign);
+        if all.any(|other| other.symbol == usual.symbol && other.code != usual.code) {
+            usual.symbol.clone_from(&usual.code);
+        }
+
         Currency {
             symbol: self.symbol.clone().unwrap_or(usual.symbol),
             decimals: self.decimals.unwrap_or(usual.decimals),
@@ -205,10 +226,21 @@ fn build_report(context: &Context, overview: &Overview, file: &ReferenceRates) -
     let mut rates = Vec::new();
     for ReportedCurrency { listed, .. } in &overview.foreign {
         let currency = listed.currency.code.clone();
-        match file.price(&currency, &point.code) {
-            Some(price) => rates.push(ReportedRate { currency, price }),
-            None => context.print_notice(format!("warning: the file has no rate for {currency}")),
+        let Some(price) = file.price(&currency, &point.code) else {
+            context.print_notice(format!("warning: the file has no rate for {currency}"));
+            continue;
+        };
+
+        if let Some(last) = listed
+            .rate
+            .filter(|last| price.abs_diff(last.price) > last.price / UNUSUAL_MOVE_DIVISOR)
+        {
+            let [last, price] = [last.price, price].map(format_rate);
+            context.print_notice(format!(
+                "warning: the file moves {currency} from {last} to {price} POINT"
+            ));
         }
+        rates.push(ReportedRate { currency, price });
     }
     if rates.is_empty() {
         return Err(lacks("every listed currency".into()));
@@ -232,11 +264,16 @@ pub(crate) async fn run(
         }
         CurrencyCommand::Post { source, execute } => {
             let file = read_rates(&source).await?;
+            context.print_notice(format!("the newest rates in the file are of {}", file.day));
+
             let act = build_report(context, &fetch_overview(chain).await?, &file)?;
             return sign_and_send_transaction(context, chain, act.body(), &execute).await;
         }
-        CurrencyCommand::Name(args) => (Act::Name(args.currency()), args.out),
-        CurrencyCommand::List(args) => (Act::List(args.currency()), args.out),
+        CurrencyCommand::Name(args) => (Act::Name(args.currency(&Overview::default())), args.out),
+        CurrencyCommand::List(args) => (
+            Act::List(args.currency(&fetch_overview(chain).await?)),
+            args.out,
+        ),
         CurrencyCommand::Reporters { accounts, out, .. } => {
             let accounts = checked_recipient_account_ids(chain, accounts).await?;
             (Act::SetReporters { accounts }, out)

@@ -5,7 +5,7 @@ use wmall_chain_runtime::point::POINT_DECIMALS;
 use wmall_chain_runtime::points::Program;
 use wmall_client::{DEFAULT_SLIPPAGE_BPS, Trade};
 
-use super::currency::{CurrencyChoice, parse_currency_or_point};
+use super::currency::{CurrencyChoice, only_if_foreign, parse_currency_or_point};
 use super::merchant::{MerchantActionArgs, MerchantArg, parse_percent_as_bps};
 use crate::cmd::chain::prelude::*;
 
@@ -176,6 +176,13 @@ async fn show_quote(
                 member.name
             );
         }
+
+        let rate = chain.rate(&side.merchant).await.ok().flatten();
+        if rate.is_some_and(|rate| rate.at(now_ms()).until_ms <= now_ms()) {
+            eprintln!(
+                "warning: the rate of these points, or its currency's exchange rate, is stale"
+            );
+        }
     }
 
     let (give, get) = if from.is_some() {
@@ -222,7 +229,7 @@ async fn post_rate(
         );
     }
 
-    let currency = currency.and_then(|choice| choice.0);
+    let currency = only_if_foreign(chain, currency.and_then(|choice| choice.0)).await?;
     let is_foreign = currency.is_some();
     let act = match currency {
         Some(currency) => Act::SetForeignRate {

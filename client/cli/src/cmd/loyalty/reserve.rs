@@ -7,7 +7,7 @@ use wmall_chain_runtime::reserve::Act;
 use wmall_client::Trade;
 
 use super::backing::{format_money, list_withdrawals, show_reserve_backing};
-use super::currency::parse_currency_code;
+use super::currency::{only_if_foreign, parse_currency_code};
 use super::exchange::TradeArgs;
 use super::merchant::{MerchantArg, parse_percent_as_bps, parse_point_amount};
 use crate::cmd::chain::amount::parse_symbol;
@@ -103,7 +103,8 @@ async fn pay_withdrawal(
 
 /// Withdraws POINT. At a gateway with a foreign currency, also says what that pays.
 async fn withdraw(context: &Context, chain: &ChainClient, args: WithdrawalArgs) -> Outcome {
-    let WithdrawalArgs { gateway, money } = args;
+    let WithdrawalArgs { gateway, mut money } = args;
+    money.currency = only_if_foreign(chain, money.currency).await?;
     let gateway = account_id_of(gateway)?;
     let listed = match chain.gateway_currency(&gateway).await {
         // The ledger explains best why an account is no gateway.
@@ -143,6 +144,61 @@ async fn withdraw(context: &Context, chain: &ChainClient, args: WithdrawalArgs) 
         reference: money.reference,
     };
     sign_and_send_transaction(context, chain, act.body(), &money.execute).await
+}
+
+/// Says what a transfer of reserves is worth in the currency of each gateway that has a foreign one.
+async fn print_transferred_money(
+    context: &Context,
+    chain: &ChainClient,
+    gateways: [AccountId; 2],
+    units: u64,
+) {
+    for gateway in gateways {
+        if let Ok(Some(listed)) = chain.gateway_currency(&gateway).await
+            && let Some(rate) = listed.rate
+        {
+            let money = format_money(rate.amount_worth(units), &listed.currency.code);
+            context.print_notice(format!("note: at the current rate, that is {money}"));
+        }
+    }
+}
+
+/// The options of a correction of an attestation.
+#[derive(Debug, Args)]
+pub(crate) struct CorrectionArgs {
+    /// Address of the gateway.
+    gateway: AccountId,
+    /// Reference of the attestation.
+    #[arg(long)]
+    reference: String,
+    /// The amount of POINT that was really paid. It can be 0.
+    #[arg(long, value_parser = parse_point_amount)]
+    amount: u64,
+    /// Confirm that the amount is in POINT, although the gateway holds a foreign currency.
+    #[arg(long)]
+    in_point: bool,
+}
+
+impl CorrectionArgs {
+    /// A correction cannot be undone, so an amount that may be meant in another currency is refused.
+    async fn checked_action(self, chain: &ChainClient) -> Outcome<Act> {
+        let is_ambiguous = self.amount > 0 && !self.in_point;
+        if is_ambiguous && let Ok(Some(funds)) = chain.gateway_funds(&self.gateway).await {
+            let why = format!(
+                "this gateway attests {}, but --amount is in POINT",
+                funds.currency
+            );
+            return Err(Failure::usage(why).hint(
+                "give --amount 0, and attest the right amount under a new reference; or add --in-point",
+            ));
+        }
+
+        Ok(Act::Correct {
+            gateway: self.gateway,
+            reference: self.reference,
+            units: self.amount,
+        })
+    }
 }
 
 /// The options of a change to a gateway's foreign funds.
@@ -312,14 +368,8 @@ pub(crate) enum ReserveCommand {
         after_help = "wmall reserve correct $ACCOUNT --reference bank-4711 --amount 500 --key gateway.key"
     )]
     Correct {
-        /// Address of the gateway.
-        gateway: AccountId,
-        /// Reference of the attestation.
-        #[arg(long)]
-        reference: String,
-        /// The amount of POINT that was really paid. It can be 0.
-        #[arg(long, value_parser = parse_point_amount)]
-        amount: u64,
+        #[command(flatten)]
+        correction: CorrectionArgs,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -328,14 +378,8 @@ pub(crate) enum ReserveCommand {
         after_help = "wmall reserve overrule $ACCOUNT --reference bank-4711 --amount 0 --out decision"
     )]
     Overrule {
-        /// Address of the gateway.
-        gateway: AccountId,
-        /// Reference of the attestation.
-        #[arg(long)]
-        reference: String,
-        /// The amount of POINT that was really paid. It can be 0.
-        #[arg(long, value_parser = parse_point_amount)]
-        amount: u64,
+        #[command(flatten)]
+        correction: CorrectionArgs,
         #[command(flatten)]
         out: DecisionFileArgs,
     },
@@ -407,7 +451,8 @@ pub(crate) async fn run(
         ReserveCommand::Withdrawals { gateway, holder } => {
             return list_withdrawals(context, chain, gateway, holder).await;
         }
-        ReserveCommand::Attest { account, money } => {
+        ReserveCommand::Attest { account, mut money } => {
+            money.currency = only_if_foreign(chain, money.currency).await?;
             let to = account.checked_account_id(chain).await?;
             (money.attestation(to), money.execute)
         }
@@ -431,45 +476,25 @@ pub(crate) async fn run(
             amount: units,
             reference,
             execute,
-        } => (
-            Act::Transfer {
-                to,
-                units,
-                reference,
-            },
-            execute,
-        ),
-        ReserveCommand::Correct {
-            gateway,
-            reference,
-            amount,
-            execute,
-        } => (
-            Act::Correct {
-                gateway,
-                reference,
-                units: amount,
-            },
-            execute,
-        ),
-        ReserveCommand::Overrule {
-            gateway,
-            reference,
-            amount,
-            out,
         } => {
-            return draft_and_save_decision(
-                context,
-                chain,
-                Act::Correct {
-                    gateway,
+            let from = execute.load_signing_key()?.account();
+            print_transferred_money(context, chain, [from, to], units).await;
+            (
+                Act::Transfer {
+                    to,
+                    units,
                     reference,
-                    units: amount,
-                }
-                .body(),
-                &out,
+                },
+                execute,
             )
-            .await;
+        }
+        ReserveCommand::Correct {
+            correction,
+            execute,
+        } => (correction.checked_action(chain).await?, execute),
+        ReserveCommand::Overrule { correction, out } => {
+            let act = correction.checked_action(chain).await?;
+            return draft_and_save_decision(context, chain, act.body(), &out).await;
         }
         ReserveCommand::Move {
             from,

@@ -13,7 +13,7 @@ use super::promotions::{self, CouponCommand, SalePriceArgs};
 use super::reports::{self, ReportCommand, SalesReportArgs};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::trimmed;
-use crate::cmd::loyalty::currency::{CurrencyChoice, parse_currency_or_point};
+use crate::cmd::loyalty::currency::{CurrencyChoice, only_if_foreign, parse_currency_or_point};
 use crate::cmd::loyalty::merchant::{
     MerchantActionArgs, MerchantArg, format_point_amount, parse_percent_as_bps,
 };
@@ -236,6 +236,7 @@ async fn set_currency(
     CurrencyChoice(currency): CurrencyChoice,
     execute: &ExecuteArgs,
 ) -> Outcome {
+    let currency = only_if_foreign(chain, currency).await?;
     sign_and_send_transaction(
         context,
         chain,

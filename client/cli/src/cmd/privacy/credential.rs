@@ -214,6 +214,13 @@ async fn build_certify_holders_action(
         )));
     }
 
+    let names_person = set
+        .iter()
+        .any(|(name, _)| name == wmall_chain_runtime::gov::PERSON_ATTRIBUTE);
+    if names_person && holders.len() > 1 {
+        eprintln!("warning: these holders count as one person, and so share one vote");
+    }
+
     let mut certificates = Vec::new();
     let issuer = chain.issuer(&key.account()).await?;
     let values: Option<Vec<String>> = attribute_values(&issuer, set)?.into_iter().collect();

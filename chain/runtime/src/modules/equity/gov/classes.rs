@@ -78,7 +78,9 @@ pub(super) fn set_class_terms(context: &mut Context<'_, '_>, terms: ClassTerms) 
 
     // The validator set may have shrunk since the seats were reserved, so allow any step back.
     let max = faulty(context.seats().keys.len());
-    let rule = format!("the classes together can reserve at most F seats, which is now {max}");
+    let rule = format!(
+        "the classes together can reserve only as many seats as validators may fail, which is now {max}"
+    );
     require(context, reserved(&all) <= before.max(max as u128), &rule)?;
 
     context.put(&CLASS_TERMS, &(), &all);

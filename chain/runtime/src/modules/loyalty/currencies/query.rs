@@ -2,8 +2,8 @@
 
 use super::parameters::VALIDITY;
 use super::state::{
-    Currency, FOREIGN_CODES, FOREIGN_CURRENCIES, ForeignCurrency, MIN_REPORTS, POINT_CURRENCY,
-    REPORTERS, REPORTS, Report,
+    Currency, FOREIGN_CODES, FOREIGN_CURRENCIES, ForeignCurrency, POINT_CURRENCY, REPORTERS,
+    REPORTS, Report,
 };
 use crate::modules::prelude::*;
 
@@ -56,7 +56,8 @@ pub fn expiring_rates(state: Reader<'_>, now_ms: u64) -> StateReadResult<Vec<Str
 
     let describe = |ReportedCurrency { listed, .. }: ReportedCurrency| {
         let problem = match listed.rate {
-            None => format!("has no rate, which needs {MIN_REPORTS} reports"),
+            // Nobody can use a currency that has never had a rate, and it may have been listed by mistake.
+            None => return None,
             Some(rate) if rate.is_bounded => "has moved beyond its daily bound".into(),
             Some(rate) if rate.is_stale(now_ms) => "has a stale rate".into(),
             Some(rate) if rate.is_stale(now_ms.saturating_add(notice_ms)) => {

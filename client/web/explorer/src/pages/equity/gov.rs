@@ -70,7 +70,11 @@ async fn add_franchise_sections(visit: &Visit<'_>, mut page: Document) -> Result
                 }),
             ]
         });
-        let table = Block::table(("classes", ""), ["class", "reserved_seats", "stake"], rows);
+        let table = Block::table(
+            ("classes", ""),
+            ["member_class", "reserved_seats", "stake"],
+            rows,
+        );
         page = page.section("Classes of members", [table]);
     }
 
@@ -125,7 +129,7 @@ async fn voting_power_blocks(visit: &Visit<'_>) -> Result<Vec<Block>> {
     let member = voter(visit).await?;
     let Some((member, asset)) = member.zip(visit.names.wmall_asset_id()) else {
         return Ok(vec![Block::text(
-            "Admitted members lock WMALL to vote. The weight is the square root of the amount.",
+            "Voters lock WMALL to vote. The weight is the square root of the amount.",
         )]);
     };
 
