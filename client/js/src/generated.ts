@@ -1924,6 +1924,7 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     2702: ["no_effect", "the currency has no valid exchange rate"],
     2703: ["no_effect", "only an appointed reporter posts exchange rates"],
     2704: ["no_effect", "the rates have expired, are older than the reporter's last ones, or are dated in the future"],
+    2705: ["no_effect", "the reporter has already posted another rate for this day"],
 };
 
 /** The name and the hint of each result code. */
@@ -2020,7 +2021,7 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1305: ["committee_is_elected", "propose the draft of `wmall equity committee`"],
     1306: ["no_term", "elect one by proposing the draft of `wmall equity committee --term`"],
     1307: ["not_committee", "send the transaction from the foundation's account, with the committee's signatures"],
-    1308: ["not_chair", "`wmall equity show` names the chair"],
+    1308: ["not_chair", "`wmall equity term` names the chair"],
     1309: ["above_chair_limit", "wait for the next UTC day, or have the committee sign the payment"],
     1400: ["no_reward", "claim again after the period is paid"],
     1401: ["not_attestor", "sign with an attestor's key; the council appoints them with `wmall equity attestors`"],
@@ -2051,7 +2052,7 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1614: ["not_cancellable", "`wmall gov proposals` shows its stage"],
     1615: ["wrong_ballot", "use `wmall gov ballot` with a script, and `wmall gov vote` without"],
     1616: ["too_many_ballots", "propose it again with the built-in vote"],
-    1617: ["no_certificate", "ask the issuer that `wmall gov show` names"],
+    1617: ["no_certificate", "ask the issuer that `wmall gov classes` names"],
     1618: ["too_many_consumer_ballots", "cast a ballot that another consumer has cast, such as a single option"],
     1700: ["no_shop", "the merchant runs `wmall mall open`"],
     1701: ["shop_closed", "the merchant can run `wmall mall open`"],
@@ -2139,4 +2140,5 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     2702: ["stale_currency", "try again once the reporters have posted rates; `wmall currency show` shows their last reports"],
     2703: ["not_reporter", "the council appoints reporters with `wmall currency reporters`"],
     2704: ["outdated_report", "post the source's newest rates, and check the clock"],
+    2705: ["day_reported", "post the next day's rates; until then the other reporters outweigh a mistake"],
 };
