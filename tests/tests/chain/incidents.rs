@@ -51,8 +51,10 @@ fn follower_relays_lost_transactions_again() {
     let chain = chain_client(cluster);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let rpc = runtime.block_on(chain.dial(&address)).unwrap();
+
+    // On a slow machine the follower turns to the second validator, and each packs up to 8 batches.
     let mut ids = Vec::new();
-    for _ in 0..14 {
+    for _ in 0..28 {
         let key = KeyFile::generate().unwrap();
         let until = wmall_runtime::clock::now_ms() + 600_000;
         let record = Record {
