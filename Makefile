@@ -50,6 +50,7 @@ ROUNDS  ?= 200
 CUTS    ?= 2000
 HISTORIES ?= 500000
 LEDGERS ?= 35000
+LIFECYCLES ?= 180
 MESSAGES ?= 3000000
 SEEDS   ?= 20000
 FROM    ?= 0
@@ -153,7 +154,7 @@ record-chains: ## Record the ledger's test chains under an unreleased protocol: 
 	rm -rf target/recordings
 	@# Tests that expect another protocol fail here. Their chains are recorded up to that point.
 	for first in $$(($(PROTOCOL) - 1)) $(PROTOCOL); do \
-	  WMALL_RECORD=$$first WMALL_LEDGERS=30 PROPTEST_MAX_SHRINK_ITERS=0 PROPTEST_DISABLE_FAILURE_PERSISTENCE=1 \
+	  WMALL_RECORD=$$first WMALL_LEDGERS=30 WMALL_LIFECYCLES=1 PROPTEST_MAX_SHRINK_ITERS=0 PROPTEST_DISABLE_FAILURE_PERSISTENCE=1 \
 	    $(RUNTIME_TESTS) --skip recorded:: --skip golden:: >/dev/null || true; \
 	done; \
 	WMALL_PROTOCOL=$(PROTOCOL) $(RUNTIME_TESTS) --ignored manual_select_recordings && $(RUNTIME_TESTS) recorded::
@@ -204,7 +205,7 @@ vectors: ## Check the test vectors of docs/formats.md with an independent implem
 	@$(call pip,vectors,tests/vectors/requirements.txt)
 	for name in receipts consensus ledger protocol_5; do PYTHONPATH=$(TOOLS)/vectors python3 -B tests/vectors/$$name.py; done
 
-SOAKS := $(addprefix soak-,tests ipv6 power linearizable kills store models retail seeds)
+SOAKS := $(addprefix soak-,tests ipv6 power linearizable kills store ledger models retail seeds)
 .PHONY: $(SOAKS)
 soak: vectors $(SOAKS) ## Run the long tests and cluster test variants; docs/testing.md has the pieces and results
 $(SOAKS): test-tools
@@ -221,9 +222,11 @@ soak-kills:
 	WMALL_KILLS=$(ROUNDS) $(SOAK) chain::acknowledged
 soak-store: program
 	PATH="$(TOOLS)/minio/bin:$$PATH" python3 -B tests/model/run.py $(BIN) --older $$(./tests/older.sh $(LAST))/wmall --logs target/model $(MODEL)
+soak-ledger:
+	WMALL_LIFECYCLES=$(LIFECYCLES) WMALL_FROM=$(FROM) $(SOAK) money_stays_safe
 soak-models:
 	WMALL_HISTORIES=$(HISTORIES) WMALL_ROUNDS=$(ROUNDS) WMALL_LEDGERS=$(LEDGERS) WMALL_MESSAGES=$(MESSAGES) \
-	  $(SOAK) -E 'package(/^wmall-(state|chain|chain-runtime)$$/) - test(soak_) | test(/replica_survives_arbitrary/)'
+	  $(SOAK) -E 'package(/^wmall-(state|chain|chain-runtime)$$/) - test(soak_) - test(lifecycle::) | test(/replica_survives_arbitrary/)'
 soak-retail:
 	WMALL_UNTIL=2012 $(SOAK) chain::retail::
 soak-seeds:

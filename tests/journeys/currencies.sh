@@ -30,10 +30,26 @@ eventually prints '100\.0000 SGD for 522\.6000 POINT' reserve withdrawals bank.k
 typed "$gateway" 7,9
 eventually reports BACKING_SHORT health
 eventually prints '439\.4000 POINT short' reserve show
+
+# The amounts of a foreign gateway cannot be mistaken for POINT, and a retry at another rate pays nothing.
+bank=$(address_of bank.key)
+refuses 'attests SGD, but --amount is in POINT' reserve correct "$bank" --reference wire-1 --amount 900 --key bank.key
+refuses 'does not pay USD' reserve withdraw "$bank" --amount 1 --currency USD --reference other --key alice.key
+says 'reference was used before' reserve withdraw "$bank" --amount 100 --currency SGD --reference payout-1 --key alice.key
+
 typed "$gateway" 10,14
 eventually reports '"held":"12000000".*"gap":"0"' reserve show
 
 typed 'currencies: Sell in your own currency' 1,5
 eventually prints 'BOWL.* 58\.7925' mall ls NOODLE
 eventually prints 'BOWL.* S.12\.50' mall ls NOODLE --shop-currency
-typed 'currencies: Sell in your own currency' 6,7
+typed 'currencies: Sell in your own currency' 6
+
+shop=shops/accounts/merchant-2.key
+refuses 'current rate is in SGD' exchange rate 0.008 --key $shop
+printf 'sku,name,price,stock\nBOWL,Noodle bowl,CNY 60,20\n' >yuan.csv
+refuses "the price is in CNY, but the shop's currency is SGD" mall import yuan.csv --key $shop
+
+decide currency reporters --none
+eventually says 'no orders until SGD has a valid exchange rate' mall product 1
+typed 'currencies: Sell in your own currency' 7

@@ -31,6 +31,7 @@ wmall gov lock --total 400 --key alice.key
 
 for step in 1 2; do typed 'association: Reserve seats for a class' $step && decide; done
 eventually prints 'academic +1 +0 WMALL' gov classes
+eventually prints 'class +academic' member show NOODLE
 
 committee="association: Elect the foundation's committee"
 typed "$committee" 1

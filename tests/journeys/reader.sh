@@ -14,6 +14,7 @@ finish() {
   local code=$?
   [ $code = 0 ] || find "$top" -name node.log -exec tail -v -n 8 {} +
   kill -KILL "${running[@]}" 2>/dev/null || true
+  [ $code = 0 ] || cat "$top/heard" 2>/dev/null || true
   for devnet in net other s3net shops; do "$WMALL_BIN" devnet down --dir "$top/$devnet" >/dev/null 2>&1 || true; done
   exit $code
 }
@@ -84,6 +85,12 @@ printed() { grep -qE "$1" "$top/said" || { echo "not printed: $1"; exit 1; }; }
 
 # prints PATTERN ARGUMENTS: succeeds if `wmall` prints a line that matches.
 prints() { wmall "${@:2}" && grep -qE "$1" "$top/said"; }
+
+# says PATTERN ARGUMENTS: succeeds if `wmall` prints a line that matches, also as a notice.
+says() { wmall "${@:2}" &>"$top/heard" && grep -E "$1" "$top/heard"; }
+
+# refuses PATTERN ARGUMENTS: succeeds if `wmall` fails with a line that matches.
+refuses() { ! wmall "${@:2}" &>"$top/heard" && grep -E "$1" "$top/heard"; }
 
 # Stops the node that runs in the current directory.
 stop() {

@@ -15,7 +15,7 @@ READING = {
 # An entry also excuses its subcommands.
 EXCUSED = {
     "belongs to the ledger, and uses the store only through the SDK": """ads, asset, bridge, chain, channel, contract,
-        credential, data, equity, evm, exchange, explorer, gov, growth, hidden, mall, market, member, message,
+        credential, currency, data, equity, evm, exchange, explorer, gov, growth, hidden, mall, market, member, message,
         node attest, node payout, node rewards, order, points, private, reserve, settlement, validator, wallet""",
     "sets up every run": """cluster init, cluster issue, data-node init, data-node run, devnet, gateway init,
         gateway run, metadata-node init, metadata-node run, pool create, seal init, seal key""",

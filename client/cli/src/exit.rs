@@ -391,7 +391,13 @@ impl From<ChainError> for Failure {
 
 impl From<SendError> for Failure {
     fn from(failed: SendError) -> Self {
-        Self::from(failed.error).with_pending_transaction(failed.in_doubt)
+        let failure = Self::from(failed.error);
+        match failed.in_doubt {
+            Some((id, _)) if failed.is_result_hidden => failure.hint(format!(
+                "do not draft it again; the sender's token shows the result with `wmall chain tx {id}`"
+            )),
+            pending => failure.with_pending_transaction(pending),
+        }
     }
 }
 

@@ -563,6 +563,22 @@ fn check_vault_in_a_foreign_currency(chains: &BridgedChains, alice: &User, coin:
     // The vault pays whole units of 0.000014 coins.
     let one_coin = COIN_UNITS_PER_POINT * 100 / 14;
     assert_eq!(chains.balance(coin, &payee), 1_999_998 * one_coin / MILLION);
+
+    // Without a rate the ledger would not credit a deposit, so the coins stay with their owner.
+    decide("currency reporters --none");
+    wait_until("the rate is stale", WAIT_TIMEOUT, || {
+        cluster.run(&["currency", "show"]).contains("stale")
+    });
+    let deposit = format!(
+        "evm deposit {} --amount 7 --evm-key {key} --rpc {}",
+        alice.address, chains.provider
+    );
+    let refused = cluster.assert_refused(&split_args(&deposit), 1, "refused");
+    assert!(
+        refused.stderr.contains("no coins were sent"),
+        "{}",
+        refused.stderr
+    );
 }
 
 #[test]

@@ -317,3 +317,28 @@ fn holder_repeats_a_payment_through_one_validator() {
     assert_eq!(first["id"], second["id"]);
     assert_eq!(payee.balance(cluster, 1), 10_000);
 }
+
+#[test]
+#[ignore = "test-all"]
+fn stranger_submits_a_draft_and_learns_that_its_result_is_hidden() {
+    let cluster = &start_production_style_chain(&["1"]);
+    let shop = User::from_devnet_account(cluster, "merchant-1");
+    let payee = User::new(cluster, "payee");
+    let stranger = User::new(cluster, "stranger");
+    let draft = cluster.path("draft");
+    cluster.run(&split_args(&format!(
+        "chain transfer {} --asset POINT --amount 1 --key {} --draft {draft}",
+        payee.address, shop.key
+    )));
+
+    let config = cluster.signer_config(&["--key", &stranger.key]);
+    let output = wmall(&["--config", &config, "chain", "submit", &draft]);
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{error}");
+    assert!(error.contains("may not see its result"), "{error}");
+    assert!(error.contains("do not draft it again"), "{error}");
+
+    wait_until("the payee is paid", WAIT_TIMEOUT, || {
+        payee.balance(cluster, 1) == 10_000
+    });
+}

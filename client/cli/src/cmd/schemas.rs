@@ -277,7 +277,7 @@ fn add_chain_outputs(all: &mut OutputSchemas) {
 
 fn add_loyalty_outputs(all: &mut OutputSchemas) {
     all.add::<Vec<members::Member>>(&["member ls"]);
-    all.add::<members::Member>(&["member show"]);
+    all.add::<super::loyalty::member::ShownMember>(&["member show"]);
     all.add::<Vec<members::Staff>>(&["member staff ls"]);
     all.add::<Vec<program::MerchantPoints>>(&["points ls"]);
     all.add::<program::MerchantPoints>(&["points show"]);

@@ -47,15 +47,27 @@ pub struct SendError {
     /// The id and expiry time (milliseconds since the Unix epoch) of a transaction that may still execute.
     /// Check it with [`ChainClient::transaction_status`] before repeating the operation.
     pub in_doubt: Option<(Hex, u64)>,
+    /// Whether validators report that another account's draft is in a block, but hide its result from
+    /// the access token. The transaction is then also `in_doubt`.
+    pub is_result_hidden: bool,
 }
 
 impl SendError {
+    /// Creates the error for an operation that has not executed and never will.
+    pub(crate) fn unexecuted(error: ChainError) -> Self {
+        Self {
+            error,
+            in_doubt: None,
+            is_result_hidden: false,
+        }
+    }
+
     pub(crate) fn for_sent_transaction(error: ChainError, sent: &Unsigned) -> Self {
         Self {
             in_doubt: error
                 .is_in_doubt()
                 .then(|| (sent.id().into(), sent.valid_until_ms)),
-            error,
+            ..Self::unexecuted(error)
         }
     }
 
@@ -181,10 +193,7 @@ impl ChainClient {
             // the last lane, which is reserved for the validators' system transactions.
             let lane = random::bytes::<1>()[0] % (MAX_LANES as u8 - 1);
             let prepared = self.prepare_transaction(key, sponsor, action, lane).await;
-            let attempt = prepared.map_err(|error| SendError {
-                error,
-                in_doubt: None,
-            })?;
+            let attempt = prepared.map_err(SendError::unexecuted)?;
 
             let unsigned = &attempt.transaction.unsigned;
             let id = unsigned.id();
@@ -220,10 +229,7 @@ impl ChainClient {
             if Instant::now() >= deadline {
                 let why = "the operation was not executed: other transactions of this account kept taking its \
                      nonce until the timeout";
-                return Err(SendError {
-                    error: ChainError::Refused(why.into()),
-                    in_doubt: None,
-                });
+                return Err(SendError::unexecuted(ChainError::Refused(why.into())));
             }
         }
     }
@@ -351,8 +357,8 @@ mod tests {
     fn error_includes_id_of_unconfirmed_transaction() {
         let id = Hex([7; 32]);
         let failed = SendError {
-            error: ChainError::NotProven("why".into()),
             in_doubt: Some((id, 0)),
+            ..SendError::unexecuted(ChainError::NotProven("why".into()))
         };
         assert!(failed.into_cause().to_string().contains(&id.to_string()));
     }

@@ -1,17 +1,19 @@
 //! Sends a transaction to the account's home validator. Fails over to the next validator if that one is
 //! unresponsive, has a full mempool, or does not get the transaction into a block.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use jsonrpsee::core::client::Error as CallError;
 use jsonrpsee_ws_client::WsClient;
 use tokio::time::timeout;
-use wmall_chain_api::{Bytes, ChainApiClient, Hex, RefusalCode, Stage, StatusView};
+use wmall_chain_api::{ApiCode, Bytes, ChainApiClient, Hex, RefusalCode, Stage, StatusView};
 use wmall_client_light::{ChainError, Connection, QUICK_CALL_TIMEOUT, failed};
 use wmall_ledger::{
     AccountId, FinalReceipt, OrderedTransaction, Transaction, TransactionId, decode, encode,
 };
 use wmall_proto::Address;
+use wmall_proto::marks::Mark;
 use wmall_rbft::Zip215;
 
 use crate::ChainClient;
@@ -43,12 +45,26 @@ impl Acknowledged {
 pub(crate) enum SendFailure {
     /// Validators report that another transaction has used the nonce.
     NonceUsed(ChainError),
+    /// Validators report that the transaction is in a block, but that the token may not see it.
+    ResultHidden(ChainError),
     Other(ChainError),
+}
+
+impl SendFailure {
+    /// No validator has proven anything, so callers must treat the transaction as in doubt.
+    fn result_hidden(id: Hex) -> Self {
+        Self::ResultHidden(ChainError::NotProven(format!(
+            "{}transaction {id} is in a block, but this token may not see its result",
+            Mark::UNCONFIRMED
+        )))
+    }
 }
 
 impl From<SendFailure> for ChainError {
     fn from(unsent: SendFailure) -> Self {
-        let (SendFailure::NonceUsed(error) | SendFailure::Other(error)) = unsent;
+        let (SendFailure::NonceUsed(error)
+        | SendFailure::ResultHidden(error)
+        | SendFailure::Other(error)) = unsent;
         error
     }
 }
@@ -61,6 +77,17 @@ enum AttemptFailure {
     Busy(ChainError),
     /// The validator accepted the transaction, or may have, but has not proven the requested stage.
     Taken,
+    /// The validator accepted the transaction, but does not show the result to this token.
+    Hidden,
+}
+
+impl AttemptFailure {
+    fn of_wait(error: CallError) -> Self {
+        match error {
+            CallError::Call(answer) if answer.code() == ApiCode::Denied as i32 => Self::Hidden,
+            _ => Self::Taken,
+        }
+    }
 }
 
 /// Submits a transaction to one validator.
@@ -115,7 +142,8 @@ impl ChainClient {
     ///
     /// [`ChainError::Refused`] if the transaction is invalid, or if F + 1 validators rejected it and none
     /// accepted it. After [`ChainError::Timeout`] or an [unconfirmed](ChainError::is_unconfirmed) rejection,
-    /// it can still execute until its `valid_until_ms`.
+    /// it can still execute until its `valid_until_ms`. The error is also unconfirmed if the access token may
+    /// not see the transaction's result.
     pub async fn send_until(
         &self,
         transaction: &Transaction,
@@ -149,6 +177,8 @@ impl ChainClient {
         // `declining` also includes those that were only busy.
         let mut rejecting = self.network.witnesses();
         let mut declining = self.network.witnesses();
+        let mut hiding = self.network.witnesses();
+        let mut hiding_indexes = BTreeSet::new();
         let mut rejection = None;
         let mut is_any_busy = false;
         let mut busy = None;
@@ -204,6 +234,14 @@ impl ChainClient {
             {
                 Ok(acknowledged) => return Ok(acknowledged),
                 Err(AttemptFailure::Taken) => waits += 1,
+                Err(AttemptFailure::Hidden) => {
+                    waits += 1;
+                    hiding.add(validator, &status);
+                    hiding_indexes.insert(tries % count);
+                    if hiding.suffice() || hiding_indexes.len() == count {
+                        return Err(SendFailure::result_hidden(id.into()));
+                    }
+                }
                 Err(AttemptFailure::Refused(why, code)) => {
                     rejecting.add(validator, &status);
                     declining.add(validator, &status);
@@ -287,10 +325,7 @@ impl ChainClient {
             self.await_proof(client, id, until, wait_limit),
         )
         .await;
-        proven
-            .ok()
-            .and_then(Result::ok)
-            .ok_or(AttemptFailure::Taken)
+        proven.unwrap_or(Err(AttemptFailure::Taken))
     }
 
     /// Waits until an accepted transaction reaches the stage `until`, and verifies the proof.
@@ -300,35 +335,32 @@ impl ChainClient {
         id: &TransactionId,
         until: Stage,
         wait_limit: Duration,
-    ) -> Result<Acknowledged, ChainError> {
+    ) -> Result<Acknowledged, AttemptFailure> {
         let hex_id = Hex::from(*id);
         let wait_limit_ms = wait_limit.as_millis() as u64;
         if until < Stage::Final {
             client
                 .wait(hex_id, until, wait_limit_ms)
                 .await
-                .map_err(failed)?;
+                .map_err(AttemptFailure::of_wait)?;
             // Once a transaction is final, the validator no longer serves the proof that it was
             // ordered. In that case, fall through and verify its receipt instead.
             if let Ok(proof) = client.order_proof(hex_id).await {
                 return self
                     .verify_ordering_proof(client, id, &proof)
                     .await
-                    .map(Acknowledged::Ordered);
+                    .map(Acknowledged::Ordered)
+                    .map_err(|_| AttemptFailure::Taken);
             }
         }
 
-        let proof = client
-            .wait(hex_id, Stage::Final, wait_limit_ms)
-            .await
-            .map_err(failed)?
-            .proof;
-        let proof = proof.ok_or_else(|| {
-            ChainError::NotProven("the final transaction was returned without a proof".into())
-        })?;
-        Ok(Acknowledged::Final(Box::new(
-            self.check_receipt(client, hex_id, &proof).await?,
-        )))
+        let view = client.wait(hex_id, Stage::Final, wait_limit_ms).await;
+        let proof = view.map_err(AttemptFailure::of_wait)?.proof;
+        let proof = proof.ok_or(AttemptFailure::Taken)?;
+
+        let receipt = self.check_receipt(client, hex_id, &proof).await;
+        let receipt = receipt.map_err(|_| AttemptFailure::Taken)?;
+        Ok(Acknowledged::Final(Box::new(receipt)))
     }
 
     /// Verifies the proof that a transaction is ordered, and returns the height of its block.

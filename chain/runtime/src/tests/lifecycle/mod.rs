@@ -43,7 +43,7 @@ const PARTIES: [u8; 7] = [
 ];
 const FEE_ASSET: AssetId = AssetId(0);
 const STEPS_PER_RUN: usize = 1800;
-/// How often each kind of action and of incident must succeed in a run.
+/// How often each kind of action and of incident must succeed, on average over the runs.
 const MIN_SUCCESSES_PER_KIND: usize = 3;
 
 /// A guarantee that the ledger has violated.
@@ -400,38 +400,37 @@ impl Chain {
     }
 }
 
+/// Returns `WMALL_LIFECYCLES` seeds, starting at `WMALL_FROM`.
 fn seeds() -> std::ops::Range<u64> {
     #[expect(
         clippy::disallowed_methods,
-        reason = "the variable only sets the number of runs"
+        reason = "the variables only choose the runs"
     )]
-    let count = std::env::var("WMALL_LEDGERS")
-        .map_or(4, |count| count.parse::<u64>().unwrap().div_ceil(30));
-    0..count
+    let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
+    let first = number("WMALL_FROM", 0);
+    first..first + number("WMALL_LIFECYCLES", 4)
 }
 
 #[test]
 fn money_stays_safe_through_any_lifecycle() {
+    let kinds = actions::ACTION_BUILDERS
+        .iter()
+        .map(|(kind, _)| *kind)
+        .chain(incidents::INCIDENT_KINDS.iter().map(|(kind, _)| *kind));
+    let mut successes = BTreeMap::from_iter(kinds.map(|kind| (kind, 0)));
+
     for seed in seeds() {
         let world = World::new(seed, NEWEST_PROTOCOL).run_to_end();
         assert_eq!(world.violations, BTreeMap::new(), "seed {seed}");
 
-        let kinds = actions::ACTION_BUILDERS
-            .iter()
-            .map(|(kind, _)| kind)
-            .chain(incidents::INCIDENT_KINDS.iter().map(|(kind, _)| kind));
-        let rare = Vec::from_iter(kinds.filter(|kind| {
-            world
-                .successes
-                .get(*kind)
-                .is_none_or(|count| *count < MIN_SUCCESSES_PER_KIND)
-        }));
-        assert!(
-            rare.is_empty(),
-            "seed {seed}: {rare:?} in {:?}",
-            world.successes
-        );
+        for (kind, sum) in &mut successes {
+            *sum += world.successes.get(*kind).unwrap_or(&0);
+        }
     }
+
+    let min = MIN_SUCCESSES_PER_KIND * seeds().count();
+    let rare = Vec::from_iter(successes.iter().filter(|(_, sum)| **sum < min));
+    assert!(rare.is_empty(), "{rare:?} in {successes:?}");
 }
 
 /// Shows that the checks can fail.

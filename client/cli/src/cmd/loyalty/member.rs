@@ -1,6 +1,7 @@
 //! `wmall member`: manages the consortium's members, through council decisions, and the staff of
 //! merchants.
 
+use wmall_chain_runtime::gov::{CLASSES, MemberClass};
 use wmall_chain_runtime::members::{Act, Member, Right, Role, Staff, Status};
 use wmall_chain_runtime::queries;
 
@@ -168,6 +169,35 @@ fn member_row(member: &Member, frozen: &[AccountId]) -> Vec<String> {
     ]
 }
 
+/// A member, with its class in the association.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ShownMember {
+    #[serde(flatten)]
+    member: Member,
+    /// The kind of organisation. Absent before protocol 5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    class: Option<MemberClass>,
+}
+
+async fn show_member(context: &Context, chain: &ChainClient, member: &MerchantArg) -> Outcome {
+    let member = chain.member(&member.resolve_account(chain).await?).await?;
+    let frozen = frozen_accounts(chain).await?;
+    let class = if chain.protocol().await? >= 5 {
+        let stored = chain.latest_entry(&CLASSES, &member.account).await?;
+        Some(stored.unwrap_or_default())
+    } else {
+        None
+    };
+
+    context
+        .format
+        .print(&ShownMember { member, class }, |shown| {
+            let names = MEMBER_TABLE_COLUMNS.iter().copied();
+            let class = shown.class.map(|class| ("class", variant_name(class)));
+            format_fields(names.zip(member_row(&shown.member, &frozen)).chain(class))
+        })
+}
+
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberCommand) -> Outcome {
     let (args, status) = match command {
         MemberCommand::Suspend(args) => (args, Status::Suspended),
@@ -210,18 +240,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
                 )
                 .await;
         }
-        MemberCommand::Show { member } => {
-            let member = chain.member(&member.resolve_account(chain).await?).await?;
-            let frozen = frozen_accounts(chain).await?;
-            return context.format.print(&member, |member| {
-                format_fields(
-                    MEMBER_TABLE_COLUMNS
-                        .iter()
-                        .copied()
-                        .zip(member_row(member, &frozen)),
-                )
-            });
-        }
+        MemberCommand::Show { member } => return show_member(context, chain, &member).await,
         MemberCommand::Staff(command) => return run_staff_command(context, chain, command).await,
     };
 

@@ -6,7 +6,7 @@ use wmall_chain_runtime::mall::{
 use wmall_proto::{BucketName, FileId};
 use wmall_till::{Catalogue, CatalogueColumns, CatalogueTotals, Findings, Updated};
 
-use super::prices::ShopPricesArgs;
+use super::prices::{ShopPricesArgs, warn_of_stale_rate};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::loyalty::merchant::{MerchantArg, format_point_amount, resolve_merchant_account};
 use crate::cmd::loyalty::till::{
@@ -373,6 +373,7 @@ pub(super) async fn show_product(context: &Context, chain: &ChainClient, id: u32
     let pricing = chain
         .pricing(shop.account, offer.product.skus.clone())
         .await?;
+    warn_of_stale_rate(context, &chain.price_list(shop.account).await?).await?;
 
     context.format.print(
         &ShownProduct { offer, pricing },

@@ -24,6 +24,22 @@ pub(super) struct ShownPrices<'a> {
     is_converted: bool,
 }
 
+/// Warns if a shop takes no orders because the exchange rate of its currency is stale.
+pub(super) async fn warn_of_stale_rate(context: &Context, prices: &PriceList<'_>) -> Outcome {
+    let Some(currency) = prices.currency() else {
+        return Ok(());
+    };
+
+    let rate = prices.chain().foreign_currency(&currency.code).await?.rate;
+    if rate.is_none_or(|rate| rate.is_stale(now_ms())) {
+        context.print_notice(format!(
+            "warning: the shop takes no orders until {} has a valid exchange rate",
+            currency.code
+        ));
+    }
+    Ok(())
+}
+
 impl ShopPricesArgs {
     pub(super) async fn open<'a>(
         &self,
@@ -32,6 +48,7 @@ impl ShopPricesArgs {
     ) -> Outcome<ShownPrices<'a>> {
         let merchant = self.merchant.resolve_account(chain).await?;
         let prices = chain.price_list(merchant).await?;
+        warn_of_stale_rate(context, &prices).await?;
 
         let converted = prices.currency().filter(|_| !self.shop_currency);
         if let Some(currency) = converted {

@@ -37,11 +37,7 @@ pub enum MallError {
 
 impl From<ChainError> for MallError {
     fn from(error: ChainError) -> Self {
-        SendError {
-            error,
-            in_doubt: None,
-        }
-        .into()
+        SendError::unexecuted(error).into()
     }
 }
 

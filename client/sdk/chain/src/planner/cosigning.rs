@@ -268,6 +268,10 @@ impl ChainClient {
             .await;
         sent.map_err(|unsent| match unsent {
             SendFailure::NonceUsed(error) if !error.is_in_doubt() => PlanError::NonceUsed(error),
+            SendFailure::ResultHidden(error) => PlanError::from(SendError {
+                is_result_hidden: true,
+                ..SendError::for_sent_transaction(error, &draft.unsigned)
+            }),
             SendFailure::NonceUsed(error) | SendFailure::Other(error) => {
                 SendError::for_sent_transaction(error, &draft.unsigned).into()
             }

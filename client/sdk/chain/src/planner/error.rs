@@ -101,11 +101,7 @@ pub enum PlanError {
 
 impl From<ChainError> for PlanError {
     fn from(error: ChainError) -> Self {
-        SendError {
-            error,
-            in_doubt: None,
-        }
-        .into()
+        SendError::unexecuted(error).into()
     }
 }
 
@@ -116,10 +112,9 @@ impl PlanError {
         match self {
             Self::Rejected(rejection) | Self::Failed(rejection) => Ok(rejection),
             Self::Send(failed) => Err(failed),
-            other => Err(SendError {
-                error: ChainError::Refused(other.to_string()),
-                in_doubt: None,
-            }),
+            other => Err(SendError::unexecuted(ChainError::Refused(
+                other.to_string(),
+            ))),
         }
     }
 }
