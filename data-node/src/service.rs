@@ -405,14 +405,17 @@ impl Service {
             .pools
             .get(&key.pool)
             .is_some_and(|t| t.pool.scheme.is_striped());
-        let ours = |store: &&Arc<DiskStore>| {
-            let id = store.id().filter(|&id| disk.is_none_or(|disk| disk == id));
-            let own = id.and_then(|id| row.clean_slot_of(id));
-            own.is_some_and(|own| !striped || slot.is_none_or(|slot| slot == own))
+        let own_slot = |store: &DiskStore| {
+            let id = store
+                .id()
+                .filter(|&id| disk.is_none_or(|disk| disk == id))?;
+            row.clean_slot_of(id)
+                .filter(|&own| !striped || slot.is_none_or(|slot| slot == own))
         };
 
-        if let Some(disk) = self.disks.iter().find(ours) {
-            disk.report_missing(key, by);
+        let mut disks = self.disks.iter();
+        if let Some((store, own)) = disks.find_map(|store| Some((store, own_slot(store)?))) {
+            store.report_missing(key, own, by);
         }
     }
 }

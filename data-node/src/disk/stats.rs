@@ -52,8 +52,8 @@ pub(super) struct DiskStats {
     replaced: Mutex<BTreeSet<PoolChunk>>,
     /// Pieces whose digest the metadata nodes must compare with the committed digest.
     doubted: Mutex<Vec<DoubtedPiece>>,
-    /// Missing pieces that were requested, each with the name of the caller.
-    requested: Mutex<BTreeMap<PoolChunk, NodeName>>,
+    /// Missing pieces that were requested, each with this disk's slot and the name of the caller.
+    requested: Mutex<BTreeMap<PoolChunk, (u8, NodeName)>>,
 }
 
 fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -158,13 +158,13 @@ impl DiskStats {
 
     /// Queues a report that caller `by` requested a piece which the cluster map assigns to this disk, but
     /// which is missing.
-    pub(super) fn queue_missing_piece(&self, key: PoolChunk, by: &NodeName) {
+    pub(super) fn queue_missing_piece(&self, key: PoolChunk, slot: u8, by: &NodeName) {
         let mut asked = lock_ignoring_poison(&self.requested);
         let has_room = asked.len() < MAX_MISSING_REPORTS
-            && asked.values().filter(|caller| *caller == by).count()
+            && asked.values().filter(|(_, caller)| caller == by).count()
                 < MAX_MISSING_REPORTS_PER_CALLER;
         if has_room {
-            asked.entry(key).or_insert_with(|| by.clone());
+            asked.entry(key).or_insert_with(|| (slot, by.clone()));
         }
     }
 
@@ -174,10 +174,11 @@ impl DiskStats {
         corrupt.drain(..n).collect()
     }
 
-    /// Removes and returns the missing pieces that callers requested, without duplicates.
-    pub(super) fn take_missing_pieces(&self) -> Vec<PoolChunk> {
+    /// Removes and returns the missing pieces that callers requested, with their slots and without duplicates.
+    pub(super) fn take_missing_pieces(&self) -> Vec<(PoolChunk, u8)> {
         std::mem::take(&mut *lock_ignoring_poison(&self.requested))
-            .into_keys()
+            .into_iter()
+            .map(|(key, (slot, _))| (key, slot))
             .collect()
     }
 }
@@ -199,8 +200,8 @@ mod tests {
         let stats = DiskStats::default();
         let name = |n: u32| NodeName::new(format!("user-{n}")).unwrap();
 
-        (0..1000).for_each(|n| stats.queue_missing_piece(numbered_chunk_key(n), &name(0)));
-        stats.queue_missing_piece(numbered_chunk_key(5000), &name(1));
+        (0..1000).for_each(|n| stats.queue_missing_piece(numbered_chunk_key(n), 0, &name(0)));
+        stats.queue_missing_piece(numbered_chunk_key(5000), 0, &name(1));
         assert_eq!(
             stats.take_missing_pieces().len(),
             MAX_MISSING_REPORTS_PER_CALLER + 1,
@@ -209,7 +210,7 @@ mod tests {
 
         for caller in 0..100 {
             (0..100).for_each(|n| {
-                stats.queue_missing_piece(numbered_chunk_key(caller * 100 + n), &name(caller))
+                stats.queue_missing_piece(numbered_chunk_key(caller * 100 + n), 0, &name(caller))
             });
         }
         assert_eq!(stats.take_missing_pieces().len(), MAX_MISSING_REPORTS);
@@ -218,11 +219,11 @@ mod tests {
             "no groups are looked through for it"
         );
 
-        stats.queue_missing_piece(numbered_chunk_key(7), &name(1));
-        stats.queue_missing_piece(numbered_chunk_key(7), &name(2));
+        stats.queue_missing_piece(numbered_chunk_key(7), 0, &name(1));
+        stats.queue_missing_piece(numbered_chunk_key(7), 0, &name(2));
         assert_eq!(
             (stats.take_missing_pieces(), stats.take_corrupt_pieces(9)),
-            (vec![numbered_chunk_key(7)], vec![])
+            (vec![(numbered_chunk_key(7), 0)], vec![])
         );
     }
 

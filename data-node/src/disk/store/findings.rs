@@ -21,13 +21,21 @@ impl DiskStore {
 
     /// Queues a report that a requested piece is missing, although the cluster map assigns it to this disk.
     /// The metadata nodes check whether the chunk is committed at all.
-    pub(crate) fn report_missing(&self, key: PoolChunk, asked_by: &NodeName) {
-        self.stats.queue_missing_piece(key, asked_by);
+    pub(crate) fn report_missing(&self, key: PoolChunk, slot: u8, asked_by: &NodeName) {
+        self.stats.queue_missing_piece(key, slot, asked_by);
     }
 
     /// Removes and returns the missing pieces that callers have requested since the last call.
+    ///
+    /// Leaves out the pieces that have arrived in the meantime. After a restart, callers request pieces that
+    /// backfill is about to fetch, and reporting those would look like data loss to the operator.
     pub(crate) fn take_missing_pieces(&self) -> Vec<PoolChunk> {
-        self.stats.take_missing_pieces()
+        let is_held = |key: &PoolChunk, slot| matches!(self.locate(key), Ok(Some(piece)) if piece.can_serve_slot(slot));
+
+        let requested = self.stats.take_missing_pieces().into_iter();
+        requested
+            .filter_map(|(key, slot)| (!is_held(&key, slot)).then_some(key))
+            .collect()
     }
 
     /// Removes and returns up to `limit` pieces that were found corrupt or missing.

@@ -882,6 +882,27 @@ async fn put_shard(
     .await
 }
 
+#[tokio::test]
+async fn requested_piece_is_reported_only_while_it_is_missing() {
+    let directory = tempfile::tempdir().unwrap();
+    Superblock::format(directory.path()).unwrap();
+    let disk = open_registered_disk(directory.path());
+    let reader = wmall_proto::NodeName::new("reader").unwrap();
+    for content in [&b"replica"[..], b"shard", b"other slot", b"lost"] {
+        disk.report_missing(chunk_key_of(content), 1, &reader);
+    }
+
+    put(&disk, b"replica").await;
+    for (content, slot) in [(&b"shard"[..], 1), (b"other slot", 2)] {
+        let header = shard_header(content, b"half", slot, 1);
+        put_shard(&disk, header, b"half").await.unwrap();
+    }
+
+    let mut missing = [chunk_key_of(b"other slot"), chunk_key_of(b"lost")];
+    missing.sort();
+    assert_eq!(disk.take_missing_pieces(), missing);
+}
+
 /// A disk held one slot of a replica set, then another. The first shard is still in its journal, and
 /// compaction has moved the second.
 #[tokio::test]
