@@ -88,6 +88,15 @@ impl Failure {
         self
     }
 
+    /// Replaces the hint if the failure has this code.
+    pub(crate) fn hint_for(self, code: &str, hint: &str) -> Self {
+        if self.code() == code {
+            self.hint(hint)
+        } else {
+            self
+        }
+    }
+
     /// Creates an error for a failure on this machine, such as an unreadable file.
     pub(crate) fn local(what: impl Display, why: &dyn std::error::Error) -> Self {
         Self::new(
@@ -460,6 +469,9 @@ impl From<InvalidDraft> for Failure {
 
         failure.hint(match error {
             InvalidDraft::OtherChain => "choose that chain's configuration with --config",
+            InvalidDraft::UnknownAction => {
+                "nothing was signed; sign with the release that wrote the draft, or a later one"
+            }
             InvalidDraft::Complete => "send it with `chain submit`",
             InvalidDraft::NotParty => "an asset's auditor signs with `wmall hidden audit`",
             InvalidDraft::NotOnCouncil => {

@@ -2109,7 +2109,7 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     701: ("not_payee", "sign with the payee's key, or wait until the hold expires"),
     800: ("not_member", "`wmall member ls` lists the members; where a command has --merchant, staff must give it"),
     801: ("wrong_role", "ask the council to admit the member with that role (`wmall member admit`)"),
-    802: ("member_not_active", "`wmall member ls` shows its status; the council can resume a suspended member, and readmit a revoked one"),
+    802: ("member_not_active", "`wmall member ls` shows its status; the council can resume a suspended or frozen member, and readmit a revoked one"),
     803: ("no_right", "sign with the merchant's key; `wmall member staff ls` shows the staff's rights"),
     804: ("daily_limit", "`wmall member staff ls` shows the limit and today's use"),
     805: ("sponsor_quota", "grant less, or wait for the next UTC day"),

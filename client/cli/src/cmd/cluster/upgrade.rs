@@ -57,6 +57,12 @@ struct Process {
     release: Option<Release>,
 }
 
+impl Process {
+    fn newest_level(&self) -> Option<u32> {
+        self.release.as_ref().map(|release| release.newest_level)
+    }
+}
+
 /// The software release that each metadata node, data node and validator runs.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Releases {
@@ -138,9 +144,7 @@ impl Releases {
 
         // The feature level belongs to the store, so only its nodes determine it. Validators merely have to
         // support it.
-        let levels = processes
-            .iter()
-            .map(|process| process.release.as_ref().map(|r| r.newest_level));
+        let levels = processes.iter().map(Process::newest_level);
         let known_by_all = levels
             .collect::<Option<Vec<u32>>>()
             .and_then(|all| all.into_iter().min());
@@ -153,20 +157,52 @@ impl Releases {
         }
     }
 
-    /// Returns the names of the validators that do not report support for feature level `level`.
-    fn validators_lacking_feature_level(&self, level: u32) -> Vec<String> {
-        let lacks = |process: &&Process| {
-            let knows = process
-                .release
-                .as_ref()
-                .is_some_and(|release| release.newest_level >= level);
-            process.role == VALIDATOR_ROLE_NAME && !knows
-        };
+    fn processes_lacking_feature_level(&self, level: u32) -> impl Iterator<Item = &Process> {
         self.processes
             .iter()
-            .filter(lacks)
+            .filter(move |process| process.newest_level().is_none_or(|newest| newest < level))
+    }
+
+    /// Returns the names of the validators that do not report support for feature level `level`.
+    fn validators_lacking_feature_level(&self, level: u32) -> Vec<String> {
+        self.processes_lacking_feature_level(level)
+            .filter(|process| process.role == VALIDATOR_ROLE_NAME)
             .map(|process| process.name.clone())
             .collect()
+    }
+
+    fn describe_next_step(&self) -> String {
+        let level = self.feature_level;
+        let Some(known) = self.known_by_all else {
+            return "a process has not reported its release yet".into();
+        };
+
+        // Until all storage nodes are upgraded, the upgraded processes show which level comes next.
+        let levels = self.processes.iter().filter_map(Process::newest_level);
+        let next = if known > level {
+            known
+        } else {
+            levels.max().unwrap_or(level)
+        };
+        if next <= level {
+            return "there is no upgrade to finalize".into();
+        }
+
+        let outdated = self.processes_lacking_feature_level(next);
+        let names = Vec::from_iter(outdated.map(|process| process.name.as_str()));
+        if !names.is_empty() {
+            return format!("level {next} needs an upgrade of {}", names.join(", "));
+        }
+
+        let new_features: Vec<_> = LEVELS
+            .iter()
+            .filter(|(l, _)| (level + 1..=next).contains(l))
+            .map(|(_, what)| *what)
+            .collect();
+        format!(
+            "every process supports level {next}: `wmall upgrade finalize` enables {}",
+            new_features.join("; ")
+        )
     }
 
     fn describe(&self) -> String {
@@ -186,29 +222,7 @@ impl Releases {
         );
 
         let level = self.feature_level;
-        let next = match self.known_by_all {
-            None => "a process has not reported its release yet".into(),
-            Some(known)
-                if known > level && !self.validators_lacking_feature_level(known).is_empty() =>
-            {
-                format!(
-                    "level {known} needs an upgrade of {}",
-                    self.validators_lacking_feature_level(known).join(", ")
-                )
-            }
-            Some(known) if known > level => {
-                let new_features: Vec<_> = LEVELS
-                    .iter()
-                    .filter(|(l, _)| (level + 1..=known).contains(l))
-                    .map(|(_, what)| *what)
-                    .collect();
-                format!(
-                    "every process supports level {known}: `wmall upgrade finalize` enables {}",
-                    new_features.join("; ")
-                )
-            }
-            Some(_) => "there is no upgrade to finalize".into(),
-        };
+        let next = self.describe_next_step();
         format!("the cluster is at feature level {level}; {next}\n\n{all}")
     }
 }
@@ -491,6 +505,16 @@ mod tests {
         }
         .describe();
         assert!(text.contains("level 2 needs an upgrade of p"), "{text}");
+
+        let describe = |levels| {
+            let releases = Releases {
+                known_by_all: Some(1),
+                ..known(levels)
+            };
+            releases.describe()
+        };
+        assert!(describe(&[Some(2), Some(1)]).contains("level 2 needs an upgrade of p\n"));
+        assert!(describe(&[Some(1), Some(1)]).contains("no upgrade to finalize"));
 
         assert!(
             known(&[None])

@@ -267,7 +267,11 @@ pub(crate) async fn run(
             context.print_notice(format!("the newest rates in the file are of {}", file.day));
 
             let act = build_report(context, &fetch_overview(chain).await?, &file)?;
-            return sign_and_send_transaction(context, chain, act.body(), &execute).await;
+            let sent = sign_and_send_transaction(context, chain, act.body(), &execute).await;
+
+            // On a restricted chain, a new account fails before the ledger checks whether it is a reporter.
+            let hint = "the council appoints reporters with `wmall currency reporters`, which also permits them";
+            return sent.map_err(|failure| failure.hint_for("not_permitted", hint));
         }
         CurrencyCommand::Name(args) => (Act::Name(args.currency(&Overview::default())), args.out),
         CurrencyCommand::List(args) => (

@@ -78,7 +78,7 @@ pub(crate) enum MemberCommand {
     /// Draft a council decision that freezes a member's account, staff, deposit and points.
     #[command(after_help = "wmall member suspend TEA --out decision.bin")]
     Suspend(MemberStatusChangeArgs),
-    /// Draft a council decision that ends a suspension.
+    /// Draft a council decision that ends a suspension, or lifts a revoked member's freeze.
     #[command(after_help = "wmall member resume TEA --out decision.bin")]
     Resume(MemberStatusChangeArgs),
     /// Draft a council decision that ends a membership, and removes the member's staff.

@@ -204,7 +204,11 @@ pub(super) async fn list_products(
     args: &ShopPricesArgs,
 ) -> Outcome {
     let prices = args.open(context, chain).await?;
-    let all = prices.catalogue().await?;
+    let all = prices.catalogue().await.map_err(|failure| {
+        let hint = "with a customer's token, use `wmall mall search` or `wmall mall product`";
+        failure.hint_for("refused", hint)
+    })?;
+
     context.format.print(&all, |all| {
         let rows = all.iter().flat_map(
             |Offer {

@@ -112,13 +112,12 @@ impl Action for Act {
                 }
                 .note("account", account)
             }
-            Self::SetStatus { account, status } => {
-                say!(
-                    "Set the status of {account} to {status}",
-                    account,
-                    status = Part::from_variant_name(status)
-                )
-            }
+            // Suspending or resuming a revoked member changes only its freeze, so no text names the new status.
+            Self::SetStatus { account, status } => match status {
+                Status::Active => say!("[Lift|Lifted] the suspension of {account}", account),
+                Status::Suspended => say!("[Suspend|Suspended] {account}", account),
+                Status::Revoked => say!("[Revoke|Revoked] the membership of {account}", account),
+            },
             Self::Delegate { account, right, .. } => {
                 say!(
                     "[Add|Added] {account} to the {right} staff",

@@ -12,7 +12,7 @@ errors! {
         "ask the council to admit the member with that role (`wmall member admit`)";
     MemberNotActive = 802, "member_not_active",
         "the member has left, or the council has suspended or revoked it",
-        "`wmall member ls` shows its status; the council can resume a suspended member, and readmit a revoked one";
+        "`wmall member ls` shows its status; the council can resume a suspended or frozen member, and readmit a revoked one";
     NoRight = 803, "no_right",
         "only the merchant, or its staff with the necessary right, may do this",
         "sign with the merchant's key; `wmall member staff ls` shows the staff's rights";
