@@ -15,6 +15,8 @@ fill THIRD "$(address_of three.key)"
 typed 'currencies: Post exchange rates' 2,4
 eventually prints 'SGD +S\$ +5\.2 +5\.174 +5\.226 +valid' currency show
 typed 'currencies: Post exchange rates' 5
+wmall chain key new stranger.key
+refuses 'wmall currency reporters' currency post rates.csv --key stranger.key
 
 gateway='currencies: Run a gateway in a foreign currency'
 typed "$gateway" 1

@@ -88,9 +88,9 @@ impl Failure {
         self
     }
 
-    /// Replaces the hint if the failure has this code.
+    /// Replaces the hint if the failure has this code, or a ledger result of this name.
     pub(crate) fn hint_for(self, code: &str, hint: &str) -> Self {
-        if self.code() == code {
+        if self.code == code || self.name == Some(code) {
             self.hint(hint)
         } else {
             self
