@@ -53,8 +53,9 @@ for section in 's3 main' 's3 alt' 's3 tenant' iam 'iam root' 'iam alt root'; do
 done >>"$S3TEST_CONF"
 
 # The other files test IAM, STS, SNS and S3 Select. The deselected tests need a server whose day lasts ten seconds.
+# The timeout allows for test_multipart_get_part, which spends minutes on copying strings in Python.
 cd "$suite"
-python3 -B -m pytest -p no:cacheprovider -q -rpf --tb=line --timeout 120 -m 'not (lifecycle and fails_on_aws)' \
+python3 -B -m pytest -p no:cacheprovider -q -rpf --tb=line --timeout 600 -m 'not (lifecycle and fails_on_aws)' \
   s3tests/functional/test_{s3,headers}.py >"$results/log.txt" 2>&1 || true
 tail -n 1 "$results/log.txt"
 sed -n 's,^PASSED s3tests/functional/,,p' "$results/log.txt" | LC_ALL=C sort >"$results/passing.txt"
