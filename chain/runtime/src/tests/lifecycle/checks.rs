@@ -4,6 +4,8 @@ use super::actions::{ActionBuilder, party_number_of_account};
 use super::*;
 use crate::Statement;
 use crate::bills::Act as Bills;
+use crate::exchange::Act as Exchange;
+use crate::framework::helpers::decode_module_action;
 use crate::mall::Act as Mall;
 use crate::reserve::GATEWAYS as GATEWAY_BOOKS;
 
@@ -107,9 +109,14 @@ impl World {
             ));
         }
 
-        // Record a merchant's price only once the chain runs this test's final protocol version.
-        // The merchant owes its customers nothing for earlier prices.
-        if body.module == 11
+        // A merchant owes its customers the price that is in force when it posts a lower one. The old
+        // price stays in force for a while, but a cut from before this test's final protocol version
+        // is no debt.
+        let is_post = matches!(
+            decode_module_action(11, body),
+            Some(Exchange::SetRate { .. } | Exchange::SetForeignRate { .. })
+        );
+        if is_post
             && MERCHANTS.contains(&sender)
             && self.chain.protocol_version() == self.last_protocol
         {

@@ -96,8 +96,8 @@ struct World {
     cancelled_bills: Vec<(crate::bills::Bill, u8)>,
     /// The merchants whose manager has approved a till.
     managed_merchants: Vec<u8>,
-    /// The prices that the model has seen in force, as (merchant, price, time). A price is in the
-    /// currency of the merchant's rate.
+    /// The prices that were in force when a merchant posted a rate, as (merchant, price, time). A price
+    /// is in the currency of the merchant's rate.
     prices: Vec<(u8, u64, u64)>,
     last_reference: u64,
     /// How often each merchant has replaced its member secret.
