@@ -59,12 +59,11 @@ pub(crate) async fn resolve_points_program(
     named: Option<&MerchantArg>,
     key: Option<&KeyFile>,
 ) -> Outcome<Program> {
-    chain.points(&resolve_merchant_account(chain, named, key).await?).await.map_err(|error| match Failure::from(error) {
-        failure if failure.code() == "not_found" => {
-            failure.hint("staff and customers name the merchant with --merchant; a merchant starts with `wmall points create`")
-        }
-        failure => failure,
-    })
+    let merchant = resolve_merchant_account(chain, named, key).await?;
+    let hint = "staff and customers name the merchant with --merchant; a merchant starts with `wmall points create`";
+
+    let found = chain.points(&merchant).await;
+    found.map_err(|error| Failure::from(error).hint_for("not_found", hint))
 }
 
 /// The options of a command that a merchant or its staff signs.
