@@ -542,7 +542,7 @@ impl HeartbeatLoop {
 
             let corrupt = disk.take_corrupt_pieces(MAX_PIECES_PER_REPORT);
             let doubted = disk.take_pending_digest_checks(MAX_PIECES_PER_REPORT);
-            let asked = disk.take_missing_pieces();
+            let asked = disk.take_missing_pieces().await;
             if !(corrupt.is_empty() && asked.is_empty() && doubted.is_empty()) {
                 let chunks = corrupt
                     .iter()

@@ -30,11 +30,9 @@ pub(crate) fn answer_challenge(
 
     let mut failed_at = None;
     for _ in 0..MAX_RELOCATION_RETRIES {
-        let located = disk.locate(&key)?.ok_or_else(missing)?;
-        // A replica is valid for any slot, and is kept when its disk changes slots. A shard must match.
-        if !located.can_serve_slot(challenge.slot) {
-            return Err(missing());
-        }
+        let located = disk
+            .locate_for_slot(&key, challenge.slot)?
+            .ok_or_else(missing)?;
 
         let piece = disk.read(&located, 0, located.length as usize);
         if let Err(error) = &piece

@@ -1,11 +1,17 @@
 //! Access to a disk's problems that are waiting to be reported: corrupt, missing or disputed pieces, and the
 //! loss of unidentified data. `DiskStats` owns the queues, and each heartbeat drains part of them.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use wmall_proto::NodeName;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::rpc::DoubtedPiece;
 
 use super::{DiskStore, IndexOp};
+
+/// How long the lookups of missing pieces on a slow disk may delay a heartbeat.
+const MISSING_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl DiskStore {
     /// Returns whether the disk has lost pieces without knowing which, and has not told the
@@ -29,13 +35,26 @@ impl DiskStore {
     ///
     /// Leaves out the pieces that have arrived in the meantime. After a restart, callers request pieces that
     /// backfill is about to fetch, and reporting those would look like data loss to the operator.
-    pub(crate) fn take_missing_pieces(&self) -> Vec<PoolChunk> {
-        let is_held = |key: &PoolChunk, slot| matches!(self.locate(key), Ok(Some(piece)) if piece.can_serve_slot(slot));
+    pub(crate) async fn take_missing_pieces(self: &Arc<Self>) -> Vec<PoolChunk> {
+        let requested = self.stats.take_missing_pieces();
+        if requested.is_empty() {
+            return Vec::new();
+        }
 
-        let requested = self.stats.take_missing_pieces().into_iter();
-        requested
-            .filter_map(|(key, slot)| (!is_held(&key, slot)).then_some(key))
-            .collect()
+        let store = self.clone();
+        let lookups = wmall_tasks::blocking(move || {
+            requested
+                .into_iter()
+                .filter(|(key, slot)| !matches!(store.locate_for_slot(key, *slot), Ok(Some(_))))
+                .map(|(key, _)| key)
+                .collect()
+        });
+
+        match tokio::time::timeout(MISSING_LOOKUP_TIMEOUT, lookups).await {
+            Ok(Ok(missing)) => missing,
+            // Callers retry, which queues the pieces again.
+            Ok(Err(_)) | Err(_) => Vec::new(),
+        }
     }
 
     /// Removes and returns up to `limit` pieces that were found corrupt or missing.

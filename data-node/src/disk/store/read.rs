@@ -15,15 +15,23 @@ impl DiskStore {
             .map_err(RpcError::internal)
     }
 
-    /// Signs an attestation that the disk holds a piece for `slot`, based on the index alone. A replica is
-    /// valid for any slot, a shard only for its own.
+    /// Returns the location of the piece for `slot`. A replica is valid for any slot, a shard only for its own.
+    pub(crate) fn locate_for_slot(
+        &self,
+        key: &PoolChunk,
+        slot: u8,
+    ) -> Result<Option<PieceLocation>, RpcError> {
+        Ok(self.locate(key)?.filter(|piece| piece.can_serve_slot(slot)))
+    }
+
+    /// Signs an attestation that the disk holds a piece for `slot`, based on the index alone.
     pub(crate) fn attest(
         &self,
         key: &PoolChunk,
         slot: u8,
         nonce: [u8; 16],
     ) -> Result<Option<SignedAttestation>, RpcError> {
-        let fitting = self.locate(key)?.filter(|l| l.can_serve_slot(slot));
+        let fitting = self.locate_for_slot(key, slot)?;
         Ok(fitting.and_then(|located| self.signer.attest(key, slot, located.length, nonce)))
     }
 
