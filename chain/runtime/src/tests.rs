@@ -237,10 +237,8 @@ impl Chain {
         crate::check_invariants(&self.state).unwrap();
 
         let sum: u64 = everybody.map(|id| self.balance(&id)).sum();
-        let supply = self.state.values().find_map(|bytes| {
-            let asset: wmall_ledger::Asset = wmall_ledger::decode(bytes).ok()?;
-            (asset.name == "points").then_some(asset.supply)
-        });
+        let points = wmall_ledger::Reader(&self.state).asset(POINTS_ASSET_ID);
+        let supply = points.unwrap().map(|asset| asset.supply);
         assert_eq!(Some(sum), supply, "the supply is the sum of the balances");
     }
 
