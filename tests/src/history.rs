@@ -4,7 +4,7 @@
 //!
 //! An operation without a response may have taken effect at any time after it began, or never.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, VecDeque};
 
 /// A request on an object name. Values are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,47 +69,83 @@ fn apply_to_register(
     }
 }
 
+/// A set of indexes into a list of operations.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct IndexSet(Vec<u64>);
+
+impl IndexSet {
+    fn empty(capacity: usize) -> Self {
+        Self(vec![0; capacity.div_ceil(64)])
+    }
+
+    fn contains(&self, index: usize) -> bool {
+        self.0[index / 64] >> (index % 64) & 1 == 1
+    }
+
+    fn with(&self, index: usize) -> Self {
+        let mut set = self.clone();
+        set.0[index / 64] |= 1 << (index % 64);
+        set
+    }
+
+    fn is_subset(&self, other: &Self) -> bool {
+        self.0.iter().zip(&other.0).all(|(a, b)| a & !b == 0)
+    }
+}
+
+/// Returns the operations that are not ordered yet and began by `limit`. `operations` is sorted by start time.
+fn candidates<'a>(
+    operations: &'a [Operation],
+    ordered: &'a IndexSet,
+    limit: u64,
+) -> impl Iterator<Item = (usize, &'a Operation)> {
+    operations
+        .iter()
+        .enumerate()
+        .take_while(move |(_, operation)| operation.from <= limit)
+        .filter(|(index, _)| !ordered.contains(*index))
+}
+
 /// Returns whether some order of the operations explains every response. The name initially does not exist.
 pub fn is_linearizable(operations: &[Operation]) -> bool {
-    // A read without a response constrains nothing.
-    let known = |o: &&Operation| {
-        !(o.request == RegisterRequest::Get && o.response == RegisterResponse::Unknown)
-    };
-    let mut all: Vec<Operation> = operations.iter().filter(known).copied().collect();
-    all.sort_by_key(|o| o.from);
+    let mut sorted = operations.to_vec();
+    sorted.sort_by_key(|operation| operation.from);
+    let (unanswered, answered): (Vec<_>, Vec<_>) = sorted
+        .into_iter()
+        .partition(|operation| operation.response == RegisterResponse::Unknown);
 
-    // Depth-first search. Each entry is a bit set of the operations ordered so far, and the
-    // register's value after them.
-    let mut seen = HashSet::new();
-    let done = vec![0u64; all.len().div_ceil(64)];
-    let mut stack = vec![(done, None)];
-    while let Some((done, state)) = stack.pop() {
-        let open = |i: &usize| done[i / 64] >> (i % 64) & 1 == 0;
-        let unanswered = |i: &usize| all[*i].response == RegisterResponse::Unknown;
+    // Each entry has the answered operations ordered so far, the register's value, and the unanswered
+    // operations that have taken effect. Entries with fewer unanswered operations come first.
+    let start = IndexSet::empty(answered.len());
+    let mut queue = VecDeque::from([(start, None, IndexSet::empty(unanswered.len()))]);
+    let mut visited: HashMap<_, Vec<IndexSet>> = HashMap::new();
 
-        // Find the earliest end time among the answered operations that are not ordered yet. Only
-        // an operation that began by then can come next. If none is left, the history is
-        // linearizable.
-        let Some(limit) = (0..all.len())
-            .filter(open)
-            .filter(|i| !unanswered(i))
-            .map(|i| all[i].to)
-            .min()
-        else {
+    while let Some((ordered, value, applied)) = queue.pop_front() {
+        // An entry that got here with a subset of these unanswered operations has all the choices of this
+        // one. Without this pruning, each unanswered write would double the search.
+        let earlier = visited.entry((ordered.clone(), value)).or_default();
+        if earlier.iter().any(|set| set.is_subset(&applied)) {
+            continue;
+        }
+        earlier.push(applied.clone());
+
+        // The next operation must have begun before any of the remaining ones ended.
+        let remaining = candidates(&answered, &ordered, u64::MAX);
+        let Some(limit) = remaining.map(|(_, operation)| operation.to).min() else {
             return true;
         };
 
-        for i in (0..all.len())
-            .filter(open)
-            .take_while(|&i| all[i].from <= limit)
-        {
-            let (response, next) = apply_to_register(state, all[i].request);
-            if response == all[i].response || unanswered(&i) {
-                let mut next_done = done.clone();
-                next_done[i / 64] |= 1 << (i % 64);
-                if seen.insert((next_done.clone(), next)) {
-                    stack.push((next_done, next));
-                }
+        for (index, operation) in candidates(&answered, &ordered, limit) {
+            let (response, next) = apply_to_register(value, operation.request);
+            if response == operation.response {
+                queue.push_front((ordered.with(index), next, applied.clone()));
+            }
+        }
+
+        for (index, operation) in candidates(&unanswered, &applied, limit) {
+            let (_, next) = apply_to_register(value, operation.request);
+            if next != value {
+                queue.push_back((ordered.clone(), next, applied.with(index)));
             }
         }
     }
@@ -198,6 +234,30 @@ mod tests {
             timed_operation(Remove, Done, 20, 21),
             timed_operation(Remove, Refused, 30, 31)
         ]));
+    }
+
+    #[test]
+    fn many_unanswered_writes_are_decided() {
+        use RegisterRequest::{Get, Put, Remove};
+        use RegisterResponse::{Done, Unknown, Value};
+
+        let lost = (0..16).flat_map(|value| [Put(value), Remove]);
+        let mut operations = Vec::from_iter(lost.map(|lost| timed_operation(lost, Unknown, 0, 1)));
+        let answered = [
+            (Put(100), Done),
+            (Get, Value(Some(7))),
+            (Put(101), Done),
+            (Get, Value(None)),
+            (Get, Value(Some(8))),
+        ];
+        for (at, (request, response)) in (1..).zip(answered) {
+            operations.push(timed_operation(request, response, at * 10, at * 10 + 1));
+        }
+        assert!(is_linearizable(&operations));
+
+        // A write takes effect at most once.
+        operations.push(timed_operation(Get, Value(Some(7)), 90, 91));
+        assert!(!is_linearizable(&operations));
     }
 
     #[test]

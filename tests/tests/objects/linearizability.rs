@@ -195,8 +195,8 @@ impl RandomCaller {
 /// Flags that pause the callers or end the current round.
 #[derive(Default)]
 struct RoundControl {
-    /// Set while no member is running. Each further command would only add an unknown outcome, which doubles
-    /// the number of histories to search.
+    /// Set while no member is running. Each further command would only add an unknown outcome, which
+    /// could hide a lost write.
     no_cluster: AtomicBool,
     /// Set while the round lasts. The callers stop when the flag is cleared.
     running: AtomicBool,
