@@ -14,7 +14,7 @@ curl -fsS -o till.html "$(cat shops/explorer.url)/app/till"
 wmall devnet down --dir shops
 
 typed 'explorer: Try it' 1,3
-fill CHALLENGE "'$(curl -fsS "$(cat shops/explorer.url)/login" | grep -oE 'http://[0-9.:]+/login#[0-9a-f]+' | sed -n 1p)'"
+fill CHALLENGE "'$(curl -fsS "$(cat shops/explorer.url)/login" | grep -oE 'http://[][0-9a-f.:]+/login#[0-9a-f]+' | sed -n 1p)'"
 typed 'explorer: Try it' 4
 typed 'explorer: Roles for RPC tokens'
 [ "$(wc -l <rpc.tokens)" = 3 ]
