@@ -87,6 +87,15 @@ impl<'a> ChainUsers<'a> {
         done.header.sequence.0
     }
 
+    /// Returns the hash of the block at `height`, as `wmall chain block` reports it.
+    pub fn block_hash(&self, height: u64) -> Value {
+        let block = self
+            .runtime
+            .block_on(self.client.block(Some(height)))
+            .unwrap_or_else(|error| panic!("block {height}: {error}"));
+        block.hash.to_string().into()
+    }
+
     /// Submits transactions until all validators stall on the archive and report an archive error. Returns
     /// the chain's status.
     pub fn submit_until_stalled(&self) -> Value {

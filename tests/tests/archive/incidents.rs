@@ -325,12 +325,10 @@ impl ArchivedChain {
     }
 
     fn assert_final_blocks_are_readable(&self) {
+        // The incident model calls this after every round, so a process per block would be too slow.
+        let users = ChainUsers::of(&self.cluster);
         for (at, hash) in &self.final_hashes {
-            assert_eq!(
-                &self.cluster.run_json(&["chain", "block", &at.to_string()])["hash"],
-                hash,
-                "block {at}"
-            );
+            assert_eq!(&users.block_hash(*at), hash, "block {at}");
         }
 
         assert_eq!(
