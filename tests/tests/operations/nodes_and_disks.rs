@@ -127,8 +127,10 @@ fn job_pauses_resumes_cancels_and_survives_failover() {
         cluster.run_json(&["job", "cancel", &number])["state"],
         "cancelled"
     );
-    cluster.wait_status("everything is quiet", WAIT_TIMEOUT, is_redundant_and_idle);
-    assert!(disk(&cluster.run_json(&["status"]), "data-3", "disk-1")["slots"].as_u64() > Some(100));
+    // Rebalancing returns the slots that were drained before the job was cancelled.
+    cluster.wait_status("data-3 is in use again", WAIT_TIMEOUT, |s| {
+        is_redundant_and_idle(s) && disk(s, "data-3", "disk-1")["slots"].as_u64() > Some(100)
+    });
 
     assert_eq!(
         cluster.run_json(&["job", "ls"]).as_array().unwrap().len(),
