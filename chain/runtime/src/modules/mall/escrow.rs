@@ -163,10 +163,25 @@ impl<'c, 'a, 'b> OrderEditor<'c, 'a, 'b> {
         self.enter_state(state, Some(deadline_after(self.context, length)), note);
     }
 
+    /// Returns when the period `length` ends if it restarts with the end of a party's last freeze.
+    /// Returns `None` if that time has passed, or if no party was ever frozen.
+    pub(super) fn deadline_after_freeze(&self, length: &ModuleParameter) -> Option<u64> {
+        if !self.context.is_rule_active(Rule::Freezes) {
+            return None;
+        }
+
+        let unfrozen_ms = [self.order.buyer, self.order.merchant]
+            .iter()
+            .filter_map(|party| self.context.get(&members::UNFREEZE_TIMES_MS, party))
+            .max()?;
+        let length_ms = self.context.parameter(length).saturating_mul(1000);
+
+        Some(unfrozen_ms.saturating_add(length_ms)).filter(|at_ms| *at_ms > self.context.time.0)
+    }
+
     /// Schedules a new deadline for the order's current state. Call this only after the previous
     /// timeout has fired, because it does not cancel that timeout.
-    pub(super) fn extend_deadline(&mut self, length: &ModuleParameter) {
-        let at_ms = deadline_after(self.context, length);
+    pub(super) fn extend_deadline(&mut self, at_ms: u64) {
         let timer = self
             .context
             .schedule_cancellable(Time(at_ms), encode(&Due::Order(self.order.id)));

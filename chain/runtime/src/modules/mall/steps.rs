@@ -229,13 +229,18 @@ impl OrderEditor<'_, '_, '_> {
             }
         }
 
-        match requested.and_then(|mut rest| rest.pop_first()) {
-            Some((sku, _)) => Err(context.reject(
-                Error::NotReturnable.into(),
-                format!("the order has no {sku:?}"),
-            )),
-            None => Ok(()),
+        if let Some((sku, _)) = requested.and_then(|mut rest| rest.pop_first()) {
+            let reason = format!("the order has no {sku:?}");
+            return Err(context.reject(Error::NotReturnable.into(), reason));
         }
+
+        // A freeze keeps an order open after its last return period.
+        if context.is_rule_active(Rule::Freezes) && lines.iter().all(|line| line.returning == 0) {
+            let reason = "the return period of all goods has ended";
+            return Err(context.reject(Error::NotReturnable.into(), reason));
+        }
+
+        Ok(())
     }
 
     /// Refunds the pending return. The rest of the order waits for its return period to end.
@@ -415,14 +420,18 @@ pub(super) fn handle_order_timeout(context: &mut Context<'_, '_>, order: u64) ->
     let mut escrow = OrderEditor::load(context, order, |_| Ok(()))?;
     match escrow.order.state {
         Placed | Accepted => escrow.cancel_unshipped(OrderState::Expired, String::new())?,
-        // A party's account is frozen. Extend the deadline, so that the arbiter has time to rule
-        // once the freeze ends.
-        Disputed if escrow.is_paused() => escrow.extend_deadline(&ARBITRATION),
-        Shipped | Received if escrow.is_paused() => return Err(Fault::Suspended.into()),
+        Shipped | Received | Disputed if escrow.is_paused() => return Err(Fault::Suspended.into()),
         Shipped => escrow.mark_received(),
         // A frozen shop could not dispute the return, so an arbiter gets to decide.
         Returning if escrow.context.is_suspended(&escrow.order.merchant) => {
             escrow.enter_state_with_timeout(Disputed, &ARBITRATION, "the shop is suspended".into())
+        }
+        // A freeze limits what the shop and the arbiter can do, so they get their whole period after it.
+        Returning if let Some(at_ms) = escrow.deadline_after_freeze(&REFUND) => {
+            escrow.extend_deadline(at_ms)
+        }
+        Disputed if let Some(at_ms) = escrow.deadline_after_freeze(&ARBITRATION) => {
+            escrow.extend_deadline(at_ms)
         }
         Returning => escrow.complete_return()?,
         // Without a ruling, the party that raised the dispute loses it.

@@ -3,8 +3,10 @@
 use wmall_ledger::DUE_AT_ONCE;
 
 use crate::evm::{Attestation, OpenTransfer};
-use crate::mall::OrderState;
-use crate::tests::fixtures::shops::{order, order_step_action, purchase, raise_dispute};
+use crate::mall::Step;
+use crate::tests::fixtures::shops::{
+    order, order_step_action, purchase, raise_dispute, return_goods_step,
+};
 use crate::tests::fixtures::upgrades::*;
 
 const MERCHANTS: [u8; 2] = [TEA_SHOP, NOODLE_SHOP];
@@ -295,18 +297,56 @@ fn new_key_cancels_a_transfer_of_its_frozen_points() {
     );
 }
 
-#[test]
-fn dispute_keeps_time_for_a_ruling_after_a_freeze() {
+/// Returns a chain whose order 1 has been received.
+fn chain_with_received_order() -> Chain {
     let mut chain = protocol_5_chain_with_shops();
     chain.send_ok(NOODLE_SHOP, order(purchase(&[("mug", 1)])));
     chain.accept_and_ship_order(1);
+    chain.send_ok(NOODLE_SHOP, order_step_action(1, Step::Receive));
+    chain
+}
+
+/// Asserts that order 1 stays in its state for 14 days after `who` was frozen for `frozen_ms`, and no longer.
+fn assert_period_restarts_after_freeze(mut chain: Chain, who: u8, frozen_ms: u64) {
+    let state = chain.order(1).order.state;
+    chain.send_ok(COUNCIL, set_status(who, Status::Suspended));
+    chain.advance_time(frozen_ms);
+    chain.reactivate_member(who);
+
+    chain.advance_time(14 * DAY - HOUR);
+    assert_eq!(chain.order(1).order.state, state, "{who}, {frozen_ms}");
+
+    chain.advance_time(2 * HOUR);
+    assert_eq!(chain.order(1).order.deadline_ms, None, "{who}, {frozen_ms}");
+}
+
+#[test]
+fn dispute_keeps_time_for_a_ruling_after_a_freeze() {
+    let mut chain = chain_with_received_order();
     chain.send_ok(NOODLE_SHOP, order_step_action(1, raise_dispute()));
 
-    chain.send_ok(COUNCIL, set_status(NOODLE_SHOP, Status::Suspended));
-    chain.advance_time(20 * DAY);
-    chain.reactivate_member(NOODLE_SHOP);
-    assert_eq!(chain.order(1).order.state, OrderState::Disputed);
+    for who in [NOODLE_SHOP, TEA_SHOP] {
+        for frozen_ms in [14 * DAY - HOUR, 20 * DAY] {
+            assert_period_restarts_after_freeze(chain.copy(), who, frozen_ms);
+        }
+    }
+}
 
-    chain.advance_time(15 * DAY);
-    assert_eq!(chain.order(1).order.state, OrderState::Closed);
+#[test]
+fn shop_keeps_time_to_dispute_a_return_after_a_freeze() {
+    let mut chain = chain_with_received_order();
+    chain.send_ok(NOODLE_SHOP, order_step_action(1, return_goods_step(&[])));
+
+    assert_period_restarts_after_freeze(chain, TEA_SHOP, 14 * DAY - HOUR);
+}
+
+#[test]
+fn freeze_allows_a_late_dispute_but_no_late_return() {
+    let mut chain = chain_with_received_order();
+    chain.send_ok(COUNCIL, set_status(TEA_SHOP, Status::Suspended));
+    chain.advance_time(20 * DAY);
+
+    let late_return = order_step_action(1, return_goods_step(&[]));
+    chain.fails(NOODLE_SHOP, late_return, "not_returnable");
+    chain.send_ok(NOODLE_SHOP, order_step_action(1, raise_dispute()));
 }

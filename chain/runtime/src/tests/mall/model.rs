@@ -56,6 +56,8 @@ struct ModelOrder {
 struct Model {
     now: u64,
     is_suspended: bool,
+    /// When the shop's last suspension ended.
+    resumed: Option<u64>,
     /// The reserved units of each product that were missing at its last stock count.
     missing: [i64; 3],
     stake: i64,
@@ -172,9 +174,14 @@ impl Model {
                 .min_by_key(|at| deals[*at].deadline)
         };
 
+        let earliest_default = self.resumed.map_or(0, |resumed| resumed + 14 * DAY);
+
         while let Some(at) = next_due(&self.deals) {
             match self.deals[at].state {
                 Returning if is_suspended => self.enter_state(at, Disputed, Some(14)),
+                Returning | Disputed if now < earliest_default => {
+                    self.deals[at].deadline = earliest_default
+                }
                 Placed | Accepted => self.cancel_unshipped_order(at, Expired),
                 state => {
                     self.refund(at, self.deals[at].returning);
@@ -287,6 +294,7 @@ impl Model {
                     }
                 });
                 let units = amounts.map(|units| units / 2);
+                need!(allowed != [0; 3]);
                 need!(deal.returns < 8 && (0..3).all(|good| units[good] <= allowed[good]));
                 self.deals[at].returning = if units == [0; 3] { allowed } else { units };
                 self.deals[at].returns = deal.returns + 1;
@@ -372,7 +380,13 @@ impl Model {
                 );
                 self.adjust_balance(merchant, WMALL, before - units)?;
             }
-            _ => self.is_suspended = amounts[..2] == [0, 0],
+            _ => {
+                let was_suspended = self.is_suspended;
+                self.is_suspended = amounts[..2] == [0, 0];
+                if was_suspended && !self.is_suspended {
+                    self.resumed = Some(self.now);
+                }
+            }
         }
         Some(())
     }

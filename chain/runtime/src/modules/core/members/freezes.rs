@@ -5,7 +5,7 @@
 
 use wmall_ledger::{FREEZES, Freeze};
 
-use super::state::{DEPARTURE_TIMES_MS, Member, Status};
+use super::state::{DEPARTURE_TIMES_MS, Member, Status, UNFREEZE_TIMES_MS};
 use crate::modules::prelude::*;
 use crate::points::PROGRAMS;
 
@@ -55,6 +55,8 @@ pub(super) fn unfreeze_member(context: &mut Context<'_, '_>, account: &AccountId
             &left_ms.saturating_add(frozen_ms),
         );
     }
+
+    context.put(&UNFREEZE_TIMES_MS, account, &{ context.time.0 });
     Ok(context.unfreeze(account)?)
 }
 

@@ -24,7 +24,9 @@ pub(crate) use self::execute::{
 use self::query::Query;
 pub use self::query::{Offices, offices};
 pub use self::settings::{TILL_SETTINGS, TillSettings};
-pub(crate) use self::state::{DATA_PROVIDERS, DEPARTURE_TIMES_MS, MEMBER_ACCOUNTS_BY_ID};
+pub(crate) use self::state::{
+    DATA_PROVIDERS, DEPARTURE_TIMES_MS, MEMBER_ACCOUNTS_BY_ID, UNFREEZE_TIMES_MS,
+};
 pub use self::state::{MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, Right, Role, Staff, Status};
 use crate::modules::prelude::*;
 pub(crate) use managers::reject_manager;

@@ -19,6 +19,8 @@ pub(crate) const DATA_PROVIDERS: Table<Position, AccountId> =
     Table::new(MEMBERS_MODULE, "data-providers");
 /// The time at which each revoked member left. Needs protocol 4.
 pub(crate) const DEPARTURE_TIMES_MS: Table<AccountId, u64> = Table::new(MEMBERS_MODULE, "left");
+/// The time at which each member's last freeze was lifted. Needs protocol 5.
+pub(crate) const UNFREEZE_TIMES_MS: Table<AccountId, u64> = Table::new(MEMBERS_MODULE, "unfrozen");
 /// For each account that raises others' allowances: the last UTC day on which it did, and the total
 /// units that it granted on that day.
 pub(super) const DAILY_SPONSORED_UNITS: Table<AccountId, (u64, u64)> =
