@@ -382,7 +382,7 @@ impl Model {
             }
             _ => {
                 let was_suspended = self.is_suspended;
-                self.is_suspended = amounts[..2] == [0, 0];
+                self.is_suspended = is_suspension(operation);
                 if was_suspended && !self.is_suspended {
                     self.resumed = Some(self.now);
                 }
@@ -486,7 +486,7 @@ impl Model {
                     COUNCIL,
                     set_status(
                         TEA_SHOP,
-                        if amounts[..2] == [0, 0] {
+                        if is_suspension(operation) {
                             Status::Suspended
                         } else {
                             Status::Active
@@ -541,6 +541,10 @@ impl Model {
             );
         }
     }
+}
+
+fn is_suspension(Operation { amounts, .. }: Operation) -> bool {
+    amounts[0] == 0
 }
 
 fn new_price(Operation { amounts, .. }: Operation) -> i64 {
