@@ -136,7 +136,8 @@ struct Sim {
     deaths: u64,
     full: u64,
     halts: u64,
-    /// Number of events that can destroy data: wipes, corrupted pieces and restores.
+    /// Number of events that can destroy data: wipes, corrupted pieces, restores, and failures of too many
+    /// disks between an upload and its commit.
     destructive_events: u64,
     /// Chunks that lost pieces to a wipe, to corruption, or to a deletion that a restored snapshot does not
     /// know of.

@@ -52,6 +52,7 @@ impl Sim {
             panic!("no commit")
         };
         let ids: Vec<ChunkId> = chunks.iter().map(|c| c.id).collect();
+        let is_destroyed = chunks.iter().any(|c| self.is_destroyed_before_commit(c));
 
         let number = (self.replays.accepted + self.replays.refused + self.m.index).to_be_bytes();
         let random = std::array::from_fn(|at| number.get(at).copied().unwrap_or(0));
@@ -77,8 +78,20 @@ impl Sim {
                 );
             }
             self.committed.extend(ids);
+            self.destructive_events += u64::from(is_destroyed);
         }
         is_accepted
+    }
+
+    /// Returns whether so many disks have failed since they issued their receipts that a new chunk is
+    /// unreadable. [`Sim::fail_permanently`] protects only the chunks that are already committed.
+    fn is_destroyed_before_commit(&self, chunk: &PromisedChunk) -> bool {
+        let needed = self.scheme.needed();
+        let surviving = chunk.promises.iter().filter(|p| !self.disks[&p.disk].dead);
+
+        !self.committed.contains(&chunk.id)
+            && chunk.promises.len() >= needed
+            && surviving.count() < needed
     }
 
     /// Retries an earlier request with a tiny response cache. The retry must get the same response or expire,
