@@ -297,17 +297,26 @@ fn new_key_cancels_a_transfer_of_its_frozen_points() {
     );
 }
 
-/// Returns a chain whose order 1 has been received.
-fn chain_with_received_order() -> Chain {
+fn chain_with_shipped_order() -> Chain {
     let mut chain = protocol_5_chain_with_shops();
     chain.send_ok(NOODLE_SHOP, order(purchase(&[("mug", 1)])));
     chain.accept_and_ship_order(1);
+    chain
+}
+
+fn chain_with_received_order() -> Chain {
+    let mut chain = chain_with_shipped_order();
     chain.send_ok(NOODLE_SHOP, order_step_action(1, Step::Receive));
     chain
 }
 
-/// Asserts that order 1 stays in its state for 14 days after `who` was frozen for `frozen_ms`, and no longer.
-fn assert_period_restarts_after_freeze(mut chain: Chain, who: u8, frozen_ms: u64) {
+/// Freezes `who` for `frozen_ms`. Asserts that order 1 then keeps its state for 14 days, and ends as `outcome`.
+fn assert_period_restarts_after_freeze(
+    mut chain: Chain,
+    who: u8,
+    frozen_ms: u64,
+    outcome: OrderState,
+) {
     let state = chain.order(1).order.state;
     chain.send_ok(COUNCIL, set_status(who, Status::Suspended));
     chain.advance_time(frozen_ms);
@@ -317,17 +326,18 @@ fn assert_period_restarts_after_freeze(mut chain: Chain, who: u8, frozen_ms: u64
     assert_eq!(chain.order(1).order.state, state, "{who}, {frozen_ms}");
 
     chain.advance_time(2 * HOUR);
-    assert_eq!(chain.order(1).order.deadline_ms, None, "{who}, {frozen_ms}");
+    assert_eq!(chain.order(1).order.state, outcome, "{who}, {frozen_ms}");
 }
 
 #[test]
 fn dispute_keeps_time_for_a_ruling_after_a_freeze() {
-    let mut chain = chain_with_received_order();
+    let mut chain = chain_with_shipped_order();
     chain.send_ok(NOODLE_SHOP, order_step_action(1, raise_dispute()));
+    assert_eq!(chain.order(1).order.state, OrderState::Disputed);
 
     for who in [NOODLE_SHOP, TEA_SHOP] {
         for frozen_ms in [14 * DAY - HOUR, 20 * DAY] {
-            assert_period_restarts_after_freeze(chain.copy(), who, frozen_ms);
+            assert_period_restarts_after_freeze(chain.copy(), who, frozen_ms, OrderState::Closed);
         }
     }
 }
@@ -337,7 +347,7 @@ fn shop_keeps_time_to_dispute_a_return_after_a_freeze() {
     let mut chain = chain_with_received_order();
     chain.send_ok(NOODLE_SHOP, order_step_action(1, return_goods_step(&[])));
 
-    assert_period_restarts_after_freeze(chain, TEA_SHOP, 14 * DAY - HOUR);
+    assert_period_restarts_after_freeze(chain, TEA_SHOP, 14 * DAY - HOUR, OrderState::Returned);
 }
 
 #[test]
