@@ -36,7 +36,7 @@ INVOICES ?= $(if $(DATA),$(wildcard $(DATA)/../retail/invoices.csv))
 export WMALL_DATA = $(abspath $(DATA))
 export WMALL_INVOICES = $(abspath $(INVOICES))
 # The last release.
-LAST    := 90a1761a
+LAST    := 20841479
 # An earlier release and its binary, for `make bench BENCH=older`.
 OLD     ?= $(LAST)
 OLD_BIN ?= $$(PROFILE=release ./tests/older.sh $(OLD))/wmall

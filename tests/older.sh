@@ -10,6 +10,7 @@ commit=${1:?usage: tests/older.sh COMMIT}
 case $commit${PROFILE:-} in
   929e7272) programs=(v0_2_0) ;;
   90a1761a) programs=(v0_2_0 v0_3_0) ;;
+  20841479) programs=(v0_2_0 v0_3_0 v0_4_0) ;;
   *) programs=() ;;
 esac
 

@@ -31,7 +31,7 @@ def check_listing(world, bucket):
 
     ids = [(name, version.id) for name, version in expected]
     on_wire = world.cluster.s3.versions(bucket.name)
-    world.notice(on_wire == ids or world.is_older, "S3 lists versions in order", f"{on_wire} instead of {ids}")
+    world.notice(on_wire == ids, "S3 lists versions in order", f"{on_wire} instead of {ids}")
     return new
 
 
@@ -48,7 +48,7 @@ def check_times(world, entry, version):
     earliest_ms = version.began * 1000 - CLOCK_SLACK_MS
     retention = entry["lock"]["retention"]
     holds = entry["modified_ms"] >= earliest_ms and (not retention or retention["until_ms"] >= earliest_ms + DAY_MS)
-    world.notice(holds or world.is_older, "no period starts early", f"{entry} was written at {version.began}")
+    world.notice(holds, "no period starts early", f"{entry} was written at {version.began}")
 
 
 def check_version(s3, target, version):
@@ -93,7 +93,7 @@ def check_offsite(world, bucket):
     for name in names:
         copy = world.offsite.ok("GET", f"offsite/{bucket.name}/{name}", headers={"x-amz-checksum-mode": "ENABLED"})
         expect(copy.body == world.files[bucket.current(name).cid], "the mirror loses nothing", name)
-        has_checksum = "x-amz-checksum-sha256" in copy.headers or world.settings.starts_older or not copy.body
+        has_checksum = "x-amz-checksum-sha256" in copy.headers or not copy.body
         world.notice(has_checksum, "uploads have the checksum that a locked S3 bucket needs", name)
 
 
@@ -155,8 +155,7 @@ def settle(world, ignored=()):
         expected = {*EXPECTED_FINDINGS, *ignored, *(EXPECTED_WHEN_FULL if world.settings.is_full else ())}
         findings = [finding for code, finding in world.cluster.findings().items() if code not in expected]
         expect(not findings, "findings clear", findings)
-        if not world.is_older:
-            check_accounts(world, status, disks)
+        check_accounts(world, status, disks)
         check_writable(world)
 
     eventually(check)

@@ -128,8 +128,7 @@ def lose_disks(world, rng):
     eventually(lambda: check_writable(world))
     finding = world.cluster.findings().get("CHUNKS_LOST")
     expect(finding, "a loss is reported")
-    if not world.is_older:
-        eventually(lambda: check_first_finding(world, ["CHUNKS_LOST"]))
+    eventually(lambda: check_first_finding(world, ["CHUNKS_LOST"]))
 
     remedies = printed_commands(finding["advice"]) or ["mirror COPY BUCKET"]
     if len(nodes) == 4 and "--repair" in remedies[0]:
@@ -181,4 +180,8 @@ def upgrade(world, rng):
 
     settle(world, ignored=["VERSION_SKEW"])
     check_everything(world)
-    eventually(lambda: world.follow(world.cluster.findings()["VERSION_SKEW"]["advice"]))
+
+    # A new cluster has the newest feature level.
+    newest_level = world.other.json("upgrade status")["feature_level"]
+    if world.cluster.json("upgrade status")["feature_level"] < newest_level:
+        eventually(lambda: world.follow(world.cluster.findings()["VERSION_SKEW"]["advice"]))

@@ -277,9 +277,8 @@ def pin(world, rng, _):
     world.pinned.add(cid)
 
     world.command(f"rm {cid}")
-    if not world.is_older:
-        review = world.cluster.attempt("meta review")
-        world.notice(cid.encode() in review.stdout, "the review shows removed files", cid)
+    review = world.cluster.attempt("meta review")
+    world.notice(cid.encode() in review.stdout, "the review shows removed files", cid)
     world.command(f"undelete {cid}")
     check_file(world, cid)
 

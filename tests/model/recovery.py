@@ -65,9 +65,8 @@ def lose_metadata(world, options):
 
     eventually(nodes_are_back)
     follow_finding(world, "VERSION_SKEW")
-    if not world.is_older:
-        # The backup may list chunks that have been deleted since.
-        eventually(lambda: check_first_finding(world, ["DELETION_HELD", "CHUNKS_LOST"]))
+    # The backup may list chunks that have been deleted since.
+    eventually(lambda: check_first_finding(world, ["DELETION_HELD", "CHUNKS_LOST"]))
 
 
 def follow_finding(world, code):

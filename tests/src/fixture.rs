@@ -9,11 +9,12 @@ use wmall_transport::{Identity, Issuer, create_authority};
 
 use crate::{Cluster, repository_root};
 
-/// This constant and the next three are the Git commits from which earlier releases are built.
+/// This constant and the next four are the Git commits from which earlier releases are built.
 pub const FORMAT_1_COMMIT: &str = "2de30fd";
 pub const FORMAT_2_COMMIT: &str = "11ddd0a";
 pub const V0_2_0_COMMIT: &str = "929e7272";
 pub const V0_3_0_COMMIT: &str = "90a1761a";
+pub const V0_4_0_COMMIT: &str = "20841479";
 
 /// Builds a release with `tests/older.sh` if necessary, and returns its directory. Reports the test as skipped if the
 /// checkout has no history.

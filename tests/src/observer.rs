@@ -15,7 +15,7 @@ use wmall_chain_api::{ChainApiClient, Hex, StatusView, TransactionState};
 use wmall_client::{ChainClient, ChainConfig, ChainError, ClientConfig};
 use wmall_proto::Address;
 
-use crate::fixture::{V0_3_0_COMMIT, cached_release};
+use crate::fixture::{V0_4_0_COMMIT, cached_release};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -282,7 +282,7 @@ impl Findings {
             }
         }
 
-        let Some(release) = cached_release(V0_3_0_COMMIT).filter(|_| !nodes.is_empty()) else {
+        let Some(release) = cached_release(V0_4_0_COMMIT).filter(|_| !nodes.is_empty()) else {
             return;
         };
         for command in READ_COMMANDS {

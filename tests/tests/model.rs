@@ -2,11 +2,11 @@
 
 use std::process::Command;
 
-use wmall_tests::fixture::{V0_3_0_COMMIT, built_release};
+use wmall_tests::fixture::{V0_4_0_COMMIT, built_release};
 use wmall_tests::{repository_root, wmall_binary_path};
 
 fn run_model(options: &str) {
-    let Some(release) = built_release(V0_3_0_COMMIT) else {
+    let Some(release) = built_release(V0_4_0_COMMIT) else {
         return;
     };
 

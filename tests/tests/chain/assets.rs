@@ -89,7 +89,7 @@ pub(crate) fn enact_council_subcommand(cluster: &Cluster, args: &[&str]) {
 }
 
 /// Drafts a council decision, signs it with the devnet's only council key, and submits it.
-pub(super) fn enact_council_decision(cluster: &Cluster, command: &[&str]) {
+pub(crate) fn enact_council_decision(cluster: &Cluster, command: &[&str]) {
     let file = cluster.path("decision");
     cluster.run(&[command, &["--out", &file]].concat());
     cluster.run(&[

@@ -4,7 +4,7 @@
 
 use std::process::Command;
 
-use wmall_tests::fixture::{V0_2_0_COMMIT, V0_3_0_COMMIT, built_release};
+use wmall_tests::fixture::{V0_2_0_COMMIT, V0_3_0_COMMIT, V0_4_0_COMMIT, built_release};
 use wmall_tests::{repository_root, wmall_binary_path};
 
 use super::*;
@@ -36,10 +36,16 @@ const RELEASE_0_2_0: Release = Release {
     programs: &["v0_2_0"],
     options: &[],
 };
-const LATEST_RELEASE: Release = Release {
+const RELEASE_0_3_0: Release = Release {
     commit: V0_3_0_COMMIT,
     protocol: 4,
     programs: &["v0_2_0", "v0_3_0"],
+    options: &["--explorer"],
+};
+const LATEST_RELEASE: Release = Release {
+    commit: V0_4_0_COMMIT,
+    protocol: 5,
+    programs: &["v0_2_0", "v0_3_0", "v0_4_0"],
     options: &["--explorer"],
 };
 
@@ -67,7 +73,7 @@ impl Release {
         for program in self.programs {
             let path = release_file(program).join("program.sh");
             let mut script = fs::read_to_string(&path).unwrap();
-            if wmall != wmall_binary_path() && name != "before" {
+            if self.commit == V0_3_0_COMMIT && name != "before" {
                 script = script.replace(LIST_STAFF_EXPECTING_RATES_COMMAND, LIST_STAFF_COMMAND);
             }
 
@@ -174,6 +180,7 @@ fn released_programs_and_clients_work_on_a_new_chain() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(v0_2_0::program::run(&cluster.devnet_dir(), "current"));
     runtime.block_on(v0_3_0::program::run(&cluster.devnet_dir(), "current"));
+    runtime.block_on(v0_4_0::program::run(&cluster.devnet_dir(), "current"));
     let installed = InstalledSdks::from_source(cluster, repository_root());
     LATEST_RELEASE.run_python_and_typescript(&installed, "current");
 
@@ -191,6 +198,13 @@ fn released_programs_and_clients_work_on_a_new_chain() {
 #[ignore = "test-all: needs Python and Node.js"]
 fn released_clients_work_after_their_chain_is_upgraded() {
     LATEST_RELEASE.run_real_clients_across_an_upgrade();
+}
+
+#[test]
+#[ignore = "soak: builds an older release"]
+fn soak_clients_of_0_3_0_work_on_a_new_and_an_upgraded_chain() {
+    RELEASE_0_3_0.run_real_clients(&RELEASE_0_3_0.start_cluster(&wmall_binary_path()));
+    RELEASE_0_3_0.run_real_clients_across_an_upgrade();
 }
 
 #[test]

@@ -15,11 +15,11 @@ use crate::chain::explorer::run_browser_script;
 /// The protocol version that the recorded chain runs.
 const RECORDED_PROTOCOL_VERSION: u16 = 4;
 /// The asset id of POINT in the recorded chain.
-const POINT_ASSET_ID: u64 = 1;
+pub(super) const POINT_ASSET_ID: u64 = 1;
 /// The asset id of the merchant's TEA points.
-const TEA_ASSET_ID: u64 = 2;
+pub(super) const TEA_ASSET_ID: u64 = 2;
 
-fn saved_user(cluster: &Cluster, name: &str) -> User {
+pub(super) fn saved_user(cluster: &Cluster, name: &str) -> User {
     User::from_key_file(cluster, saved_path(cluster, &format!("{name}.key")))
 }
 
@@ -58,6 +58,17 @@ fn assert_versions_and_locks(cluster: &Cluster) {
     );
 }
 
+/// Runs one pass of a mirror with the release's cache, and returns its summary.
+pub(super) fn run_mirror(cluster: &Cluster, buckets: &str) -> Value {
+    let output = Command::new(wmall_binary_path())
+        .args(split_args(&format!("-o json mirror {buckets}")))
+        .env("WMALL_CONFIG", cluster.config())
+        .env("CACHE_DIRECTORY", saved_path(cluster, "cache"))
+        .output()
+        .unwrap();
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
 fn read_the_moved_bucket_and_continue_its_mirror(cluster: &Cluster) {
     assert_eq!(
         cluster.run_json(&split_args("file show moved/first"))["pool"],
@@ -75,13 +86,7 @@ fn read_the_moved_bucket_and_continue_its_mirror(cluster: &Cluster) {
     );
 
     cluster.put(&saved_path(cluster, "content"), &["moved/second"]);
-    let output = Command::new(wmall_binary_path())
-        .args(split_args("-o json mirror moved copy"))
-        .env("WMALL_CONFIG", cluster.config())
-        .env("CACHE_DIRECTORY", saved_path(cluster, "cache"))
-        .output()
-        .unwrap();
-    let pass: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let pass = run_mirror(cluster, "moved copy");
     assert_eq!([&pass["copied"], &pass["unchanged"]], [1, 1]);
 
     for (name, last) in [
@@ -190,19 +195,29 @@ fn drain_the_evm_queues(cluster: &Cluster) {
     );
 }
 
-#[test]
-fn cluster_is_read_upgraded_extended_and_restored() {
-    let RestoredCluster { cluster, .. } = &RestoredCluster::start("v0_3_0");
-    read_and_extend_the_store(cluster);
-    read_and_extend_the_chain(cluster);
-
-    upgrade_from(cluster, RECORDED_PROTOCOL_VERSION);
+pub(super) fn read_and_extend_0_3_0_data(cluster: &Cluster) {
     data_0_2_0::read_and_extend_0_2_0_data(cluster);
     assert_versions_and_locks(cluster);
     read_the_moved_bucket_and_continue_its_mirror(cluster);
     read_and_answer_the_message(cluster);
     complete_the_stamp_card(cluster);
     use_each_staff_right(cluster);
+}
+
+pub(super) fn continue_evm_queues_and_phones(cluster: &Cluster) {
+    drain_the_evm_queues(cluster);
+    run_browser_script(cluster, "stored");
+}
+
+#[test]
+#[ignore = "test-all"]
+fn cluster_is_read_upgraded_extended_and_restored() {
+    let RestoredCluster { cluster, .. } = &RestoredCluster::start("v0_3_0");
+    read_and_extend_the_store(cluster);
+    read_and_extend_the_chain(cluster);
+
+    upgrade_from(cluster, RECORDED_PROTOCOL_VERSION);
+    read_and_extend_0_3_0_data(cluster);
 
     restore_the_backup(cluster);
     cluster.assert_content("moved/first", &numbered_lines(700));
@@ -214,6 +229,5 @@ fn evm_queues_and_phones_continue_after_the_upgrade() {
     let RestoredCluster { cluster, .. } = &RestoredCluster::start("v0_3_0");
     upgrade_from(cluster, RECORDED_PROTOCOL_VERSION);
 
-    drain_the_evm_queues(cluster);
-    run_browser_script(cluster, "stored");
+    continue_evm_queues_and_phones(cluster);
 }

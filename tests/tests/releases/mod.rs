@@ -30,10 +30,17 @@ mod v0_2_0 {
 mod v0_3_0 {
     pub mod program;
 }
+#[allow(dead_code, deprecated)]
+#[rustfmt::skip]
+#[path = "../../releases/v0_4_0"]
+mod v0_4_0 {
+    pub mod program;
+}
 
 mod clients;
 mod data_0_2_0;
 mod data_0_3_0;
+mod data_0_4_0;
 mod migrate;
 mod upgrade;
 
@@ -284,7 +291,7 @@ fn released_interfaces_still_exist() {
         .unwrap();
     }
 
-    for release in ["format_1", "format_2", "v0_2_0", "v0_3_0"] {
+    for release in ["format_1", "format_2", "v0_2_0", "v0_3_0", "v0_4_0"] {
         assert_has_recorded_interface(&offered, &format!("{release}/surface.txt"));
     }
 }

@@ -12,7 +12,9 @@ use std::time::Duration;
 use serde_json::Value;
 use wmall_runtime::human;
 use wmall_tests::chain::ChainUsers;
-use wmall_tests::fixture::{FORMAT_2_COMMIT, V0_2_0_COMMIT, V0_3_0_COMMIT, built_release};
+use wmall_tests::fixture::{
+    FORMAT_2_COMMIT, V0_2_0_COMMIT, V0_3_0_COMMIT, V0_4_0_COMMIT, built_release,
+};
 use wmall_tests::status::{self, is_redundant_and_idle};
 use wmall_tests::{Cluster, faulty_node, role_of, seeded_bytes, wait_until, wmall};
 
@@ -224,12 +226,24 @@ fn roll_back_and_forth(release: &Path, cycles: u32, cluster: &Cluster, wait_for_
 #[test]
 #[ignore = "test-all: builds the last release"]
 fn last_release_is_rolled_back_and_upgraded_under_load() {
+    let Some(release) = built_release(V0_4_0_COMMIT) else {
+        return;
+    };
+    let rules = ["--feature-level", "8", "--protocol", "5"];
+    replace_processes_under_load(rules, |cluster, wait_for_load| {
+        roll_back_and_forth(&release, 1, cluster, wait_for_load)
+    });
+}
+
+#[test]
+#[ignore = "soak: builds an older release"]
+fn soak_cluster_of_0_3_0_is_upgraded_under_load() {
     let Some(release) = built_release(V0_3_0_COMMIT) else {
         return;
     };
     let rules = ["--feature-level", "7", "--protocol", "4"];
     replace_processes_under_load(rules, |cluster, wait_for_load| {
-        roll_back_and_forth(&release, 1, cluster, wait_for_load)
+        roll_back_and_forth(&release, 2, cluster, wait_for_load)
     });
 }
 

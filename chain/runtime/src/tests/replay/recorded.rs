@@ -23,7 +23,7 @@ use crate::framework::registry::Registry;
 use crate::tests::*;
 
 /// The BLAKE3 hash of each released protocol's file. These files never change.
-const RELEASED_RECORDING_HASHES: [(u16, &str); 3] = [
+const RELEASED_RECORDING_HASHES: [(u16, &str); 4] = [
     (
         2,
         "3b9828183bfa02e4bfdeacd9df0c1816b42f160ab5d99296a557bc8515ffd949",
@@ -35,6 +35,10 @@ const RELEASED_RECORDING_HASHES: [(u16, &str); 3] = [
     (
         4,
         "f567472487814e8a7f11dad1ecf303dc2795a543814f978ba2a0e162ff5a5c49",
+    ),
+    (
+        5,
+        "655407cb3bb814a4b557aba7bf8aa595e1a59b117c6d1ea336e79931236be047",
     ),
 ];
 /// A `CoverageCase` is left out of the recorded file if the blocks needed to exercise it take more
