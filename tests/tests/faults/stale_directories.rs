@@ -12,7 +12,9 @@ use serde_json::Value;
 use wmall_client::{Client, ClientConfig};
 use wmall_proto::BucketName;
 use wmall_proto::pool::BucketChange;
-use wmall_tests::status::{all_stable, count_chunks_with_grades, disk, find_data_node};
+use wmall_tests::status::{
+    all_stable, count_chunks_with_grades, disk, find_data_node, piece_count,
+};
 use wmall_tests::{
     Cluster, FailedCommand, StoredFiles, seeded_bytes, wait_until, wmall, wmall_binary_path,
     wmall_fails,
@@ -709,13 +711,16 @@ fn cloned_data_node_is_rejected_and_reported() {
     wait_until("it is told apart", WAIT_TIMEOUT, || {
         count_disk_copied_events(&cluster) == 1
     });
-    // Until the clone has compared its pieces with the metadata, the missing ones still count as stable.
-    wait_until("the clone has reported what it lacks", WAIT_TIMEOUT, || {
+    // Until the leader has heard what the clone lacks, the missing pieces still count as stable. The piece count comes
+    // from the clone once it has compared its pieces, and each of the three nodes holds every chunk.
+    wait_until("the clone has compared its pieces", WAIT_TIMEOUT, || {
         second
             .read_log()
             .contains("finished the startup comparison")
     });
-    cluster.wait_status("everything is stable", WAIT_TIMEOUT, all_stable);
+    cluster.wait_status("the clone has every piece", WAIT_TIMEOUT, |s| {
+        all_stable(s) && piece_count(s, "data-1") >= count_chunks_with_grades(s, &["stable"])
+    });
     cluster.assert_files_pass_deep_verify(&files);
 
     let elsewhere = wmall_runtime::ports::free().unwrap().to_string();
