@@ -3,7 +3,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help figures app contracts demo build one compat rustdoc docs record-chains check-rust check-scripts test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools sdk-tools deploy-tools peers codecs program tool-cache nextest test-rest
+.PHONY: help figures app contracts demo build one compat rustdoc docs record-chains check-rust check-scripts check-builds run-bench test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools sdk-tools deploy-tools peers codecs program tool-cache nextest test-rest last-release
 
 export CARGO ?= cargo
 # These crates enable features for tests in the others.
@@ -11,21 +11,30 @@ UNRELEASED := wmall-tests wmall-fuzz wmall-benches wmall-rbft-sim wmall-codegen
 RELEASED := --workspace $(addprefix --exclude ,$(UNRELEASED))
 TARGET  := $(abspath $(or $(CARGO_TARGET_DIR),target))
 BIN     := $(TARGET)/debug/wmall
-# The benchmarks enable the hooks for fault injection, so their build stays out of target/release.
-RELEASE := $(TARGET)/bench/release/wmall
+# The build that `make dist` packages: default, ledger or store.
+BUILD   ?= default
+FEATURES_default := --features business
+FEATURES_ledger  := --no-default-features --features ledger
+FEATURES_store   := --no-default-features
+# The store's benchmarks run the ordinary build of the store. The others enable the hooks for fault injection, so their
+# build stays out of target/release. BENCH_PROFILE=profiling adds line numbers.
+BENCH   ?= small
+BENCH_PROFILE ?= release
+IS_STORE_BENCH = $(wildcard benches/src/store/$(BENCH).rs)
+BENCH_TARGET = $(TARGET)$(if $(IS_STORE_BENCH),,/bench)
+BENCH_BIN    = $(BENCH_TARGET)/$(BENCH_PROFILE)/wmall
 NEXTEST := 0.9.143
 DENY    := 0.20.2
 HELM    := 4.2.0
 KUBE    := 1.34
-WEED    := 4.18
 GARAGE  := 2.2.0
 MINIO   := 2025.01.20
 S3_CLIENTS := awscli=2.36 s3cmd=2.4 nginx=1.31 minio-client=2025.05
 # The oldest Firefox that the web application supports.
 FIREFOX := firefox=115 geckodriver=0.35
-PEERS   := $(if $(filter batches gateway wan,$(BENCH)),peers)
+PEERS   := $(if $(filter gateway wan,$(BENCH)),peers)
 # Benchmarks run on a network with an MTU of 1500, except those that need no network or bring their own.
-ISOLATED := $(if $(filter planner consensus state scale explorer operators wan,$(BENCH)),,./benches/isolated.sh)
+ISOLATED := $(if $(filter planner consensus state wan,$(BENCH)),,./benches/isolated.sh)
 # Prebuilt tools, which all checkouts share. Tests find them through the link target/tools.
 TOOLS   := $(or $(CARGO_HOME),$(HOME)/.cargo)/wmall/tools
 # Directory of input files for `make test-real`.
@@ -84,10 +93,12 @@ one: nextest ## Run the tests whose names match a regular expression: make one T
 
 test-all: test test-rest ## Run `make test`, then the other scenarios, some of which need external programs or root
 
-test-rest: test-tools # The second half of `test-all`
+last-release: # Build the last release, whose clients and nodes some tests run
 	./tests/older.sh $(LAST)
+
+test-rest: test-tools last-release # The second half of `test-all`
 	$(RUN) --profile $(SUITE) --run-ignored only
-	@grep -o 'SKIPPED: .*' target/nextest/$(SUITE)/junit.xml | sort | uniq -c || true
+	@python3 -B tests/ci/skipped.py target/nextest/$(SUITE)/junit.xml
 
 test-real: tools nextest $(if $(INVOICES),sdk-tools) ## Upload, download and verify your own files: make test-real DATA=directory
 	@test -n "$(DATA)" || { echo "DATA is not set; usage: make test-real DATA=directory" >&2; exit 2; }
@@ -106,21 +117,28 @@ s3-conformance: program ## Run a checkout of ceph/s3-tests against a gateway: ma
 quick: tools ## Run the fast tests, without cluster tests or simulation
 	$(CARGO) test --lib --bins --test repository
 
-check: check-rust check-scripts compat ## Check formatting, lints, types, rustdoc and the public API without changing files
+check: check-rust check-scripts compat check-builds ## Check formatting, lints, types, rustdoc, the public API and the smaller builds without changing files
 
 # Clippy replaces the wrapper of .cargo/config.toml. An argument with this checkout's path keeps it from reusing the
 # results of another checkout.
 LINTS = -Dwarnings --remap-path-prefix=$(CURDIR)=.
+FUZZERS := --features wmall-fuzz/targets
 
 check-rust:
 	$(CARGO) fmt --all --check
-	@# The features add the fuzzers and the benchmarks of other stores.
-	$(CARGO) clippy --all-targets --all-features -- $(LINTS)
+	$(CARGO) clippy --all-targets $(FUZZERS) -- $(LINTS)
 	@# The links of the crates that `rustdoc` leaves out. With the variables of `cargo clippy`, rustdoc reuses its work.
 	RUSTC_WORKSPACE_WRAPPER=$$(rustc --print sysroot)/bin/clippy-driver CLIPPY_ARGS=$$(printf %s__CLIPPY_HACKERY__ $(LINTS)) \
-	  RUSTDOCFLAGS="-D warnings" $(CARGO) doc --no-deps --all-features -p wmall-cli $(addprefix -p ,$(UNRELEASED))
+	  RUSTDOCFLAGS="-D warnings" $(CARGO) doc --no-deps $(FUZZERS) -p wmall-cli $(addprefix -p ,$(UNRELEASED))
 	$(CARGO) build --bin wmall-codegen
 	$(TARGET)/debug/wmall-codegen --check
+
+# Cargo has no option that turns the warnings of `cargo check` into errors.
+DENY_WARNINGS = --color never 2>&1 | awk '{ print } /^warning: .* generated / { found = 1 } END { exit found }'
+
+check-builds: # Check the smaller builds, each with exactly the features that its dependencies get in `cargo install`
+	$(CARGO) check -p wmall-cli $(FEATURES_ledger) $(DENY_WARNINGS)
+	$(CARGO) check -p wmall-cli -p wmall-benches $(FEATURES_store) $(DENY_WARNINGS)
 
 check-scripts: sdk-tools
 	$(TOOLS)/python/bin/ruff check --no-cache tests/model tests/s3 tests/sdk tests/retail tests/ci tests/compat tests/releases \
@@ -137,7 +155,7 @@ check-scripts: sdk-tools
 	@diff -r target/contracts client/contracts/build || { echo "the compiled contracts are out of date; run \`make contracts\`" >&2; exit 1; }
 
 rustdoc: # Check the code without the features for tests. Rustdoc reuses that work, checks its links, and writes JSON.
-	$(CARGO) check $(RELEASED) --color never 2>&1 | awk '{ print } /^warning: .* generated / { found = 1 } END { exit found }'
+	$(CARGO) check $(RELEASED) $(DENY_WARNINGS)
 	rm -f $(TARGET)/doc/*.json
 	RUSTDOC=$(CURDIR)/tests/compat/rustdoc.sh RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(RELEASED) --lib --no-deps --quiet
 
@@ -149,8 +167,8 @@ docs: program tool-cache ## Build the manual in target/book, and check its links
 	./docs/build.sh $(BIN)
 
 RUNTIME_TESTS = $(CARGO) test -p wmall-chain-runtime --lib --
-record-chains: ## Record the ledger's test chains under an unreleased protocol: make record-chains PROTOCOL=5
-	@test -n "$(PROTOCOL)" || { echo "PROTOCOL is not set; usage: make record-chains PROTOCOL=5" >&2; exit 2; }
+record-chains: ## Record the ledger's test chains under an unreleased protocol: make record-chains PROTOCOL=6
+	@test -n "$(PROTOCOL)" || { echo "PROTOCOL is not set; usage: make record-chains PROTOCOL=6" >&2; exit 2; }
 	rm -rf target/recordings
 	@# Tests that expect another protocol fail here. Their chains are recorded up to that point.
 	for first in $$(($(PROTOCOL) - 1)) $(PROTOCOL); do \
@@ -160,7 +178,7 @@ record-chains: ## Record the ledger's test chains under an unreleased protocol: 
 	WMALL_PROTOCOL=$(PROTOCOL) $(RUNTIME_TESTS) --ignored manual_select_recordings && $(RUNTIME_TESTS) recorded::
 
 fix: ## Apply automatic lint and formatting fixes
-	$(CARGO) clippy --all-targets --all-features --fix --allow-dirty
+	$(CARGO) clippy --all-targets $(FUZZERS) --fix --allow-dirty
 	$(CARGO) fmt --all
 
 codecs: ## Generate the codecs of the Python and TypeScript SDKs from the Rust types
@@ -182,30 +200,30 @@ audit: ## Check the licences, sources and bans of all dependencies
 	$(CARGO) fetch --locked
 	PATH="$$PATH:$(TOOLS)/cargo-deny/bin" $(CARGO) deny --offline check bans licenses sources
 
-bench: tools $(PEERS) $(if $(filter contracts,$(BENCH)),sdk-tools) ## Run benchmarks and their baselines; results are in docs/benchmarks.md
-	$(CARGO) build --release -p wmall-cli -p wmall-benches --features wmall-benches/peers --target-dir $(TARGET)/bench
-	PATH="$(TOOLS)/peers/bin:$$PATH" WMALL_BIN=$(RELEASE) $(if $(filter older operators,$(BENCH)),WMALL_OLD_BIN=$(OLD_BIN)) \
-	  $(if $(filter token,$(BENCH)),SOFTHSM2_CONF=$(TARGET)/softhsm/softhsm.conf CREDENTIALS_DIRECTORY=$(TARGET)/softhsm) \
-	  $(ISOLATED) $(RELEASE)-benches $(BENCH)
+bench: tools ## Run a benchmark and its baseline: make bench BENCH=NAME; docs/benchmarks.md has the names and results
+	$(CARGO) build --profile $(BENCH_PROFILE) -p wmall-cli -p wmall-benches $(if $(IS_STORE_BENCH),$(FEATURES_store)) --target-dir $(BENCH_TARGET)
+	$(MAKE) run-bench
 
-bench-chain: ## Run all ledger and archive benchmarks at all sizes (over an hour, 11 GiB of memory)
-	for name in ledger token accounts allowances due contracts points currencies mall export privacy explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
+run-bench: $(PEERS) # Run a benchmark that is already built
+	PATH="$(TOOLS)/peers/bin:$$PATH" WMALL_BIN=$(BENCH_BIN) $(if $(filter older,$(BENCH)),WMALL_OLD_BIN=$(OLD_BIN)) \
+	  $(if $(filter token,$(BENCH)),SOFTHSM2_CONF=$(TARGET)/softhsm/softhsm.conf CREDENTIALS_DIRECTORY=$(TARGET)/softhsm) \
+	  $(ISOLATED) $(BENCH_BIN)-benches $(BENCH)
+
+bench-chain: ## Run all ledger benchmarks at all sizes (over an hour, 11 GiB of memory)
+	for name in ledger token accounts currencies consensus state snapshots; do $(MAKE) bench BENCH=$$name; done
 	for name in state snapshots; do WMALL_LEAVES=10000000 $(MAKE) bench BENCH=$$name; done
 	WMALL_VALIDATORS=7 WMALL_TRANSACTIONS=20000 $(MAKE) bench BENCH=ledger
 	WMALL_VALIDATORS=21 WMALL_TRANSACTIONS=14000 $(MAKE) bench BENCH=ledger
-	for count in 7 21; do WMALL_VALIDATORS=$$count $(MAKE) bench BENCH=opaque; done
-	WMALL_VALIDATORS=21 WMALL_ENVELOPES=44 WMALL_SECONDS=60 $(MAKE) bench BENCH=opaque
-	WMALL_SECONDS=300 $(MAKE) bench BENCH=archive
 
 peers: # Install the stores that the benchmarks compare with. One that fails to install is reported as missing.
-	-$(call conda,peers,seaweedfs=$(WEED) garage=$(GARAGE) minio-server=$(MINIO))
+	-$(call conda,peers,garage=$(GARAGE) minio-server=$(MINIO))
 	$(if $(filter gateway,$(BENCH)),@$(NEED); need curl curl; need ceph-mon ceph-mon; need ceph-osd ceph-osd; need radosgw radosgw)
 
 vectors: ## Check the test vectors of docs/formats.md with an independent implementation
 	@$(call pip,vectors,tests/vectors/requirements.txt)
 	for name in receipts consensus ledger protocol_5; do PYTHONPATH=$(TOOLS)/vectors python3 -B tests/vectors/$$name.py; done
 
-SOAKS := $(addprefix soak-,tests ipv6 power linearizable kills store ledger models retail seeds)
+SOAKS := $(addprefix soak-,tests ipv6 power linearizable kills store ledger models retail seeds release builds benches)
 .PHONY: $(SOAKS)
 soak: vectors $(SOAKS) ## Run the long tests and cluster test variants; docs/testing.md has the pieces and results
 $(SOAKS): test-tools
@@ -233,9 +251,20 @@ soak-seeds:
 	rm -f target/soak.txt
 	WMALL_SEEDS=$(SEEDS) WMALL_FROM=$(FROM) WMALL_SUMMARY=$(CURDIR)/target/soak.txt $(SOAK) no_seed_violates
 	cat target/soak.txt
+soak-release: export PATTERN := $(value T)
+soak-release: program
+	./tests/releases/scenarios.sh $(LAST) $(BIN) "$$PATTERN"
+soak-builds:
+	$(CARGO) build -p wmall-cli $(FEATURES_store) --target-dir $(TARGET)/store
+	$(CARGO) build -p wmall-cli $(FEATURES_ledger) --target-dir $(TARGET)/ledger
+	./tests/builds.sh $(TARGET)/store/debug/wmall $(TARGET)/ledger/debug/wmall
+soak-benches:
+	$(CARGO) build --bin wmall --bin wmall-benches
+	for name in $$($(BIN)-benches --list); do \
+	  WMALL_TINY=1 $(MAKE) run-bench BENCH=$$name BENCH_BIN=$(BIN) OLD_BIN=$$(./tests/older.sh $(LAST))/wmall; done
 
-dist: tools ## Build a tarball, Debian package, SBOM and checksums in target/dist/out
-	$(CARGO) build --locked --profile dist -p wmall-cli
+dist: tools ## Build a tarball, Debian packages, SBOM and checksums in target/dist/out: make dist [BUILD=store|ledger]
+	$(CARGO) build --locked --profile dist -p wmall-cli $(or $(FEATURES_$(BUILD)),$(error BUILD must be default, ledger or store))
 	./deploy/dist.sh $(CURDIR)/target/dist/wmall $(CURDIR)/target/dist/out
 
 fuzz: ## Run each fuzz target for a minute, or for SECONDS=n

@@ -38,18 +38,20 @@ targets=(-p wmall-cli)
 if [ -z "${PROFILE:-}" ]; then
   # With the current profile, the cached dependencies are reused. The release's own crates are not optimised.
   sed -i '/^\[profile/,$d' Cargo.toml
-  sed -n '/^\[profile/,$p' "$repository/Cargo.toml" | grep -v '^wmall-' >>Cargo.toml
+  sed -n '/^\[profile/,$p' "$repository/Cargo.toml" >>Cargo.toml
+  sed -i '/^wmall-/d' .cargo/test-profile.toml
   sed -n 's/^name = "\(wmall-.*\)"/[profile.dev.package.\1]\nopt-level = 0/p' Cargo.lock >>Cargo.toml
   targets=(--workspace --bin wmall)
 fi
+# As examples, the programs would also need the test harness.
 for program in "${programs[@]}"; do
-  install -Dpm 644 "$repository/tests/releases/$program/program.rs" "client/cli/examples/$program.rs"
-  targets+=(--example "$program")
+  install -Dpm 644 "$repository/tests/releases/$program/program.rs" "client/cli/src/bin/$program.rs"
+  targets+=(--bin "$program")
 done
 
 WMALL_COMMIT=$commit CARGO_INCREMENTAL=0 \
   "${CARGO:-cargo}" build --locked --profile "${PROFILE:-dev}" --target-dir target "${targets[@]}"
-for program in "${programs[@]}"; do mv "target/debug/examples/$program" "$out"; done
+for program in "${programs[@]}"; do mv "target/debug/$program" "$out"; done
 mv target/*/wmall "$out"
 rm -rf target
 echo "$out"

@@ -51,36 +51,6 @@ pub(crate) fn peak_bytes_of_nodes(devnet: &Devnet) -> Result<(u64, u64)> {
     Ok((metadata, data))
 }
 
-/// Returns the higher peak memory of `wmall put` and `wmall get` for a 1 GiB file, in bytes.
-pub(crate) fn peak_bytes_of_client(
-    binary: &Path,
-    devnet: &Devnet,
-    directory: &Path,
-) -> Result<u64> {
-    let file = directory.join("gib");
-    let out = directory.join("back");
-    let mut content = vec![0u8; 1 << 20];
-    let mut writer = std::io::BufWriter::new(std::fs::File::create(&file)?);
-    for i in 0..1024u64 {
-        content[..8].copy_from_slice(&(i + 77).to_le_bytes());
-        std::io::Write::write_all(&mut writer, &content)?;
-    }
-    drop(writer);
-
-    let config = devnet.layout().client().display().to_string();
-    let file = file.display().to_string();
-    let out = out.display().to_string();
-    let (put, cid) = run_with_peak_memory(binary, &["--config", &config, "-q", "put", &file])?;
-    let (get, _) = run_with_peak_memory(
-        binary,
-        &["--config", &config, "-q", "get", cid.trim(), "-O", &out],
-    )?;
-
-    std::fs::remove_file(file)?;
-    std::fs::remove_file(out)?;
-    Ok(put.max(get))
-}
-
 /// Runs a command to completion while polling its memory. Returns its peak memory in bytes and its stdout.
 pub(crate) fn run_with_peak_memory(binary: &Path, args: &[&str]) -> Result<(u64, String)> {
     let mut child = Command::new(binary)

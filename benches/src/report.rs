@@ -53,23 +53,12 @@ impl Report {
         ));
     }
 
-    /// Adds a rate in calls per second, with the target rate `wanted`. Pass 0 for no target.
-    pub(crate) fn add_rate_row(&mut self, what: &str, calls: &CallStats, wanted: f64) {
+    /// Adds a rate in calls per second, with the calls' latencies.
+    pub(crate) fn add_rate_row(&mut self, what: &str, calls: &CallStats) {
         let ms = |d: Duration| d.as_secs_f64() * 1e3;
         let figure = format!("{:.0}/s", calls.per_second);
         let times = format!("p50 {:.1} ms, p99 {:.1} ms", ms(calls.p50), ms(calls.p99));
-        if wanted == 0.0 {
-            return self.add_row_without_target(what, &figure, &times);
-        }
-
-        let verdict = if calls.per_second >= wanted {
-            "reached"
-        } else {
-            "falls short"
-        };
-        self.0.push(format!(
-            "| {what} | {figure} | {times} | | {wanted} | {verdict} |"
-        ));
+        self.add_row_without_target(what, &figure, &times);
     }
 
     /// Adds a preformatted result and baseline, with their ratio and the target ratio `wanted`.
@@ -138,4 +127,14 @@ impl Report {
         println!("|---|---|---|---|---|---|");
         self.0.iter().for_each(|line| println!("{line}"));
     }
+}
+
+/// Returns the median (the upper one for an even count).
+pub(crate) fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}
+
+pub(crate) fn bytes_to_mib(bytes: u64) -> f64 {
+    bytes as f64 / f64::from(1 << 20)
 }

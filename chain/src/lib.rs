@@ -58,7 +58,4 @@ pub use storage::snapshots::{SuccessionError, check_succession, succeed};
 #[cfg(feature = "testing")]
 pub use storage::upper_pages::UpperTriePageCache;
 #[cfg(feature = "testing")]
-pub use testing::{
-    EmptyValidator, OPAQUE_TRANSACTIONS_PER_ENVELOPE, RpcFuzzHarness, SnapshotBenchmark,
-    execute_blocks, fuzz_peer_frame_decoding, run_with_opaque_load,
-};
+pub use testing::{RpcFuzzHarness, SnapshotBenchmark, fuzz_peer_frame_decoding};

@@ -2,8 +2,6 @@
 //! calls.
 
 mod empty;
-mod execution;
-mod opaque;
 mod trial;
 
 use std::path::Path;
@@ -15,11 +13,9 @@ use wmall_archive::StoredBlock;
 use wmall_chain_api::ChainApiServer;
 use wmall_ledger::{Genesis, decode, encode, join_batch, read_batch};
 
+use self::empty::api_of_empty_validator;
 use crate::network::{Hello, Request, Response};
 
-pub use empty::EmptyValidator;
-pub use execution::execute_blocks;
-pub use opaque::{OPAQUE_TRANSACTIONS_PER_ENVELOPE, run_with_opaque_load};
 pub use trial::SnapshotBenchmark;
 
 type HarnessResult<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
@@ -69,8 +65,7 @@ impl RpcFuzzHarness {
             .enable_all()
             .build()?;
         let _inside = runtime.enter();
-        let methods = EmptyValidator::new(directory, genesis, directory)?
-            .api
+        let methods = api_of_empty_validator(directory, genesis)?
             .into_rpc()
             .into();
         Ok(Self { methods, runtime })

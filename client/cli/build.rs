@@ -1,4 +1,4 @@
-//! Records the Git commit for `wmall --version`. Outside a checkout, set it with the variable `WMALL_COMMIT`.
+//! Records the Git commit and the build for `wmall --version`. Outside a checkout, set the commit with the variable `WMALL_COMMIT`.
 
 use std::process::Command;
 
@@ -44,4 +44,12 @@ fn main() {
         "cargo::rustc-env=WMALL_BUILD_COMMIT={}",
         commit.as_deref().unwrap_or("unknown")
     );
+
+    // deploy/dist.sh names a package after this word.
+    let suffix = match (cfg!(feature = "ledger"), cfg!(feature = "business")) {
+        (_, true) => "",
+        (true, false) => " ledger",
+        (false, false) => " store",
+    };
+    println!("cargo::rustc-env=WMALL_BUILD_SUFFIX={suffix}");
 }

@@ -1,7 +1,7 @@
 # Upgrades a running cluster one node at a time, waiting for each node to return:
 #
 #   wmall upgrade preflight
-#   ansible-playbook -i inventory.ini -e package=wmall-store_0.4.0_amd64.deb deploy/ansible/upgrade.yml
+#   ansible-playbook -i inventory.ini -e package=wmall-store_0.5.0_amd64.deb deploy/ansible/upgrade.yml
 #   wmall upgrade finalize        (after checking the cluster; until then you can reinstall the old package)
 #
 # `wmall` on the control machine needs a client configuration for the cluster.

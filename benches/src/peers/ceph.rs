@@ -50,7 +50,7 @@ cluster_addr = {ip}
 }
 
 /// Returns the processes, and the S3 port.
-pub(super) fn start_cluster(
+pub(crate) fn start_cluster(
     directory: &Path,
     https: &TlsCertificateFiles,
 ) -> Result<(Processes, u16)> {

@@ -9,13 +9,13 @@ const BAR_LEFT_EDGE_PX: f64 = 250.0;
 /// Length of a pair's longer bar, in pixels.
 const MAX_BAR_LENGTH_PX: f64 = 300.0;
 
-pub(super) struct Bar {
-    pub(super) label: String,
-    pub(super) rate: f64,
+pub(crate) struct Bar {
+    pub(crate) label: String,
+    pub(crate) rate: f64,
 }
 
 /// Draws two bars per workload: our store's, and the peer's. Each pair has its own scale.
-pub(super) fn draw(rows: &[(&str, [Bar; 2])]) -> Result<String, std::fmt::Error> {
+pub(crate) fn draw(rows: &[(&str, [Bar; 2])]) -> Result<String, std::fmt::Error> {
     let height = ROW_HEIGHT_PX * rows.len() + 10;
     let mut svg = format!(
         "<svg xmlns='http://www.w3.org/2000/svg' width='780' height='{height}' font-family='sans-serif' font-size='13'>\n\

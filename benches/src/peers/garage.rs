@@ -10,10 +10,10 @@ use super::{Processes, retry_until_ok, s3, version};
 const NODES: usize = 3;
 
 /// Where a node runs.
-pub(super) struct Node {
-    pub(super) site: usize,
-    pub(super) rpc: String,
-    pub(super) s3: u16,
+pub(crate) struct Node {
+    pub(crate) site: usize,
+    pub(crate) rpc: String,
+    pub(crate) s3: u16,
 }
 
 impl Node {
@@ -23,7 +23,7 @@ impl Node {
 }
 
 /// Starts a cluster with a bucket, and returns an access key. Nodes after the third store nothing.
-pub(super) async fn start(
+pub(crate) async fn start(
     garage: &Path,
     directory: &Path,
     nodes: &[Node],
@@ -107,7 +107,7 @@ pub(super) async fn start(
 
 /// Returns Garage's version. The conda-forge build reports only a commit, so the version in its
 /// package record takes precedence.
-pub(super) fn installed_version(garage: &Path) -> Result<String> {
+pub(crate) fn installed_version(garage: &Path) -> Result<String> {
     let records = garage
         .parent()
         .into_iter()

@@ -10,21 +10,21 @@ use object_store::{Certificate, ClientOptions};
 
 use super::{retry_until_ok, run_to_end, s3};
 use crate::machine;
-use crate::small::CLIENT_COUNT;
+use crate::store::small::CLIENT_COUNT;
 
 /// The access key of the other stores.
-pub(super) const ACCESS_KEY: (&str, &str) = ("bench", "bench-secret");
+pub(crate) const ACCESS_KEY: (&str, &str) = ("bench", "bench-secret");
 const REGION: &str = "us-east-1";
 
 /// The paths of a self-signed certificate and its key. The files have the names that MinIO expects.
-pub(super) struct TlsCertificateFiles {
-    pub(super) directory: PathBuf,
-    pub(super) certificate: PathBuf,
-    pub(super) key: PathBuf,
+pub(crate) struct TlsCertificateFiles {
+    pub(crate) directory: PathBuf,
+    pub(crate) certificate: PathBuf,
+    pub(crate) key: PathBuf,
 }
 
 impl TlsCertificateFiles {
-    pub(super) fn create(directory: &Path) -> Result<Self> {
+    pub(crate) fn create(directory: &Path) -> Result<Self> {
         std::fs::create_dir_all(directory)?;
         let directory = directory.canonicalize()?;
         let certificate = directory.join("public.crt");
@@ -41,7 +41,7 @@ impl TlsCertificateFiles {
         })
     }
 
-    pub(super) fn clients(&self, port: u16, key: (&str, &str)) -> Result<s3::Clients> {
+    pub(crate) fn clients(&self, port: u16, key: (&str, &str)) -> Result<s3::Clients> {
         let options = ClientOptions::new()
             .with_root_certificate(Certificate::from_pem(&std::fs::read(&self.certificate)?)?)
             .with_no_system_certificates(true)
@@ -56,7 +56,7 @@ impl TlsCertificateFiles {
     }
 
     /// Creates the bucket in another store, as soon as that store has started.
-    pub(super) async fn create_bucket(&self, port: u16) -> Result<()> {
+    pub(crate) async fn create_bucket(&self, port: u16) -> Result<()> {
         retry_until_ok(|| async {
             let mut curl = Command::new("curl");
             curl.args([
@@ -76,7 +76,7 @@ impl TlsCertificateFiles {
     }
 }
 
-pub(super) fn url(port: u16) -> String {
+pub(crate) fn url(port: u16) -> String {
     format!(
         "https://{}",
         SocketAddr::new(machine::benchmark_ip_address(), port)

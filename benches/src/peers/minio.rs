@@ -9,7 +9,7 @@ use super::https::{ACCESS_KEY, TlsCertificateFiles, url};
 use super::{Processes, free_ports};
 
 /// Returns the processes, and the S3 port of the first.
-pub(super) fn start_cluster(
+pub(crate) fn start_cluster(
     directory: &Path,
     https: &TlsCertificateFiles,
 ) -> Result<(Processes, u16)> {

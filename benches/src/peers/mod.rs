@@ -1,15 +1,12 @@
 //! Comparisons with other storage systems, which `make bench` installs.
 
-mod ceph;
-mod chart;
-mod garage;
-pub(crate) mod gateway;
-mod https;
-mod minio;
-pub(crate) mod ranges;
-mod s3;
-mod seaweed;
-pub(crate) mod wan;
+pub(crate) mod ceph;
+pub(crate) mod chart;
+#[cfg(feature = "ledger")]
+pub(crate) mod garage;
+pub(crate) mod https;
+pub(crate) mod minio;
+pub(crate) mod s3;
 
 use std::fs::File;
 use std::net::TcpListener;
@@ -24,16 +21,8 @@ use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open}
 /// Time limit for a system to start.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns the puts and gets per second of SeaweedFS's native HTTP API with fsync, for `files` small files.
-pub(crate) async fn measure_seaweed_native_api(directory: &Path, files: usize) -> Result<[f64; 2]> {
-    let weed = find_program("weed").context("SeaweedFS is not installed; run `make peers`")?;
-    let rates = seaweed::measure_native_api(&weed, directory, files).await?;
-    std::fs::remove_dir_all(directory)?;
-    Ok(rates)
-}
-
 /// Finds a program in `PATH`.
-fn find_program(name: &str) -> Option<PathBuf> {
+pub(crate) fn find_program(name: &str) -> Option<PathBuf> {
     std::env::split_paths(&std::env::var_os("PATH")?)
         .map(|dir| dir.join(name))
         .find(|path| path.is_file())
@@ -63,7 +52,7 @@ fn run_to_end(command: &mut Command) -> Result<()> {
 
 /// Child processes that are killed on drop.
 #[derive(Default)]
-struct Processes(Vec<Child>);
+pub(crate) struct Processes(pub(crate) Vec<Child>);
 
 impl Processes {
     /// Starts a process with its output redirected to `log`.
@@ -117,7 +106,7 @@ fn free_ports<const N: usize>() -> Result<[u16; N]> {
 }
 
 /// Retries `attempt` until it succeeds or `START_TIMEOUT` elapses.
-async fn retry_until_ok<T, F: Future<Output = Result<T>>>(
+pub(crate) async fn retry_until_ok<T, F: Future<Output = Result<T>>>(
     mut attempt: impl FnMut() -> F,
 ) -> Result<T> {
     let started = Instant::now();

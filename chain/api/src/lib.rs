@@ -26,17 +26,16 @@ pub use rpc::ChainApiClient;
 #[cfg(feature = "server")]
 pub use rpc::ChainApiServer;
 pub use views::{
-    AccountView, BlockView, EntryView, EstimateView, HistoryView, HolderView, HoldersView,
-    HoldingView, LookupView, ModuleParameterView, PlaceView, PreviewView, ProofView, RefusalCode,
-    ReportView, SimulationView, Stage, Subject, Submitted, TransactionState, TransactionView,
-    ValidatorsView,
+    AccountView, EntryView, EstimateView, HistoryView, HolderView, HoldersView, HoldingView,
+    LookupView, ModuleParameterView, PlaceView, PreviewView, ProofView, RefusalCode,
+    SimulationView, Stage, Subject, Submitted, TransactionState, TransactionView, ValidatorsView,
 };
 pub use wmall_chain_base::{
     AddressSecret, ApiCode, ArchiveEntry, ArchiveRuleEntry, ArchiveView, AssetEntry, BacklogView,
-    BalanceEntry, Bytes, ChainFile, CouncilEntry, DiskView, FeeView, FileError, GenesisError, Hex,
-    KeyFile, LinkView, ParametersView, PredecessorEntry, ProgressView, ProtocolView, RejoinView,
-    ReleaseView, SealError, SeatView, StatusView, Token, TokenRole, deserialize_key,
-    deserialize_keys, parse_public_key,
+    BalanceEntry, BlockView, Bytes, ChainFile, CouncilEntry, DiskView, FeeView, FileError,
+    GenesisError, Hex, KeyFile, LinkView, ParametersView, PredecessorEntry, ProgressView,
+    ProtocolView, RejoinView, ReleaseView, ReportView, SealError, SeatView, StatusView, Token,
+    TokenRole, deserialize_key, deserialize_keys, parse_public_key,
 };
 // Exported only for other crates of this workspace. Not part of the stable API.
 #[doc(hidden)]

@@ -7,15 +7,15 @@ use serde_json::{Value, json};
 use wmall_chain_base::ApiCode::{
     self, Denied, NotFound, OutOfBounds, Pending, Timeout, Unavailable,
 };
-use wmall_chain_base::{Bytes, Hex, ParametersView, StatusView};
+use wmall_chain_base::{BlockView, Bytes, Hex, ParametersView, ReportView, StatusView};
 
 use crate::activity::{ActivityFilter, ActivityView, Feed};
 use crate::decoded::DecodedView;
 use crate::inherited::InheritedBalancesView;
 use crate::views::{
-    AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ModuleParameterView,
-    PlaceView, PreviewView, ProofView, ReportView, SimulationView, Stage, Subject, Submitted,
-    TransactionView, ValidatorsView,
+    AccountView, EntryView, EstimateView, HistoryView, LookupView, ModuleParameterView, PlaceView,
+    PreviewView, ProofView, SimulationView, Stage, Subject, Submitted, TransactionView,
+    ValidatorsView,
 };
 
 /// The OpenRPC description of a method's parameter, and the value that the parameter has in the

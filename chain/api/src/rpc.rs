@@ -5,15 +5,15 @@ use jsonrpsee::proc_macros::rpc;
 use jsonrpsee::types::{ErrorCode, ErrorObjectOwned};
 #[cfg(doc)]
 use wmall_chain_base::ApiCode;
-use wmall_chain_base::{Bytes, Hex, ParametersView, StatusView};
+use wmall_chain_base::{BlockView, Bytes, Hex, ParametersView, ReportView, StatusView};
 
 use crate::activity::{ActivityFilter, ActivityView, Feed};
 use crate::decoded::DecodedView;
 use crate::inherited::InheritedBalancesView;
 use crate::views::{
-    AccountView, BlockView, EntryView, EstimateView, HistoryView, HoldersView, LookupView,
-    ModuleParameterView, PlaceView, PreviewView, ProofView, ReportView, SimulationView, Stage,
-    Subject, Submitted, TransactionView, ValidatorsView,
+    AccountView, EntryView, EstimateView, HistoryView, HoldersView, LookupView,
+    ModuleParameterView, PlaceView, PreviewView, ProofView, SimulationView, Stage, Subject,
+    Submitted, TransactionView, ValidatorsView,
 };
 
 /// Returns the JSON-RPC error "method not found". It is the default response of methods that were

@@ -18,6 +18,7 @@ mod session;
 mod status;
 mod token;
 mod units;
+mod views;
 
 pub use address_secret::AddressSecret;
 pub use chain_file::{
@@ -43,3 +44,4 @@ pub use session::{SESSION_HEADER, prove_session, verify_session};
 pub use status::BacklogView;
 pub use status::{LinkView, ProgressView, ProtocolView, ReleaseView, SeatView, StatusView};
 pub use token::{Token, TokenRole};
+pub use views::{BlockView, ReportView};

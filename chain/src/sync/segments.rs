@@ -134,33 +134,6 @@ impl ArchiveRecovery {
         }
     }
 
-    /// Downloads and proves the blocks up to `wanted` without executing them, for benchmarks. Returns the
-    /// bytes downloaded.
-    #[cfg(feature = "testing")]
-    pub(crate) async fn download_and_prove_segments(
-        &self,
-        wanted: Sequence,
-        ledger: &Ledger,
-    ) -> Result<u64, ArchiveError> {
-        let buckets = ArchiveBuckets::open(&self.store, ledger).await?;
-        let invalid = NameSet::default();
-        let mut next = Sequence(1);
-        let mut bytes = 0;
-
-        while next <= wanted {
-            let name = find_file_containing(&buckets, &invalid, &self.rule, (next, wanted)).await?;
-            let FetchedSegment { path, last, .. } = self
-                .fetch_segment(&name.ok_or(ArchiveError::Block(next))?, &buckets, ledger)
-                .await?;
-            self.prove_block(&last, &buckets, &ledger.client).await?;
-            (next, bytes) = (last.sequence.next(), bytes + std::fs::metadata(path)?.len());
-            self.remove_fetched_segments();
-        }
-
-        buckets.close().await;
-        Ok(bytes)
-    }
-
     /// Prefetches the next segment. Errors are ignored: the segment is fetched again when it is needed, and
     /// they are handled then.
     async fn prefetch_segment(

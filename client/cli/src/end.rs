@@ -11,64 +11,15 @@ use std::os::fd::AsFd;
 use rustix::event::{PollFd, PollFlags, poll};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::args::{Command, LazySubcommands};
-use crate::cmd::cluster::meta::{MetaCommand, SnapshotCommand};
-use crate::cmd::loyalty::program::PointsCommand;
-use crate::cmd::nodes::devnet::DevnetCommand;
-use crate::cmd::nodes::role::RoleCommand;
-use crate::cmd::nodes::validator::ValidatorCommand;
+use crate::areas::ProcessNeeds;
 use crate::exit::{EXIT_STDOUT_CLOSED, exit_code_for_signal};
 
-/// The events that terminate a command.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct ExitTriggers {
-    signals: bool,
-    stdout: bool,
-}
-
-impl ExitTriggers {
-    fn for_command(command: &Command) -> Self {
-        let handles_own_signals = matches!(
-            command,
-            Command::MetadataNode(LazySubcommands(RoleCommand::Run { .. }))
-                | Command::Gateway(LazySubcommands(RoleCommand::Run { .. }))
-                | Command::DataNode(LazySubcommands(RoleCommand::Run { .. }))
-                | Command::Validator(LazySubcommands(ValidatorCommand::Role(
-                    RoleCommand::Run { .. }
-                )))
-                | Command::Devnet(LazySubcommands(
-                    DevnetCommand::Up { .. } | DevnetCommand::Demo { .. }
-                ))
-        );
-        let modifies_directories = matches!(
-            command,
-            Command::Points(LazySubcommands(PointsCommand::Connector(_)))
-                | Command::MetadataNode(_)
-                | Command::Gateway(_)
-                | Command::DataNode(_)
-                | Command::Validator(_)
-                | Command::Devnet(_)
-                | Command::Cluster(_)
-                | Command::Meta(LazySubcommands(
-                    MetaCommand::Recover(_)
-                        | MetaCommand::Snapshot(SnapshotCommand::Restore { .. })
-                ))
-        );
-
-        Self {
-            signals: !handles_own_signals,
-            stdout: !modifies_directories,
-        }
-    }
-}
-
-/// Starts watching for the events that terminate `command`. Must be called inside a tokio runtime.
-pub(crate) fn watch_exit_triggers(command: &Command) {
-    let ExitTriggers { signals, stdout } = ExitTriggers::for_command(command);
-    if signals {
+/// Starts watching for the events that terminate a command with these needs. Must be called inside a tokio runtime.
+pub(crate) fn watch_exit_triggers(needs: ProcessNeeds) {
+    if !needs.handles_signals {
         watch_signals();
     }
-    if stdout {
+    if !needs.modifies_directories {
         std::thread::spawn(watch_stdout);
     }
 }
@@ -138,14 +89,28 @@ fn watch_stdout() {
     }
 }
 
+#[cfg(feature = "ledger")]
 #[cfg(test)]
 mod tests {
     use clap::Parser;
 
     use super::*;
 
+    /// The events that terminate a command.
+    #[derive(Debug, PartialEq)]
+    struct ExitTriggers {
+        signals: bool,
+        stdout: bool,
+    }
+
     fn exit_triggers_for_command_line(line: &str) -> ExitTriggers {
-        ExitTriggers::for_command(&crate::args::Args::parse_from(line.split(' ')).command)
+        let needs = crate::args::Args::parse_from(line.split(' '))
+            .command
+            .needs();
+        ExitTriggers {
+            signals: !needs.handles_signals,
+            stdout: !needs.modifies_directories,
+        }
     }
 
     #[test]

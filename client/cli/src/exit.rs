@@ -14,35 +14,25 @@
 use std::fmt::Display;
 use std::path::Path;
 use std::process::ExitCode;
-use std::time::{Duration, UNIX_EPOCH};
 
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::json;
-use wmall_chain_api::Hex;
-use wmall_client::{ChainError, ClientError, InvalidDraft, PlanError, SendError};
-use wmall_devnet::DevnetError;
-use wmall_mail::{MailCode, MailError};
-use wmall_metadata_node::{InitError, RecoverError, RunError, SurvivorError};
-use wmall_proto::marks::Mark;
-use wmall_proto::release::MIGRATE_HINT;
-use wmall_proto::{ErrorCode, RpcError};
-use wmall_runtime::{ConfigError, FolderError};
+use wmall_proto::ErrorCode;
 use wmall_traces::RequestTag;
-use wmall_transfer::{TransferCode, TransferError, format_error_chain};
-use wmall_transport::JoinError;
+use wmall_transfer::format_error_chain;
 
 use crate::format::Format;
 
-const EXIT_FAILED: u8 = 1;
-const EXIT_USAGE: u8 = 2;
+pub(crate) const EXIT_FAILED: u8 = 1;
+pub(crate) const EXIT_USAGE: u8 = 2;
 const EXIT_HEALTH_WARNING: u8 = 3;
-const EXIT_HEALTH_ERROR: u8 = 4;
-const EXIT_UNSAFE: u8 = 5;
-const EXIT_STILL_RUNNING: u8 = 6;
-const EXIT_UNREACHABLE: u8 = 69;
-const EXIT_DENIED: u8 = 77;
-const EXIT_BAD_CONFIG: u8 = 78;
+pub(crate) const EXIT_HEALTH_ERROR: u8 = 4;
+pub(crate) const EXIT_UNSAFE: u8 = 5;
+pub(crate) const EXIT_STILL_RUNNING: u8 = 6;
+pub(crate) const EXIT_UNREACHABLE: u8 = 69;
+pub(crate) const EXIT_DENIED: u8 = 77;
+pub(crate) const EXIT_BAD_CONFIG: u8 = 78;
 /// Exit code for a closed stdout, which is what shells report for SIGPIPE.
 pub(crate) const EXIT_STDOUT_CLOSED: u8 = exit_code_for_signal(13);
 
@@ -71,7 +61,8 @@ pub(crate) struct Failure {
 pub(crate) type Outcome<T = ()> = Result<T, Failure>;
 
 impl Failure {
-    fn new(code: impl Into<String>, reason: impl Into<String>, exit: u8) -> Self {
+    /// Creates an error with one of the exit codes above. Each area converts its errors with this.
+    pub(crate) fn new(code: impl Into<String>, reason: impl Into<String>, exit: u8) -> Self {
         Self {
             code: code.into(),
             reason: reason.into(),
@@ -85,6 +76,18 @@ impl Failure {
     /// Sets the advice that is printed after `try:`.
     pub(crate) fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = hint.into();
+        self
+    }
+
+    /// Sets the name of the ledger's result code.
+    pub(crate) fn with_result_name(mut self, name: &'static str) -> Self {
+        self.name = Some(name);
+        self
+    }
+
+    /// Appends text to the reason.
+    pub(crate) fn with_detail(mut self, detail: &str) -> Self {
+        self.reason += detail;
         self
     }
 
@@ -130,15 +133,6 @@ impl Failure {
         )
     }
 
-    /// Creates an error for a directory or file that was written by the first release.
-    pub(crate) fn obsolete_data_format(path: &Path) -> Self {
-        let reason = format!(
-            "{} contains data from the first release (format 1); nothing was changed",
-            path.display()
-        );
-        Self::new("old_format", reason, EXIT_FAILED).hint(MIGRATE_HINT)
-    }
-
     /// Creates the error that reports health findings through the exit code.
     pub(crate) fn unhealthy(has_errors: bool, findings: usize) -> Self {
         let (code, exit) = if has_errors {
@@ -158,50 +152,9 @@ impl Failure {
         Self::new("timeout", why, EXIT_STILL_RUNNING)
     }
 
-    /// If a transaction's outcome is unknown, adds its expiry time to the reason and warns against paying
-    /// twice.
-    pub(crate) fn with_pending_transaction(mut self, transaction: Option<(Hex, u64)>) -> Self {
-        let Some((id, until_ms)) = transaction else {
-            return self;
-        };
-
-        // Cap the time at the end of the year 9999, beyond which formatting fails. A transaction
-        // read from a signed file can have any expiry time.
-        let until = UNIX_EPOCH + Duration::from_secs(until_ms.div_ceil(1000).min(253_402_300_799));
-        self.reason += &format!(
-            "; it can still execute until {}",
-            humantime::format_rfc3339_seconds(until)
-        );
-
-        self.hint(format!(
-            "do not pay again while `wmall chain tx {id}` reports it as pending"
-        ))
-    }
-
-    /// Creates an error for a chain that has stopped producing blocks.
-    pub(crate) fn chain_halted(why: &str) -> Self {
-        Self::new(
-            "chain_halted",
-            format!("the chain has halted: {why}"),
-            EXIT_HEALTH_ERROR,
-        )
-        .hint("run `wmall health` for the finding's code, then follow its steps in docs/runbook.md")
-    }
-
     /// Creates a general failure (exit code 1) with the given error code.
     pub(crate) fn with_error_code(code: &str, why: impl Into<String>) -> Self {
         Self::new(code, why, EXIT_FAILED)
-    }
-
-    /// Creates an error for an action that fails on the ledger with the result code `code`.
-    pub(crate) fn from_result_code(code: u16, why: impl Display) -> Self {
-        let result = wmall_chain_runtime::result_code(code);
-        let why = why.to_string().replace(char::is_control, " ");
-        Self {
-            name: Some(result.name),
-            ..Self::new(result.error_code, why, EXIT_FAILED)
-        }
-        .hint(result.hint)
     }
 
     /// Creates an error for an operation that was rejected as unsafe.
@@ -218,66 +171,8 @@ impl Failure {
         )
     }
 
-    /// Converts an error from initialising a metadata node's data directory.
-    pub(crate) fn from_metadata_init_error(why: &InitError) -> Self {
-        match why.hint() {
-            Some(hint) => {
-                Self::new(ErrorCode::Unsafe.as_str(), why.to_string(), EXIT_UNSAFE).hint(hint)
-            }
-            None => Self::node_stopped("metadata-node init", why),
-        }
-    }
-
-    /// Converts the error that stopped a data node.
-    pub(crate) fn from_data_node_error(why: &wmall_data_node::RunError) -> Self {
-        match why {
-            wmall_data_node::RunError::Replaced(error) => Self::new(
-                ErrorCode::Unsafe.as_str(),
-                error.reason.clone(),
-                EXIT_UNSAFE,
-            )
-            .hint(error.hint.clone()),
-            wmall_data_node::RunError::Files(error) => Self::new(
-                "bad_config",
-                error.to_string(),
-                EXIT_BAD_CONFIG,
-            )
-            .hint(
-                "raise the hard limit on open files with `ulimit -Hn`, or with LimitNOFILE= in the \
-                     systemd unit",
-            ),
-            _ => Self::node_stopped("data-node", why),
-        }
-    }
-
-    /// Converts the error that stopped a validator.
-    pub(crate) fn from_validator_error(why: &wmall_chain::RunError) -> Self {
-        let failure = match why {
-            wmall_chain::RunError::TwoVoices(_) | wmall_chain::RunError::Resume(_) => {
-                Self::refused_as_unsafe(why.to_string())
-            }
-            _ => Self::node_stopped("validator", why),
-        };
-        failure.hint(why.hint().unwrap_or_default())
-    }
-
-    /// Converts the error that stopped a metadata node.
-    pub(crate) fn from_metadata_node_error(why: &RunError) -> Self {
-        match why {
-            RunError::NotAMember(why) => {
-                Self::new(ErrorCode::Unsafe.as_str(), why.to_string(), EXIT_UNSAFE).hint(why.hint())
-            }
-            _ => Self::node_stopped("metadata-node", why),
-        }
-    }
-
-    /// Converts an error from writing the output into a `TransferError`, which stops the transfer.
-    pub(crate) fn into_output_error(self) -> TransferError {
-        let code = match self.exit {
-            EXIT_STDOUT_CLOSED => TransferCode::OutputClosed,
-            _ => TransferCode::Local,
-        };
-        TransferError::new(code, self.reason)
+    pub(crate) fn exit_code(&self) -> u8 {
+        self.exit
     }
 
     pub(crate) fn code(&self) -> &str {
@@ -329,240 +224,5 @@ impl Failure {
         }
 
         ExitCode::from(*exit)
-    }
-}
-
-impl From<ClientError> for Failure {
-    fn from(error: ClientError) -> Self {
-        TransferError::from(error).into()
-    }
-}
-
-impl From<TransferError> for Failure {
-    fn from(error: TransferError) -> Self {
-        let exit = match error.code {
-            TransferCode::Store(ErrorCode::Unreachable | ErrorCode::NoQuorum) => EXIT_UNREACHABLE,
-            TransferCode::Store(ErrorCode::Denied) => EXIT_DENIED,
-            TransferCode::Store(ErrorCode::Unsafe) => EXIT_UNSAFE,
-            TransferCode::Usage => EXIT_USAGE,
-            TransferCode::OutputClosed => EXIT_STDOUT_CLOSED,
-            _ => EXIT_FAILED,
-        };
-        Self::new(error.code.as_str(), error.reason, exit).hint(error.hint)
-    }
-}
-
-impl From<ChainError> for Failure {
-    fn from(error: ChainError) -> Self {
-        let why = format_error_chain(&error);
-        match error {
-            ChainError::NotProven(why) if error.is_unconfirmed() => Self::new(
-                "unconfirmed",
-                Mark::UNCONFIRMED.strip(&why),
-                EXIT_FAILED,
-            )
-            .hint(
-                "too few validators confirmed this; list more validators under `[chain]`, or see \
-                     `wmall chain status`",
-            ),
-            ChainError::NotProven(why) if error.is_fork() => {
-                Self::new("forked", why, EXIT_HEALTH_ERROR)
-                    .hint("see CHAIN_FORKED in docs/runbook.md")
-            }
-            _ if error.is_other_chain() => Self::new("bad_config", why, EXIT_BAD_CONFIG).hint(
-                "correct `genesis` or `validators` in the `[chain]` section: docs/configuration.md",
-            ),
-            _ if error.is_changed() => Self::new(ErrorCode::Changed.as_str(), why, EXIT_FAILED)
-                .hint("ingest the file again when nothing is writing to it"),
-            ChainError::Unreachable(_) => {
-                Self::new(ErrorCode::Unreachable.as_str(), why, EXIT_UNREACHABLE)
-                    .hint("`wmall chain status` shows which validators respond")
-            }
-            ChainError::Timeout { .. } => Self::still_running(why).hint(
-                "check the transaction with `wmall chain tx ID`, or allow more time with --timeout",
-            ),
-            ChainError::Denied(_) => Self::new(ErrorCode::Denied.as_str(), why, EXIT_DENIED)
-                .hint("ask the validator's operator for an access token (`wmall chain token`)"),
-            ChainError::Access { .. } => Self::new("bad_config", why, EXIT_BAD_CONFIG).hint(
-                "check the files listed under `access` in the `[chain]` section; see \
-                     docs/configuration.md",
-            ),
-            ChainError::NotFound(_) => Self::new(ErrorCode::NotFound.as_str(), why, EXIT_FAILED),
-            ChainError::Refused(_) => Self::new("refused", why, EXIT_FAILED),
-            ChainError::NotProven(_) => Self::new(ErrorCode::Corrupt.as_str(), why, EXIT_FAILED)
-                .hint("query another validator, and report this one to its operator"),
-            ChainError::Genesis(_) | ChainError::Validators(_) => {
-                Self::new("bad_config", why, EXIT_BAD_CONFIG)
-            }
-        }
-    }
-}
-
-impl From<SendError> for Failure {
-    fn from(failed: SendError) -> Self {
-        let failure = Self::from(failed.error);
-        match failed.in_doubt {
-            Some((id, _)) if failed.is_result_hidden => failure.hint(format!(
-                "do not draft it again; the sender's token shows the result with `wmall chain tx {id}`"
-            )),
-            pending => failure.with_pending_transaction(pending),
-        }
-    }
-}
-
-impl From<wmall_evm::EvmError> for Failure {
-    fn from(error: wmall_evm::EvmError) -> Self {
-        let exit = match error {
-            wmall_evm::EvmError::Ledger(error) => return (*error).into(),
-            wmall_evm::EvmError::Unreachable(_) => EXIT_UNREACHABLE,
-            wmall_evm::EvmError::InDoubt { .. } => EXIT_STILL_RUNNING,
-            _ => EXIT_FAILED,
-        };
-        let (code, hint) = error.code_and_hint();
-        Self::new(code, error.to_string(), exit).hint(hint)
-    }
-}
-
-impl From<PlanError> for Failure {
-    fn from(error: PlanError) -> Self {
-        match error {
-            PlanError::Rejected(why) => {
-                Self::from_result_code(why.code, format!("{why}; nothing was sent or charged"))
-            }
-            PlanError::Failed(why) => Self::from_result_code(why.code, why),
-            PlanError::Draft(why) => why.into(),
-            PlanError::NonceUsed(error) => Self::from(error).hint(
-                "another transaction has used this draft's nonce; create and sign a new draft",
-            ),
-            PlanError::Send(failed) => failed.into(),
-            _ => Self::with_error_code("refused", error.to_string()),
-        }
-    }
-}
-
-impl From<MailError> for Failure {
-    fn from(error: MailError) -> Self {
-        let exit = match error.kind() {
-            _ if error.is_temporary() => EXIT_UNREACHABLE,
-            Some(MailCode::Denied) => EXIT_DENIED,
-            Some(MailCode::BadConfig) => EXIT_BAD_CONFIG,
-            _ => EXIT_FAILED,
-        };
-
-        let [code, reason, hint] =
-            [error.code, error.reason, error.hint].map(|text| text.replace(char::is_control, " "));
-        Self::new(code, reason, exit).hint(hint)
-    }
-}
-
-impl From<InvalidDraft> for Failure {
-    fn from(error: InvalidDraft) -> Self {
-        let failure = match error {
-            InvalidDraft::NotOnCouncil | InvalidDraft::CouncilUnknown => {
-                Self::with_error_code("not_on_council", error.to_string())
-            }
-            InvalidDraft::UnreadableAmounts => {
-                Self::with_error_code("bad_proof", error.to_string())
-            }
-            _ => Self::usage(error),
-        };
-
-        failure.hint(match error {
-            InvalidDraft::OtherChain => "choose that chain's configuration with --config",
-            InvalidDraft::UnknownAction => {
-                "nothing was signed; sign with the release that wrote the draft, or a later one"
-            }
-            InvalidDraft::Complete => "send it with `chain submit`",
-            InvalidDraft::NotParty => "an asset's auditor signs with `wmall hidden audit`",
-            InvalidDraft::NotOnCouncil => {
-                "sign with a member's key; `wmall chain council show FILE` lists the members"
-            }
-            InvalidDraft::CouncilUnknown => "use --force if the key joined later",
-            InvalidDraft::SpendsOwnFunds => "to allow that, use `wmall chain draft sign`",
-            InvalidDraft::UnreadableAmounts => "do not sign it",
-            _ => "nothing was signed; `wmall chain draft show` shows what the file does",
-        })
-    }
-}
-
-impl From<RpcError> for Failure {
-    fn from(error: RpcError) -> Self {
-        ClientError::from(error).into()
-    }
-}
-
-impl From<JoinError> for Failure {
-    fn from(error: JoinError) -> Self {
-        match error {
-            JoinError::Refused(error) => error.into(),
-            JoinError::OtherRole { .. } | JoinError::OtherName(_) => Self::usage(error),
-            JoinError::HasIdentity(_) => Self::new(
-                "already_exists",
-                error.to_string(),
-                EXIT_FAILED,
-            )
-            .hint(
-                "if the identity in that directory is no longer needed, remove the directory first",
-            ),
-            other => Self::new("local", format_error_chain(&other), EXIT_FAILED),
-        }
-    }
-}
-
-impl From<ConfigError> for Failure {
-    fn from(error: ConfigError) -> Self {
-        Self::new("bad_config", format_error_chain(&error), EXIT_BAD_CONFIG).hint(
-            "check the file that --config or WMALL_CONFIG names; docs/configuration.md lists its settings",
-        )
-    }
-}
-
-impl From<DevnetError> for Failure {
-    fn from(error: DevnetError) -> Self {
-        match error {
-            DevnetError::Client(error) => error.into(),
-            other => Self::new("devnet", format_error_chain(&other), EXIT_FAILED),
-        }
-    }
-}
-
-impl From<SurvivorError> for Failure {
-    fn from(error: SurvivorError) -> Self {
-        let why = format_error_chain(&error);
-        match error {
-            SurvivorError::Folder(FolderError::Locked(_)) => Self::refused_as_unsafe(why).hint(
-                "stop the metadata node first; to snapshot a running node, use `save --local --from \
-                     NAME`",
-            ),
-            SurvivorError::NotInitialised(_) => Self::new(ErrorCode::NotFound.as_str(), why, EXIT_FAILED)
-                .hint("check `data_dir` in the configuration"),
-            SurvivorError::NeverTookPart(_) => {
-                Self::refused_as_unsafe(why).hint("use a metadata node that has been a member of the cluster")
-            }
-            _ => Self::new("local", why, EXIT_FAILED).hint(
-                "use another surviving member, or restore a backup with `wmall meta snapshot restore`; if \
-                 there is neither, use `wmall meta rebuild`",
-            ),
-        }
-    }
-}
-
-impl From<RecoverError> for Failure {
-    fn from(error: RecoverError) -> Self {
-        let why = format_error_chain(&error);
-        match error {
-            RecoverError::Survivor(error) => error.into(),
-            RecoverError::NotAMember { .. } => Self::refused_as_unsafe(why).hint(
-                "use a node that was not removed from the cluster; if there is none, keep this node's data \
-                 with `wmall meta snapshot save --local`, then `restore`",
-            ),
-            RecoverError::Alone(_) => Self::refused_as_unsafe(why).hint("start it: `wmall metadata-node run`"),
-            RecoverError::Exchange { folder, new, .. } => Self::new("local", why, EXIT_FAILED).hint(format!(
-                "{folder} may be a mount point, or its file system may not support swapping directories: \
-                 move its contents to a safe place, move the contents of {new} into it, then start the \
-                 node"
-            )),
-            _ => Self::new("local", why, EXIT_FAILED).hint("fix the cause, then run the same command again"),
-        }
     }
 }

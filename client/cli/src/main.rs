@@ -1,15 +1,23 @@
 //! `wmall`: the command-line client and every kind of node in one binary, so that their versions always
 //! match.
 //!
-//! Data goes to stdout, and progress and errors go to stderr. Exit codes are defined in `exit.rs`.
+//! Data goes to stdout, and progress and errors go to stderr. Exit codes are defined in `exit.rs`, and `areas` has the
+//! parts that a build can leave out.
 
+// The default build finds dead code. A smaller build keeps helpers that only the other areas use.
+#![cfg_attr(not(feature = "business"), allow(dead_code, unused_imports))]
+
+mod areas;
 mod args;
+mod builds;
 mod cmd;
 mod end;
 mod exit;
 mod format;
+mod markdown;
 mod output;
 mod progress;
+mod run;
 
 use std::process::ExitCode;
 
@@ -33,8 +41,8 @@ fn main() -> ExitCode {
     };
 
     let outcome = runtime.block_on(async {
-        end::watch_exit_triggers(&args.command);
-        cmd::run(args).await
+        end::watch_exit_triggers(args.command.needs());
+        run::run(args).await
     });
 
     // A blocking read from a terminal or pipe must not keep the process alive.

@@ -1,31 +1,12 @@
-//! Sets up a devnet's chain: its genesis, its validators and a funded account.
+//! The names, paths and client settings of a devnet's chains. Every build has them, so that it can remove any devnet.
 
-use std::fs;
 use std::net::SocketAddr;
-use std::path::Path;
-use std::time::{Duration, Instant};
 
-use wmall_chain::{Config, InitOptions, RawConfig, RpcConfig, init};
-use wmall_chain_api::{
-    ArchiveEntry, ArchiveRuleEntry, AssetEntry, BalanceEntry, ChainFile, CouncilEntry,
-    GenesisFiles, Hex, KeyFile, StatusView,
-};
-use wmall_client::{ChainClient, ChainConfig, ChainError, Client, ClientConfig};
-use wmall_ledger::{Genesis, Parameters};
-use wmall_proto::identity::User;
-use wmall_proto::{MetadataAddress, NodeName};
-use wmall_runtime::ops::OpsConfig;
+use wmall_chain_base::{ChainAccess, ChainConfig, GenesisDirectory, Hex};
+use wmall_proto::NodeName;
 
-use crate::error::{DevnetError, io_error_at, node_error};
-use crate::founding::{make_buckets, write_validator};
-use crate::layout::{Layout, NodeKind, NodePlan, write_config_file};
+use crate::layout::{Layout, NodeKind, NodePlan};
 use crate::settings::Settings;
-use crate::state::NodeEntry;
-
-/// Polling interval while waiting for validators to start.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Initial balance of the operator account, in units of the first asset.
-const OPERATOR_BALANCE: u64 = 1_000_000_000;
 
 /// Removes the files of the channels that these nodes run. Channels that the user created are kept.
 pub(crate) fn remove_channels<'a>(layout: &Layout, nodes: impl Iterator<Item = &'a NodeName>) {
@@ -43,17 +24,17 @@ pub(crate) fn remove_channels<'a>(layout: &Layout, nodes: impl Iterator<Item = &
 /// Removes the cache files that the command-line client keeps next to a chain's configuration and
 /// genesis.
 pub(crate) fn remove_caches(genesis: &std::path::Path) {
-    let Ok(loaded) = GenesisFiles::new(genesis).load() else {
+    let Ok(loaded) = GenesisDirectory::new(genesis).load() else {
         return;
     };
-    let id = wmall_chain_api::Hex::from(loaded.id().0).to_string();
+    let id = Hex::from(loaded.id().0).to_string();
     for kind in ["verified-epochs", "council-lane"] {
         let _ = std::fs::remove_file(genesis.with_file_name(format!("{kind}-{id:.16}")));
     }
 }
 
 /// The main chain, or a channel with its name.
-pub(crate) struct DevnetChain(Option<String>);
+pub(crate) struct DevnetChain(pub(crate) Option<String>);
 
 impl DevnetChain {
     pub(crate) fn all(settings: &Settings) -> impl Iterator<Item = Self> + use<> {
@@ -68,7 +49,7 @@ impl DevnetChain {
             .map_or("validator".into(), |name| format!("{name}-validator"))
     }
 
-    fn has_validator(&self, node: &NodeName) -> bool {
+    pub(crate) fn has_validator(&self, node: &NodeName) -> bool {
         self.0
             .as_ref()
             .map_or(!node.as_str().starts_with("channel-"), |_| {
@@ -77,7 +58,7 @@ impl DevnetChain {
     }
 
     /// Returns the path of this chain's genesis, relative to the devnet's root.
-    fn genesis_path(&self) -> String {
+    pub(crate) fn genesis_path(&self) -> String {
         self.0
             .as_ref()
             .map_or("genesis".into(), |name| format!("channels/{name}-genesis"))
@@ -91,7 +72,7 @@ impl DevnetChain {
     }
 
     /// Returns this chain's validators among `nodes`, each with its RPC address.
-    fn validators<'a>(
+    pub(crate) fn validators<'a>(
         &self,
         nodes: &'a [NodePlan],
     ) -> impl Iterator<Item = (&'a NodePlan, SocketAddr)> {
@@ -104,7 +85,7 @@ impl DevnetChain {
     /// Builds a client's `[chain]` section, or returns `None` if the chain has no validators.
     /// `root` is the path from the configuration file to the devnet, and `token` is `operator` or
     /// `auditor`.
-    fn client_chain_config(
+    pub(crate) fn client_chain_config(
         &self,
         layout: &Layout,
         nodes: &[NodePlan],
@@ -112,7 +93,7 @@ impl DevnetChain {
         token: &str,
     ) -> Option<ChainConfig> {
         let validators: Vec<_> = self.validators(nodes).map(|(_, rpc)| rpc.into()).collect();
-        let access = layout.is_production().then(|| wmall_client::ChainAccess {
+        let access = layout.is_production().then(|| ChainAccess {
             authorities: format!("{root}rpc/rpc.pem").into(),
             token: format!("{root}rpc/{token}.token").into(),
         });
@@ -127,205 +108,4 @@ impl DevnetChain {
 /// Returns the `[chain]` section of a dashboard or an explorer.
 pub(crate) fn chain_config(layout: &Layout, nodes: &[NodePlan]) -> Option<ChainConfig> {
     DevnetChain(None).client_chain_config(layout, nodes, "../../", "auditor")
-}
-
-/// Creates each chain's genesis, and the key, directories and configuration of each validator. Returns the client's
-/// chain configuration, or `None` if there are no validators.
-pub(crate) fn create_all_chains(
-    layout: &Layout,
-    nodes: &[NodePlan],
-    settings: &Settings,
-    metadata: &[MetadataAddress],
-) -> Result<Option<ChainConfig>, DevnetError> {
-    let Some(chain_config) = DevnetChain(None).client_chain_config(layout, nodes, "", "operator")
-    else {
-        return Ok(None);
-    };
-
-    let accounts = layout.key("operator").with_file_name("");
-    fs::create_dir_all(&accounts).map_err(io_error_at(&accounts))?;
-    let key = KeyFile::generate().map_err(node_error)?;
-    key.save(&layout.key("operator")).map_err(node_error)?;
-
-    for chain in DevnetChain::all(settings) {
-        create_chain_files(layout, &chain, &key, nodes, settings, metadata)?;
-        if chain.0.is_some() {
-            let client = ClientConfig::new("../identities/admin".into(), metadata.to_vec());
-            let client = ClientConfig {
-                chain: chain.client_chain_config(layout, nodes, "../", "operator"),
-                ..client
-            };
-            write_config_file(&chain.client_config_path(layout), client.to_text())?;
-        }
-    }
-
-    Ok(Some(chain_config))
-}
-
-/// Creates one chain, whose council and first asset belong to `key`.
-fn create_chain_files(
-    layout: &Layout,
-    devnet_chain: &DevnetChain,
-    key: &KeyFile,
-    nodes: &[NodePlan],
-    settings: &Settings,
-    metadata: &[MetadataAddress],
-) -> Result<(), DevnetError> {
-    let account = Hex::from(key.account());
-    let files = GenesisFiles::new(&layout.root().join(devnet_chain.genesis_path()));
-    let points = AssetEntry {
-        name: "points".into(),
-        decimals: 2,
-        issuer: account,
-        balances: vec![BalanceEntry {
-            account,
-            units: OPERATOR_BALANCE,
-        }],
-    };
-
-    let Settings {
-        segment_blocks,
-        snapshot_blocks,
-        archive_bound,
-        ..
-    } = *settings;
-    let archive = match segment_blocks {
-        0 => ArchiveEntry::None,
-        segment_blocks => ArchiveEntry::Store(ArchiveRuleEntry {
-            segment_blocks,
-            snapshot_blocks,
-            ..ArchiveRuleEntry::default()
-        }),
-    };
-
-    let council = CouncilEntry::by_majority(vec![Hex(key.public())]);
-    let chain = ChainFile {
-        version: match settings.protocol {
-            1 => ChainFile::version_of(archive, None),
-            protocol => Genesis::version_for(protocol),
-        },
-        parameters: (&Parameters {
-            archive_bound,
-            ..Parameters::default()
-        })
-            .into(),
-        assets: vec![points],
-        ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)
-    };
-
-    let mut sections = crate::merchants::genesis_sections(settings);
-    if settings.equity {
-        crate::equity::add_parameters(&mut sections);
-    }
-    if let Some(name) = &devnet_chain.0 {
-        sections = wmall_chain_runtime::channels::sections(name);
-    }
-    if layout.is_production() {
-        sections
-            .entry("ledger".into())
-            .or_default()
-            .insert("restricted".into(), 1.into());
-    }
-
-    files.create_with(&chain, &sections).map_err(node_error)?;
-
-    for (node, rpc) in devnet_chain.validators(nodes) {
-        let path = layout.config(&node.name, &node.kind);
-        let directory = layout.node(&node.name);
-        fs::create_dir_all(&directory).map_err(io_error_at(&directory))?;
-        let store = directory.join("store.toml");
-        write_config_file(
-            &store,
-            ClientConfig::new("identity".into(), metadata.to_vec()).to_text(),
-        )?;
-
-        let config = RawConfig {
-            genesis: format!("../../{}", devnet_chain.genesis_path()).into(),
-            archive: (segment_blocks > 0).then(|| "store.toml".into()),
-            rpc: Some(RpcConfig {
-                listen: rpc,
-                access: layout.is_production().then(|| wmall_chain::AccessConfig {
-                    certificate: "../../rpc/rpc.pem".into(),
-                    key: "../../rpc/rpc.key".into(),
-                    tokens: "../../rpc/tokens".into(),
-                }),
-                index_blocks: settings.index_blocks,
-                allowed_origins: Vec::new(),
-            }),
-            ops: node.ops.map(OpsConfig::at),
-            ..RawConfig::new(node.name.clone(), node.address.to_bind())
-        };
-        write_validator(&path, &config, (&files, &node.address))?;
-    }
-    Ok(())
-}
-
-/// Creates the buckets of each chain's archive, and restricts the validators' write access to them.
-pub(crate) async fn create_archive_buckets(
-    store: &Client,
-    layout: &Layout,
-    settings: &Settings,
-    nodes: &[NodeEntry],
-) -> Result<(), DevnetError> {
-    for chain in DevnetChain::all(settings) {
-        let id = GenesisFiles::new(&layout.root().join(chain.genesis_path()))
-            .load()
-            .map_err(node_error)?
-            .id();
-        let scopes = make_buckets(store, &id).await?;
-
-        for node in nodes.iter().filter(|node| {
-            matches!(node.kind, NodeKind::Validator { .. }) && chain.has_validator(&node.name)
-        }) {
-            store
-                .set_scopes(User {
-                    name: node.name.clone(),
-                    scopes: scopes.clone(),
-                })
-                .await?;
-        }
-    }
-    Ok(())
-}
-
-/// Waits until every validator of the devnet is active.
-pub(crate) async fn wait_until_active(client: &Path, deadline: Instant) -> Result<(), String> {
-    let config = ClientConfig::load(client).map_err(|e| e.to_string())?;
-    let Some(chain) = &config.chain else {
-        return Ok(());
-    };
-    let client = ChainClient::new(chain, POLL_INTERVAL).map_err(|e| e.to_string())?;
-
-    loop {
-        let all = client.statuses().await;
-        let active = |status: &Result<StatusView, ChainError>| {
-            status.as_ref().is_ok_and(|s| s.state == "active")
-        };
-        let count = all.iter().filter(|(_, status)| active(status)).count();
-        if count == all.len() {
-            return Ok(());
-        }
-
-        if Instant::now() >= deadline {
-            return Err(format!(
-                "only {count} of {} validators became active",
-                all.len()
-            ));
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// Deletes a validator's data directory and reinitializes it, keeping the key.
-pub(crate) fn wipe_validator(
-    layout: &Layout,
-    name: &NodeName,
-    config: &Path,
-) -> Result<(), DevnetError> {
-    let data = layout.node(name).join("data");
-    fs::remove_dir_all(&data).map_err(io_error_at(&data))?;
-    let config = Config::load(config).map_err(node_error)?;
-    init(&config, InitOptions::default())
-        .map(|_| ())
-        .map_err(node_error)
 }

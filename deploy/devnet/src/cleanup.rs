@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::error::{DevnetError, io_error_at};
-use crate::layout::{Layout, require_paths_unused};
+use crate::layout::{EXPLORER_URL_FILE, Layout};
 use crate::state::State;
 
 const ACCOUNTS_DIRECTORY: &str = "accounts";
@@ -13,7 +13,7 @@ const GENERATED_ACCOUNTS_LIST: &str = ".devnet-accounts";
 
 /// Fails if a new devnet in `root` could overwrite existing keys, tokens or a genesis.
 pub(crate) fn check_nothing_to_overwrite(root: &Path) -> Result<(), DevnetError> {
-    require_paths_unused(
+    Ok(wmall_setup::require_paths_unused(
         [
             ACCOUNTS_DIRECTORY,
             "genesis",
@@ -21,7 +21,7 @@ pub(crate) fn check_nothing_to_overwrite(root: &Path) -> Result<(), DevnetError>
             crate::gateway::ENV_FILE,
         ]
         .map(|name| root.join(name)),
-    )
+    )?)
 }
 
 /// Records the account files that exist now as the devnet's own, which `down` may delete.
@@ -59,7 +59,7 @@ pub(crate) fn remove_files(layout: &Layout, state: &State) -> Result<(), DevnetE
     let generated = [
         crate::prometheus::PROMETHEUS_DIRECTORY,
         crate::gateway::ENV_FILE,
-        crate::explorer::URL_FILE,
+        EXPLORER_URL_FILE,
         GENERATED_ACCOUNTS_LIST,
     ];
     own.extend(

@@ -9,18 +9,18 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_client::{Client, ClientConfig};
+use wmall_client_store::{Client, ClientConfig};
 use wmall_proto::{PoolName, Scheme};
 
-use crate::chain::{DevnetChain, create_archive_buckets, wait_until_active};
 use crate::error::{DevnetError, io_error_at};
 use crate::files::{write_cluster, write_rejoin_config};
 use crate::layout::{Layout, NodeKind, NodePlan};
+#[cfg(feature = "ledger")]
+use crate::ledger::{explorer, production, start, validators};
 use crate::plan::{UpOptions, plan_nodes};
 use crate::process::{LaunchSpec, is_running, signal, wait_for_exit};
 use crate::prometheus;
 use crate::ready::wait_for_nodes;
-use crate::settings::Settings;
 use crate::state::{NodeEntry, State, StateLock};
 
 /// Timeout for a cluster or a node to start.
@@ -95,17 +95,14 @@ impl Devnet {
         }
         crate::cleanup::check_nothing_to_overwrite(directory)?;
 
+        #[cfg(feature = "ledger")]
         if is_production {
-            crate::production::write_rpc_credentials(directory, &plans)?;
+            production::write_rpc_credentials(directory, &plans)?;
         }
         let layout = write_cluster(directory, &plans, &options.settings)?;
+        #[cfg(feature = "ledger")]
         if is_production {
-            crate::production::add_party(
-                &layout,
-                "operator",
-                crate::merchants::load_party_key(&layout, "operator")?.account(),
-                true,
-            )?;
+            production::add_operator(&layout)?;
         }
 
         prometheus::write_config_and_rules(&layout, &plans)?;
@@ -247,9 +244,11 @@ impl Devnet {
             return self.rejoin_metadata_node(i).await;
         }
 
+        #[cfg(feature = "ledger")]
         if wipe && matches!(node.kind, NodeKind::Validator { .. }) {
-            crate::chain::wipe_validator(&self.layout, &node.name, &config)?;
-        } else if wipe && matches!(node.kind, NodeKind::DataNode { .. }) {
+            validators::wipe_validator(&self.layout, &node.name, &config)?;
+        }
+        if wipe && matches!(node.kind, NodeKind::DataNode { .. }) {
             let disk = self.layout.node(&node.name).join("disk-1");
             fs::remove_dir_all(&disk).map_err(io_error_at(&disk))?;
             let loaded = wmall_data_node::Config::load(&config);
@@ -401,7 +400,10 @@ impl Devnet {
             binary: &self.binary,
             command: node.kind.command(),
             config: self.layout.config(&node.name, &node.kind),
-            options: crate::explorer::command_line_options(&self.layout, &node),
+            #[cfg(feature = "ledger")]
+            options: explorer::command_line_options(&self.layout, &node),
+            #[cfg(not(feature = "ledger"))]
+            options: Vec::new(),
             log: self.layout.log(&node.name),
             tied: !self.detach,
         };
@@ -445,13 +447,8 @@ impl Devnet {
             .map_err(|what| self.not_ready_error(what))?;
 
         create_initial_pools(&store, options).await?;
-        if self.layout.is_production() {
-            crate::production::grant_parties_store_access(&store).await?;
-        }
-        if options.validators > 0 && options.settings.segment_blocks > 0 {
-            create_archive_buckets(&store, &self.layout, &options.settings, &self.state.nodes)
-                .await?;
-        }
+        #[cfg(feature = "ledger")]
+        start::prepare_store(&store, &self.layout, options, &self.state.nodes).await?;
 
         for i in 0..self.state.nodes.len() {
             if matches!(
@@ -462,28 +459,17 @@ impl Devnet {
             }
         }
 
-        if options.explorer {
-            crate::explorer::create_buckets(&store).await?;
-        }
-        crate::explorer::write_url(&self.layout, &self.state.nodes)?;
         crate::gateway::write_env(&store, &self.layout, &self.state.nodes).await?;
         store.close().await;
 
-        for chain in DevnetChain::all(&options.settings) {
-            wait_until_active(&chain.client_config_path(&self.layout), deadline)
+        #[cfg(feature = "ledger")]
+        {
+            start::wait_for_chains(&self.layout, &options.settings, deadline)
                 .await
                 .map_err(|what| self.not_ready_error(what))?;
+            start::set_up_business(&self.layout, &options.settings).await?;
         }
-
-        let Settings {
-            merchants, equity, ..
-        } = options.settings;
-        crate::merchants::set_up_merchants(&self.layout, merchants).await?;
-        if equity {
-            crate::equity::create_and_list_wmall(&self.layout, merchants).await
-        } else {
-            Ok(())
-        }
+        Ok(())
     }
 
     /// Fails if a node's process has exited during startup, since it will not restart by itself.

@@ -5,17 +5,18 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use tokio::fs::File;
-use wmall_client::{Client, PutOptions, Source};
+use wmall_client_store::{Client, PutOptions, Source};
 use wmall_proto::rpc::Ack;
 use wmall_proto::status::NodeState;
 use wmall_proto::{BucketName, FileId, ObjectName};
 
 use crate::blocks;
 use crate::cluster::Devnet;
-use crate::demo_chain;
-pub use crate::demo_chain::Say;
+pub use crate::demo_output::Say;
 use crate::error::{DevnetError, io_error_at};
 use crate::layout::NodeKind;
+#[cfg(feature = "ledger")]
+use crate::ledger::{demo_chain, demo_points};
 use crate::plan::UpOptions;
 
 /// Seed and size in bytes of the sample files that are generated if the user supplies none.
@@ -43,7 +44,7 @@ pub async fn run(
     say: Say<'_>,
 ) -> Result<(), DevnetError> {
     let started = Instant::now();
-    let is_own = crate::layout::require_paths_unused([folder.into()]).is_ok();
+    let is_own = wmall_setup::require_paths_unused([folder.into()]).is_ok();
     fs::create_dir_all(folder).map_err(io_error_at(folder))?;
     let files = if files.is_empty() {
         generate_sample_files(folder)?
@@ -51,19 +52,23 @@ pub async fn run(
         files.to_vec()
     };
 
-    say(
-        "1. Starting a local cluster: 3 metadata nodes, 5 data nodes, 4 validators and a gateway, each in its \
-         own process.",
-    );
-    let mut options = UpOptions {
-        validators: 4,
+    let validators = if cfg!(feature = "ledger") {
+        ", 4 validators"
+    } else {
+        ""
+    };
+    say(&format!(
+        "1. Starting a local cluster: 3 metadata nodes, 5 data nodes{validators} and a gateway, each in its own process."
+    ));
+    let options = UpOptions {
         gateways: 1,
         detach: false,
         ..UpOptions::default()
     };
-    options.settings.segment_blocks = demo_chain::BLOCKS_PER_ARCHIVE_SEGMENT;
-    options.settings.merchants = 2;
-    let up = Devnet::up_production(folder, binary, &options).await;
+    #[cfg(feature = "ledger")]
+    let up = demo_chain::start_cluster(folder, binary, options).await;
+    #[cfg(not(feature = "ledger"))]
+    let up = Devnet::up(folder, binary, &options).await;
     let mut devnet = up.inspect_err(|_| {
         say(&format!(
             "   The cluster failed to start. Its logs are under {}.",
@@ -168,8 +173,12 @@ async fn run_steps(
     say(&format!("   {}", status.summary));
     store.close().await;
 
-    demo_chain::run_steps(devnet, files, say).await?;
-    crate::demo_points::run_steps(devnet.layout(), say).await
+    #[cfg(feature = "ledger")]
+    {
+        demo_chain::run_steps(devnet, files, say).await?;
+        demo_points::run_steps(devnet.layout(), say).await?;
+    }
+    Ok(())
 }
 
 async fn upload_file(

@@ -6,16 +6,18 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use wmall_client::{Client, PutOptions};
+use wmall_client_store::{Client, PutOptions};
 use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::rpc::Ack;
 use wmall_proto::status::ClusterStatus;
 
 use crate::cluster::Devnet;
-use crate::demo_chain::Say;
+use crate::demo_output::Say;
 use crate::error::DevnetError;
 use crate::plan::UpOptions;
 
+/// The number of this part's first step. The steps of the chain come before it.
+const FIRST_STEP: u32 = if cfg!(feature = "ledger") { 14 } else { 9 };
 const DISK_BYTES: u64 = 256 << 20;
 /// Size of the uploaded file. Its three replicas fill 54% of the four disks. Once a node is lost,
 /// they fill 72% of the remaining three, which raises the capacity alarm.
@@ -23,9 +25,9 @@ const UPLOADED_FILE_BYTES: usize = 161 << 20;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(crate) async fn run(directory: &Path, binary: &Path, say: Say<'_>) -> Result<(), DevnetError> {
-    say(
-        "14. Starting a second cluster of four small data nodes, which rebuilds a lost node after seconds instead of minutes:",
-    );
+    say(&format!(
+        "{FIRST_STEP}. Starting a second cluster of four small data nodes, which rebuilds a lost node after seconds instead of minutes:",
+    ));
     let mut options = UpOptions {
         metadata: 1,
         data: 4,
@@ -53,9 +55,10 @@ async fn run_steps(devnet: &mut Devnet, say: Say<'_>) -> Result<(), DevnetError>
     store.put(&mut &content[..], &options).await?;
     wait_and_show_status(&store, "half full", |_| true, say).await?;
 
-    say(
-        "15. Killing data-4 for good. Grades fall, backfill copies its chunks, and the fuller disks raise the alarm:",
-    );
+    say(&format!(
+        "{}. Killing data-4 for good. Grades fall, backfill copies its chunks, and the fuller disks raise the alarm:",
+        FIRST_STEP + 1
+    ));
     devnet.kill("data-4")?;
     wait_and_show_status(&store, "node lost", |status| status.chunks.warning > 0, say).await?;
 

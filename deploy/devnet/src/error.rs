@@ -3,6 +3,8 @@
 use std::io;
 use std::path::Path;
 
+use wmall_setup::SetupError;
+
 /// Error from a devnet operation.
 #[derive(Debug, thiserror::Error)]
 pub enum DevnetError {
@@ -48,13 +50,25 @@ pub enum DevnetError {
     },
     /// A request to the cluster failed.
     #[error(transparent)]
-    Client(#[from] wmall_client::ClientError),
+    Client(#[from] wmall_client_store::ClientError),
     /// The certificates could not be created.
     #[error(transparent)]
     Authority(#[from] wmall_transport::AuthorityError),
     /// A node or a step of the demo failed, with this message.
     #[error("{0}")]
     Node(String),
+}
+
+impl From<SetupError> for DevnetError {
+    fn from(error: SetupError) -> Self {
+        match error {
+            SetupError::Io { path, source } => io_error_at(&path)(source),
+            SetupError::Authority(error) => error.into(),
+            SetupError::Client(error) => error.into(),
+            SetupError::Node(why) => Self::Node(why),
+            SetupError::PathInUse(_) | SetupError::Config(_) => Self::Plan(error.to_string()),
+        }
+    }
 }
 
 /// Returns a closure that adds `path` to an I/O error as context.

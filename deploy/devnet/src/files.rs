@@ -1,22 +1,19 @@
-//! Generates a cluster's files: the CA, identities and configurations.
+//! Writes a devnet's files: those of any new cluster, with the devnet's settings, and those of its gateways, chains
+//! and explorer.
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
-use wmall_metadata_node::DashboardConfig;
-use wmall_proto::ids::ClusterId;
-use wmall_proto::{Address, MetadataAddress, NodeName, Role, ZoneName};
+use wmall_client_store::ClientConfig;
+use wmall_metadata_node::{DashboardConfig, MemberEntry};
+use wmall_proto::{NodeName, Role};
 use wmall_runtime::ops::OpsConfig;
-use wmall_transport::{Issuer, create_authority};
+use wmall_setup::{NODE_CERTIFICATE_VALIDITY, NewCluster};
 
-use crate::chain::{chain_config, create_all_chains};
+use crate::chain::{DevnetChain, chain_config};
 use crate::error::{DevnetError, io_error_at};
 use crate::layout::{Layout, NodeKind, NodePlan, write_config_file};
-use crate::settings::{NODE_CERTIFICATE_VALIDITY, Settings};
-
-/// Validity period of the initial user certificates.
-const USER_CERTIFICATE_VALIDITY: Duration = Duration::from_secs(365 * 86_400);
+use crate::settings::Settings;
 
 /// Creates the cluster CA and all identities and configuration files under `root`.
 pub fn write_cluster(
@@ -24,143 +21,115 @@ pub fn write_cluster(
     nodes: &[NodePlan],
     settings: &Settings,
 ) -> Result<Layout, DevnetError> {
-    fs::create_dir_all(root).map_err(io_error_at(root))?;
-    let root = root.canonicalize().map_err(io_error_at(root))?;
-    let layout = Layout::new(&root);
-    let cluster = ClusterId(wmall_runtime::random::bytes());
-
-    // Do not overwrite an existing cluster. `create_authority` detects one by its CA key, but that
-    // key may have been moved offline, so also look for node and identity directories.
-    if !root.join("ca/ca.key").exists() {
-        crate::layout::require_paths_unused(
-            nodes
-                .iter()
-                .map(|node| layout.node(&node.name))
-                .chain([root.join("identities")]),
-        )?;
-    }
-    let issuer = create_authority(&root.join("ca"), cluster)?;
-
-    let metadata: Vec<&NodePlan> = nodes
+    let has_chain = nodes
         .iter()
-        .filter(|n| matches!(n.kind, NodeKind::MetadataNode { .. }))
-        .collect();
-    for node in nodes {
-        let identity = layout.node(&node.name).join("identity");
-        let config = layout.config(&node.name, &node.kind);
-        let issue = |role| issuer.issue(&identity, role, &node.name, NODE_CERTIFICATE_VALIDITY);
-        match &node.kind {
-            // A validator uses this identity to archive blocks in the store.
-            NodeKind::Validator { .. } => issue(Role::Validator)?,
-            NodeKind::Gateway => {
-                issue(Role::Gateway)?;
-                let mut raw = wmall_gateway::Config::new(
-                    node.name.clone(),
-                    node.address.to_bind(),
-                    metadata_node_addresses(&metadata),
-                );
-                raw.ops = node.ops.map(OpsConfig::at);
-                raw.allow_plain_http = !raw.listen.ip().is_loopback();
-                write_config_file(&config, raw.to_text())?;
-            }
-            NodeKind::Explorer => {
-                fs::create_dir_all(layout.node(&node.name)).map_err(io_error_at(&config))?;
-                let client = wmall_client::ClientConfig::new(
-                    "../../identities/admin".into(),
-                    metadata_node_addresses(&metadata),
-                );
-                write_config_file(
-                    &config,
-                    wmall_client::ClientConfig {
-                        chain: chain_config(&layout, nodes),
-                        ..client
-                    }
-                    .to_text(),
-                )?;
-            }
-            NodeKind::MetadataNode { .. } => {
-                issue(Role::Metadata)?;
-                let (certificate, key) = issuer.to_pem();
-                Issuer::save(&identity, &certificate, &key)?;
-                let mut raw = metadata_config(node, &metadata, settings);
-                if let Some(dashboard) = &mut raw.dashboard {
-                    dashboard.chain = chain_config(&layout, nodes);
-                    dashboard.store = settings
-                        .dashboard_downloads
-                        .then(|| "../../client.toml".into());
-                }
-                write_config_file(&config, raw.to_text())?;
-            }
-            NodeKind::DataNode { zone } => {
-                issue(Role::Data)?;
-                write_config_file(
-                    &config,
-                    data_config(node, zone, &metadata, settings).to_text(),
-                )?;
-            }
-        }
+        .any(|node| matches!(node.kind, NodeKind::Validator { .. }));
+    if has_chain && !cfg!(feature = "ledger") {
+        return Err(DevnetError::Plan(
+            "validators need the Cargo feature `ledger`".into(),
+        ));
     }
 
-    for (role, name) in [
-        (Role::Admin, "admin"),
-        (Role::Client, "client"),
-        (Role::Viewer, "viewer"),
-    ] {
-        let name = NodeName::new(name).map_err(|e| DevnetError::Plan(e.to_string()))?;
-        issuer.issue(
-            &root.join("identities").join(role.as_str()),
-            role,
-            &name,
-            USER_CERTIFICATE_VALIDITY,
+    let member = |node: &NodePlan| match node.kind {
+        NodeKind::MetadataNode { id, .. } => Some(MemberEntry {
+            id,
+            name: node.name.clone(),
+            address: node.address.clone(),
+        }),
+        _ => None,
+    };
+    let members = nodes.iter().filter_map(member).collect();
+    let cluster = NewCluster::create(root, members, nodes.iter().map(|node| &node.name))?;
+    let layout = Layout::new(cluster.root());
+
+    for node in nodes {
+        write_node(&cluster, node, nodes, settings)?;
+    }
+    #[cfg(feature = "ledger")]
+    if has_chain {
+        crate::ledger::validators::create_all_chains(
+            &layout,
+            nodes,
+            settings,
+            &cluster.metadata_addresses(),
         )?;
     }
 
-    // Use relative paths, so that the directory still works after it is copied.
-    let mut client = wmall_client::ClientConfig::new(
-        "identities/admin".into(),
-        metadata_node_addresses(&metadata),
-    );
-    client.chain = create_all_chains(
-        &layout,
-        nodes,
-        settings,
-        &metadata_node_addresses(&metadata),
-    )?;
-    write_config_file(&layout.client(), client.to_text())?;
+    cluster.write_client(&ClientConfig {
+        chain: DevnetChain(None).client_chain_config(&layout, nodes, "", "operator"),
+        ..cluster.client_config()
+    })?;
     Ok(layout)
 }
 
-fn metadata_config(
+/// Writes the identity and the configuration of `node`, which is one of `nodes`.
+fn write_node(
+    cluster: &NewCluster,
     node: &NodePlan,
-    metadata: &[&NodePlan],
+    nodes: &[NodePlan],
     settings: &Settings,
-) -> wmall_metadata_node::RawConfig {
-    let member = |n: &&NodePlan| match n.kind {
-        NodeKind::MetadataNode { id, .. } => Some(wmall_metadata_node::MemberEntry {
-            id,
-            name: n.name.clone(),
-            address: n.address.clone(),
-        }),
-        NodeKind::DataNode { .. }
-        | NodeKind::Validator { .. }
-        | NodeKind::Gateway
-        | NodeKind::Explorer => None,
-    };
-    let members = metadata.iter().filter_map(member).collect();
+) -> Result<(), DevnetError> {
+    let layout = Layout::new(cluster.root());
+    let file = layout.config(&node.name, &node.kind);
+    let ops = node.ops.map(OpsConfig::at);
 
-    let life_ms = settings.certificate_life.as_millis() as u64;
-    let (join, dashboard) = match &node.kind {
+    match &node.kind {
         NodeKind::MetadataNode {
             join, dashboard, ..
-        } => (Some(join), *dashboard),
-        NodeKind::DataNode { .. }
-        | NodeKind::Validator { .. }
-        | NodeKind::Gateway
-        | NodeKind::Explorer => (None, None),
-    };
+        } => {
+            let dashboard = dashboard.map(|address| DashboardConfig {
+                chain: chain_config(&layout, nodes),
+                store: settings
+                    .dashboard_downloads
+                    .then(|| "../../client.toml".into()),
+                ..DashboardConfig::at(address)
+            });
+            let defaults = cluster.metadata_config(&node.name, &node.address, join);
+            cluster.write_metadata_node(&wmall_metadata_node::RawConfig {
+                ops,
+                dashboard,
+                ..with_settings(defaults, settings)
+            })?;
+        }
+        NodeKind::DataNode { zone } => cluster.write_data_node(&wmall_data_node::RawConfig {
+            scrub_pass_ms: settings.scrub_pass.as_millis() as u64,
+            ops,
+            ..cluster.data_config(&node.name, &node.address, zone, settings.max_bytes)
+        })?,
+        // A validator uses this identity to archive blocks in the store. Its configuration is written with the genesis.
+        NodeKind::Validator { .. } => cluster.issue_identity(Role::Validator, &node.name)?,
+        NodeKind::Gateway => {
+            cluster.issue_identity(Role::Gateway, &node.name)?;
+            let mut config = wmall_gateway::Config::new(
+                node.name.clone(),
+                node.address.to_bind(),
+                cluster.metadata_addresses(),
+            );
+            config.ops = ops;
+            config.allow_plain_http = !config.listen.ip().is_loopback();
+            write_config_file(&file, config.to_text())?;
+        }
+        NodeKind::Explorer => {
+            fs::create_dir_all(layout.node(&node.name)).map_err(io_error_at(&file))?;
+            let config = ClientConfig {
+                chain: chain_config(&layout, nodes),
+                ..ClientConfig::new(
+                    "../../identities/admin".into(),
+                    cluster.metadata_addresses(),
+                )
+            };
+            write_config_file(&file, config.to_text())?;
+        }
+    }
+    Ok(())
+}
 
-    let defaults =
-        wmall_metadata_node::RawConfig::new(node.name.clone(), node.address.to_bind(), members);
+/// Applies the devnet's settings to a metadata node's configuration.
+fn with_settings(
+    defaults: wmall_metadata_node::RawConfig,
+    settings: &Settings,
+) -> wmall_metadata_node::RawConfig {
+    let life_ms = settings.certificate_life.as_millis() as u64;
     // User certificates keep their longer default validity, unless a custom validity period was requested.
     let user_ms = if settings.certificate_life == NODE_CERTIFICATE_VALIDITY {
         defaults.user_certificate_ms
@@ -169,55 +138,13 @@ fn metadata_config(
     };
 
     wmall_metadata_node::RawConfig {
-        join_listen: join.map(Address::to_bind),
         node_certificate_ms: life_ms,
         user_certificate_ms: user_ms,
         condemned_grace_ms: settings.condemned_grace.as_millis() as u64,
         upload_grace_ms: settings.upload_grace.as_millis() as u64,
         down_after_ms: settings.down_grace.as_millis() as u64,
-        ops: node.ops.map(OpsConfig::at),
-        dashboard: dashboard.map(DashboardConfig::at),
         first_feature_level: settings.first_feature_level,
         ..defaults
-    }
-}
-
-fn metadata_node_addresses(metadata: &[&NodePlan]) -> Vec<MetadataAddress> {
-    metadata
-        .iter()
-        .map(|n| MetadataAddress {
-            name: n.name.clone(),
-            address: n.address.clone(),
-        })
-        .collect()
-}
-
-fn data_config(
-    node: &NodePlan,
-    zone: &ZoneName,
-    metadata: &[&NodePlan],
-    settings: &Settings,
-) -> wmall_data_node::RawConfig {
-    let disk = NodeName::new("disk-1").map(|name| wmall_data_node::DiskConfig {
-        name,
-        path: "disk-1".into(),
-        max_bytes: settings.max_bytes,
-        weight: 100,
-    });
-    let listen = node.address.to_bind();
-    let disks = disk.into_iter().collect();
-    wmall_data_node::RawConfig {
-        // Set `advertise` only if the node's address differs from the bound one, as a host name does.
-        advertise: (Address::from(listen) != node.address).then(|| node.address.clone()),
-        scrub_pass_ms: settings.scrub_pass.as_millis() as u64,
-        ops: node.ops.map(OpsConfig::at),
-        ..wmall_data_node::RawConfig::new(
-            node.name.clone(),
-            zone.clone(),
-            listen,
-            metadata_node_addresses(metadata),
-            disks,
-        )
     }
 }
 
@@ -243,6 +170,7 @@ pub(crate) fn write_rejoin_config(
     write_config_file(&path, config.to_text())
 }
 
+#[cfg(feature = "ledger")]
 #[cfg(test)]
 mod tests {
     use toml::{Table, Value};
@@ -356,8 +284,11 @@ mod tests {
     #[test]
     fn every_key_is_documented() {
         let plans = sample_node_plans();
-        let metadata = [&plans[0]];
-        let settings = Settings::default();
+        let directory = tempfile::tempdir().unwrap();
+        let layout = write_cluster(directory.path(), &plans, &Settings::default()).unwrap();
+        let file = |i: usize| layout.config(&plans[i].name, &plans[i].kind);
+        let client = ClientConfig::load(&layout.client()).unwrap();
+
         let address = || Some(plans[0].address.clone());
         let tls = || {
             Some(TlsFiles {
@@ -375,11 +306,11 @@ mod tests {
             })
         };
 
-        let mut metadata_node = metadata_config(&plans[0], &metadata, &settings);
+        let mut metadata_node = wmall_metadata_node::Config::load(&file(0)).unwrap().raw;
         metadata_node.advertise = address();
         metadata_node.join_advertise = address();
         metadata_node.ops = ops();
-        metadata_node.seeds = metadata_node_addresses(&metadata);
+        metadata_node.seeds = client.metadata.clone();
         metadata_node.first_feature_level = Some(1);
         let chain = || toml::from_str("validators = []\ngenesis = 'x'").ok();
         metadata_node.dashboard = Some(DashboardConfig {
@@ -391,13 +322,11 @@ mod tests {
         });
         metadata_node.backup = toml::from_str("dir = 'x'").ok();
 
-        let mut data_node = data_config(&plans[1], &"z".parse().unwrap(), &metadata, &settings);
+        let mut data_node = wmall_data_node::Config::load(&file(1)).unwrap().raw;
         data_node.advertise = address();
         data_node.ops = ops();
 
-        let client =
-            wmall_client::ClientConfig::new("x".into(), metadata_node_addresses(&metadata));
-        let client = wmall_client::ClientConfig {
+        let client = ClientConfig {
             chain: chain(),
             ..client
         };

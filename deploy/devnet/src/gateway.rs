@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_proto::NodeName;
 use wmall_proto::identity::{Access, Scope, User};
 

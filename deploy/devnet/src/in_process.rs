@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
-use wmall_client::{Client, ClientConfig};
+use wmall_client_store::{Client, ClientConfig};
 use wmall_runtime::Shutdown;
 
 use crate::cluster::{create_initial_pools, init_node};
@@ -111,6 +111,7 @@ fn run_node(
                 ran.map_err(|e| format!("{name}: {e}"))
             });
         }
+        #[cfg(feature = "ledger")]
         NodeKind::Validator { .. } => {
             let config = wmall_chain::Config::load(&path);
             let config = config.map_err(|e| DevnetError::Node(e.to_string()))?;
@@ -119,12 +120,6 @@ fn run_node(
                 ran.map_err(|e| format!("{name}: {e}"))
             });
         }
-        NodeKind::Gateway | NodeKind::Explorer => {
-            return Err(DevnetError::Plan(format!(
-                "{} needs a process of its own",
-                plan.name
-            )));
-        }
         NodeKind::DataNode { .. } => {
             let config = wmall_data_node::Config::load(&path);
             let config = config.map_err(|e| DevnetError::Node(e.to_string()))?;
@@ -132,6 +127,12 @@ fn run_node(
                 let ran = wmall_data_node::run(config, shutdown).await;
                 ran.map_err(|e| format!("{name}: {e}"))
             });
+        }
+        _ => {
+            return Err(DevnetError::Plan(format!(
+                "{} needs a process of its own",
+                plan.name
+            )));
         }
     }
     Ok(())

@@ -1,15 +1,17 @@
 //! Describes a cluster's nodes and the paths of their files.
 
-use std::io::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_proto::{Address, NodeName, ZoneName};
-use wmall_runtime::{ConfigError, OutFile};
+use wmall_runtime::ConfigError;
 
-use crate::error::{DevnetError, io_error_at};
+use crate::error::DevnetError;
+
+/// The file in a devnet's directory that has the explorer's URL.
+pub(crate) const EXPLORER_URL_FILE: &str = "explorer.url";
 
 /// The role of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, serde::Deserialize, JsonSchema)]
@@ -89,12 +91,12 @@ impl Layout {
 
     /// Returns a node's directory.
     pub fn node(&self, name: &NodeName) -> PathBuf {
-        self.root.join("nodes").join(name.as_str())
+        wmall_setup::node_directory(&self.root, name)
     }
 
     /// Returns the path of a node's configuration file.
     pub fn config(&self, name: &NodeName, kind: &NodeKind) -> PathBuf {
-        self.node(name).join(format!("{}.toml", kind.command()))
+        wmall_setup::node_config_path(&self.root, name, kind.command())
     }
 
     /// Returns the path of a node's log file.
@@ -104,7 +106,7 @@ impl Layout {
 
     /// Returns the path of the client's configuration file.
     pub fn client(&self) -> PathBuf {
-        self.root.join("client.toml")
+        wmall_setup::client_config_path(&self.root)
     }
 
     /// Returns the path of the client configuration of a channel.
@@ -137,25 +139,5 @@ pub(crate) fn write_config_file(
     path: &Path,
     text: Result<String, ConfigError>,
 ) -> Result<(), DevnetError> {
-    let text = text.map_err(|e| DevnetError::Plan(e.to_string()))?;
-    let written = OutFile::create(path).and_then(|mut out| {
-        out.file().write_all(text.as_bytes())?;
-        out.publish()
-    });
-    written.map_err(io_error_at(path))
-}
-
-/// Fails if any of the paths is a file or a non-empty directory.
-pub(crate) fn require_paths_unused(
-    paths: impl IntoIterator<Item = PathBuf>,
-) -> Result<(), DevnetError> {
-    let is_used = |path: &PathBuf| {
-        path.is_file() || std::fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some())
-    };
-    paths.into_iter().find(is_used).map_or(Ok(()), |used| {
-        Err(DevnetError::Plan(format!(
-            "{} already exists and may hold keys; choose another directory",
-            used.display()
-        )))
-    })
+    Ok(wmall_setup::write_config_file(path, text)?)
 }

@@ -5,27 +5,25 @@
 //! `start`, `down`, …) read it, so they work from any shell.
 
 #![warn(missing_docs)]
+// The default build finds dead code.
+#![cfg_attr(not(feature = "ledger"), allow(dead_code))]
 
 pub mod blocks;
 mod chain;
 mod cleanup;
 mod cluster;
 pub mod demo;
-mod demo_chain;
-mod demo_points;
+mod demo_output;
 mod demo_repair;
-mod equity;
 mod error;
-mod explorer;
 mod files;
-mod founding;
 mod gateway;
 mod in_process;
 mod layout;
-mod merchants;
+#[cfg(feature = "ledger")]
+mod ledger;
 mod plan;
 mod process;
-mod production;
 mod prometheus;
 mod ready;
 mod settings;
@@ -34,11 +32,12 @@ mod state;
 pub use cluster::{Devnet, NodeView};
 pub use error::DevnetError;
 pub use files::write_cluster;
-pub use founding::{make_buckets, write_validator};
 pub use in_process::InProcess;
 pub use layout::{Layout, NodeKind, NodePlan};
-pub use merchants::MAX_MERCHANTS;
+#[cfg(feature = "ledger")]
+pub use ledger::founding::{make_buckets, write_validator};
+#[cfg(feature = "ledger")]
+pub use ledger::production::{add_party, new_party};
 pub use plan::UpOptions;
-pub use production::{add_party, new_party};
-pub use settings::Settings;
+pub use settings::{MAX_MERCHANTS, Settings};
 pub use state::NodeEntry;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_proto::status::NodeState;
 
 /// Waits until `data` data nodes are up, and the first leader has set the feature level.

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use wmall_ledger::Parameters;
+use wmall_setup::NODE_CERTIFICATE_VALIDITY;
 
-/// Validity period of the initial node certificates. Running nodes renew theirs automatically.
-pub(crate) const NODE_CERTIFICATE_VALIDITY: Duration = Duration::from_secs(30 * 86_400);
+/// Maximum number of merchants of a devnet.
+pub const MAX_MERCHANTS: u8 = 8;
 
 /// Settings that the nodes of a cluster share.
 #[derive(Debug, Clone, Copy)]

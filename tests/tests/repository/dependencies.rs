@@ -273,11 +273,26 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "wmall-proto",
         ],
     ),
+    (
+        "wmall-setup",
+        &[
+            "wmall-archive",
+            "wmall-chain",
+            "wmall-chain-api",
+            "wmall-client-store",
+            "wmall-data-node",
+            "wmall-metadata-node",
+            "wmall-proto",
+            "wmall-rbft",
+            "wmall-runtime",
+            "wmall-transport",
+        ],
+    ),
     ("wmall-devnet", &["*"]),
     (
         "wmall-transfer",
         &[
-            "wmall-client",
+            "wmall-client-store",
             "wmall-manifest",
             "wmall-proto",
             "wmall-runtime",
@@ -488,6 +503,47 @@ fn storage_servers_do_not_build_the_chains_modules() {
         );
     }
     assert!(crates_built_for("wmall-chain").contains("wmall-chain-runtime"));
+}
+
+#[test]
+fn smaller_builds_leave_out_the_crates_of_other_areas() {
+    let business = ["wmall-data", "wmall-evm", "wmall-explorer", "wmall-till"];
+    let ledger = [
+        "wmall-chain",
+        "wmall-chain-runtime",
+        "wmall-client",
+        "wmall-keys",
+        "wasmi",
+    ];
+
+    let whole = crates_built_for("wmall-cli");
+    let with_ledger = crates_built_for("wmall-cli --no-default-features --features ledger");
+    let store = crates_built_for("wmall-cli --no-default-features");
+    let builds = |name| [&whole, &with_ledger, &store].map(|crates| crates.contains(name));
+
+    for name in business {
+        assert_eq!(builds(name), [true, false, false], "{name}");
+    }
+    for name in ledger {
+        assert_eq!(builds(name), [true, true, false], "{name}");
+    }
+}
+
+/// `make bench` builds the program together with the benchmarks, and Cargo unifies their features.
+#[test]
+fn store_benchmarks_do_not_change_the_program() {
+    let alone = cargo_tree("-e no-dev --no-default-features -p wmall-cli");
+    let together = cargo_tree("-e no-dev --no-default-features -p wmall-cli -p wmall-benches");
+
+    let differing = Vec::from_iter(alone.difference(&together));
+    assert!(
+        differing.is_empty(),
+        "the benchmarks add features to {differing:#?}"
+    );
+    assert!(
+        !alone.iter().any(|line| line.contains("testing")),
+        "{alone:#?}"
+    );
 }
 
 /// If the features differed, `make demo` and `make test` would each compile their own copy of a

@@ -220,6 +220,7 @@ fn add_examples(command: clap::Command, depth: usize, examples: &[&Example]) -> 
     })
 }
 
+#[cfg(feature = "business")]
 #[cfg(test)]
 mod tests {
     use std::sync::LazyLock;

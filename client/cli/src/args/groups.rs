@@ -21,6 +21,7 @@ const HELP_COMMAND_GROUPS: &[CommandGroup] = &[
             "undelete",
             "share",
             "bucket",
+            "seal",
             "verify",
             "file",
             "chunk",
@@ -28,6 +29,43 @@ const HELP_COMMAND_GROUPS: &[CommandGroup] = &[
             "verify-proof",
         ],
         example: "wmall put block.dat blocks/2026/",
+    },
+    CommandGroup {
+        title: "For node operators",
+        commands: &[
+            "cluster",
+            "metadata-node",
+            "data-node",
+            "gateway",
+            "doctor",
+            "config",
+            "node",
+            "disk",
+            "layout",
+            "pool",
+            "pg",
+            "user",
+            "key",
+            "meta",
+            "upgrade",
+            "migrate",
+        ],
+        example: "wmall node drain data-1 --wait",
+    },
+    CommandGroup {
+        title: "For ops teams",
+        commands: &[
+            "status",
+            "health",
+            "capacity",
+            "top",
+            "dashboard",
+            "events",
+            "job",
+            "audit",
+            "support",
+        ],
+        example: "wmall health",
     },
     CommandGroup {
         title: "For users of the chain and validator operators",
@@ -60,76 +98,45 @@ const HELP_COMMAND_GROUPS: &[CommandGroup] = &[
     },
     CommandGroup {
         title: "For privacy",
-        commands: &[
-            "seal",
-            "channel",
-            "bridge",
-            "private",
-            "credential",
-            "hidden",
-        ],
+        commands: &["channel", "bridge", "private", "credential", "hidden"],
         example: "wmall private put invoices invoice.pdf --key shop.key",
-    },
-    CommandGroup {
-        title: "For ops teams",
-        commands: &[
-            "status",
-            "health",
-            "capacity",
-            "top",
-            "dashboard",
-            "events",
-            "job",
-            "audit",
-            "support",
-        ],
-        example: "wmall health",
-    },
-    CommandGroup {
-        title: "For node operators",
-        commands: &[
-            "cluster",
-            "metadata-node",
-            "data-node",
-            "gateway",
-            "doctor",
-            "config",
-            "node",
-            "disk",
-            "layout",
-            "pool",
-            "pg",
-            "user",
-            "key",
-            "meta",
-            "upgrade",
-            "migrate",
-        ],
-        example: "wmall node drain data-1 --wait",
     },
     CommandGroup {
         title: "For developers",
         commands: &["devnet", "contract", "schemas", "completions", "man"],
-        example: "wmall devnet up --dir net --validators 4 --detach",
+        example: "wmall devnet up --dir net --gateway --detach",
     },
 ];
+
+/// Returns the groups that have commands in this build, each with those commands.
+fn groups_in_build(root: &Command) -> impl Iterator<Item = (&'static CommandGroup, Vec<&Command>)> {
+    let with_commands = |group: &'static CommandGroup| {
+        let commands = group
+            .commands
+            .iter()
+            .filter_map(|name| root.find_subcommand(name));
+        (group, Vec::from_iter(commands))
+    };
+    HELP_COMMAND_GROUPS
+        .iter()
+        .map(with_commands)
+        .filter(|(_, commands)| !commands.is_empty())
+}
+
+/// Returns the last line of the help, which says what this build leaves out.
+fn build_footer() -> String {
+    crate::builds::left_out_notice().map_or_else(String::new, |notice| format!("\n{notice}"))
+}
 
 /// Replaces clap's flat list of commands with a grouped one. clap itself supports headings only for options.
 pub(super) fn with_grouped_help(root: Command) -> Command {
     let heading = *root.get_styles().get_header();
     let mut text = String::new();
-    for CommandGroup {
-        title,
-        commands,
-        example,
-    } in HELP_COMMAND_GROUPS
-    {
+    for (CommandGroup { title, example, .. }, commands) in groups_in_build(&root) {
         text += &format!("{heading}{title}:{heading:#}\n");
-        for name in *commands {
-            let about = root
-                .find_subcommand(name)
-                .and_then(Command::get_about)
-                .map(ToString::to_string);
+        for command in commands {
+            let name = command.get_name();
+            let about = command.get_about().map(ToString::to_string);
             // Show only the first clause, so that it fits on one line. The command's own help has the rest.
             let summary = about
                 .as_deref()
@@ -146,7 +153,8 @@ pub(super) fn with_grouped_help(root: Command) -> Command {
 
     root.help_template(format!(
         "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{text}{heading}Global options:{heading:#}\n{{options}}\n\n\
-         `wmall help COMMAND` describes a command."
+         `wmall help COMMAND` describes a command.{}",
+        build_footer()
     ))
 }
 
@@ -155,21 +163,20 @@ pub(super) fn with_short_help(root: Command) -> Command {
     const COMMANDS_PER_LINE: usize = 9;
     let heading = *root.get_styles().get_header();
     let mut text = String::new();
-    for CommandGroup {
-        title, commands, ..
-    } in HELP_COMMAND_GROUPS
-    {
+    for (CommandGroup { title, .. }, commands) in groups_in_build(&root) {
         text += &format!("{heading}{title}:{heading:#}\n");
+        let names = Vec::from_iter(commands.into_iter().map(Command::get_name));
         text.extend(
-            commands
+            names
                 .chunks(COMMANDS_PER_LINE)
                 .map(|names| format!("  {}\n", names.join(" "))),
         );
     }
 
-    root.help_template(format!("{{usage-heading}} {{usage}}\n\n{text}\n`wmall --help` describes these and the options; `wmall help COMMAND`, just one."))
+    root.help_template(format!("{{usage-heading}} {{usage}}\n\n{text}\n`wmall --help` describes these and the options; `wmall help COMMAND`, just one.{}", build_footer()))
 }
 
+#[cfg(feature = "business")]
 #[cfg(test)]
 mod tests {
     use super::*;

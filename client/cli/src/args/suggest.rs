@@ -37,12 +37,9 @@ pub(crate) fn all_commands(parent: &Command) -> Vec<(String, &Command)> {
     all
 }
 
-/// Suggests commands for a command line in which `unknown` is not a subcommand.
-pub(super) fn suggestions_for_unknown_command(
-    root: &Command,
-    line: &[String],
-    unknown: &str,
-) -> Option<String> {
+/// Returns the commands that lead to the `unknown` command or option of a command line, followed by `unknown`. For
+/// example, `-o json key new` gives `key new`.
+pub(super) fn typed_command(root: &Command, line: &[String], unknown: &str) -> String {
     let mut parent = root;
     let mut typed = String::new();
     for word in line.iter().take_while(|word| *word != unknown) {
@@ -51,8 +48,11 @@ pub(super) fn suggestions_for_unknown_command(
             typed += &format!("{word} ");
         }
     }
-    typed += unknown;
+    typed + unknown
+}
 
+/// Suggests commands in place of `typed`, which is not one.
+pub(super) fn suggestions_for_unknown_command(root: &Command, typed: &str) -> Option<String> {
     let synonyms = COMMAND_SYNONYMS
         .iter()
         .filter(|(tried, _)| *tried == typed)
@@ -82,6 +82,7 @@ pub(super) fn suggestions_for_unknown_command(
     (!lines.is_empty()).then(|| lines.join("\n"))
 }
 
+#[cfg(feature = "business")]
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -119,8 +120,11 @@ mod tests {
         let root = crate::args::full_command_definition();
         let suggest = |line: &str| {
             let words = Vec::from_iter(line.split(' ').map(String::from));
-            suggestions_for_unknown_command(&root, &words, words.last().unwrap())
-                .unwrap_or_default()
+            suggestions_for_unknown_command(
+                &root,
+                &typed_command(&root, &words, words.last().unwrap()),
+            )
+            .unwrap_or_default()
         };
 
         for (tried, commands) in COMMAND_SYNONYMS {

@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, IsTerminal, Write};
 
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_proto::job::Operation;
 
 use crate::exit::Failure;

@@ -3,8 +3,8 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use wmall_chain_api::Hex;
-use wmall_client::{ChainClient, Client, ClientConfig};
+use wmall_client_light::Network;
+use wmall_client_store::{Client, ClientConfig};
 use wmall_runtime::config::ConfigError;
 
 use crate::exit::Failure;
@@ -48,17 +48,12 @@ impl Context {
         self.config.clone().map_or_else(default_config_path, Ok)
     }
 
-    /// Returns the path of a file that the client keeps for this chain, next to its configuration.
-    pub(crate) fn per_chain_file_path(
-        &self,
-        chain: &ChainClient,
-        kind: &str,
-    ) -> Result<PathBuf, Failure> {
-        let name = format!(
-            "{kind}-{:.16}",
-            Hex::from(chain.genesis().id().0).to_string()
-        );
-        Ok(self.client_config_path()?.with_file_name(name))
+    /// Returns a light client of the configured validators, or `None` if the configuration has no chain. The store's
+    /// commands check the chain with it, because every build has it.
+    pub(crate) fn validators(&self) -> Result<Option<Network>, Failure> {
+        let chain = self.client_config()?.chain;
+        let opened = chain.map(|chain| Network::open(&chain, self.finality_timeout()));
+        Ok(opened.transpose()?)
     }
 
     /// Returns the same options with another configuration file.

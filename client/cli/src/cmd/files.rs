@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use wmall_client::CredentialFile;
 use wmall_runtime::OutFile;
 
 use crate::exit::Failure;
@@ -40,9 +39,17 @@ pub(crate) fn read_at_most(file: &Path, max: u64) -> Result<Vec<u8>, Failure> {
 
 /// Writes secret bytes to a file that only its owner can read, or to stdout if `file` is `-`.
 ///
-/// Refuses to overwrite a file that holds a key. The exception is a credential file, which may be
-/// replaced by a renewal of the same credential.
+/// Refuses to overwrite a file that holds a key.
 pub(crate) fn write_secret(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    write_secret_with(OutFile::create, file, bytes)
+}
+
+/// Like [`write_secret`], but `create` opens the file, and so decides what may be overwritten.
+pub(crate) fn write_secret_with(
+    create: fn(&Path) -> std::io::Result<OutFile>,
+    file: &Path,
+    bytes: &[u8],
+) -> Result<(), Failure> {
     use std::io::Write;
     use std::os::unix::fs::PermissionsExt;
 
@@ -53,16 +60,6 @@ pub(crate) fn write_secret(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
             .and_then(|()| out.flush())
             .map_err(|e| Failure::from_stdout_error(&e));
     }
-
-    let is_renewal = || {
-        let old = CredentialFile::read(&read_at_most(file, 1 << 20).ok()?)?;
-        Some(CredentialFile::read(bytes)?.renews(&old))
-    };
-    let create = if file.is_file() && is_renewal() == Some(true) {
-        OutFile::create_over_key
-    } else {
-        OutFile::create
-    };
 
     let written = create(file).and_then(|mut out| {
         if out.file().metadata()?.is_file() {

@@ -1,6 +1,6 @@
 //! Parsers for the values of command-line arguments.
 
-use wmall_client::{ClientError, Source};
+use wmall_client_store::{ClientError, Source};
 use wmall_proto::pg::MAX_PG_BITS;
 use wmall_proto::{BucketName, ChunkId, ErrorCode, FileId, ObjectName};
 

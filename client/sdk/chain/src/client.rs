@@ -223,11 +223,7 @@ impl ChainClient {
     /// # Ok(()) }
     /// ```
     pub async fn block(&self, height: Option<u64>) -> Result<BlockView, ChainError> {
-        self.network
-            .inquire(self.connect_nearest().await?, |client| async move {
-                client.block(height).await.map_err(failed)
-            })
-            .await
+        self.network.block(height).await
     }
 
     /// Returns a complete final block, proven, with the epoch-ending checkpoints that link the genesis to the
@@ -341,21 +337,13 @@ impl ChainClient {
         key: &str,
         value: &str,
     ) -> Result<(), ChainError> {
-        self.network
-            .dialer
-            .dial(validator)
-            .await?
-            .change_setting(key.into(), value.into())
-            .await
-            .map_err(failed)
+        self.network.change_setting(validator, key, value).await
     }
 
     /// Fetches settings, metrics and recent log lines from every configured validator, and returns each
     /// address with its report or error. From another machine this requires an operator token.
     pub async fn reports(&self) -> Vec<(Address, Result<ReportView, ChainError>)> {
-        self.network
-            .ask_each(|client| async move { client.report().await.map_err(failed) })
-            .await
+        self.network.reports().await
     }
 
     /// Verifies the proof of a receipt.

@@ -14,6 +14,7 @@ mod error;
 mod health;
 mod links;
 mod network;
+mod operations;
 mod pool;
 mod rpc;
 mod safety;

@@ -1,7 +1,7 @@
 //! The JSON-RPC methods that this crate calls. `wmall_chain_api` declares and documents the whole API.
 
 use jsonrpsee::proc_macros::rpc;
-use wmall_chain_base::{Bytes, LinkView, StatusView};
+use wmall_chain_base::{BlockView, Bytes, LinkView, ReportView, StatusView};
 
 #[rpc(client, namespace = "chain")]
 pub trait LightApi {
@@ -13,6 +13,15 @@ pub trait LightApi {
 
     #[method(name = "links")]
     async fn links(&self) -> RpcResult<Vec<LinkView>>;
+
+    #[method(name = "report")]
+    async fn report(&self) -> RpcResult<ReportView>;
+
+    #[method(name = "changeSetting")]
+    async fn change_setting(&self, key: String, value: String) -> RpcResult<()>;
+
+    #[method(name = "block")]
+    async fn block(&self, height: Option<u64>) -> RpcResult<BlockView>;
 
     #[method(name = "checkpoint")]
     async fn checkpoint(&self, ends: Option<u64>) -> RpcResult<Bytes>;

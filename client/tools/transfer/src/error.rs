@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use wmall_client::ClientError;
+use wmall_client_store::ClientError;
 use wmall_proto::ErrorCode;
 
 /// The kind of a [`TransferError`].

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use rustix::fs::{AtFlags, FileType, FlockOperation, Mode, OFlags};
 use rustix::io::Errno;
 use tokio::io::{AsyncSeekExt, BufWriter};
-use wmall_client::{ClientError, Download, Progress, SEGMENT, SealKeys, Sealer};
+use wmall_client_store::{ClientError, Download, Progress, SEGMENT, SealKeys, Sealer};
 use wmall_manifest::Manifest;
 use wmall_proto::ChunkId;
 use wmall_runtime::out_file::{MAX_NAME_PREFIX_BYTES, SUFFIX};

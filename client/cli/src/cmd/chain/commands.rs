@@ -247,9 +247,27 @@ impl Context {
                 .hint("add a `[chain]` section; see docs/configuration.md")
         })?;
 
+        // Every command that shows amounts comes through here.
+        if self.format == crate::format::Format::Table {
+            super::amount::show_currency_symbols();
+        }
+
         let client = ChainClient::new(chain, self.finality_timeout())?;
         let file = self.per_chain_file_path(&client, "verified-epochs")?;
         Ok(client.with_epoch_file(&file))
+    }
+
+    /// Returns the path of a file that the client keeps for this chain, next to its configuration.
+    pub(crate) fn per_chain_file_path(
+        &self,
+        chain: &ChainClient,
+        kind: &str,
+    ) -> Result<PathBuf, Failure> {
+        let name = format!(
+            "{kind}-{:.16}",
+            Hex::from(chain.genesis().id().0).to_string()
+        );
+        Ok(self.client_config_path()?.with_file_name(name))
     }
 }
 

@@ -12,9 +12,9 @@ use wmall_chain::{RawConfig, RpcConfig};
 use wmall_chain_api::{ArchiveEntry, ArchiveRuleEntry, ChainFile, CouncilEntry, GenesisFiles};
 use wmall_chain_runtime::channels::channel_name;
 use wmall_client::{ChainConfig, Client, ClientConfig};
-use wmall_devnet::{make_buckets, write_validator};
 use wmall_proto::identity::Scope;
 use wmall_proto::{Address, MetadataAddress, NodeName, Role};
+use wmall_setup::{create_archive_buckets, write_validator};
 use wmall_transport::Identity;
 
 use super::account::{load_key_file, parse_key};
@@ -109,7 +109,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
             .hint("pass the same validators as before, or use another directory"));
     }
 
-    let scopes = make_buckets(&store, &genesis.id()).await?;
+    let scopes = create_archive_buckets(&store, &genesis.id()).await?;
     for validator in &validators {
         let folder = validator_dir(&dir, &validator.name);
         provision_validator(
@@ -210,7 +210,8 @@ fn create_validator_dir(
     Ok(write_validator(
         &node_dir.join("validator.toml"),
         &validator_config(validator),
-        (genesis, &validator.address),
+        genesis,
+        &validator.address,
     )?)
 }
 

@@ -3,7 +3,7 @@
 use std::io::IsTerminal;
 
 use wmall_chain_api::FileError;
-use wmall_keys::{KeyError, SigningKey, TokenLocation};
+use wmall_keys::{SigningKey, TokenLocation};
 
 use super::account::key_file_failure;
 use crate::cmd::prelude::*;
@@ -62,17 +62,6 @@ impl PassphraseArgs {
         } else {
             Ok(found)
         }
-    }
-}
-
-impl From<KeyError> for Failure {
-    fn from(error: KeyError) -> Self {
-        let code = match error {
-            KeyError::NoPin | KeyError::PinRejected => "denied",
-            KeyError::Timeout | KeyError::Token(_) | KeyError::File(_) => "unavailable",
-        };
-        Self::with_error_code(code, error.to_string())
-            .hint("check the token and its PIN; see docs/guides/validator.md")
     }
 }
 

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_proto::identity::AuditRecord;
 
 use crate::cmd::context::Context;

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_insight::tables;
 use wmall_insight::usage::{Parts, Usage};
 use wmall_proto::capacity::{CapacityLevel, CapacityReport, Crossing, Forecast, Loss};

@@ -1,6 +1,6 @@
 //! Moves data off nodes and disks: `drain`, `undrain` and `replace`.
 
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_proto::job::Operation;
 use wmall_proto::node_or_disk::NodeOrDisk;
 use wmall_proto::status::DrainView;

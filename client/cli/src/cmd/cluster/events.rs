@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use wmall_client::{Client, ClientError};
+use wmall_client_store::{Client, ClientError};
 use wmall_proto::Topology;
 use wmall_proto::event::Event;
 

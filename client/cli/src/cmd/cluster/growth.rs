@@ -4,7 +4,7 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_archive::{ArchiveName, Kind, long_bucket};
-use wmall_client::{ChainClient, Client};
+use wmall_client_store::Client;
 use wmall_proto::capacity::{CapacityLevel, CapacityReport};
 use wmall_proto::status::ClusterStatus;
 use wmall_rbft::Sequence;
@@ -84,15 +84,14 @@ impl ChainGrowth {
         store: &Client,
         status: &ClusterStatus,
     ) -> Result<Option<Self>, Failure> {
-        let Some(config) = context.client_config()?.chain else {
+        let Some(chain) = context.validators()? else {
             return Ok(None);
         };
-        let chain = ChainClient::new(&config, context.finality_timeout())?;
-        let Some(rule) = chain.genesis().archive else {
+        let Some(rule) = chain.genesis.archive else {
             return Ok(None);
         };
 
-        let name = long_bucket(&chain.genesis().id()).map_err(Failure::usage)?;
+        let name = long_bucket(&chain.genesis.id()).map_err(Failure::usage)?;
         let height = chain.block(None).await?.height;
         let from = Sequence(
             height.saturating_sub(SEGMENTS_PER_GROWTH_MEASUREMENT.saturating_mul(rule.blocks)),

@@ -3,13 +3,11 @@
 //! configured.
 
 use clap::Subcommand;
-use wmall_chain_api::StatusView;
-use wmall_client::{
-    ChainClient, ChainError, Client, MAILBOX_FAILING, chain_health, harm_of_deletion,
-};
+use wmall_chain_base::StatusView;
+use wmall_client_light::{ChainError, Network, chain_health, harm_of_deletion};
+use wmall_client_store::Client;
 use wmall_insight::diagnosis::{RootCauseTree, diagnose};
 use wmall_insight::survey::LeaderHealthReports;
-use wmall_mail::ServiceUrl;
 use wmall_proto::health::{Finding, Severity, keep_deletion_held, worst};
 use wmall_proto::job::Operation;
 use wmall_proto::network::{CHAIN_NETWORK, NetworkStatus};
@@ -21,7 +19,6 @@ use super::insight::{describe_findings_by_cause, fetch_status_and_reports};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
 use crate::exit::Failure;
-use crate::output::sanitize_for_terminal;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum HealthCommand {
@@ -40,24 +37,25 @@ pub(crate) enum HealthCommand {
     },
 }
 
+/// Runs `wmall health`. `of_areas` yields the findings that the areas of the program register.
 pub(crate) async fn run(
     context: &Context,
     command: Option<HealthCommand>,
-    mailbox: Option<ServiceUrl>,
+    of_areas: impl Future<Output = Vec<Finding>>,
 ) -> Result<(), Failure> {
     if command.is_none() && context.client_config()?.metadata.is_empty() {
         context.print_notice(
             "note: the configuration lists no metadata nodes, so only the chain is checked",
         );
-        let (answers, of_chain, of_mailbox) = tokio::join!(
+        let (answers, of_chain, others) = tokio::join!(
             validator_statuses(context),
             chain_health_findings(context),
-            mailbox_health_findings(mailbox)
+            of_areas
         );
         return print_health_report(
             context,
             &LeaderHealthReports::default(),
-            &[chain_health(&answers?), of_chain, of_mailbox].concat(),
+            &[chain_health(&answers?), of_chain, others].concat(),
         );
     }
 
@@ -77,12 +75,12 @@ pub(crate) async fn run(
     }
 
     let survey = fetch_status_and_reports(&store).await?;
-    let (answers, of_chain, of_mailbox) = tokio::join!(
+    let (answers, of_chain, others) = tokio::join!(
         validator_statuses(context),
         chain_health_findings(context),
-        mailbox_health_findings(mailbox)
+        of_areas
     );
-    let findings = all_health_findings(&store, &survey, &answers?, [of_chain, of_mailbox].concat());
+    let findings = all_health_findings(&store, &survey, &answers?, [of_chain, others].concat());
     store.close().await;
 
     print_health_report(context, &survey, &findings)
@@ -135,7 +133,7 @@ pub(crate) async fn validator_statuses(
     let Some(chain) = context.client_config()?.chain else {
         return Ok(Vec::new());
     };
-    Ok(match ChainClient::new(&chain, context.finality_timeout()) {
+    Ok(match Network::open(&chain, context.finality_timeout()) {
         Ok(client) => client.statuses().await,
         // Report this as a finding, so that a broken chain configuration does not hide the store's findings.
         Err(error) => chain
@@ -164,7 +162,7 @@ pub(crate) async fn store_network_status(
 /// Returns the links between the validators. A broken configuration yields no links;
 /// [`validator_statuses`] reports the error.
 pub(crate) async fn chain_network_status(context: &Context) -> NetworkStatus {
-    let Ok(chain) = context.chain_client() else {
+    let Ok(Some(chain)) = context.validators() else {
         return NetworkStatus::default();
     };
     chain.links().await.status()
@@ -200,22 +198,9 @@ pub(super) async fn find_archive_bucket(store: &Client) -> Result<Option<BucketN
 /// Returns the health findings about the network links between validators, and about overdue or
 /// failed actions on the ledger.
 async fn chain_health_findings(context: &Context) -> Vec<Finding> {
-    let Ok(chain) = context.chain_client() else {
+    let Ok(Some(chain)) = context.validators() else {
         return Vec::new();
     };
     let (links, backlog) = tokio::join!(chain.links(), chain.backlog_findings());
     [links.status().findings(&CHAIN_NETWORK), backlog].concat()
-}
-
-async fn mailbox_health_findings(service: Option<ServiceUrl>) -> Vec<Finding> {
-    let Some(service) = service else {
-        return Vec::new();
-    };
-    Vec::from_iter(service.check().await.err().map(|failed| Finding {
-        code: MAILBOX_FAILING,
-        severity: Severity::Warning,
-        what: sanitize_for_terminal(&failed.reason),
-        advice: "read the explorer's /healthz/mail and its log",
-        muted: false,
-    }))
 }

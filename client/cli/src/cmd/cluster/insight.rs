@@ -2,7 +2,7 @@
 //! that group each finding under its cause.
 
 use serde::de::DeserializeOwned;
-use wmall_client::{Client, ClientError};
+use wmall_client_store::{Client, ClientError};
 use wmall_insight::diagnosis::RootCauseTree;
 use wmall_insight::survey::LeaderHealthReports;
 use wmall_insight::tables::Table;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use clap::Subcommand;
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_insight::progress::JobProgress;
 use wmall_proto::job::{JobChange, JobKind, JobState, JobView, Operation};
 

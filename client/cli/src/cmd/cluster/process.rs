@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
-use wmall_chain_api::StatusView;
-use wmall_client::{ChainClient, ChainError, Client, harm_of_stop};
+use wmall_chain_base::StatusView;
+use wmall_client_light::{ChainError, Network, harm_of_stop};
+use wmall_client_store::Client;
 use wmall_proto::{Address, NodeName, RpcError};
 
 use crate::cmd::context::Context;
@@ -18,7 +19,7 @@ const MAP_REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The configured validators and their status responses.
 struct ConfiguredValidators {
-    client: ChainClient,
+    client: Network,
     statuses: Vec<(Address, Result<StatusView, ChainError>)>,
 }
 
@@ -26,11 +27,7 @@ impl ConfiguredValidators {
     /// Queries the status of every configured validator. Reports `name` as not found if no chain is
     /// configured.
     async fn query(context: &Context, name: &NodeName) -> Result<Self, Failure> {
-        let chain = context
-            .client_config()?
-            .chain
-            .ok_or_else(|| node_not_found(name))?;
-        let client = ChainClient::new(&chain, context.finality_timeout())?;
+        let client = context.validators()?.ok_or_else(|| node_not_found(name))?;
         Ok(Self {
             statuses: client.statuses().await,
             client,

@@ -3,7 +3,7 @@
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_metadata_node::SnapshotSummary;
 use wmall_proto::grant::Enforcement;
 use wmall_proto::identity::Scope;

@@ -2,7 +2,7 @@
 //! growth, for `wmall capacity plan` and `wmall capacity forecast`.
 
 use clap::Args;
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_insight::plan::PlanOutcome;
 use wmall_insight::scenario::{BucketMove, Growth, Horizon, NewHardware, Scenario};
 use wmall_proto::capacity::{CapacityPlan, NewNodes};

@@ -1,7 +1,8 @@
 //! `wmall status`: prints a summary of the cluster.
 
-use wmall_chain_api::StatusView;
-use wmall_client::{ChainError, Client};
+use wmall_chain_base::StatusView;
+use wmall_client_light::{ChainError, halt_of};
+use wmall_client_store::Client;
 use wmall_insight::diagnosis::{Diagnosed, RootCauseTree, diagnose};
 use wmall_insight::progress::{JobProgress, MirrorLag, RedundancyRecovery};
 use wmall_insight::tables::{self, Table};
@@ -101,7 +102,7 @@ fn chain_halt_reason(statuses: &ValidatorStatuses) -> Option<String> {
     if !statuses.is_empty() && statuses.iter().all(|(_, status)| status.is_err()) {
         return Some("The chain may be halted: no validator responds".into());
     }
-    wmall_client::halt_of(statuses).map(|why| format!("The chain is halted: {why}"))
+    halt_of(statuses).map(|why| format!("The chain is halted: {why}"))
 }
 
 fn validator_table(statuses: &ValidatorStatuses) -> Table {

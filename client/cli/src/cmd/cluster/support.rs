@@ -5,7 +5,6 @@ use std::path::Path;
 use clap::Subcommand;
 use serde::Serialize;
 use serde_json::json;
-use wmall_client::ChainClient;
 use wmall_proto::Address;
 use wmall_proto::health::health;
 use wmall_runtime::OutFile;
@@ -120,8 +119,7 @@ pub(crate) async fn write_support_bundle(context: &Context, path: &Path) -> Resu
     }
     store.close().await;
 
-    if let Some(chain) = context.client_config()?.chain {
-        let chain = ChainClient::new(&chain, context.finality_timeout())?;
+    if let Some(chain) = context.validators()? {
         let (statuses, reports) = tokio::join!(chain.statuses(), chain.reports());
         let entry_name =
             |validator: &Address| format!("validators/{}", validator.to_string().replace(':', "-"));

@@ -5,7 +5,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use console::{Key, Style, Term, style, truncate_str};
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_proto::capacity::{CapacityLevel, CapacityReport};
 use wmall_proto::grade::Grade;
 use wmall_proto::health::{Finding, Severity, health};

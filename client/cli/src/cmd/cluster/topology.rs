@@ -20,6 +20,7 @@ use super::identity::{self, RoleName, TokenCommand};
 use super::process;
 use crate::cmd::consent::{self, ConfirmationArgs};
 use crate::cmd::context::Context;
+#[cfg(feature = "business")]
 use crate::cmd::equity::storage::{self, RewardCommand};
 use crate::cmd::parse::{parse_duration, parse_setting};
 use crate::cmd::render::{disk_table, fetch_status, format_grades_view, node_table};
@@ -85,6 +86,7 @@ pub(crate) enum NodeCommand {
         #[arg(required = true, value_name = "KEY=VALUE", value_parser = parse_setting)]
         settings: Vec<(String, String)>,
     },
+    #[cfg(feature = "business")]
     #[command(flatten)]
     Rewards(RewardCommand),
     /// Manage the tokens with which new nodes and users join.
@@ -170,6 +172,7 @@ pub(crate) async fn run_node_command(
     command: NodeCommand,
 ) -> Result<(), Failure> {
     match command {
+        #[cfg(feature = "business")]
         NodeCommand::Rewards(command) => {
             storage::run(context, &context.chain_client()?, command).await
         }

@@ -3,8 +3,8 @@
 use clap::Subcommand;
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_chain_api::{ReleaseView, StatusView};
-use wmall_client::{ChainClient, Client};
+use wmall_chain_base::{ReleaseView, StatusView};
+use wmall_client_store::Client;
 use wmall_proto::health::{MEMBER_BEHIND, MEMBER_SILENT_MS};
 use wmall_proto::job::Operation;
 use wmall_proto::release::LEVELS;
@@ -74,13 +74,11 @@ pub(crate) struct Releases {
 
 /// Queries the release of each validator in the client configuration.
 async fn fetch_validator_releases(context: &Context) -> Result<Vec<Process>, Failure> {
-    let Some(chain) = context.client_config()?.chain else {
+    let Some(validators) = context.validators()? else {
         return Ok(Vec::new());
     };
 
-    let statuses = ChainClient::new(&chain, context.finality_timeout())?
-        .statuses()
-        .await;
+    let statuses = validators.statuses().await;
     let process = |(address, status): (Address, Result<StatusView, _>)| {
         let status = status.ok();
         let name = status

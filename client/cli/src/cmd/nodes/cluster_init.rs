@@ -1,11 +1,12 @@
 //! `wmall cluster`: creates the cluster CA and the first identities.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
-use wmall_devnet::{NodeKind, NodePlan, Settings, write_cluster};
+use wmall_metadata_node::MemberEntry;
 use wmall_proto::{Address, MetadataAddress, NodeName, Role, ZoneName};
+use wmall_setup::NewCluster;
 use wmall_transport::Issuer;
 
 use crate::cmd::cluster::identity::RoleName;
@@ -56,17 +57,66 @@ pub(crate) struct IssueCertificateArgs {
     pub(crate) lifetime: Duration,
 }
 
+/// A node of a new cluster.
+struct FirstNode {
+    name: NodeName,
+    address: Address,
+    /// The zone of a data node; `None` for a metadata node.
+    zone: Option<ZoneName>,
+}
+
+impl FirstNode {
+    fn metadata(MetadataAddress { name, address }: MetadataAddress) -> Self {
+        Self {
+            name,
+            address,
+            zone: None,
+        }
+    }
+
+    /// Parses a data node from `NAME=HOST:PORT@ZONE`.
+    fn parse_data(text: &str) -> Result<Self, Failure> {
+        let malformed = || Failure::usage(format!("{text:?} is not NAME=HOST:PORT@ZONE"));
+        let (node, zone) = text.rsplit_once('@').ok_or_else(malformed)?;
+        let MetadataAddress { name, address } = node.parse().map_err(|_| malformed())?;
+
+        let zone = Some(ZoneName::new(zone).map_err(Failure::usage)?);
+        Ok(Self {
+            name,
+            address,
+            zone,
+        })
+    }
+
+    fn listens_at(&self, address: &Address) -> bool {
+        self.address == *address
+            || self.zone.is_none() && default_join_address(&self.address) == *address
+    }
+
+    fn clashes_with(&self, other: &Self) -> bool {
+        self.name == other.name
+            || self.listens_at(&other.address)
+            || other.listens_at(&self.address)
+    }
+}
+
 pub(crate) fn run_cluster_command(command: ClusterCommand) -> Result<(), Failure> {
-    let (dir, metadata, data, disk_bytes) = match command {
+    match command {
         ClusterCommand::Init {
             dir,
             metadata,
             data,
             disk_bytes,
-        } => (dir, metadata, data, disk_bytes),
-        ClusterCommand::Issue(args) => return issue_certificate(&args),
-    };
+        } => create_cluster(&dir, &parse_first_nodes(metadata, &data)?, disk_bytes),
+        ClusterCommand::Issue(args) => issue_certificate(&args),
+    }
+}
 
+/// Returns the metadata nodes and then the data nodes, if they can form a cluster.
+fn parse_first_nodes(
+    metadata: Vec<MetadataAddress>,
+    data: &[String],
+) -> Result<Vec<FirstNode>, Failure> {
     if !matches!(metadata.len(), 1 | 3 | 5) {
         return Err(Failure::usage(format!(
             "{} metadata nodes were given, but a cluster needs 1, 3 or 5",
@@ -74,50 +124,13 @@ pub(crate) fn run_cluster_command(command: ClusterCommand) -> Result<(), Failure
         )));
     }
 
-    let mut nodes = Vec::new();
-    for (i, text) in metadata.iter().enumerate() {
-        let MetadataAddress { name, address } = text.clone();
-        let kind = NodeKind::MetadataNode {
-            id: i as u64 + 1,
-            join: default_join_address(&address),
-            dashboard: None,
-        };
-        nodes.push(NodePlan {
-            name,
-            kind,
-            address,
-            ops: None,
-        });
+    let mut nodes = Vec::from_iter(metadata.into_iter().map(FirstNode::metadata));
+    for text in data {
+        nodes.push(FirstNode::parse_data(text)?);
     }
 
-    for text in &data {
-        let malformed = || Failure::usage(format!("{text:?} is not NAME=HOST:PORT@ZONE"));
-        let (node, zone) = text.rsplit_once('@').ok_or_else(malformed)?;
-        let MetadataAddress { name, address } = node.parse().map_err(|_| malformed())?;
-        let zone = ZoneName::new(zone).map_err(Failure::usage)?;
-        nodes.push(NodePlan {
-            name,
-            kind: NodeKind::DataNode { zone },
-            address,
-            ops: None,
-        });
-    }
-
-    let join_address_of = |node: &NodePlan| match &node.kind {
-        NodeKind::MetadataNode { join, .. } => Some(join.clone()),
-        NodeKind::DataNode { .. }
-        | NodeKind::Validator { .. }
-        | NodeKind::Gateway
-        | NodeKind::Explorer => None,
-    };
     for (i, node) in nodes.iter().enumerate() {
-        let clash = |n: &NodePlan| {
-            n.name == node.name
-                || n.address == node.address
-                || join_address_of(n).as_ref() == Some(&node.address)
-                || join_address_of(node).as_ref() == Some(&n.address)
-        };
-        if nodes[..i].iter().any(clash) {
+        if nodes[..i].iter().any(|other| other.clashes_with(node)) {
             let reason = format!("{} has the same name or address as another node", node.name);
             return Err(Failure::usage(reason).hint(
                 "choose distinct names and ports; a metadata node also uses its port plus 1000 for \
@@ -125,14 +138,42 @@ pub(crate) fn run_cluster_command(command: ClusterCommand) -> Result<(), Failure
             ));
         }
     }
+    Ok(nodes)
+}
 
-    let settings = Settings {
-        max_bytes: disk_bytes,
-        ..Settings::default()
-    };
-    let layout = write_cluster(&dir, &nodes, &settings)?;
+fn create_cluster(directory: &Path, nodes: &[FirstNode], disk_bytes: u64) -> Result<(), Failure> {
+    let metadata = nodes.iter().filter(|node| node.zone.is_none());
+    let members = metadata.zip(1..).map(|(node, id)| MemberEntry {
+        id,
+        name: node.name.clone(),
+        address: node.address.clone(),
+    });
+    let cluster = NewCluster::create(
+        directory,
+        members.collect(),
+        nodes.iter().map(|node| &node.name),
+    )?;
 
-    let folder = layout.root().display();
+    for FirstNode {
+        name,
+        address,
+        zone,
+    } in nodes
+    {
+        match zone {
+            None => cluster.write_metadata_node(&cluster.metadata_config(
+                name,
+                address,
+                &default_join_address(address),
+            ))?,
+            Some(zone) => {
+                cluster.write_data_node(&cluster.data_config(name, address, zone, disk_bytes))?
+            }
+        }
+    }
+    cluster.write_client(&cluster.client_config())?;
+
+    let folder = cluster.root().display();
     line(&format!(
         "{folder}/ca            the certificate authority: keep it off the nodes\n{folder}/nodes/NAME    \
          identity and configuration of each node: copy to its machine\n{folder}/identities    the first \
@@ -156,7 +197,7 @@ pub(crate) fn secondary_port(port: u16) -> u16 {
 
 /// Backs up the keys and certificates in the `identity` directory before a new identity overwrites
 /// them. The copies go into a `replaced-TIME` subdirectory.
-fn back_up_identity(identity: &std::path::Path) -> Result<(), Failure> {
+fn back_up_identity(identity: &Path) -> Result<(), Failure> {
     let backup_dir = identity.join(format!("replaced-{}", wmall_runtime::clock::now_ms()));
     for name in ["key.pem", "cert.pem", "ca.pem", "issuer.key", "issuer.pem"]
         .into_iter()

@@ -10,7 +10,9 @@ use wmall_ledger::NEWEST_PROTOCOL;
 use wmall_proto::Scheme;
 use wmall_runtime::Shutdown;
 
-use crate::cmd::chain::account::{AccountArg, account_id_of, parse_account};
+use crate::builds::Feature;
+#[cfg(feature = "ledger")]
+use crate::cmd::chain::party::{PartyArgs, add_party};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_bytes, parse_duration, parse_pg_count_log2};
 use crate::exit::Failure;
@@ -144,19 +146,8 @@ pub(crate) enum DevnetCommand {
     },
     /// Add a party to a production devnet: a directory with its key, its token and its client.toml.
     #[command(after_help = "wmall devnet party alice --dir net")]
-    Party {
-        /// Name of the party.
-        name: String,
-        /// Directory of the devnet.
-        #[arg(long)]
-        dir: PathBuf,
-        /// Address or key file of an existing account. Without it, a key is created.
-        #[arg(long, value_parser = parse_account)]
-        account: Option<AccountArg>,
-        /// Give a staff token, for a merchant's staff, an arbiter or a member of the council.
-        #[arg(long)]
-        staff: bool,
-    },
+    #[cfg(feature = "ledger")]
+    Party(PartyArgs),
 }
 
 #[derive(Debug, clap::Args)]
@@ -242,27 +233,28 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
                 detach,
             };
 
+            if options.validators > 0 {
+                Feature::Ledger.require("a devnet with validators")?;
+            }
+            if explorer {
+                Feature::Business.require("a devnet with an explorer")?;
+            }
+
             if in_process {
                 run_devnet_in_process(&dir, &options).await
             } else {
                 start_devnet(&dir, &options, production).await
             }
         }
-        DevnetCommand::Party {
-            name,
-            dir,
-            account,
-            staff,
-        } => add_devnet_participant(context, &dir, &name, account, staff),
+        #[cfg(feature = "ledger")]
+        DevnetCommand::Party(args) => add_party(context, args),
         DevnetCommand::Kill(node) => {
             Ok(Devnet::open(&node.dir, &current_executable()?)?.kill(&node.node)?)
         }
         DevnetCommand::Stop(node) => {
             Ok(Devnet::open(&node.dir, &current_executable()?)?.stop(&node.node)?)
         }
-        DevnetCommand::Start { node, wipe } => Ok(Devnet::open(&node.dir, &current_executable()?)?
-            .start(&node.node, wipe)
-            .await?),
+        DevnetCommand::Start { node, wipe } => start_node(&node, wipe).await,
         DevnetCommand::Status { dir } => {
             let nodes = Devnet::open(&dir, &current_executable()?)?.nodes();
             context.format.print(&nodes, |nodes| {
@@ -286,6 +278,18 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
             Ok(demo::run(&demo_dir, &current_executable()?, &files, &mut print_line).await?)
         }
     }
+}
+
+async fn start_node(args: &DevnetNodeArgs, wipe: bool) -> Result<(), Failure> {
+    let mut devnet = Devnet::open(&args.dir, &current_executable()?)?;
+
+    // A larger build may have created the devnet. Check before `wipe` deletes data that this build cannot recreate.
+    let mut entries = devnet.nodes().into_iter().map(|node| node.entry);
+    if let Some(entry) = entries.find(|entry| entry.name.as_str() == args.node) {
+        crate::builds::require_command(entry.kind.command())?;
+    }
+
+    Ok(devnet.start(&args.node, wipe).await?)
 }
 
 fn node_row(node: &NodeView) -> Vec<String> {
@@ -363,32 +367,4 @@ async fn wait_for_signal() -> Result<(), Failure> {
         .map_err(|e| Failure::local("cannot install signal handlers", &e))?;
     shutdown.requested().await;
     Ok(())
-}
-
-fn add_devnet_participant(
-    context: &Context,
-    dir: &Path,
-    name: &str,
-    account: Option<AccountArg>,
-    is_staff: bool,
-) -> Result<(), Failure> {
-    let layout = wmall_devnet::Layout::new(dir);
-    let account = match account {
-        Some(account) => {
-            let account = account_id_of(account)?;
-            wmall_devnet::add_party(&layout, name, account, is_staff).map(|_| account)?
-        }
-        None => wmall_devnet::new_party(&layout, name, is_staff)?.account(),
-    };
-
-    context.print_notice(format!(
-        "created {}",
-        if layout.is_production() {
-            layout.party(name)
-        } else {
-            layout.key(name)
-        }
-        .display()
-    ));
-    line(&account.address())
 }

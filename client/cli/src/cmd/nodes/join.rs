@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use wmall_client::ClientConfig;
+use wmall_client_store::ClientConfig;
 use wmall_proto::join::JoinToken;
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::{Address, ErrorCode, MetadataAddress, NodeName, Role, ZoneName};

@@ -8,4 +8,3 @@ pub(crate) mod join;
 pub(crate) mod node_config;
 pub(crate) mod role;
 pub(crate) mod show_config;
-pub(crate) mod validator;

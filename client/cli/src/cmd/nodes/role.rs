@@ -30,6 +30,12 @@ pub(crate) enum RoleCommand<J: clap::Args> {
     ShowConfig,
 }
 
+impl<J: clap::Args> RoleCommand<J> {
+    pub(crate) fn is_run(&self) -> bool {
+        matches!(self, Self::Run { .. })
+    }
+}
+
 /// Returns a shutdown token that is triggered by a termination signal and, with `exit_with_parent`, by the
 /// parent process exiting.
 pub(crate) fn install_shutdown_handlers(exit_with_parent: bool) -> Result<Shutdown, Failure> {

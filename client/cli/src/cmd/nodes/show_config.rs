@@ -34,9 +34,12 @@ pub(crate) fn show_config_of_any_role(context: &Context, with_origin: bool) -> R
     } else if has(&["listen"]) && has(&["metadata"]) {
         settings::<wmall_gateway::ConfigFile>(&file)
     } else if has(&["name", "listen"]) {
+        #[cfg(not(feature = "ledger"))]
+        return Err(crate::builds::Feature::Ledger.missing("a validator's configuration"));
+        #[cfg(feature = "ledger")]
         settings::<wmall_chain::NodeFile>(&file)
     } else {
-        settings::<wmall_client::ClientConfig>(&file)
+        settings::<wmall_client_store::ClientConfig>(&file)
     };
     print_settings(context, &found?, with_origin)
 }

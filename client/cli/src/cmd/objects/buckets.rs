@@ -5,7 +5,7 @@ mod pools;
 use clap::Subcommand;
 use futures_util::future::OptionFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use wmall_client::{Client, ClientError};
+use wmall_client_store::{Client, ClientError};
 use wmall_proto::pool::{Bucket, BucketChange, BucketRules};
 use wmall_proto::sharing::Setting;
 use wmall_proto::versions::Versioning;

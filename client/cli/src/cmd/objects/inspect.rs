@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_client::Source;
+use wmall_client_store::Source;
 use wmall_proto::chunk::{ChunkView, PieceState};
 use wmall_proto::grade::GradesView;
 use wmall_proto::{ChunkId, FileId};

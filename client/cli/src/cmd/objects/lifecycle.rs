@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_proto::capacity::CapacityReport;
 use wmall_proto::lifecycle::{
     Action, Destination, LifecycleRule, MovePlan, MoveRequest, RuleFilter, RulePlan, Selection,

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use wmall_client::Source;
+use wmall_client_store::Source;
 use wmall_manifest::InclusionProof;
 use wmall_proto::FileId;
 use wmall_proto::chunk::MAX_CHUNK_SIZE;

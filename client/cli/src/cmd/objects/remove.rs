@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use wmall_client::Source;
+use wmall_client_store::Source;
 use wmall_proto::FileId;
 use wmall_proto::rpc::Condition;
 use wmall_transfer::tree::{ALL_VERSIONS, PrefixChange};

@@ -2,7 +2,7 @@
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_proto::sharing::{Permission, Right, Setting};
 use wmall_proto::{BucketName, NodeName};
 

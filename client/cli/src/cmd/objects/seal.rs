@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_chain_api::Hex;
-use wmall_client::{Client, ClientConfig, KeyringChange, ReaderId, ReaderKey, SealKeys};
+use wmall_chain_base::Hex;
+use wmall_client_store::{Client, ClientConfig, KeyringChange, ReaderId, ReaderKey, SealKeys};
 use wmall_proto::BucketName;
 use wmall_proto::ids::to_hex;
 

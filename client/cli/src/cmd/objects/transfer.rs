@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use clap::ValueEnum;
 use tokio::fs::File;
-use wmall_client::{Client, ClientError, PutOptions, PutSummary};
+use wmall_client_store::{Client, ClientError, PutOptions, PutSummary};
 use wmall_proto::rpc::{Ack, Condition};
 use wmall_proto::{ErrorCode, FileId, ObjectName, PoolName, RpcError, Scheme};
 

@@ -1,6 +1,6 @@
 //! `wmall verify`: checks the integrity of a stored file.
 
-use wmall_client::{Source, VerifyReport};
+use wmall_client_store::{Source, VerifyReport};
 
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_source;

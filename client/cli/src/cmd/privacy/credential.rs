@@ -8,9 +8,11 @@ use wmall_chain_runtime::credentials::{
 use wmall_client::CredentialFile;
 
 use super::hidden::AssetPaymentArgs;
+use wmall_runtime::OutFile;
+
 use crate::cmd::chain::prelude::*;
 use crate::cmd::chain::transaction::sign_and_send_provable_action;
-use crate::cmd::files::{read_at_most, write_secret};
+use crate::cmd::files::{read_at_most, write_secret_with};
 
 const MAX_CREDENTIAL_FILE_BYTES: u64 = 64 << 10;
 const MAX_HOLDERS_PER_CERTIFICATION: usize = 64;
@@ -299,7 +301,7 @@ async fn fetch_credential(
     out: &Path,
 ) -> Outcome {
     let file = chain.credential(&load_key_file(key)?, issuer).await?;
-    write_secret(out, &file.to_bytes())?;
+    save_credential(out, &file)?;
 
     for certificate in file.certificates() {
         context.print_notice(format!(
@@ -392,6 +394,19 @@ async fn show_purpose(context: &Context, chain: &ChainClient, id: &PurposeId) ->
         },
         |_| lines.join("\n"),
     )
+}
+
+/// Saves a credential. The only key that it may overwrite is the credential that it renews.
+fn save_credential(file: &Path, credential: &CredentialFile) -> Outcome {
+    let old = file.is_file().then(|| read_at_most(file, 1 << 20));
+    let old = old.and_then(|bytes| CredentialFile::read(&bytes.ok()?));
+
+    let create = if old.is_some_and(|old| credential.renews(&old)) {
+        OutFile::create_over_key
+    } else {
+        OutFile::create
+    };
+    write_secret_with(create, file, &credential.to_bytes())
 }
 
 /// Returns the chain client for a command. The commands `enrol`, `vote` and `pay` are signed with a

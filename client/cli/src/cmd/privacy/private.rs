@@ -129,15 +129,6 @@ pub(crate) struct StoredRecord {
     id: Hex,
 }
 
-impl From<PrivateError> for Failure {
-    fn from(error: PrivateError) -> Self {
-        match error {
-            PrivateError::Chain(error) => error.into(),
-            PrivateError::Store(error) => error.into(),
-        }
-    }
-}
-
 fn reader_key_registration(key: &KeyFile) -> wmall_ledger::Body {
     Act::Register {
         key: ReaderKey::of_account(key).id().bytes(),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use wmall_client::{Client, ClientError, PutOptions, Source};
+use wmall_client_store::{Client, ClientError, PutOptions, Source};
 use wmall_proto::marks::Mark;
 use wmall_proto::rpc::{Ack, Reference};
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};

@@ -22,7 +22,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_proto::ids::to_hex;
 use wmall_proto::pool::{Bucket, BucketChange, BucketRules};
 use wmall_proto::release::IMPORTS;

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use wmall_client::{Client, ClientError};
+use wmall_client_store::{Client, ClientError};
 use wmall_proto::file::{ObjectRecord, TrashRecord};
 use wmall_proto::rpc::Reference;
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName};

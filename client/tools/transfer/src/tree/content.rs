@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustix::fs::OFlags;
-use wmall_client::{SealKeys, sealed_size};
+use wmall_client_store::{SealKeys, sealed_size};
 use wmall_manifest::Manifest;
 use wmall_proto::{ChunkId, FileId};
 

@@ -9,7 +9,7 @@ use std::fs::File;
 use std::io;
 use std::sync::Arc;
 
-use wmall_client::{Progress, Source};
+use wmall_client_store::{Progress, Source};
 use wmall_proto::ErrorCode;
 use wmall_proto::file::ObjectRecord;
 use wmall_runtime::key_material::protect;

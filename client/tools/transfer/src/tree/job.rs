@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Semaphore;
-use wmall_client::{Client, PutOptions, SealKeys, Source};
+use wmall_client_store::{Client, PutOptions, SealKeys, Source};
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::file::ObjectRecord;
 use wmall_proto::{BucketName, ErrorCode, ObjectName};

@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use wmall_client::{Client, PutOptions};
+use wmall_client_store::{Client, PutOptions};
 use wmall_manifest::check_chunk_size;
 use wmall_proto::ErrorCode;
 
@@ -273,7 +273,7 @@ async fn create_upload_job(
         .chunk_size
         .map(check_chunk_size)
         .transpose()
-        .map_err(wmall_client::ClientError::from)?;
+        .map_err(wmall_client_store::ClientError::from)?;
 
     let mut job = TransferJob::new(client, directory, remote);
     job.client.bucket(job.remote.bucket.clone()).await?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use wmall_client::PutOptions;
+use wmall_client_store::PutOptions;
 
 use super::content::FileStamp;
 use super::job::{FileWorkerPool, TransferJob};

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_client::{Client, KeyringChange, SealKeys};
+use wmall_client_store::{Client, KeyringChange, SealKeys};
 use wmall_proto::file::TrashEntry;
 use wmall_proto::ids::to_hex;
 use wmall_proto::versions::{KEPT_MS, Versioning};

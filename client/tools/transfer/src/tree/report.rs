@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_client::Progress;
+use wmall_client_store::Progress;
 use wmall_proto::ErrorCode;
 
 use crate::error::{TransferCode, TransferError};

@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use wmall_client::{ClientError, Progress, PutOptions};
+use wmall_client_store::{ClientError, Progress, PutOptions};
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::file::ObjectRecord;
 use wmall_proto::rpc::Condition;

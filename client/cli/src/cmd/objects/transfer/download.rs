@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use tokio::fs::File;
-use wmall_client::{ClientError, Source};
+use wmall_client_store::{ClientError, Source};
 use wmall_runtime::OutFile;
 use wmall_transfer::part_file::{MIN_RESUMABLE_FILE_BYTES, PartFile};
 

@@ -7,7 +7,7 @@ pub(crate) mod sync;
 
 use std::path::PathBuf;
 
-use wmall_client::PutOptions;
+use wmall_client_store::PutOptions;
 use wmall_proto::ObjectName;
 use wmall_transfer::tree::{
     NamedFiles, PassResult, PrefixChange, RemotePrefix, Transfer, TransferSummary,

@@ -1,6 +1,6 @@
 //! `wmall seal reencrypt`: encrypts a sealed bucket's objects again, with the bucket's current key.
 
-use wmall_client::KeyringChange;
+use wmall_client_store::KeyringChange;
 use wmall_proto::BucketName;
 use wmall_transfer::tree::{self, KeyUse, ReencryptOptions};
 

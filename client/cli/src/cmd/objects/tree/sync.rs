@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use wmall_client::PutOptions;
+use wmall_client_store::PutOptions;
 use wmall_transfer::tree::{
     DeleteLimit, Direction, PassResult, PathFilter, PathPattern, RemotePrefix, SyncOptions,
     Transfer, check_source_readable,

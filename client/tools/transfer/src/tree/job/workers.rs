@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tracing::Instrument;
-use wmall_client::Progress;
+use wmall_client_store::Progress;
 use wmall_proto::ErrorCode;
 use wmall_tasks::SpawnBoxed;
 

@@ -1,0 +1,23 @@
+//! The store's benchmarks. They need neither the ledger nor the features for tests, so they run the ordinary release
+//! build of the store alone.
+
+mod backfill;
+mod disk;
+mod gateway;
+mod growth;
+mod planner;
+mod ranges;
+#[path = "../../../tests/src/reboot.rs"]
+mod reboot;
+pub(crate) mod small;
+
+use crate::setup::Benchmark;
+
+pub(crate) const BENCHMARKS: &[Benchmark] = &[
+    ("backfill", backfill::run),
+    ("gateway", gateway::run),
+    ("growth", growth::run),
+    ("planner", planner::run),
+    ("ranges", ranges::run),
+    ("small", small::run),
+];
