@@ -1,21 +1,58 @@
 #!/usr/bin/env bash
-# Builds the release artifacts: `deploy/dist.sh PROGRAM DIRECTORY` writes a tarball, a Debian package, a software
-# bill of materials (SBOM) and their checksums.
+# Builds the release artifacts: `deploy/dist.sh PROGRAM DIRECTORY` writes a tarball, a Debian package, a package
+# of debug symbols, a software bill of materials (SBOM) and their checksums. PROGRAM can be any of the three builds.
 set -euo pipefail
 program=$(realpath "$1")
 mkdir -p "$2"
 out=$(realpath "$2")
 cd "$(dirname "$0")/.."
 
-version=$("$program" --version | cut -d' ' -f2)
+# All builds are versions of one package, so changing the build is an upgrade or a downgrade, which stops no node.
+read -r _ version _ build < <("$program" --version)
+case $build in
+  '') features=() ;;
+  ledger) version+='~store+ledger' features=(--no-default-features --features ledger) ;;
+  store) version+='~store' features=(--no-default-features) ;;
+  *) echo "$program reports the unknown build '$build'" >&2; exit 1 ;;
+esac
+
 machine=$(uname -m)
-tree=$(mktemp -d)
-trap 'rm -rf "$tree"' EXIT
+architecture=$(dpkg --print-architecture)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+tree=$work/main
+
+# Builds a Debian package from a staged tree: `build_package NAME TREE CONTROL-TEMPLATE`.
+build_package() {
+  mkdir -p "$2/DEBIAN"
+  size=$(du -sk --exclude=DEBIAN "$2" | cut -f1)
+  sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" -e "s/@SIZE@/$size/" "$3" >"$2/DEBIAN/control"
+  chmod -R u=rwX,go=rX "$2"
+  dpkg-deb --root-owner-group --build "$2" "$out/$1_${version}_$architecture.deb" >/dev/null
+}
+
+# Debuggers, profilers and the program's own backtraces find the symbols by the program's build id.
+id=$(readelf --notes "$program" | sed -n 's/^ *Build ID: //p')
+test -n "$id" || { echo "$program has no build id; link it with --build-id" >&2; exit 1; }
+symbols=$work/debug/usr/lib/debug/.build-id/${id:0:2}/${id:2}.debug
+mkdir -p "$(dirname "$symbols")"
+objcopy --only-keep-debug --compress-debug-sections=zlib "$program" "$symbols"
+chmod a-x "$symbols"
+build_package wmall-store-dbgsym "$work/debug" deploy/debian/control-dbgsym
 
 # Stage the installed file tree.
 install -D -m 755 "$program" "$tree/usr/bin/wmall"
 strip --strip-unneeded "$tree/usr/bin/wmall"
-install -D -m 644 -t "$tree/usr/lib/systemd/system" deploy/systemd/*.service
+left_out=()
+for unit in deploy/systemd/*.service; do
+  role=$(sed -E 's/.*wmall-(.*)@.*/\1/' <<<"$unit")
+  # shellcheck disable=SC2086 # `evm-signer` runs the command `evm signer`.
+  if "$program" ${role/evm-/evm } --help >/dev/null 2>&1; then
+    install -D -m 644 -t "$tree/usr/lib/systemd/system" "$unit"
+  else
+    left_out+=("$role")
+  fi
+done
 install -D -m 644 deploy/systemd/wmall.sysusers "$tree/usr/lib/sysusers.d/wmall.conf"
 install -D -m 644 deploy/systemd/wmall.tmpfiles "$tree/usr/lib/tmpfiles.d/wmall.conf"
 install -D -m 644 -t "$tree/usr/share/doc/wmall-store/prometheus" deploy/prometheus/*.yml
@@ -37,14 +74,11 @@ tar -C "$tree" --owner=0 --group=0 --sort=name --transform "s,^\.,$name," -czf "
 install -D -m 644 deploy/debian/copyright "$tree/usr/share/doc/wmall-store/copyright"
 gzip -9nc CHANGELOG.md >"$tree/usr/share/doc/wmall-store/changelog.gz"
 install -D -m 755 -t "$tree/DEBIAN" deploy/debian/postinst deploy/debian/prerm deploy/debian/postrm
-size=$(du -sk --exclude=DEBIAN "$tree" | cut -f1)
-architecture=$(dpkg --print-architecture)
-sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" -e "s/@SIZE@/$size/" deploy/debian/control >"$tree/DEBIAN/control"
-chmod -R u=rwX,go=rX "$tree"
-dpkg-deb --root-owner-group --build "$tree" "$out/wmall-store_${version}_$architecture.deb" >/dev/null
+sed "s/@LEFT_OUT@/${left_out[*]}/" deploy/debian/preinst | install -m 755 /dev/stdin "$tree/DEBIAN/preinst"
+build_package wmall-store "$tree" deploy/debian/control
 
 # List the dependencies and their licences as CycloneDX (https://cyclonedx.org/docs/1.5/json/).
-cargo tree --locked --offline -p wmall-cli -e normal --prefix none --format '{p}|{l}' | sed 's/ (\*)$//' | grep -v '^wmall-' | sort -u \
+cargo tree --locked --offline -p wmall-cli "${features[@]}" -e normal --prefix none --format '{p}|{l}' | sed 's/ (\*)$//' | grep -v '^wmall-' | sort -u \
   | awk -F '[ |]' -v version="$version" '
     BEGIN {
       printf "{\"bomFormat\":\"CycloneDX\",\"specVersion\":\"1.5\",\"version\":1,"
@@ -57,5 +91,5 @@ cargo tree --locked --offline -p wmall-cli -e normal --prefix none --format '{p}
       printf "\"licenses\":[{\"expression\":\"%s\"}]}", licence
     }
     END { print "\n]}" }' >"$out/$name.cdx.json"
-(cd "$out" && sha256sum "$name.tar.gz" "$name.cdx.json" "wmall-store_${version}_$architecture.deb" >SHA256SUMS)
+(cd "$out" && sha256sum -- wmall* >SHA256SUMS)
 ls "$out"

@@ -72,7 +72,7 @@ says tarball and Debian package
 export DPKG_DEB_COMPRESSOR_LEVEL=0
 ./deploy/dist.sh "$program" "$work/out"
 (cd "$work/out" && sha256sum --quiet -c SHA256SUMS)
-package=$(echo "$work"/out/*.deb)
+package=$(echo "$work"/out/wmall-store_*.deb)
 # Rendering the hundreds of generated manual pages would take minutes.
 lintian --fail-on error --dont-check-part documentation/manual "$package"
 
@@ -97,6 +97,10 @@ mount -t proc proc "$root/proc"
 inside() { chroot "$root" "$@"; }
 inside dpkg -i /package.deb
 inside id wmall
+# The debug package has the symbols that the installed program lacks.
+dpkg-deb -x "$work"/out/wmall-store-dbgsym_*.deb "$work/debug"
+id=$(readelf --notes "$root/usr/bin/wmall" | sed -n 's/^ *Build ID: //p')
+nm "$work/debug/usr/lib/debug/.build-id/${id:0:2}/${id:2}.debug" | grep -cw main >/dev/null
 inside wmall cluster init --dir /tmp/net --metadata metadata-1=127.0.0.1:27500 >/dev/null
 inside cp -r /tmp/net/nodes/metadata-1 /var/lib/wmall/
 inside chown -R wmall:wmall /var/lib/wmall
@@ -113,6 +117,15 @@ dpkg-deb --root-owner-group -Znone -b "$work/next" "$root/next.deb" >/dev/null
 inside dpkg -i /next.deb >/dev/null
 inside dpkg -s wmall-store | grep -qx 'Version: 99.0.0'
 inside wmall --config /tmp/net/client.toml status >/dev/null
+# A build without validators is refused while one is enabled, and accepted afterwards.
+sed -i 's/^Version: .*/Version: 99.0.0~store/' "$work/next/DEBIAN/control"
+sed -i 's/^left_out=.*/left_out=validator/' "$work/next/DEBIAN/preinst"
+dpkg-deb --root-owner-group -Znone -b "$work/next" "$root/next.deb" >/dev/null
+inside systemctl --quiet enable wmall-validator@validator-1
+if inside dpkg -i /next.deb >"$work/refused" 2>&1; then echo "a validator's program was replaced" >&2; exit 1; fi
+grep -q 'cannot run wmall-validator@validator-1' "$work/refused"
+inside systemctl --quiet disable wmall-validator@validator-1
+inside dpkg -i /next.deb >/dev/null 2>&1
 kill $node
 wait $node
 inside dpkg --purge wmall-store

@@ -4,7 +4,10 @@ WORKDIR /source
 COPY . .
 # The commit that `wmall --version` shows; the build context has no .git directory.
 ARG WMALL_COMMIT
-RUN cargo build --locked --profile dist -p wmall-cli
+# The Cargo features: "business" for the whole program, "ledger", or "" for the store alone.
+ARG FEATURES=business
+RUN cargo build --locked --profile dist -p wmall-cli --no-default-features --features "$FEATURES" \
+    && strip --strip-debug target/dist/wmall
 
 FROM debian:bookworm-slim
 RUN groupadd --system --gid 7400 wmall \
