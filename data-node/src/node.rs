@@ -283,7 +283,7 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
 /// It first waits a few heartbeats, so that the leader learns of the failure. The disks' pieces then do not
 /// count until they have been rechecked after a restart.
 async fn wait_until_all_disks_fail(disks: &[Arc<DiskStore>]) {
-    const POLL_INTERVAL: Duration = Duration::from_millis(200);
+    const POLL_INTERVAL: Duration = Duration::from_secs(1);
     const FAILURE_REPORT_WAIT: Duration = Duration::from_secs(4);
 
     let mut ticks = tokio::time::interval(POLL_INTERVAL);

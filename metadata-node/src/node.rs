@@ -310,13 +310,12 @@ async fn poll_until_some<T>(check: impl Fn() -> Option<T>) -> T {
 
 /// Waits until Raft stops unexpectedly and returns the reason.
 async fn wait_for_raft_failure(raft: &Raft) -> String {
-    let mut metrics = raft.metrics();
-    loop {
-        if let Err(fatal) = &metrics.borrow_and_update().running_state {
-            return fatal.to_string();
-        }
-        if metrics.changed().await.is_err() {
-            return "the Raft task exited".into();
-        }
+    // The full metrics change with every heartbeat and commit. Both channels close when Raft stops.
+    let mut server_metrics = raft.server_metrics();
+    while server_metrics.changed().await.is_ok() {}
+
+    match &raft.metrics().borrow().running_state {
+        Err(fatal) => fatal.to_string(),
+        Ok(()) => "the Raft task exited".into(),
     }
 }

@@ -19,7 +19,6 @@ const ALPN: &[u8] = b"wmall-chain/1";
 pub(super) const SERVER_NAME: &str = "validator";
 /// Idle timeout, after which a connection counts as dead.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of concurrent request streams that a peer may open on one connection.
 const MAX_REQUEST_STREAMS: u32 = 16;
 
@@ -75,7 +74,6 @@ pub(super) fn transport_config(send: u32, receive: u32) -> TransportConfig {
         .send_window(u64::from(send))
         .stream_receive_window(VarInt::from_u32(receive))
         .datagram_receive_buffer_size(None)
-        .keep_alive_interval(Some(KEEP_ALIVE_INTERVAL))
         .max_idle_timeout(IdleTimeout::try_from(IDLE_TIMEOUT).ok());
     config
 }

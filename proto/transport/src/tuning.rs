@@ -41,11 +41,10 @@ const NETWORK_MTU_BOUND: u16 = 6_500;
 const LOOPBACK_INITIAL_WINDOW_BYTES: u64 = 1 << 20;
 /// Time without any packet from the peer after which a connection is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
-/// Keep-alive interval for connections to other machines. It can be longer than `KEEP_ALIVE_INTERVAL`,
+/// Time without any packet after which a connection sends a keep-alive. It can be over half of `IDLE_TIMEOUT`,
 /// because sending a keep-alive restarts the sender's idle timer. A lost keep-alive therefore still
 /// has all of `IDLE_TIMEOUT` to be retransmitted.
-const REMOTE_KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(2500);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(2500);
 /// The round-trip time that is assumed until it has been measured. A lost handshake packet is
 /// retransmitted after three times this value.
 const INITIAL_ROUND_TRIP: Duration = Duration::from_millis(120);
@@ -94,20 +93,21 @@ pub(crate) fn transport_config_for_peer(
         .max_concurrent_bidi_streams(VarInt::from_u32(MAX_STREAMS))
         .max_concurrent_uni_streams(VarInt::from_u32(0))
         .datagram_receive_buffer_size(None)
-        .keep_alive_interval(Some(KEEP_ALIVE_INTERVAL))
         .max_idle_timeout(IdleTimeout::try_from(IDLE_TIMEOUT).ok());
 
-    set_mtu_and_congestion_control(&mut config, peer, small_buffers);
+    set_path_settings(&mut config, peer, small_buffers);
     Arc::new(config)
 }
 
-/// Sets the MTU and the congestion control for the path to `peer`. `buffer_bytes` is the smaller of
+/// Sets the MTU, the congestion control and the keep-alives for the path to `peer`. `buffer_bytes` is the smaller of
 /// the socket's send and receive buffer sizes.
 pub fn tune_path(config: &mut TransportConfig, peer: IpAddr, buffer_bytes: usize) {
-    set_mtu_and_congestion_control(config, peer, buffer_bytes < MIN_ADEQUATE_BUFFER_BYTES);
+    set_path_settings(config, peer, buffer_bytes < MIN_ADEQUATE_BUFFER_BYTES);
 }
 
-fn set_mtu_and_congestion_control(config: &mut TransportConfig, peer: IpAddr, small_buffers: bool) {
+fn set_path_settings(config: &mut TransportConfig, peer: IpAddr, small_buffers: bool) {
+    config.keep_alive_interval(Some(KEEP_ALIVE_INTERVAL));
+
     if peer.to_canonical().is_loopback() {
         let mut cubic = CubicConfig::default();
         cubic.initial_window(LOOPBACK_INITIAL_WINDOW_BYTES);
@@ -125,7 +125,6 @@ fn set_mtu_and_congestion_control(config: &mut TransportConfig, peer: IpAddr, sm
             .initial_mtu(1200)
             .mtu_discovery_config(Some(discovery))
             .initial_rtt(INITIAL_ROUND_TRIP)
-            .keep_alive_interval(Some(REMOTE_KEEP_ALIVE_INTERVAL))
             // Streams take turns, so that each makes progress and none waits behind a large one.
             .send_fairness(true)
             .congestion_controller_factory(Arc::new(crate::congestion::BoundedCubicFactory));

@@ -26,7 +26,7 @@ struct BufferLimits {
     flush_bytes: usize,
     /// Buffered bytes, including those being flushed, at which writers block.
     max_bytes: usize,
-    /// Interval between flushes.
+    /// The longest time that a change stays in the buffer.
     flush_interval: Duration,
 }
 
@@ -149,7 +149,12 @@ impl<S: OnDisk> SharedBuffer<S> {
     fn run_flush_loop(&self) {
         loop {
             let closed = {
-                let signal = self.lock_flush_status();
+                // The interval starts with the first change, so that an idle node does not wake up.
+                let is_empty =
+                    |s: &mut FlushStatus| !s.closed && self.read_tables().active.is_empty();
+                let signal = self.changed.wait_while(self.lock_flush_status(), is_empty);
+                let signal = signal.unwrap_or_else(PoisonError::into_inner);
+
                 let idle = |s: &mut FlushStatus| {
                     !s.closed && self.read_tables().bytes < self.bounds.flush_bytes
                 };
@@ -300,11 +305,12 @@ impl<S: OnDisk> Store for Buffered<S> {
         self.wait_for_buffer_space()?;
 
         let mut tables = self.shared.write_tables();
+        let was_empty = tables.active.is_empty();
         tables.add(changes);
         let should_flush = tables.bytes >= self.shared.bounds.flush_bytes;
         drop(tables);
 
-        if should_flush {
+        if was_empty || should_flush {
             // Take the lock briefly, so that the flush thread cannot miss the notification.
             // Afterwards that thread either sees the newly buffered bytes or is already waiting.
             drop(self.shared.lock_flush_status());
