@@ -6,15 +6,15 @@
 set -euo pipefail
 program=$(realpath "$2")
 cd "$(dirname "$0")/../.."
-repository=$PWD
 superseded=$(grep -vE '^(#|$)' tests/releases/superseded.txt | paste -sd'|')
 
 release=$(./tests/older.sh "$1")
 test -n "$release" || exit 1
+# The release's tests run the release before it, and find it in the cache.
+./tests/older.sh "$(git show "$1:Makefile" | sed -n 's/^LAST *:= //p')" >/dev/null
 cd "$release/source"
 make tool-cache sdk-tools
 
-# The release's tests build the releases before it from this history.
-export GIT_DIR=$repository/.git WMALL_BIN=$program
+export WMALL_BIN=$program
 "${CARGO:-cargo}" nextest run --workspace --test cluster --profile all --run-ignored all \
   -E "test(/${3:-.}/) - test(/^($superseded)\$/)"

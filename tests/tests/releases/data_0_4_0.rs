@@ -33,28 +33,31 @@ fn read_mirrored_versions_and_lifecycle_text(cluster: &Cluster) {
     cluster.run(&["capacity", "history"]);
 }
 
-fn read_currencies_and_settle_the_payout(cluster: &Cluster) {
+fn read_currencies_and_the_foreign_reserve(cluster: &Cluster) {
     let currencies = cluster.run(&["currency", "show"]);
     assert_contains(&currencies, "CNY");
     assert_contains(&currencies, "5.174");
 
-    let bank = saved_user(cluster, "straits");
-    let withdrawals = || cluster.run(&["reserve", "withdrawals", &bank.key]);
-    assert_contains(&withdrawals(), "100.0000 SGD for 522.6000 POINT");
-
-    bank.send_and_wait(cluster, &split_args("reserve pay 1"));
-    assert!(!withdrawals().contains("SGD"));
+    let reserve = cluster.run_json(&["reserve", "show"]);
+    assert_contains(&reserve.to_string(), r#""held":"10000000""#);
 }
 
 fn read_the_refund_and_use_the_manager(cluster: &Cluster) {
     let traveller = saved_user(cluster, "traveller");
     let recorded: Value = saved_text(cluster, "traveller.json").parse().unwrap();
+    let recorded = recorded["holdings"][0]["balance"].as_u64().unwrap();
     let statement =
         cluster.run_json(&["chain", "statement", &traveller.address, "--asset", "POINT"]);
-    assert_eq!(statement["balance"], recorded["holdings"][0]["balance"]);
+    assert_contains(&statement.to_string(), &format!(r#""balance":{recorded}"#));
+
+    // The withdrawal holds 522.6 POINT and its fee until it expires, which depends on the day of the test.
+    let bank = saved_user(cluster, "straits");
+    let withdrawals = cluster.run(&["reserve", "withdrawals", &bank.key]);
+    let is_open = withdrawals.contains("100.0000 SGD for 522.6000 POINT");
+    let returned = if is_open { 0 } else { 5_226_000 + 5226 };
     assert_eq!(
-        statement["balance"],
-        traveller.balance(cluster, POINT_ASSET_ID)
+        traveller.balance(cluster, POINT_ASSET_ID),
+        recorded + returned
     );
 
     let award = format!(
@@ -127,7 +130,7 @@ fn cluster_is_read_upgraded_extended_and_restored() {
     sign_with_protected_key(cluster, "encrypted");
     read_and_extend_0_3_0_data(cluster);
     read_mirrored_versions_and_lifecycle_text(cluster);
-    read_currencies_and_settle_the_payout(cluster);
+    read_currencies_and_the_foreign_reserve(cluster);
     read_the_refund_and_use_the_manager(cluster);
     assert_stop_and_freeze_hold(cluster);
 
