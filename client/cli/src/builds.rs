@@ -75,17 +75,15 @@ impl Feature {
     /// Returns the error of a build that lacks the feature, which `what` needs.
     pub(crate) fn missing(self, what: &str) -> Failure {
         let (name, builds) = match self {
-            Self::Ledger => (
-                "ledger",
-                "the default build (package wmall-store), or the build `ledger` (package wmall-store-ledger)",
-            ),
-            Self::Business => ("business", "the default build (package wmall-store)"),
+            Self::Ledger => ("ledger", "the default build or the build `ledger`"),
+            Self::Business => ("business", "the default build"),
         };
 
         let reason =
             format!("{what} needs the feature `{name}`, which this build of wmall leaves out");
-        Failure::new("not_in_build", reason, EXIT_USAGE)
-            .hint(format!("install {builds}; see docs/guides/install.md"))
+        Failure::new("not_in_build", reason, EXIT_USAGE).hint(format!(
+            "install {builds}; see \"Choose a build\" in docs/guides/install.md"
+        ))
     }
 }
 

@@ -43,6 +43,13 @@ fn dispatch(context: &Context, command: Command) -> CommandFuture<'_> {
             of_ledger,
             of_business,
         } => {
+            // Without the option `--mailbox`, nothing reads its variable.
+            if !cfg!(feature = "business") && std::env::var_os("WMALL_MAILBOX").is_some() {
+                eprintln!(
+                    "warning: the mailbox in WMALL_MAILBOX is not checked; only the default build checks it"
+                );
+            }
+
             let of_areas = async move {
                 [
                     Store::health_findings(of_store).await,

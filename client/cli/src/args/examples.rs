@@ -159,7 +159,7 @@ const EXAMPLES: &[&str] = &[
     "wmall --config validator.toml validator show-config",
     "wmall --config validator.toml validator snapshot",
     "wmall --config validator.toml validator resume --height 5120",
-    "wmall devnet up --dir net --data 6 --validators 4 --detach",
+    "wmall devnet up --dir net --data 6 --gateway --detach",
     "wmall devnet kill data-1 --dir net",
     "wmall devnet stop data-1 --dir net",
     "wmall devnet start data-1 --dir net",

@@ -96,6 +96,13 @@ pub(super) const ERROR_CODES: &[(&str, &str)] = &[
     ),
 ];
 
+/// Only `chain status` works without a store, but not every build has it.
+const VALIDATORS_HINT: &str = if cfg!(feature = "ledger") {
+    "`wmall chain status` shows which validators respond"
+} else {
+    "`wmall status` shows which validators respond"
+};
+
 impl Failure {
     /// Creates an error for a directory or file that was written by the first release.
     pub(crate) fn obsolete_data_format(path: &Path) -> Self {
@@ -202,7 +209,7 @@ impl From<ChainError> for Failure {
                 .hint("ingest the file again when nothing is writing to it"),
             ChainError::Unreachable(_) => {
                 Self::new(ErrorCode::Unreachable.as_str(), why, EXIT_UNREACHABLE)
-                    .hint("`wmall chain status` shows which validators respond")
+                    .hint(VALIDATORS_HINT)
             }
             ChainError::Timeout { .. } => Self::still_running(why).hint(
                 "check the transaction with `wmall chain tx ID`, or allow more time with --timeout",

@@ -151,7 +151,8 @@ async fn check_quorum_without_validators(
         ));
     }
 
-    let hint = "wait until the other validators are active (`wmall chain status`), or stop fewer at a time";
+    let hint =
+        "wait until the other validators are active (`wmall status`), or stop fewer at a time";
     harm_of_stop(&validators.statuses, &names).map_or(Ok(()), |harm| {
         Err(Failure::refused_as_unsafe(harm).hint(hint))
     })
