@@ -17,7 +17,7 @@ FEATURES_default := --features business
 FEATURES_ledger  := --no-default-features --features ledger
 FEATURES_store   := --no-default-features
 # The store's benchmarks run the ordinary build of the store. The others enable the hooks for fault injection, so their
-# build stays out of target/release. BENCH_PROFILE=profiling adds line numbers.
+# build stays out of target/release. BENCH_PROFILE=profiling adds symbols.
 BENCH   ?= small
 BENCH_PROFILE ?= release
 IS_STORE_BENCH = $(wildcard benches/src/store/$(BENCH).rs)
@@ -255,8 +255,9 @@ soak-release: export PATTERN := $(value T)
 soak-release: program
 	./tests/releases/scenarios.sh $(LAST) $(BIN) "$$PATTERN"
 soak-builds:
-	$(CARGO) build -p wmall-cli $(FEATURES_store) --target-dir $(TARGET)/store
-	$(CARGO) build -p wmall-cli $(FEATURES_ledger) --target-dir $(TARGET)/ledger
+	@# Without `-p`, the dependencies keep the features of the tests, and are not compiled again.
+	$(CARGO) build --bin wmall --no-default-features --target-dir $(TARGET)/store
+	$(CARGO) build --bin wmall --no-default-features --features wmall-cli/ledger --target-dir $(TARGET)/ledger
 	./tests/builds.sh $(TARGET)/store/debug/wmall $(TARGET)/ledger/debug/wmall
 soak-benches:
 	$(CARGO) build --bin wmall --bin wmall-benches

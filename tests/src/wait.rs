@@ -17,7 +17,7 @@ pub(crate) fn poll(limit: Duration, condition: &mut dyn FnMut() -> bool) -> bool
         // Checking the condition may start processes, which is costly. Pause longer the longer the
         // wait has lasted, or the longer the last check took.
         let pause = (start.elapsed() / 10).max(attempt.elapsed());
-        std::thread::sleep(pause.clamp(Duration::from_millis(50), Duration::from_millis(250)));
+        std::thread::sleep(pause.clamp(Duration::from_millis(50), Duration::from_secs(1)));
     }
 }
 

@@ -26,23 +26,14 @@ fn run_client_load(cluster: &Cluster, client: u64, stop: &AtomicBool) -> StoredF
 #[ignore = "test-all"]
 fn drain_and_reweight_under_load_fail_no_client() {
     // Pieces uploaded to a slot that has since moved are kept until their upload is too old to commit.
-    let options = [
-        "--metadata",
-        "1",
-        "--data",
-        "5",
-        "--upload-grace",
-        "15s",
-        "--pgs",
-        "256",
-    ];
+    let options = ["--metadata", "1", "--data", "5", "--upload-grace", "15s"];
     let cluster = Cluster::up_with(&options);
     let mut files = cluster.put_files(1..7, 2 << 20, &["--chunk-size", "256K"]);
     cluster.wait_status("everything is stable", WAIT_TIMEOUT, all_stable);
 
     let dry = cluster.run_json(&["node", "drain", "data-4", "--dry-run"]);
     assert!(
-        dry["slots"].as_u64().unwrap() > 125 && dry["stuck"] == 0 && dry["draining"] == false,
+        dry["slots"].as_u64().unwrap() > 31 && dry["stuck"] == 0 && dry["draining"] == false,
         "{dry}"
     );
 
@@ -86,7 +77,7 @@ fn drain_and_reweight_under_load_fail_no_client() {
     cluster.control_node("start", "data-4", &[]);
     cluster.run(&["node", "undrain", "data-4"]);
     cluster.wait_status("it is used again", WAIT_TIMEOUT, |s| {
-        slot_count(s, "data-4") > 125 && all_stable(s)
+        slot_count(s, "data-4") > 31 && all_stable(s)
     });
 }
 
