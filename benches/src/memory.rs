@@ -17,11 +17,6 @@ pub(crate) fn resident_bytes(pid: u32) -> Result<u64> {
     status_field_bytes(pid, "VmRSS:")
 }
 
-/// Resets this process's peak memory to its current resident memory.
-pub(crate) fn reset_peak() -> Result<()> {
-    std::fs::write("/proc/self/clear_refs", "5").context("cannot reset the peak memory")
-}
-
 fn status_field_bytes(pid: u32, name: &str) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     let line = status

@@ -89,8 +89,6 @@ pub(crate) struct UpdateCost {
     pub(crate) written: f64,
     /// Resident memory of the process after the last change, in bytes.
     pub(crate) memory: u64,
-    /// Size of the database in bytes.
-    pub(crate) disk: u64,
     /// Time to reopen the database and read the state root.
     pub(crate) restart: Duration,
 }
@@ -103,16 +101,6 @@ fn process_written_bytes() -> Result<f64> {
         .find_map(|line| line.strip_prefix("wchar: "))
         .context("/proc/self/io has no wchar line")?
         .parse()?)
-}
-
-fn size_of_directory(directory: &Path) -> Result<u64> {
-    let size = |entry: std::fs::DirEntry| match entry.metadata()? {
-        found if found.is_dir() => size_of_directory(&entry.path()),
-        found => Ok(found.len()),
-    };
-    std::fs::read_dir(directory)?
-        .map(|entry| size(entry?))
-        .sum()
 }
 
 /// Fills a state with `leaves` keys, and measures updates of it.
@@ -162,7 +150,6 @@ pub(crate) fn measure_updates(
 
     let root = update(&disk, &Writes::new())?.root;
     drop(disk);
-    let size = size_of_directory(directory)?;
     let started = Instant::now();
     let disk = DiskPages(Buffered::write_back(LsmStore::open(directory)?));
     ensure!(
@@ -175,7 +162,6 @@ pub(crate) fn measure_updates(
         bytes: bytes as f64 / count,
         written,
         memory,
-        disk: size,
         restart: started.elapsed(),
     })
 }
@@ -241,7 +227,6 @@ pub(crate) fn run(setup: &Setup, report: &mut Report) -> Result<()> {
         written,
         memory,
         restart,
-        ..
     } = measure_updates(&directory.join("state"), leaves, uniform_state_key)?;
     let of_account = measure_updates(&directory.join("accounts"), leaves, key_of_account)?.micros;
 

@@ -272,34 +272,6 @@ fn verify_batch(
     holds
 }
 
-/// Parses valid claims, and returns a function that only runs the library's batch verification on
-/// them. Benchmarks use it as a baseline.
-#[doc(hidden)]
-pub fn baseline_batch_verifier(claims: &[RangeClaim]) -> impl Fn() -> bool {
-    let statements: Vec<_> = claims
-        .iter()
-        .filter_map(|claim| range_statement(&claim.commitments))
-        .collect();
-    let proofs: Vec<_> = claims
-        .iter()
-        .filter_map(|claim| RistrettoRangeProof::from_bytes(&claim.proof).ok())
-        .collect();
-
-    move || {
-        let mut transcripts: Vec<_> = claims
-            .iter()
-            .map(|claim| range_proof_transcript(&claim.binding))
-            .collect();
-        RistrettoRangeProof::verify_batch(
-            &mut transcripts,
-            &statements,
-            &proofs,
-            VerifyAction::VerifyOnly,
-        )
-        .is_ok()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -49,7 +49,7 @@ pub fn run_node(node: NodeConfig, shutdown: Shutdown) -> Running<RunError> {
     Box::pin(run_on_disks(node, disks, shutdown, oneshot::channel().0))
 }
 
-/// Runs a validator with its logs on the given `disks`. Tests and benchmarks receive its components through
+/// Runs a validator with its logs on the given `disks`. Tests receive its components through
 /// `parts_sender`.
 pub(crate) async fn run_on_disks(
     node: NodeConfig,
