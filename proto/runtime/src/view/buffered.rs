@@ -525,6 +525,29 @@ mod tests {
         assert_eq!(buffered.scan(b"", None, 3000).unwrap().len(), 2000);
     }
 
+    #[test]
+    fn small_change_reaches_the_engine_after_an_idle_time() {
+        let directory = tempfile::tempdir().unwrap();
+        let engine = LsmStore::create_anew(&directory.path().join("view")).unwrap();
+        let limits = BufferLimits {
+            flush_interval: Duration::from_millis(5),
+            ..DEFAULT_BUFFER_LIMITS
+        };
+        let buffered = Buffered::with_limits(engine, limits);
+
+        for key in 0..5u8 {
+            std::thread::sleep(4 * limits.flush_interval);
+            let change = [(vec![key], Some(vec![1]))];
+            buffered.apply_owned(change.into()).unwrap();
+
+            let started = std::time::Instant::now();
+            while buffered.shared.engine.get(&[key]).unwrap().is_none() {
+                assert!(started.elapsed() < Duration::from_secs(20), "no flush");
+                std::thread::sleep(limits.flush_interval);
+            }
+        }
+    }
+
     /// Applies the same random operations to a buffered view and an in-memory store, flushing at random
     /// points.
     fn compare_with_memory<S: OnDisk>() {
