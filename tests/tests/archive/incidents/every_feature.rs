@@ -99,10 +99,18 @@ impl FullDeployment {
     fn rebuild_metadata(&self, options: &str) {
         self.net
             .control_nodes_concurrently("stop", &self.net.metadata_nodes);
-        self.run(&format!(
+
+        // If the cluster map was changing at the stop, each data node can have another version. The guide
+        // then has the operator choose one.
+        let rebuild = format!(
             "meta rebuild metadata.snap --data data-1={}{options}",
             self.net.cluster.address("data-1")
-        ));
+        );
+        if let Err(error) = self.try_run(&rebuild) {
+            assert!(error.contains("--map-of"), "{error}");
+            self.run(&format!("{rebuild} --map-of data-2"));
+        }
+
         self.net.restore_metadata();
         self.wait_stable();
     }
