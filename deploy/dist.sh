@@ -34,6 +34,8 @@ build_package() {
 # Debuggers, profilers and the program's own backtraces find the symbols by the program's build id.
 id=$(readelf --notes "$program" | sed -n 's/^ *Build ID: //p')
 test -n "$id" || { echo "$program has no build id; link it with --build-id" >&2; exit 1; }
+readelf --sections "$program" | grep -c debug_line >/dev/null \
+  || echo "warning: $program has no line numbers for the debug package; \`make dist\` builds one that has them" >&2
 symbols=$work/debug/usr/lib/debug/.build-id/${id:0:2}/${id:2}.debug
 mkdir -p "$(dirname "$symbols")"
 objcopy --only-keep-debug --compress-debug-sections=zlib "$program" "$symbols"

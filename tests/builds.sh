@@ -24,6 +24,7 @@ fails() {
 fails 2 'not_in_build.*feature .ledger' "$store" chain status
 fails 2 'not_in_build.*feature .ledger' "$store" help validator
 fails 2 'not_in_build.*feature .ledger' "$store" devnet up --dir "$work/net" --validators 4
+fails 2 'not_in_build.*feature .ledger' "$store" devnet up --dir "$work/net" --merchants 2
 fails 2 '"code":"not_in_build"' "$store" -o json node rewards
 fails 2 'not_in_build.*feature .business' "$ledger" points ls
 fails 2 'not_in_build.*feature .business' "$ledger" health --mailbox=http://localhost
@@ -32,6 +33,7 @@ test ! -e "$work/net"
 
 # The store alone still guards the chain that it archives.
 "$ledger" devnet up --dir "$work/net" --validators 4 --detach
+grep -q 'starting.*program=.*) ledger' "$work/net/logs/data-1.log"
 "$store" status | grep -c 'validator-4 *active' >/dev/null
 "$store" devnet kill validator-4 --dir "$work/net"
 fails 3 VALIDATORS_SILENT "$store" health

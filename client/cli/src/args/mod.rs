@@ -19,7 +19,7 @@ use crate::format::Format;
 
 pub(crate) use self::lazy::LazySubcommands;
 
-const VERSION: &str = concat!(
+pub(crate) const VERSION: &str = concat!(
     env!("CARGO_PKG_VERSION"),
     " (",
     env!("WMALL_BUILD_COMMIT"),

@@ -194,10 +194,9 @@ impl From<ChainError> for Failure {
                 Mark::UNCONFIRMED.strip(&why),
                 EXIT_FAILED,
             )
-            .hint(
-                "too few validators confirmed this; list more validators under `[chain]`, or see \
-                     `wmall chain status`",
-            ),
+            .hint(format!(
+                "too few validators confirmed this; list more validators under `[chain]`; {VALIDATORS_HINT}"
+            )),
             ChainError::NotProven(why) if error.is_fork() => {
                 Self::new("forked", why, EXIT_HEALTH_ERROR)
                     .hint("see CHAIN_FORKED in docs/runbook.md")

@@ -110,7 +110,7 @@ pub(crate) async fn run_validator_command(
             ))
         }
         RoleCommand::Run { exit_with_parent } => {
-            wmall_runtime::logging::init_node(
+            role::start_logging(
                 &config.raw.log,
                 &config.raw.traces,
                 "validator",

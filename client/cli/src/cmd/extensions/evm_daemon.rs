@@ -134,7 +134,7 @@ pub(super) async fn run(context: &Context, role: Role, command: RoleCommand<Init
             let file = context.node_config_path()?;
             let config = Config::load(file)?;
 
-            wmall_runtime::logging::init_node(
+            role::start_logging(
                 &config.log,
                 &Default::default(),
                 role.name(),

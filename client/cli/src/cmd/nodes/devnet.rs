@@ -233,8 +233,9 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
                 detach,
             };
 
-            if options.validators > 0 {
-                Feature::Ledger.require("a devnet with validators")?;
+            let has_business = merchants > 0 || equity || settlement_period.is_some();
+            if options.validators > 0 || channels > 0 || has_business {
+                Feature::Ledger.require("a devnet with a chain")?;
             }
             if explorer {
                 Feature::Business.require("a devnet with an explorer")?;

@@ -97,12 +97,7 @@ pub(crate) async fn run_gateway_command(
         RoleCommand::Run { exit_with_parent } => {
             let file = context.node_config_path()?;
             let config = ConfigFile::load(file)?;
-            wmall_runtime::logging::init_node(
-                &config.log,
-                &config.traces,
-                "gateway",
-                config.name.as_str(),
-            );
+            role::start_logging(&config.log, &config.traces, "gateway", config.name.as_str());
             role::reload_on_hangup(file, config.clone(), ConfigFile::load)?;
 
             wmall_gateway::run_file(config, role::install_shutdown_handlers(exit_with_parent)?)

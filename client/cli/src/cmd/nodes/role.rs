@@ -5,6 +5,7 @@ use std::path::Path;
 use clap::Subcommand;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use wmall_runtime::logging::{self, LogConfig, TracesConfig};
 use wmall_runtime::{ConfigError, Shutdown};
 
 use super::join::{self, DataJoinArgs, MetadataJoinArgs};
@@ -34,6 +35,12 @@ impl<J: clap::Args> RoleCommand<J> {
     pub(crate) fn is_run(&self) -> bool {
         matches!(self, Self::Run { .. })
     }
+}
+
+/// Sets up a node's log. Its first line says which commit and which of the three builds the node runs.
+pub(crate) fn start_logging(log: &LogConfig, traces: &TracesConfig, role: &str, name: &str) {
+    logging::init_node(log, traces, role, name);
+    tracing::info!(program = crate::args::VERSION, "starting");
 }
 
 /// Returns a shutdown token that is triggered by a termination signal and, with `exit_with_parent`, by the
@@ -99,7 +106,7 @@ pub(crate) async fn run_metadata_node_command(
         }
         RoleCommand::Run { exit_with_parent } => {
             let config = node_config::load_metadata_node_config(file)?;
-            wmall_runtime::logging::init_node(
+            start_logging(
                 &config.raw.log,
                 &config.raw.traces,
                 "metadata-node",
@@ -147,7 +154,7 @@ pub(crate) async fn run_data_node_command(
         }
         RoleCommand::Run { exit_with_parent } => {
             let config = node_config::load_data_node_config(file)?;
-            wmall_runtime::logging::init_node(
+            start_logging(
                 &config.raw.log,
                 &config.raw.traces,
                 "data-node",
