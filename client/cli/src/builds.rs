@@ -1,6 +1,15 @@
-//! The Cargo features of the program, and the error for a command that this build leaves out.
+//! The version and Cargo features of the program, and the error for a command that this build leaves out.
 
 use crate::exit::{EXIT_USAGE, Failure, Outcome};
+
+/// The release, the commit and the name of a smaller build.
+pub(crate) const VERSION: &str = concat!(
+    env!("CARGO_PKG_VERSION"),
+    " (",
+    env!("WMALL_BUILD_COMMIT"),
+    ")",
+    env!("WMALL_BUILD_SUFFIX")
+);
 
 /// A Cargo feature of the program. `business` includes `ledger`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -19,13 +19,6 @@ use crate::format::Format;
 
 pub(crate) use self::lazy::LazySubcommands;
 
-pub(crate) const VERSION: &str = concat!(
-    env!("CARGO_PKG_VERSION"),
-    " (",
-    env!("WMALL_BUILD_COMMIT"),
-    ")",
-    env!("WMALL_BUILD_SUFFIX")
-);
 const GLOBAL_OPTIONS_HEADING: &str = "Global options";
 
 /// Parses this process's command line. Exits the process if it is invalid or asks for help.
@@ -154,7 +147,7 @@ fn allow_values_starting_with_hyphen(command: clap::Command) -> clap::Command {
 
 /// A replicated, content-addressed storage cluster and a BFT ledger that archives its blocks in it.
 #[derive(Debug, Parser)]
-#[command(name = "wmall", version = VERSION, propagate_version = true, arg_required_else_help = true)]
+#[command(name = "wmall", version = crate::builds::VERSION, propagate_version = true, arg_required_else_help = true)]
 pub(crate) struct Args {
     /// Configuration file of the client or, for commands that run or set up a node, of that node. [default
     /// for clients: ~/.config/wmall/client.toml]
