@@ -33,7 +33,7 @@ test ! -e "$work/net"
 
 # The store alone still guards the chain that it archives.
 "$ledger" devnet up --dir "$work/net" --validators 4 --detach
-grep -q 'starting.*program=.*) ledger' "$work/net/logs/data-1.log"
+grep -q 'starting.*build=.ledger' "$work/net/logs/data-1.log"
 "$store" status | grep -c 'validator-4 *active' >/dev/null
 "$store" devnet kill validator-4 --dir "$work/net"
 fails 3 VALIDATORS_SILENT "$store" health

@@ -45,11 +45,12 @@ fn main() {
         commit.as_deref().unwrap_or("unknown")
     );
 
-    // deploy/dist.sh names a package after this word.
-    let suffix = match (cfg!(feature = "ledger"), cfg!(feature = "business")) {
-        (_, true) => "",
-        (true, false) => " ledger",
-        (false, false) => " store",
+    // deploy/dist.sh names a package after the suffix of `wmall --version`.
+    let (name, suffix) = match (cfg!(feature = "ledger"), cfg!(feature = "business")) {
+        (_, true) => ("default", ""),
+        (true, false) => ("ledger", " ledger"),
+        (false, false) => ("store", " store"),
     };
+    println!("cargo::rustc-env=WMALL_BUILD_NAME={name}");
     println!("cargo::rustc-env=WMALL_BUILD_SUFFIX={suffix}");
 }

@@ -177,9 +177,8 @@ impl S3Client {
             .map(|(name, value)| format!("{name}: {value}\r\n"))
             .collect();
         let mut stream = TcpStream::connect(&self.address).unwrap();
-        // Longer than the gateway's own limits, which add up when two downloads take turns at a damaged chunk.
         stream
-            .set_read_timeout(Some(Duration::from_secs(120)))
+            .set_read_timeout(Some(Duration::from_secs(60)))
             .unwrap();
         // HTTP/1.0 avoids chunked encoding. The write may fail, because the gateway rejects some requests early.
         let _ = stream.write_all(format!("{request} HTTP/1.0\r\n{lines}\r\n").as_bytes());

@@ -1,5 +1,7 @@
 //! The version and Cargo features of the program, and the error for a command that this build leaves out.
 
+use wmall_runtime::program::Program;
+
 use crate::exit::{EXIT_USAGE, Failure, Outcome};
 
 /// The release, the commit and the name of a smaller build.
@@ -10,6 +12,11 @@ pub(crate) const VERSION: &str = concat!(
     ")",
     env!("WMALL_BUILD_SUFFIX")
 );
+
+pub(crate) const PROGRAM: Program = Program {
+    commit: env!("WMALL_BUILD_COMMIT"),
+    build: env!("WMALL_BUILD_NAME"),
+};
 
 /// A Cargo feature of the program. `business` includes `ledger`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

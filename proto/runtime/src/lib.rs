@@ -18,6 +18,8 @@ pub mod memory;
 pub mod metrics;
 pub mod ops;
 pub mod ports;
+#[doc(hidden)]
+pub mod program;
 pub mod reload;
 pub mod report;
 pub mod shutdown;

@@ -12,6 +12,7 @@ use prometheus::{
 };
 use wmall_proto::Release;
 
+use crate::program::Program;
 use crate::timed_disk::{self, LATENCY_BUCKETS};
 
 /// A metric could not be registered, because its name is malformed or already in use.
@@ -37,13 +38,15 @@ impl Metrics {
         let build = IntGaugeVec::new(
             Opts::new(
                 name,
-                "Always 1. The labels give the role and version of the process.",
+                "Always 1. The labels give the role, version, commit and build of the process.",
             ),
-            &["role", "version"],
+            &["role", "version", "commit", "build"],
         );
         let build = metrics.register(name, build)?;
+        let program = Program::current();
+        let version = env!("CARGO_PKG_VERSION");
         build
-            .with_label_values(&[role, env!("CARGO_PKG_VERSION")])
+            .with_label_values(&[role, version, program.commit, program.build])
             .set(1);
 
         let Release {

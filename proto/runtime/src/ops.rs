@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bounded::Bounded;
 use crate::metrics::Metrics;
+use crate::program::Program;
 use crate::shutdown::Shutdown;
 use crate::tls::{Tls, TlsFiles};
 
@@ -298,11 +299,15 @@ async fn metrics_text(State(telemetry): State<Arc<Telemetry>>) -> Response {
 }
 
 async fn version(State(telemetry): State<Arc<Telemetry>>) -> Response {
-    let text = format!(
-        "{{\"role\":\"{}\",\"version\":\"{}\",\"protocol\":{}}}\n",
-        telemetry.ops.role(),
-        env!("CARGO_PKG_VERSION"),
-        wmall_proto::PROTOCOL_VERSION
-    );
+    let program = Program::current();
+    let fields = serde_json::json!({
+        "role": telemetry.ops.role(),
+        "version": env!("CARGO_PKG_VERSION"),
+        "protocol": wmall_proto::PROTOCOL_VERSION,
+        "commit": program.commit,
+        "build": program.build,
+    });
+
+    let text = format!("{fields}\n");
     ([(header::CONTENT_TYPE, "application/json")], text).into_response()
 }

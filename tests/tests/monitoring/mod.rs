@@ -60,6 +60,10 @@ fn check_metrics(cluster: &Cluster) {
             .collect();
         assert!(missing.is_empty(), "{node} has no {missing:?}");
 
+        assert!(text.contains(r#"wmall_build_info{build="default",commit=""#));
+        let version = http_get(&cluster.ops_address(&node), "/version").unwrap();
+        assert!(version.contains(r#""build":"default""#), "{version}");
+
         let mut check = Command::new("promtool")
             .args(["check", "metrics"])
             .stdin(Stdio::piped())

@@ -21,6 +21,7 @@ use wmall_transport::progress::Progress;
 
 use crate::callers::Caller;
 use crate::error::IntoS3;
+use crate::failed_loads::FailedLoads;
 use crate::memory::{self, MemoryLease, RUNNING_TRANSFER_TIMEOUT};
 
 /// How long a download waits while its chunk makes no progress. It is shorter than the read timeouts of S3 clients, so that
@@ -116,6 +117,7 @@ pub(crate) struct ContentCache {
     cache: Cache<CacheKey, Buffers, SizeWeighter>,
     /// Progress of recent reads. A download may wait for a chunk that another download reads.
     reads: Cache<ChunkId, Progress>,
+    failures: FailedLoads<ChunkId>,
 }
 
 /// Bytes that count against the memory budget until they are sent.
@@ -312,8 +314,10 @@ impl Download {
                     return Ok(vec![bytes]);
                 }
 
-                let reading = progress
-                    .track(client.read_chunk_parts(pool, &file, number))
+                let reading = progress.track(client.read_chunk_parts(pool, &file, number));
+                let reading = content
+                    .failures
+                    .share(id, reading)
                     .map(|read| read.map(merge_small_buffers));
                 Ok(slice_buffers(
                     &content
@@ -347,6 +351,7 @@ impl ContentCache {
         Self {
             cache: new_chunk_cache(bytes),
             reads: Cache::new(MAX_TRACKED_READS),
+            failures: FailedLoads::new(),
         }
     }
 

@@ -18,6 +18,7 @@ mod context;
 mod cors;
 mod digests;
 mod error;
+mod failed_loads;
 mod front;
 mod guard;
 mod heartbeat;

@@ -14,6 +14,7 @@ use wmall_proto::{ChunkId, FileId, PoolId};
 
 use crate::content::SourceFile;
 use crate::error::IntoS3;
+use crate::failed_loads::FailedLoads;
 use crate::memory::{self, MemoryShare};
 
 /// Size of the manifest cache, in bytes. With chunks of 4 MiB, this fits the manifests of files
@@ -56,6 +57,7 @@ impl Weighter<FileId, Arc<Manifest>> for SizeWeighter {
 
 pub(crate) struct ManifestCache {
     cache: Cache<FileId, Arc<Manifest>, SizeWeighter>,
+    failures: FailedLoads<FileId>,
 }
 
 impl ManifestCache {
@@ -64,6 +66,7 @@ impl ManifestCache {
         // gives a single shard, so one manifest may be as large as the whole cache.
         Self {
             cache: Cache::with_weighter(1, CACHE_BYTES, SizeWeighter),
+            failures: FailedLoads::new(),
         }
     }
 
@@ -77,6 +80,9 @@ impl ManifestCache {
     ) -> S3Result<Arc<Manifest>> {
         let id = file.id;
         let count = file.record.chunk_count();
+        let completing = self
+            .failures
+            .share(id, client.complete_manifest(file, Some(pool)));
         let loading = async {
             // Reserve memory for the chunk ids and for the Merkle tree that verifies them.
             let _lease = memory
@@ -85,9 +91,7 @@ impl ManifestCache {
                     memory::NEW_REQUEST_TIMEOUT,
                 )
                 .await?;
-            Ok(Arc::new(
-                client.complete_manifest(file, Some(pool)).await.s3()?.0,
-            ))
+            Ok(Arc::new(completing.await.s3()?.0))
         };
 
         if count < MIN_CHUNKS_TO_CACHE_MANIFEST {

@@ -37,10 +37,10 @@ impl<J: clap::Args> RoleCommand<J> {
     }
 }
 
-/// Sets up a node's log. Its first line says which commit and which of the three builds the node runs.
+/// Sets up a node's log, and announces which commit and which of the three builds the node runs.
 pub(crate) fn start_logging(log: &LogConfig, traces: &TracesConfig, role: &str, name: &str) {
     logging::init_node(log, traces, role, name);
-    tracing::info!(program = crate::builds::VERSION, "starting");
+    crate::builds::PROGRAM.announce();
 }
 
 /// Returns a shutdown token that is triggered by a termination signal and, with `exit_with_parent`, by the
