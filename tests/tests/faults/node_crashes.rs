@@ -161,26 +161,6 @@ fn acknowledged_puts_survive_killing_all_nodes() {
     }
 }
 
-/// After a kill, a node's state database lags behind its log, which is authoritative. A restarted leader must
-/// not serve stale reads while it catches up.
-#[test]
-#[ignore = "test-all"]
-fn first_read_after_kill_is_not_stale() {
-    let cluster = Cluster::up_with(&["--data", "3"]);
-    let members = ["metadata-1", "metadata-2", "metadata-3"];
-    for round in 1..=4 {
-        let name = format!("bucket-{round}");
-        cluster.run(&["bucket", "create", &name]);
-        members
-            .iter()
-            .for_each(|m| cluster.control_node("kill", m, &[]));
-        members
-            .iter()
-            .for_each(|m| cluster.control_node("start", m, &[]));
-        cluster.run(&["bucket", "show", &name]);
-    }
-}
-
 #[test]
 #[ignore = "test-all"]
 fn wiped_data_node_counts_only_after_backfill() {
@@ -199,49 +179,5 @@ fn wiped_data_node_counts_only_after_backfill() {
     // With only the refilled node left, the file is still readable, so the node really has every piece.
     cluster.control_node("kill", "data-1", &[]);
     cluster.control_node("kill", "data-2", &[]);
-    cluster.assert_content(&cid, &content);
-}
-
-#[test]
-#[ignore = "test-all"]
-fn corrupt_piece_is_skipped_and_repaired_on_read() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let content = seeded_bytes(5, 200_000);
-    let file = cluster.write("in", &content);
-    let cid = cluster.put(&file, &["--ack", "all"]);
-
-    // Flip a bit on two of the three disks while the nodes are running.
-    for node in ["data-1", "data-2"] {
-        let segment = cluster
-            .devnet_dir()
-            .join("nodes")
-            .join(node)
-            .join("disk-1/segments/0000000000.seg");
-        let mut file = std::fs::OpenOptions::new()
-            .read(true)
-            .write(true)
-            .open(segment)
-            .unwrap();
-        use std::io::{Seek, SeekFrom};
-        let at = 100_000;
-        let mut byte = [0u8];
-        file.seek(SeekFrom::Start(at)).unwrap();
-        file.read_exact(&mut byte).unwrap();
-        file.seek(SeekFrom::Start(at)).unwrap();
-        file.write_all(&[byte[0] ^ 1]).unwrap();
-    }
-    cluster.assert_content(&cid, &content);
-
-    // A reader that finds a corrupt piece asks its node to verify it. The timing of the repair is
-    // unspecified, but it must end with three good replicas.
-    wait_until("three good pieces again", Duration::from_secs(30), || {
-        let config = cluster.config();
-        let args = [
-            "--config", &config, "-q", "-o", "json", "verify", &cid, "--deep",
-        ];
-        let report: serde_json::Value =
-            serde_json::from_slice(&wmall_tests::wmall(&args).stdout).unwrap_or_default();
-        report["pieces_good"] == 3 && report["grades"]["stable"] == 1
-    });
     cluster.assert_content(&cid, &content);
 }

@@ -15,24 +15,6 @@ fn wait_until_stable(cluster: &Cluster) {
     });
 }
 
-/// Flips a bit every `step` bytes in the written part of each of a node's segments.
-fn corrupt_segments(cluster: &Cluster, node: &str, step: usize) {
-    let directory = cluster
-        .devnet_dir()
-        .join("nodes")
-        .join(node)
-        .join("disk-1/segments");
-    for entry in std::fs::read_dir(directory).unwrap() {
-        let path = entry.unwrap().path();
-        let mut bytes = std::fs::read(&path).unwrap();
-        let end = bytes.iter().rposition(|&b| b != 0).unwrap_or(0);
-        for at in (step..end).step_by(step) {
-            bytes[at] ^= 0x40;
-        }
-        std::fs::write(&path, bytes).unwrap();
-    }
-}
-
 /// Starts six data nodes, just enough for `rs:4+2`. The devnet then creates a replicated and an erasure-coded
 /// pool.
 fn cluster_with_six_data_nodes() -> Cluster {
@@ -115,37 +97,6 @@ fn pool_survives_two_dead_nodes_and_rebuilds_disk() {
             "{deep}"
         );
     }
-}
-
-#[test]
-#[ignore = "test-all"]
-fn corrupt_shards_are_bypassed_and_repaired_on_read() {
-    let cluster = cluster_with_six_data_nodes();
-    let content = seeded_bytes(3, 12 << 20);
-    let cid = cluster.put(
-        &cluster.write("in", &content),
-        &["--scheme", "rs:4+2", "--ack", "all"],
-    );
-    wait_until_stable(&cluster);
-
-    for node in ["data-2", "data-5"] {
-        cluster.control_node("kill", node, &[]);
-        corrupt_segments(&cluster, node, 300_000);
-        cluster.control_node("start", node, &[]);
-    }
-
-    cluster.assert_content(&cid, &content);
-    wait_until("all pieces are good again", Duration::from_secs(60), || {
-        let deep = cluster.run_json_ignoring_exit_code(&["verify", &cid, "--deep"]);
-        [
-            "pieces_bad",
-            "pieces_unasked",
-            "pieces_absent",
-            "unreadable",
-        ]
-        .iter()
-        .all(|n| deep[n] == 0)
-    });
 }
 
 #[test]

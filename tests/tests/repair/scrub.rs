@@ -1,8 +1,9 @@
-//! Tests that a scrub finds all corrupt pieces that nobody reads, and that they are all repaired.
+//! Tests that readers and scrubs find corrupt pieces, and that those pieces are repaired.
 
 use std::time::Duration;
 
-use wmall_tests::{Cluster, segments, wait_until};
+use wmall_tests::status::all_stable;
+use wmall_tests::{Cluster, StoredFiles, segments, wait_until};
 
 use crate::objects::lifecycle::split_args;
 
@@ -15,6 +16,64 @@ fn corrupt_pieces(cluster: &Cluster, node: &str) -> usize {
         .step_by(100)
         .map(segments::Piece::corrupt)
         .count()
+}
+
+/// Waits until `verify --deep` finds every piece intact, and checks that the files read back.
+fn wait_until_healed(cluster: &Cluster, files: &StoredFiles) {
+    wait_until("all of it is healed", WAIT_TIMEOUT, || {
+        files.iter().all(|(cid, _)| {
+            let deep = cluster.run_json_ignoring_exit_code(&["verify", cid, "--deep"]);
+            [
+                "pieces_bad",
+                "pieces_unasked",
+                "pieces_absent",
+                "unreadable",
+            ]
+            .iter()
+            .all(|n| deep[n] == 0)
+        })
+    });
+    for (cid, content) in files {
+        cluster.assert_content(cid, content);
+    }
+}
+
+#[test]
+#[ignore = "test-all"]
+fn read_bypasses_and_reports_corrupt_replicas_and_shards() {
+    let cluster = Cluster::up_with(&split_args(
+        "--metadata 1 --data 6 --scheme 3x --scheme rs:4+2",
+    ));
+    let rotten_nodes = ["data-2", "data-5"];
+    let pieces_of = |node| segments::read_live_pieces(&cluster.first_disk_dir(node));
+    let repaired = || -> u64 {
+        let counts = rotten_nodes.map(|node| cluster.metric(node, "wmall_backfilled_pieces_total"));
+        counts.iter().sum()
+    };
+
+    for (seed, scheme) in [(1, "3x"), (2, "rs:4+2")] {
+        let earlier = rotten_nodes.map(pieces_of);
+        let options = ["--chunk-size", "64K", "--scheme", scheme];
+        let files = cluster.put_files(seed..seed + 1, 3 << 20, &options);
+        cluster.wait_status("the file is stable", WAIT_TIMEOUT, all_stable);
+        let repaired_before = repaired();
+
+        // The nodes keep running, because a node checks the end of its journal when it starts.
+        for (node, earlier) in rotten_nodes.into_iter().zip(earlier) {
+            let mut pieces = pieces_of(node);
+            pieces.retain(|key, _| !earlier.contains_key(key));
+            pieces.values().for_each(segments::Piece::corrupt);
+        }
+
+        // `verify --deep` also reports corrupt pieces, so it runs only after the read's repairs have begun.
+        let (cid, content) = &files[0];
+        cluster.assert_content(cid, content);
+        wait_until("the read causes repairs", WAIT_TIMEOUT, || {
+            repaired() > repaired_before
+        });
+
+        wait_until_healed(&cluster, &files);
+    }
 }
 
 #[test]
@@ -84,22 +143,7 @@ fn scrub_repairs_corrupt_replicas_and_shards() {
         found() >= (rotten - at_start) as u64
     });
 
-    wait_until("all of it is healed", WAIT_TIMEOUT, || {
-        files.iter().all(|(cid, _)| {
-            let deep = cluster.run_json_ignoring_exit_code(&["verify", cid, "--deep"]);
-            [
-                "pieces_bad",
-                "pieces_unasked",
-                "pieces_absent",
-                "unreadable",
-            ]
-            .iter()
-            .all(|n| deep[n] == 0)
-        })
-    });
-    for (cid, content) in &files {
-        cluster.assert_content(cid, content);
-    }
+    wait_until_healed(&cluster, &files);
 }
 
 /// An interrupted scrub pass resumes where it stopped, without rereading the pieces from before the restart.
