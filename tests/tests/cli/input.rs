@@ -7,29 +7,26 @@ use std::process::{Command, Output};
 use wmall_tests::collector::Collector;
 use wmall_tests::{Cluster, seeded_bytes, wmall, wmall_binary_path, wmall_fails};
 
+use crate::objects::lifecycle::split_args;
+
 fn stderr_of_successful_command(output: Output) -> String {
     let stderr = String::from_utf8(output.stderr).unwrap();
     assert!(output.status.success(), "{stderr}");
     stderr
 }
 
-fn small_cluster() -> Cluster {
-    Cluster::up_with(&[
-        "--metadata",
-        "1",
-        "--data",
-        "1",
-        "--scheme",
-        "1x",
-        "--pgs",
-        "16",
-    ])
-}
-
+/// The scenarios share a cluster. The last one stops it.
 #[test]
 #[ignore = "test-all"]
-fn prefixes_directories_and_units_are_understood() {
-    let cluster = small_cluster();
+fn store_commands_understand_their_input() {
+    let cluster = Cluster::up_with(&split_args("--metadata 1 --data 1 --scheme 1x --pgs 16"));
+
+    prefixes_directories_and_units_are_understood(&cluster);
+    opentelemetry_variables_are_honoured(&cluster);
+    check_config_and_config_show_report_bad_values(&cluster);
+}
+
+fn prefixes_directories_and_units_are_understood(cluster: &Cluster) {
     let config = cluster.config();
     let stderr_of = |args: &[&str]| {
         stderr_of_successful_command(wmall(&[&["--config", &config], args].concat()))
@@ -94,10 +91,7 @@ fn prefixes_directories_and_units_are_understood() {
     );
 }
 
-#[test]
-#[ignore = "test-all"]
-fn check_config_and_config_show_report_bad_values() {
-    let cluster = small_cluster();
+fn check_config_and_config_show_report_bad_values(cluster: &Cluster) {
     cluster.control_node("stop", "data-1", &[]);
     cluster.control_node("stop", "metadata-1", &[]);
 
@@ -146,10 +140,7 @@ fn check_config_and_config_show_report_bad_values() {
     );
 }
 
-#[test]
-#[ignore = "test-all"]
-fn opentelemetry_variables_are_honoured() {
-    let cluster = small_cluster();
+fn opentelemetry_variables_are_honoured(cluster: &Cluster) {
     let collector = Collector::start();
     let put = |variables: &[(&str, &str)]| {
         let mut command = Command::new(wmall_binary_path());
@@ -186,25 +177,19 @@ fn opentelemetry_variables_are_honoured() {
     );
 }
 
-fn chain_cluster() -> Cluster {
-    Cluster::up_with(&[
-        "--metadata",
-        "1",
-        "--data",
-        "1",
-        "--scheme",
-        "1x",
-        "--validators",
-        "4",
-        "--segment-blocks",
-        "0",
-    ])
-}
-
+/// The scenarios share a chain. The last one changes its validators.
 #[test]
 #[ignore = "test-all"]
-fn failing_transaction_is_explained_and_not_sent() {
-    let cluster = chain_cluster();
+fn chain_commands_explain_their_input() {
+    let cluster = Cluster::up_with(&split_args(
+        "--metadata 1 --data 1 --scheme 1x --validators 4 --segment-blocks 0",
+    ));
+
+    failing_transaction_is_explained_and_not_sent(&cluster);
+    council_drafts_are_checked_explained_and_independent(&cluster);
+}
+
+fn failing_transaction_is_explained_and_not_sent(cluster: &Cluster) {
     let operator = cluster
         .devnet_dir()
         .join("accounts/operator.key")
@@ -300,10 +285,7 @@ fn failing_transaction_is_explained_and_not_sent() {
     }
 }
 
-#[test]
-#[ignore = "test-all"]
-fn council_drafts_are_checked_explained_and_independent() {
-    let cluster = chain_cluster();
+fn council_drafts_are_checked_explained_and_independent(cluster: &Cluster) {
     let member = cluster
         .devnet_dir()
         .join("accounts/operator.key")
@@ -383,7 +365,7 @@ fn council_drafts_are_checked_explained_and_independent() {
             .run(&["chain", "council", "show", &first])
             .contains("expires 20")
     );
-    rejected_drafts_stay_unsigned(&cluster, &member, &first);
+    rejected_drafts_stay_unsigned(cluster, &member, &first);
 
     for draft in [&second, &first] {
         let signed = council(&["sign", "--key", &member, draft]);
@@ -394,7 +376,7 @@ fn council_drafts_are_checked_explained_and_independent() {
         );
     }
 
-    crate::chain::assets::enact_council_subcommand(&cluster, &["seats"]);
+    crate::chain::assets::enact_council_subcommand(cluster, &["seats"]);
     cluster.wait_json(
         &["chain", "council", "parameters"],
         "both decisions apply",

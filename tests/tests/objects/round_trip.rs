@@ -111,10 +111,19 @@ fn files_of_all_sizes_round_trip_and_are_reported() {
         .unwrap();
 }
 
+/// The scenarios share a cluster. The first one needs it empty.
 #[test]
 #[ignore = "test-all"]
-fn cids_are_stable_and_chunks_are_deduplicated() {
+fn cids_ranges_and_proofs_match_the_content() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
+
+    cids_are_stable_and_chunks_are_deduplicated(&cluster);
+    ranges_are_inclusive_and_end_with_the_file(&cluster);
+    download_reads_are_cancel_safe(&cluster);
+    proofs_are_checked_offline(&cluster);
+}
+
+fn cids_are_stable_and_chunks_are_deduplicated(cluster: &Cluster) {
     let content = seeded_bytes(7, 300_000);
     let file = cluster.write("in", &content);
 
@@ -164,10 +173,7 @@ fn cids_are_stable_and_chunks_are_deduplicated() {
     assert_eq!(view["pieces"].as_array().unwrap().len(), 3);
 }
 
-#[test]
-#[ignore = "test-all"]
-fn ranges_are_inclusive_and_end_with_the_file() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
+fn ranges_are_inclusive_and_end_with_the_file(cluster: &Cluster) {
     let content = seeded_bytes(9, 200_000);
     let file = cluster.write("in", &content);
     let cid = cluster.put(&file, &["--chunk-size", "64K"]);
@@ -202,10 +208,7 @@ fn ranges_are_inclusive_and_end_with_the_file() {
     );
 }
 
-#[test]
-#[ignore = "test-all"]
-fn download_reads_are_cancel_safe() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
+fn download_reads_are_cancel_safe(cluster: &Cluster) {
     let content = seeded_bytes(10, 400_000);
     let id = cluster
         .put(&cluster.write("in", &content), &["--chunk-size", "64K"])
@@ -237,10 +240,7 @@ fn download_reads_are_cancel_safe() {
     assert!(read == content, "{} of {} bytes", read.len(), content.len());
 }
 
-#[test]
-#[ignore = "test-all"]
-fn proofs_are_checked_offline() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
+fn proofs_are_checked_offline(cluster: &Cluster) {
     let content = seeded_bytes(3, 5 * 65_536 + 10);
     let file = cluster.write("in", &content);
     let cid = cluster.put(&file, &["--chunk-size", "64K"]);

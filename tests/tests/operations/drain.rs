@@ -18,6 +18,9 @@ fn run_client_load(cluster: &Cluster, client: u64, stop: &AtomicBool) -> StoredF
         files.extend(cluster.put_files(seed..seed + 1, 400_000, &["--chunk-size", "64K"]));
         let (cid, content) = &files[files.len() / 2];
         cluster.assert_content(cid, content);
+
+        // Without a pause, the clients take all spare CPU time, and slow down the moves that the test waits for.
+        std::thread::sleep(Duration::from_millis(300));
     }
     files
 }
