@@ -12,6 +12,8 @@ release=$(./tests/older.sh "$1")
 test -n "$release" || exit 1
 # The release's tests run the release before it, and find it in the cache.
 ./tests/older.sh "$(git show "$1:Makefile" | sed -n 's/^LAST *:= //p')" >/dev/null
+# A test compares this generated page with the metrics of the program.
+cp docs/metrics.md "$release/source/docs"
 cd "$release/source"
 make tool-cache sdk-tools
 
