@@ -50,7 +50,8 @@ LAST    := 20841479
 OLD     ?= $(LAST)
 OLD_BIN ?= $$(PROFILE=release ./tests/older.sh $(OLD))/wmall
 HAS_NEXTEST = $(shell $(CARGO) nextest show-config version >/dev/null 2>&1 && echo yes)
-RUN      = $(CARGO) nextest run $(addprefix -j,$(WMALL_LANES))
+# WMALL_LANES is the number of busy tests at once, each of which takes two of nextest's threads.
+RUN      = $(CARGO) nextest run $(if $(WMALL_LANES),-j$$((2 * $(WMALL_LANES))))
 SOAK     = $(RUN) --profile soak --run-ignored all
 # The nextest profile of `test-all` and `one`. TIERS=real adds that tier, and TIERS=soak adds both.
 SUITE   ?= $(if $(findstring soak,$(TIERS)),soak,$(if $(findstring real,$(TIERS)),ci,all))
