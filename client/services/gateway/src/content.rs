@@ -117,7 +117,8 @@ pub(crate) struct ContentCache {
     cache: Cache<CacheKey, Buffers, SizeWeighter>,
     /// Progress of recent reads. A download may wait for a chunk that another download reads.
     reads: Cache<ChunkId, Progress>,
-    failures: FailedLoads<ChunkId>,
+    /// By pool, because a chunk that one pool has lost may be readable in another.
+    failures: FailedLoads<(PoolId, ChunkId)>,
 }
 
 /// Bytes that count against the memory budget until they are sent.
@@ -317,7 +318,7 @@ impl Download {
                 let reading = progress.track(client.read_chunk_parts(pool, &file, number));
                 let reading = content
                     .failures
-                    .share(id, reading)
+                    .share((pool, id), reading)
                     .map(|read| read.map(merge_small_buffers));
                 Ok(slice_buffers(
                     &content

@@ -57,7 +57,7 @@ impl Weighter<FileId, Arc<Manifest>> for SizeWeighter {
 
 pub(crate) struct ManifestCache {
     cache: Cache<FileId, Arc<Manifest>, SizeWeighter>,
-    failures: FailedLoads<FileId>,
+    failures: FailedLoads<(PoolId, FileId)>,
 }
 
 impl ManifestCache {
@@ -82,7 +82,7 @@ impl ManifestCache {
         let count = file.record.chunk_count();
         let completing = self
             .failures
-            .share(id, client.complete_manifest(file, Some(pool)));
+            .share((pool, id), client.complete_manifest(file, Some(pool)));
         let loading = async {
             // Reserve memory for the chunk ids and for the Merkle tree that verifies them.
             let _lease = memory
