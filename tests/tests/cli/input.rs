@@ -15,7 +15,7 @@ fn stderr_of_successful_command(output: Output) -> String {
     stderr
 }
 
-/// The scenarios share a cluster. The last one stops it.
+/// These scenarios share a cluster. The last scenario stops the nodes.
 #[test]
 #[ignore = "test-all"]
 fn store_commands_understand_their_input() {
@@ -177,7 +177,7 @@ fn opentelemetry_variables_are_honoured(cluster: &Cluster) {
     );
 }
 
-/// The scenarios share a chain. The last one changes its validators.
+/// These scenarios share a chain. The last scenario changes the validators.
 #[test]
 #[ignore = "test-all"]
 fn chain_commands_explain_their_input() {

@@ -161,6 +161,26 @@ fn acknowledged_puts_survive_killing_all_nodes() {
     }
 }
 
+/// After a kill, a node's state database lags behind its log, which is authoritative. A restarted leader must
+/// not serve stale reads while it catches up.
+#[test]
+#[ignore = "test-all"]
+fn first_read_after_kill_is_not_stale() {
+    let cluster = Cluster::up_with(&["--data", "3"]);
+    let members = ["metadata-1", "metadata-2", "metadata-3"];
+    for round in 1..=4 {
+        let name = format!("bucket-{round}");
+        cluster.run(&["bucket", "create", &name]);
+        members
+            .iter()
+            .for_each(|m| cluster.control_node("kill", m, &[]));
+        members
+            .iter()
+            .for_each(|m| cluster.control_node("start", m, &[]));
+        cluster.run(&["bucket", "show", &name]);
+    }
+}
+
 #[test]
 #[ignore = "test-all"]
 fn wiped_data_node_counts_only_after_backfill() {

@@ -111,7 +111,7 @@ fn files_of_all_sizes_round_trip_and_are_reported() {
         .unwrap();
 }
 
-/// The scenarios share a cluster. The first one needs it empty.
+/// These scenarios share a cluster. The first scenario counts all stored bytes, so it needs an empty cluster.
 #[test]
 #[ignore = "test-all"]
 fn cids_ranges_and_proofs_match_the_content() {

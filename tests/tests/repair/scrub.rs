@@ -73,6 +73,7 @@ fn read_bypasses_and_reports_corrupt_replicas_and_shards() {
         });
 
         wait_until_healed(&cluster, &files);
+        cluster.wait_status("the file is stable again", WAIT_TIMEOUT, all_stable);
     }
 }
 
