@@ -1,8 +1,8 @@
-//! Which build of the program this process runs, for `/version` and `wmall_build_info`. Internal and unstable.
+//! The commit and build that `/version` and `wmall_build_info` report. Internal and unstable.
 
 use std::sync::OnceLock;
 
-/// A library cannot know these values, so the program [announces](Program::announce) them.
+/// Identifies the running binary. Only the binary's crate knows its commit and features, so it calls [`Program::announce`].
 #[derive(Debug, Clone, Copy)]
 pub struct Program {
     /// The Git commit.
@@ -14,7 +14,7 @@ pub struct Program {
 static CURRENT: OnceLock<Program> = OnceLock::new();
 
 impl Program {
-    /// Records and logs the values. Call it before starting a node.
+    /// Stores the commit and build for this process, and logs them. Call it before the node creates its metrics.
     pub fn announce(self) {
         let Self { commit, build } = *CURRENT.get_or_init(|| self);
         let version = env!("CARGO_PKG_VERSION");

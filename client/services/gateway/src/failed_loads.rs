@@ -47,7 +47,7 @@ impl<K: Eq + Hash + Clone> FailedLoads<K> {
     }
 }
 
-/// Other errors may depend on the caller's rights or rate limit.
+/// Returns whether an error describes the cluster, and not one caller's rights or rate limit.
 fn affects_every_caller(code: ErrorCode) -> bool {
     matches!(
         code,
