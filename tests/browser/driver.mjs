@@ -102,6 +102,15 @@ export class User {
     await this.sees(text);
   }
 
+  /** Reloads a page until it has an element. Pages do not reload themselves, and may lag behind a transaction. */
+  async awaitsElement(path, locator) {
+    await this.until(async () => {
+      await this.open(path);
+      return (await locator.count()) > 0;
+    });
+    assert.ok(await locator.count(), `${this.page.url()} lacks ${locator}`);
+  }
+
   /** Waits up to two minutes for a condition. */
   async until(holds) {
     for (const end = Date.now() + 120_000; !(await holds()) && Date.now() < end; ) await this.page.waitForTimeout(500);
@@ -126,7 +135,7 @@ export class User {
   }
 
   async act(path, link, fields, summary, outcome) {
-    await this.open(path);
+    await this.awaitsElement(path, this.page.getByRole("link", { name: link, exact: true }));
     await this.review(link, fields, summary);
     return this.confirm(outcome);
   }

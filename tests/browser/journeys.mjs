@@ -113,8 +113,10 @@ async function govern(shop) {
   await first.open("/council");
   await first.review("Set parameter", { name: "exchange.fee_bps", value: "25" }, "exchange.fee_bps to 25");
 
-  await shop.awaits(`${shopPath}/statements`, "closed");
-  const newest = await shop.page.locator("tr", { hasText: "closed" }).getByRole("link").first().getAttribute("href");
+  // The page has the word "closed" even before its first statement.
+  const closed = shop.page.locator("tr", { hasText: "closed" }).getByRole("link").first();
+  await shop.awaitsElement(`${shopPath}/statements`, closed);
+  const newest = await closed.getAttribute("href");
   await shop.act(newest, "Dispute", { reason: MARKUP }, "Dispute statement");
   await arbiter.awaits("/council", "Statement");
   await arbiter.inspect("council");

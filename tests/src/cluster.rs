@@ -606,8 +606,9 @@ impl Drop for Cluster {
 
         let net = self.devnet_dir_arg();
         if std::thread::panicking() || violation.is_some() {
-            // Print the logs now, because the directory is about to be deleted.
-            eprintln!("{}", self.logs());
+            // Print the logs now, because the directory is about to be deleted. Standard output is shown
+            // before the panic, which then ends the report.
+            println!("{}", self.logs());
         }
 
         let output = wmall(&["devnet", "down", "--dir", &net]);
