@@ -1,4 +1,56 @@
-//! Computes each disk's effective capacity from its configured limit and the free space of its file system.
+//! Computes each disk's size and effective capacity from its configured limit and its file system.
+
+use std::sync::LazyLock;
+
+use wmall_proto::sizing::FileSystemId;
+
+use crate::config::DiskConfig;
+
+/// Returns the bytes of a file system that a disk without a limit leaves to other files: 2%, up to 16 GiB.
+pub(crate) fn file_system_reserve(total_bytes: u64) -> u64 {
+    (total_bytes / 50).min(16 << 30)
+}
+
+/// Returns an id that all data nodes on this machine, also in containers, compute for one file system.
+pub(crate) fn file_system_id(device: u64) -> Option<FileSystemId> {
+    static BOOT_ID: LazyLock<Option<Vec<u8>>> =
+        LazyLock::new(|| std::fs::read("/proc/sys/kernel/random/boot_id").ok());
+
+    let hash = blake3::hash(&[BOOT_ID.as_deref()?, &device.to_le_bytes()].concat());
+    hash.as_bytes().first_chunk().copied()
+}
+
+/// A disk's configured limit, and the device id and size of its file system.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SizeInputs {
+    pub(crate) max_bytes: u64,
+    pub(crate) device: u64,
+    pub(crate) file_system_bytes: u64,
+}
+
+/// Returns the size that each disk offers. Disks without a limit divide their file system equally, after
+/// its reserve. Other files do not change a disk's size, and so move no data.
+pub(crate) fn offered_sizes(disks: &[SizeInputs]) -> Vec<u64> {
+    let size = |disk: &SizeInputs| {
+        if disk.max_bytes != DiskConfig::WHOLE_FILE_SYSTEM {
+            return disk.max_bytes;
+        }
+
+        let sharing = disks.iter().filter(|other| other.device == disk.device);
+        let has_limit = |other: &&SizeInputs| other.max_bytes != DiskConfig::WHOLE_FILE_SYSTEM;
+        let (limited, unlimited): (Vec<&SizeInputs>, Vec<&SizeInputs>) =
+            sharing.partition(has_limit);
+        let limits = limited
+            .iter()
+            .map(|other| other.max_bytes)
+            .fold(0, u64::saturating_add);
+
+        let all = disk.file_system_bytes - file_system_reserve(disk.file_system_bytes);
+        let equal_share = all / (limited.len() + unlimited.len()) as u64;
+        equal_share.max(all.saturating_sub(limits) / unlimited.len() as u64)
+    };
+    disks.iter().map(size).collect()
+}
 
 /// Measurement of the file system that holds a disk's directory. The default value stands in until the first
 /// measurement completes.
@@ -6,6 +58,8 @@
 pub(crate) struct FileSystemSample {
     /// Size of the disk's ballast file, in bytes.
     pub(crate) ballast_bytes: u64,
+    /// Size of the file system, in bytes; `None` if unknown.
+    pub(crate) total_bytes: Option<u64>,
     /// Device id and free bytes of the file system; `None` if unknown.
     pub(crate) file_system: Option<(u64, u64)>,
 }
@@ -74,6 +128,21 @@ fn device_id(disks: &[CapacityInputs], i: usize) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn disks_without_a_limit_divide_their_file_system() {
+        let disk = |max_bytes, device| SizeInputs {
+            max_bytes,
+            device,
+            file_system_bytes: 1000,
+        };
+        let whole = DiskConfig::WHOLE_FILE_SYSTEM;
+
+        assert_eq!(offered_sizes(&[disk(whole, 1), disk(whole, 2)]), [980, 980]);
+        assert_eq!(offered_sizes(&[disk(whole, 1), disk(whole, 1)]), [490, 490]);
+        assert_eq!(offered_sizes(&[disk(whole, 1), disk(80, 1)]), [900, 80]);
+        assert_eq!(offered_sizes(&[disk(whole, 1), disk(5000, 1)]), [490, 5000]);
+    }
 
     fn disk_capacity_inputs(
         max_bytes: u64,

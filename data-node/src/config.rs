@@ -1,5 +1,7 @@
 //! Data node configuration: the file format and its validation.
 
+mod auto;
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -10,6 +12,8 @@ use wmall_runtime::config::{self, ConfigError};
 use wmall_runtime::human::show_bytes;
 use wmall_runtime::logging::{LogConfig, TracesConfig};
 use wmall_runtime::ops::OpsConfig;
+
+use self::auto::{size_or_auto, weight_or_auto};
 
 /// Minimum allowed value of a disk's `max_bytes`.
 const MIN_DISK_BYTES: u64 = 256 << 20;
@@ -67,12 +71,24 @@ pub struct DiskConfig {
     pub name: NodeName,
     /// Data directory of the disk, which should be on a dedicated file system.
     pub path: PathBuf,
-    /// Maximum number of bytes that the disk may use.
-    #[serde(with = "wmall_runtime::human::size")]
+    /// Maximum number of bytes that the disk may use, or [`Self::WHOLE_FILE_SYSTEM`].
+    #[serde(default = "whole_file_system", with = "size_or_auto")]
     pub max_bytes: u64,
-    /// Placement weight relative to the cluster's other disks, from 1 to [`MAX_WEIGHT`].
-    #[serde(default = "default_weight")]
+    /// Placement weight relative to the cluster's other disks, from 1 to [`MAX_WEIGHT`], or
+    /// [`Self::WEIGHT_BY_SIZE`].
+    #[serde(default, with = "weight_or_auto")]
     pub weight: u32,
+}
+
+impl DiskConfig {
+    /// The default of `max_bytes`: the disk offers its file system, less a reserve.
+    pub const WHOLE_FILE_SYSTEM: u64 = u64::MAX;
+    /// The default of `weight`: the weight follows the disk's size.
+    pub const WEIGHT_BY_SIZE: u32 = 0;
+
+    pub(crate) fn explicit_weight(&self) -> Option<u32> {
+        Some(self.weight).filter(|weight| *weight != Self::WEIGHT_BY_SIZE)
+    }
 }
 
 /// Default duration of a full scrub pass: two weeks.
@@ -93,8 +109,8 @@ fn default_identity_dir() -> PathBuf {
     "identity".into()
 }
 
-fn default_weight() -> u32 {
-    100
+fn whole_file_system() -> u64 {
+    DiskConfig::WHOLE_FILE_SYSTEM
 }
 
 /// A validated data node configuration.
@@ -188,7 +204,10 @@ impl RawConfig {
                 ));
             }
 
-            if !is_weight(disk.weight) {
+            if disk
+                .explicit_weight()
+                .is_some_and(|weight| !is_weight(weight))
+            {
                 let name = &disk.name;
                 let weight = disk.weight;
                 return Err(format!(

@@ -85,6 +85,7 @@ mod tests {
 
         let first = FileSystemSample {
             ballast_bytes: 7,
+            total_bytes: Some(1000),
             file_system: Some((1, 500)),
         };
         assert!(gauge.start_measurement(move || first));

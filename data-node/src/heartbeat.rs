@@ -2,7 +2,9 @@
 //! backfill. Each response carries cluster map updates, the unresponsive nodes, the commit feed, and the
 //! disks that need backfill.
 
+mod leases;
 mod reconcile;
+mod register;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,23 +15,24 @@ use tokio::task::JoinHandle;
 use wmall_proto::clock::UPLOAD_SKEW_MS;
 use wmall_proto::feed::{FeedItem, FeedPage, PoolChunk};
 use wmall_proto::health::SLOW_DISK_MS;
-use wmall_proto::rpc::{
-    DiskHeartbeat, DiskRegistration, Heartbeat, HeartbeatReply, MetadataRequest, RegisteredDisk,
-    Registration, Response,
-};
+use wmall_proto::lease::OpenLeases;
+use wmall_proto::rpc::{DiskHeartbeat, Heartbeat, HeartbeatReply, MetadataRequest, Response};
 use wmall_proto::status::ProcessFacts;
-use wmall_proto::{DiskId, ErrorCode, Release, RpcError};
+use wmall_proto::{DiskId, ErrorCode, RpcError};
 use wmall_runtime::clock::now_ms;
 use wmall_runtime::{Shutdown, live, supervisor};
 use wmall_traces::Frame;
 use wmall_transport::{Endpoint, Members};
 
-use crate::capacity;
+use self::register::Registered;
+use crate::capacity::{self, SizeInputs};
 use crate::config::RawConfig;
 use crate::disk::{DiskStore, DiskUsage, RESERVED_FREE_BYTES, Superblock};
+use crate::disks::{Disks, OpenDisks};
 use crate::foreground::ForegroundLoad;
 use crate::gauge::FileSystemGauge;
 use crate::topology_cache::TopologyCache;
+use crate::uncommitted::UncommittedChunks;
 use crate::{gauge, topology_file};
 
 /// Normal interval between heartbeats.
@@ -66,12 +69,32 @@ struct ReconcileScan {
     after: Option<PoolChunk>,
 }
 
+/// The parts of the node that heartbeats keep up to date.
+pub(crate) struct SharedState {
+    pub(crate) disks: Arc<Disks>,
+    pub(crate) map: Arc<TopologyCache>,
+    pub(crate) load: Arc<ForegroundLoad>,
+    pub(crate) uncommitted: Arc<UncommittedChunks>,
+    /// Whether the metadata nodes accept the heartbeats.
+    pub(crate) ready: Arc<AtomicBool>,
+}
+
 /// Task that registers the node, sends heartbeats and applies the responses.
 pub(crate) struct HeartbeatLoop {
     config: RawConfig,
     endpoint: Endpoint,
     metadata: Arc<Members>,
-    disks: Arc<Vec<Arc<DiskStore>>>,
+    all_disks: Arc<Disks>,
+    /// The disks that this loop serves. They change only between two heartbeats.
+    disks: OpenDisks,
+    /// `None` until `disks` are registered.
+    registered: Option<Registered>,
+    uncommitted: Arc<UncommittedChunks>,
+    leases: Option<Arc<OpenLeases>>,
+    leases_polled: Option<Instant>,
+    /// Whether leases have ended since the last scan of the staged pieces.
+    is_lease_scan_due: bool,
+    staged_scan_took: Duration,
     map: Arc<TopologyCache>,
     load: Arc<ForegroundLoad>,
     feed_position: u64,
@@ -133,11 +156,17 @@ impl HeartbeatLoop {
         config: RawConfig,
         endpoint: Endpoint,
         metadata: Arc<Members>,
-        disks: Arc<Vec<Arc<DiskStore>>>,
-        (map, load): (Arc<TopologyCache>, Arc<ForegroundLoad>),
+        shared: SharedState,
         work: watch::Sender<Vec<DiskId>>,
-        ready: Arc<AtomicBool>,
     ) -> Self {
+        let SharedState {
+            disks: all_disks,
+            map,
+            load,
+            uncommitted,
+            ready,
+        } = shared;
+        let disks = all_disks.now();
         let positions: Vec<_> = disks
             .iter()
             .map(|d| d.feed_position_and_epoch().ok().flatten())
@@ -154,7 +183,14 @@ impl HeartbeatLoop {
             config,
             endpoint,
             metadata,
+            all_disks,
             disks,
+            registered: None,
+            uncommitted,
+            leases: None,
+            leases_polled: None,
+            is_lease_scan_due: false,
+            staged_scan_took: Duration::ZERO,
             map,
             load,
             feed_position: feed,
@@ -179,18 +215,13 @@ impl HeartbeatLoop {
     /// or if this release does not support the cluster's feature level.
     pub(crate) async fn run(mut self, shutdown: Shutdown) -> Option<RpcError> {
         let _frame = Frame::enter("heartbeats");
-        let mut registered = false;
         let mut has_logged_wait = false;
         let begun = Instant::now();
         let mut started = false;
 
         while !shutdown.is_requested() {
             supervisor::alive();
-            let step = if registered {
-                self.heartbeat().await
-            } else {
-                self.register().await.map(|()| Duration::ZERO)
-            };
+            let step = self.step().await;
 
             self.ready.store(step.is_ok(), Ordering::Release);
             if !started && (step.is_ok() || begun.elapsed() >= supervisor::STARTS_WITHIN) {
@@ -199,14 +230,11 @@ impl HeartbeatLoop {
             }
 
             let wait = match step {
-                Ok(wait) => {
-                    registered = true;
-                    wait
-                }
+                Ok(wait) => wait,
                 Err(error) => {
-                    if error.code == ErrorCode::NotFound {
-                        registered = false;
-                    }
+                    self.registered
+                        .take_if(|_| error.code == ErrorCode::NotFound);
+                    let registered = self.registered.is_some();
 
                     match error.code {
                         // The node's previous process may still be running. Keep retrying, but log only once.
@@ -258,47 +286,27 @@ impl HeartbeatLoop {
         }
     }
 
-    async fn register(&mut self) -> Result<(), RpcError> {
-        let disk = |d: &Arc<DiskStore>| DiskRegistration {
-            name: d.config.name.clone(),
-            weight: d.config.weight,
-            max_bytes: d.config.max_bytes,
-            incarnation: d.superblock.incarnation,
-            public_key: ed25519_zebra::VerificationKey::from(&d.superblock.key).into(),
-            starts: d.start_count(),
-            end: d.usage().end,
-        };
-        let registration = Registration {
-            node: self.config.name.clone(),
-            zone: self.config.zone.clone(),
-            address: self.config.address(),
-            process: self.process,
-            release: Release::own(),
-            disks: self.disks.iter().map(disk).collect(),
-        };
+    /// Registers the node if that is due, and otherwise sends a heartbeat. Returns the delay until the next step.
+    async fn step(&mut self) -> Result<Duration, RpcError> {
+        self.adopt_changed_disks();
+        if !self.is_registration_due() || self.disks.is_empty() {
+            return self.heartbeat().await;
+        }
 
-        match self
-            .metadata
-            .call(&MetadataRequest::Register(registration).into())
-            .await?
-        {
-            Response::Registered(registered) if registered.len() == self.disks.len() => {
-                for (disk, RegisteredDisk { id, starts }) in self.disks.iter().zip(registered) {
-                    let store = disk.clone();
-                    let raised =
-                        wmall_tasks::blocking(move || store.raise_start_count(starts)).await;
-                    raised
-                        .map_err(RpcError::internal)?
-                        .map_err(RpcError::internal)?;
-                    disk.set_id(id);
-                }
-
-                tracing::info!(node = %self.config.name, "registered");
-                Ok(())
+        let is_first = self.epoch.is_none();
+        match self.register().await {
+            // The disks that are registered must not look failed because a new one is rejected.
+            Err(error) if !is_first && error.code == ErrorCode::OutOfBounds => {
+                tracing::error!(%error, "the metadata nodes reject a disk of this node");
+                self.heartbeat().await
             }
-            _ => Err(RpcError::internal(
-                "unexpected response to the registration",
-            )),
+            outcome => {
+                outcome?;
+                if self.is_registered_with_sizing() {
+                    self.disks.iter().for_each(|disk| disk.track_leases());
+                }
+                Ok(Duration::ZERO)
+            }
         }
     }
 
@@ -332,6 +340,7 @@ impl HeartbeatLoop {
             .zip(capacities)
             .filter_map(disk)
             .collect();
+        self.review_uncommitted_chunks(&disks);
         #[cfg(feature = "testing")]
         let disks = crate::injected::falsify_heartbeats(disks);
 
@@ -391,8 +400,14 @@ impl HeartbeatLoop {
         self.save_map();
         self.report_disk_problems().await?;
 
-        self.is_staged_scan_due |= self.staged_scan_started.elapsed() >= STAGED_SCAN_INTERVAL;
+        self.poll_leases().await;
+
+        // The lease fence advances every minute, so a large disk skips some of its steps.
+        let since_scan = self.staged_scan_started.elapsed();
+        self.is_staged_scan_due |= since_scan >= STAGED_SCAN_INTERVAL
+            || self.is_lease_scan_due && since_scan >= self.staged_scan_took * SCAN_PAUSE_FACTOR;
         if self.scan.is_none() && std::mem::take(&mut self.is_staged_scan_due) {
+            self.is_lease_scan_due = false;
             self.scan = Some(ReconcileScan {
                 is_full: false,
                 disk: 0,
@@ -417,6 +432,7 @@ impl HeartbeatLoop {
                 self.is_staged_scan_due |= items
                     .iter()
                     .any(|item| matches!(item, FeedItem::Fenced { .. }));
+                self.uncommitted.apply_feed(&items);
                 self.apply_feed(items, position, feed_epoch);
                 more
             }
@@ -425,6 +441,7 @@ impl HeartbeatLoop {
                 // a position that the leader has already pruned.
                 self.feed_position = position;
                 self.feed_epoch = feed_epoch;
+                self.uncommitted.clear();
                 self.scan = Some(ReconcileScan {
                     is_full: true,
                     disk: 0,
@@ -451,22 +468,41 @@ impl HeartbeatLoop {
         })
     }
 
-    /// Returns each disk's capacity in bytes, based on the latest measurement of its file system.
-    async fn disk_capacities(&mut self, usages: &[DiskUsage]) -> Vec<u64> {
+    async fn measure_file_systems(&mut self) {
         gauge::measure_file_systems(&mut self.gauges, &self.disks).await;
-        let inputs = |((disk, usage), gauge): ((&Arc<DiskStore>, &DiskUsage), &FileSystemGauge)| {
+    }
+
+    /// Returns the size that each disk offers, based on the latest measurement of its file system.
+    fn offered_sizes(&self) -> Vec<u64> {
+        let inputs = |(disk, gauge): (&Arc<DiskStore>, &FileSystemGauge)| SizeInputs {
+            max_bytes: disk.config.max_bytes,
+            device: disk.device,
+            file_system_bytes: gauge
+                .latest_measurement()
+                .total_bytes
+                .unwrap_or(disk.file_system_bytes),
+        };
+        capacity::offered_sizes(&Vec::from_iter(
+            self.disks.iter().zip(&self.gauges).map(inputs),
+        ))
+    }
+
+    /// Measures the file systems, and returns each disk's capacity in bytes.
+    async fn disk_capacities(&mut self, usages: &[DiskUsage]) -> Vec<u64> {
+        self.measure_file_systems().await;
+        let inputs = |((size, usage), gauge): ((u64, &DiskUsage), &FileSystemGauge)| {
             gauge
                 .latest_measurement()
-                .capacity_inputs(disk.config.max_bytes, usage.segment_bytes)
+                .capacity_inputs(size, usage.segment_bytes)
         };
-        let measured: Vec<_> = self
-            .disks
-            .iter()
-            .zip(usages)
-            .zip(&self.gauges)
-            .map(inputs)
-            .collect();
-        capacity::compute_disk_capacities(&measured, RESERVED_FREE_BYTES)
+        let sizes = self.offered_sizes().into_iter();
+        let measured = Vec::from_iter(sizes.zip(usages).zip(&self.gauges).map(inputs));
+
+        let capacities = capacity::compute_disk_capacities(&measured, RESERVED_FREE_BYTES);
+        for (disk, bytes) in self.disks.iter().zip(&capacities) {
+            disk.set_capacity(*bytes);
+        }
+        capacities
     }
 
     /// Saves the latest cluster map in each disk's directory, in the background since a disk may be slow.
@@ -484,10 +520,9 @@ impl HeartbeatLoop {
         self.saved_map = (map.version, Instant::now());
         let cluster = self.endpoint.cluster();
         let disks: Vec<_> = self
-            .config
             .disks
             .iter()
-            .map(|d| (d.name.clone(), d.path.clone()))
+            .map(|d| (d.name.clone(), d.config.path.clone()))
             .collect();
 
         self.save_task = Some(tokio::task::spawn_blocking(move || {

@@ -87,7 +87,16 @@ pub fn replace(config: &Config, name: &NodeName) -> Result<(), InitError> {
         });
     }
 
+    format_disk(config, disk)
+}
+
+pub(crate) fn format_disk(config: &Config, disk: &DiskConfig) -> Result<(), InitError> {
     format_and_record_disk(config, &mut load_known_disks(config)?, disk)
+}
+
+/// Returns whether the disk's directory has held a disk before, or that cannot be ruled out.
+pub(crate) fn has_been_used(config: &Config, disk: &DiskConfig) -> bool {
+    load_known_disks(config).map_or(true, |known| known.last_seen(disk).is_some())
 }
 
 fn load_known_disks(config: &Config) -> Result<KnownDisks, InitError> {

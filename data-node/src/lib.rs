@@ -11,12 +11,15 @@
 //! Placement and deletion are decided by the metadata nodes. A data node only follows the cluster map and the
 //! commit feed.
 
+#[doc(hidden)]
+pub mod attach;
 mod backfill;
 mod capacity;
 mod check;
 mod config;
 mod corrupt;
 mod disk;
+mod disks;
 mod foreground;
 mod gauge;
 mod grant_keys;
@@ -36,6 +39,7 @@ mod room;
 mod service;
 mod topology_cache;
 mod topology_file;
+mod uncommitted;
 
 pub use check::{check, is_format_1};
 pub use config::{COMPARE_MS, Config, DiskConfig, RawConfig, SCRUB_PASS_MS};

@@ -23,9 +23,10 @@ use crate::backfill::limiter::FetchLimiter;
 use crate::config::Config;
 use crate::corrupt::report_bad_pieces;
 use crate::disk::{DiskError, DiskStore, FormatError, KnownDisks, max_open_files};
+use crate::disks::Disks;
 use crate::foreground::ForegroundLoad;
 use crate::grant_keys::GrantKeys;
-use crate::heartbeat::HeartbeatLoop;
+use crate::heartbeat::{HeartbeatLoop, SharedState};
 use crate::integrity::ranges::RangeComparer;
 use crate::integrity::scrub::Scrubber;
 use crate::metrics::{ActivityMetrics, BackfillMetrics, ScrubMetrics};
@@ -34,6 +35,7 @@ use crate::put::PutHandler;
 use crate::service::{ReadLimits, Service};
 use crate::topology_cache::TopologyCache;
 use crate::topology_file;
+use crate::uncommitted::UncommittedChunks;
 
 /// Capacity of the queue of bad pieces that are waiting to be reported.
 const BAD_PIECE_QUEUE_CAPACITY: usize = 1024;
@@ -76,7 +78,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     )?;
     let identity = load_identity(&config)?;
     let cluster = identity.cluster();
-    let disks = Arc::new(open_disks(&config, cluster)?);
+    let disks = Arc::new(Disks::new(cluster, open_disks(&config, cluster)?));
 
     let endpoint = Endpoint::server(config.raw.listen, &identity)?;
     let directories = || config.raw.disks.iter().map(|d| d.path.as_path());
@@ -92,14 +94,20 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let (work, work_receiver) = watch::channel(Vec::new());
     let (bad, bad_receiver) = mpsc::channel(BAD_PIECE_QUEUE_CAPACITY);
     let load = Arc::new(ForegroundLoad::new());
+    let uncommitted = Arc::new(UncommittedChunks::default());
+    let shared = SharedState {
+        disks: disks.clone(),
+        map: map.clone(),
+        load: load.clone(),
+        uncommitted: uncommitted.clone(),
+        ready: ready.clone(),
+    };
     let heartbeats = HeartbeatLoop::new(
         config.raw.clone(),
         endpoint.clone(),
         metadata.clone(),
-        disks.clone(),
-        (map.clone(), load.clone()),
+        shared,
         work,
-        ready.clone(),
     );
 
     let renewal = Renewal {
@@ -141,6 +149,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
             metadata.clone(),
             map.clone(),
             disks.clone(),
+            uncommitted,
         ),
         limits: ReadLimits::new(),
         calls,
@@ -208,7 +217,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     };
     let _ = tokio::time::timeout(grace, ending).await;
 
-    disks.iter().for_each(|disk| disk.flush());
+    disks.now().iter().for_each(|disk| disk.flush());
     outcome
 }
 
@@ -282,15 +291,25 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
 ///
 /// It first waits a few heartbeats, so that the leader learns of the failure. The disks' pieces then do not
 /// count until they have been rechecked after a restart.
-async fn wait_until_all_disks_fail(disks: &[Arc<DiskStore>]) {
+async fn wait_until_all_disks_fail(disks: &Disks) {
     const POLL_INTERVAL: Duration = Duration::from_secs(1);
     const FAILURE_REPORT_WAIT: Duration = Duration::from_secs(4);
+
+    let have_all_failed = || {
+        let open = disks.now();
+        !open.is_empty() && open.iter().all(|disk| disk.usage().failed)
+    };
 
     let mut ticks = tokio::time::interval(POLL_INTERVAL);
     loop {
         ticks.tick().await;
-        if disks.iter().all(|disk| disk.usage().failed) {
-            tokio::time::sleep(FAILURE_REPORT_WAIT).await;
+        if !have_all_failed() {
+            continue;
+        }
+
+        // An operator may attach a disk meanwhile.
+        tokio::time::sleep(FAILURE_REPORT_WAIT).await;
+        if have_all_failed() {
             tracing::error!(name: "no_disk_of_this_node_is_left_stopping", "all disks of this node have failed; aborting");
             return;
         }

@@ -8,14 +8,15 @@ use wmall_runtime::metrics::{Metrics, MetricsError, ServerMetrics, set};
 use wmall_runtime::{Ops, Readiness, clock};
 use wmall_transport::Endpoint;
 
-use crate::disk::{DiskStore, DiskUsage};
+use crate::disk::DiskUsage;
+use crate::disks::Disks;
 
 /// Role name shown by `/version` and in the metrics.
 pub(crate) const NODE_ROLE_NAME: &str = "data-node";
 
 /// The data node's source of readiness and metrics for the operations endpoint.
 pub(crate) struct DataNodeStatusSource {
-    disks: Arc<Vec<Arc<DiskStore>>>,
+    disks: Arc<Disks>,
     endpoint: Endpoint,
     ready: Arc<AtomicBool>,
     pieces: IntGauge,
@@ -30,7 +31,7 @@ pub(crate) struct DataNodeStatusSource {
 
 impl DataNodeStatusSource {
     pub(crate) fn new(
-        disks: Arc<Vec<Arc<DiskStore>>>,
+        disks: Arc<Disks>,
         endpoint: Endpoint,
         ready: Arc<AtomicBool>,
         metrics: &Metrics,
@@ -65,7 +66,7 @@ impl DataNodeStatusSource {
     }
 
     fn disk_usages(&self) -> Vec<DiskUsage> {
-        self.disks.iter().map(|disk| disk.usage()).collect()
+        self.disks.now().iter().map(|disk| disk.usage()).collect()
     }
 }
 
@@ -87,7 +88,7 @@ impl Ops for DataNodeStatusSource {
             (0, 0) => Readiness::Ready,
             (failed, full) => Readiness::Degraded(format!(
                 "of {} disks, {failed} failed and {full} are full",
-                self.disks.len()
+                usages.len()
             )),
         }
     }

@@ -24,9 +24,11 @@ use wmall_transport::progress;
 use wmall_transport::{Body, Endpoint, Holder, Members, check_length};
 
 use crate::disk::{DiskStore, PieceHeader, PieceState, VerificationResult};
+use crate::disks::Disks;
 use crate::relay::RelayTasks;
 use crate::room::{POLL_INTERVAL, PutMemoryBudget, PutReservation, RESERVATION_STEP_BYTES};
 use crate::topology_cache::{TopologyCache, TopologyView};
+use crate::uncommitted::UncommittedChunks;
 
 /// A put fails if no further bytes of its chunk arrive for this long.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -35,7 +37,8 @@ const RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) struct PutHandler {
     pub(crate) endpoint: Endpoint,
     map: Arc<TopologyCache>,
-    disks: Arc<Vec<Arc<DiskStore>>>,
+    disks: Arc<Disks>,
+    uncommitted: Arc<UncommittedChunks>,
     metadata: Arc<Members>,
     /// Held while the cluster map is fetched, so that concurrent puts do not all request it.
     map_fetch_lock: tokio::sync::Mutex<()>,
@@ -50,7 +53,8 @@ impl PutHandler {
         endpoint: Endpoint,
         metadata: Arc<Members>,
         map: Arc<TopologyCache>,
-        disks: Arc<Vec<Arc<DiskStore>>>,
+        disks: Arc<Disks>,
+        uncommitted: Arc<UncommittedChunks>,
     ) -> Self {
         let client_budget = PutMemoryBudget::for_clients();
         let relay_budget = PutMemoryBudget::for_relays();
@@ -59,6 +63,7 @@ impl PutHandler {
             endpoint,
             map,
             disks,
+            uncommitted,
             metadata,
             map_fetch_lock,
             client_budget,
@@ -81,6 +86,7 @@ impl PutHandler {
         let (row, scheme) = replica_set_and_scheme(&known, &request)?;
         check_chunk_or_shard(from, &request, scheme)?;
         let disk = self.writable_disk_for(row, &request)?;
+        self.charge_to_sender(holder, &request, scheme)?;
 
         let encodes = needs_erasure_coding_here(&request, scheme);
         let memory = memory_needed(&request, scheme);
@@ -138,11 +144,11 @@ impl PutHandler {
     /// the read permit only if there is a piece to verify.
     pub(crate) async fn claim_stored_piece<T>(
         &self,
-        from: Role,
+        holder: &Holder,
         request: PutRequest,
         permit: impl Future<Output = Result<T, RpcError>>,
     ) -> Result<PutOutcome, RpcError> {
-        self.map.check_capacity_level(from)?;
+        self.map.check_capacity_level(holder.role)?;
         let known = self.cluster_map_for(std::slice::from_ref(&request)).await?;
         let (row, scheme) = replica_set_and_scheme(&known, &request)?;
         if scheme.is_striped() != request.shard.is_some() {
@@ -162,6 +168,12 @@ impl PutHandler {
 
         let _permit = permit.await?;
         let receipt = disk.retain_for_upload(header).await?.ok_or_else(missing)?;
+        self.uncommitted.claim(
+            holder,
+            request.upload,
+            header.key(),
+            std::time::Instant::now(),
+        );
         Ok(PutOutcome {
             receipts: vec![receipt],
             failures: Vec::new(),
@@ -178,6 +190,29 @@ impl PutHandler {
         check_upload_start_time(&disk, request, self.map.now_ms())?;
         disk.check_writable()?;
         Ok(disk)
+    }
+
+    /// Counts the pieces of a put as uncommitted data of its sender. Fails if the sender has too much of that.
+    fn charge_to_sender(
+        &self,
+        holder: &Holder,
+        request: &PutRequest,
+        scheme: Scheme,
+    ) -> Result<(), RpcError> {
+        let piece_bytes = match request.shard {
+            Some(_) => request.length,
+            None => scheme.piece_length(request.length),
+        };
+        let bytes = u64::from(piece_bytes) * (1 + request.relay.len() as u64);
+
+        let chunk = piece_header_for_put(request, None).key();
+        self.uncommitted.admit(
+            holder,
+            request.upload,
+            chunk,
+            bytes,
+            std::time::Instant::now(),
+        )
     }
 
     /// Returns the cluster time, in milliseconds since the Unix epoch.
@@ -223,14 +258,14 @@ impl PutHandler {
 
     fn local_disk_for_slot(&self, row: &PgRow, slot: u8) -> Result<Arc<DiskStore>, RpcError> {
         let id = row.slots.get(usize::from(slot)).copied();
-        let disk = id.and_then(|id| self.disks.iter().find(|d| d.id() == Some(id)));
+        let disk = id.and_then(|id| self.disks.with_id(id));
         let elsewhere = || {
             RpcError::new(
                 ErrorCode::StaleRow,
                 format!("slot {slot} is not on this node"),
             )
         };
-        disk.cloned().ok_or_else(elsewhere)
+        disk.ok_or_else(elsewhere)
     }
 }
 

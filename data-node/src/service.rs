@@ -29,6 +29,7 @@ use wmall_transport::{
 use self::call::{AccessProofs, UnwrappedRequest};
 use crate::corrupt::BadPiece;
 use crate::disk::{DiskStore, PieceLocation};
+use crate::disks::Disks;
 use crate::foreground::ForegroundLoad;
 use crate::grant_keys::GrantKeys;
 use crate::integrity::challenge;
@@ -36,6 +37,7 @@ use crate::inventory;
 use crate::metrics::ActivityMetrics;
 use crate::put::PutHandler;
 use crate::read_buffers::ReadBuffers;
+use wmall_proto::sizing::DiskChange;
 
 /// Concurrency limits for reading parts of pieces.
 const READ_LIMITS: Bounds = Bounds {
@@ -122,7 +124,7 @@ fn content_bytes(put: &PutRequest) -> u64 {
 
 /// State shared by all RPC handlers.
 pub(crate) struct Service {
-    pub(crate) disks: Arc<Vec<Arc<DiskStore>>>,
+    pub(crate) disks: Arc<Disks>,
     pub(crate) puts: PutHandler,
     pub(crate) grants: Arc<GrantKeys>,
     pub(crate) limits: ReadLimits,
@@ -170,11 +172,7 @@ impl Service {
                 .map(Response::PutBatch),
             DataRequest::ClaimPiece(put) => self
                 .puts
-                .claim_stored_piece(
-                    holder.role,
-                    put,
-                    acquire_permit(&self.limits.checks, &holder),
-                )
+                .claim_stored_piece(&holder, put, acquire_permit(&self.limits.checks, &holder))
                 .await
                 .map(Response::Put),
             DataRequest::Put(put) => replier
@@ -192,7 +190,7 @@ impl Service {
                 self.respond_to_challenge(&holder, challenge).await
             }
             DataRequest::ListPieces(ListRequest { disk, after }) => {
-                let disks = self.disks.clone();
+                let disks = self.disks.now();
                 let listing = move || inventory::list_pieces(&disks, disk, after.as_ref());
                 let listed = wmall_tasks::blocking(listing)
                     .await
@@ -230,7 +228,7 @@ impl Service {
         let asked = |store: &&Arc<DiskStore>| {
             disk.is_none() || store.id().is_none_or(|id| Some(id) == disk)
         };
-        for disk in self.disks.iter().filter(asked) {
+        for disk in self.disks.now().iter().filter(asked) {
             let fits = |l: &PieceLocation| slot.is_none_or(|slot| l.can_serve_slot(slot));
             if let Some(located) = disk.locate(key)?.filter(fits) {
                 return Ok(Some((disk.clone(), located)));
@@ -262,7 +260,7 @@ impl Service {
             chunk: challenge.chunk,
         };
         self.withhold_if_injected(&key)?;
-        let disk = self.disk_by_id(challenge.disk)?.clone();
+        let disk = self.disk_by_id(challenge.disk)?;
 
         let permit = acquire_permit(&self.limits.reads, holder).await?;
         let store = disk.clone();
@@ -291,9 +289,22 @@ impl Service {
         answer.map(Response::Challenged)
     }
 
-    fn disk_by_id(&self, id: DiskId) -> Result<&Arc<DiskStore>, RpcError> {
-        let disk = self.disks.iter().find(|d| d.id() == Some(id));
-        disk.ok_or_else(|| match self.disks.iter().all(|d| d.id().is_some()) {
+    /// Attaches or detaches a disk. The caller proves with this node's certificate that it is on its machine.
+    async fn change_disk(&self, peer: &Peer, change: DiskChange) -> Result<(), RpcError> {
+        if peer.actor() != self.puts.endpoint.peer().actor() {
+            let reason = "only a command on the node's own machine can change its disks";
+            return Err(RpcError::new(ErrorCode::Denied, reason));
+        }
+
+        // The change goes on if the caller leaves, so that a disk is not closed and then left unopened.
+        let disks = self.disks.clone();
+        let changing = wmall_tasks::spawn(async move { disks.change(change).await });
+        changing.await.map_err(RpcError::internal)?
+    }
+
+    fn disk_by_id(&self, id: DiskId) -> Result<Arc<DiskStore>, RpcError> {
+        let disk = self.disks.with_id(id);
+        disk.ok_or_else(|| match self.disks.now().iter().all(|d| d.id().is_some()) {
             true => RpcError::not_found(id),
             false => RpcError::new(ErrorCode::Busy, "the node is not registered yet"),
         })
@@ -413,8 +424,11 @@ impl Service {
                 .filter(|&own| !striped || slot.is_none_or(|slot| slot == own))
         };
 
-        let mut disks = self.disks.iter();
-        if let Some((store, own)) = disks.find_map(|store| Some((store, own_slot(store)?))) {
+        let disks = self.disks.now();
+        if let Some((store, own)) = disks
+            .iter()
+            .find_map(|store| Some((store, own_slot(store)?)))
+        {
             store.report_missing(key, own, by);
         }
     }
@@ -475,6 +489,12 @@ impl Handler for Service {
             }
             UnwrappedRequest::Other(MetadataRequest::ChangeSetting { key, value }) => {
                 let changed = live::change(&key, &value, &peer.actor().to_string());
+                let ok = changed.is_ok();
+                replier.send(changed.map(|()| Response::Done)).await;
+                ok
+            }
+            UnwrappedRequest::Other(MetadataRequest::ChangeDisk(change)) => {
+                let changed = self.change_disk(&peer, change).await;
                 let ok = changed.is_ok();
                 replier.send(changed.map(|()| Response::Done)).await;
                 ok

@@ -3,6 +3,9 @@
 # Severities: `error` pages, `warning` can wait until morning, `info` only inhibits other alerts, and `none` is the
 # always-firing watchdog. The scrape configuration adds the label `cluster`, so that one Prometheus can monitor several
 # clusters.
+#
+# The leader's metrics are absent during an election, and a new leader needs a minute to notice some faults. Alerts on
+# those metrics therefore have `keep_firing_for`, which needs Prometheus 2.42.
 groups:
   - name: wmall-watching
     rules:
@@ -90,20 +93,29 @@ groups:
           unless on (cluster, code) wmall_health_muted == 1
           or max by (cluster, code) (label_replace(max by (cluster, cause) (wmall_health_cause{severity="error"}), "code", "$1", "cause", "(.+)"))
         for: 1m
+        keep_firing_for: 2m
         labels:
           severity: error
         annotations:
           summary: '`wmall health` reports the error {{ $labels.code }}.'
+          description: >-
+            {{ range printf "wmall_health_remedy{cluster=%q,code=%q}" $labels.cluster $labels.code | query }}{{ with .Labels.subjects }}Affected: {{ . }}. {{ end }}{{ .Labels.remedy }}{{ end }}
           runbook: 'docs/runbook.md#{{ $labels.code | toLower }}'
+      # A new leader has not seen the last hour, over which NODE_FLAPPING counts.
       - alert: WmallPromiseAtRisk
         expr: >
-          max by (cluster, code) (wmall_health{severity="warning",code!~"ARCHIVE_WEAK|VALIDATOR_DISK_LOW|CHAIN_TIME_AHEAD|VALIDATOR_REJOINING|FOLLOWERS_OPEN"}) == 1
+          (max by (cluster, code) (wmall_health{severity="warning",code!~"ARCHIVE_WEAK|VALIDATOR_DISK_LOW|CHAIN_TIME_AHEAD|VALIDATOR_REJOINING|FOLLOWERS_OPEN"}) == 1
+          or max by (cluster, code) (max_over_time(wmall_health{code="NODE_FLAPPING"}[1h])) == 1
+          and on (cluster) changes(wmall_raft_term[1h]) > 0)
           unless on (cluster, code) wmall_health_muted == 1
         for: 10m
+        keep_firing_for: 2m
         labels:
           severity: warning
         annotations:
           summary: '`wmall health` reports the warning {{ $labels.code }}.'
+          description: >-
+            {{ range printf "wmall_health_remedy{cluster=%q,code=%q}" $labels.cluster $labels.code | query }}{{ with .Labels.subjects }}Affected: {{ . }}. {{ end }}{{ .Labels.remedy }}{{ end }}
           runbook: 'docs/runbook.md#{{ $labels.code | toLower }}'
       # A failure that grows into an outage pages again, also if its first alert is silenced.
       - alert: WmallOutage
@@ -111,10 +123,13 @@ groups:
           max by (cluster, code) (label_replace(max by (cluster, cause)
           (wmall_health_cause{code=~"CHUNKS_UNAVAILABLE|WRITES_.*|CAPACITY_FULL|CHAIN_STOPPED|CHAIN_WAITS"}), "code", "$1", "cause", "(.+)"))
         for: 1m
+        keep_firing_for: 2m
         labels:
           severity: error
         annotations:
           summary: 'Reads, writes or blocks have stopped because of {{ $labels.code }}.'
+          description: >-
+            {{ range printf "wmall_health_remedy{cluster=%q,code=%q}" $labels.cluster $labels.code | query }}{{ with .Labels.subjects }}Affected: {{ . }}. {{ end }}{{ .Labels.remedy }}{{ end }}
           runbook: 'docs/runbook.md#{{ $labels.code | toLower }}'
       # Alertmanager inhibits a finding's own alert with this one. It fires only while the cause has an alert that is
       # at least as severe, so nothing is silenced without a notification.
@@ -124,6 +139,7 @@ groups:
           and on (cluster, cause) label_replace(ALERTS{alertstate="firing",severity="error"}, "cause", "$1", "code", "(.+)")
           or max by (cluster, code, cause) (wmall_health_cause{severity="warning"})
           and on (cluster, cause) label_replace(ALERTS{alertstate="firing",severity="warning"}, "cause", "$1", "code", "(.+)")
+        keep_firing_for: 2m
         labels:
           severity: info
         annotations:
@@ -134,6 +150,7 @@ groups:
           max by (cluster) (wmall_tickets) > 0
           and max by (cluster) (wmall_tickets) >= max by (cluster) (wmall_tickets offset 1h)
         for: 2h
+        keep_firing_for: 2m
         labels:
           severity: warning
         annotations:

@@ -453,12 +453,35 @@ tests:
         eval_time: 12m
         exp_samples: [{ labels: '{}', value: 1 }]
 
+  - name: an election resolves no alert
+    interval: 1m
+    input_series:
+      - series: 'wmall_health{cluster="c",code="CHUNKS_IN_DANGER",severity="error",instance="a"}'
+        values: 1x14 stale
+      - series: 'wmall_health{cluster="c",code="CHUNKS_IN_DANGER",severity="error",instance="b"}'
+        values: _x16 1x60
+      - series: 'wmall_health{cluster="c",code="NODE_FLAPPING",severity="warning",instance="a"}'
+        values: 1x14 stale
+      - series: 'wmall_health{cluster="c",code="NODE_FLAPPING",severity="warning",instance="b"}'
+        values: _x16 0x70
+      - series: 'wmall_raft_term{cluster="c",instance="b"}'
+        values: 1x14 2x70
+    promql_expr_test:
+      - expr: sum(count_over_time(ALERTS{alertname=~"WmallPromise.*",alertstate="firing"}[19m30s]))
+        eval_time: 30m
+        exp_samples: [{ labels: '{}', value: 40 }]
+      - expr: count(ALERTS{code="NODE_FLAPPING"}) or vector(0)
+        eval_time: 80m
+        exp_samples: [{ labels: '{}', value: 0 }]
+
   - name: a cause pages for its consequences, and explains them only once it has paged
     interval: 1m
     input_series:
       - series: wmall_health{cluster="c",code="NODES_DOWN",severity="warning"}
         values: 1x5
       - series: wmall_health_cause{cluster="c",code="WRITES_REFUSED",severity="error",cause="NODES_DOWN"}
+        values: 1x5
+      - series: wmall_health_remedy{cluster="c",code="NODES_DOWN",subjects="data-1",remedy="Start data-1"}
         values: 1x5
     alert_rule_test:
       - eval_time: 0m
@@ -469,6 +492,7 @@ tests:
           - exp_labels: {cluster: c, code: NODES_DOWN, severity: error}
             exp_annotations:
               summary: '`wmall health` reports the error NODES_DOWN.'
+              description: 'Affected: data-1. Start data-1'
               runbook: docs/runbook.md#nodes_down
       - eval_time: 1m
         alertname: WmallExplained
@@ -483,4 +507,5 @@ tests:
           - exp_labels: {cluster: c, code: NODES_DOWN, severity: error}
             exp_annotations:
               summary: Reads, writes or blocks have stopped because of NODES_DOWN.
+              description: 'Affected: data-1. Start data-1'
               runbook: docs/runbook.md#nodes_down

@@ -9,11 +9,12 @@ use prometheus::{Gauge, GaugeVec, IntGauge, IntGaugeVec};
 use wmall_client_light::{CHAIN_CHECKS, finding_codes};
 use wmall_insight::diagnosis::diagnose;
 use wmall_insight::survey::LeaderHealthReports;
+use wmall_insight::words::format_name_list;
 use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::grade::Grade;
 use wmall_proto::health::{
-    ACCESS_HELD, Finding, GATEWAY_CHECKS, MEMBER_SILENT_MS, Severity, TABLE, TOO_FEW_NODES_CHECK,
-    UPKEEP_CODES,
+    ACCESS_HELD, Finding, GATEWAY_CHECKS, MEMBER_SILENT_MS, SPACE_CODES, Severity, TABLE,
+    TOO_FEW_NODES_CHECK, UPKEEP_CODES,
 };
 use wmall_proto::network::{CHAIN_NETWORK, STORE_NETWORK};
 use wmall_proto::status::{ClusterStatus, NodeState};
@@ -28,8 +29,12 @@ const CAPACITY_KIND_LABELS: [&str; 2] = ["needed", "usable"];
 /// Values of the `kind` label of `wmall_disk_bytes`.
 const DISK_BYTES_KIND_LABELS: [&str; 2] = ["held", "capacity"];
 /// Thresholds in `wmall_forecast_seconds`: the `ratio` label and its value in parts per million.
-const FORECAST_THRESHOLDS: [(&str, u64); 3] =
-    [("0.70", 700_000), ("0.85", 850_000), ("1.00", 1_000_000)];
+const FORECAST_THRESHOLDS: [(&str, u64); 4] = [
+    ("0.70", 700_000),
+    ("0.85", 850_000),
+    ("0.90", 900_000),
+    ("1.00", 1_000_000),
+];
 
 /// The cluster-wide metrics that the leader exports.
 pub(crate) struct ClusterMetrics {
@@ -51,6 +56,7 @@ pub(crate) struct ClusterMetrics {
     health: IntGaugeVec,
     muted: IntGaugeVec,
     causes: IntGaugeVec,
+    remedies: IntGaugeVec,
     pub(crate) insight: InsightMetrics,
     members: IntGauge,
     backup: Gauge,
@@ -104,7 +110,7 @@ impl ClusterMetrics {
             )?,
             ratio: metrics.ratio(
                 "wmall_completeness_ratio",
-                "Bytes needed at full redundancy divided by usable bytes.",
+                "Fill level of the fullest disk, or of all disks together if that is higher.",
             )?,
             capacity: metrics.gauges(
                 "wmall_capacity_bytes",
@@ -147,6 +153,11 @@ impl ClusterMetrics {
                 "wmall_health_cause",
                 "1 if the finding with this code is a consequence of the root cause in the label `cause`.",
                 &["code", "severity", "cause"],
+            )?,
+            remedies: metrics.named(
+                "wmall_health_remedy",
+                "1 for each finding, with the nodes, disks or buckets that it concerns and its remedy.",
+                &["code", "subjects", "remedy"],
             )?,
             insight: InsightMetrics::new(&metrics)?,
             muted: metrics.gauges(
@@ -276,10 +287,19 @@ impl ClusterMetrics {
 
         let found = survey.findings(chain_findings.unwrap_or_default());
         self.causes.reset();
-        // Export a placeholder series with empty labels, so that the metric exists even when no
-        // health finding has a root cause.
+        self.remedies.reset();
+        // Export placeholder series with empty labels, so that the metrics exist even when there is no
+        // health finding.
+        self.remedies.with_label_values(&[""; 3]).set(0);
         self.causes.with_label_values(&[""; 3]).set(0);
         for tree in diagnose(survey, &found) {
+            let remedy =
+                Vec::from_iter(tree.root.remedies.iter().map(ToString::to_string)).join("; ");
+            for one in tree.all() {
+                let subjects = format_name_list(&one.subjects);
+                let labels = [one.finding.code, &subjects, &remedy];
+                self.remedies.with_label_values(&labels).set(1);
+            }
             for Finding { code, severity, .. } in tree.consequences.iter().map(|one| &one.finding) {
                 let labels = [code, severity_name(*severity), tree.root.finding.code];
                 self.causes.with_label_values(&labels).set(1);
@@ -291,6 +311,7 @@ impl ClusterMetrics {
             .map(|check| (check.code, Severity::Warning))
             .chain([(ACCESS_HELD, Severity::Error)])
             .chain(UPKEEP_CODES.map(|code| (code, Severity::Warning)))
+            .chain(SPACE_CODES.map(|code| (code, Severity::Warning)))
             .chain(STORE_NETWORK.codes.map(|code| (code, Severity::Warning)));
         let chain = CHAIN_CHECKS
             .iter()

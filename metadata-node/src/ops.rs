@@ -151,7 +151,8 @@ impl Ops for MetadataOps {
         self.backup_verified_age
             .set(since.map_or(f64::INFINITY, |since| since.as_secs_f64()));
 
-        if !leads {
+        // Absent series keep their alerts firing, whereas a guess would resolve them.
+        if !leads || self.status.awaits_first_heartbeats() {
             return None;
         }
 

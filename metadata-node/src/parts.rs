@@ -347,6 +347,7 @@ impl NodeComponents {
             state: self.storage.state.clone(),
             proposer: self.proposer.clone(),
             clock: self.clock.clone(),
+            liveness: self.liveness.clone(),
             graces: GracePeriods {
                 condemned_ms: raw.condemned_grace_ms,
                 upload_ms: raw.upload_grace_ms,
@@ -380,6 +381,7 @@ impl NodeComponents {
             failures: self.failures.clone(),
             activity: self.activity.clone(),
             clock: self.clock.clone(),
+            proposer: self.proposer.clone(),
             every: Duration::from_millis(self.config.raw.reach_ms),
         }
     }

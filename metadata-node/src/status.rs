@@ -23,10 +23,12 @@ use wmall_state::{Counters, Margins, NO_EPOCH, State, UnavailableDisks, slots_an
 use crate::leader::mover::MoverReports;
 use crate::leader::{
     ClockSkewReport, ClusterClock, ClusterSpace, GatewayReports, LinkMonitor, Liveness,
-    ProbeFailures, Repairer, VolumeSpaceTracker, pools_without_write_quorum,
+    ProbeFailures, Repairer, VolumeSpaceTracker, is_recorded_down, pools_without_write_quorum,
 };
 use crate::raft::Peers;
-use crate::summary::{describe_capacity_outlook, describe_data_safety};
+use crate::summary::{
+    describe_capacity_outlook, describe_data_safety, describe_pools_without_redundancy,
+};
 use crate::types::Raft;
 
 /// Handles to the components from which the cluster status is computed.
@@ -50,6 +52,23 @@ pub(crate) struct StatusSource {
 impl StatusSource {
     pub(crate) fn compute(&self, now: Instant) -> Result<ClusterStatus, StoreError> {
         Ok(self.status_from_grades(self.state.grades(&self.unavailable_disks(now))?, now))
+    }
+
+    /// Returns whether this member has just become the leader, and would report nodes as up that may be down.
+    pub(crate) fn awaits_first_heartbeats(&self) -> bool {
+        self.liveness
+            .awaits_first_heartbeats(&self.state.topology(), Instant::now())
+    }
+
+    /// Waits until a new leader knows which nodes are up, which takes a few seconds by default.
+    pub(crate) async fn wait_for_first_heartbeats(&self) {
+        const MAX_WAIT: Duration = Duration::from_secs(7);
+        const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+        let begun = Instant::now();
+        while self.awaits_first_heartbeats() && begun.elapsed() < MAX_WAIT {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// Returns the cluster status, and each pool's chunk counts by margin: the number of further pieces a
@@ -121,6 +140,7 @@ impl StatusSource {
             cluster: self.cluster.to_string(),
             feature_level: counters.feature_level,
             summary: describe_data_safety(&chunks, &nodes, &capacity)
+                + &describe_pools_without_redundancy(&topology)
                 + &describe_capacity_outlook(&capacity, forecast.as_ref(), now_ms),
             chunks,
             files: counters.files,
@@ -332,6 +352,11 @@ impl StatusSource {
         now: Instant,
     ) -> NodeStatus {
         let (state, silent, heard) = self.liveness.node_state(&node.name, now);
+        // A new leader has not waited for the node yet, but an earlier leader has.
+        let state = match silent.is_none() && is_recorded_down(topology, &node.name) {
+            true => NodeState::Down,
+            false => state,
+        };
         let returns = self.liveness.recent_heartbeat_gap_count(&node.name, now);
         let facts = self.liveness.process_facts(&node.name);
 

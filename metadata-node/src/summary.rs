@@ -1,5 +1,6 @@
 //! The sentences of the status summary.
 
+use wmall_proto::Topology;
 use wmall_proto::capacity::{CapacityLevel, CapacityReport, Forecast};
 use wmall_proto::grade::{Grade, GradeCounts};
 use wmall_proto::status::{DiskStatus, NodeState, NodeStatus};
@@ -13,12 +14,31 @@ fn describe_fullness(capacity: &CapacityReport) -> String {
 
     match capacity.level {
         CapacityLevel::Safe => String::new(),
+        CapacityLevel::Warning | CapacityLevel::Danger if capacity.limiting_disk().is_some() => {
+            let disk = capacity.limiting_disk().unwrap_or_default();
+            format!(" A disk is filling up: {ratio} on {disk}; the alarm threshold is 0.70.")
+        }
         CapacityLevel::Warning => format!(" Filling up: {ratio}; the alarm threshold is 0.70."),
         CapacityLevel::Danger => format!(" Nearly full: {ratio}; writes stop at 0.90."),
         CapacityLevel::WritesStopped => {
             format!(" Full: {ratio}; only validators can write, up to 0.95.")
         }
         CapacityLevel::LedgerStopped => format!(" Full: {ratio}; all writes are rejected."),
+    }
+}
+
+/// Returns the summary's sentence about pools that keep a single copy, or an empty string if there are none.
+pub(crate) fn describe_pools_without_redundancy(topology: &Topology) -> String {
+    let pools = topology.pools.values().map(|table| &table.pool);
+    let single = pools.filter(|pool| pool.scheme.width() == pool.scheme.needed());
+    let names = Vec::from_iter(single.map(|pool| pool.name.as_str()));
+
+    match names.is_empty() {
+        true => String::new(),
+        false => format!(
+            " No redundancy in pool {}: a failed disk loses data.",
+            names.join(", ")
+        ),
     }
 }
 

@@ -47,6 +47,10 @@ impl CapacityLevel {
     /// Cluster fullness, in millionths, at which the ledger's writes are rejected.
     pub const LEDGER_STOPS_PPM: u64 = 950_000;
 
+    /// How far below its threshold the warning or danger level ends, in millionths. Internal and unstable.
+    #[doc(hidden)]
+    pub const HYSTERESIS_PPM: u64 = 20_000;
+
     /// Returns the level for a completeness ratio given in millionths.
     pub fn of(ratio_ppm: u64) -> Self {
         match ratio_ppm {
@@ -84,20 +88,21 @@ pub struct Loss {
     Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
 pub struct CapacityReport {
-    /// Completeness ratio (how full the cluster is): the larger of `overall_ppm` and `held_ppm`. While a
-    /// running cluster has too few nodes for a pool, it is `held_ppm`.
+    /// Completeness ratio (how full the cluster is): the largest of `overall_ppm`, `held_ppm` and
+    /// `fullest_ppm`. While a running cluster has too few nodes for a pool, `overall_ppm` is left out.
     pub ratio_ppm: u64,
     /// Required bytes divided by usable bytes, in millionths. It is 1,000,000,000 if the nodes are too few for a pool.
     pub overall_ppm: u64,
     /// Bytes that the disks report as used divided by usable bytes, in millionths. Each node's report is
     /// capped at its share of the capacity.
     pub held_ppm: u64,
-    /// Fill level of the fullest disk, in millionths. It does not affect the completeness ratio, because a
-    /// full disk rejects writes by itself.
+    /// Fill level of the fullest disk, in millionths. One disk can raise the alarm, but cannot stop writes
+    /// to the others.
     pub fullest_ppm: u64,
     /// The fullest disk, as `NODE/DISK`.
     pub fullest_disk: Option<String>,
-    /// Capacity level that corresponds to the cluster's fullness, `ratio_ppm`.
+    /// Capacity level that corresponds to the cluster's fullness, `ratio_ppm`. A warning or danger level
+    /// ends 0.02 below its threshold. `fullest_ppm` alone gives at most the danger level.
     pub level: CapacityLevel,
     /// Bytes required to store everything at full redundancy, including `dead_bytes`.
     pub needed_bytes: u64,
@@ -126,11 +131,43 @@ impl CapacityReport {
         self.overall_ppm >= Self::NO_ROOM_PPM
     }
 
-    /// Returns how full the cluster would be, in millionths, after `bytes` more are written.
+    /// Returns how full the disks are together, in millionths. This figure stops writes. Internal and
+    /// unstable.
+    #[doc(hidden)]
+    pub fn combined_ppm(&self) -> u64 {
+        match self.lacks_nodes() {
+            true => self.held_ppm,
+            false => self.overall_ppm.max(self.held_ppm),
+        }
+    }
+
+    /// Returns the fullest disk if it is clearly fuller than the cluster, and so sets the ratio. Internal
+    /// and unstable.
+    #[doc(hidden)]
+    pub fn limiting_disk(&self) -> Option<&str> {
+        let is_ahead = self.ratio_ppm >= self.combined_ppm() + CapacityLevel::HYSTERESIS_PPM / 2;
+        let sets_ratio = self.ratio_ppm == self.fullest_ppm;
+        self.fullest_disk
+            .as_deref()
+            .filter(|_| is_ahead && sets_ratio)
+    }
+
+    /// Keeps a warning or danger level until the ratio is clearly below its threshold, so that the alarm
+    /// does not flap. Internal and unstable.
+    #[doc(hidden)]
+    pub fn with_hysteresis(mut self, previous: CapacityLevel) -> Self {
+        let held = CapacityLevel::of(self.ratio_ppm + CapacityLevel::HYSTERESIS_PPM);
+        self.level = self
+            .level
+            .max(held.min(previous).min(CapacityLevel::Danger));
+        self
+    }
+
+    /// Returns how full the disks would be together, in millionths, after `bytes` more are written.
     /// Internal and unstable.
     #[doc(hidden)]
     pub fn fullness_ppm_after_writing(&self, bytes: u64) -> u64 {
-        self.ratio_ppm.saturating_add(self.share_ppm(bytes))
+        self.combined_ppm().saturating_add(self.share_ppm(bytes))
     }
 
     /// Returns `bytes` as a share of the usable capacity, in millionths. Internal and unstable.
@@ -221,7 +258,7 @@ pub struct Forecast {
     pub growth_per_day: i64,
     /// 90th percentile of the growth, in bytes per day.
     pub growth_per_day_p90: i64,
-    /// When the cluster is expected to be 70%, 85% and 100% full.
+    /// When the cluster is expected to be 70%, 85% and 100% full, and last, when writes stop at 90%.
     pub crossings: Vec<Crossing>,
     /// How many data nodes to add.
     pub peers: PeerAdvice,
@@ -237,6 +274,13 @@ impl Forecast {
             .iter()
             .find(|c| c.ratio_ppm == CapacityLevel::WARNING_PPM && !c.reached)?;
         Some(alarm.p90_ms?.saturating_sub(now_ms))
+    }
+
+    /// Returns the expected time at which writes stop, in milliseconds since the Unix epoch. Returns
+    /// `None` if they have stopped, or will not stop within 100 years.
+    pub fn writes_stop_ms(&self) -> Option<u64> {
+        let is_stop = |crossing: &&Crossing| crossing.ratio_ppm == CapacityLevel::WRITES_STOP_PPM;
+        self.crossings.iter().find(is_stop)?.p50_ms
     }
 }
 

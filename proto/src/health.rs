@@ -23,7 +23,7 @@ pub use gateways::{
 };
 pub use processes::heard;
 #[doc(hidden)]
-pub use space::TOO_FEW_NODES_CHECK;
+pub use space::{SPACE_CODES, TOO_FEW_NODES_CHECK};
 pub use spans::span;
 pub use table::TABLE;
 pub use upkeep::{MirrorReport, MirrorStatus, UPKEEP_CODES, Upkeep};

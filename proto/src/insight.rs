@@ -26,6 +26,13 @@ pub struct ActivityCounters {
     pub scrubbed: u64,
 }
 
+/// The resolution of a stored history of the cluster's load.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum LoadSeries {
+    Minutes,
+    Hours,
+}
+
 /// The cluster's usage at one time.
 #[derive(
     Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,

@@ -39,6 +39,12 @@ pub enum LayoutChange {
         /// Node whose request is accepted.
         node: NodeName,
     },
+    /// Sets weights in proportion to the disks' capacities, without a draft. Internal and unstable.
+    #[doc(hidden)]
+    Fit {
+        /// Whether to override the weights that a configuration or an operator has set.
+        all: bool,
+    },
 }
 
 /// Weight and zone changes that are staged but not yet applied.

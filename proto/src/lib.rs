@@ -36,6 +36,8 @@ pub mod insight;
 pub mod job;
 pub mod join;
 pub mod layout;
+#[doc(hidden)]
+pub mod lease;
 pub mod lifecycle;
 pub mod marks;
 pub mod names;
@@ -52,6 +54,8 @@ mod schema;
 pub mod scheme;
 pub mod share;
 pub mod sharing;
+#[doc(hidden)]
+pub mod sizing;
 pub mod status;
 pub mod text;
 pub mod topology;

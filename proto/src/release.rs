@@ -41,6 +41,10 @@ pub const LEVELS: &[(u32, &str)] = &[
         8,
         "mirrors with versions, repair from any good copy, expiry events, usage history, and joining through any metadata node",
     ),
+    (
+        9,
+        "weights that follow the sizes of disks, upload leases, and the history of the load",
+    ),
 ];
 
 /// Error hint for data that was written by the first release.
@@ -109,6 +113,15 @@ pub const LIFECYCLE_TEXT_LEVEL: u32 = 8;
 /// unstable.
 #[doc(hidden)]
 pub const USAGE_HISTORY_LEVEL: u32 = 8;
+/// The first level at which a disk's weight follows its size. Internal and unstable.
+#[doc(hidden)]
+pub const SIZED_WEIGHTS_LEVEL: u32 = 9;
+/// The first level with upload leases. Internal and unstable.
+#[doc(hidden)]
+pub const LEASES_LEVEL: u32 = 9;
+/// The first level at which the history of the load is replicated. Internal and unstable.
+#[doc(hidden)]
+pub const LOAD_HISTORY_LEVEL: u32 = 9;
 
 /// Oldest feature level that this release supports.
 const OLDEST_LEVEL: u32 = 1;

@@ -54,24 +54,26 @@ eventually again 'operate: Upgrade' 2
 typed 'operate: Upgrade' 3,4
 eventually again 'operate: Upgrade' 1
 
-# The node gets another disk, and moves to another zone.
+# The node moves to another zone, and its disk is replaced.
 stop
-sed -i 's/hall-a/hall-b/; /disk-1/ { p; s/disk-1/disk-2/g }' data-node.toml
-wmall --config data-node.toml data-node init
+sed -i 's/hall-a/hall-b/' data-node.toml
 wmall --config data-node.toml data-node run
 eventually reports LAYOUT_WAITING health
 typed 'runbook: LAYOUT_WAITING' 1,2
 fill '--draft 7' "--draft $(field version layout show)"
 typed 'runbook: LAYOUT_WAITING' 3
-typed 'operate: Replace a disk' 1
-stop
-sed -i /disk-1/d data-node.toml
-wmall --config data-node.toml data-node run
-eventually again 'operate: Replace a disk' 2
-typed 'operate: Drain a node'
+fill /mnt/disk-2 "$PWD/disk-2"
+typed 'operate: Add a disk'
+eventually reports '"name":"disk-2"' status
+typed 'operate: Replace a disk' 1,2
+eventually again 'operate: Replace a disk' 3
+typed 'operate: Change weights and zones'
+typed 'operate: Drain or remove a node'
 
 at data-1
 stop
+rm -r disk-1
+typed 'runbook: WRITES_FENCED'
 rm -r disk-1
 typed 'runbook: DISKS_FAILED'
 wmall --config data-node.toml data-node run

@@ -39,8 +39,8 @@ class Cluster:
         self.environment = {**environment, "WMALL_CONFIG": str(self.config)}
         self.log = log
 
-    def up(self, options):
-        self.run(f"devnet up --dir {self.directory} --detach --gateway --pgs 8 --disk-bytes 256M {options}")
+    def up(self, options, groups=8):
+        self.run(f"devnet up --dir {self.directory} --detach --gateway --pgs {groups} --disk-bytes 256M {options}")
         self.nodes = {node["name"]: node for node in self.json(f"devnet status --dir {self.directory}")}
         self.use_key((self.directory / "gateway.env").read_text())
 

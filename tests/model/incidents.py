@@ -1,6 +1,7 @@
 """Steps in which nodes and disks fail, or an operator works on them."""
 
 import mmap
+import subprocess
 import time
 
 from checks import check_everything, check_first_finding, check_writable, settle
@@ -42,6 +43,23 @@ def diagnose(world, rng):
             world.cluster.control("start", [command.partition("@")[2]])
         else:
             world.command(command.removeprefix("wmall "))
+
+
+@incident(weight=0.15)
+def restart_leader_beside_dead_node(world, rng):
+    settle(world)
+    node = rng.choice(world.cluster.named("data"))
+    world.cluster.control("kill", [node])
+    eventually(lambda: expect("NODES_DOWN" in world.cluster.findings(), "a dead node is a finding"))
+
+    [leader] = [one["name"] for one in world.cluster.json("status")["members"] if one["leader"]]
+    world.cluster.control("stop", [leader])
+    starting = world.cluster.spawn(f"devnet start {leader} --dir {world.cluster.directory}", stdout=subprocess.DEVNULL)
+    findings = world.cluster.findings()
+    starting.wait()
+
+    world.notice("NODES_DOWN" in findings, "a new leader shows no dead node as up", findings)
+    world.cluster.control("start", [node])
 
 
 @incident()

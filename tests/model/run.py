@@ -13,6 +13,7 @@ from pathlib import Path
 import failure
 import incidents
 import recovery  # noqa: F401 (registers its steps)
+import space  # noqa: F401 (registers its steps)
 from checks import check_bucket, check_everything, settle
 from commands import unaccounted
 from failure import NotApplicable, Violation, eventually
@@ -93,6 +94,9 @@ class Runner:
         check_everything(world, by_cid=True)
         for bucket in world.buckets.values():
             restore_from_mirror(world, random.Random(0), bucket)
+
+        degraded = world.other.findings().get("CHUNKS_DEGRADED")
+        world.notice(not degraded, "a pool with all its pieces needs no attention", degraded)
 
         # Saving a snapshot does not fail if its counters are wrong.
         world.command("meta snapshot save last.snap")

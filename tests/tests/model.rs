@@ -42,3 +42,9 @@ fn upgraded_store_matches_its_model() {
 fn full_store_matches_its_model() {
     run_model("--seed 1 --steps 55 --shrink 0");
 }
+
+#[test]
+#[ignore = "test-all: needs Python and MinIO"]
+fn mixed_disks_match_the_model() {
+    run_model("--seed 0 --shrink 0 --replay fill_mixed_disks::1 change_disks::1 waste_space::1");
+}

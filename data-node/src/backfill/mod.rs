@@ -33,6 +33,7 @@ use wmall_transport::{Endpoint, Members};
 use self::backoff::PlacementGroupBackoff;
 use self::limiter::{FetchLimiter, permits_for};
 use crate::disk::DiskStore;
+use crate::disks::Disks;
 use crate::foreground::{CLIENT_ACTIVE_WINDOW, ForegroundLoad};
 use crate::metrics::BackfillMetrics;
 use crate::topology_cache::TopologyCache;
@@ -67,7 +68,7 @@ struct BatchOutcome {
 pub(crate) struct Backfiller {
     pub(crate) endpoint: Endpoint,
     pub(crate) metadata: Arc<Members>,
-    pub(crate) disks: Arc<Vec<Arc<DiskStore>>>,
+    pub(crate) disks: Arc<Disks>,
     pub(crate) map: Arc<TopologyCache>,
     pub(crate) load: Arc<ForegroundLoad>,
     pub(crate) limiter: FetchLimiter,
@@ -86,15 +87,11 @@ struct FailedFetches {
 impl Backfiller {
     /// Backfills each disk whenever a heartbeat response lists it as having missing pieces.
     pub(crate) async fn run(self, work: watch::Receiver<Vec<DiskId>>, shutdown: Shutdown) {
-        let mut running = JoinSet::new();
-        for disk in self.disks.iter() {
-            running.spawn_boxed(self.clone().backfill_loop(
-                disk.clone(),
-                work.clone(),
-                shutdown.clone(),
-            ));
-        }
-        running.join_all().await;
+        let task = |disk| {
+            self.clone()
+                .backfill_loop(disk, work.clone(), shutdown.clone())
+        };
+        self.disks.run_for_each(&shutdown, task).await;
     }
 
     async fn backfill_loop(

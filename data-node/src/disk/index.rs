@@ -7,7 +7,7 @@
 //!
 //! - its chunk is committed (the piece is live);
 //! - the upload fence has not passed its retention timestamp, which is the latest start time of any upload
-//!   that got a receipt for it.
+//!   that got a receipt for it. If all those uploads are leased, the end of their leases also releases it.
 //!
 //! A commit does not change the retention timestamp, so a piece is kept for as long as any receipt for it is
 //! valid. A piece that is no longer retained becomes trash: invisible to readers, and removed once its
@@ -27,6 +27,7 @@ use wmall_journal::Position;
 use wmall_kv::{Store, StoreError};
 use wmall_proto::exact::lower;
 use wmall_proto::feed::PoolChunk;
+use wmall_proto::lease::OpenLeases;
 use wmall_proto::{ChunkId, PoolId};
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
@@ -64,6 +65,9 @@ pub(crate) struct Index {
     pub(crate) end: (u64, u64),
     /// The upload fence: uploads that started before this time can never commit.
     pub(crate) fenced_before_ms: u64,
+    /// Whether new entries record their leased uploads. Never set during replay, because compaction drops
+    /// the stamps of all but a piece's latest upload.
+    pub(crate) tracks_leases: bool,
 }
 
 impl Index {
@@ -114,6 +118,7 @@ impl Index {
                 early_stamps: early,
                 end,
                 fenced_before_ms,
+                tracks_leases: false,
             },
             position,
         ))
@@ -255,13 +260,15 @@ impl Index {
         };
 
         self.add_to_counts(&located);
+        let entry = IndexEntry {
+            location: located,
+            held_until_ms: retention_ms,
+            leased: before.and_then(|before| before.leased),
+        };
         self.put_entry(
             batch,
             &key,
-            IndexEntry {
-                location: located,
-                held_until_ms: retention_ms.max(header.upload.started_ms()),
-            },
+            entry.held_for(header.upload, self.tracks_leases),
         );
         Ok(true)
     }
@@ -278,10 +285,10 @@ impl Index {
         let retention_ms = header.upload.started_ms();
 
         match self.entry(batch, &key)? {
-            Some(mut held) if held.location.state != PieceState::Trash => {
-                if retention_ms > held.held_until_ms {
-                    held.held_until_ms = retention_ms;
-                    self.put_entry(batch, &key, held);
+            Some(held) if held.location.state != PieceState::Trash => {
+                let extended = held.held_for(header.upload, self.tracks_leases);
+                if extended != held {
+                    self.put_entry(batch, &key, extended);
                 }
                 Ok(true)
             }
@@ -361,13 +368,24 @@ impl Index {
         batch: &mut IndexBatch,
         key: &PoolChunk,
     ) -> Result<Option<Position>, StoreError> {
+        self.release_unleased_piece(batch, key, None)
+    }
+
+    /// Like [`Self::release_piece`], and also trashes a piece that only ended leases hold. The chunk must have
+    /// been uncommitted after `leases` was read.
+    pub(crate) fn release_unleased_piece(
+        &mut self,
+        batch: &mut IndexBatch,
+        key: &PoolChunk,
+        leases: Option<&OpenLeases>,
+    ) -> Result<Option<Position>, StoreError> {
         let Some(mut held) = self.entry(batch, key)? else {
             return Ok(None);
         };
 
         match held.location.state {
             PieceState::Trash => return Ok(None),
-            _ if held.held_until_ms < self.fenced_before_ms => {
+            _ if !held.is_held(self.fenced_before_ms, leases) => {
                 return self.mark_as_trash(batch, key, held).map(Some);
             }
             PieceState::Staged => return Ok(None),

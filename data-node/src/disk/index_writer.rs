@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use wmall_journal::{AppendError, Journal, Position, Record};
 use wmall_kv::StoreError;
 use wmall_proto::feed::{FeedItem, PiecesKnown, PoolChunk};
+use wmall_proto::lease::OpenLeases;
 use wmall_proto::rpc::DoubtedPiece;
 use wmall_proto::{DiskId, PgId, PoolId, RpcError};
 
@@ -52,7 +53,9 @@ pub(super) enum IndexOp {
     /// Applies commit feed items to the disk with this id, and stores the feed position and epoch if given.
     Feed(DiskId, Vec<FeedItem>, Option<(u64, u64)>),
     /// Reconciles these pieces with their commit status, as reported by the metadata nodes.
-    Known(Vec<PoolChunk>, PiecesKnown),
+    Known(Vec<PoolChunk>, PiecesKnown, Option<Arc<OpenLeases>>),
+    /// Starts recording the leased uploads of each piece.
+    TrackLeases,
     /// Removes a piece whose tombstone has become durable.
     Tombstoned(Tombstone),
     /// Schedules a retry for tombstones that could not be appended, for example because the disk or its queue
@@ -261,7 +264,10 @@ impl IndexWriter {
                         .set_feed_position(&mut self.batch, position, epoch);
                 }
             }
-            IndexOp::Known(asked, known) => self.apply_commit_statuses(&asked, &known)?,
+            IndexOp::Known(asked, known, leases) => {
+                self.apply_commit_statuses(&asked, &known, leases.as_deref())?
+            }
+            IndexOp::TrackLeases => index.tracks_leases = true,
             IndexOp::Tombstoned(tombstone) => {
                 index.apply_tombstone(batch, &tombstone.key, tombstone.up_to)?
             }
@@ -341,6 +347,7 @@ impl IndexWriter {
         &mut self,
         asked: &[PoolChunk],
         known: &PiecesKnown,
+        leases: Option<&OpenLeases>,
     ) -> Result<(), StoreError> {
         self.index
             .advance_upload_fence(&mut self.batch, known.fenced_before_ms);
@@ -349,8 +356,12 @@ impl IndexWriter {
         for key in asked {
             if committed.contains(key) {
                 self.index.mark_committed(&mut self.batch, key)?;
-            } else if !known.deletion_held {
-                self.release_piece(key)?;
+            } else if !known.deletion_held
+                && let Some(up_to) =
+                    self.index
+                        .release_unleased_piece(&mut self.batch, key, leases)?
+            {
+                self.queue_tombstone(*key, up_to);
             }
         }
         Ok(())

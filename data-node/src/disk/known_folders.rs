@@ -70,7 +70,17 @@ impl KnownDisks {
 
     /// Returns the disk that was last seen in the directory configured for `disk`.
     pub(crate) fn last_seen(&self, disk: &DiskConfig) -> Option<&KnownDisk> {
-        self.disks.get(&disk.path)
+        // A relative path was recorded by a process that ran in the node's directory, or was given it.
+        let absolute = |path: &Path| std::path::absolute(path).ok();
+        let is_same = |path: &Path| {
+            absolute(path) == absolute(&disk.path)
+                || path.is_relative() && disk.path.ends_with(path)
+        };
+
+        let similar = || self.disks.iter().find(|(path, _)| is_same(path));
+        self.disks
+            .get(&disk.path)
+            .or_else(|| similar().map(|(_, known)| known))
     }
 
     /// Records that a disk is in its directory, and writes the file durably if that is a change.
@@ -79,7 +89,7 @@ impl KnownDisks {
             name: disk.name.to_string(),
             incarnation,
         };
-        if self.last_seen(disk) == Some(&known) {
+        if self.disks.get(&disk.path) == Some(&known) {
             return Ok(());
         }
 

@@ -35,6 +35,8 @@ pub(super) struct DiskStats {
     /// Segment and offset of the last indexed record.
     end: Mutex<(u64, u64)>,
     fenced_before_ms: AtomicU64,
+    /// The capacity that was measured last.
+    capacity_bytes: AtomicU64,
     /// Live bytes per segment.
     live_bytes: Mutex<BTreeMap<u64, u64>>,
     /// Set once the index has failed. The disk then issues no more receipts.
@@ -84,6 +86,14 @@ impl DiskStats {
 
     pub(super) fn upload_fence_ms(&self) -> u64 {
         self.fenced_before_ms.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn capacity_bytes(&self) -> u64 {
+        self.capacity_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_capacity_bytes(&self, bytes: u64) {
+        self.capacity_bytes.store(bytes, Ordering::Relaxed);
     }
 
     pub(super) fn live_bytes(&self) -> BTreeMap<u64, u64> {

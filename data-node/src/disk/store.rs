@@ -5,10 +5,10 @@
 //! and a stamp record for the new upload takes the same steps. Journal completions go to a single index
 //! writer thread (`index_writer.rs`), so the index follows the journal in order and in batches.
 //!
-//! After a failed write, the disk rejects puts until the process restarts, but still serves reads. A full
+//! After a failed write, the disk rejects puts until it is opened again, but still serves reads. A full
 //! disk rejects puts until compaction (`compaction/mod.rs`) has freed space.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -19,6 +19,7 @@ use wmall_kv::StoreError;
 use wmall_proto::DiskId;
 use wmall_proto::feed::{FeedItem, PiecesKnown, PoolChunk};
 use wmall_proto::ids::ClusterId;
+use wmall_proto::lease::OpenLeases;
 use wmall_runtime::ballast::{self, Ballast};
 use wmall_runtime::{FolderLock, TimedDisk, volume};
 
@@ -33,7 +34,7 @@ use super::sign::DiskSigner;
 use super::starts;
 use super::stats::DiskStats;
 use super::superblock::Superblock;
-use crate::capacity::FileSystemSample;
+use crate::capacity::{FileSystemSample, file_system_reserve};
 use crate::config::DiskConfig;
 
 mod findings;
@@ -82,9 +83,16 @@ pub(crate) struct DiskStore {
     pub(crate) name: String,
     pub(crate) config: DiskConfig,
     pub(crate) superblock: Superblock,
+    /// Device id of the disk's file system, and its size when the disk was opened.
+    pub(crate) device: u64,
+    pub(crate) file_system_bytes: u64,
+    /// Bytes of the file system that segments leave free, apart from `RESERVED_FREE_BYTES`.
+    kept_bytes: u64,
+    segment_bytes: u64,
     signer: Arc<DiskSigner>,
     /// Number of times the disk has been opened, including this one.
     starts: AtomicU64,
+    tracks_leases: AtomicBool,
     reader: IndexReader,
     stats: Arc<DiskStats>,
     index_ops: mpsc::Sender<IndexOp>,
@@ -114,9 +122,17 @@ struct DiskStoreComponents {
     nonce: Nonces,
 }
 
-/// Returns the segment size for this disk, in bytes.
-fn segment_size(config: &DiskConfig) -> u64 {
-    (config.max_bytes / 64).clamp(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES)
+/// Returns the most that the disk can hold now: its limit, or else the size of its file system.
+fn size_limit(config: &DiskConfig) -> u64 {
+    match config.max_bytes {
+        DiskConfig::WHOLE_FILE_SYSTEM => volume::size(&config.path).unwrap_or(0),
+        max_bytes => max_bytes,
+    }
+}
+
+/// Returns the segment size for a disk of `size_bytes`.
+fn segment_size(size_bytes: u64) -> u64 {
+    (size_bytes / 64).clamp(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES)
 }
 
 /// Returns the maximum number of files that a disk may have open: as many segments as can fit, plus a margin
@@ -125,11 +141,11 @@ pub(crate) fn max_open_files(config: &DiskConfig) -> u64 {
     const OPEN_FILES_MARGIN: u64 = 32;
     const MAX_OPEN_TABLES: u64 = 256;
 
+    let size_bytes = size_limit(config);
     let file_system_bytes = volume::size(&config.path).unwrap_or(u64::MAX);
-    let segments = config
-        .max_bytes
+    let segments = size_bytes
         .min(file_system_bytes)
-        .div_ceil(segment_size(config));
+        .div_ceil(segment_size(size_bytes));
     segments + segments.min(MAX_OPEN_TABLES) + OPEN_FILES_MARGIN
 }
 
@@ -142,14 +158,19 @@ impl DiskStore {
 
         // Keep extra space free for the index database, whose compaction writes new tables before
         // it deletes the old ones.
-        let index_reserve = (config.max_bytes >> 10).min(256 << 20);
+        let size_bytes = size_limit(config);
+        let index_reserve = (size_bytes >> 10).min(256 << 20);
+        let kept_bytes = match config.max_bytes {
+            DiskConfig::WHOLE_FILE_SYSTEM => index_reserve.max(file_system_reserve(size_bytes)),
+            _ => index_reserve,
+        };
         let disk = RealDisk::open(config.path.join("segments"))?
-            .keeping_free(RESERVED_FREE_BYTES + index_reserve);
+            .keeping_free(RESERVED_FREE_BYTES + kept_bytes);
         #[cfg(feature = "testing")]
         let disk = crate::injected::SyncDelayingDisk(disk);
         let disk = Arc::new(TimedDisk::new(disk, config.name.as_str()));
 
-        let segment_bytes = segment_size(config);
+        let segment_bytes = segment_size(size_bytes);
         let nonce = |_| wmall_runtime::random::bytes();
         let parts = DiskStoreComponents {
             superblock,
@@ -162,6 +183,10 @@ impl DiskStore {
         };
         let mut store = Self::from_components(config, parts)?;
         store._lock = Some(lock);
+        store.kept_bytes = kept_bytes;
+        store.device = volume::of(&config.path)?.0;
+        store.file_system_bytes = volume::size(&config.path)?;
+        store.set_capacity(size_bytes);
         store.starts = AtomicU64::new(starts::increment_start_counter(&config.path)?);
 
         store.start_compactor(Ballast::new(
@@ -199,6 +224,7 @@ impl DiskStore {
         let journal = Arc::new(replay(disk, options, &mut index, replay_from, &stats)?);
         let reader = index.reader();
         stats.update_from(&index);
+        stats.set_capacity_bytes(config.max_bytes);
         stats.set_unreported_loss(reader.has_unreported_loss()?);
 
         let (index_ops, queue) = mpsc::channel();
@@ -218,8 +244,13 @@ impl DiskStore {
             name: config.name.to_string(),
             config: config.clone(),
             superblock,
+            device: 0,
+            file_system_bytes: 0,
+            kept_bytes: 0,
+            segment_bytes,
             signer,
             starts: AtomicU64::new(1),
+            tracks_leases: AtomicBool::new(false),
             scrub_late_ms: AtomicU64::new(0),
             reader,
             stats,
@@ -242,10 +273,7 @@ impl DiskStore {
             index_ops: self.index_ops.clone(),
             ballast,
             name: self.name.clone(),
-            usable_bytes: self
-                .config
-                .max_bytes
-                .saturating_sub(segment_size(&self.config)),
+            segment_bytes: self.segment_bytes,
             unprofitable: LowGarbageSegments::default(),
             postponed: Vec::new(),
             forced_next: None,
@@ -298,14 +326,13 @@ impl DiskStore {
         let dead = |n: &u64| segment_length(n).saturating_sub(live.get(n).copied().unwrap_or(0));
         let dead_bytes = full.iter().map(dead).sum();
 
-        let reserved_bytes = segment_size(&self.config);
         let failed = self.journal.fenced().is_some() || self.stats.has_failed();
         DiskUsage {
             pieces,
             bytes,
             segment_bytes,
             dead_bytes,
-            reserved_bytes,
+            reserved_bytes: self.segment_bytes,
             end: self.stats.last_indexed_position(),
             failed,
             full: self.stats.is_full(),
@@ -318,9 +345,33 @@ impl DiskStore {
     /// disk hangs.
     pub(crate) fn measure_file_system(&self) -> FileSystemSample {
         let path = &self.config.path;
+        // After a lazy unmount, the path leads to another file system.
+        let found = volume::of(path)
+            .ok()
+            .filter(|(device, _)| *device == self.device);
         FileSystemSample {
             ballast_bytes: ballast::held_in(path),
-            file_system: volume::of(path).ok(),
+            total_bytes: found.and_then(|_| volume::size(path).ok()),
+            file_system: found.map(|(device, free)| (device, free.saturating_sub(self.kept_bytes))),
+        }
+    }
+
+    /// Returns whether `path` leads to the file system from which the disk was opened.
+    pub(crate) fn is_mounted_at(&self, path: &std::path::Path) -> bool {
+        let is_same_path = std::path::absolute(&self.config.path).is_ok_and(|own| own == path);
+        is_same_path && volume::of(path).is_ok_and(|(device, _)| device == self.device)
+    }
+
+    /// Records the capacity that the disk has now, which decides how eagerly it is compacted.
+    pub(crate) fn set_capacity(&self, bytes: u64) {
+        self.stats.set_capacity_bytes(bytes);
+    }
+
+    /// Makes the index record which pieces only leased uploads hold. Releases before feature level 9 cannot
+    /// read such entries.
+    pub(crate) fn track_leases(&self) {
+        if !self.tracks_leases.swap(true, Ordering::Relaxed) {
+            let _ = self.index_ops.send(IndexOp::TrackLeases);
         }
     }
 
@@ -353,9 +404,14 @@ impl DiskStore {
     }
 
     /// Queues the commit status that the metadata nodes reported for the pieces in `asked`. It is applied
-    /// asynchronously, in order.
-    pub(crate) fn queue_commit_statuses(&self, asked: Vec<PoolChunk>, known: PiecesKnown) {
-        let _ = self.index_ops.send(IndexOp::Known(asked, known));
+    /// asynchronously, in order. `leases` must have been read before the status.
+    pub(crate) fn queue_commit_statuses(
+        &self,
+        asked: Vec<PoolChunk>,
+        known: PiecesKnown,
+        leases: Option<Arc<OpenLeases>>,
+    ) {
+        let _ = self.index_ops.send(IndexOp::Known(asked, known, leases));
     }
 
     /// Returns the commit feed position and epoch, or `None` if the index has never followed the feed.

@@ -19,6 +19,10 @@ impl HeartbeatLoop {
         let Some(disk) = self.disks.get(walk.disk) else {
             let was_full = walk.is_full;
             self.scan = None;
+            self.staged_scan_took = self
+                .staged_scan_started
+                .elapsed()
+                .min(super::STAGED_SCAN_INTERVAL);
             if was_full {
                 for disk in self.disks.iter() {
                     disk.apply_feed(Vec::new(), Some((self.feed_position, self.feed_epoch)));
@@ -62,7 +66,7 @@ impl HeartbeatLoop {
 
             known.fenced_before_ms =
                 cap_upload_fence(known.fenced_before_ms, self.upload_grace_ms, now_ms());
-            disk.queue_commit_statuses(page, known);
+            disk.queue_commit_statuses(page, known, self.leases.clone());
         }
 
         // Advance only now, so that a page whose request failed is retried.

@@ -21,11 +21,11 @@ use wmall_proto::range::{Range, RangeClaim, RangeSum, RangeVerdict};
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::{DiskId, PgId, RpcError, Topology};
 use wmall_runtime::Shutdown;
-use wmall_tasks::SpawnBoxed;
 use wmall_traces::Frame;
 use wmall_transport::Members;
 
 use crate::disk::DiskStore;
+use crate::disks::Disks;
 use crate::topology_cache::TopologyCache;
 
 /// Maximum number of range requests per placement group. A differing range is split into sixteen, of which
@@ -44,7 +44,7 @@ const MAX_ATTEMPTS_PER_GROUP: u32 = 5;
 /// Background service that compares each disk's placement groups with the metadata.
 pub(crate) struct RangeComparer {
     pub(crate) metadata: Arc<Members>,
-    pub(crate) disks: Arc<Vec<Arc<DiskStore>>>,
+    pub(crate) disks: Arc<Disks>,
     pub(crate) map: Arc<TopologyCache>,
     /// Interval between two placement group comparisons on a disk.
     pub(crate) interval: Duration,
@@ -104,17 +104,18 @@ impl RangeComparer {
         }
 
         let this = Arc::new(self);
-        let mut running = tokio::task::JoinSet::new();
-        for disk in this.disks.iter() {
+        let task = |disk| {
             let this = this.clone();
-            let disk = disk.clone();
             let shutdown = shutdown.clone();
-            running.spawn_boxed(async move {
-                // Shutdown may cancel a request in flight.
-                let _ = shutdown.or(this.compare_loop(&disk)).await;
-            });
-        }
-        while running.join_next().await.is_some() {}
+            // Shutdown may cancel a request in flight.
+            async move {
+                shutdown
+                    .or(this.compare_loop(&disk))
+                    .await
+                    .unwrap_or_default()
+            }
+        };
+        this.disks.run_for_each(&shutdown, task).await;
     }
 
     async fn compare_loop(&self, disk: &Arc<DiskStore>) {
@@ -295,7 +296,7 @@ impl RangeComparer {
                     // Ignore the upload fence in this response. Only the heartbeat loop may advance
                     // the fence, because it first checks the value against this node's clock.
                     known.fenced_before_ms = 0;
-                    disk.queue_commit_statuses(surplus, known);
+                    disk.queue_commit_statuses(surplus, known, None);
                 }
                 _ => {
                     return Err(RpcError::internal(

@@ -18,10 +18,10 @@ use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ChunkId, PoolId};
 use wmall_runtime::Shutdown;
 use wmall_runtime::clock::now_ms;
-use wmall_tasks::SpawnBoxed;
 use wmall_traces::Frame;
 
 use crate::disk::{DiskStore, VerificationResult};
+use crate::disks::Disks;
 use crate::foreground::ForegroundLoad;
 use crate::metrics::ScrubMetrics;
 
@@ -38,7 +38,7 @@ const CURSOR_FORMAT_VERSION: u32 = 1;
 
 /// Background service that scrubs all disks of the node.
 pub(crate) struct Scrubber {
-    pub(crate) disks: Arc<Vec<Arc<DiskStore>>>,
+    pub(crate) disks: Arc<Disks>,
     pub(crate) load: Arc<ForegroundLoad>,
     pub(crate) pass_duration: Duration,
     pub(crate) metrics: ScrubMetrics,
@@ -58,14 +58,12 @@ impl Scrubber {
     /// Runs until shutdown is requested.
     pub(crate) async fn run(self, shutdown: Shutdown) {
         let this = Arc::new(self);
-        let mut running = tokio::task::JoinSet::new();
-        for disk in this.disks.iter() {
+        let task = |disk| {
             let this = this.clone();
-            let disk = disk.clone();
             let shutdown = shutdown.clone();
-            running.spawn_boxed(async move { this.scrub(&disk, &shutdown).await });
-        }
-        while running.join_next().await.is_some() {}
+            async move { this.scrub(&disk, &shutdown).await }
+        };
+        this.disks.run_for_each(&shutdown, task).await;
     }
 
     async fn scrub(&self, disk: &Arc<DiskStore>, shutdown: &Shutdown) {

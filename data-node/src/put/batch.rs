@@ -97,7 +97,7 @@ impl PutHandler {
         let mut items = Vec::with_capacity(requests.len());
         for (index, request) in requests.iter().enumerate() {
             let bytes = data.split_to(request.length as usize);
-            items.push(self.plan_chunk(&mut plan, &known, holder.role, index, request, bytes));
+            items.push(self.plan_chunk(&mut plan, &known, holder, index, request, bytes));
         }
 
         let mut running = JoinSet::new();
@@ -145,11 +145,12 @@ impl PutHandler {
         &self,
         plan: &mut BatchPlan,
         known: &TopologyView,
-        from: Role,
+        holder: &Holder,
         index: usize,
         request: &PutRequest,
         bytes: Bytes,
     ) -> Result<ChunkProgress, RpcError> {
+        let from = holder.role;
         check_length_and_relays(from, request)?;
         check_limit("bytes per chunk", bytes.len(), MAX_PIECE_BYTES)?;
         let (row, scheme) = replica_set_and_scheme(known, request)?;
@@ -158,6 +159,7 @@ impl PutHandler {
         if ChunkId::of(&bytes).0 != expected_digest(request) {
             return Err(hash_mismatch_error());
         }
+        self.charge_to_sender(holder, request, scheme)?;
 
         let encodes = needs_erasure_coding_here(request, scheme);
         let (encoded, shards) = match encodes {

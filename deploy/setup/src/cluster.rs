@@ -111,7 +111,7 @@ impl NewCluster {
             name,
             path: "disk-1".into(),
             max_bytes,
-            weight: 100,
+            weight: DiskConfig::WEIGHT_BY_SIZE,
         });
         let listen = address.to_bind();
 

@@ -15,6 +15,15 @@ pub(crate) const HEALTHY_STYLE: StatusStyle = ("stable", "●");
 pub(crate) const WARNING_STYLE: StatusStyle = ("warning", "▲");
 pub(crate) const DANGER_STYLE: StatusStyle = ("danger", "◆");
 
+/// The findings that mean that some or all writes fail.
+const WRITE_REJECTIONS: [&str; 5] = [
+    "WRITES_REFUSED",
+    "WRITES_FENCED",
+    "WRITES_WAIT",
+    "CAPACITY_FULL",
+    "METADATA_FULL",
+];
+
 fn severity_style(severity: Option<Severity>) -> StatusStyle {
     match severity {
         None => ("muted", "○"),
@@ -26,10 +35,18 @@ fn severity_style(severity: Option<Severity>) -> StatusStyle {
 /// Says in one sentence whether the data is safe, and whether anything needs attention.
 pub(crate) fn health_verdict(worst: Grade, findings: &[Finding]) -> (StatusStyle, String) {
     let severity = wmall_proto::health::worst(findings);
+    let rejects_writes = findings
+        .iter()
+        .any(|finding| WRITE_REJECTIONS.contains(&finding.code));
+
     match (worst, severity) {
         (Grade::Lost, _) => (DANGER_STYLE, tr!("Data is lost")),
         (Grade::Unavailable, _) => (DANGER_STYLE, tr!("Some data cannot be read")),
         (Grade::Danger, _) => (DANGER_STYLE, tr!("One more failure could lose data")),
+        _ if rejects_writes => (
+            DANGER_STYLE,
+            tr!("Writes are rejected, but the stored data is safe"),
+        ),
         _ if chain_halt(findings).is_some() => (
             DANGER_STYLE,
             tr!("The chain has halted, but the stored data is safe"),
@@ -79,5 +96,5 @@ impl Findings<'_> {
 }
 
 pub(crate) fn render_findings(trees: &[RootCauseTree]) -> String {
-    render(&Findings { trees })
+    render(&Findings { trees }).trim().into()
 }

@@ -44,6 +44,8 @@ pub use overview::OverviewPageInput;
 pub use overview::{
     Overview, overview_page, overview_page_with, overview_sections, overview_sections_with,
 };
+#[doc(hidden)]
+pub use traffic::ChartRange;
 pub use traffic::{TRAFFIC_SPAN_MS, Traffic};
 use wmall_pages::render;
 pub use wmall_pages::{

@@ -6,6 +6,7 @@ use wmall_insight::progress::{JobProgress, MirrorLag, RedundancyRecovery};
 use wmall_insight::survey::LeaderHealthReports;
 use wmall_insight::tables;
 use wmall_insight::usage::Usage;
+use wmall_insight::work::Activity;
 use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::event::Event;
 use wmall_proto::grade::Grade;
@@ -14,10 +15,11 @@ use wmall_proto::job::JobView;
 use wmall_proto::status::ClusterStatus;
 
 use crate::chain::{ChainSection, Validator};
-use crate::findings::{StatusStyle, health_verdict};
+use crate::findings::{StatusStyle, WARNING_STYLE, health_verdict};
 use crate::html::{paragraph, section, table};
 use crate::traffic::{
-    Traffic, activity_between_readings, activity_charts, throughput_and_latency_charts,
+    ChartRange, Traffic, activity_between_readings, activity_charts, render_range_picker,
+    throughput_and_latency_charts,
 };
 use crate::{Head, Sample, chart, findings, map, node, render, services, tr, word, words};
 
@@ -48,6 +50,9 @@ pub struct OverviewPageInput<'a> {
     pub usage: &'a Usage,
     /// The history of the completeness ratio: pairs of a Unix time in milliseconds and a ratio in millionths.
     pub ratios: &'a [(u64, u64)],
+    /// The period that the charts of the load cover, and the load during it.
+    pub range: ChartRange,
+    pub activity: &'a [Activity],
     pub gateways: &'a [GatewayTraffic],
     pub events: &'a [Event],
     pub validators: Option<&'a [Validator]>,
@@ -79,10 +84,17 @@ impl OverviewSectionsTemplate<'_> {
 }
 
 #[derive(Template)]
+#[template(path = "jobs.html")]
+struct JobsTemplate<'a> {
+    jobs: &'a [JobProgress],
+}
+
+#[derive(Template)]
 #[template(path = "overview.html")]
 struct OverviewPageTemplate<'a> {
     title: &'static str,
     head: Head<'a>,
+    range: ChartRange,
     sections: String,
 }
 
@@ -139,6 +151,8 @@ fn render_overview(
                 .iter()
                 .map(|sample| (sample.at_ms, sample.ratio_ppm)),
         ),
+        range: ChartRange::Hour,
+        activity: &survey.work.activity,
         gateways,
         events: overview.events,
         validators: overview.validators,
@@ -162,9 +176,11 @@ fn capacity_outlook(status: &ClusterStatus) -> String {
     let forecast = match alarm
         .map(|alarm| [alarm.p50_ms, alarm.p90_ms].map(|at_ms| at_ms.map(words::format_date)))
     {
-        _ if capacity.level > CapacityLevel::Safe => {
-            tr!("The alarm is raised; writes stop at 0.90.")
-        }
+        _ if capacity.level >= CapacityLevel::WritesStopped => tr!("Writes have stopped."),
+        _ if capacity.level > CapacityLevel::Safe => match capacity.limiting_disk() {
+            Some(disk) => tr!("The alarm is raised for {}, the fullest disk.", disk),
+            None => tr!("The alarm is raised; writes stop at 0.90."),
+        },
         None => tr!("A forecast needs a few hours of samples."),
         Some([Some(expected), Some(early)]) => tr!(
             "The alarm is expected on {}, and on {} at the earliest.",
@@ -175,12 +191,32 @@ fn capacity_outlook(status: &ClusterStatus) -> String {
         Some(_) => tr!("The alarm is not in sight."),
     };
 
+    let stop = status
+        .forecast
+        .as_ref()
+        .and_then(|one| one.writes_stop_ms());
+    let stop = stop.map(|at_ms| tr!("Writes would stop on {}.", words::format_date(at_ms)));
     tr!(
         "{} needed of {} usable. {}",
         words::bytes(capacity.needed_bytes),
         words::bytes(capacity.total_bytes),
         forecast
-    )
+    ) + &stop.map_or(String::new(), |stop| format!(" {stop}"))
+}
+
+/// Describes the progress of repairs. If none is needed, names the pools that have no redundancy to restore.
+fn describe_redundancy(survey: &LeaderHealthReports) -> String {
+    let pools = survey.status.pools.iter();
+    let single = pools.filter(|pool| pool.scheme.width() == pool.scheme.needed());
+    let single = Vec::from_iter(single.map(|pool| pool.name.to_string()));
+
+    match RedundancyRecovery::of(survey) {
+        RedundancyRecovery::Complete if !single.is_empty() => tr!(
+            "No piece is missing. Pool {} has no redundancy.",
+            words::format_name_list(&single)
+        ),
+        recovery => recovery.describe(),
+    }
 }
 
 impl OverviewPageInput<'_> {
@@ -189,6 +225,7 @@ impl OverviewPageInput<'_> {
         render(&OverviewPageTemplate {
             title: word("Cluster"),
             head: self.head,
+            range: self.range,
             sections: self.sections(),
         })
     }
@@ -215,19 +252,20 @@ impl OverviewPageInput<'_> {
         )
     }
 
+    /// Renders the moves and the jobs, or nothing if there are none.
     fn render_work_in_progress(&self) -> String {
         let repair = &self.head.status.repair;
-        let slots = tr!(
-            "{} slots moving, {} waiting, {} that no disk can take.",
-            repair.moving,
-            repair.waiting,
-            repair.stuck
-        );
-        paragraph(&slots)
-            + &table(
-                &tables::job_progress_table(&JobProgress::all(self.survey)),
-                None,
-            )
+        let slots = (repair.moving + repair.waiting + repair.stuck > 0).then(|| {
+            paragraph(&tr!(
+                "{} slots moving, {} waiting, {} that no disk can take.",
+                repair.moving,
+                repair.waiting,
+                repair.stuck
+            ))
+        });
+
+        let jobs = &JobProgress::all(self.survey);
+        slots.unwrap_or_default() + render(&JobsTemplate { jobs }).trim()
     }
 
     /// Renders the sections that are updated live. The first five sections are the ones that a user
@@ -236,8 +274,8 @@ impl OverviewPageInput<'_> {
         let LeaderHealthReports { status, work, .. } = self.survey;
         let found = self.survey.findings(self.other_findings);
         let chain = self.validators.map(ChainSection::of);
-        let [clients, upkeep] = activity_charts(&work.activity, status.now_ms);
-        let load = throughput_and_latency_charts(&work.activity, status.now_ms);
+        let [clients, upkeep] = activity_charts(self.activity, status.now_ms);
+        let load = throughput_and_latency_charts(self.activity, status.now_ms);
 
         let cards = [
             section(
@@ -266,13 +304,14 @@ impl OverviewPageInput<'_> {
                 word("Work in progress"),
                 &self.render_work_in_progress(),
             ),
-            section("clients", word("Clients' reads and writes"), &clients),
-            section("upkeep", word("Repair and scrubbing"), &upkeep),
             section(
                 "pools",
                 word("Pools"),
                 &table(&tables::pool_usage_table(&self.usage.parts), None),
             ),
+            render_range_picker(self.range),
+            section("clients", word("Clients' reads and writes"), &clients),
+            section("upkeep", word("Repair and scrubbing"), &upkeep),
             section("throughput", word("Throughput"), &load[..2].concat()),
             section("latency", word("Latency"), &load[2..].concat()),
             section(
@@ -311,8 +350,11 @@ impl OverviewPageInput<'_> {
         );
         render(&OverviewSectionsTemplate {
             head: self.head,
-            verdict: health_verdict(status.chunks.worst(), &found),
-            recovery: format!("{} {size}", RedundancyRecovery::of(self.survey).describe()),
+            verdict: match self.head.banner() {
+                Some(_) => (WARNING_STYLE, tr!("The cluster's state is unknown")),
+                None => health_verdict(status.chunks.worst(), &found),
+            },
+            recovery: format!("{} {size}", describe_redundancy(self.survey)),
             grades: shown
                 .map(|grade| {
                     (

@@ -1,6 +1,6 @@
 //! Checks the text of the pages, and that they contain no external links, forms or inline code.
 
-use wmall_proto::capacity::{CapacityReport, Crossing, Forecast, PeerAdvice};
+use wmall_proto::capacity::{CapacityLevel, CapacityReport, Crossing, Forecast, PeerAdvice};
 use wmall_proto::grade::GradeCounts;
 use wmall_proto::status::{ClusterStatus, RepairStatus};
 
@@ -78,6 +78,24 @@ fn overview_shows_status_and_is_self_contained() {
         render_test_overview(&sample_cluster_status(), &[], 61_000)
             .contains("The status below is 61 s old")
     );
+}
+
+#[test]
+fn headline_says_when_writes_fail_or_the_status_is_old() {
+    let mut status = sample_cluster_status();
+    status.chunks.warning = 0;
+    status.repair = RepairStatus::default();
+    let headline = |status: &ClusterStatus, age_ms| {
+        let text = render_test_overview(status, &[], age_ms);
+        let (_, rest) = text.split_once("<h1").unwrap();
+        rest.split_once("</h1>").unwrap().0.to_string()
+    };
+
+    assert!(headline(&status, 0).contains("healthy"));
+    assert!(headline(&status, 61_000).contains("state is unknown"));
+
+    status.capacity.level = CapacityLevel::WritesStopped;
+    assert!(headline(&status, 0).contains("Writes are rejected"));
 }
 
 #[test]

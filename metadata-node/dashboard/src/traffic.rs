@@ -1,15 +1,77 @@
 //! The overview's charts of throughput and latency.
 
+use askama::Template;
 use wmall_insight::work::{Activity, LoadReading};
 use wmall_pages::{Plot, Shape};
 use wmall_proto::status::ClusterStatus;
 
-use crate::word;
+use crate::{render, word};
 
 /// The shortest time that the charts cover, in milliseconds.
 const MIN_CHART_PERIOD_MS: u64 = 300_000;
 /// The time that the charts of throughput and latency cover, in milliseconds.
 pub const TRAFFIC_SPAN_MS: u64 = 3_600_000;
+
+/// The period that the charts of the load cover. Internal and unstable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(missing_docs, reason = "each variant is named after its period")]
+pub enum ChartRange {
+    Hour,
+    Day,
+    Week,
+    Month,
+}
+
+impl ChartRange {
+    const ALL: [Self; 4] = [Self::Hour, Self::Day, Self::Week, Self::Month];
+
+    /// Parses the query parameter `range`. Any other value gives the default.
+    pub fn from_parameter(value: Option<&str>) -> Self {
+        let named = Self::ALL
+            .into_iter()
+            .find(|one| Some(one.as_str()) == value);
+        named.unwrap_or(Self::Hour)
+    }
+
+    /// Returns the length of the period in milliseconds.
+    pub fn span_ms(self) -> u64 {
+        let hours = match self {
+            Self::Hour => 1,
+            Self::Day => 24,
+            Self::Week => 7 * 24,
+            Self::Month => 31 * 24,
+        };
+        hours * TRAFFIC_SPAN_MS
+    }
+
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Hour => "hour",
+            Self::Day => "day",
+            Self::Week => "week",
+            Self::Month => "month",
+        }
+    }
+
+    fn label(self) -> &'static str {
+        match self {
+            Self::Hour => word("Last hour"),
+            Self::Day => word("Last day"),
+            Self::Week => word("Last week"),
+            Self::Month => word("Last month"),
+        }
+    }
+}
+
+#[derive(Template)]
+#[template(path = "ranges.html")]
+struct RangePicker {
+    chosen: ChartRange,
+}
+
+pub(crate) fn render_range_picker(chosen: ChartRange) -> String {
+    render(&RangePicker { chosen })
+}
 
 /// A reading of the counters from which throughput and latency are computed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,6 +4,8 @@ use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::health::{MEMBER_SILENT_MS, UNREACHABLE_CALLS};
 use wmall_proto::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
 
+use crate::space_checks::{TOO_FEW_GROUPS, WEIGHTS_UNEVEN};
+
 type FindingCodes = &'static [&'static str];
 
 const HARDWARE_FINDINGS: FindingCodes = &[
@@ -14,6 +16,7 @@ const HARDWARE_FINDINGS: FindingCodes = &[
 ];
 const CHUNK_FINDINGS: FindingCodes = &["CHUNKS_UNAVAILABLE", "CHUNKS_IN_DANGER", "CHUNKS_DEGRADED"];
 const CAPACITY_FINDINGS: FindingCodes = &["CAPACITY_FULL", "CAPACITY_DANGER", "CAPACITY_WARNING"];
+const LAYOUT_FINDINGS: FindingCodes = &[WEIGHTS_UNEVEN, TOO_FEW_GROUPS];
 const STORE_FAILURE_FINDINGS: FindingCodes = &[
     "WRITES_REFUSED",
     "WRITES_FENCED",
@@ -37,6 +40,7 @@ const VALIDATOR_FINDINGS: FindingCodes = &[
 pub(crate) const POSSIBLE_CAUSES_BY_FINDING: &[(FindingCodes, FindingCodes)] = &[
     (CHUNK_FINDINGS, HARDWARE_FINDINGS),
     (CHUNK_FINDINGS, &["DELETION_HELD", "CHUNKS_LOST"]),
+    (CHUNK_FINDINGS, &["DISKS_READ_ONLY"]),
     (&["CHUNKS_IN_DANGER"], &["CHUNKS_UNAVAILABLE"]),
     (
         &["CHUNKS_DEGRADED"],
@@ -56,6 +60,7 @@ pub(crate) const POSSIBLE_CAUSES_BY_FINDING: &[(FindingCodes, FindingCodes)] = &
     ),
     (&["WRITES_REFUSED"], &["WRITES_FENCED", "DISKS_READ_ONLY"]),
     (CAPACITY_FINDINGS, HARDWARE_FINDINGS),
+    (CAPACITY_FINDINGS, LAYOUT_FINDINGS),
     (
         &["DISKS_READ_ONLY", "CAPACITY_AFTER_LOSS", "REPAIR_STUCK"],
         CAPACITY_FINDINGS,
@@ -83,20 +88,35 @@ pub(crate) const POSSIBLE_CAUSES_BY_FINDING: &[(FindingCodes, FindingCodes)] = &
 
 /// Returns the findings that could explain `code` in this state, the most likely first.
 pub(crate) fn possible_causes(code: &str, status: &ClusterStatus) -> Vec<&'static str> {
-    if CAPACITY_FINDINGS.contains(&code) && capacity_level_persists_if_disks_return(status) {
-        return Vec::new();
-    }
-
     let rows = POSSIBLE_CAUSES_BY_FINDING
         .iter()
         .filter(|(consequences, _)| consequences.contains(&code));
     let causes = rows.flat_map(|(_, causes)| causes.iter().copied());
     causes
-        .filter(|cause| {
-            !HARDWARE_FINDINGS.contains(cause)
-                || hardware_failure_explains_finding(cause, code, status)
-        })
+        .filter(|cause| can_explain(cause, code, status))
         .collect()
+}
+
+fn can_explain(cause: &str, code: &str, status: &ClusterStatus) -> bool {
+    if LAYOUT_FINDINGS.contains(&cause) {
+        return status.capacity.limiting_disk().is_some();
+    }
+    if cause == "DISKS_READ_ONLY" && CHUNK_FINDINGS.contains(&code) {
+        return has_full_disk_with_missing_pieces(status);
+    }
+    if CAPACITY_FINDINGS.contains(&code) && capacity_level_persists_if_disks_return(status) {
+        return false;
+    }
+
+    !HARDWARE_FINDINGS.contains(&cause) || hardware_failure_explains_finding(cause, code, status)
+}
+
+/// Whether a disk should fetch pieces, but has no space for them.
+pub(crate) fn has_full_disk_with_missing_pieces(status: &ClusterStatus) -> bool {
+    all_disks_with_nodes(status).any(|(node, disk)| {
+        finding_applies_to_disk("DISKS_READ_ONLY", node, disk)
+            && disk.dirty_groups + disk.tickets > 0
+    })
 }
 
 /// Returns the number of slots on the disks that the hardware finding `cause` makes unavailable, or
@@ -182,6 +202,9 @@ pub(crate) fn affected_nodes_and_disks(code: &str, status: &ClusterStatus) -> Ve
                 .iter()
                 .filter(|member| member.silent_ms > MEMBER_SILENT_MS);
             silent.map(|member| member.name.clone()).collect()
+        }
+        _ if CAPACITY_FINDINGS.contains(&code) => {
+            Vec::from_iter(status.capacity.limiting_disk().map(String::from))
         }
         "NODES_DOWN" | "NODES_IN_MAINTENANCE" | "NODE_UNREACHABLE" | "LAYOUT_WAITING" => {
             concerned.map(|(node, _)| node.name.to_string()).collect()

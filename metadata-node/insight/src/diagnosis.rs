@@ -52,7 +52,8 @@ fn affected_component_names(code: &str, survey: &LeaderHealthReports) -> Vec<Str
     let down = survey.gateways.iter().filter(|gateway| gateway.is_down());
     match code {
         "GATEWAYS_DOWN" => down.map(|gateway| gateway.name.to_string()).collect(),
-        _ => causes::affected_nodes_and_disks(code, &survey.status),
+        _ => (survey.work.space.subjects(code))
+            .unwrap_or_else(|| causes::affected_nodes_and_disks(code, &survey.status)),
     }
 }
 

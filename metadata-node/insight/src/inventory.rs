@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use wmall_placement::{DiskSpace, PoolNeed, Trend, median_growth};
-use wmall_proto::capacity::UsageSample;
+use wmall_placement::headroom::{Headroom, PlacedPool};
+use wmall_placement::{
+    DiskSpace, PoolNeed, Space, Trend, capacity_ignoring_node_shortage, median_growth,
+};
+use wmall_proto::capacity::{CapacityLevel, UsageSample};
 use wmall_proto::insight::UsageRecord;
 use wmall_proto::{DiskId, Pool, Scheme};
 
@@ -33,6 +36,13 @@ impl PoolFacts {
         }
     }
 
+    pub fn placed(&self) -> PlacedPool<'_> {
+        PlacedPool {
+            need: self.to_pool_need(),
+            slots: &self.slots,
+        }
+    }
+
     /// Returns the share of the pool's pieces that a disk holds.
     pub(crate) fn fraction_on_disk(&self, disk: DiskId) -> f64 {
         let total_slots = self.pool.scheme.width() << self.pool.pg_bits;
@@ -50,9 +60,28 @@ pub struct Inventory {
     pub pools: Vec<PoolFacts>,
     /// The growth trend of the whole cluster. All forecast dates are derived from this trend.
     pub trend: Option<Trend>,
+    /// The capacity level that was recorded last.
+    pub level: CapacityLevel,
 }
 
 impl Inventory {
+    /// Calls `use_it` with the room that the cluster has left.
+    pub(crate) fn with_headroom<T>(&self, use_it: impl FnOnce(&Headroom<'_>) -> T) -> T {
+        let disks = self.disk_spaces();
+        let pools = self.pool_sizes_after_growth(0.0);
+        // A cluster with too few nodes is not full, and has not reached every threshold.
+        let report = capacity_ignoring_node_shortage(&disks, &pools).with_hysteresis(self.level);
+
+        let space = Space {
+            disks: &disks,
+            pools: &pools,
+            report: &report,
+        };
+        let ids = Vec::from_iter(self.disks.keys().copied());
+        let placed = Vec::from_iter(self.pools.iter().map(PoolFacts::placed));
+        use_it(&Headroom::new(space, &ids, &placed))
+    }
+
     pub(crate) fn disk_spaces(&self) -> Vec<DiskSpace> {
         self.disks.values().cloned().collect()
     }

@@ -13,6 +13,7 @@ pub mod progress;
 pub mod purchase;
 mod remedies;
 pub mod scenario;
+pub mod space_checks;
 pub mod survey;
 pub mod tables;
 #[cfg(test)]

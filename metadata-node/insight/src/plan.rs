@@ -4,18 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use wmall_placement::headroom::estimate_reserved_bytes;
+use wmall_placement::weights::WeightScale;
 use wmall_placement::{
-    Candidate, DiskFact, DiskSpace, DiskState, Snapshot, Space, capacity,
-    capacity_ignoring_node_shortage, live_bytes, simulate_all_moves,
+    Candidate, DiskFact, DiskSpace, DiskState, Snapshot, capacity, live_bytes, simulate_all_moves,
 };
 use wmall_proto::capacity::PlannedCapacity;
 use wmall_proto::chunk::PieceState;
-use wmall_proto::layout::MAX_WEIGHT;
 use wmall_proto::lifecycle::MovePlan;
+use wmall_proto::sizing::DEFAULT_WEIGHT;
 use wmall_proto::{DiskId, ErrorCode, NodeName, PoolId, PoolName, RpcError, ZoneName};
 
 use crate::inventory::{Inventory, PoolFacts, stored_bytes_per_content_byte};
-use crate::purchase::reserved_bytes;
 use crate::scenario::{Growth, Horizon, Scenario};
 use crate::usage::Parts;
 
@@ -260,19 +260,18 @@ impl SimulatedCluster {
         }
 
         let present = self.inventory.disk_spaces();
-        let all_bytes: f64 = present.iter().map(|disk| disk.max_bytes as f64).sum();
-        let all_weight: f64 = self
-            .snapshot
-            .disks
-            .values()
-            .map(|fact| f64::from(fact.candidate.weight))
-            .sum();
+        let weights = self.snapshot.disks.iter().filter_map(|(id, fact)| {
+            Some((
+                fact.candidate.weight,
+                self.inventory.disks.get(id)?.max_bytes,
+            ))
+        });
+        let scale = WeightScale::typical(weights);
         let last_id = self.inventory.disks.keys().next_back().map_or(0, |id| id.0);
 
         for (number, (node, zone, max_bytes)) in (1..).zip(new) {
             let id = DiskId(last_id + number);
-            let weight =
-                ((max_bytes as f64 * all_weight / all_bytes).round() as u32).clamp(1, MAX_WEIGHT);
+            let weight = scale.map_or(DEFAULT_WEIGHT, |scale| scale.weight_for(max_bytes));
             let candidate = Candidate {
                 disk: id,
                 node: node.clone(),
@@ -284,7 +283,7 @@ impl SimulatedCluster {
                 node,
                 zone,
                 max_bytes,
-                reserved_bytes: reserved_bytes(&present, max_bytes),
+                reserved_bytes: estimate_reserved_bytes(&present, max_bytes),
                 used_bytes: 0,
                 dead_bytes: 0,
                 counts: true,
@@ -504,18 +503,11 @@ pub fn plan(
     let inventory = &draft.inventory;
     let disks = inventory.disk_spaces();
     let pools = inventory.pool_sizes_after_growth(0.0);
-    let capacity = capacity(&disks, &pools);
-    let space = Space {
-        disks: &disks,
-        pools: &pools,
-        // Use `capacity_ignoring_node_shortage`, because `capacity` treats a cluster with too few nodes as full,
-        // and the forecast would then report every threshold as reached.
-        report: &capacity_ignoring_node_shortage(&disks, &pools),
-    };
-    let forecast = inventory
-        .trend
-        .as_ref()
-        .and_then(|trend| trend.forecast(live_bytes(&pools), space, now_ms));
+    let capacity = capacity(&disks, &pools).with_hysteresis(inventory.level);
+    let forecast = inventory.with_headroom(|headroom| {
+        let trend = inventory.trend.as_ref()?;
+        trend.forecast(live_bytes(&pools), headroom, now_ms)
+    });
 
     Ok(PlanOutcome {
         whole: PlannedCapacity { capacity, forecast },

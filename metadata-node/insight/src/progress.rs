@@ -5,7 +5,7 @@ use serde::Serialize;
 use wmall_proto::job::{JobKind, JobState, JobView};
 use wmall_proto::status::NodeState;
 
-use crate::causes::all_disks_with_nodes;
+use crate::causes::{all_disks_with_nodes, has_full_disk_with_missing_pieces};
 use crate::remedies::would_lack_nodes;
 use crate::survey::LeaderHealthReports;
 use crate::{tr, words};
@@ -31,31 +31,75 @@ pub enum RedundancyRecovery {
         eta_ms: Option<u64>,
     },
     /// Full redundancy cannot be restored until an operator intervenes.
-    Blocked,
+    Blocked {
+        /// What stands in the way.
+        cause: RecoveryObstacle,
+    },
 }
 
-impl RedundancyRecovery {
-    pub fn of(survey @ LeaderHealthReports { status, work, .. }: &LeaderHealthReports) -> Self {
+/// The reason why redundancy cannot recover by itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum RecoveryObstacle {
+    /// Some chunks have too few pieces left.
+    DataLost,
+    /// Many disks failed together.
+    Halted,
+    /// The metadata was restored, and no operator has allowed deletion yet.
+    DeletionHeld,
+    /// Some chunks cannot be read until disks come back.
+    DataUnavailable,
+    /// The remaining nodes or zones are too few, or have no room.
+    NoDestination,
+    /// The disks that lack pieces are full, and no other disk can take their slots.
+    DisksFull,
+}
+
+impl RecoveryObstacle {
+    fn of(survey: &LeaderHealthReports) -> Option<Self> {
+        let status = &survey.status;
         let repair = &status.repair;
         let has_unavailable_disk = all_disks_with_nodes(status).any(|(node, disk)| {
             disk.slots > 0 && (node.state != NodeState::Up || disk.failed || disk.quarantined)
         });
         let is_fetching =
             all_disks_with_nodes(status).any(|(_, disk)| disk.dirty_groups + disk.tickets > 0);
-        let is_idle = !has_unavailable_disk && !is_fetching && repair.moving + repair.waiting == 0;
-        let is_stuck = repair.stuck > 0 && repair.moving + repair.waiting == 0;
-        let cannot_rebuild =
-            status.deletion_held || status.chunks.unavailable > 0 || would_lack_nodes(survey);
+        let is_at_rest = repair.moving + repair.waiting == 0;
+        let is_stuck = repair.stuck > 0 && is_at_rest;
 
+        Some(match has_unavailable_disk {
+            _ if status.chunks.lost > 0 => Self::DataLost,
+            _ if repair.halted.is_some() => Self::Halted,
+            true if status.deletion_held => Self::DeletionHeld,
+            true if status.chunks.unavailable > 0 => Self::DataUnavailable,
+            true if is_stuck || would_lack_nodes(survey) => Self::NoDestination,
+            false if is_at_rest && !is_fetching => Self::NoDestination,
+            _ if (is_at_rest || repair.stuck > 0) && has_full_disk_with_missing_pieces(status) => {
+                Self::DisksFull
+            }
+            _ => return None,
+        })
+    }
+
+    fn describe(self) -> String {
+        match self {
+            Self::DataLost => tr!("Some chunks have too few pieces left."),
+            Self::Halted => tr!("Repairs are halted, because many disks failed together."),
+            Self::DeletionHeld => tr!("Nothing moves after a restore, until deletion is allowed."),
+            Self::DataUnavailable => tr!("Some chunks cannot be read until disks come back."),
+            Self::NoDestination => tr!("No disk can take the missing pieces."),
+            Self::DisksFull => tr!("The disks that lack pieces are full."),
+        }
+    }
+}
+
+impl RedundancyRecovery {
+    pub fn of(survey @ LeaderHealthReports { status, work, .. }: &LeaderHealthReports) -> Self {
         if status.chunks.stable == status.chunks.total() {
             return Self::Complete;
         }
-        if is_idle
-            || status.chunks.lost > 0
-            || repair.halted.is_some()
-            || has_unavailable_disk && (is_stuck || cannot_rebuild)
-        {
-            return Self::Blocked;
+        if let Some(cause) = RecoveryObstacle::of(survey) {
+            return Self::Blocked { cause };
         }
 
         let awaited = status
@@ -112,7 +156,9 @@ impl RedundancyRecovery {
             Self::Repairing { eta_ms: None } => {
                 tr!("Repair is pending; its rate is not measured yet.")
             }
-            Self::Blocked => tr!("Redundancy cannot recover by itself."),
+            Self::Blocked { cause } => {
+                tr!("Redundancy cannot recover by itself.") + " " + &cause.describe()
+            }
         }
     }
 }

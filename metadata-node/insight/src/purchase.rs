@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use wmall_placement::{DiskSpace, PoolNeed, median_node_bytes, nodes_to_add, usable_bytes};
+use wmall_placement::headroom::Headroom;
+use wmall_placement::{PoolNeed, usable_bytes};
 
 use crate::inventory::{DAY_MS, Inventory};
 use crate::{tr, words};
@@ -23,13 +24,9 @@ pub struct NodesToAdd {
     pub node_bytes: u64,
     /// Number of nodes to add to each zone. Null if 1,000 nodes are not enough.
     pub zones: Option<BTreeMap<String, u32>>,
-}
-
-/// Estimates the space that a new disk would reserve for compaction, from the disk that is closest in size.
-pub(crate) fn reserved_bytes(disks: &[DiskSpace], bytes: u64) -> u64 {
-    let known = disks.iter().filter(|disk| disk.reserved_bytes > 0);
-    let closest = known.min_by_key(|disk| disk.max_bytes.abs_diff(bytes));
-    closest.map_or(0, |disk| disk.reserved_bytes.min(bytes / 8))
+    /// Whether the present nodes are enough only if the data follows the sizes of their disks.
+    #[serde(default)]
+    pub needs_rebalancing: bool,
 }
 
 impl NodesToAdd {
@@ -37,11 +34,12 @@ impl NodesToAdd {
     /// days of growth.
     pub(crate) fn of(
         inventory: &Inventory,
+        headroom: &Headroom<'_>,
         until_ms: Option<u64>,
         node_bytes: Option<u64>,
     ) -> Option<Self> {
         let disks = inventory.disk_spaces();
-        let node_bytes = node_bytes.or(median_node_bytes(&disks))?;
+        let node_bytes = node_bytes.or(headroom.typical_node_bytes())?;
         let until_ms = until_ms.unwrap_or(inventory.now_ms + DEFAULT_HORIZON_MS);
         let growth = inventory
             .trend
@@ -59,8 +57,10 @@ impl NodesToAdd {
             ..facts.to_pool_need()
         }));
 
-        let room = node_bytes - reserved_bytes(&disks, node_bytes);
-        let zones = nodes_to_add(&disks, &needs, room).map(|nodes| {
+        let nodes = headroom.nodes_to_add(&needs, node_bytes);
+        let needs_rebalancing =
+            nodes.as_ref().is_some_and(Vec::is_empty) && !headroom.stays_below_alarm(&needs);
+        let zones = nodes.map(|nodes| {
             let mut counts = BTreeMap::new();
             for zone in nodes {
                 *counts.entry(zone.to_string()).or_default() += 1;
@@ -72,6 +72,7 @@ impl NodesToAdd {
             until_ms: growth.and(Some(until_ms)),
             node_bytes,
             zones,
+            needs_rebalancing,
         })
     }
 
@@ -90,6 +91,10 @@ impl NodesToAdd {
                 "{}, even 1,000 more nodes of {} are not enough.",
                 goal,
                 size
+            ),
+            Some(_) if self.needs_rebalancing => tr!(
+                "{}, the data must follow the disks' capacities: run `wmall layout fit --all`, and let the moves finish.",
+                goal
             ),
             Some(zones) if zones.is_empty() => tr!("{}, no new node is needed.", goal),
             Some(zones) => {

@@ -10,12 +10,16 @@ use wmall_proto::job::JobState;
 use wmall_proto::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
 
 use crate::language::translation;
+use crate::space_checks::WEIGHTS_UNEVEN;
 use crate::survey::LeaderHealthReports;
 use crate::{tr, words};
 
 /// A remedy such as "restart NODE" is listed once per affected node, disk or job, for at most this
 /// many of them.
-const MAX_SUBJECTS_PER_REMEDY: usize = 3;
+pub(crate) const MAX_SUBJECTS_PER_REMEDY: usize = 3;
+
+/// Up to this fill level of all disks together, in millionths, rebalancing alone ends the alarm.
+const MAX_COMBINED_PPM_FOR_REBALANCING: u64 = 500_000;
 
 /// One step towards removing a cause.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
@@ -26,7 +30,16 @@ pub struct Remedy {
     pub command: Option<String>,
 }
 
-fn command_remedy(purpose: String, command: impl Into<String>) -> Remedy {
+impl std::fmt::Display for Remedy {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.command {
+            Some(command) => write!(f, "{}: `{command}`", self.purpose),
+            None => f.write_str(&self.purpose),
+        }
+    }
+}
+
+pub(crate) fn command_remedy(purpose: String, command: impl Into<String>) -> Remedy {
     Remedy {
         purpose,
         command: Some(command.into()),
@@ -177,10 +190,15 @@ fn direct_remedies(
             )
         }),
         "DISKS_FAILED" => each(&|name| {
-            let node = name.split('/').next().unwrap_or(name);
+            let (node, disk) = name.split_once('/').unwrap_or_default();
             command_remedy(
-                tr!("Mount or replace {}, then restart its node", name),
-                format!("systemctl restart wmall-data-node@{node}"),
+                tr!(
+                    "Mount {} again, or a new disk and add `--replace`; then on its machine",
+                    name
+                ),
+                format!(
+                    "wmall --config /var/lib/wmall/{node}/data-node.toml data-node attach {disk}"
+                ),
             )
         }),
         "DISKS_QUARANTINED" => each(&|name| {
@@ -255,8 +273,30 @@ fn direct_remedies(
                 .map(plan)
                 .collect()
         }
-        _ => Vec::new(),
+        code => survey.work.space.remedies(code),
     }
+}
+
+/// Returns the step that evens out the disks, if the alarm is raised because one disk is ahead of the others.
+fn rebalancing_remedy(survey: &LeaderHealthReports) -> Option<Remedy> {
+    let LeaderHealthReports { status, work, .. } = survey;
+    let disk = status.capacity.limiting_disk()?;
+
+    if work
+        .space
+        .all_overweight_disks
+        .iter()
+        .any(|one| one == disk)
+    {
+        return Some(command_remedy(
+            tr!(
+                "The weight set for {} is too high for its capacity; override it",
+                disk
+            ),
+            "wmall layout fit --all",
+        ));
+    }
+    (status.repair.moving > 0).then(|| advice_remedy(tr!("Wait while data moves off {}", disk)))
 }
 
 /// Returns the ways to get more space, or more nodes.
@@ -334,6 +374,7 @@ pub(crate) fn remedies(
             "REPAIR_STUCK",
             "CAPACITY_SOON",
             "CAPACITY_AFTER_LOSS",
+            "DISKS_READ_ONLY",
         ])
         || has(&["NODES_DOWN", "DISKS_FAILED", "DISKS_QUARANTINED"]) && would_lack_nodes(survey);
 
@@ -343,10 +384,16 @@ pub(crate) fn remedies(
         Vec::new()
     };
     let has_own_plan = matches!(cause.code, "CAPACITY_SOON" | "CAPACITY_AFTER_LOSS");
+    let is_uneven = is_full && cause.code == WEIGHTS_UNEVEN;
+    let rebalancing = rebalancing_remedy(survey).filter(|_| is_full && !is_uneven);
+    let rebalancing_suffices = (is_uneven || rebalancing.is_some())
+        && status.capacity.combined_ppm() < MAX_COMBINED_PPM_FOR_REBALANCING;
     let must_buy = needs_space
         && !has_own_plan
+        && !rebalancing_suffices
         && (is_full || steps.is_empty() || has_too_few_nodes(survey, is_up_with_healthy_disk));
     steps.extend(direct_remedies(survey, cause, subjects));
+    steps.extend(rebalancing);
 
     if has(&["REPAIR_HALTED"]) {
         steps.extend(override_halt_remedies(status));

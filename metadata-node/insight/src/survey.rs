@@ -27,6 +27,7 @@ impl LeaderHealthReports {
             &gateway_health(&self.gateways),
             &access_health(self.is_access_held),
             &self.upkeep.findings(),
+            &self.work.space.findings(),
             &self.network.findings(&STORE_NETWORK),
             chain_findings,
         ];

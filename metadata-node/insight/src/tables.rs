@@ -307,7 +307,7 @@ pub fn describe_plan_effects(transfers: &Transfers) -> Vec<String> {
     );
     all.extend(transfers.weights.iter().map(|(size, weight)| {
         tr!(
-            "Give each new disk of {} the weight {}.",
+            "Each new disk of {} would have the weight {}.",
             bytes(*size),
             weight
         )

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use wmall_placement::{DiskSpace, capacity_ignoring_node_shortage, to_ppm, usable_bytes};
-use wmall_proto::capacity::{CapacityLevel, CapacityReport};
+use wmall_placement::headroom::Headroom;
+use wmall_placement::{to_ppm, usable_bytes};
+use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::lifecycle::{Action, LifecycleRule, RuleVersions};
 use wmall_proto::pool::{Bucket, BucketRules, Pool};
 use wmall_proto::{BucketName, NodeName, PoolName, Scheme, ZoneName};
@@ -15,7 +16,6 @@ use crate::inventory::{Inventory, PoolFacts, stored_bytes_per_content_byte};
 use crate::purchase::NodesToAdd;
 
 const ALARM_FILL_RATIO: f64 = CapacityLevel::WARNING_PPM as f64 / 1e6;
-const WRITES_STOP_FILL_RATIO: f64 = CapacityLevel::WRITES_STOP_PPM as f64 / 1e6;
 
 /// How full a pool, zone or disk is. For a pool, the sizes are bytes of content. For a zone or a
 /// disk, they are bytes of disk space.
@@ -26,8 +26,8 @@ pub struct Fill {
     /// Bytes that can still be written. Pools share the same disks, so the values of several pools
     /// must not be added together.
     pub writable_bytes: u64,
-    /// The fill level in millionths. For a pool, this is the disk space that all pools take
-    /// together, divided by the disk space that this pool can use.
+    /// The fill level in millionths. For a pool, this is the fill level of its fullest disk, or
+    /// the disk space that all pools take divided by the space that this pool can use, if that is higher.
     pub ratio_ppm: u64,
     /// Median growth in bytes per day. Null until there are enough samples.
     pub growth_per_day: Option<i64>,
@@ -209,46 +209,46 @@ impl SpaceAndGrowth {
     }
 }
 
-fn pool_usage(
-    inventory: &Inventory,
-    disks: &[DiskSpace],
-    report: &CapacityReport,
-    facts: &PoolFacts,
-) -> PoolUsage {
+fn pool_usage(inventory: &Inventory, headroom: &Headroom<'_>, facts: &PoolFacts) -> PoolUsage {
     let scheme = facts.pool.scheme;
-    let used = match report.held_ppm > report.overall_ppm || report.lacks_nodes() {
-        true => (report.total_bytes as f64 * report.held_ppm as f64 / 1e6) as u64,
-        false => report.needed_bytes,
+    let together = SpaceAndGrowth {
+        used: (headroom.used_bytes() as u64).max(1),
+        room: usable_bytes(&inventory.disk_spaces(), scheme),
+        share: 1.0,
     };
-    let room = usable_bytes(disks, scheme);
+    let mut fill = together.to_space_usage(inventory);
 
-    // Writes stop at the cluster's limit, or when the first of the pool's disks is full.
-    let cluster_limit = room.min(report.total_bytes) as f64 * WRITES_STOP_FILL_RATIO - used as f64;
-    let holders = inventory
-        .disks
-        .iter()
-        .filter(|(id, disk)| disk.counts && facts.fraction_on_disk(**id) > 0.0);
-    let disk_limits = holders.map(|(id, disk)| {
-        disk.usable_bytes().saturating_sub(disk.used_bytes) as f64 / facts.fraction_on_disk(*id)
-    });
+    // The pool is as full as its fullest disk, and reaches the alarm with the first of its disks.
+    let holders = inventory.disks.iter();
+    let holders = holders.filter(|(id, disk)| disk.counts && facts.slots.contains_key(id));
+    let each = holders.map(|(_, disk)| to_ppm(disk.used_bytes, disk.usable_bytes()).min(1_000_000));
+    fill.ratio_ppm = each.fold(fill.ratio_ppm, u64::max);
 
-    let fill = Fill {
-        used_bytes: facts.bytes,
-        writable_bytes: (disk_limits.fold(cluster_limit, f64::min)
-            / stored_bytes_per_content_byte(scheme)) as u64,
-        growth_per_day: facts.growth_per_day,
-        ..SpaceAndGrowth {
-            used: used.max(1),
-            room,
-            share: 1.0,
-        }
-        .to_space_usage(inventory)
+    let first = headroom.until(CapacityLevel::WARNING_PPM);
+    let first_ms = match fill.ratio_ppm >= CapacityLevel::WARNING_PPM {
+        true => Some(0),
+        false => inventory
+            .trend
+            .as_ref()
+            .and_then(|trend| trend.time_to_grow(first)),
     };
+    let first_ms = first_ms.filter(|_| together.room > 0);
+    let dates = fill
+        .alarm_ms
+        .into_iter()
+        .chain(first_ms.map(|ms| inventory.now_ms + ms));
 
+    let writable = headroom.writable(Some(facts.placed())) / stored_bytes_per_content_byte(scheme);
     PoolUsage {
         name: facts.pool.name.clone(),
         scheme,
-        fill,
+        fill: Fill {
+            used_bytes: facts.bytes,
+            writable_bytes: writable as u64,
+            ratio_ppm: fill.ratio_ppm,
+            growth_per_day: facts.growth_per_day,
+            alarm_ms: dates.min(),
+        },
     }
 }
 
@@ -256,9 +256,14 @@ impl Parts {
     /// Computes the usage of each pool, zone and disk. `until_ms` and `node_bytes` are the date and
     /// the node size for the advice on nodes to add.
     pub fn of(inventory: &Inventory, until_ms: Option<u64>, node_bytes: Option<u64>) -> Self {
-        let spaces = inventory.disk_spaces();
-        let report =
-            capacity_ignoring_node_shortage(&spaces, &inventory.pool_sizes_after_growth(0.0));
+        let (pools, to_add) = inventory.with_headroom(|headroom| {
+            let usage = |facts| pool_usage(inventory, headroom, facts);
+            let pools = inventory.pools.iter().map(usage).collect();
+            (
+                pools,
+                NodesToAdd::of(inventory, headroom, until_ms, node_bytes),
+            )
+        });
         let shares = inventory.growth_shares();
 
         let mut zones = BTreeMap::<&ZoneName, SpaceAndGrowth>::new();
@@ -302,11 +307,7 @@ impl Parts {
         disks.sort_by_key(|disk| std::cmp::Reverse((disk.in_service, disk.fill.ratio_ppm)));
 
         Self {
-            pools: inventory
-                .pools
-                .iter()
-                .map(|facts| pool_usage(inventory, &spaces, &report, facts))
-                .collect(),
+            pools,
             zones: zones
                 .into_iter()
                 .map(|(name, volume)| ZoneUsage {
@@ -315,7 +316,7 @@ impl Parts {
                 })
                 .collect(),
             disks,
-            to_add: NodesToAdd::of(inventory, until_ms, node_bytes),
+            to_add,
         }
     }
 }

@@ -9,6 +9,8 @@ use wmall_proto::grade::Grade;
 use wmall_proto::job::JobView;
 use wmall_proto::{BucketName, ObjectName};
 
+use crate::space_checks::SpaceFacts;
+
 const MAX_ENDANGERED_BUCKETS: usize = 100;
 const MAX_HEIGHT_RANGES: usize = 20;
 
@@ -50,6 +52,26 @@ pub struct LoadReading {
 }
 
 impl Activity {
+    /// Combines consecutive intervals of equal length into one.
+    pub fn mean(all: &[Self]) -> Self {
+        let count = all.len().max(1) as f64;
+        let mean = |value: fn(&Self) -> f64| all.iter().map(value).sum::<f64>() / count;
+        let requests_per_second = mean(|one| one.requests_per_second);
+        let busy_ms = mean(|one| one.requests_per_second * one.request_ms);
+
+        Self {
+            at_ms: all.last().map_or(0, |last| last.at_ms),
+            read: mean(|one| one.read as f64) as u64,
+            written: mean(|one| one.written as f64) as u64,
+            repaired: mean(|one| one.repaired as f64) as u64,
+            scrubbed: mean(|one| one.scrubbed as f64) as u64,
+            added: mean(|one| one.added as f64) as u64,
+            requests_per_second,
+            request_ms: busy_ms / requests_per_second.max(f64::MIN_POSITIVE),
+            slowest_disk_ms: all.iter().map(|one| one.slowest_disk_ms).max().unwrap_or(0),
+        }
+    }
+
     /// Fills in the time, data growth, request rate and latencies, from the metadata node's
     /// counters at the start (`old`) and the end (`new`) of the interval.
     pub fn with_load_between(self, old: &LoadReading, new: &LoadReading) -> Self {
@@ -145,7 +167,7 @@ impl EndangeredTally {
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Work {
-    /// The load measurements that the current leader took during the last hour, oldest first.
+    /// The load during the last hour, oldest first.
     pub activity: Vec<Activity>,
     /// The estimated total size of the missing pieces of chunks that are still readable.
     pub missing_bytes: u64,
@@ -158,4 +180,6 @@ pub struct Work {
     pub jobs: Vec<JobView>,
     /// The buckets that have endangered objects. Empty unless the caller is an operator.
     pub endangered: Vec<Endangered>,
+    #[serde(default)]
+    pub space: SpaceFacts,
 }

@@ -1,14 +1,11 @@
-//! Corrects the random imbalance of rendezvous hashing, so that each disk is within 5% or one slot of its
-//! fair share.
+//! Corrects the random imbalance of rendezvous hashing in a new pool.
 
 use std::collections::BTreeMap;
 
 use wmall_proto::DiskId;
 
+use crate::shares::{FairShares, Load};
 use crate::zone_rule::{Candidate, ZoneRule};
-
-/// Allowed deviation of a disk from its fair share, as a fraction of that share.
-const FAIR_SHARE_TOLERANCE: f64 = 0.05;
 
 /// Moves slots one at a time from the most overloaded disks to the most underloaded eligible ones, for as
 /// long as that improves the balance. The load stays uneven where the zone rule forces it.
@@ -17,75 +14,78 @@ pub(crate) fn balance_replica_sets<'a>(
     usable: &[&'a Candidate],
     rule: &ZoneRule,
 ) {
-    let total: f64 = usable.iter().map(|c| f64::from(c.weight)).sum();
-    let slots: usize = rows.iter().map(Vec::len).sum();
-    let share = |c: &Candidate| slots as f64 * f64::from(c.weight) / total.max(1.0);
-    let mut load: BTreeMap<DiskId, i64> = usable.iter().map(|c| (c.disk, 0)).collect();
-    for candidate in rows.iter().flatten() {
-        *load.entry(candidate.disk).or_default() += 1;
+    let shares = FairShares(Load {
+        slots: rows.iter().map(|row| row.len() as u64).sum(),
+        weight: usable.iter().map(|c| u64::from(c.weight)).sum(),
+    });
+    let mut places: BTreeMap<DiskId, Vec<usize>> =
+        usable.iter().map(|c| (c.disk, Vec::new())).collect();
+    for (number, row) in rows.iter().enumerate() {
+        for candidate in row {
+            places.entry(candidate.disk).or_default().push(number);
+        }
     }
 
-    // Each move lowers the sum of squared deviations, so the loop always ends. The bound only makes that
-    // obvious.
-    for _ in 0..slots {
-        let excess = |c: &Candidate| load[&c.disk] as f64 - share(c);
-        let mut order: Vec<&Candidate> = usable.to_vec();
-        order.sort_by(|a, b| excess(b).total_cmp(&excess(a)).then(a.disk.cmp(&b.disk)));
-        let Some((from, to, at)) = find_move(rows, &order, &excess, &share, rule) else {
-            return;
-        };
+    // Each pass gives every disk the chance to move slots, until no disk has any to move.
+    let mut has_moved = true;
+    while std::mem::take(&mut has_moved) {
+        for from in by_load(usable, &places, 0).into_iter().rev() {
+            let load = |c: &Candidate| load_of(c, &places, 0);
+            let destinations = by_load(usable, &places, 1);
+            let found = destinations
+                .into_iter()
+                .filter(|to| shares.is_improved_by_move(load(from), load(to)))
+                .find_map(|to| {
+                    Some((
+                        to,
+                        find_movable_slot(rows, &places[&from.disk], from, to, rule)?,
+                    ))
+                });
 
-        rows[at.0][at.1] = to;
-        *load.entry(from.disk).or_default() -= 1;
-        *load.entry(to.disk).or_default() += 1;
-    }
-}
-
-/// The source disk, the target disk, and the indexes of the replica set and the slot.
-type SlotMove<'a> = (&'a Candidate, &'a Candidate, (usize, usize));
-
-/// Finds the first slot of the most overloaded disk that a less loaded disk may take. `order` is sorted from
-/// most to least loaded.
-fn find_move<'a>(
-    rows: &[Vec<&'a Candidate>],
-    order: &[&'a Candidate],
-    excess: &dyn Fn(&Candidate) -> f64,
-    share: &dyn Fn(&Candidate) -> f64,
-    rule: &ZoneRule,
-) -> Option<SlotMove<'a>> {
-    for from in order {
-        for to in order.iter().rev() {
-            let gain = excess(from) - excess(to);
-            let exceeds_tolerance = excess(from) > (share(from) * FAIR_SHARE_TOLERANCE).max(1.0)
-                || -excess(to) > (share(to) * FAIR_SHARE_TOLERANCE).max(1.0);
-            if gain <= 1.0 || !exceeds_tolerance {
-                break;
-            }
-
-            if let Some(at) = find_movable_slot(rows, from, to, rule) {
-                return Some((from, to, at));
+            if let Some((to, (row, slot))) = found {
+                rows[row][slot] = to;
+                places
+                    .entry(from.disk)
+                    .or_default()
+                    .retain(|other| *other != row);
+                places.entry(to.disk).or_default().push(row);
+                has_moved = true;
             }
         }
     }
-    None
 }
 
-/// Finds a slot of `from` that the zone rule allows on `to`. Returns the indexes of the replica set
-/// and the slot.
+fn load_of(disk: &Candidate, places: &BTreeMap<DiskId, Vec<usize>>, more: u64) -> Load {
+    Load {
+        slots: places[&disk.disk].len() as u64 + more,
+        weight: disk.weight.into(),
+    }
+}
+
+/// Sorts disks by the slots per unit of weight that they would have with `more` slots, lowest first.
+fn by_load<'a>(
+    disks: &[&'a Candidate],
+    places: &BTreeMap<DiskId, Vec<usize>>,
+    more: u64,
+) -> Vec<&'a Candidate> {
+    let mut sorted = Vec::from_iter(disks.iter().map(|c| (load_of(c, places, more), *c)));
+    sorted.sort_by(|(a, _), (b, _)| (a.slots * b.weight).cmp(&(b.slots * a.weight)));
+    sorted.into_iter().map(|(_, disk)| disk).collect()
+}
+
+/// Finds a slot of `from` that the zone rule allows on `to`. `places` has the numbers of the replica sets that
+/// include `from`. Returns the indexes of the replica set and the slot.
 fn find_movable_slot(
     rows: &[Vec<&Candidate>],
+    places: &[usize],
     from: &Candidate,
     to: &Candidate,
     rule: &ZoneRule,
 ) -> Option<(usize, usize)> {
-    rows.iter().enumerate().find_map(|(r, row)| {
-        let slot = row.iter().position(|c| c.disk == from.disk)?;
-        let rest: Vec<&Candidate> = row
-            .iter()
-            .enumerate()
-            .filter(|&(i, _)| i != slot)
-            .map(|(_, c)| *c)
-            .collect();
-        rule.allows(&rest, to).then_some((r, slot))
+    places.iter().find_map(|&number| {
+        let mut rest = rows[number].clone();
+        let slot = rest.iter().position(|c| c.disk == from.disk)?;
+        rest.remove(slot);
+        rule.allows(&rest, to).then_some((number, slot))
     })
 }

@@ -1,12 +1,12 @@
 //! Computes the completeness ratio: the bytes needed to store everything at full redundancy, divided by the
 //! capacity that is usable under the zone rule.
 //!
-//! The ratio is computed twice, from the metadata's totals and from the usage that disks report, and the
-//! larger value is used. Dead bytes count until they are compacted.
+//! The ratio is the largest of three fill levels: from the metadata's totals, from the usage that all disks
+//! report, and of the fullest disk. Dead bytes count until they are compacted.
 //!
-//! A node's report is capped at its share of the usable capacity, so one node can shift the ratio by at most
-//! that share. If a scheme needs every node, a full node stops no more writes than a missing one would. A
-//! full disk rejects writes by itself.
+//! Only the first two stop writes. In them, a node's report is capped at its share of the usable capacity, so
+//! one node can raise the alarm, but cannot stop writes to the others. If a scheme needs every node, a full
+//! node stops no more writes than a missing one would. A full disk rejects writes by itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +14,8 @@ use wmall_proto::capacity::{CapacityLevel, CapacityReport, Loss};
 use wmall_proto::{NodeName, Scheme, ZoneName};
 
 use crate::zone_rule::ZoneRule;
+
+const FULL_PPM: u64 = 1_000_000;
 
 /// The capacity and usage of one disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,12 +64,9 @@ pub fn live_bytes(pools: &[PoolNeed]) -> u64 {
         .fold(0, u64::saturating_add)
 }
 
-/// Returns the needed bytes divided by the usable capacity, in parts per million. Uses the metadata's totals
-/// plus dead bytes, not the usage that disks report.
-pub(crate) fn needed_capacity_ppm(counting: &[&DiskSpace], pools: &[PoolNeed]) -> u64 {
-    let room = UsableSpace::of(counting, pools);
-    let dead = room.sum_capped_per_node_and_zone(counting, |d| d.dead_bytes);
-    to_ppm(live_bytes(pools).saturating_add(dead), room.total_bytes)
+/// Returns the capacity that the pools can use on these disks.
+pub(crate) fn total_usable_bytes(disks: &[&DiskSpace], pools: &[PoolNeed]) -> u64 {
+    UsableSpace::of(disks, pools).total_bytes
 }
 
 /// Computes the current capacity report.
@@ -77,11 +76,14 @@ pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
     let dead_bytes = room.sum_capped_per_node_and_zone(&counting, |d| d.dead_bytes);
     let needed_bytes = live_bytes(pools).saturating_add(dead_bytes);
 
-    let fill = |d: &&DiskSpace| to_ppm(d.used_bytes, d.usable_bytes());
+    let fill = |d: &&DiskSpace| to_ppm(d.used_bytes, d.usable_bytes()).min(FULL_PPM);
     let fullest = counting
         .iter()
         .copied()
         .max_by_key(|d| (fill(d), &d.node, &d.disk));
+
+    let fullest_ppm = fullest.map_or(0, |d| fill(&d));
+    let fullest_level = CapacityLevel::of(fullest_ppm).min(CapacityLevel::Danger);
 
     let overall = to_ppm(needed_bytes, room.total_bytes);
     let held = match room.total_bytes {
@@ -93,12 +95,12 @@ pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
     };
 
     CapacityReport {
-        ratio_ppm: overall.max(held),
+        ratio_ppm: overall.max(held).max(fullest_ppm),
         overall_ppm: overall,
         held_ppm: held,
-        fullest_ppm: fullest.map_or(0, |d| fill(&d)),
+        fullest_ppm,
         fullest_disk: fullest.map(|d| format!("{}/{}", d.node, d.disk)),
-        level: cluster_capacity_level(&counting, pools, overall, held),
+        level: cluster_capacity_level(&counting, pools, overall, held).max(fullest_level),
         needed_bytes,
         dead_bytes,
         total_bytes: room.total_bytes,
@@ -123,8 +125,8 @@ pub fn capacity_ignoring_node_shortage(disks: &[DiskSpace], pools: &[PoolNeed]) 
     if report.total_bytes == 0 {
         let counting = Vec::from_iter(disks.iter().filter(|disk| disk.counts));
         report.total_bytes = UsableSpace::of(&counting, &[]).total_bytes;
-        report.ratio_ppm = report.held_ppm;
-        report.level = report.level.min(CapacityLevel::of(report.held_ppm));
+        report.ratio_ppm = report.held_ppm.max(report.fullest_ppm);
+        report.level = report.level.min(CapacityLevel::of(report.ratio_ppm));
     }
     report
 }

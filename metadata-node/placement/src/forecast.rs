@@ -4,24 +4,24 @@
 //! Kendall's tau", 1968): the median of the slopes between pairs of samples, which is robust against
 //! outliers. Slopes are computed over 7 and 30 days. Planning uses the 30-day median; warnings use the higher
 //! of the two 90th percentiles. Samples measure live bytes at full redundancy, so repairs and moves do not
-//! affect them.
+//! affect them. One-time steps are removed first (`steps.rs`).
 
 use std::collections::BTreeMap;
 
+use wmall_proto::NodeName;
 use wmall_proto::capacity::{
     CapacityLevel, CapacityReport, Crossing, Forecast, PeerAdvice, UsageSample,
 };
-use wmall_proto::{NodeName, ZoneName};
 
-use crate::capacity::{DiskSpace, PoolNeed, needed_capacity_ppm};
+use crate::capacity::{DiskSpace, PoolNeed};
+use crate::headroom::Headroom;
 use crate::savings::{DAY_MS, Savings};
+use crate::steps::without_steps;
 
 /// Maximum number of samples used per window, because the number of pairs is quadratic.
 const MAX_SAMPLES: usize = 200;
 /// Minimum number of samples needed for a forecast.
 const MIN_SAMPLES: usize = 4;
-/// Maximum number of additional nodes that a forecast recommends.
-const MAX_NODES_TO_ADD: u32 = 1000;
 
 /// The cluster's current capacity and usage, as input to a forecast.
 #[derive(Debug, Clone, Copy)]
@@ -49,12 +49,25 @@ pub fn forecast_with(
     space: Space<'_>,
     now_ms: u64,
 ) -> Option<Forecast> {
-    let last = samples.last()?;
-    if last.needed_bytes == 0 || space.report.ratio_ppm == 0 {
-        return None;
-    }
+    Headroom::new(space, &[], &[]).forecast(samples, gross, savings, now_ms)
+}
 
-    Trend::of(gross, savings)?.forecast(last.needed_bytes, space, now_ms.max(last.at_ms))
+impl Headroom<'_> {
+    /// Like [`forecast_with`], but allows for the disk that fills first.
+    pub fn forecast(
+        &self,
+        samples: &[UsageSample],
+        gross: &[UsageSample],
+        savings: &Savings,
+        now_ms: u64,
+    ) -> Option<Forecast> {
+        let last = samples.last()?;
+        if last.needed_bytes == 0 || self.space.report.ratio_ppm == 0 {
+            return None;
+        }
+
+        Trend::of(gross, savings)?.forecast(last.needed_bytes, self, now_ms.max(last.at_ms))
+    }
 }
 
 /// How fast the needed bytes grow. Internal and unstable.
@@ -75,8 +88,9 @@ impl Trend {
     /// Estimates the trend. Returns `None` if there are too few samples.
     pub fn of(samples: &[UsageSample], savings: &Savings) -> Option<Self> {
         let last = samples.last().filter(|_| samples.len() >= MIN_SAMPLES)?;
+        let sizes = without_steps(samples);
         let [long, short] = [30 * DAY_MS, 7 * DAY_MS]
-            .map(|days| pairwise_growth_rates(samples, last.at_ms.saturating_sub(days)));
+            .map(|days| pairwise_growth_rates(&sizes, last.at_ms.saturating_sub(days)));
         let p50 = percentile(&long, 50)?;
         let p90 = percentile(&long, 90)?.max(percentile(&short, 90).unwrap_or(p50));
 
@@ -125,12 +139,19 @@ impl Trend {
 
     /// Forecasts when each capacity threshold will be reached, if the current usage of
     /// `needed_bytes` keeps growing at this trend.
-    pub fn forecast(&self, needed_bytes: u64, space: Space<'_>, now_ms: u64) -> Option<Forecast> {
-        let report = space.report;
+    pub fn forecast(
+        &self,
+        needed_bytes: u64,
+        headroom: &Headroom<'_>,
+        now_ms: u64,
+    ) -> Option<Forecast> {
+        let report = headroom.space.report;
         let crossing = |ratio_ppm: u64| {
-            let reached = report.ratio_ppm >= ratio_ppm;
-            let left =
-                report.total_bytes as f64 * ratio_ppm.saturating_sub(report.ratio_ppm) as f64 / 1e6;
+            let reached = match ratio_ppm > CapacityLevel::DANGER_PPM {
+                true => report.combined_ppm() >= ratio_ppm,
+                false => report.ratio_ppm >= ratio_ppm,
+            };
+            let left = headroom.until(ratio_ppm);
             let at = |per_day| {
                 let ms = self.savings.time_to_grow(left, per_day, self.span_ms);
                 ms.filter(|_| !reached).map(|ms| now_ms + ms)
@@ -152,11 +173,12 @@ impl Trend {
                 CapacityLevel::WARNING_PPM,
                 CapacityLevel::DANGER_PPM,
                 1_000_000,
+                CapacityLevel::WRITES_STOP_PPM,
             ]
             .map(crossing)
             .into(),
             peers: recommend_new_nodes(
-                space,
+                headroom,
                 self.peak_growth(90 * DAY_MS) / needed_bytes.max(1) as f64,
             )?,
         })
@@ -170,23 +192,23 @@ pub fn median_growth(samples: &[UsageSample]) -> Option<i64> {
 
 /// Returns the sorted slopes, in bytes per millisecond, between pairs of samples since `since_ms`. Pairs that
 /// are less than a quarter of the time span apart are mostly noise and are skipped.
-fn pairwise_growth_rates(samples: &[UsageSample], since_ms: u64) -> Vec<f64> {
-    let window: Vec<&UsageSample> = samples.iter().filter(|s| s.at_ms >= since_ms).collect();
+fn pairwise_growth_rates(sizes: &[(u64, f64)], since_ms: u64) -> Vec<f64> {
+    let window = Vec::from_iter(sizes.iter().filter(|(at_ms, _)| *at_ms >= since_ms));
     let step = window.len().div_ceil(MAX_SAMPLES).max(1);
     // Pick samples at regular steps starting from the end, so that the newest sample is always
     // included.
-    let mut picked: Vec<&UsageSample> = window.into_iter().rev().step_by(step).collect();
+    let mut picked = Vec::from_iter(window.into_iter().rev().step_by(step));
     picked.reverse();
 
     let span = picked
         .last()
-        .map_or(0, |last| last.at_ms.saturating_sub(picked[0].at_ms));
+        .map_or(0, |(last_ms, _)| last_ms.saturating_sub(picked[0].0));
     let mut slopes = Vec::new();
-    for (i, a) in picked.iter().enumerate() {
-        for b in &picked[i + 1..] {
-            let time = b.at_ms.saturating_sub(a.at_ms);
+    for (i, (earlier_ms, earlier_bytes)) in picked.iter().enumerate() {
+        for (later_ms, later_bytes) in &picked[i + 1..] {
+            let time = later_ms.saturating_sub(*earlier_ms);
             if time > 0 && time >= span / 4 {
-                slopes.push((b.needed_bytes as f64 - a.needed_bytes as f64) / time as f64);
+                slopes.push((later_bytes - earlier_bytes) / time as f64);
             }
         }
     }
@@ -201,8 +223,8 @@ fn percentile(sorted: &[f64], percent: usize) -> Option<f64> {
         .copied()
 }
 
-/// Returns the median capacity of the nodes in service. Internal and unstable.
-pub fn median_node_bytes(disks: &[DiskSpace]) -> Option<u64> {
+/// Returns the median capacity of the nodes in service.
+pub(crate) fn median_node_bytes(disks: &[DiskSpace]) -> Option<u64> {
     let mut nodes: BTreeMap<&NodeName, u64> = BTreeMap::new();
     for disk in disks.iter().filter(|d| d.counts) {
         let bytes = nodes.entry(&disk.node).or_default();
@@ -216,8 +238,9 @@ pub fn median_node_bytes(disks: &[DiskSpace]) -> Option<u64> {
 
 /// Returns how many nodes of the median size must be added to be below the warning level, both now and after
 /// the data has grown by the fraction `growth`.
-fn recommend_new_nodes(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
-    let peer_bytes = median_node_bytes(space.disks)?;
+fn recommend_new_nodes(headroom: &Headroom<'_>, growth: f64) -> Option<PeerAdvice> {
+    let space = headroom.space;
+    let peer_bytes = headroom.typical_node_bytes()?;
     let grown: Vec<PoolNeed> = space
         .pools
         .iter()
@@ -227,93 +250,18 @@ fn recommend_new_nodes(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
         })
         .collect();
 
-    let now = count_nodes_to_add(space.disks, space.pools, peer_bytes);
-    let in_90_days = count_nodes_to_add(space.disks, &grown, peer_bytes);
+    let count = |pools| Some(headroom.nodes_to_add(pools, peer_bytes)?.len() as u32);
     Some(PeerAdvice {
         peer_bytes,
-        now,
-        in_90_days,
+        now: count(space.pools),
+        in_90_days: count(&grown),
     })
-}
-
-fn count_nodes_to_add(disks: &[DiskSpace], pools: &[PoolNeed], peer_bytes: u64) -> Option<u32> {
-    nodes_to_add(disks, pools, peer_bytes).map(|zones| zones.len() as u32)
-}
-
-/// Returns the zone of each node of `peer_bytes` that must be added to be below the warning level, or `None` if
-/// `MAX_NODES_TO_ADD` is not enough. Adding a node never raises the ratio, so a binary search finds the number.
-/// Internal and unstable.
-pub fn nodes_to_add(
-    disks: &[DiskSpace],
-    pools: &[PoolNeed],
-    peer_bytes: u64,
-) -> Option<Vec<ZoneName>> {
-    let counting: Vec<&DiskSpace> = disks.iter().filter(|d| d.counts).collect();
-    let is_enough = |added: &[DiskSpace]| {
-        let all: Vec<&DiskSpace> = counting.iter().copied().chain(added).collect();
-        needed_capacity_ppm(&all, pools) < CapacityLevel::WARNING_PPM
-    };
-    if is_enough(&[]) {
-        return Some(Vec::new());
-    }
-
-    // If the cluster has too few nodes for a scheme, include the disks that are out of service. A
-    // zone that has lost all its nodes is then a candidate, and gets the first new node.
-    let lacks_nodes = needed_capacity_ppm(&counting, pools) >= CapacityReport::NO_ROOM_PPM;
-    let known = Vec::from_iter(disks.iter().filter(|disk| disk.counts || lacks_nodes));
-    let added = hypothetical_nodes(&known, peer_bytes)?;
-
-    let mut too_few = 0;
-    let mut enough = added.len();
-    if !is_enough(&added) {
-        return None;
-    }
-    while enough - too_few > 1 {
-        let middle = (too_few + enough) / 2;
-        if is_enough(&added[..middle]) {
-            enough = middle
-        } else {
-            too_few = middle
-        }
-    }
-
-    Some(
-        added
-            .into_iter()
-            .take(enough)
-            .map(|disk| disk.zone)
-            .collect(),
-    )
-}
-
-/// Returns `MAX_NODES_TO_ADD` hypothetical nodes. Each is added to the zone with the least capacity, as an operator
-/// would do.
-fn hypothetical_nodes(disks: &[&DiskSpace], peer_bytes: u64) -> Option<Vec<DiskSpace>> {
-    let mut zones: BTreeMap<ZoneName, u64> = BTreeMap::new();
-    for disk in disks {
-        let bytes = zones.entry(disk.zone.clone()).or_default();
-        *bytes = bytes.saturating_add(if disk.counts { disk.max_bytes } else { 0 });
-    }
-
-    let add = |count| {
-        let (zone, room) = zones.iter_mut().min_by_key(|(_, room)| **room)?;
-        *room = room.saturating_add(peer_bytes);
-        Some(DiskSpace {
-            disk: "new".into(),
-            node: NodeName::new(format!("new-{count}")).ok()?,
-            zone: zone.clone(),
-            max_bytes: peer_bytes,
-            reserved_bytes: 0,
-            used_bytes: 0,
-            dead_bytes: 0,
-            counts: true,
-        })
-    };
-    (0..MAX_NODES_TO_ADD).map(add).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use wmall_proto::ZoneName;
+
     use super::*;
     use crate::capacity;
 
@@ -366,6 +314,20 @@ mod tests {
         (0..=n).map(sample).collect()
     }
 
+    fn count_nodes_to_add(disks: &[DiskSpace], pools: &[PoolNeed], bytes: u64) -> Option<usize> {
+        let report = &capacity(disks, pools);
+        let space = Space {
+            disks,
+            pools,
+            report,
+        };
+        Some(
+            Headroom::new(space, &[], &[])
+                .nodes_to_add(pools, bytes)?
+                .len(),
+        )
+    }
+
     fn days_until_crossing(f: &Forecast, i: usize, from: u64) -> Option<u64> {
         f.crossings[i].p50_ms.map(|at| (at - from) / DAY_MS)
     }
@@ -376,10 +338,10 @@ mod tests {
         let f = forecast_for_half_full_cluster(&samples).unwrap();
         let now = samples.last().unwrap().at_ms;
 
-        // The thresholds are at 210, 255 and 300 GiB, and growth is 3 GiB per day.
+        // The thresholds are at 210, 255, 300 and 270 GiB, and growth is 3 GiB per day.
         assert_eq!(
-            [0, 1, 2].map(|i| days_until_crossing(&f, i, now)),
-            [Some(20), Some(35), Some(50)]
+            [0, 1, 2, 3].map(|i| days_until_crossing(&f, i, now)),
+            [Some(20), Some(35), Some(50), Some(40)]
         );
         assert!(
             (f.growth_per_day - 3 * GIB as i64).abs() < 1000 && f.samples == 41,
@@ -411,6 +373,53 @@ mod tests {
             "{f:?}"
         );
         assert!(f.growth_per_day_p90 >= f.growth_per_day);
+    }
+
+    /// Returns the median and the pessimistic growth in GiB per day, for 30 days of hourly samples.
+    fn growth_of(gib_in_hour: impl Fn(u64) -> f64) -> [f64; 2] {
+        let mut gib = 100_000.0;
+        let samples = Vec::from_iter((0..720).map(|hour| {
+            gib += gib_in_hour(hour);
+            UsageSample {
+                at_ms: hour * DAY_MS / 24,
+                needed_bytes: (gib * GIB as f64) as u64,
+            }
+        }));
+
+        let trend = Trend::of(&samples, &Savings::default()).unwrap();
+        [trend.per_day, trend.per_day_p90].map(|bytes| bytes / GIB as f64)
+    }
+
+    #[test]
+    fn one_time_steps_do_not_change_the_growth() {
+        // Both patterns add 24 GiB per day.
+        let steady = |hour: u64| 0.5 + (hour % 2) as f64;
+        let nightly = |hour: u64| if hour % 24 == 3 { 24.0 } else { 0.0 };
+
+        for usual in [&steady as &dyn Fn(u64) -> f64, &nightly] {
+            for steps in [
+                &[(360..361, -900.0)][..],
+                &[(700..701, 900.0)],
+                &[(719..720, 900.0)],
+                &[(300..348, 50.0)],
+                &[(200..201, -900.0), (500..502, -400.0)],
+                &[(100..101, 900.0), (400..401, -900.0)],
+            ] {
+                let step = |hour| steps.iter().find(|(hours, _)| hours.contains(&hour));
+                let growth = growth_of(|hour| usual(hour) + step(hour).map_or(0.0, |s| s.1));
+                let is_right = growth.iter().all(|gib| (20.0..32.0).contains(gib));
+                assert!(is_right, "{steps:?}: {growth:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn recurring_imports_and_new_load_are_growth() {
+        let [weekly, _] = growth_of(|hour| if hour % 168 == 80 { 700.0 } else { 0.0 });
+        assert!((80.0..120.0).contains(&weekly), "{weekly}");
+
+        let [_, busier] = growth_of(|hour| if hour > 650 { 20.0 } else { 1.0 });
+        assert!(busier > 240.0, "{busier}");
     }
 
     #[test]
@@ -469,7 +478,7 @@ mod tests {
 
         assert_eq!(
             f.crossings.iter().map(|c| c.reached).collect::<Vec<_>>(),
-            [true, true, false]
+            [true, true, false, true]
         );
         // With three copies in three zones, one more node adds no usable capacity. Each zone needs one.
         assert_eq!(f.peers.now, Some(3));

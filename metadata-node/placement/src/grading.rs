@@ -43,12 +43,10 @@ pub fn grade(scheme: Scheme, rule_kept: bool, pieces: &[PieceFact]) -> Grade {
             Grade::Lost
         };
     }
-    // A scheme without redundancy is never graded better than `Warning`.
-    if width == needed {
-        return Grade::Warning;
-    }
 
     match live - needed {
+        // A scheme without redundancy asks for no more pieces, and no repair could add any.
+        0 if width == needed => Grade::Stable,
         0 => Grade::Danger,
         margin if margin == width - needed && rule_kept => Grade::Stable,
         _ => Grade::Warning,
@@ -137,7 +135,7 @@ mod tests {
             ("3x", "ssm", Unavailable),
             ("3x", "mmm", Lost),
             ("2x", "Lm", Danger),
-            ("1x", "L", Warning),
+            ("1x", "L", Stable),
             ("1x", "s", Unavailable),
             ("1x", "m", Lost),
             ("rs:4+2", "LLLLLL", Stable),

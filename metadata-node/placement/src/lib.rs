@@ -13,13 +13,19 @@ mod drain;
 mod forecast;
 mod grading;
 mod halt;
+#[doc(hidden)]
+pub mod headroom;
 mod layout;
 mod loads;
 mod plan;
 mod rendezvous;
 mod repair;
 mod savings;
+mod shares;
 mod snapshot;
+mod steps;
+#[doc(hidden)]
+pub mod weights;
 mod zone_rule;
 
 pub use budget::Budget;
@@ -29,7 +35,7 @@ pub use capacity::{capacity_ignoring_node_shortage, live_bytes, to_ppm, usable_b
 pub use drain::{DrainPreview, preview_drain};
 pub use forecast::{Space, forecast, forecast_with};
 #[doc(hidden)]
-pub use forecast::{Trend, median_growth, median_node_bytes, nodes_to_add};
+pub use forecast::{Trend, median_growth};
 pub use grading::{GroupFacts, PieceFact, grade, margin, tally};
 pub use halt::Halt;
 #[doc(hidden)]
@@ -37,6 +43,8 @@ pub use layout::simulate_all_moves;
 pub use layout::{DiskChange, Drafted, LayoutPreview, preview_layout};
 pub use plan::{PlannedMove, Reason, RepairPlan};
 pub use rendezvous::{PlacementError, propose_rows};
+#[doc(hidden)]
+pub use repair::plan_moves;
 pub use repair::{Policy, plan_repairs};
 pub use savings::Savings;
 pub use snapshot::{DiskFact, DiskState, GroupFact, SlotFact, Snapshot};

@@ -10,10 +10,8 @@ use wmall_proto::{DiskId, NodeName, PoolId};
 
 use crate::budget::{Budget, bytes_charged_to_budget};
 use crate::plan::Reason;
+use crate::shares::{FairShares, Load};
 use crate::snapshot::{DiskFact, DiskState, GroupFact, Snapshot};
-
-/// A disk may deviate from its fair share by the share divided by this (5%), or by one slot if that is more.
-const TOLERANCE_DIVISOR: u64 = 20;
 
 /// Slot counts, traffic in flight and free space for each disk.
 pub(crate) struct DiskLoads {
@@ -193,75 +191,65 @@ impl DiskLoads {
             .then_with(|| tie(a).cmp(&tie(b)))
     }
 
-    /// Returns whether any disk deviates from its fair share of any pool by more than the tolerance.
-    pub(crate) fn is_uneven<'a>(&self, disks: impl Iterator<Item = &'a DiskFact>) -> bool {
-        let pools: Vec<PoolId> = self.pools.keys().copied().collect();
-        let mut disks = disks.filter(|f| f.state != DiskState::Down && !f.draining);
-        disks.any(|f| {
-            pools
-                .iter()
-                .any(|&pool| self.excess_over_share(pool, f).abs() > self.tolerance(pool, f))
+    fn shares(&self, pool: PoolId) -> FairShares {
+        FairShares(Load {
+            slots: self.pools.get(&pool).copied().unwrap_or(0),
+            weight: self.weight,
         })
     }
 
-    /// Returns a disk's fair share of the pool's slots, multiplied by the total weight to avoid rounding.
-    fn scaled_fair_share(&self, pool: PoolId, disk: &DiskFact) -> i128 {
+    /// Returns the disk's slots of the pool. A disk that is down or draining has no share.
+    fn load(&self, pool: PoolId, disk: &DiskFact) -> Load {
         let counts = disk.state != DiskState::Down && !disk.draining;
-        let total = i128::from(self.pools.get(&pool).copied().unwrap_or(0));
-        if counts {
-            total * i128::from(disk.candidate.weight)
-        } else {
-            0
+        Load {
+            slots: self.slots(pool, disk.candidate.disk),
+            weight: if counts {
+                disk.candidate.weight.into()
+            } else {
+                0
+            },
         }
     }
 
-    /// Returns the disk's load minus its fair share, in the same unit as `scaled_fair_share`.
-    fn excess_over_share(&self, pool: PoolId, disk: &DiskFact) -> i128 {
-        let weight = i128::from(self.weight.max(1));
-        i128::from(self.slots(pool, disk.candidate.disk)) * weight
-            - self.scaled_fair_share(pool, disk)
+    /// Returns whether any disk deviates from its fair share of any pool by more than the tolerance.
+    pub(crate) fn is_uneven<'a>(&self, disks: impl Iterator<Item = &'a DiskFact>) -> bool {
+        let disks = Vec::from_iter(disks.filter(|f| f.state != DiskState::Down && !f.draining));
+        let heaviest = disks.iter().map(|f| f.candidate.weight).max().unwrap_or(0);
+
+        self.pools.keys().any(|&pool| {
+            let shares = self.shares(pool);
+            let is_uneven = |f: &&DiskFact| shares.is_uneven(self.load(pool, f), heaviest.into());
+            disks.iter().any(is_uneven)
+        })
     }
 
     /// Returns whether the disk holds less than its fair share of the pool.
     pub(crate) fn is_below_share(&self, pool: PoolId, disk: &DiskFact) -> bool {
-        self.excess_over_share(pool, disk) < 0
+        self.shares(pool).excess(self.load(pool, disk)) < 0
     }
 
-    /// Returns how far a disk may deviate from its fair share, in the same unit as `scaled_fair_share`.
-    fn tolerance(&self, pool: PoolId, disk: &DiskFact) -> i128 {
-        (self.scaled_fair_share(pool, disk) / i128::from(TOLERANCE_DIVISOR))
-            .max(i128::from(self.weight.max(1)))
-    }
-
-    /// Returns whether moving one slot brings both disks closer to their fair shares of the pool,
-    /// so that the slot never has to move again.
-    ///
-    /// This requires that `from` is more than half a slot above its share, that `to` is more than
-    /// half a slot below its share, and that at least one of them is outside the tolerance.
+    /// Returns whether moving one slot improves the balance and brings both disks closer to their fair
+    /// shares of the pool, so that the slot never has to move again.
     pub(crate) fn move_improves_both_disks(
         &self,
         pool: PoolId,
         from: &DiskFact,
         to: &DiskFact,
     ) -> bool {
-        let slot = i128::from(self.weight.max(1));
-        2 * self.excess_over_share(pool, from) > slot
-            && -2 * self.excess_over_share(pool, to) > slot
+        let shares = self.shares(pool);
+        2 * shares.excess(self.load(pool, from)) > shares.one_slot()
+            && -2 * shares.excess(self.load(pool, to)) > shares.one_slot()
             && self.move_improves_balance(pool, from, to)
     }
 
-    /// Returns whether moving one slot of the pool narrows the gap between the two disks, and at least one of
-    /// them is outside the tolerance.
+    /// Returns whether one slot of the pool should move between the two disks.
     pub(crate) fn move_improves_balance(
         &self,
         pool: PoolId,
         from: &DiskFact,
         to: &DiskFact,
     ) -> bool {
-        let above = self.excess_over_share(pool, from);
-        let below = self.excess_over_share(pool, to);
-        let exceeds_tolerance =
-            above > self.tolerance(pool, from) || -below > self.tolerance(pool, to);
-        above - below > i128::from(self.weight.max(1)) && exceeds_tolerance
+        self.shares(pool)
+            .is_improved_by_move(self.load(pool, from), self.load(pool, to))
     }
 }

@@ -9,9 +9,10 @@
 //! `metadata-node/src/leader/liveness.rs` decides when a disk is down.
 
 mod even;
+mod hand_off;
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use wmall_proto::DiskId;
 use wmall_proto::chunk::PieceState;
@@ -50,6 +51,17 @@ struct NeededMove<'a> {
 /// Returns the next moves. Idempotent: once the moves are applied to the replica sets, the same cluster state
 /// yields no further moves for those slots.
 pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> RepairPlan {
+    plan_moves(snapshot, &BTreeMap::new(), policy, budget)
+}
+
+/// Like [`plan_repairs`], and also moves slots off disks that are nearly full. `usable` has the usable
+/// capacity of each disk. Internal and unstable.
+pub fn plan_moves(
+    snapshot: &Snapshot,
+    usable: &BTreeMap<DiskId, u64>,
+    policy: &Policy,
+    budget: &Budget,
+) -> RepairPlan {
     let halted =
         detect_mass_failure(snapshot, policy.together_ms).filter(|_| !policy.override_halt);
     if halted.is_some() {
@@ -103,6 +115,8 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
             }
         }
     }
+
+    planner.hand_off(usable, &mut plan.moves);
 
     // Rebalance only when no other move is planned or waiting, and not right after a disk went
     // down, because its slots are about to move. There is one exception: if slots are waiting

@@ -15,8 +15,9 @@ use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
 use wmall_client_light::ChainError;
 use wmall_dashboard::{
-    FileFacts, Head, LIVE_PATH, OverviewPageInput, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH,
-    block_page, bucket_page, bucket_usage_page, file_page, message_page, network_page, node_page,
+    ChartRange, FileFacts, Head, LIVE_PATH, OverviewPageInput, SCRIPT, SCRIPT_PATH, STYLE,
+    STYLE_PATH, block_page, bucket_page, bucket_usage_page, file_page, message_page, network_page,
+    node_page,
 };
 use wmall_insight::language::word;
 use wmall_insight::survey::LeaderHealthReports;
@@ -32,6 +33,7 @@ use wmall_transport::Peer;
 use super::sessions::SESSION_LIFETIME;
 use super::watch::PolledStatus;
 use super::{Dashboard, language};
+use crate::leader::load_history::load_since;
 
 /// Number of events on the overview page.
 const EVENTS_ON_OVERVIEW: u32 = 20;
@@ -251,6 +253,7 @@ impl Dashboard {
         &self,
         seen: &PolledStatus,
         reader: &Peer,
+        range: ChartRange,
         show: fn(&OverviewPageInput<'_>) -> String,
     ) -> String {
         let events = self.recent_events(&seen.survey.status).await;
@@ -263,7 +266,18 @@ impl Dashboard {
         if reader.role != Role::Admin {
             survey.upkeep = survey.upkeep.for_viewers();
             survey.work.endangered.clear();
+            survey.work.space.hide_buckets();
         }
+
+        let state = self.state.clone();
+        let recent = survey.work.activity.clone();
+        let since_ms = survey.status.now_ms.saturating_sub(range.span_ms());
+        let activity = match range {
+            ChartRange::Hour => recent,
+            _ => wmall_tasks::blocking(move || load_since(&state, since_ms))
+                .await
+                .unwrap_or_default(),
+        };
 
         show(&OverviewPageInput {
             head: self.page_head(seen, &display_name(reader)),
@@ -275,6 +289,8 @@ impl Dashboard {
                     .iter()
                     .map(|record| (record.at_ms, record.ratio_ppm)),
             ),
+            range,
+            activity: &activity,
             gateways: &seen.gateway_traffic,
             events: &events,
             validators: validators.as_deref(),
@@ -346,15 +362,22 @@ async fn login(
     Ok(([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response())
 }
 
+fn chart_range(query: Option<&str>) -> ChartRange {
+    ChartRange::from_parameter(query_parameter(query, "range").as_deref())
+}
+
 async fn serve_overview_page(
     State(dashboard): DashboardState,
+    RawQuery(query): RawQuery,
     visitor: RequestCredentials,
 ) -> PageResult {
     let reader = dashboard.authenticate(&visitor)?;
     let seen = dashboard.latest_status().await?;
     Ok(Html(
         dashboard
-            .render_overview(&seen, &reader, |page| page.html())
+            .render_overview(&seen, &reader, chart_range(query.as_deref()), |page| {
+                page.html()
+            })
             .await,
     ))
 }
@@ -362,14 +385,16 @@ async fn serve_overview_page(
 /// Streams the sections of the overview page as server-sent events, once per status update.
 async fn stream_overview_updates(
     State(dashboard): DashboardState,
+    RawQuery(query): RawQuery,
     visitor: RequestCredentials,
 ) -> Result<Response, ErrorPage> {
     dashboard.authenticate(&visitor)?;
 
+    let range = chart_range(query.as_deref());
     let seen = dashboard.watch.subscribe();
     let updates = futures_util::stream::unfold(
         (dashboard, visitor, seen),
-        async |(dashboard, visitor, mut seen)| {
+        move |(dashboard, visitor, mut seen)| async move {
             loop {
                 seen.changed().await.ok()?;
                 // End the stream if the session has expired or the certificate has been revoked.
@@ -377,7 +402,7 @@ async fn stream_overview_updates(
                 let latest = seen.borrow_and_update().clone();
                 if let Some(latest) = latest {
                     let rendering =
-                        dashboard.render_overview(&latest, &reader, |page| page.sections());
+                        dashboard.render_overview(&latest, &reader, range, |page| page.sections());
                     let sections = language::with_language(
                         language::from_headers(&visitor.headers),
                         rendering,

@@ -80,6 +80,7 @@ impl StatusWatch {
             // A leader without a majority does not know the cluster's current state.
             true if !is_leader_with_quorum(&source.status.raft) => return None,
             true => {
+                source.status.wait_for_first_heartbeats().await;
                 let surveying = move || {
                     let (status, margins) = source
                         .status

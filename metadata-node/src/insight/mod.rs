@@ -2,6 +2,7 @@
 
 mod plan;
 mod scan;
+mod space;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,31 +10,25 @@ use std::time::Instant;
 
 use wmall_insight::accounts::{ByteAccount, DiskSpaceFigures};
 use wmall_insight::inventory::{Inventory, PoolFacts, UsageHistoryWithGrowth};
+use wmall_insight::space_checks::NearQuota;
 use wmall_insight::survey::LeaderHealthReports;
 use wmall_insight::usage::{BucketUsage, Parts, Usage};
-use wmall_insight::work::{Endangered, EndangeredTally, Work};
+use wmall_insight::work::{Activity, Endangered, EndangeredTally, Work};
 use wmall_kv::StoreError;
 use wmall_placement::Trend;
 use wmall_proto::grade::{Grade, GradeCounts};
-use wmall_proto::insight::{InsightQuery, KeptChunks};
+use wmall_proto::insight::{InsightQuery, KeptChunks, LoadSeries};
 use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::{Query, QueryReply};
 use wmall_proto::status::{ClusterStatus, NodeState};
-use wmall_proto::{BucketName, DiskId, Role, RpcError, Topology};
+use wmall_proto::{BucketName, Role, RpcError, Topology};
 use wmall_state::Margins;
 
 use self::scan::CachedScan;
 use crate::leader::history::largest_buckets;
-use crate::leader::{ActivityLog, ClusterSpace, GracePeriods};
+use crate::leader::load_history::stored_load;
+use crate::leader::{ActivityLog, ClusterSpace, GracePeriods, slots_by_disk};
 use crate::status::StatusSource;
-
-fn slots_by_disk(rows: &[wmall_proto::PgRow]) -> BTreeMap<DiskId, u64> {
-    let mut slots = BTreeMap::new();
-    for disk in rows.iter().flat_map(|row| &row.slots) {
-        *slots.entry(*disk).or_default() += 1;
-    }
-    slots
-}
 
 /// Results that are cached between requests for reports.
 #[derive(Default)]
@@ -41,6 +36,7 @@ pub(crate) struct InsightCaches {
     kept: CachedScan<KeptChunks>,
     endangered: CachedScan<Vec<Endangered>>,
     buckets: CachedScan<Vec<Bucket>>,
+    quotas: CachedScan<Vec<NearQuota>>,
     /// The history, and the time of the last usage sample when it was loaded.
     history: Mutex<(u64, Arc<UsageHistoryWithGrowth>)>,
     /// Held while a plan is computed, so that only one runs at a time.
@@ -147,6 +143,18 @@ impl InsightSource {
         sizes.sum()
     }
 
+    /// Returns the load of the last hour. The part before this leader's election is from the stored history.
+    fn recent_activity(&self) -> Vec<Activity> {
+        const HOUR_MS: u64 = 3_600_000;
+        let own = self.activity.recent_activity();
+        let since_ms = self.status.clock.now_ms().saturating_sub(HOUR_MS);
+
+        let mut all = stored_load(&self.status.state, LoadSeries::Minutes, since_ms);
+        all.retain(|one| own.first().is_none_or(|first| one.at_ms < first.at_ms));
+        all.extend(own);
+        all
+    }
+
     fn work_in_progress(
         &self,
         role: Role,
@@ -166,7 +174,8 @@ impl InsightSource {
                     .filter(|disk| disk.down_since_ms.is_some())
                     .map(|disk| disk.id),
             ),
-            activity: self.activity.recent_activity(),
+            activity: self.recent_activity(),
+            space: self.space_facts(may_see_buckets(role)),
             missing_bytes: self.missing_bytes(margins),
             repair_delay_ms: Some(self.repair_delay_ms),
             ..Work::default()
@@ -246,19 +255,11 @@ impl InsightSource {
             slots: slots_by_disk(&table.rows),
         });
 
-        // `ClusterSpace::capture` lists the disks whose node is in the cluster map, ordered by id,
-        // but without their ids. Select the ids in the same way, so that the two lists can be
-        // zipped.
-        let ids = topology
-            .disks
-            .keys()
-            .copied()
-            .filter(|id| topology.node_of(*id).is_some());
+        let space = ClusterSpace::capture(topology, &counters, liveness, Instant::now());
         Ok(Inventory {
             now_ms: clock.now_ms(),
-            disks: ids
-                .zip(ClusterSpace::capture(topology, &counters, liveness, Instant::now()).disks)
-                .collect(),
+            level: counters.level,
+            disks: space.ids.into_iter().zip(space.disks).collect(),
             pools: pools.collect(),
             trend: Trend::of(
                 &state.gross_samples()?,

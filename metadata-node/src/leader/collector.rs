@@ -5,17 +5,18 @@
 //! and the next round starts immediately if more remain.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tracing::Instrument;
 use wmall_proto::access_key::Secret;
+use wmall_proto::release::LEASES_LEVEL;
 use wmall_proto::{ErrorCode, Release, RpcError};
 use wmall_state::command::{Command, Due, Operate};
 use wmall_state::{NO_EPOCH, State};
 use wmall_traces::Frame;
 
-use super::ClusterClock;
 use super::propose::Proposer;
+use super::{ClusterClock, Liveness};
 use crate::types::Raft;
 
 /// Interval between rounds when there is no backlog.
@@ -28,6 +29,11 @@ const MAX_EXPIRED_ITEMS_PER_COMMAND: usize = 256;
 const MAX_CHUNKS_PER_COMMAND: usize = 4096;
 /// Maximum number of chunk references that one `ReleaseLists` command releases.
 const MAX_RELEASED_CHUNKS_PER_COMMAND: u64 = 8192;
+
+/// Bounds of the time for which a lease lasts without an extension. It leaves a client time to retry through an
+/// election.
+const MIN_LEASE_MS: u64 = 30_000;
+const MAX_LEASE_MS: u64 = 180_000;
 
 /// Generates a random feed epoch for a new incarnation of the metadata. It is never [`NO_EPOCH`], and never
 /// 0, which is the first epoch.
@@ -50,12 +56,20 @@ pub struct GracePeriods {
     pub upload_ms: u64,
 }
 
+impl GracePeriods {
+    /// Returns how long a leased upload may commit without an extension, in milliseconds.
+    pub(crate) fn lease_ms(self) -> u64 {
+        self.condemned_ms.clamp(MIN_LEASE_MS, MAX_LEASE_MS)
+    }
+}
+
 /// The garbage collection task, active while this member is the leader.
 pub struct GarbageCollector {
     pub(crate) raft: Raft,
     pub(crate) state: Arc<State>,
     pub(crate) proposer: Proposer,
     pub(crate) clock: Arc<ClusterClock>,
+    pub(crate) liveness: Arc<Liveness>,
     pub(crate) graces: GracePeriods,
     /// Initial feature level of a new cluster.
     pub(crate) first_level: u32,
@@ -201,6 +215,10 @@ impl GarbageCollector {
                 .await?;
         }
 
+        if counters.feature_level >= LEASES_LEVEL {
+            self.expire_leases(now).await?;
+        }
+
         let parts = self
             .state
             .fenced_parts(MAX_CHUNKS_PER_COMMAND)
@@ -213,5 +231,22 @@ impl GarbageCollector {
         }
 
         Ok(more)
+    }
+
+    /// Advances the lease fence, in steps of a third of the lease. A new leader waits for one step first,
+    /// because clients could not extend their leases while there was no leader.
+    async fn expire_leases(&self, now_ms: u64) -> Result<(), RpcError> {
+        let lease_ms = self.graces.lease_ms();
+        let step_ms = lease_ms / 3;
+        let fence_ms = now_ms.saturating_sub(lease_ms);
+        let led_for = self.liveness.time_as_leader(Instant::now());
+
+        if led_for >= Some(Duration::from_millis(step_ms))
+            && fence_ms >= self.state.lease_fence_ms() + step_ms
+        {
+            let command = Command::ExpireLeases(fence_ms);
+            self.proposer.propose(None, command).await?;
+        }
+        Ok(())
     }
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use wmall_proto::rpc::{DiskHeartbeat, Heartbeat};
 use wmall_proto::status::{NodeState, ProcessFacts};
-use wmall_proto::topology::Topology;
+use wmall_proto::topology::{DiskInfo, Topology};
 use wmall_proto::{DiskId, NodeName};
 use wmall_state::UnavailableDisks;
 
@@ -65,6 +65,12 @@ struct LivenessState {
 /// Time a node gets to find a new leader, in addition to `suspect_after`. Its connection to a dead leader
 /// takes four seconds to time out.
 const LEADER_DISCOVERY_GRACE: Duration = Duration::from_secs(3);
+
+/// Returns whether this or an earlier leader has recorded all disks of the node as down.
+pub(crate) fn is_recorded_down(topology: &Topology, node: &NodeName) -> bool {
+    let mut disks = topology.disks.values().filter(|disk| disk.node == *node);
+    disks.all(|disk| disk.down_since_ms.is_some())
+}
 
 /// The leader's table of data node heartbeats.
 pub struct Liveness {
@@ -144,6 +150,16 @@ impl Liveness {
                 .nodes
                 .keys()
                 .all(|node| memory.heard.contains_key(node))
+    }
+
+    /// Returns whether this leader can only guess that some node is up: the node has sent it no heartbeat
+    /// yet, still has time to, and is not recorded as down.
+    pub(crate) fn awaits_first_heartbeats(&self, topology: &Topology, now: Instant) -> bool {
+        let is_unknown = |node: &NodeName| {
+            matches!(self.node_state(node, now), (NodeState::Up, None, _))
+                && !is_recorded_down(topology, node)
+        };
+        self.time_as_leader(now).is_some() && topology.nodes.keys().any(is_unknown)
     }
 
     /// Returns whether a node or disk that has been unresponsive for `silence` counts as down.
@@ -303,15 +319,15 @@ impl Liveness {
         let mut silent = UnavailableDisks::new();
         for node in topology.nodes.keys() {
             let (state, heard, beats) = self.node_state(node, now);
-            let is_available = |id: &DiskId| match (state, heard) {
-                (NodeState::Up, Some(_)) => beats.get(id).is_some_and(|b| !b.failed),
-                (NodeState::Up, None) => true,
+            let is_available = |disk: &DiskInfo| match (state, heard) {
+                (NodeState::Up, Some(_)) => beats.get(&disk.id).is_some_and(|b| !b.failed),
+                (NodeState::Up, None) => disk.down_since_ms.is_none(),
                 _ => false,
             };
             let disks = topology.disks.values().filter(|d| d.node == *node);
             silent.extend(
                 disks
-                    .filter(|d| !d.is_trusted() || !is_available(&d.id))
+                    .filter(|d| !d.is_trusted() || !is_available(d))
                     .map(|d| d.id),
             );
         }

@@ -23,6 +23,8 @@ use wmall_state::State;
 use wmall_tasks::SpawnBoxed;
 use wmall_transport::{Endpoint, Target};
 
+use super::Proposer;
+use super::load_history::record_load;
 use super::{ActivityLog, ClusterClock, Liveness};
 use crate::types::Raft;
 
@@ -81,6 +83,7 @@ pub(crate) struct NodeProber {
     pub(crate) failures: Arc<ProbeFailures>,
     pub(crate) activity: Arc<ActivityLog>,
     pub(crate) clock: Arc<ClusterClock>,
+    pub(crate) proposer: Proposer,
     /// Interval between probe rounds.
     pub(crate) every: Duration,
 }
@@ -90,6 +93,7 @@ impl NodeProber {
     pub(crate) async fn run(self) {
         let this = Arc::new(self);
         let permits = Arc::new(Semaphore::new(MAX_CONCURRENT_PROBES));
+        let mut stored_until_ms = 0;
         loop {
             tokio::time::sleep(this.every).await;
             if !crate::raft::is_leader(&this.raft) {
@@ -120,6 +124,12 @@ impl NodeProber {
 
             while running.join_next().await.is_some() {}
             this.end_round();
+
+            let rounds = this.activity.recent_activity();
+            let storing = record_load(&this.state, &this.proposer, &rounds, &mut stored_until_ms);
+            if let Err(error) = storing.await {
+                tracing::debug!(%error, "cannot store the history of the load; retrying");
+            }
         }
     }
 

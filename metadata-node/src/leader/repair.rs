@@ -1,7 +1,7 @@
 //! Moves data off lost and draining disks, and rebalances unevenly filled ones.
 //!
 //! Once a second, and more often while slots are waiting to move, the leader takes a snapshot of disks and
-//! placement groups, computes a plan ([`wmall_placement::plan_repairs`]) and proposes it. The state machine
+//! placement groups, computes a plan (`wmall_placement::plan_moves`) and proposes it. The state machine
 //! skips any move whose inputs have changed since, so a stale plan is harmless.
 //!
 //! One task does this. It keeps in memory the last plan and, for each disk that is failed or missing on a
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use tracing::Instrument;
 use wmall_placement::{
-    Budget, Candidate, DiskFact, DiskState, Policy, RepairPlan, Snapshot, plan_repairs,
+    Budget, Candidate, DiskFact, DiskState, Policy, RepairPlan, Snapshot, plan_moves,
 };
 use wmall_proto::capacity::{CapacityLevel, CapacityReport, UsageSample};
 use wmall_proto::status::NodeState;
@@ -23,6 +23,7 @@ use wmall_state::command::{Command, Operate, SlotMove};
 use wmall_state::{PendingMoveEvents, State, clean_groups, slots_and_sources};
 use wmall_traces::Frame;
 
+use super::space::{occupied_bytes, usable_bytes};
 use super::{ClusterClock, ClusterSpace, Liveness, Proposer};
 use crate::types::Raft;
 
@@ -101,7 +102,8 @@ impl Repairer {
 
     /// Returns the cluster's capacity level as of the last round.
     pub(crate) fn capacity_level(&self) -> CapacityLevel {
-        self.lock_state().level.unwrap_or(CapacityLevel::Safe)
+        let level = self.lock_state().level;
+        level.unwrap_or_else(|| self.state.counters().1.level)
     }
 
     fn is_leader(&self) -> bool {
@@ -147,12 +149,14 @@ impl Repairer {
             let topology = this.state.topology();
             let snapshot = this.snapshot(&topology, Instant::now());
             let rules = *this.rules.lock().unwrap_or_else(PoisonError::into_inner);
-            let plan = plan_repairs(&snapshot, &rules.policy, &rules.budget);
-
             let counters = this.state.counters().1;
-            let report =
-                ClusterSpace::capture(&topology, &counters, &this.liveness, Instant::now())
-                    .report();
+            let space = ClusterSpace::capture(&topology, &counters, &this.liveness, Instant::now());
+
+            let sizes = space.disks.iter().map(|disk| disk.usable_bytes());
+            let usable = space.ids.iter().copied().zip(sizes).collect();
+            let plan = plan_moves(&snapshot, &usable, &rules.policy, &rules.budget);
+
+            let report = space.report();
             this.record_capacity_level(&report);
 
             let halted = plan
@@ -393,11 +397,7 @@ impl Repairer {
         };
 
         let [free_bytes, last_bytes] = heartbeat.filter(|b| b.writable).map_or([0; 2], |b| {
-            let room = b
-                .capacity_bytes
-                .min(disk.max_bytes)
-                .saturating_sub(b.reserved_bytes);
-            DiskFact::headroom(room, b.used_bytes.saturating_add(b.dead_bytes))
+            DiskFact::headroom(usable_bytes(disk, b), occupied_bytes(b))
         });
 
         let candidate = Candidate {

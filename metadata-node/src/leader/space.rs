@@ -1,24 +1,70 @@
 //! Computes the cluster's capacity and usage from the cluster map, the counters and the latest heartbeats.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Instant;
 
-use wmall_placement::{DiskSpace, PoolNeed, capacity_ignoring_node_shortage, forecast_with};
-use wmall_proto::capacity::{CapacityPlan, CapacityReport, Forecast};
-use wmall_proto::topology::Topology;
-use wmall_proto::{ErrorCode, NodeName, RpcError};
-use wmall_state::Counters;
+use wmall_placement::headroom::{Headroom, PlacedPool};
+use wmall_placement::weights::WeighedDisk;
+use wmall_placement::{DiskSpace, PoolNeed, capacity_ignoring_node_shortage};
+use wmall_proto::capacity::{CapacityLevel, CapacityPlan, CapacityReport, Forecast};
+use wmall_proto::rpc::{DiskHeartbeat, Heartbeat};
+use wmall_proto::topology::{DiskInfo, Topology};
+use wmall_proto::{DiskId, ErrorCode, NodeName, PgRow, RpcError};
+use wmall_state::origins::WeightSource;
+use wmall_state::{Counters, State};
 
 use super::Liveness;
 
 /// Maximum number of nodes that a capacity plan may add.
 const MAX_NEW_NODES: u64 = 1_000;
 
+/// Divides the free space of a file system among the data nodes that share it. Each has reported all of it.
+pub(crate) fn share_file_systems(state: &State, heartbeat: &mut Heartbeat) {
+    for disk in &mut heartbeat.disks {
+        let nodes = state.nodes_on_file_system_of(disk.disk) as u64;
+        let occupied = disk.segment_bytes.saturating_add(disk.reserved_bytes);
+        let free = disk.capacity_bytes.saturating_sub(occupied);
+        disk.capacity_bytes -= free - free / nodes;
+    }
+}
+
+/// Returns a disk's capacity without its reserve for compaction.
+pub(super) fn usable_bytes(disk: &DiskInfo, report: &DiskHeartbeat) -> u64 {
+    let capacity = report.capacity_bytes.min(disk.max_bytes);
+    capacity.saturating_sub(report.reserved_bytes)
+}
+
+/// Returns the space that a disk's records take. All segments but the newest are full, which accounts for the
+/// headers of small pieces.
+pub(super) fn occupied_bytes(report: &DiskHeartbeat) -> u64 {
+    let pieces = report.used_bytes.saturating_add(report.dead_bytes);
+    pieces.max(report.segment_bytes.saturating_sub(report.reserved_bytes))
+}
+
+pub(crate) fn slots_by_disk(rows: &[PgRow]) -> BTreeMap<DiskId, u64> {
+    let mut slots = BTreeMap::new();
+    for disk in rows.iter().flat_map(|row| &row.slots) {
+        *slots.entry(*disk).or_default() += 1;
+    }
+    slots
+}
+
+/// Returns whether the disk could hold slots now.
+fn is_in_service(disk: &DiskInfo) -> bool {
+    !disk.draining && disk.down_since_ms.is_none() && disk.is_trusted()
+}
+
 /// The space on each disk and the amount of data in each pool.
 #[derive(Debug, Clone)]
 pub(crate) struct ClusterSpace {
     pub(crate) disks: Vec<DiskSpace>,
+    /// The id of each of `disks`. Empty for hypothetical hardware.
+    pub(crate) ids: Vec<DiskId>,
     pub(crate) pools: Vec<PoolNeed>,
+    /// The level that this or an earlier leader recorded last.
+    recorded_level: CapacityLevel,
+    /// Whether some disks have not reported their usage to this leader yet.
+    is_incomplete: bool,
 }
 
 impl ClusterSpace {
@@ -35,24 +81,29 @@ impl ClusterSpace {
     ) -> Self {
         let rows = || topology.pools.values().flat_map(|table| &table.rows);
         let in_rows: HashSet<_> = rows().flat_map(|row| &row.slots).collect();
-        let space = |disk: &wmall_proto::topology::DiskInfo| {
+        let space = |disk: &DiskInfo| {
             let zone = topology.nodes.get(&disk.node)?.zone.clone();
             let (_, _, beats) = liveness.node_state(&disk.node, now);
             let heartbeat = beats.get(&disk.id);
-            Some(DiskSpace {
+            // A disk that rejects writes is full, whatever its figures say.
+            let used_bytes = heartbeat.map_or(0, |b| match b.writable || b.failed {
+                true => occupied_bytes(b),
+                false => occupied_bytes(b).max(usable_bytes(disk, b)),
+            });
+
+            let space = DiskSpace {
                 disk: disk.name.clone(),
                 node: disk.node.clone(),
                 zone,
                 max_bytes: heartbeat
                     .map_or(disk.max_bytes, |b| b.capacity_bytes.min(disk.max_bytes)),
                 reserved_bytes: heartbeat.map_or(0, |b| b.reserved_bytes),
-                used_bytes: heartbeat.map_or(0, |b| b.used_bytes.saturating_add(b.dead_bytes)),
+                used_bytes,
                 dead_bytes: heartbeat.map_or(0, |b| b.dead_bytes),
                 counts: (topology.pools.is_empty() || in_rows.contains(&disk.id))
-                    && !disk.draining
-                    && disk.down_since_ms.is_none()
-                    && disk.is_trusted(),
-            })
+                    && is_in_service(disk),
+            };
+            Some((disk.id, space))
         };
 
         let need = |(id, pool): (&wmall_proto::PoolId, &wmall_state::PoolCounters)| {
@@ -62,8 +113,12 @@ impl ClusterSpace {
             })
         };
 
+        let (ids, disks) = topology.disks.values().filter_map(space).unzip();
         Self {
-            disks: topology.disks.values().filter_map(space).collect(),
+            disks,
+            ids,
+            recorded_level: counters.level,
+            is_incomplete: liveness.awaits_first_heartbeats(topology, now),
             pools: counters
                 .pools
                 .iter()
@@ -76,6 +131,7 @@ impl ClusterSpace {
     /// Applies a hypothetical hardware change. Added disks are empty and are assumed to take their share of
     /// the data.
     pub(crate) fn with_hardware_plan(mut self, plan: &CapacityPlan) -> Result<Self, RpcError> {
+        self.ids.clear();
         for node in &plan.remove {
             let before = self.disks.len();
             self.disks.retain(|disk| disk.node != *node);
@@ -110,29 +166,68 @@ impl ClusterSpace {
     }
 
     pub(crate) fn report(&self) -> CapacityReport {
-        capacity_ignoring_node_shortage(&self.disks, &self.pools)
+        let mut report = capacity_ignoring_node_shortage(&self.disks, &self.pools)
+            .with_hysteresis(self.recorded_level);
+        if self.is_incomplete {
+            report.level = report.level.max(self.recorded_level);
+        }
+        report
+    }
+
+    /// Returns the disks that could hold slots, whether or not they have any. A disk that awaits an
+    /// operator's approval is left out.
+    pub(crate) fn disks_in_service<'a>(
+        &'a self,
+        topology: &'a Topology,
+    ) -> impl Iterator<Item = (&'a DiskInfo, &'a DiskSpace)> {
+        let infos = self.ids.iter().map(|id| topology.disks.get(id));
+        infos.zip(&self.disks).filter_map(|(info, space)| {
+            let info = info.filter(|info| is_in_service(info) && info.weight > 0)?;
+            (!info.weight_waits).then_some((info, space))
+        })
+    }
+
+    /// Returns the weights and the present capacities of the disks in service.
+    pub(crate) fn weighed_disks(&self, state: &State, topology: &Topology) -> Vec<WeighedDisk> {
+        let origins = state.disk_origins();
+        let weighed = |(info, space): (&DiskInfo, &DiskSpace)| WeighedDisk {
+            disk: info.id,
+            weight: info.weight,
+            bytes: space.max_bytes,
+            is_explicit: origins
+                .get(&info.id)
+                .is_none_or(|origin| origin.weight != WeightSource::Size),
+        };
+        self.disks_in_service(topology).map(weighed).collect()
     }
 
     /// Forecasts from past usage samples when the cluster will be full.
     pub(crate) fn forecast(
         &self,
-        state: &wmall_state::State,
+        state: &State,
         savings: &wmall_placement::Savings,
         report: &CapacityReport,
         now_ms: u64,
     ) -> Option<Forecast> {
+        let topology = state.topology();
+        let (_, counters) = state.counters();
+        let tables = topology.pools.values().filter(|_| !self.ids.is_empty());
+        let slots = Vec::from_iter(tables.map(|table| (&table.pool, slots_by_disk(&table.rows))));
+        let placed = Vec::from_iter(slots.iter().map(|(pool, slots)| PlacedPool {
+            need: PoolNeed {
+                scheme: pool.scheme,
+                bytes: counters.pools.get(&pool.id).map_or(0, |pool| pool.bytes),
+            },
+            slots,
+        }));
+
         let space = wmall_placement::Space {
             disks: &self.disks,
             pools: &self.pools,
             report,
         };
-        forecast_with(
-            &state.samples(),
-            &state.gross_samples().ok()?,
-            savings,
-            space,
-            now_ms,
-        )
+        let gross = state.gross_samples().ok()?;
+        Headroom::new(space, &self.ids, &placed).forecast(&state.samples(), &gross, savings, now_ms)
     }
 }
 

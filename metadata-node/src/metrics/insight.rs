@@ -183,7 +183,7 @@ impl InsightMetrics {
             RedundancyRecovery::Complete => [Some(0); 2],
             RedundancyRecovery::Waiting { starts_in_ms } => [Some(starts_in_ms), None],
             RedundancyRecovery::Repairing { eta_ms } => [Some(0), eta_ms],
-            RedundancyRecovery::Blocked => [None; 2],
+            RedundancyRecovery::Blocked { .. } => [None; 2],
         };
         for (until, ms) in ["start", "full"].into_iter().zip(times) {
             set_gauge(&self.recovery, &[until], seconds_or_infinity(ms));

@@ -91,6 +91,9 @@ fn permission_for_request(request: &MetadataRequest) -> RequiredPermission<'_> {
                 RequiredPermission::Bucket(object.as_ref().map(|(bucket, _)| bucket), Access::Write)
             }
         },
+        MetadataRequest::ChangeLease(_, bucket, _) => {
+            RequiredPermission::Bucket(bucket.as_ref(), Access::Write)
+        }
         MetadataRequest::Name { command, .. } => permission_for_name_command(command),
         MetadataRequest::Administer { command, .. } => permission_for_user_command(command),
         // Each item of a batch is authorised as the equivalent single call.
@@ -115,6 +118,9 @@ fn permission_for_request(request: &MetadataRequest) -> RequiredPermission<'_> {
         | MetadataRequest::Snapshot { .. }
         | MetadataRequest::ListSnapshots
         | MetadataRequest::Register(_)
+        | MetadataRequest::RegisterSized(..)
+        | MetadataRequest::ChangeDisk(_)
+        | MetadataRequest::OpenLeases
         | MetadataRequest::Heartbeat(_)
         | MetadataRequest::CloseTickets { .. }
         | MetadataRequest::ListMissing { .. }
@@ -159,6 +165,7 @@ fn permission_for_query(query: &Query) -> RequiredPermission<'_> {
         Query::Versions(listing) | Query::VersionRecords(listing) => {
             RequiredPermission::Bucket(Some(&listing.bucket), Access::Read)
         }
+        Query::Quota(check) => RequiredPermission::Bucket(Some(&check.bucket), Access::Write),
         Query::Permits(bucket, _, permission) => {
             RequiredPermission::Bucket(Some(bucket), permission.access())
         }

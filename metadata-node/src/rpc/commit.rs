@@ -7,7 +7,9 @@ use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::chunk::{ChunkCommit, MAX_PIECES_PER_COMMIT};
 use wmall_proto::clock::UPLOAD_SKEW_MS;
 use wmall_proto::identity::Actor;
+use wmall_proto::lease::LeaseChange;
 use wmall_proto::receipt::{Receipt, SignedReceipt};
+use wmall_proto::release::LEASES_LEVEL;
 use wmall_proto::rpc::{CommitRequest, Response};
 use wmall_proto::scheme::MAX_WIDTH;
 use wmall_proto::topology::Topology;
@@ -100,6 +102,33 @@ impl Service {
         self.proposer.propose_for(Some(request), by, command).await
     }
 
+    pub(super) async fn change_lease(
+        &self,
+        caller: &Caller,
+        upload: UploadId,
+        change: LeaseChange,
+    ) -> Result<Response, RpcError> {
+        self.require_leader()?;
+        self.state.require_level(LEASES_LEVEL, "upload leases")?;
+        self.check_upload_start(upload)?;
+
+        let command = Command::ChangeLease(caller.actor(), upload, change);
+        self.proposer
+            .propose_for(None, caller.actor(), command)
+            .await
+    }
+
+    fn check_upload_start(&self, upload: UploadId) -> Result<(), RpcError> {
+        if upload.started_ms() <= self.clock.now_ms().saturating_add(UPLOAD_SKEW_MS) {
+            return Ok(());
+        }
+
+        let reason = format!("upload {upload} has a start time more than an hour in the future");
+        Err(RpcError::new(ErrorCode::BadRequest, reason).hint(
+            "take an upload's start time from the cluster clock, which is sent with the cluster map",
+        ))
+    }
+
     /// Checks that `error` was not caused by a stale `topology`, which a leader may have if it has
     /// been replaced without knowing it. This costs a read-index round. Returns `error` if the
     /// cluster map is current, and a retryable error otherwise.
@@ -141,15 +170,7 @@ impl Service {
             }
         };
 
-        if upload.started_ms() > self.clock.now_ms().saturating_add(UPLOAD_SKEW_MS) {
-            let reason =
-                format!("upload {upload} has a start time more than an hour in the future");
-            return Err(RpcError::new(ErrorCode::BadRequest, reason).hint(
-                "take an upload's start time from the cluster clock, which is sent with the cluster \
-                     map",
-            ));
-        }
-
+        self.check_upload_start(upload)?;
         if chunks.len() > MAX_PIECES_PER_COMMIT {
             let reason = format!(
                 "the commit has {} chunks, but the limit is {MAX_PIECES_PER_COMMIT}",

@@ -26,6 +26,7 @@ use wmall_proto::grant::GrantKey;
 use wmall_proto::identity::Actor;
 use wmall_proto::ids::ClusterId;
 use wmall_proto::join::JoinAddress;
+use wmall_proto::release::LEASES_LEVEL;
 use wmall_proto::rpc::{
     CallKind, MetadataRequest, NameCommand, RaftCall, RaftRequest, Request, Response,
 };
@@ -246,9 +247,9 @@ impl Service {
                 .require_leader()
                 .map(|()| Response::Network(self.status.links.latest_measurement())),
             MetadataRequest::Probe(nodes) => Ok(Response::Probed(self.endpoint.probe(nodes).await)),
-            MetadataRequest::Activity => Err(RpcError::new(
+            MetadataRequest::Activity | MetadataRequest::ChangeDisk(_) => Err(RpcError::new(
                 ErrorCode::BadRequest,
-                "only a data node has byte counters",
+                "this request must be sent to a data node",
             )),
             MetadataRequest::LookUpKey(id) => self.look_up_access_key(&id).await,
             MetadataRequest::ActFor { .. } => Err(RpcError::internal(
@@ -277,7 +278,20 @@ impl Service {
             )),
             MetadataRequest::Register(registration) => {
                 check_peer_name(peer, registration.node.as_str())?;
-                self.register_data_node(peer.actor(), registration).await
+                self.register_data_node(peer.actor(), registration, None)
+                    .await
+            }
+            MetadataRequest::RegisterSized(registration, sizing) => {
+                check_peer_name(peer, registration.node.as_str())?;
+                self.register_data_node(peer.actor(), registration, Some(sizing))
+                    .await
+            }
+            MetadataRequest::OpenLeases => {
+                self.state.require_level(LEASES_LEVEL, "upload leases")?;
+                Ok(Response::OpenLeases(self.state.open_leases()))
+            }
+            MetadataRequest::ChangeLease(upload, _, change) => {
+                self.change_lease(caller, upload, change).await
             }
             MetadataRequest::Heartbeat(heartbeat) => {
                 check_peer_name(peer, heartbeat.node.as_str())?;

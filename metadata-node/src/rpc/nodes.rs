@@ -6,9 +6,11 @@ use wmall_proto::address::Host;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::identity::Actor;
 use wmall_proto::layout::{MAX_WEIGHT, is_weight};
+use wmall_proto::release::SIZED_WEIGHTS_LEVEL;
 use wmall_proto::rpc::{
     DoubtedPiece, Heartbeat, HeartbeatReply, MetadataRequest, Registration, Response, TopologyReply,
 };
+use wmall_proto::sizing::DiskSizing;
 use wmall_proto::status::NodeState;
 use wmall_proto::topology::{DiskInfo, MAX_DISKS_PER_NODE};
 use wmall_proto::{Address, ChunkId, DiskId, ErrorCode, NodeName, PoolId, RpcError};
@@ -18,17 +20,19 @@ use wmall_transport::Target;
 
 use super::limits::{MAX_LIST_LENGTH, check_list_length};
 use super::{Service, state_database_error};
+use crate::leader::share_file_systems;
 
 /// Timeout for reading a data node's cluster map.
 const CLUSTER_MAP_FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Service {
-    /// Registers a data node and its disks. A registration that changes nothing is answered without a Raft
-    /// entry.
+    /// Registers a data node and its disks. `sizing` is set from feature level 9 on. Without it, a
+    /// registration that changes nothing is answered without a Raft entry.
     pub(super) async fn register_data_node(
         &self,
         by: Actor,
         registration: Registration,
+        sizing: Option<Vec<DiskSizing>>,
     ) -> Result<Response, RpcError> {
         if let Some(disk) = registration.disks.iter().find(|d| !is_weight(d.weight)) {
             let reason = format!(
@@ -41,8 +45,13 @@ impl Service {
         self.reads.wait().await?;
         // Check early to avoid a useless Raft entry. The state machine checks again.
         self.state.check_disks(&registration)?;
-        if let Some(registered) = self.state.registered(&registration) {
-            return Ok(Response::Registered(registered));
+        match &sizing {
+            Some(sizing) => self.check_sizing(&registration, sizing)?,
+            None => {
+                if let Some(registered) = self.state.registered(&registration) {
+                    return Ok(Response::Registered(registered));
+                }
+            }
         }
 
         let replaces = match self.reject_duplicate_process(&registration) {
@@ -66,12 +75,39 @@ impl Service {
         self.merge_revocations(&by, &registration).await?;
         self.liveness.clear_rejections(&registration.node);
         let older = self.rolled_back_disks(&registration);
-        let command = Command::Register {
-            registration,
-            replaces,
-            older,
+        let command = match sizing {
+            Some(sizing) => Command::RegisterSized {
+                registration,
+                replaces,
+                older,
+                sizing,
+            },
+            None => Command::Register {
+                registration,
+                replaces,
+                older,
+            },
         };
         self.proposer.propose_for(None, by, command).await
+    }
+
+    fn check_sizing(
+        &self,
+        registration: &Registration,
+        sizing: &[DiskSizing],
+    ) -> Result<(), RpcError> {
+        // A new cluster sets its level within a second. Its first disks must not get the default weight.
+        if self.state.counters().1.feature_level == 0 && self.state.topology().nodes.is_empty() {
+            let reason = "the cluster has not set its feature level yet";
+            return Err(RpcError::new(ErrorCode::Busy, reason));
+        }
+        if sizing.len() != registration.disks.len() {
+            let reason = "the registration must describe the size of each disk once";
+            return Err(RpcError::new(ErrorCode::BadRequest, reason));
+        }
+
+        self.state
+            .require_level(SIZED_WEIGHTS_LEVEL, "weights that follow sizes")
     }
 
     /// After a metadata restore, recovers the certificate revocations that the backup lacks from a
@@ -275,7 +311,7 @@ impl Service {
     pub(super) async fn heartbeat(
         &self,
         by: Actor,
-        heartbeat: Heartbeat,
+        mut heartbeat: Heartbeat,
     ) -> Result<Response, RpcError> {
         self.require_leader()?;
         check_list_length(heartbeat.disks.len() * (MAX_LIST_LENGTH / MAX_DISKS_PER_NODE))?;
@@ -307,6 +343,7 @@ impl Service {
         let same_epoch = heartbeat.topology_epoch == feed_epoch;
         let known = heartbeat.topology;
         let heartbeat_feed = heartbeat.feed;
+        share_file_systems(&self.state, &mut heartbeat);
         self.liveness.record_heartbeat(heartbeat, Instant::now());
         let changes = if same_epoch {
             self.state.map_changes(known)

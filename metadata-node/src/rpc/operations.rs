@@ -22,6 +22,10 @@ use wmall_state::command::{Command, Operate};
 use wmall_state::slots_and_sources;
 
 use crate::leader::random_feed_epoch;
+use wmall_placement::weights::fitted_weights;
+use wmall_proto::release::SIZED_WEIGHTS_LEVEL;
+
+use crate::leader::ClusterSpace;
 use crate::rpc::Service;
 
 /// Maximum duration of a maintenance window or a mute, in milliseconds.
@@ -72,6 +76,7 @@ impl Service {
                 self.check_layout(version).await?;
                 Operate::ApplyLayout { version }
             }
+            Operation::Layout(LayoutChange::Fit { all }) => self.plan_fit(&topology, all).await?,
             Operation::Layout(LayoutChange::Revert) => Operate::RevertLayout,
             Operation::Layout(LayoutChange::Accept { node }) => Operate::StageWaiting { node },
             Operation::Mute { code, .. } if !finding_codes().contains(&code.as_str()) => {
@@ -97,6 +102,23 @@ impl Service {
             }
         };
         Ok(operate)
+    }
+
+    /// Builds the command that sets weights in proportion to the disks' present capacities.
+    async fn plan_fit(&self, topology: &Topology, all: bool) -> Result<Operate, RpcError> {
+        self.state
+            .require_level(SIZED_WEIGHTS_LEVEL, "weights that follow sizes")?;
+        self.status.wait_for_first_heartbeats().await;
+
+        let (_, counters) = self.state.counters();
+        let space = ClusterSpace::capture(topology, &counters, &self.liveness, Instant::now());
+        let weights = fitted_weights(&space.weighed_disks(&self.state, topology), all);
+        if weights.is_empty() {
+            let reason = "every disk in service has a weight that was set explicitly";
+            return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
+                .hint("`wmall layout fit --all` overrides those weights"));
+        }
+        Ok(Operate::FitWeights(weights))
     }
 
     /// Builds the command that starts a drain or replace job. Rejects a job that could never finish, because
@@ -157,7 +179,8 @@ impl Service {
 
         let before = &topology.disks[&from];
         let after = &topology.disks[&to];
-        if after.max_bytes < before.max_bytes {
+        // File systems on drives of one nominal size differ a little.
+        if after.max_bytes < before.max_bytes - before.max_bytes / 50 {
             return refused(format!(
                 "{new} ({} bytes) is smaller than {old} ({} bytes) and might not hold all of its data",
                 after.max_bytes, before.max_bytes

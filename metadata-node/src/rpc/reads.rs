@@ -167,6 +167,7 @@ impl Service {
         query: InsightQuery,
     ) -> Result<Response, RpcError> {
         self.require_leader()?;
+        self.status.wait_for_first_heartbeats().await;
         let source = self.insight.clone();
         let json = wmall_tasks::blocking(move || source.report_as_json(&query, role)).await;
         Ok(Response::Read(QueryReply::Insight(
@@ -194,6 +195,7 @@ impl Service {
 
     pub(super) async fn cluster_status(&self) -> Result<Response, RpcError> {
         self.reads.wait().await?;
+        self.status.wait_for_first_heartbeats().await;
         let status = self
             .status
             .compute(Instant::now())

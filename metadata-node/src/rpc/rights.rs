@@ -70,6 +70,10 @@ fn right_for_query(query: &Query) -> Option<(&BucketName, RequiredRight<'_>)> {
         Query::Permits(bucket, name, permission) => {
             (bucket, RequiredRight::On(*permission, name.as_str()))
         }
+        Query::Quota(check) => (
+            &check.bucket,
+            RequiredRight::On(Permission::Write, check.name.as_str()),
+        ),
         Query::Multiparts { bucket, prefix, .. } => {
             (bucket, RequiredRight::On(Permission::ListUploads, prefix))
         }
@@ -104,6 +108,10 @@ fn right_for_request(request: &MetadataRequest) -> Option<(&BucketName, Required
                 (bucket, RequiredRight::On(Permission::Write, name.as_str()))
             }),
         },
+        MetadataRequest::ChangeLease(_, bucket, _) => Some((
+            bucket.as_ref()?,
+            RequiredRight::Somewhere(Permission::Write),
+        )),
         MetadataRequest::Name { command, .. } => match command {
             NameCommand::BeginMultipart(bucket, name, ..)
             | NameCommand::AbortMultipart(bucket, name, _) => {

@@ -266,7 +266,18 @@ impl<'a> Context<'a> {
                 registration,
                 replaces,
                 older,
-            } => self.register_data_node(registration, replaces, &older),
+            } => self.register_data_node(registration, replaces, &older, &[]),
+            Command::RegisterSized {
+                registration,
+                replaces,
+                older,
+                sizing,
+            } => self.register_data_node(registration, replaces, &older, &sizing),
+            Command::ChangeLease(owner, upload, change) => self.change_lease(owner, upload, change),
+            Command::RecordLoad(series, at_ms, json) => {
+                self.append_load_record(series, at_ms, &json)
+            }
+            Command::ExpireLeases(fence_ms) => self.expire_leases(fence_ms),
             Command::CloseTickets {
                 disk,
                 incarnation,

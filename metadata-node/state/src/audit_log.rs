@@ -96,6 +96,7 @@ fn format_operation(operate: &Operate) -> Option<String> {
         Operate::Forget { what, .. } => format!("disk rm {what}"),
         Operate::Release { what, .. } => format!("disk release {what}"),
         Operate::RaiseFeatureLevel(level) => format!("upgrade finalize {level}"),
+        Operate::FitWeights(weights) => format!("layout fit ({} disks)", weights.len()),
         Operate::EndJobs(_) => return None,
     })
 }

@@ -261,6 +261,9 @@ pub enum Operate {
     },
     /// Raises the feature level. The leader has checked that the metadata nodes support it.
     RaiseFeatureLevel(u32),
+    /// Sets the weights that the leader has computed from the disks' capacities. Internal and unstable.
+    #[doc(hidden)]
+    FitWeights(Vec<(DiskId, u32)>),
 }
 
 /// A mutation of the replicated state.
@@ -514,6 +517,24 @@ pub enum Command {
     /// Internal and unstable.
     #[doc(hidden)]
     RecordHistory(wmall_proto::insight::UsageRecord),
+    /// Like [`Self::Register`], with one entry for each disk. Internal and unstable.
+    #[doc(hidden)]
+    RegisterSized {
+        registration: Registration,
+        replaces: Option<[u8; 16]>,
+        older: Vec<DiskId>,
+        sizing: Vec<wmall_proto::sizing::DiskSizing>,
+    },
+    /// Extends or ends the lease of this principal's upload. Internal and unstable.
+    #[doc(hidden)]
+    ChangeLease(Actor, UploadId, wmall_proto::lease::LeaseChange),
+    /// Advances the lease fence to this time, and ends the extensions that have run out. Internal and
+    /// unstable.
+    #[doc(hidden)]
+    ExpireLeases(u64),
+    /// Adds a record, with its time and as JSON, to a history of the load. Internal and unstable.
+    #[doc(hidden)]
+    RecordLoad(wmall_proto::insight::LoadSeries, u64, String),
 }
 
 /// The object, version or upload under a name that a lifecycle rule acts on.
@@ -600,6 +621,10 @@ impl Command {
             | Self::BeginEpoch { .. }
             | Self::AllowDeletion { .. }
             | Self::Register { .. }
+            | Self::RegisterSized { .. }
+            | Self::ChangeLease(..)
+            | Self::ExpireLeases(_)
+            | Self::RecordLoad(..)
             | Self::CloseTickets { .. }
             // Adding a disk or a metadata node may be the way to get more space.
             | Self::CreateToken(_)

@@ -18,6 +18,8 @@ use wmall_proto::{DiskId, NodeName, PgId, Pool, PoolId, Topology};
 use crate::answers::{ResponseCache, StoredResponsePage};
 use crate::clock::Clock;
 use crate::feed::FeedRing;
+use crate::leases::Leases;
+use crate::origins::DiskOrigin;
 use crate::recent::RecentDeltas;
 use crate::starts::NodeStarts;
 use crate::txn::{decode, for_each_pair};
@@ -130,6 +132,9 @@ pub struct Derived {
     pub(crate) samples: VecDeque<UsageSample>,
     /// Totals of the staged parts whose files are not committed yet.
     pub(crate) waiting: StagedPartUsage,
+    pub(crate) leases: Leases,
+    /// Has no entry for a disk that last registered below feature level 9.
+    pub(crate) disk_origins: BTreeMap<DiskId, DiskOrigin>,
 }
 
 impl Derived {
@@ -152,6 +157,8 @@ impl Derived {
             mutes: self.mutes.clone(),
             samples: VecDeque::new(),
             waiting: StagedPartUsage::default(),
+            leases: Leases::default(),
+            disk_origins: self.disk_origins.clone(),
         }
     }
 
@@ -242,6 +249,8 @@ impl Derived {
             mutes: BTreeMap::new(),
             samples: VecDeque::new(),
             waiting: StagedPartUsage::load(store)?,
+            leases: Leases::load(store)?,
+            disk_origins: DiskOrigin::load_all(store)?,
         };
         derived.load_jobs_mutes_and_samples(store)?;
         Ok(derived)

@@ -3,6 +3,7 @@
 
 use wmall_proto::access_key::KeyId;
 use wmall_proto::identity::{Actor, TokenId};
+use wmall_proto::insight::LoadSeries;
 use wmall_proto::sharing::Document;
 use wmall_proto::{
     BucketName, ChunkId, DiskId, FileId, NodeName, ObjectName, PgId, PoolId, UploadId,
@@ -165,6 +166,30 @@ pub(crate) fn user_rights_prefix(user: &NodeName) -> Vec<u8> {
 
 pub(crate) fn user_right_key(user: &NodeName, bucket: &BucketName) -> Vec<u8> {
     [&user_rights_prefix(user), bucket.as_str().as_bytes()].concat()
+}
+
+/// Key of the lease fence, and of the time at which leases were enabled.
+pub(crate) const LEASE_FENCE_KEY: &[u8] = b"Ei";
+/// Key prefix of the extended upload leases.
+pub(crate) const LEASES_PREFIX: &[u8] = b"Eg";
+
+pub(crate) fn lease_key(upload: &UploadId) -> Vec<u8> {
+    [LEASES_PREFIX, &upload.0].concat()
+}
+
+/// Key prefix of the records that say where each disk's weight comes from.
+pub(crate) const DISK_ORIGINS_PREFIX: &[u8] = b"En";
+
+pub(crate) fn disk_origin_key(disk: DiskId) -> Vec<u8> {
+    [DISK_ORIGINS_PREFIX, &disk.0.to_be_bytes()].concat()
+}
+
+pub(crate) fn load_series_prefix(series: LoadSeries) -> Vec<u8> {
+    [b"Et", &[series as u8][..]].concat()
+}
+
+pub(crate) fn load_record_key(series: LoadSeries, at_ms: u64) -> Vec<u8> {
+    [&load_series_prefix(series)[..], &at_ms.to_be_bytes()].concat()
 }
 
 /// Key whose presence suspends access keys and public buckets.
@@ -363,6 +388,10 @@ pub(crate) fn upload_part_key(upload: &UploadId, pool: PoolId, part: u32) -> Vec
         b'u',
         &[&upload.0, &pool.0.to_be_bytes(), &part.to_be_bytes()],
     )
+}
+
+pub(crate) fn upload_parts_prefix(upload: &UploadId) -> Vec<u8> {
+    build_key(b'u', &[&upload.0])
 }
 
 /// Key prefix of a bucket's noncurrent versions.

@@ -21,7 +21,10 @@ mod feed;
 mod file_pools;
 mod history;
 mod keys;
+mod leases;
 mod lists;
+#[doc(hidden)]
+pub mod origins;
 mod position;
 mod queries;
 mod recent;

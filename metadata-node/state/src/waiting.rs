@@ -70,6 +70,12 @@ impl StagedPartUsage {
         Ok(waiting)
     }
 
+    /// Returns the uploads that have staged parts.
+    pub(crate) fn uploads(&self) -> impl Iterator<Item = UploadId> {
+        let all = self.holders.values().flat_map(|own| own.uploads.keys());
+        all.map(|(upload, _)| *upload)
+    }
+
     fn budget_usage_of(&self, owner: &Actor) -> Standing {
         let own = self.holders.get(owner).map_or(0, |own| own.bytes);
         Standing {

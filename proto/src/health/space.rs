@@ -5,6 +5,9 @@ use crate::capacity::{CapacityLevel, CapacityReport, Loss};
 use crate::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
 use crate::volume::{VolumeUse, mebibytes};
 
+/// The codes of the warnings about space that need more than the cluster status. Internal and unstable.
+pub const SPACE_CODES: [&str; 3] = ["WEIGHTS_UNEVEN", "TOO_FEW_GROUPS", "QUOTA_NEAR"];
+
 /// The health check that every pool has enough nodes. Adding it to `TABLE` would change the length,
 /// and therefore the type, of the public array [`super::CODES`]. Internal and unstable.
 pub const TOO_FEW_NODES_CHECK: Promise = Promise {
@@ -55,7 +58,7 @@ pub(super) fn describe_fullness_after_node_loss(status: &ClusterStatus) -> Optio
         .without_largest_node
         .as_ref()
         .filter(|loss| WRITES_STOPPED_PPM_RANGE.contains(&loss.ratio_ppm));
-    let is_full = status.capacity.ratio_ppm >= WRITES_STOPPED_PPM_RANGE.start;
+    let is_full = status.capacity.combined_ppm() >= WRITES_STOPPED_PPM_RANGE.start;
 
     let describe = |loss: &Loss| {
         format!(

@@ -16,7 +16,7 @@ use super::{
     BACKUP_INTERVALS, MEMBER_BEHIND, MEMBER_SILENT_MS, Promise, SOON_DAYS, Severity,
     UNREACHABLE_CALLS, WRITES_WAIT_MS,
 };
-use crate::capacity::CapacityLevel;
+use crate::capacity::{CapacityLevel, CapacityReport};
 use crate::clock::{CLOCK_SLACK_MS, UPLOAD_SKEW_MS};
 use crate::status::{
     CloneStatus, ClusterStatus, DiskStatus, MemberStatus, NodeState, NodeStatus, RefusingPool,
@@ -155,8 +155,8 @@ pub const TABLE: &[Promise] = &[
         severity: Severity::Warning,
         promise: "Every disk of a running node is in use",
         known_by: "a heartbeat reports a failed write or index, or the node started without the disk",
-        advice: "check that the disks are mounted, and replace them if they are broken; their data is rebuilt \
-             on other disks",
+        advice: "mount or replace the disks, then run `wmall data-node attach DISK` on their machines; \
+             otherwise their data is rebuilt on other disks",
         broken: |s| {
             describe_disks(s, "failed disks", |n, d| {
                 (is_responding(n) && d.failed).then(String::new)
@@ -272,7 +272,7 @@ pub const TABLE: &[Promise] = &[
         code: "CAPACITY_WARNING",
         severity: Severity::Warning,
         promise: "Cluster fullness (completeness ratio) is below 0.70",
-        known_by: "bytes required at full redundancy, divided by usable capacity",
+        known_by: "the fill level of the fullest disk, or of all disks together if that is higher",
         advice: "add disks or nodes; see `wmall capacity` for details",
         broken: |s| describe_fullness(s, |level| level == CapacityLevel::Warning),
     },
@@ -280,15 +280,15 @@ pub const TABLE: &[Promise] = &[
         code: "CAPACITY_DANGER",
         severity: Severity::Error,
         promise: "Cluster fullness (completeness ratio) is below 0.85",
-        known_by: "bytes required at full redundancy, divided by usable capacity",
-        advice: "add disks or nodes now; writes stop at 0.90",
+        known_by: "the fill level of the fullest disk, or of all disks together if that is higher",
+        advice: "add disks or nodes now; writes stop when all disks together reach 0.90",
         broken: |s| describe_fullness(s, |level| level == CapacityLevel::Danger),
     },
     Promise {
         code: "CAPACITY_FULL",
         severity: Severity::Error,
         promise: "Cluster fullness (completeness ratio) is below 0.90, so all writes are accepted",
-        known_by: "bytes required at full redundancy, divided by usable capacity",
+        known_by: "the fill level of all disks together",
         advice: "writes are being rejected: start any nodes that are down, delete data, or add disks or nodes",
         broken: |s| {
             describe_fullness(s, |l| {
@@ -591,24 +591,33 @@ fn describe_fullness(
     applies_to: impl Fn(CapacityLevel) -> bool,
 ) -> Option<String> {
     let capacity = &status.capacity;
-    // If a pool has too few nodes, measure fullness by the bytes that the disks report as used. A
-    // leader of an earlier release reports `Danger` in that case however full the cluster is, so
-    // recompute that level.
-    let (level, ratio_ppm) = match (capacity.level, capacity.lacks_nodes()) {
-        (CapacityLevel::Danger, true) => (
+    // A leader of an earlier release reports `Danger` if a pool has too few nodes, however full the
+    // cluster is. Its ratio is then `NO_ROOM_PPM`.
+    let (level, ratio_ppm) = match capacity.ratio_ppm >= CapacityReport::NO_ROOM_PPM {
+        true if capacity.level == CapacityLevel::Danger => (
             CapacityLevel::of(capacity.held_ppm).min(CapacityLevel::Danger),
             capacity.held_ppm,
         ),
-        (level, true) => (level, capacity.held_ppm),
-        (level, false) => (level, capacity.ratio_ppm),
+        true => (capacity.level, capacity.held_ppm),
+        false => (capacity.level, capacity.ratio_ppm),
     };
+    if !applies_to(level) {
+        return None;
+    }
 
-    applies_to(level).then(|| {
-        format!(
-            "cluster fullness (completeness ratio) is {:.2}",
-            ratio_ppm as f64 / 1e6
-        )
-    })
+    let ratio = |ppm: u64| format!("{:.2}", ppm as f64 / 1e6);
+    let mut what = format!(
+        "cluster fullness (completeness ratio) is {}",
+        ratio(ratio_ppm)
+    );
+    if let Some(disk) = capacity.limiting_disk() {
+        let combined = ratio(capacity.combined_ppm());
+        what += &format!(" on {disk}, and {combined} over all disks");
+    }
+    if CapacityLevel::of(ratio_ppm) < level {
+        what += "; this finding ends 0.02 below its threshold";
+    }
+    Some(what)
 }
 
 fn describe_forecast_shortage(status: &ClusterStatus) -> Option<String> {

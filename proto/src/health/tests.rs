@@ -264,7 +264,7 @@ const FAILURE_CASES: &[(&str, StatusChange, &str)] = &[
     (
         "VERSION_SKEW",
         |s| s.feature_level = 1,
-        "the upgrade is not finalized: all storage nodes support feature level 8, but the cluster is at level 1",
+        "the upgrade is not finalized: all storage nodes support feature level 9, but the cluster is at level 1",
     ),
     (
         "CERTIFICATE_ENDS",

@@ -159,6 +159,9 @@ pub enum Response {
     /// A data node's activity counters. Internal and unstable.
     #[doc(hidden)]
     Activity(crate::insight::ActivityCounters),
+    /// Response to `MetadataRequest::OpenLeases`. Internal and unstable.
+    #[doc(hidden)]
+    OpenLeases(crate::lease::OpenLeases),
 }
 
 impl TryFrom<Response> for Written {

@@ -260,6 +260,9 @@ pub enum Query {
     /// Internal and unstable.
     #[doc(hidden)]
     Insight(crate::insight::InsightQuery),
+    /// Fails with `QuotaExceeded` if the upload could not commit. Internal and unstable.
+    #[doc(hidden)]
+    Quota(crate::sizing::QuotaCheck),
 }
 
 /// Response to a [`Query`].
@@ -409,4 +412,8 @@ pub enum QueryReply {
     /// Internal and unstable.
     #[doc(hidden)]
     Insight(String),
+    /// Response to `Query::Quota`: the largest size that the upload could have, in bytes. Internal
+    /// and unstable.
+    #[doc(hidden)]
+    Quota(u64),
 }

@@ -239,6 +239,23 @@ pub enum MetadataRequest {
     /// Internal and unstable.
     #[doc(hidden)]
     Activity,
+    /// Like [`Self::Register`], with one entry for each disk. Internal and unstable.
+    #[doc(hidden)]
+    RegisterSized(Registration, Vec<crate::sizing::DiskSizing>),
+    /// Changes the disks of the called data node. Only that node's own certificate may do so.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    ChangeDisk(crate::sizing::DiskChange),
+    /// Returns the upload leases that are open. Sent by data nodes. Internal and unstable.
+    #[doc(hidden)]
+    OpenLeases,
+    /// Extends or ends the lease of an upload to this bucket. Internal and unstable.
+    #[doc(hidden)]
+    ChangeLease(
+        crate::UploadId,
+        Option<BucketName>,
+        crate::lease::LeaseChange,
+    ),
 }
 
 /// Requests to data nodes. Data nodes also serve [`MetadataRequest::GetTopology`],
@@ -303,7 +320,7 @@ impl MetadataRequest {
             Self::GetTopology { .. } => CallKind::GetTopology,
             Self::Read { .. } => CallKind::Read,
             Self::Status => CallKind::Status,
-            Self::Commit { .. } => CallKind::Commit,
+            Self::Commit { .. } | Self::ChangeLease(..) => CallKind::Commit,
             Self::Name { .. } => CallKind::Name,
             Self::Administer { .. } => CallKind::Administer,
             Self::Member(_) => CallKind::Member,
@@ -312,11 +329,11 @@ impl MetadataRequest {
             Self::Issuer => CallKind::Issuer,
             Self::JoinAddress => CallKind::JoinAddress,
             Self::ListSnapshots => CallKind::ListSnapshots,
-            Self::Register(_) => CallKind::Register,
+            Self::Register(_) | Self::RegisterSized(..) | Self::ChangeDisk(_) => CallKind::Register,
             Self::Heartbeat(_) => CallKind::Heartbeat,
             Self::CloseTickets { .. } => CallKind::CloseTickets,
             Self::ListMissing { .. } => CallKind::ListMissing,
-            Self::CheckCommitted { .. } => CallKind::CheckCommitted,
+            Self::CheckCommitted { .. } | Self::OpenLeases => CallKind::CheckCommitted,
             Self::ReportBad { .. } => CallKind::ReportBad,
             Self::ReportLoss { .. } => CallKind::ReportLoss,
             Self::CheckRange(_) => CallKind::CheckRange,

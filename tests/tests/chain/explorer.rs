@@ -361,8 +361,8 @@ fn explorer_locates_protocol_1_block_in_store() {
 
     let page = browser.get_json(&block);
     assert_eq!(
-        page["redundancy"], "warning",
-        "a single copy survives no loss"
+        page["redundancy"], "stable",
+        "the pool asks for a single copy"
     );
     assert_contains(&page["transactions"][0].to_string(), "Sent 0.07");
     assert_eq!(

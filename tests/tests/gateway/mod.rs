@@ -6,6 +6,7 @@ mod limits;
 mod sealed;
 mod shards;
 mod sharing;
+mod slow_uploads;
 mod versions;
 
 use std::process::Command;

@@ -1,5 +1,6 @@
 //! Tests of an operator's work on nodes, disks and capacity.
 
+mod attached_disks;
 mod capacity;
 mod drain;
 mod metadata_nodes;

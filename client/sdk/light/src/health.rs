@@ -379,6 +379,7 @@ pub fn finding_codes() -> Vec<&'static str> {
             MAILBOX_FAILING,
         ])
         .chain([wmall_proto::health::TOO_FEW_NODES_CHECK.code])
+        .chain(wmall_proto::health::SPACE_CODES)
         .collect()
 }
 

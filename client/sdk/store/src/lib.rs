@@ -34,6 +34,7 @@ mod sealed;
 mod sealed_objects;
 mod store;
 mod upkeep;
+mod upload_limits;
 mod verify;
 mod versions;
 mod window;

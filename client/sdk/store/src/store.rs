@@ -21,6 +21,7 @@ use crate::grants::ReadGrants;
 use crate::map::{SlotTarget, TopologyCache};
 use crate::queues::BatchQueues;
 use crate::running::RunningClock;
+use crate::upload_limits::{AbandonedBytes, QuotaCache};
 use crate::window::TransferWindows;
 
 /// Maximum attempts to fetch the cluster map from the leader.
@@ -96,6 +97,8 @@ pub(crate) struct ClientInner {
     /// The running timeout of the current call to the metadata nodes, if there is one.
     wait: Mutex<Option<MetadataWait>>,
     pub(crate) buckets: BucketCache,
+    pub(crate) quotas: QuotaCache,
+    pub(crate) abandoned: AbandonedBytes,
     /// Directory with the client's certificates, its reader key, and copies of the keyrings that it
     /// has opened.
     pub(crate) identity_dir: PathBuf,
@@ -228,6 +231,8 @@ impl Client {
             timeout: Duration::from_millis(config.timeout_ms),
             wait: Mutex::default(),
             buckets: BucketCache::default(),
+            quotas: Default::default(),
+            abandoned: Default::default(),
             identity_dir: config.identity_dir.clone(),
         });
         Ok(Self { inner })
@@ -260,6 +265,8 @@ impl Client {
             queues: BatchQueues::new(),
             wait: Mutex::default(),
             buckets: BucketCache::default(),
+            quotas: Default::default(),
+            abandoned: Default::default(),
             identity_dir: self.inner.identity_dir.clone(),
         };
         Self {

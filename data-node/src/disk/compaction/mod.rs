@@ -44,8 +44,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(60);
 /// Delay before compacting a segment again after a corrupt piece in it had to be kept. Such a piece
 /// is either repaired soon or cannot be repaired at all, so frequent retries would not help.
 const BAD_PIECE_RETRY_DELAY: Duration = Duration::from_secs(600);
-/// How long a disk stays marked as full. It then tries accepting puts again, because another
-/// program may have freed space.
+/// How long a disk stays marked as full at least. It then accepts puts again once it has room for a
+/// segment, which another program may have freed.
 const FULL_DISK_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// Index entries read per page when searching for the pieces in a damaged region.
 const INDEX_PAGE_SIZE: usize = 4096;
@@ -63,8 +63,8 @@ pub(super) struct Compactor {
     /// Ballast file, deleted to free space for copies when the file system itself is full.
     pub(super) ballast: wmall_runtime::ballast::Ballast,
     pub(super) name: String,
-    /// Bytes available for segments, excluding the compaction reserve.
-    pub(super) usable_bytes: u64,
+    /// The size of a segment, which is also the reserve for compaction.
+    pub(super) segment_bytes: u64,
     /// Segments with too little garbage.
     pub(super) unprofitable: LowGarbageSegments,
     /// Segments that could not be compacted, each with the time of its next attempt.
@@ -119,7 +119,7 @@ impl Compactor {
                 last_full_check = Instant::now();
                 self.stats.set_full(true);
             }
-            if last_full_check.elapsed() >= FULL_DISK_RETRY_DELAY {
+            if last_full_check.elapsed() >= FULL_DISK_RETRY_DELAY && self.has_room_for_segment() {
                 last_full_check = Instant::now();
                 self.stats.set_full(false);
             }
@@ -129,6 +129,19 @@ impl Compactor {
             }
             self.ballast.restore();
         }
+    }
+
+    /// Returns the bytes available for segments, excluding the compaction reserve.
+    fn usable_bytes(&self) -> u64 {
+        self.stats
+            .capacity_bytes()
+            .saturating_sub(self.segment_bytes)
+    }
+
+    fn has_room_for_segment(&self) -> bool {
+        let size = |number: u64| self.journal.segment_bytes(number).unwrap_or(0);
+        let used: u64 = self.journal.segments().into_iter().map(size).sum();
+        used + self.segment_bytes <= self.usable_bytes()
     }
 
     /// Compacts segments until none qualifies. Returns `Break` if the disk is being closed.
@@ -208,7 +221,7 @@ impl Compactor {
 
         let used = segments.iter().map(|s| s.size).sum::<u64>() + live_bytes_of(newest);
         let least = min_dead_ratio(
-            used as f64 / self.usable_bytes.max(1) as f64,
+            used as f64 / self.usable_bytes().max(1) as f64,
             self.stats.is_full(),
         );
         let candidates: Vec<SealedSegment> = segments
@@ -378,6 +391,7 @@ impl Compactor {
                 let Some(IndexEntry {
                     location: located,
                     held_until_ms,
+                    ..
                 }) = self.reader.entry(key)?
                 else {
                     continue;

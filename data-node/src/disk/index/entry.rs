@@ -1,8 +1,10 @@
 //! Index entries: the location, state and retention timestamp of a piece.
 
 use wmall_journal::{Journal, Position};
+use wmall_proto::UploadId;
 use wmall_proto::chunk::Shard;
 use wmall_proto::feed::PoolChunk;
+use wmall_proto::lease::OpenLeases;
 
 use crate::disk::piece::{PieceHeader, header_length};
 
@@ -69,4 +71,55 @@ pub(crate) struct IndexEntry {
     /// Retention timestamp: the latest start of any upload that got a receipt for the piece, in milliseconds
     /// since the Unix epoch. The piece is kept until the upload fence passes it.
     pub(crate) held_until_ms: u64,
+    /// Set if leased uploads hold the piece, which may then be deleted before the upload fence.
+    pub(crate) leased: Option<LeasedHolders>,
+}
+
+/// Tells the leased uploads that hold a piece from the others, in a fixed size.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LeasedHolders {
+    /// The leased uploads started between this time and the retention timestamp.
+    pub(crate) first_ms: u64,
+    /// The latest start of any other upload.
+    pub(crate) others_until_ms: u64,
+}
+
+impl IndexEntry {
+    /// Retains the piece for one more upload. An untracked lease counts as no lease, which is always safe.
+    pub(super) fn held_for(self, upload: UploadId, tracks_leases: bool) -> Self {
+        let start_ms = upload.started_ms();
+        let leased = match (self.leased, tracks_leases && upload.is_leased()) {
+            (None, false) => None,
+            (None, true) => Some(LeasedHolders {
+                first_ms: start_ms,
+                others_until_ms: self.held_until_ms,
+            }),
+            (Some(known), true) => Some(LeasedHolders {
+                first_ms: known.first_ms.min(start_ms),
+                ..known
+            }),
+            (Some(known), false) => Some(LeasedHolders {
+                others_until_ms: known.others_until_ms.max(start_ms),
+                ..known
+            }),
+        };
+
+        Self {
+            held_until_ms: self.held_until_ms.max(start_ms),
+            leased,
+            ..self
+        }
+    }
+
+    /// Returns whether an upload that got a receipt for the piece may still commit.
+    pub(super) fn is_held(&self, fenced_before_ms: u64, leases: Option<&OpenLeases>) -> bool {
+        if self.held_until_ms < fenced_before_ms {
+            return false;
+        }
+
+        self.leased.zip(leases).is_none_or(|(holders, leases)| {
+            let starts = holders.first_ms.max(fenced_before_ms)..=self.held_until_ms;
+            holders.others_until_ms >= fenced_before_ms || leases.may_commit(starts)
+        })
+    }
 }

@@ -6,6 +6,7 @@ use wmall_proto::chunk::Shard;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ChunkId, PoolId};
 
+use super::entry::LeasedHolders;
 use super::{IndexEntry, PieceLocation, PieceState};
 
 /// Key of the journal position up to which records are indexed.
@@ -96,6 +97,10 @@ pub(super) fn encode_entry(held: &IndexEntry) -> Vec<u8> {
     }
 
     out.extend_from_slice(&held.held_until_ms.to_le_bytes());
+    if let Some(holders) = held.leased {
+        out.extend_from_slice(&holders.first_ms.to_le_bytes());
+        out.extend_from_slice(&holders.others_until_ms.to_le_bytes());
+    }
     out
 }
 
@@ -124,7 +129,12 @@ pub(super) fn decode_entry(bytes: &[u8]) -> Option<IndexEntry> {
         _ => return None,
     };
 
-    let held_until_ms = u64::from_le_bytes(tail.try_into().ok()?);
+    let (held_until_ms, tail) = tail.split_first_chunk::<8>()?;
+    let leased = match tail {
+        [] => None,
+        _ => Some(decode_u64_pair(tail)?),
+    };
+
     let length = u32::from_le_bytes([a, b, c, d]);
     let position = Position { segment, offset };
     Some(IndexEntry {
@@ -136,6 +146,10 @@ pub(super) fn decode_entry(bytes: &[u8]) -> Option<IndexEntry> {
             row_version,
             state,
         },
-        held_until_ms,
+        held_until_ms: u64::from_le_bytes(*held_until_ms),
+        leased: leased.map(|(first_ms, others_until_ms)| LeasedHolders {
+            first_ms,
+            others_until_ms,
+        }),
     })
 }

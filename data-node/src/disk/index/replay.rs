@@ -18,12 +18,8 @@ impl Index {
         position: Position,
         length: u32,
     ) -> Result<(), StoreError> {
-        let retention_ms = header.upload.started_ms();
         let held = self.entry(batch, &header.key())?;
-        let held = held.map(|held| IndexEntry {
-            held_until_ms: held.held_until_ms.max(retention_ms),
-            ..held
-        });
+        let held = held.map(|held| held.held_for(header.upload, self.tracks_leases));
 
         match held {
             Some(held)

@@ -450,6 +450,7 @@ fn truncated_entry_does_not_decode() {
         let held = IndexEntry {
             location: located,
             held_until_ms: 77,
+            leased: None,
         };
 
         let bytes = encode_entry(&held);

@@ -336,7 +336,11 @@ async fn deletion_persists_but_spares_retained_pieces() {
         fenced_before_ms: 7,
         deletion_held: false,
     };
-    disk.queue_commit_statuses(vec![chunk_key_of(&claimed), chunk_key_of(&again)], known);
+    disk.queue_commit_statuses(
+        vec![chunk_key_of(&claimed), chunk_key_of(&again)],
+        known,
+        None,
+    );
     wait_idle(&disk);
     assert_eq!(disk.usage().pieces, 1);
     assert_eq!(content_of(&disk, &again), again);
@@ -442,11 +446,11 @@ async fn unknown_pieces_are_deleted_unless_on_hold() {
         deletion_held,
     };
 
-    disk.queue_commit_statuses(asked.clone(), answer(true));
+    disk.queue_commit_statuses(asked.clone(), answer(true), None);
     wait_idle(&disk);
     assert_eq!(disk.usage().pieces, 3);
 
-    disk.queue_commit_statuses(asked, answer(false));
+    disk.queue_commit_statuses(asked, answer(false), None);
     wait_idle(&disk);
     let state = |content: &[u8]| {
         disk.locate(&chunk_key_of(content))

@@ -251,7 +251,10 @@ fn recovery_eta_uses_repair_delay_then_repair_rate() {
     );
 
     survey.status.nodes.pop();
-    assert_eq!(RedundancyRecovery::of(&survey), RedundancyRecovery::Blocked);
+    assert!(matches!(
+        RedundancyRecovery::of(&survey),
+        RedundancyRecovery::Blocked { .. }
+    ));
 }
 
 #[test]

@@ -39,6 +39,7 @@ fn three_zone_cluster() -> (Inventory, Snapshot) {
         disks: BTreeMap::new(),
         pools: vec![facts],
         trend: None,
+        level: wmall_proto::capacity::CapacityLevel::Safe,
     };
     let mut snapshot = Snapshot::default();
 

@@ -98,7 +98,7 @@ fn report_counts_usage_dead_bytes_and_losses() {
     // The metadata accounts for 120 bytes and the disks report 280, out of 500 usable.
     assert_eq!(
         (report.overall_ppm, report.held_ppm, report.ratio_ppm),
-        (240_000, 560_000, 560_000)
+        (240_000, 560_000, 900_000)
     );
     assert_eq!(
         (report.fullest_ppm, report.fullest_disk),
@@ -134,9 +134,10 @@ fn one_full_disk_does_not_stop_writes() {
     let report = capacity(&five, &[pool_with_bytes("3x", 10)]);
     assert_eq!(
         (report.level, report.fullest_ppm),
-        (CapacityLevel::Safe, 1_000_000)
+        (CapacityLevel::Danger, 1_000_000)
     );
-    assert!(report.ratio_ppm < 150_000, "{report:?}");
+    assert_eq!(report.limiting_disk(), Some("data-5/disk-1"));
+    assert!(report.combined_ppm() < 150_000, "{report:?}");
 
     // Three copies on three nodes need every node, so a full node is treated like a missing one.
     let mut three = single_disk_nodes(&[(1, 100, 50), (2, 100, 50), (3, 1, 1)]);
@@ -158,8 +159,26 @@ fn one_full_disk_does_not_stop_writes() {
     );
 }
 
+#[test]
+fn alarm_ends_only_clearly_below_its_threshold() {
+    let level = |used, previous| {
+        let disks = single_disk_nodes(&[(1, 1000, used), (2, 1000, 0)]);
+        capacity(&disks, &[]).with_hysteresis(previous).level
+    };
+
+    assert_eq!(level(690, CapacityLevel::Safe), CapacityLevel::Safe);
+    assert_eq!(level(690, CapacityLevel::Warning), CapacityLevel::Warning);
+    assert_eq!(level(679, CapacityLevel::Warning), CapacityLevel::Safe);
+    assert_eq!(level(840, CapacityLevel::Warning), CapacityLevel::Warning);
+    assert_eq!(level(840, CapacityLevel::Danger), CapacityLevel::Danger);
+    assert_eq!(
+        level(890, CapacityLevel::WritesStopped),
+        CapacityLevel::Danger
+    );
+}
+
 proptest! {
-    /// One node shifts the ratio by at most its share, whatever usage it reports.
+    /// One node shifts the figure that stops writes by at most its share, whatever usage it reports.
     #[test]
     fn one_node_shifts_the_ratio_by_at_most_its_share(
         spec in proptest::collection::vec((0u32..3, 1u64..1000, 0u64..1000, 0u64..1000), 2..9),
@@ -181,7 +200,7 @@ proptest! {
             let mut after = before.clone();
             (after[liar].used_bytes, after[liar].dead_bytes) = said;
             let moved = capacity(&after, &need);
-            prop_assert!(moved.ratio_ppm.abs_diff(report.ratio_ppm) <= share + 1, "{share}: {moved:?}");
+            prop_assert!(moved.combined_ppm().abs_diff(report.combined_ppm()) <= share + 1, "{share}: {moved:?}");
         }
     }
 

@@ -1,7 +1,5 @@
 mod properties;
 
-use std::collections::BTreeMap;
-
 use wmall_proto::{NodeName, PgId, PoolId, ZoneName};
 
 use super::*;

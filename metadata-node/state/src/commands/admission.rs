@@ -2,13 +2,14 @@
 //!
 //! A node's configuration requests disk weights and a zone. Requests that are typical for the cluster are
 //! granted; the rest stays pending until an operator runs `wmall layout accept` (docs/adr/0027). So whatever
-//! a node requests, it gets at most three times the typical share of data, and cannot cause another node to
-//! be emptied.
+//! weight a node requests, it gets at most three times the typical share of data, and whatever size it
+//! reports, at most thirty times.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use wmall_placement::ZoneRule;
 use wmall_proto::rpc::Registration;
+use wmall_proto::sizing::DEFAULT_WEIGHT;
 use wmall_proto::topology::{DiskInfo, MAX_DISKS, MAX_DISKS_PER_NODE, NodeInfo, Topology};
 use wmall_proto::{ErrorCode, NodeName, RpcError, ZoneName};
 
@@ -19,8 +20,9 @@ const MAX_DISK_WEIGHT_MULTIPLE: u64 = 2;
 /// A node may have up to this multiple of the typical node weight without approval. Nodes differ in their
 /// number of disks.
 const MAX_NODE_WEIGHT_MULTIPLE: u64 = 3;
-/// Typical disk weight when no other node has any weight. Equals the configuration's default.
-const DEFAULT_DISK_WEIGHT: u64 = 100;
+/// A weight that follows a disk's size has this many times the allowance of a configured weight, because
+/// sizes differ widely between generations of disks.
+const SIZE_ALLOWANCE_MULTIPLE: u64 = 10;
 /// When the typical weight of the data nodes is computed, the `1 / OUTLIER_DIVISOR` of them with
 /// the highest weights are ignored as outliers.
 const WEIGHT_OUTLIER_SHARE_DIVISOR: usize = 4;
@@ -49,10 +51,18 @@ impl TypicalWeights {
         }
 
         let disk = max_without_outliers(others.values().map(|(largest, _)| *largest))
-            .unwrap_or(DEFAULT_DISK_WEIGHT);
+            .unwrap_or(DEFAULT_WEIGHT.into());
         Self {
             disk,
             node: max_without_outliers(others.values().map(|(_, sum)| *sum)),
+        }
+    }
+
+    /// Returns the limits for a weight that follows a disk's size.
+    pub(crate) fn allowing_for_size(self) -> Self {
+        Self {
+            disk: self.disk * SIZE_ALLOWANCE_MULTIPLE,
+            node: self.node.map(|node| node * SIZE_ALLOWANCE_MULTIPLE),
         }
     }
 
@@ -247,7 +257,7 @@ mod tests {
         );
 
         let first = TypicalWeights {
-            disk: DEFAULT_DISK_WEIGHT,
+            disk: 100,
             node: None,
         };
         assert_eq!(first.grant_weight(100, 6300, None), (100, false));

@@ -149,6 +149,7 @@ impl Context<'_> {
             self.store_under_name(place, &file, annotation, shared)?;
         }
 
+        self.end_lease(&file.upload);
         Ok(Response::Committed(CommitOutcome {
             index: self.index,
             new_file,
@@ -273,7 +274,7 @@ impl Context<'_> {
         }
     }
 
-    /// Rejects an upload that started before the upload fence: its receipts are invalid and its pieces may be
+    /// Rejects an upload that started before the upload fence, or whose lease has ended: its receipts are invalid and its pieces may be
     /// gone. Also rejects all uploads between a restore and the start of the new incarnation.
     pub(crate) fn check_upload_fence(&self, upload: &UploadId) -> Result<(), CommandError> {
         if self.derived.counters.feed_epoch == NO_EPOCH {
@@ -282,12 +283,19 @@ impl Context<'_> {
                 .hint("try again")
                 .into());
         }
-        if upload.started_ms() >= self.derived.counters.fenced_before_ms {
+        if self.derived.may_commit(upload) {
             return Ok(());
         }
-        let reason = format!(
-            "upload {upload} started too long ago to commit; its data may have been deleted"
-        );
+
+        let reason = match upload.started_ms() < self.derived.counters.fenced_before_ms {
+            true => format!(
+                "upload {upload} started too long ago to commit; its data may have been deleted"
+            ),
+            false => format!(
+                "the lease of upload {upload} has ended, because its client did not reach the metadata \
+                 nodes for several minutes; its data may have been deleted"
+            ),
+        };
         Err(RpcError::new(ErrorCode::UploadFenced, reason)
             .hint("upload the file again")
             .into())

@@ -5,6 +5,8 @@
 //! period has expired, unless a commit references it first. Data nodes learn only of the deletion, through
 //! the commit feed. Each command states what the leader saw, and does nothing if that no longer holds.
 
+use std::collections::BTreeSet;
+
 use wmall_kv::StoreError;
 use wmall_proto::chunk::{ChunkRecord, Condemned};
 use wmall_proto::exact::lower;
@@ -248,18 +250,24 @@ impl State {
         Ok(chunks)
     }
 
-    /// Returns the staged parts of uploads that can no longer commit, because they started before
-    /// the upload fence.
+    /// Returns the staged parts of uploads that can no longer commit.
     pub fn fenced_parts(&self, limit: usize) -> Result<Vec<(UploadId, PoolId, u32)>, StoreError> {
         let derived = self.read();
-        let before = derived.counters.fenced_before_ms;
-        let page = self.store.scan(keys::UPLOAD_PARTS_PREFIX, None, limit)?;
-        let parts = page
-            .iter()
-            .filter_map(|(key, _)| keys::parse_upload_part_key(key));
-        Ok(parts
-            .take_while(|(upload, ..)| upload.started_ms() < before)
-            .collect())
+        let uploads = BTreeSet::from_iter(derived.waiting.uploads());
+
+        let mut parts = Vec::new();
+        for upload in uploads.iter().filter(|one| !derived.may_commit(one)) {
+            if parts.len() == limit {
+                break;
+            }
+            let prefix = keys::upload_parts_prefix(upload);
+            let page = self.store.scan(&prefix, None, limit - parts.len())?;
+            parts.extend(
+                page.iter()
+                    .filter_map(|(key, _)| keys::parse_upload_part_key(key)),
+            );
+        }
+        Ok(parts)
     }
 
     /// Returns those of `chunks` that are committed, belong on `disk`, and have no repair ticket for it yet.

@@ -1,6 +1,8 @@
 //! Raises the cluster's feature level, and checks that releases and commands are compatible with it.
 
-use wmall_proto::release::{BATCHES, GATEWAYS, GRANTS, IMPORTS, Release, SEALED_BUCKETS, VIEWERS};
+use wmall_proto::release::{
+    BATCHES, GATEWAYS, GRANTS, IMPORTS, LEASES_LEVEL, Release, SEALED_BUCKETS, VIEWERS,
+};
 use wmall_proto::rpc::{NameCommand, Registration, Response};
 use wmall_proto::versions::{MAX_TAGS, VersionChange, check_tags};
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
@@ -62,6 +64,9 @@ impl Context<'_> {
             // Enforce read grants from the start in a new cluster, since it has no clients of
             // earlier releases that lack support for them.
             self.set_grant_enforcement(true)?;
+        }
+        if present < LEASES_LEVEL && level >= LEASES_LEVEL {
+            self.enable_leases();
         }
         self.derived.counters.feature_level = level;
         Ok(Response::Done)

@@ -7,6 +7,7 @@
 
 use wmall_proto::event::EventKind;
 use wmall_proto::rpc::{DiskRegistration, RegisteredDisk, Registration, Response};
+use wmall_proto::sizing::DiskSizing;
 use wmall_proto::status::CloneStatus;
 use wmall_proto::topology::{DiskInfo, NodeInfo, Topology};
 use wmall_proto::{Address, DiskId, ErrorCode, NodeName, Role, RpcError};
@@ -15,7 +16,9 @@ use crate::commands::admission::{
     TypicalWeights, check_registration_disks, configured_zone, disks_of_node,
     new_zone_changes_slot_limit,
 };
+use crate::commands::weights::WeightRequest;
 use crate::context::{CommandResult, Context};
+use crate::origins::{DiskOrigin, WeightSource};
 use crate::recent::ChangedPart;
 use crate::starts::{DuplicateProcess, NO_PROCESS, NodeStarts};
 use crate::{State, keys};
@@ -30,12 +33,13 @@ const OTHER_DUPLICATE_RECORD_INTERVAL_MS: u64 = 15_000;
 
 impl Context<'_> {
     /// Registers a data node. Known disks keep their IDs. A disk with a new incarnation has lost its data, so
-    /// all its slots are marked dirty.
+    /// all its slots are marked dirty. `sizing` is empty below feature level 9.
     pub(crate) fn register_data_node(
         &mut self,
         registration: Registration,
         replaces: Option<[u8; 16]>,
         older: &[DiskId],
+        sizing: &[DiskSizing],
     ) -> CommandResult {
         check_registration_disks(&registration, &self.derived.topology)?;
         self.check_release(&registration)?;
@@ -100,8 +104,9 @@ impl Context<'_> {
         };
 
         let mut registered = Vec::with_capacity(disks.len());
-        for disk in disks {
-            let (id, is_new_incarnation) = self.register_disk(&node, &disk, needs_approval);
+        for (number, disk) in disks.into_iter().enumerate() {
+            let sizing = sizing.get(number).copied();
+            let (id, is_new_incarnation) = self.register_disk(&node, &disk, sizing, needs_approval);
             let mut starts = disk.starts;
             let is_copy =
                 known.is_stale_or_duplicate_disk(id, &process, starts) || older.contains(&id);
@@ -135,6 +140,7 @@ impl Context<'_> {
         &mut self,
         node: &NodeName,
         disk: &DiskRegistration,
+        sizing: Option<DiskSizing>,
         needs_approval: bool,
     ) -> (DiskId, bool) {
         let known = disk_named(&self.derived.topology, node, disk.name.as_str()).cloned();
@@ -144,15 +150,22 @@ impl Context<'_> {
         let is_new_incarnation = known
             .as_ref()
             .is_some_and(|d| d.incarnation != disk.incarnation);
+
+        let request = self.weight_request(disk, sizing, known.as_ref());
         let (weight, weight_waits) =
-            self.granted_disk_weight(node, disk, known.as_ref(), needs_approval);
+            self.granted_disk_weight(node, disk, request, known.as_ref(), needs_approval);
+        let origin = sizing.map(|sizing| DiskOrigin {
+            weight: request.source,
+            file_system: sizing.file_system,
+        });
+        self.set_disk_origin(id, origin);
 
         let info = DiskInfo {
             id,
             node: node.clone(),
             name: disk.name.to_string(),
             weight,
-            configured_weight: disk.weight,
+            configured_weight: request.weight,
             weight_waits,
             max_bytes: disk.max_bytes,
             incarnation: disk.incarnation,
@@ -188,33 +201,34 @@ impl Context<'_> {
         &self,
         node: &NodeName,
         disk: &DiskRegistration,
+        request: WeightRequest,
         known: Option<&DiskInfo>,
         needs_approval: bool,
     ) -> (u32, bool) {
-        if let Some(known) = known.filter(|known| known.configured_weight == disk.weight) {
+        if let Some(known) = known.filter(|known| known.configured_weight == request.weight) {
             return (known.weight, known.weight_waits);
         }
 
         let present = known.map(|known| known.weight);
         if needs_approval {
             let present = present.unwrap_or(0);
-            return (present, present != disk.weight);
+            return (present, present != request.weight);
         }
 
         let topology = &self.derived.topology;
         // Any weight is granted until the first pool exists: no data is placed yet, and pool creation sees
         // the weights.
         if topology.pools.is_empty() {
-            return (disk.weight, false);
+            return (request.weight, false);
         }
 
         let others = disks_of_node(topology, node).filter(|d| d.name != disk.name.as_str());
         let of_others = others.map(|d| u64::from(d.weight)).sum();
-        TypicalWeights::from_nodes_except(node, topology).grant_weight(
-            disk.weight,
-            of_others,
-            present,
-        )
+        let mut typical = TypicalWeights::from_nodes_except(node, topology);
+        if request.source == WeightSource::Size {
+            typical = typical.allowing_for_size();
+        }
+        typical.grant_weight(request.weight, of_others, present)
     }
 
     /// Records a duplicate process of a known node, to be shown in the status.

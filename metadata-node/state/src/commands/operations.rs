@@ -97,6 +97,7 @@ impl Context<'_> {
             Operate::Mute { code, until_ms } => self.set_health_mute(code, until_ms),
             Operate::Forget { disk, .. } => self.forget_disk(disk),
             Operate::Release { disk, .. } => self.release_from_quarantine(disk),
+            Operate::FitWeights(weights) => self.fit_weights(&weights),
             Operate::RaiseFeatureLevel(level) => self.raise_feature_level(level),
         }
     }
@@ -177,6 +178,7 @@ impl Context<'_> {
         self.derived.counters.tickets.remove(&disk);
 
         self.txn.remove(keys::disk_key(disk));
+        self.set_disk_origin(disk, None);
         let topology = self.change_topology(ChangedPart::Rest);
         let node = topology.disks.remove(&disk).map(|d| d.node);
 

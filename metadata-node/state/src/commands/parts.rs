@@ -177,12 +177,11 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Drops the staged parts of uploads that can no longer commit, because they started before the
-    /// upload fence.
+    /// Drops the staged parts of uploads that can no longer commit.
     pub(crate) fn drop_parts(&mut self, parts: &[(UploadId, PoolId, u32)]) -> CommandResult {
         for (upload, pool, number) in parts {
             let key = keys::upload_part_key(upload, *pool, *number);
-            if upload.started_ms() >= self.derived.counters.fenced_before_ms {
+            if self.derived.may_commit(upload) {
                 continue;
             }
             let Some(part) = self.txn.get::<StagedPart>(&key)? else {

@@ -11,6 +11,7 @@ mod grants;
 mod kept;
 pub(crate) mod missing;
 pub(crate) mod places;
+mod quota;
 pub(crate) mod ranges;
 mod upkeep;
 mod versions;
@@ -211,6 +212,7 @@ impl State {
                 .bucket(bucket)
                 .and(Ok(QueryReply::Sharing(self.sharing_settings(bucket)?))),
             Query::Document(bucket, kind) => self.bucket_document(bucket, *kind),
+            Query::Quota(check) => self.check_upload_quota(check).map(QueryReply::Quota),
             Query::Permits(bucket, ..) => self.bucket(bucket).map(|_| QueryReply::WouldSucceed),
             Query::PartFile(bucket, upload, number) => {
                 self.file_of_multipart_part(bucket, upload, *number)

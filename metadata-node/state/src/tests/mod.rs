@@ -8,6 +8,7 @@ mod garbage;
 mod gateway;
 mod grants;
 mod identity;
+mod leases;
 mod levels;
 mod lifecycle;
 mod moves;
@@ -18,6 +19,7 @@ mod rebuild;
 mod simulation;
 mod stripes;
 mod versions;
+mod weights;
 
 use std::collections::BTreeMap;
 
@@ -177,6 +179,8 @@ impl Machine {
         assert_eq!(live.topology, reloaded.topology);
         assert_eq!(live.counters, reloaded.counters);
         assert_eq!(live.waiting, reloaded.waiting);
+        assert_eq!(live.leases, reloaded.leases);
+        assert_eq!(live.disk_origins, reloaded.disk_origins);
     }
 
     fn commit(&mut self, chunks: Vec<PromisedChunk>, ack: Ack) -> Result<Response, RpcError> {

@@ -25,10 +25,11 @@ use crate::cmd::cluster::{
 };
 use crate::cmd::context::Context;
 use crate::cmd::nodes::cluster_init::ClusterCommand;
+use crate::cmd::nodes::data_disks;
 use crate::cmd::nodes::devnet::DevnetCommand;
 use crate::cmd::nodes::doctor::DoctorArgs;
 use crate::cmd::nodes::gateway::GatewayJoinArgs;
-use crate::cmd::nodes::join::{DataJoinArgs, MetadataJoinArgs};
+use crate::cmd::nodes::join::MetadataJoinArgs;
 use crate::cmd::nodes::role::RoleCommand;
 use crate::cmd::nodes::show_config::ConfigCommand;
 use crate::cmd::nodes::{self, cluster_init, devnet, doctor, role, show_config};
@@ -177,7 +178,7 @@ pub(crate) enum Store {
     MetadataNode(LazySubcommands<RoleCommand<MetadataJoinArgs>>),
     /// Initialise, check and run a data node.
     #[command(subcommand)]
-    DataNode(LazySubcommands<RoleCommand<DataJoinArgs>>),
+    DataNode(LazySubcommands<data_disks::DataNodeCommand>),
     /// Initialise, check and run an S3 and HTTP gateway.
     #[command(subcommand)]
     Gateway(LazySubcommands<RoleCommand<GatewayJoinArgs>>),
@@ -282,7 +283,7 @@ impl Area for Store {
                 boxed(async move || role::run_metadata_node_command(context, command).await)
             }
             Self::DataNode(Lazy(command)) => {
-                boxed(async move || role::run_data_node_command(context, command).await)
+                boxed(async move || data_disks::run(context, command).await)
             }
             Self::Gateway(Lazy(command)) => {
                 boxed(async move || nodes::gateway::run_gateway_command(context, command).await)

@@ -60,7 +60,7 @@ pub(super) fn add_operator_outputs(all: &mut OutputSchemas) {
     all.add::<Vec<NodeStatus>>(&["node ls", "disk ls"]);
     all.add::<topology::Graded<NodeStatus>>(&["node show", "disk show"]);
     all.add::<StopView>(&["node ok-to-stop"]);
-    all.add::<DrainView>(&["node drain", "disk drain", "disk replace"]);
+    all.add::<DrainView>(&["node drain", "node rm", "disk drain", "disk replace"]);
     all.add::<topology::Would>(&["node maintenance", "disk rm"]);
     all.add::<Vec<topology::Group>>(&["pg ls", "pg show"]);
     all.add::<LayoutView>(&[
@@ -68,6 +68,7 @@ pub(super) fn add_operator_outputs(all: &mut OutputSchemas) {
         "layout stage",
         "layout accept",
         "layout apply",
+        "layout fit",
         "layout revert",
     ]);
     all.add::<Vec<JobProgress>>(&["job ls"]);

@@ -212,14 +212,16 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
         let sign = if n < 0 { "-" } else { "" };
         format!("{sign}{}", format_bytes(n.unsigned_abs()))
     };
+    let label = |c: &Crossing| match c.ratio_ppm {
+        CapacityLevel::WRITES_STOP_PPM => format_capacity_ratio(c.ratio_ppm) + " (writes stop)",
+        ppm => format_capacity_ratio(ppm),
+    };
+    let mut crossings = forecast.crossings.clone();
+    crossings.sort_by_key(|c| c.ratio_ppm);
     let row = |c: &Crossing| match c.reached {
-        true => vec![
-            format_capacity_ratio(c.ratio_ppm),
-            "reached".into(),
-            "reached".into(),
-        ],
+        true => vec![label(c), "reached".into(), "reached".into()],
         false => vec![
-            format_capacity_ratio(c.ratio_ppm),
+            label(c),
             format_forecast_date(c.p50_ms, now_ms),
             format_forecast_date(c.p90_ms, now_ms),
         ],
@@ -238,7 +240,7 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
         per_day(forecast.growth_per_day),
         format_table(
             &["ratio", "expected (50%)", "early (10%)"],
-            forecast.crossings.iter().map(row)
+            crossings.iter().map(row)
         )
     )
 }
@@ -253,6 +255,12 @@ fn describe_capacity_report(report: &CapacityReport) -> String {
 
     let meaning = match report.level {
         CapacityLevel::Safe => "below the warning threshold of 0.70",
+        CapacityLevel::Warning | CapacityLevel::Danger if report.limiting_disk().is_some() => {
+            "the alarm is raised for the fullest disk; `wmall health` has the remedy"
+        }
+        CapacityLevel::Warning if report.ratio_ppm < CapacityLevel::WARNING_PPM => {
+            "the alarm ends below 0.68: add disks or nodes"
+        }
         CapacityLevel::Warning => "above the warning threshold of 0.70: add disks or nodes",
         CapacityLevel::Danger => "above 0.85: writes stop at 0.90; add disks or nodes now",
         CapacityLevel::WritesStopped => {

@@ -1,9 +1,10 @@
-//! Moves data off nodes and disks: `drain`, `undrain` and `replace`.
+//! Moves data off nodes and disks: `drain`, `undrain`, `replace` and `node rm`.
 
 use wmall_client_store::Client;
 use wmall_proto::job::Operation;
 use wmall_proto::node_or_disk::NodeOrDisk;
 use wmall_proto::status::DrainView;
+use wmall_proto::{NodeName, Role};
 
 use super::job;
 use crate::cmd::consent::{self, ConfirmationArgs};
@@ -113,6 +114,68 @@ async fn run_drain(
     context
         .format
         .print(&view, |view| describe_drain(view, false))
+}
+
+pub(crate) async fn remove_node(
+    context: &Context,
+    name: NodeName,
+    consent: ConfirmationArgs,
+) -> Result<(), Failure> {
+    const MAX_DRAIN_TIME: std::time::Duration = std::time::Duration::from_secs(30 * 86_400);
+
+    let store = context.connect().await?;
+    let place = NodeOrDisk::node(name.clone());
+    let view = store.drain_view(place.clone()).await?;
+    let drain = Operation::Drain(place.clone());
+    let must_drain = view.job.is_none() && view.slots + view.leaving > 0;
+    if must_drain {
+        store.dry_run(drain.clone()).await?;
+    }
+
+    let what = format!(
+        "{}; then {name} is revoked and removed",
+        describe_drain(&view, true)
+    );
+    if consent.dry_run {
+        return context.format.print(&view, |_| what.clone());
+    }
+    consent::confirm_if_interactive(consent.yes, &what).await?;
+
+    let job = match must_drain {
+        true => store.operate(drain).await?,
+        false => view.job,
+    };
+    if let Some(number) = job {
+        job::wait_for_job(context, &store, number, MAX_DRAIN_TIME).await?;
+    }
+
+    // Check every disk first, because a revoked node that still has data could not hand it over.
+    let nodes = store.status().await?.nodes;
+    let mut removals = Vec::new();
+    for disk in nodes
+        .iter()
+        .filter(|node| node.name == name)
+        .flat_map(|node| &node.disks)
+    {
+        let disk = format!("{name}/{}", disk.name)
+            .parse()
+            .map_err(Failure::usage)?;
+        let removal = Operation::Forget(disk);
+        store.dry_run(removal.clone()).await?;
+        removals.push(removal);
+    }
+    let view = store.drain_view(place).await?;
+
+    // A node that still runs would otherwise register again at once.
+    store.revoke(name.clone(), Some(Role::Data)).await?;
+    for removal in removals {
+        store.operate(removal).await?;
+    }
+
+    store.close().await;
+    context.format.print(&view, |_| {
+        format!("removed {name}; stop its process and wipe its disks")
+    })
 }
 
 pub(crate) async fn undrain(context: &Context, place: NodeOrDisk) -> Result<(), Failure> {

@@ -101,14 +101,8 @@ pub(super) fn describe_findings_by_cause(trees: &[RootCauseTree]) -> String {
         }
 
         for remedy in &tree.root.remedies {
-            let command = remedy
-                .command
-                .as_ref()
-                .map_or(String::new(), |command| format!(": `{command}`"));
-            lines.push(format!(
-                "try      {}{command}",
-                sanitize_for_terminal(&remedy.purpose)
-            ));
+            let text = sanitize_for_terminal(&remedy.to_string());
+            lines.push(format!("try      {text}"));
         }
         lines.join("\n")
     };

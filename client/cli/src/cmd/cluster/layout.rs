@@ -41,6 +41,16 @@ pub(crate) enum LayoutCommand {
         #[command(flatten)]
         consent: ConfirmationArgs,
     },
+    /// Set weights in proportion to the disks' capacities, and start moving data accordingly.
+    ///
+    /// This needs no draft. The weights follow the disks' sizes from then on.
+    Fit {
+        /// Also override the weights that a configuration or `wmall layout stage` has set.
+        #[arg(long)]
+        all: bool,
+        #[command(flatten)]
+        consent: ConfirmationArgs,
+    },
     /// Discard the draft.
     Revert,
 }
@@ -57,6 +67,19 @@ pub(crate) async fn run(context: &Context, command: LayoutCommand) -> Result<(),
             let given =
                 consent::should_proceed(consent, &store, &Operation::Layout(change.clone()), &what)
                     .await?;
+            given.then_some(change)
+        }
+        LayoutCommand::Fit { all, consent } => {
+            let change = LayoutChange::Fit { all };
+            let what =
+                "each disk gets a weight in proportion to its capacity, and data moves accordingly";
+            let operation = Operation::Layout(change.clone());
+            let given = consent::should_proceed(consent, &store, &operation, what).await?;
+            if !given {
+                context.print_notice(format!(
+                    "dry run, nothing was changed; the effect would be: {what}"
+                ));
+            }
             given.then_some(change)
         }
         LayoutCommand::Revert => Some(LayoutChange::Revert),

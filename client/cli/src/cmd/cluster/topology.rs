@@ -56,6 +56,15 @@ pub(crate) enum NodeCommand {
         /// Name of the data node.
         name: NodeName,
     },
+    /// Remove a data node for good: move its data elsewhere, revoke its certificate, and forget its disks.
+    ///
+    /// If the command is interrupted, the data keeps moving. Run it again to finish.
+    Rm {
+        /// Name of the data node.
+        name: NodeName,
+        #[command(flatten)]
+        consent: ConfirmationArgs,
+    },
     /// Announce planned downtime of a data node, to avoid needless repairs.
     ///
     /// While the node is down, only chunks that one more failure would lose are repaired. Rejected if some
@@ -107,7 +116,7 @@ pub(crate) enum NodeCommand {
 pub(crate) enum DiskCommand {
     /// List the disks of all data nodes.
     ///
-    /// To add a disk, list it in its node's configuration, run `wmall data-node init` and restart the node.
+    /// To add a disk, run `wmall data-node attach` on its node's machine.
     Ls,
     /// Show a disk, and how losing its node would affect redundancy.
     Show {
@@ -180,6 +189,7 @@ pub(crate) async fn run_node_command(
         NodeCommand::Drain { name, args } => {
             drain::drain_node_or_disk(context, NodeOrDisk::node(name), args).await
         }
+        NodeCommand::Rm { name, consent } => drain::remove_node(context, name, consent).await,
         NodeCommand::Undrain { name } => drain::undrain(context, NodeOrDisk::node(name)).await,
         NodeCommand::Maintenance {
             name,

@@ -28,9 +28,10 @@ pub(crate) enum ClusterCommand {
         /// Name, address and zone (failure domain) of a data node. Repeatable.
         #[arg(long = "data", value_name = "NAME=HOST:PORT@ZONE")]
         data: Vec<String>,
-        /// Maximum space that each data node may use on its disk, such as 500G or 16T.
-        #[arg(long, value_parser = parse_bytes, default_value = "64G", value_name = "N")]
-        disk_bytes: u64,
+        /// Maximum space that each data node may use on its disk, such as 500G or 16T. [default: the file
+        /// system, less a reserve]
+        #[arg(long, value_parser = parse_bytes, value_name = "N")]
+        disk_bytes: Option<u64>,
     },
     /// Issue a certificate offline with the cluster CA's key.
     ///
@@ -107,7 +108,11 @@ pub(crate) fn run_cluster_command(command: ClusterCommand) -> Result<(), Failure
             metadata,
             data,
             disk_bytes,
-        } => create_cluster(&dir, &parse_first_nodes(metadata, &data)?, disk_bytes),
+        } => create_cluster(
+            &dir,
+            &parse_first_nodes(metadata, &data)?,
+            disk_bytes.unwrap_or(wmall_data_node::DiskConfig::WHOLE_FILE_SYSTEM),
+        ),
         ClusterCommand::Issue(args) => issue_certificate(&args),
     }
 }

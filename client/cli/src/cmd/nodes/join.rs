@@ -60,9 +60,10 @@ pub(crate) struct DataJoinArgs {
     /// Directory in which to store the node's data, on a dedicated file system. [default: disk-1 in --dir]
     #[arg(long, requires = "join")]
     pub(crate) disk: Option<PathBuf>,
-    /// Maximum space that the node may use on its disk, such as 500G or 16T.
-    #[arg(long, requires = "join", value_parser = parse_bytes, default_value = "64G", value_name = "N")]
-    pub(crate) disk_bytes: u64,
+    /// Maximum space that the node may use on its disk, such as 500G or 16T. [default: the file system, less a
+    /// reserve]
+    #[arg(long, requires = "join", value_parser = parse_bytes, value_name = "N")]
+    pub(crate) disk_bytes: Option<u64>,
     /// Name of a configured disk that was lost. Formats its directory, which must be empty, as a replacement,
     /// and the node then fetches the disk's pieces again. Other disks are not touched.
     #[arg(long, conflicts_with = "join", value_name = "DISK")]
@@ -242,8 +243,8 @@ pub(crate) async fn join_as_data_node(args: DataJoinArgs) -> Result<(), Failure>
             }
             None => "disk-1".into(),
         },
-        max_bytes: disk_bytes,
-        weight: 100,
+        max_bytes: disk_bytes.unwrap_or(DiskConfig::WHOLE_FILE_SYSTEM),
+        weight: DiskConfig::WEIGHT_BY_SIZE,
     };
     node_config::reject_format_1_disk(&joining.dir.join(&disk.path))?;
 

@@ -9,18 +9,24 @@
 
 mod chunk;
 mod claim;
+mod lease;
 mod options;
+mod quota;
 mod refusals;
 mod shards;
 mod upload;
 mod writer;
 
+use std::io::SeekFrom;
+
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeek, AsyncSeekExt};
 use wmall_manifest::{Chunker, check_chunk_size};
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
-use wmall_proto::{ErrorCode, RpcError, UploadId};
+use wmall_proto::{ErrorCode, RpcError};
 
+use lease::Lease;
 pub use options::{BeforeCommit, PutOptions, PutSummary};
+use quota::QuotaGuard;
 use upload::{Upload, UploadAttemptOutcome};
 pub use writer::ObjectWriter;
 
@@ -51,8 +57,8 @@ impl Client {
     ///   quota forbids the write.
     /// - `ClusterFull`, `DiskFull`: the cluster or the chunk's disks have no space.
     /// - `TooFewReceipts`: too few disks stored a chunk after 40 seconds of retries.
-    /// - `UploadFenced`: the upload outlasted the upload fence (one day by default), or the metadata was
-    ///   restored meanwhile. Retry the whole upload.
+    /// - `UploadFenced`: the upload outlasted the upload fence (one day by default), could not reach the
+    ///   metadata nodes for several minutes, or the metadata was restored meanwhile. Retry the whole upload.
     ///
     /// An error from [`PutOptions::before_commit`] is returned unchanged.
     ///
@@ -81,13 +87,11 @@ impl Client {
         options: &PutOptions,
     ) -> Result<PutSummary, ClientError> {
         self.inner.ensure_map_and_time().await?;
-        self.put_without_deduplication(reader, options, self.new_upload_id())
-            .await
-    }
-
-    fn new_upload_id(&self) -> UploadId {
-        self.inner.refresh_clock_in_background();
-        UploadId::new(self.inner.map.now_ms(), wmall_base::random::bytes())
+        let lease = Lease::start(&self.inner, options, false)?;
+        let stored = self
+            .put_without_deduplication(reader, options, &lease)
+            .await;
+        lease.conclude(stored).await
     }
 
     /// Uploads every chunk, without deduplication.
@@ -95,9 +99,9 @@ impl Client {
         &self,
         reader: &mut R,
         options: &PutOptions,
-        upload: UploadId,
+        lease: &Lease,
     ) -> Result<PutSummary, ClientError> {
-        match self.put_once(reader, options, upload, false).await? {
+        match self.put_once(reader, options, lease, false).await? {
             UploadAttemptOutcome::Done(summary, _) => Ok(summary),
             UploadAttemptOutcome::NeedChunks => {
                 let reason = "the metadata was restored during the upload, so the uploaded chunks may be lost";
@@ -109,8 +113,9 @@ impl Client {
     }
 
     /// Uploads a file like [`Client::put`], but skips chunks of 256 KiB or more that the cluster already
-    /// stores. That includes the chunks of an interrupted upload, until the upload fence (one day by default)
-    /// expires them, so calling this again resumes the upload.
+    /// stores. That includes the chunks of an interrupted upload, so calling this again resumes the upload.
+    /// They stay until the upload fence (one day by default), or for three minutes if the upload ran for less
+    /// than five seconds.
     ///
     /// Reads from the current position. If a skipped chunk turns out to be missing at commit, seeks back and
     /// sends everything. The input must not change meanwhile; the caller can check that in
@@ -142,23 +147,33 @@ impl Client {
             source,
         };
         let start = reader.stream_position().await.map_err(failed)?;
-
         self.inner.ensure_map_and_time().await?;
-        let upload = self.new_upload_id();
-        if let UploadAttemptOutcome::Done(summary, _) =
-            self.put_once(reader, options, upload, true).await?
+
+        // Some seekable inputs cannot tell their length.
+        if let Some(object) = &options.object
+            && let Ok(end) = reader.seek(SeekFrom::End(0)).await
         {
-            return Ok(summary);
+            reader.seek(SeekFrom::Start(start)).await.map_err(failed)?;
+            let length = end.saturating_sub(start);
+            QuotaGuard::new(object).check(&self.inner, length).await?;
         }
 
-        reader
-            .seek(std::io::SeekFrom::Start(start))
-            .await
-            .map_err(failed)?;
-        // Reuse the upload id, so that the partial commits of this second attempt replace those of
-        // the first, and count only once against quotas.
-        self.put_without_deduplication(reader, options, upload)
-            .await
+        let lease = Lease::start(&self.inner, options, true)?;
+        let uploading = async {
+            if let UploadAttemptOutcome::Done(summary, _) =
+                self.put_once(reader, options, &lease, true).await?
+            {
+                return Ok(summary);
+            }
+
+            // Reuse the upload id, so that the partial commits of this second attempt replace those of
+            // the first, and count only once against quotas.
+            reader.seek(SeekFrom::Start(start)).await.map_err(failed)?;
+            self.put_without_deduplication(reader, options, &lease)
+                .await
+        };
+        let stored = uploading.await;
+        lease.conclude(stored).await
     }
 
     /// Makes one pass over the input: seals it if the bucket is sealed, uploads the chunks and
@@ -167,7 +182,7 @@ impl Client {
         &self,
         reader: &mut R,
         options: &PutOptions,
-        id: UploadId,
+        lease: &Lease,
         may_claim: bool,
     ) -> Result<UploadAttemptOutcome, ClientError> {
         let chunk_size = check_chunk_size(options.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE))?;
@@ -185,7 +200,7 @@ impl Client {
             }
         };
 
-        let mut upload = Upload::new(self.inner.clone(), id, pool, options, may_claim);
+        let mut upload = Upload::new(self.inner.clone(), lease, pool, options, may_claim);
         let mut chunker = Chunker::new(chunk_size);
         let failed = |source| ClientError::Local {
             what: "reading the input",

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::{BufMut, Bytes};
 use tokio::sync::Semaphore;
@@ -18,7 +19,9 @@ use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress::inherit;
 
 use super::chunk::{ChunkPut, ChunkReceipts};
+use super::lease::Lease;
 use super::options::{PutOptions, PutSummary};
+use super::quota::QuotaGuard;
 use crate::error::ClientError;
 use crate::seal::{BindingSubject, SealKeys};
 use crate::store::{ClientInner, Progress, unexpected_response};
@@ -34,6 +37,11 @@ const MIN_DEDUP_BYTES: usize = 256 << 10;
 pub(super) struct Upload {
     store: Arc<ClientInner>,
     id: UploadId,
+    /// Bytes sent by all passes over the input.
+    sent_bytes: Arc<AtomicU64>,
+    /// Bytes of the chunks that this pass has read.
+    read_bytes: u64,
+    pub(super) quota: Option<QuotaGuard>,
     pool: PoolId,
     /// Bucket of the object being written, if the file gets a name.
     bucket: Option<BucketName>,
@@ -87,14 +95,17 @@ impl Upload {
     /// Creates an upload. Nothing is sent yet.
     pub(super) fn new(
         store: Arc<ClientInner>,
-        id: UploadId,
+        lease: &Lease,
         pool: PoolId,
         options: &PutOptions,
         may_claim: bool,
     ) -> Self {
         Self {
             store,
-            id,
+            id: lease.upload(),
+            sent_bytes: lease.sent_bytes(),
+            read_bytes: 0,
+            quota: options.object.as_ref().map(QuotaGuard::new),
             pool,
             bucket: options.object.as_ref().map(|(bucket, _)| bucket.clone()),
             ack: options.ack,
@@ -144,6 +155,7 @@ impl Upload {
     /// Starts uploading a chunk. First waits until the limits on chunks and bytes in flight leave
     /// room for it.
     pub(super) async fn start_chunk_upload(&mut self, bytes: Bytes) -> Result<(), ClientError> {
+        self.count_chunk(bytes.len()).await?;
         while self.running.len() >= MAX_CHUNKS_IN_FLIGHT {
             self.await_one_chunk().await?;
         }
@@ -214,6 +226,7 @@ impl Upload {
             return self.start_chunk_upload(bytes).await;
         }
 
+        self.count_chunk(bytes.len()).await?;
         let id = ChunkId::of(&bytes);
         self.ids.push(id);
         let commit = self.new_chunk_put().upload_small_chunk(id, bytes).await;
@@ -222,6 +235,21 @@ impl Upload {
             commit,
             claimed: false,
         })))
+    }
+
+    /// Counts a chunk that is about to be sent, and fails if the upload has outgrown its bucket's quota.
+    async fn count_chunk(&mut self, length: usize) -> Result<(), RpcError> {
+        self.read_bytes += length as u64;
+        self.check_quota(self.read_bytes).await?;
+        self.sent_bytes.fetch_add(length as u64, Ordering::Relaxed);
+        Ok(())
+    }
+
+    pub(super) async fn check_quota(&mut self, bytes: u64) -> Result<(), RpcError> {
+        match &mut self.quota {
+            Some(quota) => quota.check(&self.store, bytes).await,
+            None => Ok(()),
+        }
     }
 
     fn new_chunk_put(&self) -> ChunkPut {

@@ -8,6 +8,7 @@ use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::versions::{ObjectLock, Properties, VersionOutcome};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, PoolId, RpcError};
 
+use super::lease::Lease;
 use super::upload::{Upload, UploadAttemptOutcome};
 use super::{PutOptions, PutSummary};
 use crate::bucket_cache::BucketStorage;
@@ -21,6 +22,7 @@ const MAX_BYTES_IN_FLIGHT: usize = 16 << 20;
 /// An upload that the caller feeds. Nothing is visible before [`ObjectWriter::finish`].
 pub struct ObjectWriter {
     client: Client,
+    lease: Lease,
     upload: Upload,
     options: PutOptions,
     storage: BucketStorage,
@@ -114,7 +116,10 @@ impl Client {
                 .map_or(Ok(()), |check| check(id, size)),
         }));
 
-        self.writer_for_storage(BucketStorage { pool, sealed: None }, options)
+        // A repair or a copy of a stored version may add nothing to the bucket.
+        let mut writer = self.writer_for_storage(BucketStorage { pool, sealed: None }, options)?;
+        writer.upload.quota = None;
+        Ok(writer)
     }
 
     fn writer_for_storage(
@@ -129,17 +134,13 @@ impl Client {
         )?;
         let sealer = storage.keys()?.map(|keys| keys.sealer()).transpose()?;
 
-        let upload = Upload::new(
-            self.inner.clone(),
-            self.new_upload_id(),
-            storage.pool,
-            &options,
-            false,
-        )
-        .with_max_bytes_in_flight(MAX_BYTES_IN_FLIGHT);
+        let lease = Lease::start(&self.inner, &options, false)?;
+        let upload = Upload::new(self.inner.clone(), &lease, storage.pool, &options, false)
+            .with_max_bytes_in_flight(MAX_BYTES_IN_FLIGHT);
 
         Ok(ObjectWriter {
             client: self.clone(),
+            lease,
             upload,
             options,
             storage,
@@ -155,6 +156,20 @@ impl ObjectWriter {
     /// Returns the pool of the object's bucket.
     pub fn pool(&self) -> PoolId {
         self.storage.pool
+    }
+
+    /// Fails with `QuotaExceeded` if `length` bytes, stored for `purpose`, cannot fit in the bucket. Internal and
+    /// unstable.
+    #[doc(hidden)]
+    pub async fn expect_length(
+        &mut self,
+        length: u64,
+        purpose: Purpose,
+    ) -> Result<(), ClientError> {
+        if let (Some(quota), Purpose::Part(upload, number)) = (&mut self.upload.quota, purpose) {
+            quota.part = Some((upload, number));
+        }
+        Ok(self.upload.check_quota(length).await?)
     }
 
     /// Returns an estimate of the memory that the writer holds after `bytes` more are written.
@@ -292,11 +307,11 @@ impl ObjectWriter {
         }
 
         self.upload.keys = self.storage.keys()?;
-        match self
+        let finished = self
             .upload
             .finish(self.size, self.chunk_size, &self.options)
-            .await?
-        {
+            .await;
+        let stored = finished.and_then(|outcome| match outcome {
             UploadAttemptOutcome::Done(summary, version) => Ok((summary, version)),
             UploadAttemptOutcome::NeedChunks => {
                 let reason = "some chunks of the object were deleted or lost during the upload";
@@ -304,6 +319,7 @@ impl ObjectWriter {
                     .hint("upload the object again")
                     .into())
             }
-        }
+        });
+        self.lease.conclude(stored).await
     }
 }

@@ -10,7 +10,7 @@ use http::HeaderMap;
 use s3s::dto::StreamingBlob;
 use s3s::{S3Result, TrailingHeaders, s3_error};
 use wmall_client_store::{ObjectWriter, PutOptions};
-use wmall_proto::attributes::Attributes;
+use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::ids::to_hex;
 
@@ -105,11 +105,17 @@ impl<'a> BodyWriter<'a> {
     }
 }
 
+/// Where a request body is stored, and as what.
+pub(super) struct UploadTarget {
+    pub(super) options: PutOptions,
+    pub(super) purpose: Purpose,
+}
+
 /// Writes a request body to the store and verifies its digests. The caller must then commit the
 /// returned writer.
 pub(super) async fn receive_body<'a>(
     call: &'a RequestContext,
-    options: PutOptions,
+    target: UploadTarget,
     headers: &HeaderMap,
     body: Option<StreamingBlob>,
     trailers: Option<TrailingHeaders>,
@@ -131,8 +137,19 @@ pub(super) async fn receive_body<'a>(
         ));
     }
 
-    let mut intake =
-        BodyWriter::new(call, options, Digests::new(headers, algorithm)?, length).await?;
+    let mut intake = BodyWriter::new(
+        call,
+        target.options,
+        Digests::new(headers, algorithm)?,
+        length,
+    )
+    .await?;
+    intake
+        .writer
+        .expect_length(length, target.purpose)
+        .await
+        .s3()?;
+
     let mut body = body.unwrap_or_else(|| s3s::Body::empty().into());
     while intake.received <= length
         && let Some(bytes) = body.next().await

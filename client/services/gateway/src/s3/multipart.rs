@@ -183,7 +183,7 @@ pub(super) async fn upload_part(
     let mut stored = Attributes::default();
     let received = intake::receive_body(
         call,
-        options,
+        intake::UploadTarget { options, purpose },
         &headers,
         input.body,
         trailing_headers,

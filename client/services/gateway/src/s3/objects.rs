@@ -29,7 +29,10 @@ pub(super) async fn put_object(
 
     let received = intake::receive_body(
         call,
-        options,
+        intake::UploadTarget {
+            options,
+            purpose: Purpose::Object,
+        },
         &headers,
         input.body,
         trailing_headers,

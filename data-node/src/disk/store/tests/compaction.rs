@@ -123,7 +123,7 @@ async fn disk_above_warning_level_is_compacted_once() {
         "the disk has room, and a third is not worth it"
     );
 
-    compactor.usable_bytes = 8 * SEGMENT_BYTES;
+    store.set_capacity(9 * SEGMENT_BYTES);
     assert!(compactor.compact_eligible_segments(&stop).is_continue());
     let after = store.journal.segments();
     assert!(after.len() <= 8, "{after:?}");

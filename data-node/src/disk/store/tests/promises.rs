@@ -54,6 +54,7 @@ async fn piece_can_get_any_number_of_receipts() {
             fenced_before_ms: 1999,
             deletion_held: false,
         },
+        None,
     );
     wait_idle(&store);
     assert_eq!(
@@ -142,4 +143,53 @@ async fn released_group_keeps_only_retained_pieces() {
         (held.location.state, held.held_until_ms),
         (PieceState::Staged, 30)
     );
+}
+
+/// Two uploads hold each piece. Leases have ended before time 100, except for the upload that started at 30.
+#[tokio::test]
+async fn piece_is_deleted_only_when_all_its_leases_have_ended() {
+    let store = open_simulated_store(&SimDisk::new(), Arc::default()).unwrap();
+    store.track_leases();
+    let leased = |ms| UploadId::leased(ms, [0; 6]);
+    let cases = [
+        ([leased(10), leased(20)], false),
+        ([leased(30), leased(50)], true),
+        ([leased(20), leased(30)], true),
+        ([leased(150), leased(50)], true),
+        ([upload_started_at(40), leased(50)], true),
+        ([leased(50), upload_started_at(40)], true),
+    ];
+
+    for (number, (uploads, must_stay)) in (0u8..).zip(cases) {
+        let content = [number; 100];
+        for upload in uploads {
+            let header = PieceHeader {
+                upload,
+                ..piece_header(&content, 0)
+            };
+            let crc = wmall_journal::checksum(&content);
+            let parts = vec![Bytes::copy_from_slice(&content)];
+            store.put(header, parts, crc, false).await.unwrap();
+        }
+
+        let uncommitted = PiecesKnown {
+            committed: Vec::new(),
+            fenced_before_ms: 5,
+            deletion_held: false,
+        };
+        let leases = OpenLeases {
+            enabled_ms: 1,
+            fence_ms: 100,
+            extended_ms: vec![30],
+        };
+        let key = chunk_key_of(&content);
+        store.queue_commit_statuses(vec![key], uncommitted, Some(leases.into()));
+        wait_idle(&store);
+
+        assert_eq!(
+            store.locate(&key).unwrap().is_some(),
+            must_stay,
+            "{uploads:?}"
+        );
+    }
 }

@@ -99,6 +99,7 @@ impl Context<'_> {
         }
 
         for (disk, weight) in draft.weights {
+            self.record_operator_weight(disk, weight);
             self.change_disk(disk, |d| {
                 d.weight = weight;
                 d.weight_waits = false;
