@@ -82,9 +82,9 @@ pub struct DiskConfig {
 
 impl DiskConfig {
     /// The default of `max_bytes`: the disk offers its file system, less a reserve.
-    pub const WHOLE_FILE_SYSTEM: u64 = u64::MAX;
+    pub const WHOLE_FILE_SYSTEM: u64 = auto::WHOLE_FILE_SYSTEM;
     /// The default of `weight`: the weight follows the disk's size.
-    pub const WEIGHT_BY_SIZE: u32 = 0;
+    pub const WEIGHT_BY_SIZE: u32 = auto::WEIGHT_BY_SIZE;
 
     pub(crate) fn explicit_weight(&self) -> Option<u32> {
         Some(self.weight).filter(|weight| *weight != Self::WEIGHT_BY_SIZE)

@@ -24,7 +24,6 @@ use wmall_runtime::{Shutdown, live, supervisor};
 use wmall_traces::Frame;
 use wmall_transport::{Endpoint, Members};
 
-use self::register::Registered;
 use crate::capacity::{self, SizeInputs};
 use crate::config::RawConfig;
 use crate::disk::{DiskStore, DiskUsage, RESERVED_FREE_BYTES, Superblock};
@@ -67,6 +66,14 @@ struct ReconcileScan {
     is_full: bool,
     disk: usize,
     after: Option<PoolChunk>,
+}
+
+/// What the last registration said.
+struct Registered {
+    at: Instant,
+    sizes: Vec<u64>,
+    /// False if the cluster's feature level was too low for weights that follow sizes.
+    has_sizing: bool,
 }
 
 /// The parts of the node that heartbeats keep up to date.

@@ -3,6 +3,9 @@
 use serde::Deserialize;
 
 const AUTO: &str = "auto";
+/// The values that stand for `"auto"`.
+pub(super) const WHOLE_FILE_SYSTEM: u64 = u64::MAX;
+pub(super) const WEIGHT_BY_SIZE: u32 = 0;
 
 /// A setting as it is written. An environment variable that contains only digits arrives as a number.
 #[derive(Deserialize)]
@@ -20,12 +23,11 @@ pub(super) mod size_or_auto {
     use serde::{Deserialize, Deserializer, Serializer};
     use wmall_runtime::human::{parse_bytes, size};
 
-    use super::{AUTO, Written};
-    use crate::DiskConfig;
+    use super::{AUTO, WHOLE_FILE_SYSTEM, Written};
 
     pub(crate) fn serialize<S: Serializer>(bytes: &u64, to: S) -> Result<S::Ok, S::Error> {
         match *bytes {
-            DiskConfig::WHOLE_FILE_SYSTEM => to.serialize_str(AUTO),
+            WHOLE_FILE_SYSTEM => to.serialize_str(AUTO),
             _ => size::serialize(bytes, to),
         }
     }
@@ -33,7 +35,7 @@ pub(super) mod size_or_auto {
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
         match Written::deserialize(from)? {
             Written::Number(bytes) => Ok(bytes),
-            Written::Text(text) if text == AUTO => Ok(DiskConfig::WHOLE_FILE_SYSTEM),
+            Written::Text(text) if text == AUTO => Ok(WHOLE_FILE_SYSTEM),
             Written::Text(text) => parse_bytes(&text).map_err(D::Error::custom),
         }
     }
@@ -44,19 +46,18 @@ pub(super) mod weight_or_auto {
     use serde::{Deserialize, Deserializer, Serializer};
     use wmall_proto::layout::MAX_WEIGHT;
 
-    use super::{AUTO, Written};
-    use crate::DiskConfig;
+    use super::{AUTO, WEIGHT_BY_SIZE, Written};
 
     pub(crate) fn serialize<S: Serializer>(weight: &u32, to: S) -> Result<S::Ok, S::Error> {
         match *weight {
-            DiskConfig::WEIGHT_BY_SIZE => to.serialize_str(AUTO),
+            WEIGHT_BY_SIZE => to.serialize_str(AUTO),
             weight => to.serialize_u32(weight),
         }
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<u32, D::Error> {
         let weight = match Written::deserialize(from)? {
-            Written::Text(text) if text == AUTO => Some(DiskConfig::WEIGHT_BY_SIZE),
+            Written::Text(text) if text == AUTO => Some(WEIGHT_BY_SIZE),
             Written::Number(weight @ 1..) => weight.try_into().ok(),
             _ => None,
         };

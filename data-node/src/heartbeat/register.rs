@@ -7,7 +7,7 @@ use wmall_proto::rpc::{DiskRegistration, MetadataRequest, RegisteredDisk, Regist
 use wmall_proto::sizing::{DEFAULT_WEIGHT, DiskSizing};
 use wmall_proto::{ErrorCode, Release, RpcError};
 
-use super::{HeartbeatLoop, UNKNOWN_EPOCH};
+use super::{HeartbeatLoop, Registered, UNKNOWN_EPOCH};
 use crate::capacity::file_system_id;
 use crate::config::DiskConfig;
 use crate::disk::DiskStore;
@@ -18,14 +18,6 @@ const SIZING_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// A disk registers again if its size changes by more than the size divided by this. The size of a ZFS
 /// dataset changes a little with every write to its pool.
 const SIZE_TOLERANCE_DIVISOR: u64 = 50;
-
-/// What the last registration said.
-pub(super) struct Registered {
-    at: Instant,
-    sizes: Vec<u64>,
-    /// False if the cluster's feature level was too low for weights that follow sizes.
-    has_sizing: bool,
-}
 
 impl HeartbeatLoop {
     /// Starts using the disks that an operator has attached, and stops using the detached ones.

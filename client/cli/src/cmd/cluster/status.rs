@@ -39,8 +39,7 @@ pub(crate) struct ShownStatus {
     active_jobs: Vec<JobProgress>,
     /// The mirror services, which copy buckets, that report their status to this cluster.
     mirrors: Vec<MirrorLag>,
-    /// The cluster's traffic in the last hour, oldest first. This history restarts when the leader
-    /// changes.
+    /// The cluster's traffic in the last hour, oldest first.
     activity: Vec<Activity>,
 }
 
