@@ -259,9 +259,50 @@ pub struct Forecast {
     /// 90th percentile of the growth, in bytes per day.
     pub growth_per_day_p90: i64,
     /// When the cluster is expected to be 70%, 85% and 100% full, and last, when writes stop at 90%.
+    #[serde(flatten, with = "crossings_json")]
+    #[schemars(with = "crossings_json::Crossings")]
     pub crossings: Vec<Crossing>,
     /// How many data nodes to add.
     pub peers: PeerAdvice,
+}
+
+/// Programs expect exactly three `crossings` in the JSON, so the date on which writes stop has a field of its own.
+mod crossings_json {
+    use serde::{Deserializer, Serializer};
+
+    use super::{CapacityLevel, Crossing, Deserialize, JsonSchema, Serialize};
+
+    #[derive(Serialize, Deserialize, JsonSchema)]
+    pub(super) struct Crossings {
+        /// When the cluster is expected to be 70%, 85% and 100% full.
+        crossings: Vec<Crossing>,
+        /// When writes are expected to stop. Null if the leader's release does not forecast that.
+        writes_stop: Option<Crossing>,
+    }
+
+    pub(super) fn serialize<S: Serializer>(
+        all: &[Crossing],
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        let is_stop = |one: &Crossing| one.ratio_ppm == CapacityLevel::WRITES_STOP_PPM;
+        let (mut stops, crossings): (Vec<_>, Vec<_>) = all.iter().cloned().partition(is_stop);
+        let writes_stop = stops.pop();
+        Crossings {
+            crossings,
+            writes_stop,
+        }
+        .serialize(serializer)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Vec<Crossing>, D::Error> {
+        let Crossings {
+            crossings,
+            writes_stop,
+        } = Crossings::deserialize(deserializer)?;
+        Ok(crossings.into_iter().chain(writes_stop).collect())
+    }
 }
 
 impl Forecast {

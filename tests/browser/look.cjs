@@ -102,7 +102,7 @@ async function main() {
   if (process.env.WMALL_SCREENSHOT) await page.screenshot({ path: process.env.WMALL_SCREENSHOT });
   // A stream that brings nothing and never ends.
   const deaf = await context.newPage();
-  await deaf.route("**/live", () => {});
+  await deaf.route(/\/live\?/, () => {});
   await deaf.goto(url);
   await deaf.waitForSelector("#silence:not([hidden])", { timeout: LIMIT });
   isServed = false;

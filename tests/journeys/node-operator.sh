@@ -79,7 +79,9 @@ typed 'runbook: DISKS_FAILED'
 wmall --config data-node.toml data-node run
 eventually wmall verify "$file" --deep
 
-# All metadata nodes are lost, and so is every backup.
+# All metadata nodes are lost, and so is every backup. By then the moves have ended, and every data node has heard of it.
+eventually reports '"moving":0,"waiting":0' status
+sleep 3
 for n in 1 2 3; do
   at metadata-$n
   stop

@@ -8,7 +8,8 @@ DAY_MS = 86_400_000
 CLOCK_SLACK_MS = 2000
 # These describe the machine or the test's settings, and no step can clear them.
 EXPECTED_FINDINGS = {"BUFFERS_SMALL", "DISK_SLOW", "NODE_FLAPPING"}
-EXPECTED_WHEN_FULL = {"CAPACITY_WARNING", "CAPACITY_AFTER_LOSS", "MOVE_STALLED"}
+# With eight placement groups, the fullest disk may be a tenth ahead of the others.
+EXPECTED_WHEN_FULL = {"CAPACITY_WARNING", "CAPACITY_DANGER", "CAPACITY_AFTER_LOSS", "MOVE_STALLED"}
 
 
 def check_listing(world, bucket):
@@ -120,6 +121,8 @@ def check_writable(world):
 def check_first_finding(world, codes, node=None):
     """Checks that health names an injected fault first, and that no consequence of it pages by itself."""
     findings = [one for one in world.cluster.findings().values() if one["code"] not in EXPECTED_FINDINGS]
+    if world.settings.is_full:
+        findings = [one for one in findings if "CAPACITY_DANGER" not in [one["code"], one["cause"]]]
     is_named = findings and findings[0]["code"] in codes and node in [None, *findings[0]["subjects"]]
     expect(is_named, "the first finding names the fault", findings)
 

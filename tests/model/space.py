@@ -109,7 +109,9 @@ class MixedCluster:
         self.cluster = Cluster(world.program, directory, world.environment, world.transcript.append)
         cleanup.callback(self.cluster.down)
 
-        self.cluster.up(f"--metadata 1 --data {rng.choice([4, 5])} --zones 3 --scheme 2x", groups=128)
+        # The short grace also shortens the leases, which keep newly written pieces on the disks that they move off.
+        options = f"--metadata 1 --data {rng.choice([4, 5])} --zones 3 --scheme 2x --condemned-grace 1s"
+        self.cluster.up(options, groups=128)
         self.cluster.run("bucket create blocks")
         for node in rng.sample(self.cluster.named("data"), 2):
             self.enlarge(node, rng.choice(["1GiB", "4GiB"]))
@@ -175,11 +177,12 @@ class MixedCluster:
 
     def follow_advice(self):
         """Does what health and the plan say. A disk of the advised size stands in for a new node."""
-        findings = self.cluster.findings().values()
-        commands = [remedy["command"] or "" for one in findings for remedy in one["remedies"]]
+        findings = self.cluster.findings()
+        commands = [remedy["command"] or "" for one in findings.values() for remedy in one["remedies"]]
         fits = [command for command in commands if command.startswith("wmall layout fit")]
         plan = self.cluster.run("capacity plan", "table").stdout.decode()
-        self.world.notice("no new node is needed" not in plan, "advice does not contradict the alarm", plan)
+        is_raised = ALARMS & set(findings) & set(self.cluster.findings())
+        self.world.notice(not is_raised or "no new node is needed" not in plan, "advice does not contradict the alarm", plan)
 
         for command in fits[:1] or re.findall(r"`(wmall layout fit[^`]*)`", plan):
             self.cluster.run(f"{command.removeprefix('wmall ')} --yes")
@@ -235,6 +238,7 @@ def change_disks(world, rng):
             free = os.statvfs(path)
             with open(path / "other-program.log", "wb") as file:
                 os.posix_fallocate(file.fileno(), 0, free.f_bavail * free.f_frsize - 20 * MIB)
+            eventually(lambda: expect(mixed.disks()[disk]["capacity_bytes"] < 100 * MIB, "capacity follows free space"))
             eventually(lambda: expect(mixed.cluster.findings().keys() & {*ALARMS, "WEIGHTS_UNEVEN"}, "health says so"))
             mixed.follow_advice()
             eventually(lambda: expect(not ALARMS & set(mixed.cluster.findings()), "advice ends the alarm"))

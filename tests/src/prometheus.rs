@@ -33,16 +33,19 @@ impl Drop for Prometheus {
 }
 
 impl Prometheus {
-    /// Starts both with the `for:` delays removed, so that alerts fire immediately. The delays are tested
-    /// separately, with synthetic series.
+    /// Starts both without the rules' delays, so that alerts fire and resolve immediately. The delays are
+    /// tested separately, with synthetic series.
     pub fn run(cluster: &Cluster) -> Self {
         let dir = cluster.devnet_dir().join("scraped");
         std::fs::create_dir(&dir).unwrap();
 
         let text = std::fs::read_to_string(rules_dir().join("wmall.rules.yml")).unwrap();
-        let without_delays = text
-            .lines()
-            .filter(|line| !line.trim_start().starts_with("for:"));
+        let without_delays = text.lines().filter(|line| {
+            !matches!(
+                line.split_whitespace().next(),
+                Some("for:" | "keep_firing_for:")
+            )
+        });
         std::fs::write(
             dir.join("rules.yml"),
             without_delays.collect::<Vec<_>>().join("\n"),

@@ -346,7 +346,14 @@ fn every_block_is_archived_once_and_verifiable() {
 
     // A validator that had not yet seen the file in the store may have uploaded it again.
     let is_back = list_archive_files(&cluster, short.as_str(), Kind::History).contains(&history);
-    assert!(is_back || count_in_log(&cluster, "validator-3", "fetched it from a peer") > 0);
+    // A validator that lagged takes its snapshot at a later checkpoint, and no peer has that one.
+    let is_unique = !newest_snapshot
+        .last
+        .0
+        .is_multiple_of(BLOCKS_BETWEEN_SNAPSHOTS);
+    assert!(
+        is_back || is_unique || count_in_log(&cluster, "validator-3", "fetched it from a peer") > 0
+    );
     assert!(
         count_in_log(
             &cluster,

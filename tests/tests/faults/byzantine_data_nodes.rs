@@ -215,8 +215,10 @@ fn false_capacity_claims_affect_no_other_node() {
     }
 
     let after = cluster.run_json(&["status"]);
-    assert_eq!(after["capacity"]["level"], "safe", "{after}");
-    let ratio = after["capacity"]["ratio_ppm"].as_u64().unwrap();
+    // One full disk raises the alarm, but only the fill level of all disks can stop writes.
+    assert_eq!(after["capacity"]["level"], "danger", "{after}");
+    assert_eq!(after["capacity"]["fullest_disk"], "data-3/disk-1");
+    let ratio = after["capacity"]["overall_ppm"].as_u64().unwrap();
     assert!(
         ratio <= 250_000,
         "a fifth of the cluster says to be full: {after}"

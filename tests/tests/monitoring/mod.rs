@@ -199,10 +199,10 @@ fn check_slow_disk_and_flapping_alerts(cluster: &Cluster, prometheus: &Prometheu
     prometheus.wait_notified("NODE_FLAPPING", true);
     prometheus.wait_notified("DISK_SLOW", false);
 
-    // The leader remembers flaps for an hour; another test covers that expiry. A new leader starts from zero.
+    // A new leader has not seen the flaps, but the alert stays for the hour that they count.
     cluster.control_node("stop", &cluster.leader(), &[]);
     prometheus.wait_notified("MEMBERS_SILENT", true);
-    prometheus.wait_notified("NODE_FLAPPING", false);
+    prometheus.wait_notified("NODE_FLAPPING", true);
 }
 
 /// Returns the names in the alerting rules that look like this project's metrics.

@@ -594,6 +594,10 @@ fn capacity_forecast_follows_usage() {
         .collect();
     assert!(at.len() == 3 && at.is_sorted(), "{forecast}");
     assert!(
+        forecast["writes_stop"]["p50_ms"].as_u64() > Some(at[0]),
+        "{forecast}"
+    );
+    assert!(
         forecast["peers"]["in_90_days"].as_u64() > Some(0)
             || forecast["peers"]["in_90_days"].is_null()
     );
