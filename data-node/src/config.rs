@@ -18,10 +18,43 @@ use self::auto::{size_or_auto, weight_or_auto};
 /// Minimum allowed value of a disk's `max_bytes`.
 const MIN_DISK_BYTES: u64 = 256 << 20;
 
-/// The contents of `data-node.toml`, before validation.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct RawConfig {
+/// Declares the settings that `RawConfig` and `ConfigFile` share. Programs build a `RawConfig` as a struct literal, so
+/// new fields go only into `ConfigFile`.
+macro_rules! settings {
+    ($($(#[$attribute:meta])* pub $field:ident: $type:ty,)*) => {
+        /// The settings of `data-node.toml` before validation, except `tcp`.
+        #[derive(Debug, Clone, Serialize, Deserialize)]
+        #[serde(deny_unknown_fields)]
+        pub struct RawConfig {
+            $($(#[$attribute])* pub $field: $type,)*
+        }
+
+        /// The contents of `data-node.toml`. Internal and unstable.
+        #[derive(Debug, Clone, Serialize, Deserialize)]
+        #[serde(deny_unknown_fields)]
+        #[non_exhaustive]
+        pub struct ConfigFile {
+            /// Whether large transfers to and from this node may use TCP.
+            #[serde(default = "default_tcp")]
+            pub tcp: bool,
+            $($(#[$attribute])* pub $field: $type,)*
+        }
+
+        impl From<RawConfig> for ConfigFile {
+            fn from(raw: RawConfig) -> Self {
+                Self { tcp: default_tcp(), $($field: raw.$field,)* }
+            }
+        }
+
+        impl From<ConfigFile> for RawConfig {
+            fn from(file: ConfigFile) -> Self {
+                Self { $($field: file.$field,)* }
+            }
+        }
+    };
+}
+
+settings! {
     /// This node's name, as in its certificate.
     pub name: NodeName,
     /// The node's failure domain.
@@ -105,6 +138,10 @@ fn default_compare_ms() -> u64 {
     COMPARE_MS
 }
 
+fn default_tcp() -> bool {
+    true
+}
+
 fn default_identity_dir() -> PathBuf {
     "identity".into()
 }
@@ -123,14 +160,23 @@ pub struct Config {
 impl Config {
     /// Loads and validates a configuration file, resolving relative paths against its directory.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
-        let mut raw: RawConfig = config::load(path)?;
-        config::beside(path, &mut raw.identity_dir);
-        raw.disks
+        let raw = ConfigFile::load(path)?.into();
+        Ok(Self { raw })
+    }
+}
+
+impl ConfigFile {
+    /// Like [`Config::load`].
+    pub fn load(path: &Path) -> Result<Self, ConfigError> {
+        let mut file: Self = config::load(path)?;
+        config::beside(path, &mut file.identity_dir);
+        file.disks
             .iter_mut()
             .for_each(|disk| config::beside(path, &mut disk.path));
-        raw.ops.iter_mut().for_each(|ops| ops.beside(path));
+        file.ops.iter_mut().for_each(|ops| ops.beside(path));
 
-        raw.validate().map_err(|why| ConfigError::Invalid {
+        let checked = RawConfig::from(file.clone()).validate();
+        checked.map(|_| file).map_err(|why| ConfigError::Invalid {
             path: path.display().to_string(),
             why,
         })

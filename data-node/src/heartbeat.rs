@@ -30,6 +30,7 @@ use crate::disk::{DiskStore, DiskUsage, RESERVED_FREE_BYTES, Superblock};
 use crate::disks::{Disks, OpenDisks};
 use crate::foreground::ForegroundLoad;
 use crate::gauge::FileSystemGauge;
+use crate::stalls::Stalls;
 use crate::topology_cache::TopologyCache;
 use crate::uncommitted::UncommittedChunks;
 use crate::{gauge, topology_file};
@@ -82,6 +83,7 @@ pub(crate) struct SharedState {
     pub(crate) map: Arc<TopologyCache>,
     pub(crate) load: Arc<ForegroundLoad>,
     pub(crate) uncommitted: Arc<UncommittedChunks>,
+    pub(crate) stalls: Arc<Stalls>,
     /// Whether the metadata nodes accept the heartbeats.
     pub(crate) ready: Arc<AtomicBool>,
 }
@@ -97,6 +99,7 @@ pub(crate) struct HeartbeatLoop {
     /// `None` until `disks` are registered.
     registered: Option<Registered>,
     uncommitted: Arc<UncommittedChunks>,
+    stalls: Arc<Stalls>,
     leases: Option<Arc<OpenLeases>>,
     leases_polled: Option<Instant>,
     /// Whether leases have ended since the last scan of the staged pieces.
@@ -171,6 +174,7 @@ impl HeartbeatLoop {
             map,
             load,
             uncommitted,
+            stalls,
             ready,
         } = shared;
         let disks = all_disks.now();
@@ -194,6 +198,7 @@ impl HeartbeatLoop {
             disks,
             registered: None,
             uncommitted,
+            stalls,
             leases: None,
             leases_polled: None,
             is_lease_scan_due: false,
@@ -440,6 +445,7 @@ impl HeartbeatLoop {
                     .iter()
                     .any(|item| matches!(item, FeedItem::Fenced { .. }));
                 self.uncommitted.apply_feed(&items);
+                self.stalls.apply_feed(&items);
                 self.apply_feed(items, position, feed_epoch);
                 more
             }

@@ -32,16 +32,20 @@ mod inventory;
 mod metrics;
 mod node;
 mod ops;
+mod peers;
 mod put;
 mod read_buffers;
 mod relay;
 mod room;
 mod service;
+mod stalls;
 mod topology_cache;
 mod topology_file;
 mod uncommitted;
 
 pub use check::{check, is_format_1};
+#[doc(hidden)]
+pub use config::ConfigFile;
 pub use config::{COMPARE_MS, Config, DiskConfig, RawConfig, SCRUB_PASS_MS};
 #[cfg(feature = "testing")]
 pub use disk::scan_any_segment;
@@ -49,4 +53,6 @@ pub use disk::{FormatError, Superblock};
 pub use init::{InitError, init, replace};
 #[cfg(feature = "testing")]
 pub use injected::{InjectedFaults, inject};
+#[doc(hidden)]
+pub use node::run_file;
 pub use node::{RunError, run};

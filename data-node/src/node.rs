@@ -1,6 +1,6 @@
 //! Assembles a data node and runs it until shutdown is requested.
 //!
-//! Tasks: the heartbeat loop, the reporter of bad pieces, certificate renewal, the key for read grants, the RPC server with its
+//! Tasks: the heartbeat loop, the reporters of bad pieces and stalls, certificate renewal, the key for read grants, the RPC server with its
 //! connections, the operations endpoint, and for each disk backfill, scrub and range comparison. Threads, for
 //! each disk: the journal writer, the index writer and the compactor.
 
@@ -20,7 +20,7 @@ use wmall_transport::{BindError, Endpoint, Identity, IdentityError, Members, Ren
 
 use crate::backfill::Backfiller;
 use crate::backfill::limiter::FetchLimiter;
-use crate::config::Config;
+use crate::config::{Config, ConfigFile};
 use crate::corrupt::report_bad_pieces;
 use crate::disk::{DiskError, DiskStore, FormatError, KnownDisks, max_open_files};
 use crate::disks::Disks;
@@ -31,8 +31,10 @@ use crate::integrity::ranges::RangeComparer;
 use crate::integrity::scrub::Scrubber;
 use crate::metrics::{ActivityMetrics, BackfillMetrics, ScrubMetrics};
 use crate::ops::{DataNodeStatusSource, NODE_ROLE_NAME};
+use crate::peers::PeerReader;
 use crate::put::PutHandler;
 use crate::service::{ReadLimits, Service};
+use crate::stalls::{Stalls, report_stalls};
 use crate::topology_cache::TopologyCache;
 use crate::topology_file;
 use crate::uncommitted::UncommittedChunks;
@@ -67,10 +69,17 @@ pub enum RunError {
 /// The future is boxed, so that it is compiled in this crate and not again in each program that
 /// runs a data node.
 pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
-    Box::pin(run_node(config, shutdown))
+    run_file(config.raw.into(), shutdown)
 }
 
-async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
+/// Like [`run`], with the settings that only the file has. Internal and unstable.
+pub fn run_file(file: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
+    Box::pin(run_node(file, shutdown))
+}
+
+async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> {
+    let uses_tcp = file.tcp;
+    let config = Config { raw: file.into() };
     let file_limit = wmall_runtime::files::raise_limit();
     check_limit(
         file_limit,
@@ -81,6 +90,9 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let disks = Arc::new(Disks::new(cluster, open_disks(&config, cluster)?));
 
     let endpoint = Endpoint::server(config.raw.listen, &identity)?;
+    if !uses_tcp {
+        endpoint.disable_tcp();
+    }
     let directories = || config.raw.disks.iter().map(|d| d.path.as_path());
     let saved_map =
         topology_file::load_newest(directories(), cluster).unwrap_or_else(Topology::empty);
@@ -95,7 +107,9 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let (bad, bad_receiver) = mpsc::channel(BAD_PIECE_QUEUE_CAPACITY);
     let load = Arc::new(ForegroundLoad::new());
     let uncommitted = Arc::new(UncommittedChunks::default());
+    let stalls = Arc::new(Stalls::default());
     let shared = SharedState {
+        stalls: stalls.clone(),
         disks: disks.clone(),
         map: map.clone(),
         load: load.clone(),
@@ -117,8 +131,14 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let renewal = wmall_tasks::spawn(renewal.run(endpoint.clone(), |_| {}));
 
     let metrics = Metrics::of_process(NODE_ROLE_NAME)?;
-    let backfiller = Backfiller {
+    let peers = PeerReader {
         endpoint: endpoint.clone(),
+        map: map.clone(),
+        load: load.clone(),
+    };
+    let backfiller = Backfiller {
+        peers: peers.clone(),
+        stalls: stalls.clone(),
         metadata: metadata.clone(),
         disks: disks.clone(),
         map: map.clone(),
@@ -127,7 +147,6 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         metrics: BackfillMetrics::new(&metrics)?,
     };
     wmall_runtime::files::show_limit(&metrics, file_limit)?;
-    let scrub_load = load.clone();
     let scrub_metrics = ScrubMetrics::new(&metrics)?;
     let activity = ActivityMetrics::new(&metrics, &backfiller.metrics, &scrub_metrics)?;
     let calls = metrics.calls(&Vec::from_iter(
@@ -157,6 +176,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         telemetry: telemetry.clone(),
         bad,
         load,
+        stalls: stalls.clone(),
     });
     telemetry
         .serve(config.raw.ops.clone(), shutdown.clone())
@@ -164,7 +184,8 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
 
     let scrubber = Scrubber {
         disks: disks.clone(),
-        load: scrub_load,
+        peers,
+        metadata: metadata.clone(),
         pass_duration: Duration::from_millis(config.raw.scrub_pass_ms),
         metrics: scrub_metrics,
     };
@@ -177,6 +198,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     };
     let ranges = wmall_tasks::spawn(ranges.run(shutdown.clone()));
 
+    let stall_reporter = wmall_tasks::spawn(report_stalls(stalls, metadata.clone()));
     let reporter = wmall_tasks::spawn(report_bad_pieces(metadata, bad_receiver));
     let mut heartbeats = wmall_tasks::spawn(heartbeats.run(shutdown.clone()));
     let backfiller = wmall_tasks::spawn(backfiller.run(work_receiver, shutdown.clone()));
@@ -195,6 +217,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     }
 
     reporter.abort();
+    stall_reporter.abort();
     renewal.abort();
     grant_refresh.abort();
     endpoint.close().await;

@@ -26,6 +26,7 @@ pub(crate) struct DataNodeStatusSource {
     /// Deprecated metric, kept for compatibility with the first release.
     writable: IntGauge,
     delay: Gauge,
+    transferred: prometheus::IntCounterVec,
     server: ServerMetrics,
 }
 
@@ -60,6 +61,12 @@ impl DataNodeStatusSource {
                 "wmall_disk_delay_seconds",
                 "I/O latency of the slowest disk: its second longest read or synced write in the last \
                  minute, or the write in progress if longer.",
+            )?,
+            transferred: metrics.counters(
+                "wmall_transport_bytes_total",
+                "Bytes of calls that this node has sent and received, by transport.",
+                "transport",
+                &wmall_transport::transferred_bytes().map(|(transport, _)| transport),
             )?,
             server: ServerMetrics::new(metrics)?,
         })
@@ -117,6 +124,11 @@ impl Ops for DataNodeStatusSource {
                 .unwrap_or_default()
                 .as_secs_f64(),
         );
+
+        for (transport, bytes) in wmall_transport::transferred_bytes() {
+            let counter = self.transferred.with_label_values(&[transport]);
+            counter.inc_by(bytes.saturating_sub(counter.get()));
+        }
 
         let certificate = self.endpoint.peer().remaining(clock::now_ms());
         let (connections, limit) = self.endpoint.tcp_connections();

@@ -8,23 +8,29 @@
 //! relayed puts.
 
 mod batch;
+mod encode;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use wmall_manifest::{PartHasher, Stripe};
+use wmall_manifest::PartHasher;
+use wmall_manifest::guard::extend_checksum;
 use wmall_proto::chunk::{MAX_CHUNK_SIZE, Shard};
 use wmall_proto::clock::UPLOAD_SKEW_MS;
+use wmall_proto::damage::Verdict;
 use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::rpc::{Ack, MetadataRequest, PutOutcome, PutRequest, Response};
 use wmall_proto::{ErrorCode, PgRow, Role, RpcError, Scheme};
+use wmall_runtime::flips::may_flip;
 use wmall_traces::Frame;
 use wmall_transport::progress;
 use wmall_transport::{Body, Endpoint, Holder, Members, check_length};
 
+use self::encode::{EncodedChunk, encode_shards};
 use crate::disk::{DiskStore, PieceHeader, PieceState, VerificationResult};
 use crate::disks::Disks;
+use crate::peers::examine;
 use crate::relay::RelayTasks;
 use crate::room::{POLL_INTERVAL, PutMemoryBudget, PutReservation, RESERVATION_STEP_BYTES};
 use crate::topology_cache::{TopologyCache, TopologyView};
@@ -101,8 +107,14 @@ impl PutHandler {
         let (shard, parts, crc) = if encodes {
             let chunk = receive_and_verify(&request, body, &relays, &reservation).await?;
             reservation.grow_to(memory).await;
-            let encoding = wmall_tasks::blocking(move || encode_shards(scheme, &chunk.parts));
-            let (pieces, shards) = encoding.await.map_err(RpcError::internal)??;
+            let slot = request.slot;
+            let encoding =
+                wmall_tasks::blocking(move || encode_shards(scheme, &chunk.parts, chunk.crc, slot));
+            let EncodedChunk {
+                pieces,
+                shards,
+                own_crc,
+            } = encoding.await.map_err(RpcError::internal)??;
 
             relays.start(
                 &request,
@@ -114,11 +126,7 @@ impl PutHandler {
             relays.send_shards(&pieces);
 
             let own = usize::from(request.slot);
-            let piece = pieces.get(own).cloned().ok_or_else(|| {
-                RpcError::internal("erasure coding produced no shard for this slot")
-            })?;
-            let crc = crc32c::crc32c(&piece);
-            (shards.get(own).copied(), vec![piece], crc)
+            (Some(shards[own]), vec![pieces[own].clone()], own_crc)
         } else {
             relays.start(&request, request.length, &known, row, &[]);
             let ReceivedPiece { parts, crc } =
@@ -130,8 +138,10 @@ impl PutHandler {
 
         let header = piece_header_for_put(&request, shard);
         let cold = !scheme.is_asked_first(&request.chunk, request.slot);
+        let metadata = self.metadata.clone();
         relays.spawn_local_write(request.slot, async move {
-            store_or_reuse_piece(&disk, header, (parts, crc), cold, encodes).await
+            let verdict = examine(&metadata, header.key());
+            store_or_reuse_piece(&disk, header, (parts, crc), cold, encodes, verdict).await
         });
 
         let (receipts, failures) = relays
@@ -376,8 +386,8 @@ async fn receive_and_verify(
         request.length as usize,
         reservation,
         |part: &Bytes| {
+            crc = extend_checksum(crc, part);
             hasher.update(part);
-            crc = crc32c::crc32c_append(crc, part);
             // Hold back the last part until the hash is verified, so that no relay completes with bad data.
             if let Some(before) = held_back.replace(part.clone()) {
                 relays.send_part_to_all(&before);
@@ -393,9 +403,10 @@ async fn receive_and_verify(
     if hasher.finish() != expected_digest(request) {
         return Err(hash_mismatch_error());
     }
-    held_back
-        .iter()
-        .for_each(|last| relays.send_part_to_all(last));
+    if let Some(last) = &held_back {
+        may_flip("primary", last);
+        relays.send_part_to_all(last);
+    }
     Ok(ReceivedPiece { parts, crc })
 }
 
@@ -437,25 +448,6 @@ async fn read_body(
     }
 
     check_length(received, length).map(|()| parts)
-}
-
-/// Erasure-codes a verified chunk into shards.
-fn encode_shards(scheme: Scheme, chunk: &[Bytes]) -> Result<(Vec<Bytes>, Vec<Shard>), RpcError> {
-    let chunk_length = chunk.iter().map(Bytes::len).sum::<usize>() as u32;
-    let stripe =
-        Stripe::new(scheme).map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
-
-    let cut = stripe.cut_and_hash(chunk).map_err(RpcError::internal)?;
-    let describe = |(piece, digest)| {
-        (
-            piece,
-            Shard {
-                digest,
-                chunk_length,
-            },
-        )
-    };
-    Ok(cut.into_iter().map(describe).unzip())
 }
 
 /// Returns whether this node has to erasure-code the request's bytes.
@@ -532,13 +524,15 @@ fn check_upload_start_time(
 }
 
 /// Writes the piece, or issues a new receipt if an intact one is already stored. `certain` means that this
-/// node encoded the shard itself from the verified chunk, so the shard is known to be correct.
+/// node encoded the shard itself from the verified chunk, so the shard is known to be correct. `verdict` is
+/// awaited only if the disk has another shard for the slot.
 async fn store_or_reuse_piece(
     disk: &Arc<DiskStore>,
     header: PieceHeader,
     (parts, crc): (Vec<Bytes>, u32),
     cold: bool,
     certain: bool,
+    verdict: impl Future<Output = Verdict>,
 ) -> Result<SignedReceipt, RpcError> {
     let _writing = disk.shards_in_flight.begin_write(&header)?;
     let Some(stored) = disk.locate(&header.key())? else {
@@ -550,7 +544,7 @@ async fn store_or_reuse_piece(
 
     // Encoding is deterministic, so of two different shards for a slot, one is wrong. A shard that this node
     // encoded (`certain`) replaces a staged one, which no commit can rely on. Otherwise the stored shard is
-    // kept if its bytes are intact.
+    // kept if its bytes are intact, unless the leader finds it to be wrong or useless.
     let differs = header.shard.is_some()
         && stored.slot == header.slot
         && stored.digest(&header.key()) != header.digest();
@@ -563,6 +557,7 @@ async fn store_or_reuse_piece(
         disk.record_replaced_shard(header.key());
     } else if differs
         && let VerificationResult::Good(_) = disk.verify_with_permit(header.key()).await?
+        && !allows_replacement(&Box::pin(verdict).await, &header)
     {
         let reason = format!(
             "slot {} of chunk {} already holds a different shard",
@@ -572,6 +567,14 @@ async fn store_or_reuse_piece(
     }
 
     disk.put(header, parts, crc, cold).await
+}
+
+fn allows_replacement(verdict: &Verdict, new: &PieceHeader) -> bool {
+    match verdict {
+        Verdict::Readable(right) => right.get(usize::from(new.slot)) == Some(&new.digest()),
+        Verdict::Lost => true,
+        Verdict::Inconclusive => false,
+    }
 }
 
 #[cfg(test)]
@@ -608,9 +611,15 @@ mod tests {
         content: &'static [u8],
         certain: bool,
     ) -> Result<[u8; 32], ErrorCode> {
-        let parts = (vec![Bytes::from_static(content)], crc32c::crc32c(content));
+        let parts = (
+            vec![Bytes::from_static(content)],
+            extend_checksum(0, content),
+        );
         let written =
-            store_or_reuse_piece(disk, shard_header(content), parts, false, certain).await;
+            store_or_reuse_piece(disk, shard_header(content), parts, false, certain, async {
+                Verdict::Inconclusive
+            })
+            .await;
         written
             .map(|signed| signed.receipt.digest)
             .map_err(|e| e.code)

@@ -133,6 +133,7 @@ pub(crate) struct Service {
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) bad: mpsc::Sender<BadPiece>,
     pub(crate) load: Arc<ForegroundLoad>,
+    pub(crate) stalls: Arc<crate::stalls::Stalls>,
 }
 
 impl Service {
@@ -473,6 +474,12 @@ impl Handler for Service {
                 replier
                     .send(Ok(Response::Probed(self.puts.endpoint.probe(nodes).await)))
                     .await;
+                true
+            }
+            UnwrappedRequest::Other(MetadataRequest::TcpStalled(avoided_ms)) => {
+                self.stalls
+                    .record_stalled_tcp(&peer.node, Duration::from_millis(avoided_ms));
+                replier.send(Ok(Response::Done)).await;
                 true
             }
             UnwrappedRequest::Other(MetadataRequest::Activity) => {

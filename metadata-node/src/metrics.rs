@@ -312,6 +312,7 @@ impl ClusterMetrics {
             .chain([(ACCESS_HELD, Severity::Error)])
             .chain(UPKEEP_CODES.map(|code| (code, Severity::Warning)))
             .chain(SPACE_CODES.map(|code| (code, Severity::Warning)))
+            .chain(wmall_proto::damage::STALL_CODES.map(|code| (code, Severity::Warning)))
             .chain(STORE_NETWORK.codes.map(|code| (code, Severity::Warning)));
         let chain = CHAIN_CHECKS
             .iter()

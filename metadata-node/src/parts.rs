@@ -433,6 +433,13 @@ impl NodeComponents {
             join_address,
             liveness: self.liveness.clone(),
             repairer: self.repairer.clone(),
+            examiner: crate::leader::Examiner::new(
+                self.storage.state.clone(),
+                self.liveness.clone(),
+                self.reads.clone(),
+                self.proposer.clone(),
+                self.endpoint.clone(),
+            ),
             status: self.status_source(),
             insight: self.insight_source(),
             calls,

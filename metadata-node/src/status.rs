@@ -226,8 +226,8 @@ impl StatusSource {
         let plan = self.repairer.last_plan();
         let halted = plan.halted.map(|halt| {
             format!(
-                "{} of the {} disks in use went down together; their data is not rebuilt elsewhere unless \
-                 [repair] override_halt is set",
+                "{} of the {} disks in use went down together; their data is rebuilt elsewhere only as far \
+                 as writes need it",
                 halt.disks.len(),
                 halt.of
             )

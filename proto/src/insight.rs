@@ -15,6 +15,8 @@ pub enum InsightQuery {
     /// A report on how a hypothetical scenario would affect the cluster. The scenario is given as
     /// JSON.
     Plan(String),
+    /// A page of the objects whose worst chunk has this grade.
+    Endangered(crate::grade::Grade, crate::lifecycle::Cursor),
 }
 
 /// The bytes that a data node has handled since it started.

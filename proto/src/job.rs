@@ -206,6 +206,17 @@ pub enum Operation {
     Release(NodeOrDisk),
     /// Raises the cluster's feature level. Rejected unless every process supports the new level.
     RaiseFeatureLevel(u32),
+    /// Deletes whatever is lost of an object or a file. Internal and unstable.
+    #[doc(hidden)]
+    AcceptLoss {
+        target: crate::damage::LossTarget,
+        /// Whether pieces on disks that are down count as lost.
+        force: bool,
+    },
+    /// Lets repairs go on for this many milliseconds despite the present mass failure. `None` withdraws that
+    /// decision. Internal and unstable.
+    #[doc(hidden)]
+    ResumeRepairs(Option<u64>),
 }
 
 #[cfg(test)]

@@ -19,6 +19,8 @@ pub mod clock;
 pub mod codec;
 #[doc(hidden)]
 pub mod copies;
+#[doc(hidden)]
+pub mod damage;
 pub mod durability;
 pub mod error;
 pub mod event;

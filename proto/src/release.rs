@@ -43,7 +43,8 @@ pub const LEVELS: &[(u32, &str)] = &[
     ),
     (
         9,
-        "weights that follow the sizes of disks, upload leases, and the history of the load",
+        "weights that follow the sizes of disks, upload leases, the history of the load, grades that follow failed \
+         reads, accepting a loss, and `wmall repair resume`",
     ),
 ];
 
@@ -122,6 +123,10 @@ pub const LEASES_LEVEL: u32 = 9;
 /// The first level at which the history of the load is replicated. Internal and unstable.
 #[doc(hidden)]
 pub const LOAD_HISTORY_LEVEL: u32 = 9;
+/// The first level at which the leader examines chunks, and operators accept losses and resume repairs. Internal and
+/// unstable.
+#[doc(hidden)]
+pub const DAMAGE_LEVEL: u32 = 9;
 
 /// Oldest feature level that this release supports.
 const OLDEST_LEVEL: u32 = 1;

@@ -10,6 +10,7 @@ import tempfile
 import time
 from pathlib import Path
 
+import damage  # noqa: F401 (registers its steps)
 import failure
 import incidents
 import recovery  # noqa: F401 (registers its steps)

@@ -43,8 +43,8 @@ class S3:
             digest = hmac.digest(digest, part.encode(), "sha256")
         return f"AWS4-HMAC-SHA256 Credential={self.key}/{scope}, SignedHeaders={names}, Signature={digest.hex()}"
 
-    def send(self, method, target, body=b"", headers=None):
-        """Sends a request for `BUCKET/NAME?QUERY`, which is not encoded yet."""
+    def send(self, method, target, body=b"", headers=None, may_break=False):
+        """Sends a request for `BUCKET/NAME?QUERY`, which is not encoded yet. Returns None if it may break and does."""
         body = body.encode() if isinstance(body, str) else body
         path, _, query = target.partition("?")
         path = quote(f"/{path}")
@@ -68,6 +68,8 @@ class S3:
             received = {name.lower(): value.encode("latin-1").decode() for name, value in response.getheaders()}
             return Response(response.status, received, response.read())
         except (OSError, http.client.HTTPException) as error:
+            if may_break:
+                return None
             raise Violation("S3 responds", f"{method} {target}: {error!r}") from error
         finally:
             connection.close()

@@ -48,3 +48,15 @@ fn full_store_matches_its_model() {
 fn mixed_disks_match_the_model() {
     run_model("--seed 0 --shrink 0 --replay fill_mixed_disks::1 change_disks::1 waste_space::1");
 }
+
+#[test]
+#[ignore = "test-all: needs Python and MinIO"]
+fn flipped_bits_fail_or_are_repaired() {
+    run_model("--seed 0 --shrink 0 --replay flip_bits::1");
+}
+
+#[test]
+#[ignore = "test-all: needs Python and MinIO"]
+fn losses_are_found_listed_and_healed() {
+    run_model("--seed 0 --shrink 0 --replay lose_objects::1 lose_zone::1 reuse_forgotten_name::1");
+}

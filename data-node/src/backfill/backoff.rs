@@ -1,6 +1,6 @@
 //! Backs off from placement groups with a piece that could not be fetched, so that other groups need not
 //! wait. A group's pause begins at 2 s and doubles with each failure, up to 60 s. All pauses end when the set
-//! of unresponsive nodes changes.
+//! of unresponsive nodes changes, or a damaged chunk is written again or deleted.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -26,6 +26,7 @@ pub(crate) struct PlacementGroupBackoff {
     // Bounded by `MAX_PAUSED_GROUPS`.
     pauses: BTreeMap<PgKey, GroupPause>,
     suspects: Arc<HashSet<NodeName>>,
+    resolved_count: u64,
 }
 
 impl PlacementGroupBackoff {
@@ -66,6 +67,13 @@ impl PlacementGroupBackoff {
             .filter(|(_, pause)| now < pause.until)
             .map(|(group, _)| *group)
             .collect()
+    }
+
+    /// Updates the number of damaged chunks that were written again or deleted. If it has changed, resets all backoffs.
+    pub(crate) fn set_resolved_count(&mut self, count: u64) {
+        if std::mem::replace(&mut self.resolved_count, count) != count {
+            self.pauses.clear();
+        }
     }
 
     /// Updates the set of unresponsive nodes. If it has changed, resets all backoffs.

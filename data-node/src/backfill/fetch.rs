@@ -2,32 +2,30 @@
 //! slot's previous disk, a replica in another slot, or reconstruction from other shards.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use tokio::task::JoinSet;
 use wmall_manifest::Stripe;
+use wmall_manifest::guard::extend_checksum;
 use wmall_proto::chunk::{MissingPiece, PieceDigest, Shard, UNKNOWN_DIGEST};
+use wmall_proto::feed::PoolChunk;
 use wmall_proto::receipt::SignedReceipt;
-use wmall_proto::rpc::{DataRequest, ReadRequest};
-use wmall_proto::{ChunkId, DiskId, ErrorCode, RpcError, Scheme, UploadId};
+use wmall_proto::{DiskId, ErrorCode, RpcError, Scheme, UploadId};
+use wmall_runtime::flips::may_flip;
 use wmall_tasks::SpawnBoxed;
 use wmall_traces::Frame;
-use wmall_transport::progress;
-use wmall_transport::{Target, collect};
+use wmall_transport::{Target, progress};
 
 use crate::backfill::Backfiller;
 use crate::disk::{DiskStore, PieceHeader};
+use crate::peers::{ShardsBySlot, WantedPiece};
 
-/// A read from another node fails once it has made no progress for this long.
-const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// The upload id written into backfilled pieces, which belong to no upload. An upload id normally
 /// keeps a piece from being deleted before its commit; backfill needs no such protection, because
 /// it fetches only committed chunks.
 const BACKFILL_UPLOAD_ID: UploadId = UploadId([0; 16]);
 
-/// The shards of a chunk, by slot.
-type ShardsBySlot = Vec<Option<Vec<u8>>>;
 /// A shard, its CRC and its digest.
 type RebuildResult = Result<(Bytes, u32, PieceDigest), RpcError>;
 
@@ -60,7 +58,7 @@ impl Backfiller {
             && let Some(receipt) = receipt_if_stored(disk, header(digest)).await?
         {
             // Verifying the local piece was disk work too, so throttle.
-            self.throttle(begun).await;
+            self.peers.throttle(begun).await;
             return Ok((receipt, false));
         }
 
@@ -75,12 +73,14 @@ impl Backfiller {
                 .map(|(shard, crc, digest)| (vec![shard], crc, Some(digest)))?,
         };
 
+        may_flip("backfill", parts.first().map_or(&[], |part| part));
+
         let header = header(digest);
         let begun = Instant::now();
         // If the listing had no digest for this shard, rebuilding has just revealed it. Check
         // whether the disk already holds a piece with that digest.
         if let Some(receipt) = receipt_if_stored(disk, header).await? {
-            self.throttle(begun).await;
+            self.peers.throttle(begun).await;
             return Ok((receipt, false));
         }
 
@@ -89,19 +89,11 @@ impl Backfiller {
         let receipt = disk.put(header, parts, crc, true).await?;
 
         self.metrics.record_backfilled_piece(bytes);
-        self.throttle(begun).await;
+        self.peers.throttle(begun).await;
         Ok((receipt, true))
     }
 
-    /// Pauses in proportion to the time since `begun`, if clients are active.
-    async fn throttle(&self, begun: Instant) {
-        let _frame = Frame::enter("throttling");
-        let now = Instant::now();
-        tokio::time::sleep(self.load.throttle_pause(now - begun, now)).await;
-    }
-
-    /// Reads a piece from another disk and verifies it against its digest, if known. While this node has
-    /// active clients, reads in small steps with pauses between them.
+    /// Reads a replica, or the shard of `slot`, from another disk.
     async fn read_remote_piece(
         &self,
         target: &Target,
@@ -110,72 +102,15 @@ impl Backfiller {
         slot: Option<u8>,
         length: u32,
     ) -> Result<(Vec<Bytes>, u32), RpcError> {
-        let &MissingPiece { pool, chunk, .. } = piece;
-        let digest = slot
-            .and_then(|s| piece.digests.get(usize::from(s)))
-            .copied()
-            .unwrap_or(piece.chunk.0);
-
-        let mut parts = Vec::new();
-        let mut hasher = blake3::Hasher::new();
-        let mut crc = 0;
-        let mut at = 0;
-        let mut round_trip = Duration::ZERO;
-
-        while at < length {
-            let begun = Instant::now();
-            let step = self
-                .load
-                .backfill_read_size(begun, round_trip)
-                .min(length - at);
-            let read = ReadRequest {
-                pool,
-                chunk,
-                disk: Some(disk),
-                slot,
-                offset: at,
-                length: step,
-            };
-
-            let reading = async {
-                let call = self
-                    .endpoint
-                    .open(target, &DataRequest::ReadPiece(read).into(), FETCH_TIMEOUT)
-                    .await?;
-                round_trip = call.round_trip();
-                let mut reply = call.finish().await?;
-                let take = |part: &Bytes| {
-                    hasher.update(part);
-                    crc = crc32c::crc32c_append(crc, part);
-                };
-                collect(&mut reply.body, step as usize, take).await
-            };
-            let timeout_error = |_| {
-                RpcError::new(
-                    ErrorCode::Timeout,
-                    format!("timed out reading a piece from {}", target.node),
-                )
-            };
-
-            parts.extend(
-                progress::timeout(FETCH_TIMEOUT, reading)
-                    .await
-                    .map_err(timeout_error)??,
-            );
-
-            at += step;
-            self.throttle(begun).await;
-        }
-
-        if digest == UNKNOWN_DIGEST || *hasher.finalize().as_bytes() == digest {
-            return Ok((parts, crc));
-        }
-
-        let reason = format!(
-            "data from {} fails the hash check for chunk {}",
-            target.node, piece.chunk
-        );
-        Err(RpcError::new(ErrorCode::HashMismatch, reason))
+        let digest = slot.and_then(|slot| piece.digests.get(usize::from(slot)));
+        let wanted = WantedPiece {
+            key: chunk_of(piece),
+            disk,
+            slot,
+            length,
+            digest: digest.copied().unwrap_or(piece.chunk.0),
+        };
+        self.peers.read_piece(target, wanted).await
     }
 
     /// Returns the disks on responsive nodes that may hold a piece of the chunk, with their slots,
@@ -199,6 +134,7 @@ impl Backfiller {
         let sources = Vec::from_iter(own.chain(others).filter_map(target));
 
         Ok(self
+            .peers
             .endpoint
             .nearest_first(sources, |(_, _, target)| target)
             .await)
@@ -314,34 +250,15 @@ impl Backfiller {
             // passed its own digest check. Read all shards, and look for a combination that yields
             // the chunk.
             Err(error) if error.code == ErrorCode::Corrupt => {
-                let all = self.read_all_shards(scheme, piece).await?;
-                self.run_reconstruction(scheme, piece, all, reconstruct_despite_wrong_shard)
+                let all = self
+                    .peers
+                    .read_stripe(chunk_of(piece), piece.length, &piece.digests)
+                    .await;
+                self.run_reconstruction(scheme, piece, all, reconstruct_from_chunk)
                     .await
             }
             made => made,
         }
-    }
-
-    /// Reads a shard from every available source, skipping reads that fail.
-    async fn read_all_shards(
-        &self,
-        scheme: Scheme,
-        piece: &MissingPiece,
-    ) -> Result<ShardsBySlot, RpcError> {
-        let mut shards = vec![None; scheme.width()];
-        for (slot, disk, target) in self.piece_sources(piece).await? {
-            let reading = self.read_remote_piece(
-                &target,
-                piece,
-                disk,
-                Some(slot),
-                scheme.piece_length(piece.length),
-            );
-            if let Ok((parts, _)) = reading.await {
-                shards[usize::from(slot)] = Some(parts.concat());
-            }
-        }
-        Ok(shards)
     }
 
     /// Runs the reconstruction `method` on a blocking thread, then throttles.
@@ -356,70 +273,61 @@ impl Backfiller {
         let begun = Instant::now();
         let made = wmall_tasks::blocking(move || method(scheme, &piece, shards)).await;
 
-        self.throttle(begun).await;
+        self.peers.throttle(begun).await;
         made.map_err(RpcError::internal)?
     }
 }
 
-/// Computes the missing shard although an input is wrong. If the shards still yield a chunk that
-/// matches its id, they are all re-encoded from that chunk first.
-fn reconstruct_despite_wrong_shard(
-    scheme: Scheme,
-    piece: &MissingPiece,
-    mut shards: ShardsBySlot,
-) -> RebuildResult {
-    let stripe = Stripe::new(scheme).map_err(RpcError::internal)?;
-    if let Some(chunk) = stripe.join_verified(&shards, piece.chunk, piece.length) {
-        let right = stripe.cut(&chunk).map_err(RpcError::internal)?;
-        shards = right.iter().map(|shard| Some(shard.to_vec())).collect();
+pub(super) fn chunk_of(piece: &MissingPiece) -> PoolChunk {
+    PoolChunk {
+        pool: piece.pool,
+        chunk: piece.chunk,
     }
-
-    reconstruct_shard(scheme, piece, shards)
 }
 
-/// Computes the missing shard from `shards` and verifies it. If the digest of the missing shard or
-/// of an input is unknown, verifies the whole chunk against its id.
+/// Computes the missing shard from a chunk that matches its id. One of `shards` may be wrong.
+fn reconstruct_from_chunk(
+    scheme: Scheme,
+    piece: &MissingPiece,
+    shards: ShardsBySlot,
+) -> RebuildResult {
+    let stripe = Stripe::new(scheme).map_err(RpcError::internal)?;
+    let right = stripe.right_shards(&shards, piece.chunk, piece.length);
+    let own = right.and_then(|right| right.into_iter().nth(usize::from(piece.slot)));
+    let (shard, digest) = own.ok_or_else(|| reconstruction_error(piece))?;
+
+    match piece.digests[usize::from(piece.slot)] {
+        UNKNOWN_DIGEST => verify_shard(piece, shard, digest),
+        committed => verify_shard(piece, shard, committed),
+    }
+}
+
+/// Computes the missing shard from `shards`, and verifies it against its digest or else against the chunk id.
 fn reconstruct_shard(scheme: Scheme, piece: &MissingPiece, shards: ShardsBySlot) -> RebuildResult {
     let wanted = piece.digests[usize::from(piece.slot)];
-    let is_unverified = |(slot, shard): (usize, &Option<Vec<u8>>)| {
-        shard.is_some() && piece.digests.get(slot) == Some(&UNKNOWN_DIGEST)
-    };
-    let has_unknown_digest =
-        wanted == UNKNOWN_DIGEST || shards.iter().enumerate().any(is_unverified);
-
-    let stripe = Stripe::new(scheme).map_err(RpcError::internal)?;
-    let whole = if has_unknown_digest {
-        Some(
-            stripe
-                .join(shards.clone(), piece.length)
-                .map_err(RpcError::internal)?,
-        )
-    } else {
-        None
-    };
-
-    let shard = stripe
-        .rebuild(shards, piece.length, usize::from(piece.slot))
-        .map_err(RpcError::internal)?;
-    let digest = *blake3::hash(&shard).as_bytes();
-
-    let is_valid = match whole {
-        Some(parts) => {
-            ChunkId::of(&parts.concat()) == piece.chunk
-                && (wanted == UNKNOWN_DIGEST || digest == wanted)
-        }
-        None => digest == wanted,
-    };
-    if !is_valid {
-        let reason = format!(
-            "the shard reconstructed for chunk {} does not match what was committed",
-            piece.chunk
-        );
-        return Err(RpcError::new(ErrorCode::Corrupt, reason));
+    if wanted == UNKNOWN_DIGEST {
+        return reconstruct_from_chunk(scheme, piece, shards);
     }
 
-    let crc = crc32c::crc32c(&shard);
+    let stripe = Stripe::new(scheme).map_err(RpcError::internal)?;
+    let shard = stripe.rebuild(shards, piece.length, usize::from(piece.slot));
+    verify_shard(piece, shard.map_err(RpcError::internal)?, wanted)
+}
+
+fn verify_shard(piece: &MissingPiece, shard: Bytes, digest: PieceDigest) -> RebuildResult {
+    let crc = extend_checksum(0, &shard);
+    if *blake3::hash(&shard).as_bytes() != digest {
+        return Err(reconstruction_error(piece));
+    }
     Ok((shard, crc, digest))
+}
+
+fn reconstruction_error(piece: &MissingPiece) -> RpcError {
+    let reason = format!(
+        "the shard reconstructed for chunk {} does not match what was committed",
+        piece.chunk
+    );
+    RpcError::new(ErrorCode::Corrupt, reason)
 }
 
 /// Returns a receipt if the disk already holds an intact piece that matches `header`.

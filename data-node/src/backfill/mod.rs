@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::{Instrument, Span};
 use wmall_proto::chunk::MissingPiece;
+use wmall_proto::damage::Verdict;
 use wmall_proto::feed::{FeedItem, PoolChunk};
 use wmall_proto::ids::IdPage;
 use wmall_proto::pg::PgKey;
@@ -28,14 +29,17 @@ use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError};
 use wmall_runtime::Shutdown;
 use wmall_tasks::SpawnBoxed;
 use wmall_traces::Frame;
-use wmall_transport::{Endpoint, Members};
+use wmall_transport::Members;
 
 use self::backoff::PlacementGroupBackoff;
+use self::fetch::chunk_of;
 use self::limiter::{FetchLimiter, permits_for};
 use crate::disk::DiskStore;
 use crate::disks::Disks;
 use crate::foreground::{CLIENT_ACTIVE_WINDOW, ForegroundLoad};
 use crate::metrics::BackfillMetrics;
+use crate::peers::{PeerReader, examine};
+use crate::stalls::{Stalls, is_damage};
 use crate::topology_cache::TopologyCache;
 
 /// Maximum number of fetch permits that one disk may use concurrently. A large chunk takes several.
@@ -66,7 +70,8 @@ struct BatchOutcome {
 /// Background service that fetches missing pieces for all disks of the node.
 #[derive(Clone)]
 pub(crate) struct Backfiller {
-    pub(crate) endpoint: Endpoint,
+    pub(crate) peers: PeerReader,
+    pub(crate) stalls: Arc<Stalls>,
     pub(crate) metadata: Arc<Members>,
     pub(crate) disks: Arc<Disks>,
     pub(crate) map: Arc<TopologyCache>,
@@ -147,6 +152,7 @@ impl Backfiller {
 
         loop {
             backoff.set_unresponsive_nodes(&self.map.get().suspects);
+            backoff.set_resolved_count(self.stalls.resolved_count());
             let BatchOutcome {
                 groups,
                 missed,
@@ -334,6 +340,10 @@ impl Backfiller {
             let Some(FailedFetches { pieces, .. }) = failed.get(group).filter(few) else {
                 continue;
             };
+            // With a ticket a piece counts as missing, and its chunk could be graded lost while it is only unavailable.
+            if self.awaits_unresponsive_nodes(*group, disk) {
+                continue;
+            }
 
             tracing::warn!(
                 name: "pieces_that_can_t_be_had_are_set_aside",
@@ -354,6 +364,47 @@ impl Backfiller {
             failed.remove(group);
         }
         Ok(())
+    }
+
+    /// Returns whether a group has too few other slots to read from, unless unresponsive nodes come back.
+    fn awaits_unresponsive_nodes(&self, group: PgKey, own: DiskId) -> bool {
+        let known = self.map.get();
+        let (Some(row), Some(table)) = (
+            known.topology.row(group),
+            known.topology.pools.get(&group.0),
+        ) else {
+            return false;
+        };
+
+        let others = row.holders().filter(|(_, disk)| *disk != own);
+        let (up, away): (Vec<_>, Vec<_>) =
+            others.partition(|(_, disk)| known.rpc_target_for_disk(*disk).is_ok());
+        let complete = up.iter().filter(|(slot, disk)| {
+            row.dirty_mark(*disk).is_none() || row.sources[usize::from(*slot)].is_empty()
+        });
+        let slots = BTreeSet::from_iter(complete.map(|(slot, _)| *slot));
+        !away.is_empty() && slots.len() < table.pool.scheme.needed()
+    }
+
+    /// Fetches a piece, and records how that went. The leader examines a chunk whose pieces seem to be damaged.
+    async fn fetch_and_track(
+        &self,
+        disk: &Arc<DiskStore>,
+        piece: &MissingPiece,
+    ) -> Result<(SignedReceipt, bool), RpcError> {
+        let attempt = disk.id().map(|id| self.stalls.begin_fetch(id));
+        let fetched = self.fetch_piece(disk, piece).await;
+        let error = fetched.as_ref().err().map(|error| error.code);
+        attempt.into_iter().for_each(|attempt| attempt.end(error));
+
+        let chunk = chunk_of(piece);
+        let is_new_damage = error.is_some_and(is_damage) && self.stalls.add_damaged_chunk(chunk);
+        if error.is_none()
+            || is_new_damage && examine(&self.metadata, chunk).await == Verdict::Inconclusive
+        {
+            self.stalls.forget_damaged_chunk(&chunk);
+        }
+        fetched
     }
 
     /// Removes from `open`, and returns, the placement groups that have been listed completely. Groups are
@@ -461,7 +512,7 @@ impl Backfiller {
                     };
 
                     let fetching = async {
-                        let fetched = backfiller.fetch_piece(&disk, &piece).await;
+                        let fetched = backfiller.fetch_and_track(&disk, &piece).await;
                         fetched.inspect_err(
                             |error| tracing::warn!(%error, chunk = %piece.chunk, "failed to fetch piece"),
                         )

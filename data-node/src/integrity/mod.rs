@@ -4,3 +4,4 @@
 pub(crate) mod challenge;
 pub(crate) mod ranges;
 pub(crate) mod scrub;
+mod stripes;

@@ -6,6 +6,9 @@
 //!
 //! The scrub repairs nothing itself. A bad piece is reported with the next heartbeat and becomes a repair
 //! ticket, and backfill fetches it again.
+//!
+//! A shard can match its digest and still be wrong, so one disk of each stripe also verifies the whole stripe
+//! (`stripes.rs`). From then on the digests vouch for it, so later passes skip the segments that a pass has covered.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,11 +22,13 @@ use wmall_proto::{ChunkId, PoolId};
 use wmall_runtime::Shutdown;
 use wmall_runtime::clock::now_ms;
 use wmall_traces::Frame;
+use wmall_transport::Members;
 
-use crate::disk::{DiskStore, VerificationResult};
+use super::stripes::{scheme_if_responsible, verify_stripe};
+use crate::disk::{DiskStore, PieceLocation, PieceState, VerificationResult};
 use crate::disks::Disks;
-use crate::foreground::ForegroundLoad;
 use crate::metrics::ScrubMetrics;
+use crate::peers::PeerReader;
 
 /// Number of pieces scrubbed between saves of the cursor.
 const PIECES_PER_PAGE: usize = 256;
@@ -39,7 +44,8 @@ const CURSOR_FORMAT_VERSION: u32 = 1;
 /// Background service that scrubs all disks of the node.
 pub(crate) struct Scrubber {
     pub(crate) disks: Arc<Disks>,
-    pub(crate) load: Arc<ForegroundLoad>,
+    pub(crate) peers: PeerReader,
+    pub(crate) metadata: Arc<Members>,
     pub(crate) pass_duration: Duration,
     pub(crate) metrics: ScrubMetrics,
 }
@@ -52,6 +58,12 @@ struct ScrubCursor {
     begun_ms: u64,
     /// Pool and chunk id of the last scrubbed piece; `None` at the start of a pass.
     after: Option<(u16, ChunkId)>,
+    /// The stripes of the shards in earlier segments have been verified.
+    #[serde(default)]
+    stripes_from: u64,
+    /// The value of `stripes_from` for the next pass. `None` until this pass has begun.
+    #[serde(default)]
+    next_stripes_from: Option<u64>,
 }
 
 impl Scrubber {
@@ -97,6 +109,8 @@ impl Scrubber {
                         version: CURSOR_FORMAT_VERSION,
                         begun_ms: now_ms() + left.as_millis() as u64,
                         after: None,
+                        stripes_from: cursor.next_stripes_from.unwrap_or(0),
+                        next_stripes_from: None,
                     };
                     save_cursor(&path, &cursor);
                     left
@@ -132,6 +146,13 @@ impl Scrubber {
             pool: PoolId(pool),
             chunk,
         });
+        // A pass that an earlier release began has verified no stripes so far.
+        let first_open_segment = if after.is_none() {
+            disk.usage().end.0
+        } else {
+            0
+        };
+        cursor.next_stripes_from.get_or_insert(first_open_segment);
         let keys = disk.list_pieces(after.as_ref(), PIECES_PER_PAGE).ok()?;
 
         // Spread the pieces evenly over the target duration of the pass.
@@ -159,6 +180,9 @@ impl Scrubber {
                     self.metrics
                         .bytes
                         .inc_by(piece.map_or(0, |piece| piece.length.into()));
+                    if let Some(piece) = piece {
+                        shutdown.or(self.scrub_stripe(key, &piece, cursor)).await?;
+                    }
                 }
                 Ok(Err(_)) | Err(_) => return None,
             }
@@ -168,7 +192,7 @@ impl Scrubber {
             let took = now - begun;
             let pause = time_per_piece
                 .saturating_sub(took)
-                .max(self.load.throttle_pause(took, now));
+                .max(self.peers.load.throttle_pause(took, now));
             shutdown.or(tokio::time::sleep(pause)).await;
             if shutdown.is_requested() {
                 return Some(true);
@@ -176,6 +200,28 @@ impl Scrubber {
         }
 
         Some(keys.len() == PIECES_PER_PAGE)
+    }
+
+    /// Verifies the stripe of an intact shard if that is due. A stripe that cannot be verified stays due.
+    async fn scrub_stripe(&self, key: PoolChunk, piece: &PieceLocation, cursor: &mut ScrubCursor) {
+        let segment = piece.position.segment;
+        let Some(shard) = piece.shard.filter(|_| segment >= cursor.stripes_from) else {
+            return;
+        };
+        let Some(scheme) = scheme_if_responsible(&self.peers, key, piece.slot) else {
+            return;
+        };
+
+        let is_done = match piece.state {
+            PieceState::Live => {
+                verify_stripe(&self.peers, &self.metadata, scheme, key, shard.chunk_length).await
+            }
+            PieceState::Staged => false,
+            PieceState::Trash => true,
+        };
+        if !is_done {
+            cursor.next_stripes_from = cursor.next_stripes_from.min(Some(segment));
+        }
     }
 }
 
@@ -192,6 +238,8 @@ fn load_cursor(path: &Path) -> ScrubCursor {
         version: CURSOR_FORMAT_VERSION,
         begun_ms: now_ms(),
         after: None,
+        stripes_from: 0,
+        next_stripes_from: None,
     };
     read.filter(|cursor| cursor.version == CURSOR_FORMAT_VERSION)
         .unwrap_or(fresh)
@@ -223,6 +271,8 @@ mod tests {
             version: CURSOR_FORMAT_VERSION,
             begun_ms: 77,
             after: Some((3, ChunkId::of(b"x"))),
+            stripes_from: 4,
+            next_stripes_from: Some(9),
         };
         save_cursor(&path, &cursor);
         assert_eq!(load_cursor(&path), cursor);

@@ -10,21 +10,25 @@ use bytes::Bytes;
 use futures_util::future::{join, join_all};
 use tokio::task::JoinSet;
 use tracing::Instrument;
+use wmall_manifest::guard::extend_checksum;
 use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::rpc::batch::{MAX_DATA_BYTES, MAX_DATA_ITEMS, MAX_PIECE_BYTES, check_limit};
 use wmall_proto::rpc::{DataRequest, PutOutcome, PutRequest, Response, SlotFailure};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, NodeName, Role, RpcError};
+use wmall_runtime::flips::may_flip;
 use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress::{self, Progress};
-use wmall_transport::{Body, Endpoint, Holder, Target};
+use wmall_transport::{Body, Endpoint, Holder, Members, Target};
 
+use super::encode::{EncodedChunk, encode_shards};
 use super::{
-    PutHandler, RECEIVE_TIMEOUT, check_chunk_or_shard, check_length_and_relays, encode_shards,
-    expected_digest, fail_on_local_error, hash_mismatch_error, memory_needed,
-    needs_erasure_coding_here, piece_header_for_put, read_body, replica_set_and_scheme,
-    required_receipt_count, store_or_reuse_piece,
+    PutHandler, RECEIVE_TIMEOUT, check_chunk_or_shard, check_length_and_relays, expected_digest,
+    fail_on_local_error, hash_mismatch_error, memory_needed, needs_erasure_coding_here,
+    piece_header_for_put, read_body, replica_set_and_scheme, required_receipt_count,
+    store_or_reuse_piece,
 };
 use crate::disk::{DiskStore, NewPiece, ShardSigningMode};
+use crate::peers::examine;
 use crate::relay::{RELAY_TIMEOUT, local_write_timeout_error};
 use crate::topology_cache::TopologyView;
 
@@ -119,11 +123,15 @@ impl PutHandler {
 
         for (disk, pieces) in plan.local.into_values() {
             let reservation = reservation.clone();
+            let metadata = self.metadata.clone();
             let writing = async move {
                 let _reservation = reservation;
                 let ids: Vec<PieceId> = pieces.iter().map(|(id, _)| *id).collect();
-                let written =
-                    tokio::time::timeout(RELAY_TIMEOUT, write_pieces_to_disk(&disk, pieces)).await;
+                let written = tokio::time::timeout(
+                    RELAY_TIMEOUT,
+                    write_pieces_to_disk(&disk, &metadata, pieces),
+                )
+                .await;
                 written.unwrap_or_else(|_| fail_all_pieces(ids, &local_write_timeout_error()))
             };
             running.spawn_boxed(
@@ -156,15 +164,21 @@ impl PutHandler {
         let (row, scheme) = replica_set_and_scheme(known, request)?;
         check_chunk_or_shard(from, request, scheme)?;
         let disk = self.writable_disk_for(row, request)?;
+        let crc = extend_checksum(0, &bytes);
         if ChunkId::of(&bytes).0 != expected_digest(request) {
             return Err(hash_mismatch_error());
         }
+        may_flip("primary-batch", &bytes);
         self.charge_to_sender(holder, request, scheme)?;
 
         let encodes = needs_erasure_coding_here(request, scheme);
-        let (encoded, shards) = match encodes {
-            true => encode_shards(scheme, std::slice::from_ref(&bytes))?,
-            false => Default::default(),
+        let EncodedChunk {
+            pieces: encoded,
+            shards,
+            own_crc,
+        } = match encodes {
+            true => encode_shards(scheme, std::slice::from_ref(&bytes), crc, request.slot)?,
+            false => EncodedChunk::default(),
         };
         let piece_of = |slot: u8| match encoded.get(usize::from(slot)) {
             Some(piece) => (piece.clone(), shards.get(usize::from(slot)).copied()),
@@ -198,7 +212,7 @@ impl PutHandler {
         let (bytes, shard) = piece_of(request.slot);
         let piece = NewPiece {
             header: piece_header_for_put(request, shard),
-            crc: crc32c::crc32c(&bytes),
+            crc: if encodes { own_crc } else { crc },
             parts: vec![bytes],
             cold: !scheme.is_asked_first(&request.chunk, request.slot),
         };
@@ -224,6 +238,7 @@ impl PutHandler {
 /// already stores is passed to `write`, as in a single put.
 async fn write_pieces_to_disk(
     disk: &Arc<DiskStore>,
+    metadata: &Members,
     pieces: PiecesForDestination<NewPiece>,
 ) -> PieceResults {
     let mut write_guards = Vec::new();
@@ -256,7 +271,15 @@ async fn write_pieces_to_disk(
         )| async move {
             (
                 id,
-                store_or_reuse_piece(disk, header, (parts, crc), cold, false).await,
+                store_or_reuse_piece(
+                    disk,
+                    header,
+                    (parts, crc),
+                    cold,
+                    false,
+                    examine(metadata, header.key()),
+                )
+                .await,
             )
         },
     );

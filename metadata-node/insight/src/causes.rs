@@ -5,6 +5,7 @@ use wmall_proto::health::{MEMBER_SILENT_MS, UNREACHABLE_CALLS};
 use wmall_proto::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
 
 use crate::space_checks::{TOO_FEW_GROUPS, WEIGHTS_UNEVEN};
+use crate::stall_checks::BACKFILL_STALLED;
 
 type FindingCodes = &'static [&'static str];
 
@@ -40,7 +41,7 @@ const VALIDATOR_FINDINGS: FindingCodes = &[
 pub(crate) const POSSIBLE_CAUSES_BY_FINDING: &[(FindingCodes, FindingCodes)] = &[
     (CHUNK_FINDINGS, HARDWARE_FINDINGS),
     (CHUNK_FINDINGS, &["DELETION_HELD", "CHUNKS_LOST"]),
-    (CHUNK_FINDINGS, &["DISKS_READ_ONLY"]),
+    (CHUNK_FINDINGS, &["DISKS_READ_ONLY", BACKFILL_STALLED]),
     (&["CHUNKS_IN_DANGER"], &["CHUNKS_UNAVAILABLE"]),
     (
         &["CHUNKS_DEGRADED"],

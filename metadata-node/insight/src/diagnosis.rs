@@ -53,6 +53,7 @@ fn affected_component_names(code: &str, survey: &LeaderHealthReports) -> Vec<Str
     match code {
         "GATEWAYS_DOWN" => down.map(|gateway| gateway.name.to_string()).collect(),
         _ => (survey.work.space.subjects(code))
+            .or_else(|| survey.work.stalls.subjects(code))
             .unwrap_or_else(|| causes::affected_nodes_and_disks(code, &survey.status)),
     }
 }

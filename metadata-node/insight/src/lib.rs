@@ -6,6 +6,7 @@
 pub mod accounts;
 mod causes;
 pub mod diagnosis;
+pub mod exposure;
 pub mod inventory;
 pub mod language;
 pub mod plan;
@@ -14,6 +15,7 @@ pub mod purchase;
 mod remedies;
 pub mod scenario;
 pub mod space_checks;
+pub mod stall_checks;
 pub mod survey;
 pub mod tables;
 #[cfg(test)]

@@ -53,6 +53,8 @@ pub enum RecoveryObstacle {
     NoDestination,
     /// The disks that lack pieces are full, and no other disk can take their slots.
     DisksFull,
+    /// The disks that lack pieces cannot fetch them, and no other disk takes their slots.
+    BackfillStalled,
 }
 
 impl RecoveryObstacle {
@@ -70,12 +72,17 @@ impl RecoveryObstacle {
         Some(match has_unavailable_disk {
             _ if status.chunks.lost > 0 => Self::DataLost,
             _ if repair.halted.is_some() => Self::Halted,
-            true if status.deletion_held => Self::DeletionHeld,
             true if status.chunks.unavailable > 0 => Self::DataUnavailable,
             true if is_stuck || would_lack_nodes(survey) => Self::NoDestination,
+            false if !is_fetching && status.deletion_held => Self::DeletionHeld,
             false if is_at_rest && !is_fetching => Self::NoDestination,
             _ if (is_at_rest || repair.stuck > 0) && has_full_disk_with_missing_pieces(status) => {
                 Self::DisksFull
+            }
+            _ if !survey.work.stalls.backfill_disks.is_empty()
+                && (is_at_rest || repair.stuck > 0) =>
+            {
+                Self::BackfillStalled
             }
             _ => return None,
         })
@@ -85,10 +92,11 @@ impl RecoveryObstacle {
         match self {
             Self::DataLost => tr!("Some chunks have too few pieces left."),
             Self::Halted => tr!("Repairs are halted, because many disks failed together."),
-            Self::DeletionHeld => tr!("Nothing moves after a restore, until deletion is allowed."),
+            Self::DeletionHeld => tr!("No move ends after a restore, until deletion is allowed."),
             Self::DataUnavailable => tr!("Some chunks cannot be read until disks come back."),
             Self::NoDestination => tr!("No disk can take the missing pieces."),
             Self::DisksFull => tr!("The disks that lack pieces are full."),
+            Self::BackfillStalled => tr!("The disks that lack pieces cannot fetch them."),
         }
     }
 }

@@ -337,23 +337,6 @@ fn capacity_remedies(status: &ClusterStatus, is_full: bool) -> Vec<Remedy> {
     wait.into_iter().chain([buy]).collect()
 }
 
-/// Returns the steps that resume halted repairs. Every metadata node needs the setting, because any
-/// of them may become the leader during the repair.
-fn override_halt_remedies(status: &ClusterStatus) -> [Remedy; 2] {
-    let commands = status
-        .members
-        .iter()
-        .map(|member| format!("wmall node set {} repair.override_halt=true", member.name));
-
-    [
-        command_remedy(
-            tr!("Only if they are gone for good, rebuild their data elsewhere"),
-            Vec::from_iter(commands).join("; "),
-        ),
-        advice_remedy(tr!("Set it back to false when all chunks are stable")),
-    ]
-}
-
 /// Returns the steps that fix a root cause and its consequences. There is always at least one.
 pub(crate) fn remedies(
     survey: &LeaderHealthReports,
@@ -396,7 +379,10 @@ pub(crate) fn remedies(
     steps.extend(rebalancing);
 
     if has(&["REPAIR_HALTED"]) {
-        steps.extend(override_halt_remedies(status));
+        steps.push(command_remedy(
+            tr!("Only if they are gone for good, rebuild their data elsewhere"),
+            "wmall repair resume",
+        ));
     }
     if must_buy {
         steps.extend(capacity_remedies(status, is_full));

@@ -28,6 +28,7 @@ impl LeaderHealthReports {
             &access_health(self.is_access_held),
             &self.upkeep.findings(),
             &self.work.space.findings(),
+            &self.work.stalls.findings(),
             &self.network.findings(&STORE_NETWORK),
             chain_findings,
         ];

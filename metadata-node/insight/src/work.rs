@@ -10,6 +10,7 @@ use wmall_proto::job::JobView;
 use wmall_proto::{BucketName, ObjectName};
 
 use crate::space_checks::SpaceFacts;
+use crate::stall_checks::StallFacts;
 
 const MAX_ENDANGERED_BUCKETS: usize = 100;
 const MAX_HEIGHT_RANGES: usize = 20;
@@ -113,7 +114,7 @@ pub struct EndangeredTally(BTreeMap<Option<BucketName>, Endangered>);
 
 /// Returns the first and last block height in an object, if it is a segment or tail of a chain's
 /// archive.
-fn archived_height_range((bucket, name): &(BucketName, ObjectName)) -> Option<(u64, u64)> {
+pub fn archived_height_range((bucket, name): &(BucketName, ObjectName)) -> Option<(u64, u64)> {
     let long = bucket.as_str().trim_end_matches("-short").parse().ok()?;
     let name: ArchiveName = name.as_str().parse().ok()?;
     (is_long_bucket(&long) && matches!(name.kind, Kind::Segment | Kind::Tail))
@@ -182,4 +183,6 @@ pub struct Work {
     pub endangered: Vec<Endangered>,
     #[serde(default)]
     pub space: SpaceFacts,
+    #[serde(default)]
+    pub stalls: StallFacts,
 }

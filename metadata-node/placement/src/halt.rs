@@ -20,8 +20,13 @@ pub struct Halt {
 }
 
 /// Detects a mass failure: more than one entire zone, or more than a quarter of the disks, marked down within
-/// `together_ms`. A single node never counts, or small clusters could never repair.
-pub(crate) fn detect_mass_failure(snapshot: &Snapshot, together_ms: u64) -> Option<Halt> {
+/// `together_ms`, and not before `given_up_before_ms`. A single node never counts, or small clusters could never
+/// repair.
+pub(crate) fn detect_mass_failure(
+    snapshot: &Snapshot,
+    together_ms: u64,
+    given_up_before_ms: u64,
+) -> Option<Halt> {
     let in_use: BTreeSet<DiskId> = snapshot
         .groups
         .iter()
@@ -39,6 +44,7 @@ pub(crate) fn detect_mass_failure(snapshot: &Snapshot, together_ms: u64) -> Opti
     let mut down: Vec<(u64, DiskId)> = disks()
         .filter(|f| f.state == DiskState::Down)
         .map(|f| (f.down_since_ms.unwrap_or(snapshot.now_ms), f.candidate.disk))
+        .filter(|(since_ms, _)| *since_ms >= given_up_before_ms)
         .collect();
     down.sort_unstable();
     let of = disks().count();
@@ -104,4 +110,12 @@ pub(crate) fn is_mass_failure_suspected(snapshot: &Snapshot, together_ms: u64) -
         .collect::<BTreeSet<_>>()
         .len();
     nodes > 1 && suspect().count() * 4 > disks().count()
+}
+
+/// Returns whether the backfill of so many disks is stalled that the network is the likely cause. Replacing those
+/// disks would only stall others.
+pub(crate) fn is_mass_stall(snapshot: &Snapshot, stalled: &BTreeSet<DiskId>) -> bool {
+    let facts = stalled.iter().filter_map(|disk| snapshot.disks.get(disk));
+    let nodes = BTreeSet::from_iter(facts.map(|fact| &fact.candidate.node));
+    nodes.len() > 1 && stalled.len() * 4 > snapshot.disks.len()
 }

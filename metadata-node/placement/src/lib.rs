@@ -9,6 +9,7 @@
 mod balance;
 mod budget;
 mod capacity;
+mod conditions;
 mod drain;
 mod forecast;
 mod grading;
@@ -32,6 +33,8 @@ pub use budget::Budget;
 pub use capacity::{DiskSpace, PoolNeed, capacity};
 #[doc(hidden)]
 pub use capacity::{capacity_ignoring_node_shortage, live_bytes, to_ppm, usable_bytes};
+#[doc(hidden)]
+pub use conditions::Conditions;
 pub use drain::{DrainPreview, preview_drain};
 pub use forecast::{Space, forecast, forecast_with};
 #[doc(hidden)]

@@ -10,16 +10,18 @@
 
 mod even;
 mod hand_off;
+mod writes;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use wmall_proto::DiskId;
 use wmall_proto::chunk::PieceState;
 use wmall_proto::pg::{MAX_SOURCES, PgKey};
 
 use crate::budget::{Budget, BudgetShare, fits_in_budget};
-use crate::halt::{detect_mass_failure, is_mass_failure_suspected, is_newly_down};
+use crate::conditions::Conditions;
+use crate::halt::{detect_mass_failure, is_mass_failure_suspected, is_mass_stall, is_newly_down};
 use crate::loads::DiskLoads;
 use crate::plan::{PlannedMove, Reason, RepairPlan};
 use crate::snapshot::{DiskFact, DiskState, GroupFact, SlotFact, Snapshot};
@@ -51,36 +53,39 @@ struct NeededMove<'a> {
 /// Returns the next moves. Idempotent: once the moves are applied to the replica sets, the same cluster state
 /// yields no further moves for those slots.
 pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> RepairPlan {
-    plan_moves(snapshot, &BTreeMap::new(), policy, budget)
+    plan_moves(snapshot, &Conditions::default(), policy, budget)
 }
 
-/// Like [`plan_repairs`], and also moves slots off disks that are nearly full. `usable` has the usable
-/// capacity of each disk. Internal and unstable.
+/// Like [`plan_repairs`], and also moves the slots that keep a group from accepting writes, that a disk fails to
+/// backfill, or whose disk is nearly full. Internal and unstable.
 pub fn plan_moves(
     snapshot: &Snapshot,
-    usable: &BTreeMap<DiskId, u64>,
+    conditions: &Conditions,
     policy: &Policy,
     budget: &Budget,
 ) -> RepairPlan {
-    let halted =
-        detect_mass_failure(snapshot, policy.together_ms).filter(|_| !policy.override_halt);
-    if halted.is_some() {
-        return RepairPlan {
-            halted,
-            ..RepairPlan::default()
-        };
-    }
-
     let suspects_mass_failure =
         !policy.override_halt && is_mass_failure_suspected(snapshot, policy.together_ms);
-    let mut plan = RepairPlan::default();
+    let stalled = BTreeSet::from_iter(conditions.stalled.keys().copied());
     let mut planner = Planner {
         snapshot,
+        conditions,
         policy,
         budget,
         suspects_mass_failure,
+        replaces_stalled_disks: !is_mass_stall(snapshot, &stalled),
         loads: DiskLoads::of(snapshot, budget),
     };
+
+    let halted = detect_mass_failure(snapshot, policy.together_ms, conditions.given_up_before_ms);
+    let mut plan = RepairPlan {
+        moves: planner.restore_write_quorums(),
+        halted: halted.filter(|_| !policy.override_halt),
+        ..RepairPlan::default()
+    };
+    if plan.halted.is_some() {
+        return plan;
+    }
 
     let mut needed_moves: Vec<NeededMove<'_>> = snapshot
         .groups
@@ -91,7 +96,13 @@ pub fn plan_moves(
 
     // Move only one slot per replica set, even if several are lost. A second move would have to be planned
     // against the next version of the set.
-    let mut touched: BTreeSet<PgKey> = BTreeSet::new();
+    let mut touched: BTreeSet<PgKey> = plan.moves.iter().map(|one| one.group).collect();
+    let moved = BTreeSet::from_iter(
+        plan.moves
+            .iter()
+            .map(|one| (one.group, usize::from(one.slot))),
+    );
+    needed_moves.retain(|needed| !moved.contains(&(needed.group.key, needed.slot)));
     for needed in needed_moves {
         let reason = needed.rank.3;
         if touched.contains(&needed.group.key) {
@@ -99,7 +110,7 @@ pub fn plan_moves(
             continue;
         }
 
-        match planner.choose_destination(&needed) {
+        match planner.destination_of(&needed) {
             Destination::On(to) => {
                 touched.insert(needed.group.key);
                 plan.moves
@@ -116,7 +127,7 @@ pub fn plan_moves(
         }
     }
 
-    planner.hand_off(usable, &mut plan.moves);
+    planner.hand_off(&conditions.usable, &mut plan.moves);
 
     // Rebalance only when no other move is planned or waiting, and not right after a disk went
     // down, because its slots are about to move. There is one exception: if slots are waiting
@@ -140,16 +151,28 @@ enum Destination {
 
 struct Planner<'a> {
     snapshot: &'a Snapshot,
+    conditions: &'a Conditions,
     policy: &'a Policy,
     budget: &'a Budget,
     /// Whether so many disks are suspect that none may be replaced before its grace period ends.
     suspects_mass_failure: bool,
+    replaces_stalled_disks: bool,
     loads: DiskLoads,
 }
 
 impl<'a> Planner<'a> {
     fn disk(&self, disk: DiskId) -> Option<&'a DiskFact> {
         self.snapshot.disks.get(&disk)
+    }
+
+    /// Returns the placement groups that a disk fails to backfill, if the disk is to be replaced for that.
+    fn stalled_groups(&self, disk: DiskId) -> Option<&'a BTreeSet<PgKey>> {
+        let groups = self.conditions.stalled.get(&disk);
+        groups.filter(|_| self.replaces_stalled_disks)
+    }
+
+    fn may_receive_slots(&self, fact: &DiskFact) -> bool {
+        fact.accepts_slots() && self.stalled_groups(fact.candidate.disk).is_none()
     }
 
     /// Returns the slots of a placement group that need to move.
@@ -170,7 +193,11 @@ impl<'a> Planner<'a> {
         let reason = |slot: usize| {
             let fact = self.disk(group.slots[slot].disk);
             let state = fact.map_or(DiskState::Down, |f| f.state);
+            let stalled = self.stalled_groups(group.slots[slot].disk);
             match state {
+                DiskState::Up if stalled.is_some_and(|groups| groups.contains(&group.key)) => {
+                    Some(Reason::Lost)
+                }
                 DiskState::Down if fact.is_some_and(|f| self.awaits_more_failures(f)) => None,
                 DiskState::Down => Some(Reason::Lost),
                 // Skip the grace period if one more failure would lose data, unless the slot is still moving
@@ -243,9 +270,8 @@ impl<'a> Planner<'a> {
             .find(|&slot| !rule.allows(&without_slot(&row, slot), row[slot]))
     }
 
-    /// Chooses the destination for a slot: the least loaded disk relative to its weight, under the zone rule
-    /// whenever possible.
-    fn choose_destination(&self, needed: &NeededMove<'a>) -> Destination {
+    /// Chooses the destination for a slot, within the budget that its urgency allows.
+    fn destination_of(&self, needed: &NeededMove<'a>) -> Destination {
         let group = needed.group;
         let reason = needed.rank.3;
         let from = group.slots[needed.slot].disk;
@@ -263,24 +289,37 @@ impl<'a> Planner<'a> {
             BudgetShare::of(reason, needed.rank.1)
         };
 
+        let has_budget = |to: &DiskFact| self.has_inbound_budget(to, group.slot_bytes, part);
+        self.choose_destination(group, needed.slot, reason, has_budget)
+    }
+
+    /// Chooses the least loaded disk relative to its weight, under the zone rule whenever possible.
+    fn choose_destination(
+        &self,
+        group: &GroupFact,
+        moving: usize,
+        reason: Reason,
+        has_budget: impl Fn(&DiskFact) -> bool,
+    ) -> Destination {
+        let from = group.slots[moving].disk;
         let others: Vec<&Candidate> = (0..group.slots.len())
-            .filter(|&slot| slot != needed.slot)
+            .filter(|&slot| slot != moving)
             .filter_map(|slot| self.disk(group.slots[slot].disk).map(|f| &f.candidate))
             .collect();
         // Collect the nodes that this group's other slots are moving away from. Those nodes still
         // hold pieces of the same chunks.
         let others_sources: BTreeSet<_> = (0..group.slots.len())
-            .filter(|&slot| slot != needed.slot)
+            .filter(|&slot| slot != moving)
             .flat_map(|slot| &group.slots[slot].sources)
             .filter_map(|source| self.disk(*source).map(|f| &f.candidate.node))
             .collect();
 
         let strict = ZoneRule::new(group.slots.len(), self.snapshot.zones);
         // A slot that already has the maximum number of sources can only move back to one of them.
-        let sources = &group.slots[needed.slot].sources;
+        let sources = &group.slots[moving].sources;
         let full = sources.len() >= MAX_SOURCES;
         let is_eligible = |f: &DiskFact, rule: &ZoneRule| {
-            f.accepts_slots()
+            self.may_receive_slots(f)
                 && f.candidate.disk != from
                 && (!full || sources.contains(&f.candidate.disk))
                 && self.loads.free_bytes_for(f.candidate.disk, reason) >= group.slot_bytes
@@ -296,8 +335,7 @@ impl<'a> Planner<'a> {
             .and_then(|disk| self.disk(disk));
         if let Some(successor) = successor.filter(|f| is_eligible(f, &strict)) {
             let disk = successor.candidate.disk;
-            let can_start =
-                self.has_inbound_budget(successor, group.slot_bytes, part) && !is_source(successor);
+            let can_start = has_budget(successor) && !is_source(successor);
             return if can_start {
                 Destination::On(disk)
             } else {
@@ -316,12 +354,11 @@ impl<'a> Planner<'a> {
         for rule in &rules[..tries] {
             let fits = |f: &&DiskFact| is_eligible(f, rule) && !is_source(f);
             let fitting: Vec<&DiskFact> = self.snapshot.disks.values().filter(fits).collect();
-            let has_budget = |f: &&&DiskFact| self.has_inbound_budget(f, group.slot_bytes, part);
 
             // Prefer a disk below its fair share, where the slot can stay. Consider only disks with budget
             // left, so that the slot never waits for a disk that may be stalled.
             let has_fair_share = |f: &DiskFact| !self.loads.is_below_share(group.key.0, f);
-            let best = fitting.iter().filter(has_budget).min_by(|a, b| {
+            let best = fitting.iter().filter(|f| has_budget(f)).min_by(|a, b| {
                 has_fair_share(a)
                     .cmp(&has_fair_share(b))
                     .then_with(|| self.loads.compare_load(group.key, a, b))

@@ -11,6 +11,7 @@ use std::time::Instant;
 use wmall_insight::accounts::{ByteAccount, DiskSpaceFigures};
 use wmall_insight::inventory::{Inventory, PoolFacts, UsageHistoryWithGrowth};
 use wmall_insight::space_checks::NearQuota;
+use wmall_insight::stall_checks::{StallFacts, StalledTcpPath};
 use wmall_insight::survey::LeaderHealthReports;
 use wmall_insight::usage::{BucketUsage, Parts, Usage};
 use wmall_insight::work::{Activity, Endangered, EndangeredTally, Work};
@@ -78,6 +79,15 @@ impl InsightSource {
             }
             InsightQuery::Plan(scenario) => {
                 serde_json::to_string(&self.compute_capacity_plan(scenario, may_see_buckets(role))?)
+            }
+            InsightQuery::Endangered(grade, cursor) => {
+                let silent = self.status.unavailable_disks(Instant::now());
+                let page = self
+                    .status
+                    .state
+                    .endangered_objects(&silent, *grade, cursor);
+                let (objects, next) = page.map_err(RpcError::internal)?;
+                serde_json::to_string(&(objects, next.map(|cursor| cursor.0)))
             }
             InsightQuery::History => {
                 // Limit the number of buckets, because history records that list every bucket would
@@ -155,6 +165,22 @@ impl InsightSource {
         all
     }
 
+    fn stall_facts(&self, topology: &Topology) -> StallFacts {
+        let reports = &self.status.liveness.stalls;
+        let disks = reports.stalled_disks();
+        let disks = disks.iter().filter_map(|id| topology.disks.get(id));
+        let paths = reports.stalled_tcp_paths().into_iter();
+
+        StallFacts {
+            backfill_disks: disks
+                .map(|disk| format!("{}/{}", disk.node, disk.name))
+                .collect(),
+            tcp_paths: paths
+                .map(|(to, from)| StalledTcpPath { to, from })
+                .collect(),
+        }
+    }
+
     fn work_in_progress(
         &self,
         role: Role,
@@ -176,6 +202,7 @@ impl InsightSource {
             ),
             activity: self.recent_activity(),
             space: self.space_facts(may_see_buckets(role)),
+            stalls: self.stall_facts(&topology),
             missing_bytes: self.missing_bytes(margins),
             repair_delay_ms: Some(self.repair_delay_ms),
             ..Work::default()

@@ -75,7 +75,8 @@ pub(crate) fn is_recorded_down(topology: &Topology, node: &NodeName) -> bool {
 /// The leader's table of data node heartbeats.
 pub struct Liveness {
     suspect_after: Duration,
-    down_after: Duration,
+    pub(super) down_after: Duration,
+    pub(crate) stalls: super::stalls::StallReports,
     memory: Mutex<LivenessState>,
 }
 
@@ -85,6 +86,7 @@ impl Liveness {
         Self {
             suspect_after,
             down_after,
+            stalls: super::stalls::StallReports::new(down_after),
             memory: Mutex::default(),
         }
     }

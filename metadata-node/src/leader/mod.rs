@@ -7,6 +7,7 @@ mod activity;
 mod challenge;
 mod clock;
 mod collector;
+mod examiner;
 mod gateways;
 mod headroom;
 mod healer;
@@ -21,6 +22,7 @@ mod read_index;
 pub(crate) mod reencode;
 mod repair;
 mod space;
+mod stalls;
 mod volumes;
 mod writes;
 
@@ -29,6 +31,7 @@ pub(crate) use challenge::{Challenger, register_outcome_counter as challenge_out
 pub(crate) use clock::{ClockSkewReport, ClusterClock};
 pub(crate) use collector::random_feed_epoch;
 pub use collector::{GarbageCollector, GracePeriods};
+pub(crate) use examiner::Examiner;
 pub(crate) use gateways::GatewayReports;
 pub(crate) use links::LinkMonitor;
 pub use liveness::Liveness;

@@ -207,6 +207,7 @@ impl Reencoder {
             if let Some(rate) = due.to.bytes_per_second {
                 pace.wait_to_send_bytes(bytes.len(), rate).await;
             }
+            wmall_runtime::flips::may_flip("move", &bytes);
             writer.write(&bytes).await?;
         }
 

@@ -13,7 +13,8 @@ use std::time::{Duration, Instant};
 
 use tracing::Instrument;
 use wmall_placement::{
-    Budget, Candidate, DiskFact, DiskState, Policy, RepairPlan, Snapshot, plan_moves,
+    Budget, Candidate, Conditions, DiskFact, DiskState, Policy, Reason, RepairPlan, Snapshot,
+    plan_moves,
 };
 use wmall_proto::capacity::{CapacityLevel, CapacityReport, UsageSample};
 use wmall_proto::status::NodeState;
@@ -24,6 +25,7 @@ use wmall_state::{PendingMoveEvents, State, clean_groups, slots_and_sources};
 use wmall_traces::Frame;
 
 use super::space::{occupied_bytes, usable_bytes};
+use super::writes::groups_without_write_quorum;
 use super::{ClusterClock, ClusterSpace, Liveness, Proposer};
 use crate::types::Raft;
 
@@ -152,9 +154,13 @@ impl Repairer {
             let counters = this.state.counters().1;
             let space = ClusterSpace::capture(&topology, &counters, &this.liveness, Instant::now());
 
-            let sizes = space.disks.iter().map(|disk| disk.usable_bytes());
-            let usable = space.ids.iter().copied().zip(sizes).collect();
-            let plan = plan_moves(&snapshot, &usable, &rules.policy, &rules.budget);
+            let conditions = this.planning_conditions(&topology, &snapshot, &space, &rules.policy);
+            let mut plan = plan_moves(&snapshot, &conditions, &rules.policy, &rules.budget);
+            // After a restore the recorded locations of pieces may be wrong, so no move ends until deletion is
+            // allowed. A move off a lost disk is useful even so, because it adds a copy.
+            if counters.deletion_held {
+                plan.moves.retain(|one| one.reason == Reason::Lost);
+            }
 
             let report = space.report();
             this.record_capacity_level(&report);
@@ -216,10 +222,8 @@ impl Repairer {
             proposer.propose(None, conditions).await?;
         }
 
-        // Start no moves until this leader knows which nodes are up. Also start none while deletion
-        // is on hold after a metadata restore, because the recorded locations of pieces may be
-        // wrong.
-        if plan.moves.is_empty() || !settled || self.state.counters().1.deletion_held {
+        // Start no moves until this leader knows which nodes are up.
+        if plan.moves.is_empty() || !settled {
             return Ok(!plan.waiting.is_empty() && previous_version != topology.version);
         }
 
@@ -234,6 +238,36 @@ impl Repairer {
             .propose(None, Command::MoveSlots(moves))
             .await
             .map(|_| true)
+    }
+
+    fn planning_conditions(
+        &self,
+        topology: &Topology,
+        snapshot: &Snapshot,
+        space: &ClusterSpace,
+        policy: &Policy,
+    ) -> Conditions {
+        let sizes = space.disks.iter().map(|disk| disk.usable_bytes());
+        let not_down = snapshot
+            .disks
+            .iter()
+            .filter(|(_, fact)| fact.state != DiskState::Down);
+        let not_down = not_down.map(|(disk, _)| *disk).collect();
+        let stalled = self.liveness.stalls.stalled_disks().into_iter();
+
+        // A decision also covers the disks that were already silent, and are marked down only later. An unreadable
+        // state database stops the process, so that error can be ignored.
+        let decided_ms = self.state.repair_decided_ms(snapshot.now_ms).ok().flatten();
+        let marking_ms = self.liveness.down_after.as_millis() as u64 + policy.together_ms;
+
+        Conditions {
+            usable: space.ids.iter().copied().zip(sizes).collect(),
+            unwritable: groups_without_write_quorum(topology, &not_down),
+            given_up_before_ms: decided_ms.map_or(0, |ms| ms.saturating_add(marking_ms)),
+            stalled: stalled
+                .map(|disk| (disk, self.state.groups_to_backfill(disk)))
+                .collect(),
+        }
     }
 
     /// Returns the disks that were last reported as failed but whose contents the cluster map still trusts.

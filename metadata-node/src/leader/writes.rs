@@ -1,34 +1,57 @@
 //! Determines which placement groups cannot accept new chunks, from their replica sets and the set of
 //! writable disks. This is a pure computation that makes no test writes.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use wmall_proto::durability::Promised;
+use wmall_proto::pg::PgKey;
 use wmall_proto::rpc::Ack;
 use wmall_proto::status::RefusingPool;
 use wmall_proto::topology::{PoolTable, Topology};
-use wmall_proto::{DiskId, PgRow};
+use wmall_proto::{DiskId, PgId};
 
-/// Returns the pools that would reject some puts if only the `writable` disks accepted writes. A
-/// placement group rejects puts when those disks cannot supply the receipts for a write quorum
-/// (`proto/src/durability.rs`).
+/// Returns the placement groups of a pool that would reject puts if only the `writable` disks accepted writes:
+/// those disks cannot supply the receipts for a write quorum (`proto/src/durability.rs`).
+fn rejecting_groups(
+    topology: &Topology,
+    table: &PoolTable,
+    writable: &HashSet<DiskId>,
+) -> Vec<PgKey> {
+    let takes_writes = |disk: &DiskId| writable.contains(disk);
+    let rule = (table.pool.scheme, Ack::Quorum);
+
+    let mut groups = Vec::new();
+    // Usually every disk of a replica set is writable, and nothing has to be counted.
+    for (number, row) in (0..)
+        .zip(&table.rows)
+        .filter(|(_, row)| !row.slots.iter().all(takes_writes))
+    {
+        let taking = row.slots.iter().copied().filter(takes_writes);
+        if !Promised::count(topology, row, rule, taking).is_enough() {
+            groups.push((table.pool.id, PgId(number)));
+        }
+    }
+    groups
+}
+
+/// Returns the placement groups of all pools that would reject puts if only the `writable` disks accepted writes.
+pub(super) fn groups_without_write_quorum(
+    topology: &Topology,
+    writable: &HashSet<DiskId>,
+) -> BTreeSet<PgKey> {
+    let tables = topology.pools.values();
+    tables
+        .flat_map(|table| rejecting_groups(topology, table, writable))
+        .collect()
+}
+
+/// Returns the pools that have such groups.
 pub(crate) fn pools_without_write_quorum(
     topology: &Topology,
     writable: &HashSet<DiskId>,
 ) -> Vec<RefusingPool> {
-    let takes_writes = |disk: &DiskId| writable.contains(disk);
     let of_pool = |table: &PoolTable| {
-        let rule = (table.pool.scheme, Ack::Quorum);
-        let refuses = |row: &&PgRow| {
-            // Fast path: usually every disk of the replica set is writable.
-            if row.slots.iter().all(takes_writes) {
-                return false;
-            }
-            let taking = row.slots.iter().copied().filter(takes_writes);
-            !Promised::count(topology, row, rule, taking).is_enough()
-        };
-
-        let refusing = table.rows.iter().filter(refuses).count() as u64;
+        let refusing = rejecting_groups(topology, table, writable).len() as u64;
         let pool = table.pool.name.clone();
         let groups = table.rows.len() as u64;
         (refusing > 0).then_some(RefusingPool {
@@ -45,10 +68,7 @@ pub(crate) fn count_groups_without_write_quorum(
     topology: &Topology,
     writable: &HashSet<DiskId>,
 ) -> u64 {
-    pools_without_write_quorum(topology, writable)
-        .iter()
-        .map(|pool| pool.refusing)
-        .sum()
+    groups_without_write_quorum(topology, writable).len() as u64
 }
 
 #[cfg(test)]
@@ -56,7 +76,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeMap;
     use wmall_proto::topology::{DiskInfo, NodeInfo};
-    use wmall_proto::{Incarnation, Pool, PoolId};
+    use wmall_proto::{Incarnation, PgRow, Pool, PoolId};
 
     /// Builds a cluster map with six single-disk nodes, two per zone.
     fn six_node_topology(scheme: &str, rows: &[&[u32]]) -> Topology {

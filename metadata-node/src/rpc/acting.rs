@@ -185,6 +185,7 @@ impl Service {
                 query: Query::Grant { .. }
                     | Query::File { first: 1.., .. }
                     | Query::Chunk(_)
+                    | Query::Examine(_)
                     | Query::Document(_, Document::Cors),
                 ..
             }

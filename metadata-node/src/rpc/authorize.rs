@@ -126,6 +126,9 @@ fn permission_for_request(request: &MetadataRequest) -> RequiredPermission<'_> {
         | MetadataRequest::ListMissing { .. }
         | MetadataRequest::CheckCommitted { .. }
         | MetadataRequest::ReportBad { .. }
+        | MetadataRequest::Examine(_)
+        | MetadataRequest::ReportStalls(_)
+        | MetadataRequest::TcpStalled(_)
         | MetadataRequest::ReportLoss { .. }
         | MetadataRequest::CheckRange(_)
         | MetadataRequest::OpenDashboard
@@ -139,7 +142,9 @@ fn permission_for_query(query: &Query) -> RequiredPermission<'_> {
         Query::File { .. } | Query::Chunk(_) | Query::Grades(GradesOf::File { .. }) => {
             RequiredPermission::Some(Access::Read)
         }
-        Query::Grant { .. } | Query::Salvage { .. } => RequiredPermission::Some(Access::Read),
+        Query::Grant { .. } | Query::Salvage { .. } | Query::Examine(_) => {
+            RequiredPermission::Some(Access::Read)
+        }
         Query::Known { .. } => RequiredPermission::Some(Access::Write),
         Query::Drain(_)
         | Query::Jobs
@@ -177,6 +182,7 @@ fn permission_for_query(query: &Query) -> RequiredPermission<'_> {
         Query::DryRun(_)
         | Query::MovePlan(..)
         | Query::ImportedKeys(_)
+        | Query::Insight(InsightQuery::Endangered(..))
         | Query::RemovedFiles(_) => RequiredPermission::Operator,
         Query::Object { bucket, .. }
         | Query::Objects { bucket, .. }

@@ -206,6 +206,7 @@ impl Service {
                     .answer_insight_query(caller.peer.role, query.clone())
                     .await;
             }
+            (Query::Examine(chunk), _) => return self.examine_chunk(&caller.peer, *chunk).await,
             (Query::Upkeep, _) => return self.list_moves_and_mirrors(caller).await,
             (Query::Known { .. }, _) if !self.may_reuse_chunks(caller)? => {
                 return Ok(Response::Read(QueryReply::Known(false)));

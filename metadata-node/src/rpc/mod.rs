@@ -7,6 +7,7 @@ mod authorize;
 mod batch;
 mod caller;
 mod commit;
+mod damage;
 mod forward;
 mod grants;
 mod limits;
@@ -44,7 +45,9 @@ use self::refusals::DenialAuditRateLimiter;
 use crate::dashboard::Dashboard;
 use crate::insight::InsightSource;
 use crate::join::Enrollment;
-use crate::leader::{ClusterClock, Liveness, Proposer, ReadIndex, Repairer, not_leader_error};
+use crate::leader::{
+    ClusterClock, Examiner, Liveness, Proposer, ReadIndex, Repairer, not_leader_error,
+};
 use crate::raft;
 use crate::status::StatusSource;
 use crate::types::Raft;
@@ -68,6 +71,7 @@ pub struct Service {
     pub(crate) reads: ReadIndex,
     pub(crate) liveness: Arc<Liveness>,
     pub(crate) repairer: Repairer,
+    pub(crate) examiner: Examiner,
     pub(crate) status: StatusSource,
     pub(crate) insight: InsightSource,
     pub(crate) calls: CallMetrics,
@@ -247,7 +251,9 @@ impl Service {
                 .require_leader()
                 .map(|()| Response::Network(self.status.links.latest_measurement())),
             MetadataRequest::Probe(nodes) => Ok(Response::Probed(self.endpoint.probe(nodes).await)),
-            MetadataRequest::Activity | MetadataRequest::ChangeDisk(_) => Err(RpcError::new(
+            MetadataRequest::Activity
+            | MetadataRequest::ChangeDisk(_)
+            | MetadataRequest::TcpStalled(_) => Err(RpcError::new(
                 ErrorCode::BadRequest,
                 "this request must be sent to a data node",
             )),
@@ -355,6 +361,8 @@ impl Service {
                 self.report_bad_pieces(peer.actor(), disk, chunks, doubted)
                     .await
             }
+            MetadataRequest::Examine(chunk) => self.examine_chunk(peer, chunk).await,
+            MetadataRequest::ReportStalls(report) => self.record_stalls(peer, report),
             MetadataRequest::CheckRange(claim) => {
                 self.check_disk_owner(peer, claim.disk)?;
                 self.check_range_fingerprint(claim).await

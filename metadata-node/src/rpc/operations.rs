@@ -23,7 +23,7 @@ use wmall_state::slots_and_sources;
 
 use crate::leader::random_feed_epoch;
 use wmall_placement::weights::fitted_weights;
-use wmall_proto::release::SIZED_WEIGHTS_LEVEL;
+use wmall_proto::release::{DAMAGE_LEVEL, SIZED_WEIGHTS_LEVEL};
 
 use crate::leader::ClusterSpace;
 use crate::rpc::Service;
@@ -96,12 +96,24 @@ impl Service {
                 what: place.to_string(),
                 disk: resolve_single_disk(&topology, &place)?,
             },
+            Operation::AcceptLoss { target, force } => {
+                self.plan_accepting_loss(target, force).await?
+            }
+            Operation::ResumeRepairs(for_ms) => self.plan_resuming_repairs(for_ms)?,
             Operation::RaiseFeatureLevel(level) => {
                 self.check_members_support_level(level)?;
                 Operate::RaiseFeatureLevel(level)
             }
         };
         Ok(operate)
+    }
+
+    fn plan_resuming_repairs(&self, for_ms: Option<u64>) -> Result<Operate, RpcError> {
+        let supported = self.state.require_level(DAMAGE_LEVEL, "resuming repairs");
+        supported.map_err(|error| {
+            error.hint("until then, run `wmall node set NODE repair.override_halt=true` for each metadata node")
+        })?;
+        end_time_ms(self.clock.now_ms(), for_ms).map(Operate::ResumeRepairs)
     }
 
     /// Builds the command that sets weights in proportion to the disks' present capacities.

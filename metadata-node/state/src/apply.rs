@@ -277,6 +277,11 @@ impl<'a> Context<'a> {
             Command::RecordLoad(series, at_ms, json) => {
                 self.append_load_record(series, at_ms, &json)
             }
+            Command::RecordDamage {
+                chunk,
+                wrong_digests,
+                disks,
+            } => self.record_damage(chunk, &wrong_digests, &disks),
             Command::ExpireLeases(fence_ms) => self.expire_leases(fence_ms),
             Command::CloseTickets {
                 disk,

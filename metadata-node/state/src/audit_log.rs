@@ -97,6 +97,14 @@ fn format_operation(operate: &Operate) -> Option<String> {
         Operate::Release { what, .. } => format!("disk release {what}"),
         Operate::RaiseFeatureLevel(level) => format!("upgrade finalize {level}"),
         Operate::FitWeights(weights) => format!("layout fit ({} disks)", weights.len()),
+        Operate::AcceptLoss {
+            target, is_certain, ..
+        } => {
+            let flag = if *is_certain { "" } else { " --force" };
+            format!("lost accept {:?}{flag}", target.to_string())
+        }
+        Operate::ResumeRepairs(Some(_)) => "repair resume".into(),
+        Operate::ResumeRepairs(None) => "repair resume --end".into(),
         Operate::EndJobs(_) => return None,
     })
 }

@@ -264,6 +264,17 @@ pub enum Operate {
     /// Sets the weights that the leader has computed from the disks' capacities. Internal and unstable.
     #[doc(hidden)]
     FitWeights(Vec<(DiskId, u32)>),
+    /// Deletes whatever keeps one of `files` under `target`. Internal and unstable.
+    #[doc(hidden)]
+    AcceptLoss {
+        target: wmall_proto::damage::LossTarget,
+        files: Vec<wmall_proto::FileId>,
+        /// Whether every disk has responded, so that no lock can protect anything.
+        is_certain: bool,
+    },
+    /// Lets repairs go on until this time despite the present mass failure. Internal and unstable.
+    #[doc(hidden)]
+    ResumeRepairs(Option<u64>),
 }
 
 /// A mutation of the replicated state.
@@ -535,6 +546,15 @@ pub enum Command {
     /// Adds a record, with its time and as JSON, to a history of the load. Internal and unstable.
     #[doc(hidden)]
     RecordLoad(wmall_proto::insight::LoadSeries, u64, String),
+    /// Records the damage that the leader has found by reading a chunk. Internal and unstable.
+    #[doc(hidden)]
+    RecordDamage {
+        chunk: wmall_proto::feed::PoolChunk,
+        /// The slots whose committed digests are wrong, with those digests.
+        wrong_digests: Vec<(u8, PieceDigest)>,
+        /// The disks that lack their right pieces.
+        disks: Vec<DiskId>,
+    },
 }
 
 /// The object, version or upload under a name that a lifecycle rule acts on.
@@ -625,6 +645,7 @@ impl Command {
             | Self::ChangeLease(..)
             | Self::ExpireLeases(_)
             | Self::RecordLoad(..)
+            | Self::RecordDamage { .. }
             | Self::CloseTickets { .. }
             // Adding a disk or a metadata node may be the way to get more space.
             | Self::CreateToken(_)

@@ -192,6 +192,8 @@ pub(crate) fn load_record_key(series: LoadSeries, at_ms: u64) -> Vec<u8> {
     [&load_series_prefix(series)[..], &at_ms.to_be_bytes()].concat()
 }
 
+/// Key of an operator's decision to repair after a mass failure: when it was made, and when it expires.
+pub(crate) const REPAIR_DECISION_KEY: &[u8] = b"Eq";
 /// Key whose presence suspends access keys and public buckets.
 pub(crate) const ACCESS_SUSPENDED_KEY: &[u8] = b"Ea";
 /// Key of the log index at which a rebuild added the files that it found.
@@ -295,8 +297,10 @@ pub(crate) fn multipart_listing_key(made_at: u64, name: &ObjectName, id: &Upload
     .concat()
 }
 
+pub(crate) const MULTIPART_PARTS_PREFIX: &[u8] = b"P";
+
 pub(crate) fn multipart_parts_prefix(id: &UploadId) -> Vec<u8> {
-    build_key(b'P', &[&id.0])
+    [MULTIPART_PARTS_PREFIX, &id.0].concat()
 }
 
 pub(crate) fn multipart_part_key(id: &UploadId, number: u32) -> Vec<u8> {

@@ -23,6 +23,7 @@ mod history;
 mod keys;
 mod leases;
 mod lists;
+mod name_files;
 #[doc(hidden)]
 pub mod origins;
 mod position;

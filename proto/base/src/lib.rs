@@ -7,6 +7,8 @@
 
 pub mod clock;
 pub mod config;
+#[doc(hidden)]
+pub mod flips;
 pub mod human;
 pub mod key_material;
 pub mod out_file;

@@ -66,6 +66,12 @@ impl Chunker {
         (&mut self.buffer).limit(missing)
     }
 
+    /// Returns the bytes of the current chunk. Internal and unstable.
+    #[doc(hidden)]
+    pub fn buffered(&self) -> &[u8] {
+        &self.buffer
+    }
+
     /// Takes the current chunk if it is full.
     pub fn take_full(&mut self) -> Option<Bytes> {
         (self.buffer.len() == self.chunk_size).then(|| self.take_buffered_chunk())

@@ -12,6 +12,8 @@ mod chunker;
 mod erasure;
 mod error;
 mod file_id;
+#[doc(hidden)]
+pub mod guard;
 mod manifest;
 mod merkle;
 mod outline;

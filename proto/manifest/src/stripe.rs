@@ -12,6 +12,7 @@ use wmall_proto::{ChunkId, Scheme};
 use crate::buffer_pool;
 use crate::erasure::{ErasureCode, fastest_erasure_code};
 use crate::error::StripeError;
+use crate::part_hasher::PartHasher;
 
 /// Encoder and decoder for the chunks of one Reed-Solomon scheme.
 pub struct Stripe {
@@ -84,6 +85,41 @@ impl Stripe {
         folded
             .get(..self.data)
             .is_some_and(|data| self.cut(data).is_ok_and(|again| again == folded))
+    }
+
+    /// Returns the right shard and digest for each slot, if `pieces` yield `chunk` although one of them may be wrong.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn right_shards(
+        &self,
+        pieces: &[Option<Vec<u8>>],
+        chunk: ChunkId,
+        length: u32,
+    ) -> Option<Vec<(Bytes, PieceDigest)>> {
+        let parts = self.join_verified(pieces, chunk, length)?;
+
+        // Check the result after its digests are taken, and encode again if a bit has flipped meanwhile.
+        (0..2).find_map(|_| {
+            let hashed = self.cut_and_hash(&parts).ok()?;
+            let shards = Vec::from_iter(hashed.iter().map(|(shard, _)| shard.clone()));
+            self.is_encoding_of(&shards, chunk, length)
+                .then_some(hashed)
+        })
+    }
+
+    /// Returns whether `shards`, one for each slot, are the encoding of `chunk`.
+    fn is_encoding_of(&self, shards: &[Bytes], chunk: ChunkId, length: u32) -> bool {
+        let mut left = length as usize;
+        let mut hasher = PartHasher::default();
+        for shard in shards.iter().take(self.data) {
+            let (content, padding) = shard.split_at(left.min(shard.len()));
+            if padding.iter().any(|byte| *byte != 0) {
+                return false;
+            }
+            hasher.update(content);
+            left -= content.len();
+        }
+        hasher.finish() == chunk.0 && self.parity_matches(shards)
     }
 
     /// Decodes a chunk of `length` bytes from its shards, which are indexed by slot. Any shards

@@ -34,6 +34,8 @@ pub use folder::{FolderError, FolderLock};
 pub use ops::{Ops, OpsConfig, Readiness};
 pub use shutdown::{Running, Shutdown};
 pub use timed_disk::TimedDisk;
+#[doc(hidden)]
+pub use wmall_base::flips;
 pub use wmall_base::{
     ConfigError, OutFile, ScratchFolder, clock, config, human, key_material, out_file, random, text,
 };

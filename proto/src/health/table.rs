@@ -31,7 +31,8 @@ pub const TABLE: &[Promise] = &[
         known_by: "too few pieces of a chunk remain, counting repair tickets, dirty placement groups and missing \
              disks",
         advice: "bring back any missing disks and do not wipe them; otherwise run \
-                 `wmall mirror COPY BUCKET --repair`, or upload the affected files again",
+                 `wmall mirror COPY BUCKET --repair`, or upload the affected files again; `wmall lost ls` lists \
+                 them, and `wmall lost accept` gives one up",
         broken: |s| {
             (s.chunks.lost > 0).then(|| {
                 format!(
@@ -242,8 +243,7 @@ pub const TABLE: &[Promise] = &[
         severity: Severity::Error,
         promise: "Lost pieces are being rebuilt",
         known_by: "more than a quarter of the disks, or more than one zone, became unresponsive at the same time",
-        advice: "fix the network or start the nodes; if they are gone for good, set `override_halt` under \
-             `[repair]`",
+        advice: "fix the network or start the nodes; if they are gone for good, run `wmall repair resume`",
         broken: |s| s.repair.halted.clone(),
     },
     Promise {

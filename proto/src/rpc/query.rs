@@ -263,6 +263,9 @@ pub enum Query {
     /// Fails with `QuotaExceeded` if the upload could not commit. Internal and unstable.
     #[doc(hidden)]
     Quota(crate::sizing::QuotaCheck),
+    /// Has the leader read the pieces of a chunk, and record the damage that it finds. Internal and unstable.
+    #[doc(hidden)]
+    Examine(crate::feed::PoolChunk),
 }
 
 /// Response to a [`Query`].
@@ -416,4 +419,7 @@ pub enum QueryReply {
     /// and unstable.
     #[doc(hidden)]
     Quota(u64),
+    /// Response to `Query::Examine`. Internal and unstable.
+    #[doc(hidden)]
+    Verdict(crate::damage::Verdict),
 }

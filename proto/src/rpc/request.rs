@@ -256,6 +256,16 @@ pub enum MetadataRequest {
         Option<BucketName>,
         crate::lease::LeaseChange,
     ),
+    /// Like `Query::Examine`. Sent by data nodes. Internal and unstable.
+    #[doc(hidden)]
+    Examine(PoolChunk),
+    /// Tells the leader which transfers of a data node do not advance. Internal and unstable.
+    #[doc(hidden)]
+    ReportStalls(crate::damage::StallReport),
+    /// Tells a data node that the caller's TCP connections to it stall, and that the caller avoids them for this
+    /// many milliseconds. Internal and unstable.
+    #[doc(hidden)]
+    TcpStalled(u64),
 }
 
 /// Requests to data nodes. Data nodes also serve [`MetadataRequest::GetTopology`],
@@ -317,7 +327,7 @@ impl MetadataRequest {
     pub fn kind(&self) -> CallKind {
         match self {
             Self::Raft(_) => CallKind::Raft,
-            Self::GetTopology { .. } => CallKind::GetTopology,
+            Self::GetTopology { .. } | Self::TcpStalled(_) => CallKind::GetTopology,
             Self::Read { .. } => CallKind::Read,
             Self::Status => CallKind::Status,
             Self::Commit { .. } | Self::ChangeLease(..) => CallKind::Commit,
@@ -334,7 +344,9 @@ impl MetadataRequest {
             Self::CloseTickets { .. } => CallKind::CloseTickets,
             Self::ListMissing { .. } => CallKind::ListMissing,
             Self::CheckCommitted { .. } | Self::OpenLeases => CallKind::CheckCommitted,
-            Self::ReportBad { .. } => CallKind::ReportBad,
+            Self::ReportBad { .. } | Self::Examine(_) | Self::ReportStalls(_) => {
+                CallKind::ReportBad
+            }
             Self::ReportLoss { .. } => CallKind::ReportLoss,
             Self::CheckRange(_) => CallKind::CheckRange,
             Self::OpenDashboard => CallKind::OpenDashboard,

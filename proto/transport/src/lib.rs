@@ -46,6 +46,7 @@ mod stream;
 mod target;
 mod tcp_framing;
 mod tcp_pool;
+mod tcp_stalls;
 #[cfg(test)]
 mod testing;
 mod tls;
@@ -69,5 +70,7 @@ pub use replier::Replier;
 pub use room::{Reservation, Room};
 pub use serve::{Handler, Incoming, admit};
 pub use sockets::Sockets;
+#[doc(hidden)]
+pub use stream::transferred_bytes;
 pub use target::Target;
 pub use tuning::tune_path;

@@ -1,9 +1,20 @@
 //! The two directions of a call, over QUIC or TCP.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use bytes::Bytes;
 use quinn::{ConnectionError, ReadError, WriteError};
 
 use crate::tcp_framing::{FrameReceiver, FrameSender, TcpClosed};
+
+static QUIC_BYTES: AtomicU64 = AtomicU64::new(0);
+static TCP_BYTES: AtomicU64 = AtomicU64::new(0);
+
+/// Returns the bytes of calls that this process has sent and received over each transport. Internal and unstable.
+pub fn transferred_bytes() -> [(&'static str, u64); 2] {
+    [("quic", &QUIC_BYTES), ("tcp", &TCP_BYTES)]
+        .map(|(name, bytes)| (name, bytes.load(Ordering::Relaxed)))
+}
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StreamError {
@@ -37,13 +48,18 @@ impl SendStream {
     /// Sends a prefix of `bytes`, advances `bytes` past it, and returns the number of bytes sent.
     /// Cancel-safe.
     pub(crate) async fn write_some(&mut self, bytes: &mut Bytes) -> Result<usize, StreamError> {
-        match self {
-            Self::Quic(stream) => Ok(stream
-                .write_chunks(std::slice::from_mut(bytes))
-                .await?
-                .bytes),
-            Self::Tcp(stream) => Ok(stream.write_some(bytes).await?),
-        }
+        let (sent, counter) = match self {
+            Self::Quic(stream) => (
+                stream
+                    .write_chunks(std::slice::from_mut(bytes))
+                    .await?
+                    .bytes,
+                &QUIC_BYTES,
+            ),
+            Self::Tcp(stream) => (stream.write_some(bytes).await?, &TCP_BYTES),
+        };
+        counter.fetch_add(sent as u64, Ordering::Relaxed);
+        Ok(sent)
     }
 
     pub(crate) async fn write_all(&mut self, mut bytes: Bytes) -> Result<(), StreamError> {
@@ -86,13 +102,21 @@ pub(crate) enum RecvStream {
 impl RecvStream {
     /// Returns up to `max_bytes` bytes, or `None` at the end. Cancel-safe.
     pub(crate) async fn read(&mut self, max_bytes: usize) -> Result<Option<Bytes>, StreamError> {
-        match self {
-            Self::Quic(stream) => Ok(stream
-                .read_chunk(max_bytes, true)
-                .await?
-                .map(|chunk| chunk.bytes)),
-            Self::Tcp(stream) => Ok(stream.read(max_bytes).await?),
-        }
+        let (part, counter) = match self {
+            Self::Quic(stream) => (
+                stream
+                    .read_chunk(max_bytes, true)
+                    .await?
+                    .map(|chunk| chunk.bytes),
+                &QUIC_BYTES,
+            ),
+            Self::Tcp(stream) => (stream.read(max_bytes).await?, &TCP_BYTES),
+        };
+        counter.fetch_add(
+            part.as_ref().map_or(0, Bytes::len) as u64,
+            Ordering::Relaxed,
+        );
+        Ok(part)
     }
 
     /// Like [`Self::read`], but the end of the stream is an error.

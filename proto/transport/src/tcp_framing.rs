@@ -2,8 +2,12 @@
 //!
 //! Each direction of a call has the bytes that a QUIC stream would have, cut into frames. An empty frame ends the
 //! direction, and closing the connection resets the call.
+//!
+//! If both greetings ask for it, the server also sends pings during a call, except while it waits in vain for the
+//! request's bytes. Silence therefore means that the path has stalled, and not that the server is slow.
 
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -22,6 +26,11 @@ const READ_BUFFER_BYTES: usize = 128 << 10;
 const GREETING_BYTES: usize = 12 << 10;
 /// Timeout for the handshake and the greeting together.
 pub(crate) const SETUP_TIMEOUT: Duration = Duration::from_secs(3);
+/// The first byte of a greeting that asks for pings or promises them. Release 0.4.0 sends zeros.
+const GREETING_WITH_PINGS: u8 = 1;
+/// The length prefix of a ping, which has no bytes.
+const PING_PREFIX: u32 = u32::MAX;
+pub(crate) const PING_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) type TcpConnection = TlsStream<BufReader<TcpStream>>;
 
@@ -31,15 +40,48 @@ pub(crate) fn prepare_socket(socket: TcpStream) -> io::Result<BufReader<TcpStrea
 }
 
 pub(crate) async fn send_greeting(connection: &mut TcpConnection) -> io::Result<()> {
-    connection.write_all(&[0; GREETING_BYTES]).await?;
+    connection
+        .write_all(&[GREETING_WITH_PINGS; GREETING_BYTES])
+        .await?;
     connection.flush().await
 }
 
-pub(crate) async fn receive_greeting(connection: &mut TcpConnection) -> io::Result<()> {
-    connection
-        .read_exact(&mut vec![0; GREETING_BYTES])
-        .await
-        .map(drop)
+/// Returns whether the peer knows pings.
+pub(crate) async fn receive_greeting(connection: &mut TcpConnection) -> io::Result<bool> {
+    let mut greeting = vec![0; GREETING_BYTES];
+    connection.read_exact(&mut greeting).await?;
+    Ok(greeting[0] == GREETING_WITH_PINGS)
+}
+
+/// What the two directions of a call are doing.
+#[derive(Default)]
+pub(crate) struct CallActivity {
+    /// Whether the reader waits for the peer, and has received nothing since the last look.
+    has_heard_nothing: AtomicBool,
+    is_reading: AtomicBool,
+    /// Whether the writer waits for its own process to supply bytes.
+    lacks_bytes: AtomicBool,
+}
+
+impl CallActivity {
+    /// Returns whether the reader has waited in vain for the peer since the last call.
+    fn is_starved(&self) -> bool {
+        self.has_heard_nothing.swap(true, Ordering::Relaxed)
+            && self.is_reading.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the peer has been silent since the last call, although it has no reason to wait for this side.
+    pub(crate) fn is_peer_silent(&self) -> bool {
+        self.is_starved() && !self.lacks_bytes.load(Ordering::Relaxed)
+    }
+
+    async fn track_read<T>(&self, read: impl Future<Output = T>) -> T {
+        self.is_reading.store(true, Ordering::Relaxed);
+        let outcome = read.await;
+        self.is_reading.store(false, Ordering::Relaxed);
+        self.has_heard_nothing.store(false, Ordering::Relaxed);
+        outcome
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -153,6 +195,8 @@ impl TcpCallDriver {
         self,
         connection: &mut TcpConnection,
         linger: DrainLimits,
+        activity: &CallActivity,
+        sends_pings: bool,
     ) -> io::Result<()> {
         let Self {
             outgoing,
@@ -164,8 +208,8 @@ impl TcpCallDriver {
 
         let transfer = async {
             // The response may still be readable after a write has failed.
-            let writing = async { Ok(write_frames(writer, outgoing).await) };
-            let reading = read_frames(reader, incoming, linger.discarded_bytes);
+            let writing = async { Ok(write_frames(writer, outgoing, activity, sends_pings).await) };
+            let reading = read_frames(reader, incoming, linger.discarded_bytes, activity);
             tokio::try_join!(writing, reading)?.0
         };
         let abandoned = async {
@@ -196,9 +240,25 @@ fn widen_send_buffer(connection: &mut TcpConnection) {
 async fn write_frames(
     mut writer: impl AsyncWrite + Unpin,
     mut frames: mpsc::Receiver<Bytes>,
+    activity: &CallActivity,
+    sends_pings: bool,
 ) -> io::Result<()> {
     loop {
-        let frame = frames.recv().await.unwrap_or_default();
+        activity.lacks_bytes.store(true, Ordering::Relaxed);
+        let next = match sends_pings {
+            true => tokio::time::timeout(PING_INTERVAL, frames.recv()).await,
+            false => Ok(frames.recv().await),
+        };
+        activity.lacks_bytes.store(false, Ordering::Relaxed);
+
+        let Ok(frame) = next.map(Option::unwrap_or_default) else {
+            if !activity.is_starved() {
+                writer.write_u32_le(PING_PREFIX).await?;
+                writer.flush().await?;
+            }
+            continue;
+        };
+
         let prefix = (frame.len() as u32).to_le_bytes();
         writer
             .write_all_buf(&mut Buf::chain(&prefix[..], &frame[..]))
@@ -217,9 +277,13 @@ async fn read_frames(
     mut reader: impl AsyncRead + Unpin,
     parts: mpsc::Sender<Bytes>,
     mut discard_budget: usize,
+    activity: &CallActivity,
 ) -> io::Result<()> {
     loop {
-        let mut left = reader.read_u32_le().await? as usize;
+        let mut left = match activity.track_read(reader.read_u32_le()).await? {
+            PING_PREFIX => continue,
+            length => length as usize,
+        };
         if left > MAX_FRAME_BYTES {
             return Err(io::ErrorKind::InvalidData.into());
         }
@@ -231,7 +295,9 @@ async fn read_frames(
         let mut buffer = BytesMut::with_capacity(left);
         while left > 0 {
             let permit = parts.reserve().await;
-            let part = read_available(&mut reader, &mut buffer, left).await?;
+            let part = activity
+                .track_read(read_available(&mut reader, &mut buffer, left))
+                .await?;
             left -= part.len();
 
             match permit {

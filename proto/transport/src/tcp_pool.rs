@@ -3,11 +3,12 @@
 //!
 //! A call never waits for TCP. If no connection is idle, the call uses QUIC, and starts a dial for later calls. A blocked
 //! port therefore costs only speed. Each TCP connection ends with the QUIC connection to the same peer, which detects
-//! failures and revocations for both.
+//! failures and revocations for both. After a call has stalled, TCP to that peer is avoided (`tcp_stalls.rs`).
 
 use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -19,29 +20,31 @@ use tokio::sync::{Semaphore, oneshot, watch};
 use tokio_rustls::TlsConnector;
 use wmall_proto::identity::Revocation;
 use wmall_proto::ids::ClusterId;
-use wmall_proto::rpc::{DataRequest, Request};
+use wmall_proto::rpc::{DataRequest, MetadataRequest, Request};
 
 use crate::measure::retransmission_allowance;
 use crate::stream::{RecvStream, SendStream};
 use crate::target::Target;
 use crate::tcp_framing::{
-    DrainLimits, SETUP_TIMEOUT, TcpCallDriver, TcpConnection, prepare_socket, receive_greeting,
-    send_greeting,
+    CallActivity, DrainLimits, SETUP_TIMEOUT, TcpCallDriver, TcpConnection, prepare_socket,
+    receive_greeting, send_greeting,
 };
+use crate::tcp_stalls::{Avoidance, responds, wait_for_stall};
 use crate::tls::{TCP_AND_SHARDS_PROTOCOL_VERSION, negotiated_version, tcp_peer};
 
 /// Minimum body size for TCP. Smaller bodies stay on QUIC.
 const MIN_BODY_BYTES_FOR_TCP: u64 = 192 << 10;
 const MAX_CONNECTIONS_PER_PEER: usize = 24;
-/// Time after which an idle connection is closed. If a firewall starts to drop TCP packets, a put
-/// times out. This time is shorter than the put's timeout, so the other idle connections are closed
+/// Time after which an idle connection is closed. If a firewall starts to drop the TCP packets of a peer that sends
+/// no pings, a put times out. This time is shorter than the put's timeout, so the other idle connections are closed
 /// by then and the retry cannot pick one of them.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Time after a failed dial during which no new dial is attempted.
 const REDIAL_BACKOFF: Duration = Duration::from_secs(10);
 /// Limits on draining a cancelled download. Beyond them, closing the connection and dialling again is cheaper.
+/// The time suffices to recognise a stall, also if the caller has turned to another node.
 const CANCELLED_CALL_DRAIN_LIMITS: DrainLimits = DrainLimits {
-    time: Duration::from_secs(1),
+    time: Duration::from_secs(5),
     discarded_bytes: 1 << 20,
 };
 
@@ -71,6 +74,7 @@ struct PeerConnections {
     established: usize,
     dialling: usize,
     failed_at: Option<Instant>,
+    avoidance: Avoidance,
 }
 
 impl PeerConnections {
@@ -89,6 +93,7 @@ impl PeerConnections {
 pub(crate) struct TcpPool {
     connector: TlsConnector,
     cluster: ClusterId,
+    pub(crate) is_disabled: AtomicBool,
     revoked: watch::Receiver<Arc<[Revocation]>>,
     /// Bounded by the number of nodes in the cluster map.
     peers: Mutex<HashMap<Target, PeerConnections>>,
@@ -103,6 +108,7 @@ impl TcpPool {
         Arc::new(Self {
             connector,
             cluster,
+            is_disabled: AtomicBool::new(false),
             revoked,
             peers: Mutex::default(),
         })
@@ -126,6 +132,7 @@ impl TcpPool {
         request: &Request,
     ) -> Option<(SendStream, RecvStream)> {
         if body_bytes(request) < MIN_BODY_BYTES_FOR_TCP
+            || self.is_disabled.load(Ordering::Relaxed)
             || negotiated_version(quic) < TCP_AND_SHARDS_PROTOCOL_VERSION
             || !retransmission_allowance(quic).is_zero()
         {
@@ -134,6 +141,10 @@ impl TcpPool {
 
         let mut peers = self.peers();
         let peer = peers.entry(target.clone()).or_default();
+        if peer.avoidance.is_active(Instant::now()) {
+            return None;
+        }
+
         while let Some((quic_id, idle)) = peer.idle.pop() {
             let (exchange, sender, receiver) = TcpCallDriver::new();
             if quic_id == quic.stable_id() && idle.send(exchange).is_ok() {
@@ -171,15 +182,21 @@ impl TcpPool {
                 }
             }
         });
-        let Ok(mut connection) = dialled else { return };
+        let Ok((mut connection, has_pings)) = dialled else {
+            return;
+        };
 
         let carrying = async {
-            while let Some(exchange) = self.next_call(&target, &quic, &mut connection).await
-                && exchange
-                    .run(&mut connection, CANCELLED_CALL_DRAIN_LIMITS)
-                    .await
-                    .is_ok()
-            {}
+            while let Some(call) = self.next_call(&target, &quic, &mut connection).await {
+                let activity = CallActivity::default();
+                let outcome = tokio::select! {
+                    outcome = call.run(&mut connection, CANCELLED_CALL_DRAIN_LIMITS, &activity, false) => outcome,
+                    () = self.watch_for_stall(&target, &quic, &activity), if has_pings => break,
+                };
+                if outcome.is_err() {
+                    break;
+                }
+            }
         };
         tokio::select! {
             () = carrying => {}
@@ -192,7 +209,27 @@ impl TcpPool {
         });
     }
 
-    async fn dial(&self, target: &Target, address: SocketAddr) -> io::Result<TcpConnection> {
+    /// Returns once a call has stalled. TCP is avoided by then, so the caller's retry uses QUIC.
+    async fn watch_for_stall(&self, target: &Target, quic: &Connection, activity: &CallActivity) {
+        wait_for_stall(activity, quic).await;
+
+        self.update_peer(target, |peer| {
+            peer.idle.clear();
+            if let Some(period) = peer.avoidance.record_stall(Instant::now()) {
+                tracing::warn!(node = %target.node, ?period, "a TCP connection has stalled; using QUIC");
+                let quic = quic.clone();
+                let notice = MetadataRequest::TcpStalled(period.as_millis() as u64);
+                wmall_tasks::spawn(async move { responds(&quic, notice).await });
+            }
+        });
+    }
+
+    /// Returns the connection, and whether the peer sends pings.
+    async fn dial(
+        &self,
+        target: &Target,
+        address: SocketAddr,
+    ) -> io::Result<(TcpConnection, bool)> {
         let name = ServerName::try_from(target.node.to_string()).map_err(io::Error::other)?;
         let socket = TcpStream::connect((address.ip().to_canonical(), address.port())).await?;
         let mut connection = TcpConnection::from(
@@ -211,8 +248,8 @@ impl TcpPool {
         }
 
         send_greeting(&mut connection).await?;
-        receive_greeting(&mut connection).await?;
-        Ok(connection)
+        let has_pings = receive_greeting(&mut connection).await?;
+        Ok((connection, has_pings))
     }
 
     /// Registers the connection as idle and waits for its next call. Returns `None` after the idle

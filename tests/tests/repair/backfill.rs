@@ -233,7 +233,7 @@ fn mass_outage_halts_repair_unless_overridden() {
     let files = put_files(&cluster);
     cluster.wait_status("everything is stable", WAIT_TIMEOUT, all_stable);
 
-    let held = |s: &Value| ["data-2", "data-5"].map(|n| slot_count(s, n));
+    let held = |s: &Value| slot_count(s, "data-2") + slot_count(s, "data-5");
     let before = held(&cluster.run_json(&["status"]));
     let is_halted = |s: &Value| s["repair"]["halted"].is_string();
     for node in ["data-2", "data-5"] {
@@ -243,7 +243,7 @@ fn mass_outage_halts_repair_unless_overridden() {
 
     let status = cluster.run_json(&["status"]);
     assert!(
-        count_chunks_with_grades(&status, &["danger"]) > 0,
+        count_chunks_with_grades(&status, &["warning", "danger"]) > 0,
         "{status}"
     );
     let findings = cluster.run_json_ignoring_exit_code(&["health"]);
@@ -259,11 +259,21 @@ fn mass_outage_halts_repair_unless_overridden() {
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
     }
-    assert_eq!(
-        held(&cluster.run_json(&["status"])),
-        before,
-        "nothing was given to others"
-    );
+
+    // Only the groups that had slots on both nodes give one away, so that they accept writes again.
+    cluster.wait_status("every group accepts writes", WAIT_TIMEOUT, |s| {
+        s["writes"]["refusing"]
+            .as_array()
+            .is_some_and(Vec::is_empty)
+    });
+    let halted = cluster.run_json(&["status"]);
+    assert!(is_halted(&halted), "{halted}");
+    assert!(held(&halted) > before / 2, "{halted}");
+    let files = [
+        files,
+        cluster.put_files(100..101, 2 << 20, &["--chunk-size", "64K"]),
+    ]
+    .concat();
 
     // One node returns with all its data, and the other is then treated as an ordinary loss.
     cluster.control_node("start", "data-5", &[]);
@@ -278,7 +288,8 @@ fn mass_outage_halts_repair_unless_overridden() {
             .unwrap_or_else(|| panic!("no {event} in {events}"))
     };
     assert!(
-        at("repair_halted") < at("repair_resumed") && at("repair_resumed") < at("slots_move"),
+        at("repair_halted") < at("repair_resumed")
+            && events.rfind("slots_move") > Some(at("repair_resumed")),
         "{events}"
     );
 

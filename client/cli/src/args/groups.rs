@@ -62,6 +62,8 @@ const HELP_COMMAND_GROUPS: &[CommandGroup] = &[
             "dashboard",
             "events",
             "job",
+            "lost",
+            "repair",
             "audit",
             "support",
         ],

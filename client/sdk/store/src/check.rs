@@ -88,16 +88,21 @@ impl Client {
 
         let mut lost_in = Vec::new();
         for view in views {
-            // The metadata says that the chunk is lost, but confirm that with the disks. A repaired
-            // chunk is still reported as lost until the repair of its whole placement group is
-            // complete.
-            match self
+            // Confirm the grade by reading. A chunk that was repaired or written later is still graded
+            // lost until the repair of its whole placement group is complete.
+            self.inner.read_pass_for(chunk.1).await?;
+            let topology = self.topology();
+            let row = topology.row_of(view.pool, &view.id);
+            if row.is_none_or(|(_, row)| row.version != view.row_version) {
+                self.inner.refresh_from_leader().await?;
+            }
+            if self
                 .inner
-                .check_chunk_durability(view.pool, chunk, length, Ack::Quorum)
+                .fetch_chunk_once(view.pool, chunk, length)
                 .await
+                .is_err()
             {
-                Err(error) if error.code == ErrorCode::TooFewReceipts => lost_in.push(view.pool),
-                checked => checked?,
+                lost_in.push(view.pool);
             }
         }
         Ok(lost_in)

@@ -7,6 +7,7 @@ mod multipart;
 use std::time::Duration;
 
 use bytes::Bytes;
+use wmall_manifest::guard::GuardedBytes;
 use wmall_manifest::{Manifest, verify_slice};
 use wmall_proto::challenge::LEAF;
 use wmall_proto::file::ListEntry;
@@ -15,7 +16,7 @@ use wmall_proto::rpc::batch::{MAX_PIECE_BYTES, ResolvedObject};
 use wmall_proto::rpc::{
     DataRequest, MetadataRequest, Query, QueryReply, ReadRequest, Response, UserCommand,
 };
-use wmall_proto::{BucketName, ObjectName, PoolId};
+use wmall_proto::{BucketName, ObjectName, PoolId, RpcError};
 
 use crate::error::ClientError;
 use crate::grants::{ChunkPositionInFile, attach_read_passes};
@@ -139,6 +140,19 @@ impl Client {
         file: &Manifest,
         number: usize,
     ) -> Result<Vec<Bytes>, ClientError> {
+        let parts = self.read_guarded_chunk(pool, file, number).await?;
+        let confirmed: Result<_, RpcError> = parts.iter().map(GuardedBytes::confirm).collect();
+        Ok(confirmed?)
+    }
+
+    /// Like [`Client::read_chunk_parts`], for a caller that keeps the bytes. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn read_guarded_chunk(
+        &self,
+        pool: PoolId,
+        file: &Manifest,
+        number: usize,
+    ) -> Result<Vec<GuardedBytes>, ClientError> {
         let chunk = ChunkPositionInFile::chunk_id_and_position(file, number);
         let length = file.chunk_length(number);
         Ok(match length as usize <= MAX_PIECE_BYTES {

@@ -9,6 +9,7 @@ mod bucket_cache;
 mod check;
 mod combiner;
 mod config;
+mod damage;
 mod delivery;
 mod deprecated;
 mod direct_shards;
@@ -45,6 +46,8 @@ pub use delivery::AddressFile;
 pub use deprecated::Store;
 pub use error::ClientError;
 pub use get::{Download, Source};
+#[doc(hidden)]
+pub use put::GuardedInput;
 pub use put::{BeforeCommit, ObjectWriter, PutOptions, PutSummary};
 pub use seal::{
     FileKey, Keyring, Opener, ReaderId, ReaderKey, SEGMENT, SealKeys, Sealer, content_size,

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use wmall_manifest::guard::GuardedBytes;
 use wmall_proto::grant::Pass;
 use wmall_proto::rpc::batch::{
     MAX_DATA_BYTES, MAX_DATA_ITEMS, MAX_METADATA_ITEMS, ResolvedObject, Write, Written,
@@ -63,7 +64,7 @@ pub(crate) type ResolveResult = Result<ResolvedObject, RpcError>;
 /// The queues that combine concurrent calls into batches. There is one queue for each kind of call.
 pub(crate) struct BatchQueues {
     pub(crate) puts: Arc<Combiner<SmallPut, BatchPutOutcome>>,
-    pub(crate) reads: Arc<Combiner<SmallRead, Bytes>>,
+    pub(crate) reads: Arc<Combiner<SmallRead, GuardedBytes>>,
     pub(crate) writes: Arc<Combiner<Write, WriteAttempt>>,
     pub(crate) names: Arc<Combiner<BucketAndName, ResolveResult>>,
     pub(crate) versions: Arc<Combiner<VersionRef, Result<FoundVersion, RpcError>>>,

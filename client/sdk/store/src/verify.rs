@@ -7,9 +7,11 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Serialize;
 use tokio::task::JoinSet;
+use wmall_manifest::guard::GuardedBytes;
 use wmall_manifest::{Manifest, Stripe};
 use wmall_proto::attestation::Attestation;
 use wmall_proto::chunk::{ChunkView, PieceState, PieceView, UNKNOWN_DIGEST};
+use wmall_proto::feed::PoolChunk;
 use wmall_proto::grade::GradeCounts;
 use wmall_proto::rpc::{AttestRequest, DataRequest, Query, QueryReply, Response};
 use wmall_proto::{
@@ -217,13 +219,31 @@ impl ClientInner {
             if row_version_before == Some(current_view.row_version)
                 && current_view.pieces == view.pieces
             {
-                return Ok(report);
+                return self.report_damage(pool, chunk, report).await;
             }
             view = current_view;
         }
 
-        self.verify_chunk_once(&view, pool, chunk, origin, length, deep)
-            .await
+        let report = self
+            .verify_chunk_once(&view, pool, chunk, origin, length, deep)
+            .await?;
+        self.report_damage(pool, chunk, report).await
+    }
+
+    /// Has the leader record the damage in `report`, if there is any, and puts the resulting grade in the report.
+    async fn report_damage(
+        &self,
+        pool: PoolId,
+        chunk: ChunkId,
+        mut report: VerifyReport,
+    ) -> Result<VerifyReport, RpcError> {
+        if !report.is_good() {
+            self.examine(PoolChunk { pool, chunk }).await;
+            let view = self.chunk_view(pool, chunk).await?;
+            report.grades = GradeCounts::default();
+            report.grades.add(view.grade, 1);
+        }
+        Ok(report)
     }
 
     async fn verify_chunk_once(
@@ -368,13 +388,14 @@ impl ClientInner {
             return Ok(());
         };
 
+        let parts = Vec::from_iter(parts.iter().map(GuardedBytes::unconfirmed));
         let shards = stripe.cut_and_hash(&parts).map_err(RpcError::internal)?;
         for (slot, (committed, (_, expected))) in view.digests.iter().zip(shards).enumerate() {
             if ![expected, UNKNOWN_DIGEST].contains(committed) {
                 report.pieces_bad += 1;
-                report.troubles.push(trouble(format!(
-                    "slot {slot} was encoded wrongly; move the file to another pool"
-                )));
+                report
+                    .troubles
+                    .push(trouble(format!("slot {slot} was encoded wrongly")));
             }
         }
         Ok(())

@@ -15,8 +15,10 @@ use s3s::{S3Result, s3_error};
 use tokio_util::task::AbortOnDropHandle;
 use wmall_client_store::{Client, ClientError, Opener, SealKeys, content_size};
 use wmall_manifest::Manifest;
+use wmall_manifest::guard::GuardedBytes;
 use wmall_proto::challenge::LEAF;
-use wmall_proto::{ChunkId, PoolId};
+use wmall_proto::{ChunkId, PoolId, RpcError};
+use wmall_runtime::flips::may_flip;
 use wmall_transport::progress::Progress;
 
 use crate::callers::Caller;
@@ -43,29 +45,19 @@ const MAX_LEAF_READ_BYTES: u64 = 2 * LEAF as u64;
 const MIN_BUFFER_BYTES: usize = 16 << 10;
 
 /// The bytes of a chunk or leaf, as a sequence of buffers.
-type Buffers = Arc<[Bytes]>;
+type Buffers = Arc<[GuardedBytes]>;
 
-fn total_length(buffers: &[Bytes]) -> usize {
-    buffers.iter().map(Bytes::len).sum()
-}
-
-/// Returns `range` of the concatenated buffers, without copying.
-fn slice_buffers(buffers: &[Bytes], mut range: Range<usize>) -> Vec<Bytes> {
-    let slices = buffers.iter().map(|buffer| {
-        let slice = buffer.slice(range.start.min(buffer.len())..range.end.min(buffer.len()));
-        range = range.start.saturating_sub(buffer.len())..range.end.saturating_sub(buffer.len());
-        slice
-    });
-    slices.filter(|slice| !slice.is_empty()).collect()
+fn total_length(buffers: &[GuardedBytes]) -> usize {
+    buffers.iter().map(GuardedBytes::len).sum()
 }
 
 /// Prepares a chunk for the cache by merging small buffers. A short chunk is always copied, because
 /// its buffer may hold other chunks.
-fn merge_small_buffers(buffers: Vec<Bytes>) -> Buffers {
+fn merge_small_buffers(buffers: Vec<GuardedBytes>) -> Result<Buffers, ClientError> {
     if total_length(&buffers) < MIN_BUFFER_BYTES * buffers.len().max(64) {
-        [buffers.concat().into()].into()
+        Ok(GuardedBytes::merge(&buffers)?.into())
     } else {
-        buffers.into()
+        Ok(buffers.into())
     }
 }
 
@@ -135,7 +127,8 @@ impl AsRef<[u8]> for BudgetedBytes {
 
 /// The requested bytes of one chunk: either from the cache, or a task that reads them. The task
 /// makes progress even while the client is slow.
-type ChunkRead = Either<Vec<Bytes>, (Progress, AbortOnDropHandle<Result<Vec<Bytes>, ClientError>>)>;
+type ChunkRead = Either<Vec<GuardedBytes>, (Progress, ReadTask)>;
+type ReadTask = AbortOnDropHandle<Result<Vec<GuardedBytes>, ClientError>>;
 
 /// Where the memory for the current chunk of a download comes from.
 #[derive(Clone, Copy)]
@@ -153,7 +146,12 @@ struct Download {
     client: Client,
     caller: Arc<Caller>,
     /// The rest of the current chunk.
-    ready: VecDeque<Bytes>,
+    ready: VecDeque<GuardedBytes>,
+    /// The number of the current chunk, and its memory.
+    current: usize,
+    lease: Arc<Option<MemoryLease>>,
+    /// In a server-side copy, the bytes that were returned last.
+    copied: Option<GuardedBytes>,
     /// When the last check of the caller's access ended.
     access_checked_at: Instant,
     file: Arc<Manifest>,
@@ -172,27 +170,65 @@ struct Download {
 
 impl Download {
     async fn next(&mut self) -> S3Result<Option<Bytes>> {
-        while self.ready.is_empty()
-            && !(self.remaining_chunks.is_empty() && self.read_ahead.is_empty())
-        {
+        // The writer of a copy has taken its own checksum by now.
+        if let Some(copied) = self.copied.take() {
+            self.confirm(&copied)?;
+        }
+
+        loop {
+            if let Some(part) = self.ready.pop_front() {
+                match self.release(part).await? {
+                    bytes if bytes.is_empty() => continue,
+                    bytes => return Ok(Some(bytes)),
+                }
+            }
+            if self.remaining_chunks.is_empty() && self.read_ahead.is_empty() {
+                return Ok(None);
+            }
             Box::pin(self.next_chunk()).await?;
         }
+    }
 
-        let Some(mut bytes) = self.ready.pop_front() else {
-            return Ok(None);
+    /// Waits for the caller's rate limit, and then confirms and decrypts as much of `part` as that allows.
+    async fn release(&mut self, mut part: GuardedBytes) -> S3Result<Bytes> {
+        match self.budget {
+            // A server-side copy sends no bytes to the client, so it is not rate-limited.
+            MemorySource::Reserved => self.copied = Some(part.clone()),
+            MemorySource::Shared => {
+                let most = self.caller.max_bytes_per_throttle_call();
+                if part.len() > most {
+                    self.ready.push_front(part.slice(most..part.len()));
+                    part = part.slice(0..most);
+                }
+                self.caller.throttle_bandwidth(part.len()).await?;
+            }
+        }
+
+        may_flip("cache", &part.unconfirmed());
+        let mut bytes = self.confirm(&part)?;
+        if let Some(opener) = &mut self.opener {
+            bytes = opener.push(&bytes).map_err(ClientError::from).s3()?;
+        }
+
+        // The memory is free once the chunk's last bytes are sent.
+        let _lease = match self.ready.is_empty() {
+            true => std::mem::take(&mut self.lease),
+            false => self.lease.clone(),
         };
+        Ok(Bytes::from_owner(BudgetedBytes { bytes, _lease }))
+    }
 
-        // A server-side copy sends no bytes to the client, so it is not rate-limited.
-        if matches!(self.budget, MemorySource::Reserved) {
-            return Ok(Some(bytes));
-        }
+    fn confirm(&self, part: &GuardedBytes) -> S3Result<Bytes> {
+        part.confirm()
+            .or_else(|error| self.evict_current_chunk(error))
+    }
 
-        if bytes.len() > self.caller.max_bytes_per_throttle_call() {
-            self.ready
-                .push_front(bytes.split_off(self.caller.max_bytes_per_throttle_call()));
-        }
-        self.caller.throttle_bandwidth(bytes.len()).await?;
-        Ok(Some(bytes))
+    /// Fails with `error`, and makes the next download read the chunk again.
+    fn evict_current_chunk<T>(&self, error: RpcError) -> S3Result<T> {
+        let id = self.file.chunks()[self.current];
+        tracing::error!(chunk = %id, "a cached chunk changed in memory; test this machine's memory");
+        self.content.cache.remove(&(id, None));
+        Err(ClientError::from(error)).s3()
     }
 
     async fn next_chunk(&mut self) -> S3Result {
@@ -235,6 +271,7 @@ impl Download {
         }
 
         self.memory_wait = RUNNING_TRANSFER_TIMEOUT;
+        self.current = self.remaining_chunks.start - self.read_ahead.len();
         let Some((part, mut lease)) = self.read_ahead.pop_front() else {
             return Ok(());
         };
@@ -255,31 +292,16 @@ impl Download {
             }
         };
 
-        if let Some(opener) = &mut self.opener {
-            for buffer in &mut buffers {
-                *buffer = opener.push(buffer).map_err(ClientError::from).s3()?;
-            }
-        }
-
         let bytes = total_length(&buffers) as u64;
         if bytes <= MAX_LEAF_READ_BYTES && self.file.size() > MAX_LEAF_READ_BYTES {
             // A slice would keep its whole buffer in memory.
-            buffers = vec![buffers.concat().into()];
+            buffers =
+                GuardedBytes::merge(&buffers).or_else(|error| self.evict_current_chunk(error))?;
             lease.iter_mut().for_each(|lease| _ = lease.resize(bytes));
         }
 
-        let lease = Arc::new(lease);
-        self.ready.extend(
-            buffers
-                .into_iter()
-                .filter(|bytes| !bytes.is_empty())
-                .map(|bytes| {
-                    Bytes::from_owner(BudgetedBytes {
-                        bytes,
-                        _lease: lease.clone(),
-                    })
-                }),
-        );
+        self.lease = Arc::new(lease);
+        self.ready = buffers.into();
         Ok(())
     }
 
@@ -296,7 +318,7 @@ impl Download {
             ..(self.range.end - offset).min(length.into()) as usize;
 
         if let Some(chunk) = content.cache.get(&(id, None)) {
-            return Either::Left(slice_buffers(&chunk, within));
+            return Either::Left(GuardedBytes::slice_all(&chunk, within));
         }
 
         let by_leaves = self.range.end - self.range.start <= MAX_LEAF_READ_BYTES
@@ -312,15 +334,15 @@ impl Download {
                     && let Some(bytes) =
                         Box::pin(content.read_leaves(&client, pool, &file, number, &within)).await
                 {
-                    return Ok(vec![bytes]);
+                    return Ok(bytes);
                 }
 
-                let reading = progress.track(client.read_chunk_parts(pool, &file, number));
+                let reading = progress.track(client.read_guarded_chunk(pool, &file, number));
                 let reading = content
                     .failures
                     .share((pool, id), reading)
-                    .map(|read| read.map(merge_small_buffers));
-                Ok(slice_buffers(
+                    .map(|read| read.and_then(merge_small_buffers));
+                Ok(GuardedBytes::slice_all(
                     &content
                         .cache
                         .get_or_insert_async(&(id, None), reading)
@@ -383,6 +405,9 @@ impl ContentCache {
             client: client.clone(),
             caller: caller.clone(),
             ready: VecDeque::new(),
+            current: 0,
+            lease: Arc::default(),
+            copied: None,
             access_checked_at: Instant::now(),
             file,
             pool,
@@ -408,24 +433,23 @@ impl ContentCache {
         file: &Manifest,
         number: usize,
         within: &Range<usize>,
-    ) -> Option<Bytes> {
+    ) -> Option<Vec<GuardedBytes>> {
         let id = file.chunks()[number];
-        let mut bytes = Vec::new();
-        for leaf in (within.start / LEAF) as u32..within.end.div_ceil(LEAF) as u32 {
+        let leaves = (within.start / LEAF) as u32..within.end.div_ceil(LEAF) as u32;
+        let mut parts = Vec::new();
+        for leaf in leaves.clone() {
             let reading = client
                 .read_leaf(pool, file, number, leaf)
-                .map(|leaf| leaf.map(|leaf| [leaf].into()).ok_or(()));
-            bytes.extend_from_slice(
-                &self
-                    .cache
-                    .get_or_insert_async(&(id, Some(leaf)), reading)
-                    .await
-                    .ok()?[0],
-            );
+                .map(|leaf| leaf.map(|leaf| [GuardedBytes::new(leaf)].into()).ok_or(()));
+            let key = (id, Some(leaf));
+            parts.extend_from_slice(&self.cache.get_or_insert_async(&key, reading).await.ok()?);
         }
 
         let start = within.start % LEAF;
-        Some(Bytes::from(bytes).slice(start..start + within.len()))
+        let wanted = GuardedBytes::slice_all(&parts, start..start + within.len());
+        let evict =
+            |_: &RpcError| leaves.for_each(|leaf| drop(self.cache.remove(&(id, Some(leaf)))));
+        GuardedBytes::merge(&wanted).inspect_err(evict).ok()
     }
 }
 
@@ -434,22 +458,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn range_is_sliced_across_buffers() {
-        let buffers = ["ab", "", "cde", "f"].map(Bytes::from);
-        for end in 0..=6 {
-            (0..=end).for_each(|start| {
-                assert_eq!(
-                    slice_buffers(&buffers, start..end).concat(),
-                    b"abcdef"[start..end]
-                )
-            });
-        }
-    }
-
-    #[test]
     fn full_cache_keeps_latest_chunks() {
         let cache = new_chunk_cache(64 << 20);
-        let chunk = Bytes::from(vec![0; 4 << 20]);
+        let chunk = GuardedBytes::new(vec![0; 4 << 20].into());
         let key = |number: u8| (ChunkId([number; 32]), None);
 
         (0..100).for_each(|number| cache.insert(key(number), [chunk.clone()].into()));

@@ -347,7 +347,9 @@ impl ClusterBucket {
             .get(&Source::File(file_id_of(object)?), None)
             .await?;
         Ok(stream::try_unfold(download, |mut download| async {
-            Ok(download.next().await?.map(|bytes| (bytes, download)))
+            let next = download.next().await?;
+            wmall_runtime::flips::may_flip("mirror", next.as_deref().unwrap_or_default());
+            Ok(next.map(|bytes| (bytes, download)))
         })
         .boxed())
     }

@@ -1,5 +1,7 @@
 //! One pass of a mirror: copies what the destination lacks, and reports to the clusters.
 
+mod repair;
+
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -14,7 +16,7 @@ use wmall_runtime::clock::now_ms;
 use crate::index::UpToDateCopyIndex;
 use crate::listing::{ListingEntryPair, pair_by_name};
 use crate::object::{
-    DestinationChange, ListingEntry, Object, PrepareOptions, Result, Version, cid_of, client_error,
+    DestinationChange, ListingEntry, PrepareOptions, Result, Version, client_error,
 };
 use crate::plan::{Conflict, IfNewer, NamePlan, PassRules, plan};
 use crate::s3::{PART_BYTES, nested_mirror_directory};
@@ -49,7 +51,7 @@ pub struct MirrorOptions {
     pub cache: Option<PathBuf>,
     /// What to do where the destination has newer data than the source.
     pub if_newer: IfNewer,
-    /// Copies no new objects. Only rewrites the objects that the destination still lists, but whose
+    /// Copies no new objects. Reads all objects that the destination lists, and rewrites those whose
     /// chunks it has lost.
     pub repair: bool,
     /// With `max_delete`, also deletes the versions that the source lacks from a cluster's bucket.
@@ -142,9 +144,12 @@ impl Mirror {
         let rules = self.prepare_pass().await?;
         // A failed report must not prevent the copying. The report at the end of the pass surfaces
         // such an error.
-        let _ = self.report_pass_to_clusters(&rules, None).await;
+        let _ = self.report_pass_to_clusters(&rules, None, true).await;
 
-        let (outcome, surplus) = self.copy_all(&rules).await?;
+        let (outcome, surplus) = match self.options.repair {
+            true => (self.repair_all(rules).await?, Vec::new()),
+            false => self.copy_all(&rules).await?,
+        };
         let mut summary = outcome.summary;
         self.index.iter().for_each(UpToDateCopyIndex::flush);
 
@@ -177,7 +182,7 @@ impl Mirror {
 
         if summary.failed + summary.newer == 0
             && let Err(why) = self
-                .report_pass_to_clusters(&rules, Some(started.elapsed()))
+                .report_pass_to_clusters(&rules, Some(started.elapsed()), summary.unreconciled == 0)
                 .await
         {
             summary.record_failure("(the report for `wmall health`)".into(), &why);
@@ -295,13 +300,17 @@ impl Mirror {
             if_newer,
             unreconciled_before_ms,
             revived_before_ms,
+            reads_copies: false,
         })
     }
 
+    /// Reports the start or the completion of a pass. Unless it `is_reconciled`, the copies that the source may have
+    /// forgotten stay protected.
     async fn report_pass_to_clusters(
         &self,
         rules: &PassRules,
         completed_in: Option<Duration>,
+        is_reconciled: bool,
     ) -> Result<()> {
         if self.options.dry_run || self.options.repair {
             return Ok(());
@@ -311,7 +320,7 @@ impl Mirror {
             max_lag_ms,
             completed_in_ms: completed_in.map(|time| time.as_millis() as u64),
         };
-        if rules.unreconciled_before_ms > 0 {
+        if rules.unreconciled_before_ms > 0 && is_reconciled {
             self.source
                 .send_mirror_report(
                     &self.reconciliation_record_name(),
@@ -373,13 +382,18 @@ impl Mirror {
         };
         let summary = &mut outcome.summary;
         summary.omitted = plan.omitted;
+        summary.unreconciled = plan.is_unreconciled.into();
         let Some(conflict) = plan.conflict else {
             return outcome;
         };
 
         summary.newer = 1;
         summary.forgotten = u64::from(conflict == Conflict::Forgotten);
+        summary.reused = u64::from(conflict == Conflict::Reused);
         let reason = match conflict {
+            Conflict::Reused => {
+                "the destination has data that the source may have forgotten before it reused the name"
+            }
             Conflict::Forgotten => "the destination has data that the source may have forgotten",
             Conflict::Newer => "the destination has newer data",
         };
@@ -400,7 +414,8 @@ impl Mirror {
         rules: &PassRules,
         name: &str,
     ) -> Result<PassOutcome> {
-        if !rules.deletes || name.is_empty() {
+        let may_be_forgotten = rules.unreconciled_before_ms > 0 && !rules.destination.has_history;
+        if !(rules.deletes || may_be_forgotten) || name.is_empty() {
             return Ok(PassOutcome::default());
         }
 
@@ -408,7 +423,9 @@ impl Mirror {
         if !originals.is_empty() {
             return Ok(PassOutcome::default());
         }
-        if let Some(directory) = nested_mirror_directory(name).filter(|_| copies.is_empty()) {
+        if let Some(directory) =
+            nested_mirror_directory(name).filter(|_| rules.deletes && copies.is_empty())
+        {
             let reason = format!(
                 "the destination contains another mirror in {directory}/, so nothing is removed"
             );
@@ -492,46 +509,6 @@ impl Mirror {
         Ok(outcome)
     }
 
-    /// Rewrites each lost version of a name from any version of the source that has the same
-    /// content.
-    async fn repair_lost_versions(&self, rules: &PassRules, name: &str) -> Result<PassOutcome> {
-        let mut outcome = PassOutcome::default();
-        if name.is_empty() {
-            return Ok(outcome);
-        }
-
-        let (originals, copies) = self.versions_on_both_sides(name).await?;
-        let mut plan = NamePlan::default();
-        for copy in copies {
-            let Some(stored) = &copy.object else {
-                continue;
-            };
-            let is_same = |object: &Object| object.cid == stored.cid || stored.is_copy_of(object);
-            match originals
-                .iter()
-                .find(|original| original.object.as_ref().is_some_and(is_same))
-            {
-                Some(original) => plan.matches.push((original.clone(), copy)),
-                None if self.destination.is_damaged(stored).await? => {
-                    let reason = format!(
-                        "version {} is lost, and the source has no copy of it",
-                        copy.id
-                    );
-                    outcome.summary.record_failure(
-                        name.into(),
-                        &client_error(ErrorCode::NotFound, reason, ""),
-                    );
-                }
-                None => {}
-            }
-        }
-
-        let summary = &mut outcome.summary;
-        self.execute_plan(rules, name, &plan, summary).await?;
-        summary.unchanged = u64::from(summary.copied + summary.failed == 0);
-        Ok(outcome)
-    }
-
     /// Repairs the damaged copies of a name, and makes the changes that remove nothing.
     async fn execute_plan(
         &self,
@@ -540,27 +517,8 @@ impl Mirror {
         plan: &NamePlan,
         summary: &mut MirrorSummary,
     ) -> Result<()> {
-        let checks_copies = self.options.verify || rules.destination.has_lost_chunks;
-        for (original, copy) in plan.matches.iter().filter(|_| checks_copies) {
-            let Some((content, stored)) = original.object.as_ref().zip(copy.object.as_ref()) else {
-                continue;
-            };
-            let _permits = self
-                .window
-                .acquire_many(content.size.min(PART_BYTES) as u32)
-                .await;
-            if self.is_intact(rules, content, stored).await? {
-                continue;
-            }
-
-            if !self.options.dry_run {
-                self.destination
-                    .repair(name, copy.origin, stored, content, &self.source)
-                    .await?;
-            }
-            summary.copied += 1;
-            summary.bytes += content.size;
-        }
+        self.repair_damaged_copies(rules, name, &plan.matches, summary)
+            .await?;
 
         for change in &plan.changes {
             match change {
@@ -588,26 +546,6 @@ impl Mirror {
                 .await?;
         }
         Ok(())
-    }
-
-    async fn is_intact(&self, rules: &PassRules, original: &Object, copy: &Object) -> Result<bool> {
-        if rules.destination.has_lost_chunks && self.destination.is_damaged(copy).await? {
-            return Ok(false);
-        }
-        if !self.options.verify {
-            return Ok(true);
-        }
-
-        let expected = match original.cid {
-            Some(cid) => cid,
-            None => cid_of(self.source.read(original).await?, original.chunk_size).await?,
-        };
-        match cid_of(self.destination.read(copy).await?, original.chunk_size).await {
-            Err(why) if matches!(why.code(), ErrorCode::Unavailable | ErrorCode::NotFound) => {
-                Ok(false)
-            }
-            found => Ok(found? == expected),
-        }
     }
 
     fn check_removals(&self, count: usize, summary: &MirrorSummary) -> Result<()> {

@@ -43,6 +43,8 @@ pub(crate) struct PassRules {
     /// The destination's delete markers from before this time are suspect: restoring its metadata
     /// from a backup may have brought back markers that had been removed.
     pub(crate) revived_before_ms: u64,
+    /// Whether the pass reads every copy, because the destination may not know yet which ones it has lost.
+    pub(crate) reads_copies: bool,
 }
 
 /// Why the destination keeps something that differs from the source.
@@ -50,6 +52,8 @@ pub(crate) struct PassRules {
 pub(crate) enum Conflict {
     /// The source may have had this data, and lost it in a metadata restore.
     Forgotten,
+    /// Like `Forgotten`, and the source has given the name to other data since.
+    Reused,
     /// The destination's data was written later than the source's. Only the operator knows which is
     /// correct.
     Newer,
@@ -66,6 +70,8 @@ pub(crate) struct NamePlan {
     /// Pairs of a version in the source and its existing copy in the destination.
     pub(crate) matches: Vec<(Version, Version)>,
     pub(crate) conflict: Option<Conflict>,
+    /// Whether only the destination has the object, and a write to the name could replace forgotten data.
+    pub(crate) is_unreconciled: bool,
     pub(crate) omitted: Omissions,
 }
 
@@ -174,12 +180,30 @@ impl Planner<'_> {
             {
                 self.record_conflict(copy)
             }
+            (Some(original), Some(copy))
+                if original.written_ms() >= self.rules.unreconciled_before_ms
+                    && self.may_be_only_copy(copy, originals) =>
+            {
+                self.plan.conflict = Some(Conflict::Reused)
+            }
             (Some(original), _) => self.add_as_latest_version(original, copies),
             (None, Some(copy)) if self.rules.deletes => {
                 self.plan_removal(copy, DestinationChange::Remove)
             }
-            (None, _) => {}
+            (None, Some(copy)) => {
+                self.plan.is_unreconciled = self.may_be_only_copy(copy, originals)
+            }
+            (None, None) => {}
         }
+    }
+
+    /// Returns whether replacing `copy` could destroy data that the source has forgotten.
+    fn may_be_only_copy(&self, copy: &Version, originals: &[Version]) -> bool {
+        !self.rules.destination.has_history
+            && self.may_be_lost_in_source_restore(copy)
+            && !originals
+                .iter()
+                .any(|original| copy.has_content_of(original))
     }
 
     fn plan_all_versions(&mut self, originals: &[Version], copies: &[Version]) {

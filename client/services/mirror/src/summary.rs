@@ -28,6 +28,11 @@ pub struct MirrorSummary {
     pub newer: u64,
     /// Number of the `newer` objects that the source may have lost in a metadata restore.
     pub forgotten: u64,
+    /// Number of the `newer` objects that the source may have lost in a metadata restore, and whose names it has used
+    /// again since.
+    pub reused: u64,
+    /// Number of objects that only the destination has, and that the source may have lost in a metadata restore.
+    pub unreconciled: u64,
     /// The first 1,000 objects that are newer in the destination, unless they count as failed.
     pub kept: Vec<String>,
     /// Counts of the versions, locks, tags and removals that could not be mirrored to the
@@ -65,6 +70,8 @@ impl std::ops::AddAssign for MirrorSummary {
         self.updated += other.updated;
         self.newer += other.newer;
         self.forgotten += other.forgotten;
+        self.reused += other.reused;
+        self.unreconciled += other.unreconciled;
         self.kept.extend(other.kept);
         self.kept.truncate(MAX_LISTED_OBJECTS);
         self.omitted += other.omitted;

@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 
 use wmall_journal::{Damage, IoFault, Journal, OpenError, Position, Record};
 use wmall_kv::StoreError;
+use wmall_manifest::guard::{checksum_of, extend_checksum};
 use wmall_proto::UploadId;
 use wmall_proto::feed::PoolChunk;
 
@@ -97,6 +98,8 @@ pub(super) enum SkipReason {
     OldestFirst(u64),
     #[error("the segment's garbage ratio is only {0}")]
     Unprofitable(f64),
+    #[error("a piece changed in memory while it was copied")]
+    Memory,
     #[error("the disk is being closed")]
     Closing,
 }
@@ -565,14 +568,24 @@ impl Compactor {
         records: Vec<(Option<usize>, Record)>,
         moves: &mut [PieceMove],
     ) -> Result<(), SkipReason> {
-        let (move_indexes, mut records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
+        let (move_indexes, records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
         if records.is_empty() {
             return Ok(());
         }
 
         let mut positions = self.try_append_copies(records.clone());
         if matches!(positions, Err(wmall_journal::AppendError::Full)) && self.ballast.drop_it() {
-            positions = self.try_append_copies(std::mem::take(&mut records));
+            positions = self.try_append_copies(records.clone());
+        }
+
+        // The originals stay in use, and the next attempt supersedes the copies.
+        let has_changed = |record: &Record| {
+            record
+                .payload_crc
+                .is_some_and(|crc| crc != checksum_of(&record.payload))
+        };
+        if records.iter().any(has_changed) {
+            return Err(SkipReason::Memory);
         }
 
         for (move_index, position) in move_indexes.into_iter().zip(positions?) {
@@ -626,16 +639,18 @@ impl Compactor {
             read => read?,
         };
 
+        let crc = extend_checksum(0, &bytes);
         if *blake3::hash(&bytes).as_bytes() != header.digest() {
             return Ok(None);
         }
+        wmall_runtime::flips::may_flip("compaction", &bytes);
 
         let payload = vec![bytes.into()];
         Ok(Some(Record {
             kind: KIND_COMPACTION_COPY,
             meta: header.encode(),
             payload,
-            payload_crc: None,
+            payload_crc: Some(crc),
             cold: true,
         }))
     }

@@ -546,7 +546,7 @@ async fn put_shard(
     disk.put(
         header,
         vec![Bytes::copy_from_slice(shard)],
-        crc32c::crc32c(shard),
+        wmall_manifest::guard::extend_checksum(0, shard),
         false,
     )
     .await

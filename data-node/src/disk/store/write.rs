@@ -6,9 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 use wmall_journal::{AppendError, Position, Record};
+use wmall_manifest::guard::{checksum_of, confirm_checksum};
 use wmall_proto::health::SLOW_DISK_MS;
 use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::{ErrorCode, RpcError};
+use wmall_runtime::flips::may_flip;
 use wmall_traces::Frame;
 
 use super::{DiskStore, VerificationResult};
@@ -62,7 +64,8 @@ impl DiskStore {
         }
     }
 
-    /// Stores a piece durably, indexes it and returns its receipt. The caller must have verified its hash.
+    /// Stores a piece durably, indexes it and returns its receipt. The caller must have verified its hash,
+    /// after taking `crc`.
     pub(crate) async fn put(
         &self,
         header: PieceHeader,
@@ -98,6 +101,10 @@ impl DiskStore {
                 .collect();
         }
 
+        let guarded = Vec::from_iter(pieces.iter().map(|piece| (piece.parts.clone(), piece.crc)));
+        let first_part = pieces.first().and_then(|piece| piece.parts.first());
+        may_flip("journal", first_part.map_or(&[], |part| part));
+
         let entry = |piece: NewPiece| {
             let length = piece.length();
             let NewPiece {
@@ -131,10 +138,16 @@ impl DiskStore {
             )
             .hint("refresh the cluster map and retry")
         };
-        results
-            .into_iter()
-            .map(|result| result?.ok_or_else(moved))
-            .collect()
+        // If the bytes are still those that were hashed, so are the written ones. Otherwise the stored piece has no
+        // receipt, and the next put replaces it.
+        let confirm = |(result, (parts, crc)): (
+            Result<Option<SignedReceipt>, RpcError>,
+            (Vec<Bytes>, u32),
+        )| {
+            let receipt = result?.ok_or_else(moved)?;
+            confirm_checksum(crc, checksum_of(&parts)).map(|()| receipt)
+        };
+        results.into_iter().zip(guarded).map(confirm).collect()
     }
 
     /// Durably retains an already stored piece for another upload, and returns a receipt. Returns `None` if

@@ -247,10 +247,13 @@ impl SimulatedCluster {
             override_halt: false,
         };
         let usable = self.disks.iter().map(|d| (d.candidate.disk, d.capacity()));
-        let usable = BTreeMap::from_iter(usable);
+        let conditions = wmall_placement::Conditions {
+            usable: usable.collect(),
+            ..Default::default()
+        };
 
         for round in 0.. {
-            let plan = plan_moves(&self.snapshot(), &usable, &policy, &Budget::ALL);
+            let plan = plan_moves(&self.snapshot(), &conditions, &policy, &Budget::ALL);
             if plan.moves.is_empty() {
                 break;
             }

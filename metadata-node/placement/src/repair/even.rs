@@ -71,7 +71,8 @@ impl Planner<'_> {
                         .or_insert_with(|| {
                             let all = snapshot.disks.values();
                             Vec::from_iter(all.filter(|to| {
-                                to.accepts_slots() && is_improvement(&self.loads, pool, from, to)
+                                self.may_receive_slots(to)
+                                    && is_improvement(&self.loads, pool, from, to)
                             }))
                         });
 

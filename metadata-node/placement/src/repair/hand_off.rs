@@ -79,7 +79,7 @@ impl<'a> Planner<'a> {
 
         let room = |to: &DiskFact| self.loads.free_bytes_for(to.candidate.disk, Reason::Drain);
         let can_take = |to: &&DiskFact| {
-            to.accepts_slots()
+            self.may_receive_slots(to)
                 && room(to) >= group.slot_bytes
                 && rule.allows(&others, &to.candidate)
                 && self.has_inbound_budget(to, group.slot_bytes, BudgetShare::Half)

@@ -1,4 +1,7 @@
+mod conditions;
 mod properties;
+
+use std::collections::BTreeMap;
 
 use wmall_proto::{NodeName, PgId, PoolId, ZoneName};
 

@@ -121,12 +121,20 @@ impl Context<'_> {
 
         lower(&mut record.references, count);
         if record.references == 0 && record.condemned.is_none() {
+            // A lost chunk gets no grace period: it serves no reader, and would keep `CHUNKS_LOST` raised.
+            let is_lost = self.derived.counters.feature_level >= wmall_proto::release::DAMAGE_LEVEL
+                && self.is_chunk_lost(PoolChunk {
+                    pool,
+                    chunk: *chunk,
+                })?;
+            let since_ms = if is_lost { 0 } else { self.now_ms };
+
             record.condemned = Some(Condemned {
                 at: self.index,
-                since_ms: self.now_ms,
+                since_ms,
             });
             self.txn.put(
-                keys::condemned_chunk_key(self.now_ms, pool, chunk),
+                keys::condemned_chunk_key(since_ms, pool, chunk),
                 &self.index,
             );
             let condemned = &mut self.derived.counters.condemned;

@@ -12,6 +12,7 @@ pub(crate) mod identity;
 mod import;
 mod leases;
 pub(crate) mod levels;
+mod losses;
 pub(crate) mod moves;
 pub(crate) mod multipart;
 pub(crate) mod names;

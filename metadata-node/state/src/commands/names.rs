@@ -463,7 +463,7 @@ impl Context<'_> {
         Ok(self.adjust_file_reference_count(&trash.object.file, -1)?)
     }
 
-    fn unpin_file(&mut self, id: &FileId, purge: bool) -> CommandResult {
+    pub(crate) fn unpin_file(&mut self, id: &FileId, purge: bool) -> CommandResult {
         let (mut stored, key) = self.file_record_and_key(id)?;
         let file = &mut stored.record;
         match file.pin {

@@ -98,6 +98,12 @@ impl Context<'_> {
             Operate::Forget { disk, .. } => self.forget_disk(disk),
             Operate::Release { disk, .. } => self.release_from_quarantine(disk),
             Operate::FitWeights(weights) => self.fit_weights(&weights),
+            Operate::AcceptLoss {
+                target,
+                files,
+                is_certain,
+            } => self.accept_loss(&target, &files, is_certain),
+            Operate::ResumeRepairs(until_ms) => self.set_repair_decision(until_ms),
             Operate::RaiseFeatureLevel(level) => self.raise_feature_level(level),
         }
     }

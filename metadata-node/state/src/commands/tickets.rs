@@ -1,5 +1,7 @@
 //! Tracks the pieces that disks are missing, with repair tickets and dirty marks.
 
+use std::collections::BTreeSet;
+
 use wmall_kv::StoreError;
 use wmall_proto::chunk::{ChunkRecord, Ticket, TicketReason};
 use wmall_proto::exact::lower;
@@ -7,6 +9,7 @@ use wmall_proto::pg::PgKey;
 use wmall_proto::rpc::Response;
 use wmall_proto::{ChunkId, DiskId, ErrorCode, Incarnation, PgId, PoolId, RpcError};
 
+use crate::apply::placement_groups_of_disk;
 use crate::command::FetchedPiece;
 use crate::context::{CommandError, CommandResult, Context};
 use crate::txn::decode;
@@ -206,6 +209,18 @@ impl Context<'_> {
 }
 
 impl State {
+    /// Returns the placement groups in which a disk lacks pieces. Internal and unstable.
+    #[doc(hidden)]
+    pub fn groups_to_backfill(&self, disk: DiskId) -> BTreeSet<PgKey> {
+        let derived = self.read();
+        let mut groups = placement_groups_of_disk(&derived.topology, disk);
+        groups.retain(|group| {
+            derived.topology.dirty_at(*group, disk).is_some()
+                || derived.tickets.contains_key(&(disk, *group))
+        });
+        groups.into_iter().collect()
+    }
+
     pub fn chunk_record(
         &self,
         pool: PoolId,

@@ -5,18 +5,100 @@ use std::collections::BTreeMap;
 
 use wmall_kv::StoreError;
 use wmall_placement::grade;
+use wmall_proto::attributes::Part;
 use wmall_proto::chunk::PieceState;
+use wmall_proto::damage::{EndangeredObject, FileUse, LossTarget};
+use wmall_proto::feed::PoolChunk;
 use wmall_proto::file::{FilePage, Pin, TrashRecord};
 use wmall_proto::grade::Grade;
+use wmall_proto::lifecycle::Cursor;
 use wmall_proto::pool::Bucket;
 use wmall_proto::{BucketName, ChunkId, FileId, ObjectName, PoolId};
 
 use super::places::DiskLocations;
 use super::{UnavailableDisks, object_entry};
+use crate::commands::multipart::StoredMultipart;
 use crate::file_pools::pool_to_read;
 use crate::lists::StoredFile;
-use crate::txn::{Txn, decode, for_each_pair};
+use crate::txn::{Txn, decode};
 use crate::{State, keys};
+
+/// The records that keep files, in the order of the scan.
+const FILE_USES: [(&[u8], FileUse); 4] = [
+    (keys::OBJECTS_PREFIX, FileUse::Object),
+    (keys::NONCURRENT_VERSIONS_PREFIX, FileUse::Version),
+    (keys::MULTIPART_PARTS_PREFIX, FileUse::Part),
+    (keys::FILES_PREFIX, FileUse::File),
+];
+/// A page ends after this many results, or after this many records and chunks were visited.
+const MAX_RESULTS_PER_PAGE: usize = 250;
+const MAX_VISITS_PER_PAGE: usize = 100_000;
+const RECORDS_PER_READ: usize = 1024;
+
+type NamedFile = (Option<(BucketName, ObjectName)>, FileId);
+
+/// Returns the file that a record keeps, and the name under which it does.
+fn file_of_record(
+    txn: &Txn<'_>,
+    kind: FileUse,
+    key: &[u8],
+    value: &[u8],
+) -> Result<Option<NamedFile>, StoreError> {
+    Ok(match kind {
+        FileUse::Object => {
+            let Some(bucket) = keys::parse_bucket_name(key) else {
+                return Ok(None);
+            };
+            let prefix = keys::bucket_objects_prefix(&bucket);
+            let entry = object_entry(&prefix, &(key.into(), value.into()))?;
+            Some((Some((bucket, entry.name)), entry.record.file))
+        }
+        FileUse::Version => {
+            let name = keys::parse_noncurrent_version_key(key);
+            let name = name.map(|(bucket, name, _)| (bucket, name));
+            Some((name, decode::<TrashRecord>(value)?.object.file))
+        }
+        FileUse::Part => {
+            let Some(id) = keys::upload_id_from_part_key(key) else {
+                return Ok(None);
+            };
+            let file = decode::<Part>(value)?.file;
+            let upload = txn.get::<StoredMultipart>(&keys::multipart_key(&id))?;
+            upload.map(|upload| (Some(upload.place), file))
+        }
+        FileUse::File => {
+            let is_pinned = decode::<StoredFile>(value)?.record.pin != Pin::None;
+            let id = key.last_chunk().filter(|_| is_pinned);
+            id.map(|id| (None, FileId(*id)))
+        }
+    })
+}
+
+fn chunks_of_list(txn: &Txn<'_>, list: u64) -> Result<Vec<ChunkId>, StoreError> {
+    Ok(txn.get(&keys::chunk_list_key(list))?.unwrap_or_default())
+}
+
+/// Returns the pools whose copies of a file count for `bucket`. Damage to a copy in another pool does not endanger the
+/// bucket's object.
+fn pools_to_grade(
+    txn: &Txn<'_>,
+    id: FileId,
+    file: &StoredFile,
+    bucket: Option<&BucketName>,
+) -> Result<Vec<PoolId>, StoreError> {
+    if let Some(bucket) = bucket.filter(|_| file.record.pools.len() > 1)
+        && let Some(bucket) = txn.get::<Bucket>(&keys::bucket_key(bucket))?
+    {
+        let page = FilePage {
+            id,
+            record: file.record.clone(),
+            first: 0,
+            chunks: Vec::new(),
+        };
+        return Ok(vec![pool_to_read(txn, &page, &bucket)?]);
+    }
+    Ok(file.record.pools.clone())
+}
 
 impl State {
     /// Returns a function that grades chunks as they are now.
@@ -45,8 +127,78 @@ impl State {
         })
     }
 
-    /// Calls `found` with the name, the size and the worst grade of each object, version or pinned file that has a
-    /// chunk in danger, or worse.
+    /// Calls `found` for each endangered object after `cursor`. It is told how many records and chunks the scan has
+    /// visited, also when there is no object, and returns whether to go on. Returns the cursor for the rest.
+    fn scan_endangered(
+        &self,
+        unavailable: &UnavailableDisks,
+        cursor: &Cursor,
+        mut found: impl FnMut(Option<EndangeredObject>, usize) -> bool,
+    ) -> Result<Option<Cursor>, StoreError> {
+        let txn = Txn::new(&*self.store);
+        let mut grade_of = self.chunk_grader(unavailable)?;
+        let mut visits = 0;
+        let mut visit = |kind, key: &[u8], value: &[u8]| -> Result<bool, StoreError> {
+            visits += 1;
+            let Some((name, id)) = file_of_record(&txn, kind, key, value)? else {
+                return Ok(found(None, visits));
+            };
+            let Some(file) = txn.get::<StoredFile>(&keys::file_key(&id))? else {
+                return Ok(found(None, visits));
+            };
+
+            let (bucket, name) = name.unzip();
+            let pools = pools_to_grade(&txn, id, &file, bucket.as_ref())?;
+            let mut worst = None;
+            for list in &file.lists {
+                for chunk in chunks_of_list(&txn, *list)? {
+                    visits += 1;
+                    worst = worst.max(
+                        pools
+                            .iter()
+                            .filter_map(|pool| grade_of(*pool, &chunk))
+                            .max(),
+                    );
+                }
+            }
+
+            let worst = worst.filter(|worst| *worst >= Grade::Danger);
+            let object = worst.map(|grade| EndangeredObject {
+                grade,
+                kind,
+                bucket,
+                name,
+                file: id,
+                size: file.record.size,
+            });
+            Ok(found(object, visits))
+        };
+
+        let is_resumed = |(prefix, _): &(&[u8], FileUse)| cursor.0.starts_with(prefix);
+        let first = FILE_USES.iter().position(is_resumed);
+        let mut after = first.map(|_| cursor.0.clone());
+        for (prefix, kind) in &FILE_USES[first.unwrap_or(0)..] {
+            loop {
+                let page = self
+                    .store
+                    .scan(prefix, after.as_deref(), RECORDS_PER_READ)?;
+                for (key, value) in &page {
+                    if !visit(*kind, key, value)? {
+                        return Ok(Some(Cursor(key.clone())));
+                    }
+                }
+
+                after = page.last().map(|(key, _)| key.clone());
+                if after.is_none() {
+                    break;
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Calls `found` with the name, the size and the worst grade of each object, version, part or pinned file that has
+    /// a chunk in danger, or worse.
     /// Internal and unstable.
     #[doc(hidden)]
     pub fn for_each_endangered_object(
@@ -54,69 +206,78 @@ impl State {
         unavailable: &UnavailableDisks,
         mut found: impl FnMut(Option<(BucketName, ObjectName)>, u64, Grade),
     ) -> Result<(), StoreError> {
-        let store = &*self.store;
-        let txn = Txn::new(store);
+        let visit = |object: Option<EndangeredObject>, _| {
+            if let Some(object) = object {
+                found(object.bucket.zip(object.name), object.size, object.grade);
+            }
+            true
+        };
+        self.scan_endangered(unavailable, &Cursor::default(), visit)
+            .map(drop)
+    }
+
+    /// Returns a page of the objects whose worst grade is `grade`, and the cursor for the next page. A page may be
+    /// empty before the end. Internal and unstable.
+    #[doc(hidden)]
+    pub fn endangered_objects(
+        &self,
+        unavailable: &UnavailableDisks,
+        grade: Grade,
+        cursor: &Cursor,
+    ) -> Result<(Vec<EndangeredObject>, Option<Cursor>), StoreError> {
+        let mut page = Vec::new();
+        let next = self.scan_endangered(unavailable, cursor, |object, visits| {
+            page.extend(object.filter(|object| object.grade == grade));
+            page.len() < MAX_RESULTS_PER_PAGE && visits < MAX_VISITS_PER_PAGE
+        })?;
+        Ok((page, next))
+    }
+
+    /// Returns each file that `target` keeps, with up to `limit` of its chunks that every pool grades `Unavailable` or
+    /// `Lost`. Each such chunk is listed for all those pools. Internal and unstable.
+    #[doc(hidden)]
+    pub fn unreadable_chunks(
+        &self,
+        unavailable: &UnavailableDisks,
+        target: &LossTarget,
+        limit: usize,
+    ) -> Result<BTreeMap<FileId, Vec<Vec<PoolChunk>>>, StoreError> {
+        let txn = Txn::new(&*self.store);
         let mut grade_of = self.chunk_grader(unavailable)?;
-        let mut visit = |name: Option<(BucketName, ObjectName)>, id: FileId| {
-            let Some(StoredFile { mut record, lists }) = txn.get(&keys::file_key(&id))? else {
-                return Ok(());
-            };
-
-            // If the file is stored in several pools, grade only the copy that this bucket reads.
-            // Damage to a copy in another pool does not endanger this object.
-            if let Some((bucket, _)) = name.as_ref().filter(|_| record.pools.len() > 1)
-                && let Some(bucket) = txn.get::<Bucket>(&keys::bucket_key(bucket))?
-            {
-                let page = FilePage {
-                    id,
-                    record: record.clone(),
-                    first: 0,
-                    chunks: Vec::new(),
-                };
-                record.pools = vec![pool_to_read(&txn, &page, &bucket)?];
-            }
-
-            let mut worst = None;
-            for list in lists {
-                for id in txn
-                    .get::<Vec<ChunkId>>(&keys::chunk_list_key(list))?
-                    .unwrap_or_default()
-                {
-                    let grades = record.pools.iter().filter_map(|pool| grade_of(*pool, &id));
-                    worst = worst.max(grades.max());
-                }
-            }
-
-            if let Some(worst) = worst.filter(|worst| *worst >= Grade::Danger) {
-                found(name, record.size, worst);
-            }
-            Ok(())
+        let files = match target {
+            LossTarget::Object(bucket, name) => Vec::from_iter(
+                txn.files_of_name(bucket, name)?
+                    .into_iter()
+                    .map(|(_, id)| id),
+            ),
+            LossTarget::File(id) => vec![*id],
         };
 
-        for_each_pair(store, keys::OBJECTS_PREFIX, |key, value| {
-            let Some(bucket) = keys::parse_bucket_name(key) else {
-                return Ok(());
+        let mut all = BTreeMap::new();
+        for id in files {
+            let Some(StoredFile { record, lists }) = txn.get(&keys::file_key(&id))? else {
+                continue;
             };
-            let entry = object_entry(
-                &keys::bucket_objects_prefix(&bucket),
-                &(key.into(), value.into()),
-            )?;
-            visit(Some((bucket, entry.name)), entry.record.file)
-        })?;
 
-        for_each_pair(store, keys::NONCURRENT_VERSIONS_PREFIX, |key, value| {
-            let name =
-                keys::parse_noncurrent_version_key(key).map(|(bucket, name, _)| (bucket, name));
-            visit(name, decode::<TrashRecord>(value)?.object.file)
-        })?;
-
-        for_each_pair(store, keys::FILES_PREFIX, |key, value| {
-            match key.last_chunk() {
-                Some(id) if decode::<StoredFile>(value)?.record.pin != Pin::None => {
-                    visit(None, FileId(*id))
+            let mut unreadable = Vec::new();
+            for list in lists {
+                for chunk in chunks_of_list(&txn, list)? {
+                    let grades = record
+                        .pools
+                        .iter()
+                        .filter_map(|pool| grade_of(*pool, &chunk));
+                    let best = grades.min().filter(|best| *best >= Grade::Unavailable);
+                    unreadable.extend(best.map(|best| (std::cmp::Reverse(best), chunk)));
                 }
-                _ => Ok(()),
+                unreadable.sort_unstable();
+                unreadable.truncate(limit);
             }
-        })
+
+            let in_each_pool = |(_, chunk)| {
+                Vec::from_iter(record.pools.iter().map(|&pool| PoolChunk { pool, chunk }))
+            };
+            all.insert(id, unreadable.into_iter().map(in_each_pool).collect());
+        }
+        Ok(all)
     }
 }

@@ -261,6 +261,7 @@ impl State {
             | Query::Upkeep
             | Query::Traffic
             | Query::Insight(_)
+            | Query::Examine(_)
             | Query::MovePlan(..)
             | Query::RulePlan(..)
             | Query::Layout

@@ -4,6 +4,7 @@
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::io::AsyncBufReadExt;
@@ -23,8 +24,8 @@ use crate::replier::Replier;
 use crate::room::{Reservation, Room};
 use crate::stream::{RecvStream, SendStream};
 use crate::tcp_framing::{
-    DrainLimits, SETUP_TIMEOUT, TcpCallDriver, TcpConnection, prepare_socket, receive_greeting,
-    send_greeting,
+    CallActivity, DrainLimits, SETUP_TIMEOUT, TcpCallDriver, TcpConnection, prepare_socket,
+    receive_greeting, send_greeting,
 };
 use crate::tls::tcp_peer;
 
@@ -69,6 +70,12 @@ impl Endpoint {
         }
     }
 
+    /// Keeps this endpoint from opening or accepting TCP connections. Internal and unstable.
+    #[doc(hidden)]
+    pub fn disable_tcp(&self) {
+        self.tcp.is_disabled.store(true, Ordering::Relaxed);
+    }
+
     /// Returns the number of incoming TCP connections, and their limit. Internal and unstable.
     #[doc(hidden)]
     pub fn tcp_connections(&self) -> (u64, u64) {
@@ -76,7 +83,8 @@ impl Endpoint {
     }
 
     async fn listen<H: Handler>(&self, handler: &Arc<H>) -> io::Result<()> {
-        let Some(tls) = &self.server_tls else {
+        let is_enabled = !self.tcp.is_disabled.load(Ordering::Relaxed);
+        let Some(tls) = self.server_tls.as_ref().filter(|_| is_enabled) else {
             return Ok(());
         };
         let listener = TcpListener::bind(self.address()?).await?;
@@ -112,9 +120,11 @@ impl<H: Handler> ConnectionServer<H> {
     ) -> Option<()> {
         let accepting = async {
             let mut connection = acceptor.accept(prepare_socket(socket)?).await?.into();
-            receive_greeting(&mut connection).await.map(|()| connection)
+            receive_greeting(&mut connection)
+                .await
+                .map(|sends_pings| (connection, sends_pings))
         };
-        let connection = tokio::time::timeout(SETUP_TIMEOUT, accepting)
+        let (connection, sends_pings) = tokio::time::timeout(SETUP_TIMEOUT, accepting)
             .await
             .ok()?
             .ok()?;
@@ -128,13 +138,14 @@ impl<H: Handler> ConnectionServer<H> {
         tokio::select! {
             biased;
             _ = revoked.wait_for(|list| peer.is_revoked(list)) => None,
-            served = self.serve_tcp_calls(connection, &peer, &budget) => served.ok(),
+            served = self.serve_tcp_calls(connection, sends_pings, &peer, &budget) => served.ok(),
         }
     }
 
     async fn serve_tcp_calls(
         &self,
         mut connection: TcpConnection,
+        sends_pings: bool,
         peer: &Peer,
         budget: &PrincipalBudget,
     ) -> io::Result<()> {
@@ -150,8 +161,9 @@ impl<H: Handler> ConnectionServer<H> {
             let replier = Replier::new(SendStream::Tcp(sender), budget.response_budget(), true);
             let call = self.admit_call(peer, budget, replier, RecvStream::Tcp(receiver));
             let transfer = async move {
+                let activity = CallActivity::default();
                 tokio::select! {
-                    moved = exchange.run(&mut connection, REJECTED_REQUEST_DRAIN_LIMITS) => moved.map(|()| connection),
+                    moved = exchange.run(&mut connection, REJECTED_REQUEST_DRAIN_LIMITS, &activity, sends_pings) => moved.map(|()| connection),
                     () = wait_for_quic_disconnect(budget) => Err(io::ErrorKind::ConnectionAborted.into()),
                 }
             };

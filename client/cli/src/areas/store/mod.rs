@@ -15,7 +15,9 @@ use crate::cmd::cluster::identity::UserCommand;
 use crate::cmd::cluster::job::JobCommand;
 use crate::cmd::cluster::keys::{KeyCommand, ShareArgs};
 use crate::cmd::cluster::layout::LayoutCommand;
+use crate::cmd::cluster::lost::LostCommand;
 use crate::cmd::cluster::meta::{MetaCommand, SnapshotCommand};
+use crate::cmd::cluster::repair::RepairCommand;
 use crate::cmd::cluster::support::SupportCommand;
 use crate::cmd::cluster::topology::{DiskCommand, NodeCommand, PlacementGroupCommand};
 use crate::cmd::cluster::upgrade::UpgradeCommand;
@@ -141,6 +143,12 @@ pub(crate) enum Store {
     /// List and control drain and disk replacement jobs.
     #[command(subcommand)]
     Job(LazySubcommands<JobCommand>),
+    /// List the objects that are lost or in danger, and accept a loss.
+    #[command(subcommand)]
+    Lost(LazySubcommands<LostCommand>),
+    /// Resume repairs after a mass failure.
+    #[command(subcommand)]
+    Repair(LazySubcommands<RepairCommand>),
     /// Check and finalize a rolling upgrade.
     #[command(subcommand)]
     Upgrade(LazySubcommands<UpgradeCommand>),
@@ -253,6 +261,12 @@ impl Area for Store {
                 boxed(async move || topology::run_placement_group_command(context, command).await)
             }
             Self::Job(Lazy(command)) => boxed(async move || job::run(context, command).await),
+            Self::Lost(Lazy(command)) => {
+                boxed(async move || cluster::lost::run(context, command).await)
+            }
+            Self::Repair(Lazy(command)) => {
+                boxed(async move || cluster::repair::run(context, command).await)
+            }
             Self::Upgrade(Lazy(command)) => {
                 boxed(async move || upgrade::run(context, command).await)
             }

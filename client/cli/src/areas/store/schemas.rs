@@ -71,6 +71,7 @@ pub(super) fn add_operator_outputs(all: &mut OutputSchemas) {
         "layout fit",
         "layout revert",
     ]);
+    all.add::<Vec<cmd::cluster::lost::ListedLoss>>(&["lost ls"]);
     all.add::<Vec<JobProgress>>(&["job ls"]);
     all.add::<JobProgress>(&[
         "job show",

@@ -7,6 +7,7 @@ use wmall_chain_base::StatusView;
 use wmall_client_light::{ChainError, Network, chain_health, harm_of_deletion};
 use wmall_client_store::Client;
 use wmall_insight::diagnosis::{RootCauseTree, diagnose};
+use wmall_insight::exposure::Exposure;
 use wmall_insight::survey::LeaderHealthReports;
 use wmall_proto::health::{Finding, Severity, keep_deletion_held, worst};
 use wmall_proto::job::Operation;
@@ -81,9 +82,19 @@ pub(crate) async fn run(
         of_areas
     );
     let findings = all_health_findings(&store, &survey, &answers?, [of_chain, others].concat());
+    let exposures = Exposure::all(&store.topology());
     store.close().await;
 
-    print_health_report(context, &survey, &findings)
+    let outcome = print_health_report(context, &survey, &findings);
+    print_exposures(context, &exposures);
+    outcome
+}
+
+/// Says which losses of a node or a zone would stop reads or writes.
+pub(crate) fn print_exposures(context: &Context, exposures: &[Exposure]) {
+    for exposure in exposures {
+        context.print_notice(format!("note: {}", exposure.describe()));
+    }
 }
 
 /// Returns the findings about the store and the validators, together with the findings in `others`.

@@ -4,6 +4,7 @@ use wmall_chain_base::StatusView;
 use wmall_client_light::{ChainError, halt_of};
 use wmall_client_store::Client;
 use wmall_insight::diagnosis::{Diagnosed, RootCauseTree, diagnose};
+use wmall_insight::exposure::Exposure;
 use wmall_insight::progress::{JobProgress, MirrorLag, RedundancyRecovery};
 use wmall_insight::tables::{self, Table};
 use wmall_insight::work::{Activity, Endangered};
@@ -35,6 +36,8 @@ pub(crate) struct ShownStatus {
     /// Up to 100 buckets that have chunks of grade `danger` or worse. Empty unless the caller is an
     /// operator.
     endangered: Vec<Endangered>,
+    /// The losses of one node or zone that would stop a pool's reads or writes.
+    exposures: Vec<Exposure>,
     /// The unfinished jobs. Empty if the caller is an ordinary user.
     active_jobs: Vec<JobProgress>,
     /// The mirror services, which copy buckets, that report their status to this cluster.
@@ -61,9 +64,11 @@ pub(crate) async fn print_cluster_status(context: &Context) -> Result<(), Failur
         &survey,
         &all_health_findings(&store, &survey, &validators, Vec::new()),
     );
+    let exposures = Exposure::all(&store.topology());
     store.close().await;
 
     let shown = ShownStatus {
+        exposures,
         gateways: gateways?,
         findings: trees.iter().flat_map(RootCauseTree::all).cloned().collect(),
         recovery: RedundancyRecovery::of(&survey),

@@ -127,7 +127,7 @@ pub(crate) async fn run_data_node_command(
     context: &Context,
     command: RoleCommand<DataJoinArgs>,
 ) -> Result<(), Failure> {
-    use wmall_data_node::{Config, RawConfig, check, init, replace, run};
+    use wmall_data_node::{ConfigFile, check, init, replace, run_file};
     let command = match command {
         RoleCommand::Init(args) if args.join.join.is_some() => {
             return join::join_as_data_node(args).await;
@@ -142,7 +142,7 @@ pub(crate) async fn run_data_node_command(
             "data-node",
             check(&node_config::load_data_node_config(file)?),
         ),
-        RoleCommand::ShowConfig => show_config::<RawConfig>(context),
+        RoleCommand::ShowConfig => show_config::<ConfigFile>(context),
         RoleCommand::Init(args) => {
             let config = node_config::load_data_node_config(file)?;
             let formatted = match args.replace {
@@ -160,11 +160,10 @@ pub(crate) async fn run_data_node_command(
                 "data-node",
                 config.raw.name.as_str(),
             );
-            reload_on_hangup(file, config.raw.clone(), |file| {
-                Config::load(file).map(|config| config.raw)
-            })?;
+            let settings = ConfigFile::load(file)?;
+            reload_on_hangup(file, settings.clone(), ConfigFile::load)?;
 
-            run(config, install_shutdown_handlers(exit_with_parent)?)
+            run_file(settings, install_shutdown_handlers(exit_with_parent)?)
                 .await
                 .map_err(|e| Failure::from_data_node_error(&e))
         }

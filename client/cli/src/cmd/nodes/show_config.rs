@@ -30,7 +30,7 @@ pub(crate) fn show_config_of_any_role(context: &Context, with_origin: bool) -> R
     let found = if has(&["members", "join_listen", "down_after"]) {
         settings::<wmall_metadata_node::RawConfig>(&file)
     } else if has(&["disks", "zone"]) {
-        settings::<wmall_data_node::RawConfig>(&file)
+        settings::<wmall_data_node::ConfigFile>(&file)
     } else if has(&["listen"]) && has(&["metadata"]) {
         settings::<wmall_gateway::ConfigFile>(&file)
     } else if has(&["name", "listen"]) {

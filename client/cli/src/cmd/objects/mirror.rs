@@ -64,7 +64,7 @@ pub(crate) struct MirrorArgs {
     /// Also read the existing copies, and replace those whose content is wrong.
     #[arg(long)]
     verify: bool,
-    /// Only rewrite the objects and versions that DEST lists but has lost. No name changes.
+    /// Read all objects and versions that DEST lists, and rewrite those that it has lost. No name changes.
     #[arg(long, conflicts_with_all = ["watch", "delete", "max_lag", "restore_chain", "if_newer"])]
     repair: bool,
     /// What to do with data in DEST that is newer than SOURCE, or that SOURCE may have forgotten.
@@ -266,6 +266,14 @@ fn print_mirror_summary(context: &Context, summary: &MirrorSummary, args: &Mirro
         format!("{details}{note}{copied} copied ({size}), {rest}")
     })?;
     warn_of_omissions(summary);
+    if summary.unreconciled > 0 {
+        eprintln!(
+            "warning: only DEST has {} object(s) that SOURCE may have forgotten; copy them back with `{}`, or let \
+             later writes replace them with `--if-newer replace`",
+            summary.unreconciled,
+            reverse_mirror_command(args)
+        );
+    }
 
     if *failed == 0 {
         return Ok(());
@@ -278,9 +286,20 @@ fn print_mirror_summary(context: &Context, summary: &MirrorSummary, args: &Mirro
 }
 
 fn failure_hint(summary: &MirrorSummary, args: &MirrorArgs) -> String {
+    if args.repair {
+        return "`wmall lost ls` lists what stays lost; repair it from another copy, or give it up with \
+                `wmall lost accept`"
+            .into();
+    }
     if summary.newer == 0 || !matches!(args.if_newer, NewerDestinationPolicyArg::Fail) {
         return "fix the causes above, and the next pass retries; \
                 `--verify` on the mirror that wrote a damaged copy repairs it"
+            .into();
+    }
+
+    if summary.reused > 0 {
+        return "DEST may have the only copy of the earlier data under those names; save it under other names, and \
+                then let SOURCE replace it with `--if-newer replace`"
             .into();
     }
 

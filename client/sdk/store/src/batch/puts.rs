@@ -44,6 +44,7 @@ impl ClientInner {
         if !self.map.is_replicated(put.pool) && !self.nodes_accept_batched_shards(&put) {
             return JoinOutcome::Single { _in_flight: None };
         }
+        wmall_base::flips::may_flip("batch", &put.bytes);
         let bytes = put.bytes.len();
         self.join_batch(&self.queues.puts, put, bytes, send_puts)
             .await

@@ -5,10 +5,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use futures_util::future::{FutureExt, join, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::oneshot;
+use wmall_manifest::guard::GuardedBytes;
 use wmall_proto::grant::Pass;
 use wmall_proto::rpc::batch::{MAX_PIECE_BYTES, check_limit};
 use wmall_proto::rpc::{DataRequest, ReadRequest, Response};
@@ -36,7 +36,10 @@ struct PieceRead {
 
 impl ClientInner {
     /// Reads a small chunk in a batch, unless it should be read alone.
-    pub(crate) async fn read_in_batch(self: &Arc<Self>, read: SmallRead) -> JoinOutcome<Bytes> {
+    pub(crate) async fn read_in_batch(
+        self: &Arc<Self>,
+        read: SmallRead,
+    ) -> JoinOutcome<GuardedBytes> {
         let bytes = read.length as usize;
         self.join_batch(&self.queues.reads, read, bytes, send_reads)
             .await
@@ -76,7 +79,7 @@ async fn plan_piece_reads(
     (0..scheme.needed() as u8).map(piece).collect()
 }
 
-async fn send_reads(store: Arc<ClientInner>, calls: Vec<(SmallRead, WaitingCaller<Bytes>)>) {
+async fn send_reads(store: Arc<ClientInner>, calls: Vec<(SmallRead, WaitingCaller<GuardedBytes>)>) {
     let mut groups: HashMap<Target, Vec<PieceRead>> = HashMap::new();
     let mut chunks = Vec::new();
     for (read, caller) in calls {
@@ -142,7 +145,7 @@ async fn deliver_verified_chunk(
     read: SmallRead,
     pieces: Vec<oneshot::Receiver<Vec<u8>>>,
     allowance: Duration,
-    caller: WaitingCaller<Bytes>,
+    caller: WaitingCaller<GuardedBytes>,
 ) {
     let Some(pieces) = collect_pieces(pieces, allowance).await else {
         return;
@@ -154,8 +157,9 @@ async fn deliver_verified_chunk(
     };
     bytes.truncate(read.length as usize);
 
-    if bytes.len() == read.length as usize && ChunkId::of(&bytes) == read.chunk {
-        caller.reply(bytes.into());
+    let chunk = GuardedBytes::new(bytes.into());
+    if chunk.len() == read.length as usize && ChunkId::of(&chunk.unconfirmed()) == read.chunk {
+        caller.reply(chunk);
     }
 }
 

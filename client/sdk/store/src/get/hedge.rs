@@ -4,9 +4,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use wmall_manifest::PartHasher;
+use wmall_manifest::guard::GuardedBytes;
+use wmall_proto::feed::PoolChunk;
 use wmall_proto::grant::Pass;
 use wmall_proto::rpc::{CheckRequest, DataRequest, ReadRequest};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError};
@@ -14,6 +15,7 @@ use wmall_transport::collect;
 use wmall_transport::progress::{self, Progress};
 
 use crate::combiner::JoinOutcome;
+use crate::damage::{KnownLosses, lost_chunk_error};
 use crate::grants::{ChunkPositionInFile, attach_read_passes};
 use crate::latency::MAX_HEDGE_DELAY;
 use crate::map::SlotTarget;
@@ -71,7 +73,7 @@ impl ClientInner {
         pool: PoolId,
         (chunk, origin): (ChunkId, ChunkPositionInFile),
         length: u32,
-    ) -> Result<Vec<Bytes>, RpcError> {
+    ) -> Result<Vec<GuardedBytes>, RpcError> {
         let pass = self.read_pass_for(origin).await?;
         match self
             .read_in_batch(SmallRead {
@@ -90,16 +92,18 @@ impl ClientInner {
     }
 
     /// Fetches and verifies a chunk. Tries the slots in order, moving on when one fails or is slow. When all
-    /// have failed, tries the file's other pools, refreshes the cluster map and retries until the deadline.
+    /// have failed, tries the file's other pools, refreshes the cluster map and retries until the deadline. A
+    /// chunk that is lost in all those pools fails at once.
     pub(crate) async fn fetch_chunk(
         self: &Arc<Self>,
         mut pool: PoolId,
         (chunk, origin): (ChunkId, ChunkPositionInFile),
         length: u32,
-    ) -> Result<Vec<Bytes>, RpcError> {
+    ) -> Result<Vec<GuardedBytes>, RpcError> {
         let begun = self.running_clock.now();
         let mut deadline_extension = Duration::ZERO;
         let mut tried = vec![pool];
+        let mut losses = KnownLosses::default();
 
         loop {
             let round_start = self.running_clock.now();
@@ -119,27 +123,15 @@ impl ClientInner {
                     .await
                     .unwrap_or(pool);
             }
-            let topology = self.map.topology();
-            let unknown = || RpcError::not_found(format!("pool number {}", pool.0));
-            let (_, row) = topology.row_of(pool, &chunk).ok_or_else(unknown)?;
-            let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
-
-            let slots = self
-                .nearest_first(
-                    self.map
-                        .read_targets(&topology, row, scheme.first_slot(&chunk)),
-                )
-                .await;
-            let outcome = if scheme.is_striped() {
-                Box::pin(self.fetch_from_shards(slots, scheme, pool, chunk, origin, length)).await
-            } else {
-                self.read_replica_hedged(slots, WantedPiece::replica(pool, chunk, origin, length))
-                    .await
-            };
-            let error = match outcome {
+            if !self.map.topology().pools.contains_key(&pool) {
+                return Err(RpcError::not_found(format!("pool number {}", pool.0)));
+            }
+            let error = match self.fetch_chunk_once(pool, (chunk, origin), length).await {
                 Ok(parts) => return Ok(parts),
                 Err(error) => error,
             };
+
+            Box::pin(losses.update(self, PoolChunk { pool, chunk }, &error)).await;
 
             deadline_extension += self
                 .running_clock
@@ -154,7 +146,7 @@ impl ClientInner {
                     .hint("`wmall chunk show` lists the disks that should hold its pieces"));
             }
 
-            if topology.pools.len() > 1
+            if self.map.topology().pools.len() > 1
                 && let Some(current) = Box::pin(self.next_pool_storing_file(origin, pool)).await
             {
                 pool = current;
@@ -164,8 +156,34 @@ impl ClientInner {
                 }
             }
 
+            if losses.covers(&tried) {
+                return Err(lost_chunk_error(chunk));
+            }
             tokio::time::sleep(RETRY_DELAY).await;
             Box::pin(self.refresh_for_retry()).await;
+        }
+    }
+
+    /// Makes one attempt to read a chunk from one pool, with all of its disks.
+    pub(crate) async fn fetch_chunk_once(
+        self: &Arc<Self>,
+        pool: PoolId,
+        (chunk, origin): (ChunkId, ChunkPositionInFile),
+        length: u32,
+    ) -> Result<Vec<GuardedBytes>, RpcError> {
+        let topology = self.map.topology();
+        let unknown = || RpcError::not_found(format!("pool number {}", pool.0));
+        let (_, row) = topology.row_of(pool, &chunk).ok_or_else(unknown)?;
+        let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
+
+        let first = scheme.first_slot(&chunk);
+        let slots = self.map.read_targets(&topology, row, first);
+        let slots = self.nearest_first(slots).await;
+        if scheme.is_striped() {
+            Box::pin(self.fetch_from_shards(slots, scheme, pool, chunk, origin, length)).await
+        } else {
+            self.read_replica_hedged(slots, WantedPiece::replica(pool, chunk, origin, length))
+                .await
         }
     }
 
@@ -194,7 +212,7 @@ impl ClientInner {
         self: &Arc<Self>,
         slots: Vec<SlotTarget>,
         wanted: WantedPiece,
-    ) -> Result<Vec<Bytes>, RpcError> {
+    ) -> Result<Vec<GuardedBytes>, RpcError> {
         let mut waiting = slots.iter();
         let progress = Progress::default();
         let mut running = FuturesUnordered::new();
@@ -238,7 +256,7 @@ impl ClientInner {
         &self,
         slot: &SlotTarget,
         wanted: WantedPiece,
-    ) -> Result<Vec<Bytes>, RpcError> {
+    ) -> Result<Vec<GuardedBytes>, RpcError> {
         let reading = Box::pin(self.call_with_read_pass(wanted.origin, |pass| {
             self.read_piece_and_record_latency(slot, wanted, pass)
         }));
@@ -257,7 +275,7 @@ impl ClientInner {
         slot: &SlotTarget,
         wanted: WantedPiece,
         pass: Option<Pass>,
-    ) -> Result<Vec<Bytes>, RpcError> {
+    ) -> Result<Vec<GuardedBytes>, RpcError> {
         let mut timing = ReadTimer {
             store: self,
             disk: slot.disk,
@@ -335,7 +353,7 @@ impl ClientInner {
         slot: &SlotTarget,
         wanted: &WantedPiece,
         pass: Option<Pass>,
-    ) -> Result<Vec<Bytes>, RpcError> {
+    ) -> Result<Vec<GuardedBytes>, RpcError> {
         let &WantedPiece {
             pool,
             chunk,
@@ -363,7 +381,9 @@ impl ClientInner {
         let mut reply = call.finish().await?;
 
         let mut hasher = PartHasher::default();
-        let parts = collect(&mut reply.body, length as usize, |part| {
+        let mut parts = Vec::new();
+        collect(&mut reply.body, length as usize, |part| {
+            parts.push(GuardedBytes::new(part.clone()));
             if digest.is_some() {
                 hasher.update(part);
             }

@@ -4,6 +4,7 @@
 //! At most [`MAX_BYTES_IN_FLIGHT`] of chunks are in flight.
 
 mod hedge;
+mod parts;
 mod salvage;
 mod shards;
 
@@ -15,7 +16,9 @@ use bytes::Bytes;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument;
+use wmall_base::flips::may_flip;
 use wmall_manifest::Manifest;
+use wmall_manifest::guard::GuardedBytes;
 use wmall_proto::attributes::Attributes;
 use wmall_proto::file::{FilePage, FileRecord};
 use wmall_proto::rpc::batch::{MAX_PIECE_BYTES, ResolvedObject};
@@ -51,7 +54,7 @@ struct ChunkSlice {
 }
 
 /// A running chunk fetch. Dropping it aborts the fetch.
-type FetchTask = AbortOnDropHandle<Result<Vec<Bytes>, RpcError>>;
+type FetchTask = AbortOnDropHandle<Result<Vec<GuardedBytes>, RpcError>>;
 
 /// A download in progress, returned by [`Client::get`]. Yields verified bytes in order. Dropping it cancels
 /// the download.
@@ -63,7 +66,7 @@ pub struct Download {
     running: VecDeque<(Range<usize>, FetchTask)>,
     /// Progress of the running fetches.
     fetch_progress: progress::Progress,
-    ready: VecDeque<Bytes>,
+    ready: VecDeque<GuardedBytes>,
     /// The error of a chunk that could not be read. No later bytes may be returned.
     failure: Option<RpcError>,
     length: u64,
@@ -467,16 +470,15 @@ impl Download {
     ///
     /// # Errors
     ///
-    /// `Unavailable` if a chunk could not be read and verified after 40 seconds of retries, `Denied` if the caller has
-    /// lost its scope.
+    /// `Unavailable` if a chunk could not be read and verified after 40 seconds of retries, or at once if it is
+    /// lost. `Denied` if the caller has lost its scope. `Corrupt` if the data changed in this process's memory.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
         loop {
             if let Some(part) = self.ready.pop_front() {
-                match self.sealed.as_mut().map(|(_, opener)| opener.push(&part)) {
-                    None => return Ok(Some(part)),
-                    Some(Ok(content)) if content.is_empty() => continue,
-                    Some(Ok(content)) => return Ok(Some(content)),
-                    Some(Err(error)) => {
+                match self.confirm_and_decrypt(&part) {
+                    Ok(content) if content.is_empty() => continue,
+                    Ok(content) => return Ok(Some(content)),
+                    Err(error) => {
                         self.ready = VecDeque::new();
                         self.failure = Some(error);
                     }
@@ -487,6 +489,15 @@ impl Download {
             if !self.await_next_chunk().await {
                 return Ok(None);
             }
+        }
+    }
+
+    fn confirm_and_decrypt(&mut self, part: &GuardedBytes) -> Result<Bytes, RpcError> {
+        may_flip("download", &part.unconfirmed());
+        let stored = part.confirm()?;
+        match &mut self.sealed {
+            Some((_, opener)) => opener.push(&stored),
+            None => Ok(stored),
         }
     }
 
@@ -522,7 +533,7 @@ impl Download {
         match fetched {
             Ok(parts) => {
                 self.start_chunk_fetches();
-                self.ready = slice_across_buffers(parts, within);
+                self.ready = GuardedBytes::slice_all(&parts, within).into();
             }
             Err(error) => self.failure = Some(error),
         }
@@ -588,21 +599,6 @@ impl Download {
     }
 }
 
-/// Returns the bytes in range `within` of the concatenated `parts`, without copying.
-fn slice_across_buffers(parts: Vec<Bytes>, within: Range<usize>) -> VecDeque<Bytes> {
-    let mut at = 0;
-    let mut out = VecDeque::with_capacity(parts.len());
-    for part in parts {
-        let start = within.start.clamp(at, at + part.len()) - at;
-        let end = within.end.clamp(at, at + part.len()) - at;
-        at += part.len();
-        if start < end {
-            out.push_back(part.slice(start..end));
-        }
-    }
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use wmall_proto::ChunkId;
@@ -655,19 +651,6 @@ mod tests {
                 clamp_range(Some(bad), 10).unwrap_err().code,
                 ErrorCode::RangeOutOfBounds
             );
-        }
-    }
-
-    #[test]
-    fn clipping_keeps_exactly_the_range() {
-        let whole: Vec<u8> = (0..100).collect();
-        let parts: Vec<Bytes> = whole.chunks(7).map(Bytes::copy_from_slice).collect();
-        for (start, end) in [(0, 100), (0, 1), (6, 8), (7, 14), (99, 100), (20, 80)] {
-            let clipped: Vec<u8> = slice_across_buffers(parts.clone(), start..end)
-                .into_iter()
-                .flat_map(|b| b.to_vec())
-                .collect();
-            assert_eq!(clipped, whole[start..end]);
         }
     }
 }

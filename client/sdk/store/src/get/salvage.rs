@@ -5,8 +5,8 @@
 //! restored cluster map was saved, so if the disks that it names lack a chunk, all disks are
 //! searched.
 
-use bytes::Bytes;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
+use wmall_manifest::guard::GuardedBytes;
 use wmall_manifest::{Manifest, Stripe};
 use wmall_proto::grant::Pass;
 use wmall_proto::rpc::Query;
@@ -15,6 +15,7 @@ use wmall_transport::Target;
 use wmall_transport::progress;
 
 use super::hedge::{SLOT_READ_TIMEOUT, WantedPiece};
+use super::parts::guard_and_verify;
 use crate::error::ClientError;
 use crate::grants::ChunkPositionInFile;
 use crate::map::SlotTarget;
@@ -60,7 +61,7 @@ impl Client {
             let chunk = ChunkPositionInFile::chunk_id_and_position(manifest, number);
             let length = manifest.chunk_length(number);
             for part in self.inner.find_chunk(chunk, length, pass).await? {
-                writer.write_all(&part).await.map_err(failed)?;
+                writer.write_all(&part.confirm()?).await.map_err(failed)?;
                 written += part.len() as u64;
             }
             progress.iter().for_each(|progress| progress(written));
@@ -78,7 +79,7 @@ impl ClientInner {
         (chunk, origin): (ChunkId, ChunkPositionInFile),
         length: u32,
         pass: Option<Pass>,
-    ) -> Result<Vec<Bytes>, RpcError> {
+    ) -> Result<Vec<GuardedBytes>, RpcError> {
         let topology = self.map.topology();
         for is_exhaustive in [false, true] {
             for (pool, entry) in &topology.pools {
@@ -112,7 +113,7 @@ impl ClientInner {
         places: &[SlotTarget],
         wanted: WantedPiece,
         pass: Option<Pass>,
-    ) -> Option<Vec<Bytes>> {
+    ) -> Option<Vec<GuardedBytes>> {
         for place in places {
             if let Ok(Ok(parts)) = progress::timeout(
                 SLOT_READ_TIMEOUT,
@@ -133,7 +134,7 @@ impl ClientInner {
         scheme: Scheme,
         whole @ WantedPiece { chunk, length, .. }: WantedPiece,
         pass: Option<Pass>,
-    ) -> Option<Vec<Bytes>> {
+    ) -> Option<Vec<GuardedBytes>> {
         let mut pieces = Vec::new();
         for slot in 0..scheme.width() as u8 {
             let wanted = WantedPiece {
@@ -150,14 +151,13 @@ impl ClientInner {
             pieces.push(
                 self.find_piece(&holders, wanted, pass)
                     .await
-                    .map(|parts| parts.concat()),
+                    .map(|parts| GuardedBytes::concat_unconfirmed(&parts)),
             );
         }
 
         wmall_tasks::blocking(move || {
-            Stripe::new(scheme)
-                .ok()?
-                .join_verified(&pieces, chunk, length)
+            let stripe = Stripe::new(scheme).ok()?;
+            guard_and_verify(stripe.join_verified(&pieces, chunk, length)?, chunk)
         })
         .await
         .ok()?

@@ -7,17 +7,19 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use tokio::task::JoinSet;
 use tracing::Instrument;
-use wmall_manifest::{PartHasher, Stripe};
+use wmall_manifest::Stripe;
+use wmall_manifest::guard::GuardedBytes;
 use wmall_proto::chunk::{PieceDigest, UNKNOWN_DIGEST};
+use wmall_proto::feed::PoolChunk;
 use wmall_proto::rpc::{Query, QueryReply};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError, Scheme};
 use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress::{Progress, inherit};
 
 use super::hedge::{SLOT_READ_TIMEOUT, WantedPiece};
+use super::parts::{digest_of, guard_and_verify};
 use crate::grants::ChunkPositionInFile;
 use crate::map::SlotTarget;
 use crate::store::{ClientInner, unexpected_response};
@@ -30,7 +32,7 @@ struct ShardRead {
     origin: ChunkPositionInFile,
     length: u32,
     /// The bytes of each shard, indexed by slot. Not verified on arrival.
-    pieces: Vec<Option<Vec<Bytes>>>,
+    pieces: Vec<Option<Vec<GuardedBytes>>>,
     /// The disk that each shard came from, indexed by slot (shard number). The slot alone does not
     /// identify the disk, because a shard that is being moved may come from its old or its new
     /// disk.
@@ -60,19 +62,14 @@ impl ShardRead {
     }
 
     /// Returns the chunk if all data shards are present and together match its hash.
-    fn join_data_shards(&self) -> Option<Vec<Bytes>> {
-        let mut left = self.length as usize;
-        let mut hasher = PartHasher::default();
-        let mut out = Vec::new();
+    fn join_data_shards(&self) -> Option<Vec<GuardedBytes>> {
+        let mut padded = Vec::new();
         for piece in &self.pieces[..self.scheme.needed()] {
-            for part in piece.as_ref()? {
-                let part = part.slice(..part.len().min(left));
-                left -= part.len();
-                hasher.update(&part);
-                out.push(part);
-            }
+            padded.extend_from_slice(piece.as_ref()?);
         }
-        (hasher.finish() == self.chunk.0).then_some(out)
+
+        let parts = GuardedBytes::slice_all(&padded, 0..self.length as usize);
+        (digest_of(&parts) == self.chunk.0).then_some(parts)
     }
 
     /// Drops the shards that do not match their digests, and returns their slots. A shard whose
@@ -85,11 +82,7 @@ impl ShardRead {
                 continue;
             }
 
-            let mut hasher = PartHasher::default();
-            parts.iter().for_each(|part| {
-                hasher.update(part);
-            });
-            if digests.get(slot) != Some(&hasher.finish()) {
+            if digests.get(slot) != Some(&digest_of(parts)) {
                 wrong.push(slot as u8);
                 *piece = None;
             }
@@ -98,26 +91,21 @@ impl ShardRead {
     }
 
     /// Reconstructs the chunk from the received shards and verifies its hash.
-    async fn reconstruct(&self) -> Result<Vec<Bytes>, RpcError> {
+    async fn reconstruct(&self) -> Result<Vec<GuardedBytes>, RpcError> {
         let scheme = self.scheme;
         let chunk = self.chunk;
         let length = self.length;
         let pieces: Vec<Option<Vec<u8>>> = self
             .pieces
             .iter()
-            .map(|p| p.as_ref().map(|parts| parts.concat()))
+            .map(|p| p.as_deref().map(GuardedBytes::concat_unconfirmed))
             .collect();
 
         let computing = move || {
             let stripe = Stripe::new(scheme)
                 .map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
             let parts = stripe.join(pieces, length).map_err(RpcError::internal)?;
-
-            let mut hasher = PartHasher::default();
-            parts.iter().for_each(|part| {
-                hasher.update(part);
-            });
-            if hasher.finish() == chunk.0 {
+            if let Some(parts) = guard_and_verify(parts, chunk) {
                 return Ok(parts);
             }
 
@@ -145,7 +133,7 @@ impl ClientInner {
         chunk: ChunkId,
         origin: ChunkPositionInFile,
         length: u32,
-    ) -> Result<Vec<Bytes>, RpcError> {
+    ) -> Result<Vec<GuardedBytes>, RpcError> {
         let pieces = vec![None; scheme.width()];
         let from = vec![None; scheme.width()];
         let digests = None;
@@ -216,7 +204,7 @@ impl ClientInner {
         &self,
         shard_read: &mut ShardRead,
         slots: &[SlotTarget],
-    ) -> Result<Option<Vec<Bytes>>, RpcError> {
+    ) -> Result<Option<Vec<GuardedBytes>>, RpcError> {
         if let Some(parts) = shard_read.join_data_shards() {
             return Ok(Some(parts));
         }
@@ -299,7 +287,11 @@ impl ClientInner {
                     whole,
                     self.read_pass_for(origin).await?,
                 );
-                Box::pin(finding).await.map(Some).ok_or(error)
+                let found = Box::pin(finding).await.ok_or(error)?;
+
+                // The chunk is readable, but with less redundancy than its grade says.
+                Box::pin(self.examine(PoolChunk { pool, chunk })).await;
+                Ok(Some(found))
             }
             outcome => outcome.map(Some),
         }
@@ -329,9 +321,11 @@ impl ClientInner {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
 
-    fn empty_read_and_shards(chunk: &[u8]) -> (ShardRead, Vec<Bytes>) {
+    fn empty_read_and_shards(chunk: &[u8]) -> (ShardRead, Vec<GuardedBytes>) {
         let scheme: Scheme = "rs:4+2".parse().unwrap();
         let pieces = Stripe::new(scheme)
             .unwrap()
@@ -360,7 +354,7 @@ mod tests {
                 digests,
                 distrusts_unknown_digests: doubted,
             },
-            pieces,
+            pieces.into_iter().map(GuardedBytes::new).collect(),
         )
     }
 
@@ -370,28 +364,32 @@ mod tests {
         let (mut shard_read, pieces) = empty_read_and_shards(&chunk);
 
         for (slot, piece) in pieces.iter().enumerate().take(4) {
-            assert_eq!(shard_read.join_data_shards(), None);
-            shard_read.pieces[slot] = Some(vec![piece.slice(..10), piece.slice(10..)]);
+            assert!(shard_read.join_data_shards().is_none());
+            shard_read.pieces[slot] = Some(vec![piece.slice(0..10), piece.slice(10..99)]);
         }
-        assert_eq!(shard_read.join_data_shards().unwrap().concat(), chunk);
+        let joined = shard_read.join_data_shards().unwrap();
+        assert_eq!(GuardedBytes::concat_unconfirmed(&joined), chunk);
 
         shard_read.pieces[2] = Some(vec![pieces[3].clone()]);
-        assert_eq!(shard_read.join_data_shards(), None, "a wrong piece");
+        assert!(shard_read.join_data_shards().is_none(), "a wrong piece");
     }
 
     #[tokio::test]
     async fn chunk_is_reconstructed_without_corrupt_shard() {
         let chunk: Vec<u8> = (0..=200).collect();
         let (mut shard_read, pieces) = empty_read_and_shards(&chunk);
-        let digests: Vec<PieceDigest> =
-            pieces.iter().map(|p| *blake3::hash(p).as_bytes()).collect();
+        let digests: Vec<PieceDigest> = pieces
+            .iter()
+            .map(|p| *blake3::hash(&p.unconfirmed()).as_bytes())
+            .collect();
 
         for slot in [0, 1, 3, 5] {
             shard_read.pieces[slot] = Some(vec![pieces[slot].clone()]);
         }
         shard_read.pieces[2] = Some(vec![pieces[4].clone()]);
         assert_eq!(shard_read.drop_corrupt_shards(&digests), [2]);
-        assert_eq!(shard_read.reconstruct().await.unwrap().concat(), chunk);
+        let joined = shard_read.reconstruct().await.unwrap();
+        assert_eq!(GuardedBytes::concat_unconfirmed(&joined), chunk);
 
         shard_read.pieces[5] = Some(vec![pieces[4].clone()]);
         let wrong = shard_read.reconstruct().await.unwrap_err();

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use wmall_base::flips::{flipped_copy, may_flip};
 use wmall_manifest::Stripe;
+use wmall_manifest::guard::{GuardedBytes, memory_error};
 use wmall_proto::chunk::{ChunkCommit, PieceDigest};
 use wmall_proto::durability::Promised;
 use wmall_proto::receipt::{ReceiptProof, SignedReceipt};
@@ -100,8 +102,9 @@ impl ChunkPut {
     pub(super) async fn upload_small_chunk(
         &self,
         id: ChunkId,
-        bytes: Bytes,
+        chunk: GuardedBytes,
     ) -> Result<ChunkCommit, RpcError> {
+        let bytes = chunk.unconfirmed();
         let Self {
             ref store,
             upload,
@@ -120,11 +123,11 @@ impl ChunkPut {
         {
             JoinOutcome::Done(stored) => stored,
             _single @ JoinOutcome::Single { .. } => {
-                return Box::pin(self.upload_chunk(id, bytes)).await;
+                return Box::pin(self.upload_chunk(id, chunk)).await;
             }
         };
 
-        let (_, digests) = self.encode_shards(&bytes)?;
+        let (_, digests) = self.encode_shards(&chunk)?;
         let mut receipts = ChunkReceipts {
             row_version: stored.row_version,
             slots: BTreeMap::new(),
@@ -194,6 +197,11 @@ impl ChunkPut {
                     return Ok(receipts.into_commit(id, bytes.len(), digests));
                 }
                 Ok(()) => too_few_receipts(row, &receipts.slots),
+                Err(error)
+                    if error.code == ErrorCode::HashMismatch && ChunkId::of(&bytes) != id =>
+                {
+                    return Err(memory_error());
+                }
                 Err(error) if is_retryable(error.code) => error,
                 Err(error) => return Err(error),
             };
@@ -236,22 +244,35 @@ impl ChunkPut {
 
     /// Computes each slot's shard and its digest, or nothing for a replicated pool. Encoding is deterministic,
     /// so the client does not have to trust a node's digests.
+    ///
+    /// Then confirms the chunk's checksum. From here on, the chunk's id and the digests guard the bytes.
     pub(super) fn encode_shards(
         &self,
-        bytes: &Bytes,
+        chunk: &GuardedBytes,
     ) -> Result<(Vec<Bytes>, Vec<PieceDigest>), RpcError> {
         let topology = self.store.map.topology();
         let scheme = topology.pools.get(&self.pool).map(|t| t.pool.scheme);
         let Some(scheme) = scheme.filter(|s| s.is_striped()) else {
+            may_flip("sending", &chunk.confirm()?);
             return Ok(Default::default());
         };
+
+        // Tests use this point to store a wrong stripe, as a gateway of release 0.4.0 could.
+        let wrong = flipped_copy("unchecked-encoder", &chunk.unconfirmed());
+        let wrong = wrong.map(|bytes| GuardedBytes::new(bytes.into()));
+        let chunk = wrong.as_ref().unwrap_or(chunk);
 
         let stripe = Stripe::new(scheme)
             .map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
         let cut = stripe
-            .cut_and_hash(std::slice::from_ref(bytes))
+            .cut_and_hash(&[chunk.unconfirmed()])
             .map_err(RpcError::internal)?;
-        Ok(cut.into_iter().unzip())
+        let (shards, digests): (Vec<Bytes>, _) = cut.into_iter().unzip();
+
+        chunk.confirm_shards(&shards[..scheme.needed()])?;
+        may_flip("sending", &shards[0]);
+        may_flip("parity", &shards[scheme.needed()]);
+        Ok((shards, digests))
     }
 
     /// Makes one attempt to store the chunk on the disks that have not returned a receipt yet.

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use wmall_manifest::guard::GuardedBytes;
 use wmall_proto::chunk::{ChunkCommit, Shard};
 use wmall_proto::grant::possession;
 use wmall_proto::receipt::SignedReceipt;
@@ -27,16 +28,18 @@ impl ChunkPut {
     pub(super) async fn upload_unless_already_stored(
         &self,
         id: ChunkId,
-        bytes: Bytes,
+        chunk: GuardedBytes,
     ) -> Result<(ChunkCommit, bool), RpcError> {
+        let bytes = chunk.unconfirmed();
         if self.is_committed(id).await {
+            chunk.confirm()?;
             return Ok((
                 ChunkReceipts::default().into_commit(id, bytes.len(), Vec::new()),
                 true,
             ));
         }
 
-        let (shards, digests) = self.encode_shards(&bytes)?;
+        let (shards, digests) = self.encode_shards(&chunk)?;
         let topology = self.store.map.topology();
         let mut receipts = ChunkReceipts::default();
         let mut slots = Vec::new();

@@ -9,6 +9,7 @@
 
 mod chunk;
 mod claim;
+mod feed;
 mod lease;
 mod options;
 mod quota;
@@ -19,11 +20,13 @@ mod writer;
 
 use std::io::SeekFrom;
 
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeek, AsyncSeekExt};
+use tokio::io::{AsyncRead, AsyncSeek, AsyncSeekExt};
 use wmall_manifest::{Chunker, check_chunk_size};
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::{ErrorCode, RpcError};
 
+use feed::ChunkFeed;
+pub use feed::GuardedInput;
 use lease::Lease;
 pub use options::{BeforeCommit, PutOptions, PutSummary};
 use quota::QuotaGuard;
@@ -31,11 +34,7 @@ use upload::{Upload, UploadAttemptOutcome};
 pub use writer::ObjectWriter;
 
 use crate::error::ClientError;
-use crate::seal::SEGMENT;
 use crate::store::Client;
-
-/// Maximum bytes that are read and sealed at a time.
-const MAX_SEALING_BUFFER_BYTES: usize = 512 << 10;
 
 impl Client {
     /// Uploads the contents of `reader` as one file.
@@ -56,6 +55,7 @@ impl Client {
     /// - `PreconditionFailed`, `Locked`, `QuotaExceeded`: `options.condition`, the bucket's retention or its
     ///   quota forbids the write.
     /// - `ClusterFull`, `DiskFull`: the cluster or the chunk's disks have no space.
+    /// - `Corrupt`: the data changed in this process's memory. Retry the whole upload.
     /// - `TooFewReceipts`: too few disks stored a chunk after 40 seconds of retries.
     /// - `UploadFenced`: the upload outlasted the upload fence (one day by default), could not reach the
     ///   metadata nodes for several minutes, or the metadata was restored meanwhile. Retry the whole upload.
@@ -201,38 +201,12 @@ impl Client {
         };
 
         let mut upload = Upload::new(self.inner.clone(), lease, pool, options, may_claim);
-        let mut chunker = Chunker::new(chunk_size);
-        let failed = |source| ClientError::Local {
-            what: "reading the input",
-            source,
-        };
+        upload.keys = storage.map(|place| place.keys()).transpose()?.flatten();
+        let sealer = upload.keys.as_ref().map(|keys| keys.sealer()).transpose()?;
 
-        if let Some(keys) = storage.map(|place| place.keys()).transpose()?.flatten() {
-            let mut sealer = keys.sealer()?;
-            let mut buffer = Vec::with_capacity(SEGMENT);
-            while reader.read_buf(&mut buffer).await.map_err(failed)? > 0 {
-                upload.append(&mut chunker, sealer.push(&buffer)?).await?;
-                // The buffer grows only for a large file.
-                let next = (2 * buffer.len()).min(MAX_SEALING_BUFFER_BYTES);
-                buffer.clear();
-                buffer.reserve_exact(next);
-            }
-
-            upload.keys = Some(keys);
-            upload.content_size = Some(sealer.content_size());
-            upload.append(&mut chunker, sealer.finish()?).await?;
-        } else {
-            while reader.read_buf(&mut chunker.room()).await.map_err(failed)? > 0 {
-                if let Some(chunk) = chunker.take_full() {
-                    upload.start_chunk_upload(chunk).await?;
-                }
-            }
-        }
-
-        let (last, size) = chunker.finish();
-        if let Some(chunk) = last {
-            upload.upload_last_chunk(chunk).await?;
-        }
+        let mut feed = ChunkFeed::new(Chunker::new(chunk_size), chunk_size, sealer);
+        feed.read_from(&mut upload, reader).await?;
+        let size = feed.finish(&mut upload).await?;
         upload.finish(size, chunk_size, options).await
     }
 }

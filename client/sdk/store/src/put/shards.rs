@@ -6,6 +6,7 @@ use bytes::Bytes;
 use tokio::task::JoinSet;
 use tracing::Instrument;
 use wmall_manifest::Stripe;
+use wmall_manifest::guard::GuardedBytes;
 use wmall_proto::chunk::{ChunkCommit, PieceDigest, Shard};
 use wmall_proto::rpc::PutRequest;
 use wmall_proto::{ChunkId, PgRow, RpcError, Topology};
@@ -29,9 +30,10 @@ impl ChunkPut {
     pub(super) async fn upload_chunk(
         &self,
         id: ChunkId,
-        bytes: Bytes,
+        chunk: GuardedBytes,
     ) -> Result<ChunkCommit, RpcError> {
-        let (shards, digests) = self.encode_shards(&bytes)?;
+        let bytes = chunk.unconfirmed();
+        let (shards, digests) = self.encode_shards(&chunk)?;
         let sent = Box::pin(self.send_shards(id, bytes.len() as u32, shards, &digests)).await;
 
         match sent {
@@ -44,7 +46,7 @@ impl ChunkPut {
                     .await
             }
             Err(DirectSendError::Corrupt) => {
-                let (_, digests) = self.encode_shards(&bytes)?;
+                let (_, digests) = self.encode_shards(&chunk)?;
                 self.send_until_durable(id, bytes, digests, ChunkReceipts::default())
                     .await
             }

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use bytes::{BufMut, Bytes};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tracing::Instrument;
-use wmall_manifest::{Block, Chunker, Manifest};
+use wmall_base::flips::may_flip;
+use wmall_manifest::guard::GuardedBytes;
+use wmall_manifest::{Block, Manifest};
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::chunk::{ChunkCommit, MAX_CHUNKS_PER_COMMIT};
 use wmall_proto::rpc::batch::MAX_PIECE_BYTES;
@@ -154,7 +155,10 @@ impl Upload {
 
     /// Starts uploading a chunk. First waits until the limits on chunks and bytes in flight leave
     /// room for it.
-    pub(super) async fn start_chunk_upload(&mut self, bytes: Bytes) -> Result<(), ClientError> {
+    pub(super) async fn start_chunk_upload(
+        &mut self,
+        bytes: GuardedBytes,
+    ) -> Result<(), ClientError> {
         self.count_chunk(bytes.len()).await?;
         while self.running.len() >= MAX_CHUNKS_IN_FLIGHT {
             self.await_one_chunk().await?;
@@ -171,8 +175,7 @@ impl Upload {
         };
 
         let number = self.ids.len();
-        let id = ChunkId::of(&bytes);
-        self.ids.push(id);
+        let id = self.add_chunk_id(&bytes);
 
         let claim = self.may_claim && bytes.len() >= MIN_DEDUP_BYTES;
         let put = self.new_chunk_put();
@@ -201,34 +204,27 @@ impl Upload {
         Ok(())
     }
 
-    /// Adds bytes to `chunker`, and starts uploading each chunk that they fill.
-    pub(super) async fn append(
-        &mut self,
-        chunker: &mut Chunker,
-        mut bytes: &[u8],
-    ) -> Result<(), ClientError> {
-        while !bytes.is_empty() {
-            let mut room = chunker.room();
-            let (head, rest) = bytes.split_at(room.remaining_mut().min(bytes.len()));
-            room.put_slice(head);
-            bytes = rest;
+    /// Hashes the next chunk. `ChunkPut::encode_shards` confirms later that the hash saw the right bytes.
+    fn add_chunk_id(&mut self, chunk: &GuardedBytes) -> ChunkId {
+        let bytes = chunk.unconfirmed();
+        let id = ChunkId::of(&bytes);
+        may_flip("hashed", &bytes);
 
-            if let Some(chunk) = chunker.take_full() {
-                self.start_chunk_upload(chunk).await?;
-            }
-        }
-        Ok(())
+        self.ids.push(id);
+        id
     }
 
     /// Uploads the file's last chunk. If it is small and the only one, it may share a batch with other files.
-    pub(super) async fn upload_last_chunk(&mut self, bytes: Bytes) -> Result<(), ClientError> {
+    pub(super) async fn upload_last_chunk(
+        &mut self,
+        bytes: GuardedBytes,
+    ) -> Result<(), ClientError> {
         if !self.ids.is_empty() || bytes.len() > MAX_PIECE_BYTES {
             return self.start_chunk_upload(bytes).await;
         }
 
         self.count_chunk(bytes.len()).await?;
-        let id = ChunkId::of(&bytes);
-        self.ids.push(id);
+        let id = self.add_chunk_id(&bytes);
         let commit = self.new_chunk_put().upload_small_chunk(id, bytes).await;
         self.record_durable_chunk(Ok(commit.map(|commit| DurableChunk {
             number: 0,
@@ -454,7 +450,9 @@ impl Upload {
         block: Vec<u8>,
     ) -> impl Future<Output = Result<ChunkCommit, RpcError>> + use<> {
         let put = self.new_chunk_put();
-        async move { put.upload_chunk(ChunkId::of(&block), block.into()).await }
+        let block = GuardedBytes::new(block.into());
+        let id = ChunkId::of(&block.unconfirmed());
+        async move { put.upload_chunk(id, block).await }
     }
 
     /// Sends a commit. Returns `None` if chunks have to be sent again.

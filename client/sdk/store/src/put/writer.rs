@@ -8,11 +8,11 @@ use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::versions::{ObjectLock, Properties, VersionOutcome};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, PoolId, RpcError};
 
+use super::feed::{ChunkFeed, GuardedInput};
 use super::lease::Lease;
 use super::upload::{Upload, UploadAttemptOutcome};
 use super::{PutOptions, PutSummary};
 use crate::bucket_cache::BucketStorage;
-use crate::seal::Sealer;
 use crate::store::versions_unsupported;
 use crate::{Client, ClientError};
 
@@ -26,9 +26,8 @@ pub struct ObjectWriter {
     upload: Upload,
     options: PutOptions,
     storage: BucketStorage,
-    sealer: Option<Sealer>,
     chunk_size: u32,
-    chunker: Chunker,
+    feed: ChunkFeed,
     size: u64,
 }
 
@@ -144,9 +143,8 @@ impl Client {
             upload,
             options,
             storage,
-            sealer,
             chunk_size,
-            chunker: Chunker::gradual(chunk_size),
+            feed: ChunkFeed::new(Chunker::gradual(chunk_size), chunk_size, sealer),
             size: 0,
         })
     }
@@ -174,14 +172,7 @@ impl ObjectWriter {
 
     /// Returns an estimate of the memory that the writer holds after `bytes` more are written.
     pub fn memory_after(&self, bytes: usize) -> usize {
-        let sealing = if self.sealer.is_some() {
-            2 * (crate::seal::SEGMENT + bytes)
-        } else {
-            0
-        };
-        MAX_BYTES_IN_FLIGHT - self.upload.free_window_bytes()
-            + self.chunker.memory_after(bytes)
-            + sealing
+        MAX_BYTES_IN_FLIGHT - self.upload.free_window_bytes() + self.feed.memory_after(bytes)
     }
 
     /// Waits until the full chunks are stored, which frees their memory.
@@ -199,12 +190,21 @@ impl ObjectWriter {
     ///
     /// As [`Client::put`].
     pub async fn write(&mut self, bytes: &[u8]) -> Result<(), ClientError> {
+        let input = self.guard(bytes);
+        self.write_guarded(input).await
+    }
+
+    /// Takes the checksum of the next bytes, for a caller that waits before it writes them. Internal and unstable.
+    #[doc(hidden)]
+    pub fn guard<'a>(&mut self, bytes: &'a [u8]) -> GuardedInput<'a> {
         self.size += bytes.len() as u64;
-        let stored = self
-            .sealer
-            .as_mut()
-            .map_or(Ok(bytes), |sealer| sealer.push(bytes))?;
-        self.upload.append(&mut self.chunker, stored).await
+        self.feed.guard(bytes)
+    }
+
+    /// Like [`Self::write`]. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn write_guarded(&mut self, input: GuardedInput<'_>) -> Result<(), ClientError> {
+        self.feed.write(&mut self.upload, input).await
     }
 
     /// Appends as much of a stored file as possible by reusing its chunks, without transferring
@@ -226,7 +226,7 @@ impl ObjectWriter {
     ) -> Result<u64, ClientError> {
         let start = self.size;
         if pool == self.storage.pool
-            && self.sealer.is_none()
+            && !self.feed.is_sealed()
             && file.chunk_size() == self.chunk_size
             && start.is_multiple_of(self.chunk_size.into())
         {
@@ -294,17 +294,10 @@ impl ObjectWriter {
     }
 
     async fn finish_upload(mut self) -> Result<(PutSummary, VersionOutcome), ClientError> {
-        if let Some(sealer) = &mut self.sealer {
-            self.upload
-                .append(&mut self.chunker, sealer.finish()?)
-                .await?;
-            self.upload.content_size = Some(self.size);
+        if self.feed.is_sealed() {
             self.size = crate::seal::sealed_size(self.size);
         }
-
-        if let (Some(chunk), _) = self.chunker.finish() {
-            self.upload.upload_last_chunk(chunk).await?;
-        }
+        self.feed.finish(&mut self.upload).await?;
 
         self.upload.keys = self.storage.keys()?;
         let finished = self

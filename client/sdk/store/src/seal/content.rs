@@ -11,6 +11,7 @@ use std::ops::Range;
 
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, Nonce, UnboundKey};
 use bytes::Bytes;
+use wmall_manifest::guard::{extend_checksum, memory_error};
 use wmall_proto::{ErrorCode, RpcError};
 
 use super::keys::{DECRYPTION_ERROR_PREFIX, KEY_ID_BYTES, KeyId, SealKey, SealKeys};
@@ -197,6 +198,27 @@ impl Sealer {
     pub fn finish(&mut self) -> Result<&[u8], RpcError> {
         self.push(&[])?;
         self.seal_segment().map(|()| &self.buffer[..])
+    }
+
+    /// Returns the content that waits for its segment to fill up.
+    pub(crate) fn unsealed(&self) -> &[u8] {
+        let start = self.sealed_len + KEY_ID_BYTES;
+        self.buffer.get(start..).unwrap_or_default()
+    }
+
+    /// Decrypts in place the segments that the last call returned, and extends `checksum` by their content.
+    pub(crate) fn checksum_of_output(&mut self, mut checksum: u32) -> Result<u32, RpcError> {
+        let segments = self.buffer[..self.sealed_len].chunks_mut(SEGMENT);
+        let first = self.number - segments.len() as u64;
+        for (segment, number) in segments.zip(first..) {
+            let (id, sealed) = segment.split_at_mut(KEY_ID_BYTES);
+            let opened = self
+                .cipher
+                .open_in_place(segment_nonce(number), Aad::empty(), sealed);
+            let content = opened.ok().filter(|_| *id == self.id);
+            checksum = extend_checksum(checksum, content.ok_or_else(memory_error)?);
+        }
+        Ok(checksum)
     }
 
     fn seal_segment(&mut self) -> Result<(), RpcError> {

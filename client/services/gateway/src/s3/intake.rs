@@ -67,6 +67,8 @@ impl<'a> BodyWriter<'a> {
     }
 
     pub(super) async fn write(&mut self, bytes: &Bytes) -> S3Result {
+        // `s3s` has just hashed the bytes, and they must not wait unguarded.
+        let input = self.writer.guard(bytes);
         self.caller.throttle_bandwidth(bytes.len()).await?;
 
         let needed = self.writer.memory_after(bytes.len()) as u64;
@@ -89,7 +91,7 @@ impl<'a> BodyWriter<'a> {
 
         self.received += bytes.len() as u64;
         self.hasher.update(bytes, &self.caller.memory).await?;
-        self.writer.write(bytes).await.s3()
+        self.writer.write_guarded(input).await.s3()
     }
 
     /// Verifies the body, and adds its ETag and checksum to `stored`.

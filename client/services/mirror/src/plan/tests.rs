@@ -167,6 +167,34 @@ fn copy_back_removes_only_pre_restore_markers() {
 }
 
 #[test]
+fn write_to_a_reused_name_does_not_replace_a_forgotten_object() {
+    let forgotten = history_from_bits(0b0010);
+    let rewritten = history_from_bits(0b1000);
+    let mut rules = pass_rules(false, false, 3);
+
+    assert!(plan(&rules, &[], &forgotten, 0).is_unreconciled);
+    assert_eq!(
+        plan(&rules, &rewritten, &forgotten, 0).conflict,
+        Some(Conflict::Reused)
+    );
+    assert_eq!(
+        destination_after_pass(&rules, &rewritten, forgotten.clone()),
+        forgotten
+    );
+
+    let remembered = history_from_bits(0b1010);
+    assert_eq!(
+        destination_after_pass(&rules, &remembered, forgotten.clone()),
+        rewritten
+    );
+    rules.if_newer = IfNewer::Replace;
+    assert_eq!(
+        destination_after_pass(&rules, &rewritten, forgotten),
+        rewritten
+    );
+}
+
+#[test]
 fn undated_copy_is_newer_only_after_a_restore() {
     let copies = [Version {
         is_undated: true,

@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use tokio::sync::OnceCell;
 use wmall_client_store::{ClientError, Progress, PutOptions};
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::file::ObjectRecord;
@@ -30,6 +31,7 @@ pub(super) async fn upload_directory(
     removals: &PlannedRemovals,
 ) -> Result<(), TransferError> {
     let unfinished = Arc::new(PartialWriteCheck::for_job(job).await?);
+    let losses = Arc::new(LossCheck::default());
     let mut comparison = MergedListing::new(job);
     while let Some(LocalAndRemoteEntry {
         name,
@@ -48,7 +50,15 @@ pub(super) async fn upload_directory(
             }
             Some(LocalEntry::File(stamp)) => {
                 let work = |name, meter| {
-                    upload_if_changed(job.clone(), unfinished.clone(), name, stamp, remote, meter)
+                    upload_if_changed(
+                        job.clone(),
+                        unfinished.clone(),
+                        losses.clone(),
+                        name,
+                        stamp,
+                        remote,
+                        meter,
+                    )
                 };
                 workers.start(name, Some(stamp.size), work).await?;
             }
@@ -114,10 +124,34 @@ pub(super) async fn remove_object_if_unchanged(
     }
 }
 
-/// Uploads one file, unless its object is up to date.
+/// Finds the objects that the cluster has lost. Costs one request per pass while nothing is lost.
+#[derive(Default)]
+struct LossCheck {
+    has_lost_chunks: OnceCell<bool>,
+}
+
+impl LossCheck {
+    async fn is_lost(&self, job: &TransferJob, object: &ObjectRecord) -> Result<bool, ClientError> {
+        let ask = async || {
+            job.client
+                .status()
+                .await
+                .map(|status| status.chunks.lost > 0)
+        };
+        if !*self.has_lost_chunks.get_or_try_init(ask).await? {
+            return Ok(false);
+        }
+        Ok(!Box::pin(job.client.find_damaged_pools(object.file))
+            .await?
+            .is_readable)
+    }
+}
+
+/// Uploads one file, unless its object is up to date and readable.
 async fn upload_if_changed(
     job: Arc<TransferJob>,
     unfinished: Arc<PartialWriteCheck>,
+    losses: Arc<LossCheck>,
     name: String,
     stamp: FileStamp,
     remote: Option<ObjectRecord>,
@@ -126,14 +160,14 @@ async fn upload_if_changed(
     let mut chunk_size = job.put.chunk_size;
     if let Some(object) = &remote {
         let renews_key = job.renews_key && !unfinished.is_retained;
-        if job.file_matches_object(&name, stamp, object).await?
-            && !(renews_key && job.is_sealed_with_old_key(object).await?)
-        {
+        let is_current = job.file_matches_object(&name, stamp, object).await?
+            && !(renews_key && job.is_sealed_with_old_key(object).await?);
+        if is_current && !losses.is_lost(&job, object).await? {
             return Ok(FileOutcome::Unchanged);
         }
 
         // Two versions share chunks only if they have the same chunk size.
-        if chunk_size.is_none() && stamp.size > MAX_SMALL_FILE_BYTES {
+        if is_current || chunk_size.is_none() && stamp.size > MAX_SMALL_FILE_BYTES {
             chunk_size = job.chunk_size_of(&name).await?;
         }
     }

@@ -12,18 +12,21 @@ use crate::{Call, Incoming, Target, collect};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const BODY_BYTES: usize = 700_001;
-/// This constant and the next two select how the test server responds. The client sends one of them
+/// This constant and the next three select how the test server responds. The client sends one of them
 /// in the request's `offset` field.
 const ACTION_ECHO: u32 = 0;
 const ACTION_REJECT: u32 = 1;
 const ACTION_FAIL_IN_BODY: u32 = 2;
+const ACTION_ECHO_SLOWLY: u32 = 3;
+/// Longer than it takes to recognise a stall.
+const SLOWNESS: Duration = Duration::from_secs(5);
 
 struct EchoHandler;
 
 impl Handler for EchoHandler {
     async fn handle(&self, mut call: Incoming) {
         let Request::Data(DataRequest::ReadPiece(read)) = call.request else {
-            return;
+            return call.replier.send(Ok(Response::Done)).await;
         };
         let error = RpcError::new(ErrorCode::DiskFull, "no");
         if read.offset == ACTION_REJECT {
@@ -31,10 +34,13 @@ impl Handler for EchoHandler {
         }
 
         let echoing = async {
+            if read.offset == ACTION_ECHO_SLOWLY {
+                tokio::time::sleep(SLOWNESS).await;
+            }
             let parts = collect(&mut call.body, BODY_BYTES, |_| {}).await?;
             call.replier.start(Response::Done).await?;
             call.replier.write(parts.concat().into()).await?;
-            if read.offset == ACTION_ECHO {
+            if read.offset != ACTION_FAIL_IN_BODY {
                 Ok(())
             } else {
                 Err(error)
@@ -167,6 +173,53 @@ async fn calls_use_quic_while_the_port_does_not_respond() {
 }
 
 #[tokio::test]
+async fn slow_server_and_slow_sender_are_no_stall() {
+    let (pair, _) = ClientAndServer::start(&TestCluster::new());
+    let slow_server = send_body_and_check_echo(pair.open_on_tcp(ACTION_ECHO_SLOWLY).await);
+    let slow_sender = async {
+        let call = pair.open_on_tcp(ACTION_ECHO).await;
+        tokio::time::sleep(SLOWNESS).await;
+        send_body_and_check_echo(call).await
+    };
+
+    assert_eq!(tokio::join!(slow_server, slow_sender), (Ok(()), Ok(())));
+}
+
+#[tokio::test]
+async fn stalled_call_fails_and_later_calls_use_quic() {
+    let (pair, port) = ClientAndServer::start(&TestCluster::new());
+    let acceptor = pair.server.server_tls.as_ref().unwrap().tcp.clone();
+    port.set_nonblocking(true).unwrap();
+    let listener = TcpListener::from_std(port).unwrap();
+    // This listener greets each connection, and then ignores it.
+    tokio::spawn(async move {
+        let mut connections = Vec::new();
+        while let Ok((socket, _)) = listener.accept().await {
+            let mut connection = acceptor
+                .accept(prepare_socket(socket).unwrap())
+                .await
+                .unwrap()
+                .into();
+            receive_greeting(&mut connection).await.unwrap();
+            send_greeting(&mut connection).await.unwrap();
+            connections.push(connection);
+        }
+    });
+
+    let stalled = send_body_and_check_echo(pair.open_on_tcp(ACTION_ECHO).await).await;
+    assert_eq!(
+        stalled,
+        Err(ErrorCode::Unreachable),
+        "a timeout would take far longer"
+    );
+    for _ in 0..10 {
+        let call = pair.open(ACTION_ECHO).await;
+        assert!(!call.is_on_tcp());
+        assert_eq!(send_body_and_check_echo(call).await, Ok(()));
+    }
+}
+
+#[tokio::test]
 async fn call_ends_with_the_quic_connection() {
     let (pair, _) = ClientAndServer::start(&TestCluster::new());
     let call = pair.open_on_tcp(ACTION_ECHO).await;
@@ -198,7 +251,7 @@ async fn server_disconnects_frozen_and_revoked_clients() {
             .await?
             .into();
         send_greeting(&mut connection).await?;
-        receive_greeting(&mut connection).await.map(|()| connection)
+        receive_greeting(&mut connection).await.map(|_| connection)
     };
 
     let mut frozen = connect().await.unwrap();

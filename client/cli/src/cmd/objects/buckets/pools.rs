@@ -1,8 +1,10 @@
 //! `wmall pool`: manages storage pools.
 
 use clap::Subcommand;
+use wmall_insight::exposure::Exposure;
 use wmall_proto::{PoolName, Scheme};
 
+use crate::cmd::cluster::health::print_exposures;
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_pg_count_log2;
 use crate::exit::Failure;
@@ -38,8 +40,12 @@ pub(crate) async fn run_pool_command(
         PoolCommand::Create { name, scheme, pgs } => {
             let store = context.connect().await?;
             store.create_pool(name.clone(), scheme, pgs).await?;
+            let mut exposures = Exposure::all(&store.topology());
+            exposures.retain(|exposure| exposure.pool == name);
             store.close().await;
+
             context.print_notice(format!("created pool {name} with scheme {scheme}"));
+            print_exposures(context, &exposures);
             Ok(())
         }
         PoolCommand::Rm { name } => {

@@ -1,0 +1,340 @@
+"""Steps in which bits flip, objects get lost, and a whole zone fails. Each runs a short-lived cluster."""
+
+import time
+from contextlib import ExitStack
+
+from cluster import Cluster, printed_commands
+from failure import eventually, expect
+from incidents import flip_byte
+from registry import incident
+
+BUCKETS = {"replicated": "", "coded": "--pool cold", "sealed": "--sealed", "sealed-coded": "--sealed --pool cold"}
+# The places where bytes rest between two checks. See `may_flip` in the source.
+WRITE_POINTS = "input plaintext ciphertext chunker hashed sending parity primary encoder journal".split()
+BATCH_POINTS = ["batch", "primary-batch"]
+READ_POINTS = ["download", "cache"]
+
+
+def start_cluster(world, cleanup, options, variables=None):
+    directory = world.directory / world.unique("damaged")
+    cluster = Cluster(world.program, directory, {**world.environment, **(variables or {})}, world.transcript.append)
+    cleanup.callback(cluster.down)
+
+    cluster.up(f"--metadata 1 --condemned-grace 1s {options}")
+    cluster.run("pool create cold --scheme rs:2+1 --pgs 8")
+    return cluster
+
+
+def wait_until_stable(cluster):
+    def check():
+        status = cluster.json("status")
+        is_idle = not any(disk["dirty_groups"] or disk["tickets"] for node in status["nodes"] for disk in node["disks"])
+        expect(is_idle and sum(status["chunks"].values()) == status["chunks"]["stable"], "chunks heal", status["chunks"])
+
+    eventually(check)
+
+
+class FaultyCluster:
+    """A cluster whose processes flip a bit on request, and whose scrub takes seconds."""
+
+    def __init__(self, world, rng, cleanup):
+        self.world = world
+        self.rng = rng
+        self.flips = world.directory / world.unique("flips")
+        self.flips.mkdir()
+        self.cluster = start_cluster(world, cleanup, "--data 4 --scrub-pass 4s", {"WMALL_FLIPS": str(self.flips)})
+        self.objects = {}
+        self.reached = set()
+
+        gateway = self.cluster.json(f"seal key --identity-dir {self.cluster.directory}/nodes/gateway-1/identity")
+        for bucket, options in BUCKETS.items():
+            self.cluster.run(f"bucket create {bucket} {options}")
+            if "--sealed" in options:
+                self.cluster.run(f"seal add {bucket} {gateway['reader']}")
+
+    def arm(self, point):
+        self.world.transcript.append(f"# flip at {point}")
+        (self.flips / point).touch()
+
+    def disarm(self, point):
+        """Returns whether a bit was flipped."""
+        try:
+            (self.flips / point).unlink()
+            return False
+        except FileNotFoundError:
+            self.reached.add(point)
+            return True
+
+    def wait_for_flip(self, point):
+        eventually(lambda: expect(not (self.flips / point).exists(), "every hop is tested", point))
+
+    def put(self, name, content):
+        return self.cluster.attempt(f"put {self.world.file(content)} {name}").is_ok
+
+    def s3_put(self, name, content):
+        return self.cluster.s3.send("PUT", name, content).status == 200
+
+    def write(self, how, bucket, size):
+        """Writes a new object, and returns its name if that succeeds."""
+        name = self.world.unique(f"{bucket}/object") + f"-{len(self.objects)}"
+        content = self.rng.randbytes(size)
+        if not how(name, content):
+            expect(self.cluster.s3.send("HEAD", name).status == 404, "a failed write stores nothing", name)
+            return None
+
+        self.objects[name] = content
+        return name
+
+    def write_tree(self, bucket):
+        """Writes small files together, which share batches."""
+        tree = self.world.directory / self.world.unique("tree")
+        tree.mkdir()
+        for number in range(24):
+            (tree / str(number)).write_bytes(self.rng.randbytes(2000))
+
+        self.cluster.attempt(f"put -r {tree} {bucket}/{tree.name}/")
+        for entry in self.cluster.json(f"ls {bucket}/{tree.name}/"):
+            self.objects[f"{bucket}/{entry['name']}"] = (tree.parent / entry["name"]).read_bytes()
+
+    def get(self, name):
+        result = self.cluster.attempt(f"get {name} -O -", "table")
+        return result.stdout if result.is_ok else None
+
+    def s3_get(self, name):
+        response = self.cluster.s3.send("GET", name, may_break=True)
+        return response.body if response and response.status == 200 else None
+
+    def check_objects(self):
+        wait_until_stable(self.cluster)
+        for name, content in self.objects.items():
+            expect(self.s3_get(name) == content, "acknowledged objects read back", name)
+        expect(self.cluster.json("lost ls") == [], "nothing readable is listed as lost")
+
+    def check_pieces(self, names):
+        for name in names:
+            eventually(lambda name=name: self.cluster.run(f"verify {name} --deep"))
+
+
+def flip_in_requests(faulty, rng):
+    for bucket in BUCKETS:
+        for point in WRITE_POINTS:
+            for how in [faulty.put, faulty.s3_put]:
+                faulty.arm(point)
+                name = faulty.write(how, bucket, rng.choice([3000, 400_000]))
+                if faulty.disarm(point) and name:
+                    faulty.check_pieces([name])
+
+        for point in BATCH_POINTS:
+            faulty.arm(point)
+            faulty.write_tree(bucket)
+            faulty.disarm(point)
+
+        name = faulty.write(faulty.s3_put, bucket, 400_000)
+        for point in READ_POINTS:
+            for read in [faulty.get, faulty.s3_get]:
+                faulty.arm(point)
+                expect(read(name) in [None, faulty.objects[name]], "a read fails or returns the right bytes", point)
+                faulty.disarm(point)
+                expect(read(name) == faulty.objects[name], "the next read succeeds", point)
+
+    missed = {*WRITE_POINTS, *READ_POINTS, "batch"} - faulty.reached
+    expect(not missed, "every hop is tested", missed)
+
+
+def flip_in_background(faulty, rng):
+    cluster = faulty.cluster
+    node = rng.choice(cluster.named("data"))
+    cluster.control("kill", [node])
+    faulty.arm("backfill")
+    cluster.control("start --wipe", [node])
+    faulty.wait_for_flip("backfill")
+    wait_until_stable(cluster)
+
+    bucket = rng.choice(list(BUCKETS))
+    faulty.arm("move")
+    cluster.run(f"bucket move {bucket} --pool {'3x' if 'coded' in bucket else 'cold'}")
+    faulty.wait_for_flip("move")
+
+    other = faulty.world.other
+    copy = faulty.world.unique("copy")
+    command = f"mirror coded {copy} --dest-config {other.config}"
+    faulty.arm("mirror")
+    expect(not cluster.attempt(command).is_ok and faulty.disarm("mirror"), "a mirror copies no wrong bytes")
+    cluster.run(f"{command} --verify")
+    other.run(f"rm -r {copy}/ --purge --yes")
+
+
+@incident(weight=0.03)
+def flip_bits(world, rng):
+    """Flips a bit at every hop. Each request fails, or has the right bytes."""
+    with ExitStack() as cleanup:
+        faulty = FaultyCluster(world, rng, cleanup)
+
+        # The scratch files fill most of a segment, which is compacted once their leases have ended.
+        faulty.arm("compaction")
+        for bucket in [*BUCKETS, *BUCKETS]:
+            faulty.write(faulty.s3_put, bucket, 3000)
+            expect(faulty.put("replicated/scratch --chunk-size 256K", rng.randbytes(6 << 20)), "users can write")
+            faulty.cluster.run("rm replicated/scratch --purge")
+        compacted = list(faulty.objects)
+
+        flip_in_requests(faulty, rng)
+        faulty.wait_for_flip("compaction")
+        faulty.check_pieces(compacted)
+        flip_in_background(faulty, rng)
+        faulty.check_objects()
+
+
+def lose_by_rot(faulty, bucket, mirror=None):
+    """Writes an object, perhaps mirrors it, and damages all its replicas or both its data shards."""
+    name = faulty.write(lambda name, content: faulty.put(f"{name} --ack all", content), bucket, 5000)
+    content = faulty.objects[name]
+    if mirror:
+        faulty.cluster.run(f"mirror {bucket} {mirror}")
+
+    # With all nodes stopped, no repair can overtake the damage.
+    nodes = faulty.cluster.named("data")
+    faulty.cluster.control("stop", nodes)
+    for node in nodes:
+        for start in [0, 2500] if bucket == "coded" else [0]:
+            flip_byte(faulty.cluster.directory / "nodes" / node, content[start : start + 48])
+    faulty.cluster.start_together(nodes)
+    return name
+
+
+def lose_by_wrong_stripe(faulty):
+    """Stores intact shards of the wrong bytes, as a gateway of release 0.4.0 could."""
+    for _ in range(5):
+        # The gateway trusts its encoder only after a data node has checked it, and until a check fails.
+        faulty.write(faulty.s3_put, "coded", 600_000)
+        faulty.arm("unchecked-encoder")
+        name = faulty.write(faulty.s3_put, "coded", 600_000)
+        if faulty.disarm("unchecked-encoder") and name:
+            return name
+
+        faulty.cluster.control("stop", ["gateway-1"])
+        faulty.cluster.control("start", ["gateway-1"])
+    return expect(False, "every hop is tested", "unchecked-encoder")
+
+
+def lost_names(cluster):
+    return {f"{one['bucket']}/{one['name']}" for one in cluster.json("lost ls") if one["grade"] == "lost"}
+
+
+def heal_by_upload(faulty, name):
+    expect(faulty.rng.choice([faulty.put, faulty.s3_put])(name, faulty.objects[name]), "any good copy heals", name)
+
+
+def heal_by_sync(faulty, name):
+    bucket, _, key = name.partition("/")
+    tree = faulty.world.directory / faulty.world.unique("tree")
+    tree.mkdir()
+    (tree / key).write_bytes(faulty.objects[name])
+    faulty.cluster.run(f"sync {tree} {bucket}/")
+
+
+def accept_loss(faulty, name):
+    faulty.cluster.run(f"lost accept {name}")
+    expect(faulty.cluster.s3.send("HEAD", name).status == 404, "an accepted loss is gone", name)
+    del faulty.objects[name]
+
+
+@incident("lost accept", weight=0.05)
+def lose_objects(world, rng):
+    """Whatever cannot be read is graded lost within one scrub, is listed by name, and is healed by any good copy."""
+    with ExitStack() as cleanup:
+        faulty = FaultyCluster(world, rng, cleanup)
+        cluster = faulty.cluster
+
+        # A repair must find the damage by itself.
+        bucket = rng.choice(["replicated", "coded"])
+        mirror = f"s3://offsite/{cluster.directory.name}"
+        lose_by_rot(faulty, bucket, mirror)
+        cluster.run(f"mirror {mirror} {bucket} --repair")
+        faulty.check_objects()
+
+        intact = faulty.write(faulty.put, "replicated", 100)
+        refused = cluster.attempt(f"lost accept {intact}")
+        expect(refused.error["code"] == "precondition_failed", "only a loss can be accepted", refused)
+
+        losses = [lose_by_rot(faulty, "replicated"), lose_by_rot(faulty, "coded")]
+        losses += [lose_by_wrong_stripe(faulty) for _ in range(3)]
+        eventually(lambda: expect(lost_names(cluster) == set(losses), "a scrub finds every loss", lost_names(cluster)))
+        expect("CHUNKS_LOST" in cluster.findings(), "a loss is reported")
+        expect(faulty.get(losses[-1]) is None, "a read fails or returns the right bytes")
+
+        remedies = [heal_by_upload, heal_by_sync, accept_loss]
+        for name, remedy in zip(losses, rng.sample(remedies, 2) + remedies, strict=True):
+            remedy(faulty, name)
+        faulty.check_objects()
+        faulty.check_pieces(set(losses) & set(faulty.objects))
+
+
+@incident("repair resume", weight=0.05)
+def lose_zone(world, rng):
+    """Writes resume without an operator. The rest of the repair waits for the command that health prints."""
+    with ExitStack() as cleanup:
+        cluster = start_cluster(world, cleanup, "--data 6 --zones 3 --down-grace 5s")
+        # This pool of the devnet needs all six nodes.
+        cluster.run("pool rm rs-4-2")
+        warning = cluster.attempt("health", "table").stderr
+        expect("in pool cold, losing one zone" in warning, "health says beforehand what stops writes", warning)
+
+        content = rng.randbytes(1 << 20)
+        for bucket in ["replicated", "coded"]:
+            cluster.run(f"bucket create {bucket} {BUCKETS[bucket]}")
+            cluster.run(f"put {world.file(content)} {bucket}/before --chunk-size 64K --ack all")
+
+        nodes = cluster.json("status")["nodes"]
+        zone = rng.choice(nodes)["zone"]
+        cluster.control("kill", [node["name"] for node in nodes if node["zone"] == zone])
+        eventually(lambda: cluster.run(f"put {world.file(content[::-1])} coded/after --chunk-size 64K"))
+
+        def printed_decision():
+            remedies = [remedy["command"] for one in cluster.findings().values() for remedy in one["remedies"]]
+            expect("wmall repair resume" in remedies, "a halt names its remedy", remedies)
+
+        eventually(printed_decision)
+        cluster.run("repair resume")
+
+        def check_rebuilt():
+            status = cluster.json("status")
+            slots = [disk["slots"] for node in status["nodes"] if node["zone"] == zone for disk in node["disks"]]
+            expect(not any(slots) and not status["repair"]["moving"], "a decision resumes the repair", status["repair"])
+
+        eventually(check_rebuilt)
+        for name, expected in [("replicated/before", content), ("coded/before", content), ("coded/after", content[::-1])]:
+            expect(cluster.s3.ok("GET", name).body == expected, "versions read back", name)
+
+
+@incident(weight=0.1)
+def reuse_forgotten_name(world, rng):
+    """A bucket forgets its objects, as in a restore, and an application then writes to one of their names."""
+    bucket = world.unique("forgetful")
+    original = rng.randbytes(100)
+    mirror = f"mirror {bucket} {bucket} --dest-config {world.other.config}"
+
+    def put(name, content):
+        world.command(f"put {world.file(content)} {bucket}/{name}")
+
+    def remove_bucket():
+        world.command(f"rm -r {bucket}/ --purge --yes")
+        world.command(f"bucket rm {bucket} --purge")
+
+    world.command(f"bucket create {bucket}")
+    put("report", original)
+    world.command(mirror)
+    remove_bucket()
+    time.sleep(0.1)
+    eventually(lambda: world.command(f"bucket create {bucket}"))
+
+    # A pass between the loss and the write must not end the protection.
+    put("other", b"other")
+    expect(printed_commands(world.command(mirror).stderr), "a mirror says what only it has")
+    put("report", b"rewritten")
+    expect(not world.cluster.attempt(mirror).is_ok, "a reused name is a conflict")
+    expect(world.other.s3.ok("GET", f"{bucket}/report").body == original, "the mirror loses nothing")
+
+    world.command(f"{mirror} --if-newer replace")
+    expect(world.other.s3.ok("GET", f"{bucket}/report").body == b"rewritten", "a conflict can be resolved")
+    remove_bucket()
