@@ -17,7 +17,7 @@ use wmall_runtime::ConfigError;
 use wmall_transport::{Endpoint, Target};
 
 use crate::config::{Config, DiskConfig};
-use crate::disk::Superblock;
+use crate::disk::{FormatError, Superblock};
 use crate::init::{InitError, format_disk};
 use crate::node::load_identity;
 
@@ -45,6 +45,10 @@ pub enum AttachError {
     Config(#[from] ConfigError),
     #[error(transparent)]
     Init(#[from] InitError),
+    #[error(transparent)]
+    Disk(#[from] FormatError),
+    #[error("{0} holds a disk that a running node uses")]
+    InUse(String),
     #[error("the configuration has no disk {0}; give a new disk's directory with --path")]
     NoPath(NodeName),
     #[error(
@@ -96,6 +100,7 @@ fn format_if_needed(
         .find(|disk| disk.name == options.name);
     let disk = disk.ok_or_else(|| AttachError::NoPath(options.name.clone()))?;
 
+    crate::init::check_not_swapped(config, disk)?;
     if !Superblock::exists(&disk.path) {
         // A known disk's empty directory may just be unmounted.
         if is_known && !options.replace {
@@ -184,6 +189,13 @@ pub fn prepare_disk(file: &Path, options: &AttachOptions) -> Result<DiskConfig, 
         let has_been_used = known.is_some_and(|known| crate::init::has_been_used(&config, known));
         return format_if_needed(&config, options, has_been_used);
     };
+
+    if known.is_none()
+        && Superblock::exists(path)
+        && wmall_runtime::FolderLock::acquire(path).is_err()
+    {
+        return Err(AttachError::InUse(path.display().to_string()));
+    }
 
     let edit = |text: &str| edit::with_disk(text, &options.name, path, options.max_bytes);
     replace_config(file, edit, |new| {

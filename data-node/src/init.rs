@@ -121,6 +121,22 @@ fn known_disks_error(config: &Config, source: std::io::Error) -> InitError {
     }
 }
 
+/// Fails if the directory of `disk` holds another disk of this node.
+pub(crate) fn check_not_swapped(config: &Config, disk: &DiskConfig) -> Result<(), FormatError> {
+    let (Ok(known), Ok(found)) = (
+        KnownDisks::load(&config.raw.identity_dir),
+        Superblock::load(&disk.path),
+    ) else {
+        return Ok(());
+    };
+
+    let checked = known.check_not_swapped(disk, &config.raw.disks, found.incarnation);
+    checked.map_err(|source| FormatError::Io {
+        path: disk.path.display().to_string(),
+        source,
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -152,6 +168,31 @@ mod tests {
             traces: Default::default(),
         };
         Config { raw }
+    }
+
+    #[test]
+    fn swapped_mounts_are_rejected_until_the_paths_match_them() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut config = config(directory.path());
+        init(&config, false).unwrap();
+        let accepted = |config: &Config| {
+            let disks = config.raw.disks.iter();
+            disks
+                .filter(|disk| check_not_swapped(config, disk).is_ok())
+                .count()
+        };
+        assert_eq!(accepted(&config), 2);
+
+        let [one, two, aside] =
+            ["disk-1", "disk-2", "aside"].map(|name| directory.path().join(name));
+        for (from, to) in [(&one, &aside), (&two, &one), (&aside, &two)] {
+            std::fs::rename(from, to).unwrap();
+        }
+        assert_eq!(accepted(&config), 0);
+
+        config.raw.disks[0].path = two;
+        config.raw.disks[1].path = one;
+        assert_eq!(accepted(&config), 2);
     }
 
     #[test]

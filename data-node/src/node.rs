@@ -260,7 +260,8 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
     let mut disks = Vec::new();
     let mut failed = None;
     for disk in &config.raw.disks {
-        match DiskStore::open(disk, cluster) {
+        let checked = crate::init::check_not_swapped(config, disk).map_err(DiskError::from);
+        match checked.and_then(|()| DiskStore::open(disk, cluster)) {
             Ok(store) => {
                 let recorded = known
                     .as_mut()

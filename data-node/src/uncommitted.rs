@@ -252,7 +252,8 @@ mod tests {
             chunk: chunk(1),
             counted: Vec::new(),
         };
-        let remedies: [&dyn Fn(&UncommittedChunks, Instant); 3] = [
+        type Remedy<'a> = &'a dyn Fn(&UncommittedChunks, Instant);
+        let remedies: [Remedy<'_>; 3] = [
             &|all, _| all.apply_feed(std::slice::from_ref(&committed)),
             &|all, now| all.review(|id| *id == upload(1), 100, now),
             &|all, now| all.claim(&client("backup"), upload(2), chunk(1), now),

@@ -185,6 +185,9 @@ class MixedCluster:
         self.world.notice(not is_raised or "no new node is needed" not in plan, "advice does not contradict the alarm", plan)
 
         for command in fits[:1] or re.findall(r"`(wmall layout fit[^`]*)`", plan):
+            preview = self.cluster.json(f"{command.removeprefix('wmall ')} --dry-run")
+            is_changed = any(disk["weight"] != disk["draft_weight"] for disk in preview["disks"])
+            expect(is_changed or not fits, "a dry run shows the change", preview)
             self.cluster.run(f"{command.removeprefix('wmall ')} --yes")
         advice = self.cluster.json("capacity")["to_add"]
         zones = {node["zone"]: node["name"] for node in self.cluster.json("status")["nodes"]}
@@ -222,6 +225,11 @@ def change_disks(world, rng):
         command = f"--config {mixed.config(node)} data-node"
         mixed.cluster.run(f"{command} detach {path.name}")
         eventually(lambda: expect("DISKS_FAILED" in mixed.cluster.findings(), "a missing disk is a finding"))
+        own_first_disk = mixed.config(node).with_name("disk-1")
+        before = mixed.config(node).read_text()
+        for wrong in [f"{path.name} --path {own_first_disk}", f"new --path {mixed.config(other).with_name('disk-1')}"]:
+            is_rejected = not mixed.cluster.attempt(f"{command} attach {wrong}").is_ok
+            expect(is_rejected and mixed.config(node).read_text() == before, "a wrong disk changes nothing", wrong)
         mixed.cluster.run(f"{command} attach {path.name}")
         eventually(lambda: expect("DISKS_FAILED" not in mixed.cluster.findings(), "a disk returns"))
 

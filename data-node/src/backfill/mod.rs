@@ -114,7 +114,8 @@ impl Backfiller {
                 .id()
                 .is_some_and(|id| work.borrow_and_update().contains(&id));
             let pass = async {
-                if is_due {
+                // A failed disk must not report its empty groups as clean.
+                if is_due && !disk.usage().failed {
                     self.backfill_pass(&disk, &mut backoff).await
                 } else {
                     Ok(())

@@ -2,7 +2,7 @@
 //! directory that was never formatted. The record is a file in the node's identity directory, so it does not
 //! depend on the disks being mounted.
 //!
-//! It is only a hint: a superblock in the directory takes precedence.
+//! It is only a hint: a superblock in the directory takes precedence, unless it belongs to another configured disk.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -81,6 +81,26 @@ impl KnownDisks {
         self.disks
             .get(&disk.path)
             .or_else(|| similar().map(|(_, known)| known))
+    }
+
+    /// Fails if the directory of `disk` holds another of the `configured` disks, as after two mounts were swapped.
+    pub(crate) fn check_not_swapped(
+        &self,
+        disk: &DiskConfig,
+        configured: &[DiskConfig],
+        found: Incarnation,
+    ) -> io::Result<()> {
+        let is_owner = |one: &&DiskConfig| {
+            let known = self.last_seen(one);
+            known.is_some_and(|known| known.name == one.name.as_str() && known.incarnation == found)
+        };
+        match configured.iter().find(is_owner) {
+            Some(owner) if !is_owner(&disk) => Err(io::Error::other(format!(
+                "it holds disk {}, not {}; correct the mounts, or the paths in the configuration",
+                owner.name, disk.name
+            ))),
+            _ => Ok(()),
+        }
     }
 
     /// Records that a disk is in its directory, and writes the file durably if that is a change.

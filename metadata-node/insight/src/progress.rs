@@ -222,8 +222,10 @@ fn stall_reason(
     }
 
     let (awaited, _) = all_disks_with_nodes(status).find(|(node, disk)| {
-        let is_source =
-            node.state == NodeState::Suspect && disk.slots > 0 && view.job.disks.contains(&disk.id);
+        let is_source = node.state == NodeState::Suspect
+            && disk.slots > 0
+            && view.leaving == 0
+            && view.job.disks.contains(&disk.id);
         let is_destination =
             node.state != NodeState::Up && disk.dirty_groups > 0 && view.leaving > 0;
         is_source || is_destination

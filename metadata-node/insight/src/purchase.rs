@@ -93,7 +93,7 @@ impl NodesToAdd {
                 size
             ),
             Some(_) if self.needs_rebalancing => tr!(
-                "{}, the data must follow the disks' capacities: run `wmall layout fit --all`, and let the moves finish.",
+                "{}, the data must follow the disks' capacities: run `wmall layout fit` unless you just have, with `--all` if weights were set explicitly, and wait for the moves and for compaction.",
                 goal
             ),
             Some(zones) if zones.is_empty() => tr!("{}, no new node is needed.", goal),

@@ -139,7 +139,10 @@ impl NearQuota {
         let bucket = self.bucket.as_ref()?;
         let raised = self.used.max(self.quota).saturating_mul(2);
         Some(command_remedy(
-            tr!("Purge objects of {}, or raise its quota", bucket),
+            tr!(
+                "Purge objects or abort unfinished uploads of {}, or raise its quota",
+                bucket
+            ),
             format!(
                 "wmall bucket set {bucket} --max-{} {raised}",
                 self.unit.as_str()
@@ -186,7 +189,7 @@ impl SpaceFacts {
         let all = [
             finding(
                 WEIGHTS_UNEVEN,
-                "disks that will fill first, because their weights are too high for their capacities",
+                "disks whose weights are too high for their capacities, less any other files on them",
                 &self.overweight_disks,
                 "run `wmall layout fit`, which moves data in proportion to the disks' capacities",
             ),

@@ -209,6 +209,13 @@ impl<'a> Planner<'a> {
                 {
                     Some(Reason::Lost)
                 }
+                // The slot has to leave anyway, so there is no reason to wait for its disk.
+                DiskState::Suspect
+                    if fact.is_some_and(DiskFact::should_be_emptied)
+                        && !self.suspects_mass_failure =>
+                {
+                    Some(Reason::Drain)
+                }
                 DiskState::Up if !group.slots[slot].sources.is_empty() => {
                     // A full disk cannot finish receiving the slot.
                     let full =

@@ -151,6 +151,7 @@ fn permission_for_query(query: &Query) -> RequiredPermission<'_> {
         | Query::Holdings
         | Query::Enforcement
         | Query::Layout
+        | Query::FittedLayout { .. }
         | Query::Grades(_)
         | Query::Groups { .. }
         | Query::Stop(_)

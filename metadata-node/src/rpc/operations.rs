@@ -14,7 +14,7 @@ use wmall_placement::{Drafted, DrainPreview, preview_drain, preview_layout};
 use wmall_proto::grade::GradeCounts;
 use wmall_proto::health::MEMBER_SILENT_MS;
 use wmall_proto::job::{JobKind, JobView, Operation};
-use wmall_proto::layout::{LayoutChange, LayoutDisk, LayoutView};
+use wmall_proto::layout::{LayoutChange, LayoutDisk, LayoutDraft, LayoutView};
 use wmall_proto::node_or_disk::NodeOrDisk;
 use wmall_proto::status::DrainView;
 use wmall_proto::{DiskId, ErrorCode, NodeName, Release, RpcError, Topology, ZoneName};
@@ -76,7 +76,9 @@ impl Service {
                 self.check_layout(version).await?;
                 Operate::ApplyLayout { version }
             }
-            Operation::Layout(LayoutChange::Fit { all }) => self.plan_fit(&topology, all).await?,
+            Operation::Layout(LayoutChange::Fit { all }) => {
+                Operate::FitWeights(self.plan_fit(&topology, all).await?)
+            }
             Operation::Layout(LayoutChange::Revert) => Operate::RevertLayout,
             Operation::Layout(LayoutChange::Accept { node }) => Operate::StageWaiting { node },
             Operation::Mute { code, .. } if !finding_codes().contains(&code.as_str()) => {
@@ -116,8 +118,12 @@ impl Service {
         end_time_ms(self.clock.now_ms(), for_ms).map(Operate::ResumeRepairs)
     }
 
-    /// Builds the command that sets weights in proportion to the disks' present capacities.
-    async fn plan_fit(&self, topology: &Topology, all: bool) -> Result<Operate, RpcError> {
+    /// Returns weights in proportion to the disks' present capacities.
+    async fn plan_fit(
+        &self,
+        topology: &Topology,
+        all: bool,
+    ) -> Result<Vec<(DiskId, u32)>, RpcError> {
         self.state
             .require_level(SIZED_WEIGHTS_LEVEL, "weights that follow sizes")?;
         self.status.wait_for_first_heartbeats().await;
@@ -130,7 +136,7 @@ impl Service {
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
                 .hint("`wmall layout fit --all` overrides those weights"));
         }
-        Ok(Operate::FitWeights(weights))
+        Ok(weights)
     }
 
     /// Builds the command that starts a drain or replace job. Rejects a job that could never finish, because
@@ -374,8 +380,24 @@ impl Service {
 
     pub(crate) async fn layout_view(&self) -> Result<LayoutView, RpcError> {
         self.reads.wait().await?;
+        self.preview_draft(self.state.draft()).await
+    }
+
+    pub(crate) async fn fitted_layout_view(&self, all: bool) -> Result<LayoutView, RpcError> {
+        self.reads.wait().await?;
+        let draft = LayoutDraft {
+            weights: self.plan_fit(&self.state.topology(), all).await?,
+            ..LayoutDraft::default()
+        };
+        let view = self.preview_draft(draft).await?;
+        Ok(LayoutView {
+            version: None,
+            ..view
+        })
+    }
+
+    async fn preview_draft(&self, draft: LayoutDraft) -> Result<LayoutView, RpcError> {
         let topology = self.state.topology();
-        let draft = self.state.draft();
         let weights: BTreeMap<DiskId, u32> = draft.weights.iter().copied().collect();
         let zoned: BTreeMap<NodeName, ZoneName> = draft.zones.iter().cloned().collect();
         let drafted = Drafted {

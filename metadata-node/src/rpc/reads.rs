@@ -68,6 +68,7 @@ impl Service {
                 | Query::Jobs
                 | Query::Holdings
                 | Query::Layout
+                | Query::FittedLayout { .. }
                 | Query::Grades(_)
                 | Query::Groups { .. }
                 | Query::Stop(_)
@@ -85,6 +86,9 @@ impl Service {
             Query::Jobs => Some(QueryReply::Jobs(self.job_views().await?)),
             Query::Holdings => Some(QueryReply::Holdings(self.disk_holdings())),
             Query::Layout => Some(QueryReply::Layout(self.layout_view().await?)),
+            Query::FittedLayout { all } => {
+                Some(QueryReply::Layout(self.fitted_layout_view(*all).await?))
+            }
             Query::Stop(nodes) => Some(QueryReply::Stop(
                 self.preview_stopping_nodes(nodes.clone()).await?,
             )),

@@ -266,6 +266,9 @@ pub enum Query {
     /// Has the leader read the pieces of a chunk, and record the damage that it finds. Internal and unstable.
     #[doc(hidden)]
     Examine(crate::feed::PoolChunk),
+    /// Like [`Self::Layout`], with the weights that `LayoutChange::Fit` would set. Internal and unstable.
+    #[doc(hidden)]
+    FittedLayout { all: bool },
 }
 
 /// Response to a [`Query`].

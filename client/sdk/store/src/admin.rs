@@ -121,6 +121,15 @@ impl Client {
         }
     }
 
+    /// Previews `wmall layout fit`. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn fitted_layout(&self, all: bool) -> Result<LayoutView, ClientError> {
+        match self.inner.read(Query::FittedLayout { all }).await? {
+            QueryReply::Layout(view) => Ok(view),
+            _ => Err(unexpected_response().into()),
+        }
+    }
+
     /// Estimates how full the cluster would be after the hardware changes in `plan`.
     ///
     /// # Errors

@@ -262,6 +262,7 @@ impl State {
             | Query::Traffic
             | Query::Insight(_)
             | Query::Examine(_)
+            | Query::FittedLayout { .. }
             | Query::MovePlan(..)
             | Query::RulePlan(..)
             | Query::Layout

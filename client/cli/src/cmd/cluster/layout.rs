@@ -71,16 +71,18 @@ pub(crate) async fn run(context: &Context, command: LayoutCommand) -> Result<(),
         }
         LayoutCommand::Fit { all, consent } => {
             let change = LayoutChange::Fit { all };
-            let what =
-                "each disk gets a weight in proportion to its capacity, and data moves accordingly";
             let operation = Operation::Layout(change.clone());
-            let given = consent::should_proceed(consent, &store, &operation, what).await?;
-            if !given {
-                context.print_notice(format!(
-                    "dry run, nothing was changed; the effect would be: {what}"
-                ));
+            store.dry_run(operation.clone()).await?;
+            let preview = store.fitted_layout(all).await?;
+
+            if !consent::should_proceed(consent, &store, &operation, &describe_layout(&preview))
+                .await?
+            {
+                store.close().await;
+                context.print_notice("dry run: nothing was changed, and this would be the effect");
+                return context.format.print(&preview, describe_layout);
             }
-            given.then_some(change)
+            Some(change)
         }
         LayoutCommand::Revert => Some(LayoutChange::Revert),
     };

@@ -6,7 +6,7 @@ use clap::Subcommand;
 use wmall_data_node::attach::{
     AttachError, AttachOptions, attach_disk, detach_disk, prepare_disk, remove_disk,
 };
-use wmall_proto::NodeName;
+use wmall_proto::{ErrorCode, NodeName};
 
 use super::join::DataJoinArgs;
 use super::node_config::load_data_node_config;
@@ -17,6 +17,7 @@ use crate::exit::Failure;
 use crate::output::{format_bytes, line};
 
 #[derive(Debug, Subcommand)]
+#[expect(clippy::large_enum_variant, reason = "there is one value per process")]
 pub(crate) enum DataNodeCommand {
     #[command(flatten)]
     Role(RoleCommand<DataJoinArgs>),
@@ -114,7 +115,17 @@ async fn attach(context: &Context, options: &AttachOptions) -> Result<(), Failur
         disk.name,
         disk.path.display()
     );
-    line(&match attach_disk(&config, &disk).await? {
+    let attached = attach_disk(&config, &disk).await;
+    let is_new = config.raw.disks.iter().all(|known| known.name != disk.name);
+    if is_new
+        && attached
+            .as_ref()
+            .is_err_and(|error| error.code == ErrorCode::PreconditionFailed)
+    {
+        remove_disk(file, &disk.name).map_err(config_failure)?;
+    }
+
+    line(&match attached? {
         true => format!("attached {what}"),
         false => format!(
             "prepared {what}; {} does not respond, and will open it when it starts",

@@ -94,3 +94,16 @@ fn stalled_disk_is_replaced_unless_many_are_stalled() {
     let moves = plan_under(&snapshot, &conditions).moves;
     assert!(moves.iter().all(|one| one.reason != Reason::Lost));
 }
+
+#[test]
+fn drain_does_not_wait_for_an_unresponsive_disk() {
+    let mut snapshot = healthy_cluster_snapshot(&[1, 2, 3, 3], &[&[1, 2, 3]]);
+    set_disk_state(&mut snapshot, 3, DiskState::Suspect, 0);
+    assert_eq!(plan_with_test_settings(&snapshot).moves, []);
+
+    snapshot.disks.get_mut(&DiskId(3)).unwrap().draining = true;
+    assert_eq!(
+        moves_as_tuples(&plan_with_test_settings(&snapshot)),
+        [(0, 2, 3, 4, Reason::Drain)]
+    );
+}
