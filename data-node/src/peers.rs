@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use wmall_manifest::guard::extend_checksum;
-use wmall_proto::chunk::{PieceDigest, UNKNOWN_DIGEST};
+use wmall_proto::chunk::{MissingPiece, PieceDigest, UNKNOWN_DIGEST};
 use wmall_proto::damage::Verdict;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::rpc::{DataRequest, MetadataRequest, QueryReply, ReadRequest, Response};
@@ -31,6 +31,13 @@ pub(crate) struct WantedPiece {
     pub(crate) slot: Option<u8>,
     pub(crate) length: u32,
     pub(crate) digest: PieceDigest,
+}
+
+pub(crate) fn chunk_of(piece: &MissingPiece) -> PoolChunk {
+    PoolChunk {
+        pool: piece.pool,
+        chunk: piece.chunk,
+    }
 }
 
 /// Has the leader read the pieces of a chunk, and record what is wrong with them.

@@ -205,8 +205,9 @@ def lose_by_rot(faulty, bucket, mirror=None):
 def lose_by_wrong_stripe(faulty):
     """Stores intact shards of the wrong bytes, as a gateway of release 0.4.0 could."""
     for _ in range(5):
-        # The gateway trusts its encoder only after a data node has checked it, and until a check fails.
-        faulty.write(faulty.s3_put, "coded", 600_000)
+        # The gateway sends shards itself once it is connected to their nodes, and until a check of them fails.
+        for _ in range(4):
+            faulty.s3_get(faulty.write(faulty.s3_put, "coded", 200_000))
         faulty.arm("unchecked-encoder")
         name = faulty.write(faulty.s3_put, "coded", 600_000)
         if faulty.disarm("unchecked-encoder") and name:

@@ -9,7 +9,6 @@ use tokio::task::JoinSet;
 use wmall_manifest::Stripe;
 use wmall_manifest::guard::extend_checksum;
 use wmall_proto::chunk::{MissingPiece, PieceDigest, Shard, UNKNOWN_DIGEST};
-use wmall_proto::feed::PoolChunk;
 use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::{DiskId, ErrorCode, RpcError, Scheme, UploadId};
 use wmall_runtime::flips::may_flip;
@@ -19,7 +18,7 @@ use wmall_transport::{Target, progress};
 
 use crate::backfill::Backfiller;
 use crate::disk::{DiskStore, PieceHeader};
-use crate::peers::{ShardsBySlot, WantedPiece};
+use crate::peers::{ShardsBySlot, WantedPiece, chunk_of};
 
 /// The upload id written into backfilled pieces, which belong to no upload. An upload id normally
 /// keeps a piece from being deleted before its commit; backfill needs no such protection, because
@@ -275,13 +274,6 @@ impl Backfiller {
 
         self.peers.throttle(begun).await;
         made.map_err(RpcError::internal)?
-    }
-}
-
-pub(super) fn chunk_of(piece: &MissingPiece) -> PoolChunk {
-    PoolChunk {
-        pool: piece.pool,
-        chunk: piece.chunk,
     }
 }
 

@@ -32,13 +32,12 @@ use wmall_traces::Frame;
 use wmall_transport::Members;
 
 use self::backoff::PlacementGroupBackoff;
-use self::fetch::chunk_of;
 use self::limiter::{FetchLimiter, permits_for};
 use crate::disk::DiskStore;
 use crate::disks::Disks;
 use crate::foreground::{CLIENT_ACTIVE_WINDOW, ForegroundLoad};
 use crate::metrics::BackfillMetrics;
-use crate::peers::{PeerReader, examine};
+use crate::peers::{PeerReader, chunk_of, examine};
 use crate::stalls::{Stalls, is_damage};
 use crate::topology_cache::TopologyCache;
 

@@ -23,7 +23,7 @@ pub(super) mod size_or_auto {
     use serde::{Deserialize, Deserializer, Serializer};
     use wmall_runtime::human::{parse_bytes, size};
 
-    use super::{AUTO, WHOLE_FILE_SYSTEM, Written};
+    use crate::config::auto::{AUTO, WHOLE_FILE_SYSTEM, Written};
 
     pub(crate) fn serialize<S: Serializer>(bytes: &u64, to: S) -> Result<S::Ok, S::Error> {
         match *bytes {
@@ -46,7 +46,7 @@ pub(super) mod weight_or_auto {
     use serde::{Deserialize, Deserializer, Serializer};
     use wmall_proto::layout::MAX_WEIGHT;
 
-    use super::{AUTO, WEIGHT_BY_SIZE, Written};
+    use crate::config::auto::{AUTO, WEIGHT_BY_SIZE, Written};
 
     pub(crate) fn serialize<S: Serializer>(weight: &u32, to: S) -> Result<S::Ok, S::Error> {
         match *weight {

@@ -7,8 +7,8 @@ use serde::Serialize;
 use wmall_proto::health::{Finding, Severity};
 
 use crate::causes;
-pub use crate::remedies::Remedy;
 use crate::remedies::remedies;
+pub use crate::remedy::Remedy;
 use crate::survey::LeaderHealthReports;
 
 /// A failed health check, together with its cause, the components that it affects, and its

@@ -13,6 +13,7 @@ pub mod plan;
 pub mod progress;
 pub mod purchase;
 mod remedies;
+mod remedy;
 pub mod scenario;
 pub mod space_checks;
 pub mod stall_checks;

@@ -2,56 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use schemars::JsonSchema;
-use serde::Serialize;
 use wmall_proto::capacity::Loss;
 use wmall_proto::health::Finding;
 use wmall_proto::job::JobState;
 use wmall_proto::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
 
 use crate::language::translation;
+use crate::remedy::{MAX_SUBJECTS_PER_REMEDY, Remedy, advice_remedy, command_remedy};
 use crate::space_checks::WEIGHTS_UNEVEN;
 use crate::survey::LeaderHealthReports;
 use crate::{tr, words};
 
-/// A remedy such as "restart NODE" is listed once per affected node, disk or job, for at most this
-/// many of them.
-pub(crate) const MAX_SUBJECTS_PER_REMEDY: usize = 3;
-
 /// Up to this fill level of all disks together, in millionths, rebalancing alone ends the alarm.
 const MAX_COMBINED_PPM_FOR_REBALANCING: u64 = 500_000;
-
-/// One step towards removing a cause.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
-pub struct Remedy {
-    /// What the step does, and when to take it.
-    pub purpose: String,
-    /// The command to run, if the step has one.
-    pub command: Option<String>,
-}
-
-impl std::fmt::Display for Remedy {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match &self.command {
-            Some(command) => write!(f, "{}: `{command}`", self.purpose),
-            None => f.write_str(&self.purpose),
-        }
-    }
-}
-
-pub(crate) fn command_remedy(purpose: String, command: impl Into<String>) -> Remedy {
-    Remedy {
-        purpose,
-        command: Some(command.into()),
-    }
-}
-
-fn advice_remedy(purpose: String) -> Remedy {
-    Remedy {
-        purpose,
-        command: None,
-    }
-}
 
 fn is_healthy(disk: &DiskStatus) -> bool {
     !disk.failed && !disk.quarantined

@@ -10,7 +10,7 @@ use wmall_proto::pool::Bucket;
 use wmall_proto::{BucketName, PoolName, Scheme};
 
 use crate::inventory::PoolFacts;
-use crate::remedies::{MAX_SUBJECTS_PER_REMEDY, Remedy, command_remedy};
+use crate::remedy::{MAX_SUBJECTS_PER_REMEDY, Remedy, command_remedy};
 use crate::{tr, words};
 
 pub(crate) const WEIGHTS_UNEVEN: &str = SPACE_CODES[0];

@@ -6,33 +6,18 @@
 //! of the two 90th percentiles. Samples measure live bytes at full redundancy, so repairs and moves do not
 //! affect them. One-time steps are removed first (`steps.rs`).
 
-use std::collections::BTreeMap;
+use wmall_proto::capacity::{CapacityLevel, Crossing, Forecast, PeerAdvice, UsageSample};
 
-use wmall_proto::NodeName;
-use wmall_proto::capacity::{
-    CapacityLevel, CapacityReport, Crossing, Forecast, PeerAdvice, UsageSample,
-};
-
-use crate::capacity::{DiskSpace, PoolNeed};
+use crate::capacity::PoolNeed;
 use crate::headroom::Headroom;
 use crate::savings::{DAY_MS, Savings};
+use crate::space::Space;
 use crate::steps::without_steps;
 
 /// Maximum number of samples used per window, because the number of pairs is quadratic.
 const MAX_SAMPLES: usize = 200;
 /// Minimum number of samples needed for a forecast.
 const MIN_SAMPLES: usize = 4;
-
-/// The cluster's current capacity and usage, as input to a forecast.
-#[derive(Debug, Clone, Copy)]
-pub struct Space<'a> {
-    /// Capacity and usage of every disk.
-    pub disks: &'a [DiskSpace],
-    /// Data stored in every pool.
-    pub pools: &'a [PoolNeed],
-    /// The current capacity report, computed from `disks` and `pools`.
-    pub report: &'a CapacityReport,
-}
 
 /// Computes the capacity forecast. Returns `None` if there are too few samples or nothing is stored.
 pub fn forecast(samples: &[UsageSample], space: Space<'_>, now_ms: u64) -> Option<Forecast> {
@@ -223,19 +208,6 @@ fn percentile(sorted: &[f64], percent: usize) -> Option<f64> {
         .copied()
 }
 
-/// Returns the median capacity of the nodes in service.
-pub(crate) fn median_node_bytes(disks: &[DiskSpace]) -> Option<u64> {
-    let mut nodes: BTreeMap<&NodeName, u64> = BTreeMap::new();
-    for disk in disks.iter().filter(|d| d.counts) {
-        let bytes = nodes.entry(&disk.node).or_default();
-        *bytes = bytes.saturating_add(disk.max_bytes);
-    }
-
-    let mut sizes: Vec<u64> = nodes.into_values().collect();
-    sizes.sort_unstable();
-    sizes.get(sizes.len() / 2).copied()
-}
-
 /// Returns how many nodes of the median size must be added to be below the warning level, both now and after
 /// the data has grown by the fraction `growth`.
 fn recommend_new_nodes(headroom: &Headroom<'_>, growth: f64) -> Option<PeerAdvice> {
@@ -260,6 +232,8 @@ fn recommend_new_nodes(headroom: &Headroom<'_>, growth: f64) -> Option<PeerAdvic
 
 #[cfg(test)]
 mod tests {
+    use crate::capacity::DiskSpace;
+    use wmall_proto::NodeName;
     use wmall_proto::ZoneName;
 
     use super::*;

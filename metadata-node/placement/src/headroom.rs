@@ -8,7 +8,7 @@ use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::{DiskId, NodeName, Scheme, ZoneName};
 
 use crate::capacity::{DiskSpace, PoolNeed, live_bytes, total_usable_bytes, usable_bytes};
-use crate::forecast::{Space, median_node_bytes};
+use crate::space::{Space, median_node_bytes};
 use crate::zone_rule::ZoneRule;
 
 /// Maximum number of additional nodes that a forecast recommends.

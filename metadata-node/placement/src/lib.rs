@@ -24,6 +24,7 @@ mod repair;
 mod savings;
 mod shares;
 mod snapshot;
+mod space;
 mod steps;
 #[doc(hidden)]
 pub mod weights;
@@ -36,9 +37,9 @@ pub use capacity::{capacity_ignoring_node_shortage, live_bytes, to_ppm, usable_b
 #[doc(hidden)]
 pub use conditions::Conditions;
 pub use drain::{DrainPreview, preview_drain};
-pub use forecast::{Space, forecast, forecast_with};
 #[doc(hidden)]
 pub use forecast::{Trend, median_growth};
+pub use forecast::{forecast, forecast_with};
 pub use grading::{GroupFacts, PieceFact, grade, margin, tally};
 pub use halt::Halt;
 #[doc(hidden)]
@@ -51,4 +52,5 @@ pub use repair::plan_moves;
 pub use repair::{Policy, plan_repairs};
 pub use savings::Savings;
 pub use snapshot::{DiskFact, DiskState, GroupFact, SlotFact, Snapshot};
+pub use space::Space;
 pub use zone_rule::{Candidate, ZoneRule};
