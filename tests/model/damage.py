@@ -10,7 +10,9 @@ from registry import incident
 
 BUCKETS = {"replicated": "", "coded": "--pool cold", "sealed": "--sealed", "sealed-coded": "--sealed --pool cold"}
 # The places where bytes rest between two checks. See `may_flip` in the source.
-WRITE_POINTS = "input plaintext ciphertext chunker hashed sending parity primary encoder journal".split()
+WRITE_POINTS = [
+    "input", "plaintext", "ciphertext", "chunker", "hashed", "sending", "parity", "primary", "encoder", "journal",
+]
 BATCH_POINTS = ["batch", "primary-batch"]
 READ_POINTS = ["download", "cache"]
 
