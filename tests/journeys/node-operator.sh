@@ -39,7 +39,6 @@ file=$(last_line)
 typed 'recover: Back up the metadata'
 typed 'validator: Create a chain'
 typed 'runbook: CERTIFICATE_ENDS'
-typed 'runbook: REPAIR_HALTED'
 
 mkdir mycluster/nodes/data-4
 at data-4
@@ -53,6 +52,7 @@ eventually reports '"known_by_all":[2-9]' upgrade status
 eventually again 'operate: Upgrade' 2
 typed 'operate: Upgrade' 3,4
 eventually again 'operate: Upgrade' 1
+typed 'runbook: REPAIR_HALTED'
 
 # The node moves to another zone, and its disk is replaced.
 stop
