@@ -26,7 +26,7 @@ pub enum ByteKind {
     /// Pieces that are on a disk but not listed in the metadata. They belong to uploads in
     /// progress, to deleted chunks, or to slots that have moved to another disk.
     Unlisted,
-    /// Deleted pieces in segment files.
+    /// Deleted pieces in segment files, and the record headers and unused ends of full segments.
     AwaitingCompaction,
     /// Pieces that are counted under another kind, but that no responding disk stores. The number
     /// of bytes is negative, so that the total matches what the disks report.
@@ -64,8 +64,8 @@ pub struct ByteAccount {
 pub struct DiskSpaceFigures<'a> {
     pub pools: &'a [(PoolId, PoolNeed)],
     pub kept: &'a KeptChunks,
-    /// Total size of the stored pieces, as reported by the responding disks. `dead_bytes` is their
-    /// total for deleted pieces that await compaction.
+    /// Total size of the stored pieces, as reported by the responding disks. `dead_bytes` is the
+    /// rest of their used space, mostly deleted pieces that await compaction.
     pub piece_bytes: u64,
     pub dead_bytes: u64,
     pub condemned_grace_ms: u64,

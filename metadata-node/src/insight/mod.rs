@@ -28,7 +28,7 @@ use wmall_state::Margins;
 use self::scan::CachedScan;
 use crate::leader::history::largest_buckets;
 use crate::leader::load_history::stored_load;
-use crate::leader::{ActivityLog, ClusterSpace, GracePeriods, slots_by_disk};
+use crate::leader::{ActivityLog, ClusterSpace, GracePeriods, occupied_bytes, slots_by_disk};
 use crate::status::StatusSource;
 
 /// Results that are cached between requests for reports.
@@ -333,8 +333,9 @@ impl InsightSource {
                 .values()
                 .filter(|disk| state == NodeState::Up && !disk.failed)
             {
+                let other_bytes = occupied_bytes(disk).saturating_sub(disk.used_bytes);
                 holdings.piece_bytes = holdings.piece_bytes.saturating_add(disk.used_bytes);
-                holdings.dead_bytes = holdings.dead_bytes.saturating_add(disk.dead_bytes);
+                holdings.dead_bytes = holdings.dead_bytes.saturating_add(other_bytes);
             }
         }
 

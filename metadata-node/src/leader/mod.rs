@@ -42,6 +42,6 @@ pub(crate) use reach::{NodeProber, ProbeFailures};
 pub(crate) use read_index::ForwarderVote;
 pub use read_index::ReadIndex;
 pub(crate) use repair::{RepairRules, Repairer};
-pub(crate) use space::{ClusterSpace, share_file_systems, slots_by_disk};
+pub(crate) use space::{ClusterSpace, occupied_bytes, share_file_systems, slots_by_disk};
 pub(crate) use volumes::VolumeSpaceTracker;
 pub(crate) use writes::{count_groups_without_write_quorum, pools_without_write_quorum};

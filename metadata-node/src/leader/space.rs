@@ -36,7 +36,7 @@ pub(super) fn usable_bytes(disk: &DiskInfo, report: &DiskHeartbeat) -> u64 {
 
 /// Returns the space that a disk's records take. All segments but the newest are full, which accounts for the
 /// headers of small pieces.
-pub(super) fn occupied_bytes(report: &DiskHeartbeat) -> u64 {
+pub(crate) fn occupied_bytes(report: &DiskHeartbeat) -> u64 {
     let pieces = report.used_bytes.saturating_add(report.dead_bytes);
     pieces.max(report.segment_bytes.saturating_sub(report.reserved_bytes))
 }

@@ -111,7 +111,7 @@ impl Service {
     }
 
     fn plan_resuming_repairs(&self, for_ms: Option<u64>) -> Result<Operate, RpcError> {
-        let supported = self.state.require_level(DAMAGE_LEVEL, "resuming repairs");
+        let supported = self.state.require_level(DAMAGE_LEVEL, "repair commands");
         supported.map_err(|error| {
             error.hint("until then, run `wmall node set NODE repair.override_halt=true` for each metadata node")
         })?;
