@@ -340,7 +340,7 @@ impl Backfiller {
             let Some(FailedFetches { pieces, .. }) = failed.get(group).filter(few) else {
                 continue;
             };
-            // With a ticket a piece counts as missing, and its chunk could be graded lost while it is only unavailable.
+            // A clean slot forgets its sources, and a chunk could then be graded lost while it is only unavailable.
             if self.awaits_unresponsive_nodes(*group, disk) {
                 continue;
             }
@@ -366,7 +366,8 @@ impl Backfiller {
         Ok(())
     }
 
-    /// Returns whether a group has too few other slots to read from, unless unresponsive nodes come back.
+    /// Returns whether a slot that moves to the disk has too few others to read from, unless unresponsive nodes
+    /// come back.
     fn awaits_unresponsive_nodes(&self, group: PgKey, own: DiskId) -> bool {
         let known = self.map.get();
         let (Some(row), Some(table)) = (
@@ -375,6 +376,11 @@ impl Backfiller {
         ) else {
             return false;
         };
+
+        let mut slots = row.slots.iter().zip(&row.sources);
+        if !slots.any(|(disk, sources)| *disk == own && !sources.is_empty()) {
+            return false;
+        }
 
         let others = row.holders().filter(|(_, disk)| *disk != own);
         let (up, away): (Vec<_>, Vec<_>) =

@@ -218,17 +218,30 @@ async fn wrong_shards_displace_nothing_and_are_detected() {
     s3.put("/blocks/staged", &staged);
     cluster.assert_content("blocks/staged", &staged);
 
+    let mut files = Vec::new();
     for wrong in [0, 3] {
         let content = seeded_bytes(wrong as u64, 2000);
         let file = writer.commit_with_wrong_shard(&content, wrong).await;
         assert_eq!(writer.admin.read(&file, 2000).await.unwrap(), content);
 
+        // The read has reported the chunk, so the wrong shard may already have been dropped or replaced.
         let report = writer.admin.verify(&file, false, None).await.unwrap();
-        assert_eq!([report.pieces_bad, report.unreadable], [1, 0], "{report:?}");
+        assert_eq!(report.unreadable, 0, "{report:?}");
+        files.push(file);
     }
 
-    // Slot 1 of these chunks was left out, and is rebuilt in spite of their wrong shards.
-    cluster.wait_status("the missing shards are rebuilt", WAIT_TIMEOUT, |s| {
-        s["tickets"] == 0
-    });
+    // Slot 1 of these chunks was left out. It is rebuilt, and the wrong shards are replaced.
+    let deadline = std::time::Instant::now() + WAIT_TIMEOUT;
+    for file in &files {
+        loop {
+            let report = writer.admin.verify(file, true, None).await.unwrap();
+            if [report.pieces_good, report.pieces_bad] == [4, 0] {
+                break;
+            }
+
+            assert!(std::time::Instant::now() < deadline, "{report:?}");
+            tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        }
+    }
+    cluster.wait_status("no ticket remains", WAIT_TIMEOUT, |s| s["tickets"] == 0);
 }

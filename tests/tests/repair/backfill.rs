@@ -269,11 +269,10 @@ fn mass_outage_halts_repair_unless_overridden() {
     let halted = cluster.run_json(&["status"]);
     assert!(is_halted(&halted), "{halted}");
     assert!(held(&halted) > before / 2, "{halted}");
-    let files = [
-        files,
-        cluster.put_files(100..101, 2 << 20, &["--chunk-size", "64K"]),
-    ]
-    .concat();
+
+    let content = seeded_bytes(100, 2 << 20);
+    let cid = cluster.put(&cluster.write("new", &content), &["--chunk-size", "64K"]);
+    let files = [files, vec![(cid, content)]].concat();
 
     // One node returns with all its data, and the other is then treated as an ordinary loss.
     cluster.control_node("start", "data-5", &[]);
