@@ -269,9 +269,6 @@ fn dashboard_matches_cli_and_enforces_access() {
 fn browser_shows_node_failure_without_reload() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--validators", "4"]);
     wmall_tests::chain::ChainUsers::of(&cluster).submit_and_await_finality();
-    cluster.reconfigure("metadata-1", |config| {
-        config.insert("suspect_after".into(), "1s".into());
-    });
     cluster.run(&["bucket", "create", "blocks"]);
     cluster.put(
         &cluster.write("file", &seeded_bytes(1, 3_000_000)),
