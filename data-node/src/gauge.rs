@@ -2,7 +2,7 @@
 //! the measurements of other disks.
 //!
 //! The latest measurement of each disk is cached. Only one measurement per disk runs at a time, so a hung
-//! disk blocks only one thread.
+//! disk blocks only one thread. Each measurement first checks that the disk's files still exist.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -58,7 +58,11 @@ pub(crate) async fn measure_file_systems(gauges: &mut [FileSystemGauge], disks: 
     let mut begun = Vec::new();
     for (gauge, disk) in gauges.iter_mut().zip(disks) {
         let disk = disk.clone();
-        if gauge.start_measurement(move || disk.measure_file_system()) {
+        let measure = move || {
+            disk.check_files();
+            disk.measure_file_system()
+        };
+        if gauge.start_measurement(measure) {
             begun.push(gauge);
         }
     }

@@ -50,6 +50,7 @@ impl ScrubMetrics {
 pub(crate) struct BackfillMetrics {
     pieces: IntCounter,
     bytes: IntCounter,
+    pub(crate) replaced: IntCounter,
 }
 
 impl BackfillMetrics {
@@ -62,6 +63,10 @@ impl BackfillMetrics {
             bytes: metrics.counter(
                 "wmall_backfilled_bytes_total",
                 "Bytes that backfill has fetched or reconstructed on this node.",
+            )?,
+            replaced: metrics.counter(
+                "wmall_replaced_corrupt_pieces_total",
+                "Corrupt or unreadable pieces that backfill has replaced on this node, whoever found them.",
             )?,
         })
     }

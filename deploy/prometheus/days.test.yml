@@ -37,6 +37,15 @@ tests:
       - expr: count(ALERTS{alertname="WmallRot",alertstate="firing"}) or vector(0)
         eval_time: 1460m
         exp_samples: [{ labels: '{}', value: 0 }]
+  - name: WmallRot after a read or a peer has found the piece
+    interval: 1m
+    input_series:
+      - series: 'wmall_replaced_corrupt_pieces_total{instance="a",cluster="c"}'
+        values: 0x9 1x20
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="WmallRot",alertstate="firing"}) or vector(0)
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
   # The series notation has no infinity, so this series overflows to it.
   - name: WmallNoBackup
     interval: 5m

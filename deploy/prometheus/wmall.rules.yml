@@ -165,11 +165,11 @@ groups:
           summary: No metadata node has a backup.
           runbook: docs/runbook.md#wmallnobackup
       - alert: WmallRot
-        expr: increase(wmall_scrub_bad_pieces_total[1d]) > 0
+        expr: increase(wmall_scrub_bad_pieces_total[1d]) > 0 or increase(wmall_replaced_corrupt_pieces_total[1d]) > 0
         labels:
           severity: warning
         annotations:
-          summary: 'A scrub found corrupt pieces on {{ $labels.instance }}. They are rebuilt automatically.'
+          summary: 'Corrupt pieces were found on {{ $labels.instance }}. They are rebuilt automatically.'
           runbook: docs/runbook.md#wmallrot
 
       # Covers data nodes, metadata nodes and validators, since all of them wait for log syncs.

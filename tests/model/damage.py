@@ -220,6 +220,20 @@ def lose_by_wrong_stripe(faulty):
     return expect(False, "every hop is tested", "unchecked-encoder")
 
 
+def delete_segments(faulty):
+    """A cleaning job deletes every segment under the running nodes, which are later restarted."""
+    cluster = faulty.cluster
+    segments = [path for node in cluster.named("data") for path in (cluster.directory / "nodes" / node).rglob("*.seg")]
+    expect(segments, "every hop is tested", "segments")
+    faulty.world.transcript.append("# delete all segments")
+    for path in segments:
+        path.unlink()
+
+    eventually(lambda: expect(all(path.exists() for path in segments), "stable data survives a restart"))
+    cluster.control("stop", cluster.named("data"))
+    cluster.start_together(cluster.named("data"))
+
+
 def lost_names(cluster):
     return {f"{one['bucket']}/{one['name']}" for one in cluster.json("lost ls") if one["grade"] == "lost"}
 
@@ -254,6 +268,7 @@ def lose_objects(world, rng):
         mirror = f"s3://offsite/{cluster.directory.name}"
         lose_by_rot(faulty, bucket, mirror)
         cluster.run(f"mirror {mirror} {bucket} --repair")
+        delete_segments(faulty)
         faulty.check_objects()
 
         intact = faulty.write(faulty.put, "replicated", 100)

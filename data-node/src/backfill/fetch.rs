@@ -17,7 +17,7 @@ use wmall_traces::Frame;
 use wmall_transport::{Target, progress};
 
 use crate::backfill::Backfiller;
-use crate::disk::{DiskStore, PieceHeader};
+use crate::disk::{DiskStore, PieceHeader, StoredPiece};
 use crate::peers::{ShardsBySlot, WantedPiece, chunk_of};
 
 /// The upload id written into backfilled pieces, which belong to no upload. An upload id normally
@@ -54,11 +54,11 @@ impl Backfiller {
         };
 
         if digest != Some(UNKNOWN_DIGEST)
-            && let Some(receipt) = receipt_if_stored(disk, header(digest)).await?
+            && let StoredPiece::Intact(receipt) = check_stored(disk, header(digest)).await?
         {
             // Verifying the local piece was disk work too, so throttle.
             self.peers.throttle(begun).await;
-            return Ok((receipt, false));
+            return Ok((*receipt, false));
         }
 
         let (parts, crc, digest) = match digest {
@@ -78,9 +78,10 @@ impl Backfiller {
         let begun = Instant::now();
         // If the listing had no digest for this shard, rebuilding has just revealed it. Check
         // whether the disk already holds a piece with that digest.
-        if let Some(receipt) = receipt_if_stored(disk, header).await? {
+        let stored = check_stored(disk, header).await?;
+        if let StoredPiece::Intact(receipt) = stored {
             self.peers.throttle(begun).await;
-            return Ok((receipt, false));
+            return Ok((*receipt, false));
         }
 
         // Bypass the page cache, so that backfill does not evict data that clients read.
@@ -88,6 +89,9 @@ impl Backfiller {
         let receipt = disk.put(header, parts, crc, true).await?;
 
         self.metrics.record_backfilled_piece(bytes);
+        if matches!(stored, StoredPiece::Corrupt) {
+            self.metrics.replaced.inc();
+        }
         self.peers.throttle(begun).await;
         Ok((receipt, true))
     }
@@ -322,13 +326,10 @@ fn reconstruction_error(piece: &MissingPiece) -> RpcError {
     RpcError::new(ErrorCode::Corrupt, reason)
 }
 
-/// Returns a receipt if the disk already holds an intact piece that matches `header`.
-async fn receipt_if_stored(
-    disk: &Arc<DiskStore>,
-    header: PieceHeader,
-) -> Result<Option<SignedReceipt>, RpcError> {
+/// Checks whether the disk already holds an intact piece that matches `header`.
+async fn check_stored(disk: &Arc<DiskStore>, header: PieceHeader) -> Result<StoredPiece, RpcError> {
     let store = disk.clone();
-    wmall_tasks::blocking(move || store.receipt_if_intact(header))
+    wmall_tasks::blocking(move || store.check_stored(header))
         .await
         .map_err(RpcError::internal)?
 }

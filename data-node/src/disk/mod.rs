@@ -25,7 +25,7 @@ pub(crate) use known_folders::KnownDisks;
 pub(crate) use piece::PieceHeader;
 pub(crate) use sign::ShardSigningMode;
 pub(crate) use store::{
-    DiskStore, DiskUsage, MAX_RELOCATION_RETRIES, NewPiece, RESERVED_FREE_BYTES,
+    DiskStore, DiskUsage, MAX_RELOCATION_RETRIES, NewPiece, RESERVED_FREE_BYTES, StoredPiece,
     VerificationResult, max_open_files,
 };
 pub use superblock::{FormatError, Superblock};

@@ -37,12 +37,13 @@ use super::superblock::Superblock;
 use crate::capacity::{FileSystemSample, file_system_reserve};
 use crate::config::DiskConfig;
 
+mod deleted_files;
 mod findings;
 mod read;
 mod verify;
 mod write;
 
-pub(crate) use write::NewPiece;
+pub(crate) use write::{NewPiece, StoredPiece};
 
 pub(crate) use verify::{MAX_RELOCATION_RETRIES, VerificationResult};
 

@@ -276,6 +276,13 @@ impl Journal {
         self.segments.retire_below(segment.min(newest))
     }
 
+    /// Writes the files that another program has deleted or moved back into the directory, and returns the
+    /// numbers of the restored segments. Internal and unstable.
+    #[doc(hidden)]
+    pub fn restore_deleted_files(&self) -> io::Result<Vec<u64>> {
+        self.segments.restore_deleted_files()
+    }
+
     /// Returns the numbers of the existing segments, in ascending order.
     pub fn segments(&self) -> Vec<u64> {
         self.segments.segment_numbers()

@@ -13,7 +13,7 @@ use crate::disk::Disk;
 use crate::error::OpenError;
 use crate::io_fault::is_unreadable;
 
-const FILE_NAME: &str = "retired";
+pub(crate) const FILE_NAME: &str = "retired";
 const TEMPORARY_FILE_NAME: &str = "retired.new";
 const MAGIC: [u8; 8] = *b"WMALLRET";
 const VERSION: u8 = 1;

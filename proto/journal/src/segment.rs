@@ -1,9 +1,11 @@
 //! Creates, looks up and retires the segments of a journal.
 
+mod restore;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use bytes::Bytes;
 
@@ -23,6 +25,8 @@ pub(crate) struct Segments {
     bytes: AtomicU64,
     /// Copy of the on-disk retired list. `None` if segments have only ever been removed oldest first.
     retired: Mutex<Option<RetiredList>>,
+    /// Held while the newest segment is written, or while its file is replaced.
+    tail_lock: Mutex<()>,
 }
 
 /// An open segment.
@@ -46,7 +50,14 @@ impl Segments {
             files,
             bytes,
             retired,
+            tail_lock: Mutex::default(),
         }
+    }
+
+    pub(crate) fn lock_tail(&self) -> MutexGuard<'_, ()> {
+        self.tail_lock
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn disk(&self) -> &Arc<dyn Disk> {
@@ -54,11 +65,11 @@ impl Segments {
     }
 
     pub(crate) fn add(&self, number: u64, segment: Segment) {
-        self.bytes.fetch_add(segment.size, Ordering::Relaxed);
-        self.files
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(number, segment);
+        let size = segment.size;
+        let mut files = self.files.write().unwrap_or_else(PoisonError::into_inner);
+        if files.insert(number, segment).is_none() {
+            self.bytes.fetch_add(size, Ordering::Relaxed);
+        }
     }
 
     pub(crate) fn segment(&self, number: u64) -> Option<Segment> {

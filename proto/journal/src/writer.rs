@@ -237,7 +237,11 @@ impl Writer {
     }
 
     pub(crate) fn run(mut self) {
+        let segments = self.segments.clone();
         while let Some(batch) = self.queue.take_batch(self.needs_sync_marker) {
+            let _tail = segments.lock_tail();
+            self.follow_restored_tail();
+
             if batch.is_empty() {
                 self.write_sync_marker();
                 continue;
@@ -270,7 +274,17 @@ impl Writer {
         }
 
         if self.needs_sync_marker {
+            self.follow_restored_tail();
             self.write_sync_marker();
+        }
+    }
+
+    /// Switches to the newest segment's new file, if the old one was deleted and has been restored.
+    fn follow_restored_tail(&mut self) {
+        if let Some(tail) = &mut self.tail
+            && let Some(file) = self.segments.segment_file(tail.segment)
+        {
+            tail.file = file;
         }
     }
 

@@ -132,17 +132,13 @@ fn scrub_repairs_corrupt_replicas_and_shards() {
         "the starts have left nothing to the scrub"
     );
 
-    // A challenge may find a corrupt piece before the scrub does, which also gets it repaired.
-    let found = || {
-        let scrubbed = nodes
-            .iter()
-            .map(|n| metric(n, "wmall_scrub_bad_pieces_total"))
-            .sum::<u64>();
-        scrubbed + metric("metadata-1", "wmall_challenges_total{outcome=\"failed\"}")
-    };
-    wait_until("all of it is found", WAIT_TIMEOUT, || {
-        found() >= (rotten - at_start) as u64
+    // No client reads meanwhile. A peer's scrub of the stripe may find a corrupt shard before its own disk does.
+    let total = |name: &str| nodes.iter().map(|n| metric(n, name)).sum::<u64>();
+    wait_until("all of it is found and replaced", WAIT_TIMEOUT, || {
+        total("wmall_replaced_corrupt_pieces_total") >= (rotten - at_start) as u64
     });
+    let challenged = metric("metadata-1", "wmall_challenges_total{outcome=\"failed\"}");
+    assert!(total("wmall_scrub_bad_pieces_total") + challenged > 0);
 
     wait_until_healed(&cluster, &files);
 }

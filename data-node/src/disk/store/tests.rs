@@ -1,4 +1,5 @@
 mod compaction;
+mod deleted_files;
 mod promises;
 mod replaced;
 mod unreadable;

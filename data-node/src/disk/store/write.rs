@@ -239,25 +239,32 @@ impl DiskStore {
         results
     }
 
-    /// Signs a receipt for a piece of a committed chunk, if the piece is stored and intact. Blocking.
-    pub(crate) fn receipt_if_intact(
-        &self,
-        header: PieceHeader,
-    ) -> Result<Option<SignedReceipt>, RpcError> {
+    /// Verifies the stored piece of a committed chunk, and signs a receipt if it is intact. Blocking.
+    pub(crate) fn check_stored(&self, header: PieceHeader) -> Result<StoredPiece, RpcError> {
         let key = header.key();
         let stored = self.locate(&key)?;
         let stored = stored.filter(|l| l.slot == header.slot && l.matches_header(&header));
         if stored.is_none() {
-            return Ok(None);
+            return Ok(StoredPiece::Absent);
         }
 
         match self.verify(&key)? {
             VerificationResult::Good(seen)
                 if seen.slot == header.slot && seen.matches_header(&header) =>
             {
-                self.signer.sign_receipt(&header, seen.length).map(Some)
+                let receipt = self.signer.sign_receipt(&header, seen.length)?;
+                Ok(StoredPiece::Intact(Box::new(receipt)))
             }
-            _ => Ok(None),
+            VerificationResult::Bad(_) => Ok(StoredPiece::Corrupt),
+            _ => Ok(StoredPiece::Absent),
         }
     }
+}
+
+/// What a disk holds of a piece that backfill is about to fetch.
+pub(crate) enum StoredPiece {
+    Intact(Box<SignedReceipt>),
+    Corrupt,
+    /// The disk has no piece of the chunk, or a different one.
+    Absent,
 }

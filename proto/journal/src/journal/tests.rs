@@ -1,3 +1,4 @@
+mod deleted;
 mod forged;
 mod unreadable;
 
