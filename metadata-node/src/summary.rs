@@ -144,7 +144,7 @@ pub(crate) fn describe_data_safety(
         Grade::Stable => "Safe: every chunk has all its pieces.".to_string(),
         Grade::Warning => {
             format!(
-                "Safe for now: {} chunks are missing a piece, but one more failure would not lose data.",
+                "Safe for now: {} chunks lack a piece or have too many in one zone, but one more failure would not lose data.",
                 chunks.warning
             )
         }

@@ -86,6 +86,12 @@ impl DiskInfo {
     pub fn is_trusted(&self) -> bool {
         self.quarantined_ms.is_none()
     }
+
+    /// Returns true if the disk is down or quarantined, so that repair no longer waits for it. Internal and unstable.
+    #[doc(hidden)]
+    pub fn is_given_up(&self) -> bool {
+        self.down_since_ms.is_some() || !self.is_trusted()
+    }
 }
 
 /// A registered data node in the cluster map.

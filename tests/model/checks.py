@@ -9,7 +9,8 @@ CLOCK_SLACK_MS = 2000
 # These describe the machine or the test's settings, and no step can clear them.
 EXPECTED_FINDINGS = {"BUFFERS_SMALL", "DISK_SLOW", "NODE_FLAPPING"}
 # With eight placement groups, the fullest disk may be a tenth ahead of the others.
-EXPECTED_WHEN_FULL = {"CAPACITY_WARNING", "CAPACITY_DANGER", "CAPACITY_AFTER_LOSS", "MOVE_STALLED"}
+CAPACITY_ALARMS = {"CAPACITY_WARNING", "CAPACITY_DANGER"}
+EXPECTED_WHEN_FULL = {*CAPACITY_ALARMS, "CAPACITY_AFTER_LOSS", "MOVE_STALLED"}
 
 
 def check_listing(world, bucket):
@@ -122,7 +123,7 @@ def check_first_finding(world, codes, node=None):
     """Checks that health names an injected fault first, and that no consequence of it pages by itself."""
     findings = [one for one in world.cluster.findings().values() if one["code"] not in EXPECTED_FINDINGS]
     if world.settings.is_full:
-        findings = [one for one in findings if "CAPACITY_DANGER" not in [one["code"], one["cause"]]]
+        findings = [one for one in findings if not {one["code"], one["cause"]} & CAPACITY_ALARMS]
     is_named = findings and findings[0]["code"] in codes and node in [None, *findings[0]["subjects"]]
     expect(is_named, "the first finding names the fault", findings)
 

@@ -1,5 +1,6 @@
 """Steps in which bits flip, objects get lost, and a whole zone fails. Each runs a short-lived cluster."""
 
+import base64
 import time
 from contextlib import ExitStack
 
@@ -15,14 +16,15 @@ WRITE_POINTS = [
 ]
 BATCH_POINTS = ["batch", "primary-batch"]
 READ_POINTS = ["download", "cache"]
+SHORT_GRACE = "1s"
 
 
-def start_cluster(world, cleanup, options, variables=None):
+def start_cluster(world, cleanup, options, variables=None, grace=SHORT_GRACE):
     directory = world.directory / world.unique("damaged")
     cluster = Cluster(world.program, directory, {**world.environment, **(variables or {})}, world.transcript.append)
     cleanup.callback(cluster.down)
 
-    cluster.up(f"--metadata 1 --condemned-grace 1s {options}")
+    cluster.up(f"--metadata 1 --condemned-grace {grace} {options}")
     cluster.run("pool create cold --scheme rs:2+1 --pgs 8")
     return cluster
 
@@ -39,12 +41,12 @@ def wait_until_stable(cluster):
 class FaultyCluster:
     """A cluster whose processes flip a bit on request, and whose scrub takes seconds."""
 
-    def __init__(self, world, rng, cleanup):
+    def __init__(self, world, rng, cleanup, grace=SHORT_GRACE):
         self.world = world
         self.rng = rng
         self.flips = world.directory / world.unique("flips")
         self.flips.mkdir()
-        self.cluster = start_cluster(world, cleanup, "--data 4 --scrub-pass 4s", {"WMALL_FLIPS": str(self.flips)})
+        self.cluster = start_cluster(world, cleanup, "--data 4 --scrub-pass 4s", {"WMALL_FLIPS": str(self.flips)}, grace)
         self.objects = {}
         self.reached = set()
 
@@ -194,14 +196,18 @@ def lose_by_rot(faulty, bucket, mirror=None):
     if mirror:
         faulty.cluster.run(f"mirror {bucket} {mirror}")
 
-    # With all nodes stopped, no repair can overtake the damage.
-    nodes = faulty.cluster.named("data")
-    faulty.cluster.control("stop", nodes)
-    for node in nodes:
-        for start in [0, 2500] if bucket == "coded" else [0]:
-            flip_byte(faulty.cluster.directory / "nodes" / node, content[start : start + 48])
-    faulty.cluster.start_together(nodes)
+    rot_everywhere(faulty.cluster, [content[start : start + 48] for start in ([0, 2500] if bucket == "coded" else [0])])
     return name
+
+
+def rot_everywhere(cluster, patterns):
+    # With all nodes stopped, no repair can overtake the damage.
+    nodes = cluster.named("data")
+    cluster.control("stop", nodes)
+    for pattern in patterns:
+        flipped = [flip_byte(cluster.directory / "nodes" / node, pattern) for node in nodes]
+        expect(any(flipped), "every hop is tested", "disk")
+    cluster.start_together(nodes)
 
 
 def lose_by_wrong_stripe(faulty):
@@ -232,6 +238,11 @@ def delete_segments(faulty):
     eventually(lambda: expect(all(path.exists() for path in segments), "stable data survives a restart"))
     cluster.control("stop", cluster.named("data"))
     cluster.start_together(cluster.named("data"))
+
+
+def hash_of_cid(cid):
+    digits = cid.removeprefix("b").upper()
+    return base64.b32decode(digits + "=" * (-len(digits) % 8))[-32:]
 
 
 def lost_names(cluster):
@@ -288,6 +299,77 @@ def lose_objects(world, rng):
         faulty.check_pieces(set(losses) & set(faulty.objects))
 
 
+@incident(weight=0.05)
+def lose_unusual_chunks(world, rng):
+    """Loses a manifest block, a purged object's chunk, and objects that an ordinary upload would store differently."""
+    with ExitStack() as cleanup:
+        faulty = FaultyCluster(world, rng, cleanup, grace="1h")
+        cluster = faulty.cluster
+        cluster.run("bucket create retained --retain 30days")
+
+        def write(bucket):
+            return faulty.write(lambda name, data: faulty.put(f"{name} --ack all --chunk-size 64K", data), bucket, 200_000)
+
+        def stored_pattern(name):
+            stored = cluster.run(f"get {cluster.json(f'file show {name}')['cid']} -O -", "table").stdout
+            return stored[100:148]
+
+        readable = write("retained")
+        block = b"".join(map(hash_of_cid, cluster.json(f"file show {readable}")["chunks"][:2]))
+        purged = write("replicated")
+        losses = [write(bucket) for bucket in ["retained", "retained", "sealed", "sealed"]]
+        patterns = [block, *map(stored_pattern, [purged, *losses])]
+        cluster.run(f"rm {purged} --purge")
+        del faulty.objects[purged]
+        cluster.run("seal rotate sealed")
+        rot_everywhere(cluster, patterns)
+
+        cluster.attempt(f"verify {readable}")
+        expect(not cluster.attempt(f"lost accept {readable}").is_ok, "only a loss can be accepted", readable)
+
+        eventually(lambda: expect(lost_names(cluster) == set(losses), "a scrub finds every loss", lost_names(cluster)))
+        for name, by_put in zip(losses, [True, False] * 2, strict=True):
+            if by_put:
+                expect(faulty.put(name, faulty.objects[name]), "any good copy heals", name)
+            else:
+                heal_by_sync(faulty, name)
+        faulty.check_objects()
+        faulty.check_pieces([readable, *losses])
+
+
+@incident(weight=0.05)
+def lose_objects_beside_quarantine(world, rng):
+    """One disk rots so widely that it is quarantined, and two objects rot on all disks."""
+    with ExitStack() as cleanup:
+        cluster = start_cluster(world, cleanup, "--data 3")
+        tree = world.directory / world.unique("tree")
+        tree.mkdir()
+        contents = [rng.randbytes(2000) for _ in range(40)]
+        for number, content in enumerate(contents):
+            (tree / str(number)).write_bytes(content)
+        cluster.run("bucket create docs")
+        cluster.run(f"put -r {tree} docs/ --ack all")
+
+        for number, content in enumerate(contents):
+            for node in cluster.named("data") if number < 2 else ["data-1"]:
+                flip_byte(cluster.directory / "nodes" / node, content[:48])
+        config = cluster.directory / "nodes/metadata-1/metadata-node.toml"
+        cluster.control("stop", ["metadata-1"])
+        config.write_text('challenge_every = "50ms"\n' + config.read_text())
+        cluster.control("start", ["metadata-1"])
+
+        def check_listed():
+            expect("DISKS_QUARANTINED" in cluster.findings(), "a rotten disk is quarantined")
+            unreadable = {one["name"] for one in cluster.json("lost ls") if one["grade"] != "danger"}
+            expect(unreadable == {"0", "1"}, "a loss is reported", unreadable)
+
+        eventually(check_listed)
+        cluster.run("lost accept docs/0")
+        (tree / "0").unlink()
+        cluster.run(f"sync {tree} docs/")
+        expect(cluster.s3.ok("GET", "docs/1").body == contents[1], "any good copy heals")
+
+
 @incident("repair resume", weight=0.05)
 def lose_zone(world, rng):
     """Writes resume without an operator. The rest of the repair waits for the command that health prints."""
@@ -321,6 +403,16 @@ def lose_zone(world, rng):
             expect(not any(slots) and not status["repair"]["moving"], "a decision resumes the repair", status["repair"])
 
         eventually(check_rebuilt)
+
+        def follow_removals():
+            commands = [remedy["command"] or "" for one in cluster.findings().values() for remedy in one["remedies"]]
+            for command in commands:
+                if command.startswith("wmall node rm"):
+                    cluster.run(command.removeprefix("wmall "))
+            findings = set(cluster.findings()) & {"NODES_DOWN", "REPAIR_STUCK", "CHUNKS_DEGRADED"}
+            expect(not findings, "advice works", f"{findings} after {commands}")
+
+        eventually(follow_removals)
         for name, expected in [("replicated/before", content), ("coded/before", content), ("coded/after", content[::-1])]:
             expect(cluster.s3.ok("GET", name).body == expected, "versions read back", name)
 

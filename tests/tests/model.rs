@@ -60,3 +60,11 @@ fn flipped_bits_fail_or_are_repaired() {
 fn losses_are_found_listed_and_healed() {
     run_model("--seed 0 --shrink 0 --replay lose_objects::1 lose_zone::1 reuse_forgotten_name::1");
 }
+
+#[test]
+#[ignore = "test-all: needs Python and MinIO"]
+fn unusual_losses_are_healed() {
+    run_model(
+        "--seed 0 --shrink 0 --replay lose_unusual_chunks::1 lose_objects_beside_quarantine::1",
+    );
+}

@@ -94,7 +94,7 @@ impl RecoveryObstacle {
             Self::Halted => tr!("Repairs are halted, because many disks failed together."),
             Self::DeletionHeld => tr!("No move ends after a restore, until deletion is allowed."),
             Self::DataUnavailable => tr!("Some chunks cannot be read until disks come back."),
-            Self::NoDestination => tr!("No disk can take the missing pieces."),
+            Self::NoDestination => tr!("No disk can take the missing or misplaced pieces."),
             Self::DisksFull => tr!("The disks that lack pieces are full."),
             Self::BackfillStalled => tr!("The disks that lack pieces cannot fetch them."),
         }

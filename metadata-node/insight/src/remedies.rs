@@ -101,6 +101,27 @@ fn lost_zones(status: &ClusterStatus) -> Vec<String> {
     lost.map(ToString::to_string).collect()
 }
 
+/// Returns the commands that remove the nodes of a lost zone whose data has been rebuilt elsewhere. Until they are
+/// removed, the zone rule keeps a place in that zone for every chunk.
+fn lost_zone_removals(status: &ClusterStatus) -> Vec<Remedy> {
+    let zones = lost_zones(status);
+    let nodes = status
+        .nodes
+        .iter()
+        .filter(|node| zones.contains(&node.zone.to_string()));
+    if nodes.clone().any(|node| node.sum(|disk| disk.slots) > 0) {
+        return Vec::new();
+    }
+
+    let remove = |node: &NodeStatus| {
+        command_remedy(
+            tr!("Only if {} is gone for good", node.name),
+            format!("wmall node rm {}", node.name),
+        )
+    };
+    nodes.take(MAX_SUBJECTS_PER_REMEDY).map(remove).collect()
+}
+
 fn general_advice(finding: &Finding) -> Remedy {
     let translated = translation(&format!("{} advice", finding.code));
     advice_remedy(translated.unwrap_or(finding.advice).into())
@@ -313,11 +334,15 @@ pub(crate) fn remedies(
             .iter()
             .any(|code| cause.code == *code || consequences.iter().any(|one| one.code == *code))
     };
+    let removals = match cause.code {
+        "NODES_DOWN" => lost_zone_removals(status),
+        _ => Vec::new(),
+    };
     let is_full = has(&["CAPACITY_FULL", "CAPACITY_DANGER", "CAPACITY_WARNING"]);
     let needs_space = is_full
+        || has(&["REPAIR_STUCK"]) && removals.is_empty()
         || has(&[
             "TOO_FEW_NODES",
-            "REPAIR_STUCK",
             "CAPACITY_SOON",
             "CAPACITY_AFTER_LOSS",
             "DISKS_READ_ONLY",
@@ -340,6 +365,7 @@ pub(crate) fn remedies(
         && (is_full || steps.is_empty() || has_too_few_nodes(survey, is_up_with_healthy_disk));
     steps.extend(direct_remedies(survey, cause, subjects));
     steps.extend(rebalancing);
+    steps.extend(removals);
 
     if has(&["REPAIR_HALTED"]) {
         steps.push(command_remedy(

@@ -14,6 +14,7 @@ use wmall_proto::feed::PoolChunk;
 use wmall_proto::release::DAMAGE_LEVEL;
 use wmall_proto::rpc::{DataRequest, Query, QueryReply, ReadRequest};
 use wmall_proto::share::Bounds;
+use wmall_proto::topology::DiskInfo;
 use wmall_proto::{DiskId, ErrorCode, RpcError, Topology};
 use wmall_state::command::Command;
 use wmall_state::{QueryError, State, UnavailableDisks};
@@ -91,7 +92,12 @@ impl Examiner {
 
         let scheme = table.pool.scheme;
         let length = scheme.piece_length(view.record.length);
-        let read = async |(slot, disk): (u8, DiskId)| match unavailable.contains(&disk) {
+        // A quarantined disk counts as unavailable, but it responds, and its pieces are checked like any others.
+        let is_silent = |disk: DiskId| {
+            unavailable.contains(&disk)
+                && topology.disks.get(&disk).is_none_or(DiskInfo::is_trusted)
+        };
+        let read = async |(slot, disk): (u8, DiskId)| match is_silent(disk) {
             true => (slot, Reading::Silent),
             false => (
                 slot,

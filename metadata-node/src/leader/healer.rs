@@ -1,8 +1,7 @@
-//! Restores chunks that one pool has lost from copies in another pool, while this member is the
-//! leader.
+//! Restores lost chunks that backfill cannot rebuild, while this member is the leader.
 //!
-//! Data nodes backfill only within a pool. A second copy exists if another bucket has the same
-//! content, or if a user has uploaded a moved object again.
+//! A manifest block can be computed from the file's chunk list. Any other chunk needs a copy in another pool, which
+//! exists if another bucket has the same content, or if a user has uploaded a moved object again.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,7 +10,8 @@ use wmall_client_store::{Client, ClientError, Source};
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::lifecycle::Cursor;
 use wmall_proto::release::COPY_ORIGINS_LEVEL;
-use wmall_proto::{FileId, RpcError};
+use wmall_proto::{FileId, PoolId, RpcError};
+use wmall_state::UnavailableDisks;
 
 use super::reencode::Reencoder;
 use crate::types::Raft;
@@ -27,28 +27,78 @@ pub(super) async fn run(raft: Raft, reencoder: Arc<Reencoder>) {
             && reencoder.state.feature_level() >= COPY_ORIGINS_LEVEL
             && let Err(error) = heal_lost_files(&reencoder).await
         {
-            tracing::warn!(%error, "cannot search other pools for lost files; retrying");
+            tracing::warn!(%error, "cannot search for lost files; retrying");
         }
         tokio::time::sleep(started.elapsed().max(MIN_PAUSE_BETWEEN_PASSES)).await;
     }
 }
 
-/// If any chunk is lost, tries to repair each file that is stored in several pools.
 async fn heal_lost_files(reencoder: &Reencoder) -> Result<(), ClientError> {
     let state = reencoder.state.clone();
     let topology = state.topology();
-    if topology.pools.len() < 2 {
-        return Ok(());
-    }
-
     let silent = reencoder
         .liveness
         .unavailable_disks(&topology, Instant::now());
-    let grades = wmall_tasks::blocking(move || state.grades(&silent))
+
+    let unavailable = silent.clone();
+    let grades = wmall_tasks::blocking(move || state.grades(&unavailable))
         .await
         .map_err(RpcError::internal)?;
-    let mut next = (grades.map_err(RpcError::internal)?.lost > 0).then(Cursor::default);
+    if grades.map_err(RpcError::internal)?.lost == 0 {
+        return Ok(());
+    }
 
+    rewrite_lost_manifests(reencoder, &silent).await?;
+    if topology.pools.len() > 1 {
+        heal_from_other_pools(reencoder).await?;
+    }
+    Ok(())
+}
+
+async fn rewrite_lost_manifests(
+    reencoder: &Reencoder,
+    silent: &UnavailableDisks,
+) -> Result<(), ClientError> {
+    let mut next = Some(Cursor::default());
+    while let Some(cursor) = next {
+        let state = reencoder.state.clone();
+        let silent = silent.clone();
+        let page = wmall_tasks::blocking(move || state.files_with_lost_blocks(&silent, &cursor))
+            .await
+            .map_err(RpcError::internal)?;
+        let (files, after) = page.map_err(RpcError::internal)?;
+        next = after;
+
+        for (file, pool) in files {
+            let client = reencoder.client().await?;
+            match Box::pin(rewrite_manifest(&client, file, pool)).await {
+                Ok(()) => tracing::info!(%file, "wrote the lost manifest of a file again"),
+                Err(error) => {
+                    tracing::warn!(%file, %error, "cannot write the manifest of a file again; retrying")
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Commits the file again from its stored chunks, which sends only its manifest blocks.
+async fn rewrite_manifest(client: &Client, file: FileId, pool: PoolId) -> Result<(), ClientError> {
+    let (manifest, _) = client.manifest(&Source::File(file)).await?;
+    let mut writer = client
+        .repair_writer(file, manifest.chunk_size(), pool, None)
+        .await?;
+
+    writer.share(&manifest, pool, true).await?;
+    writer
+        .finish(Purpose::Repair, Attributes::default())
+        .await?;
+    Ok(())
+}
+
+/// Tries to repair each file that is stored in several pools.
+async fn heal_from_other_pools(reencoder: &Reencoder) -> Result<(), ClientError> {
+    let mut next = Some(Cursor::default());
     while let Some(cursor) = next {
         let state = reencoder.state.clone();
         let page = wmall_tasks::blocking(move || state.files_in_several_pools(&cursor))

@@ -93,9 +93,9 @@ impl Service {
             }),
             Some(Loss::None) => Err(RpcError::new(
                 ErrorCode::PreconditionFailed,
-                format!("{target} is not lost"),
+                format!("no content of {target} is known to be lost"),
             )
-            .hint("`wmall verify` checks an object, and `wmall rm` removes it")),
+            .hint("`wmall verify` reads an object and records what is lost; `wmall rm` removes a readable one")),
             Some(_) => {
                 let reason = format!(
                     "{target} may be readable once the disks that do not respond come back"
@@ -144,9 +144,6 @@ impl Service {
 
         let awaited = row.holders().filter(|(_, disk)| unavailable.contains(disk));
         let awaited = Vec::from_iter(awaited.filter_map(|(_, disk)| topology.disks.get(&disk)));
-        !awaited.is_empty()
-            && awaited
-                .iter()
-                .all(|disk| disk.down_since_ms.is_some() || !disk.is_trusted())
+        !awaited.is_empty() && awaited.iter().all(|disk| disk.is_given_up())
     }
 }

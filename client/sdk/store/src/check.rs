@@ -6,10 +6,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tokio::task::JoinSet;
+use wmall_proto::chunk::{ChunkView, PieceState};
 use wmall_proto::durability::Promised;
 use wmall_proto::grade::{Grade, GradesOf};
 use wmall_proto::rpc::{Ack, Query, QueryReply};
-use wmall_proto::{ChunkId, DiskId, ErrorCode, FileId, PoolId, RpcError};
+use wmall_proto::topology::DiskInfo;
+use wmall_proto::{ChunkId, DiskId, ErrorCode, FileId, PoolId, RpcError, Topology};
 use wmall_tasks::SpawnBoxed;
 
 use crate::error::ClientError;
@@ -32,6 +34,24 @@ pub struct FileDamageReport {
     pub is_readable: bool,
 }
 
+/// Returns whether a chunk is lost, or depends on disks that the cluster no longer waits for.
+fn needs_other_copy(view: &ChunkView, topology: &Topology) -> bool {
+    let mut suspects = view
+        .pieces
+        .iter()
+        .filter(|piece| piece.state == PieceState::Suspect);
+    match view.grade {
+        Grade::Lost => true,
+        Grade::Unavailable => suspects.all(|piece| {
+            topology
+                .disks
+                .get(&piece.disk)
+                .is_none_or(DiskInfo::is_given_up)
+        }),
+        _ => false,
+    }
+}
+
 impl Client {
     /// Finds the pools in which a file has lost chunks.
     /// Internal and unstable.
@@ -50,7 +70,10 @@ impl Client {
         for (number, page) in content.chunks(page_length).enumerate() {
             let first = (number * page_length) as u64;
             let grades = self.grades(GradesOf::File { id: file, first }).await?;
-            if grades.now.lost > 0 {
+            if grades.now.unavailable > 0 {
+                self.inner.refresh_from_leader().await?;
+            }
+            if grades.now.lost + grades.now.unavailable > 0 {
                 suspects.extend_from_slice(page);
             }
         }
@@ -84,7 +107,7 @@ impl Client {
         let QueryReply::Chunk(mut views) = self.inner.read(Query::Chunk(chunk.0)).await? else {
             return Err(unexpected_response().into());
         };
-        views.retain(|view| view.grade == Grade::Lost && pools.contains(&view.pool));
+        views.retain(|view| pools.contains(&view.pool) && needs_other_copy(view, &self.topology()));
 
         let mut lost_in = Vec::new();
         for view in views {

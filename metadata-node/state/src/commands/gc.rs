@@ -121,28 +121,63 @@ impl Context<'_> {
 
         lower(&mut record.references, count);
         if record.references == 0 && record.condemned.is_none() {
-            // A lost chunk gets no grace period: it serves no reader, and would keep `CHUNKS_LOST` raised.
-            let is_lost = self.derived.counters.feature_level >= wmall_proto::release::DAMAGE_LEVEL
-                && self.is_chunk_lost(PoolChunk {
-                    pool,
-                    chunk: *chunk,
-                })?;
-            let since_ms = if is_lost { 0 } else { self.now_ms };
-
-            record.condemned = Some(Condemned {
-                at: self.index,
-                since_ms,
-            });
-            self.txn.put(
-                keys::condemned_chunk_key(since_ms, pool, chunk),
-                &self.index,
-            );
-            let condemned = &mut self.derived.counters.condemned;
-            condemned.chunks += 1;
-            condemned.bytes += u64::from(record.length);
+            let since_ms = if self.skips_grace_period(pool, chunk)? {
+                0
+            } else {
+                self.now_ms
+            };
+            self.condemn_chunk(pool, chunk, &mut record, since_ms);
         }
 
         self.txn.put(key, &record);
+        Ok(())
+    }
+
+    /// A lost chunk gets no grace period: it serves no reader, and would keep `CHUNKS_LOST` raised.
+    fn skips_grace_period(&self, pool: PoolId, chunk: &ChunkId) -> Result<bool, StoreError> {
+        Ok(
+            self.derived.counters.feature_level >= wmall_proto::release::DAMAGE_LEVEL
+                && self.is_chunk_lost(PoolChunk {
+                    pool,
+                    chunk: *chunk,
+                })?,
+        )
+    }
+
+    fn condemn_chunk(
+        &mut self,
+        pool: PoolId,
+        chunk: &ChunkId,
+        record: &mut ChunkRecord,
+        since_ms: u64,
+    ) {
+        record.condemned = Some(Condemned {
+            at: self.index,
+            since_ms,
+        });
+        self.txn.put(
+            keys::condemned_chunk_key(since_ms, pool, chunk),
+            &self.index,
+        );
+
+        let condemned = &mut self.derived.counters.condemned;
+        condemned.chunks += 1;
+        condemned.bytes += u64::from(record.length);
+    }
+
+    /// Ends the grace period of a condemned chunk that has been lost during it.
+    pub(crate) fn end_grace_period_if_lost(
+        &mut self,
+        pool: PoolId,
+        chunk: &ChunkId,
+        mut record: ChunkRecord,
+    ) -> Result<(), StoreError> {
+        let is_waiting = record.condemned.is_some_and(|mark| mark.since_ms > 0);
+        if is_waiting && self.skips_grace_period(pool, chunk)? {
+            self.clear_chunk_deletion_mark(pool, chunk, &mut record);
+            self.condemn_chunk(pool, chunk, &mut record, 0);
+            self.txn.put(keys::chunk_key(pool, chunk), &record);
+        }
         Ok(())
     }
 

@@ -176,13 +176,14 @@ impl Context<'_> {
                 continue;
             };
             let slot = row.slot_of(disk).or(row.source_slot_of(disk));
-            if let (Some(_), Some(slot)) = (committed, slot) {
+            if let (Some(record), Some(slot)) = (committed, slot) {
                 let ticket = Ticket {
                     slot,
                     since: self.index,
                     reason: TicketReason::BadPiece,
                 };
                 opened += u64::from(self.open_repair_ticket(group, disk, chunk, ticket)?);
+                self.end_grace_period_if_lost(*pool, chunk, record)?;
             }
         }
 

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 
 use wmall_kv::StoreError;
+use wmall_manifest::has_blocks;
 use wmall_placement::grade;
 use wmall_proto::attributes::Part;
 use wmall_proto::chunk::PieceState;
 use wmall_proto::damage::{EndangeredObject, FileUse, LossTarget};
 use wmall_proto::feed::PoolChunk;
-use wmall_proto::file::{FilePage, Pin, TrashRecord};
+use wmall_proto::file::{FilePage, FileRecord, Pin, TrashRecord};
 use wmall_proto::grade::Grade;
 use wmall_proto::lifecycle::Cursor;
 use wmall_proto::pool::Bucket;
@@ -35,6 +36,7 @@ const MAX_RESULTS_PER_PAGE: usize = 250;
 const MAX_VISITS_PER_PAGE: usize = 100_000;
 const RECORDS_PER_READ: usize = 1024;
 
+type FileInPool = (FileId, PoolId);
 type NamedFile = (Option<(BucketName, ObjectName)>, FileId);
 
 /// Returns the file that a record keeps, and the name under which it does.
@@ -76,6 +78,17 @@ fn file_of_record(
 
 fn chunks_of_list(txn: &Txn<'_>, list: u64) -> Result<Vec<ChunkId>, StoreError> {
     Ok(txn.get(&keys::chunk_list_key(list))?.unwrap_or_default())
+}
+
+/// Returns the chunks of a list that hold the file's content, and the manifest block that follows them.
+fn content_and_block(
+    txn: &Txn<'_>,
+    file: &FileRecord,
+    list: u64,
+) -> Result<(Vec<ChunkId>, Option<ChunkId>), StoreError> {
+    let mut content = chunks_of_list(txn, list)?;
+    let block = content.pop_if(|_| has_blocks(file.size, file.chunk_size));
+    Ok((content, block))
 }
 
 /// Returns the pools whose copies of a file count for `bucket`. Damage to a copy in another pool does not endanger the
@@ -233,8 +246,48 @@ impl State {
         Ok((page, next))
     }
 
+    /// Scans a page of files. Returns those that have lost a manifest block in a pool whose copy of their content is
+    /// readable, and the next cursor. Internal and unstable.
+    #[doc(hidden)]
+    pub fn files_with_lost_blocks(
+        &self,
+        unavailable: &UnavailableDisks,
+        cursor: &Cursor,
+    ) -> Result<(Vec<FileInPool>, Option<Cursor>), StoreError> {
+        let txn = Txn::new(&*self.store);
+        let mut grade_of = self.chunk_grader(unavailable)?;
+        let (pairs, next) = self.table_page_at_cursor(keys::FILES_PREFIX, cursor)?;
+
+        let mut found = Vec::new();
+        for (key, value) in &pairs {
+            let StoredFile { record, lists } = decode(value)?;
+            let Some(id) = key
+                .last_chunk()
+                .filter(|_| has_blocks(record.size, record.chunk_size))
+            else {
+                continue;
+            };
+
+            for &pool in &record.pools {
+                let mut has_lost_block = false;
+                let mut is_readable = true;
+                for &list in &lists {
+                    let (content, block) = content_and_block(&txn, &record, list)?;
+                    has_lost_block |=
+                        block.and_then(|block| grade_of(pool, &block)) == Some(Grade::Lost);
+                    is_readable &= content
+                        .iter()
+                        .all(|chunk| grade_of(pool, chunk) < Some(Grade::Unavailable));
+                }
+                found.extend((has_lost_block && is_readable).then_some((FileId(*id), pool)));
+            }
+        }
+        Ok((found, next))
+    }
+
     /// Returns each file that `target` keeps, with up to `limit` of its chunks that every pool grades `Unavailable` or
-    /// `Lost`. Each such chunk is listed for all those pools. Internal and unstable.
+    /// `Lost`. Each such chunk is listed for all those pools. Manifest blocks are left out, because a read does not
+    /// need them. Internal and unstable.
     #[doc(hidden)]
     pub fn unreadable_chunks(
         &self,
@@ -261,7 +314,7 @@ impl State {
 
             let mut unreadable = Vec::new();
             for list in lists {
-                for chunk in chunks_of_list(&txn, list)? {
+                for chunk in content_and_block(&txn, &record, list)?.0 {
                     let grades = record
                         .pools
                         .iter()

@@ -32,7 +32,7 @@ pub(crate) enum LostCommand {
     },
     /// Give up a lost object or file: delete those of its versions that cannot be read.
     ///
-    /// The leader reads the pieces first, and rejects the command if nothing is lost.
+    /// The leader first reads the chunks that are graded lost or unavailable, and deletes nothing that it can read.
     Accept {
         /// BUCKET/NAME, or the CID of a file without a name.
         #[arg(value_parser = parse_source)]
@@ -117,6 +117,10 @@ async fn list(
     bucket: Option<BucketName>,
     limit: usize,
 ) -> Result<(), Failure> {
+    if let Some(bucket) = &bucket {
+        store.bucket(bucket.clone()).await?;
+    }
+
     let counts = store.status().await?.chunks;
     let grades = [Grade::Lost, Grade::Unavailable, Grade::Danger];
 

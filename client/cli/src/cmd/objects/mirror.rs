@@ -298,8 +298,8 @@ fn failure_hint(summary: &MirrorSummary, args: &MirrorArgs) -> String {
     }
 
     if summary.reused > 0 {
-        return "DEST may have the only copy of the earlier data under those names; save it under other names, and \
-                then let SOURCE replace it with `--if-newer replace`"
+        return "DEST may have the only copy of the earlier data under those names; save it outside DEST, and copy \
+                back what only DEST has; then let SOURCE replace it with `--if-newer replace`"
             .into();
     }
 

@@ -9,8 +9,10 @@ use std::sync::Arc;
 use clap::ValueEnum;
 use tokio::fs::File;
 use wmall_client_store::{Client, ClientError, PutOptions, PutSummary};
+use wmall_proto::chunk::MIN_CHUNK_SIZE;
 use wmall_proto::rpc::{Ack, Condition};
 use wmall_proto::{ErrorCode, FileId, ObjectName, PoolName, RpcError, Scheme};
+use wmall_transfer::tree::{HealOutcome, heal_from_file};
 
 pub(crate) use self::download::{GetArgs, get};
 use super::tree::{self, parse_remote_prefix};
@@ -160,7 +162,14 @@ async fn put_single_file(
     };
 
     let summary = match file {
-        Some(input) => input.put(&store, options).await?,
+        Some(input) => {
+            let chunk_size = input.heal_lost_object(context, &store, &options).await;
+            let options = PutOptions {
+                chunk_size: options.chunk_size.or(chunk_size),
+                ..options
+            };
+            input.put(&store, options).await?
+        }
         None => store.put(&mut tokio::io::stdin(), &options).await?,
     };
     drop(bar);
@@ -213,6 +222,34 @@ impl InputFile {
 
     fn size(&self) -> u64 {
         self.initial_metadata.len()
+    }
+
+    /// Heals the target object if it is lost and has this file's content, and then returns its chunk size. Errors are
+    /// left to the upload, because a caller that may only write cannot check for a loss.
+    async fn heal_lost_object(
+        &self,
+        context: &Context,
+        store: &Client,
+        options: &PutOptions,
+    ) -> Option<u32> {
+        let object = options
+            .object
+            .as_ref()
+            .filter(|_| self.initial_metadata.is_file())?;
+
+        // A small file is the same chunk at every chunk size, so its upload heals it without another round trip.
+        if self.size() <= u64::from(MIN_CHUNK_SIZE)
+            && store.seal_keys(&object.0).await.ok()?.is_none()
+        {
+            return None;
+        }
+
+        let healing = Box::pin(heal_from_file(store, object, &self.path, false));
+        let Ok(HealOutcome::Healed { chunk_size }) = healing.await else {
+            return None;
+        };
+        context.print_notice(format!("healed the lost object {}/{}", object.0, object.1));
+        Some(chunk_size)
     }
 
     /// Uploads the file. Fails without committing if the file changed during the upload, because the result

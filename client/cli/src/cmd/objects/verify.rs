@@ -50,8 +50,15 @@ pub(crate) async fn verify(context: &Context, source: &Source, deep: bool) -> Re
         "{} chunks unreadable, {} pieces bad",
         report.unreadable, report.pieces_bad
     );
-    Err(Failure::with_error_code("verify_failed", why)
-        .hint("`wmall chunk show` lists the disks that store a chunk"))
+    let hint = match report.unreadable {
+        0 => {
+            "the bad pieces are being repaired; `wmall chunk show` lists the disks that store a chunk"
+        }
+        _ => {
+            "`wmall lost ls` shows whether the file is lost; uploading it again or `wmall mirror --repair` heals it"
+        }
+    };
+    Err(Failure::with_error_code("verify_failed", why).hint(hint))
 }
 
 fn describe_verify_report(report: &VerifyReport) -> String {

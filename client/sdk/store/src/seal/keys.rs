@@ -129,6 +129,13 @@ impl SealKeys {
         Ok(key)
     }
 
+    /// Returns each key as a set of its own, the current one first. Internal and unstable.
+    #[doc(hidden)]
+    pub fn each_alone(&self) -> Vec<Self> {
+        let ids = self.ids().into_iter().rev();
+        Vec::from_iter(ids.filter_map(|id| self.restricted_to_key(&id).ok()))
+    }
+
     /// Returns only the key with this id.
     pub(crate) fn restricted_to_key(&self, id: &[u8]) -> Result<Self, RpcError> {
         Ok(Self {

@@ -8,6 +8,7 @@ mod compare;
 mod content;
 mod download;
 mod filter;
+mod heal;
 mod job;
 mod named_files;
 mod pass;
@@ -35,6 +36,7 @@ use report::PassReport;
 use versions::RemovedVersions;
 
 pub use filter::{PathFilter, PathPattern};
+pub use heal::{HealOutcome, heal_from_file};
 pub use job::{Direction, RemotePrefix};
 pub use named_files::NamedFiles;
 pub use pass::PassResult;

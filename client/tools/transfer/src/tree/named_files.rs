@@ -7,7 +7,9 @@ use std::sync::Arc;
 use wmall_client_store::PutOptions;
 
 use super::content::FileStamp;
+use super::heal::{HealOutcome, LossCheck};
 use super::job::{FileWorkerPool, TransferJob};
+use super::report::FileOutcome;
 use super::unfinished::PartialWriteCheck;
 use super::upload;
 use crate::error::{TransferCode, TransferError};
@@ -48,6 +50,7 @@ impl NamedFiles {
         workers: &mut FileWorkerPool,
     ) -> Result<(), TransferError> {
         let unfinished = Arc::new(PartialWriteCheck::for_job(job).await?);
+        let losses = Arc::new(LossCheck::default());
 
         let files: Vec<_> = self
             .0
@@ -66,16 +69,24 @@ impl NamedFiles {
             let job = job.clone();
             let size = size(&file);
             let unfinished = unfinished.clone();
+            let losses = losses.clone();
             let work = |name: String, meter| async move {
                 let (path, stamp) = file?;
-                let object = Some(job.remote.bucket_and_object_name(&name)?);
+                let place = job.remote.bucket_and_object_name(&name)?;
+
+                // A caller that may only write cannot check for a loss, and can still upload.
+                let healing = losses.heal(&job.client, &place, &path, job.dry_run);
+                if let Ok(HealOutcome::Healed { .. }) = healing.await {
+                    return Ok(FileOutcome::Uploaded(stamp.size));
+                }
+
                 upload::upload_file_with_retries(
                     &job,
                     &unfinished,
                     path,
                     stamp,
                     PutOptions {
-                        object,
+                        object: Some(place),
                         progress: Some(meter),
                         ..job.put.clone()
                     },

@@ -4,7 +4,6 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use tokio::sync::OnceCell;
 use wmall_client_store::{ClientError, Progress, PutOptions};
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::file::ObjectRecord;
@@ -13,6 +12,7 @@ use wmall_proto::{ErrorCode, RpcError};
 
 use super::compare::{LocalAndRemoteEntry, MergedListing};
 use super::content::{self, FileStamp};
+use super::heal::{HealOutcome, LossCheck};
 use super::job::{FileWorkerPool, MAX_SMALL_FILE_BYTES, TransferJob};
 use super::removals::PlannedRemovals;
 use super::report::FileOutcome;
@@ -124,29 +124,6 @@ pub(super) async fn remove_object_if_unchanged(
     }
 }
 
-/// Finds the objects that the cluster has lost. Costs one request per pass while nothing is lost.
-#[derive(Default)]
-struct LossCheck {
-    has_lost_chunks: OnceCell<bool>,
-}
-
-impl LossCheck {
-    async fn is_lost(&self, job: &TransferJob, object: &ObjectRecord) -> Result<bool, ClientError> {
-        let ask = async || {
-            job.client
-                .status()
-                .await
-                .map(|status| status.chunks.lost > 0)
-        };
-        if !*self.has_lost_chunks.get_or_try_init(ask).await? {
-            return Ok(false);
-        }
-        Ok(!Box::pin(job.client.find_damaged_pools(object.file))
-            .await?
-            .is_readable)
-    }
-}
-
 /// Uploads one file, unless its object is up to date and readable.
 async fn upload_if_changed(
     job: Arc<TransferJob>,
@@ -157,31 +134,38 @@ async fn upload_if_changed(
     remote: Option<ObjectRecord>,
     meter: Progress,
 ) -> Result<FileOutcome, TransferError> {
+    let place = job.remote.bucket_and_object_name(&name)?;
+    let path = job.directory.join(&name);
+
     let mut chunk_size = job.put.chunk_size;
     if let Some(object) = &remote {
+        let is_lost = match losses.heal(&job.client, &place, &path, job.dry_run).await? {
+            HealOutcome::Healed { .. } => return Ok(FileOutcome::Uploaded(stamp.size)),
+            HealOutcome::StillLost => true,
+            HealOutcome::NotNeeded => false,
+        };
+
         let renews_key = job.renews_key && !unfinished.is_retained;
-        let is_current = job.file_matches_object(&name, stamp, object).await?
-            && !(renews_key && job.is_sealed_with_old_key(object).await?);
-        if is_current && !losses.is_lost(&job, object).await? {
+        if !is_lost
+            && job.file_matches_object(&name, stamp, object).await?
+            && !(renews_key && job.is_sealed_with_old_key(object).await?)
+        {
             return Ok(FileOutcome::Unchanged);
         }
 
         // Two versions share chunks only if they have the same chunk size.
-        if is_current || chunk_size.is_none() && stamp.size > MAX_SMALL_FILE_BYTES {
+        if chunk_size.is_none() && (is_lost || stamp.size > MAX_SMALL_FILE_BYTES) {
             chunk_size = job.chunk_size_of(&name).await?;
         }
     }
 
-    let object = Some(job.remote.bucket_and_object_name(&name)?);
     let options = PutOptions {
-        object,
+        object: Some(place),
         chunk_size,
         progress: Some(meter),
         ..job.put.clone()
     };
-    let outcome =
-        upload_file_with_retries(&job, &unfinished, job.directory.join(&name), stamp, options)
-            .await?;
+    let outcome = upload_file_with_retries(&job, &unfinished, path, stamp, options).await?;
 
     if let (FileOutcome::Uploaded(size), Some(old)) = (&outcome, remote)
         && job.purges_grown

@@ -45,6 +45,10 @@ pub(crate) async fn run_pool_command(
             store.close().await;
 
             context.print_notice(format!("created pool {name} with scheme {scheme}"));
+            if scheme.width() == scheme.needed() {
+                context
+                    .print_notice("note: the pool has no redundancy, so a failed disk loses data");
+            }
             print_exposures(context, &exposures);
             Ok(())
         }
