@@ -65,7 +65,7 @@ pub(crate) struct StoreProtection {
 
 /// A client for the archive's two buckets.
 pub(crate) struct ArchiveBuckets {
-    store: Client,
+    pub(super) store: Client,
     long_term: BucketName,
     short_term: BucketName,
     /// Whether `check_buckets_and_retention` has succeeded.
@@ -160,7 +160,7 @@ impl ArchiveBuckets {
         })
     }
 
-    fn bucket_of(&self, kind: Kind) -> &BucketName {
+    pub(super) fn bucket_of(&self, kind: Kind) -> &BucketName {
         match kind {
             Kind::Segment | Kind::Checkpoint | Kind::Epoch => &self.long_term,
             Kind::Tail | Kind::Snapshot | Kind::Part | Kind::History => &self.short_term,

@@ -19,6 +19,7 @@ mod compare;
 mod context;
 mod draft;
 pub(crate) mod error;
+mod heal;
 mod join;
 mod keys;
 mod level;

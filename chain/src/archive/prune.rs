@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use wmall_archive::{ArchiveName, Kind, SegmentProof};
-use wmall_rbft::{Sequence, Zip215};
+use wmall_rbft::{Sequence, Time, Zip215};
 
 use super::buckets::StoreProtection;
 use super::error::ArchiveError;
@@ -53,7 +53,11 @@ impl SealedArchive<'_> {
     /// The last block of the last pruned segment is kept, because rebuilding the next segment needs
     /// that block's timestamp. Returns false if a segment is missing from the store; the caller
     /// should then scan the archive for gaps.
-    pub(super) async fn prune(&self, protection: &StoreProtection) -> Result<bool, ArchiveError> {
+    pub(super) async fn prune(
+        &self,
+        protection: &StoreProtection,
+        genesis_time: Time,
+    ) -> Result<bool, ArchiveError> {
         let ledger = &self.context.ledger;
         let Some((needed, newest)) = ledger
             .snapshots
@@ -97,6 +101,7 @@ impl SealedArchive<'_> {
                 return Err(ArchiveError::NotProven(why));
             }
 
+            self.heal_if_lost(&stored, genesis_time).await?;
             self.buckets.verify_durable(&stored).await?;
             self.ensure_certificate(segment).await?;
         }

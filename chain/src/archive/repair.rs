@@ -92,7 +92,7 @@ impl SealedArchive<'_> {
         Ok(replaced.map_or(Ok(()), |name| self.catalog.remove(&name))?)
     }
 
-    async fn segment_start_at(
+    pub(super) async fn segment_start_at(
         &self,
         first: Sequence,
         genesis_time: Time,
@@ -126,7 +126,7 @@ impl SealedArchive<'_> {
 
     /// Rebuilds the segment that begins at `start` from local blocks, and writes it to a file. The
     /// segment ends when it is full according to the chain's `ArchiveRule`, or at block `last`.
-    async fn rebuild_segment(
+    pub(super) async fn rebuild_segment(
         &self,
         directory: &Path,
         start: SegmentStart,

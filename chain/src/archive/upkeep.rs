@@ -1,4 +1,4 @@
-//! Maintains the sealed part of the archive: scans it, repairs gaps, and prunes local blocks.
+//! Maintains the sealed part of the archive: scans it, repairs gaps and losses, and prunes local blocks.
 //!
 //! A scan runs at start, after a metadata restore, every ten minutes, and with a growing delay while gaps
 //! remain. This runs concurrently with the archiver, so a long repair does not delay new blocks.
@@ -24,6 +24,7 @@ struct ArchiveUpkeep<'a> {
     genesis_time: Time,
     invalid: NameSet,
     next_scan: Instant,
+    next_loss_check: Instant,
     /// The delay before the next scan while gaps remain.
     backoff: Duration,
     oldest_written_ms: Option<u64>,
@@ -44,6 +45,7 @@ pub(super) async fn run_upkeep(sealed: SealedArchive<'_>, genesis_time: Time) {
         genesis_time,
         invalid,
         next_scan,
+        next_loss_check: next_scan,
         backoff,
         oldest_written_ms,
         scanned_to,
@@ -120,6 +122,10 @@ impl ArchiveUpkeep<'_> {
             context.status.record_scan(protection.map_version);
             self.repair(end, &missing).await?;
         }
+        if Instant::now() >= self.next_loss_check && context.write_delay(end).is_some() {
+            self.next_loss_check = Instant::now() + SCAN_INTERVAL;
+            self.sealed.heal_lost_segments(self.genesis_time).await?;
+        }
 
         let now = wmall_runtime::clock::now_ms();
         let weak = reason_not_to_prune(&protection, self.oldest_written_ms.unwrap_or(now), now);
@@ -128,7 +134,7 @@ impl ArchiveUpkeep<'_> {
             .set_reason_not_to_prune(weak.clone().or_else(|| self.prune_error.clone()));
 
         if weak.is_none() && context.ledger.fork_description().is_none() {
-            let pruned = self.sealed.prune(&protection).await;
+            let pruned = self.sealed.prune(&protection, self.genesis_time).await;
             self.prune_error = pruned
                 .as_ref()
                 .err()

@@ -2,6 +2,7 @@
 //! ones, can be found by name and verified offline, and the chain survives storage outages and node failures.
 
 mod incidents;
+mod losses;
 mod recovery;
 
 use std::path::Path;
