@@ -66,6 +66,14 @@ groups:
         annotations:
           summary: 'The certificate of {{ $labels.instance }} has not been renewed and expires in {{ humanizeDuration $value }}.'
           runbook: docs/runbook.md#certificate_ends
+      - alert: WmallCaEnds
+        expr: min by (cluster) (wmall_ca_seconds) < 30 * 86400
+        for: 10m
+        labels:
+          severity: error
+        annotations:
+          summary: 'The cluster CA expires in {{ humanizeDuration $value }}.'
+          runbook: docs/runbook.md#ca_ends
 
   - name: wmall-store
     rules:

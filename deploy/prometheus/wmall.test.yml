@@ -69,6 +69,21 @@ tests:
       - expr: count(ALERTS{alertname="WmallCertificateEnds",alertstate="firing"}) or vector(0)
         eval_time: 45m
         exp_samples: [{ labels: '{}', value: 0 }]
+  - name: WmallCaEnds
+    interval: 1m
+    input_series:
+      - series: 'wmall_ca_seconds{instance="a",cluster="c"}'
+        values: 2600000x9 2500000x29 315000000x20
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="WmallCaEnds",alertstate="firing"}) or vector(0)
+        eval_time: 5m
+        exp_samples: [{ labels: '{}', value: 0 }]
+      - expr: count(ALERTS{alertname="WmallCaEnds",alertstate="firing"}) or vector(0)
+        eval_time: 30m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="WmallCaEnds",alertstate="firing"}) or vector(0)
+        eval_time: 45m
+        exp_samples: [{ labels: '{}', value: 0 }]
   - name: WmallNoLeader
     interval: 1m
     input_series:

@@ -58,7 +58,8 @@ pub struct RawConfig {
     /// cluster's membership and for a snapshot.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seeds: Vec<MetadataAddress>,
-    /// Whether this node joins an existing cluster. If so, it waits until `wmall meta member add` adds it.
+    /// Whether this node joins an existing cluster. If so, it waits until `wmall meta member add` adds it, unless
+    /// `wmall metadata-node init` has chosen its id.
     #[serde(default)]
     pub join: bool,
     /// Initial feature level of a new cluster. Set it if processes of an earlier release will be part of the

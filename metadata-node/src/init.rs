@@ -56,9 +56,8 @@ impl InitError {
     /// Returns advice for the operator, or `None` if the message is sufficient.
     pub fn hint(&self) -> Option<&'static str> {
         matches!(self, Self::Living { .. }).then_some(
-            "remove the lost member (`wmall meta member rm ID`) and add this node under a new id (`wmall \
-             metadata-node init --join TOKEN --id ID`, `wmall meta member add`); to restore from a \
-             snapshot instead, stop every member first",
+            "to replace the lost member, add `--join TOKEN --dir DIR --listen ADDRESS`, with a token from `wmall node \
+             token create --role metadata --name NAME`; to restore from a snapshot instead, stop every member first",
         )
     }
 }

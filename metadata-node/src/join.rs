@@ -5,6 +5,7 @@
 //! to know every revocation. A follower forwards join requests, because a token lists only the
 //! members that responded when it was created.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,10 +13,11 @@ use wmall_proto::identity::{Revocation, TokenId, TokenRecord};
 use wmall_proto::join::{IssuedCertificate, JoinReply, JoinRequest};
 use wmall_proto::release::FORWARDED_JOINS_LEVEL;
 use wmall_proto::rpc::{MetadataRequest, RaftRequest, Response};
+use wmall_proto::trust::CertificateChain;
 use wmall_proto::{ChunkId, ErrorCode, NodeName, Role, RpcError};
 use wmall_state::State;
 use wmall_state::command::Command;
-use wmall_transport::{Endpoint, Issuer, JoinHandler, Peer, Subject};
+use wmall_transport::{Authority, Endpoint, JoinHandler, Peer, Subject};
 
 use crate::leader::{ClusterClock, Proposer, ReadIndex};
 use crate::raft::{Peers, leader};
@@ -42,7 +44,8 @@ impl CertificateLifetimes {
 
 /// Handles join and certificate renewal requests.
 pub(crate) struct Enrollment {
-    pub(crate) issuer: Arc<Issuer>,
+    /// Holds the issuers, which are read for each certificate because they change with the CA.
+    pub(crate) identity_dir: PathBuf,
     pub(crate) lifetimes: CertificateLifetimes,
     pub(crate) state: Arc<State>,
     pub(crate) proposer: Proposer,
@@ -133,7 +136,12 @@ impl Enrollment {
             "join token redeemed"
         );
 
-        self.issue_certificate(token.role, name, &csr, map_version)
+        let subject = self.subject_for(token.role, name, map_version)?;
+        self.authority()?.oldest().answer(&csr, &subject)
+    }
+
+    pub(crate) fn authority(&self) -> Result<Authority, RpcError> {
+        Authority::load(&self.identity_dir).map_err(RpcError::internal)
     }
 
     /// Issues a new certificate to a caller that authenticated with its current one.
@@ -142,6 +150,21 @@ impl Enrollment {
         peer: &Peer,
         csr: &[u8],
     ) -> Result<IssuedCertificate, RpcError> {
+        let subject = self.subject_for_renewal(peer).await?;
+        self.authority()?.oldest().answer(csr, &subject)
+    }
+
+    /// Like `renew_certificate`, under the newest CA.
+    pub(crate) async fn reissue_certificate(
+        &self,
+        peer: &Peer,
+        csr: &[u8],
+    ) -> Result<CertificateChain, RpcError> {
+        let subject = self.subject_for_renewal(peer).await?;
+        self.authority()?.issue(csr, &subject)
+    }
+
+    async fn subject_for_renewal(&self, peer: &Peer) -> Result<Subject, RpcError> {
         // Confirm leadership first: a partitioned member may have missed a revocation.
         self.reads.wait().await?;
 
@@ -155,18 +178,17 @@ impl Enrollment {
             ));
         }
 
-        self.issue_certificate(peer.role, peer.node.clone(), csr, topology.version)
+        self.subject_for(peer.role, peer.node.clone(), topology.version)
     }
 
-    /// Issues a certificate stamped with `map_version`, the version of the cluster map against which the
+    /// Returns the subject of a certificate, stamped with `map_version`, the version of the cluster map against which the
     /// principal was checked. A concurrent revocation therefore covers the new certificate too.
-    fn issue_certificate(
+    fn subject_for(
         &self,
         role: Role,
         node: NodeName,
-        csr: &[u8],
         map_version: u64,
-    ) -> Result<IssuedCertificate, RpcError> {
+    ) -> Result<Subject, RpcError> {
         let topology = self.state.topology();
         let revoked = topology
             .revoked
@@ -177,15 +199,11 @@ impl Enrollment {
             return Err(RpcError::new(ErrorCode::Denied, reason).hint("choose another name"));
         }
 
-        let lifetime = self.lifetimes.of(role);
-        self.issuer.answer(
-            csr,
-            &Subject {
-                role,
-                node,
-                lifetime,
-                map_version,
-            },
-        )
+        Ok(Subject {
+            role,
+            node,
+            lifetime: self.lifetimes.of(role),
+            map_version,
+        })
     }
 }

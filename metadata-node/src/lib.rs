@@ -7,6 +7,7 @@
 //!
 //! This crate stores no chunk data. Placement decisions are made by the `placement` crate.
 
+mod admission;
 mod backup;
 mod bootstrap;
 mod born;
@@ -36,6 +37,8 @@ mod survivor;
 mod types;
 mod view;
 
+#[doc(hidden)]
+pub use admission::new_member_id;
 pub use backup::{RestoreError, restore, verify as verify_snapshot};
 pub use born::is_format_1;
 pub use check::check;

@@ -12,7 +12,7 @@ use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use wmall_proto::rpc::{MemberCommand, Response};
 use wmall_proto::{ErrorCode, Incarnation, MetadataAddress, RpcError};
 use wmall_state::State;
-use wmall_transport::progress;
+use wmall_transport::{Target, progress};
 
 use crate::leader::not_leader_error;
 use crate::raft::{Peers, wait_for_learner};
@@ -96,6 +96,40 @@ impl MembershipManager {
         )
         .await
         .map_err(timed_out)?
+    }
+
+    /// Removes the member that a new node of the same name replaces, unless that member still responds.
+    pub(crate) async fn remove_predecessor(&self, add: &MemberCommand) -> Result<(), RpcError> {
+        let MemberCommand::Add { id, name, address } = add else {
+            return Ok(());
+        };
+        let mut present = self.current_members().into_iter();
+        let Some((old_id, old)) = present.find(|(other, m)| other != id && m.name == name.as_str())
+        else {
+            return Ok(());
+        };
+
+        let level = self.state.feature_level();
+        let greet = async |address| {
+            let target = Target::metadata(name, address);
+            self.peers
+                .check_new_member(&target, level, HELLO_TIMEOUT)
+                .await
+        };
+        let incarnation = greet(address).await?;
+        let is_gone = match greet(&old.address).await {
+            Ok(responder) => responder == incarnation,
+            Err(error) => matches!(
+                error.code,
+                ErrorCode::Unreachable | ErrorCode::Timeout | ErrorCode::Denied
+            ),
+        };
+
+        if is_gone {
+            self.apply_membership_command(MemberCommand::Remove { id: old_id })
+                .await?;
+        }
+        Ok(())
     }
 
     fn current_members(&self) -> Vec<(u64, Member)> {

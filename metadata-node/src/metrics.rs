@@ -313,6 +313,7 @@ impl ClusterMetrics {
             .chain(UPKEEP_CODES.map(|code| (code, Severity::Warning)))
             .chain(SPACE_CODES.map(|code| (code, Severity::Warning)))
             .chain(wmall_proto::damage::STALL_CODES.map(|code| (code, Severity::Warning)))
+            .chain(wmall_proto::trust::TRUST_CODES.map(|code| (code, Severity::Warning)))
             .chain(STORE_NETWORK.codes.map(|code| (code, Severity::Warning)));
         let chain = CHAIN_CHECKS
             .iter()

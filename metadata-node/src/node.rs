@@ -12,10 +12,13 @@ use openraft::storage::RaftLogStorage;
 use tokio::task::JoinHandle;
 use wmall_proto::MetadataAddress;
 use wmall_proto::ids::ClusterId;
+use wmall_proto::trust::TrustStage;
 use wmall_runtime::metrics::Metrics;
 use wmall_runtime::{FolderLock, Running, Shutdown, supervisor};
 use wmall_state::State;
-use wmall_transport::{Endpoint, Identity, Issuer, JoinServer, RenewBy, Renewal, Target};
+use wmall_transport::{
+    Authority, Endpoint, Identity, Issuer, JoinServer, RenewBy, Renewal, Target,
+};
 
 use crate::check::{check_identity, load_member_identity};
 use crate::config::Config;
@@ -54,12 +57,13 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         node: Duration::from_millis(config.raw.node_certificate_ms),
         user: Duration::from_millis(config.raw.user_certificate_ms),
     };
+    let stage = Authority::load(&config.raw.identity_dir)?.stage();
     let issuer = Arc::new(Issuer::load(&config.raw.identity_dir)?);
     let renewal = Renewal {
         folder: config.raw.identity_dir.clone(),
-        by: RenewBy::Issuer(issuer.clone(), lifetimes.node),
+        by: RenewBy::Issuer(issuer, lifetimes.node),
     };
-    let identity = load_identity(&config, &renewal).await?;
+    let identity = load_identity(&config, &renewal, stage).await?;
     let cluster = identity.cluster();
 
     let endpoint = Endpoint::server(config.raw.listen, &identity)?;
@@ -85,11 +89,18 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
 
     let pristine = log.has_no_vote_or_entries();
     let own = (cluster, endpoint.clone());
-    let parts = NodeComponents::start(&config, born, own, storage, issuer, lifetimes).await?;
+    let parts = NodeComponents::start(&config, born, own, storage, lifetimes).await?;
 
     let metrics = Metrics::of_process(NODE_ROLE_NAME)?;
     let mut tasks = parts.spawn_tasks(ballast, challenge_outcomes(&metrics)?);
     tasks.extend(start_tasks(&parts, &endpoint, renewal, join_port));
+    let admission = crate::admission::add_self(
+        config.clone(),
+        pristine,
+        endpoint.clone(),
+        parts.raft.clone(),
+    );
+    tasks.push(wmall_tasks::spawn(admission));
     wmall_runtime::files::show_limit(&metrics, open_files)?;
 
     let service = Arc::new(parts.build_rpc_service(&endpoint, metrics)?);
@@ -253,13 +264,17 @@ async fn open_storage(
     }))
 }
 
-/// Loads the node's identity and renews the certificate first if it is due.
+/// Loads the node's identity and renews the certificate first if it is due, or older than the issuers' `stage`.
 ///
 /// The certificate may have expired during a long downtime, or may not be valid yet after a clock error. A
 /// metadata node holds the issuer, so it can renew its own certificate.
-async fn load_identity(config: &Config, renewal: &Renewal) -> Result<Identity, RunError> {
+async fn load_identity(
+    config: &Config,
+    renewal: &Renewal,
+    stage: TrustStage,
+) -> Result<Identity, RunError> {
     let mut identity = Identity::load(&config.raw.identity_dir)?;
-    if identity.peer().is_due(wmall_runtime::clock::now_ms()) {
+    if identity.peer().is_due(wmall_runtime::clock::now_ms()) || identity.trust_stage() < stage {
         identity = renewal.renew().await.map_err(RunError::Renewal)?;
     }
 

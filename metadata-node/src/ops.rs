@@ -33,6 +33,7 @@ pub(crate) struct MetadataOps {
     applied: IntGauge,
     lag: IntGauge,
     server: ServerMetrics,
+    ca_left: prometheus::Gauge,
     proposer: Proposer,
     cluster: ClusterMetrics,
     backups: Arc<BackupStatusTracker>,
@@ -63,6 +64,10 @@ impl MetadataOps {
                 .gauge("wmall_raft_applied_index", "Index of the last applied Raft log entry.")?,
             lag: metrics.gauge("wmall_raft_apply_lag", "Raft log entries that have not been applied yet.")?,
             server: ServerMetrics::new(metrics)?,
+            ca_left: metrics.ratio(
+                "wmall_ca_seconds",
+                "Seconds until the cluster CA or its issuer expires.",
+            )?,
             proposer,
             cluster: ClusterMetrics::new()?,
             backups,
@@ -146,6 +151,10 @@ impl Ops for MetadataOps {
         let certificate = self.endpoint.peer().remaining(clock::now_ms());
         self.server
             .show(Some(certificate), self.endpoint.buffer_bytes(), queues);
+
+        let (_, ca_ends_ms) = self.endpoint.trust_stage_and_end();
+        let ca_left_ms = ca_ends_ms.saturating_sub(clock::now_ms());
+        self.ca_left.set(ca_left_ms as f64 / 1000.0);
 
         let since = self.backups.since_last_verified();
         self.backup_verified_age

@@ -18,7 +18,7 @@ use wmall_runtime::live;
 use wmall_runtime::metrics::{Metrics, MetricsError};
 use wmall_runtime::ops::Telemetry;
 use wmall_state::State;
-use wmall_transport::{Endpoint, Issuer, Target};
+use wmall_transport::{Endpoint, Target};
 
 use crate::backup::{self, BackupStatusTracker, Backups};
 use crate::born::MemberIdentity;
@@ -103,7 +103,6 @@ impl NodeComponents {
         born: MemberIdentity,
         (cluster, endpoint): (ClusterId, Endpoint),
         storage: RaftStorageHandles,
-        issuer: Arc<Issuer>,
         lifetimes: CertificateLifetimes,
     ) -> Result<Self, RunError> {
         let RaftStorageHandles {
@@ -160,7 +159,7 @@ impl NodeComponents {
         ));
 
         let enrollment = Arc::new(Enrollment {
-            issuer,
+            identity_dir: config.raw.identity_dir.clone(),
             lifetimes,
             state,
             proposer: proposer.clone(),
@@ -217,6 +216,7 @@ impl NodeComponents {
     pub(crate) fn status_source(&self) -> StatusSource {
         StatusSource {
             cluster: self.cluster,
+            endpoint: self.endpoint.clone(),
             raft: self.raft.clone(),
             state: self.storage.state.clone(),
             liveness: self.liveness.clone(),

@@ -35,6 +35,7 @@ use crate::types::Raft;
 #[derive(Clone)]
 pub(crate) struct StatusSource {
     pub(crate) cluster: ClusterId,
+    pub(crate) endpoint: wmall_transport::Endpoint,
     pub(crate) raft: Raft,
     pub(crate) state: Arc<State>,
     pub(crate) liveness: Arc<Liveness>,

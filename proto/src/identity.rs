@@ -16,7 +16,7 @@ use crate::{ErrorCode, Role};
 
 /// Maximum number of scopes per user.
 pub const MAX_SCOPES: usize = 256;
-/// Maximum validity period of a certificate, in milliseconds. Revocations may be pruned after this time.
+/// Maximum validity period of a certificate, in milliseconds. A full list of revocations drops older ones.
 pub const LONGEST_LIFE_MS: u64 = 400 * 86_400_000;
 
 /// A principal, as identified by its certificate.

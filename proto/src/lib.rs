@@ -61,6 +61,9 @@ pub mod sizing;
 pub mod status;
 pub mod text;
 pub mod topology;
+#[doc(hidden)]
+#[allow(missing_docs)]
+pub mod trust;
 pub mod versions;
 pub mod volume;
 

@@ -44,7 +44,7 @@ pub const LEVELS: &[(u32, &str)] = &[
     (
         9,
         "weights that follow the sizes of disks, upload leases, the history of the load, grades that follow failed \
-         reads, accepting a loss, and `wmall repair resume`",
+         reads, accepting a loss, `wmall repair resume`, and replacing the CA",
     ),
 ];
 
@@ -127,6 +127,10 @@ pub const LOAD_HISTORY_LEVEL: u32 = 9;
 /// unstable.
 #[doc(hidden)]
 pub const DAMAGE_LEVEL: u32 = 9;
+/// The first level at which the CA can be replaced, and revocations are kept until their list is full. Internal and
+/// unstable.
+#[doc(hidden)]
+pub const TRUST_LEVEL: u32 = 9;
 
 /// Oldest feature level that this release supports.
 const OLDEST_LEVEL: u32 = 1;

@@ -53,6 +53,9 @@ eventually again 'operate: Upgrade' 2
 typed 'operate: Upgrade' 3,4
 eventually again 'operate: Upgrade' 1
 typed 'runbook: REPAIR_HALTED'
+fill '--dir mycluster' "--dir $top/mycluster"
+typed 'operate: Replace the CA' 1,2
+eventually again 'operate: Replace the CA' 3
 
 # The node moves to another zone, and its disk is replaced.
 stop

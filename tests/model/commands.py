@@ -26,7 +26,7 @@ EXCUSED = {
     "acts only on an empty disk or pool": "disk rm, pool rm",
     "needs a spare disk, and then is a drain": "disk replace",
     "needs a lying disk, as in tests/tests/faults/byzantine_data_nodes.rs": "disk release",
-    "changes the Raft membership, as in tests/tests/operations/metadata_nodes.rs": """meta member add, meta member rm,
+    "changes the Raft membership, as in tests/tests/operations/metadata_nodes.rs": """meta member add,
         meta member set-address, meta recover""",
     "needs a cluster of format 1, as in tests/tests/releases/migrate.rs": "migrate",
 }

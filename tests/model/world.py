@@ -41,6 +41,7 @@ class World:
         self.directory = directory
         self.settings = settings
         self.program = program
+        self.older_program = older_program
         self.noticed = noticed
         self.transcript = []
         self.processes = {}

@@ -68,3 +68,15 @@ fn unusual_losses_are_healed() {
         "--seed 0 --shrink 0 --replay lose_unusual_chunks::1 lose_objects_beside_quarantine::1",
     );
 }
+
+#[test]
+#[ignore = "test-all: needs Python and MinIO"]
+fn store_of_one_process_grows_and_replaces_everything() {
+    run_model("--seed 0 --shrink 0 --replay live_a_whole_life::1");
+}
+
+#[test]
+#[ignore = "test-all: needs Python, MinIO and faketime"]
+fn store_outlives_its_ca() {
+    run_model("--seed 4 --shrink 0 --replay replace_ca::1 replace_ca::2 outlive_the_ca::1");
+}

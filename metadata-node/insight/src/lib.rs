@@ -21,6 +21,7 @@ pub mod survey;
 pub mod tables;
 #[cfg(test)]
 mod tests;
+pub mod trust_checks;
 pub mod usage;
 pub mod words;
 pub mod work;

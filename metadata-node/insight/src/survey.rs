@@ -29,6 +29,7 @@ impl LeaderHealthReports {
             &self.upkeep.findings(),
             &self.work.space.findings(),
             &self.work.stalls.findings(),
+            &self.work.trust.findings(),
             &self.network.findings(&STORE_NETWORK),
             chain_findings,
         ];

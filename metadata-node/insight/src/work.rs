@@ -11,6 +11,7 @@ use wmall_proto::{BucketName, ObjectName};
 
 use crate::space_checks::SpaceFacts;
 use crate::stall_checks::StallFacts;
+use crate::trust_checks::TrustFacts;
 
 const MAX_ENDANGERED_BUCKETS: usize = 100;
 const MAX_HEIGHT_RANGES: usize = 20;
@@ -185,4 +186,6 @@ pub struct Work {
     pub space: SpaceFacts,
     #[serde(default)]
     pub stalls: StallFacts,
+    #[serde(default)]
+    pub trust: TrustFacts,
 }

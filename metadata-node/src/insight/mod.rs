@@ -13,6 +13,7 @@ use wmall_insight::inventory::{Inventory, PoolFacts, UsageHistoryWithGrowth};
 use wmall_insight::space_checks::NearQuota;
 use wmall_insight::stall_checks::{StallFacts, StalledTcpPath};
 use wmall_insight::survey::LeaderHealthReports;
+use wmall_insight::trust_checks::TrustFacts;
 use wmall_insight::usage::{BucketUsage, Parts, Usage};
 use wmall_insight::work::{Activity, Endangered, EndangeredTally, Work};
 use wmall_kv::StoreError;
@@ -181,6 +182,14 @@ impl InsightSource {
         }
     }
 
+    fn trust_facts(&self) -> TrustFacts {
+        let (stage, ends_ms) = self.status.endpoint.trust_stage_and_end();
+        TrustFacts {
+            ca_left_ms: Some(ends_ms.saturating_sub(wmall_runtime::clock::now_ms())),
+            is_overlapping: !stage.is_settled,
+        }
+    }
+
     fn work_in_progress(
         &self,
         role: Role,
@@ -203,6 +212,7 @@ impl InsightSource {
             activity: self.recent_activity(),
             space: self.space_facts(may_see_buckets(role)),
             stalls: self.stall_facts(&topology),
+            trust: self.trust_facts(),
             missing_bytes: self.missing_bytes(margins),
             repair_delay_ms: Some(self.repair_delay_ms),
             ..Work::default()

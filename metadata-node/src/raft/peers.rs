@@ -74,13 +74,13 @@ pub enum NotAMember {
 impl NotAMember {
     /// Returns advice for the operator.
     pub fn hint(&self) -> String {
-        let again = "empty the data directory and add the node again under a new id: `wmall metadata-node init \
-             --join TOKEN --id ID`, then `wmall meta member add`";
+        let again =
+            "let the node rejoin under a new id: `wmall metadata-node init --join TOKEN --replace`";
         match self {
             Self::Stranger { .. } => {
                 format!("start the node with `join = true` and a new id; or {again}")
             }
-            _ => format!("remove the member (`wmall meta member rm ID`), {again}"),
+            _ => again.into(),
         }
     }
 }

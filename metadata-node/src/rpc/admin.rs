@@ -24,14 +24,16 @@ impl Service {
             MemberCommand::SetAddress(member) => format!("meta member set-address {member}"),
         };
 
-        // A member may set its own address. Every other change requires an operator.
+        // A metadata node may add itself, and set its own address. Every other change requires an operator.
         let is_member = by.role == Role::Metadata;
         let own =
             is_member && matches!(&command, MemberCommand::SetAddress(m) if m.name == by.name);
-        if is_member && !own {
+        let adds_itself =
+            is_member && matches!(&command, MemberCommand::Add { name, .. } if *name == by.name);
+        if is_member && !own && !adds_itself {
             return Err(RpcError::new(
                 ErrorCode::Denied,
-                "a metadata node may only change its own address",
+                "a metadata node may only add itself, or change its own address",
             ));
         }
 
@@ -51,6 +53,9 @@ impl Service {
             self.proposer
                 .propose_audited(None, by, Command::Note { act })
                 .await?;
+        }
+        if adds_itself {
+            self.members.remove_predecessor(&command).await?;
         }
         self.members.apply_membership_command(command).await
     }

@@ -112,6 +112,8 @@ fn permission_for_request(request: &MetadataRequest) -> RequiredPermission<'_> {
         | MetadataRequest::GetTopology { .. }
         | MetadataRequest::Status
         | MetadataRequest::Renew { .. }
+        | MetadataRequest::Reissue(_)
+        | MetadataRequest::Trust(_)
         | MetadataRequest::Issuer
         | MetadataRequest::JoinAddress
         | MetadataRequest::Member(_)

@@ -18,6 +18,7 @@ mod reads;
 mod refusals;
 mod rights;
 mod signature_cache;
+mod trust;
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -273,8 +274,15 @@ impl Service {
                 .renew_certificate(peer, &csr)
                 .await
                 .map(Response::Renewed),
+            MetadataRequest::Reissue(csr) => self
+                .enrollment
+                .reissue_certificate(peer, &csr)
+                .await
+                .map(Response::Reissued),
+            MetadataRequest::Trust(request) => self.change_trust(peer.actor(), request).await,
             MetadataRequest::Issuer => {
-                let (certificate, key) = self.enrollment.issuer.to_pem();
+                // Never the new issuer: during an overlap, the thief of the old one can pose as a metadata node.
+                let (certificate, key) = self.enrollment.authority()?.oldest().to_pem();
                 Ok(Response::Issuer { certificate, key })
             }
             MetadataRequest::JoinAddress => Ok(Response::JoinAddress(self.join_address.clone())),

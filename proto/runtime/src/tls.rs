@@ -25,7 +25,7 @@ pub struct TlsFiles {
     pub certificate: PathBuf,
     /// The certificate's private key.
     pub key: PathBuf,
-    /// The CA that verifies optional client certificates. Set by the endpoint's code, not by the
+    /// The CAs that verify optional client certificates. Set by the endpoint's code, not by the
     /// configuration.
     #[serde(skip)]
     pub callers: Option<PathBuf>,
@@ -60,9 +60,10 @@ impl TlsFiles {
             None => server.with_no_client_auth(),
             Some(authority) => {
                 let mut roots = rustls::RootCertStore::empty();
-                let known = CertificateDer::from_pem_slice(pem(authority)?.as_bytes())
-                    .map_err(|e| path_error(authority, &e))?;
-                roots.add(known).map_err(|e| path_error(authority, &e))?;
+                for known in CertificateDer::pem_slice_iter(pem(authority)?.as_bytes()) {
+                    let known = known.map_err(|e| path_error(authority, &e))?;
+                    roots.add(known).map_err(|e| path_error(authority, &e))?;
+                }
                 let verifier =
                     WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
                 let verifier = verifier
@@ -92,8 +93,8 @@ impl TlsFiles {
 /// A TLS acceptor that reloads its certificate when the files change.
 pub struct Tls {
     files: TlsFiles,
-    /// Modification times of the certificate and key files at the last attempt to load them.
-    modified_at: [Option<SystemTime>; 2],
+    /// Modification times of the files at the last attempt to load them.
+    modified_at: [Option<SystemTime>; 3],
     acceptor: TlsAcceptor,
     certificate: Vec<u8>,
     has_invalid_files: bool,
@@ -158,15 +159,19 @@ impl Tls {
     }
 }
 
-/// Returns the modification times of both files. They are tracked separately, because one file may be
+/// Returns the modification times of the files. They are tracked separately, because one file may be
 /// replaced later but carry an older timestamp.
-fn modification_times(files: &TlsFiles) -> [Option<SystemTime>; 2] {
+fn modification_times(files: &TlsFiles) -> [Option<SystemTime>; 3] {
     let of = |path: &Path| {
         std::fs::metadata(path)
             .and_then(|meta| meta.modified())
             .ok()
     };
-    [of(&files.certificate), of(&files.key)]
+    [
+        of(&files.certificate),
+        of(&files.key),
+        files.callers.as_deref().and_then(of),
+    ]
 }
 
 /// A plain TCP or TLS connection.

@@ -162,6 +162,12 @@ pub enum Response {
     /// Response to `MetadataRequest::OpenLeases`. Internal and unstable.
     #[doc(hidden)]
     OpenLeases(crate::lease::OpenLeases),
+    /// Response to `MetadataRequest::Reissue`. Internal and unstable.
+    #[doc(hidden)]
+    Reissued(crate::trust::CertificateChain),
+    /// Response to `MetadataRequest::Trust`. Internal and unstable.
+    #[doc(hidden)]
+    Trust(crate::trust::TrustReport),
 }
 
 impl TryFrom<Response> for Written {

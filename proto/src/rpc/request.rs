@@ -266,6 +266,12 @@ pub enum MetadataRequest {
     /// many milliseconds. Internal and unstable.
     #[doc(hidden)]
     TcpStalled(u64),
+    /// Like [`Self::Renew`], under the newest CA. Internal and unstable.
+    #[doc(hidden)]
+    Reissue(Vec<u8>),
+    /// Inspects or changes the CAs of the called metadata node. Internal and unstable.
+    #[doc(hidden)]
+    Trust(crate::trust::TrustRequest),
 }
 
 /// Requests to data nodes. Data nodes also serve [`MetadataRequest::GetTopology`],
@@ -335,7 +341,7 @@ impl MetadataRequest {
             Self::Administer { .. } => CallKind::Administer,
             Self::Member(_) => CallKind::Member,
             Self::Snapshot { .. } => CallKind::Snapshot,
-            Self::Renew { .. } => CallKind::Renew,
+            Self::Renew { .. } | Self::Reissue(_) => CallKind::Renew,
             Self::Issuer => CallKind::Issuer,
             Self::JoinAddress => CallKind::JoinAddress,
             Self::ListSnapshots => CallKind::ListSnapshots,
@@ -351,7 +357,7 @@ impl MetadataRequest {
             Self::CheckRange(_) => CallKind::CheckRange,
             Self::OpenDashboard => CallKind::OpenDashboard,
             Self::Report => CallKind::Report,
-            Self::ChangeSetting { .. } => CallKind::ChangeSetting,
+            Self::ChangeSetting { .. } | Self::Trust(_) => CallKind::ChangeSetting,
             Self::WriteBatch(_) => CallKind::WriteBatch,
             Self::Resolve(_) => CallKind::Resolve,
             Self::ActFor { .. } => CallKind::ActFor,

@@ -1,19 +1,25 @@
-//! The cluster CA, as created by `wmall cluster init`. Its key signs only issuer certificates. It is needed
-//! again only to replace an issuer, or when a node was offline for so long that its certificate expired.
+//! The cluster CA, as created by `wmall cluster init`. Its key signs only its issuer and the CA that replaces it
+//! (`rotation.rs`).
 
-use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, KeyUsagePurpose};
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, KeyUsagePurpose, PublicKeyData,
+};
 use wmall_proto::ids::ClusterId;
+use wmall_proto::trust::TrustStage;
+use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::certificate::{CA_FILE, MAX_CLOCK_SKEW, cluster_id_from_ca_pem};
+use crate::certificate::{
+    CA_FILE, GENERATION_PREFIX, MAX_CLOCK_SKEW, cluster_id_from_ca_pem, generation_of_ca,
+};
 use crate::error::{AuthorityError, IdentityError};
 use crate::files::write_private;
+use crate::identity::{read_cas, read_pem_file};
 use crate::issuer::Issuer;
 
-const CA_KEY_FILE: &str = "ca.key";
+pub(crate) const CA_KEY_FILE: &str = "ca.key";
 /// Validity period of CA and issuer certificates: ten years, because they are renewed manually.
 const CA_LIFETIME: Duration = Duration::from_secs(10 * 365 * 86_400);
 
@@ -25,7 +31,7 @@ pub fn create_authority(directory: &Path, cluster: ClusterId) -> Result<Issuer, 
     }
 
     let key = KeyPair::generate()?;
-    let params = ca_params(&format!("wmall {cluster}"), 1)?;
+    let params = ca_params(cluster, TrustStage::FIRST.generation)?;
     let pem = params.self_signed(&key)?.pem();
 
     write_private(&directory.join(CA_KEY_FILE), key.serialize_pem().as_bytes())?;
@@ -35,35 +41,73 @@ pub fn create_authority(directory: &Path, cluster: ClusterId) -> Result<Issuer, 
 
 /// Creates a new issuer in `directory`, signed by the CA that is stored there.
 pub fn create_issuer(directory: &Path) -> Result<Issuer, AuthorityError> {
-    let read = |name: &str| {
-        let path = directory.join(name);
-        fs::read_to_string(&path).map_err(|source| IdentityError::Read {
-            path: path.display().to_string(),
-            source,
-        })
-    };
-
-    let pem = read(CA_FILE)?;
-    let key = read(CA_KEY_FILE)?;
-    let cluster = cluster_id_from_ca_pem(&pem).ok_or_else(|| IdentityError::Malformed {
-        path: directory.join(CA_FILE).display().to_string(),
-        what: "wmall cluster CA certificate",
-    })?;
-    let ca = rcgen::Issuer::from_ca_cert_pem(&pem, KeyPair::from_pem(&key)?)?;
+    let (cluster, ca) = load_ca(directory)?;
+    let generation = generation_of_ca(&read_cas(directory)?.0);
 
     let issuer_key = KeyPair::generate()?;
-    let params = ca_params(&format!("wmall issuer {cluster}"), 0)?;
+    let params = issuer_params(cluster, generation)?;
     let certificate = params.signed_by(&issuer_key, &ca)?.pem();
 
     Issuer::save(directory, &certificate, &issuer_key.serialize_pem())?;
     Issuer::load(directory)
 }
 
+/// Loads the CA in `directory` with its key.
+pub(crate) fn load_ca(
+    directory: &Path,
+) -> Result<(ClusterId, rcgen::Issuer<'static, KeyPair>), AuthorityError> {
+    let read = |name| {
+        read_pem_file(directory, name).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+    };
+    let malformed = |name: &str, what| IdentityError::Malformed {
+        path: directory.join(name).display().to_string(),
+        what,
+    };
+
+    let pem = read(CA_FILE)?;
+    let key = KeyPair::from_pem(&read(CA_KEY_FILE)?)?;
+    let cluster = cluster_id_from_ca_pem(&pem)
+        .ok_or_else(|| malformed(CA_FILE, "wmall cluster CA certificate"))?;
+
+    let (certificate, _) = read_cas(directory)?;
+    let is_own_key = X509Certificate::from_der(&certificate)
+        .is_ok_and(|(_, parsed)| parsed.public_key().raw == key.subject_public_key_info());
+    if !is_own_key {
+        return Err(malformed(CA_KEY_FILE, "key that matches the CA").into());
+    }
+
+    Ok((cluster, rcgen::Issuer::from_ca_cert_pem(&pem, key)?))
+}
+
+pub(crate) fn ca_params(
+    cluster: ClusterId,
+    generation: u32,
+) -> Result<CertificateParams, rcgen::Error> {
+    signer_params(&format!("wmall {cluster}"), generation, 1)
+}
+
+pub(crate) fn issuer_params(
+    cluster: ClusterId,
+    generation: u32,
+) -> Result<CertificateParams, rcgen::Error> {
+    signer_params(&format!("wmall issuer {cluster}"), generation, 0)
+}
+
 /// Returns the parameters of a CA certificate that allows at most `max_path_length` levels of intermediate
 /// CAs under it.
-fn ca_params(name: &str, max_path_length: u8) -> Result<CertificateParams, rcgen::Error> {
+fn signer_params(
+    name: &str,
+    generation: u32,
+    max_path_length: u8,
+) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(Vec::new())?;
     params.distinguished_name.push(DnType::CommonName, name);
+    if generation > TrustStage::FIRST.generation {
+        let unit = format!("{GENERATION_PREFIX}{generation}");
+        params
+            .distinguished_name
+            .push(DnType::OrganizationalUnitName, unit);
+    }
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(max_path_length));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
 

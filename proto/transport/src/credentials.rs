@@ -11,6 +11,7 @@ use rustls::sign::CertifiedKey;
 
 use crate::error::TlsError;
 use crate::identity::{Identity, Peer, certified_key};
+use crate::trust::{Trust, TrustedCas};
 
 struct CurrentIdentity {
     key: Arc<CertifiedKey>,
@@ -21,7 +22,10 @@ struct CurrentIdentity {
 
 /// Supplies the process's current certificate and key to TLS handshakes, as a server and as a
 /// client.
-pub(crate) struct Credentials(RwLock<CurrentIdentity>);
+pub(crate) struct Credentials {
+    current: RwLock<CurrentIdentity>,
+    pub(crate) trust: Arc<Trust>,
+}
 
 impl Credentials {
     pub(crate) fn new(identity: &Identity) -> Result<Arc<Self>, TlsError> {
@@ -30,11 +34,14 @@ impl Credentials {
             peer: identity.peer().clone(),
             generation: 0,
         };
-        Ok(Arc::new(Self(RwLock::new(current))))
+        Ok(Arc::new(Self {
+            current: RwLock::new(current),
+            trust: Trust::new(identity)?,
+        }))
     }
 
     pub(crate) fn peer(&self) -> Peer {
-        self.0
+        self.current
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .peer
@@ -42,7 +49,7 @@ impl Credentials {
     }
 
     pub(crate) fn renewal_count(&self) -> u64 {
-        self.0
+        self.current
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .generation
@@ -51,17 +58,23 @@ impl Credentials {
     /// Uses `identity` for all later handshakes.
     pub(crate) fn renew(&self, identity: &Identity) -> Result<(), TlsError> {
         let key = certified_key(identity)?;
-        let mut current = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let cas = TrustedCas::of(identity)?;
+
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         *current = CurrentIdentity {
             key,
             peer: identity.peer().clone(),
             generation: current.generation + 1,
         };
+        drop(current);
+
+        // Replace the CAs last: that closes connections, whose peers must then see the new certificate.
+        self.trust.replace(cas);
         Ok(())
     }
 
     fn key(&self) -> Arc<CertifiedKey> {
-        self.0
+        self.current
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .key

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use wmall_proto::identity::Revocation;
 use wmall_proto::ids::ClusterId;
 use wmall_proto::status::ProcessFacts;
+use wmall_proto::trust::{TrustReport, TrustStage};
 
 use crate::credentials::Credentials;
 use crate::error::TlsError;
@@ -50,7 +51,6 @@ pub struct Endpoint {
     pub(crate) sockets: Arc<Sockets>,
     pub(crate) credentials: Arc<Credentials>,
     cluster: ClusterId,
-    ca_fingerprint: [u8; 32],
     /// The revocation list. Every open connection is checked again whenever the list changes.
     pub(crate) revoked: Arc<watch::Sender<Arc<[Revocation]>>>,
     pub(crate) server_tls: Option<tls::ServerTls>,
@@ -64,7 +64,7 @@ impl Endpoint {
     /// Binds a socket on which [`Endpoint::serve`] will accept calls. Must be called within a tokio runtime.
     pub fn server(address: SocketAddr, identity: &Identity) -> Result<Self, BindError> {
         let credentials = Credentials::new(identity)?;
-        let tls = tls::server_tls_configs(identity, credentials.clone())?;
+        let tls = tls::server_tls_configs(credentials.clone())?;
         Self::bind(address, identity, credentials, Some(tls))
     }
 
@@ -88,7 +88,7 @@ impl Endpoint {
         let sockets = Sockets::bind(address, Some(ResetSecret::of(identity)));
         let sockets = sockets.map_err(|source| BindError::Socket { address, source })?;
         let small_buffers = sockets.has_undersized_buffers();
-        let (client_tls, connector) = tls::client_tls_configs(identity, credentials.clone())?;
+        let (client_tls, connector) = tls::client_tls_configs(credentials.clone())?;
 
         // This is only the default configuration. `serve` tunes each accepted connection for its peer.
         if let Some(tls) = &server_tls {
@@ -121,14 +121,12 @@ impl Endpoint {
         let pool = Arc::new(pool);
 
         let cluster = identity.cluster();
-        let ca_fingerprint = identity.ca_fingerprint();
         let budgets = ServerBudgets::default();
         Ok(Self {
             tcp: TcpPool::new(connector, cluster, revoked.subscribe()),
             sockets,
             credentials,
             cluster,
-            ca_fingerprint,
             revoked,
             server_tls,
             pool,
@@ -175,7 +173,38 @@ impl Endpoint {
 
     /// Returns the BLAKE3 hash of the CA certificate, as used in join tokens.
     pub fn ca_fingerprint(&self) -> [u8; 32] {
-        self.ca_fingerprint
+        self.credentials.trust.current().oldest_fingerprint
+    }
+
+    /// Returns this process's stage, and when its CA or issuer expires. Internal and unstable.
+    #[doc(hidden)]
+    pub fn trust_stage_and_end(&self) -> (TrustStage, u64) {
+        let cas = self.credentials.trust.current();
+        (cas.stage, cas.ends_ms)
+    }
+
+    /// Returns what this process trusts and, on a metadata node, who has called it. Internal and unstable.
+    #[doc(hidden)]
+    pub fn trust_report(&self) -> TrustReport {
+        let revoked = self.revoked.borrow().clone();
+        self.credentials.trust.report(&revoked)
+    }
+
+    /// Makes the running [`crate::Renewal`] move to `stage`. Internal and unstable.
+    #[doc(hidden)]
+    pub fn announce_trust_stage(&self, stage: TrustStage) {
+        self.credentials.trust.announce(stage);
+    }
+
+    /// Waits until this process has reached the latest stage that it has seen. Returns whether it had to wait.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub async fn wait_for_latest_trust(&self) -> bool {
+        let trust = &self.credentials.trust;
+        let mut changes = trust.cas.subscribe();
+        let was_behind = trust.is_behind();
+        while trust.is_behind() && changes.changed().await.is_ok() {}
+        was_behind
     }
 
     /// Presents `identity` from now on. Calls in flight finish on their existing connections; later calls use

@@ -12,10 +12,14 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use wmall_proto::identity::{Actor, Revocation};
 use wmall_proto::ids::{ClusterId, parse_hex};
+use wmall_proto::trust::TrustStage;
 use wmall_proto::{NodeName, Role};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
-use crate::certificate::{CA_FILE, CERT_FILE, KEY_FILE, MAX_CLOCK_SKEW, PREVIOUS_CERT_FILE};
+use crate::certificate::{
+    CA_FILE, CERT_FILE, KEY_FILE, MAX_CLOCK_SKEW, PREVIOUS_CERT_FILE, ends_ms, fingerprint,
+    generation_of_ca, is_successor, stage_of_chain,
+};
 use crate::clock::now_ms;
 use crate::error::{IdentityError, TlsError};
 use crate::provider::provider;
@@ -164,7 +168,10 @@ fn parse_uri(uri: &str) -> Option<(ClusterId, Role, NodeName)> {
 /// A process's own identity, ready for TLS.
 #[derive(Debug)]
 pub struct Identity {
+    /// The oldest trusted CA.
     pub(crate) ca: CertificateDer<'static>,
+    /// The CA that replaces `ca`, during an overlap.
+    next_ca: Option<CertificateDer<'static>>,
     /// The process's own certificate, followed by the issuer's.
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) key: PrivateKeyDer<'static>,
@@ -209,8 +216,7 @@ impl Identity {
             what,
         };
 
-        let ca = CertificateDer::from_pem_slice(&read_pem_file(directory, CA_FILE)?)
-            .map_err(|_| malformed(CA_FILE, "certificate"))?;
+        let (ca, next_ca) = read_cas(directory)?;
 
         let pem = read_pem_file(directory, certificate)?;
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
@@ -224,6 +230,7 @@ impl Identity {
         let peer = Peer::of_certificate(own)?;
         Ok(Self {
             ca,
+            next_ca,
             chain,
             key,
             peer,
@@ -256,13 +263,54 @@ impl Identity {
 
     /// Returns the BLAKE3 hash of the CA certificate, as used in join tokens.
     pub fn ca_fingerprint(&self) -> [u8; 32] {
-        wmall_proto::ChunkId::of(&self.ca).0
+        fingerprint(&self.ca)
+    }
+
+    pub(crate) fn cas(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
+        std::iter::once(&self.ca).chain(&self.next_ca)
+    }
+
+    pub(crate) fn newest_ca(&self) -> &CertificateDer<'static> {
+        self.next_ca.as_ref().unwrap_or(&self.ca)
+    }
+
+    /// Returns the stage that both the certificate and the CAs have reached. They differ after a crash between the
+    /// writes of their files. Internal and unstable.
+    #[doc(hidden)]
+    pub fn trust_stage(&self) -> TrustStage {
+        let of_cas = TrustStage {
+            generation: generation_of_ca(self.newest_ca()),
+            is_settled: self.next_ca.is_none(),
+        };
+        stage_of_chain(&self.chain).min(of_cas)
+    }
+
+    /// Returns when the first of the certificates above this identity's own expires. Internal and unstable.
+    #[doc(hidden)]
+    pub fn ca_ends_ms(&self) -> u64 {
+        let issuers = self.chain.iter().skip(1).map(|issuer| ends_ms(issuer));
+        issuers.fold(ends_ms(self.newest_ca()), u64::min)
     }
 
     /// Returns the key in the form needed to sign certificate requests.
     pub(crate) fn key_pair(&self) -> Result<KeyPair, rcgen::Error> {
         KeyPair::try_from(&self.key)
     }
+}
+
+/// Reads the CA in `directory`, and its successor if there is an overlap. Ignores any other certificate.
+pub(crate) fn read_cas(
+    directory: &Path,
+) -> Result<(CertificateDer<'static>, Option<CertificateDer<'static>>), IdentityError> {
+    let pem = read_pem_file(directory, CA_FILE)?;
+    let mut all = CertificateDer::pem_slice_iter(&pem).map_while(Result::ok);
+    let oldest = all.next().ok_or_else(|| IdentityError::Malformed {
+        path: directory.join(CA_FILE).display().to_string(),
+        what: "certificate",
+    })?;
+
+    let next = all.next().filter(|next| is_successor(&oldest, next));
+    Ok((oldest, next))
 }
 
 /// Reads a PEM file from `directory`, normalising its text encoding and white space.

@@ -28,10 +28,10 @@ pub(crate) const ISSUER_KEY_FILE: &str = "issuer.key";
 /// An intermediate CA that issues the certificates of one cluster.
 pub struct Issuer {
     cluster: ClusterId,
-    ca: CertificateDer<'static>,
+    pub(crate) ca: CertificateDer<'static>,
     pem: String,
     key_pem: String,
-    certificate: CertificateDer<'static>,
+    pub(crate) certificate: CertificateDer<'static>,
     issuer: rcgen::Issuer<'static, KeyPair>,
 }
 
@@ -55,16 +55,24 @@ impl Issuer {
         let text = |name| {
             read_pem_file(directory, name).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
         };
+
+        let ca = text(CA_FILE)?;
+        Self::from_pem(directory, &ca, text(ISSUER_FILE)?, text(ISSUER_KEY_FILE)?)
+    }
+
+    /// Parses the CA's certificate, and the issuer's certificate and key. Errors name the files in `directory`.
+    pub(crate) fn from_pem(
+        directory: &Path,
+        ca: &str,
+        pem: String,
+        key_pem: String,
+    ) -> Result<Self, AuthorityError> {
         let malformed = |name: &str, what| IdentityError::Malformed {
             path: directory.join(name).display().to_string(),
             what,
         };
 
-        let ca = text(CA_FILE)?;
-        let pem = text(ISSUER_FILE)?;
-        let key_pem = text(ISSUER_KEY_FILE)?;
-
-        let cluster = cluster_id_from_ca_pem(&ca)
+        let cluster = cluster_id_from_ca_pem(ca)
             .ok_or_else(|| malformed(CA_FILE, "wmall cluster CA certificate"))?;
         let ca = CertificateDer::from_pem_slice(ca.as_bytes())
             .map_err(|_| malformed(CA_FILE, "certificate"))?;
@@ -247,8 +255,8 @@ pub(crate) fn certificate_to_pem(der: &[u8]) -> String {
 pub(crate) fn write_chain(
     directory: &Path,
     file: &str,
-    chain: &[&[u8]],
+    chain: &[impl AsRef<[u8]>],
 ) -> Result<(), AuthorityError> {
-    let text: String = chain.iter().map(|der| certificate_to_pem(der)).collect();
+    let text = String::from_iter(chain.iter().map(|der| certificate_to_pem(der.as_ref())));
     write_private(&directory.join(file), text.as_bytes())
 }

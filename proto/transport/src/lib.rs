@@ -39,6 +39,7 @@ mod renewal;
 mod replier;
 mod reset;
 mod room;
+mod rotation;
 mod serve;
 mod socket;
 mod sockets;
@@ -50,6 +51,7 @@ mod tcp_stalls;
 #[cfg(test)]
 mod testing;
 mod tls;
+mod trust;
 mod tuning;
 
 pub use authority::{create_authority, create_issuer};
@@ -68,6 +70,8 @@ pub use rate::{Rate, Rates};
 pub use renewal::{RenewBy, Renewal};
 pub use replier::Replier;
 pub use room::{Reservation, Room};
+#[doc(hidden)]
+pub use rotation::Authority;
 pub use serve::{Handler, Incoming, admit};
 pub use sockets::Sockets;
 #[doc(hidden)]

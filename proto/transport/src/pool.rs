@@ -9,8 +9,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use quinn::{ClientConfig, Connection, ConnectionError};
+use rustls::pki_types::CertificateDer;
 use tokio::sync::watch;
 use wmall_proto::identity::Revocation;
+use wmall_proto::trust::TrustStage;
 use wmall_proto::{Address, ErrorCode, NodeName, Role, RpcError};
 
 use crate::credentials::Credentials;
@@ -24,6 +26,7 @@ pub(crate) const CLOSE_CODE_OTHER_CLUSTER: u32 = 1;
 pub(crate) const CLOSE_CODE_REVOKED: u32 = 2;
 pub(crate) const CLOSE_CODE_EXPIRED: u32 = 3;
 pub(crate) const CLOSE_CODE_TOO_MANY_CONNECTIONS: u32 = 4;
+pub(crate) const CLOSE_CODE_CAS_CHANGED: u32 = 5;
 
 /// Time after a failed dial during which no new dial is attempted.
 const REDIAL_BACKOFF: Duration = Duration::from_millis(500);
@@ -37,6 +40,8 @@ struct PooledConnection {
     connection: Connection,
     peer: Peer,
     generation: u64,
+    /// This process's stage at the dial. At a later stage, it may no longer trust the peer's CA.
+    stage: TrustStage,
 }
 
 /// The pool's entry for one peer. It stays locked while the peer is dialled.
@@ -194,9 +199,11 @@ impl ConnectionPool {
         }
     }
 
-    /// Returns whether the connection is still open and its peer is not revoked.
+    /// Returns whether the connection is still open, and its peer is still trusted.
     fn is_usable(&self, pooled: &PooledConnection) -> bool {
-        pooled.connection.close_reason().is_none() && !self.is_revoked(&pooled.peer)
+        pooled.connection.close_reason().is_none()
+            && !self.is_revoked(&pooled.peer)
+            && pooled.stage == self.credentials.trust.current().stage
     }
 
     /// Returns an open, authenticated connection to the target, dialling if necessary.
@@ -246,6 +253,7 @@ impl ConnectionPool {
         target: &Target,
         generation: u64,
     ) -> Result<Connection, RpcError> {
+        let stage = self.credentials.trust.current().stage;
         match self.dial(target, slot.last_address).await {
             Ok((connection, peer)) => {
                 // A dual-stack socket reports IPv4 peers as IPv4-mapped IPv6 addresses.
@@ -255,6 +263,7 @@ impl ConnectionPool {
                     connection: connection.clone(),
                     peer,
                     generation,
+                    stage,
                 });
                 *slot = PeerSlot {
                     pooled,
@@ -331,17 +340,24 @@ impl ConnectionPool {
             return Err(unreachable_error(target, "its certificate was revoked"));
         }
 
+        self.credentials
+            .trust
+            .observe(&peer, &peer_chain(connection));
         Ok(peer)
     }
 }
 
+/// Returns the certificates that the peer has shown.
+pub(crate) fn peer_chain(connection: &Connection) -> Vec<CertificateDer<'static>> {
+    let chain = connection
+        .peer_identity()
+        .and_then(|any| any.downcast().ok());
+    chain.map_or_else(Vec::new, |chain| *chain)
+}
+
 /// Returns the identity in the peer's certificate.
 pub(crate) fn authenticated_peer(connection: &Connection) -> Option<Peer> {
-    let certificates = connection
-        .peer_identity()?
-        .downcast::<Vec<rustls::pki_types::CertificateDer<'static>>>()
-        .ok()?;
-    Peer::of_certificate(certificates.first()?).ok()
+    Peer::of_certificate(peer_chain(connection).first()?).ok()
 }
 
 fn unreachable_error(target: &Target, why: &str) -> RpcError {
@@ -353,7 +369,8 @@ fn unreachable_error(target: &Target, why: &str) -> RpcError {
 
 fn denied_error(target: &Target, why: &str) -> RpcError {
     RpcError::new(ErrorCode::Denied, format!("{} at {}: {why}", target.node, target.address))
-        .hint("check the clocks, and that this identity was issued by that cluster's CA and has not expired")
+        .hint("check the clocks, and that this identity was issued by that cluster's CA and has not expired; if the CA \
+             was replaced, join again with a new token")
 }
 
 /// Converts a connection error into an RPC error. A rejected certificate or protocol becomes `Denied`, a

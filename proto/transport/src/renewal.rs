@@ -1,5 +1,6 @@
 //! Keeps a process's certificate valid. After two thirds of the validity period, requests a new certificate
-//! for the same key and switches to it. Calls in flight are not interrupted.
+//! for the same key and switches to it. Calls in flight are not interrupted. A process also renews as soon as it
+//! learns that the cluster's CAs have changed (`trust.rs`).
 //!
 //! The identity directory also keeps the previous certificate, which is used while the newest one is not
 //! valid yet by the local clock. That happens if the local clock is slow, or if the issuer's clock was ahead,
@@ -9,17 +10,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use wmall_proto::join::IssuedCertificate;
 use wmall_proto::rpc::{MetadataRequest, Response};
+use wmall_proto::trust::{CertificateChain, TrustStage};
 use wmall_proto::{ErrorCode, RpcError};
 
-use crate::certificate::{CERT_FILE, PREVIOUS_CERT_FILE};
+use crate::certificate::{CA_FILE, CERT_FILE, PREVIOUS_CERT_FILE, is_endorsement, stage_of_chain};
 use crate::clock::now_ms;
 use crate::endpoint::Endpoint;
 use crate::identity::{Identity, Peer};
 use crate::issuer::{Issuer, Subject, write_chain};
 use crate::join::certificate_request;
 use crate::members::Members;
+use crate::rotation::Authority;
 
 /// Timeout for one renewal attempt.
 const RENEWAL_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,7 +33,8 @@ const MIN_RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The source of renewed certificates.
 pub enum RenewBy {
-    /// The local issuer and the validity period to grant. Used by metadata nodes.
+    /// The local issuer and the validity period to grant. Used by metadata nodes. If the identity directory holds
+    /// an issuer, that one is used instead, because it changes with the CA.
     Issuer(Arc<Issuer>, Duration),
     /// The metadata nodes, over RPC.
     Members(Arc<Members>),
@@ -48,17 +51,29 @@ pub struct Renewal {
 impl Renewal {
     /// Runs until aborted. Installs each new identity in `endpoint` and passes it to `on_renewed`.
     pub async fn run(self, endpoint: Endpoint, on_renewed: impl Fn(&Identity) + Send + Sync) {
+        let trust = &endpoint.credentials.trust;
+        let mut announcements = trust.announced.subscribe();
+        let mut pause_while_behind = MIN_RETRY_PAUSE;
+
         loop {
             let peer = endpoint.peer();
             let now = now_ms();
             let due = peer.due_in(now);
-            if !due.is_zero() {
-                tokio::time::sleep(due.min(CLOCK_CHECK_INTERVAL)).await;
+            if !due.is_zero() && !trust.is_behind() {
+                pause_while_behind = MIN_RETRY_PAUSE;
+                let timeout = due.min(CLOCK_CHECK_INTERVAL);
+                let _ = tokio::time::timeout(timeout, announcements.changed()).await;
                 continue;
             }
 
             let left = peer.remaining(now);
-            let pause = (left / 10).clamp(MIN_RETRY_PAUSE, MAX_RETRY_PAUSE);
+            let mut pause = (left / 10).clamp(MIN_RETRY_PAUSE, MAX_RETRY_PAUSE);
+            if trust.is_behind() {
+                // The leader may get the new CA a moment after the member that has shown it.
+                pause = pause.min(pause_while_behind);
+                pause_while_behind = pause * 2;
+            }
+
             match self.switch_certificate(&endpoint).await {
                 Ok(identity) => {
                     on_renewed(&identity);
@@ -68,8 +83,8 @@ impl Renewal {
                         due,
                         "the certificate was renewed"
                     );
-                    if due {
-                        tokio::time::sleep(pause).await;
+                    if due || trust.is_behind() {
+                        let _ = tokio::time::timeout(pause, announcements.changed()).await;
                     }
                 }
                 Err(error) => {
@@ -78,7 +93,7 @@ impl Renewal {
                         %error, ?left,
                         "cannot renew the certificate; retrying"
                     );
-                    tokio::time::sleep(pause).await;
+                    let _ = tokio::time::timeout(pause, announcements.changed()).await;
                 }
             }
         }
@@ -86,9 +101,13 @@ impl Renewal {
 
     /// Switches the endpoint to another valid certificate from the directory, or else to a newly issued one.
     async fn switch_certificate(&self, endpoint: &Endpoint) -> Result<Identity, RpcError> {
-        let identity = match self.stored_replacement_for(&endpoint.peer()) {
+        let trust = &endpoint.credentials.trust;
+        let wanted = *trust.announced.borrow();
+        let stored = self.stored_replacement_for(&endpoint.peer());
+
+        let identity = match stored.filter(|one| one.trust_stage() >= trust.current().stage) {
             Some(identity) => identity,
-            None => self.renew().await?,
+            None => self.renew_towards(wanted).await?,
         };
         endpoint.renew(&identity).map_err(RpcError::internal)?;
         Ok(identity)
@@ -105,32 +124,41 @@ impl Renewal {
 
     /// Obtains a new certificate and stores it in the identity directory.
     pub async fn renew(&self) -> Result<Identity, RpcError> {
+        self.renew_towards(TrustStage::FIRST).await
+    }
+
+    /// Like `renew`. `wanted` is the latest stage that a metadata node has shown.
+    async fn renew_towards(&self, wanted: TrustStage) -> Result<Identity, RpcError> {
         let identity = Identity::load(&self.folder).map_err(RpcError::internal)?;
         let key = identity.key_pair().map_err(RpcError::internal)?;
         let csr = certificate_request(&key).map_err(RpcError::internal)?;
 
         let issued = match &self.by {
             RenewBy::Issuer(issuer, lifetime) => {
-                let peer = identity.peer();
-                let role = peer.role;
-                let node = peer.node.clone();
-                issuer.answer(
-                    &csr,
-                    &Subject {
-                        role,
-                        node,
-                        lifetime: *lifetime,
-                        map_version: 0,
-                    },
-                )?
+                let subject = Subject {
+                    role: identity.peer().role,
+                    node: identity.peer().node.clone(),
+                    lifetime: *lifetime,
+                    map_version: 0,
+                };
+                match Issuer::exists(&self.folder) {
+                    true => self.own_authority(wanted)?.issue(&csr, &subject)?,
+                    false => issuer.answer(&csr, &subject)?.into(),
+                }
             }
             RenewBy::Members(members) => {
-                let request = MetadataRequest::Renew { csr }.into();
+                // Metadata nodes of earlier releases know only `Renew`, and never change the CA.
+                let stage = identity.trust_stage();
+                let request = match stage.is_settled && stage >= wanted {
+                    true => MetadataRequest::Renew { csr },
+                    false => MetadataRequest::Reissue(csr),
+                };
                 match members
-                    .call_around(&request, RENEWAL_ATTEMPT_TIMEOUT)
+                    .call_around(&request.into(), RENEWAL_ATTEMPT_TIMEOUT)
                     .await?
                 {
-                    Response::Renewed(issued) => issued,
+                    Response::Renewed(issued) => issued.into(),
+                    Response::Reissued(issued) => issued,
                     _ => {
                         return Err(RpcError::internal(
                             "unexpected response to the certificate renewal request",
@@ -143,12 +171,21 @@ impl Renewal {
         self.store_certificate(&identity, &issued)
     }
 
+    /// Loads a metadata node's issuers, after ending the overlap if the cluster has.
+    fn own_authority(&self, wanted: TrustStage) -> Result<Authority, RpcError> {
+        let mut authority = Authority::load(&self.folder).map_err(RpcError::internal)?;
+        if wanted >= authority.stage().settled() {
+            authority.finish_overlap().map_err(RpcError::internal)?;
+        }
+        Ok(authority)
+    }
+
     /// Stores the new certificate and keeps the current one as the previous certificate. Returns an error if
     /// the new one has expired or is not valid yet, so that the current one stays in use.
     fn store_certificate(
         &self,
         current: &Identity,
-        issued: &IssuedCertificate,
+        issued: &CertificateChain,
     ) -> Result<Identity, RpcError> {
         let peer = check_same_identity(current, issued)?;
         let now = now_ms();
@@ -174,15 +211,17 @@ impl Renewal {
         // Write the previous certificate first, so that a crash leaves a usable one. A certificate that is
         // not valid yet is useless as a fallback.
         if !current.peer().is_ahead(now) {
-            let former: Vec<&[u8]> = current.chain.iter().map(|der| &der[..]).collect();
-            write_chain(&self.folder, PREVIOUS_CERT_FILE, &former).map_err(RpcError::internal)?;
+            write_chain(&self.folder, PREVIOUS_CERT_FILE, &current.chain)
+                .map_err(RpcError::internal)?;
         }
-        write_chain(
-            &self.folder,
-            CERT_FILE,
-            &[&issued.certificate, &issued.issuer],
-        )
-        .map_err(RpcError::internal)?;
+        if !current
+            .cas()
+            .map(|ca| &ca[..])
+            .eq(issued.cas.iter().map(Vec::as_slice))
+        {
+            write_chain(&self.folder, CA_FILE, &issued.cas).map_err(RpcError::internal)?;
+        }
+        write_chain(&self.folder, CERT_FILE, &issued.chain).map_err(RpcError::internal)?;
 
         match not_yet_valid {
             Some(error) => Err(error),
@@ -199,8 +238,9 @@ impl Renewal {
     }
 }
 
-/// Checks that the new certificate has the same CA and principal as the current one, and returns its subject.
-fn check_same_identity(current: &Identity, issued: &IssuedCertificate) -> Result<Peer, RpcError> {
+/// Checks that the new certificate has the current one's principal, and a CA that is trusted or that a trusted CA has
+/// endorsed. Returns its subject.
+fn check_same_identity(current: &Identity, issued: &CertificateChain) -> Result<Peer, RpcError> {
     let wrong = |what| {
         RpcError::new(
             ErrorCode::BadRequest,
@@ -208,12 +248,19 @@ fn check_same_identity(current: &Identity, issued: &IssuedCertificate) -> Result
         )
     };
 
-    if issued.ca != current.ca.as_ref() {
+    let is_trusted = |ca: &[u8]| current.cas().any(|own| own.as_ref() == ca);
+    let (own, are_cas_right) = match (issued.chain.as_slice(), issued.cas.as_slice()) {
+        ([own, _], [ca]) => (own, is_trusted(ca)),
+        ([own, _, signed], [old, new]) => {
+            (own, is_trusted(old) && is_endorsement(signed, old, new))
+        }
+        _ => return Err(wrong("form")),
+    };
+    if !are_cas_right || stage_of_chain(&issued.chain) < current.trust_stage() {
         return Err(wrong("CA"));
     }
 
-    let peer =
-        Peer::of_certificate(&issued.certificate.as_slice().into()).map_err(RpcError::internal)?;
+    let peer = Peer::of_certificate(&own.as_slice().into()).map_err(RpcError::internal)?;
     if peer.actor() != current.peer().actor() || peer.cluster != current.cluster() {
         return Err(wrong("holder"));
     }

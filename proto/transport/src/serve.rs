@@ -30,13 +30,14 @@ use crate::endpoint::{Endpoint, server_config};
 use crate::holders::{Holder, PrincipalBudget, ServerBudgets, UNCHARGED_HEADER_BYTES, source};
 use crate::identity::Peer;
 use crate::pool::{
-    CLOSE_CODE_EXPIRED, CLOSE_CODE_OTHER_CLUSTER, CLOSE_CODE_REVOKED,
-    CLOSE_CODE_TOO_MANY_CONNECTIONS, authenticated_peer,
+    CLOSE_CODE_CAS_CHANGED, CLOSE_CODE_EXPIRED, CLOSE_CODE_OTHER_CLUSTER, CLOSE_CODE_REVOKED,
+    CLOSE_CODE_TOO_MANY_CONNECTIONS, authenticated_peer, peer_chain,
 };
 use crate::progress::{self, Meter};
 use crate::replier::{NOT_READ_ERROR_CODE, Replier};
 use crate::room::{Reservation, Room};
 use crate::stream::{RecvStream, SendStream};
+use crate::trust::{Trust, TrustedCas};
 use crate::tuning::{MIN_WINDOW_BYTES, fair_share_window_bytes, initial_window_bytes};
 
 /// Memory for a request header is reserved in steps of this many bytes. Each step is reserved
@@ -98,6 +99,8 @@ impl Endpoint {
         ConnectionServer {
             cluster: self.cluster(),
             revoked: self.revoked.subscribe(),
+            trust: self.credentials.trust.clone(),
+            cas: self.credentials.trust.cas.subscribe(),
             budgets: self.budgets.clone(),
             handler: handler.clone(),
         }
@@ -211,6 +214,9 @@ fn retry_unless_validated(incoming: quinn::Incoming) -> Option<quinn::Incoming> 
 struct ConnectionServer<H> {
     cluster: ClusterId,
     revoked: watch::Receiver<Arc<[Revocation]>>,
+    trust: Arc<Trust>,
+    /// Subscribed before the handshake, so that no change is missed.
+    cas: watch::Receiver<Arc<TrustedCas>>,
     budgets: ServerBudgets,
     handler: Arc<H>,
 }
@@ -240,7 +246,7 @@ impl<H: Handler> ConnectionServer<H> {
         }
     }
 
-    /// Serves calls until the peer disconnects or its certificate expires or is revoked.
+    /// Serves calls until the peer disconnects or its certificate expires, is revoked or loses its CA.
     async fn serve_quic_connection(mut self, connection: quinn::Connection) {
         let Some(peer) = authenticated_peer(&connection).filter(|p| p.cluster == self.cluster)
         else {
@@ -270,6 +276,10 @@ impl<H: Handler> ConnectionServer<H> {
         let reports_progress = crate::tls::negotiated_version(&connection) >= 3;
         let mut calls = JoinSet::new();
 
+        let stage = self.trust.observe(&peer, &peer_chain(&connection));
+        self.trust.record_call(&peer, stage);
+        let mut has_unrecorded_calls = false;
+
         loop {
             if peer.is_revoked(&self.revoked.borrow_and_update()) {
                 tracing::info!(
@@ -284,12 +294,28 @@ impl<H: Handler> ConnectionServer<H> {
             tokio::select! {
                 stream = connection.accept_bi() => {
                     let Ok((send, receive)) = stream else { break };
+                    has_unrecorded_calls = true;
                     let replier = Replier::new(SendStream::Quic(send), budget.response_budget(), reports_progress);
                     calls.spawn_boxed(self.admit_call(&peer, &budget, replier, RecvStream::Quic(receive)));
                 }
                 Some(_) = calls.join_next() => {}
                 _ = self.revoked.changed() => {}
+                Ok(()) = self.cas.changed() => {
+                    let is_trusted = self.trust.current().accepts(&peer_chain(&connection));
+                    if !is_trusted {
+                        calls.abort_all();
+                    }
+                    // The peer of a metadata node learns the new stage from its next handshake.
+                    if !is_trusted || self.trust.is_metadata_node {
+                        connection.close(CLOSE_CODE_CAS_CHANGED.into(), b"the trusted CAs have changed");
+                        break;
+                    }
+                }
                 _ = resize_timer.tick() => {
+                    if std::mem::take(&mut has_unrecorded_calls) {
+                        self.trust.record_call(&peer, stage);
+                    }
+
                     let (own, all) = budget.own_and_total_connections();
                     let before = std::mem::replace(&mut window, fair_share_window_bytes(own, all));
                     if before != window {

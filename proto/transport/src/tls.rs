@@ -8,13 +8,13 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::WebPkiClientVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use wmall_proto::join::JOIN_ALPN;
 use wmall_proto::{ALPN, Role, TRACED_ALPN, WIDE_AREA_ALPN};
 
+use crate::certificate::fingerprint;
 use crate::credentials::Credentials;
 use crate::error::TlsError;
 use crate::identity::{Identity, Peer};
@@ -73,16 +73,10 @@ fn without_resumption(
     Arc::new(config)
 }
 
-pub(crate) fn server_tls_configs(
-    identity: &Identity,
-    credentials: Arc<Credentials>,
-) -> Result<ServerTls, TlsError> {
-    let provider = Arc::new(provider());
-    let roots = root_cert_store(&identity.ca)?;
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone()).build()?;
-    let config = rustls::ServerConfig::builder_with_provider(provider)
+pub(crate) fn server_tls_configs(credentials: Arc<Credentials>) -> Result<ServerTls, TlsError> {
+    let config = rustls::ServerConfig::builder_with_provider(Arc::new(provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])?
-        .with_client_cert_verifier(verifier)
+        .with_client_cert_verifier(credentials.trust.clone())
         .with_cert_resolver(credentials);
 
     Ok(ServerTls {
@@ -92,12 +86,12 @@ pub(crate) fn server_tls_configs(
 }
 
 pub(crate) fn client_tls_configs(
-    identity: &Identity,
     credentials: Arc<Credentials>,
 ) -> Result<(Arc<QuicClientConfig>, TlsConnector), TlsError> {
     let mut config = rustls::ClientConfig::builder_with_provider(Arc::new(provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])?
-        .with_root_certificates(root_cert_store(&identity.ca)?)
+        .dangerous()
+        .with_custom_certificate_verifier(credentials.trust.clone())
         .with_client_cert_resolver(credentials);
     config.alpn_protocols = supported_alpn_protocols();
     config.resumption = Resumption::disabled();
@@ -168,7 +162,7 @@ impl ServerCertVerifier for PinnedCaVerifier {
             return Err(CertificateError::ApplicationVerificationFailure.into());
         }
 
-        let pinned = |c: &&CertificateDer<'_>| wmall_proto::ChunkId::of(c).0 == self.fingerprint;
+        let pinned = |c: &&CertificateDer<'_>| fingerprint(c) == self.fingerprint;
         let ca = intermediates
             .iter()
             .find(pinned)

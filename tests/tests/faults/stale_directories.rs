@@ -191,7 +191,7 @@ fn member_with_recreated_directory_cannot_vote() {
     for part in [
         leader.as_str(),
         "is already running in a cluster",
-        "wmall meta member rm",
+        "--join TOKEN",
     ] {
         assert!(
             refused.stderr.contains(part),
@@ -274,7 +274,7 @@ fn rolled_back_member_stops_and_others_continue() {
     for part in [
         "the local Raft log ends at entry",
         "this member acknowledged entry",
-        "wmall meta member rm",
+        "--join TOKEN",
     ] {
         assert!(
             ended.stderr.contains(part),

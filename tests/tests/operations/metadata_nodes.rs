@@ -468,7 +468,7 @@ fn corrupt_raft_log_is_rejected_with_remedy() {
         "metadata-node",
         "run",
     ]);
-    for part in ["segment 0 is damaged at byte", "wmall meta member rm"] {
+    for part in ["segment 0 is damaged at byte", "--join TOKEN --replace"] {
         assert!(
             failed.stderr.contains(part),
             "{part:?} is not in {}",

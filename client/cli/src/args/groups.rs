@@ -33,6 +33,7 @@ const HELP_COMMAND_GROUPS: &[CommandGroup] = &[
     CommandGroup {
         title: "For node operators",
         commands: &[
+            "serve",
             "cluster",
             "metadata-node",
             "data-node",

@@ -5,6 +5,7 @@ use std::time::Duration;
 use wmall_proto::identity::{Actor, AuditRecord, Scope, TokenId, TokenRecord, User};
 use wmall_proto::join::JoinToken;
 use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response, UserCommand};
+use wmall_proto::trust::{TrustReport, TrustRequest};
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
 use crate::error::ClientError;
@@ -71,6 +72,27 @@ impl Client {
         })
         .await?;
         Ok(token)
+    }
+
+    /// Inspects or changes the CAs of one metadata node. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn change_trust(
+        &self,
+        member: &NodeName,
+        request: TrustRequest,
+    ) -> Result<TrustReport, ClientError> {
+        const TIMEOUT: Duration = Duration::from_secs(3);
+        let request = MetadataRequest::Trust(request).into();
+        let reply = self
+            .inner
+            .members
+            .open_at(member, &request, TIMEOUT)
+            .await?;
+
+        match reply.response {
+            Response::Trust(report) => Ok(report),
+            _ => Err(unexpected_response().into()),
+        }
     }
 
     /// Returns a sign-in link for each metadata node that serves a dashboard. Each link works once, within

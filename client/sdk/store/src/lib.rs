@@ -23,6 +23,7 @@ mod keyring_copy;
 mod latency;
 mod many;
 mod map;
+mod member_cache;
 mod namespace;
 mod network;
 mod passes;

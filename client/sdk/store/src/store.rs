@@ -19,6 +19,7 @@ use crate::direct_shards::DirectShardPolicy;
 use crate::error::ClientError;
 use crate::grants::ReadGrants;
 use crate::map::{SlotTarget, TopologyCache};
+use crate::member_cache::MemberCache;
 use crate::queues::BatchQueues;
 use crate::running::RunningClock;
 use crate::upload_limits::{AbandonedBytes, QuotaCache};
@@ -82,6 +83,8 @@ pub struct Client {
 pub(crate) struct ClientInner {
     pub(crate) endpoint: Endpoint,
     pub(crate) members: Arc<Members>,
+    /// `None` for a metadata node, whose configuration is the current member list.
+    member_cache: Option<Arc<MemberCache>>,
     pub(crate) map: Arc<TopologyCache>,
     pub(crate) running_clock: Arc<RunningClock>,
     pub(crate) direct_shards: Arc<DirectShardPolicy>,
@@ -167,6 +170,14 @@ impl Client {
         let store = Self::open(config).await?;
         *store.inner.lock_wait() = Some(MetadataWait::starting_at(begun));
         store.inner.refresh_map().await?;
+
+        // If the handshake has shown a new CA, move to it now, because a command may end before the renewal task has.
+        // Another call then tells the metadata nodes that this client has moved.
+        let endpoint = &store.inner.endpoint;
+        let moving = || tokio::time::timeout(RENEWAL_TIMEOUT, endpoint.wait_for_latest_trust());
+        if endpoint.peer().role != Role::Metadata && moving().await == Ok(true) {
+            store.inner.refresh_map().await?;
+        }
         Ok(store)
     }
 
@@ -186,13 +197,18 @@ impl Client {
         let identity = Identity::load(&config.identity_dir)?;
         let endpoint = Endpoint::client(&identity)?;
         let members = Arc::new(Members::new(endpoint.clone(), &config.metadata));
+        let is_metadata_node = identity.peer().role == Role::Metadata;
+        let member_cache = (!is_metadata_node).then(|| Arc::new(MemberCache::load(config)));
+        if let Some(cache) = &member_cache {
+            members.learn(&cache.members());
+        }
 
         let renewal = Renewal {
             folder: config.identity_dir.clone(),
             by: RenewBy::Members(members.clone()),
         };
         // A metadata node renews its certificate itself.
-        let renews = identity.peer().role != Role::Metadata;
+        let renews = !is_metadata_node;
         if renews && identity.peer().is_due(wmall_base::clock::now_ms()) {
             let trying = try_renew_certificate(&renewal, &endpoint);
             if tokio::time::timeout(RENEWAL_TIMEOUT, trying).await.is_err() {
@@ -227,6 +243,7 @@ impl Client {
             download_windows: Arc::default(),
             endpoint,
             members,
+            member_cache,
             map: Arc::new(TopologyCache::new()),
             timeout: Duration::from_millis(config.timeout_ms),
             wait: Mutex::default(),
@@ -253,6 +270,7 @@ impl Client {
         let inner = ClientInner {
             endpoint: endpoint.clone(),
             members: members.clone(),
+            member_cache: self.inner.member_cache.clone(),
             map: map.clone(),
             running_clock: running.clone(),
             direct_shards: self.inner.direct_shards.clone(),
@@ -593,7 +611,10 @@ impl ClientInner {
         let topology = self.map.topology();
         self.endpoint.set_revoked(&topology.revoked);
         self.members.learn(&topology.members);
-        self.members.compare_seeds(&topology.members);
+        let cache = self.member_cache.as_ref();
+        if !cache.is_some_and(|cache| cache.update(&topology.members)) {
+            self.members.compare_seeds(&topology.members);
+        }
         Ok(is_from_leader)
     }
 

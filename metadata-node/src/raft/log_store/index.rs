@@ -31,9 +31,8 @@ pub enum LogStoreError {
     /// The journal cannot be opened; the source error says why. Acknowledged entries are never discarded to
     /// make it open.
     #[error(
-        "cannot open the Raft log; nothing was modified. If a majority of the members is still up, remove \
-         this member (`wmall meta member rm ID`), empty its data directory and add it again under a new \
-         id; otherwise restore the data directory, or restore the cluster from a snapshot"
+        "cannot open the Raft log; nothing was modified. If a majority of the members is still up, replace \
+         this member (`wmall metadata-node init --join TOKEN --replace`); otherwise restore the data directory, or restore the cluster from a snapshot"
     )]
     Journal(#[from] OpenError),
 }

@@ -6,6 +6,7 @@ use wmall_kv::StoreError;
 use wmall_proto::identity::{
     Actor, LONGEST_LIFE_MS, MAX_SCOPES, Revocation, Scope, TokenId, TokenRecord, User,
 };
+use wmall_proto::release::TRUST_LEVEL;
 use wmall_proto::rpc::Response;
 use wmall_proto::topology::MAX_REVOKED;
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
@@ -304,8 +305,12 @@ impl Context<'_> {
             .iter()
             .any(|r| r.actor == listed);
 
+        // A certificate from a node whose clock was ahead outlasts the longest validity period, so prune only for room.
+        let is_full = !known && self.derived.topology.revoked.len() >= MAX_REVOKED;
+        let may_prune = is_full || !self.has_feature_level(TRUST_LEVEL);
         let is_expired = |r: &Revocation| {
-            r.before != Revocation::FOR_GOOD
+            may_prune
+                && r.before != Revocation::FOR_GOOD
                 && r.at_ms.saturating_add(LONGEST_LIFE_MS) < self.now_ms
         };
         let revoked = &self.derived.topology.revoked;
@@ -344,7 +349,10 @@ impl Context<'_> {
             Role::Metadata | Role::Data | Role::Admin | Role::Viewer => {}
         }
 
-        let at_ms = self.now_ms;
+        let at_ms = match self.has_feature_level(TRUST_LEVEL) {
+            true => self.new_record_timestamp_ms(),
+            false => self.now_ms,
+        };
         let topology = self.change_topology(ChangedPart::Rest);
         let before = if role == Role::Metadata {
             Revocation::FOR_GOOD

@@ -102,7 +102,10 @@ impl Context<'_> {
         let map = &self.derived.topology;
         let is_void = match actor.role {
             Role::Metadata => map.members.iter().any(|member| member.name == actor.name),
-            _ => revocation.at_ms.saturating_add(LONGEST_LIFE_MS) < self.now_ms,
+            _ => {
+                !self.has_feature_level(wmall_proto::release::TRUST_LEVEL)
+                    && revocation.at_ms.saturating_add(LONGEST_LIFE_MS) < self.now_ms
+            }
         };
         if is_void || !lacks_revocation(map, revocation) || map.revoked.len() >= MAX_REVOKED {
             return Ok(());

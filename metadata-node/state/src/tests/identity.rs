@@ -219,6 +219,19 @@ fn revocations_persist_sorted_by_principal() {
 }
 
 #[test]
+fn revocation_outlasts_a_certificate_from_a_fast_clock() {
+    let mut m = Machine::at_newest_feature_level();
+    m.run(revoke_command("alice", Some(Role::Client))).unwrap();
+
+    m.ahead_ms += 2 * wmall_proto::identity::LONGEST_LIFE_MS;
+    m.run(revoke_command("bob", Some(Role::Client))).unwrap();
+
+    let revoked = &m.state.topology().revoked;
+    assert!(revoked[1].at_ms > revoked[0].at_ms + wmall_proto::identity::LONGEST_LIFE_MS);
+    assert_eq!(revoked[0].actor, actor(Role::Client, "alice"));
+}
+
+#[test]
 fn token_sets_scopes_and_renewal_keeps_them() {
     let mut m = Machine::new();
     let scopes = |m: &Machine| {

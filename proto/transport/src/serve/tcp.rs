@@ -134,10 +134,16 @@ impl<H: Handler> ConnectionServer<H> {
         let _reservation = budget.reserve_tcp_connection().ok()?;
         drop(handshake);
 
+        let chain = connection.get_ref().1.peer_certificates()?.to_vec();
+        let mut cas = self.cas.clone();
+        let distrusted =
+            async { while cas.changed().await.is_ok() && self.trust.current().accepts(&chain) {} };
+
         let mut revoked = self.revoked.clone();
         tokio::select! {
             biased;
             _ = revoked.wait_for(|list| peer.is_revoked(list)) => None,
+            () = distrusted => None,
             served = self.serve_tcp_calls(connection, sends_pings, &peer, &budget) => served.ok(),
         }
     }

@@ -31,7 +31,7 @@ use crate::cmd::nodes::data_disks;
 use crate::cmd::nodes::devnet::DevnetCommand;
 use crate::cmd::nodes::doctor::DoctorArgs;
 use crate::cmd::nodes::gateway::GatewayJoinArgs;
-use crate::cmd::nodes::join::MetadataJoinArgs;
+use crate::cmd::nodes::join_metadata::MetadataJoinArgs;
 use crate::cmd::nodes::role::RoleCommand;
 use crate::cmd::nodes::show_config::ConfigCommand;
 use crate::cmd::nodes::{self, cluster_init, devnet, doctor, role, show_config};
@@ -178,7 +178,12 @@ pub(crate) enum Store {
     /// Manage the metadata nodes: membership, backup and recovery.
     #[command(subcommand)]
     Meta(LazySubcommands<MetaCommand>),
-    /// Set up a new cluster, and issue certificates offline.
+    /// Run a whole store in one process, with its S3 gateway and dashboard.
+    ///
+    /// Prints the endpoint and an access key. The options are stored in the directory, and apply to later starts too.
+    /// The store is a cluster of one, which other nodes can join.
+    Serve(nodes::serve::ServeArgs),
+    /// Set up a new cluster, issue certificates offline, and replace the CA.
     #[command(subcommand)]
     Cluster(LazySubcommands<ClusterCommand>),
     /// Initialise, check and run a metadata node.
@@ -291,8 +296,9 @@ impl Area for Store {
             }
             Self::Meta(Lazy(command)) => boxed(async move || meta::run(context, command).await),
             Self::Cluster(Lazy(command)) => {
-                boxed(async move || cluster_init::run_cluster_command(command))
+                boxed(async move || cluster_init::run_cluster_command(context, command).await)
             }
+            Self::Serve(args) => boxed(async move || nodes::serve::run(&args).await),
             Self::MetadataNode(Lazy(command)) => {
                 boxed(async move || role::run_metadata_node_command(context, command).await)
             }
@@ -318,6 +324,7 @@ impl Area for Store {
             ..ProcessNeeds::default()
         };
         match self {
+            Self::Serve(_) => ProcessNeeds::of_node(true),
             Self::MetadataNode(Lazy(command)) => ProcessNeeds::of_node(command.is_run()),
             Self::DataNode(Lazy(command)) => ProcessNeeds::of_node(command.is_run()),
             Self::Gateway(Lazy(command)) => ProcessNeeds::of_node(command.is_run()),

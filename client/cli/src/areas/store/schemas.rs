@@ -72,6 +72,11 @@ pub(super) fn add_operator_outputs(all: &mut OutputSchemas) {
         "layout revert",
     ]);
     all.add::<Vec<cmd::cluster::lost::ListedLoss>>(&["lost ls"]);
+    all.add::<cmd::cluster::ca::CaStatus>(&[
+        "cluster ca status",
+        "cluster ca rotate",
+        "cluster ca finish",
+    ]);
     all.add::<Vec<JobProgress>>(&["job ls"]);
     all.add::<JobProgress>(&[
         "job show",

@@ -115,7 +115,8 @@ pub(crate) enum MemberCommand {
     Ls,
     /// Add a metadata node to the cluster.
     ///
-    /// The node must be running, with no data yet and with `join = true` in its configuration.
+    /// The node must be running, with no data yet and with `join = true` in its configuration. A node that has joined
+    /// without --id adds itself.
     Add {
         /// Name of the new node, and the address at which other nodes reach it.
         #[arg(value_name = "NAME=HOST:PORT")]
@@ -135,8 +136,8 @@ pub(crate) enum MemberCommand {
     },
     /// Remove a metadata node from the cluster. Its Raft id can never be reused.
     Rm {
-        /// Raft id of the node, as shown by `wmall meta member ls`.
-        id: u64,
+        /// Name or Raft id of the node, as shown by `wmall meta member ls`.
+        id: String,
     },
 }
 
@@ -416,7 +417,21 @@ async fn run_member_command(context: &Context, command: MemberCommand) -> Result
                 );
             }
         }
-        MemberCommand::Rm { id } => store.remove_member(id).await?,
+        MemberCommand::Rm { id } => {
+            let id = match id.parse() {
+                Ok(id) => id,
+                Err(_) => {
+                    let members = store.status().await?.members;
+                    let named = members.iter().find(|member| member.name == id);
+                    let unknown = || {
+                        wmall_proto::RpcError::not_found(format!("member named {id}"))
+                            .hint("`wmall meta member ls` lists the members")
+                    };
+                    named.ok_or_else(unknown)?.id
+                }
+            };
+            store.remove_member(id).await?;
+        }
     }
 
     store.close().await;

@@ -1,6 +1,7 @@
 //! Commands that inspect and operate a running cluster.
 
 pub(crate) mod audit;
+pub(crate) mod ca;
 pub(crate) mod capacity;
 pub(crate) mod drain;
 pub(crate) mod events;

@@ -7,9 +7,11 @@ use clap::Subcommand;
 use wmall_metadata_node::MemberEntry;
 use wmall_proto::{Address, MetadataAddress, NodeName, Role, ZoneName};
 use wmall_setup::NewCluster;
-use wmall_transport::Issuer;
+use wmall_transport::Authority;
 
+use crate::cmd::cluster::ca::{self, CaCommand};
 use crate::cmd::cluster::identity::RoleName;
+use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_bytes, parse_duration};
 use crate::exit::Failure;
 use crate::output::line;
@@ -37,6 +39,9 @@ pub(crate) enum ClusterCommand {
     ///
     /// Use this for a node or user that can no longer renew its certificate.
     Issue(IssueCertificateArgs),
+    /// Inspect and replace the cluster CA.
+    #[command(subcommand)]
+    Ca(CaCommand),
 }
 
 #[derive(Debug, clap::Args)]
@@ -101,7 +106,10 @@ impl FirstNode {
     }
 }
 
-pub(crate) fn run_cluster_command(command: ClusterCommand) -> Result<(), Failure> {
+pub(crate) async fn run_cluster_command(
+    context: &Context,
+    command: ClusterCommand,
+) -> Result<(), Failure> {
     match command {
         ClusterCommand::Init {
             dir,
@@ -114,6 +122,7 @@ pub(crate) fn run_cluster_command(command: ClusterCommand) -> Result<(), Failure
             disk_bytes.unwrap_or(wmall_data_node::DiskConfig::WHOLE_FILE_SYSTEM),
         ),
         ClusterCommand::Issue(args) => issue_certificate(&args),
+        ClusterCommand::Ca(command) => ca::run(context, command).await,
     }
 }
 
@@ -200,13 +209,22 @@ pub(crate) fn secondary_port(port: u16) -> u16 {
         .unwrap_or_else(|| port - SECONDARY_PORT_OFFSET)
 }
 
-/// Backs up the keys and certificates in the `identity` directory before a new identity overwrites
+/// Backs up the keys and certificates of an identity or a CA before new ones overwrite
 /// them. The copies go into a `replaced-TIME` subdirectory.
-fn back_up_identity(identity: &Path) -> Result<(), Failure> {
+pub(crate) fn back_up_keys(identity: &Path) -> Result<(), Failure> {
     let backup_dir = identity.join(format!("replaced-{}", wmall_runtime::clock::now_ms()));
-    for name in ["key.pem", "cert.pem", "ca.pem", "issuer.key", "issuer.pem"]
-        .into_iter()
-        .filter(|name| identity.join(name).exists())
+    for name in [
+        "key.pem",
+        "cert.pem",
+        "ca.pem",
+        "ca.key",
+        "issuer.key",
+        "issuer.pem",
+        "next-ca.pem",
+        "next-ca.key",
+    ]
+    .into_iter()
+    .filter(|name| identity.join(name).exists())
     {
         crate::cmd::files::create_directory(&backup_dir)?;
         crate::cmd::files::write_secret(
@@ -224,16 +242,22 @@ fn back_up_identity(identity: &Path) -> Result<(), Failure> {
 /// Issues a certificate offline, with the CA in the directory of `cluster init`.
 fn issue_certificate(args: &IssueCertificateArgs) -> Result<(), Failure> {
     let failed = |e| Failure::local("cannot issue the certificate", &e);
-    let issuer = Issuer::load(&args.dir.join("ca")).map_err(failed)?;
+    let authority = Authority::load(&args.dir.join("ca")).map_err(failed)?;
     let role = Role::from(args.role);
+    if authority.oldest_ends_ms() <= wmall_runtime::clock::now_ms() {
+        return Err(
+            Failure::with_error_code("precondition_failed", "the cluster CA has expired")
+                .hint("replace it with `wmall cluster ca rotate --offline`"),
+        );
+    }
 
-    back_up_identity(&args.out)?;
-    issuer
+    back_up_keys(&args.out)?;
+    authority
+        .oldest()
         .issue(&args.out, role, &args.name, args.lifetime)
         .map_err(failed)?;
     if role == Role::Metadata {
-        let (certificate, key) = issuer.to_pem();
-        Issuer::save(&args.out, &certificate, &key).map_err(failed)?;
+        authority.copy_to(&args.out).map_err(failed)?;
     }
 
     line(&format!("{}: {role} {}", args.out.display(), args.name))

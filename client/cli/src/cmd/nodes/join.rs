@@ -4,15 +4,14 @@
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use wmall_client_store::ClientConfig;
 use wmall_proto::join::JoinToken;
-use wmall_proto::rpc::{MetadataRequest, Response};
-use wmall_proto::{Address, ErrorCode, MetadataAddress, NodeName, Role, ZoneName};
+use wmall_proto::trust::TrustStage;
+use wmall_proto::{Address, ErrorCode, NodeName, Role, ZoneName};
 use wmall_runtime::ops::OpsConfig;
 use wmall_runtime::{ConfigError, OutFile};
-use wmall_transport::{Endpoint, Identity, Issuer, JoinError, Members};
+use wmall_transport::{Identity, JoinError};
 
 use super::node_config;
 use crate::cmd::files::create_directory;
@@ -70,32 +69,13 @@ pub(crate) struct DataJoinArgs {
     pub(crate) replace: Option<NodeName>,
 }
 
-#[derive(Debug, clap::Args)]
-pub(crate) struct MetadataJoinArgs {
-    #[command(flatten)]
-    pub(crate) join: JoinArgs,
-    /// Raft id of the new node. It must never have been used in this cluster.
-    #[arg(long, requires = "join")]
-    pub(crate) id: Option<u64>,
-    /// Local address on which to accept join requests from new nodes and users.
-    #[arg(long, requires = "join", value_name = "IP:PORT")]
-    pub(crate) join_listen: Option<SocketAddr>,
-    /// Address at which new nodes and users reach the join port. [default: --join-listen, with the host of
-    /// --advertise if it listens on all interfaces]
-    #[arg(long, requires = "join_listen", value_name = "HOST:PORT")]
-    pub(crate) join_advertise: Option<Address>,
-}
-
-/// Timeout for a new metadata node to fetch the cluster CA's certificate and key from the other members.
-const FETCH_CLUSTER_CA_TIMEOUT: Duration = Duration::from_secs(15);
-
 /// Validated arguments common to all joining nodes.
 pub(super) struct JoiningNode {
     pub(super) token: JoinToken,
     pub(super) dir: PathBuf,
     pub(super) name: NodeName,
     pub(super) listen: SocketAddr,
-    advertise: Option<Address>,
+    pub(super) advertise: Option<Address>,
     pub(super) ops: Option<OpsConfig>,
 }
 
@@ -143,8 +123,30 @@ impl JoiningNode {
         })
     }
 
-    pub(super) async fn ensure_identity(&self) -> Result<Identity, Failure> {
-        load_or_obtain_identity(&self.dir.join("identity"), &self.token, &self.name).await
+    /// Returns the node's existing identity if the cluster still accepts it. Otherwise obtains a certificate with the
+    /// token. Also returns whether the certificate is new.
+    pub(super) async fn ensure_identity(&self) -> Result<(Identity, bool), Failure> {
+        let Self { token, name, .. } = self;
+        let directory = self.dir.join("identity");
+
+        Ok(match existing_identity(&directory, token, name)? {
+            Some(saved)
+                if !is_certificate_expired(&saved) && saved.ca_fingerprint() == token.ca =>
+            {
+                (saved, false)
+            }
+            Some(saved) => match wmall_transport::join_again(&directory, token, name).await {
+                // The token may be the one of the first join, from before the CA was replaced.
+                Err(JoinError::Refused(_))
+                    if saved.trust_stage() > TrustStage::FIRST
+                        && !is_certificate_expired(&saved) =>
+                {
+                    (saved, false)
+                }
+                joined => (joined?, true),
+            },
+            None => (wmall_transport::join(&directory, token, name).await?, true),
+        })
     }
 }
 
@@ -166,20 +168,6 @@ fn existing_identity(
         ((peer.cluster, peer.role, &peer.node) == (token.cluster, token.role, name))
             .then_some(saved),
     )
-}
-
-/// Returns the node's existing identity if its certificate is still valid. Otherwise obtains a certificate
-/// with the token.
-async fn load_or_obtain_identity(
-    identity_dir: &Path,
-    token: &JoinToken,
-    name: &NodeName,
-) -> Result<Identity, Failure> {
-    match existing_identity(identity_dir, token, name)? {
-        Some(saved) if !is_certificate_expired(&saved) => Ok(saved),
-        Some(_) => Ok(wmall_transport::join_again(identity_dir, token, name).await?),
-        None => Ok(wmall_transport::join(identity_dir, token, name).await?),
-    }
 }
 
 fn is_certificate_expired(identity: &Identity) -> bool {
@@ -267,89 +255,6 @@ pub(crate) async fn join_as_data_node(args: DataJoinArgs) -> Result<(), Failure>
     }
 
     print_join_confirmation(&joining.name, "data-node", &file)
-}
-
-pub(crate) async fn join_as_metadata_node(args: MetadataJoinArgs) -> Result<(), Failure> {
-    use wmall_metadata_node::{Config, MemberEntry, RawConfig};
-    let MetadataJoinArgs {
-        join,
-        id,
-        join_listen,
-        join_advertise,
-    } = args;
-    let joining = JoiningNode::from_args(join, Role::Metadata)?;
-    let id = id.ok_or_else(|| {
-        Failure::usage(
-            "--id is required to join with a token; choose a Raft id that no member has ever had",
-        )
-    })?;
-
-    let address = joining
-        .advertise
-        .clone()
-        .unwrap_or_else(|| joining.listen.into());
-    let member = MetadataAddress {
-        name: joining.name.clone(),
-        address: address.clone(),
-    };
-    let entry = MemberEntry {
-        id,
-        name: joining.name.clone(),
-        address,
-    };
-    let identity_dir = joining.dir.join("identity");
-    let config = RawConfig {
-        join_listen,
-        join_advertise,
-        join: true,
-        seeds: joining.token.addresses(),
-        ops: joining.ops.clone(),
-        ..RawConfig::new(joining.name.clone(), joining.listen, vec![entry])
-    };
-
-    config.clone().validate().map_err(Failure::usage)?;
-    node_config::reject_format_1_metadata(&joining.dir.join(&config.data_dir))?;
-
-    let own_identity = joining.ensure_identity().await?;
-    if !Issuer::exists(&identity_dir) {
-        fetch_and_save_cluster_ca(&own_identity, &joining.token, &identity_dir).await?;
-    }
-
-    let file = joining.dir.join("metadata-node.toml");
-    write_config(&file, config.to_text())?;
-    wmall_metadata_node::init(&Config::load(&file)?)
-        .await
-        .map_err(|e| Failure::from_metadata_init_error(&e))?;
-
-    print_join_confirmation(&joining.name, "metadata-node", &file)?;
-    line(&format!(
-        "then add it to the cluster: wmall meta member add {member} --id {id}"
-    ))
-}
-
-/// Fetches and saves the cluster CA's certificate and key, which a metadata node needs in order to issue
-/// certificates. Authenticates to the other members with the node's new identity.
-async fn fetch_and_save_cluster_ca(
-    own_identity: &Identity,
-    token: &JoinToken,
-    identity_dir: &Path,
-) -> Result<(), Failure> {
-    let endpoint =
-        Endpoint::client(own_identity).map_err(|e| Failure::local("cannot open a socket", &e))?;
-    let members = Members::new(endpoint.clone(), &token.addresses());
-    let answer = members
-        .call_around(&MetadataRequest::Issuer.into(), FETCH_CLUSTER_CA_TIMEOUT)
-        .await;
-    endpoint.close().await;
-
-    let Response::Issuer { certificate, key } = answer? else {
-        return Err(Failure::with_error_code(
-            "internal",
-            "the metadata node sent an unexpected response type",
-        ));
-    };
-    Issuer::save(identity_dir, &certificate, &key)
-        .map_err(|e| Failure::local("cannot save the cluster CA's certificate and key", &e))
 }
 
 /// Runs `user init`: obtains a certificate and writes a client configuration.

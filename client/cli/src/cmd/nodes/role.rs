@@ -8,7 +8,8 @@ use serde::de::DeserializeOwned;
 use wmall_runtime::logging::{self, LogConfig, TracesConfig};
 use wmall_runtime::{ConfigError, Shutdown};
 
-use super::join::{self, DataJoinArgs, MetadataJoinArgs};
+use super::join::{self, DataJoinArgs};
+use super::join_metadata::{MetadataJoinArgs, join_as_metadata_node};
 use super::node_config;
 use super::show_config::show_config;
 use crate::cmd::context::Context;
@@ -78,7 +79,7 @@ pub(crate) async fn run_metadata_node_command(
     use wmall_metadata_node::{Config, RawConfig, check, init, run};
     let command = match command {
         RoleCommand::Init(args) if args.join.join.is_some() => {
-            return join::join_as_metadata_node(args).await;
+            return join_as_metadata_node(args).await;
         }
         other => other,
     };

@@ -239,11 +239,9 @@ async fn server_disconnects_frozen_and_revoked_clients() {
 
     // This client has no QUIC connection, so it does not disconnect by itself when QUIC closes.
     let thief = cluster.identity(Role::Client, "thief");
-    let (_, connector) = crate::tls::client_tls_configs(
-        &thief,
-        crate::credentials::Credentials::new(&thief).unwrap(),
-    )
-    .unwrap();
+    let (_, connector) =
+        crate::tls::client_tls_configs(crate::credentials::Credentials::new(&thief).unwrap())
+            .unwrap();
     let connect = async || {
         let socket = prepare_socket(TcpStream::connect(pair.server.address()?).await?)?;
         let mut connection = connector

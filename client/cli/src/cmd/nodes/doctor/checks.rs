@@ -43,6 +43,8 @@ pub(super) struct MachineFacts {
     /// Remaining validity of the node's certificate. `None` if no node was given or the node has no
     /// certificate.
     pub(super) certificate_validity: Option<Result<Duration, String>>,
+    /// Remaining validity of the CA and the issuer above the node's or the user's certificate.
+    pub(super) ca_validity: Option<Duration>,
     /// Facts about the cluster, or `None` without a client configuration.
     pub(super) cluster: Option<Result<ClusterFacts, String>>,
 }
@@ -243,6 +245,15 @@ pub(super) fn evaluate_machine(facts: &MachineFacts) -> Vec<Check> {
             .map(check_node_certificate),
     );
 
+    checks.extend(facts.ca_validity.map(|left| {
+        new_check(
+            "cluster CA",
+            poor_verdict_if(left < Duration::from_millis(wmall_proto::trust::CA_WARNING_MS)),
+            format!("expires in {} days", left.as_secs() / 86_400),
+            "replace it with `wmall cluster ca rotate`",
+        )
+    }));
+
     match &facts.cluster {
         Some(cluster) => checks.extend(evaluate_cluster(cluster)),
         None => {
@@ -372,6 +383,7 @@ mod tests {
             },
             ports: vec![("127.0.0.1:7400".into(), true)],
             certificate_validity: None,
+            ca_validity: Some(Duration::from_secs(86_400 * 366)),
             cluster: Some(Ok(cluster_facts_with_version(env!("CARGO_PKG_VERSION")))),
         }
     }

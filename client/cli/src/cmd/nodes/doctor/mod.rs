@@ -58,6 +58,13 @@ pub(crate) async fn run(context: &Context, dir: &Path, node: Option<&Path>) -> R
             .parse()
             .ok()
     };
+    let cluster = probe_cluster(context).await;
+    let node_identity = node.and_then(load_node_identity);
+    let user_config = context.client_config().ok();
+    let user_identity = user_config.and_then(|config| Identity::load(&config.identity_dir).ok());
+    let identities = node_identity.iter().flatten().chain(&user_identity);
+    let ca_ends_ms = identities.map(Identity::ca_ends_ms).min();
+
     let facts = MachineFacts {
         has_avx2: has_avx2(),
         open_file_limit: getrlimit(Resource::Nofile).maximum,
@@ -66,8 +73,10 @@ pub(crate) async fn run(context: &Context, dir: &Path, node: Option<&Path>) -> R
         is_clock_synchronized: is_clock_synchronized().await,
         disk,
         ports: node.map(probe_ports).transpose()?.unwrap_or_default(),
-        certificate_validity: node.and_then(node_certificate_validity),
-        cluster: probe_cluster(context).await,
+        certificate_validity: node_identity
+            .map(|loaded| loaded.map(|own| own.peer().remaining(now_ms()))),
+        ca_validity: ca_ends_ms.map(|at| Duration::from_millis(at.saturating_sub(now_ms()))),
+        cluster,
     };
 
     let mut checks = evaluate_machine(&facts);
@@ -206,9 +215,9 @@ fn probe_ports(config: &Path) -> Result<Vec<(String, bool)>, Failure> {
     Ok(udp_ports.chain(tcp_ports).collect())
 }
 
-/// Returns the remaining validity of the certificate of the node that `config` describes. Returns `None` if
+/// Returns the identity of the node that `config` describes. Returns `None` if
 /// the node has no certificate, as is the case for a validator.
-fn node_certificate_validity(config: &Path) -> Option<Result<Duration, String>> {
+fn load_node_identity(config: &Path) -> Option<Result<Identity, String>> {
     let table: toml::Table = std::fs::read_to_string(config).ok()?.parse().ok()?;
     let is_configured = table.contains_key("identity_dir");
     let dir_name = table
@@ -218,8 +227,7 @@ fn node_certificate_validity(config: &Path) -> Option<Result<Duration, String>> 
     let identity_dir = config.parent()?.join(dir_name);
 
     let identity = Identity::load(&identity_dir).map_err(|error| error.to_string());
-    (is_configured || identity_dir.exists())
-        .then(|| identity.map(|identity| identity.peer().remaining(now_ms())))
+    (is_configured || identity_dir.exists()).then_some(identity)
 }
 
 /// Returns whether NTP keeps the clock synchronized, or `None` if `timedatectl` cannot tell.

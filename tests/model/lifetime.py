@@ -1,0 +1,276 @@
+"""Steps in a cluster's long life: it starts as one process, grows, replaces its machines and its CA, and shrinks."""
+
+import os
+import re
+import shutil
+import signal
+import subprocess
+import threading
+from contextlib import ExitStack
+
+from cluster import Cluster
+from damage import wait_until_stable
+from failure import Violation, eventually, expect, require
+from registry import incident
+from s3 import S3
+
+PORT = 17400
+S3_PORT = 19000
+
+
+def ca_holders(cluster):
+    status = cluster.json("cluster ca status")
+    return status["generation"], {one["name"]: one["generation"] for one in status["holders"]}
+
+
+def rotate_and_finish(cluster, between=lambda: None, options=""):
+    before, _ = ca_holders(cluster)
+    for _ in range(2):
+        cluster.run(f"cluster ca rotate --dir {cluster.directory}")
+    expect(ca_holders(cluster)[0] == before + 1, "a repeated rotation makes one CA")
+    expect("CA_ROTATION" in eventually(cluster.findings), "an overlap is a finding")
+
+    between()
+    eventually(lambda: cluster.run(f"cluster ca finish --dir {cluster.directory} {options}"))
+    expect("CA_ROTATION" not in cluster.findings(), "advice works", "CA_ROTATION stays")
+
+
+@incident("cluster ca rotate, cluster ca finish", weight=0.15)
+def replace_ca(world, rng):
+    """One node is down when the overlap begins. A copy of the old identity is rejected after it."""
+    cluster = world.cluster
+    thief = Cluster(world.program, world.directory / world.unique("thief"), world.environment, world.transcript.append)
+    shutil.copytree(cluster.directory / "identities", thief.directory / "identities")
+    shutil.copy(cluster.config, thief.config)
+
+    node = rng.choice(cluster.named("data"))
+    cluster.control("kill", [node])
+
+    def bring_node_back():
+        result = cluster.attempt(f"cluster ca finish --dir {cluster.directory}")
+        expect(not result.is_ok and node in str(result), "no node is locked out unasked", result)
+        cluster.control("start", [node])
+
+    rotate_and_finish(cluster, bring_node_back)
+    expect(not thief.attempt("status").is_ok, "the old CA is distrusted")
+
+
+class Site:
+    """Machines on loopback addresses of their own, which are set up with the commands of the guides."""
+
+    def __init__(self, world, cleanup):
+        self.world = world
+        self.root = world.directory / world.unique("site")
+        self.root.mkdir()
+        self.cluster = Cluster(world.program, self.root / "store", world.environment, world.transcript.append)
+        self.network = f"127.{1 + os.getpid() // 250 % 250}.{os.getpid() % 250}"
+        self.machine_count = 0
+        self.addresses = {}
+        self.processes = {}
+        cleanup.callback(lambda: [self.kill(name) for name in list(self.processes)])
+
+    def new_host(self):
+        self.machine_count += 1
+        return f"{self.network}.{self.machine_count}"
+
+    def start(self, name, line):
+        self.world.transcript.append(f"wmall {line} &")
+        with open(self.world.directory / f"{self.root.name}-{name}.log", "a") as log:
+            self.processes[name] = self.cluster.spawn(line, "table", stdout=log, stderr=log)
+
+    def kill(self, name, how=signal.SIGKILL):
+        process = self.processes.pop(name)
+        process.send_signal(how)
+        return process.wait(timeout=120)
+
+    def serve(self, options=""):
+        self.start("serve", f"serve store {options}")
+        env_file = self.cluster.directory / "gateway.env"
+        eventually(lambda: expect(env_file.exists(), "`serve` prints a key", self.processes["serve"].poll()))
+
+        variables = dict(re.findall(r"(AWS_\w+)=(\S+)", env_file.read_text()))
+        address = variables["AWS_ENDPOINT_URL"].removeprefix("http://")
+        self.s3 = S3(address, variables["AWS_ACCESS_KEY_ID"], variables["AWS_SECRET_ACCESS_KEY"])
+        eventually(lambda: self.s3.ok("GET", ""))
+
+    def serve_for_the_first_time(self):
+        host = self.new_host()
+        self.serve(f"--listen {host}:{S3_PORT} --address {host}:{PORT}")
+        self.s3.ok("PUT", "life")
+
+    def token(self, role, name, options=""):
+        return self.cluster.run(f"node token create --role {role} --name {name} {options}", "table").stdout.split()[-1].decode()
+
+    def join(self, role, name, options="", is_new_machine=True):
+        if is_new_machine:
+            self.addresses[name] = f"{self.new_host()}:{PORT}"
+            shutil.rmtree(self.root / name, ignore_errors=True)
+        token = self.token(role, name)
+        self.cluster.run(f"{role}-node init --join {token} --dir {name} --listen {self.addresses[name]} {options}")
+        self.start(name, f"--config {name}/{role}-node.toml {role}-node run")
+
+    def join_member(self, name, options="", is_new_machine=True):
+        before = {one["id"] for one in self.cluster.json("meta member ls")}
+        self.join("metadata", name, options, is_new_machine)
+
+        def has_joined():
+            ids = [one["id"] for one in self.cluster.json("meta member ls") if one["name"] == name]
+            is_voter = not (self.root / name / "data" / "admitting").exists()
+            expect(len(ids) == 1 and ids[0] not in before and is_voter, "a metadata node adds itself", ids)
+
+        eventually(has_joined)
+
+    def wait_until_healthy(self):
+        wait_until_stable(self.cluster)
+        eventually(lambda: expect(not (found := self.cluster.findings()), "the cluster ends healthy", found))
+
+
+class Traffic(threading.Thread):
+    """Keeps writing objects, and reading those that were acknowledged."""
+
+    def __init__(self, site, rng):
+        super().__init__(daemon=True)
+        self.cluster = Cluster(site.cluster.program, site.cluster.directory, site.world.environment, lambda _: None)
+        self.rng = rng
+        self.acknowledged = {}
+        self.failures = []
+        self.ends = threading.Event()
+
+    def run(self):
+        source = self.cluster.directory.parent / "traffic"
+        while not self.ends.wait(0.3):
+            name, content = f"life/{len(self.acknowledged)}", self.rng.randbytes(self.rng.choice([100, 300_000]))
+            source.write_bytes(content)
+            try:
+                self.cluster.run(f"put {source} {name}")
+                self.acknowledged[name] = content
+                self.read(self.rng.choice(list(self.acknowledged)))
+            except Violation as violation:
+                self.failures.append(violation)
+
+    def read(self, name):
+        content = self.cluster.run(f"get {name} -O -", "table").stdout
+        expect(content == self.acknowledged[name], "what was acknowledged can be read", name)
+
+    def stop(self):
+        self.ends.set()
+        self.join()
+
+
+def grow(site):
+    for number in (2, 3):
+        site.join_member(f"metadata-{number}")
+    for number in (2, 3, 4):
+        site.join("data", f"data-{number}", f"--zone zone-{number} --disk-bytes 256M")
+
+    eventually(lambda: site.cluster.run("pool create 3x --scheme 3x --pgs 8"))
+    site.cluster.run("bucket move life --pool 3x --wait")
+
+
+def replace_machines(site):
+    """Retires the first machine, whose address is the only one in the clients' configuration."""
+    site.cluster.run("node drain data-1 --wait --yes")
+    site.cluster.run("node rm data-1 --yes")
+    site.join_member("metadata-4")
+    site.cluster.run("meta member rm metadata-1")
+    site.kill("serve")
+    site.cluster.run("node revoke gateway-1")
+    site.cluster.run("node revoke metadata-1")
+
+    site.kill("metadata-2")
+    site.join_member("metadata-2")
+    site.kill("metadata-3")
+    site.join_member("metadata-3", "--replace", is_new_machine=False)
+
+
+def replace_ca_beside_older_client(site):
+    world = site.world
+    older = Cluster(world.older_program or world.program, site.root / "alice", world.environment, site.cluster.log)
+
+    def enrol():
+        older.run(f"user init --join {site.token('client', 'alice', '--scope life:read')} --dir alice")
+
+    def use_older_client():
+        older.run("get life/0 -O -", "table")
+        generation, holders = ca_holders(site.cluster)
+        expect((holders["alice"] < generation) == bool(world.older_program), "the status shows who has moved", holders)
+
+    enrol()
+    rotate_and_finish(site.cluster, use_older_client, "--force")
+    expect(older.attempt("ls life").is_ok != bool(world.older_program), "the old CA is distrusted")
+    enrol()
+    older.run("ls life")
+
+
+@incident("serve, meta member rm", weight=0.02)
+def live_a_whole_life(world, rng):
+    with ExitStack() as cleanup:
+        site = Site(world, cleanup)
+        site.serve_for_the_first_time()
+        site.s3.ok("PUT", "life/first", b"first")
+        site.kill("serve")
+        site.serve()
+        expect(site.s3.ok("GET", "life/first").body == b"first", "what was acknowledged can be read")
+        site.wait_until_healthy()
+
+        traffic = Traffic(site, rng)
+        traffic.start()
+        cleanup.callback(traffic.stop)
+        grow(site)
+        replace_machines(site)
+        replace_ca_beside_older_client(site)
+        site.wait_until_healthy()
+
+        for name in ("metadata-2", "metadata-3"):
+            site.cluster.run(f"meta member rm {name}")
+            site.kill(name)
+        site.wait_until_healthy()
+
+        traffic.stop()
+        expect(not traffic.failures, "requests succeed throughout", traffic.failures[:3])
+        for name in traffic.acknowledged:
+            traffic.read(name)
+
+
+@incident("serve, cluster ca rotate", weight=0.02)
+def outlive_the_ca(world, rng):
+    """The store is off between the days that matter. Its second CA is left to expire."""
+    library = subprocess.check_output([require(shutil.which("faketime")), "-f", "+0", "printenv", "LD_PRELOAD"], text=True)
+
+    with ExitStack() as cleanup:
+        site = Site(world, cleanup)
+        cluster = site.cluster
+
+        def skip_to_day(day):
+            expect(site.kill("serve", signal.SIGTERM) == 0, "`serve` stops cleanly")
+            clock = {"LD_PRELOAD": library.strip(), "FAKETIME": f"+{day}d", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+            cluster.environment.update(clock)
+
+        def serve_and_read():
+            site.start("serve", "serve store")
+            read = eventually(lambda: cluster.run("get life/first -O -", "table"))
+            expect(read.stdout == b"first", "what was acknowledged can be read")
+
+        site.serve_for_the_first_time()
+        site.s3.ok("PUT", "life/first", b"first")
+        expect("CA_ENDS" not in cluster.findings(), "a new CA is no finding")
+
+        skip_to_day(3300)
+        serve_and_read()
+        expect("CA_ENDS" in cluster.findings(), "the CA is reported a year before it ends")
+        [check] = [one for one in cluster.attempt("doctor --dir store").json() if one["what"] == "cluster CA"]
+        expect(check["verdict"] != "fine", "the CA is reported a year before it ends", check)
+        rotate_and_finish(cluster)
+        expect("CA_ENDS" not in cluster.findings(), "advice works", "CA_ENDS stays")
+
+        skip_to_day(12 * 365)
+        serve_and_read()
+
+        skip_to_day(20 * 365)
+        rejected = cluster.attempt("cluster issue --dir store --role admin --name admin --out spare")
+        expect("--offline" in rejected.error["hint"], "an expired CA names its remedy", rejected)
+        cluster.run("cluster ca rotate --dir store --offline")
+        for name in ("metadata-1", "data-1", "gateway-1", "admin"):
+            out = "store/identities/admin" if name == "admin" else f"store/nodes/{name}/identity"
+            cluster.run(f"cluster issue --dir store --role {name.partition('-')[0]} --name {name} --out {out}")
+        serve_and_read()
