@@ -14,6 +14,7 @@
 #[doc(hidden)]
 pub mod attach;
 mod backfill;
+mod backups;
 mod capacity;
 mod check;
 mod config;

@@ -152,7 +152,7 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
     let calls = metrics.calls(&Vec::from_iter(
         CallKind::EVERY.iter().map(|kind| kind.as_str()),
     ))?;
-    let ops = DataNodeStatusSource::new(disks.clone(), endpoint.clone(), ready, &metrics)?;
+    let ops = DataNodeStatusSource::new(disks.clone(), endpoint.clone(), ready.clone(), &metrics)?;
     let telemetry = Telemetry::new(ops, metrics);
 
     let grants = Arc::new(GrantKeys::new(
@@ -177,6 +177,12 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
         bad,
         load,
         stalls: stalls.clone(),
+        backups: crate::backups::BackupStore {
+            disks: disks.clone(),
+            metadata: metadata.clone(),
+            has_leader: ready,
+            busy: Arc::default(),
+        },
     });
     telemetry
         .serve(config.raw.ops.clone(), shutdown.clone())

@@ -134,6 +134,7 @@ pub(crate) struct Service {
     pub(crate) bad: mpsc::Sender<BadPiece>,
     pub(crate) load: Arc<ForegroundLoad>,
     pub(crate) stalls: Arc<crate::stalls::Stalls>,
+    pub(crate) backups: crate::backups::BackupStore,
 }
 
 impl Service {
@@ -504,6 +505,12 @@ impl Handler for Service {
                 let changed = self.change_disk(&peer, change).await;
                 let ok = changed.is_ok();
                 replier.send(changed.map(|()| Response::Done)).await;
+                ok
+            }
+            UnwrappedRequest::Other(MetadataRequest::Backup(request)) => {
+                let response = self.backups.handle(request).await;
+                let ok = response.is_ok();
+                replier.send(response).await;
                 ok
             }
             UnwrappedRequest::Other(_) => {

@@ -165,7 +165,7 @@ groups:
           summary: '{{ $value }} pieces are missing, and the number has not fallen for two hours.'
           runbook: docs/runbook.md#wmallrepairdoesnotconverge
       - alert: WmallNoBackup
-        expr: min by (cluster) (wmall_backup_age_seconds) == Inf
+        expr: min by (cluster) (wmall_backup_age_seconds) == Inf unless min by (cluster) (wmall_backup_lag_seconds) < Inf
         for: 1d
         labels:
           severity: warning

@@ -1,10 +1,14 @@
 //! Backup and restore of the metadata. A backup is a file in the format of a Raft snapshot. It is written on
-//! demand or on a schedule, can be verified offline, and is restored into an empty node.
+//! demand or on a schedule, can be verified offline, and is restored into an empty node. The leader also keeps backups
+//! on the data nodes (`ship.rs`, `fetch.rs`).
 //!
 //! A restored cluster starts a new incarnation: no data is deleted until an operator has reviewed the
 //! cluster, and data nodes reconcile everything they store (`State::begin_again`).
 
+mod encrypted;
+mod fetch;
 mod restore;
+mod ship;
 mod watch;
 
 use std::collections::BTreeSet;
@@ -23,6 +27,9 @@ use wmall_transport::Replier;
 
 use crate::config::BackupConfig;
 
+pub use encrypted::decrypt_snapshot;
+pub use fetch::{RestoredMetadata, StoredBackups};
+pub(crate) use ship::{BackupShipper, ShippedBackups};
 pub(crate) use watch::BackupStatusTracker;
 
 pub use self::restore::{RestoreError, restore, verify};
@@ -151,9 +158,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 const VERIFY_PAUSE_FACTOR: u32 = 20;
 
 /// Writes backups on schedule until aborted. In between, scans the backup directory and verifies existing
-/// backups. A failure is logged and recorded in `watch`, and a later round retries.
+/// backups. A failure is logged and recorded in `watch`, and a later round retries. With `sealing_identity`, the
+/// backups are encrypted.
 pub(crate) async fn run_backup_schedule(
     config: BackupConfig,
+    sealing_identity: Option<PathBuf>,
     member: String,
     (state, snapshots): (Arc<State>, Arc<SnapshotFolder>),
     clock: Arc<ClusterClock>,
@@ -202,13 +211,24 @@ pub(crate) async fn run_backup_schedule(
         }
 
         let config = config.clone();
+        let sealing_identity = sealing_identity.clone();
         let member = member.clone();
         let state = state.clone();
         let snapshots = snapshots.clone();
         let now_ms = clock.now_ms();
         let task = wmall_traces::task("backup", None, None);
-        let writing =
-            move || task.in_scope(|| backup_once(&config, &member, &state, &snapshots, now_ms));
+        let writing = move || {
+            task.in_scope(|| {
+                backup_once(
+                    &config,
+                    sealing_identity.as_deref(),
+                    &member,
+                    &state,
+                    &snapshots,
+                    now_ms,
+                )
+            })
+        };
         let written = wmall_tasks::blocking(writing).await;
         let written = written
             .map_err(|e| e.to_string())
@@ -254,8 +274,7 @@ async fn verify_next_backup(
         let checked = next.map(|file| {
             (
                 snapshots
-                    .verify_snapshot_file(&file)
-                    .map(drop)
+                    .verify_backup_file(&file)
                     .map_err(|e| format_error_chain(&e)),
                 file,
             )
@@ -336,21 +355,29 @@ fn files_to_prune(files: &[PathBuf], keep: usize) -> Vec<&PathBuf> {
 /// entries.
 fn backup_once(
     config: &BackupConfig,
+    sealing_identity: Option<&Path>,
     member: &str,
     state: &State,
     snapshots: &SnapshotFolder,
     now_ms: u64,
 ) -> Result<PathBuf, SnapshotError> {
     let local = TempSnapshot(snapshots.temporary_export_path(wmall_runtime::random::bytes()));
-    snapshots.write(state, &local.0)?;
+    let meta = snapshots.write(state, &local.0)?;
 
     fs::create_dir_all(&config.dir)?;
     let temporary = config.dir.join(format!("{member}.new"));
-    let written = copy_and_sync(&local.0, &temporary)
+    let copied = match sealing_identity {
+        Some(identity_dir) => {
+            snapshots.verify_snapshot_file(&local.0)?;
+            encrypted::encrypt(identity_dir, &local.0, &temporary)
+        }
+        None => copy_and_sync(&local.0, &temporary),
+    };
+    let written = copied
         .map_err(Into::into)
-        .and_then(|()| snapshots.verify_snapshot_file(&temporary));
+        .and_then(|()| snapshots.verify_backup_file(&temporary));
     // On a full volume, a partial file would take up space that the next attempt needs.
-    let meta = written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
+    written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
 
     let index = meta.last_log_id.map_or(0, |id| id.index);
     // Name the file by cluster time. If this member's own clock had been wrong for a while, the newest file
@@ -439,7 +466,15 @@ mod tests {
         };
         let files = |dir: &Path| fs::read_dir(dir).unwrap().count();
 
-        let path = backup_once(&config("backups"), "metadata-1", &state, &snapshots, 7).unwrap();
+        let path = backup_once(
+            &config("backups"),
+            None,
+            "metadata-1",
+            &state,
+            &snapshots,
+            7,
+        )
+        .unwrap();
         assert!(snapshots.verify_snapshot_file(&path).is_ok());
         assert_eq!(
             (
@@ -454,7 +489,7 @@ mod tests {
         fs::write(folder.path().join("file"), "x").unwrap();
         fs::create_dir_all(folder.path().join("taken/metadata-1.new")).unwrap();
         for dir in ["file", "taken"] {
-            assert!(backup_once(&config(dir), "metadata-1", &state, &snapshots, 8).is_err());
+            assert!(backup_once(&config(dir), None, "metadata-1", &state, &snapshots, 8).is_err());
             assert_eq!(files(snapshots.folder()), 0, "{dir}");
         }
     }

@@ -16,10 +16,37 @@ use crate::dashboard::DashboardConfig;
 /// Minimum certificate validity period, in milliseconds. A shorter one would leave no time for renewal.
 const MIN_CERTIFICATE_VALIDITY_MS: u64 = 3_000;
 
-/// The contents of `metadata-node.toml`.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct RawConfig {
+/// Declares the settings that `RawConfig` and `ConfigFile` share. Programs build a `RawConfig` as a struct literal, so
+/// new fields go only into `ConfigFile`.
+macro_rules! settings {
+    ($($(#[$attribute:meta])* pub $field:ident: $type:ty,)*) => {
+        /// The settings of `metadata-node.toml` before validation, except `encrypt_backups`.
+        #[derive(Debug, Clone, Serialize, Deserialize)]
+        #[serde(deny_unknown_fields)]
+        pub struct RawConfig {
+            $($(#[$attribute])* pub $field: $type,)*
+        }
+
+        /// The contents of `metadata-node.toml`. Internal and unstable.
+        #[derive(Debug, Clone, Serialize, Deserialize)]
+        #[serde(deny_unknown_fields)]
+        #[non_exhaustive]
+        pub struct ConfigFile {
+            /// Whether the backups in `[backup] dir` are encrypted to the CA's key.
+            #[serde(default)]
+            pub encrypt_backups: bool,
+            $($(#[$attribute])* pub $field: $type,)*
+        }
+
+        impl From<ConfigFile> for RawConfig {
+            fn from(file: ConfigFile) -> Self {
+                Self { $($field: file.$field,)* }
+            }
+        }
+    };
+}
+
+settings! {
     /// This node's name, as in its certificate.
     pub name: NodeName,
     /// Data directory. A relative path is resolved against the directory of the configuration file.
@@ -258,21 +285,30 @@ pub struct Config {
 impl Config {
     /// Loads and validates a configuration file.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
-        let mut raw: RawConfig = config::load(path)?;
-        config::beside(path, &mut raw.data_dir);
-        config::beside(path, &mut raw.identity_dir);
-        if let Some(backup) = &mut raw.backup {
+        Ok(ConfigFile::load(path)?.1)
+    }
+}
+
+impl ConfigFile {
+    /// Loads a configuration file, and returns it with its validated settings.
+    pub fn load(path: &Path) -> Result<(Self, Config), ConfigError> {
+        let mut file: Self = config::load(path)?;
+        config::beside(path, &mut file.data_dir);
+        config::beside(path, &mut file.identity_dir);
+        if let Some(backup) = &mut file.backup {
             config::beside(path, &mut backup.dir);
         }
-        raw.ops.iter_mut().for_each(|ops| ops.beside(path));
-        raw.dashboard
+        file.ops.iter_mut().for_each(|ops| ops.beside(path));
+        file.dashboard
             .iter_mut()
             .for_each(|dashboard| dashboard.resolve_paths(path));
 
-        raw.validate().map_err(|why| ConfigError::Invalid {
+        let validated = RawConfig::from(file.clone()).validate();
+        let config = validated.map_err(|why| ConfigError::Invalid {
             path: path.display().to_string(),
             why,
-        })
+        })?;
+        Ok((file, config))
     }
 }
 

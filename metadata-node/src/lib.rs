@@ -33,6 +33,7 @@ mod rpc;
 mod run_error;
 mod status;
 mod summary;
+mod superseded;
 mod survivor;
 mod types;
 mod view;
@@ -40,12 +41,18 @@ mod view;
 #[doc(hidden)]
 pub use admission::new_member_id;
 pub use backup::{RestoreError, restore, verify as verify_snapshot};
+#[doc(hidden)]
+pub use backup::{RestoredMetadata, StoredBackups, decrypt_snapshot};
 pub use born::is_format_1;
 pub use check::check;
+#[doc(hidden)]
+pub use config::ConfigFile;
 pub use config::{BackupConfig, Config, MemberEntry, RawConfig, VolumeConfig};
 pub use dashboard::DashboardConfig;
 pub use init::{InitError, found, init};
 pub use node::run;
+#[doc(hidden)]
+pub use node::run_file;
 pub use raft::{NotAMember, SnapshotError, SnapshotSummary};
 pub use rebuild::{OtherMap, RebuildError, Rebuilt, rebuild, rebuild_onto};
 pub use recover::{RecoverError, Recovered};

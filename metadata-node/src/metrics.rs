@@ -60,6 +60,7 @@ pub(crate) struct ClusterMetrics {
     pub(crate) insight: InsightMetrics,
     members: IntGauge,
     backup: Gauge,
+    backup_lag: Gauge,
     clocks: GaugeVec,
     mirrors: GaugeVec,
     /// The gauges `moving` and `alarm` are exported under deprecated metric names, for
@@ -172,6 +173,10 @@ impl ClusterMetrics {
                 "wmall_backup_age_seconds",
                 "Age of the newest backup of any member; infinite if no member reports backups.",
             )?,
+            backup_lag: metrics.ratio(
+                "wmall_backup_lag_seconds",
+                "Seconds since the metadata's backup on a data node had every change; infinite if there is none.",
+            )?,
             mirrors: metrics.named_ratios(
                 "wmall_mirror_lag_seconds",
                 "Time since the start of each mirror's last complete pass.",
@@ -277,6 +282,10 @@ impl ClusterMetrics {
         survey: &LeaderHealthReports,
         chain_findings: Option<&[Finding]>,
     ) {
+        let lag_ms = survey.work.backup.age_ms;
+        self.backup_lag
+            .set(lag_ms.map_or(f64::INFINITY, |ms| ms as f64 / 1e3));
+
         let LeaderHealthReports { status, upkeep, .. } = survey;
         self.mirrors.reset();
         for mirror in &upkeep.mirrors {
@@ -314,6 +323,7 @@ impl ClusterMetrics {
             .chain(SPACE_CODES.map(|code| (code, Severity::Warning)))
             .chain(wmall_proto::damage::STALL_CODES.map(|code| (code, Severity::Warning)))
             .chain(wmall_proto::trust::TRUST_CODES.map(|code| (code, Severity::Warning)))
+            .chain([(wmall_proto::backup::NO_BACKUP, Severity::Warning)])
             .chain(STORE_NETWORK.codes.map(|code| (code, Severity::Warning)));
         let chain = CHAIN_CHECKS
             .iter()

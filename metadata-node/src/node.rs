@@ -21,7 +21,7 @@ use wmall_transport::{
 };
 
 use crate::check::{check_identity, load_member_identity};
-use crate::config::Config;
+use crate::config::{Config, ConfigFile};
 use crate::init::other_metadata_nodes;
 use crate::join::CertificateLifetimes;
 use crate::leader::challenge_outcomes;
@@ -30,6 +30,7 @@ use crate::parts::{NodeComponents, RaftStorageHandles};
 use crate::raft::position::log_id_to_openraft;
 use crate::raft::{LogStore, NotAMember, SnapshotFolder};
 use crate::run_error::RunError;
+use crate::superseded::wait_until_superseded;
 use crate::types::{Member, Raft};
 use crate::view::{self, ViewError};
 use crate::{bootstrap, catch_up, free_space};
@@ -39,10 +40,19 @@ use crate::{bootstrap, catch_up, free_space};
 /// The future is boxed so that it is compiled once in this crate, not again in every program that runs a
 /// node.
 pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
-    Box::pin(run_node(config, shutdown))
+    Box::pin(run_node(config, false, shutdown))
 }
 
-async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
+/// Like [`run`], but also takes the settings that only `ConfigFile` has. Internal and unstable.
+pub fn run_file((file, config): (ConfigFile, Config), shutdown: Shutdown) -> Running<RunError> {
+    Box::pin(run_node(config, file.encrypt_backups, shutdown))
+}
+
+async fn run_node(
+    config: Config,
+    encrypts_backups: bool,
+    shutdown: Shutdown,
+) -> Result<(), RunError> {
     let open_files = wmall_runtime::files::raise_limit();
     let data_dir = config.raw.data_dir.clone();
     let not_initialised = || RunError::NotInitialised(data_dir.display().to_string());
@@ -92,7 +102,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let parts = NodeComponents::start(&config, born, own, storage, lifetimes).await?;
 
     let metrics = Metrics::of_process(NODE_ROLE_NAME)?;
-    let mut tasks = parts.spawn_tasks(ballast, challenge_outcomes(&metrics)?);
+    let mut tasks = parts.spawn_tasks(ballast, encrypts_backups, challenge_outcomes(&metrics)?);
     tasks.extend(start_tasks(&parts, &endpoint, renewal, join_port));
     let admission = crate::admission::add_self(
         config.clone(),
@@ -142,6 +152,10 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let outcome = tokio::select! {
         () = endpoint.serve(service) => Ok(()),
         stopped = bootstrap_and_watch => stopped.map_err(RunError::NotAMember),
+        witness = wait_until_superseded(&parts.raft, &state, &parts.liveness, &endpoint) => {
+            let by = format!("{witness}, which follows metadata that was restored since,");
+            Err(NotAMember::Stranger { id: config.id, by }.into())
+        }
         unsupported_level = poll_until_some(|| check_feature_level(&config, &state).err()) => Err(unsupported_level),
         () = shutdown.requested() => Ok(()),
         failed = wait_for_storage_failure(&state, &parts.raft) => Err(failed),

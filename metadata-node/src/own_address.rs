@@ -122,9 +122,10 @@ fn warn_if_config_differs(config: &Config, agreed: &[MetadataAddress]) {
         }
     }
 
+    // A node that has joined lists only itself.
     for known in agreed
         .iter()
-        .filter(|known| config.raw.members.iter().all(|m| m.name != known.name))
+        .filter(|known| !config.raw.join && config.raw.members.iter().all(|m| m.name != known.name))
     {
         tracing::warn!(
             name: "members_in_the_configuration_lacks_a_member",

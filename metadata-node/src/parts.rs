@@ -81,7 +81,7 @@ pub(crate) struct NodeComponents {
     clock: Arc<ClusterClock>,
     volumes: Arc<VolumeSpaceTracker>,
     backups: Arc<BackupStatusTracker>,
-    liveness: Arc<Liveness>,
+    pub(crate) liveness: Arc<Liveness>,
     proposer: Proposer,
     reads: ReadIndex,
     repairer: Repairer,
@@ -89,6 +89,7 @@ pub(crate) struct NodeComponents {
     activity: Arc<ActivityLog>,
     caches: Arc<InsightCaches>,
     gateways: Arc<GatewayReports>,
+    shipped: Arc<backup::ShippedBackups>,
     links: Arc<LinkMonitor>,
     mover: Arc<MoverReports>,
     pub(crate) enrollment: Arc<Enrollment>,
@@ -189,6 +190,7 @@ impl NodeComponents {
             activity: Arc::default(),
             caches: Arc::default(),
             gateways: Arc::default(),
+            shipped: Arc::default(),
             mover: Arc::default(),
             links,
             enrollment,
@@ -227,6 +229,7 @@ impl NodeComponents {
             peers: self.peers.clone(),
             failures: self.failures.clone(),
             gateways: self.gateways.clone(),
+            shipped: self.shipped.clone(),
             mover: self.mover.clone(),
             links: self.links.clone(),
         }
@@ -250,6 +253,7 @@ impl NodeComponents {
     pub(crate) fn spawn_tasks(
         &self,
         ballast: Ballast,
+        encrypts_backups: bool,
         challenges: IntCounterVec,
     ) -> Vec<JoinHandle<()>> {
         let RaftStorageHandles {
@@ -259,7 +263,18 @@ impl NodeComponents {
         } = self.storage.clone();
         let raft = &self.raft;
         let raw = &self.config.raw;
+        let shipper = backup::BackupShipper {
+            raft: raft.clone(),
+            state: state.clone(),
+            log: log.clone(),
+            snapshots: snapshots.clone(),
+            liveness: self.liveness.clone(),
+            endpoint: self.endpoint.clone(),
+            identity_dir: raw.identity_dir.clone(),
+            shipped: self.shipped.clone(),
+        };
         let mut tasks = vec![
+            wmall_tasks::spawn(shipper.run()),
             wmall_tasks::spawn(watch_leadership(raft.clone(), self.liveness.clone())),
             wmall_tasks::spawn(crate::raft::trigger_snapshots(
                 raft.clone(),
@@ -303,6 +318,7 @@ impl NodeComponents {
             let watch = self.backups.clone();
             tasks.push(wmall_tasks::spawn(backup::run_backup_schedule(
                 backups.clone(),
+                encrypts_backups.then(|| raw.identity_dir.clone()),
                 name,
                 written,
                 clock,

@@ -23,7 +23,7 @@ use std::path::Path;
 use wmall_proto::MetadataAddress;
 use wmall_proto::{NodeName, Topology};
 use wmall_runtime::{OutFile, ScratchFolder};
-use wmall_transport::{Endpoint, Identity};
+use wmall_transport::{Endpoint, Identity, Target};
 
 use crate::raft::{SnapshotError, SnapshotFolder};
 pub use agree::OtherMap;
@@ -74,21 +74,8 @@ pub async fn rebuild_onto(
         .transpose()?;
 
     let endpoint = Endpoint::client(&identity)?;
-    let seeds: AddressesByNode = seeds
-        .iter()
-        .map(|s| (s.name.clone(), s.address.clone()))
-        .collect();
-    let saved_maps = fetch_maps(&endpoint, &seeds).await?;
-    let agreed = choose_map(saved_maps, map_of).map_err(|saved_maps| match map_of {
-        Some(node) => RebuildError::NoChoice(node.clone()),
-        None => {
-            let versions: Vec<String> = saved_maps
-                .iter()
-                .map(|m| format!("{}: version {}", m.node, m.version))
-                .collect();
-            RebuildError::NoAgreement(versions.join(", "))
-        }
-    })?;
+    let seeds = addresses_by_node(seeds);
+    let agreed = fetch_agreed_map(&endpoint, &seeds, map_of).await?;
 
     for OtherMap { node, version } in &agreed.others {
         tracing::warn!(
@@ -168,6 +155,47 @@ pub async fn rebuild_onto(
         &mut report,
     )?;
     Ok(report)
+}
+
+fn addresses_by_node(seeds: &[MetadataAddress]) -> AddressesByNode {
+    seeds
+        .iter()
+        .map(|s| (s.name.clone(), s.address.clone()))
+        .collect()
+}
+
+async fn fetch_agreed_map(
+    endpoint: &Endpoint,
+    seeds: &AddressesByNode,
+    map_of: Option<&NodeName>,
+) -> Result<AgreedMap, RebuildError> {
+    let saved_maps = fetch_maps(endpoint, seeds).await?;
+    choose_map(saved_maps, map_of).map_err(|saved_maps| match map_of {
+        Some(node) => RebuildError::NoChoice(node.clone()),
+        None => {
+            let versions: Vec<String> = saved_maps
+                .iter()
+                .map(|m| format!("{}: version {}", m.node, m.version))
+                .collect();
+            RebuildError::NoAgreement(versions.join(", "))
+        }
+    })
+}
+
+/// Returns the newest cluster map on which the data nodes agree, and its data nodes.
+pub(crate) async fn newest_map_and_nodes(
+    endpoint: &Endpoint,
+    seeds: &[MetadataAddress],
+) -> Result<(Topology, Vec<Target>), RebuildError> {
+    let seeds = addresses_by_node(seeds);
+    let AgreedMap { map, .. } = fetch_agreed_map(endpoint, &seeds, None).await?;
+
+    let nodes = map
+        .nodes
+        .keys()
+        .map(|node| rpc_target_of_node(&map, node, &seeds))
+        .collect();
+    Ok((map, nodes))
 }
 
 /// The state that is being rebuilt, in a temporary directory.

@@ -46,6 +46,7 @@ pub(crate) struct StatusSource {
     pub(crate) peers: Arc<Peers>,
     pub(crate) failures: Arc<ProbeFailures>,
     pub(crate) gateways: Arc<GatewayReports>,
+    pub(crate) shipped: Arc<crate::backup::ShippedBackups>,
     pub(crate) links: Arc<LinkMonitor>,
     pub(crate) mover: Arc<MoverReports>,
 }

@@ -212,6 +212,8 @@ pub enum Operation {
         target: crate::damage::LossTarget,
         /// Whether pieces on disks that are down count as lost.
         force: bool,
+        /// Whether to go on although a mirror of the bucket may have a good copy.
+        despite_mirror: bool,
     },
     /// Lets repairs go on for this many milliseconds despite the present mass failure. `None` withdraws that
     /// decision. Internal and unstable.

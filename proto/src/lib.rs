@@ -11,6 +11,9 @@ pub mod access_key;
 pub mod address;
 pub mod attestation;
 pub mod attributes;
+#[doc(hidden)]
+#[allow(missing_docs)]
+pub mod backup;
 pub mod batch_signature;
 pub mod capacity;
 pub mod challenge;

@@ -44,7 +44,7 @@ pub const LEVELS: &[(u32, &str)] = &[
     (
         9,
         "weights that follow the sizes of disks, upload leases, the history of the load, grades that follow failed \
-         reads, accepting a loss, `wmall repair resume`, and replacing the CA",
+         reads, accepting a loss, `wmall repair resume`, replacing the CA, and backups on the data nodes",
     ),
 ];
 
@@ -131,6 +131,9 @@ pub const DAMAGE_LEVEL: u32 = 9;
 /// unstable.
 #[doc(hidden)]
 pub const TRUST_LEVEL: u32 = 9;
+/// The first level at which the data nodes keep backups of the metadata. Internal and unstable.
+#[doc(hidden)]
+pub const BACKUP_LEVEL: u32 = 9;
 
 /// Oldest feature level that this release supports.
 const OLDEST_LEVEL: u32 = 1;

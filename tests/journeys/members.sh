@@ -113,7 +113,7 @@ step 'Change the validator set' 7
 eventually reports "$net.3.5:7600" chain seats
 
 fill 'snapshots --archive --council KEY' "snapshots --archive $council"
-typed 'recover: Start a successor chain'
+typed 'recover-chain: Start a successor chain'
 
 client
 step '7. Configure the clients'

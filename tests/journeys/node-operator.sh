@@ -36,7 +36,7 @@ typed 'install: Create a pool' 3
 wmall put "$top/commands" --ack all
 file=$(last_line)
 
-typed 'recover: Back up the metadata'
+typed 'recover-metadata: Back up the metadata'
 typed 'validator: Create a chain'
 typed 'runbook: CERTIFICATE_ENDS'
 
@@ -82,6 +82,21 @@ typed 'runbook: DISKS_FAILED'
 wmall --config data-node.toml data-node run
 eventually wmall verify "$file" --deep
 
+# All metadata nodes are lost. The restored one is not started, because the next steps need three.
+for n in 1 2 3; do
+  at metadata-$n
+  stop
+done
+cd "$top" || exit
+cp -a mycluster/nodes/metadata-1 kept
+typed 'recover: Restore the metadata'
+rm -r mycluster/nodes/metadata-1
+mv kept mycluster/nodes/metadata-1
+for n in 1 2 3; do
+  at metadata-$n
+  wmall --config metadata-node.toml metadata-node run
+done
+
 # All metadata nodes are lost, and so is every backup. By then the moves have ended, and every data node has heard of it.
 eventually reports '"moving":0,"waiting":0' status
 sleep 3
@@ -91,14 +106,14 @@ for n in 1 2 3; do
   rm -r data
 done
 cd "$top" || exit
-typed 'recover: Rebuild the metadata without a backup'
+typed 'recover-metadata: Rebuild the metadata without a backup'
 fill FILE "$top/lost.snap"
 at metadata-1
-typed 'recover: Restore the metadata from a backup' 1
+typed 'recover-metadata: Restore the metadata from a backup' 1
 fill HEX "$(grep -oE -- '--life [0-9a-f]+' "$top/said" | cut -d ' ' -f 2)"
 for n in 2 3; do
   at metadata-$n
-  typed 'recover: Restore the metadata from a backup' 2
+  typed 'recover-metadata: Restore the metadata from a backup' 2
 done
 for n in 1 2 3; do
   at metadata-$n
@@ -111,7 +126,7 @@ for n in 3 2 1; do
   at metadata-$n
   stop
 done
-typed 'recover: Recover from a surviving metadata node'
+typed 'recover-metadata: Recover from a surviving metadata node'
 sed -i '/id = [23],/d' metadata-node.toml
 wmall --config metadata-node.toml metadata-node run
 is_whole

@@ -262,7 +262,12 @@ def heal_by_sync(faulty, name):
 
 
 def accept_loss(faulty, name):
-    faulty.cluster.run(f"lost accept {name}")
+    bucket = name.partition("/")[0]
+    faulty.cluster.attempt(f"mirror {bucket} s3://offsite/{faulty.world.unique(faulty.cluster.directory.name)} --max-lag 1day")
+    refused = faulty.cluster.attempt(f"lost accept {name}")
+    expect(refused.error["code"] == "unsafe", "a mirror's copy is not given up unasked", refused)
+
+    faulty.cluster.run(f"lost accept {name} --despite-mirror")
     expect(faulty.cluster.s3.send("HEAD", name).status == 404, "an accepted loss is gone", name)
     del faulty.objects[name]
 
@@ -360,6 +365,9 @@ def lose_objects_beside_quarantine(world, rng):
 
         def check_listed():
             expect("DISKS_QUARANTINED" in cluster.findings(), "a rotten disk is quarantined")
+            # A challenge takes the chunk after a random id, so it rarely picks a chunk that closely follows another.
+            for number in range(2):
+                cluster.attempt(f"verify docs/{number}")
             unreadable = {one["name"] for one in cluster.json("lost ls") if one["grade"] != "danger"}
             expect(unreadable == {"0", "1"}, "a loss is reported", unreadable)
 

@@ -1,4 +1,5 @@
-"""Steps in a cluster's long life: it starts as one process, grows, replaces its machines and its CA, and shrinks."""
+"""Steps in a cluster's long life: it starts as one process, grows, replaces its machines and its CA, loses its
+metadata nodes, and shrinks."""
 
 import os
 import re
@@ -6,8 +7,10 @@ import shutil
 import signal
 import subprocess
 import threading
+import time
 from contextlib import ExitStack
 
+from checks import settle
 from cluster import Cluster
 from damage import wait_until_stable
 from failure import Violation, eventually, expect, require
@@ -16,6 +19,8 @@ from s3 import S3
 
 PORT = 17400
 S3_PORT = 19000
+# Whatever was acknowledged this long before the loss of the metadata nodes comes back.
+RECOVERY_POINT_SECONDS = 10
 
 
 def ca_holders(cluster):
@@ -53,6 +58,35 @@ def replace_ca(world, rng):
 
     rotate_and_finish(cluster, bring_node_back)
     expect(not thief.attempt("status").is_ok, "the old CA is distrusted")
+
+
+def allow_deletion(cluster):
+    eventually(lambda: cluster.run("meta allow-deletion"))
+
+
+@incident("meta restore", weight=0.3)
+def restore_from_data_nodes(world, rng):
+    """The only metadata node is lost, perhaps during a drain. The reference model does not change."""
+    require(not world.settings.has_three_members)
+    settle(world)
+    cluster = world.cluster
+    drained = None if world.settings.is_full else rng.choice([None, *cluster.named("data")])
+    if drained:
+        cluster.run(f"node drain {drained} --yes")
+
+    for bucket in world.buckets:
+        world.complete_mirror(bucket)
+    time.sleep(RECOVERY_POINT_SECONDS)
+    cluster.control("kill", ["metadata-1"])
+    shutil.rmtree(cluster.directory / "nodes/metadata-1/data")
+
+    restored = cluster.json(f"meta restore --dir {cluster.directory}")
+    cluster.control("start", ["metadata-1"])
+    if not restored["is_latest"]:
+        eventually(lambda: cluster.run("meta allow-access"))
+    allow_deletion(cluster)
+    if drained:
+        cluster.run(f"node undrain {drained}")
 
 
 class Site:
@@ -128,11 +162,11 @@ class Site:
 class Traffic(threading.Thread):
     """Keeps writing objects, and reading those that were acknowledged."""
 
-    def __init__(self, site, rng):
+    def __init__(self, site, rng, acknowledged):
         super().__init__(daemon=True)
         self.cluster = Cluster(site.cluster.program, site.cluster.directory, site.world.environment, lambda _: None)
         self.rng = rng
-        self.acknowledged = {}
+        self.acknowledged = acknowledged
         self.failures = []
         self.ends = threading.Event()
 
@@ -155,6 +189,12 @@ class Traffic(threading.Thread):
     def stop(self):
         self.ends.set()
         self.join()
+
+    def check(self):
+        self.stop()
+        expect(not self.failures, "requests succeed throughout", self.failures[:3])
+        for name in self.acknowledged:
+            self.read(name)
 
 
 def grow(site):
@@ -202,6 +242,82 @@ def replace_ca_beside_older_client(site):
     older.run("ls life")
 
 
+def replace_access_key(site):
+    site.cluster.run("key create --user s3")
+    site.cluster.run(f"key rm {site.s3.key}")
+
+
+def lose_all_members(site):
+    """The restored node has a new address. The former members then return, and one backup has rotted."""
+    cluster = site.cluster
+    cluster.run("node revoke alice")
+    time.sleep(RECOVERY_POINT_SECONDS)
+    former = ["metadata-2", "metadata-3", "metadata-4"]
+    for name in former:
+        site.kill(name)
+    for backup in (site.root / "data-4/disk-1/backups").iterdir():
+        content = bytearray(backup.read_bytes())
+        content[len(content) // 2] ^= 1
+        backup.write_bytes(content)
+
+    options = f"--data data-2={site.addresses['data-2']} --metadata metadata-5={site.new_host()}:{PORT}"
+    expect(cluster.json(f"meta restore --dir store {options}")["is_latest"], "a restore loses nothing")
+    site.start("metadata-5", "--config store/nodes/metadata-5/metadata-node.toml metadata-node run")
+    allow_deletion(cluster)
+    expect(re.search(rb"revoke[^,]*alice", cluster.run("audit").stdout), "a restore loses nothing", "the revocation")
+    expect(site.s3.key not in str(cluster.run("key ls").stdout), "a restore revives no key")
+
+    for name in former:
+        site.start(name, f"--config {name}/metadata-node.toml metadata-node run")
+    for name in former:
+        process = site.processes[name]
+        eventually(lambda process=process: expect(process.poll() == 5, "no second cluster forms", process.poll()))
+
+
+@incident("meta restore, meta snapshot decrypt", weight=0.02)
+def restore_to_an_earlier_time(world, rng):
+    with ExitStack() as cleanup:
+        site = Site(world, cleanup)
+        cluster = site.cluster
+        site.serve_for_the_first_time()
+        site.kill("serve", signal.SIGTERM)
+        # The backups then begin with snapshots.
+        config = cluster.directory / "nodes/metadata-1/metadata-node.toml"
+        settings = 'snapshot_entries = 20\nencrypt_backups = true\nbackup = { dir = "sealed", every = "5s" }'
+        config.write_text(f"{settings}\n{config.read_text()}")
+        site.serve()
+
+        names = [f"life/{number}" for number in range(60)]
+        for name in names:
+            site.s3.ok("PUT", name, name)
+            time.sleep(0.1)
+        time.sleep(1)
+        before = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+        time.sleep(1)
+        site.s3.ok("DELETE", names[0])
+        cid = cluster.run(f"put {world.directory / world.file(b'later')} life/later", "table").stdout.split()[-1].decode()
+        time.sleep(RECOVERY_POINT_SECONDS)
+
+        sealed = max((config.parent / "sealed").glob("*.snap"))
+        expect(site.s3.key.encode() not in sealed.read_bytes() and b"life" not in sealed.read_bytes(), "backups are encrypted")
+        cluster.run(f"meta snapshot decrypt {sealed} plain.snap --dir store")
+        expect(b"life" in (site.root / "plain.snap").read_bytes() and not cluster.findings(), "backups can be decrypted")
+
+        expect(cluster.attempt("meta restore --dir store").error["code"] == "unsafe", "a running cluster is not restored")
+        site.kill("serve")
+        site.start("data-1", "--config store/nodes/data-1/data-node.toml data-node run")
+        eventually(lambda: cluster.run(f"meta restore --dir store --to {before}"))
+        site.kill("data-1")
+
+        site.start("serve", "serve store")
+        expect("ACCESS_HELD" in eventually(cluster.findings), "an earlier state is reviewed")
+        cluster.run("meta allow-access")
+        allow_deletion(cluster)
+        listed = {f"life/{one['name']}" for one in cluster.json("ls life")}
+        expect(listed == set(names), "a restore returns to its time", listed ^ set(names))
+        expect(cluster.run(f"get {cid} -O -", "table").stdout == b"later", "later files stay readable")
+
+
 @incident("serve, meta member rm", weight=0.02)
 def live_a_whole_life(world, rng):
     with ExitStack() as cleanup:
@@ -213,23 +329,27 @@ def live_a_whole_life(world, rng):
         expect(site.s3.ok("GET", "life/first").body == b"first", "what was acknowledged can be read")
         site.wait_until_healthy()
 
-        traffic = Traffic(site, rng)
-        traffic.start()
-        cleanup.callback(traffic.stop)
+        def start_traffic(acknowledged):
+            traffic = Traffic(site, rng, acknowledged)
+            traffic.start()
+            cleanup.callback(traffic.stop)
+            return traffic
+
+        traffic = start_traffic({})
         grow(site)
         replace_machines(site)
         replace_ca_beside_older_client(site)
+        replace_access_key(site)
         site.wait_until_healthy()
+        traffic.check()
 
-        for name in ("metadata-2", "metadata-3"):
-            site.cluster.run(f"meta member rm {name}")
-            site.kill(name)
+        lose_all_members(site)
+        traffic = start_traffic(traffic.acknowledged)
+        site.join_member("metadata-2", "--replace", is_new_machine=False)
+        site.cluster.run("meta member rm metadata-5")
+        site.kill("metadata-5")
         site.wait_until_healthy()
-
-        traffic.stop()
-        expect(not traffic.failures, "requests succeed throughout", traffic.failures[:3])
-        for name in traffic.acknowledged:
-            traffic.read(name)
+        traffic.check()
 
 
 @incident("serve, cluster ca rotate", weight=0.02)

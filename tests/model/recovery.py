@@ -1,4 +1,4 @@
-"""Steps that back the metadata up, lose it, and recover as docs/guides/recover.md describes."""
+"""Steps that back the metadata up, lose it, and recover as docs/guides/recover-metadata.md describes."""
 
 import copy
 import shutil

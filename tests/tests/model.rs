@@ -76,6 +76,14 @@ fn store_of_one_process_grows_and_replaces_everything() {
 }
 
 #[test]
+#[ignore = "test-all: needs Python and MinIO"]
+fn metadata_is_restored_from_the_data_nodes() {
+    run_model(
+        "--seed 0 --shrink 0 --replay restore_from_data_nodes::1 restore_from_data_nodes::2 restore_to_an_earlier_time::1",
+    );
+}
+
+#[test]
 #[ignore = "test-all: needs Python, MinIO and faketime"]
 fn store_outlives_its_ca() {
     run_model("--seed 4 --shrink 0 --replay replace_ca::1 replace_ca::2 outlive_the_ca::1");

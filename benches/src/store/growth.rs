@@ -16,7 +16,7 @@ use crate::report::{Report, median};
 use crate::setup::Setup;
 use crate::size::{env_or, runs, sized};
 
-const BUCKET: &str = "blocks";
+pub(super) const BUCKET: &str = "blocks";
 const CLIENTS: usize = 2;
 
 /// The results at one number of objects.
@@ -52,7 +52,7 @@ async fn put_objects(store: &Client, numbers: impl Iterator<Item = u64>) -> Resu
 }
 
 /// Puts the objects with these numbers, and returns the objects per second.
-async fn measure_put_rate(devnet: &Devnet, numbers: Range<u64>) -> Result<f64> {
+pub(super) async fn measure_put_rate(devnet: &Devnet, numbers: Range<u64>) -> Result<f64> {
     let started = Instant::now();
     future::try_join_all((0..CLIENTS).map(async |lane| {
         put_objects(

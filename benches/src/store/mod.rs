@@ -2,6 +2,7 @@
 //! build of the store alone.
 
 mod backfill;
+mod backup;
 mod disk;
 mod gateway;
 mod growth;
@@ -15,6 +16,7 @@ use crate::setup::Benchmark;
 
 pub(crate) const BENCHMARKS: &[Benchmark] = &[
     ("backfill", backfill::run),
+    ("backup", backup::run),
     ("gateway", gateway::run),
     ("growth", growth::run),
     ("planner", planner::run),

@@ -36,7 +36,7 @@ pub(crate) fn run(setup: &Setup, report: &mut Report) -> Result<()> {
 }
 
 /// Creates a bucket and connects `CLIENT_COUNT` clients.
-async fn create_bucket_and_clients(
+pub(super) async fn create_bucket_and_clients(
     devnet: &Devnet,
     bucket: &str,
 ) -> Result<Vec<(Client, Arc<BucketName>)>> {

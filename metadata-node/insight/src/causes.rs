@@ -71,6 +71,7 @@ pub(crate) const POSSIBLE_CAUSES_BY_FINDING: &[(FindingCodes, FindingCodes)] = &
         &["DELETION_HELD"],
     ),
     (&["MEMBERS_BEHIND", "SITE_CRITICAL"], &["MEMBERS_SILENT"]),
+    (&[wmall_proto::backup::NO_BACKUP], HARDWARE_FINDINGS),
     (&["BACKUP_STALE"], &["BACKUP_FAILED"]),
     (&["BACKUP_FAILED"], &["BACKUP_VOLUME_LOW"]),
     (&["METADATA_VOLUME_LOW"], &["METADATA_FULL"]),

@@ -4,6 +4,7 @@
 //! The crate is pure, internal and unstable. The JSON of its reports is public, and may only gain fields.
 
 pub mod accounts;
+pub mod backup_checks;
 mod causes;
 pub mod diagnosis;
 pub mod exposure;

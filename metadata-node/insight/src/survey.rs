@@ -30,6 +30,7 @@ impl LeaderHealthReports {
             &self.work.space.findings(),
             &self.work.stalls.findings(),
             &self.work.trust.findings(),
+            &self.work.backup.findings(),
             &self.network.findings(&STORE_NETWORK),
             chain_findings,
         ];

@@ -9,6 +9,7 @@ use wmall_proto::grade::Grade;
 use wmall_proto::job::JobView;
 use wmall_proto::{BucketName, ObjectName};
 
+use crate::backup_checks::BackupFacts;
 use crate::space_checks::SpaceFacts;
 use crate::stall_checks::StallFacts;
 use crate::trust_checks::TrustFacts;
@@ -188,4 +189,6 @@ pub struct Work {
     pub stalls: StallFacts,
     #[serde(default)]
     pub trust: TrustFacts,
+    #[serde(default)]
+    pub backup: BackupFacts,
 }

@@ -60,13 +60,39 @@ pub async fn restore(
     }
 
     crate::init::check_no_conflicting_cluster(config).await?;
+    let (snapshots, state) = open_empty(config, cluster)?;
+    snapshots.restore(file, &state)?;
+
+    begin_cluster(config, cluster, life, &snapshots, &state, false).await?;
+    Ok((summary, life))
+}
+
+/// Creates the snapshot directory and the state database in an empty data directory.
+pub(super) fn open_empty(
+    config: &Config,
+    cluster: ClusterId,
+) -> Result<(SnapshotFolder, State), RestoreError> {
     crate::init::prepare_data_dir(config)?;
 
     let data_dir = &config.raw.data_dir;
     let snapshots =
         SnapshotFolder::open(&data_dir.join("snapshots"), cluster.0).map_err(SnapshotError::Io)?;
     let state = State::open(crate::view::create_empty(&data_dir.join("view"))?)?;
-    let meta = snapshots.restore(file, &state)?;
+    Ok((snapshots, state))
+}
+
+/// Makes a restored state the start of a new incarnation with the configured members. `is_latest` says that no change
+/// of access has been lost, so gateways need not wait for a review.
+pub(super) async fn begin_cluster(
+    config: &Config,
+    cluster: ClusterId,
+    life: Incarnation,
+    snapshots: &SnapshotFolder,
+    state: &State,
+    is_latest: bool,
+) -> Result<(), RestoreError> {
+    let data_dir = &config.raw.data_dir;
+    let was_access_held = state.is_access_held()?;
 
     let member = |m: &crate::config::MemberEntry| {
         let incarnation = MemberIdentity::for_restored_cluster(m.id, life).incarnation;
@@ -86,7 +112,10 @@ pub async fn restore(
         configs: vec![ids],
         nodes: members,
     })?;
-    snapshots.save(&state)?;
+    if is_latest && !was_access_held {
+        state.release_access()?;
+    }
+    let (meta, _) = snapshots.save(state)?;
 
     // New elections must use terms above that of the snapshot's last entry.
     let mut log = LogStore::open(
@@ -111,5 +140,5 @@ pub async fn restore(
         config,
         MemberIdentity::for_restored_cluster(config.id, life),
     )?;
-    Ok((summary, life))
+    Ok(())
 }

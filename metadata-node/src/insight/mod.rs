@@ -200,6 +200,10 @@ impl InsightSource {
         let is_empty = |id: &_| counters.pools.get(id).is_none_or(|pool| pool.chunks == 0);
         let topology = self.status.state.topology();
 
+        let leading_for = self.status.liveness.time_as_leader(Instant::now());
+        let expects_backup = counters.feature_level >= wmall_proto::release::BACKUP_LEVEL
+            && !topology.nodes.is_empty();
+
         let mut work = Work {
             empty_pools: topology.pools.keys().copied().filter(is_empty).collect(),
             down_disks: Vec::from_iter(
@@ -213,6 +217,10 @@ impl InsightSource {
             space: self.space_facts(may_see_buckets(role)),
             stalls: self.stall_facts(&topology),
             trust: self.trust_facts(),
+            backup: self
+                .status
+                .shipped
+                .facts(leading_for.filter(|_| expects_backup)),
             missing_bytes: self.missing_bytes(margins),
             repair_delay_ms: Some(self.repair_delay_ms),
             ..Work::default()

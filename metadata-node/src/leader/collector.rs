@@ -47,6 +47,11 @@ fn first_replica_set_version(now_ms: u64) -> u64 {
     now_ms << 16
 }
 
+/// The inverse of `first_replica_set_version`.
+pub(crate) fn start_ms_of_incarnation(first_version: u64) -> u64 {
+    first_version >> 16
+}
+
 /// Grace periods of the garbage collector.
 #[derive(Debug, Clone, Copy)]
 pub struct GracePeriods {

@@ -3,6 +3,7 @@
 
 mod answers;
 mod appends;
+mod backup_frame;
 mod committed;
 mod leadership;
 mod learner;
@@ -18,6 +19,7 @@ mod snapshot_trigger;
 mod transfers;
 mod wire;
 
+pub(crate) use backup_frame::{BackupFrame, LogEntry, time_of_entry};
 pub(crate) use leadership::{is_leader, is_leader_with_quorum, leader, matched_index};
 pub(crate) use learner::wait_for_learner;
 pub use log_store::{LogStore, LogStoreError};

@@ -26,6 +26,7 @@ use super::transfers::{SnapshotTransfers, with_progress_reports};
 use crate::types::Member;
 
 const MAGIC: &[u8; 8] = b"WMALLSNP";
+const ENCRYPTED_MAGIC: &[u8; 8] = b"WMALLBAK";
 const SNAPSHOT_FORMAT_VERSION: u32 = 5;
 const VERSION_OF_FORMAT_1: u32 = 3;
 /// Key length that marks the end of the key-value pairs. No real key is this long.
@@ -421,6 +422,23 @@ impl SnapshotFolder {
         Ok(meta)
     }
 
+    /// Like `verify_snapshot_file`, for a file that may be encrypted. Only the hash of such a file can be checked.
+    pub(crate) fn verify_backup_file(&self, path: &Path) -> Result<(), SnapshotError> {
+        let file = File::open(path)?;
+        let mut magic = [0; ENCRYPTED_MAGIC.len()];
+        if file.read_exact_at(&mut magic, 0).is_err() || magic != *ENCRYPTED_MAGIC {
+            return self.verify_snapshot_file(path).map(drop);
+        }
+
+        let damaged = || SnapshotError::Damaged {
+            path: path.display().to_string(),
+            why: "its hash is wrong",
+        };
+        self.has_valid_hash(&file)?
+            .then_some(())
+            .ok_or_else(damaged)
+    }
+
     /// Verifies and summarises a snapshot file of any cluster.
     pub fn summary(path: &Path) -> Result<SnapshotSummary, SnapshotError> {
         let mut auditor = Auditor::default();
@@ -462,6 +480,10 @@ fn read_and_verify(
     let head = read_header(&mut reader).map_err(|_| damaged("the file is truncated"))?;
     if head[..8] == *MAGIC && head[8..12] == VERSION_OF_FORMAT_1.to_le_bytes() {
         return Err(SnapshotError::Format1 { path: shown() });
+    }
+    if head[..8] == *ENCRYPTED_MAGIC {
+        let why = "it is encrypted; decrypt it with `wmall meta snapshot decrypt`";
+        return Err(io::Error::new(io::ErrorKind::InvalidData, why).into());
     }
     if head[..8] != *MAGIC || head[8..12] != SNAPSHOT_FORMAT_VERSION.to_le_bytes() {
         return Err(damaged("not a snapshot file, or an unsupported version"));

@@ -108,6 +108,7 @@ fn permission_for_request(request: &MetadataRequest) -> RequiredPermission<'_> {
         | MetadataRequest::Network
         | MetadataRequest::Probe(_)
         | MetadataRequest::Activity
+        | MetadataRequest::Backup(_)
         | MetadataRequest::GrantKey { .. }
         | MetadataRequest::GetTopology { .. }
         | MetadataRequest::Status

@@ -53,6 +53,28 @@ impl Service {
         Ok(Response::Done)
     }
 
+    /// Fails if a monitored mirror copies the object's bucket. That mirror may have the last good copy, and would
+    /// follow the deletion.
+    pub(super) fn check_no_mirror_has(&self, target: &LossTarget) -> Result<(), RpcError> {
+        let LossTarget::Object(bucket, _) = target else {
+            return Ok(());
+        };
+        let upkeep = self
+            .status
+            .moves_and_mirrors()
+            .map_err(|e| state_database_error(&e))?;
+        let Some(mirror) = upkeep.mirrors.iter().find(|one| one.bucket == *bucket) else {
+            return Ok(());
+        };
+
+        let reason = format!(
+            "the mirror {} may have a good copy of {target}, and may delete it next",
+            mirror.name
+        );
+        Err(RpcError::new(ErrorCode::Unsafe, reason)
+            .hint("copy it back with `wmall mirror --repair`; if that fails, add --despite-mirror"))
+    }
+
     /// Builds the command that deletes the lost files of `target`. Reads first, so that nothing readable is deleted.
     pub(super) async fn plan_accepting_loss(
         &self,

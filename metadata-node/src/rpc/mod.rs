@@ -253,6 +253,7 @@ impl Service {
                 .map(|()| Response::Network(self.status.links.latest_measurement())),
             MetadataRequest::Probe(nodes) => Ok(Response::Probed(self.endpoint.probe(nodes).await)),
             MetadataRequest::Activity
+            | MetadataRequest::Backup(_)
             | MetadataRequest::ChangeDisk(_)
             | MetadataRequest::TcpStalled(_) => Err(RpcError::new(
                 ErrorCode::BadRequest,
@@ -280,11 +281,7 @@ impl Service {
                 .await
                 .map(Response::Reissued),
             MetadataRequest::Trust(request) => self.change_trust(peer.actor(), request).await,
-            MetadataRequest::Issuer => {
-                // Never the new issuer: during an overlap, the thief of the old one can pose as a metadata node.
-                let (certificate, key) = self.enrollment.authority()?.oldest().to_pem();
-                Ok(Response::Issuer { certificate, key })
-            }
+            MetadataRequest::Issuer => self.issuer_for_new_member(),
             MetadataRequest::JoinAddress => Ok(Response::JoinAddress(self.join_address.clone())),
             MetadataRequest::ListSnapshots => self.backups.list().map(Response::Snapshots),
             MetadataRequest::Snapshot { .. } => Err(RpcError::internal(

@@ -321,6 +321,12 @@ impl Service {
             return Err(RpcError::not_found(what));
         }
 
+        // A node that followed this member's commit feed would delete the pieces of the restored metadata's files.
+        if heartbeat.topology > crate::superseded::last_own_version(&self.state) {
+            let reason = "the metadata was restored without this metadata node";
+            return Err(RpcError::new(ErrorCode::ShuttingDown, reason));
+        }
+
         self.clock
             .record_report(heartbeat.node.as_str(), heartbeat.now_ms);
         self.check_registered_process(by, &heartbeat.node, heartbeat.process)

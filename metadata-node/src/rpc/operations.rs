@@ -11,10 +11,13 @@ use std::time::Instant;
 
 use wmall_client_light::finding_codes;
 use wmall_placement::{Drafted, DrainPreview, preview_drain, preview_layout};
+use wmall_proto::damage::FileUse;
+use wmall_proto::grade::Grade;
 use wmall_proto::grade::GradeCounts;
 use wmall_proto::health::MEMBER_SILENT_MS;
 use wmall_proto::job::{JobKind, JobView, Operation};
 use wmall_proto::layout::{LayoutChange, LayoutDisk, LayoutDraft, LayoutView};
+use wmall_proto::lifecycle::Cursor;
 use wmall_proto::node_or_disk::NodeOrDisk;
 use wmall_proto::status::DrainView;
 use wmall_proto::{DiskId, ErrorCode, NodeName, Release, RpcError, Topology, ZoneName};
@@ -98,7 +101,14 @@ impl Service {
                 what: place.to_string(),
                 disk: resolve_single_disk(&topology, &place)?,
             },
-            Operation::AcceptLoss { target, force } => {
+            Operation::AcceptLoss {
+                target,
+                force,
+                despite_mirror,
+            } => {
+                if !despite_mirror {
+                    self.check_no_mirror_has(&target)?;
+                }
                 self.plan_accepting_loss(target, force).await?
             }
             Operation::ResumeRepairs(for_ms) => self.plan_resuming_repairs(for_ms)?,
@@ -465,7 +475,7 @@ impl Service {
     }
 
     /// Builds the command that re-enables deletion after a restore. Unless `force` is set, fails while any
-    /// chunk is unreadable.
+    /// chunk is unavailable, or an object is lost.
     ///
     /// The restored replica sets may be older than the disks' contents. The pieces of an unreadable chunk may
     /// then be on disks outside its replica set, which would delete them.
@@ -477,7 +487,8 @@ impl Service {
         let grades = self.state.grades(&silent).map_err(RpcError::internal)?;
         let unread = grades.unavailable + grades.lost;
 
-        if unread > 0 && !force {
+        if unread > 0 && !force && (grades.unavailable > 0 || self.has_lost_objects(silent).await?)
+        {
             let reason = format!(
                 "{unread} chunks are unreadable; their pieces may be on disks that would delete them once \
                  deletion is allowed"
@@ -491,6 +502,28 @@ impl Service {
         Ok(Command::AllowDeletion {
             epoch: random_feed_epoch(),
         })
+    }
+
+    /// Ignores the lost chunks of deleted files and of unfinished uploads.
+    async fn has_lost_objects(
+        &self,
+        silent: wmall_state::UnavailableDisks,
+    ) -> Result<bool, RpcError> {
+        let state = self.state.clone();
+        let scanning = wmall_tasks::blocking(move || {
+            let mut next = Some(Cursor::default());
+            while let Some(cursor) = next {
+                let objects;
+                (objects, next) = state
+                    .endangered_objects(&silent, Grade::Lost, &cursor)
+                    .map_err(RpcError::internal)?;
+                if objects.iter().any(|object| object.kind != FileUse::Part) {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        });
+        scanning.await.map_err(RpcError::internal)?
     }
 }
 

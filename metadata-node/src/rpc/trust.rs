@@ -12,6 +12,12 @@ use wmall_transport::Authority;
 use super::Service;
 
 impl Service {
+    /// Never returns the new issuer: during an overlap, the thief of the old one can pose as a metadata node.
+    pub(super) fn issuer_for_new_member(&self) -> Result<Response, RpcError> {
+        let (certificate, key) = self.enrollment.authority()?.oldest().to_pem();
+        Ok(Response::Issuer { certificate, key })
+    }
+
     /// Responds before this member has switched. Its report shows the new stage once that is durable.
     pub(super) async fn change_trust(
         &self,

@@ -168,6 +168,12 @@ pub enum Response {
     /// Response to `MetadataRequest::Trust`. Internal and unstable.
     #[doc(hidden)]
     Trust(crate::trust::TrustReport),
+    /// The metadata backups on a data node. Internal and unstable.
+    #[doc(hidden)]
+    Backups(Vec<crate::backup::BackupFile>),
+    /// A part of such a backup, which is empty at its end. Internal and unstable.
+    #[doc(hidden)]
+    BackupPart(Vec<u8>),
 }
 
 impl TryFrom<Response> for Written {

@@ -14,6 +14,7 @@ use super::{
 };
 use crate::access_key::KeyId;
 use crate::attributes::{Attributes, Purpose};
+use crate::backup::BackupRequest;
 use crate::error::RpcError;
 use crate::feed::PoolChunk;
 use crate::grant::Pass;
@@ -272,6 +273,9 @@ pub enum MetadataRequest {
     /// Inspects or changes the CAs of the called metadata node. Internal and unstable.
     #[doc(hidden)]
     Trust(crate::trust::TrustRequest),
+    /// Writes or reads the metadata's backups on a data node. Internal and unstable.
+    #[doc(hidden)]
+    Backup(BackupRequest),
 }
 
 /// Requests to data nodes. Data nodes also serve [`MetadataRequest::GetTopology`],
@@ -356,7 +360,9 @@ impl MetadataRequest {
             Self::ReportLoss { .. } => CallKind::ReportLoss,
             Self::CheckRange(_) => CallKind::CheckRange,
             Self::OpenDashboard => CallKind::OpenDashboard,
-            Self::Report => CallKind::Report,
+            Self::Report | Self::Backup(BackupRequest::List | BackupRequest::Read(..)) => {
+                CallKind::Report
+            }
             Self::ChangeSetting { .. } | Self::Trust(_) => CallKind::ChangeSetting,
             Self::WriteBatch(_) => CallKind::WriteBatch,
             Self::Resolve(_) => CallKind::Resolve,
@@ -367,7 +373,11 @@ impl MetadataRequest {
             Self::Gateways => CallKind::Gateways,
             Self::GrantKey { .. } => CallKind::GrantKey,
             Self::Network => CallKind::Network,
-            Self::Probe(_) | Self::Activity => CallKind::Probe,
+            Self::Probe(_)
+            | Self::Activity
+            | Self::Backup(BackupRequest::Append(..) | BackupRequest::Announce(_)) => {
+                CallKind::Probe
+            }
             Self::StoreVersion { .. } => CallKind::StoreVersion,
             Self::ReportTraffic(_) => CallKind::ReportTraffic,
         }

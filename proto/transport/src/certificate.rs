@@ -39,7 +39,7 @@ pub(crate) fn fingerprint(certificate: &[u8]) -> [u8; 32] {
     wmall_proto::ChunkId::of(certificate).0
 }
 
-fn parse(certificate: &[u8]) -> Option<X509Certificate<'_>> {
+pub(crate) fn parse(certificate: &[u8]) -> Option<X509Certificate<'_>> {
     Some(X509Certificate::from_der(certificate).ok()?.1)
 }
 

@@ -12,6 +12,7 @@
 #![warn(missing_docs)]
 
 mod authority;
+mod backup_seal;
 mod body;
 mod certificate;
 mod clock;
@@ -55,6 +56,8 @@ mod trust;
 mod tuning;
 
 pub use authority::{create_authority, create_issuer};
+#[doc(hidden)]
+pub use backup_seal::{BackupOpener, BackupSealer, RecoveryKeys};
 pub use body::{Body, check_length, collect};
 pub use endpoint::{BindError, Endpoint};
 pub use error::AuthorityError;

@@ -37,6 +37,17 @@ fn lock_directories() -> MutexGuard<'static, ()> {
     DIRECTORIES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+fn rename_if_exists(directory: &Path, from: &str, to: &str) -> Result<(), AuthorityError> {
+    let to = directory.join(to);
+    match fs::rename(directory.join(from), &to) {
+        Err(source) if source.kind() != ErrorKind::NotFound => {
+            let path = to.display().to_string();
+            Err(AuthorityError::Write { path, source })
+        }
+        _ => Ok(()),
+    }
+}
+
 /// A new CA with its issuer.
 struct NextCa {
     issuer: Issuer,
@@ -121,13 +132,14 @@ impl NextCa {
         let ca = certificate_to_pem(&self.issuer.ca);
         write_private(&directory.join(CA_FILE), ca.as_bytes())?;
 
-        let key_path = directory.join(CA_KEY_FILE);
-        match fs::rename(directory.join(NEXT_CA_KEY_FILE), &key_path) {
-            Err(source) if source.kind() != ErrorKind::NotFound => {
-                let path = key_path.display().to_string();
-                return Err(AuthorityError::Write { path, source });
-            }
-            _ => {}
+        if directory.join(NEXT_CA_KEY_FILE).exists() {
+            // The old key still decrypts older backups of the metadata.
+            let retired = format!(
+                "retired-{}-{CA_KEY_FILE}",
+                generation_of_ca(&self.issuer.ca).saturating_sub(1)
+            );
+            rename_if_exists(directory, CA_KEY_FILE, &retired)?;
+            rename_if_exists(directory, NEXT_CA_KEY_FILE, CA_KEY_FILE)?;
         }
 
         let (certificate, key) = self.issuer.to_pem();

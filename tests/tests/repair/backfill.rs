@@ -280,17 +280,16 @@ fn mass_outage_halts_repair_unless_overridden() {
         slot_count(s, "data-2") == 0 && all_stable(s)
     });
 
-    let events = cluster.run(&["events"]);
-    let at = |event: &str| {
-        events
-            .find(event)
-            .unwrap_or_else(|| panic!("no {event} in {events}"))
-    };
-    assert!(
-        at("repair_halted") < at("repair_resumed")
-            && events.rfind("slots_move") > Some(at("repair_resumed")),
-        "{events}"
-    );
+    // Moves that follow others within a minute are logged together, once all have ended.
+    wait_until("the moves after the halt are logged", WAIT_TIMEOUT, || {
+        let events = cluster.run(&["events"]);
+        let order = [
+            events.find("repair_halted"),
+            events.find("repair_resumed"),
+            events.rfind("slots_move"),
+        ];
+        order[0].is_some() && order.is_sorted()
+    });
 
     // Kill two of the remaining five. This time the operator confirms that they are gone.
     for node in ["data-1", "data-3"] {

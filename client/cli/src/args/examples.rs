@@ -134,6 +134,8 @@ const EXAMPLES: &[&str] = &[
     "wmall meta member ls",
     "wmall meta member add metadata-4=meta-4.example.net:7400 --id 4",
     "wmall meta member set-address metadata-1=meta-1.example.net:7400",
+    "wmall meta snapshot decrypt backups/0001.snap backup.snap --dir net",
+    "wmall meta restore --dir net",
     "wmall meta member rm metadata-1",
     "wmall meta rebuild metadata.snapshot --data data-1=data-1.example.net:7500",
     "wmall --config metadata-node.toml meta recover --from-survivor --dry-run",

@@ -382,6 +382,7 @@ pub fn finding_codes() -> Vec<&'static str> {
         .chain(wmall_proto::health::SPACE_CODES)
         .chain(wmall_proto::damage::STALL_CODES)
         .chain(wmall_proto::trust::TRUST_CODES)
+        .chain([wmall_proto::backup::NO_BACKUP])
         .collect()
 }
 

@@ -207,10 +207,12 @@ impl ClientInner {
                 .topology()
                 .row_of(pool, &chunk)
                 .map(|(_, row)| row.version);
-            let report = self
+            let mut report = self
                 .verify_chunk_once(&view, pool, chunk, origin, length, deep)
                 .await?;
             if report.is_good() && report.is_complete() {
+                // A chunk that was written again is graded lost until its disks have reported it.
+                report.grades.danger += std::mem::take(&mut report.grades.lost);
                 return Ok(report);
             }
 

@@ -29,6 +29,14 @@ impl State {
         Ok(self.store.get(keys::ACCESS_SUSPENDED_KEY)?.is_some())
     }
 
+    /// Takes back the hold that `begin_again` has put on access. Internal and unstable.
+    #[doc(hidden)]
+    pub fn release_access(&self) -> Result<(), StoreError> {
+        let _guard = self.lock_changes();
+        let removal = (keys::ACCESS_SUSPENDED_KEY.to_vec(), None);
+        self.store.apply_owned(wmall_kv::Changes::from([removal]))
+    }
+
     /// Returns whether a restore must suspend access until an operator's review: feature level
     /// `level` supports that, and the metadata has access keys, public buckets or sharing settings.
     pub(crate) fn needs_access_review_after_restore(&self, level: u32) -> Result<bool, StoreError> {

@@ -1,4 +1,4 @@
-//! Takes one cluster that uses every feature through the procedures of docs/guides/recover.md.
+//! Takes one cluster that uses every feature through the procedures of docs/guides/recover-metadata.md.
 
 use wmall_tests::s3::S3Client;
 

@@ -337,7 +337,9 @@ impl Area for Store {
             Self::Devnet(_)
             | Self::Cluster(_)
             | Self::Meta(Lazy(
-                MetaCommand::Recover(_) | MetaCommand::Snapshot(SnapshotCommand::Restore { .. }),
+                MetaCommand::Recover(_)
+                | MetaCommand::Restore(_)
+                | MetaCommand::Snapshot(SnapshotCommand::Restore { .. }),
             )) => modifies_directories,
             _ => ProcessNeeds::default(),
         }

@@ -72,6 +72,7 @@ pub(super) fn add_operator_outputs(all: &mut OutputSchemas) {
         "layout revert",
     ]);
     all.add::<Vec<cmd::cluster::lost::ListedLoss>>(&["lost ls"]);
+    all.add::<wmall_metadata_node::RestoredMetadata>(&["meta restore"]);
     all.add::<cmd::cluster::ca::CaStatus>(&[
         "cluster ca status",
         "cluster ca rotate",
@@ -103,7 +104,11 @@ pub(super) fn add_operator_outputs(all: &mut OutputSchemas) {
     all.add::<Vec<upgrade::PreflightCheck>>(&["upgrade preflight"]);
     all.add::<Vec<MemberStatus>>(&["meta member ls"]);
     all.add::<Vec<SnapshotInfo>>(&["meta snapshot ls"]);
-    all.add::<SnapshotSummary>(&["meta snapshot save", "meta snapshot verify"]);
+    all.add::<SnapshotSummary>(&[
+        "meta snapshot save",
+        "meta snapshot verify",
+        "meta snapshot decrypt",
+    ]);
     all.add::<cmd::cluster::restored::Restored>(&["meta snapshot restore"]);
     all.add::<Vec<cmd::cluster::restored::Reviewed>>(&["meta allow-access", "meta review"]);
     all.add::<Rebuilt>(&["meta rebuild"]);

@@ -87,6 +87,9 @@ pub(crate) async fn run(
 
     let outcome = print_health_report(context, &survey, &findings);
     print_exposures(context, &exposures);
+    if let Some(backup) = survey.work.backup.describe() {
+        context.print_notice(format!("note: {backup}"));
+    }
     outcome
 }
 

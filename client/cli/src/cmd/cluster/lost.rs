@@ -40,6 +40,9 @@ pub(crate) enum LostCommand {
         /// Also count the pieces on disks that are down as lost. Locks then stay in force.
         #[arg(long)]
         force: bool,
+        /// Also if the bucket has a monitored mirror, whose copy `wmall mirror --delete` then removes.
+        #[arg(long)]
+        despite_mirror: bool,
         #[command(flatten)]
         consent: ConfirmationArgs,
     },
@@ -87,8 +90,9 @@ pub(crate) async fn run(context: &Context, command: LostCommand) -> Result<(), F
         LostCommand::Accept {
             target,
             force,
+            despite_mirror,
             consent,
-        } => accept(context, &store, target, force, consent).await?,
+        } => accept(context, &store, target, force, despite_mirror, consent).await?,
     }
     store.close().await;
     Ok(())
@@ -168,6 +172,7 @@ async fn accept(
     store: &Client,
     source: Source,
     force: bool,
+    despite_mirror: bool,
     consent: ConfirmationArgs,
 ) -> Result<(), Failure> {
     let target = match source {
@@ -175,7 +180,11 @@ async fn accept(
         Source::Object(bucket, name) => LossTarget::Object(bucket, name),
     };
     let name = sanitize_for_terminal(&target.to_string());
-    let operation = Operation::AcceptLoss { target, force };
+    let operation = Operation::AcceptLoss {
+        target,
+        force,
+        despite_mirror,
+    };
 
     let warning = format!(
         "This deletes what is lost of {name}. `wmall mirror --repair` will no longer bring it back."

@@ -24,6 +24,11 @@ pub(crate) enum MetaCommand {
     /// List, add and remove metadata nodes.
     #[command(subcommand)]
     Member(MemberCommand),
+    /// Restore the metadata from the backups on the data nodes, after the loss of all metadata nodes.
+    ///
+    /// Writes the directory of one metadata node, which other metadata nodes can then join. The data nodes must be
+    /// running.
+    Restore(super::restore::RestoreArgs),
     /// Rebuild a metadata snapshot from the contents of the data nodes.
     ///
     /// With --backup, the result is that backup and all newer files. Files that no backup lists become readable by
@@ -94,6 +99,16 @@ pub(crate) enum SnapshotCommand {
         /// Snapshot file to verify.
         file: PathBuf,
     },
+    /// Decrypt a backup that a node with `encrypt_backups` has written.
+    Decrypt {
+        /// Encrypted backup file.
+        file: PathBuf,
+        /// Snapshot file to write.
+        out: PathBuf,
+        /// Directory created by `cluster init`, which contains the CA.
+        #[arg(long)]
+        dir: PathBuf,
+    },
     /// Restore a snapshot into the empty metadata node given by --config.
     ///
     /// Run this on every metadata node, with the same file, before starting any of them.
@@ -162,6 +177,7 @@ pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), F
             )
             .await
         }
+        MetaCommand::Restore(args) => super::restore::run(context, &args).await,
         MetaCommand::Recover(args) => super::recover::recover_metadata_node(context, &args).await,
         MetaCommand::Review => {
             super::restored::review_and_allow_gateway_access(context, true).await
@@ -207,6 +223,9 @@ async fn run_snapshot_command(context: &Context, command: SnapshotCommand) -> Re
         } => super::recover::save_stopped_member_snapshot(context, &file).await,
         SnapshotCommand::Save { file, from, .. } => {
             download_metadata_snapshot(context, &file, from.as_ref()).await
+        }
+        SnapshotCommand::Decrypt { file, out, dir } => {
+            super::restore::decrypt(context, &file, &out, &dir)
         }
         SnapshotCommand::Verify { file } => {
             let failed = |e| match e {

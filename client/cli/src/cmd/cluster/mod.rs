@@ -18,6 +18,7 @@ pub(crate) mod meta;
 pub(crate) mod process;
 pub(crate) mod recover;
 pub(crate) mod repair;
+pub(crate) mod restore;
 pub(crate) mod restored;
 mod scenario;
 pub(crate) mod status;

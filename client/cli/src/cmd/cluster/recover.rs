@@ -133,13 +133,7 @@ fn describe_next_steps(config: &Path, recovered: &Recovered) -> String {
         kept,
         ..
     } = recovered;
-    let Standing {
-        member,
-        id,
-        members,
-        ..
-    } = standing;
-    let next = members.iter().map(|m| m.id).max().unwrap_or(0) + 1;
+    let Standing { member, id, .. } = standing;
     let config = config.display();
     let kept = kept.display();
 
@@ -147,12 +141,9 @@ fn describe_next_steps(config: &Path, recovered: &Recovered) -> String {
         "{member} is now the only member. Its old data directory is kept at {kept}\n1. In {config}, remove \
          `join` and list only this node in `members`. Starting ignores these settings from now on, but a \
          restore uses them:\n\x20    [[members]]\n\x20    id = {id}\n\x20    name = \"{member}\"\n\x20    \
-         address = \"{address}\"\n2. Start the node, then check `wmall status` and your data.\n3. Empty \
-         the data directories of the other members. Add them, or replacements, as new members: set `join = \
-         true` and an unused id ({next} or higher), run `wmall metadata-node init` and `run`, then `wmall \
-         meta member add NAME=HOST:PORT --id N`.\n4. In the configurations of clients and data nodes, \
-         keep {member} in `metadata`. Remove the members that do not return with the same name and \
-         address, and add the new ones.\n5. Once your data is readable and `wmall health` reports no \
-         ARCHIVE_GAP, re-enable deletion with `wmall meta allow-deletion`."
+         address = \"{address}\"\n2. Start the node, then check `wmall status` and your data.\n3. Add the \
+         other members again, or replacements, with `wmall metadata-node init --join TOKEN --replace`.\n4. Once \
+         your data is readable and `wmall health` reports no ARCHIVE_GAP, re-enable deletion with `wmall meta \
+         allow-deletion`."
     )
 }

@@ -8,13 +8,13 @@ use toml_edit::{DocumentMut, Item};
 use crate::cmd::files::replace_file_atomically;
 use crate::exit::Failure;
 
-pub(super) struct ConfigEdit {
+pub(crate) struct ConfigEdit {
     file: PathBuf,
     document: DocumentMut,
 }
 
 impl ConfigEdit {
-    pub(super) fn open(file: &Path) -> Result<Self, Failure> {
+    pub(crate) fn open(file: &Path) -> Result<Self, Failure> {
         let text =
             wmall_runtime::text::read_trimmed(file).map_err(|e| Failure::bad_config(file, &e))?;
         Ok(Self {
@@ -24,7 +24,7 @@ impl ConfigEdit {
     }
 
     /// Sets a key, which may follow the name of its section and a dot.
-    pub(super) fn set(mut self, key: &str, value: impl Serialize) -> Result<Self, Failure> {
+    pub(crate) fn set(mut self, key: &str, value: impl Serialize) -> Result<Self, Failure> {
         let value = toml::Value::try_from(value).map_err(Failure::usage)?;
         let value = value.to_string().parse().map_err(Failure::usage)?;
 
@@ -42,7 +42,7 @@ impl ConfigEdit {
         Ok(self)
     }
 
-    pub(super) fn save(self) -> Result<(), Failure> {
+    pub(crate) fn save(self) -> Result<(), Failure> {
         replace_file_atomically(&self.file, self.document.to_string().as_bytes())
     }
 }

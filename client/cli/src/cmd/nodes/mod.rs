@@ -1,7 +1,7 @@
 //! Commands that create, check and run node processes on this machine.
 
 pub(crate) mod cluster_init;
-mod config_edit;
+pub(crate) mod config_edit;
 pub(crate) mod data_disks;
 pub(crate) mod devnet;
 pub(crate) mod doctor;

@@ -76,7 +76,7 @@ pub(crate) async fn run_metadata_node_command(
     context: &Context,
     command: RoleCommand<MetadataJoinArgs>,
 ) -> Result<(), Failure> {
-    use wmall_metadata_node::{Config, RawConfig, check, init, run};
+    use wmall_metadata_node::{ConfigFile, check, init, run_file};
     let command = match command {
         RoleCommand::Init(args) if args.join.join.is_some() => {
             return join_as_metadata_node(args).await;
@@ -91,7 +91,7 @@ pub(crate) async fn run_metadata_node_command(
             "metadata-node",
             check(&node_config::load_metadata_node_config(file)?),
         ),
-        RoleCommand::ShowConfig => show_config::<RawConfig>(context),
+        RoleCommand::ShowConfig => show_config::<ConfigFile>(context),
         RoleCommand::Init(_) => {
             let config = node_config::load_metadata_node_config(file)?;
             init(&config)
@@ -113,11 +113,12 @@ pub(crate) async fn run_metadata_node_command(
                 "metadata-node",
                 config.raw.name.as_str(),
             );
-            reload_on_hangup(file, config.raw.clone(), |file| {
-                Config::load(file).map(|config| config.raw)
+            let settings = ConfigFile::load(file)?;
+            reload_on_hangup(file, settings.0.clone(), |file| {
+                Ok(ConfigFile::load(file)?.0)
             })?;
 
-            run(config, install_shutdown_handlers(exit_with_parent)?)
+            run_file(settings, install_shutdown_handlers(exit_with_parent)?)
                 .await
                 .map_err(|e| Failure::from_metadata_node_error(&e))
         }

@@ -28,7 +28,7 @@ pub(crate) fn show_config_of_any_role(context: &Context, with_origin: bool) -> R
 
     let has = |keys: &[&str]| keys.iter().any(|key| table.contains_key(*key));
     let found = if has(&["members", "join_listen", "down_after"]) {
-        settings::<wmall_metadata_node::RawConfig>(&file)
+        settings::<wmall_metadata_node::ConfigFile>(&file)
     } else if has(&["disks", "zone"]) {
         settings::<wmall_data_node::ConfigFile>(&file)
     } else if has(&["listen"]) && has(&["metadata"]) {

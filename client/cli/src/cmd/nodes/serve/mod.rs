@@ -46,16 +46,16 @@ type RunningNode = LocalBoxFuture<'static, Result<(), Failure>>;
 
 pub(crate) async fn run(args: &ServeArgs) -> Result<(), Failure> {
     let directory = ServedDirectory::open(args)?;
-    let metadata = super::node_config::load_metadata_node_config(&directory.metadata_config())?;
+    let metadata = wmall_metadata_node::ConfigFile::load(&directory.metadata_config())?;
     let data = wmall_data_node::ConfigFile::load(&directory.data_config())?;
     let gateway = wmall_gateway::ConfigFile::load(&directory.gateway_config())?;
     let client = ClientConfig::load(&directory.client_config())?;
 
     start_logging(
-        &metadata.raw.log,
-        &metadata.raw.traces,
+        &metadata.0.log,
+        &metadata.0.traces,
         "serve",
-        metadata.raw.name.as_str(),
+        metadata.0.name.as_str(),
     );
     let signal = install_shutdown_handlers(false)?;
     let scheme = if gateway.tls.is_some() {
@@ -67,7 +67,7 @@ pub(crate) async fn run(args: &ServeArgs) -> Result<(), Failure> {
 
     // Each node stops after those that need it, so that the gateway can finish its requests.
     let [after_gateway, after_data] = [(); 2].map(|()| Shutdown::new());
-    let metadata = wmall_metadata_node::run(metadata, after_data.clone());
+    let metadata = wmall_metadata_node::run_file(metadata, after_data.clone());
     let data = wmall_data_node::run_file(data, after_gateway.clone());
     let nodes: [RunningNode; 3] = [
         spawn_node(metadata, Shutdown::new(), |e| {
