@@ -37,9 +37,13 @@ pub(crate) struct BackupStore {
 impl BackupStore {
     pub(crate) async fn handle(&self, request: BackupRequest) -> Result<Response, RpcError> {
         if let BackupRequest::Announce(members) = &request {
-            if !self.has_leader.load(Ordering::Acquire) {
-                self.metadata.learn(members);
+            if self.has_leader.load(Ordering::Acquire) {
+                return Err(RpcError::new(
+                    ErrorCode::AlreadyExists,
+                    "this node has a leader",
+                ));
             }
+            self.metadata.learn(members);
             return Ok(Response::Done);
         }
 

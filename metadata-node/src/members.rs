@@ -98,16 +98,19 @@ impl MembershipManager {
         .map_err(timed_out)?
     }
 
-    /// Removes the member that a new node of the same name replaces, unless that member still responds.
-    pub(crate) async fn remove_predecessor(&self, add: &MemberCommand) -> Result<(), RpcError> {
+    /// Checks that a node which adds itself can be reached, and returns the member that it replaces: one of the same
+    /// name that no longer responds.
+    pub(crate) async fn find_predecessor(
+        &self,
+        add: &MemberCommand,
+    ) -> Result<Option<u64>, RpcError> {
+        let present = self.current_members();
         let MemberCommand::Add { id, name, address } = add else {
-            return Ok(());
+            return Ok(None);
         };
-        let mut present = self.current_members().into_iter();
-        let Some((old_id, old)) = present.find(|(other, m)| other != id && m.name == name.as_str())
-        else {
-            return Ok(());
-        };
+        if present.iter().any(|(other, _)| other == id) {
+            return Ok(None);
+        }
 
         let level = self.state.feature_level();
         let greet = async |address| {
@@ -116,7 +119,17 @@ impl MembershipManager {
                 .check_new_member(&target, level, HELLO_TIMEOUT)
                 .await
         };
-        let incarnation = greet(address).await?;
+        let incarnation = greet(address).await.map_err(|error| {
+            let reason = format!(
+                "the leader cannot use this node's advertised address: {}",
+                error.reason
+            );
+            RpcError::new(ErrorCode::PreconditionFailed, reason)
+        })?;
+
+        let Some((old_id, old)) = present.iter().find(|(_, m)| m.name == name.as_str()) else {
+            return Ok(None);
+        };
         let is_gone = match greet(&old.address).await {
             Ok(responder) => responder == incarnation,
             Err(error) => matches!(
@@ -124,12 +137,7 @@ impl MembershipManager {
                 ErrorCode::Unreachable | ErrorCode::Timeout | ErrorCode::Denied
             ),
         };
-
-        if is_gone {
-            self.apply_membership_command(MemberCommand::Remove { id: old_id })
-                .await?;
-        }
-        Ok(())
+        Ok(is_gone.then_some(*old_id))
     }
 
     fn current_members(&self) -> Vec<(u64, Member)> {

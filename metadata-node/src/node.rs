@@ -152,8 +152,7 @@ async fn run_node(
     let outcome = tokio::select! {
         () = endpoint.serve(service) => Ok(()),
         stopped = bootstrap_and_watch => stopped.map_err(RunError::NotAMember),
-        witness = wait_until_superseded(&parts.raft, &state, &parts.liveness, &endpoint) => {
-            let by = format!("{witness}, which follows metadata that was restored since,");
+        by = wait_until_superseded(&parts.raft, &state, &parts.liveness, &endpoint) => {
             Err(NotAMember::Stranger { id: config.id, by }.into())
         }
         unsupported_level = poll_until_some(|| check_feature_level(&config, &state).err()) => Err(unsupported_level),

@@ -182,20 +182,27 @@ async fn fetch_agreed_map(
     })
 }
 
-/// Returns the newest cluster map on which the data nodes agree, and its data nodes.
+/// Returns a data node, the cluster map that it has, and the map's data nodes. The map is the newest on which two nodes
+/// agree. If a leader was lost while it changed the map, no two may agree; the median version is then used.
 pub(crate) async fn newest_map_and_nodes(
     endpoint: &Endpoint,
     seeds: &[MetadataAddress],
-) -> Result<(Topology, Vec<Target>), RebuildError> {
+) -> Result<(Option<NodeName>, Topology, Vec<Target>), RebuildError> {
     let seeds = addresses_by_node(seeds);
-    let AgreedMap { map, .. } = fetch_agreed_map(endpoint, &seeds, None).await?;
+    let maps = fetch_maps(endpoint, &seeds).await?;
+    let median = |mut all: Vec<OtherMap>| {
+        all.sort_by_key(|one| one.version);
+        choose_map(maps.clone(), Some(&all[(all.len() - 1) / 2].node))
+    };
+    let chosen = choose_map(maps.clone(), None).or_else(median);
+    let AgreedMap { map, by, .. } = chosen.map_err(|_| RebuildError::NoAgreement(String::new()))?;
 
     let nodes = map
         .nodes
         .keys()
         .map(|node| rpc_target_of_node(&map, node, &seeds))
         .collect();
-    Ok((map, nodes))
+    Ok((by.into_iter().next(), map, nodes))
 }
 
 /// The state that is being rebuilt, in a temporary directory.

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use wmall_proto::backup::BackupRequest;
 use wmall_proto::release::BACKUP_LEVEL;
 use wmall_proto::rpc::{MetadataRequest, Response};
-use wmall_proto::{MetadataAddress, NodeName};
+use wmall_proto::{ErrorCode, MetadataAddress, NodeName};
 use wmall_state::State;
 use wmall_transport::{Endpoint, Target};
 
@@ -24,6 +24,8 @@ const VERSIONS_OF_A_RESTORE: u64 = 1 << 24;
 const WITNESSES: usize = 2;
 const MAX_NODES_ASKED: usize = 32;
 const INTERVAL: Duration = Duration::from_secs(2);
+/// Longer than a data node takes to notice that its leader is gone.
+const OTHER_LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Returns the map version above which a data node has followed a later restore. Metadata that is itself being
 /// restored has no such version, because the data nodes are yet to follow it.
@@ -34,14 +36,15 @@ pub(crate) fn last_own_version(state: &State) -> u64 {
     }
 }
 
-/// Returns once data nodes show that the metadata was restored without this member, with the name of one of them.
+/// Returns once data nodes show that they follow other metadata nodes. The result names one of them, and says why.
 pub(crate) async fn wait_until_superseded(
     raft: &Raft,
     state: &State,
     liveness: &Liveness,
     endpoint: &Endpoint,
-) -> NodeName {
+) -> String {
     let mut has_asked_all = false;
+    let mut unneeded_since = None;
     loop {
         let topology = state.topology();
         let nodes = match is_leader_with_quorum(raft) {
@@ -67,30 +70,53 @@ pub(crate) async fn wait_until_superseded(
             calls.spawn(ask(endpoint.clone(), target, known, members.clone()));
         }
 
-        let mut witnesses = Vec::from_iter(calls.join_all().await.into_iter().flatten());
-        if witnesses.len() >= WITNESSES.min(topology.nodes.len())
-            && let Some(witness) = witnesses.pop()
-        {
-            return witness;
+        let responses = Vec::from_iter(calls.join_all().await.into_iter().flatten());
+        let witness_of = |wanted| {
+            let mut nodes = responses.iter().filter(|(_, follows)| *follows == wanted);
+            let (node, _) = nodes.nth(WITNESSES.min(topology.nodes.len()).checked_sub(1)?)?;
+            Some(node)
+        };
+        if let Some(node) = witness_of(Follows::LaterRestore) {
+            return format!("{node}, which follows metadata that was restored since,");
+        }
+
+        // The former members have come back first. They have everything that was restored, so they stay.
+        match witness_of(Follows::OtherLeader).filter(|_| known == u64::MAX) {
+            Some(node)
+                if unneeded_since.get_or_insert_with(Instant::now).elapsed()
+                    > OTHER_LEADER_TIMEOUT =>
+            {
+                return format!(
+                    "{node}, whose metadata nodes are running again and need no restore,"
+                );
+            }
+            Some(_) => {}
+            None => unneeded_since = None,
         }
         tokio::time::sleep(INTERVAL).await;
     }
 }
 
-/// Returns the node's name if its map is later than `known`. Otherwise tells it the `members`, which it may have missed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Follows {
+    LaterRestore,
+    OtherLeader,
+}
+
+/// Asks a node whether its map is later than `known`. If not, tells it the `members`, which it may have missed.
 async fn ask(
     endpoint: Endpoint,
     node: Target,
     known: u64,
     members: Option<Vec<MetadataAddress>>,
-) -> Option<NodeName> {
+) -> Option<(NodeName, Follows)> {
     let request = MetadataRequest::GetTopology { known }.into();
     let response = endpoint.call(&node, &request, INTERVAL).await.ok()?;
     if matches!(response, Response::Topology(reply) if reply.topology.is_some()) {
-        return Some(node.node);
+        return Some((node.node, Follows::LaterRestore));
     }
 
     let request = MetadataRequest::Backup(BackupRequest::Announce(members?)).into();
-    endpoint.call(&node, &request, INTERVAL).await.ok();
-    None
+    let error = endpoint.call(&node, &request, INTERVAL).await.err()?;
+    (error.code == ErrorCode::AlreadyExists).then_some((node.node, Follows::OtherLeader))
 }

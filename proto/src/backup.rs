@@ -78,7 +78,7 @@ pub struct BackupFile {
 pub enum BackupRequest {
     /// Makes these bytes the end of a backup, which is then as described. Safe to repeat.
     Append(BackupFile, Vec<u8>),
-    /// Tells a node without a leader where the restored metadata nodes are.
+    /// Tells a node without a leader where the metadata nodes are. A node with a leader responds `AlreadyExists`.
     Announce(Vec<MetadataAddress>),
     List,
     /// Reads a part of a backup from this offset.

@@ -12,7 +12,7 @@ from contextlib import ExitStack
 
 from checks import settle
 from cluster import Cluster
-from damage import wait_until_stable
+from damage import start_cluster, wait_until_stable
 from failure import Violation, eventually, expect, require
 from registry import incident
 from s3 import S3
@@ -87,6 +87,29 @@ def restore_from_data_nodes(world, rng):
     allow_deletion(cluster)
     if drained:
         cluster.run(f"node undrain {drained}")
+
+
+@incident("meta restore", weight=0.02)
+def restore_needlessly(world, rng):
+    """The former member returns before the restored one starts, and keeps what it acknowledges."""
+    with ExitStack() as cleanup:
+        cluster = start_cluster(world, cleanup, "--data 3")
+        cluster.run("bucket create life")
+        eventually(lambda: expect("backup is on" in cluster.attempt("health", "table").stderr, "a backup exists"))
+        cluster.control("kill", ["metadata-1"])
+
+        site = Site(world, cleanup)
+        shutil.copytree(cluster.directory / "ca", site.cluster.directory / "ca")
+        options = f"--data data-1={cluster.nodes['data-1']['address']} --metadata metadata-2={site.new_host()}:{PORT}"
+        site.cluster.run(f"meta restore --dir store {options}")
+        cluster.control("start", ["metadata-1"])
+        wait_until_stable(cluster)
+        eventually(lambda: expect(all(one["release"] for one in cluster.json("node ls")), "nodes return"))
+        cluster.run(f"put {world.file(b'later')} life/later")
+
+        site.start("restored", "--config store/nodes/metadata-2/metadata-node.toml metadata-node run")
+        eventually(lambda: expect(site.processes["restored"].poll() == 5, "no second cluster forms"))
+        expect(cluster.run("get life/later -O -", "table").stdout == b"later", "what was acknowledged can be read")
 
 
 class Site:
@@ -285,6 +308,8 @@ def restore_to_an_earlier_time(world, rng):
         config = cluster.directory / "nodes/metadata-1/metadata-node.toml"
         settings = 'snapshot_entries = 20\nencrypt_backups = true\nbackup = { dir = "sealed", every = "5s" }'
         config.write_text(f"{settings}\n{config.read_text()}")
+        # The cluster clock then lags behind the times that users see.
+        time.sleep(20)
         site.serve()
 
         names = [f"life/{number}" for number in range(60)]
@@ -305,9 +330,9 @@ def restore_to_an_earlier_time(world, rng):
 
         expect(cluster.attempt("meta restore --dir store").error["code"] == "unsafe", "a running cluster is not restored")
         site.kill("serve")
-        site.start("data-1", "--config store/nodes/data-1/data-node.toml data-node run")
-        eventually(lambda: cluster.run(f"meta restore --dir store --to {before}"))
-        site.kill("data-1")
+        shutil.rmtree(config.parent / "data")
+        expect("meta restore" in cluster.attempt("serve store").error["hint"], "a loss names its remedy")
+        cluster.run(f"meta restore --dir store --to {before}")
 
         site.start("serve", "serve store")
         expect("ACCESS_HELD" in eventually(cluster.findings), "an earlier state is reviewed")

@@ -79,7 +79,7 @@ fn store_of_one_process_grows_and_replaces_everything() {
 #[ignore = "test-all: needs Python and MinIO"]
 fn metadata_is_restored_from_the_data_nodes() {
     run_model(
-        "--seed 0 --shrink 0 --replay restore_from_data_nodes::1 restore_from_data_nodes::2 restore_to_an_earlier_time::1",
+        "--seed 0 --shrink 0 --replay restore_from_data_nodes::1 restore_from_data_nodes::2 restore_to_an_earlier_time::1 restore_needlessly::1",
     );
 }
 

@@ -1,5 +1,6 @@
 //! Restores the metadata from the backups on the data nodes, for `wmall meta restore`. Internal and unstable.
 
+use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -35,7 +36,7 @@ pub struct RestoredMetadata {
     pub node: NodeName,
     /// The index of the last restored log entry.
     pub index: u64,
-    /// The cluster time of that entry, in milliseconds since the Unix epoch.
+    /// The time of that entry, in milliseconds since the Unix epoch.
     pub until_ms: u64,
     /// Whether the data nodes know of no later state. Otherwise later files were recovered without their names, and
     /// gateways wait for `wmall meta allow-access`.
@@ -49,6 +50,8 @@ pub struct StoredBackups {
     seeds: Vec<MetadataAddress>,
     without_silent: bool,
     map: Topology,
+    /// A data node that has this map.
+    map_of: Option<NodeName>,
     files: Vec<(Target, BackupFile)>,
 }
 
@@ -61,11 +64,11 @@ impl StoredBackups {
     ) -> Result<Self, RpcError> {
         let identity = Identity::load(identity_dir).map_err(local_error)?;
         let endpoint = Endpoint::client(&identity).map_err(local_error)?;
-        let (map, nodes) = crate::rebuild::newest_map_and_nodes(&endpoint, seeds)
+        let (map_of, map, nodes) = crate::rebuild::newest_map_and_nodes(&endpoint, seeds)
             .await
             .map_err(|error| {
                 RpcError::new(ErrorCode::Unreachable, format_error_chain(&error))
-                    .hint("start the data nodes, and name one of them with --data")
+                    .hint("start the data nodes, name one of them with --data, and check that --dir holds the current CA")
             })?;
         check_members_are_gone(&endpoint, &map).await?;
 
@@ -101,6 +104,7 @@ impl StoredBackups {
             seeds: seeds.to_vec(),
             without_silent,
             map,
+            map_of,
             files,
         })
     }
@@ -131,19 +135,23 @@ impl StoredBackups {
             backups: self,
             keys,
             to_ms,
+            until_ms: Cell::new(0),
             scratch,
             snapshots: Arc::new(snapshots),
             state: Arc::new(state),
         };
         let (node, has_whole_log) = replay.run().await?;
         let Replay {
-            snapshots, state, ..
+            snapshots,
+            state,
+            until_ms,
+            ..
         } = replay;
 
         let restored = RestoredMetadata {
             node,
             index: state.applied().index(),
-            until_ms: state.clock().now_ms,
+            until_ms: state.clock().now_ms.max(until_ms.get()),
             is_latest: has_whole_log && state.topology().version >= self.map.version,
         };
         if !restored.is_latest {
@@ -154,7 +162,7 @@ impl StoredBackups {
                 Some(&older),
                 &self.identity_dir,
                 &self.seeds,
-                None,
+                self.map_of.as_ref(),
                 self.without_silent,
                 &rebuilt,
             )
@@ -216,6 +224,8 @@ struct Replay<'a> {
     backups: &'a StoredBackups,
     keys: &'a RecoveryKeys,
     to_ms: Option<u64>,
+    /// The time of the last applied entry.
+    until_ms: Cell<u64>,
     scratch: &'a Path,
     snapshots: Arc<SnapshotFolder>,
     state: Arc<State>,
@@ -348,13 +358,12 @@ impl Replay<'_> {
                 return Ok(false);
             }
 
-            let is_late = |entry: &_| {
-                self.to_ms
-                    .zip(time_of_entry(entry))
-                    .is_some_and(|(to, at)| at > to)
-            };
+            let is_late = |entry: &_| self.to_ms.is_some_and(|to| time_of_entry(entry) > Some(to));
             let first_late = entries.iter().position(is_late);
             entries.truncate(first_late.unwrap_or(entries.len()));
+            let last_time = entries.iter().rev().find_map(time_of_entry);
+            self.until_ms
+                .set(self.until_ms.get().max(last_time.unwrap_or(0)));
             machine.apply(entries).await.map_err(io::Error::other)?;
             if first_late.is_some() {
                 return Ok(true);

@@ -168,7 +168,7 @@ impl BackupShipper {
             base,
             // The first entries after a restore may still have the time of the restored backup.
             from_ms: first_time
-                .unwrap_or(self.state.clock().now_ms)
+                .unwrap_or_else(wmall_runtime::clock::now_ms)
                 .max(crate::leader::start_ms_of_incarnation(incarnation)),
             nonce: u32::from_le_bytes(wmall_runtime::random::bytes()).into(),
         };

@@ -4,6 +4,7 @@
 use bincode::{Decode, Encode};
 use openraft::EntryPayload;
 use wmall_proto::{RpcError, codec};
+use wmall_state::command::{Batch, Command};
 
 use super::wire::{self, WireEntry};
 use crate::types::TypeConfig;
@@ -45,10 +46,17 @@ impl BackupFrame {
     }
 }
 
-/// Returns the cluster time at which an entry's commands were proposed, which is the first field of their batch.
+/// Returns the time at which an entry's commands were proposed: the cluster clock's, or the wall clock's while the
+/// cluster clock lags, as in the timestamps that users see.
 pub(crate) fn time_of_entry(entry: &LogEntry) -> Option<u64> {
-    match &entry.payload {
-        EntryPayload::Normal(batch) => codec::decode(batch.get(..size_of::<u64>())?).ok(),
-        EntryPayload::Blank | EntryPayload::Membership(_) => None,
-    }
+    let EntryPayload::Normal(bytes) = &entry.payload else {
+        return None;
+    };
+
+    let batch: Batch = codec::decode(bytes).ok()?;
+    let wall_times = batch.items.iter().filter_map(|item| match item.command {
+        Command::WallClock(ms) => Some(ms),
+        _ => None,
+    });
+    Some(wall_times.fold(batch.now_ms, u64::max))
 }

@@ -74,14 +74,8 @@ pub enum NotAMember {
 impl NotAMember {
     /// Returns advice for the operator.
     pub fn hint(&self) -> String {
-        let again =
-            "let the node rejoin under a new id: `wmall metadata-node init --join TOKEN --replace`";
-        match self {
-            Self::Stranger { .. } => {
-                format!("start the node with `join = true` and a new id; or {again}")
-            }
-            _ => again.into(),
-        }
+        "let the node rejoin under a new id: `wmall metadata-node init --join TOKEN --replace`"
+            .into()
     }
 }
 

@@ -47,6 +47,12 @@ impl Service {
             }
         }
 
+        let mut predecessor = None;
+        if adds_itself {
+            self.reads.wait().await?;
+            predecessor = self.members.find_predecessor(&command).await?;
+        }
+
         // Write the audit entry first, because the change may remove the leader. A member's own announcement
         // is retried until it succeeds, so it is only logged, not audited.
         if !own {
@@ -54,8 +60,10 @@ impl Service {
                 .propose_audited(None, by, Command::Note { act })
                 .await?;
         }
-        if adds_itself {
-            self.members.remove_predecessor(&command).await?;
+        if let Some(id) = predecessor {
+            self.members
+                .apply_membership_command(MemberCommand::Remove { id })
+                .await?;
         }
         self.members.apply_membership_command(command).await
     }

@@ -168,6 +168,15 @@ impl Renewal {
             }
         };
 
+        let stage = identity.trust_stage();
+        if wanted > stage
+            && stage_of_chain(&issued.chain) <= stage
+            && !identity.peer().is_due(now_ms())
+        {
+            let reason = "the issuing metadata node does not have the new CA yet";
+            return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
+                .hint("run `wmall cluster ca rotate` again"));
+        }
         self.store_certificate(&identity, &issued)
     }
 

@@ -103,12 +103,12 @@ impl Trust {
         });
     }
 
+    /// Wakes the renewal if `stage` is later than this process's, also if an earlier attempt to reach it has failed.
     pub(crate) fn announce(&self, stage: TrustStage) {
-        self.announced.send_if_modified(|latest| {
-            let is_later = stage > *latest;
-            *latest = stage.max(*latest);
-            is_later
-        });
+        if stage > self.current().stage {
+            self.announced
+                .send_modify(|latest| *latest = stage.max(*latest));
+        }
     }
 
     /// Returns whether a metadata node has shown a later stage than this process's.

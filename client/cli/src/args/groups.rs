@@ -163,7 +163,7 @@ pub(super) fn with_grouped_help(root: Command) -> Command {
 
 /// Replaces the help with the commands' names alone, which fit one screen.
 pub(super) fn with_short_help(root: Command) -> Command {
-    const COMMANDS_PER_LINE: usize = 9;
+    const COMMANDS_PER_LINE: usize = 10;
     let heading = *root.get_styles().get_header();
     let mut text = String::new();
     for (CommandGroup { title, .. }, commands) in groups_in_build(&root) {

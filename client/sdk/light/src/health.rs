@@ -381,8 +381,8 @@ pub fn finding_codes() -> Vec<&'static str> {
         .chain([wmall_proto::health::TOO_FEW_NODES_CHECK.code])
         .chain(wmall_proto::health::SPACE_CODES)
         .chain(wmall_proto::damage::STALL_CODES)
-        .chain(wmall_proto::trust::TRUST_CODES)
         .chain([wmall_proto::backup::NO_BACKUP])
+        .chain(wmall_proto::trust::TRUST_CODES)
         .collect()
 }
 

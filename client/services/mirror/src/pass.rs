@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use futures_util::TryStreamExt;
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, Semaphore};
 use wmall_proto::copies::UNMONITORED_MAX_LAG_MS;
 use wmall_proto::health::MirrorReport;
 use wmall_proto::{ErrorCode, PoolName};
@@ -27,6 +27,9 @@ use crate::summary::{MirrorSummary, Omissions};
 const MAX_CONCURRENT_OBJECTS: usize = 32;
 /// Maximum number of large objects, of at least `PART_BYTES`, that are copied at the same time.
 const MAX_CONCURRENT_LARGE_OBJECTS: u64 = 4;
+/// Shorter than the loss and the restore of a cluster's metadata. A pass that waits out both thus notices the restore
+/// before it acts on what the restored metadata lists.
+const MAX_RESTORE_CHECK_AGE: Duration = Duration::from_secs(1);
 const MAX_REPORTED_MIRROR_NAME_BYTES: usize = 180;
 /// After this many failures in a row, a pass checks that both sides still respond.
 const FAILURES_BEFORE_CONNECTIVITY_CHECK: u64 = 32;
@@ -80,6 +83,7 @@ pub struct Mirror {
     index: Option<UpToDateCopyIndex>,
     /// Limits the transfers in flight. Each takes one permit per byte, up to `PART_BYTES`.
     window: Semaphore,
+    source_checked_at: Mutex<Option<Instant>>,
 }
 
 impl Mirror {
@@ -127,6 +131,7 @@ impl Mirror {
             name,
             options,
             index,
+            source_checked_at: Mutex::default(),
             window: Semaphore::new((MAX_CONCURRENT_LARGE_OBJECTS * PART_BYTES) as usize),
         })
     }
@@ -195,8 +200,10 @@ impl Mirror {
     /// removals up to the `max_delete` limit.
     async fn copy_all(&self, rules: &PassRules) -> Result<(PassOutcome, Vec<String>)> {
         let pairs = pair_by_name([self.source.list(), self.destination.list()]);
-        let outcomes =
-            pairs.map_ok(|pair| async move { Ok(Box::pin(self.mirror_name(rules, pair)).await) });
+        let outcomes = pairs.map_ok(|pair| async move {
+            Box::pin(self.check_source_is_not_restored(MAX_RESTORE_CHECK_AGE)).await?;
+            Ok(Box::pin(self.mirror_name(rules, pair)).await)
+        });
         let mut outcomes = std::pin::pin!(outcomes.try_buffer_unordered(MAX_CONCURRENT_OBJECTS));
 
         let mut all = PassOutcome::default();
@@ -249,8 +256,9 @@ impl Mirror {
         format!("{mode}{}", blake3::hash(self.name.as_bytes()))
     }
 
-    /// Checks the source, prepares the destination, and returns the rules for planning.
-    async fn prepare_pass(&self) -> Result<PassRules> {
+    /// Fails if the source's metadata was restored and awaits its review. Skips the request if the last one began less
+    /// than `max_age` ago.
+    async fn check_source_is_not_restored(&self, max_age: Duration) -> Result<()> {
         let MirrorOptions {
             max_delete,
             max_lag,
@@ -260,14 +268,33 @@ impl Mirror {
             ..
         } = self.options;
 
-        // Normally a restored source must be reviewed before it is mirrored. A recovery run, which
-        // is unmonitored and deletes nothing, is exempt, so that an operator can copy between two
-        // clusters while recovering both.
+        // A recovery run, which is unmonitored and deletes nothing, is exempt, so that an operator
+        // can copy between two clusters while recovering both.
         let is_recovery =
             (repair || if_newer != IfNewer::Fail) && max_lag.is_none() && max_delete.is_none();
-        if !is_recovery && !dry_run {
-            self.source.check_restore_reviewed().await?;
+        if is_recovery || dry_run {
+            return Ok(());
         }
+
+        let mut checked_at = self.source_checked_at.lock().await;
+        if checked_at.is_none_or(|at| at.elapsed() >= max_age) {
+            let started = Instant::now();
+            self.source.check_restore_reviewed().await?;
+            *checked_at = Some(started);
+        }
+        Ok(())
+    }
+
+    /// Checks the source, prepares the destination, and returns the rules for planning.
+    async fn prepare_pass(&self) -> Result<PassRules> {
+        let MirrorOptions {
+            max_delete,
+            if_newer,
+            repair,
+            dry_run,
+            ..
+        } = self.options;
+        self.check_source_is_not_restored(Duration::ZERO).await?;
 
         let source = self.source.source_status().await?;
         let preparation = PrepareOptions {
@@ -368,10 +395,12 @@ impl Mirror {
     /// Returns the versions of the object `name` in the source, and its versions in the
     /// destination.
     async fn versions_on_both_sides(&self, name: &str) -> Result<(Vec<Version>, Vec<Version>)> {
-        tokio::try_join!(
+        let versions = tokio::try_join!(
             self.source.source_versions(name),
             self.destination.destination_versions(name)
-        )
+        )?;
+        Box::pin(self.check_source_is_not_restored(MAX_RESTORE_CHECK_AGE)).await?;
+        Ok(versions)
     }
 
     /// Builds an outcome from the plan's pending removals, omissions and conflict.

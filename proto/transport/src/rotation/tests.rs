@@ -12,8 +12,7 @@ use crate::renewal::{RenewBy, Renewal};
 use crate::serve::{Handler, Incoming};
 use crate::target::Target;
 use crate::testing::{
-    CERTIFICATE_LIFETIME, FixedResponder, STATUS_REQUEST, TestCluster, certificate_subject,
-    loopback, serve,
+    CERTIFICATE_LIFETIME, FixedResponder, TestCluster, certificate_subject, loopback, serve,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -113,7 +112,8 @@ impl Process {
 }
 
 async fn is_served(from: &Endpoint, to: &Target) -> bool {
-    from.call(to, &STATUS_REQUEST, TIMEOUT).await.is_ok()
+    let request = MetadataRequest::GetTopology { known: 0 }.into();
+    from.call(to, &request, TIMEOUT).await.is_ok()
 }
 
 fn metadata_directory(cluster: &TestCluster, name: &str) -> PathBuf {
@@ -138,6 +138,12 @@ async fn old_ca_works_during_the_overlap_and_not_after_it() {
     );
     let impostor = Target::metadata(&impostor.name, &impostor.address);
     assert!(is_served(&data.endpoint, &member.target()).await);
+
+    // The member hears of the new CA before it gets it, as when the operator's command is interrupted.
+    let before = member.endpoint.peer();
+    member.endpoint.announce_trust_stage(OVERLAP);
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    assert_eq!(member.endpoint.peer(), before);
 
     let next = operator_authority(&cluster).begin_overlap().unwrap();
     assert_eq!(Authority::introduce(&member.directory, &next), Ok(OVERLAP));

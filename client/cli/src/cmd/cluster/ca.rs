@@ -15,7 +15,7 @@ use wmall_transport::{Authority, AuthorityError};
 
 use crate::cmd::consent::confirm_if_interactive;
 use crate::cmd::context::Context;
-use crate::cmd::nodes::cluster_init::back_up_keys;
+use crate::cmd::nodes::replaced::back_up_keys;
 use crate::exit::Failure;
 use crate::output::{format_table, format_timestamp, line};
 

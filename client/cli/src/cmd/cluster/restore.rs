@@ -2,20 +2,24 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use wmall_metadata_node::{Config, MemberEntry, RawConfig, RestoredMetadata, StoredBackups};
 use wmall_proto::{ErrorCode, MetadataAddress, NodeName, Role, RpcError};
-use wmall_runtime::{FolderLock, OutFile, ScratchFolder};
+use wmall_runtime::{OutFile, ScratchFolder, Shutdown};
 use wmall_setup::{NODE_CERTIFICATE_VALIDITY, node_config_path, node_directory, write_config_file};
 use wmall_transport::{Authority, RecoveryKeys};
 
 use crate::cmd::context::Context;
 use crate::cmd::files::create_directory;
-use crate::cmd::nodes::cluster_init::{back_up_keys, secondary_port};
+use crate::cmd::nodes::cluster_init::secondary_port;
 use crate::cmd::nodes::config_edit::ConfigEdit;
+use crate::cmd::nodes::replaced::{back_up_keys, set_data_aside};
+use crate::cmd::nodes::serve::served_data_config;
 use crate::exit::Failure;
 use crate::output::format_timestamp;
+
+const DATA_NODE_START_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RestoreArgs {
@@ -68,6 +72,32 @@ fn first_data_nodes(root: &Path) -> Vec<MetadataAddress> {
 }
 
 pub(crate) async fn run(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
+    // Nodes that are named are on other machines, to which the store has grown.
+    let Some(file) = served_data_config(&args.dir).filter(|_| args.data.is_empty()) else {
+        return restore(context, args, || false).await;
+    };
+
+    // The data node of `wmall serve` has stopped with its metadata node. If it does run, this one fails at once.
+    let shutdown = Shutdown::new();
+    let config = wmall_data_node::ConfigFile::load(&file)?;
+    let node = wmall_tasks::spawn(wmall_data_node::run_file(config, shutdown.clone()));
+    let deadline = Instant::now() + DATA_NODE_START_TIMEOUT;
+    let restored = restore(context, args, || {
+        !node.is_finished() && Instant::now() < deadline
+    })
+    .await;
+
+    shutdown.request();
+    node.await.ok();
+    restored
+}
+
+/// `is_starting` says whether a data node that does not respond may do so soon.
+async fn restore(
+    context: &Context,
+    args: &RestoreArgs,
+    is_starting: impl Fn() -> bool,
+) -> Result<(), Failure> {
     let ca = args.dir.join("ca");
     let unusable = |e| {
         Failure::local("cannot use the CA", &e)
@@ -94,7 +124,14 @@ pub(crate) async fn run(context: &Context, args: &RestoreArgs) -> Result<(), Fai
     } else {
         args.data.clone()
     };
-    let backups = StoredBackups::find(&operator, &seeds, args.without_silent).await?;
+    let backups = loop {
+        match StoredBackups::find(&operator, &seeds, args.without_silent).await {
+            Err(error) if error.code == ErrorCode::Unreachable && is_starting() => {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+            found => break found?,
+        }
+    };
     if let Some(earliest) = backups
         .earliest_ms()
         .filter(|earliest| args.to.is_some_and(|to| to < *earliest))
@@ -199,18 +236,6 @@ pub(crate) fn decrypt(
         .print(&summary, crate::cmd::render::describe_snapshot)
 }
 
-fn set_data_aside(data: &Path) -> Result<(), Failure> {
-    if fs::remove_dir(data).is_ok() || !data.exists() {
-        return Ok(());
-    }
-
-    let _lock = FolderLock::acquire(data).map_err(|e| Failure::local("stop the node first", &e))?;
-    let aside = data.with_extension(format!("replaced-{}", wmall_runtime::clock::now_ms()));
-    fs::rename(data, &aside).map_err(failed_at(data))?;
-    eprintln!("the earlier data is kept in {}", aside.display());
-    Ok(())
-}
-
 /// Keeps the other settings of an existing configuration, such as its dashboard.
 fn write_member_config(file: &Path, fresh: &RawConfig, entry: MemberEntry) -> Result<(), Failure> {
     let Ok(existing) = Config::load(file) else {
@@ -246,12 +271,18 @@ fn describe(
         ),
     };
 
+    let start = match served_data_config(&args.dir) {
+        Some(_) if member.name.as_str() == "metadata-1" => {
+            format!("wmall serve {}", args.dir.display())
+        }
+        _ => format!("wmall --config {} metadata-node run", file.display()),
+    };
+
     format!(
-        "restored the metadata up to {}, from the backup on {}{review}\nstart it on {}: wmall --config {} metadata-node \
-         run\nthen follow `wmall health`, and add the other metadata nodes with tokens",
+        "restored the metadata up to {}, from the backup on {}{review}\nstart it on {}: {start}\nthen follow `wmall \
+         health`, and add any other metadata nodes with tokens",
         format_timestamp(restored.until_ms),
         restored.node,
-        member.address,
-        file.display()
+        member.address
     )
 }

@@ -12,6 +12,7 @@ use wmall_transport::Authority;
 use crate::cmd::cluster::ca::{self, CaCommand};
 use crate::cmd::cluster::identity::RoleName;
 use crate::cmd::context::Context;
+use crate::cmd::nodes::replaced::back_up_keys;
 use crate::cmd::parse::{parse_bytes, parse_duration};
 use crate::exit::Failure;
 use crate::output::line;
@@ -207,36 +208,6 @@ pub(crate) fn secondary_port(port: u16) -> u16 {
     const SECONDARY_PORT_OFFSET: u16 = 1000;
     port.checked_add(SECONDARY_PORT_OFFSET)
         .unwrap_or_else(|| port - SECONDARY_PORT_OFFSET)
-}
-
-/// Backs up the keys and certificates of an identity or a CA before new ones overwrite
-/// them. The copies go into a `replaced-TIME` subdirectory.
-pub(crate) fn back_up_keys(identity: &Path) -> Result<(), Failure> {
-    let backup_dir = identity.join(format!("replaced-{}", wmall_runtime::clock::now_ms()));
-    for name in [
-        "key.pem",
-        "cert.pem",
-        "ca.pem",
-        "ca.key",
-        "issuer.key",
-        "issuer.pem",
-        "next-ca.pem",
-        "next-ca.key",
-    ]
-    .into_iter()
-    .filter(|name| identity.join(name).exists())
-    {
-        crate::cmd::files::create_directory(&backup_dir)?;
-        crate::cmd::files::write_secret(
-            &backup_dir.join(name),
-            &crate::cmd::files::read(&identity.join(name))?,
-        )?;
-    }
-
-    if backup_dir.exists() {
-        eprintln!("the earlier identity is kept in {}", backup_dir.display());
-    }
-    Ok(())
 }
 
 /// Issues a certificate offline, with the CA in the directory of `cluster init`.

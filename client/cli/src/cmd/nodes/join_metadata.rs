@@ -8,13 +8,13 @@ use wmall_metadata_node::{Config, MemberEntry, RawConfig};
 use wmall_proto::join::JoinToken;
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::{Address, Role};
-use wmall_runtime::FolderLock;
 use wmall_transport::{Endpoint, Identity, Issuer, Members};
 
 use super::cluster_init::secondary_port;
 use super::config_edit::ConfigEdit;
 use super::join::{JoinArgs, JoiningNode, print_join_confirmation, write_config};
 use super::node_config;
+use super::replaced::{has_data, set_data_aside};
 use crate::exit::Failure;
 use crate::output::line;
 
@@ -98,22 +98,12 @@ pub(crate) async fn join_as_metadata_node(args: MetadataJoinArgs) -> Result<(), 
 fn renumber(file: &Path, id: u64, token: &JoinToken, sets_data_aside: bool) -> Result<(), Failure> {
     let config = node_config::load_metadata_node_config(file)?;
     let data_dir = &config.raw.data_dir;
-    if std::fs::read_dir(data_dir).is_ok_and(|mut entries| entries.next().is_some()) {
-        if !sets_data_aside {
-            let reason = format!("{} already holds a member's data", data_dir.display());
-            return Err(Failure::with_error_code("already_exists", reason)
-                .hint("start the node, or add --replace if its data is damaged or outdated"));
-        }
-
-        let locking = FolderLock::acquire(data_dir);
-        let _lock = locking.map_err(|e| Failure::local("stop the node first", &e))?;
-        let aside = data_dir.with_extension(format!("replaced-{}", wmall_runtime::clock::now_ms()));
-        std::fs::rename(data_dir, &aside).map_err(|e| {
-            Failure::local(format!("cannot rename {}", data_dir.display()), &e)
-                .hint("empty the directory, and run the command again")
-        })?;
-        eprintln!("the earlier data is kept in {}", aside.display());
+    if has_data(data_dir) && !sets_data_aside {
+        let reason = format!("{} already holds a member's data", data_dir.display());
+        return Err(Failure::with_error_code("already_exists", reason)
+            .hint("start the node, or add --replace if its data is damaged or outdated"));
     }
+    set_data_aside(data_dir)?;
 
     let entry = MemberEntry {
         id,

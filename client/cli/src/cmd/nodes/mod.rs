@@ -9,6 +9,7 @@ pub(crate) mod gateway;
 pub(crate) mod join;
 pub(crate) mod join_metadata;
 pub(crate) mod node_config;
+pub(crate) mod replaced;
 pub(crate) mod role;
 pub(crate) mod serve;
 pub(crate) mod show_config;

@@ -13,10 +13,11 @@ use wmall_runtime::tls::{Tls, TlsFiles};
 use wmall_setup::{NODE_CERTIFICATE_VALIDITY, NewCluster, write_config_file};
 use wmall_transport::{Authority, Identity};
 
-use super::ServeArgs;
+use super::args::ServeArgs;
 use crate::cmd::files::create_directory;
 use crate::cmd::nodes::cluster_init::secondary_port;
 use crate::cmd::nodes::config_edit::ConfigEdit;
+use crate::cmd::nodes::replaced::has_data;
 use crate::exit::Failure;
 
 const DEFAULT_ADDRESS: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 7400));
@@ -67,7 +68,10 @@ impl ServedDirectory {
             if creating.exists() {
                 fs::remove_dir_all(&creating).map_err(failed)?;
             }
-            create_cluster(&creating)?;
+            create_cluster(
+                &creating,
+                args.address.clone().unwrap_or(DEFAULT_ADDRESS.into()),
+            )?;
             fs::rename(&creating, &created).map_err(failed)?;
         }
         if created.exists() {
@@ -75,6 +79,19 @@ impl ServedDirectory {
         }
 
         let directory = Self { root, _lock: lock };
+        let metadata = directory.metadata_config();
+        if !metadata.exists()
+            || !has_data(&wmall_metadata_node::Config::load(&metadata)?.raw.data_dir)
+        {
+            let hint = format!(
+                "bring it back with `wmall meta restore --dir {}`",
+                args.dir.display()
+            );
+            return Err(
+                Failure::with_error_code("not_found", "the store's metadata is missing").hint(hint),
+            );
+        }
+
         if let Some(address) = &args.address {
             directory.set_address(address)?;
         }
@@ -199,6 +216,12 @@ fn data_config_in(root: &Path) -> PathBuf {
     root.join(format!("nodes/{DATA_NODE}/data-node.toml"))
 }
 
+/// Returns the configuration of the data node in `root`, if that is a directory of `wmall serve`.
+pub(crate) fn served_data_config(root: &Path) -> Option<PathBuf> {
+    let is_served = root.join("LOCK").exists() && gateway_config_in(root).exists();
+    is_served.then(|| data_config_in(root))
+}
+
 fn gateway_config_in(root: &Path) -> PathBuf {
     root.join(format!("nodes/{GATEWAY}/gateway.toml"))
 }
@@ -251,12 +274,11 @@ fn move_entries_up(from: &Path, root: &Path) -> io::Result<()> {
     Ok(rustix::fs::syncfs(fs::File::open(root)?)?)
 }
 
-/// Writes and initialises the nodes of a cluster that listens on loopback.
-fn create_cluster(root: &Path) -> Result<(), Failure> {
+/// Writes and initialises the nodes of a cluster whose gateway listens on loopback.
+fn create_cluster(root: &Path, address: Address) -> Result<(), Failure> {
     let metadata = node_name(METADATA_NODE)?;
     let data = node_name(DATA_NODE)?;
     let gateway = node_name(GATEWAY)?;
-    let address = Address::from(DEFAULT_ADDRESS);
     let member = MemberEntry {
         id: 1,
         name: metadata.clone(),

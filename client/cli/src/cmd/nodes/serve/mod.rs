@@ -2,45 +2,23 @@
 //!
 //! The directory has the layout of `wmall cluster init`, so other nodes can join, and each node can also run alone.
 
+mod args;
 mod directory;
 mod first_start;
 
 use std::io::IsTerminal;
-use std::net::SocketAddr;
-use std::path::PathBuf;
 
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use wmall_client_store::{Client, ClientConfig};
-use wmall_proto::Address;
 use wmall_runtime::Shutdown;
 
+pub(crate) use self::args::ServeArgs;
 use self::directory::ServedDirectory;
+pub(crate) use self::directory::served_data_config;
 use super::role::{install_shutdown_handlers, start_logging};
 use crate::exit::Failure;
 use crate::output::line;
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct ServeArgs {
-    /// Directory for the store's data, keys and configuration. It is created if it does not exist.
-    dir: PathBuf,
-    /// Local address on which to serve S3. The dashboard takes the next port. [default: 127.0.0.1:9000]
-    #[arg(long, value_name = "IP:PORT")]
-    listen: Option<SocketAddr>,
-    /// Address at which other nodes and `wmall` reach this store. It also takes the next port, and its port plus
-    /// 1000. [default: 127.0.0.1:7400]
-    #[arg(long, value_name = "HOST:PORT")]
-    address: Option<Address>,
-    /// PEM file with the certificate chain for HTTPS.
-    #[arg(long, requires = "tls_key", value_name = "FILE")]
-    tls_certificate: Option<PathBuf>,
-    /// PEM file with the private key for HTTPS.
-    #[arg(long, requires = "tls_certificate", value_name = "FILE")]
-    tls_key: Option<PathBuf>,
-    /// Serve S3 without TLS although --listen is not on loopback, for use behind a proxy that terminates TLS.
-    #[arg(long)]
-    allow_plain_http: bool,
-}
 
 type RunningNode = LocalBoxFuture<'static, Result<(), Failure>>;
 
