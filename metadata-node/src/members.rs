@@ -163,6 +163,25 @@ impl MembershipManager {
         self.addresses().contains(member)
     }
 
+    /// Rejects a member's announcement of its new address unless that member responds there. A node that was replaced
+    /// has its successor's name, and would otherwise cut the successor off.
+    pub(crate) async fn check_member_responds_at(
+        &self,
+        to: &MetadataAddress,
+    ) -> Result<(), RpcError> {
+        let present = self.current_members();
+        let Some((id, member)) = present.iter().find(|(_, m)| m.name == to.name.as_str()) else {
+            return Ok(());
+        };
+
+        let target = Target::metadata(&to.name, &to.address);
+        if self.peers.incarnation_of(&target, HELLO_TIMEOUT).await? == member.incarnation {
+            return Ok(());
+        }
+        let reason = format!("member {id} has replaced the node at {}", to.address);
+        Err(RpcError::new(ErrorCode::PreconditionFailed, reason))
+    }
+
     /// Rejects an address that belongs to another member, since that is probably an operator's mistake.
     /// Members that report their own new address skip this check, because they may have swapped addresses.
     pub(crate) fn check_address_is_free(&self, to: &MetadataAddress) -> Result<(), RpcError> {

@@ -7,8 +7,8 @@
 
 use std::time::{Duration, Instant};
 
-use wmall_proto::MetadataAddress;
 use wmall_proto::rpc::{MemberCommand, MetadataRequest, Response};
+use wmall_proto::{ErrorCode, MetadataAddress};
 use wmall_transport::{Endpoint, Target};
 
 use crate::config::Config;
@@ -67,6 +67,10 @@ pub(crate) async fn announce_configured_address(
             };
             match result {
                 Ok(_) => break,
+                Err(error) if error.code == ErrorCode::PreconditionFailed => {
+                    tracing::error!(%error, "this node is no longer a member; stop it");
+                    break;
+                }
                 Err(error) => {
                     tracing::warn!(
                         name: "the_members_do_not_know_yet_where_this_one_is_trying_again",

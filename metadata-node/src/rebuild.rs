@@ -27,7 +27,7 @@ use wmall_transport::{Endpoint, Identity, Target};
 
 use crate::raft::{SnapshotError, SnapshotFolder};
 pub use agree::OtherMap;
-use agree::{AgreedMap, choose_map};
+use agree::{AgreedMap, choose_map, choose_map_unattended};
 use ask::{AddressesByNode, fetch_maps, list_pieces, read_manifest_blocks, rpc_target_of_node};
 use inventory::PieceInventory;
 use wmall_state::State;
@@ -182,20 +182,15 @@ async fn fetch_agreed_map(
     })
 }
 
-/// Returns a data node, the cluster map that it has, and the map's data nodes. The map is the newest on which two nodes
-/// agree. If a leader was lost while it changed the map, no two may agree; the median version is then used.
+/// Returns the map that [`choose_map_unattended`] picks, a data node that has it, and the map's data nodes.
 pub(crate) async fn newest_map_and_nodes(
     endpoint: &Endpoint,
     seeds: &[MetadataAddress],
 ) -> Result<(Option<NodeName>, Topology, Vec<Target>), RebuildError> {
     let seeds = addresses_by_node(seeds);
     let maps = fetch_maps(endpoint, &seeds).await?;
-    let median = |mut all: Vec<OtherMap>| {
-        all.sort_by_key(|one| one.version);
-        choose_map(maps.clone(), Some(&all[(all.len() - 1) / 2].node))
-    };
-    let chosen = choose_map(maps.clone(), None).or_else(median);
-    let AgreedMap { map, by, .. } = chosen.map_err(|_| RebuildError::NoAgreement(String::new()))?;
+    let chosen = choose_map_unattended(maps);
+    let AgreedMap { map, by, .. } = chosen.ok_or(RebuildError::NoAgreement(String::new()))?;
 
     let nodes = map
         .nodes

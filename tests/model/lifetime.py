@@ -124,6 +124,7 @@ class Site:
         self.machine_count = 0
         self.addresses = {}
         self.processes = {}
+        self.lines = {}
         cleanup.callback(lambda: [self.kill(name) for name in list(self.processes)])
 
     def new_host(self):
@@ -132,8 +133,29 @@ class Site:
 
     def start(self, name, line):
         self.world.transcript.append(f"wmall {line} &")
-        with open(self.world.directory / f"{self.root.name}-{name}.log", "a") as log:
+        self.lines[name] = line
+        with open(self.log_path(name), "a") as log:
             self.processes[name] = self.cluster.spawn(line, "table", stdout=log, stderr=log)
+
+    def log_path(self, name):
+        return self.world.directory / f"{self.root.name}-{name}.log"
+
+    def wait_for_log(self, name, text):
+        eventually(lambda: expect(text in self.log_path(name).read_text(), "a node says why it is idle", text))
+
+    def skip_to_day(self, day):
+        """Stops the processes, and sets the clock of later ones. Returns the names of the stopped processes."""
+        names = list(self.processes)
+        for name in reversed(names):
+            expect(self.kill(name, signal.SIGTERM) == 0, "a node stops cleanly", name)
+
+        command = [require(shutil.which("faketime")), "-f", "+0", "printenv", "LD_PRELOAD"]
+        library = subprocess.check_output(command, text=True).strip()
+        self.cluster.environment.update(LD_PRELOAD=library, FAKETIME=f"+{day}d", FAKETIME_DONT_FAKE_MONOTONIC="1")
+        return names
+
+    def issue(self, name, directory):
+        self.cluster.run(f"cluster issue --dir store --role {name.partition('-')[0]} --name {name} --out {directory}")
 
     def kill(self, name, how=signal.SIGKILL):
         process = self.processes.pop(name)
@@ -179,7 +201,15 @@ class Site:
 
     def wait_until_healthy(self):
         wait_until_stable(self.cluster)
-        eventually(lambda: expect(not (found := self.cluster.findings()), "the cluster ends healthy", found))
+
+        def check():
+            found = self.cluster.findings()
+            if "FAKETIME" in self.cluster.environment:
+                # The cluster clock makes up for the time that the cluster was off.
+                found.pop("CLOCK_SKEW", None)
+            expect(not found, "the cluster ends healthy", found)
+
+        eventually(check)
 
 
 class Traffic(threading.Thread):
@@ -187,7 +217,7 @@ class Traffic(threading.Thread):
 
     def __init__(self, site, rng, acknowledged):
         super().__init__(daemon=True)
-        self.cluster = Cluster(site.cluster.program, site.cluster.directory, site.world.environment, lambda _: None)
+        self.cluster = Cluster(site.cluster.program, site.cluster.directory, site.cluster.environment, lambda _: None)
         self.rng = rng
         self.acknowledged = acknowledged
         self.failures = []
@@ -241,9 +271,27 @@ def replace_machines(site):
     site.cluster.run("node revoke metadata-1")
 
     site.kill("metadata-2")
+    (site.root / "metadata-2").rename(site.root / "replaced")
     site.join_member("metadata-2")
     site.kill("metadata-3")
     site.join_member("metadata-3", "--replace", is_new_machine=False)
+
+
+def disturb_members(site):
+    """A replaced machine is switched on again, and a new one has an address at which nobody listens."""
+
+    def members():
+        return {(one["id"], one["address"]) for one in site.cluster.json("meta member ls")}
+
+    before = members()
+    site.start("replaced", "--config replaced/metadata-node.toml metadata-node run")
+    site.join("metadata", "metadata-6", f"--advertise {site.new_host()}:{PORT}")
+    site.wait_for_log("replaced", "removed or replaced")
+    site.wait_for_log("metadata-6", "cannot use this node's advertised address")
+
+    expect(members() == before, "only a member changes the membership", members())
+    site.kill("replaced")
+    site.kill("metadata-6")
 
 
 def replace_ca_beside_older_client(site):
@@ -295,6 +343,21 @@ def lose_all_members(site):
     for name in former:
         process = site.processes[name]
         eventually(lambda process=process: expect(process.poll() == 5, "no second cluster forms", process.poll()))
+        del site.processes[name]
+
+
+def resume_on_day(site, day, have_certificates_expired):
+    """Nodes renew their certificates monthly. A test cannot wait for that, so the cluster is off between the days."""
+    names = site.skip_to_day(day)
+    if have_certificates_expired:
+        site.issue("admin", "store/identities/admin")
+        for name in (name for name in names if name.startswith("data")):
+            site.issue(name, f"{name}/identity")
+
+    for name in names:
+        site.start(name, site.lines[name])
+    eventually(lambda: expect(all(one["release"] for one in site.cluster.json("node ls")), "nodes return"))
+    wait_until_stable(site.cluster)
 
 
 @incident("meta restore, meta snapshot decrypt", weight=0.02)
@@ -363,6 +426,7 @@ def live_a_whole_life(world, rng):
         traffic = start_traffic({})
         grow(site)
         replace_machines(site)
+        disturb_members(site)
         replace_ca_beside_older_client(site)
         replace_access_key(site)
         site.wait_until_healthy()
@@ -371,6 +435,20 @@ def live_a_whole_life(world, rng):
         lose_all_members(site)
         traffic = start_traffic(traffic.acknowledged)
         site.join_member("metadata-2", "--replace", is_new_machine=False)
+        traffic.check()
+
+        resume_on_day(site, 3300, have_certificates_expired=True)
+        traffic = start_traffic(traffic.acknowledged)
+        expect("CA_ENDS" in site.cluster.findings(), "the CA is reported a year before it ends")
+        rotate_and_finish(site.cluster)
+        traffic.check()
+
+        # On the last day, the nodes run only if they have renewed their certificates themselves.
+        resume_on_day(site, 12 * 365, have_certificates_expired=True)
+        resume_on_day(site, 12 * 365 + 25, have_certificates_expired=False)
+        eventually(lambda: expect("CERTIFICATE_ENDS" not in site.cluster.findings(), "nodes renew their certificates"))
+        resume_on_day(site, 12 * 365 + 40, have_certificates_expired=False)
+        traffic = start_traffic(traffic.acknowledged)
         site.cluster.run("meta member rm metadata-5")
         site.kill("metadata-5")
         site.wait_until_healthy()
@@ -379,17 +457,10 @@ def live_a_whole_life(world, rng):
 
 @incident("serve, cluster ca rotate", weight=0.02)
 def outlive_the_ca(world, rng):
-    """The store is off between the days that matter. Its second CA is left to expire."""
-    library = subprocess.check_output([require(shutil.which("faketime")), "-f", "+0", "printenv", "LD_PRELOAD"], text=True)
-
+    """The store of one process is off between the days that matter. Its second CA is left to expire."""
     with ExitStack() as cleanup:
         site = Site(world, cleanup)
         cluster = site.cluster
-
-        def skip_to_day(day):
-            expect(site.kill("serve", signal.SIGTERM) == 0, "`serve` stops cleanly")
-            clock = {"LD_PRELOAD": library.strip(), "FAKETIME": f"+{day}d", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
-            cluster.environment.update(clock)
 
         def serve_and_read():
             site.start("serve", "serve store")
@@ -400,7 +471,7 @@ def outlive_the_ca(world, rng):
         site.s3.ok("PUT", "life/first", b"first")
         expect("CA_ENDS" not in cluster.findings(), "a new CA is no finding")
 
-        skip_to_day(3300)
+        site.skip_to_day(3300)
         serve_and_read()
         expect("CA_ENDS" in cluster.findings(), "the CA is reported a year before it ends")
         [check] = [one for one in cluster.attempt("doctor --dir store").json() if one["what"] == "cluster CA"]
@@ -408,14 +479,13 @@ def outlive_the_ca(world, rng):
         rotate_and_finish(cluster)
         expect("CA_ENDS" not in cluster.findings(), "advice works", "CA_ENDS stays")
 
-        skip_to_day(12 * 365)
+        site.skip_to_day(12 * 365)
         serve_and_read()
 
-        skip_to_day(20 * 365)
+        site.skip_to_day(20 * 365)
         rejected = cluster.attempt("cluster issue --dir store --role admin --name admin --out spare")
         expect("--offline" in rejected.error["hint"], "an expired CA names its remedy", rejected)
         cluster.run("cluster ca rotate --dir store --offline")
         for name in ("metadata-1", "data-1", "gateway-1", "admin"):
-            out = "store/identities/admin" if name == "admin" else f"store/nodes/{name}/identity"
-            cluster.run(f"cluster issue --dir store --role {name.partition('-')[0]} --name {name} --out {out}")
+            site.issue(name, "store/identities/admin" if name == "admin" else f"store/nodes/{name}/identity")
         serve_and_read()

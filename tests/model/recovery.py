@@ -2,7 +2,11 @@
 
 import copy
 import shutil
+import signal
+import time
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
+from pathlib import Path
 
 from checks import (
     check_everything,
@@ -14,6 +18,7 @@ from checks import (
     settle,
 )
 from cluster import printed_commands
+from damage import start_cluster
 from failure import eventually, expect, require
 from incidents import removed_files, upload_again
 from reference import Version
@@ -201,3 +206,38 @@ def rebuild(world, rng):
         world.command(f"mirror s3://offsite/{bucket.name} {bucket.name}")
         adopt(world, bucket, bucket)
         world.complete_mirror(bucket.name)
+
+
+@incident("mirror", weight=0.03)
+def restore_during_mirror_pass(world, rng):
+    """A pass begins before its source loses the metadata, and lists the source after the restore."""
+    with ExitStack() as cleanup:
+        cluster = start_cluster(world, cleanup, "--data 3")
+        name = world.unique("waiting")
+        cluster.run(f"bucket create {name}")
+        for earlier in ("anchor", "removed"):
+            cluster.run(f"put {world.file(b'earlier')} {name}/{earlier}")
+        cluster.run(f"meta snapshot save {name}.snap")
+        cluster.run(f"rm {name}/removed")
+        cluster.run(f"put {world.file(b'later')} {name}/later")
+
+        command = f"mirror {name} s3://offsite/{name} --delete --watch --interval 1s"
+        log = cleanup.enter_context(open(world.directory / f"{name}.log", "w+"))
+        mirror = cluster.spawn(command, stdout=log, stderr=log)
+        cleanup.callback(mirror.wait)
+        cleanup.callback(mirror.kill)
+        eventually(lambda: world.offsite.ok("GET", f"offsite/{name}/later"))
+
+        with ExitStack() as paused:
+            world.processes["minio"].send_signal(signal.SIGSTOP)
+            paused.callback(world.processes["minio"].send_signal, signal.SIGCONT)
+            time.sleep(3)
+            cluster.control("kill", ["metadata-1"])
+            shutil.rmtree(cluster.directory / "nodes/metadata-1/data")
+            cluster.run(f"-c {cluster.directory}/nodes/metadata-1/metadata-node.toml meta snapshot restore {name}.snap")
+            cluster.control("start", ["metadata-1"])
+            eventually(lambda: cluster.run(f"ls {name}"))
+
+        eventually(lambda: expect("metadata was restored" in Path(log.name).read_text(), "mirrors wait for the review"))
+        expect(world.offsite.send("GET", f"offsite/{name}/later").body == b"later", "the mirror loses nothing")
+        expect(world.offsite.send("GET", f"offsite/{name}/removed").status == 404, "mirrors wait for the review")

@@ -58,7 +58,9 @@ fn flipped_bits_fail_or_are_repaired() {
 #[test]
 #[ignore = "test-all: needs Python and MinIO"]
 fn losses_are_found_listed_and_healed() {
-    run_model("--seed 0 --shrink 0 --replay lose_objects::1 lose_zone::1 reuse_forgotten_name::1");
+    run_model(
+        "--seed 0 --shrink 0 --replay lose_objects::1 lose_zone::1 reuse_forgotten_name::1 restore_during_mirror_pass::1",
+    );
 }
 
 #[test]

@@ -421,6 +421,16 @@ impl Peers {
         Ok(())
     }
 
+    /// Asks a node for its incarnation.
+    pub(crate) async fn incarnation_of(
+        &self,
+        target: &Target,
+        deadline: Duration,
+    ) -> Result<Incarnation, RpcError> {
+        let ((incarnation, _), _) = send_hello(&self.endpoint, self.born, target, deadline).await?;
+        Ok(incarnation)
+    }
+
     /// Asks a prospective member for its incarnation. Fails if the node has ever been part of a cluster or
     /// does not support feature level `level`.
     pub(crate) async fn check_new_member(
@@ -479,6 +489,15 @@ fn check_own_state(
                 by,
                 "a member without a leader knows this node under a different incarnation; it may be left \
                  over from before a restore"
+            );
+            Ok(())
+        }
+        // The node keeps running, because `by` may only lag behind this node's admission.
+        None if known.led => {
+            tracing::warn!(
+                by,
+                "this node was removed or replaced, or has not been added yet; to use a removed node again, \
+                 run `wmall metadata-node init --join TOKEN --replace`"
             );
             Ok(())
         }

@@ -65,6 +65,19 @@ pub(super) fn choose_map(
     }
 }
 
+/// Chooses the newest map that two nodes agree on. If a leader was lost while it changed the map, no two may agree. The
+/// median version is then used, which one lying node cannot raise.
+pub(super) fn choose_map_unattended(maps: BTreeMap<NodeName, Topology>) -> Option<AgreedMap> {
+    let mut all = match choose_map(maps.clone(), None) {
+        Ok(agreed) => return Some(agreed),
+        Err(all) => all,
+    };
+
+    all.sort_by_key(|one| one.version);
+    let median = all.get(all.len().saturating_sub(1) / 2)?;
+    choose_map(maps, Some(&median.node)).ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -142,6 +155,17 @@ mod tests {
             Some(7),
             "newer, though fewer have it"
         );
+    }
+
+    #[test]
+    fn restore_takes_the_median_map_if_nodes_disagree() {
+        let version =
+            |maps: &[_]| choose_map_unattended(node_maps(maps)).map(|one| one.map.version);
+
+        assert_eq!(version(&[(1, 9, 0), (2, 9, 0), (3, 7, 0)]), Some(9));
+        assert_eq!(version(&[(1, 900, 1), (2, 7, 0), (3, 8, 0)]), Some(8));
+        assert_eq!(version(&[(1, 900, 1), (2, 7, 0)]), Some(7));
+        assert_eq!(version(&[]), None);
     }
 
     #[test]

@@ -42,8 +42,9 @@ impl Service {
             if self.members.has_member_at_address(member) {
                 return Ok(Response::Done);
             }
-            if !own {
-                self.members.check_address_is_free(member)?;
+            match own {
+                true => self.members.check_member_responds_at(member).await?,
+                false => self.members.check_address_is_free(member)?,
             }
         }
 

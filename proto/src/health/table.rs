@@ -470,7 +470,8 @@ pub const TABLE: &[Promise] = &[
         severity: Severity::Warning,
         promise: "Node clocks are within ten seconds of their median, and the cluster clock within an hour",
         known_by: "the time that each node reports, compared with the median of all nodes",
-        advice: "correct the clocks of these nodes; check them with `timedatectl` and `chronyc tracking`",
+        advice: "correct the clock of any node that is named, after checking it with `timedatectl` and `chronyc \
+             tracking`; the cluster clock corrects itself",
         broken: describe_clock_skew,
     },
 ];

@@ -323,6 +323,9 @@ impl Download {
 
         let by_leaves = self.range.end - self.range.start <= MAX_LEAF_READ_BYTES
             && u64::from(length) > 2 * MAX_LEAF_READ_BYTES;
+        // The cache would evict such a chunk before its next use, and its other entries too.
+        let bypasses_cache =
+            within.len() == length as usize && file.size() > content.cache.capacity() / 2;
         let Ok(progress) = content.reads.get_or_insert_with(&id, || {
             Ok::<_, std::convert::Infallible>(Progress::default())
         });
@@ -342,13 +345,13 @@ impl Download {
                     .failures
                     .share((pool, id), reading)
                     .map(|read| read.and_then(merge_small_buffers));
-                Ok(GuardedBytes::slice_all(
-                    &content
-                        .cache
-                        .get_or_insert_async(&(id, None), reading)
-                        .await?,
-                    within,
-                ))
+
+                let key = (id, None);
+                let chunk = match bypasses_cache {
+                    true => reading.await?,
+                    false => content.cache.get_or_insert_async(&key, reading).await?,
+                };
+                Ok(GuardedBytes::slice_all(&chunk, within))
             })),
         ))
     }
