@@ -26,8 +26,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Maximum number of members in steady state. One more is allowed, so that a member can be replaced.
 const MAX_MEMBERS: usize = 5;
 
-/// Timeout for asking a prospective member for its incarnation.
+/// Timeout for asking a node for its incarnation.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
+const HELLO_ATTEMPTS: usize = 3;
 
 /// Handle for changing the Raft membership.
 #[derive(Clone)]
@@ -296,6 +297,42 @@ impl MembershipManager {
         Ok(Response::Done)
     }
 
+    fn voter_ids(&self) -> BTreeSet<u64> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow();
+        metrics.membership_config.membership().voter_ids().collect()
+    }
+
+    /// Fails unless most of the `remaining` voters respond. Raft would begin the removal anyway, and could then neither
+    /// commit nor undo it.
+    async fn check_majority_responds(&self, remaining: &BTreeSet<u64>) -> Result<(), RpcError> {
+        let own_id = self.raft.metrics().borrow().id;
+        let mut silent = self.current_members();
+        silent.retain(|(id, _)| remaining.contains(id) && *id != own_id);
+
+        // The first call to a member that has just restarted may use a stale connection.
+        for _ in 0..HELLO_ATTEMPTS {
+            for (id, member) in silent.clone() {
+                if 2 * silent.len() >= remaining.len()
+                    && self.peers.responds(&member, HELLO_TIMEOUT).await
+                {
+                    silent.retain(|(other, _)| *other != id);
+                }
+            }
+        }
+        if 2 * silent.len() < remaining.len() {
+            return Ok(());
+        }
+
+        let names = Vec::from_iter(silent.iter().map(|(_, member)| member.name.as_str()));
+        let reason = format!(
+            "the remaining members would have no quorum; there is no response from {}",
+            names.join(", ")
+        );
+        Err(RpcError::new(ErrorCode::Unsafe, reason)
+            .hint("first start or remove the members that do not respond"))
+    }
+
     async fn remove(&self, id: u64) -> Result<Response, RpcError> {
         let present = self.current_members();
         if !present.iter().any(|(i, _)| *i == id) {
@@ -310,17 +347,10 @@ impl MembershipManager {
         }
 
         // A member that never caught up is still a learner and needs a different membership change.
-        let voter = {
-            let metrics = self.raft.metrics();
-            let metrics = metrics.borrow();
-            metrics
-                .membership_config
-                .membership()
-                .voter_ids()
-                .any(|v| v == id)
-        };
+        let mut voters = self.voter_ids();
         let ids = BTreeSet::from([id]);
-        let change = if voter {
+        let change = if voters.remove(&id) {
+            self.check_majority_responds(&voters).await?;
             ChangeMembers::RemoveVoters(ids)
         } else {
             ChangeMembers::RemoveNodes(ids)

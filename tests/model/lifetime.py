@@ -271,6 +271,8 @@ def replace_machines(site):
     site.cluster.run("node revoke metadata-1")
 
     site.kill("metadata-2")
+    removal = site.cluster.attempt("meta member rm metadata-3")
+    expect(removal.error["code"] == "unsafe", "no removal costs the quorum", removal)
     (site.root / "metadata-2").rename(site.root / "replaced")
     site.join_member("metadata-2")
     site.kill("metadata-3")
@@ -286,7 +288,7 @@ def disturb_members(site):
     before = members()
     site.start("replaced", "--config replaced/metadata-node.toml metadata-node run")
     site.join("metadata", "metadata-6", f"--advertise {site.new_host()}:{PORT}")
-    site.wait_for_log("replaced", "removed or replaced")
+    site.wait_for_log("replaced", "no longer a member")
     site.wait_for_log("metadata-6", "cannot use this node's advertised address")
 
     expect(members() == before, "only a member changes the membership", members())

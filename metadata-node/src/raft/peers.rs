@@ -32,7 +32,7 @@ use super::log_store::LogStore;
 use crate::backup::BackupStatusTracker;
 use crate::born::MemberIdentity;
 use crate::leader::{ClusterClock, VolumeSpaceTracker};
-use crate::types::{Member, Raft};
+use crate::types::{Member, Raft, rpc_target};
 
 /// The reason why this data directory cannot act as a member of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -431,6 +431,15 @@ impl Peers {
         Ok(incarnation)
     }
 
+    /// Returns whether a member runs with the incarnation that the membership lists.
+    pub(crate) async fn responds(&self, member: &Member, deadline: Duration) -> bool {
+        let Some(target) = rpc_target(member) else {
+            return false;
+        };
+        let found = self.incarnation_of(&target, deadline).await;
+        found.is_ok_and(|incarnation| incarnation == member.incarnation)
+    }
+
     /// Asks a prospective member for its incarnation. Fails if the node has ever been part of a cluster or
     /// does not support feature level `level`.
     pub(crate) async fn check_new_member(
@@ -496,7 +505,7 @@ fn check_own_state(
         None if known.led => {
             tracing::warn!(
                 by,
-                "this node was removed or replaced, or has not been added yet; to use a removed node again, \
+                "this node is no longer a member, or has not been added yet; to use a removed node again, \
                  run `wmall metadata-node init --join TOKEN --replace`"
             );
             Ok(())

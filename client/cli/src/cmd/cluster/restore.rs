@@ -204,8 +204,14 @@ async fn restore(
 
     let client = wmall_setup::client_config_path(&args.dir);
     if client.exists() && !backups.members().contains(member) {
+        // The former members stay in the list, because they take over if they return first.
+        let former = backups.members().iter();
+        let former = former.filter(|one| one.name != member.name);
         ConfigEdit::open(&client)?
-            .set("metadata", [member])?
+            .set(
+                "metadata",
+                Vec::from_iter([member].into_iter().chain(former)),
+            )?
             .save()?;
     }
 
