@@ -1,12 +1,22 @@
-//! Simulates machines on one switch: a bridge in this network namespace, with a veth pair to each machine's
-//! namespace. All machines have IPv4 and IPv6. Requires root and `ip` (iproute2). A process can have only one
-//! such network at a time.
+//! Simulates machines on one switch: a bridge in the test's own network namespace, with a veth pair to each
+//! machine's namespace. All machines have IPv4 and IPv6. Requires root and `ip` (iproute2). A process can have only
+//! one such network at a time.
+//!
+//! The real machine's interfaces stay unchanged, because Chromium aborts its requests whenever a link or an
+//! address changes, which would fail the browser tests that run at the same time.
 
 use std::ffi::OsStr;
+use std::fs::File;
+use std::os::fd::AsFd;
 use std::process::{Command, Stdio};
 
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+
+/// The machine that has the bridge, and on which the test runs.
+const SWITCH: usize = 0;
+
 /// The simulated network, removed on drop. Machines are numbered from 1, and machine `n` initially has host
-/// number `10 + n`. This namespace is host 1.
+/// number `10 + n`. The test itself is host 1.
 pub struct Bridge {
     /// Process ID, which keeps this run's bridge, namespaces and subnets distinct from those of other runs.
     id: u32,
@@ -35,13 +45,25 @@ pub(crate) fn run_or_panic(command: &str) {
     run_command_line(command).unwrap_or_else(|e| panic!("{e}"));
 }
 
+/// Moves this thread into a network namespace, with the sockets, threads and processes that it creates from now on.
+pub(crate) fn enter_namespace(name: &str) {
+    let namespace = File::open(format!("/run/netns/{name}")).unwrap();
+    move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
+}
+
 impl Bridge {
-    /// Creates a network with this many machines.
+    /// Creates a network with this many machines, and moves this thread into it. Threads and processes that were
+    /// started earlier, such as those of a Tokio runtime, stay outside.
     pub fn up(machines: usize) -> Self {
         let this = Self {
             id: std::process::id(),
             machines,
         };
+
+        let switch = this.namespace(SWITCH);
+        run_or_panic(&format!("ip netns add {switch}"));
+        enter_namespace(&switch);
+        run_or_panic("ip link set lo up");
 
         let bridge = this.name();
         // Fix the MAC address, which a bridge would otherwise change as ports are added and removed.
@@ -145,9 +167,8 @@ impl Bridge {
 
 impl Drop for Bridge {
     fn drop(&mut self) {
-        for machine in 1..=self.machines {
+        for machine in SWITCH..=self.machines {
             let _ = run_command_line(&format!("ip netns del {}", self.namespace(machine)));
         }
-        let _ = run_command_line(&format!("ip link del {}", self.name()));
     }
 }

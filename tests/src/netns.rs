@@ -1,7 +1,7 @@
 //! A cluster whose metadata nodes each run in their own network namespace, so that tests can partition them
 //! at the network level. Requires root and `ip` (iproute2).
 //!
-//! Data nodes and clients stay in this namespace.
+//! Data nodes and clients run in the namespace of the bridge.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};

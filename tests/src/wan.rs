@@ -1,16 +1,13 @@
 //! Simulates a wide-area network. Each site is a network namespace with a TUN device, and this process carries the
 //! packets between them, so the kernel needs no netem. Requires root and `ip` (iproute2).
 
-use std::fs::File;
-use std::os::fd::AsFd;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tun_tap::{Iface, Mode};
 
-use crate::bridge::{run_command_line, run_or_panic};
+use crate::bridge::{enter_namespace, run_command_line, run_or_panic};
 
 /// The numbers of the sites.
 pub const SITE_NUMBERS: [usize; 4] = [1, 2, 3, 4];
@@ -113,8 +110,7 @@ fn namespace(site: usize) -> String {
 
 /// Moves this thread to a site. The sockets, threads and processes that it creates from now on are there too.
 pub fn move_thread_to_site(site: usize) {
-    let namespace = File::open(format!("/run/netns/{}", namespace(site))).unwrap();
-    move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
+    enter_namespace(&namespace(site));
 }
 
 /// Runs `work` at a site.

@@ -85,8 +85,8 @@ fn follower_needs_only_one_correct_upstream() {
 
     let options =
         "--production --merchants 1 --metadata 1 --data 3 --segment-blocks 10 --snapshot-blocks 10";
-    let cluster = &Cluster::up_with(&split_args(options));
     let bridge = Bridge::up(1);
+    let cluster = &Cluster::up_with(&split_args(options));
     let validators = ["validator-1", "validator-2"].map(|name| Node::of_validator(cluster, name));
     let address_of = |host, port| match validators[0].listen {
         SocketAddr::V4(_) => SocketAddr::new(bridge.ipv4_address(host).parse().unwrap(), port),

@@ -611,14 +611,25 @@ fn run_offline_json(args: &[&str]) -> Value {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[test]
 #[ignore = "test-all: needs root to cut the network"]
-async fn object_operations_are_linearizable() {
+fn object_operations_are_linearizable() {
+    // The cluster comes first, so that the runtime's threads start in its network.
+    let subject = ClusterUnderTest::up();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()
+        .unwrap();
+
+    runtime.block_on(check_histories_under_faults(subject));
+}
+
+async fn check_histories_under_faults(mut subject: ClusterUnderTest) {
     let runs = std::env::var("WMALL_RUNS")
         .ok()
         .and_then(|r| r.parse().ok())
         .unwrap_or(9u64);
-    let mut subject = tokio::task::block_in_place(ClusterUnderTest::up);
     let mut config = ClientConfig::load(&subject.config()).unwrap();
     config.timeout_ms = 2_500;
     let bucket = BucketName::new("b").unwrap();
