@@ -5,7 +5,7 @@
 //! pieces then become repair tickets, and surplus pieces are reconciled with the metadata nodes.
 //!
 //! A disk may have been restored from an older copy, which could otherwise go unnoticed until a read fails.
-//! After a start, all its groups are therefore compared in one fast but throttled pass, most recently changed
+//! After a restart, all its groups are therefore compared in one fast but throttled pass, most recently changed
 //! replica sets first. After that, one group is compared per configured interval.
 //!
 //! Each disk has one task, with one request in flight. This checks presence only; `scrub.rs` and challenges
@@ -160,6 +160,11 @@ impl RangeComparer {
         };
 
         let mut pass = StartupComparisonQueue::new(&self.map.get().topology, id);
+        // A new disk cannot be an older copy. The registration has raised the count of a copy from before the first start.
+        if disk.start_count() == 1 {
+            pass.0.clear();
+        }
+
         let begun = Instant::now();
         let groups = pass.0.len();
         while let Some((range, slot)) = pass.next().cloned().filter(|_| !disk.usage().failed) {
