@@ -250,6 +250,24 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
     outcome
 }
 
+/// Returns the result for each configured disk. Opening a disk mostly waits for that disk's seeks.
+fn open_in_parallel(config: &Config, cluster: ClusterId) -> Vec<Result<DiskStore, DiskError>> {
+    let open = |disk| {
+        crate::init::check_not_swapped(config, disk)?;
+        DiskStore::open(disk, cluster)
+    };
+
+    std::thread::scope(|scope| {
+        let start = |disk| std::thread::Builder::new().spawn_scoped(scope, move || open(disk));
+        let threads = Vec::from_iter(config.raw.disks.iter().map(start));
+        let results = threads.into_iter().map(|thread| {
+            let joined = thread?.join();
+            joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        });
+        results.collect()
+    })
+}
+
 /// Opens the configured disks, skipping those that fail to open; their pieces then count as unavailable.
 /// Fails if no disk opens, or if the process runs out of resources.
 fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>, RunError> {
@@ -265,9 +283,13 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
 
     let mut disks = Vec::new();
     let mut failed = None;
-    for disk in &config.raw.disks {
-        let checked = crate::init::check_not_swapped(config, disk).map_err(DiskError::from);
-        match checked.and_then(|()| DiskStore::open(disk, cluster)) {
+    for (disk, opened) in config
+        .raw
+        .disks
+        .iter()
+        .zip(open_in_parallel(config, cluster))
+    {
+        match opened {
             Ok(store) => {
                 let recorded = known
                     .as_mut()

@@ -12,10 +12,12 @@ use crate::UploadId;
 
 /// Age of an upload at which its client first extends the lease, in milliseconds.
 pub const EXTEND_AFTER_MS: u64 = 5_000;
-/// Interval at which a client extends a lease again, in milliseconds.
+/// Longest interval at which a client extends a lease again, in milliseconds.
 pub const EXTEND_EVERY_MS: u64 = 60_000;
 /// How long an extension lasts, in milliseconds.
 pub const EXTENSION_MS: u64 = 600_000;
+/// The longest time for which an upload that makes progress holds the upload fence back, in milliseconds.
+pub const MAX_UPLOAD_MS: u64 = 90 * 86_400_000;
 
 /// The bytes after the start time that mark an upload id as leased.
 const LEASE_MARK: [u8; 4] = *b"leas";
@@ -46,6 +48,8 @@ pub enum LeaseChange {
     KeepForResuming,
     /// Ends an extension, because the upload was rejected or aborted.
     End,
+    /// Like `Extend`, and says that the upload has advanced. The upload fence then waits for another grace period.
+    RecordProgress,
 }
 
 /// The start times of the leased uploads that may still commit.

@@ -1,10 +1,13 @@
 """Runs a devnet and its command line."""
 
 import json
+import os
 import re
 import shlex
+import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 
 from failure import Violation, expect
 from s3 import S3
@@ -58,7 +61,8 @@ class Cluster:
     def spawn(self, line, output="json", **streams):
         arguments = [self.program, "--timeout", "60s", "-o", output, *shlex.split(line)]
         directory = self.directory.parent
-        return subprocess.Popen(arguments, cwd=directory, env=self.environment, stdin=subprocess.DEVNULL, **streams)
+        streams.setdefault("stdin", subprocess.DEVNULL)
+        return subprocess.Popen(arguments, cwd=directory, env=self.environment, **streams)
 
     def attempt(self, line, output="json"):
         self.log(f"wmall {line}")
@@ -81,6 +85,17 @@ class Cluster:
     def control(self, verb, nodes):
         for node in nodes:
             self.run(f"devnet {verb} {node} --dir {self.directory}")
+
+    @contextmanager
+    def frozen(self, nodes):
+        pids = [node["pid"] for node in self.json(f"devnet status --dir {self.directory}") if node["name"] in nodes]
+        try:
+            for pid in pids:
+                os.kill(pid, signal.SIGSTOP)
+            yield
+        finally:
+            for pid in pids:
+                os.kill(pid, signal.SIGCONT)
 
     def start_together(self, nodes):
         with ThreadPoolExecutor() as pool:

@@ -13,6 +13,7 @@ from pathlib import Path
 import damage  # noqa: F401 (registers its steps)
 import failure
 import incidents
+import large  # noqa: F401 (registers its steps)
 import lifetime  # noqa: F401 (registers its steps)
 import recovery  # noqa: F401 (registers its steps)
 import space  # noqa: F401 (registers its steps)

@@ -43,7 +43,7 @@ class S3:
             digest = hmac.digest(digest, part.encode(), "sha256")
         return f"AWS4-HMAC-SHA256 Credential={self.key}/{scope}, SignedHeaders={names}, Signature={digest.hex()}"
 
-    def send(self, method, target, body=b"", headers=None, may_break=False):
+    def send(self, method, target, body=b"", headers=None, may_break=False, timeout=120):
         """Sends a request for `BUCKET/NAME?QUERY`, which is not encoded yet. Returns None if it may break and does."""
         body = body.encode() if isinstance(body, str) else body
         path, _, query = target.partition("?")
@@ -61,7 +61,7 @@ class S3:
             headers["content-md5"] = base64.b64encode(hashlib.md5(body).digest()).decode()
         headers["authorization"] = self.sign(method, path, query, headers)
 
-        connection = http.client.HTTPConnection(self.address, timeout=120)
+        connection = http.client.HTTPConnection(self.address, timeout=timeout)
         try:
             connection.request(method, f"{path}?{query}", body, {k: v.encode() for k, v in headers.items()})
             response = connection.getresponse()

@@ -72,7 +72,7 @@ fn unusual_losses_are_healed() {
 }
 
 #[test]
-#[ignore = "test-all: needs Python and MinIO"]
+#[ignore = "test-all: needs Python, MinIO and faketime"]
 fn store_of_one_process_grows_and_replaces_everything() {
     run_model("--seed 0 --shrink 0 --replay live_a_whole_life::1");
 }
@@ -89,4 +89,12 @@ fn metadata_is_restored_from_the_data_nodes() {
 #[ignore = "test-all: needs Python, MinIO and faketime"]
 fn store_outlives_its_ca() {
     run_model("--seed 4 --shrink 0 --replay replace_ca::1 replace_ca::2 outlive_the_ca::1");
+}
+
+#[test]
+#[ignore = "test-all: needs Python and MinIO"]
+fn slow_and_broken_uploads_match_the_model() {
+    run_model(
+        "--seed 0 --shrink 0 --replay break_a_pipe::1 fill_a_quota_with_parts::1 give_up_on_completions::1 upload_for_longer_than_the_grace::1",
+    );
 }

@@ -210,7 +210,7 @@ impl GarbageCollector {
         // Advance the upload fence only when it would move by more than 1/24 of the upload grace
         // period. Otherwise every collection round would write a Raft entry.
         let before_ms = now.saturating_sub(self.graces.upload_ms);
-        if before_ms
+        if self.state.limit_upload_fence(before_ms)
             > counters
                 .fenced_before_ms
                 .saturating_add(self.graces.upload_ms / 24)

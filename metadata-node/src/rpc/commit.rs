@@ -7,7 +7,7 @@ use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::chunk::{ChunkCommit, MAX_PIECES_PER_COMMIT};
 use wmall_proto::clock::UPLOAD_SKEW_MS;
 use wmall_proto::identity::Actor;
-use wmall_proto::lease::LeaseChange;
+use wmall_proto::lease::{EXTEND_EVERY_MS, LeaseChange};
 use wmall_proto::receipt::{Receipt, SignedReceipt};
 use wmall_proto::release::LEASES_LEVEL;
 use wmall_proto::rpc::{CommitRequest, Response};
@@ -115,7 +115,11 @@ impl Service {
         let command = Command::ChangeLease(caller.actor(), upload, change);
         self.proposer
             .propose_for(None, caller.actor(), command)
-            .await
+            .await?;
+
+        // Progress must be reported several times per grace period.
+        let interval_ms = (self.upload_grace_ms / 4).clamp(1000, EXTEND_EVERY_MS);
+        Ok(Response::LeaseChanged(interval_ms))
     }
 
     fn check_upload_start(&self, upload: UploadId) -> Result<(), RpcError> {

@@ -6,7 +6,7 @@ use bincode::{Decode, Encode};
 use wmall_kv::{Store, StoreError};
 use wmall_proto::UploadId;
 use wmall_proto::identity::Actor;
-use wmall_proto::lease::OpenLeases;
+use wmall_proto::lease::{MAX_UPLOAD_MS, OpenLeases};
 
 use crate::keys;
 use crate::txn::{decode, for_each_pair};
@@ -25,6 +25,8 @@ pub(crate) struct Extension {
     pub(crate) upload: UploadId,
     pub(crate) owner: Actor,
     pub(crate) until_ms: u64,
+    /// When the upload last reported progress, or first extended its lease.
+    pub(crate) progressed_ms: u64,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -57,6 +59,17 @@ impl Leases {
         upload.is_leased()
             && fenced.contains(&upload.started_ms())
             && !self.extended.contains_key(upload)
+    }
+
+    /// Returns how far the upload fence may advance towards `before_ms`. It waits for the uploads that have made
+    /// progress since then.
+    pub(crate) fn limit_upload_fence(&self, before_ms: u64) -> u64 {
+        let is_advancing = |one: &&Extension| {
+            let age_ms = one.progressed_ms.saturating_sub(one.upload.started_ms());
+            one.progressed_ms >= before_ms && age_ms < MAX_UPLOAD_MS
+        };
+        let advancing = self.extended.values().filter(is_advancing);
+        advancing.fold(before_ms, |limit, one| limit.min(one.upload.started_ms()))
     }
 
     pub(crate) fn open(&self) -> OpenLeases {

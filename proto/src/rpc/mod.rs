@@ -174,6 +174,9 @@ pub enum Response {
     /// A part of such a backup, which is empty at its end. Internal and unstable.
     #[doc(hidden)]
     BackupPart(Vec<u8>),
+    /// The milliseconds after which a client changes its lease again. Internal and unstable.
+    #[doc(hidden)]
+    LeaseChanged(u64),
 }
 
 impl TryFrom<Response> for Written {

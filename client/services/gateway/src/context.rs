@@ -18,6 +18,7 @@ use wmall_client_store::Client;
 use wmall_proto::{BucketName, ObjectName};
 
 use crate::callers::{Caller, Callers, RequestOrigin};
+use crate::completions::Completions;
 use crate::config::ConfigFile;
 use crate::content::{ContentCache, MemorySource, SourceFile};
 use crate::cors::Cors;
@@ -32,6 +33,7 @@ pub(crate) struct Gateway {
     pub(crate) sessions: Sessions,
     pub(crate) content: Arc<ContentCache>,
     pub(crate) manifests: ManifestCache,
+    pub(crate) completions: Completions,
     pub(crate) callers: Callers,
     pub(crate) cors: Cors,
     pub(crate) region: String,
@@ -51,6 +53,7 @@ impl Gateway {
         Self {
             content: Arc::new(ContentCache::new(config.cache)),
             manifests: ManifestCache::new(),
+            completions: Completions::default(),
             sessions: Sessions::new(store),
             callers: Callers::new(config, connections),
             cors: Cors::new(),

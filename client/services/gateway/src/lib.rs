@@ -11,6 +11,7 @@ mod accepted;
 mod attributes;
 mod aws_chunked;
 mod callers;
+mod completions;
 mod conditions;
 mod config;
 mod content;

@@ -6,7 +6,6 @@ use futures_util::{StreamExt, stream};
 use http::{Extensions, HeaderMap, Method, StatusCode, Uri};
 use s3s::route::S3Route;
 use s3s::{Body, S3Request, S3Response, S3Result, s3_error};
-use wmall_client_store::Source;
 use wmall_proto::file::ObjectRecord;
 
 use crate::attributes::{CONTENT_HEADERS, append_header, etag_of, system_time_from_ms};
@@ -141,7 +140,11 @@ async fn look_up_requested_object(call: &RequestContext, read: &ReadRequest) -> 
         .key
         .parse()
         .map_err(|error| s3_error!(InvalidArgument, "{error}"))?;
-    let (manifest, pool) = call.client().manifest(&Source::File(file)).await.s3()?;
+    let (page, pool) = call.client().first_page_of_file(file).await.s3()?;
+    let manifests = &call.gateway.manifests;
+    let loading = manifests.get_or_load(call.client(), &call.caller()?.memory, page, pool);
+    let manifest = loading.await?;
+
     Ok(Object {
         record: ObjectRecord {
             file,
@@ -149,7 +152,7 @@ async fn look_up_requested_object(call: &RequestContext, read: &ReadRequest) -> 
             modified_ms: 0,
         },
         attributes: None,
-        manifest: Arc::new(manifest),
+        manifest,
         pool,
         keys: None,
         info: Default::default(),

@@ -240,9 +240,10 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// Advances the upload fence to `before_ms`. The fence never moves back, and stays put while deletion is
-    /// suspended.
+    /// Advances the upload fence to `before_ms`, but not past an upload that is making progress. The fence never moves
+    /// back, and stays put while deletion is suspended.
     pub(crate) fn advance_upload_fence(&mut self, before_ms: u64) -> CommandResult {
+        let before_ms = self.derived.leases.limit_upload_fence(before_ms);
         let counters = &mut self.derived.counters;
         if !counters.deletion_held && before_ms > counters.fenced_before_ms {
             counters.fenced_before_ms = before_ms;

@@ -46,8 +46,11 @@ impl Context<'_> {
             return Err(RpcError::new(ErrorCode::Denied, reason).into());
         }
 
+        let extended_ms = self.now_ms.saturating_add(EXTENSION_MS);
         let until_ms = match change {
-            LeaseChange::Extend => self.now_ms.saturating_add(EXTENSION_MS),
+            LeaseChange::Extend | LeaseChange::RecordProgress => {
+                known.map_or(0, |known| known.until_ms).max(extended_ms)
+            }
             LeaseChange::KeepForResuming => u64::MAX,
             LeaseChange::End => {
                 self.end_lease(&upload);
@@ -61,10 +64,12 @@ impl Context<'_> {
             self.check_lease_limits(&owner)?;
         }
 
+        let unchanged = known.filter(|_| change != LeaseChange::RecordProgress);
         let extension = Extension {
             upload,
             owner,
             until_ms,
+            progressed_ms: unchanged.map_or(self.now_ms, |known| known.progressed_ms),
         };
         self.txn.put(keys::lease_key(&upload), &extension);
         self.derived.leases.extended.insert(upload, extension);
@@ -123,6 +128,12 @@ impl State {
     #[doc(hidden)]
     pub fn open_leases(&self) -> OpenLeases {
         self.read().leases.open()
+    }
+
+    /// Returns how far the upload fence may advance towards `before_ms`. Internal and unstable.
+    #[doc(hidden)]
+    pub fn limit_upload_fence(&self, before_ms: u64) -> u64 {
+        self.read().leases.limit_upload_fence(before_ms)
     }
 
     /// Returns the lease fence. Internal and unstable.

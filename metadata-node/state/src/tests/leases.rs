@@ -1,7 +1,7 @@
 //! Tests that an upload commits only while disks must keep its pieces.
 
 use proptest::prelude::*;
-use wmall_proto::lease::{EXTENSION_MS, LeaseChange};
+use wmall_proto::lease::{EXTENSION_MS, LeaseChange, MAX_UPLOAD_MS};
 
 use super::*;
 
@@ -56,6 +56,37 @@ fn lease_ends_unless_it_is_extended() {
         m.assert_same_after_reload();
         assert_eq!(m.commit_upload(upload), expected, "{change:?} {wait_ms}");
         assert!(m.state.open_leases().extended_ms.is_empty());
+    }
+}
+
+#[test]
+fn upload_fence_waits_only_for_uploads_that_advance() {
+    const GRACE_MS: u64 = 86_400_000;
+    let fenced = Err(ErrorCode::UploadFenced);
+
+    for (change, half_days, expected) in [
+        (LeaseChange::RecordProgress, 20, Ok(())),
+        (
+            LeaseChange::RecordProgress,
+            2 * MAX_UPLOAD_MS / GRACE_MS,
+            fenced,
+        ),
+        (LeaseChange::Extend, 1, Ok(())),
+        (LeaseChange::Extend, 3, fenced),
+        (LeaseChange::KeepForResuming, 3, fenced),
+    ] {
+        let mut m = Machine::at_newest_feature_level();
+        let upload = m.start_leased_upload();
+        m.change_lease(upload, change).unwrap();
+
+        for _ in 0..half_days {
+            m.ahead_ms += GRACE_MS / 2;
+            let _ = m.change_lease(upload, change);
+            let before_ms = m.now_ms().saturating_sub(GRACE_MS);
+            m.run(Command::FenceUploads { before_ms }).unwrap();
+        }
+        m.assert_same_after_reload();
+        assert_eq!(m.commit_upload(upload), expected, "{change:?} {half_days}");
     }
 }
 

@@ -2,12 +2,14 @@
 
 mod download;
 
+use std::cmp::Ordering;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::ValueEnum;
 use tokio::fs::File;
+use tokio::io::{AsyncRead, AsyncReadExt};
 use wmall_client_store::{Client, ClientError, PutOptions, PutSummary};
 use wmall_proto::chunk::MIN_CHUNK_SIZE;
 use wmall_proto::rpc::{Ack, Condition};
@@ -52,6 +54,9 @@ pub(crate) struct PutArgs {
     /// Replace the object only if it currently refers to the file with this CID.
     #[arg(long, value_name = "CID", value_parser = parse_file_id, requires = "object", conflicts_with = "if_absent")]
     pub(crate) if_match: Option<FileId>,
+    /// Store nothing unless the input has exactly this size. Without it, a pipe that breaks looks like a shorter file.
+    #[arg(long, value_parser = parse_bytes, value_name = "N", conflicts_with = "recursive")]
+    pub(crate) size: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, Default, ValueEnum)]
@@ -100,9 +105,10 @@ pub(crate) async fn put(context: &Context, mut args: PutArgs) -> Result<(), Fail
         }
         _ if args.recursive => Err(Failure::usage("-r uploads one directory at a time")),
         target if args.object.is_empty() => {
-            put_single_file(context, &args.file, target.as_deref(), options).await
+            put_single_file(context, &args.file, target.as_deref(), args.size, options).await
         }
         _ if args.if_match.is_some() => Err(Failure::usage("--if-match applies to only one file")),
+        _ if args.size.is_some() => Err(Failure::usage("--size applies to only one file")),
         Some(target) if target.ends_with('/') => {
             let files = [args.file]
                 .into_iter()
@@ -126,6 +132,7 @@ async fn put_single_file(
     context: &Context,
     path: &Path,
     target: Option<&str>,
+    expected_size: Option<u64>,
     options: PutOptions,
 ) -> Result<(), Failure> {
     let stdin = path.as_os_str() == "-";
@@ -151,7 +158,9 @@ async fn put_single_file(
     let store = context.connect().await?;
     let bar = ProgressDisplay::new(
         "put",
-        file.as_ref().map_or(0, InputFile::size),
+        expected_size
+            .or(file.as_ref().map(InputFile::size))
+            .unwrap_or(0),
         true,
         context.quiet,
     );
@@ -162,7 +171,11 @@ async fn put_single_file(
     };
 
     let summary = match file {
+        Some(input) if !input.initial_metadata.is_file() => {
+            put_stream(&store, input.file, expected_size, options).await?
+        }
         Some(input) => {
+            expected_size.map_or(Ok(()), |expected| check_size(input.size(), expected))?;
             let chunk_size = input.heal_lost_object(context, &store, &options).await;
             let options = PutOptions {
                 chunk_size: options.chunk_size.or(chunk_size),
@@ -170,7 +183,7 @@ async fn put_single_file(
             };
             input.put(&store, options).await?
         }
-        None => store.put(&mut tokio::io::stdin(), &options).await?,
+        None => put_stream(&store, tokio::io::stdin(), expected_size, options).await?,
     };
     drop(bar);
     store.close().await;
@@ -186,6 +199,34 @@ async fn put_single_file(
         Format::Table => output::line(&summary.id.to_string()),
         format => format.print(&summary, |_| String::new()),
     }
+}
+
+/// Uploads a pipe or a device, which cannot be rewound.
+async fn put_stream(
+    store: &Client,
+    input: impl AsyncRead + Unpin,
+    expected_size: Option<u64>,
+    mut options: PutOptions,
+) -> Result<PutSummary, ClientError> {
+    if let Some(expected) = expected_size {
+        options.before_commit = Some(Arc::new(move |_, size| check_size(size, expected)));
+    }
+
+    // One byte more shows that the input is too long.
+    let mut input = input.take(expected_size.map_or(u64::MAX, |size| size.saturating_add(1)));
+    store.put(&mut input, &options).await
+}
+
+fn check_size(size: u64, expected: u64) -> Result<(), ClientError> {
+    let reason = match size.cmp(&expected) {
+        Ordering::Equal => return Ok(()),
+        Ordering::Less => format!("the input ended after {size} of {expected} bytes"),
+        Ordering::Greater => format!("the input has more than {expected} bytes"),
+    };
+    let error = RpcError::new(ErrorCode::PreconditionFailed, reason);
+    Err(error
+        .hint("nothing was stored; check --size, and the program that writes the input")
+        .into())
 }
 
 fn put_precondition(absent: bool, file: Option<FileId>) -> Condition {
@@ -232,10 +273,7 @@ impl InputFile {
         store: &Client,
         options: &PutOptions,
     ) -> Option<u32> {
-        let object = options
-            .object
-            .as_ref()
-            .filter(|_| self.initial_metadata.is_file())?;
+        let object = options.object.as_ref()?;
 
         // A small file is the same chunk at every chunk size, so its upload heals it without another round trip.
         if self.size() <= u64::from(MIN_CHUNK_SIZE)
@@ -255,11 +293,6 @@ impl InputFile {
     /// Uploads the file. Fails without committing if the file changed during the upload, because the result
     /// could mix old and new content.
     async fn put(mut self, store: &Client, mut options: PutOptions) -> Result<PutSummary, Failure> {
-        // A pipe or device cannot be rewound, and has no size or modification time to compare.
-        if !self.initial_metadata.is_file() {
-            return Ok(store.put(&mut self.file, &options).await?);
-        }
-
         let failed = |e| Failure::local(format!("cannot read {}", self.path.display()), &e);
         let handle = self
             .file

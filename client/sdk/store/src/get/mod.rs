@@ -217,6 +217,25 @@ impl Client {
         self.complete_manifest(page, pool).await
     }
 
+    /// Returns the first page of a file's chunk list, and a pool that stores the file. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn first_page_of_file(&self, id: FileId) -> Result<(FilePage, PoolId), ClientError> {
+        let (page, _) = self.first_manifest_page(&Source::File(id)).await?;
+        let pool = self.pool_to_read(&page.record, None).await?;
+        Ok((page, pool))
+    }
+
+    async fn pool_to_read(
+        &self,
+        record: &FileRecord,
+        wanted: Option<PoolId>,
+    ) -> Result<PoolId, ClientError> {
+        let pool = wanted.or(record.pools.first().copied());
+        let pool = pool.ok_or_else(|| RpcError::internal("the file's record lists no pool"))?;
+        self.inner.ensure_pool(pool).await?;
+        Ok(pool)
+    }
+
     /// Returns the first page of a file's chunk list. If `source` is a named object, also returns
     /// the pool of its bucket.
     async fn first_manifest_page(
@@ -281,17 +300,8 @@ impl Client {
             chunks.extend(next.chunks);
         }
 
-        let FileRecord {
-            size,
-            chunk_size,
-            pools,
-            ..
-        } = record;
-        let manifest = Manifest::verified(id, size, chunk_size, chunks)?;
-
-        let pool = pool.or(pools.first().copied());
-        let pool = pool.ok_or_else(|| RpcError::internal("the file's record lists no pool"))?;
-        self.inner.ensure_pool(pool).await?;
+        let manifest = Manifest::verified(id, record.size, record.chunk_size, chunks)?;
+        let pool = self.pool_to_read(&record, pool).await?;
         Ok((manifest, pool))
     }
 }

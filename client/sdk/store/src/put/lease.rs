@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use tokio_util::task::AbortOnDropHandle;
 use wmall_proto::lease::{EXTEND_AFTER_MS, EXTEND_EVERY_MS, LeaseChange};
-use wmall_proto::rpc::{MetadataRequest, Request};
+use wmall_proto::rpc::{MetadataRequest, Request, Response};
 use wmall_proto::{BucketName, ErrorCode, RpcError, UploadId};
 
 use super::PutOptions;
@@ -31,7 +31,7 @@ struct LeaseHolder {
 }
 
 impl LeaseHolder {
-    async fn change(&self, change: LeaseChange, timeout: Duration) -> Result<(), RpcError> {
+    async fn change(&self, change: LeaseChange, timeout: Duration) -> Result<Response, RpcError> {
         let request = MetadataRequest::ChangeLease(self.upload, self.bucket.clone(), change);
         let request = Request::from(request);
         let request = self.store.wrap_for_authorisation(&request);
@@ -40,18 +40,29 @@ impl LeaseHolder {
             .store
             .members
             .call_until(&request, Instant::now() + timeout);
-        calling.await.map(drop)
+        calling.await
     }
 
-    async fn keep_alive(self, change: LeaseChange) {
+    /// Makes the change `idle` once, and again whenever `sent_bytes` has not grown in an interval.
+    async fn keep_alive(self, idle: LeaseChange, sent_bytes: Arc<AtomicU64>) {
         let mut pause = EXTEND_AFTER;
+        let mut reported_bytes = None;
         loop {
             tokio::time::sleep(pause).await;
+            let sent = sent_bytes.load(Ordering::Relaxed);
+            let change = match reported_bytes {
+                Some(reported) if reported != sent => LeaseChange::RecordProgress,
+                _ => idle,
+            };
+
             pause = match Box::pin(self.change(change, EXTEND_TIMEOUT)).await {
-                Ok(()) if change == LeaseChange::KeepForResuming => return,
+                Ok(Response::LeaseChanged(interval_ms)) => {
+                    reported_bytes = Some(sent);
+                    Duration::from_millis(interval_ms)
+                }
                 Err(error) if error.code.is_transient() => EXTEND_AFTER,
                 // A cluster without leases may be upgraded, and the commit reports any other error.
-                Ok(()) | Err(_) => EXTEND_EVERY,
+                Ok(_) | Err(_) => EXTEND_EVERY,
             };
         }
     }
@@ -100,14 +111,17 @@ impl Lease {
             true => LeaseChange::KeepForResuming,
             false => LeaseChange::Extend,
         };
-        let keep_alive =
-            || AbortOnDropHandle::new(wmall_tasks::spawn(holder.clone().keep_alive(change)));
+        let sent_bytes = Arc::<AtomicU64>::default();
+        let keep_alive = || {
+            let keeping = holder.clone().keep_alive(change, sent_bytes.clone());
+            AbortOnDropHandle::new(wmall_tasks::spawn(keeping))
+        };
 
         Ok(Self {
             keeper: upload.is_leased().then(keep_alive),
             holder,
             begun: Instant::now(),
-            sent_bytes: Arc::default(),
+            sent_bytes,
             is_wanted: is_resumable,
         })
     }

@@ -57,7 +57,7 @@ impl Client {
     /// - `ClusterFull`, `DiskFull`: the cluster or the chunk's disks have no space.
     /// - `Corrupt`: the data changed in this process's memory. Retry the whole upload.
     /// - `TooFewReceipts`: too few disks stored a chunk after 40 seconds of retries.
-    /// - `UploadFenced`: the upload outlasted the upload fence (one day by default), could not reach the
+    /// - `UploadFenced`: the upload made no progress for `upload_grace` (one day by default), could not reach the
     ///   metadata nodes for several minutes, or the metadata was restored meanwhile. Retry the whole upload.
     ///
     /// An error from [`PutOptions::before_commit`] is returned unchanged.

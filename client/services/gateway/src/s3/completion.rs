@@ -1,14 +1,17 @@
 //! Completes a multipart upload: checks the listed parts, and commits the object from them.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use data_encoding::BASE64;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use s3s::crypto::{Checksum, Md5};
 use s3s::dto::ETag;
 use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, dto, s3_error};
+use tokio_util::sync::CancellationToken;
 use wmall_proto::FileId;
 use wmall_proto::attributes::{Attributes, Multipart, Part, Purpose};
+use wmall_proto::file::ObjectRecord;
 use wmall_proto::ids::{parse_hex, to_hex};
 use wmall_proto::versions::{VersionOutcome, VersionRef};
 
@@ -98,15 +101,27 @@ async fn look_up_requested_parts(
     }
 }
 
-/// Commits the object from its parts.
+/// Returns what identifies the latest write to the upload's name, as far as the caller may read it.
+async fn latest_write(call: &RequestContext, upload: &MultipartUploadRef) -> Option<ObjectRecord> {
+    let latest = VersionRef::latest(&upload.to.0, &upload.to.1);
+    let (object, _) = call.look_up_version(&latest, false).await.ok()?;
+    Some(object.record)
+}
+
+/// Commits the object from its parts. `disconnected` is cancelled once the client no longer waits.
 async fn commit_object_from_parts(
     call: &RequestContext,
     upload: &MultipartUploadRef,
     listed: &[dto::CompletedPart],
     etag: &str,
     headers: &http::HeaderMap,
+    disconnected: CancellationToken,
 ) -> S3Result<(FileId, VersionOutcome, Attributes)> {
-    let (mut stored, parts) = look_up_requested_parts(call, upload, listed).await?;
+    let (found, earlier_write) = tokio::join!(
+        look_up_requested_parts(call, upload, listed),
+        latest_write(call, upload)
+    );
+    let (mut stored, parts) = found?;
 
     let algorithm = checksum_algorithm_of(&stored)?;
     let full =
@@ -219,6 +234,13 @@ async fn commit_object_from_parts(
         .try_collect()
         .await?;
 
+    // A client that has given up may have written or deleted the object since.
+    let before_commit = || async {
+        match disconnected.is_cancelled() && latest_write(call, upload).await != earlier_write {
+            true => Err(s3_error!(OperationAborted, "the object has changed")),
+            false => Ok(()),
+        }
+    };
     let (file, version) = write::concatenate(
         call,
         options,
@@ -226,13 +248,14 @@ async fn commit_object_from_parts(
         Purpose::Completion(upload.id),
         &stored,
         properties,
+        before_commit,
     )
     .await?;
     Ok((file, version, stored))
 }
 
 pub(super) async fn complete_multipart_upload(
-    call: &RequestContext,
+    call: &Arc<RequestContext>,
     request: S3Request<dto::CompleteMultipartUploadInput>,
 ) -> S3Result<S3Response<dto::CompleteMultipartUploadOutput>> {
     let S3Request { input, headers, .. } = request;
@@ -255,33 +278,44 @@ pub(super) async fn complete_multipart_upload(
         listed.len()
     );
 
-    let (file, version, stored) =
-        match commit_object_from_parts(call, &upload, &listed, &etag, &headers).await {
-            // The upload may be gone because this is a retry of a completion that succeeded. Report
-            // success if the current object has the expected ETag.
-            Err(error) if *error.code() == S3ErrorCode::NoSuchUpload => {
-                let Ok((object, info)) = call
-                    .look_up_version(&VersionRef::latest(&upload.to.0, &upload.to.1), false)
-                    .await
-                else {
-                    return Err(error);
-                };
-                let version = VersionOutcome {
-                    id: info.id,
-                    is_marker: false,
-                    expiry: info.expiry,
-                };
-                (
-                    object.record.file,
-                    version,
-                    object
-                        .attributes
-                        .filter(|stored| stored.etag == etag)
-                        .ok_or(error)?,
-                )
-            }
-            result => result?,
-        };
+    let complete = |disconnected| {
+        let call = call.clone();
+        let upload = upload.clone();
+        let etag = etag.clone();
+        let headers = headers.clone();
+        async move {
+            commit_object_from_parts(&call, &upload, &listed, &etag, &headers, disconnected).await
+        }
+    };
+    let on_wait = || call.long_operation_started.notify_one();
+    let completing = call.gateway.completions.run(upload.id, on_wait, complete);
+
+    let (file, version, stored) = match completing.await {
+        // The upload may be gone because this is a retry of a completion that succeeded. Report
+        // success if the current object has the expected ETag.
+        Err(error) if *error.code() == S3ErrorCode::NoSuchUpload => {
+            let Ok((object, info)) = call
+                .look_up_version(&VersionRef::latest(&upload.to.0, &upload.to.1), false)
+                .await
+            else {
+                return Err(error);
+            };
+            let version = VersionOutcome {
+                id: info.id,
+                is_marker: false,
+                expiry: info.expiry,
+            };
+            (
+                object.record.file,
+                version,
+                object
+                    .attributes
+                    .filter(|stored| stored.etag == etag)
+                    .ok_or(error)?,
+            )
+        }
+        result => result?,
+    };
 
     let output = dto::CompleteMultipartUploadOutput {
         location: Some(call.object_url(&headers, &input.bucket, &input.key)),

@@ -41,6 +41,7 @@ macro_rules! with_checksum {
 
 pub(super) use with_checksum;
 
+#[derive(Clone)]
 pub(super) struct MultipartUploadRef {
     pub(super) to: ObjectLocation,
     pub(super) id: UploadId,

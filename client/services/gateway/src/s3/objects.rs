@@ -113,8 +113,16 @@ pub(super) async fn copy_object(
         etag: etag.clone(),
         ..stored
     };
-    let (file, version) =
-        write::concatenate(call, options, &[file], Purpose::Object, &stored, properties).await?;
+    let (file, version) = write::concatenate(
+        call,
+        options,
+        &[file],
+        Purpose::Object,
+        &stored,
+        properties,
+        async || Ok(()),
+    )
+    .await?;
 
     let result = dto::CopyObjectResult {
         e_tag: Some(ETag::Strong(etag)),

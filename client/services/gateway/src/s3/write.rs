@@ -255,14 +255,15 @@ pub(super) async fn look_up_copy_source(
 }
 
 /// Commits the concatenation of stored files. Reuses their chunks where possible, and copies only
-/// the remaining bytes.
-pub(super) async fn concatenate(
+/// the remaining bytes. `before_commit` runs once the full chunks are stored.
+pub(super) async fn concatenate<F: Future<Output = S3Result>>(
     call: &RequestContext,
     options: PutOptions,
     files: &[SourceFile],
     purpose: Purpose,
     stored: &Attributes,
     properties: Properties,
+    before_commit: impl Fn() -> F,
 ) -> S3Result<(FileId, VersionOutcome)> {
     begin_copy(call, files).await?;
 
@@ -289,6 +290,8 @@ pub(super) async fn concatenate(
             }
         }
 
+        writer.flush().await.s3()?;
+        before_commit().await?;
         match writer
             .finish_version(purpose, stored.clone(), properties.clone())
             .await
