@@ -91,7 +91,8 @@ pub(super) fn replay(
 
     let journal = Journal::open_damaged(disk.clone(), options.clone(), replay, damaged)?;
     let segments = journal.segments();
-    let is_retired = |segment| !segments.contains(&segment) && segments.last() > Some(&segment);
+    let exists = |segment| segments.binary_search(&segment).is_ok();
+    let is_retired = |segment| !exists(segment) && segments.last() > Some(&segment);
     if covered.is_some_and(|at| !is_retired(at.segment)) && !has_covered && !is_covered_damaged {
         tracing::error!(name: "index_ahead_of_journal", "the disk's journal has lost its last records; rebuilding the index");
         drop(journal);
@@ -127,7 +128,7 @@ pub(super) fn replay(
         .live_bytes
         .keys()
         .copied()
-        .filter(|s| !segments.contains(s))
+        .filter(|segment| !exists(*segment))
         .collect();
     gone.into_iter()
         .for_each(|segment| index.forget_segment(&mut batch, segment));

@@ -14,7 +14,7 @@ use crate::format::{
 };
 use crate::options::{Completion, Options, Record};
 use crate::position::Position;
-use crate::recover::{Damage, RecoveryVisitor, recover, skip_damage};
+use crate::recover::{Damage, RecoveryVisitor, read_header, recover, skip_damage};
 use crate::scan::{Found, ScanStep, Scanner};
 use crate::segment::Segments;
 use crate::writer::{AppendQueue, JournalSizeLimits, QueuedAppend, Writer};
@@ -48,7 +48,7 @@ impl Journal {
 
     /// Opens the journal for an owner that can tolerate losing individual records. Damaged records are
     /// reported to `damaged` and skipped. A missing segment, or a segment of another journal, is still an
-    /// error.
+    /// error. The segments before `replay_from` are not read, so only a scan notices that one is of another journal.
     pub fn open_damaged(
         disk: Arc<dyn Disk>,
         options: Options,
@@ -220,8 +220,13 @@ impl Journal {
             )
         };
         let opened = self.segments.segment(segment).ok_or_else(missing)?;
+        let salt = match opened.salt {
+            None => read_header(&opened.file, self.segments.identity(), segment)?.0,
+            known => known,
+        };
+
         // Both header copies are lost, so no record of this segment can be verified.
-        let Some(salt) = opened.salt else {
+        let Some(salt) = salt else {
             let to = opened.file.size()?.saturating_sub(SEGMENT_FOOTER_BYTES);
             damaged(Damage::Gap {
                 segment,
@@ -265,9 +270,7 @@ impl Journal {
 
     /// Returns the size of a segment in bytes, or 0 if it does not exist.
     pub fn segment_bytes(&self, segment: u64) -> io::Result<u64> {
-        self.segments
-            .segment_file(segment)
-            .map_or(Ok(0), |file| file.size())
+        Ok(self.segments.segment(segment).map_or(0, |found| found.size))
     }
 
     /// Durably deletes all segments numbered below `segment`. Never deletes the newest segment.

@@ -72,32 +72,40 @@ pub(crate) fn recover(
     visitor: &mut RecoveryVisitor<'_>,
 ) -> Result<Option<AppendCursor>, OpenError> {
     let numbers = list_live_segments(segments, visitor)?;
+    let from = options.replay_from.unwrap_or(Position {
+        segment: 0,
+        offset: 0,
+    });
+
     let mut tail = None;
     for (i, &number) in numbers.iter().enumerate() {
         let file = segments.disk().open(&segment_name(number))?;
+        let size = file.size()?;
         let last = i + 1 == numbers.len();
+        let is_replayed = last || from.segment <= number;
+
+        // The two headers cost two seeks, and a full disk has tens of thousands of segments. If the owner tolerates
+        // damage, they are read only when the segment is scanned.
+        if !is_replayed && visitor.damaged.is_some() {
+            let salt = None;
+            segments.add(number, Segment { file, salt, size });
+            continue;
+        }
+
         if last {
             // Earlier segments were fully synced when they were sealed.
             file.sync_data()?;
-            file.forget_cached(0, file.size()?);
+            file.forget_cached(0, size);
         }
 
-        let (salt, is_appendable) = read_header(&file, options, number)?;
-        let size = file.size()?;
+        let (salt, is_appendable) = read_header(&file, &options.identity, number)?;
         let segment = Segment { file, salt, size };
         segments.add(number, segment.clone());
 
-        let from = options.replay_from.unwrap_or(Position {
-            segment: 0,
-            offset: 0,
-        });
         let Some(salt) = salt else {
             // Both copies of the header are lost, and with them the salt of the record checksums,
-            // so records can be neither verified nor added. Report the loss only if this segment is
-            // to be replayed. The journal's owner has already processed the segments before
-            // `replay_from`.
-            let size =
-                report_lost_segment(&segment, number, last || from.segment <= number, visitor)?;
+            // so records can be neither verified nor added.
+            let size = report_lost_segment(&segment, number, visitor)?;
             let salt = Salt::of(&[0; 16]);
             tail = last.then(|| AppendCursor {
                 segment: number,
@@ -132,9 +140,9 @@ pub(crate) fn recover(
 
 /// Reads the salt from a segment's header, or else from the copy in its footer. Also returns whether both
 /// copies are intact and the segment can be appended to.
-fn read_header(
+pub(crate) fn read_header(
     file: &Arc<dyn DiskFile>,
-    options: &Options,
+    identity: &[u8; 16],
     number: u64,
 ) -> Result<(Option<Salt>, bool), OpenError> {
     let size = file.size()?;
@@ -149,7 +157,7 @@ fn read_header(
             }
             read => {
                 read?;
-                *found = check_segment_header(&header, &options.identity, number)?;
+                *found = check_segment_header(&header, identity, number)?;
             }
         }
     }
@@ -179,12 +187,10 @@ fn read_header(
 /// Handles a segment that has lost both copies of its header, and returns the end offset of its
 /// record area.
 ///
-/// Fails if the visitor has no callback for damage. Otherwise, if `is_replayed` is set, reports the
-/// whole segment as a `Damage::Gap`.
+/// Fails if the visitor has no callback for damage. Otherwise reports the whole segment as a `Damage::Gap`.
 fn report_lost_segment(
     segment: &Segment,
     number: u64,
-    is_replayed: bool,
     visitor: &mut RecoveryVisitor<'_>,
 ) -> Result<u64, OpenError> {
     let Some(damaged) = &mut visitor.damaged else {
@@ -199,13 +205,11 @@ fn report_lost_segment(
     };
 
     let to = segment.file.size()?.saturating_sub(SEGMENT_FOOTER_BYTES);
-    if is_replayed {
-        damaged(Damage::Gap {
-            segment: number,
-            from: SEGMENT_HEADER_BYTES,
-            to,
-        });
-    }
+    damaged(Damage::Gap {
+        segment: number,
+        from: SEGMENT_HEADER_BYTES,
+        to,
+    });
     Ok(to)
 }
 

@@ -33,8 +33,7 @@ pub(crate) struct Segments {
 #[derive(Clone)]
 pub(crate) struct Segment {
     pub(crate) file: Arc<dyn DiskFile>,
-    /// Seed of the record checksums. `None` if both headers are lost, in which case no record can be
-    /// verified.
+    /// Seed of the record checksums. `None` if the headers were not read at start-up, or if both are lost.
     pub(crate) salt: Option<Salt>,
     /// Size of the file in bytes. Segments created before the journal was enlarged are smaller than new ones.
     pub(crate) size: u64,
@@ -58,6 +57,10 @@ impl Segments {
         self.tail_lock
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn identity(&self) -> &[u8; 16] {
+        &self.identity
     }
 
     pub(crate) fn disk(&self) -> &Arc<dyn Disk> {

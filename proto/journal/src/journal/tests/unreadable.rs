@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::*;
 use crate::error::OpenError;
+use crate::format::encode_segment_header;
 use crate::options::Options;
 use crate::sim::SECTOR;
 
@@ -250,6 +251,39 @@ fn headerless_segment_before_the_replay_start_is_not_reported() {
         [None, Some(0), Some(2), Some(3), Some(last)].map(gaps),
         [1, 1, 1, 0, 0]
     );
+}
+
+#[test]
+fn segments_before_the_replay_start_are_read_only_by_scans() {
+    let disk = SimDisk::new();
+    let written = write_records(&disk);
+    let last = written.last().unwrap().1;
+    // Reading this header is an error, so the journal opens only if it is not read.
+    let foreign = encode_segment_header(&[6; 16], 0, &[0; 16]);
+    let first = disk.open("0000000000.seg").unwrap();
+    first
+        .write_at(&[Bytes::copy_from_slice(&foreign)], 0)
+        .unwrap();
+
+    let options = Options {
+        replay_from: Some(last),
+        ..large_segment_options()
+    };
+    let journal = Journal::open_damaged(Arc::new(disk), options, |_| Ok(()), |_| panic!()).unwrap();
+    let scan = |segment| {
+        let mut seen = Vec::new();
+        let visit = |found: Found<'_>| {
+            seen.push(record_number_from_meta(found.meta));
+            Ok(())
+        };
+        journal.scan(segment, visit, |_| panic!()).map(|()| seen)
+    };
+
+    let in_second = written.iter().filter(|record| record.1.segment == 1);
+    let in_second = Vec::from_iter(in_second.map(|record| record.0));
+    assert!(last.segment > 1 && !in_second.is_empty());
+    assert_eq!(scan(1).unwrap(), in_second);
+    assert!(matches!(scan(0), Err(OpenError::WrongIdentity { .. })));
 }
 
 /// A torn tail is zeroed in block-aligned steps, so that an unreadable block is overwritten either completely
