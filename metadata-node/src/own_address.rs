@@ -18,6 +18,8 @@ use crate::members::MembershipManager;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a node waits for a leader before it asks the other members. No leader contacts a node that was replaced.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs until the Raft membership has this member's configured address. A node that is not a member yet waits
 /// until it is added.
@@ -35,6 +37,7 @@ pub(crate) async fn announce_configured_address(
     // If this member is the leader, the others redirect to its old address, so try the new one as well.
     endpoint.also_at(&[Target::metadata(&own.name, &own.address)]);
 
+    let started = Instant::now();
     let mut is_compared = false;
     loop {
         let agreed = members.addresses();
@@ -49,7 +52,7 @@ pub(crate) async fn announce_configured_address(
             let metrics = metrics.borrow();
             metrics.current_leader.map(|leader| leader == metrics.id)
         };
-        if let Some(leads) = leads
+        if (leads.is_some() || started.elapsed() > LEADER_TIMEOUT)
             && let Some(known) = agreed.iter().find(|member| member.name == own.name)
         {
             if *known != own {
@@ -62,8 +65,8 @@ pub(crate) async fn announce_configured_address(
 
             let command = MemberCommand::SetAddress(own.clone());
             let result = match leads {
-                true => members.apply_membership_command(command).await,
-                false => send_membership_change_to_leader(&endpoint, &agreed, command).await,
+                Some(true) => members.apply_membership_command(command).await,
+                _ => send_membership_change_to_leader(&endpoint, &agreed, command).await,
             };
             match result {
                 Ok(_) => break,
@@ -71,6 +74,7 @@ pub(crate) async fn announce_configured_address(
                     tracing::error!(%error, "this node is no longer a member; stop it");
                     break;
                 }
+                Err(error) if leads.is_none() && error.code.is_transient() => {}
                 Err(error) => {
                     tracing::warn!(
                         name: "the_members_do_not_know_yet_where_this_one_is_trying_again",

@@ -88,6 +88,10 @@ def restore_from_data_nodes(world, rng):
     if drained:
         cluster.run(f"node undrain {drained}")
 
+    # Until its first pass, a mirror must assume that the restore has lost whatever only the copy has.
+    for bucket in world.buckets:
+        world.complete_mirror(bucket)
+
 
 @incident("meta restore", weight=0.02)
 def restore_needlessly(world, rng):
@@ -270,13 +274,16 @@ def replace_machines(site):
     site.cluster.run("node revoke gateway-1")
     site.cluster.run("node revoke metadata-1")
 
-    site.kill("metadata-2")
-    removal = site.cluster.attempt("meta member rm metadata-3")
+    # A former leader follows nobody when it returns, so it must find out by itself that it was replaced.
+    members = sorted(site.cluster.json("meta member ls"), key=lambda one: not one["leader"])
+    leader, follower, _ = [one["name"] for one in members]
+    site.kill(leader)
+    removal = site.cluster.attempt(f"meta member rm {follower}")
     expect(removal.error["code"] == "unsafe", "no removal costs the quorum", removal)
-    (site.root / "metadata-2").rename(site.root / "replaced")
-    site.join_member("metadata-2")
-    site.kill("metadata-3")
-    site.join_member("metadata-3", "--replace", is_new_machine=False)
+    (site.root / leader).rename(site.root / "replaced")
+    site.join_member(leader)
+    site.kill(follower)
+    site.join_member(follower, "--replace", is_new_machine=False)
 
 
 def disturb_members(site):
