@@ -3,7 +3,7 @@
 //! Each file begins with the last index and the completeness that the leader has reported, 8 bytes each.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -121,10 +121,12 @@ fn list(roots: &[PathBuf]) -> Vec<BackupFile> {
 }
 
 fn read(roots: &[PathBuf], name: BackupName, offset: u64) -> io::Result<Vec<u8>> {
-    let mut part = vec![0; BACKUP_PART_BYTES];
-    let length =
-        File::open(find(roots, name)?)?.read_at(&mut part, offset.saturating_add(PREFIX_BYTES))?;
-    part.truncate(length);
+    let mut file = File::open(find(roots, name)?)?;
+    file.seek(SeekFrom::Start(offset.saturating_add(PREFIX_BYTES)))?;
+
+    // The reader takes a short part for the end of the backup.
+    let mut part = Vec::with_capacity(BACKUP_PART_BYTES);
+    file.take(BACKUP_PART_BYTES as u64).read_to_end(&mut part)?;
     Ok(part)
 }
 

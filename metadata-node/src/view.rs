@@ -56,6 +56,11 @@ pub(crate) fn create_empty(path: &Path) -> Result<Box<dyn Store>, StoreError> {
     Ok(Box::new(Buffered::new(LsmStore::create_anew(path)?)))
 }
 
+/// Like [`create_empty`], with a write buffer that is large enough to replay a long log quickly.
+pub(crate) fn create_for_restore(path: &Path) -> Result<Box<dyn Store>, StoreError> {
+    Ok(Box::new(Buffered::write_back(LsmStore::create_anew(path)?)))
+}
+
 fn open_trusted(path: &Path) -> Option<State> {
     let store = LsmStore::open_trusted(path)?;
     State::open(Box::new(Buffered::new(store)))

@@ -7,10 +7,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::{StreamExt, future, stream};
 use openraft::storage::RaftStateMachine;
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_proto::backup::{BackupFile, BackupRequest};
+use wmall_proto::backup::{BACKUP_PART_BYTES, BackupFile, BackupRequest};
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::{ErrorCode, Incarnation, MetadataAddress, NodeName, RpcError, Topology};
 use wmall_state::State;
@@ -22,6 +23,8 @@ use crate::config::Config;
 use crate::raft::{BackupFrame, SnapshotFolder, StateMachineAdapter, time_of_entry};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+/// The number of parts of a backup that are requested at once.
+const PARTS_IN_FLIGHT: usize = 4;
 /// How long a former member gets to show that it is still running.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -56,7 +59,7 @@ pub struct StoredBackups {
 }
 
 impl StoredBackups {
-    /// Asks every data node, beginning with `seeds`, with an operator's identity. Fails if a member still runs.
+    /// Asks every data node, beginning with `seeds`, with an operator's identity.
     pub async fn find(
         identity_dir: &Path,
         seeds: &[MetadataAddress],
@@ -70,7 +73,6 @@ impl StoredBackups {
                 RpcError::new(ErrorCode::Unreachable, format_error_chain(&error))
                     .hint("start the data nodes, name one of them with --data, and check that --dir holds the current CA")
             })?;
-        check_members_are_gone(&endpoint, &map).await?;
 
         let mut files = Vec::new();
         for target in nodes {
@@ -121,7 +123,8 @@ impl StoredBackups {
     }
 
     /// Initialises the empty data directory of `config` with the metadata as of `to_ms`, or with the latest. Temporary
-    /// files go to `scratch`, and so does `recovered.files` if the result is not the latest state.
+    /// files go to `scratch`, and so does `recovered.files` if the result is not the latest state. Fails if a member
+    /// still runs.
     pub async fn restore(
         &self,
         config: &Config,
@@ -136,6 +139,7 @@ impl StoredBackups {
             keys,
             to_ms,
             until_ms: Cell::new(0),
+            last_download: Cell::new(None),
             scratch,
             snapshots: Arc::new(snapshots),
             state: Arc::new(state),
@@ -186,37 +190,42 @@ impl StoredBackups {
     }
 
     async fn download(&self, node: &Target, file: &BackupFile, path: &Path) -> io::Result<()> {
-        let mut out = File::create(path)?;
-        let mut offset = 0;
-        while offset < file.bytes {
+        let read = |offset| async move {
             let request = MetadataRequest::Backup(BackupRequest::Read(file.name, offset)).into();
-            let response = self.endpoint.call(node, &request, CALL_TIMEOUT).await;
-            let part = match response.map_err(io::Error::other)? {
-                Response::BackupPart(part) if !part.is_empty() => part,
-                _ => break,
+            self.endpoint.call(node, &request, CALL_TIMEOUT).await
+        };
+        let offsets = (0..file.bytes).step_by(BACKUP_PART_BYTES);
+        let mut responses = stream::iter(offsets).map(read).buffered(PARTS_IN_FLIGHT);
+
+        let mut out = File::create(path)?;
+        while let Some(response) = responses.next().await {
+            let Response::BackupPart(part) = response.map_err(io::Error::other)? else {
+                break;
             };
             out.write_all(&part)?;
-            offset += part.len() as u64;
+            if part.len() < BACKUP_PART_BYTES {
+                break;
+            }
         }
         Ok(())
     }
 }
 
 async fn check_members_are_gone(endpoint: &Endpoint, map: &Topology) -> Result<(), RpcError> {
-    for member in &map.members {
+    let checks = map.members.iter().map(|member| async move {
         let target = Target::metadata(&member.name, &member.address);
         let request = MetadataRequest::GetTopology { known: u64::MAX }.into();
-        if endpoint
-            .call(&target, &request, MEMBER_TIMEOUT)
-            .await
-            .is_ok()
-        {
-            let reason = format!("the metadata node {} is still running", member.name);
-            return Err(RpcError::new(ErrorCode::Unsafe, reason)
-                .hint("stop it first; if its data is intact, `wmall meta recover --from-survivor` loses less"));
+        let response = endpoint.call(&target, &request, MEMBER_TIMEOUT).await;
+        if response.is_err() {
+            return Ok(());
         }
-    }
-    Ok(())
+
+        let reason = format!("the metadata node {} is still running", member.name);
+        Err(RpcError::new(ErrorCode::Unsafe, reason).hint(
+            "stop it first; if its data is intact, `wmall meta recover --from-survivor` loses less",
+        ))
+    });
+    future::try_join_all(checks).await.map(drop)
 }
 
 /// Loads a backup's snapshot into an empty state, and applies the log of all backups that continue it.
@@ -226,6 +235,8 @@ struct Replay<'a> {
     to_ms: Option<u64>,
     /// The time of the last applied entry.
     until_ms: Cell<u64>,
+    /// The backup that is in the scratch directory, and the node that sent it.
+    last_download: Cell<Option<(NodeName, BackupFile)>>,
     scratch: &'a Path,
     snapshots: Arc<SnapshotFolder>,
     state: Arc<State>,
@@ -243,6 +254,7 @@ impl Replay<'_> {
 
     /// Returns the node that had the base, and whether no listed backup goes further than the result.
     async fn run(&self) -> Result<(NodeName, bool), RpcError> {
+        self.check_members_and_prefetch().await?;
         let (base_node, base) = self.load_base().await?;
         let same_history = self.backups.files.iter().rev();
         let same_history =
@@ -260,7 +272,7 @@ impl Replay<'_> {
 
             outcome = Ok(false);
             if file.name.base <= applied && applied < file.last_index {
-                outcome = match self.backups.download(node, file, &self.downloaded()).await {
+                outcome = match self.download(node, file).await {
                     Ok(()) => self.apply_log(file).await,
                     Err(error) => Err(error),
                 };
@@ -284,22 +296,44 @@ impl Replay<'_> {
         Ok((base_node.node.clone(), ends.all(|end| end <= reached)))
     }
 
+    /// Returns the backups whose snapshot is complete and old enough, newest first.
+    fn possible_bases(&self) -> impl Iterator<Item = &(Target, BackupFile)> {
+        self.backups.files.iter().filter(|(_, file)| {
+            file.is_complete && self.to_ms.is_none_or(|to| file.name.from_ms <= to)
+        })
+    }
+
+    /// Fails if a member still runs. Lost members take seconds to time out, so the likely base is downloaded meanwhile.
+    async fn check_members_and_prefetch(&self) -> Result<(), RpcError> {
+        let checking = check_members_are_gone(&self.backups.endpoint, &self.backups.map);
+        let prefetching = async {
+            if let Some((node, file)) = self.possible_bases().next() {
+                // After a failure, `load_base` tries again and reports the error.
+                self.download(node, file).await.ok();
+            }
+            Ok(())
+        };
+        tokio::try_join!(checking, prefetching).map(drop)
+    }
+
+    async fn download(&self, node: &Target, file: &BackupFile) -> io::Result<()> {
+        let wanted = Some((node.node.clone(), *file));
+        if self.last_download.take() != wanted {
+            let path = self.downloaded();
+            self.backups.download(node, file, &path).await?;
+        }
+        self.last_download.set(wanted);
+        Ok(())
+    }
+
     /// Loads the newest snapshot that is old enough and intact, and leaves its backup downloaded.
     async fn load_base(&self) -> Result<&(Target, BackupFile), RpcError> {
-        let is_usable = |file: &BackupFile| {
-            file.is_complete && self.to_ms.is_none_or(|to| file.name.from_ms <= to)
-        };
         let mut error = RpcError::new(
             ErrorCode::NotFound,
             "no data node has a backup of the metadata",
         );
 
-        for candidate in self
-            .backups
-            .files
-            .iter()
-            .filter(|(_, file)| is_usable(file))
-        {
+        for candidate in self.possible_bases() {
             let (node, file) = candidate;
             match self.load_snapshot(node, file).await {
                 Ok(()) => return Ok(candidate),
@@ -316,9 +350,7 @@ impl Replay<'_> {
     }
 
     async fn load_snapshot(&self, node: &Target, file: &BackupFile) -> io::Result<()> {
-        self.backups
-            .download(node, file, &self.downloaded())
-            .await?;
+        self.download(node, file).await?;
         let mut frames = self.open_downloaded(file)?;
         if file.name.base == 0 {
             return Ok(());

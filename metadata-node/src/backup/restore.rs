@@ -77,7 +77,7 @@ pub(super) fn open_empty(
     let data_dir = &config.raw.data_dir;
     let snapshots =
         SnapshotFolder::open(&data_dir.join("snapshots"), cluster.0).map_err(SnapshotError::Io)?;
-    let state = State::open(crate::view::create_empty(&data_dir.join("view"))?)?;
+    let state = State::open(crate::view::create_for_restore(&data_dir.join("view"))?)?;
     Ok((snapshots, state))
 }
 

@@ -3,11 +3,12 @@
 //! The interval between snapshots grows with the state, so that the total cost of snapshots stays
 //! proportional to the amount written.
 
-/// Lower bound on the log size, in bytes, that makes a snapshot due.
-const MIN_LOG_BYTES_BETWEEN_SNAPSHOTS: u64 = 256 << 20;
+/// Lower bound on the log size, in bytes, that makes a snapshot due. It bounds the replay in the restore of a small
+/// state, where a file from the log takes several times as long as a file from the snapshot.
+const MIN_LOG_BYTES_BETWEEN_SNAPSHOTS: u64 = 64 << 20;
 /// The next snapshot is due once the new log bytes exceed the last snapshot's size divided by this
 /// number, or `MIN_LOG_BYTES_BETWEEN_SNAPSHOTS` if that is larger.
-const SNAPSHOT_BYTES_PER_LOG_BYTE: u64 = 3;
+const SNAPSHOT_BYTES_PER_LOG_BYTE: u64 = 4;
 /// Makes larger snapshots less frequent. The number of log entries until the next snapshot is the
 /// last snapshot's size divided by this number, within the limits that `LogSize::snapshot_interval`
 /// applies.
@@ -141,7 +142,7 @@ mod tests {
             (false, Some(3000))
         );
         assert_eq!(
-            decide_snapshot_and_purge(4 << 20, 20, 85, None),
+            decide_snapshot_and_purge(4 << 20, 20, 37, None),
             (true, Some(4))
         );
     }
