@@ -279,10 +279,10 @@ fn segments_before_the_replay_start_are_read_only_by_scans() {
         journal.scan(segment, visit, |_| panic!()).map(|()| seen)
     };
 
-    let in_second = written.iter().filter(|record| record.1.segment == 1);
-    let in_second = Vec::from_iter(in_second.map(|record| record.0));
-    assert!(last.segment > 1 && !in_second.is_empty());
-    assert_eq!(scan(1).unwrap(), in_second);
+    let intact = written.iter().filter(|record| record.1.segment == 2);
+    let intact = Vec::from_iter(intact.map(|record| record.0));
+    assert!(last.segment > 2 && !intact.is_empty());
+    assert_eq!(scan(2).unwrap(), intact);
     assert!(matches!(scan(0), Err(OpenError::WrongIdentity { .. })));
 }
 
