@@ -10,6 +10,9 @@ from objects import PREFIXES, REPLACEABLE, new_version, write
 from registry import incident, step
 from world import POOLS
 
+# One segment's share of a disk of 256 MiB.
+SEGMENT_PPM = 143_000
+
 
 def active_jobs(world, bucket=""):
     jobs = [job for job in world.cluster.json("job ls") if job["what"].startswith(bucket)]
@@ -49,7 +52,10 @@ def move_ballast(world, rng):
     ratios = []
 
     def has_stopped():
-        ratios.append(world.cluster.json("status")["capacity"]["ratio_ppm"])
+        capacity = world.cluster.json("status")["capacity"]
+        # A disk that is being compacted holds one segment twice for a moment.
+        fullest_ppm = capacity["fullest_ppm"] - (SEGMENT_PPM if ratios else 0)
+        ratios.append(max(capacity["overall_ppm"], capacity["held_ppm"], fullest_ppm))
         expect(not active_jobs(world, "ballast") or "MOVE_STALLED" in world.cluster.findings(), "a move ends or waits")
 
     eventually(has_stopped)
