@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-/// The machine that has the bridge, and on which the test runs.
+/// Machine number of the network namespace that contains the bridge and the test's thread.
 const SWITCH: usize = 0;
 
 /// The simulated network, removed on drop. Machines are numbered from 1, and machine `n` initially has host

@@ -160,7 +160,8 @@ impl RangeComparer {
         };
 
         let mut pass = StartupComparisonQueue::new(&self.map.get().topology, id);
-        // A new disk cannot be an older copy. The registration has raised the count of a copy from before the first start.
+        // A disk on its first start has no pieces to compare. A disk that was restored from a copy never has this
+        // count, because registration raises it.
         if disk.start_count() == 1 {
             pass.0.clear();
         }

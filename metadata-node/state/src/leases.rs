@@ -61,8 +61,8 @@ impl Leases {
             && !self.extended.contains_key(upload)
     }
 
-    /// Returns how far the upload fence may advance towards `before_ms`. It waits for the uploads that have made
-    /// progress since then.
+    /// Returns `before_ms`, or the start time of the oldest upload that has made progress since `before_ms` if that is
+    /// earlier. Uploads older than `MAX_UPLOAD_MS` are ignored.
     pub(crate) fn limit_upload_fence(&self, before_ms: u64) -> u64 {
         let is_advancing = |one: &&Extension| {
             let age_ms = one.progressed_ms.saturating_sub(one.upload.started_ms());

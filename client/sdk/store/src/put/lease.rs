@@ -43,7 +43,8 @@ impl LeaseHolder {
         calling.await
     }
 
-    /// Makes the change `idle` once, and again whenever `sent_bytes` has not grown in an interval.
+    /// Renews the lease until the task is aborted. Sends `RecordProgress` if `sent_bytes` has grown since the previous
+    /// renewal, and `idle` otherwise.
     async fn keep_alive(self, idle: LeaseChange, sent_bytes: Arc<AtomicU64>) {
         let mut pause = EXTEND_AFTER;
         let mut reported_bytes = None;

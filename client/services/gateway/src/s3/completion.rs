@@ -101,7 +101,7 @@ async fn look_up_requested_parts(
     }
 }
 
-/// Returns what identifies the latest write to the upload's name, as far as the caller may read it.
+/// Returns the current record of the upload's target object, or `None` if the object is absent or the lookup fails.
 async fn latest_write(call: &RequestContext, upload: &MultipartUploadRef) -> Option<ObjectRecord> {
     let latest = VersionRef::latest(&upload.to.0, &upload.to.1);
     let (object, _) = call.look_up_version(&latest, false).await.ok()?;
