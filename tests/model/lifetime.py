@@ -5,10 +5,10 @@ import os
 import re
 import shutil
 import signal
-import subprocess
 import threading
 import time
 from contextlib import ExitStack
+from pathlib import Path
 
 from checks import settle
 from cluster import Cluster
@@ -153,9 +153,9 @@ class Site:
         for name in reversed(names):
             expect(self.kill(name, signal.SIGTERM) == 0, "a node stops cleanly", name)
 
-        command = [require(shutil.which("faketime")), "-f", "+0", "printenv", "LD_PRELOAD"]
-        library = subprocess.check_output(command, text=True).strip()
-        self.cluster.environment.update(LD_PRELOAD=library, FAKETIME=f"+{day}d", FAKETIME_DONT_FAKE_MONOTONIC="1")
+        # The `faketime` command fails if a killed process with the same process id has left its semaphore behind.
+        library = require(next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None))
+        self.cluster.environment.update(LD_PRELOAD=str(library), FAKETIME=f"+{day}d", FAKETIME_DONT_FAKE_MONOTONIC="1")
         return names
 
     def issue(self, name, directory):
