@@ -290,8 +290,6 @@ impl Backfiller {
     ) -> Result<(BTreeSet<PgKey>, Vec<(MissingPiece, bool)>), RpcError> {
         let (fetched, missed) = self.fetch_all(disk, pieces).await?;
 
-        // Below, a piece is marked live only if its replica set has not changed since it was
-        // listed. Otherwise it stays staged until the next reconciliation scan.
         let known = self.map.get();
         let new = fetched
             .iter()
@@ -303,10 +301,10 @@ impl Backfiller {
 
         let receipts: Vec<SignedReceipt> =
             fetched.into_iter().map(|(receipt, _)| receipt).collect();
+        // If the slot has moved away meanwhile, the piece stays staged, so that a reconciliation scan deletes it.
         let ours = |r: &&SignedReceipt| {
-            known
-                .replica_set(r.receipt.pool, &r.receipt.chunk, r.receipt.row_version)
-                .is_ok()
+            let row = known.topology.row_of(r.receipt.pool, &r.receipt.chunk);
+            row.is_some_and(|(_, row)| row.slot_of(id) == Some(r.receipt.slot))
         };
         let committed: Vec<FeedItem> = receipts
             .iter()
@@ -314,8 +312,7 @@ impl Backfiller {
             .map(|r| commit_feed_item(r, id))
             .collect();
 
-        // Only committed chunks are listed as missing, so mark the pieces live. Do so before closing the
-        // tickets, or a range comparison in between would report them missing.
+        // Only committed chunks are listed as missing, so mark the pieces live.
         disk.apply_feed(committed, None);
         self.close_repair_tickets(id, receipts, Vec::new(), as_of)
             .await?;

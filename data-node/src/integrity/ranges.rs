@@ -19,7 +19,7 @@ use tracing::Instrument;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::range::{Range, RangeClaim, RangeSum, RangeVerdict};
 use wmall_proto::rpc::{MetadataRequest, Response};
-use wmall_proto::{DiskId, PgId, RpcError, Topology};
+use wmall_proto::{ChunkId, DiskId, PgId, PoolId, RpcError, Topology};
 use wmall_runtime::Shutdown;
 use wmall_traces::Frame;
 use wmall_transport::Members;
@@ -236,8 +236,8 @@ impl RangeComparer {
                     }
                 }
                 Response::Range(RangeVerdict::Chunks(wanted)) => {
-                    self.resolve_differences(disk, id, &range, &live, &wanted)
-                        .await?;
+                    let differences = find_differences(disk, slot, &range, live, wanted).await?;
+                    self.resolve_differences(disk, id, differences).await?;
                 }
                 _ => {
                     return Err(RpcError::internal(
@@ -254,21 +254,14 @@ impl RangeComparer {
         })
     }
 
-    /// Reports the pieces of `wanted` that the disk lacks, and reconciles the live pieces that are not in
-    /// `wanted`.
+    /// Reports the missing pieces, and asks the metadata nodes about the others.
     async fn resolve_differences(
         &self,
         disk: &DiskStore,
         id: DiskId,
-        range: &Range,
-        live: &BTreeSet<wmall_proto::ChunkId>,
-        wanted: &[wmall_proto::ChunkId],
+        differences: Differences,
     ) -> Result<(), RpcError> {
-        let missing: Vec<_> = wanted
-            .iter()
-            .filter(|c| !live.contains(c))
-            .map(|c| (range.pool, *c))
-            .collect();
+        let Differences { missing, doubtful } = differences;
         if !missing.is_empty() {
             tracing::error!(
                 name: "pieces_are_missing_that_nobody_had_missed",
@@ -283,26 +276,17 @@ impl RangeComparer {
             self.metadata.call(&report.into()).await?;
         }
 
-        let wanted: BTreeSet<_> = wanted.iter().collect();
-        let surplus: Vec<PoolChunk> = live
-            .iter()
-            .filter(|c| !wanted.contains(c))
-            .map(|&chunk| PoolChunk {
-                pool: range.pool,
-                chunk,
-            })
-            .collect();
-        if !surplus.is_empty() {
+        if !doubtful.is_empty() {
             let ask = MetadataRequest::CheckCommitted {
                 disk: id,
-                chunks: surplus.clone(),
+                chunks: doubtful.clone(),
             };
             match self.metadata.call(&ask.into()).await? {
                 Response::PiecesKnown(mut known) => {
                     // Ignore the upload fence in this response. Only the heartbeat loop may advance
                     // the fence, because it first checks the value against this node's clock.
                     known.fenced_before_ms = 0;
-                    disk.queue_commit_statuses(surplus, known, None);
+                    disk.queue_commit_statuses(doubtful, known, None);
                 }
                 _ => {
                     return Err(RpcError::internal(
@@ -315,6 +299,45 @@ impl RangeComparer {
     }
 }
 
+/// The pieces of a range about which a disk and the metadata disagree.
+struct Differences {
+    /// Wanted, and not on the disk.
+    missing: Vec<(PoolId, ChunkId)>,
+    /// On the disk, and either live but not wanted, or wanted but not live.
+    doubtful: Vec<PoolChunk>,
+}
+
+/// Compares the chunks that were `live` at the time of the fingerprint with those that the metadata lists.
+async fn find_differences(
+    disk: &Arc<DiskStore>,
+    slot: u8,
+    range: &Range,
+    live: BTreeSet<ChunkId>,
+    wanted: Vec<ChunkId>,
+) -> Result<Differences, RpcError> {
+    let disk = disk.clone();
+    let pool = range.pool;
+    let comparing = move || {
+        let wanted = BTreeSet::from_iter(wanted);
+        let mut missing = Vec::new();
+        let mut doubtful = Vec::new();
+        for &chunk in wanted.symmetric_difference(&live) {
+            let key = PoolChunk { pool, chunk };
+            // Backfill does not advance the commit feed, so a piece may have arrived since the fingerprint.
+            if live.contains(&chunk) || disk.locate_for_slot(&key, slot)?.is_some() {
+                doubtful.push(key);
+            } else {
+                missing.push((pool, chunk));
+            }
+        }
+        Ok(Differences { missing, doubtful })
+    };
+
+    wmall_tasks::blocking(comparing)
+        .await
+        .map_err(RpcError::internal)?
+}
+
 /// Computes a disk's fingerprint of a range at its current feed position, and returns it with the live
 /// chunks. Returns `None` if the position is unknown or changed during the scan.
 async fn fingerprint_range(
@@ -322,7 +345,7 @@ async fn fingerprint_range(
     id: DiskId,
     slot: u8,
     range: &Range,
-) -> Result<Option<(RangeClaim, BTreeSet<wmall_proto::ChunkId>)>, RpcError> {
+) -> Result<Option<(RangeClaim, BTreeSet<ChunkId>)>, RpcError> {
     let store = disk.clone();
     let range = range.clone();
     let scanning = move || {
@@ -394,7 +417,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeMap;
     use wmall_proto::topology::PoolTable;
-    use wmall_proto::{PgRow, Pool, PoolId};
+    use wmall_proto::{PgRow, Pool};
 
     /// Returns a map with four placement groups of two replicas. Disk 1 has a slot in three, one of them
     /// dirty.

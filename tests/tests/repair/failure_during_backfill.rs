@@ -18,6 +18,13 @@ fn kill_second_node_during_rebuild(percent: u64) {
         "--metadata 1 --data 8 --down-grace 4s --pgs 128 --scheme 3x --scheme rs:4+2",
     ));
     cluster.limit_concurrent_slot_moves("metadata-1", 4);
+    // Comparisons with the metadata then overlap with backfill, and must not take a fetched piece for a missing one.
+    let comparing = ["data-3", "data-4", "data-5"];
+    for node in comparing {
+        cluster.reconfigure(node, |config| {
+            config.insert("compare_every".into(), "20ms".into());
+        });
+    }
     let put = |seeds, scheme| {
         cluster.put_files(
             seeds,
@@ -50,6 +57,11 @@ fn kill_second_node_during_rebuild(percent: u64) {
         slot_count(&status, "data-1") + slot_count(&status, "data-2") == 0 && all_stable(&status)
     });
     cluster.assert_files_pass_deep_verify(&files);
+
+    for node in comparing {
+        let log = std::fs::read_to_string(cluster.devnet_dir().join(format!("logs/{node}.log")));
+        assert!(!log.unwrap().contains("found missing pieces"), "{node}");
+    }
 }
 
 #[test]
