@@ -152,7 +152,7 @@ async fn run_node(
     let outcome = tokio::select! {
         () = endpoint.serve(service) => Ok(()),
         stopped = bootstrap_and_watch => stopped.map_err(RunError::NotAMember),
-        by = wait_until_superseded(&parts.raft, &state, &parts.liveness, &endpoint) => {
+        by = wait_until_superseded(&parts.raft, &state, &parts.liveness, &parts.confirmation, &endpoint) => {
             Err(NotAMember::Stranger { id: config.id, by }.into())
         }
         unsupported_level = poll_until_some(|| check_feature_level(&config, &state).err()) => Err(unsupported_level),

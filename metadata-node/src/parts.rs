@@ -42,6 +42,7 @@ use crate::raft::{
 use crate::rpc::{Service, SignatureCache};
 use crate::run_error::RunError;
 use crate::status::StatusSource;
+use crate::superseded::Confirmation;
 use crate::types::{Raft, rpc_target};
 use crate::{free_space, own_address};
 
@@ -82,6 +83,7 @@ pub(crate) struct NodeComponents {
     volumes: Arc<VolumeSpaceTracker>,
     backups: Arc<BackupStatusTracker>,
     pub(crate) liveness: Arc<Liveness>,
+    pub(crate) confirmation: Arc<Confirmation>,
     proposer: Proposer,
     reads: ReadIndex,
     repairer: Repairer,
@@ -186,6 +188,7 @@ impl NodeComponents {
             proposer,
             reads,
             repairer,
+            confirmation: Arc::default(),
             failures: Arc::default(),
             activity: Arc::default(),
             caches: Arc::default(),
@@ -447,6 +450,7 @@ impl NodeComponents {
             reads: self.reads.clone(),
             enrollment: self.enrollment.clone(),
             join_address,
+            confirmation: self.confirmation.clone(),
             liveness: self.liveness.clone(),
             repairer: self.repairer.clone(),
             examiner: crate::leader::Examiner::new(

@@ -2,15 +2,17 @@
 //! members.
 //!
 //! Each restore raises the cluster map's version far above any earlier one, so a data node's map shows whether it has
-//! followed a later incarnation of the metadata.
+//! followed a later incarnation of the metadata. After each start, a member accepts no change until a data node has shown
+//! that it has not.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 use wmall_proto::backup::BackupRequest;
 use wmall_proto::release::BACKUP_LEVEL;
-use wmall_proto::rpc::{MetadataRequest, Response};
-use wmall_proto::{ErrorCode, MetadataAddress, NodeName};
+use wmall_proto::rpc::{MetadataRequest, Registration, Response, UserCommand};
+use wmall_proto::{ErrorCode, MetadataAddress, NodeName, RpcError};
 use wmall_state::State;
 use wmall_transport::{Endpoint, Target};
 
@@ -27,9 +29,91 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// Longer than a data node takes to notice that its leader is gone.
 const OTHER_LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// Whether a data node has confirmed, since this process started, that it follows no later restore.
+#[derive(Default)]
+pub(crate) struct Confirmation(AtomicBool);
+
+impl Confirmation {
+    fn set(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    fn is_set(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether `request` must wait for the confirmation, because its effect might be lost.
+    pub(crate) fn holds_back(&self, state: &State, request: &MetadataRequest) -> bool {
+        !self.is_set()
+            && is_users_change(request)
+            && !state.topology().nodes.is_empty()
+            && last_own_version(state) != u64::MAX
+    }
+
+    /// Rejects a node whose map is at a later restore. If it followed this member's commit feed, it would delete the
+    /// pieces of the restored metadata's files.
+    pub(crate) fn check_heartbeat(&self, state: &State, map_version: u64) -> Result<(), RpcError> {
+        if map_version > last_own_version(state) {
+            return Err(restored_elsewhere_error());
+        }
+
+        // A node reports no version before its first map arrives.
+        if map_version > 0 {
+            self.set();
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::check_heartbeat`], for a node that has just started and would accept any map.
+    pub(crate) async fn check_registration(
+        &self,
+        state: &State,
+        endpoint: &Endpoint,
+        registration: &Registration,
+    ) -> Result<(), RpcError> {
+        if !self.is_set() && !state.topology().nodes.is_empty() {
+            let node = Target::data(&registration.node, &registration.address);
+            let response = ask(endpoint.clone(), node, last_own_version(state), None).await;
+            if matches!(response, Some((_, Follows::LaterRestore))) {
+                return Err(restored_elsewhere_error());
+            }
+        }
+
+        self.set();
+        Ok(())
+    }
+}
+
+/// Tokens and operations on nodes do not count, so that an operator can replace data nodes that are all lost.
+fn is_users_change(request: &MetadataRequest) -> bool {
+    match request {
+        MetadataRequest::Administer { command, .. } => !matches!(
+            command,
+            UserCommand::CreateToken { .. } | UserCommand::Operate(_)
+        ),
+        MetadataRequest::Commit { .. }
+        | MetadataRequest::Store { .. }
+        | MetadataRequest::StoreVersion { .. }
+        | MetadataRequest::Name { .. }
+        | MetadataRequest::WriteBatch(_) => true,
+        _ => false,
+    }
+}
+
+pub(crate) fn unconfirmed_error() -> RpcError {
+    let reason =
+        "no data node has confirmed since this metadata node started that its metadata is current";
+    RpcError::new(ErrorCode::Busy, reason).hint("start a data node; `wmall status` lists them")
+}
+
+fn restored_elsewhere_error() -> RpcError {
+    let reason = "the metadata was restored without this metadata node";
+    RpcError::new(ErrorCode::ShuttingDown, reason)
+}
+
 /// Returns the map version above which a data node has followed a later restore. Metadata that is itself being
 /// restored has no such version, because the data nodes are yet to follow it.
-pub(crate) fn last_own_version(state: &State) -> u64 {
+fn last_own_version(state: &State) -> u64 {
     match state.counters().1.deletion_held {
         true => u64::MAX,
         false => state.map_version().saturating_add(VERSIONS_OF_A_RESTORE),
@@ -41,6 +125,7 @@ pub(crate) async fn wait_until_superseded(
     raft: &Raft,
     state: &State,
     liveness: &Liveness,
+    confirmation: &Confirmation,
     endpoint: &Endpoint,
 ) -> String {
     let mut has_asked_all = false;
@@ -52,7 +137,7 @@ pub(crate) async fn wait_until_superseded(
             false if has_asked_all && !is_leader(raft) && leader(raft).is_some() => Vec::new(),
             _ => topology.nodes.keys().cloned().collect(),
         };
-        has_asked_all = !topology.nodes.is_empty();
+        has_asked_all = !topology.nodes.is_empty() && confirmation.is_set();
 
         let known = last_own_version(state);
         let announces = is_leader_with_quorum(raft) && state.feature_level() >= BACKUP_LEVEL;
@@ -80,6 +165,11 @@ pub(crate) async fn wait_until_superseded(
             return format!("{node}, which follows metadata that was restored since,");
         }
 
+        let is_later = |(_, follows): &(_, _)| *follows == Follows::LaterRestore;
+        if !responses.is_empty() && !responses.iter().any(is_later) {
+            confirmation.set();
+        }
+
         // The former members have come back first. They have everything that was restored, so they stay.
         match witness_of(Follows::OtherLeader).filter(|_| known == u64::MAX) {
             Some(node)
@@ -101,6 +191,7 @@ pub(crate) async fn wait_until_superseded(
 enum Follows {
     LaterRestore,
     OtherLeader,
+    NoLaterRestore,
 }
 
 /// Asks a node whether its map is later than `known`. If not, tells it the `members`, which it may have missed.
@@ -116,7 +207,12 @@ async fn ask(
         return Some((node.node, Follows::LaterRestore));
     }
 
-    let request = MetadataRequest::Backup(BackupRequest::Announce(members?)).into();
-    let error = endpoint.call(&node, &request, INTERVAL).await.err()?;
-    (error.code == ErrorCode::AlreadyExists).then_some((node.node, Follows::OtherLeader))
+    if let Some(members) = members {
+        let request = MetadataRequest::Backup(BackupRequest::Announce(members)).into();
+        let outcome = endpoint.call(&node, &request, INTERVAL).await;
+        if outcome.is_err_and(|error| error.code == ErrorCode::AlreadyExists) {
+            return Some((node.node, Follows::OtherLeader));
+        }
+    }
+    Some((node.node, Follows::NoLaterRestore))
 }

@@ -335,6 +335,7 @@ def lose_all_members(site):
     former = ["metadata-2", "metadata-3", "metadata-4"]
     for name in former:
         site.kill(name)
+    shutil.copytree(cluster.directory, site.root / "unaware", ignore=shutil.ignore_patterns("nodes"))
     for backup in (site.root / "data-4/disk-1/backups").iterdir():
         content = bytearray(backup.read_bytes())
         content[len(content) // 2] ^= 1
@@ -347,12 +348,37 @@ def lose_all_members(site):
     expect(re.search(rb"revoke[^,]*alice", cluster.run("audit").stdout), "a restore loses nothing", "the revocation")
     expect(site.s3.key not in str(cluster.run("key ls").stdout), "a restore revives no key")
 
+    return_after_power_cut(site, former)
+
+
+def return_after_power_cut(site, former):
+    """The former members start first. Then one data node starts, which has them in its configuration."""
+    unaware = Cluster(site.cluster.program, site.root / "unaware", site.cluster.environment, site.cluster.log)
+
+    def expect_no_change():
+        eventually(lambda: unaware.run("ls life"))
+        change = unaware.attempt("rm life/0 --timeout 3s")
+        expect("no data node has confirmed" in change.stderr, "no second cluster forms", change)
+
+    for name in ("data-2", "data-3", "data-4", "metadata-5"):
+        site.kill(name)
     for name in former:
         site.start(name, f"--config {name}/metadata-node.toml metadata-node run")
+    expect_no_change()
+
+    site.log_path("data-2").write_text("")
+    site.start("data-2", site.lines["data-2"])
+    site.wait_for_log("data-2", "restored without this metadata node")
+    expect_no_change()
+
+    for name in ("data-3", "data-4"):
+        site.start(name, site.lines[name])
     for name in former:
         process = site.processes[name]
         eventually(lambda process=process: expect(process.poll() == 5, "no second cluster forms", process.poll()))
         del site.processes[name]
+    site.start("metadata-5", site.lines["metadata-5"])
+    wait_until_stable(site.cluster)
 
 
 def resume_on_day(site, day, have_certificates_expired):

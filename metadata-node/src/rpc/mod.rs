@@ -51,6 +51,7 @@ use crate::leader::{
 };
 use crate::raft;
 use crate::status::StatusSource;
+use crate::superseded::{Confirmation, unconfirmed_error};
 use crate::types::Raft;
 
 pub(crate) use forward::FORWARDING_LIMITS;
@@ -71,6 +72,7 @@ pub struct Service {
     pub(crate) proposer: Proposer,
     pub(crate) reads: ReadIndex,
     pub(crate) liveness: Arc<Liveness>,
+    pub(crate) confirmation: Arc<Confirmation>,
     pub(crate) repairer: Repairer,
     pub(crate) examiner: Examiner,
     pub(crate) status: StatusSource,
@@ -222,6 +224,11 @@ impl Service {
         request: MetadataRequest,
     ) -> Result<Response, RpcError> {
         self.authorize(caller, &request)?;
+        if self.confirmation.holds_back(&self.state, &request) {
+            self.require_leader()?;
+            return Err(unconfirmed_error());
+        }
+
         let peer = &caller.peer;
         match request {
             MetadataRequest::Raft(call) => self.handle_raft_call(call).await,

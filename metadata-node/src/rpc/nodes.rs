@@ -43,6 +43,10 @@ impl Service {
         }
 
         self.reads.wait().await?;
+        self.confirmation
+            .check_registration(&self.state, &self.endpoint, &registration)
+            .await?;
+
         // Check early to avoid a useless Raft entry. The state machine checks again.
         self.state.check_disks(&registration)?;
         match &sizing {
@@ -321,11 +325,8 @@ impl Service {
             return Err(RpcError::not_found(what));
         }
 
-        // A node that followed this member's commit feed would delete the pieces of the restored metadata's files.
-        if heartbeat.topology > crate::superseded::last_own_version(&self.state) {
-            let reason = "the metadata was restored without this metadata node";
-            return Err(RpcError::new(ErrorCode::ShuttingDown, reason));
-        }
+        self.confirmation
+            .check_heartbeat(&self.state, heartbeat.topology)?;
 
         self.clock
             .record_report(heartbeat.node.as_str(), heartbeat.now_ms);
