@@ -14,12 +14,13 @@
 //! tombstone is durable.
 
 mod batch;
+mod early_stamps;
 mod entry;
 mod layout;
 mod reader;
 mod replay;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -33,6 +34,7 @@ use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
 use super::piece::{JournalEntry, PieceHeader};
 pub(crate) use batch::IndexBatch;
+use early_stamps::EarlyStamps;
 pub(crate) use entry::{IndexEntry, PieceLocation, PieceState};
 use layout::{
     FEED_POSITION_KEY, INDEXED_POSITION_KEY, PIECE_COUNTS_KEY, PIECE_PREFIX,
@@ -57,10 +59,9 @@ pub(crate) struct Index {
     pub(crate) live_bytes: BTreeMap<u64, u64>,
     /// Segments whose live bytes have changed since the last batch.
     touched: BTreeSet<u64>,
-    /// The retention timestamp and position of each stamp record that was replayed before its
-    /// piece. This order occurs when compaction has moved the piece to a later position. `None`
-    /// once replay has finished.
-    early_stamps: Option<HashMap<PoolChunk, (u64, Position)>>,
+    /// Segments whose live bytes have changed since `DiskStats` copied them.
+    pub(super) unpublished: BTreeSet<u64>,
+    early_stamps: EarlyStamps,
     /// Segment and offset of the last indexed record.
     pub(crate) end: (u64, u64),
     /// The upload fence: uploads that started before this time can never commit.
@@ -105,9 +106,10 @@ impl Index {
             live_bytes.extend(segment.zip(decode_u64_pair(&value).map(|p| p.0)));
         }
 
+        let early_stamps = EarlyStamps::load(&*store)?;
         let reader = IndexReader(store);
         let touched = BTreeSet::new();
-        let early = Some(HashMap::new());
+        let unpublished = live_bytes.keys().copied().collect();
         let end = position.map_or((0, 0), |p| (p.segment, p.offset));
         Ok((
             Self {
@@ -115,7 +117,8 @@ impl Index {
                 counts,
                 live_bytes,
                 touched,
-                early_stamps: early,
+                unpublished,
+                early_stamps,
                 end,
                 fenced_before_ms,
                 tracks_leases: false,
@@ -135,8 +138,8 @@ impl Index {
     }
 
     /// Ends replay mode once the whole journal has been replayed.
-    pub(crate) fn finish_replay(&mut self) {
-        self.early_stamps = None;
+    pub(crate) fn finish_replay(&mut self, batch: &mut IndexBatch) {
+        self.early_stamps.close(batch);
     }
 
     pub(crate) fn reader(&self) -> IndexReader {
@@ -242,10 +245,7 @@ impl Index {
             }
             None => (
                 PieceState::Staged,
-                self.early_stamps
-                    .as_mut()
-                    .and_then(|e| e.remove(&key))
-                    .map_or(0, |e| e.0),
+                self.early_stamps.take_retention_ms(batch, &key),
             ),
         };
 
@@ -293,11 +293,7 @@ impl Index {
                 Ok(true)
             }
             _ => {
-                if let Some(early) = &mut self.early_stamps {
-                    let (before, at) = early.entry(key).or_insert((0, position));
-                    *before = retention_ms.max(*before);
-                    *at = position.max(*at);
-                }
+                self.early_stamps.add(batch, key, retention_ms, position);
                 Ok(false)
             }
         }
@@ -418,12 +414,7 @@ impl Index {
         key: &PoolChunk,
         up_to: Position,
     ) -> Result<(), StoreError> {
-        // Keep a stamp written after `up_to`: it belongs to a piece that was stored again.
-        if let Some(early) = &mut self.early_stamps
-            && early.get(key).is_some_and(|(_, at)| *at <= up_to)
-        {
-            early.remove(key);
-        }
+        self.early_stamps.apply_tombstone(batch, key, up_to);
 
         let Some(held) = self.entry(batch, key)? else {
             return Ok(());
@@ -470,6 +461,7 @@ impl Index {
     pub(crate) fn forget_segment(&mut self, batch: &mut IndexBatch, segment: u64) {
         self.live_bytes.remove(&segment);
         self.touched.remove(&segment);
+        self.unpublished.insert(segment);
         batch.0.insert(segment_key(segment), None);
     }
 
@@ -491,6 +483,7 @@ impl Index {
                 .get(&segment)
                 .map(|&n| encode_u64_pair(n, 0));
             changes.insert(segment_key(segment), live_bytes);
+            self.unpublished.insert(segment);
         }
 
         self.reader.0.apply(&changes)

@@ -228,7 +228,7 @@ impl IndexWriter {
 
     fn apply(&mut self) -> Result<(), StoreError> {
         self.index.write_batch(std::mem::take(&mut self.batch))?;
-        self.stats.update_from(&self.index);
+        self.stats.update_from(&mut self.index);
         Ok(())
     }
 

@@ -1,6 +1,11 @@
 //! Journal replay: at startup, indexes the records that the index does not cover yet.
+//!
+//! A lost index is rebuilt by a replay from the start, which takes hours on a full hard disk. The index is complete up to
+//! its position after every batch, so an interrupted replay resumes.
 
+use std::cell::Cell;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use wmall_journal::{Damage, Disk, Journal, Options, Position};
 
@@ -11,6 +16,8 @@ use super::stats::DiskStats;
 
 /// Number of replayed records per index batch.
 const RECORDS_PER_REPLAY_BATCH: usize = 512;
+/// Interval at which a long replay makes its progress durable, and logs it.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Returns whether the record at journal position `at` lies in the damaged part of the journal.
 fn damage_covers_record(damage: &Damage<'_>, at: Position) -> bool {
@@ -38,16 +45,10 @@ pub(super) fn replay(
     let mut batch = IndexBatch::default();
     let mut batched = 0;
     let mut corrupt = Vec::new();
-    let mut lost = false;
+    let lost = Cell::new(false);
     let mut has_covered = false;
     let mut is_covered_damaged = false;
-
-    // A replay from the start keeps two things in memory until it ends: the damage that it found,
-    // and stamps whose piece it has not reached yet. Mark the index as untrusted meanwhile, so that
-    // an interrupted replay starts over.
-    if covered.is_none() {
-        index.reader().set_trusted(false);
-    }
+    let mut checkpoint_at = Instant::now();
 
     let damaged = |damage: Damage<'_>| {
         tracing::error!(
@@ -61,9 +62,9 @@ pub(super) fn replay(
                 Some(JournalEntry::Piece(header) | JournalEntry::Copy(header)) => {
                     corrupt.push((header.key(), found.position))
                 }
-                _ => lost = true,
+                _ => lost.set(true),
             },
-            Damage::Gap { .. } | Damage::Retired(_) => lost = true,
+            Damage::Gap { .. } | Damage::Retired(_) => lost.set(true),
         }
     };
 
@@ -80,11 +81,24 @@ pub(super) fn replay(
         let entered = index.index_record(&mut batch, &entry, found.position, found.payload_length);
         entered.map_err(|e| e.to_string())?;
         batched += 1;
-        if batched >= RECORDS_PER_REPLAY_BATCH && covered.is_none() {
-            batched = 0;
-            index
-                .write_batch(std::mem::take(&mut batch))
-                .map_err(|e| e.to_string())?;
+
+        // Until the covered record is found, the index's position is the evidence that the journal has lost records.
+        if batched < RECORDS_PER_REPLAY_BATCH || covered.is_some() && !has_covered {
+            return Ok(());
+        }
+
+        batched = 0;
+        if lost.get() {
+            index.set_unreported_loss(&mut batch, true);
+        }
+        index
+            .write_batch(std::mem::take(&mut batch))
+            .map_err(|e| e.to_string())?;
+
+        if checkpoint_at.elapsed() >= CHECKPOINT_INTERVAL {
+            index.reader().flush();
+            checkpoint_at = Instant::now();
+            tracing::info!(journal = %options.name, segment = found.position.segment, "indexing the disk's journal");
         }
         Ok(())
     };
@@ -119,7 +133,7 @@ pub(super) fn replay(
             index.mark_as_trash(&mut batch, &key, held)?;
         }
     }
-    if lost {
+    if lost.get() {
         index.set_unreported_loss(&mut batch, true);
     }
 
@@ -133,10 +147,10 @@ pub(super) fn replay(
     gone.into_iter()
         .for_each(|segment| index.forget_segment(&mut batch, segment));
 
+    index.finish_replay(&mut batch);
     index.write_batch(batch)?;
-    index.finish_replay();
     if covered.is_none() {
-        index.reader().set_trusted(true);
+        index.reader().flush();
     }
     Ok(journal)
 }

@@ -37,8 +37,7 @@ pub(super) struct DiskStats {
     fenced_before_ms: AtomicU64,
     /// The capacity that was measured last.
     capacity_bytes: AtomicU64,
-    /// Live bytes per segment.
-    live_bytes: Mutex<BTreeMap<u64, u64>>,
+    live_bytes: Mutex<LiveBytes>,
     /// Set once the index has failed. The disk then issues no more receipts.
     failed: AtomicBool,
     /// Set when the disk runs out of space, and cleared when space may be available again.
@@ -58,18 +57,38 @@ pub(super) struct DiskStats {
     requested: Mutex<BTreeMap<PoolChunk, (u8, NodeName)>>,
 }
 
+#[derive(Default)]
+struct LiveBytes {
+    by_segment: BTreeMap<u64, u64>,
+    total: u64,
+}
+
+impl LiveBytes {
+    fn set(&mut self, segment: u64, bytes: Option<u64>) {
+        let before = match bytes {
+            Some(bytes) => self.by_segment.insert(segment, bytes),
+            None => self.by_segment.remove(&segment),
+        };
+        self.total = self.total - before.unwrap_or(0) + bytes.unwrap_or(0);
+    }
+}
+
 fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl DiskStats {
-    pub(super) fn update_from(&self, index: &Index) {
+    pub(super) fn update_from(&self, index: &mut Index) {
         self.pieces.store(index.counts.pieces, Ordering::Relaxed);
         self.bytes.store(index.counts.bytes, Ordering::Relaxed);
         *lock_ignoring_poison(&self.end) = index.end;
         self.fenced_before_ms
             .store(index.fenced_before_ms, Ordering::Relaxed);
-        lock_ignoring_poison(&self.live_bytes).clone_from(&index.live_bytes);
+
+        let mut live = lock_ignoring_poison(&self.live_bytes);
+        for segment in std::mem::take(&mut index.unpublished) {
+            live.set(segment, index.live_bytes.get(&segment).copied());
+        }
     }
 
     pub(super) fn counts(&self) -> PieceCounts {
@@ -97,7 +116,22 @@ impl DiskStats {
     }
 
     pub(super) fn live_bytes(&self) -> BTreeMap<u64, u64> {
-        lock_ignoring_poison(&self.live_bytes).clone()
+        lock_ignoring_poison(&self.live_bytes).by_segment.clone()
+    }
+
+    pub(super) fn live_bytes_in(&self, segment: u64) -> u64 {
+        let live = lock_ignoring_poison(&self.live_bytes);
+        live.by_segment.get(&segment).copied().unwrap_or(0)
+    }
+
+    pub(super) fn live_bytes_before(&self, segment: u64) -> u64 {
+        let live = lock_ignoring_poison(&self.live_bytes);
+        let later: u64 = live
+            .by_segment
+            .range(segment..)
+            .map(|(_, bytes)| bytes)
+            .sum();
+        live.total - later
     }
 
     pub(super) fn mark_failed(&self) {

@@ -224,7 +224,7 @@ impl DiskStore {
         let stats = Arc::new(DiskStats::default());
         let journal = Arc::new(replay(disk, options, &mut index, replay_from, &stats)?);
         let reader = index.reader();
-        stats.update_from(&index);
+        stats.update_from(&mut index);
         stats.set_capacity_bytes(config.max_bytes);
         stats.set_unreported_loss(reader.has_unreported_loss()?);
 
@@ -317,15 +317,13 @@ impl DiskStore {
     /// Returns the disk's current usage and health.
     pub(crate) fn usage(&self) -> DiskUsage {
         let PieceCounts { pieces, bytes } = self.stats.counts();
-        let segment_length = |n: &u64| self.journal.segment_bytes(*n).unwrap_or(0);
-        let segments = self.journal.segments();
-        let live = self.stats.live_bytes();
-        let segment_bytes = segments.iter().map(segment_length).sum();
+        let segment_bytes = self.journal.total_bytes();
 
         // Skip the active segment: its dead bytes count only once it is sealed.
-        let full = segments.split_last().map_or(&[][..], |(_, full)| full);
-        let dead = |n: &u64| segment_length(n).saturating_sub(live.get(n).copied().unwrap_or(0));
-        let dead_bytes = full.iter().map(dead).sum();
+        let (active, active_bytes) = self.journal.newest_segment().unwrap_or_default();
+        let dead_bytes = segment_bytes
+            .saturating_sub(active_bytes)
+            .saturating_sub(self.stats.live_bytes_before(active));
 
         let failed = self.journal.fenced().is_some() || self.stats.has_failed();
         DiskUsage {

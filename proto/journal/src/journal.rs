@@ -16,7 +16,7 @@ use crate::options::{Completion, Options, Record};
 use crate::position::Position;
 use crate::recover::{Damage, RecoveryVisitor, read_header, recover, skip_damage};
 use crate::scan::{Found, ScanStep, Scanner};
-use crate::segment::Segments;
+use crate::segment::{Segment, Segments};
 use crate::writer::{AppendQueue, JournalSizeLimits, QueuedAppend, Writer};
 
 /// An open journal. Dropping it writes the queued appends and then stops the writer thread.
@@ -48,7 +48,8 @@ impl Journal {
 
     /// Opens the journal for an owner that can tolerate losing individual records. Damaged records are
     /// reported to `damaged` and skipped. A missing segment, or a segment of another journal, is still an
-    /// error. The segments before `replay_from` are not read, so only a scan notices that one is of another journal.
+    /// error. The segments before `replay_from` are not read, so only a scan notices that one is of another journal. If
+    /// they are many, each is opened on first use.
     pub fn open_damaged(
         disk: Arc<dyn Disk>,
         options: Options,
@@ -158,40 +159,38 @@ impl Journal {
     /// Reads raw bytes from a segment, such as a payload whose position came from a replay or an append. The
     /// caller must verify the bytes.
     pub fn read(&self, segment: u64, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        match self.segments.segment_file(segment) {
-            Some(file) => self.read_latency.time_read(|| file.read_at(buffer, offset)),
-            None => Err(io::Error::new(
-                io::ErrorKind::NotFound,
-                format!("segment {segment} not found"),
-            )),
-        }
+        self.read_latency
+            .time_read(|| self.open_segment(segment)?.file.read_at(buffer, offset))
     }
 
     /// Reads `length` raw bytes from a segment into a new vector.
     pub fn read_vec(&self, segment: u64, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-        match self.segments.segment_file(segment) {
-            Some(file) => self
-                .read_latency
-                .time_read(|| file.read_vec(offset, length)),
-            None => Err(io::Error::new(
+        self.read_latency
+            .time_read(|| self.open_segment(segment)?.file.read_vec(offset, length))
+    }
+
+    fn open_segment(&self, number: u64) -> io::Result<Segment> {
+        let missing = || {
+            io::Error::new(
                 io::ErrorKind::NotFound,
-                format!("segment {segment} not found"),
-            )),
-        }
+                format!("segment {number} not found"),
+            )
+        };
+        self.segments.segment(number)?.ok_or_else(missing)
     }
 
     /// Fills the buffer if the range is in the page cache, and returns whether it did. See
     /// [`crate::DiskFile::read_cached`].
     pub fn read_cached(&self, segment: u64, offset: u64, buffer: &mut [u8]) -> bool {
         self.segments
-            .segment_file(segment)
+            .file_if_open(segment)
             .is_some_and(|file| file.read_cached(buffer, offset))
     }
 
     /// Evicts a range from the page cache, so that the next read goes to the disk.
     pub fn forget_cached(&self, segment: u64, offset: u64, length: usize) {
-        if let Some(file) = self.segments.segment_file(segment) {
-            file.forget_cached(offset, length as u64);
+        if let Ok(opened) = self.open_segment(segment) {
+            opened.file.forget_cached(offset, length as u64);
         }
     }
 
@@ -213,13 +212,7 @@ impl Journal {
         mut visit: impl FnMut(Found<'_>) -> Result<(), String>,
         mut damaged: impl FnMut(Damage<'_>),
     ) -> Result<(), OpenError> {
-        let missing = || {
-            io::Error::new(
-                io::ErrorKind::NotFound,
-                format!("segment {segment} not found"),
-            )
-        };
-        let opened = self.segments.segment(segment).ok_or_else(missing)?;
+        let opened = self.open_segment(segment)?;
         let salt = match opened.salt {
             None => read_header(&opened.file, self.segments.identity(), segment)?.0,
             known => known,
@@ -270,7 +263,29 @@ impl Journal {
 
     /// Returns the size of a segment in bytes, or 0 if it does not exist.
     pub fn segment_bytes(&self, segment: u64) -> io::Result<u64> {
-        Ok(self.segments.segment(segment).map_or(0, |found| found.size))
+        Ok(self
+            .segments
+            .segment(segment)?
+            .map_or(0, |found| found.size))
+    }
+
+    /// Returns the total size of the segments in bytes, which is an estimate while some are unopened. Internal and
+    /// unstable.
+    #[doc(hidden)]
+    pub fn total_bytes(&self) -> u64 {
+        self.segments.total_bytes()
+    }
+
+    /// Returns the number and the size of the newest segment. Internal and unstable.
+    #[doc(hidden)]
+    pub fn newest_segment(&self) -> Option<(u64, u64)> {
+        self.segments.newest()
+    }
+
+    /// Opens a segment that has not been used since the start. Returns false once all are open. Internal and unstable.
+    #[doc(hidden)]
+    pub fn open_next_segment(&self) -> io::Result<bool> {
+        self.segments.open_next()
     }
 
     /// Durably deletes all segments numbered below `segment`. Never deletes the newest segment.

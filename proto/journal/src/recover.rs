@@ -77,20 +77,19 @@ pub(crate) fn recover(
         offset: 0,
     });
 
+    // If the owner tolerates damage, the headers of a segment that needs no replay are read only when it is scanned.
+    let sealed = &numbers[..numbers.len().saturating_sub(1)];
+    let unread = match visitor.damaged {
+        Some(_) => sealed.partition_point(|number| *number < from.segment),
+        None => 0,
+    };
+    segments.add_without_reading(&numbers[..unread])?;
+
     let mut tail = None;
-    for (i, &number) in numbers.iter().enumerate() {
+    for (i, &number) in numbers.iter().enumerate().skip(unread) {
         let file = segments.disk().open(&segment_name(number))?;
         let size = file.size()?;
         let last = i + 1 == numbers.len();
-        let is_replayed = last || from.segment <= number;
-
-        // The two headers cost two seeks, and a full disk has tens of thousands of segments. If the owner tolerates
-        // damage, they are read only when the segment is scanned.
-        if !is_replayed && visitor.damaged.is_some() {
-            let salt = None;
-            segments.add(number, Segment { file, salt, size });
-            continue;
-        }
 
         if last {
             // Earlier segments were fully synced when they were sealed.

@@ -1,11 +1,12 @@
 //! Creates, looks up and retires the segments of a journal.
 
 mod restore;
+mod unopened;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 
 use bytes::Bytes;
 
@@ -14,19 +15,26 @@ use crate::format::{SEGMENT_FOOTER_BYTES, Salt, encode_segment_header, segment_n
 use crate::options::Nonces;
 use crate::retired::RetiredList;
 
-/// The open segment files, shared between the writer and the readers.
+/// The segment files, shared between the writer and the readers.
 pub(crate) struct Segments {
     disk: Arc<dyn Disk>,
     identity: [u8; 16],
     /// Generator of segment nonces.
     nonce: Nonces,
-    files: RwLock<BTreeMap<u64, Segment>>,
+    table: RwLock<SegmentTable>,
     /// Total size of all segments in bytes.
     bytes: AtomicU64,
     /// Copy of the on-disk retired list. `None` if segments have only ever been removed oldest first.
     retired: Mutex<Option<RetiredList>>,
     /// Held while the newest segment is written, or while its file is replaced.
     tail_lock: Mutex<()>,
+}
+
+#[derive(Default)]
+struct SegmentTable {
+    open: BTreeMap<u64, Segment>,
+    /// The other segments, each with its assumed size. The newest segment is always open.
+    unopened: BTreeMap<u64, u64>,
 }
 
 /// An open segment.
@@ -41,12 +49,12 @@ pub(crate) struct Segment {
 
 impl Segments {
     pub(crate) fn new(disk: Arc<dyn Disk>, identity: [u8; 16], nonce: Nonces) -> Self {
-        let (files, bytes, retired) = Default::default();
+        let (table, bytes, retired) = Default::default();
         Self {
             disk,
             identity,
             nonce,
-            files,
+            table,
             bytes,
             retired,
             tail_lock: Mutex::default(),
@@ -67,33 +75,40 @@ impl Segments {
         &self.disk
     }
 
+    fn read_table(&self) -> RwLockReadGuard<'_, SegmentTable> {
+        self.table.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(crate) fn add(&self, number: u64, segment: Segment) {
         let size = segment.size;
-        let mut files = self.files.write().unwrap_or_else(PoisonError::into_inner);
-        if files.insert(number, segment).is_none() {
+        let mut table = self.table.write().unwrap_or_else(PoisonError::into_inner);
+        if table.open.insert(number, segment).is_none() {
             self.bytes.fetch_add(size, Ordering::Relaxed);
         }
     }
 
-    pub(crate) fn segment(&self, number: u64) -> Option<Segment> {
-        self.files
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(&number)
-            .cloned()
+    pub(crate) fn segment_if_open(&self, number: u64) -> Option<Segment> {
+        self.read_table().open.get(&number).cloned()
     }
 
-    pub(crate) fn segment_file(&self, number: u64) -> Option<Arc<dyn DiskFile>> {
-        self.segment(number).map(|segment| segment.file)
+    pub(crate) fn file_if_open(&self, number: u64) -> Option<Arc<dyn DiskFile>> {
+        self.segment_if_open(number).map(|segment| segment.file)
     }
 
+    /// Returns the numbers of all segments in ascending order.
     pub(crate) fn segment_numbers(&self) -> Vec<u64> {
-        self.files
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .keys()
-            .copied()
-            .collect()
+        let table = self.read_table();
+        let mut numbers = Vec::from_iter(table.open.keys().chain(table.unopened.keys()).copied());
+        // The stable sort merges two sorted runs in linear time.
+        numbers.sort();
+        numbers
+    }
+
+    /// Returns the number and the size of the newest segment.
+    pub(crate) fn newest(&self) -> Option<(u64, u64)> {
+        let table = self.read_table();
+        let (number, segment) = table.open.last_key_value()?;
+        Some((*number, segment.size))
     }
 
     /// First step of adding a segment: allocates the file under a temporary name. A full disk is detected
@@ -168,17 +183,18 @@ impl Segments {
         }
 
         for n in gone {
-            let segment = self
-                .files
-                .write()
-                .unwrap_or_else(PoisonError::into_inner)
-                .remove(n);
-            self.bytes
-                .fetch_sub(segment.map_or(0, |segment| segment.size), Ordering::Relaxed);
+            self.forget(*n);
             self.disk.remove(&segment_name(*n))?;
         }
 
         self.disk.sync_dir()
+    }
+
+    fn forget(&self, number: u64) {
+        let mut table = self.table.write().unwrap_or_else(PoisonError::into_inner);
+        let open_size = table.open.remove(&number).map(|segment| segment.size);
+        let size = open_size.or_else(|| table.unopened.remove(&number));
+        self.bytes.fetch_sub(size.unwrap_or(0), Ordering::Relaxed);
     }
 }
 

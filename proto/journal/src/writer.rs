@@ -282,7 +282,7 @@ impl Writer {
     /// Switches to the newest segment's new file, if the old one was deleted and has been restored.
     fn follow_restored_tail(&mut self) {
         if let Some(tail) = &mut self.tail
-            && let Some(file) = self.segments.segment_file(tail.segment)
+            && let Some(file) = self.segments.file_if_open(tail.segment)
         {
             tail.file = file;
         }

@@ -114,6 +114,10 @@ pub(super) enum LiveRecord {
 impl Compactor {
     /// Runs until the other end of `stop` is dropped.
     pub(super) fn run(mut self, stop: &mpsc::Receiver<()>) {
+        if self.open_all_segments(stop).is_break() {
+            return;
+        }
+
         let mut last_full_check = Instant::now();
         while let Err(mpsc::RecvTimeoutError::Timeout) = stop.recv_timeout(CHECK_INTERVAL) {
             self.postponed.retain(|(_, until)| Instant::now() < *until);
@@ -134,6 +138,25 @@ impl Compactor {
         }
     }
 
+    /// Opens the segments that the start left unopened. Their sizes are then exact, and a segment that another program
+    /// deletes can be restored. Returns `Break` if the disk is being closed.
+    fn open_all_segments(&self, stop: &mpsc::Receiver<()>) -> ControlFlow<()> {
+        let mut pause = Duration::ZERO;
+        while let Err(mpsc::RecvTimeoutError::Timeout) = stop.recv_timeout(pause) {
+            pause = match self.journal.open_next_segment() {
+                Ok(true) => Duration::ZERO,
+                Ok(false) => return ControlFlow::Continue(()),
+                Err(error) if IoFault::of(&error) == IoFault::Process => CHECK_INTERVAL,
+                Err(error) => {
+                    tracing::error!(name: "segment_does_not_open", %error, disk = %self.name, "cannot open a segment");
+                    self.stats.mark_failed();
+                    return ControlFlow::Continue(());
+                }
+            };
+        }
+        ControlFlow::Break(())
+    }
+
     /// Returns the bytes available for segments, excluding the compaction reserve.
     fn usable_bytes(&self) -> u64 {
         self.stats
@@ -142,9 +165,7 @@ impl Compactor {
     }
 
     fn has_room_for_segment(&self) -> bool {
-        let size = |number: u64| self.journal.segment_bytes(number).unwrap_or(0);
-        let used: u64 = self.journal.segments().into_iter().map(size).sum();
-        used + self.segment_bytes <= self.usable_bytes()
+        self.journal.total_bytes() + self.segment_bytes <= self.usable_bytes()
     }
 
     /// Compacts segments until none qualifies. Returns `Break` if the disk is being closed.
@@ -691,7 +712,7 @@ impl Compactor {
             return Err(SkipReason::Closing);
         }
 
-        if self.stats.live_bytes().get(&segment).copied().unwrap_or(0) > 0 {
+        if self.stats.live_bytes_in(segment) > 0 {
             return Err(SkipReason::StillWanted);
         }
 

@@ -19,6 +19,8 @@ pub(super) const UPLOAD_FENCE_KEY: &[u8] = b"\x01fence";
 /// metadata nodes yet.
 pub(super) const UNREPORTED_LOSS_KEY: &[u8] = b"\x01loss";
 pub(super) const PIECE_COUNTS_KEY: &[u8] = b"\x01usage";
+/// Key prefix of the stamps that an unfinished replay has met before their pieces.
+pub(super) const EARLY_STAMP_PREFIX: u8 = b'e';
 /// Key prefix of piece entries.
 pub(super) const PIECE_PREFIX: u8 = b'p';
 /// Key prefix that lists staged pieces, so that they can be found without a full scan.

@@ -145,14 +145,4 @@ impl IndexReader {
     pub(crate) fn has_failed(&self) -> bool {
         self.0.failed().is_some()
     }
-
-    /// Sets whether the next start may use the index.
-    pub(crate) fn set_trusted(&self, is_trusted: bool) {
-        self.flush();
-        if is_trusted && !self.has_failed() {
-            self.0.trust()
-        } else {
-            self.0.distrust()
-        }
-    }
 }

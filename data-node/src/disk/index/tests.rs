@@ -349,6 +349,9 @@ fn stamp_that_precedes_its_moved_piece_survives_a_rebuild() {
     })
     .unwrap();
 
+    // The rebuild is interrupted, and resumes.
+    let (mut index, _) = Index::load(index.reader().0).unwrap();
+
     // A tombstone for an earlier record of the piece follows the stamp.
     apply_in_batch(&mut index, |i, b| {
         i.apply_tombstone(b, &numbered_chunk_key(1), journal_position(2, 64))
@@ -364,7 +367,7 @@ fn stamp_that_precedes_its_moved_piece_survives_a_rebuild() {
     })
     .unwrap();
 
-    index.finish_replay();
+    apply_in_batch(&mut index, Index::finish_replay);
     assert_eq!(
         index
             .reader()

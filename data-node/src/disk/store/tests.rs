@@ -1,6 +1,7 @@
 mod compaction;
 mod deleted_files;
 mod promises;
+mod rebuild;
 mod replaced;
 mod unreadable;
 
@@ -469,7 +470,7 @@ async fn unknown_pieces_are_deleted_unless_on_hold() {
 
 /// Opens a store on a simulated disk, without a compaction thread.
 fn open_simulated_store(
-    disk: &SimDisk,
+    disk: &(impl Disk + Clone),
     index: Arc<MemoryStore>,
 ) -> Result<Arc<DiskStore>, DiskError> {
     let (index, replay_from) = Index::load(index).unwrap();

@@ -1,5 +1,6 @@
 mod deleted;
 mod forged;
+mod unopened;
 mod unreadable;
 
 use std::sync::{Arc, Mutex};

@@ -17,7 +17,7 @@ impl Segments {
     /// Returns the numbers of the segments that were restored.
     pub(crate) fn restore_deleted_files(&self) -> io::Result<Vec<u64>> {
         // The lock keeps segments from being retired. A new segment gets its name before it gets its number in
-        // `files`, so the numbers are read first.
+        // `table`, so the numbers are read first.
         let retired = self.retired.lock().unwrap_or_else(PoisonError::into_inner);
         let mut deleted = self.segment_numbers();
         let names: HashSet<String> = self.disk.list()?.into_iter().collect();
@@ -39,7 +39,7 @@ impl Segments {
     fn restore_segment(&self, number: u64) -> io::Result<()> {
         let is_tail = self.segment_numbers().last() == Some(&number);
         let _tail = is_tail.then(|| self.lock_tail());
-        let Some(deleted) = self.segment(number) else {
+        let Some(deleted) = self.segment(number)? else {
             return Ok(());
         };
 
