@@ -1,5 +1,6 @@
 //! The open disks of a node. An operator can attach and detach disks while the node runs.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -24,15 +25,22 @@ pub(crate) type OpenDisks = Arc<Vec<Arc<DiskStore>>>;
 pub(crate) struct Disks {
     cluster: ClusterId,
     open: watch::Sender<OpenDisks>,
+    /// The disks that were still opening when the node started, and that no operator has detached since.
+    opening: watch::Sender<BTreeSet<NodeName>>,
     /// Held during a change, so that two commands do not open one disk.
     changing: Mutex<()>,
 }
 
 impl Disks {
-    pub(crate) fn new(cluster: ClusterId, open: Vec<Arc<DiskStore>>) -> Self {
+    pub(crate) fn new(
+        cluster: ClusterId,
+        open: Vec<Arc<DiskStore>>,
+        opening: BTreeSet<NodeName>,
+    ) -> Self {
         Self {
             cluster,
             open: watch::Sender::new(Arc::new(open)),
+            opening: watch::Sender::new(opening),
             changing: Mutex::default(),
         }
     }
@@ -89,6 +97,32 @@ impl Disks {
         while running.join_next().await.is_some() {}
     }
 
+    pub(crate) fn is_any_opening(&self) -> bool {
+        !self.opening.borrow().is_empty()
+    }
+
+    /// Stops waiting for the disks that are not in `unfinished`.
+    pub(crate) fn expect_only(&self, unfinished: &BTreeSet<NodeName>) {
+        self.opening
+            .send_modify(|names| names.retain(|name| unfinished.contains(name)));
+    }
+
+    /// Starts using a disk that has finished opening, unless an operator has detached or replaced it meanwhile.
+    pub(crate) async fn add_late_disk(&self, store: DiskStore) {
+        let _changing = self.changing.lock().await;
+        let name = &store.config.name;
+        let is_wanted = self.opening.borrow().contains(name) && self.named(name).is_none();
+        if is_wanted {
+            self.add(store);
+        }
+    }
+
+    fn add(&self, store: DiskStore) {
+        tracing::info!(disk = %store.name, "attached a disk");
+        self.open
+            .send_modify(|open| Arc::make_mut(open).push(Arc::new(store)));
+    }
+
     pub(crate) async fn change(&self, change: DiskChange) -> Result<(), RpcError> {
         let _changing = self.changing.lock().await;
         match change {
@@ -137,9 +171,7 @@ impl Disks {
             .map_err(RpcError::internal)?
             .map_err(|why| cannot_open(&why))?;
 
-        tracing::info!(disk = %config.name, "attached a disk");
-        self.open
-            .send_modify(|open| Arc::make_mut(open).push(Arc::new(store)));
+        self.add(store);
         Ok(())
     }
 
@@ -150,6 +182,8 @@ impl Disks {
                 RpcError::new(ErrorCode::PreconditionFailed, reason).hint("stop the node instead")
             );
         }
+
+        self.opening.send_modify(|names| _ = names.remove(name));
         self.remove_and_close(name).await
     }
 

@@ -32,6 +32,7 @@ mod integrity;
 mod inventory;
 mod metrics;
 mod node;
+mod opening;
 mod ops;
 mod peers;
 mod put;

@@ -9,7 +9,6 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
-use wmall_proto::ids::ClusterId;
 use wmall_proto::rpc::CallKind;
 use wmall_proto::{Role, RpcError, Topology};
 use wmall_runtime::files::{TooFewFiles, check_limit};
@@ -22,7 +21,7 @@ use crate::backfill::Backfiller;
 use crate::backfill::limiter::FetchLimiter;
 use crate::config::{Config, ConfigFile};
 use crate::corrupt::report_bad_pieces;
-use crate::disk::{DiskError, DiskStore, FormatError, KnownDisks, max_open_files};
+use crate::disk::{DiskError, max_open_files};
 use crate::disks::Disks;
 use crate::foreground::ForegroundLoad;
 use crate::grant_keys::GrantKeys;
@@ -30,6 +29,7 @@ use crate::heartbeat::{HeartbeatLoop, SharedState};
 use crate::integrity::ranges::RangeComparer;
 use crate::integrity::scrub::Scrubber;
 use crate::metrics::{ActivityMetrics, BackfillMetrics, ScrubMetrics};
+use crate::opening::OpeningDisks;
 use crate::ops::{DataNodeStatusSource, NODE_ROLE_NAME};
 use crate::peers::PeerReader;
 use crate::put::PutHandler;
@@ -87,15 +87,19 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
     )?;
     let identity = load_identity(&config)?;
     let cluster = identity.cluster();
-    let disks = Arc::new(Disks::new(cluster, open_disks(&config, cluster)?));
+    let mut opening = OpeningDisks::start(&config, cluster);
+    let open = opening.wait_for_most().await?;
+    let late = opening.unfinished();
+    let disks = Arc::new(Disks::new(cluster, open, late.clone()));
 
     let endpoint = Endpoint::server(config.raw.listen, &identity)?;
     if !uses_tcp {
         endpoint.disable_tcp();
     }
-    let directories = || config.raw.disks.iter().map(|d| d.path.as_path());
+    let responsive = config.raw.disks.iter().filter(|d| !late.contains(&d.name));
+    let directories = responsive.map(|d| d.path.as_path());
     let saved_map =
-        topology_file::load_newest(directories(), cluster).unwrap_or_else(Topology::empty);
+        topology_file::load_newest(directories, cluster).unwrap_or_else(Topology::empty);
     endpoint.set_revoked(&saved_map.revoked);
     let metadata = Arc::new(Members::new(endpoint.clone(), &config.raw.metadata));
     // The saved addresses may all be stale. The configured metadata nodes are then the fallback.
@@ -204,6 +208,7 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
     };
     let ranges = wmall_tasks::spawn(ranges.run(shutdown.clone()));
 
+    let late_disks = wmall_tasks::spawn(opening.add_the_rest(disks.clone()));
     let stall_reporter = wmall_tasks::spawn(report_stalls(stalls, metadata.clone()));
     let reporter = wmall_tasks::spawn(report_bad_pieces(metadata, bad_receiver));
     let mut heartbeats = wmall_tasks::spawn(heartbeats.run(shutdown.clone()));
@@ -222,6 +227,7 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
         () = wait_until_all_disks_fail(&disks) => std::process::abort(),
     }
 
+    late_disks.abort();
     reporter.abort();
     stall_reporter.abort();
     renewal.abort();
@@ -250,95 +256,6 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
     outcome
 }
 
-/// Returns the result for each configured disk. Opening a disk mostly waits for that disk's seeks.
-fn open_in_parallel(config: &Config, cluster: ClusterId) -> Vec<Result<DiskStore, DiskError>> {
-    let open = |disk| {
-        crate::init::check_not_swapped(config, disk)?;
-        DiskStore::open(disk, cluster)
-    };
-
-    std::thread::scope(|scope| {
-        let start = |disk| std::thread::Builder::new().spawn_scoped(scope, move || open(disk));
-        let threads = Vec::from_iter(config.raw.disks.iter().map(start));
-        let results = threads.into_iter().map(|thread| {
-            let joined = thread?.join();
-            joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-        });
-        results.collect()
-    })
-}
-
-/// Opens the configured disks, skipping those that fail to open; their pieces then count as unavailable.
-/// Fails if no disk opens, or if the process runs out of resources.
-fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>, RunError> {
-    let mut known = KnownDisks::load(&config.raw.identity_dir)
-        .inspect_err(|error| {
-            tracing::error!(
-                name: "which_disks_were_in_use_can_t_be_read",
-                %error,
-                "cannot read the list of known disks"
-            )
-        })
-        .ok();
-
-    let mut disks = Vec::new();
-    let mut failed = None;
-    for (disk, opened) in config
-        .raw
-        .disks
-        .iter()
-        .zip(open_in_parallel(config, cluster))
-    {
-        match opened {
-            Ok(store) => {
-                let recorded = known
-                    .as_mut()
-                    .map(|known| known.record(disk, store.superblock.incarnation));
-                if let Some(Err(error)) = recorded {
-                    tracing::warn!(
-                        name: "which_disk_is_in_this_folder_could_not_be_noted",
-                        %error, disk = %disk.name,
-                        "failed to update the list of known disks"
-                    );
-                }
-                disks.push(Arc::new(store));
-            }
-            Err(source) => {
-                let before = known.as_ref().and_then(|known| known.last_seen(disk));
-                let source = match (source, before) {
-                    (DiskError::Format(FormatError::NotFormatted(_)), Some(before)) => {
-                        FormatError::missing_disk(disk, before).into()
-                    }
-                    (source, _) => source,
-                };
-
-                let is_out_of_resources = source.is_resource_exhaustion();
-                let error = RunError::Disk {
-                    name: disk.name.to_string(),
-                    source,
-                };
-                if is_out_of_resources {
-                    // The disk is not at fault: it will open once the process has more file descriptors or
-                    // memory.
-                    return Err(error);
-                }
-
-                tracing::error!(
-                    name: "a_disk_is_left_out",
-                    error = &error as &dyn std::error::Error,
-                    "skipping a disk that failed to open"
-                );
-                failed = Some(error);
-            }
-        }
-    }
-
-    match failed {
-        Some(error) if disks.is_empty() => Err(error),
-        _ => Ok(disks),
-    }
-}
-
 /// Returns once all disks have failed, which leaves the node useless.
 ///
 /// It first waits a few heartbeats, so that the leader learns of the failure. The disks' pieces then do not
@@ -349,7 +266,7 @@ async fn wait_until_all_disks_fail(disks: &Disks) {
 
     let have_all_failed = || {
         let open = disks.now();
-        !open.is_empty() && open.iter().all(|disk| disk.usage().failed)
+        !open.is_empty() && open.iter().all(|disk| disk.usage().failed) && !disks.is_any_opening()
     };
 
     let mut ticks = tokio::time::interval(POLL_INTERVAL);

@@ -1,7 +1,7 @@
 //! Tests disks that take their size from their file systems, and that change while their node runs.
 
 use std::path::Path;
-use std::process::Output;
+use std::process::{Command, Output};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -93,6 +93,47 @@ fn disk_is_added_remounted_and_replaced_while_its_node_runs() {
     cluster.control_node("start", "data-1", &[]);
     cluster.wait_status("the node keeps the disk", WAIT_TIMEOUT, |status| {
         !has_failed(status) && is_redundant_and_idle(status)
+    });
+    cluster.assert_files_pass_deep_verify(&files);
+}
+
+#[test]
+#[ignore = "test-all"]
+fn disk_that_opens_slowly_does_not_keep_its_node_offline() {
+    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--disk-bytes", "256M"]);
+    let slow = cluster.devnet_dir().join("slow");
+    cluster.add_disk("data-1", "disk-2", &slow, 256 * MIB);
+    let files = cluster.put_files(1..4, 2 << 20, &["--chunk-size", "128K"]);
+    cluster.wait_status("both disks are used", WAIT_TIMEOUT, |status| {
+        second_disk(status, "data-1", "pieces") > 0 && is_redundant_and_idle(status)
+    });
+
+    // The disk has lost its index. It also hangs, because reading a named pipe waits for a writer.
+    cluster.control_node("stop", "data-1", &[]);
+    std::fs::remove_dir_all(slow.join("index")).unwrap();
+    let counter = slow.join("starts");
+    let starts = std::fs::read(&counter).unwrap();
+    std::fs::remove_file(&counter).unwrap();
+    assert!(
+        Command::new("mkfifo")
+            .arg(&counter)
+            .status()
+            .unwrap()
+            .success()
+    );
+
+    cluster.control_node("start", "data-1", &[]);
+    let has_failed = |status: &Value, name| disk(status, "data-1", name)["failed"] == true;
+    cluster.wait_status("the other disk serves", WAIT_TIMEOUT, |status| {
+        has_failed(status, "disk-2") && disk(status, "data-1", "disk-1")["writable"] == true
+    });
+    for (cid, content) in &files {
+        cluster.assert_content(cid, content);
+    }
+
+    std::fs::write(&counter, starts).unwrap();
+    cluster.wait_status("the slow disk has joined", WAIT_TIMEOUT, |status| {
+        !has_failed(status, "disk-2") && is_redundant_and_idle(status)
     });
     cluster.assert_files_pass_deep_verify(&files);
 }
