@@ -22,7 +22,7 @@ const MIN_DISK_BYTES: u64 = 256 << 20;
 /// new fields go only into `ConfigFile`.
 macro_rules! settings {
     ($($(#[$attribute:meta])* pub $field:ident: $type:ty,)*) => {
-        /// The settings of `data-node.toml` before validation, except `tcp`.
+        /// The settings of `data-node.toml` before validation, except `tcp` and `min_repair_rate`.
         #[derive(Debug, Clone, Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
         pub struct RawConfig {
@@ -37,12 +37,19 @@ macro_rules! settings {
             /// Whether large transfers to and from this node may use TCP.
             #[serde(default = "default_tcp")]
             pub tcp: bool,
+            /// Bytes per second at which each disk is backfilled, however busy its clients keep it.
+            #[serde(default = "default_min_repair_rate", with = "wmall_runtime::human::size")]
+            pub min_repair_rate: u64,
             $($(#[$attribute])* pub $field: $type,)*
         }
 
         impl From<RawConfig> for ConfigFile {
             fn from(raw: RawConfig) -> Self {
-                Self { tcp: default_tcp(), $($field: raw.$field,)* }
+                Self {
+                    tcp: default_tcp(),
+                    min_repair_rate: default_min_repair_rate(),
+                    $($field: raw.$field,)*
+                }
             }
         }
 
@@ -140,6 +147,10 @@ fn default_compare_ms() -> u64 {
 
 fn default_tcp() -> bool {
     true
+}
+
+fn default_min_repair_rate() -> u64 {
+    16 << 20
 }
 
 fn default_identity_dir() -> PathBuf {

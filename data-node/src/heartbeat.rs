@@ -28,7 +28,6 @@ use crate::capacity::{self, SizeInputs};
 use crate::config::RawConfig;
 use crate::disk::{DiskStore, DiskUsage, RESERVED_FREE_BYTES, Superblock};
 use crate::disks::{Disks, OpenDisks};
-use crate::foreground::ForegroundLoad;
 use crate::gauge::FileSystemGauge;
 use crate::stalls::Stalls;
 use crate::topology_cache::TopologyCache;
@@ -81,7 +80,6 @@ struct Registered {
 pub(crate) struct SharedState {
     pub(crate) disks: Arc<Disks>,
     pub(crate) map: Arc<TopologyCache>,
-    pub(crate) load: Arc<ForegroundLoad>,
     pub(crate) uncommitted: Arc<UncommittedChunks>,
     pub(crate) stalls: Arc<Stalls>,
     /// Whether the metadata nodes accept the heartbeats.
@@ -106,7 +104,6 @@ pub(crate) struct HeartbeatLoop {
     is_lease_scan_due: bool,
     staged_scan_took: Duration,
     map: Arc<TopologyCache>,
-    load: Arc<ForegroundLoad>,
     feed_position: u64,
     feed_epoch: u64,
     /// How long after its start an upload may still commit, as reported by the metadata nodes.
@@ -172,7 +169,6 @@ impl HeartbeatLoop {
         let SharedState {
             disks: all_disks,
             map,
-            load,
             uncommitted,
             stalls,
             ready,
@@ -204,7 +200,6 @@ impl HeartbeatLoop {
             is_lease_scan_due: false,
             staged_scan_took: Duration::ZERO,
             map,
-            load,
             feed_position: feed,
             feed_epoch,
             upload_grace_ms: 0,
@@ -290,8 +285,9 @@ impl HeartbeatLoop {
             .values()
             .map(|table| table.rows.len())
             .sum();
-        if self.load.is_backfilling(Instant::now()) && rows <= MAX_REPLICA_SETS_FOR_FAST_HEARTBEATS
-        {
+        let now = Instant::now();
+        let is_backfilling = self.disks.iter().any(|disk| disk.load.is_backfilling(now));
+        if is_backfilling && rows <= MAX_REPLICA_SETS_FOR_FAST_HEARTBEATS {
             BACKFILL_HEARTBEAT_INTERVAL
         } else {
             HEARTBEAT_INTERVAL

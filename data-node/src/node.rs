@@ -23,7 +23,7 @@ use crate::config::{Config, ConfigFile};
 use crate::corrupt::report_bad_pieces;
 use crate::disk::{DiskError, max_open_files};
 use crate::disks::Disks;
-use crate::foreground::ForegroundLoad;
+use crate::foreground::Pacer;
 use crate::grant_keys::GrantKeys;
 use crate::heartbeat::{HeartbeatLoop, SharedState};
 use crate::integrity::ranges::RangeComparer;
@@ -79,6 +79,7 @@ pub fn run_file(file: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
 
 async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> {
     let uses_tcp = file.tcp;
+    let min_repair_rate = file.min_repair_rate;
     let config = Config { raw: file.into() };
     let file_limit = wmall_runtime::files::raise_limit();
     check_limit(
@@ -109,14 +110,12 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
     let ready = Arc::new(AtomicBool::new(false));
     let (work, work_receiver) = watch::channel(Vec::new());
     let (bad, bad_receiver) = mpsc::channel(BAD_PIECE_QUEUE_CAPACITY);
-    let load = Arc::new(ForegroundLoad::new());
     let uncommitted = Arc::new(UncommittedChunks::default());
     let stalls = Arc::new(Stalls::default());
     let shared = SharedState {
         stalls: stalls.clone(),
         disks: disks.clone(),
         map: map.clone(),
-        load: load.clone(),
         uncommitted: uncommitted.clone(),
         ready: ready.clone(),
     };
@@ -138,7 +137,7 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
     let peers = PeerReader {
         endpoint: endpoint.clone(),
         map: map.clone(),
-        load: load.clone(),
+        pacer: Pacer::default(),
     };
     let backfiller = Backfiller {
         peers: peers.clone(),
@@ -146,7 +145,7 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
         metadata: metadata.clone(),
         disks: disks.clone(),
         map: map.clone(),
-        load: load.clone(),
+        min_rate: min_repair_rate,
         limiter: FetchLimiter::new(),
         metrics: BackfillMetrics::new(&metrics)?,
     };
@@ -179,7 +178,6 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
         activity,
         telemetry: telemetry.clone(),
         bad,
-        load,
         stalls: stalls.clone(),
         backups: crate::backups::BackupStore {
             disks: disks.clone(),

@@ -13,7 +13,8 @@ use wmall_proto::{DiskId, ErrorCode, RpcError};
 use wmall_traces::Frame;
 use wmall_transport::{Endpoint, Members, Target, collect, progress};
 
-use crate::foreground::ForegroundLoad;
+use crate::disk::DiskStore;
+use crate::foreground::Pacer;
 use crate::topology_cache::TopologyCache;
 
 /// A read from another node fails once it has made no progress for this long.
@@ -53,19 +54,28 @@ pub(crate) async fn examine(metadata: &Members, key: PoolChunk) -> Verdict {
 pub(crate) struct PeerReader {
     pub(crate) endpoint: Endpoint,
     pub(crate) map: Arc<TopologyCache>,
-    pub(crate) load: Arc<ForegroundLoad>,
+    pub(crate) pacer: Pacer,
 }
 
 impl PeerReader {
-    /// Pauses in proportion to the time since `begun`, if clients are active.
+    /// Returns a reader that yields to the clients of `disk`, down to `min_rate` bytes per second.
+    pub(crate) fn paced_for(&self, disk: &DiskStore, min_rate: u64) -> Self {
+        let load = disk.load.clone();
+        Self {
+            pacer: Pacer { load, min_rate },
+            ..self.clone()
+        }
+    }
+
+    /// Pauses in proportion to the time since `begun`, if the pace requires it.
     pub(crate) async fn throttle(&self, begun: Instant) {
         let _frame = Frame::enter("throttling");
         let now = Instant::now();
-        tokio::time::sleep(self.load.throttle_pause(now - begun, now)).await;
+        tokio::time::sleep(self.pacer.pace(now).pause_after(now - begun)).await;
     }
 
-    /// Reads a piece and verifies it against its digest, if that is known. Returns the piece and its CRC. While this
-    /// node has active clients, reads in small steps with pauses between them.
+    /// Reads a piece and verifies it against its digest, if that is known. Returns the piece and its CRC. While the
+    /// disk is busy with clients, reads in small steps with pauses between them.
     pub(crate) async fn read_piece(
         &self,
         target: &Target,
@@ -86,8 +96,9 @@ impl PeerReader {
         while at < length {
             let begun = Instant::now();
             let step = self
-                .load
-                .backfill_read_size(begun, round_trip)
+                .pacer
+                .pace(begun)
+                .read_size(round_trip)
                 .min(length - at);
             let read = ReadRequest {
                 pool: key.pool,

@@ -13,11 +13,11 @@ use wmall_proto::challenge::Challenge;
 use wmall_proto::chunk::PieceDigest;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::rpc::{
-    AttestRequest, CallKind, CheckRequest, DataRequest, DoubtedPiece, ListRequest, MetadataRequest,
+    AttestRequest, CheckRequest, DataRequest, DoubtedPiece, ListRequest, MetadataRequest,
     PieceCheck, PutRequest, Response, TopologyReply,
 };
 use wmall_proto::share::Bounds;
-use wmall_proto::{DiskId, ErrorCode, NodeName, Role, RpcError};
+use wmall_proto::{DiskId, ErrorCode, NodeName, RpcError};
 use wmall_runtime::live;
 use wmall_runtime::metrics::CallMetrics;
 use wmall_runtime::ops::Telemetry;
@@ -30,7 +30,6 @@ use self::call::{AccessProofs, UnwrappedRequest};
 use crate::corrupt::BadPiece;
 use crate::disk::{DiskStore, PieceLocation};
 use crate::disks::Disks;
-use crate::foreground::ForegroundLoad;
 use crate::grant_keys::GrantKeys;
 use crate::integrity::challenge;
 use crate::inventory;
@@ -132,7 +131,6 @@ pub(crate) struct Service {
     pub(crate) activity: ActivityMetrics,
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) bad: mpsc::Sender<BadPiece>,
-    pub(crate) load: Arc<ForegroundLoad>,
     pub(crate) stalls: Arc<crate::stalls::Stalls>,
     pub(crate) backups: crate::backups::BackupStore,
 }
@@ -446,14 +444,6 @@ impl Handler for Service {
         } = call;
         let kind = request.kind();
         let started = Instant::now();
-
-        // Relayed puts count as client activity. Reads by other data nodes (backfill) and requests from
-        // metadata nodes do not.
-        if !matches!(peer.role, Role::Data | Role::Metadata)
-            || matches!(kind, CallKind::Put | CallKind::PutBatch)
-        {
-            self.load.record_client_request(started);
-        }
 
         let ok = match UnwrappedRequest::from_request(request) {
             UnwrappedRequest::Data(request, proofs) => {

@@ -1,4 +1,5 @@
 //! Permanently kills a data node that holds 2 GiB, and measures the backfill rate and its effect on readers.
+//! A second cluster measures the rate beside a few small puts.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,6 +27,7 @@ const READERS: usize = 4;
 /// Minimum number of gets for a meaningful p99.
 const MIN_GETS: usize = 500;
 const SMALL_FILE_BYTES: usize = 64 << 10;
+const SMALL_PUT_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for any one step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -147,15 +149,24 @@ async fn measure_gets(
 
 pub(crate) fn run(setup: &Setup, report: &mut Report) -> Result<()> {
     let raw_rate = disk::write_rate(&setup.directory)?;
+    let mut idle_rate = 0.0;
     setup.on_devnet(
         |options| options.settings.down_grace = DOWN_GRACE,
-        async |devnet| measure(devnet, raw_rate, report).await,
+        async |devnet| {
+            idle_rate = measure(devnet, raw_rate, report).await?;
+            Ok(())
+        },
+    )?;
+
+    std::fs::remove_dir_all(setup.directory.join("net"))?;
+    setup.on_devnet(
+        |options| options.settings.down_grace = DOWN_GRACE,
+        async |devnet| measure_beside_puts(devnet, idle_rate, report).await,
     )
 }
 
-/// `raw_rate` is the disk's own write rate, in bytes per second.
-async fn measure(devnet: &mut Devnet, raw_rate: f64, report: &mut Report) -> Result<()> {
-    let store = devnet.connect().await?;
+/// Stores the large files and the small ones. Returns the ids of the small ones.
+async fn fill(store: &Client) -> Result<Vec<FileId>> {
     let options = PutOptions {
         ack: Ack::All,
         ..PutOptions::default()
@@ -164,9 +175,12 @@ async fn measure(devnet: &mut Devnet, raw_rate: f64, report: &mut Report) -> Res
         let mut content = GeneratedReader::new(seed, sized(bytes, bytes / 32));
         store.put(&mut content, &options).await?;
     }
-    let files = put_small(&store).await?;
+    put_small(store).await
+}
 
-    let status = wait_for_status(&store, "full redundancy", is_fully_redundant).await?;
+/// Kills the first data node. Returns its bytes, and the rate at which they are rebuilt.
+async fn rebuild_first_node(devnet: &mut Devnet, store: &Client) -> Result<(u64, f64)> {
+    let status = wait_for_status(store, "full redundancy", is_fully_redundant).await?;
     let node = status
         .nodes
         .iter()
@@ -175,13 +189,51 @@ async fn measure(devnet: &mut Devnet, raw_rate: f64, report: &mut Report) -> Res
     let bytes = node.disks.iter().map(|d| d.used_bytes).sum();
 
     devnet.kill("data-1")?;
-    wait_for_status(&store, "the backfill to start", |s| s.repair.moving > 0).await?;
+    wait_for_status(store, "the backfill to start", |s| s.repair.moving > 0).await?;
     let begun = Instant::now();
-    wait_for_status(&store, "the backfill to finish", |s| {
+    wait_for_status(store, "the backfill to finish", |s| {
         slots_of_node(s, "data-1") == 0 && is_fully_redundant(s)
     })
     .await?;
-    let rate = bytes as f64 / begun.elapsed().as_secs_f64();
+    Ok((bytes, bytes as f64 / begun.elapsed().as_secs_f64()))
+}
+
+/// Starts a put of 1 KiB at each interval, until one fails.
+async fn keep_putting(store: &Client) -> Result<()> {
+    let mut ticks = tokio::time::interval(SMALL_PUT_INTERVAL);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+    for seed in 1000.. {
+        ticks.tick().await;
+        let mut content = GeneratedReader::new(seed, 1 << 10);
+        store.put(&mut content, &PutOptions::default()).await?;
+    }
+    Ok(())
+}
+
+async fn measure_beside_puts(
+    devnet: &mut Devnet,
+    idle_rate: f64,
+    report: &mut Report,
+) -> Result<()> {
+    let store = devnet.connect().await?;
+    fill(&store).await?;
+
+    let (_, rate) = tokio::select! {
+        rebuilt = rebuild_first_node(devnet, &store) => rebuilt?,
+        stopped = keep_putting(&store) => anyhow::bail!("the puts stopped: {stopped:?}"),
+    };
+    store.close().await;
+
+    let what = "backfill beside ten puts of 1 KiB per second";
+    report.add_throughput_row(what, rate, "idle cluster", idle_rate, 0.8);
+    Ok(())
+}
+
+/// Returns the rate of backfill in an idle cluster. `raw_rate` is the disk's own write rate, in bytes per second.
+async fn measure(devnet: &mut Devnet, raw_rate: f64, report: &mut Report) -> Result<f64> {
+    let store = devnet.connect().await?;
+    let files = fill(&store).await?;
+    let (bytes, rate) = rebuild_first_node(devnet, &store).await?;
 
     // Measure read latency before a second node is killed, and during its backfill.
     let stop = Arc::new(AtomicBool::new(false));
@@ -222,5 +274,5 @@ async fn measure(devnet: &mut Devnet, raw_rate: f64, report: &mut Report) -> Res
         2.0,
         "",
     );
-    Ok(())
+    Ok(rate)
 }

@@ -10,20 +10,15 @@ use wmall_manifest::Stripe;
 use wmall_manifest::guard::extend_checksum;
 use wmall_proto::chunk::{MissingPiece, PieceDigest, Shard, UNKNOWN_DIGEST};
 use wmall_proto::receipt::SignedReceipt;
-use wmall_proto::{DiskId, ErrorCode, RpcError, Scheme, UploadId};
+use wmall_proto::{DiskId, ErrorCode, RpcError, Scheme};
 use wmall_runtime::flips::may_flip;
 use wmall_tasks::SpawnBoxed;
 use wmall_traces::Frame;
 use wmall_transport::{Target, progress};
 
 use crate::backfill::Backfiller;
-use crate::disk::{DiskStore, PieceHeader, StoredPiece};
+use crate::disk::{BACKFILL_UPLOAD_ID, DiskStore, PieceHeader, StoredPiece};
 use crate::peers::{ShardsBySlot, WantedPiece, chunk_of};
-
-/// The upload id written into backfilled pieces, which belong to no upload. An upload id normally
-/// keeps a piece from being deleted before its commit; backfill needs no such protection, because
-/// it fetches only committed chunks.
-const BACKFILL_UPLOAD_ID: UploadId = UploadId([0; 16]);
 
 /// A shard, its CRC and its digest.
 type RebuildResult = Result<(Bytes, u32, PieceDigest), RpcError>;

@@ -1,13 +1,11 @@
-//! Limits concurrent backfill fetches across all disks of a node, to bound memory use and the impact on
-//! clients. Permits are granted in FIFO order.
+//! Limits concurrent backfill fetches across all disks of a node, to bound memory use. Permits are granted in FIFO
+//! order.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use wmall_transport::progress::Progress;
-
-use crate::foreground::{CLIENT_ACTIVE_WINDOW, ForegroundLoad};
 
 /// Number of permits that all backfill fetches of a node share. With 4 MiB chunks, the fetches hold
 /// at most 32 MiB of memory when they copy replicas, and twice that when they rebuild shards.
@@ -27,13 +25,11 @@ pub(crate) fn permits_for(bytes: u32) -> usize {
 #[derive(Clone)]
 pub(crate) struct FetchLimiter {
     permits: Arc<Semaphore>,
-    /// Lock that restricts the node to one fetch at a time while clients are active.
-    exclusive: Arc<Mutex<()>>,
 }
 
 /// Permission to run one fetch, released on drop.
 pub(crate) struct FetchPermit {
-    held: Option<(OwnedSemaphorePermit, Option<OwnedMutexGuard<()>>)>,
+    held: Option<OwnedSemaphorePermit>,
     /// Time without progress after which the permit is released, even if the fetch is still
     /// running.
     stall_timeout: Duration,
@@ -59,39 +55,21 @@ impl FetchLimiter {
     pub(crate) fn new() -> Self {
         Self {
             permits: Arc::new(Semaphore::new(FETCH_PERMITS_PER_NODE)),
-            exclusive: Arc::default(),
         }
     }
 
     /// Waits for the given number of permits. Returns `None` if the semaphore is closed.
-    pub(crate) async fn acquire(
-        &self,
-        load: &ForegroundLoad,
-        permit_count: usize,
-    ) -> Option<FetchPermit> {
+    pub(crate) async fn acquire(&self, permit_count: usize) -> Option<FetchPermit> {
         let room = self
             .permits
             .clone()
             .acquire_many_owned(permit_count as u32)
             .await
             .ok()?;
-        let longest = STALL_TIMEOUT * permit_count as u32;
-
-        // While clients are active only one fetch runs. Check every [`CLIENT_ACTIVE_WINDOW`] whether they have gone idle,
-        // in which case this fetch can start too. It keeps its position in the queue between checks.
-        let mut alone = std::pin::pin!(self.exclusive.clone().lock_owned());
-        while load.max_concurrent_fetches(FETCH_PERMITS_PER_NODE, Instant::now()) == 1 {
-            if let Ok(alone) = tokio::time::timeout(CLIENT_ACTIVE_WINDOW, alone.as_mut()).await {
-                return Some(FetchPermit {
-                    held: Some((room, Some(alone))),
-                    stall_timeout: longest,
-                });
-            }
-        }
 
         Some(FetchPermit {
-            held: Some((room, None)),
-            stall_timeout: longest,
+            held: Some(room),
+            stall_timeout: STALL_TIMEOUT * permit_count as u32,
         })
     }
 }
@@ -111,34 +89,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn fetches_are_serialized_only_while_clients_are_active() {
-        let limiter = FetchLimiter::new();
-        let load = ForegroundLoad::new();
-
-        let mut held: Vec<_> = (0..FETCH_PERMITS_PER_NODE)
-            .map(|_| poll_once(limiter.acquire(&load, 1)).expect("a turn"))
-            .collect();
-        assert!(
-            poll_once(limiter.acquire(&load, 1)).is_none(),
-            "there is no more room"
-        );
-
-        held.clear();
-        load.record_client_request(Instant::now() + Duration::from_secs(3600));
-        let first = poll_once(limiter.acquire(&load, 1)).expect("one may");
-        assert!(
-            poll_once(limiter.acquire(&load, 1)).is_none(),
-            "the next one waits for it"
-        );
-
-        drop(first);
-        assert!(poll_once(limiter.acquire(&load, 1)).is_some());
-    }
-
-    #[tokio::test]
     async fn large_chunks_take_several_permits() {
         let limiter = FetchLimiter::new();
-        let load = ForegroundLoad::new();
         assert_eq!(
             [1, 4 << 20, 6 << 20, 16 << 20, u32::MAX].map(permits_for),
             [1, 1, 2, 4, 4]
@@ -146,44 +98,24 @@ mod tests {
 
         let longest = permits_for(16 << 20);
         let held: Vec<_> = (0..2)
-            .map(|_| poll_once(limiter.acquire(&load, longest)).expect("a turn"))
+            .map(|_| poll_once(limiter.acquire(longest)).expect("a turn"))
             .collect();
         assert!(
-            poll_once(limiter.acquire(&load, 1)).is_none(),
+            poll_once(limiter.acquire(1)).is_none(),
             "two of 16 MiB are as many as there may be"
         );
 
         drop(held);
-        assert!(poll_once(limiter.acquire(&load, longest)).is_some());
-    }
-
-    #[tokio::test]
-    async fn slow_fetch_releases_the_exclusive_permit() {
-        let limiter = FetchLimiter::new();
-        let load = ForegroundLoad::new();
-        load.record_client_request(Instant::now() + Duration::from_secs(3600));
-        let first = poll_once(limiter.acquire(&load, 1))
-            .expect("one may")
-            .expect("there are turns");
-        let first = FetchPermit {
-            stall_timeout: Duration::ZERO,
-            ..first
-        };
-
-        let hangs = tokio::spawn(first.run(std::future::pending::<()>()));
-        let second = tokio::time::timeout(Duration::from_secs(60), limiter.acquire(&load, 1)).await;
-        assert!(second.is_ok(), "the others wait for who hangs");
-        hangs.abort();
+        assert!(poll_once(limiter.acquire(longest)).is_some());
     }
 
     #[tokio::test]
     async fn hung_fetches_release_their_permits() {
         let limiter = FetchLimiter::new();
-        let load = ForegroundLoad::new();
 
         let mut hang = Vec::new();
         for _ in 0..FETCH_PERMITS_PER_NODE {
-            let turn = poll_once(limiter.acquire(&load, 1))
+            let turn = poll_once(limiter.acquire(1))
                 .expect("a turn")
                 .expect("there are turns");
             let turn = FetchPermit {
@@ -193,7 +125,7 @@ mod tests {
             hang.push(tokio::spawn(turn.run(std::future::pending::<()>())));
         }
 
-        let next = tokio::time::timeout(Duration::from_secs(60), limiter.acquire(&load, 1)).await;
+        let next = tokio::time::timeout(Duration::from_secs(60), limiter.acquire(1)).await;
         assert!(next.is_ok(), "the others wait for those that hang");
         hang.iter().for_each(tokio::task::JoinHandle::abort);
     }

@@ -2,7 +2,7 @@
 //! repair tickets, and the chunks of placement groups in which the disk's slot is dirty.
 //!
 //! Each disk has one task, which runs at most [`FETCH_PERMITS_PER_DISK`] fetches concurrently; `backfill/limiter.rs` limits
-//! the node's total. While clients are active, the node runs one fetch at a time, in small reads
+//! the node's total. A disk that is busy with clients runs one fetch at a time, in small reads
 //! (`foreground.rs`). Each piece is hashed before it is written. Only a receipt closes a ticket; finishing a
 //! job does not.
 
@@ -35,7 +35,7 @@ use self::backoff::PlacementGroupBackoff;
 use self::limiter::{FetchLimiter, permits_for};
 use crate::disk::DiskStore;
 use crate::disks::Disks;
-use crate::foreground::{CLIENT_ACTIVE_WINDOW, ForegroundLoad};
+use crate::foreground::BUSY_BACKLOG;
 use crate::metrics::BackfillMetrics;
 use crate::peers::{PeerReader, chunk_of, examine};
 use crate::stalls::{Stalls, is_damage};
@@ -74,7 +74,8 @@ pub(crate) struct Backfiller {
     pub(crate) metadata: Arc<Members>,
     pub(crate) disks: Arc<Disks>,
     pub(crate) map: Arc<TopologyCache>,
-    pub(crate) load: Arc<ForegroundLoad>,
+    /// The rate that each disk keeps beside clients, in bytes per second.
+    pub(crate) min_rate: u64,
     pub(crate) limiter: FetchLimiter,
     pub(crate) metrics: BackfillMetrics,
 }
@@ -91,9 +92,12 @@ struct FailedFetches {
 impl Backfiller {
     /// Backfills each disk whenever a heartbeat response lists it as having missing pieces.
     pub(crate) async fn run(self, work: watch::Receiver<Vec<DiskId>>, shutdown: Shutdown) {
-        let task = |disk| {
-            self.clone()
-                .backfill_loop(disk, work.clone(), shutdown.clone())
+        let task = |disk: Arc<DiskStore>| {
+            let own = Self {
+                peers: self.peers.paced_for(&disk, self.min_rate),
+                ..self.clone()
+            };
+            own.backfill_loop(disk, work.clone(), shutdown.clone())
         };
         self.disks.run_for_each(&shutdown, task).await;
     }
@@ -453,6 +457,12 @@ impl Backfiller {
         )
     }
 
+    fn stored_bytes_of(&self, piece: &MissingPiece) -> u64 {
+        let topology = self.map.get().topology;
+        let table = topology.pools.get(&piece.pool);
+        table.map_or(0, |t| t.pool.scheme.piece_length(piece.length).into())
+    }
+
     fn placement_group_of(&self, pool: PoolId, chunk: &ChunkId) -> Option<PgKey> {
         self.map
             .get()
@@ -495,10 +505,8 @@ impl Backfiller {
         let mut waiting = pieces.into_iter().peekable();
 
         loop {
-            while running.len()
-                < self
-                    .load
-                    .max_concurrent_fetches(FETCH_PERMITS_PER_DISK, Instant::now())
+            let pace = self.peers.pacer.pace(Instant::now());
+            while running.len() < pace.concurrent_fetches(FETCH_PERMITS_PER_DISK)
                 && let Some(piece) = waiting.next_if(|next| {
                     permits_in_use == 0
                         || permits_in_use + permits_for(next.length) <= FETCH_PERMITS_PER_DISK
@@ -510,7 +518,7 @@ impl Backfiller {
                 let backfiller = self.clone();
                 let disk = disk.clone();
                 running.spawn_boxed(async move {
-                    let Some(permit) = backfiller.limiter.acquire(&backfiller.load, permits).await else {
+                    let Some(permit) = backfiller.limiter.acquire(permits).await else {
                         return (permits, Err((piece, false)));
                     };
 
@@ -524,17 +532,18 @@ impl Backfiller {
                     let task = backfiller.tracing_span_for_fetch(&disk, &piece);
                     let fetched = permit.run(fetching.instrument(task)).await;
                     if fetched.is_ok() {
-                        backfiller.load.record_backfill_fetch(Instant::now());
+                        let bytes = backfiller.stored_bytes_of(&piece);
+                        backfiller.peers.pacer.record_fetch(bytes, Instant::now());
                     }
                     let fetched = fetched.map_err(|error| (piece, error.code == ErrorCode::StaleRow));
                     (permits, fetched)
                 });
             }
 
-            // While clients are active only one fetch runs. Wake up periodically, so that more can start once
-            // they go idle, even if that fetch hangs.
+            // A busy disk runs only one fetch. Wake up periodically, so that more can start once the pace
+            // changes, even if that fetch hangs.
             let ended = if waiting.peek().is_some() && running.len() < FETCH_PERMITS_PER_DISK {
-                match tokio::time::timeout(CLIENT_ACTIVE_WINDOW, running.join_next()).await {
+                match tokio::time::timeout(BUSY_BACKLOG, running.join_next()).await {
                     Ok(ended) => ended,
                     Err(_) => continue,
                 }

@@ -22,7 +22,7 @@ pub(crate) use error::{DiskError, out_of_resources_error};
 pub(crate) use index::{PieceLocation, PieceState};
 pub(crate) use index_writer::reports_missing_pieces;
 pub(crate) use known_folders::KnownDisks;
-pub(crate) use piece::PieceHeader;
+pub(crate) use piece::{BACKFILL_UPLOAD_ID, PieceHeader};
 pub(crate) use sign::ShardSigningMode;
 pub(crate) use store::{
     DiskStore, DiskUsage, MAX_RELOCATION_RETRIES, NewPiece, RESERVED_FREE_BYTES, StoredPiece,

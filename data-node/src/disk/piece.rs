@@ -16,6 +16,11 @@ pub(crate) const KIND_TOMBSTONE: u8 = 3;
 /// Record of a piece that compaction has copied. If the piece is already indexed, it keeps its state.
 pub(crate) const KIND_COMPACTION_COPY: u8 = 4;
 
+/// The upload id written into backfilled pieces, which belong to no upload. An upload id normally
+/// keeps a piece from being deleted before its commit; backfill needs no such protection, because
+/// it fetches only committed chunks.
+pub(crate) const BACKFILL_UPLOAD_ID: UploadId = UploadId([0; 16]);
+
 /// Size of a replica's header, in bytes.
 const REPLICA_HEADER_BYTES: usize = 2 + 32 + 1 + 16 + 8;
 /// Additional header bytes of a shard.

@@ -36,6 +36,7 @@ use super::stats::DiskStats;
 use super::superblock::Superblock;
 use crate::capacity::{FileSystemSample, file_system_reserve};
 use crate::config::DiskConfig;
+use crate::foreground::DiskLoad;
 
 mod deleted_files;
 mod findings;
@@ -103,6 +104,7 @@ pub(crate) struct DiskStore {
     /// Limits how many puts may verify an existing piece concurrently.
     verify_permits: Arc<Semaphore>,
     pub(crate) shards_in_flight: ShardsInFlight,
+    pub(crate) load: Arc<DiskLoad>,
     /// Dropped to stop the compactor.
     stop_compactor: Option<mpsc::Sender<()>>,
     compactor: Option<JoinHandle<()>>,
@@ -259,6 +261,7 @@ impl DiskStore {
             journal,
             verify_permits: Arc::new(Semaphore::new(verify::MAX_CONCURRENT_VERIFICATIONS)),
             shards_in_flight: ShardsInFlight::default(),
+            load: Arc::default(),
             stop_compactor: None,
             compactor: None,
             index_writer: Some(index_writer),

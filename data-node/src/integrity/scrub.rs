@@ -42,6 +42,7 @@ const MIN_PASS_DURATION: Duration = Duration::from_secs(1);
 const CURSOR_FORMAT_VERSION: u32 = 1;
 
 /// Background service that scrubs all disks of the node.
+#[derive(Clone)]
 pub(crate) struct Scrubber {
     pub(crate) disks: Arc<Disks>,
     pub(crate) peers: PeerReader,
@@ -69,13 +70,15 @@ struct ScrubCursor {
 impl Scrubber {
     /// Runs until shutdown is requested.
     pub(crate) async fn run(self, shutdown: Shutdown) {
-        let this = Arc::new(self);
-        let task = |disk| {
-            let this = this.clone();
+        let task = |disk: Arc<DiskStore>| {
+            let own = Self {
+                peers: self.peers.paced_for(&disk, 0),
+                ..self.clone()
+            };
             let shutdown = shutdown.clone();
-            async move { this.scrub(&disk, &shutdown).await }
+            async move { own.scrub(&disk, &shutdown).await }
         };
-        this.disks.run_for_each(&shutdown, task).await;
+        self.disks.run_for_each(&shutdown, task).await;
     }
 
     async fn scrub(&self, disk: &Arc<DiskStore>, shutdown: &Shutdown) {
@@ -192,7 +195,7 @@ impl Scrubber {
             let took = now - begun;
             let pause = time_per_piece
                 .saturating_sub(took)
-                .max(self.peers.load.throttle_pause(took, now));
+                .max(self.peers.pacer.pace(now).pause_after(took));
             shutdown.or(tokio::time::sleep(pause)).await;
             if shutdown.is_requested() {
                 return Some(true);

@@ -1,6 +1,7 @@
 //! Serves reads of pieces, singly and in batches.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt};
@@ -10,7 +11,7 @@ use wmall_proto::challenge::LEAF;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::rpc::batch::{MAX_DATA_BYTES, MAX_DATA_ITEMS, MAX_PIECE_BYTES, check_limit};
 use wmall_proto::rpc::{ReadRequest, Response};
-use wmall_proto::{ErrorCode, RpcError};
+use wmall_proto::{ErrorCode, Role, RpcError};
 use wmall_transport::{Answers, Holder, Replier, Reservation};
 
 use super::{Service, acquire_permit};
@@ -227,6 +228,15 @@ impl Service {
         let [cached, length] = [BYTES_PER_PAGE_CACHE_READ, BYTES_PER_DISK_READ]
             .map(|part| part.min((end - at) as usize));
 
+        // Reads by other nodes are backfill, scrubs or challenges.
+        let is_client = !matches!(holder.role, Role::Data | Role::Metadata);
+        let begun = Instant::now();
+        let record_latency = || {
+            if is_client {
+                disk.load.record_client_request(begun, Instant::now());
+            }
+        };
+
         // A page cache read needs a permit too, because a miss triggers kernel readahead.
         let permit = acquire_permit(&self.limits.reads, holder).await?;
         if let Some(bytes) = self
@@ -234,6 +244,7 @@ impl Service {
             .buffers
             .fill(cached, |buffer| disk.read_cached(&located, at, buffer))
         {
+            record_latency();
             return Ok((corrupt_if_injected(bytes), room));
         }
 
@@ -259,6 +270,8 @@ impl Service {
             )
         };
         let read = reading.await.map_err(|e| failed(e.to_string()))?;
+        record_latency();
+
         read.map_err(|error| {
             if IoFault::of(&error) == IoFault::Process {
                 return out_of_resources_error(&error);

@@ -1,7 +1,7 @@
 //! Writes pieces. A receipt is signed only after the record is durable and indexed.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
@@ -18,7 +18,7 @@ use crate::disk::error::{
     append_error_to_rpc_error, disk_failed_error, disk_full_error, disk_stalled_error,
 };
 use crate::disk::index_writer::IndexOp;
-use crate::disk::piece::{KIND_PIECE, KIND_RETENTION_STAMP, PieceHeader};
+use crate::disk::piece::{BACKFILL_UPLOAD_ID, KIND_PIECE, KIND_RETENTION_STAMP, PieceHeader};
 use crate::disk::sign::{PendingReceipt, ShardSigningMode};
 
 /// A verified piece that is ready to be stored.
@@ -189,6 +189,10 @@ impl DiskStore {
         to_index_op: impl FnOnce(Vec<(PendingReceipt, Position)>) -> Option<IndexOp> + Send + 'static,
     ) -> Vec<Result<Option<SignedReceipt>, RpcError>> {
         let _frame = Frame::enter("write and sync");
+        let begun = Instant::now();
+        let is_client = entries
+            .iter()
+            .any(|(_, header, _)| header.upload != BACKFILL_UPLOAD_ID);
 
         let mut records = Vec::new();
         let mut due = Vec::new();
@@ -235,6 +239,10 @@ impl DiskStore {
                     .await
                     .unwrap_or_else(|_| Err(shutting_down_error())),
             );
+        }
+
+        if is_client {
+            self.load.record_client_request(begun, Instant::now());
         }
         results
     }
