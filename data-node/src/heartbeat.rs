@@ -361,7 +361,11 @@ impl HeartbeatLoop {
                 ..self.endpoint.facts(now_ms())
             },
             disks,
-            topology: self.map.version(),
+            topology: match self.epoch {
+                Some(_) => self.map.version(),
+                // The saved map's version lets a member from before a restore reject this node.
+                None => self.map.get().topology.version,
+            },
             topology_epoch: self.epoch.unwrap_or(UNKNOWN_EPOCH),
             feed: self.feed_position,
             feed_epoch: self.feed_epoch,

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use wmall_proto::backup::BackupRequest;
 use wmall_proto::release::BACKUP_LEVEL;
-use wmall_proto::rpc::{MetadataRequest, Registration, Response, UserCommand};
+use wmall_proto::rpc::{MetadataRequest, Response, UserCommand};
 use wmall_proto::{ErrorCode, MetadataAddress, NodeName, RpcError};
 use wmall_state::State;
 use wmall_transport::{Endpoint, Target};
@@ -52,35 +52,32 @@ impl Confirmation {
 
     /// Rejects a node whose map is at a later restore. If it followed this member's commit feed, it would delete the
     /// pieces of the restored metadata's files.
-    pub(crate) fn check_heartbeat(&self, state: &State, map_version: u64) -> Result<(), RpcError> {
-        if map_version > last_own_version(state) {
-            return Err(restored_elsewhere_error());
+    pub(crate) fn check_heartbeat(
+        &self,
+        state: &State,
+        liveness: &Liveness,
+        map_version: u64,
+    ) -> Result<(), RpcError> {
+        // If most nodes follow this member, the restore has been given up.
+        if map_version > last_own_version(state)
+            && !liveness.hears_most_nodes(&state.topology(), Instant::now())
+        {
+            let reason = "the metadata was restored without this metadata node";
+            return Err(RpcError::new(ErrorCode::ShuttingDown, reason));
         }
 
-        // A node reports no version before its first map arrives.
+        // Version 0 means that the node has no map.
         if map_version > 0 {
             self.set();
         }
         Ok(())
     }
 
-    /// Like [`Self::check_heartbeat`], for a node that has just started and would accept any map.
-    pub(crate) async fn check_registration(
-        &self,
-        state: &State,
-        endpoint: &Endpoint,
-        registration: &Registration,
-    ) -> Result<(), RpcError> {
-        if !self.is_set() && !state.topology().nodes.is_empty() {
-            let node = Target::data(&registration.node, &registration.address);
-            let response = ask(endpoint.clone(), node, last_own_version(state), None).await;
-            if matches!(response, Some((_, Follows::LaterRestore))) {
-                return Err(restored_elsewhere_error());
-            }
+    /// A cluster without data nodes has nobody to ask, and its first node must not make it wait.
+    pub(crate) fn set_if_without_nodes(&self, state: &State) {
+        if state.topology().nodes.is_empty() {
+            self.set();
         }
-
-        self.set();
-        Ok(())
     }
 }
 
@@ -104,11 +101,6 @@ pub(crate) fn unconfirmed_error() -> RpcError {
     let reason =
         "no data node has confirmed since this metadata node started that its metadata is current";
     RpcError::new(ErrorCode::Busy, reason).hint("start a data node; `wmall status` lists them")
-}
-
-fn restored_elsewhere_error() -> RpcError {
-    let reason = "the metadata was restored without this metadata node";
-    RpcError::new(ErrorCode::ShuttingDown, reason)
 }
 
 /// Returns the map version above which a data node has followed a later restore. Metadata that is itself being

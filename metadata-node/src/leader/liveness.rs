@@ -314,6 +314,13 @@ impl Liveness {
         topology.nodes.keys().filter(silent).cloned().collect()
     }
 
+    /// Returns whether more than half of the nodes send their heartbeats to this member.
+    pub(crate) fn hears_most_nodes(&self, topology: &Topology, now: Instant) -> bool {
+        let is_heard =
+            |n: &&NodeName| matches!(self.node_state(n, now), (NodeState::Up, Some(_), _));
+        topology.nodes.keys().filter(is_heard).count() * 2 > topology.nodes.len()
+    }
+
     /// Returns the unavailable disks: those on nodes that are not up, those that have failed or are missing
     /// from their node's heartbeat, and those in quarantine. A member that is not the leader returns only the
     /// quarantined disks.

@@ -43,9 +43,7 @@ impl Service {
         }
 
         self.reads.wait().await?;
-        self.confirmation
-            .check_registration(&self.state, &self.endpoint, &registration)
-            .await?;
+        self.confirmation.set_if_without_nodes(&self.state);
 
         // Check early to avoid a useless Raft entry. The state machine checks again.
         self.state.check_disks(&registration)?;
@@ -326,7 +324,7 @@ impl Service {
         }
 
         self.confirmation
-            .check_heartbeat(&self.state, heartbeat.topology)?;
+            .check_heartbeat(&self.state, &self.liveness, heartbeat.topology)?;
 
         self.clock
             .record_report(heartbeat.node.as_str(), heartbeat.now_ms);
@@ -348,7 +346,7 @@ impl Service {
         // Send only the changes to the node's cluster map if its map is from the current feed
         // epoch. Version numbers from before a metadata restore are not comparable.
         let same_epoch = heartbeat.topology_epoch == feed_epoch;
-        let known = heartbeat.topology;
+        let known = if same_epoch { heartbeat.topology } else { 0 };
         let heartbeat_feed = heartbeat.feed;
         share_file_systems(&self.state, &mut heartbeat);
         self.liveness.record_heartbeat(heartbeat, Instant::now());
