@@ -47,6 +47,14 @@ impl BackupStore {
             return Ok(Response::Done);
         }
 
+        // A restore must not take the backups of the other disks for all that there are.
+        if matches!(request, BackupRequest::List) && self.disks.is_any_opening() {
+            return Err(RpcError::new(
+                ErrorCode::Busy,
+                "a disk of this node is still opening",
+            ));
+        }
+
         let is_write = matches!(request, BackupRequest::Append(..));
         let disks = self.disks.now();
         let usable = disks

@@ -39,6 +39,7 @@ mod put;
 mod read_buffers;
 mod relay;
 mod room;
+mod run_error;
 mod service;
 mod stalls;
 mod topology_cache;
@@ -55,6 +56,7 @@ pub use disk::{FormatError, Superblock};
 pub use init::{InitError, init, replace};
 #[cfg(feature = "testing")]
 pub use injected::{InjectedFaults, inject};
+pub use node::run;
 #[doc(hidden)]
 pub use node::run_file;
-pub use node::{RunError, run};
+pub use run_error::RunError;

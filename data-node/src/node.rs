@@ -10,18 +10,18 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 use wmall_proto::rpc::CallKind;
-use wmall_proto::{Role, RpcError, Topology};
-use wmall_runtime::files::{TooFewFiles, check_limit};
-use wmall_runtime::metrics::{Metrics, MetricsError};
-use wmall_runtime::ops::{OpsError, Telemetry};
+use wmall_proto::{Role, Topology};
+use wmall_runtime::files::check_limit;
+use wmall_runtime::metrics::Metrics;
+use wmall_runtime::ops::Telemetry;
 use wmall_runtime::{Running, Shutdown};
-use wmall_transport::{BindError, Endpoint, Identity, IdentityError, Members, RenewBy, Renewal};
+use wmall_transport::{Endpoint, Identity, Members, RenewBy, Renewal};
 
 use crate::backfill::Backfiller;
 use crate::backfill::limiter::FetchLimiter;
 use crate::config::{Config, ConfigFile};
 use crate::corrupt::report_bad_pieces;
-use crate::disk::{DiskError, max_open_files};
+use crate::disk::max_open_files;
 use crate::disks::Disks;
 use crate::foreground::Pacer;
 use crate::grant_keys::GrantKeys;
@@ -33,6 +33,7 @@ use crate::opening::OpeningDisks;
 use crate::ops::{DataNodeStatusSource, NODE_ROLE_NAME};
 use crate::peers::PeerReader;
 use crate::put::PutHandler;
+use crate::run_error::RunError;
 use crate::service::{ReadLimits, Service};
 use crate::stalls::{Stalls, report_stalls};
 use crate::topology_cache::TopologyCache;
@@ -41,28 +42,6 @@ use crate::uncommitted::UncommittedChunks;
 
 /// Capacity of the queue of bad pieces that are waiting to be reported.
 const BAD_PIECE_QUEUE_CAPACITY: usize = 1024;
-
-/// Error that prevents a data node from starting, or stops it.
-#[derive(Debug, thiserror::Error)]
-#[allow(missing_docs)] // Each variant wraps the error of the component it names.
-pub enum RunError {
-    #[error(transparent)]
-    Identity(#[from] IdentityError),
-    #[error("the certificate is for {found}, but the configuration is for data node {expected}")]
-    WrongIdentity { found: String, expected: String },
-    #[error("cannot open disk {name}: {source}")]
-    Disk { name: String, source: DiskError },
-    #[error("{}", .0.reason)]
-    Replaced(RpcError),
-    #[error(transparent)]
-    Bind(#[from] BindError),
-    #[error(transparent)]
-    Files(#[from] TooFewFiles),
-    #[error(transparent)]
-    Metrics(#[from] MetricsError),
-    #[error(transparent)]
-    Ops(#[from] OpsError),
-}
 
 /// Runs a data node until the shutdown is requested.
 ///
@@ -82,10 +61,7 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
     let min_repair_rate = file.min_repair_rate;
     let config = Config { raw: file.into() };
     let file_limit = wmall_runtime::files::raise_limit();
-    check_limit(
-        file_limit,
-        config.raw.disks.iter().map(max_open_files).sum(),
-    )?;
+    check_limit(file_limit, needed_open_files(&config).await)?;
     let identity = load_identity(&config)?;
     let cluster = identity.cluster();
     let mut opening = OpeningDisks::start(&config, cluster);
@@ -252,6 +228,16 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
 
     disks.now().iter().for_each(|disk| disk.flush());
     outcome
+}
+
+/// Returns how many files the disks may have open, or 0 if a hung mount keeps their sizes from being measured.
+async fn needed_open_files(config: &Config) -> u64 {
+    const TIMEOUT: Duration = Duration::from_secs(5);
+
+    let disks = config.raw.disks.clone();
+    let measuring = wmall_tasks::blocking(move || disks.iter().map(max_open_files).sum());
+    let measured = tokio::time::timeout(TIMEOUT, measuring).await;
+    measured.ok().and_then(Result::ok).unwrap_or(0)
 }
 
 /// Returns once all disks have failed, which leaves the node useless.

@@ -15,7 +15,7 @@ use wmall_proto::ids::ClusterId;
 use crate::config::{Config, DiskConfig};
 use crate::disk::{DiskError, DiskStore, FormatError, KnownDisks};
 use crate::disks::Disks;
-use crate::node::RunError;
+use crate::run_error::RunError;
 
 /// How long the node waits for its other disks once one is open. A disk that joins later makes the node compare all its
 /// pieces with the metadata.

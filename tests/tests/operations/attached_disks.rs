@@ -111,12 +111,13 @@ fn disk_that_opens_slowly_does_not_keep_its_node_offline() {
     // The disk has lost its index. It also hangs, because reading a named pipe waits for a writer.
     cluster.control_node("stop", "data-1", &[]);
     std::fs::remove_dir_all(slow.join("index")).unwrap();
-    let counter = slow.join("starts");
-    let starts = std::fs::read(&counter).unwrap();
-    std::fs::remove_file(&counter).unwrap();
+    let [aside, hung] = ["aside", "hung"].map(|name| cluster.devnet_dir().join(name));
+    std::fs::rename(&slow, &aside).unwrap();
+    std::fs::create_dir_all(slow.join("segments")).unwrap();
+    let pipes = ["disk.json", "segments/0000000000.seg"].map(|name| slow.join(name));
     assert!(
         Command::new("mkfifo")
-            .arg(&counter)
+            .args(pipes)
             .status()
             .unwrap()
             .success()
@@ -131,7 +132,9 @@ fn disk_that_opens_slowly_does_not_keep_its_node_offline() {
         cluster.assert_content(cid, content);
     }
 
-    std::fs::write(&counter, starts).unwrap();
+    std::fs::rename(&slow, &hung).unwrap();
+    std::fs::rename(&aside, &slow).unwrap();
+    std::fs::write(hung.join("disk.json"), "").unwrap();
     cluster.wait_status("the slow disk has joined", WAIT_TIMEOUT, |status| {
         !has_failed(status, "disk-2") && is_redundant_and_idle(status)
     });

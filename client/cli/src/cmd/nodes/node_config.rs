@@ -2,6 +2,8 @@
 
 use std::error::Error;
 use std::path::Path;
+use std::sync::mpsc;
+use std::time::Duration;
 
 use crate::exit::Failure;
 use crate::output::line;
@@ -17,15 +19,23 @@ pub(crate) fn load_metadata_node_config(
 }
 
 /// Loads a data node's configuration. Rejects a disk in the obsolete format 1 before anything opens
-/// it.
+/// it. Does not wait for a disk that hangs.
 pub(crate) fn load_data_node_config(file: &Path) -> Result<wmall_data_node::Config, Failure> {
+    const DISK_TIMEOUT: Duration = Duration::from_secs(5);
+
     let config = wmall_data_node::Config::load(file)?;
-    config
-        .raw
-        .disks
-        .iter()
-        .try_for_each(|disk| reject_format_1_disk(&disk.path))?;
-    Ok(config)
+    let (sender, obsolete) = mpsc::channel();
+    for disk in &config.raw.disks {
+        let path = disk.path.clone();
+        let sender = sender.clone();
+        std::thread::spawn(move || wmall_data_node::is_format_1(&path).then(|| sender.send(path)));
+    }
+    drop(sender);
+
+    match obsolete.recv_timeout(DISK_TIMEOUT) {
+        Ok(path) => Err(Failure::obsolete_data_format(&path)),
+        Err(_) => Ok(config),
+    }
 }
 
 pub(crate) fn reject_format_1_metadata(data_dir: &Path) -> Result<(), Failure> {
