@@ -158,7 +158,6 @@ pub(crate) fn run(setup: &Setup, report: &mut Report) -> Result<()> {
         },
     )?;
 
-    std::fs::remove_dir_all(setup.directory.join("net"))?;
     setup.on_devnet(
         |options| options.settings.down_grace = DOWN_GRACE,
         async |devnet| measure_beside_puts(devnet, idle_rate, report).await,
