@@ -40,6 +40,7 @@ use crate::foreground::DiskLoad;
 
 mod deleted_files;
 mod findings;
+mod in_order;
 mod read;
 mod verify;
 mod write;

@@ -1,6 +1,7 @@
 //! Scrub: rereads all pieces, to find corruption while other pieces are still available to repair it from.
 //!
-//! Each disk has one task. A pass is paced to take about [`RawConfig::scrub_pass_ms`](crate::RawConfig) (14
+//! Each disk has one task, which reads the pieces in the order of the journal, up to its end at the start of the
+//! pass. A pass is paced to take about [`RawConfig::scrub_pass_ms`](crate::RawConfig) (14
 //! days by default), yields to clients, and resumes after a restart from a cursor file in the disk's
 //! directory. Reads bypass the page cache.
 //!
@@ -17,8 +18,8 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use tracing::Instrument;
+use wmall_journal::Position;
 use wmall_proto::feed::PoolChunk;
-use wmall_proto::{ChunkId, PoolId};
 use wmall_runtime::Shutdown;
 use wmall_runtime::clock::now_ms;
 use wmall_traces::Frame;
@@ -30,8 +31,6 @@ use crate::disks::Disks;
 use crate::metrics::ScrubMetrics;
 use crate::peers::PeerReader;
 
-/// Number of pieces scrubbed between saves of the cursor.
-const PIECES_PER_PAGE: usize = 256;
 /// Maximum pause between two pieces, and before retrying after an error.
 const MAX_SCRUB_PAUSE: Duration = Duration::from_secs(60);
 /// A scrub pass counts as overdue only when it has run for at least this long, and also for twice
@@ -57,8 +56,12 @@ struct ScrubCursor {
     version: u32,
     /// When the pass began, in milliseconds since the Unix epoch.
     begun_ms: u64,
-    /// Pool and chunk id of the last scrubbed piece; `None` at the start of a pass.
-    after: Option<(u16, ChunkId)>,
+    /// Segment and offset up to which this pass has read.
+    #[serde(default)]
+    reached: (u64, u64),
+    /// Segment and offset of the last record of this pass. `None` until this pass has begun.
+    #[serde(default)]
+    until: Option<(u64, u64)>,
     /// The stripes of the shards in earlier segments have been verified.
     #[serde(default)]
     stripes_from: u64,
@@ -111,7 +114,8 @@ impl Scrubber {
                     cursor = ScrubCursor {
                         version: CURSOR_FORMAT_VERSION,
                         begun_ms: now_ms() + left.as_millis() as u64,
-                        after: None,
+                        reached: (0, 0),
+                        until: None,
                         stripes_from: cursor.next_stripes_from.unwrap_or(0),
                         next_stripes_from: None,
                     };
@@ -145,25 +149,27 @@ impl Scrubber {
         shutdown: &Shutdown,
     ) -> Option<bool> {
         let _frame = Frame::enter("reading pieces");
-        let after = cursor.after.map(|(pool, chunk)| PoolChunk {
-            pool: PoolId(pool),
-            chunk,
-        });
-        // A pass that an earlier release began has verified no stripes so far.
-        let first_open_segment = if after.is_none() {
-            disk.usage().end.0
-        } else {
-            0
+        if cursor.until.is_none() {
+            let end = disk.usage().end;
+            cursor.until = Some(end);
+            cursor.next_stripes_from = Some(end.0);
+        }
+
+        // The journal is shorter than at the start of the pass if the disk has lost its last records.
+        let until = cursor.until?.min(disk.usage().end);
+        let [after, last] =
+            [cursor.reached, until].map(|(segment, offset)| Position { segment, offset });
+        let store = disk.clone();
+        let listing = wmall_tasks::blocking(move || store.list_in_disk_order(after, last));
+        let Some(page) = listing.await.ok()?.ok()? else {
+            return Some(false);
         };
-        cursor.next_stripes_from.get_or_insert(first_open_segment);
-        let keys = disk.list_pieces(after.as_ref(), PIECES_PER_PAGE).ok()?;
 
         // Spread the pieces evenly over the target duration of the pass.
         let all = disk.usage().pieces.max(1);
         let time_per_piece = self.pass_duration.div_f64(all as f64).min(MAX_SCRUB_PAUSE);
-        for key in &keys {
+        for (position, key) in page.pieces {
             let store = disk.clone();
-            let key = *key;
             let begun = Instant::now();
             let outcome = wmall_tasks::blocking(move || store.verify_uncached(&key)).await;
             match outcome {
@@ -190,7 +196,7 @@ impl Scrubber {
                 Ok(Err(_)) | Err(_) => return None,
             }
 
-            cursor.after = Some((key.pool.0, key.chunk));
+            cursor.reached = (position.segment, position.offset);
             let now = Instant::now();
             let took = now - begun;
             let pause = time_per_piece
@@ -202,7 +208,8 @@ impl Scrubber {
             }
         }
 
-        Some(keys.len() == PIECES_PER_PAGE)
+        cursor.reached = (page.next.segment, page.next.offset);
+        Some(true)
     }
 
     /// Verifies the stripe of an intact shard if that is due. A stripe that cannot be verified stays due.
@@ -240,7 +247,8 @@ fn load_cursor(path: &Path) -> ScrubCursor {
     let fresh = ScrubCursor {
         version: CURSOR_FORMAT_VERSION,
         begun_ms: now_ms(),
-        after: None,
+        reached: (0, 0),
+        until: None,
         stripes_from: 0,
         next_stripes_from: None,
     };
@@ -273,7 +281,8 @@ mod tests {
         let cursor = ScrubCursor {
             version: CURSOR_FORMAT_VERSION,
             begun_ms: 77,
-            after: Some((3, ChunkId::of(b"x"))),
+            reached: (3, 64),
+            until: Some((5, 128)),
             stripes_from: 4,
             next_stripes_from: Some(9),
         };
@@ -287,7 +296,7 @@ mod tests {
         ] {
             std::fs::write(&path, bad).unwrap();
             let fresh = load_cursor(&path);
-            assert!(fresh.after.is_none() && fresh.begun_ms > 77);
+            assert!(fresh.until.is_none() && fresh.begun_ms > 77);
         }
     }
 }

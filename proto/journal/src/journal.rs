@@ -1,6 +1,7 @@
 //! The journal's public handle. One thread writes; any thread may read.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -210,8 +211,22 @@ impl Journal {
         &self,
         segment: u64,
         mut visit: impl FnMut(Found<'_>) -> Result<(), String>,
+        damaged: impl FnMut(Damage<'_>),
+    ) -> Result<(), OpenError> {
+        let visit_all = |found: Found<'_>| visit(found).map(ControlFlow::Continue);
+        self.scan_from(Position { segment, offset: 0 }, visit_all, damaged)
+    }
+
+    /// Like [`Self::scan`], from the record at `from` until `visit` breaks. In the newest segment, `visit` must break at
+    /// a durable record. Internal and unstable.
+    #[doc(hidden)]
+    pub fn scan_from(
+        &self,
+        from: Position,
+        mut visit: impl FnMut(Found<'_>) -> Result<ControlFlow<()>, String>,
         mut damaged: impl FnMut(Damage<'_>),
     ) -> Result<(), OpenError> {
+        let segment = from.segment;
         let opened = self.open_segment(segment)?;
         let salt = match opened.salt {
             None => read_header(&opened.file, self.segments.identity(), segment)?.0,
@@ -229,7 +244,8 @@ impl Journal {
             return Ok(());
         };
 
-        let mut scanner = Scanner::new(&opened, salt, segment, SEGMENT_HEADER_BYTES, false)?;
+        let start = from.offset.max(SEGMENT_HEADER_BYTES);
+        let mut scanner = Scanner::new(&opened, salt, segment, start, false)?;
         loop {
             let position = Position {
                 segment,
@@ -238,8 +254,11 @@ impl Journal {
             match scanner.peek()? {
                 ScanStep::Record(header) => {
                     if header.kind != KIND_SYNC_MARKER {
-                        visit(scanner.describe_record(position, &header))
+                        let next = visit(scanner.describe_record(position, &header))
                             .map_err(|why| OpenError::Rejected { position, why })?;
+                        if next.is_break() {
+                            return Ok(());
+                        }
                     }
                     scanner.offset += header.size();
                 }

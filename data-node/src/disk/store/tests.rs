@@ -1,5 +1,6 @@
 mod compaction;
 mod deleted_files;
+mod in_order;
 mod promises;
 mod rebuild;
 mod replaced;
