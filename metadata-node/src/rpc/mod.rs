@@ -224,10 +224,7 @@ impl Service {
         request: MetadataRequest,
     ) -> Result<Response, RpcError> {
         self.authorize(caller, &request)?;
-        if self.confirmation.holds_back(&self.state, &request) {
-            self.require_leader()?;
-            return Err(unconfirmed_error());
-        }
+        self.reject_change_while_unconfirmed(&request)?;
 
         let peer = &caller.peer;
         match request {
@@ -398,6 +395,15 @@ impl Service {
                     .await
             }
         }
+    }
+
+    fn reject_change_while_unconfirmed(&self, request: &MetadataRequest) -> Result<(), RpcError> {
+        if !self.confirmation.holds_back(&self.state, request) {
+            return Ok(());
+        }
+
+        self.require_leader()?;
+        Err(unconfirmed_error())
     }
 
     async fn handle_raft_call(&self, call: RaftCall) -> Result<Response, RpcError> {

@@ -281,19 +281,22 @@ impl Service {
     async fn check_registered_process(
         &self,
         by: Actor,
-        node: &NodeName,
-        process: [u8; 16],
+        heartbeat: &Heartbeat,
     ) -> Result<(), RpcError> {
+        let node = &heartbeat.node;
+        let process = heartbeat.process;
         if self.state.process_of(node) == Some(process) {
             return Ok(());
         }
 
         self.reads.wait().await?;
+        // Otherwise the process may have registered only with a member from before a restore.
+        let has_followed = heartbeat.topology_epoch == self.state.counters().1.feed_epoch;
         match self.state.process_of(node) {
             Some(known) if known == process => Ok(()),
             // Another process has since registered under this node's name, but the caller is still
             // running. Reject the caller, because its disks are not the registered disks.
-            Some(_) => {
+            Some(_) if has_followed => {
                 self.record_duplicate_process(by, node, None).await;
                 Err(RpcError::new(
                     ErrorCode::Unsafe,
@@ -304,7 +307,7 @@ impl Service {
                          joins",
                 ))
             }
-            None => Err(RpcError::not_found(format!(
+            _ => Err(RpcError::not_found(format!(
                 "data node {node}; it must register first"
             ))),
         }
@@ -328,8 +331,7 @@ impl Service {
 
         self.clock
             .record_report(heartbeat.node.as_str(), heartbeat.now_ms);
-        self.check_registered_process(by, &heartbeat.node, heartbeat.process)
-            .await?;
+        self.check_registered_process(by, &heartbeat).await?;
 
         let disks: Vec<DiskId> = heartbeat.disks.iter().map(|d| d.disk).collect();
         let (feed_epoch, feed) = self
