@@ -1,5 +1,5 @@
 //! RPC between the processes of a cluster, over QUIC with mutual TLS. Each call uses one stream. Within a site, a
-//! call with a large body uses a TCP connection instead, if one is ready (`tcp_pool.rs`).
+//! call with a large body uses a TCP connection instead, if one is available (`tcp_pool.rs`).
 //!
 //! A request is a frame (a length and an encoded [`wmall_proto::rpc::Request`]), optionally followed by a
 //! body of bulk bytes. The response has the same form. The role in the caller's certificate is checked here,

@@ -108,7 +108,8 @@ impl Endpoint {
 
         let opening = pin!(async {
             let connection = self.pool.get(target).await?;
-            if let Some(streams) = self.tcp.try_start_call(target, &connection, request) {
+            let on_tcp = self.tcp.start_call(target, &connection, request, timeout);
+            if let Some(streams) = on_tcp.await {
                 return Ok((connection, streams));
             }
 

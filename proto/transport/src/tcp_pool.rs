@@ -1,13 +1,15 @@
 //! A pool of TCP connections for calls with large bodies, which cost less CPU time over TCP than
 //! over QUIC.
 //!
-//! A call never waits for TCP. If no connection is idle, the call uses QUIC, and starts a dial for later calls. A blocked
-//! port therefore costs only speed. Each TCP connection ends with the QUIC connection to the same peer, which detects
-//! failures and revocations for both. After a call has stalled, TCP to that peer is avoided (`tcp_stalls.rs`).
+//! If no connection is idle, a call starts a dial. It waits for a connection only while connections to that peer keep
+//! becoming idle, and otherwise uses QUIC. A blocked port or a hung disk therefore costs only speed. Each TCP connection
+//! ends with the QUIC connection to the same peer, which detects failures and revocations for both. After a call has
+//! stalled, TCP to that peer is avoided (`tcp_stalls.rs`).
 
 use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -16,13 +18,15 @@ use quinn::Connection;
 use rustls::pki_types::ServerName;
 use tokio::io::AsyncBufReadExt;
 use tokio::net::TcpStream;
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::futures::OwnedNotified;
+use tokio::sync::{Notify, Semaphore, oneshot, watch};
 use tokio_rustls::TlsConnector;
 use wmall_proto::identity::Revocation;
 use wmall_proto::ids::ClusterId;
 use wmall_proto::rpc::{DataRequest, MetadataRequest, Request};
 
 use crate::measure::retransmission_allowance;
+use crate::progress;
 use crate::stream::{RecvStream, SendStream};
 use crate::target::Target;
 use crate::tcp_framing::{
@@ -34,13 +38,19 @@ use crate::tls::{TCP_AND_SHARDS_PROTOCOL_VERSION, negotiated_version, tcp_peer};
 
 /// Minimum body size for TCP. Smaller bodies stay on QUIC.
 const MIN_BODY_BYTES_FOR_TCP: u64 = 192 << 10;
-const MAX_CONNECTIONS_PER_PEER: usize = 24;
+pub(crate) const MAX_CONNECTIONS_PER_PEER: usize = 24;
 /// Time after which an idle connection is closed. If a firewall starts to drop the TCP packets of a peer that sends
 /// no pings, a put times out. This time is shorter than the put's timeout, so the other idle connections are closed
 /// by then and the retry cannot pick one of them.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Time after a failed dial during which no new dial is attempted.
 const REDIAL_BACKOFF: Duration = Duration::from_secs(10);
+/// Calls stop waiting for a peer's connections if none has become idle for this long.
+const MAX_TURNOVER_GAP: Duration = Duration::from_millis(250);
+/// A call waits at most this long for a connection, and at most a quarter of its timeout.
+const MAX_CONNECTION_WAIT: Duration = Duration::from_secs(2);
+/// If a peer has fewer connections and gets no more, waiting would serialise its calls, so they use QUIC.
+const MIN_CONNECTIONS_TO_WAIT_FOR: usize = 8;
 /// Limits on draining a cancelled download. Beyond them, closing the connection and dialling again is cheaper.
 /// The time suffices to recognise a stall, also if the caller has turned to another node.
 const CANCELLED_CALL_DRAIN_LIMITS: DrainLimits = DrainLimits {
@@ -50,6 +60,8 @@ const CANCELLED_CALL_DRAIN_LIMITS: DrainLimits = DrainLimits {
 
 /// The file descriptors that all endpoints of a process may use for outgoing connections.
 static FILE_DESCRIPTOR_PERMITS: Semaphore = Semaphore::const_new(160);
+/// The last file descriptors are kept for peers that have no connection.
+const RESERVED_FILE_DESCRIPTORS: usize = 32;
 
 /// Returns the body size of a put, or the maximum body size of the response to a read.
 fn body_bytes(request: &Request) -> u64 {
@@ -75,6 +87,18 @@ struct PeerConnections {
     dialling: usize,
     failed_at: Option<Instant>,
     avoidance: Avoidance,
+    /// When a connection last became idle, or a dial began that is likely to succeed. `None` until TCP has worked, and
+    /// again after a failure that leaves no connection.
+    turnover_at: Option<Instant>,
+    /// Wakes the calls that wait for a connection.
+    changed: Arc<Notify>,
+}
+
+enum CallStart {
+    Tcp(SendStream, RecvStream),
+    Quic,
+    /// Try again after the notification or at the given time.
+    Wait(Pin<Box<OwnedNotified>>, Instant),
 }
 
 impl PeerConnections {
@@ -82,11 +106,27 @@ impl PeerConnections {
     /// dials grows with the number of established connections, so the pool about doubles at each
     /// step, and a short transfer makes few handshakes.
     fn may_dial(&self) -> bool {
+        let connections = self.dialling + self.established;
         self.dialling <= self.established
-            && self.dialling + self.established < MAX_CONNECTIONS_PER_PEER
+            && connections < MAX_CONNECTIONS_PER_PEER
+            && (connections == 0
+                || FILE_DESCRIPTOR_PERMITS.available_permits() > RESERVED_FILE_DESCRIPTORS)
             && self
                 .failed_at
                 .is_none_or(|at| at.elapsed() >= REDIAL_BACKOFF)
+    }
+}
+
+/// Waits for a notification until `deadline`. The wait counts as progress, so that the caller does not take the peer for
+/// a straggler.
+async fn wait_for_change(mut changed: Pin<Box<OwnedNotified>>, deadline: Instant) {
+    loop {
+        progress::report();
+        let next_report = deadline.min(Instant::now() + progress::STRAGGLER_GRACE / 3);
+        let waited = tokio::time::timeout_at(next_report.into(), &mut changed).await;
+        if waited.is_ok() || next_report == deadline {
+            return;
+        }
     }
 }
 
@@ -124,12 +164,13 @@ impl TcpPool {
         }
     }
 
-    /// Starts a call on an idle connection. Returns `None` if the call should use `quic`.
-    pub(crate) fn try_start_call(
+    /// Starts a call with this `timeout` on an idle connection. Returns `None` if the call should use `quic`.
+    pub(crate) async fn start_call(
         self: &Arc<Self>,
         target: &Target,
         quic: &Connection,
         request: &Request,
+        timeout: Duration,
     ) -> Option<(SendStream, RecvStream)> {
         if body_bytes(request) < MIN_BODY_BYTES_FOR_TCP
             || self.is_disabled.load(Ordering::Relaxed)
@@ -139,16 +180,29 @@ impl TcpPool {
             return None;
         }
 
+        let deadline = Instant::now() + MAX_CONNECTION_WAIT.min(timeout / 4);
+        loop {
+            match self.try_start_call(target, quic) {
+                CallStart::Tcp(send, receive) => return Some((send, receive)),
+                CallStart::Wait(changed, until) if Instant::now() < until.min(deadline) => {
+                    Box::pin(wait_for_change(changed, until.min(deadline))).await;
+                }
+                CallStart::Wait(..) | CallStart::Quic => return None,
+            }
+        }
+    }
+
+    fn try_start_call(self: &Arc<Self>, target: &Target, quic: &Connection) -> CallStart {
         let mut peers = self.peers();
         let peer = peers.entry(target.clone()).or_default();
-        if peer.avoidance.is_active(Instant::now()) {
-            return None;
+        if peer.avoidance.is_active(Instant::now()) || quic.close_reason().is_some() {
+            return CallStart::Quic;
         }
 
         while let Some((quic_id, idle)) = peer.idle.pop() {
             let (exchange, sender, receiver) = TcpCallDriver::new();
             if quic_id == quic.stable_id() && idle.send(exchange).is_ok() {
-                return Some((SendStream::Tcp(sender), RecvStream::Tcp(receiver)));
+                return CallStart::Tcp(SendStream::Tcp(sender), RecvStream::Tcp(receiver));
             }
         }
 
@@ -156,13 +210,22 @@ impl TcpPool {
             && let Ok(descriptor) = FILE_DESCRIPTOR_PERMITS.try_acquire()
         {
             peer.dialling += 1;
+            peer.turnover_at = peer.turnover_at.map(|_| Instant::now());
             let running = self.clone().run_connection(target.clone(), quic.clone());
             wmall_tasks::spawn(async move {
                 running.await;
                 drop(descriptor);
             });
         }
-        None
+
+        match peer.turnover_at {
+            Some(at) if peer.dialling > 0 || peer.established >= MIN_CONNECTIONS_TO_WAIT_FOR => {
+                let mut changed = Box::pin(peer.changed.clone().notified_owned());
+                changed.as_mut().enable();
+                CallStart::Wait(changed, at + MAX_TURNOVER_GAP)
+            }
+            _ => CallStart::Quic,
+        }
     }
 
     /// Dials a TCP connection and carries calls over it until it fails, stays idle for too long, or
@@ -179,8 +242,10 @@ impl TcpPool {
                 Err(error) => {
                     tracing::debug!(node = %target.node, %error, "no further TCP connection; using QUIC");
                     peer.failed_at = Some(Instant::now());
+                    peer.turnover_at.take_if(|_| peer.established == 0);
                 }
             }
+            peer.changed.notify_waiters();
         });
         let Ok((mut connection, has_pings)) = dialled else {
             return;
@@ -206,6 +271,7 @@ impl TcpPool {
         self.update_peer(&target, |peer| {
             peer.established -= 1;
             peer.idle.retain(|(_, idle)| !idle.is_closed());
+            peer.changed.notify_waiters();
         });
     }
 
@@ -261,7 +327,11 @@ impl TcpPool {
         connection: &mut TcpConnection,
     ) -> Option<TcpCallDriver> {
         let (idle, mut call) = oneshot::channel();
-        self.update_peer(target, |peer| peer.idle.push((quic.stable_id(), idle)));
+        self.update_peer(target, |peer| {
+            peer.idle.push((quic.stable_id(), idle));
+            peer.turnover_at = Some(Instant::now());
+            peer.changed.notify_one();
+        });
 
         tokio::select! {
             call = &mut call => return call.ok(),

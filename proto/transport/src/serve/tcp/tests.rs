@@ -173,6 +173,30 @@ async fn calls_use_quic_while_the_port_does_not_respond() {
 }
 
 #[tokio::test]
+async fn call_waits_for_a_busy_connection_but_not_for_a_stuck_one() {
+    let (pair, _) = ClientAndServer::start(&TestCluster::new());
+    let mut held = vec![pair.open_on_tcp(ACTION_ECHO).await];
+    while held.len() < crate::tcp_pool::MAX_CONNECTIONS_PER_PEER {
+        held.push(pair.open_on_tcp(ACTION_ECHO).await);
+    }
+    assert!(!pair.open(ACTION_ECHO).await.is_on_tcp());
+
+    // One connection turns over. The next call starts while that connection is busy again.
+    let mut busy = held.pop().unwrap();
+    for _ in 0..100 {
+        assert_eq!(send_body_and_check_echo(busy).await, Ok(()));
+        let first = pair.open_on_tcp(ACTION_ECHO).await;
+        let (second, _) =
+            tokio::join!(biased; pair.open(ACTION_ECHO), send_body_and_check_echo(first));
+        if second.is_on_tcp() {
+            return;
+        }
+        busy = pair.open_on_tcp(ACTION_ECHO).await;
+    }
+    panic!("no call waits for a connection");
+}
+
+#[tokio::test]
 async fn slow_server_and_slow_sender_are_no_stall() {
     let (pair, _) = ClientAndServer::start(&TestCluster::new());
     let slow_server = send_body_and_check_echo(pair.open_on_tcp(ACTION_ECHO_SLOWLY).await);
