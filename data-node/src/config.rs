@@ -1,6 +1,7 @@
 //! Data node configuration: the file format and its validation.
 
 mod auto;
+mod budgets;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -11,9 +12,11 @@ use wmall_proto::{Address, MetadataAddress, NodeName, ZoneName};
 use wmall_runtime::config::{self, ConfigError};
 use wmall_runtime::human::show_bytes;
 use wmall_runtime::logging::{LogConfig, TracesConfig};
+use wmall_runtime::machine::Budget;
 use wmall_runtime::ops::OpsConfig;
 
 use self::auto::{size_or_auto, weight_or_auto};
+pub(crate) use self::budgets::{Budgets, MIN_RECEIVE_BUFFER_BYTES};
 
 /// Minimum allowed value of a disk's `max_bytes`.
 const MIN_DISK_BYTES: u64 = 256 << 20;
@@ -22,7 +25,7 @@ const MIN_DISK_BYTES: u64 = 256 << 20;
 /// new fields go only into `ConfigFile`.
 macro_rules! settings {
     ($($(#[$attribute:meta])* pub $field:ident: $type:ty,)*) => {
-        /// The settings of `data-node.toml` before validation, except `tcp` and `min_repair_rate`.
+        /// The settings of `data-node.toml` before validation, except those that only `ConfigFile` has.
         #[derive(Debug, Clone, Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
         pub struct RawConfig {
@@ -40,6 +43,12 @@ macro_rules! settings {
             /// Bytes per second at which each disk is backfilled, however busy its clients keep it.
             #[serde(default = "default_min_repair_rate", with = "wmall_runtime::human::size")]
             pub min_repair_rate: u64,
+            /// Memory for the chunks that arrive from clients. The limits on relays, reads and backfill follow it.
+            #[serde(default)]
+            pub receive_buffer: Budget,
+            /// Memory in which each disk caches its index.
+            #[serde(default)]
+            pub index_cache: Budget,
             $($(#[$attribute])* pub $field: $type,)*
         }
 
@@ -48,6 +57,8 @@ macro_rules! settings {
                 Self {
                     tcp: default_tcp(),
                     min_repair_rate: default_min_repair_rate(),
+                    receive_buffer: Budget::default(),
+                    index_cache: Budget::default(),
                     $($field: raw.$field,)*
                 }
             }
@@ -186,7 +197,8 @@ impl ConfigFile {
             .for_each(|disk| config::beside(path, &mut disk.path));
         file.ops.iter_mut().for_each(|ops| ops.beside(path));
 
-        let checked = RawConfig::from(file.clone()).validate();
+        let checked = budgets::check(file.receive_buffer, file.index_cache)
+            .and_then(|()| RawConfig::from(file.clone()).validate());
         checked.map(|_| file).map_err(|why| ConfigError::Invalid {
             path: path.display().to_string(),
             why,

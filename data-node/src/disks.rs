@@ -1,7 +1,7 @@
 //! The open disks of a node. An operator can attach and detach disks while the node runs.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Mutex, watch};
@@ -10,6 +10,7 @@ use wmall_proto::ids::ClusterId;
 use wmall_proto::sizing::DiskChange;
 use wmall_proto::{DiskId, ErrorCode, NodeName, RpcError};
 use wmall_runtime::Shutdown;
+use wmall_runtime::view::{LsmLimits, LsmStore};
 use wmall_tasks::SpawnBoxed;
 
 use crate::config::DiskConfig;
@@ -25,8 +26,9 @@ pub(crate) type OpenDisks = Arc<Vec<Arc<DiskStore>>>;
 pub(crate) struct Disks {
     cluster: ClusterId,
     open: watch::Sender<OpenDisks>,
-    /// The disks that were still opening when the node started, and that no operator has detached since.
-    opening: watch::Sender<BTreeSet<NodeName>>,
+    /// The disks that have been opening since the node started, and that no operator has detached or replaced.
+    opening: std::sync::Mutex<BTreeSet<NodeName>>,
+    index_limits: LsmLimits,
     /// Held during a change, so that two commands do not open one disk.
     changing: Mutex<()>,
 }
@@ -36,11 +38,13 @@ impl Disks {
         cluster: ClusterId,
         open: Vec<Arc<DiskStore>>,
         opening: BTreeSet<NodeName>,
+        index_limits: LsmLimits,
     ) -> Self {
         Self {
             cluster,
             open: watch::Sender::new(Arc::new(open)),
-            opening: watch::Sender::new(opening),
+            opening: opening.into(),
+            index_limits,
             changing: Mutex::default(),
         }
     }
@@ -97,24 +101,32 @@ impl Disks {
         while running.join_next().await.is_some() {}
     }
 
+    fn opening(&self) -> MutexGuard<'_, BTreeSet<NodeName>> {
+        self.opening.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(crate) fn is_any_opening(&self) -> bool {
-        !self.opening.borrow().is_empty()
+        !self.opening().is_empty()
     }
 
-    /// Stops waiting for the disks that are not in `unfinished`.
-    pub(crate) fn expect_only(&self, unfinished: &BTreeSet<NodeName>) {
-        self.opening
-            .send_modify(|names| names.retain(|name| unfinished.contains(name)));
+    pub(crate) fn is_opening(&self, name: &NodeName) -> bool {
+        self.opening().contains(name)
     }
 
-    /// Starts using a disk that has finished opening, unless an operator has detached or replaced it meanwhile.
-    pub(crate) async fn add_late_disk(&self, store: DiskStore) {
+    /// Ends the wait for a disk that is opening, and adds the store that `finish` returns. Does not call `finish` if
+    /// an operator has detached or replaced the disk meanwhile.
+    pub(crate) async fn finish_opening(
+        &self,
+        name: &NodeName,
+        finish: impl FnOnce() -> Option<DiskStore>,
+    ) {
         let _changing = self.changing.lock().await;
-        let name = &store.config.name;
-        let is_wanted = self.opening.borrow().contains(name) && self.named(name).is_none();
-        if is_wanted {
+        if self.is_opening(name)
+            && let Some(store) = finish()
+        {
             self.add(store);
         }
+        self.opening().remove(name);
     }
 
     fn add(&self, store: DiskStore) {
@@ -164,6 +176,7 @@ impl Disks {
         }
         self.remove_and_close(&config.name).await?;
 
+        LsmStore::set_limits_under(&config.path, self.index_limits);
         let cluster = self.cluster;
         let own_config = config.clone();
         let opening = wmall_tasks::blocking(move || DiskStore::open(&own_config, cluster)).await;
@@ -172,6 +185,7 @@ impl Disks {
             .map_err(|why| cannot_open(&why))?;
 
         self.add(store);
+        self.opening().remove(&config.name);
         Ok(())
     }
 
@@ -183,7 +197,7 @@ impl Disks {
             );
         }
 
-        self.opening.send_modify(|names| _ = names.remove(name));
+        self.opening().remove(name);
         self.remove_and_close(name).await
     }
 

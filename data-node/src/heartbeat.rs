@@ -34,6 +34,8 @@ use crate::topology_cache::TopologyCache;
 use crate::uncommitted::UncommittedChunks;
 use crate::{gauge, topology_file};
 
+/// Pause between pages of the commit feed while a disk is still applying earlier ones.
+const FEED_BACKLOG_PAUSE: Duration = Duration::from_millis(500);
 /// Normal interval between heartbeats.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Heartbeat interval during backfill, so that new work arrives promptly. Used only if the cluster map has at
@@ -450,6 +452,10 @@ impl HeartbeatLoop {
                 more
             }
             FeedPage::Behind { position } => {
+                tracing::info!(
+                    name: "feed_position_lost",
+                    "the commit feed does not reach back to this node; checking every piece"
+                );
                 // Keep following the feed from `position` during the scan. Otherwise a long scan could end at
                 // a position that the leader has already pruned.
                 self.feed_position = position;
@@ -473,6 +479,9 @@ impl HeartbeatLoop {
         // Notify backfill last, so that it fetches no piece that a pending feed item would delete.
         self.work.send_replace(work);
         Ok(match (more || delays_repairs, is_scanning) {
+            (true, _) if self.disks.iter().any(|disk| disk.has_feed_backlog()) => {
+                FEED_BACKLOG_PAUSE
+            }
             (true, _) => Duration::ZERO,
             (false, true) => self
                 .heartbeat_interval()

@@ -40,6 +40,8 @@ mod read_buffers;
 mod relay;
 mod room;
 mod run_error;
+#[doc(hidden)]
+pub mod seeks;
 mod service;
 mod stalls;
 mod topology_cache;

@@ -14,12 +14,13 @@ use wmall_proto::{Role, Topology};
 use wmall_runtime::files::check_limit;
 use wmall_runtime::metrics::Metrics;
 use wmall_runtime::ops::Telemetry;
+use wmall_runtime::view::LsmStore;
 use wmall_runtime::{Running, Shutdown};
 use wmall_transport::{Endpoint, Identity, Members, RenewBy, Renewal};
 
 use crate::backfill::Backfiller;
 use crate::backfill::limiter::FetchLimiter;
-use crate::config::{Config, ConfigFile};
+use crate::config::{Budgets, Config, ConfigFile};
 use crate::corrupt::report_bad_pieces;
 use crate::disk::max_open_files;
 use crate::disks::Disks;
@@ -59,15 +60,19 @@ pub fn run_file(file: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
 async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> {
     let uses_tcp = file.tcp;
     let min_repair_rate = file.min_repair_rate;
+    let budgets = Budgets::new(file.receive_buffer, file.index_cache, file.disks.len());
     let config = Config { raw: file.into() };
+    for disk in &config.raw.disks {
+        LsmStore::set_limits_under(&disk.path, budgets.index);
+    }
+
     let file_limit = wmall_runtime::files::raise_limit();
     check_limit(file_limit, needed_open_files(&config).await)?;
     let identity = load_identity(&config)?;
     let cluster = identity.cluster();
     let mut opening = OpeningDisks::start(&config, cluster);
-    let open = opening.wait_for_most().await?;
-    let late = opening.unfinished();
-    let disks = Arc::new(Disks::new(cluster, open, late.clone()));
+    let (open, late) = opening.wait_for_most().await?;
+    let disks = Arc::new(Disks::new(cluster, open, late.clone(), budgets.index));
 
     let endpoint = Endpoint::server(config.raw.listen, &identity)?;
     if !uses_tcp {
@@ -122,7 +127,7 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
         disks: disks.clone(),
         map: map.clone(),
         min_rate: min_repair_rate,
-        limiter: FetchLimiter::new(),
+        limiter: FetchLimiter::new(budgets.concurrency_factor()),
         metrics: BackfillMetrics::new(&metrics)?,
     };
     wmall_runtime::files::show_limit(&metrics, file_limit)?;
@@ -148,8 +153,9 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
             map.clone(),
             disks.clone(),
             uncommitted,
+            budgets.receive_bytes,
         ),
-        limits: ReadLimits::new(),
+        limits: ReadLimits::new(budgets.concurrency_factor()),
         calls,
         activity,
         telemetry: telemetry.clone(),
@@ -187,7 +193,7 @@ async fn run_node(file: ConfigFile, shutdown: Shutdown) -> Result<(), RunError> 
     let reporter = wmall_tasks::spawn(report_bad_pieces(metadata, bad_receiver));
     let mut heartbeats = wmall_tasks::spawn(heartbeats.run(shutdown.clone()));
     let backfiller = wmall_tasks::spawn(backfiller.run(work_receiver, shutdown.clone()));
-    tracing::info!(name = %config.raw.name, listen = %config.raw.listen, file_limit, "data node up");
+    tracing::info!(name = %config.raw.name, listen = %config.raw.listen, file_limit, ?budgets, "data node up");
 
     let mut outcome = Ok(());
     tokio::select! {

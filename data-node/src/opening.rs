@@ -20,68 +20,80 @@ use crate::run_error::RunError;
 /// How long the node waits for its other disks once one is open. A disk that joins later makes the node compare all its
 /// pieces with the metadata.
 const SLOW_DISK_GRACE: Duration = Duration::from_secs(15);
+/// How long a late disk waits for its next attempt if the process is out of file descriptors or memory.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 type Outcome = (DiskConfig, Result<DiskStore, DiskError>);
 
 pub(crate) struct OpeningDisks {
     config: Config,
+    cluster: ClusterId,
+    sender: mpsc::UnboundedSender<Outcome>,
     outcomes: mpsc::UnboundedReceiver<Outcome>,
-    unfinished: BTreeSet<NodeName>,
 }
 
 impl OpeningDisks {
     pub(crate) fn start(config: &Config, cluster: ClusterId) -> Self {
         let (sender, outcomes) = mpsc::unbounded_channel();
-        for disk in &config.raw.disks {
-            let own_config = config.clone();
-            let own_disk = disk.clone();
-            let own_sender = sender.clone();
-            let open = move || {
-                let opened = open_disk(&own_config, &own_disk, cluster);
-                // The node may have stopped meanwhile.
-                let _ = own_sender.send((own_disk, opened));
-            };
-
-            let thread = std::thread::Builder::new().name(format!("open-{}", disk.name));
-            if let Err(error) = thread.spawn(open) {
-                let _ = sender.send((disk.clone(), Err(error.into())));
-            }
-        }
-
-        Self {
+        let opening = Self {
             config: config.clone(),
+            cluster,
+            sender,
             outcomes,
-            unfinished: config.raw.disks.iter().map(|d| d.name.clone()).collect(),
+        };
+
+        for disk in &config.raw.disks {
+            opening.open_on_a_thread(disk);
+        }
+        opening
+    }
+
+    fn open_on_a_thread(&self, disk: &DiskConfig) {
+        let config = self.config.clone();
+        let cluster = self.cluster;
+        let own_disk = disk.clone();
+        let sender = self.sender.clone();
+        let open = move || {
+            let opened = open_disk(&config, &own_disk, cluster);
+            // The node may have stopped meanwhile.
+            let _ = sender.send((own_disk, opened));
+        };
+
+        let thread = std::thread::Builder::new().name(format!("open-{}", disk.name));
+        if let Err(error) = thread.spawn(open) {
+            let _ = self.sender.send((disk.clone(), Err(error.into())));
         }
     }
 
-    pub(crate) fn unfinished(&self) -> BTreeSet<NodeName> {
-        self.unfinished.clone()
-    }
-
-    /// Returns the disks that open in time, in the order of the configuration. Skips those that fail to open; their
-    /// pieces then count as unavailable. Fails if no disk opens, or if the process runs out of resources.
-    pub(crate) async fn wait_for_most(&mut self) -> Result<Vec<Arc<DiskStore>>, RunError> {
+    /// Returns the disks that open in time, in the order of the configuration, and the names of those that are still
+    /// opening. Skips those that fail to open; their pieces then count as unavailable. Fails if no disk opens, or if
+    /// the process runs out of resources.
+    pub(crate) async fn wait_for_most(
+        &mut self,
+    ) -> Result<(Vec<Arc<DiskStore>>, BTreeSet<NodeName>), RunError> {
+        let mut late = BTreeSet::from_iter(self.config.raw.disks.iter().map(|d| d.name.clone()));
         let mut open = Vec::new();
         let mut failure = None;
         let mut deadline = None;
 
-        while let Some(outcome) = self.next_before(deadline).await {
-            match outcome {
+        while !late.is_empty()
+            && let Some((disk, opened)) = self.next_before(deadline).await
+        {
+            late.remove(&disk.name);
+            match self.check_against_known_disks(&disk, opened) {
                 Ok(store) => {
                     open.push(Arc::new(store));
                     deadline.get_or_insert_with(|| Instant::now() + SLOW_DISK_GRACE);
                 }
                 // The disk is not at fault: it will open once the process has more file descriptors or memory.
-                Err(error) if is_out_of_resources(&error) => return Err(error),
-                Err(error) => {
-                    log_skipped_disk(&error);
-                    failure = Some(error);
+                Err(error) if error.is_resource_exhaustion() => {
+                    return Err(run_error(&disk, error));
                 }
+                Err(error) => failure = Some(skip_disk(&disk, error)),
             }
         }
 
-        for disk in &self.unfinished {
+        for disk in &late {
             tracing::warn!(name: "disk_opens_slowly", %disk, "starting without a disk that is still opening");
         }
 
@@ -89,40 +101,42 @@ impl OpeningDisks {
         open.sort_by_key(|store| configured.iter().position(|d| d.name == store.config.name));
         match failure {
             Some(error) if open.is_empty() => Err(error),
-            _ => Ok(open),
+            _ => Ok((open, late)),
         }
     }
 
     /// Adds each remaining disk to `disks` when it has opened.
     pub(crate) async fn add_the_rest(mut self, disks: Arc<Disks>) {
-        while let Some(outcome) = self.next_before(None).await {
-            match outcome {
-                Ok(store) => disks.add_late_disk(store).await,
-                Err(error) => log_skipped_disk(&error),
+        while disks.is_any_opening()
+            && let Some((disk, opened)) = self.next_before(None).await
+        {
+            if opened
+                .as_ref()
+                .is_err_and(DiskError::is_resource_exhaustion)
+            {
+                tracing::warn!(name: "disk_opens_slowly", disk = %disk.name, "out of file descriptors or memory while opening a disk; retrying");
+                tokio::time::sleep(RETRY_INTERVAL).await;
+                if disks.is_opening(&disk.name) {
+                    self.open_on_a_thread(&disk);
+                }
+                continue;
             }
-            disks.expect_only(&self.unfinished);
+
+            let check = || {
+                let checked = self.check_against_known_disks(&disk, opened);
+                checked.map_err(|error| skip_disk(&disk, error)).ok()
+            };
+            disks.finish_opening(&disk.name, check).await;
         }
     }
 
     /// Returns the next disk that has opened or failed, or `None` if there is none by `deadline`.
-    async fn next_before(
-        &mut self,
-        deadline: Option<Instant>,
-    ) -> Option<Result<DiskStore, RunError>> {
+    async fn next_before(&mut self, deadline: Option<Instant>) -> Option<Outcome> {
         let next = self.outcomes.recv();
-        let (disk, opened) = match deadline {
-            Some(deadline) => timeout_at(deadline, next).await.ok()??,
-            None => next.await?,
-        };
-        self.unfinished.remove(&disk.name);
-
-        Some(
-            self.check_against_known_disks(&disk, opened)
-                .map_err(|source| RunError::Disk {
-                    name: disk.name.to_string(),
-                    source,
-                }),
-        )
+        match deadline {
+            Some(deadline) => timeout_at(deadline, next).await.ok()?,
+            None => next.await,
+        }
     }
 
     /// Records which disk was opened. If the directory is unformatted, the error names the disk that it used to hold.
@@ -174,14 +188,20 @@ fn open_disk(
         .unwrap_or_else(|_| Err(std::io::Error::other("opening the disk panicked").into()))
 }
 
-fn is_out_of_resources(error: &RunError) -> bool {
-    matches!(error, RunError::Disk { source, .. } if source.is_resource_exhaustion())
+fn run_error(disk: &DiskConfig, source: DiskError) -> RunError {
+    RunError::Disk {
+        name: disk.name.to_string(),
+        source,
+    }
 }
 
-fn log_skipped_disk(error: &RunError) {
+/// Logs and returns the reason for skipping a disk.
+fn skip_disk(disk: &DiskConfig, source: DiskError) -> RunError {
+    let error = run_error(disk, source);
     tracing::error!(
         name: "a_disk_is_left_out",
-        error = error as &dyn std::error::Error,
+        error = &error as &dyn std::error::Error,
         "skipping a disk that failed to open"
     );
+    error
 }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use wmall_manifest::PartHasher;
 use wmall_manifest::guard::extend_checksum;
-use wmall_proto::chunk::{MAX_CHUNK_SIZE, Shard};
+use wmall_proto::chunk::{DEFAULT_CHUNK_SIZE, MAX_CHUNK_SIZE, Shard};
 use wmall_proto::clock::UPLOAD_SKEW_MS;
 use wmall_proto::damage::Verdict;
 use wmall_proto::receipt::SignedReceipt;
@@ -61,9 +61,10 @@ impl PutHandler {
         map: Arc<TopologyCache>,
         disks: Arc<Disks>,
         uncommitted: Arc<UncommittedChunks>,
+        receive_bytes: u64,
     ) -> Self {
-        let client_budget = PutMemoryBudget::for_clients();
-        let relay_budget = PutMemoryBudget::for_relays();
+        let client_budget = PutMemoryBudget::for_clients(receive_bytes);
+        let relay_budget = PutMemoryBudget::for_relays(receive_bytes);
         let map_fetch_lock = tokio::sync::Mutex::new(());
         Self {
             endpoint,
@@ -137,7 +138,7 @@ impl PutHandler {
         relays.signal_end_of_data();
 
         let header = piece_header_for_put(&request, shard);
-        let cold = !scheme.is_asked_first(&request.chunk, request.slot);
+        let cold = is_cold(&request, scheme);
         let metadata = self.metadata.clone();
         relays.spawn_local_write(request.slot, async move {
             let verdict = examine(&metadata, header.key());
@@ -463,6 +464,13 @@ fn memory_needed(request: &PutRequest, scheme: Scheme) -> u64 {
     } else {
         length
     }
+}
+
+/// Returns whether the piece should bypass the page cache. A chunk of the default size is almost always part of a large
+/// file, which would only evict what is read often.
+fn is_cold(request: &PutRequest, scheme: Scheme) -> bool {
+    let chunk_length = (request.shard).map_or(request.length, |shard| shard.chunk_length);
+    chunk_length >= DEFAULT_CHUNK_SIZE || !scheme.is_asked_first(&request.chunk, request.slot)
 }
 
 /// Returns the hash that the request's bytes must have.

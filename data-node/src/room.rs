@@ -2,12 +2,12 @@
 //!
 //! A put is subject to two limits. Announced bytes count only against the sending principal ([`MAX_ANNOUNCED_BYTES_PER_PRINCIPAL`]),
 //! so announcing a length and never sending it blocks no other principal. Received bytes count against a
-//! shared budget ([`RECEIVED_BYTES_BUDGET`]), and are reserved one [`RESERVATION_STEP_BYTES`] at a time before they are read.
+//! shared budget (the setting `receive_buffer`), and are reserved one [`RESERVATION_STEP_BYTES`] at a time before they are read.
 //!
 //! Partly received puts hold memory while waiting for more, so they could deadlock. These rules prevent that:
 //!
 //! - The oldest put that still needs memory may exceed the budget. Only one put at a time does so, and the
-//!   next waits until it has finished. Memory use is therefore at most [`RECEIVED_BYTES_BUDGET`] plus one chunk and its
+//!   next waits until it has finished. Memory use is therefore at most the budget plus one chunk and its
 //!   shards.
 //! - A put whose sender is slower than [`MIN_BYTES_PER_SECOND`] while another principal waits is rejected, so the next put
 //!   becomes the oldest.
@@ -27,23 +27,19 @@ use wmall_traces::Frame;
 use wmall_transport::progress::Progress;
 use wmall_transport::{Holder, Reservation, Room};
 
+use crate::config::MIN_RECEIVE_BUFFER_BYTES;
+
 const MIB: u64 = 1 << 20;
 
 /// Limit on the total size that one principal's concurrent puts may declare in their requests,
 /// including the shards that this node will encode from them. There is no limit on the sum over all
-/// principals.
+/// principals. The limit applies with the smallest shared budget, and grows with that budget.
 const MAX_ANNOUNCED_BYTES_PER_PRINCIPAL: u64 = 40 * MIB;
 /// Maximum announced bytes for the relayed puts of one primary. Larger than `MAX_ANNOUNCED_BYTES_PER_PRINCIPAL`, so that one client
 /// cannot use up the primary's whole allowance.
 const MAX_RELAYED_BYTES_PER_PRIMARY: u64 = 4 * MAX_ANNOUNCED_BYTES_PER_PRINCIPAL;
-/// Shared budget for received bytes and the shards encoded from them.
-const RECEIVED_BYTES_BUDGET: Bounds = Bounds {
-    room: 48 * MIB,
-    most: 48 * MIB,
-    kept: 8 * MIB,
-    first: 8 * MIB,
-    reserve: 0,
-};
+/// Bytes of the shared budget that are kept for principals that have nothing in flight.
+const BYTES_KEPT_FOR_NEW_SENDERS: u64 = 8 * MIB;
 /// Bytes of memory reserved at a time.
 pub(crate) const RESERVATION_STEP_BYTES: usize = 256 << 10;
 /// How long a new put waits when its principal has reached the limit on announced bytes. The put
@@ -104,15 +100,17 @@ pub(crate) struct PutReservation {
 }
 
 impl PutMemoryBudget {
-    pub(crate) fn for_clients() -> Arc<Self> {
-        Self::new(MAX_ANNOUNCED_BYTES_PER_PRINCIPAL, false)
+    pub(crate) fn for_clients(bytes: u64) -> Arc<Self> {
+        Self::new(bytes, MAX_ANNOUNCED_BYTES_PER_PRINCIPAL, false)
     }
 
-    pub(crate) fn for_relays() -> Arc<Self> {
-        Self::new(MAX_RELAYED_BYTES_PER_PRIMARY, true)
+    pub(crate) fn for_relays(bytes: u64) -> Arc<Self> {
+        Self::new(bytes, MAX_RELAYED_BYTES_PER_PRIMARY, true)
     }
 
-    fn new(most_announced: u64, relayed: bool) -> Arc<Self> {
+    /// `bytes` is the shared budget for received bytes and the shards encoded from them.
+    fn new(bytes: u64, most_announced: u64, relayed: bool) -> Arc<Self> {
+        let most_announced = most_announced.saturating_mul(bytes / MIN_RECEIVE_BUFFER_BYTES);
         let announced = Bounds {
             room: u64::MAX,
             most: most_announced,
@@ -121,7 +119,13 @@ impl PutMemoryBudget {
             reserve: 0,
         };
         let announced = Room::new(announced);
-        let arrived = Room::new(RECEIVED_BYTES_BUDGET);
+        let arrived = Room::new(Bounds {
+            room: bytes,
+            most: bytes,
+            kept: BYTES_KEPT_FOR_NEW_SENDERS,
+            first: BYTES_KEPT_FOR_NEW_SENDERS,
+            reserve: 0,
+        });
 
         Arc::new(Self {
             announced,
@@ -332,7 +336,7 @@ mod tests {
 
     #[tokio::test]
     async fn announced_bytes_do_not_block_other_principals() {
-        let room = PutMemoryBudget::for_clients();
+        let room = PutMemoryBudget::for_clients(MIN_RECEIVE_BUFFER_BYTES);
         let byzantine = client_principal("liar");
         let other = client_principal("other");
 
@@ -361,7 +365,7 @@ mod tests {
 
     #[tokio::test]
     async fn puts_over_budget_do_not_deadlock() {
-        let room = PutMemoryBudget::for_clients();
+        let room = PutMemoryBudget::for_clients(MIN_RECEIVE_BUFFER_BYTES);
         let mut running = tokio::task::JoinSet::new();
         let all = 8;
         let barrier = Arc::new(tokio::sync::Barrier::new(8));
@@ -379,7 +383,7 @@ mod tests {
                 barrier.wait().await;
                 reservation.grow_to(16 * MIB).await;
                 let taken = room.arrived.standing(&reservation.holder).room;
-                assert!(taken <= RECEIVED_BYTES_BUDGET.room + 16 * MIB, "{taken}");
+                assert!(taken <= MIN_RECEIVE_BUFFER_BYTES + 16 * MIB, "{taken}");
                 reservation.stop_growing();
             });
         }
@@ -392,7 +396,7 @@ mod tests {
 
     #[tokio::test]
     async fn slow_sender_is_rejected_when_another_waits() {
-        let room = PutMemoryBudget::for_clients();
+        let room = PutMemoryBudget::for_clients(MIN_RECEIVE_BUFFER_BYTES);
         let mut slow = room
             .admit_put(&client_principal("slow"), 40 * MIB)
             .await
@@ -426,8 +430,11 @@ mod tests {
     async fn slow_relay_yields_to_relays_of_the_same_primary() {
         let primary = client_principal("data-1");
         for (room, slow_for_its_own) in [
-            (PutMemoryBudget::for_clients(), false),
-            (PutMemoryBudget::for_relays(), true),
+            (
+                PutMemoryBudget::for_clients(MIN_RECEIVE_BUFFER_BYTES),
+                false,
+            ),
+            (PutMemoryBudget::for_relays(MIN_RECEIVE_BUFFER_BYTES), true),
         ] {
             *room
                 .lock_queue()

@@ -72,10 +72,17 @@ pub(crate) struct ReadLimits {
 }
 
 impl ReadLimits {
-    pub(crate) fn new() -> Self {
+    /// Allows `factor` times the concurrent reads of a node with one disk.
+    pub(crate) fn new(factor: u64) -> Self {
         let (doubts, buffers) = Default::default();
+        let reads = Bounds {
+            room: factor * READ_LIMITS.room,
+            most: factor * READ_LIMITS.most,
+            ..READ_LIMITS
+        };
+
         Self {
-            reads: Room::new(READ_LIMITS),
+            reads: Room::new(reads),
             checks: Room::new(PIECE_CHECK_LIMITS),
             doubts,
             buffers,

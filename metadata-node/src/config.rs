@@ -9,7 +9,9 @@ use wmall_proto::{Address, MetadataAddress, NodeName, Release};
 use wmall_runtime::config::{self, ConfigError};
 use wmall_runtime::human::show_ms;
 use wmall_runtime::logging::{LogConfig, TracesConfig};
+use wmall_runtime::machine::Budget;
 use wmall_runtime::ops::OpsConfig;
+use wmall_runtime::view::LsmLimits;
 
 use crate::dashboard::DashboardConfig;
 
@@ -20,7 +22,7 @@ const MIN_CERTIFICATE_VALIDITY_MS: u64 = 3_000;
 /// new fields go only into `ConfigFile`.
 macro_rules! settings {
     ($($(#[$attribute:meta])* pub $field:ident: $type:ty,)*) => {
-        /// The settings of `metadata-node.toml` before validation, except `encrypt_backups`.
+        /// The settings of `metadata-node.toml` before validation, except `encrypt_backups` and `cache`.
         #[derive(Debug, Clone, Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
         pub struct RawConfig {
@@ -35,6 +37,9 @@ macro_rules! settings {
             /// Whether the backups in `[backup] dir` are encrypted to the CA's key.
             #[serde(default)]
             pub encrypt_backups: bool,
+            /// Memory in which the node caches its state database.
+            #[serde(default)]
+            pub cache: Budget,
             $($(#[$attribute])* pub $field: $type,)*
         }
 
@@ -303,7 +308,10 @@ impl ConfigFile {
             .iter_mut()
             .for_each(|dashboard| dashboard.resolve_paths(path));
 
-        let validated = RawConfig::from(file.clone()).validate();
+        let validated = file
+            .cache
+            .check("cache", LsmLimits::SMALLEST.cache_bytes)
+            .and_then(|()| RawConfig::from(file.clone()).validate());
         let config = validated.map_err(|why| ConfigError::Invalid {
             path: path.display().to_string(),
             why,

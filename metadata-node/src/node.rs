@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 use wmall_proto::MetadataAddress;
 use wmall_proto::ids::ClusterId;
 use wmall_proto::trust::TrustStage;
+use wmall_runtime::machine::Budget;
 use wmall_runtime::metrics::Metrics;
 use wmall_runtime::{FolderLock, Running, Shutdown, supervisor};
 use wmall_state::State;
@@ -40,21 +41,24 @@ use crate::{bootstrap, catch_up, free_space};
 /// The future is boxed so that it is compiled once in this crate, not again in every program that runs a
 /// node.
 pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
-    Box::pin(run_node(config, false, shutdown))
+    Box::pin(run_node(config, false, Budget::default(), shutdown))
 }
 
 /// Like [`run`], but also takes the settings that only `ConfigFile` has. Internal and unstable.
 pub fn run_file((file, config): (ConfigFile, Config), shutdown: Shutdown) -> Running<RunError> {
-    Box::pin(run_node(config, file.encrypt_backups, shutdown))
+    Box::pin(run_node(config, file.encrypt_backups, file.cache, shutdown))
 }
 
 async fn run_node(
     config: Config,
     encrypts_backups: bool,
+    cache: Budget,
     shutdown: Shutdown,
 ) -> Result<(), RunError> {
     let open_files = wmall_runtime::files::raise_limit();
     let data_dir = config.raw.data_dir.clone();
+    view::set_limits(&data_dir, cache, open_files);
+
     let not_initialised = || RunError::NotInitialised(data_dir.display().to_string());
     let born = load_member_identity(&config)?.ok_or_else(not_initialised)?;
     let _lock = FolderLock::acquire(&data_dir)?;

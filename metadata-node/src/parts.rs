@@ -465,6 +465,7 @@ impl NodeComponents {
             calls,
             telemetry: Telemetry::new(ops, metrics),
             signatures: SignatureCache::default(),
+            page_roots: Default::default(),
             peers: self.peers.clone(),
             clock: self.clock.clone(),
             upload_grace_ms: config.raw.upload_grace_ms,

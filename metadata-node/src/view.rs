@@ -4,7 +4,8 @@
 use std::path::Path;
 
 use wmall_kv::{Store, StoreError};
-use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
+use wmall_runtime::machine::{self, Budget};
+use wmall_runtime::view::{Buffered, LsmLimits, LsmStore, OnDisk};
 use wmall_state::State;
 
 use crate::raft::{LogStore, SnapshotError, SnapshotFolder};
@@ -30,6 +31,24 @@ pub enum ViewError {
         /// Index of the last purged entry.
         purged: u64,
     },
+}
+
+/// Sizes the state database's cache, by default to an eighth of the machine's memory, and lets it keep tables open
+/// with a quarter of the process's `open_files`.
+pub(crate) fn set_limits(data_dir: &Path, cache: Budget, open_files: u64) {
+    const MAX_OPEN_TABLES: u64 = 65_536;
+
+    let smallest = LsmLimits::SMALLEST;
+    let limits = LsmLimits {
+        cache_bytes: cache
+            .or(machine::memory_bytes() / 8)
+            .max(smallest.cache_bytes),
+        open_tables: smallest
+            .open_tables
+            .max((open_files / 4).min(MAX_OPEN_TABLES) as usize),
+    };
+    tracing::info!(?limits, "sized the state database's caches");
+    LsmStore::set_limits_under(&data_dir.join("view"), limits);
 }
 
 /// Opens the state database in the data directory `folder`, rebuilding it if necessary.

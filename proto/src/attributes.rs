@@ -9,6 +9,9 @@ use crate::{ErrorCode, FileId, ObjectName, RpcError, UploadId};
 pub const MAX_ATTRIBUTE_BYTES: usize = 12 << 10;
 /// Highest part number of a multipart upload. The lowest is 1.
 pub const MAX_PART_NUMBER: u32 = 10_000;
+/// Maximum size of an object that a gateway assembles from parts, in bytes. Internal and unstable.
+#[doc(hidden)]
+pub const MAX_MULTIPART_BYTES: u64 = 5 << 40;
 /// Time after its last part at which a multipart upload expires, in milliseconds.
 pub const MULTIPART_EXPIRY_MS: u64 = 7 * 86_400_000;
 
@@ -80,6 +83,33 @@ pub enum Purpose {
     /// No object changes. Internal and unstable.
     #[doc(hidden)]
     Repair,
+    /// Like [`Self::Part`], for a file that a gateway has cut on the grid of the future object. With
+    /// `Condition::Match`, the commit fails unless the part still has that file. Internal and unstable.
+    #[doc(hidden)]
+    PlacedPart {
+        upload: UploadId,
+        number: u32,
+        /// The size of the part. The file may also hold bytes of the neighbouring parts.
+        size: u64,
+        /// Whether the file holds exactly the part's content, as with [`Self::Part`].
+        is_plain: bool,
+    },
+    /// Like [`Self::Completion`], from a caller that can read placed parts. Internal and unstable.
+    #[doc(hidden)]
+    PlacedCompletion(UploadId),
+}
+
+impl Purpose {
+    /// Returns the upload and the number, if the file becomes a part. Internal and unstable.
+    #[doc(hidden)]
+    pub fn part(self) -> Option<(UploadId, u32)> {
+        match self {
+            Self::Part(upload, number) | Self::PlacedPart { upload, number, .. } => {
+                Some((upload, number))
+            }
+            _ => None,
+        }
+    }
 }
 
 /// An unfinished multipart upload, in a listing.
@@ -96,7 +126,8 @@ pub struct Multipart {
 pub struct Part {
     /// Number of the part.
     pub number: u32,
-    /// File that holds the part's content.
+    /// File that holds the part's content. If a gateway stored the part, the file may hold it in another order, and
+    /// together with bytes of the neighbouring parts.
     pub file: FileId,
     /// Size of the part in bytes.
     pub size: u64,

@@ -2,8 +2,8 @@
 //! node.
 //!
 //! A data node keeps a piece as `staged` until the feed reports that its chunk is committed, and removes a
-//! piece only on instruction from the feed. The leader keeps the most recent items in memory. A node that
-//! lags further behind queries the state of each of its pieces instead ([`FeedPage::Behind`]).
+//! piece only on instruction from the feed. The metadata nodes keep the items of the last hours. A node
+//! that lags further behind queries the state of each of its pieces instead ([`FeedPage::Behind`]).
 
 use bincode::{Decode, Encode};
 

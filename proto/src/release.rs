@@ -44,7 +44,8 @@ pub const LEVELS: &[(u32, &str)] = &[
     (
         9,
         "weights that follow the sizes of disks, upload leases, the history of the load, grades that follow failed \
-         reads, accepting a loss, `wmall repair resume`, replacing the CA, and backups on the data nodes",
+         reads, accepting a loss, `wmall repair resume`, replacing the CA, backups on the data nodes, and \
+         multipart uploads that complete at once with any part size",
     ),
 ];
 
@@ -134,6 +135,16 @@ pub const TRUST_LEVEL: u32 = 9;
 /// The first level at which the data nodes keep backups of the metadata. Internal and unstable.
 #[doc(hidden)]
 pub const BACKUP_LEVEL: u32 = 9;
+/// The first level at which gateways cut the parts of a multipart upload on the object's grid, and large uploads count
+/// once towards a quota. Internal and unstable.
+#[doc(hidden)]
+pub const LARGE_UPLOADS_LEVEL: u32 = 9;
+/// The first level at which data nodes are sent archived items of the commit feed. Internal and unstable.
+#[doc(hidden)]
+pub const FEED_ARCHIVE_LEVEL: u32 = 9;
+/// The first level at which the response cache evicts before it is full. Internal and unstable.
+#[doc(hidden)]
+pub const CACHE_HEADROOM_LEVEL: u32 = 9;
 
 /// Oldest feature level that this release supports.
 const OLDEST_LEVEL: u32 = 1;

@@ -42,8 +42,9 @@ class Cluster:
         self.environment = {**environment, "WMALL_CONFIG": str(self.config)}
         self.log = log
 
-    def up(self, options, groups=8):
-        self.run(f"devnet up --dir {self.directory} --detach --gateway --pgs {groups} --disk-bytes 256M {options}")
+    def up(self, options, groups=8, gateways=1, disk_bytes="256M"):
+        sizes = f"--gateway {gateways} --pgs {groups} --disk-bytes {disk_bytes}"
+        self.run(f"devnet up --dir {self.directory} --detach {sizes} {options}")
         self.nodes = {node["name"]: node for node in self.json(f"devnet status --dir {self.directory}")}
         self.use_key((self.directory / "gateway.env").read_text())
 

@@ -19,12 +19,12 @@ READ_POINTS = ["download", "cache"]
 SHORT_GRACE = "1s"
 
 
-def start_cluster(world, cleanup, options, variables=None, grace=SHORT_GRACE):
+def start_cluster(world, cleanup, options, variables=None, grace=SHORT_GRACE, **sizes):
     directory = world.directory / world.unique("damaged")
     cluster = Cluster(world.program, directory, {**world.environment, **(variables or {})}, world.transcript.append)
     cleanup.callback(cluster.down)
 
-    cluster.up(f"--metadata 1 --condemned-grace {grace} {options}")
+    cluster.up(f"--metadata 1 --condemned-grace {grace} {options}", **sizes)
     cluster.run("pool create cold --scheme rs:2+1 --pgs 8")
     return cluster
 

@@ -177,6 +177,10 @@ def restore(world, rng):
 
     release_recovered_files(world)
     allow_deletion(world)
+    # The data nodes' map has a weight that was set since the backup, but the backup does not know who set it.
+    if uneven := world.cluster.findings().get("WEIGHTS_UNEVEN"):
+        world.command(f"{printed_commands(uneven['advice'])[0]} --yes")
+
     for bucket in latest.values():
         # A pass that removes nothing must not vouch for the mirror that does.
         world.kill(bucket.name)

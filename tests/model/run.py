@@ -173,6 +173,7 @@ def parse_options():
     parser.add_argument("--shrink", type=float, default=15, help="minutes for shrinking a failure")
     parser.add_argument("--patience", type=float, default=failure.patience, help="seconds to wait for an effect")
     parser.add_argument("--replay", nargs="+", metavar="STEP", help="run these steps, with the settings of --seed")
+    parser.add_argument("--without", nargs="+", default=[], metavar="STEP", help="never draw these steps")
     parser.add_argument("--survey", action="store_true", help="go on after a failure, without the step that failed")
     parser.add_argument("--logs", type=path, help="a directory for the logs of a failed run")
     parser.add_argument("--verbose", action="store_true", help="print each step")
@@ -191,7 +192,7 @@ def main():
     failure.patience = options.patience
     runner = Runner(options)
     deadline = time.monotonic() + 60 * options.minutes
-    banned = set()
+    banned = set(options.without)
     for seed in itertools.count(options.seed):
         print(f"seed {seed}: {Settings.of(seed)}")
         if failed := runner.run(seed, options.replay or generate(seed, options.steps, banned)):

@@ -5,6 +5,9 @@ use std::process::Command;
 use wmall_tests::fixture::{V0_4_0_COMMIT, built_release};
 use wmall_tests::{repository_root, wmall_binary_path};
 
+/// Slow steps that use only a cluster of their own, and that the last two tests of this file run.
+const SEPARATE_STEPS: &str = "upload_in_parts complete_after_losing_nodes read_ranges_of_a_long_manifest miss_many_changes replace_a_disk_that_hangs_at_start";
+
 fn run_model(options: &str) {
     let Some(release) = built_release(V0_4_0_COMMIT) else {
         return;
@@ -34,13 +37,17 @@ fn every_command_is_modelled_or_exempt() {
 #[test]
 #[ignore = "test-all: needs Python and MinIO"]
 fn upgraded_store_matches_its_model() {
-    run_model("--seed 14 --steps 70 --shrink 0");
+    run_model(&format!(
+        "--seed 14 --steps 70 --shrink 0 --without {SEPARATE_STEPS}"
+    ));
 }
 
 #[test]
 #[ignore = "test-all: needs Python and MinIO"]
 fn full_store_matches_its_model() {
-    run_model("--seed 1 --steps 55 --shrink 0");
+    run_model(&format!(
+        "--seed 1 --steps 55 --shrink 0 --without {SEPARATE_STEPS}"
+    ));
 }
 
 #[test]
@@ -96,5 +103,21 @@ fn store_outlives_its_ca() {
 fn slow_and_broken_uploads_match_the_model() {
     run_model(
         "--seed 0 --shrink 0 --replay break_a_pipe::1 fill_a_quota_with_parts::1 give_up_on_completions::1 upload_for_longer_than_the_grace::1",
+    );
+}
+
+#[test]
+#[ignore = "test-all: needs Python and MinIO"]
+fn parts_and_ranges_match_the_model() {
+    run_model(
+        "--seed 0 --shrink 0 --replay upload_in_parts::1 complete_after_losing_nodes::1 read_ranges_of_a_long_manifest::1",
+    );
+}
+
+#[test]
+#[ignore = "test-all: needs Python and MinIO"]
+fn returning_nodes_match_the_model() {
+    run_model(
+        "--seed 0 --shrink 0 --replay miss_many_changes::1 replace_a_disk_that_hangs_at_start::1",
     );
 }

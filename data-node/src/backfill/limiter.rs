@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use wmall_transport::progress::Progress;
 
-/// Number of permits that all backfill fetches of a node share. With 4 MiB chunks, the fetches hold
+/// Number of permits that all backfill fetches of a small node share. With 4 MiB chunks, the fetches hold
 /// at most 32 MiB of memory when they copy replicas, and twice that when they rebuild shards.
 const FETCH_PERMITS_PER_NODE: usize = 8;
 /// Chunk bytes that one permit covers. Larger chunks take several permits.
@@ -52,9 +52,10 @@ impl FetchPermit {
 }
 
 impl FetchLimiter {
-    pub(crate) fn new() -> Self {
+    /// Allows `factor` times the fetches of a node with one disk.
+    pub(crate) fn new(factor: u64) -> Self {
         Self {
-            permits: Arc::new(Semaphore::new(FETCH_PERMITS_PER_NODE)),
+            permits: Arc::new(Semaphore::new(factor as usize * FETCH_PERMITS_PER_NODE)),
         }
     }
 
@@ -90,7 +91,7 @@ mod tests {
 
     #[tokio::test]
     async fn large_chunks_take_several_permits() {
-        let limiter = FetchLimiter::new();
+        let limiter = FetchLimiter::new(1);
         assert_eq!(
             [1, 4 << 20, 6 << 20, 16 << 20, u32::MAX].map(permits_for),
             [1, 1, 2, 4, 4]
@@ -111,7 +112,7 @@ mod tests {
 
     #[tokio::test]
     async fn hung_fetches_release_their_permits() {
-        let limiter = FetchLimiter::new();
+        let limiter = FetchLimiter::new(1);
 
         let mut hang = Vec::new();
         for _ in 0..FETCH_PERMITS_PER_NODE {

@@ -19,11 +19,11 @@ enum Written {
 }
 
 pub(super) mod size_or_auto {
-    use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serializer};
-    use wmall_runtime::human::{parse_bytes, size};
+    use wmall_runtime::human::size;
+    use wmall_runtime::machine::Budget;
 
-    use crate::config::auto::{AUTO, WHOLE_FILE_SYSTEM, Written};
+    use crate::config::auto::{AUTO, WHOLE_FILE_SYSTEM};
 
     pub(crate) fn serialize<S: Serializer>(bytes: &u64, to: S) -> Result<S::Ok, S::Error> {
         match *bytes {
@@ -33,11 +33,7 @@ pub(super) mod size_or_auto {
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
-        match Written::deserialize(from)? {
-            Written::Number(bytes) => Ok(bytes),
-            Written::Text(text) if text == AUTO => Ok(WHOLE_FILE_SYSTEM),
-            Written::Text(text) => parse_bytes(&text).map_err(D::Error::custom),
-        }
+        Ok(Budget::deserialize(from)?.or(WHOLE_FILE_SYSTEM))
     }
 }
 

@@ -51,7 +51,7 @@ pub(super) enum IndexOp {
     /// the piece is gone.
     Stamp(PendingReceipt, Position),
     /// Applies commit feed items to the disk with this id, and stores the feed position and epoch if given.
-    Feed(DiskId, Vec<FeedItem>, Option<(u64, u64)>),
+    Feed(DiskId, Vec<FeedItem>, Option<(u64, u64)>, Arc<()>),
     /// Reconciles these pieces with their commit status, as reported by the metadata nodes.
     Known(Vec<PoolChunk>, PiecesKnown, Option<Arc<OpenLeases>>),
     /// Starts recording the leased uploads of each piece.
@@ -255,7 +255,7 @@ impl IndexWriter {
 
                 index.index_record(batch, &JournalEntry::Stamp(header), position, 0)?;
             }
-            IndexOp::Feed(own, items, position) => {
+            IndexOp::Feed(own, items, position, _queued) => {
                 items
                     .iter()
                     .try_for_each(|item| self.apply_feed_item(own, item))?;

@@ -49,6 +49,8 @@ pub(crate) use write::{NewPiece, StoredPiece};
 
 pub(crate) use verify::{MAX_RELOCATION_RETRIES, VerificationResult};
 
+/// A node that catches up with the commit feed slows down while a disk has this many pages queued.
+const MAX_QUEUED_FEED_PAGES: usize = 16;
 /// Minimum segment size, which must fit the largest piece. Large disks use segments of up to `MAX_SEGMENT_BYTES` to
 /// limit the number of files.
 const MIN_SEGMENT_BYTES: u64 = 32 << 20;
@@ -99,6 +101,10 @@ pub(crate) struct DiskStore {
     reader: IndexReader,
     stats: Arc<DiskStats>,
     index_ops: mpsc::Sender<IndexOp>,
+    /// Counts the pages of the commit feed that wait for the index writer: each holds a clone of this `Arc`.
+    queued_feed_pages: Arc<()>,
+    /// Number of calls of `check_files` so far.
+    file_checks: AtomicU64,
     journal: Arc<Journal>,
     /// Milliseconds by which this disk's scrub is overdue. Set by the scrubber.
     pub(crate) scrub_late_ms: AtomicU64,
@@ -170,6 +176,7 @@ impl DiskStore {
         };
         let disk = RealDisk::open(config.path.join("segments"))?
             .keeping_free(RESERVED_FREE_BYTES + kept_bytes);
+        let disk = crate::seeks::SeekingDisk::as_configured(disk);
         #[cfg(feature = "testing")]
         let disk = crate::injected::SyncDelayingDisk(disk);
         let disk = Arc::new(TimedDisk::new(disk, config.name.as_str()));
@@ -259,6 +266,8 @@ impl DiskStore {
             reader,
             stats,
             index_ops,
+            queued_feed_pages: Arc::default(),
+            file_checks: AtomicU64::default(),
             journal,
             verify_permits: Arc::new(Semaphore::new(verify::MAX_CONCURRENT_VERIFICATIONS)),
             shards_in_flight: ShardsInFlight::default(),
@@ -403,7 +412,15 @@ impl DiskStore {
         // An unregistered disk is not in any replica set.
         let Some(own) = self.id() else { return };
         items.retain(|item| !matches!(item, FeedItem::Released { disk, .. } if *disk != own));
-        let _ = self.index_ops.send(IndexOp::Feed(own, items, position));
+        let queued = self.queued_feed_pages.clone();
+        let _ = self
+            .index_ops
+            .send(IndexOp::Feed(own, items, position, queued));
+    }
+
+    /// Returns whether the index writer has several pages of the commit feed left to apply.
+    pub(crate) fn has_feed_backlog(&self) -> bool {
+        Arc::strong_count(&self.queued_feed_pages) > MAX_QUEUED_FEED_PAGES
     }
 
     /// Queues the commit status that the metadata nodes reported for the pieces in `asked`. It is applied

@@ -214,7 +214,7 @@ impl PutHandler {
             header: piece_header_for_put(request, shard),
             crc: if encodes { own_crc } else { crc },
             parts: vec![bytes],
-            cold: !scheme.is_asked_first(&request.chunk, request.slot),
+            cold: super::is_cold(request, scheme),
         };
         plan.local
             .entry(disk.id())

@@ -184,6 +184,7 @@ impl Service {
             MetadataRequest::Read {
                 query: Query::Grant { .. }
                     | Query::File { first: 1.., .. }
+                    | Query::PageRoots(_)
                     | Query::Chunk(_)
                     | Query::Examine(_)
                     | Query::Document(_, Document::Cors),

@@ -145,7 +145,7 @@ fn permission_for_query(query: &Query) -> RequiredPermission<'_> {
         Query::File { .. } | Query::Chunk(_) | Query::Grades(GradesOf::File { .. }) => {
             RequiredPermission::Some(Access::Read)
         }
-        Query::Grant { .. } | Query::Salvage { .. } | Query::Examine(_) => {
+        Query::Grant { .. } | Query::Salvage { .. } | Query::Examine(_) | Query::PageRoots(_) => {
             RequiredPermission::Some(Access::Read)
         }
         Query::Known { .. } => RequiredPermission::Some(Access::Write),

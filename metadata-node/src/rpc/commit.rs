@@ -9,7 +9,7 @@ use wmall_proto::clock::UPLOAD_SKEW_MS;
 use wmall_proto::identity::Actor;
 use wmall_proto::lease::{EXTEND_EVERY_MS, LeaseChange};
 use wmall_proto::receipt::{Receipt, SignedReceipt};
-use wmall_proto::release::LEASES_LEVEL;
+use wmall_proto::release::{LARGE_UPLOADS_LEVEL, LEASES_LEVEL};
 use wmall_proto::rpc::{CommitRequest, Response};
 use wmall_proto::scheme::MAX_WIDTH;
 use wmall_proto::topology::Topology;
@@ -19,7 +19,7 @@ use wmall_proto::{
 };
 use wmall_state::command::{Command, FetchedPiece};
 
-use super::caller::Caller;
+use super::caller::{Caller, Credential};
 use crate::rpc::{Service, check_list_length};
 
 /// Number of chunks whose receipts are verified before yielding to other tasks.
@@ -53,6 +53,18 @@ impl Service {
                 ErrorCode::Denied,
                 "metadata nodes, and only they, commit moves",
             ));
+        }
+
+        if let Some((Purpose::PlacedPart { .. } | Purpose::PlacedCompletion(_), _)) = annotation {
+            self.state
+                .require_level(LARGE_UPLOADS_LEVEL, "placed parts")?;
+            // The bucket is charged the size that the commit states, so only a gateway may state it.
+            if !matches!(caller.via, Credential::Key(..)) {
+                return Err(RpcError::new(
+                    ErrorCode::Denied,
+                    "only gateways place parts",
+                ));
+            }
         }
 
         if let Some((_, attributes)) = &annotation {

@@ -207,6 +207,13 @@ impl Service {
                     .await;
             }
             (Query::Examine(chunk), _) => return self.examine_chunk(&caller.peer, *chunk).await,
+            (Query::PageRoots(file), _) => {
+                if linearizable {
+                    self.reads.wait().await?;
+                }
+                self.check_file_access(caller, file, false)?;
+                return self.page_roots.of(&self.state, *file).await;
+            }
             (Query::Upkeep, _) => return self.list_moves_and_mirrors(caller).await,
             (Query::Known { .. }, _) if !self.may_reuse_chunks(caller)? => {
                 return Ok(Response::Read(QueryReply::Known(false)));

@@ -13,6 +13,7 @@ mod grants;
 mod limits;
 mod nodes;
 mod operations;
+mod page_roots;
 mod pools;
 mod reads;
 mod refusals;
@@ -80,6 +81,7 @@ pub struct Service {
     pub(crate) calls: CallMetrics,
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) signatures: SignatureCache,
+    pub(crate) page_roots: page_roots::PageRootCache,
     pub(crate) members: crate::members::MembershipManager,
     pub(crate) enrollment: Arc<Enrollment>,
     /// Address at which this member accepts join requests. `None` if it has no join port.

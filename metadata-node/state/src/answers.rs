@@ -4,7 +4,7 @@
 //! Raft entry. Those for requests created before `Counters::answers_from_ms` are evicted. Such a request is
 //! rejected without effect, because an earlier attempt may have succeeded.
 //!
-//! That cutoff advances with the cluster clock, and sooner when the cache exceeds [`MAX_CACHE_BYTES`]. It never
+//! That cutoff advances with the cluster clock, and sooner when the cache nears [`MAX_CACHE_BYTES`]. It never
 //! enters the last [`MIN_CACHE_AGE_MS`], so that one writer with large responses cannot cause other callers' first
 //! attempts to expire. If the cache is still full, new requests are rejected as busy.
 
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use wmall_proto::clock::{ANSWERS_KEPT_MS, REQUEST_SKEW_MS};
-use wmall_proto::release::FIXED_ERROR_COST;
+use wmall_proto::release::{CACHE_HEADROOM_LEVEL, FIXED_ERROR_COST};
 use wmall_proto::{ErrorCode, RequestId, RpcError};
 
 use crate::clock::Clock;
@@ -22,6 +22,9 @@ const MAX_CACHE_BYTES: usize = 64 << 20;
 /// Reserves extra room in the response cache for operators: the cache's memory budget divided by
 /// this number. An operator can therefore still revoke a user whose requests have filled the cache.
 const OPERATOR_RESERVE_DIVISOR: usize = 8;
+/// Eviction keeps the memory budget divided by this number free. It runs only between Raft entries, so without headroom
+/// a full cache would admit one command of each entry and reject the others.
+const HEADROOM_DIVISOR: usize = 8;
 /// Requests younger than this many milliseconds never expire, however full the cache is. Covers network delay
 /// and the lag of the caller's clock.
 const MIN_CACHE_AGE_MS: u64 = 15_000;
@@ -148,13 +151,17 @@ impl ResponseCache {
         Err(RpcError::new(ErrorCode::Busy, reason).hint("try again in a few seconds"))
     }
 
-    /// If the cache is over budget, returns the creation time before which responses should be evicted. Never
+    /// If the cache lacks headroom, returns the creation time before which responses should be evicted. Never
     /// evicts within the last `min_age_ms`.
     pub(crate) fn eviction_cutoff(&self, now_ms: u64, level: u32) -> Option<u64> {
         let spared_from_ms = now_ms.saturating_sub(self.min_age_ms);
+        let headroom = match level >= CACHE_HEADROOM_LEVEL {
+            true => self.max_bytes / HEADROOM_DIVISOR,
+            false => 0,
+        };
         let mut over = self
             .used_bytes(level)
-            .checked_sub(self.max_bytes)
+            .checked_sub(self.max_bytes - headroom)
             .filter(|over| *over > 0)?;
 
         for (request, kept) in &self.by_request {

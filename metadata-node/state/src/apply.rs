@@ -82,7 +82,8 @@ impl<'a> Context<'a> {
 
         self.derived.applied.log_id = Some(log_id);
         let items = std::mem::take(&mut self.feed);
-        self.derived.feed.push(self.index, items);
+        let now_ms = self.derived.counters.clock.now_ms;
+        self.derived.feed.push(self.index, now_ms, items);
         Ok(codec::encode(&answers).into())
     }
 

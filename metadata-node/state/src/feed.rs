@@ -2,7 +2,10 @@
 //! nodes follow it through their heartbeats.
 //!
 //! Each member keeps a copy of the ring in its state database, outside snapshots. Without that copy, a restart of all
-//! members would make every data node that was one entry behind ask about all its pieces.
+//! members would make every data node that was one entry behind ask about all its pieces. Items that leave the ring go
+//! to the archive (`feed/archive.rs`).
+
+mod archive;
 
 use std::collections::VecDeque;
 
@@ -10,11 +13,11 @@ use wmall_kv::{Changes, Store, StoreError};
 use wmall_proto::codec::encode;
 use wmall_proto::feed::{FeedItem, FeedPage};
 
+use self::archive::FeedArchive;
 use crate::keys;
 use crate::txn::decode;
 
-/// Capacity of the ring, in items. A node that falls further behind has to ask about each of its pieces
-/// instead.
+/// Capacity of the ring, in items.
 const MAX_FEED_ITEMS: usize = 131_072;
 /// Number of items per page. A page may exceed it to end on an entry boundary.
 const ITEMS_PER_PAGE: usize = 8192;
@@ -24,6 +27,7 @@ pub(crate) struct FeedRing {
     base: u64,
     last: u64,
     entries: VecDeque<(u64, FeedItem)>,
+    archive: FeedArchive,
     unsaved: Changes,
 }
 
@@ -33,6 +37,7 @@ impl FeedRing {
             base,
             last: base,
             entries: VecDeque::new(),
+            archive: FeedArchive::default(),
             unsaved: Changes::new(),
         }
     }
@@ -40,6 +45,7 @@ impl FeedRing {
     /// Loads the stored ring if it ends at the index `applied`. Otherwise, as after a snapshot, the ring is empty.
     pub(crate) fn load(store: &dyn Store, applied: u64) -> Result<Self, StoreError> {
         let mut ring = Self::new(applied);
+        ring.archive = FeedArchive::load(store)?;
         let range = store
             .get(keys::FEED_RANGE_KEY)?
             .map(|value| decode::<(u64, u64)>(&value))
@@ -70,7 +76,12 @@ impl FeedRing {
         );
     }
 
-    pub(crate) fn push(&mut self, index: u64, items: impl IntoIterator<Item = FeedItem>) {
+    pub(crate) fn push(
+        &mut self,
+        index: u64,
+        now_ms: u64,
+        items: impl IntoIterator<Item = FeedItem>,
+    ) {
         self.last = index;
         let items = Vec::from_iter(items);
         if !items.is_empty() {
@@ -81,20 +92,31 @@ impl FeedRing {
             .extend(items.into_iter().map(|item| (index, item)));
 
         while self.entries.len() > MAX_FEED_ITEMS {
-            // Evict all items of a Raft entry together, so that `base` never splits an entry.
-            let Some(oldest) = self.entries.front().map(|e| e.0) else {
-                break;
-            };
-            while self.entries.front().is_some_and(|e| e.0 == oldest) {
-                self.entries.pop_front();
-            }
-            self.base = oldest;
-            self.unsaved.insert(keys::feed_entry_key(oldest), None);
+            self.archive_oldest_page(now_ms);
         }
+        self.archive.prune(now_ms, &mut self.unsaved);
 
         // Briefly exceeding `MAX_FEED_ITEMS` doubles the buffer's capacity. A ring buffer eventually
         // writes to all of its capacity, so release the excess to save memory.
         self.entries.shrink_to(MAX_FEED_ITEMS + ITEMS_PER_PAGE);
+    }
+
+    fn archive_oldest_page(&mut self, now_ms: u64) {
+        // Evict all items of a Raft entry together, so that `base` never splits an entry.
+        let last = self.entries[ITEMS_PER_PAGE - 1].0;
+        let count = self.entries.partition_point(|(index, _)| *index <= last);
+        let items = Vec::from_iter(self.entries.drain(..count));
+
+        for (index, _) in &items {
+            self.unsaved.insert(keys::feed_entry_key(*index), None);
+        }
+        self.archive
+            .add(self.base..last, now_ms, &items, &mut self.unsaved);
+        self.base = last;
+    }
+
+    pub(crate) fn has_left_ring(&self, position: u64) -> bool {
+        position < self.base
     }
 
     /// Returns the items after `position`, or `None` if `position` has been evicted or is in the future.
@@ -107,13 +129,18 @@ impl FeedRing {
     }
 
     /// Returns a page of the items after `position` for which `concerns` is true.
-    pub(crate) fn page(&self, position: u64, concerns: impl Fn(&FeedItem) -> bool) -> FeedPage {
-        // The caller is behind only if items after its position have been evicted. A position
-        // beyond `last` is fine: it came from a leader that had applied more entries.
-        if position < self.base {
-            return FeedPage::Behind {
+    pub(crate) fn page(
+        &self,
+        store: &dyn Store,
+        position: u64,
+        concerns: impl Fn(&FeedItem) -> bool,
+    ) -> FeedPage {
+        // A position beyond `last` is fine: it came from a leader that had applied more entries.
+        if self.has_left_ring(position) {
+            let archived = self.archive.page(store, position, concerns);
+            return archived.unwrap_or(FeedPage::Behind {
                 position: self.last,
-            };
+            });
         }
 
         let start = self.entries.partition_point(|(i, _)| *i <= position);
@@ -146,7 +173,10 @@ impl FeedRing {
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
     use super::*;
+    use wmall_kv::MemoryStore;
     use wmall_proto::feed::PoolChunk;
     use wmall_proto::{ChunkId, PoolId};
 
@@ -157,59 +187,82 @@ mod tests {
         })
     }
 
-    #[test]
-    fn pages_cover_all_items_and_lagging_readers_get_behind() {
-        let mut ring = FeedRing::new(10);
-        for i in 0..200u64 {
-            ring.push(
-                11 + i,
-                (0..100).map(|k| deleted_chunk_item(i as u32 * 100 + k)),
-            );
-        }
-        assert_eq!(ring.page(9, |_| true), FeedPage::Behind { position: 210 });
+    fn push_and_save(ring: &mut FeedRing, store: &MemoryStore, now_ms: u64, items: Range<u32>) {
+        ring.push(ring.last + 1, now_ms, items.map(deleted_chunk_item));
+        let mut changes = Changes::new();
+        ring.save(&mut changes);
+        store.apply(&changes).unwrap();
+    }
 
-        let mut position = 10;
+    /// Returns the items after `position`, or `None` if the reader is told that it is behind.
+    fn follow(ring: &FeedRing, store: &MemoryStore, mut at: u64) -> Option<Vec<FeedItem>> {
         let mut all = Vec::new();
         loop {
-            match ring.page(position, |_| true) {
-                FeedPage::Items {
-                    position: next,
-                    items,
-                    more,
-                } => {
-                    all.extend(items);
-                    position = next;
-                    if !more {
-                        break;
-                    }
-                }
-                FeedPage::Behind { .. } => panic!("not behind"),
+            let FeedPage::Items {
+                position,
+                items,
+                more,
+            } = ring.page(store, at, |_| true)
+            else {
+                return None;
+            };
+            all.extend(items);
+            at = position;
+            if !more {
+                assert_eq!(at, ring.last);
+                return Some(all);
             }
         }
-
-        assert_eq!(position, 210);
-        assert_eq!(all, (0..20_000).map(deleted_chunk_item).collect::<Vec<_>>());
     }
 
     #[test]
-    fn ring_evicts_whole_entries() {
-        let mut ring = FeedRing::new(0);
-        for i in 1..=40u64 {
-            ring.push(i, (0..4096).map(deleted_chunk_item));
+    fn reader_gets_exactly_what_it_missed_for_hours() {
+        const HOUR_MS: u64 = 3_600_000;
+        let store = MemoryStore::default();
+        let mut ring = FeedRing::new(10);
+        for entry in 0..60 {
+            push_and_save(&mut ring, &store, 0, entry * 3000..(entry + 1) * 3000);
+        }
+        assert!(ring.entries.len() <= MAX_FEED_ITEMS);
+
+        push_and_save(&mut ring, &store, 5 * HOUR_MS, 0..0);
+        let mut ring = FeedRing::load(&store, ring.last).unwrap();
+        assert_eq!(follow(&ring, &store, 9), None);
+        for seen in [0, 1, 3, 17, 59] {
+            let missed = Vec::from_iter((seen * 3000..180_000).map(deleted_chunk_item));
+            assert!(follow(&ring, &store, 10 + u64::from(seen)) == Some(missed));
         }
 
-        assert!(ring.entries.len() <= MAX_FEED_ITEMS);
-        assert_eq!(ring.entries.front().map(|e| e.0), Some(ring.base + 1));
-        assert!(matches!(ring.page(0, |_| true), FeedPage::Behind { .. }));
+        for _ in 0..10 {
+            push_and_save(&mut ring, &store, 7 * HOUR_MS, 0..0);
+        }
+        assert_eq!(follow(&ring, &store, ring.base - 1), None);
+        assert!(store.scan(b"\0feed-page", None, 1).unwrap().is_empty());
+    }
+
+    #[test]
+    fn reader_is_behind_at_a_gap_in_the_archive() {
+        let store = MemoryStore::default();
+        let mut ring = FeedRing::new(0);
+        let fill =
+            |ring: &mut FeedRing| (0..3).for_each(|_| push_and_save(ring, &store, 0, 0..50_000));
+        fill(&mut ring);
+
+        // As after a release without the archive has run.
+        let mut ring = FeedRing::load(&store, 5).unwrap();
+        fill(&mut ring);
+        assert_eq!(follow(&ring, &store, 0), None);
+        assert_eq!(follow(&ring, &store, 5).unwrap().len(), 150_000);
     }
 
     #[test]
     fn stored_ring_is_bounded_and_ignored_if_stale() {
-        let store = wmall_kv::MemoryStore::default();
+        let store = MemoryStore::default();
         let mut ring = FeedRing::new(0);
         for index in 1..=6 {
             ring.push(
                 index,
+                0,
                 vec![FeedItem::Fenced { before_ms: index }; MAX_FEED_ITEMS / 4],
             );
             let mut changes = Changes::new();
@@ -228,10 +281,11 @@ mod tests {
 
         let loaded = FeedRing::load(&store, 6).unwrap();
         assert!(
-            (0..8).all(|position| loaded.page(position, |_| true) == ring.page(position, |_| true))
+            (0..8).all(|position| loaded.page(&store, position, |_| true)
+                == ring.page(&store, position, |_| true))
         );
         assert_eq!(
-            FeedRing::load(&store, 7).unwrap().page(6, |_| true),
+            FeedRing::load(&store, 7).unwrap().page(&store, 6, |_| true),
             FeedPage::Behind { position: 7 }
         );
     }

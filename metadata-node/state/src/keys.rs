@@ -28,6 +28,13 @@ pub(crate) const TICKETS_PREFIX: &[u8] = b"t";
 pub(crate) const FEED_RANGE_KEY: &[u8] = b"\0feed-range";
 pub(crate) const FEED_ENTRIES_PREFIX: &[u8] = b"\0feed/";
 
+pub(crate) const FEED_ARCHIVE_KEY: &[u8] = b"\0feed-archive";
+
+/// Key of the archived page of the commit feed that ends at the Raft index `last`.
+pub(crate) fn feed_page_key(last: u64) -> Vec<u8> {
+    [b"\0feed-page/", &last.to_be_bytes()[..]].concat()
+}
+
 pub(crate) fn feed_entry_key(index: u64) -> Vec<u8> {
     [FEED_ENTRIES_PREFIX, &index.to_be_bytes()].concat()
 }
@@ -279,6 +286,11 @@ pub(crate) fn gateway_key(name: &NodeName) -> Vec<u8> {
 
 pub(crate) fn multipart_key(id: &UploadId) -> Vec<u8> {
     build_key(b'm', &[&id.0])
+}
+
+/// Key whose presence says that an upload has had a part whose file is not exactly the part's content.
+pub(crate) fn placed_parts_key(id: &UploadId) -> Vec<u8> {
+    [b"Ez", &id.0[..]].concat()
 }
 
 /// Key prefix of the listing of a bucket's multipart uploads. It uses `made_at`, so that a later bucket of the same

@@ -153,7 +153,10 @@ impl State {
     pub fn feed(&self, (epoch, position): (u64, u64), disks: &[DiskId]) -> (u64, FeedPage) {
         let derived = self.read();
         let current_epoch = derived.counters.feed_epoch;
-        if current_epoch != epoch {
+        // A data node of an earlier release would queue the archive's pages faster than it applies them.
+        let is_too_old = derived.counters.feature_level < wmall_proto::release::FEED_ARCHIVE_LEVEL
+            && derived.feed.has_left_ring(position);
+        if current_epoch != epoch || is_too_old {
             return (
                 current_epoch,
                 FeedPage::Behind {
@@ -163,17 +166,19 @@ impl State {
         }
 
         let topology = derived.topology.clone();
-        let page = derived.feed.page(position, |item| match item {
-            FeedItem::Released { disk, .. } => disks.contains(disk),
-            FeedItem::Fenced { .. } => true,
-            FeedItem::Committed { chunk, .. } | FeedItem::Deleted(chunk) => {
-                let row = topology
-                    .row_of(chunk.pool, &chunk.chunk)
-                    .map(|(_, row)| row);
-                // The pool may have been removed since.
-                row.is_none_or(|r| r.holders().any(|(_, disk)| disks.contains(&disk)))
-            }
-        });
+        let page = derived
+            .feed
+            .page(&*self.store, position, |item| match item {
+                FeedItem::Released { disk, .. } => disks.contains(disk),
+                FeedItem::Fenced { .. } => true,
+                FeedItem::Committed { chunk, .. } | FeedItem::Deleted(chunk) => {
+                    let row = topology
+                        .row_of(chunk.pool, &chunk.chunk)
+                        .map(|(_, row)| row);
+                    // The pool may have been removed since.
+                    row.is_none_or(|r| r.holders().any(|(_, disk)| disks.contains(&disk)))
+                }
+            });
         (current_epoch, page)
     }
 

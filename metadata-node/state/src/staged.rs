@@ -25,6 +25,13 @@ pub(crate) struct StagedPart {
 }
 
 impl StagedPart {
+    /// Gives the part a `made_at` that no bucket has, so that it counts towards no quota.
+    pub(crate) fn exempt_from_quota(&mut self) {
+        if let Some((_, made_at)) = &mut self.bucket {
+            *made_at = u64::MAX;
+        }
+    }
+
     /// Returns the total size of the part's chunks in bytes.
     pub(crate) fn total_chunk_bytes(&self) -> u64 {
         u64::from(self.chunk_size) * MAX_CHUNKS_PER_COMMIT as u64

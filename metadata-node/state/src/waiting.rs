@@ -76,6 +76,12 @@ impl StagedPartUsage {
         all.map(|(upload, _)| *upload)
     }
 
+    /// Returns one principal's uploads that have staged parts.
+    pub(crate) fn uploads_of(&self, owner: &Actor) -> impl Iterator<Item = UploadId> {
+        let own = self.holders.get(owner).into_iter();
+        own.flat_map(|own| own.uploads.keys().map(|(upload, _)| *upload))
+    }
+
     fn budget_usage_of(&self, owner: &Actor) -> Standing {
         let own = self.holders.get(owner).map_or(0, |own| own.bytes);
         Standing {

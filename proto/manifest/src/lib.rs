@@ -11,6 +11,7 @@ mod buffer_pool;
 mod chunker;
 mod erasure;
 mod error;
+mod excerpt;
 mod file_id;
 #[doc(hidden)]
 pub mod guard;
@@ -26,6 +27,8 @@ pub use block::{Block, begins_block, file_of_one_chunk, has_blocks, may_be_block
 pub use chunker::Chunker;
 pub use erasure::ErasureCode;
 pub use error::{ManifestError, StripeError};
+#[doc(hidden)]
+pub use excerpt::{ChunkOfFile, Excerpt};
 pub use file_id::{check_chunk_size, file_id};
 pub use manifest::Manifest;
 pub use merkle::{empty_root, merkle_root};

@@ -14,6 +14,8 @@ pub mod folder;
 pub mod listeners;
 pub mod live;
 pub mod logging;
+#[doc(hidden)]
+pub mod machine;
 pub mod memory;
 pub mod metrics;
 pub mod ops;

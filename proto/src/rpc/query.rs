@@ -269,6 +269,10 @@ pub enum Query {
     /// Like [`Self::Layout`], with the weights that `LayoutChange::Fit` would set. Internal and unstable.
     #[doc(hidden)]
     FittedLayout { all: bool },
+    /// The Merkle root of each page of a file's chunk list, with which a single page can be verified. Internal and
+    /// unstable.
+    #[doc(hidden)]
+    PageRoots(FileId),
 }
 
 /// Response to a [`Query`].
@@ -425,4 +429,7 @@ pub enum QueryReply {
     /// Response to `Query::Examine`. Internal and unstable.
     #[doc(hidden)]
     Verdict(crate::damage::Verdict),
+    /// Response to `Query::PageRoots`. Internal and unstable.
+    #[doc(hidden)]
+    PageRoots(Vec<[u8; 32]>),
 }

@@ -251,7 +251,8 @@ fn exactly_one_conditional_writer_wins() {
 fn any_gateway_continues_a_multipart_upload() {
     let (cluster, first) = small_cluster();
     let second = S3Client::with_devnet_key(&cluster, "gateway-2");
-    for (seed, part_bytes) in [(1, 8 * MIB), (2, 5 * MIB)] {
+    // Completing stores the manifest, and the last chunk of unaligned parts. A part's third replica may be late.
+    for (seed, part_bytes, most_writes) in [(1, 8 * MIB, 6), (2, 5 * MIB, 11)] {
         let content = seeded_bytes(seed, 17 * MIB);
         let upload = first.begin_multipart("/blocks/large");
         let put = |(part, n): (&[u8], usize)| {
@@ -277,10 +278,9 @@ fn any_gateway_continues_a_multipart_upload() {
         let done = second
             .complete_multipart(&upload, &etags)
             .assert_status(200);
-        assert_eq!(
-            chunk_write_count(&cluster) - before <= 6,
-            part_bytes == 8 * MIB,
-            "only aligned parts move no data"
+        assert!(
+            chunk_write_count(&cluster) - before <= most_writes,
+            "completing rewrites no part"
         );
         assert_eq!(
             first

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use wmall_manifest::guard::GuardedBytes;
-use wmall_manifest::{Manifest, verify_slice};
+use wmall_manifest::{ChunkOfFile, Manifest, verify_slice};
 use wmall_proto::challenge::LEAF;
 use wmall_proto::file::ListEntry;
 use wmall_proto::health::{GatewayReport, GatewayStatus};
@@ -140,7 +140,13 @@ impl Client {
         file: &Manifest,
         number: usize,
     ) -> Result<Vec<Bytes>, ClientError> {
-        let parts = self.read_guarded_chunk(pool, file, number).await?;
+        let chunk = ChunkOfFile {
+            file: file.id(),
+            number,
+            id: file.chunks()[number],
+            length: file.chunk_length(number),
+        };
+        let parts = self.read_guarded_chunk(pool, chunk).await?;
         let confirmed: Result<_, RpcError> = parts.iter().map(GuardedBytes::confirm).collect();
         Ok(confirmed?)
     }
@@ -150,11 +156,10 @@ impl Client {
     pub async fn read_guarded_chunk(
         &self,
         pool: PoolId,
-        file: &Manifest,
-        number: usize,
+        chunk: ChunkOfFile,
     ) -> Result<Vec<GuardedBytes>, ClientError> {
-        let chunk = ChunkPositionInFile::chunk_id_and_position(file, number);
-        let length = file.chunk_length(number);
+        let length = chunk.length;
+        let chunk = ChunkPositionInFile::chunk_id_and_position(chunk);
         Ok(match length as usize <= MAX_PIECE_BYTES {
             true => self.inner.fetch_small_chunk(pool, chunk, length).await?,
             false => Box::pin(self.inner.fetch_chunk(pool, chunk, length)).await?,
@@ -170,9 +175,14 @@ impl Client {
         number: usize,
         leaf: u32,
     ) -> Option<Bytes> {
-        file.chunks().get(number)?;
-        let (chunk, origin) = ChunkPositionInFile::chunk_id_and_position(file, number);
-        let length = file.chunk_length(number);
+        self.read_leaf_of(pool, file.chunk(number)?, leaf).await
+    }
+
+    /// Like [`Client::read_leaf`], without a whole manifest. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn read_leaf_of(&self, pool: PoolId, chunk: ChunkOfFile, leaf: u32) -> Option<Bytes> {
+        let length = chunk.length;
+        let (chunk, origin) = ChunkPositionInFile::chunk_id_and_position(chunk);
 
         let map = &self.inner.map;
         let offset = leaf.checked_mul(LEAF as u32)?;

@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use wmall_manifest::Manifest;
+use wmall_manifest::ChunkOfFile;
 use wmall_proto::grant::{GRANT_CHUNKS, Grant, Pass, needs_grant};
 use wmall_proto::rpc::{DataRequest, MetadataRequest, Query, Request, Response};
 use wmall_proto::{ChunkId, FileId, Role, RpcError, codec};
@@ -23,15 +23,13 @@ pub(crate) struct ChunkPositionInFile {
 }
 
 impl ChunkPositionInFile {
-    /// Returns the id of the file's chunk with this number, and that chunk's position in the file.
-    pub(crate) fn chunk_id_and_position(manifest: &Manifest, number: usize) -> (ChunkId, Self) {
-        (
-            manifest.chunks()[number],
-            Self {
-                file: manifest.id(),
-                number: number as u64,
-            },
-        )
+    /// Returns a chunk's id and its position in its file.
+    pub(crate) fn chunk_id_and_position(chunk: ChunkOfFile) -> (ChunkId, Self) {
+        let position = Self {
+            file: chunk.file,
+            number: chunk.number as u64,
+        };
+        (chunk.id, position)
     }
 
     /// Returns the number of the first chunk covered by the same read grant as this chunk. A grant

@@ -46,10 +46,12 @@ pub use delivery::AddressFile;
 #[allow(deprecated)]
 pub use deprecated::Store;
 pub use error::ClientError;
-pub use get::{Download, Source};
+pub use get::{Download, RangeDownload, Source};
 #[doc(hidden)]
 pub use put::GuardedInput;
 pub use put::{BeforeCommit, ObjectWriter, PutOptions, PutSummary};
+#[doc(hidden)]
+pub use seal::content_of_segments;
 pub use seal::{
     FileKey, Keyring, Opener, ReaderId, ReaderKey, SEGMENT, SealKeys, Sealer, content_size,
     sealed_size,

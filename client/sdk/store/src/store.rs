@@ -514,12 +514,16 @@ impl ClientInner {
     }
 
     pub(crate) async fn supports_versions(&self) -> Result<bool, RpcError> {
-        if self.map.has_feature_level(VERSIONS).is_none() {
+        // A newly started cluster will get the newest level, which supports versions.
+        Ok(self.has_feature_level(VERSIONS).await?.unwrap_or(true))
+    }
+
+    /// Returns whether the cluster has reached a feature level, or `None` if it is too new to have a level.
+    pub(crate) async fn has_feature_level(&self, level: u32) -> Result<Option<bool>, RpcError> {
+        if self.map.has_feature_level(level).is_none() {
             Box::pin(self.call_leader(MetadataRequest::Status)).await?;
         }
-        // A newly started cluster has no feature level yet. It will get the newest level, which
-        // supports versions.
-        Ok(self.map.has_feature_level(VERSIONS).unwrap_or(true))
+        Ok(self.map.has_feature_level(level))
     }
 
     /// Fetches the cluster map if none is cached.

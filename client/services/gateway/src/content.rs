@@ -14,8 +14,8 @@ use quick_cache::{OptionsBuilder, Weighter};
 use s3s::{S3Result, s3_error};
 use tokio_util::task::AbortOnDropHandle;
 use wmall_client_store::{Client, ClientError, Opener, SealKeys, content_size};
-use wmall_manifest::Manifest;
 use wmall_manifest::guard::GuardedBytes;
+use wmall_manifest::{ChunkOfFile, Excerpt};
 use wmall_proto::challenge::LEAF;
 use wmall_proto::{ChunkId, PoolId, RpcError};
 use wmall_runtime::flips::may_flip;
@@ -64,10 +64,12 @@ fn merge_small_buffers(buffers: Vec<GuardedBytes>) -> Result<Buffers, ClientErro
 /// A stored file to read.
 #[derive(Clone)]
 pub(crate) struct SourceFile {
-    pub(crate) file: Arc<Manifest>,
+    pub(crate) file: Excerpt,
     pub(crate) pool: PoolId,
     /// Set if the file is sealed.
     pub(crate) keys: Option<SealKeys>,
+    /// The stored offset at which sealing began. It is 0 except for a part.
+    pub(crate) sealed_from: u64,
 }
 
 /// A chunk's id, with the index of one of its leaves, or `None` for the whole chunk.
@@ -154,7 +156,7 @@ struct Download {
     copied: Option<GuardedBytes>,
     /// When the last check of the caller's access ended.
     access_checked_at: Instant,
-    file: Arc<Manifest>,
+    file: Excerpt,
     pool: PoolId,
     /// The stored bytes to read.
     range: Range<u64>,
@@ -225,9 +227,10 @@ impl Download {
 
     /// Fails with `error`, and makes the next download read the chunk again.
     fn evict_current_chunk<T>(&self, error: RpcError) -> S3Result<T> {
-        let id = self.file.chunks()[self.current];
-        tracing::error!(chunk = %id, "a cached chunk changed in memory; test this machine's memory");
-        self.content.cache.remove(&(id, None));
+        if let Some(ChunkOfFile { id, .. }) = self.file.chunk(self.current) {
+            tracing::error!(chunk = %id, "a cached chunk changed in memory; test this machine's memory");
+            self.content.cache.remove(&(id, None));
+        }
         Err(ClientError::from(error)).s3()
     }
 
@@ -253,7 +256,10 @@ impl Download {
             .clamp(1, MAX_READ_AHEAD_CHUNKS) as usize;
         while !self.remaining_chunks.is_empty() && self.read_ahead.len() < window {
             let memory = &self.caller.memory;
-            let length = self.file.chunk_length(self.remaining_chunks.start);
+            let chunk = self.file.chunk(self.remaining_chunks.start);
+            let chunk =
+                chunk.ok_or_else(|| s3_error!(InternalError, "the chunk's id was not loaded"))?;
+            let length = chunk.length;
             // Only the current chunk waits for memory. Reading ahead uses spare memory.
             let lease = match (self.read_ahead.is_empty(), self.budget) {
                 (true, MemorySource::Shared) => {
@@ -265,8 +271,7 @@ impl Download {
                     lease => lease,
                 },
             };
-            self.read_ahead
-                .push_back((self.start_read(self.remaining_chunks.start), lease));
+            self.read_ahead.push_back((self.start_read(chunk), lease));
             self.remaining_chunks.start += 1;
         }
 
@@ -305,14 +310,14 @@ impl Download {
         Ok(())
     }
 
-    fn start_read(&self, number: usize) -> ChunkRead {
+    fn start_read(&self, chunk: ChunkOfFile) -> ChunkRead {
         let content = self.content.clone();
         let client = self.client.clone();
-        let file = self.file.clone();
         let pool = self.pool;
 
-        let id = self.file.chunks()[number];
-        let length = self.file.chunk_length(number);
+        let ChunkOfFile {
+            id, number, length, ..
+        } = chunk;
         let offset = number as u64 * u64::from(self.file.chunk_size());
         let within = self.range.start.saturating_sub(offset) as usize
             ..(self.range.end - offset).min(length.into()) as usize;
@@ -325,7 +330,7 @@ impl Download {
             && u64::from(length) > 2 * MAX_LEAF_READ_BYTES;
         // The cache would evict such a chunk before its next use, and its other entries too.
         let bypasses_cache =
-            within.len() == length as usize && file.size() > content.cache.capacity() / 2;
+            within.len() == length as usize && self.file.size() > content.cache.capacity() / 2;
         let Ok(progress) = content.reads.get_or_insert_with(&id, || {
             Ok::<_, std::convert::Infallible>(Progress::default())
         });
@@ -335,12 +340,12 @@ impl Download {
             AbortOnDropHandle::new(wmall_tasks::spawn(async move {
                 if by_leaves
                     && let Some(bytes) =
-                        Box::pin(content.read_leaves(&client, pool, &file, number, &within)).await
+                        Box::pin(content.read_leaves(&client, pool, chunk, &within)).await
                 {
                     return Ok(bytes);
                 }
 
-                let reading = progress.track(client.read_guarded_chunk(pool, &file, number));
+                let reading = progress.track(client.read_guarded_chunk(pool, chunk));
                 let reading = content
                     .failures
                     .share((pool, id), reading)
@@ -387,13 +392,19 @@ impl ContentCache {
         self: &Arc<Self>,
         client: &Client,
         caller: &Arc<Caller>,
-        SourceFile { file, pool, keys }: SourceFile,
+        SourceFile {
+            file,
+            pool,
+            keys,
+            sealed_from,
+        }: SourceFile,
         range: Range<u64>,
         budget: MemorySource,
     ) -> S3Result<BoxStream<'static, S3Result<Bytes>>> {
         let opener =
             keys.map(|keys| content_size(file.size()).map(|size| keys.opener(size, range.clone())));
         let opener = opener.transpose().map_err(ClientError::from).s3()?;
+        let opener = opener.map(|opener| opener.sealed_from(sealed_from));
         let range = opener.as_ref().map_or(range, Opener::stored_range);
 
         let size = u64::from(file.chunk_size());
@@ -433,16 +444,15 @@ impl ContentCache {
         &self,
         client: &Client,
         pool: PoolId,
-        file: &Manifest,
-        number: usize,
+        chunk: ChunkOfFile,
         within: &Range<usize>,
     ) -> Option<Vec<GuardedBytes>> {
-        let id = file.chunks()[number];
+        let id = chunk.id;
         let leaves = (within.start / LEAF) as u32..within.end.div_ceil(LEAF) as u32;
         let mut parts = Vec::new();
         for leaf in leaves.clone() {
             let reading = client
-                .read_leaf(pool, file, number, leaf)
+                .read_leaf_of(pool, chunk, leaf)
                 .map(|leaf| leaf.map(|leaf| [GuardedBytes::new(leaf)].into()).ok_or(()));
             let key = (id, Some(leaf));
             parts.extend_from_slice(&self.cache.get_or_insert_async(&key, reading).await.ok()?);

@@ -17,6 +17,7 @@ use wmall_proto::versions::{FoundVersion, VersionInfo, VersionRef};
 use wmall_client_store::Client;
 use wmall_proto::{BucketName, ObjectName};
 
+use crate::arrivals::Arrivals;
 use crate::callers::{Caller, Callers, RequestOrigin};
 use crate::completions::Completions;
 use crate::config::ConfigFile;
@@ -24,6 +25,7 @@ use crate::content::{ContentCache, MemorySource, SourceFile};
 use crate::cors::Cors;
 use crate::error::{IntoS3, delete_marker_error, refine_not_found};
 use crate::hosts::BucketResolver;
+use crate::md5_lanes::Md5Lanes;
 use crate::memory::{self, MemoryLease};
 use crate::objects::{ManifestCache, Object};
 use crate::observe::MetricsAndAccessLog;
@@ -34,6 +36,8 @@ pub(crate) struct Gateway {
     pub(crate) content: Arc<ContentCache>,
     pub(crate) manifests: ManifestCache,
     pub(crate) completions: Completions,
+    pub(crate) arrivals: Arrivals,
+    pub(crate) md5_lanes: Arc<Md5Lanes>,
     pub(crate) callers: Callers,
     pub(crate) cors: Cors,
     pub(crate) region: String,
@@ -54,6 +58,8 @@ impl Gateway {
             content: Arc::new(ContentCache::new(config.cache)),
             manifests: ManifestCache::new(),
             completions: Completions::default(),
+            arrivals: Arrivals::default(),
+            md5_lanes: Md5Lanes::new(wmall_runtime::machine::cores() as usize),
             sessions: Sessions::new(store),
             callers: Callers::new(config, connections),
             cors: Cors::new(),
@@ -218,7 +224,7 @@ impl RequestContext {
         }
     }
 
-    /// Looks up a version of an object, with its complete manifest and its decryption keys, if any.
+    /// Looks up a version of an object, with its decryption keys, if any.
     pub(crate) async fn look_up_object(
         &self,
         wanted: &VersionRef,
@@ -241,19 +247,36 @@ impl RequestContext {
             .s3()?
             .map(|keys| keys.for_object(attributes.as_ref()));
 
-        let manifest = self
-            .gateway
-            .manifests
-            .get_or_load(self.client(), &self.caller()?.memory, file, pool)
-            .await?;
-
         Ok(Object {
             record,
             attributes,
-            manifest,
+            first_page: file,
             pool,
             keys,
             info,
+        })
+    }
+
+    /// Loads what is needed to stream `range` of an object's content.
+    pub(crate) async fn source_of(
+        &self,
+        object: &Object,
+        range: Range<u64>,
+    ) -> S3Result<SourceFile> {
+        let stored = match &object.keys {
+            Some(keys) => keys.opener(object.record.size, range).stored_range(),
+            None => range,
+        };
+
+        let memory = &self.caller()?.memory;
+        let manifests = &self.gateway.manifests;
+        Ok(SourceFile {
+            file: manifests
+                .get_or_load(self.client(), memory, object, stored)
+                .await?,
+            pool: object.pool,
+            keys: object.keys.clone(),
+            sealed_from: 0,
         })
     }
 

@@ -3,8 +3,9 @@
 use crc_fast::CrcAlgorithm;
 use data_encoding::BASE64;
 use http::HeaderMap;
+use md5_many::Md5State;
 use s3s::checksum::ChecksumHasher;
-use s3s::crypto::{Checksum, Md5};
+use s3s::crypto::Checksum;
 use s3s::{S3Result, s3_error};
 
 use crate::conditions::header;
@@ -50,7 +51,7 @@ fn finalize(hasher: ChecksumHasher) -> Option<String> {
 }
 
 pub(crate) struct Digests {
-    md5: Md5,
+    pub(crate) md5: Md5State,
     expected_md5: Option<Vec<u8>>,
     hasher: ChecksumHasher,
     algorithm: Option<&'static str>,
@@ -93,7 +94,7 @@ impl Digests {
         }
 
         Ok(Self {
-            md5: Md5::new(),
+            md5: Md5State::new(),
             expected_md5: headers.get("content-md5").map(md5).transpose()?,
             hasher: hasher(named.first().copied()),
             algorithm: named.first().copied(),
@@ -106,6 +107,11 @@ impl Digests {
 
     pub(crate) fn update(&mut self, bytes: &[u8]) {
         self.md5.update(bytes);
+        self.update_checksum(bytes);
+    }
+
+    /// Like [`Self::update`], for a caller that updates the MD5 itself.
+    pub(crate) fn update_checksum(&mut self, bytes: &[u8]) {
         self.hasher.update(bytes);
     }
 

@@ -8,6 +8,7 @@
 #![warn(missing_docs)]
 
 mod accepted;
+mod arrivals;
 mod attributes;
 mod aws_chunked;
 mod callers;
@@ -26,11 +27,13 @@ mod heartbeat;
 mod hosts;
 mod index;
 mod keep_alive;
+mod md5_lanes;
 mod memory;
 mod node;
 mod objects;
 mod observe;
 mod parts;
+mod placement;
 mod presign;
 mod properties;
 mod query;

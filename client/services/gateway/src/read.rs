@@ -141,18 +141,15 @@ async fn look_up_requested_object(call: &RequestContext, read: &ReadRequest) -> 
         .parse()
         .map_err(|error| s3_error!(InvalidArgument, "{error}"))?;
     let (page, pool) = call.client().first_page_of_file(file).await.s3()?;
-    let manifests = &call.gateway.manifests;
-    let loading = manifests.get_or_load(call.client(), &call.caller()?.memory, page, pool);
-    let manifest = loading.await?;
 
     Ok(Object {
         record: ObjectRecord {
             file,
-            size: manifest.size(),
+            size: page.record.size,
             modified_ms: 0,
         },
         attributes: None,
-        manifest,
+        first_page: page,
         pool,
         keys: None,
         info: Default::default(),
@@ -162,9 +159,11 @@ async fn look_up_requested_object(call: &RequestContext, read: &ReadRequest) -> 
 /// Returns the manifest, or the proof of one chunk, as JSON.
 async fn manifest_or_proof(
     call: &RequestContext,
-    Object { manifest, .. }: &Object,
+    object: &Object,
     chunk: Option<&str>,
 ) -> S3Result<S3Response<Body>> {
+    let whole = call.source_of(object, 0..object.record.size).await?.file;
+    let manifest = whole.manifest().ok_or_else(|| s3_error!(InternalError))?;
     let count = manifest.chunks().len();
     call.reserve_memory((256 * count as u64).min(64 << 20))
         .await?;
@@ -273,7 +272,9 @@ async fn download(
 ) -> S3Result<S3Response<Body>> {
     let etag = etag_of(object.attributes.as_ref(), object.record.file);
     let ObjectRecord {
-        size, modified_ms, ..
+        mut size,
+        modified_ms,
+        ..
     } = object.record;
     let validators = HttpValidators {
         etag: &etag,
@@ -300,7 +301,11 @@ async fn download(
                 "a request cannot have both a range and a part number"
             ));
         }
-        Some(number) => range = Some(select_part(object, number, headers)?).filter(|_| size > 0),
+        // `Content-Range` cannot describe an empty part, so it is served like an empty object.
+        Some(number) => match select_part(object, number, headers)? {
+            part if part.is_empty() => size = 0,
+            part => range = Some(part),
+        },
         None => {}
     }
 
@@ -351,7 +356,8 @@ async fn download(
     );
 
     if method == Method::GET {
-        let mut parts = call.stream(object.source(), range, MemorySource::Shared)?;
+        let source = call.source_of(object, range.clone()).await?;
+        let mut parts = call.stream(source, range, MemorySource::Shared)?;
         // Read the first part before responding, so that unreadable data gets a status code.
         let first = parts.next().await.transpose()?;
         response.output = content::body_from_stream(stream::iter(first.map(Ok)).chain(parts));

@@ -3,11 +3,15 @@
 //! Reads and scrubs use open handles, so they would succeed until the next start, and the pieces would count as stable.
 
 use std::io;
+use std::sync::atomic::Ordering;
 
 use wmall_journal::IoFault;
 
 use super::DiskStore;
 use crate::disk::superblock::{FormatError, Superblock};
+
+/// Average number of segments listed per check. A disk with n times as many lists its directory at every nth check.
+const SEGMENTS_LISTED_PER_CHECK: usize = 1000;
 
 impl DiskStore {
     /// Restores deleted segments. Marks the disk as failed if that is impossible, or if its directory no longer holds
@@ -17,9 +21,15 @@ impl DiskStore {
             return;
         }
 
-        let restored = self
-            .check_superblock()
-            .and_then(|()| self.journal.restore_deleted_files());
+        let interval = 1 + self.journal.segments().len() / SEGMENTS_LISTED_PER_CHECK;
+        let is_due = self
+            .file_checks
+            .fetch_add(1, Ordering::Relaxed)
+            .is_multiple_of(interval as u64);
+        let restored = self.check_superblock().and_then(|()| match is_due {
+            true => self.journal.restore_deleted_files(),
+            false => Ok(Vec::new()),
+        });
         match restored {
             Ok(segments) if segments.is_empty() => {}
             Ok(segments) => tracing::error!(

@@ -26,8 +26,7 @@ pub(crate) struct NewPiece {
     pub(crate) header: PieceHeader,
     pub(crate) parts: Vec<Bytes>,
     pub(crate) crc: u32,
-    /// Whether to keep the piece out of the page cache. Set if readers normally get the chunk from
-    /// another disk of its replica set.
+    /// Whether to keep the piece out of the page cache, because it is unlikely to be read soon.
     pub(crate) cold: bool,
 }
 

@@ -106,7 +106,7 @@ impl Context<'_> {
         let lists: Vec<u64> = parts.iter().map(|part| part.list).collect();
         let rest: Vec<ChunkId> = chunks.iter().map(|chunk| chunk.id).collect();
         let shared = match annotation {
-            Some((Purpose::Part(..), _)) => 0,
+            Some((purpose, _)) if purpose.part().is_some() => 0,
             _ => self.bytes_shared_with_replaced_object(&file, &lists, &rest)?,
         };
         if let Some(place) = &file.object {
@@ -166,8 +166,13 @@ impl Context<'_> {
         annotation: (Purpose, Attributes),
         properties: Properties,
     ) -> CommandResult {
-        let (Some((bucket, name)), Purpose::Object | Purpose::Completion(_) | Purpose::Copy { .. }) =
-            (file.object.clone(), annotation.0)
+        let (
+            Some((bucket, name)),
+            Purpose::Object
+            | Purpose::Completion(_)
+            | Purpose::PlacedCompletion(_)
+            | Purpose::Copy { .. },
+        ) = (file.object.clone(), annotation.0)
         else {
             return Err(RpcError::new(
                 ErrorCode::BadRequest,
@@ -213,8 +218,23 @@ impl Context<'_> {
             Some((Purpose::Part(id, number), _)) => {
                 return self.check_part(place, id, *number, file.size - staged);
             }
+            Some((
+                Purpose::PlacedPart {
+                    upload,
+                    number,
+                    size,
+                    ..
+                },
+                _,
+            )) => {
+                return self.check_placed_part(place, upload, *number, *size, file.condition);
+            }
             Some((Purpose::Completion(id), _)) => {
-                staged += self.require_unfinished_multipart(place, id)?.bytes
+                staged += self.require_unfinished_multipart(place, id)?.bytes;
+                self.check_parts_are_plain(id)?;
+            }
+            Some((Purpose::PlacedCompletion(id), _)) => {
+                staged += self.require_unfinished_multipart(place, id)?.bytes;
             }
             Some((Purpose::Copy { origin, .. }, _)) => {
                 if !self.check_copy_version_number(&place.0, &place.1, *origin, Some(file.id))? {
@@ -239,8 +259,11 @@ impl Context<'_> {
         annotation: Option<(Purpose, Attributes)>,
         shared: u64,
     ) -> Result<(), CommandError> {
-        if let Some((Purpose::Part(id, number), attributes)) = annotation {
-            return self.add_part(place, &id, number, file, attributes);
+        let part = annotation.as_ref().and_then(|(purpose, _)| purpose.part());
+        if let Some((id, number)) = part
+            && let Some(annotation) = annotation
+        {
+            return self.add_part(place, &id, number, file, annotation);
         }
         if let Some((
             Purpose::Copy {
@@ -267,7 +290,7 @@ impl Context<'_> {
             keys::attributes_key(&keys::object_key(&place.0, &place.1)),
             &attributes,
         );
-        if let Purpose::Completion(id) = purpose {
+        if let Purpose::Completion(id) | Purpose::PlacedCompletion(id) = purpose {
             self.end_multipart(&id)
         } else {
             Ok(())

@@ -4,10 +4,12 @@
 //! bounded steps through the expiry queue.
 
 use bincode::{Decode, Encode};
-use wmall_proto::attributes::{Attributes, MAX_PART_NUMBER, MULTIPART_EXPIRY_MS, Multipart, Part};
+use wmall_proto::attributes::{
+    Attributes, MAX_MULTIPART_BYTES, MAX_PART_NUMBER, MULTIPART_EXPIRY_MS, Multipart, Part, Purpose,
+};
 use wmall_proto::marks::Mark;
 use wmall_proto::pool::Bucket;
-use wmall_proto::rpc::Response;
+use wmall_proto::rpc::{Condition, Response};
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError, UploadId};
 
 use super::buckets::check_quota;
@@ -19,6 +21,9 @@ use crate::keys;
 const MAX_OPEN_UPLOADS_PER_BUCKET: usize = 10_000;
 /// Maximum number of parts released per step.
 const PARTS_RELEASED_PER_STEP: usize = 256;
+
+/// Maximum stored bytes of an upload's placed parts. The margin covers the overhead of sealing.
+const MAX_PLACED_BYTES: u64 = MAX_MULTIPART_BYTES + MAX_MULTIPART_BYTES / 2048;
 
 type BucketAndName = (BucketName, ObjectName);
 
@@ -152,6 +157,48 @@ impl Context<'_> {
         )?)
     }
 
+    /// Like [`Context::check_part`], for a [`Purpose::PlacedPart`] of `size` bytes.
+    pub(crate) fn check_placed_part(
+        &self,
+        place: &BucketAndName,
+        id: &UploadId,
+        number: u32,
+        size: u64,
+        condition: Condition,
+    ) -> Result<(), CommandError> {
+        let upload = self.require_unfinished_multipart(place, id)?;
+        let replaced = self
+            .txn
+            .get::<Part>(&keys::multipart_part_key(id, number))?;
+
+        if let Condition::Match(expected) = condition
+            && replaced.as_ref().is_none_or(|part| part.file != expected)
+        {
+            let reason = format!("part {number} was replaced meanwhile");
+            return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).into());
+        }
+
+        let other_bytes = upload.bytes - replaced.map_or(0, |part| part.size);
+        if other_bytes.saturating_add(size) > MAX_PLACED_BYTES {
+            let reason = "the parts of an upload can have at most 5 TiB";
+            return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
+        }
+        self.check_part(place, id, number, size)
+    }
+
+    /// Rejects a completion by a caller that would take the files of placed parts for their content.
+    pub(crate) fn check_parts_are_plain(&self, id: &UploadId) -> Result<(), CommandError> {
+        if self.txn.get::<()>(&keys::placed_parts_key(id))?.is_none() {
+            return Ok(());
+        }
+
+        let reason = "a gateway of a later release has stored parts of this upload, and only such a gateway can \
+                      complete it";
+        Err(RpcError::new(ErrorCode::OtherRelease, reason)
+            .hint("upgrade this gateway")
+            .into())
+    }
+
     /// Adds a file to an upload as part `number`, replacing any earlier part with that number. The
     /// caller must have called [`Context::check_part`] first.
     pub(crate) fn add_part(
@@ -160,15 +207,29 @@ impl Context<'_> {
         id: &UploadId,
         number: u32,
         file: &FileCommit,
-        attributes: Attributes,
+        (purpose, attributes): (Purpose, Attributes),
     ) -> Result<(), CommandError> {
         let mut upload = self.require_unfinished_multipart(place, id)?;
         let key = keys::multipart_part_key(id, number);
-        let mut bytes = upload.bytes + file.size;
+        let (size, is_plain, is_rewrite) = match purpose {
+            Purpose::PlacedPart { size, is_plain, .. } => {
+                (size, is_plain, file.condition != Condition::None)
+            }
+            _ => (file.size, true, false),
+        };
+        if !is_plain {
+            self.txn.put(keys::placed_parts_key(id), &());
+        }
+
+        let mut bytes = upload.bytes + size;
+        let mut modified_ms = self.new_record_timestamp_ms();
 
         self.adjust_file_reference_count(&file.id, 1)?;
         if let Some(replaced) = self.txn.get::<Part>(&key)? {
             bytes -= replaced.size;
+            if is_rewrite {
+                modified_ms = replaced.modified_ms;
+            }
             self.adjust_file_reference_count(&replaced.file, -1)?;
             self.update_file_reference_index(&place.0, &key, &replaced.file, false)?;
         }
@@ -179,8 +240,8 @@ impl Context<'_> {
             &Part {
                 number,
                 file: file.id,
-                size: file.size,
-                modified_ms: self.new_record_timestamp_ms(),
+                size,
+                modified_ms,
                 attributes,
             },
         );
@@ -204,6 +265,9 @@ impl Context<'_> {
             id,
         ));
         self.set_multipart_quota_charge(&mut upload, 0)?;
+        if self.txn.get::<()>(&keys::placed_parts_key(id))?.is_some() {
+            self.txn.remove(keys::placed_parts_key(id));
+        }
 
         let parts = self
             .txn

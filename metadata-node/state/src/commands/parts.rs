@@ -4,13 +4,16 @@
 //! the final commit. The final commit therefore touches none of those chunks, and takes no longer for a large
 //! file.
 //!
-//! A staged part counts toward the quota of its target bucket. It is dropped when its upload is fenced.
+//! A staged part counts toward the quota of its target bucket, unless it adds no data. It is dropped when its upload
+//! is fenced.
 
 use wmall_kv::StoreError;
 use wmall_manifest::{Block, merkle_root};
 use wmall_proto::chunk::{MAX_CHUNKS_PER_COMMIT, MAX_PIECES_PER_COMMIT};
 use wmall_proto::exact::lower;
+use wmall_proto::identity::Actor;
 use wmall_proto::pool::Bucket;
+use wmall_proto::release::LARGE_UPLOADS_LEVEL;
 use wmall_proto::rpc::{CommitOutcome, Response};
 use wmall_proto::{ChunkId, ErrorCode, PoolId, RpcError, UploadId};
 
@@ -62,7 +65,21 @@ impl Context<'_> {
         )?;
         let key = keys::upload_part_key(&upload, pool, number);
         let before: Option<StagedPart> = self.txn.get(&key)?;
-        self.check_part_fits_quota(&staged, before.as_ref())?;
+
+        let counts_once = self.derived.counters.feature_level >= LARGE_UPLOADS_LEVEL;
+        let duplicate = match counts_once {
+            true => self.find_charged_duplicate(&owner, upload, pool, number, &staged)?,
+            false => None,
+        };
+        // A completion or a copy lists chunks that are stored already, and the final commit checks the quota.
+        let adds_no_data = chunks[..MAX_CHUNKS_PER_COMMIT]
+            .iter()
+            .all(|chunk| chunk.promises.is_empty());
+        match duplicate {
+            Some(_) => {}
+            None if counts_once && adds_no_data => staged.exempt_from_quota(),
+            None => self.check_part_fits_quota(&staged, before.as_ref())?,
+        }
 
         let checked = match self.validate_chunks(pool, &chunks, ack)? {
             CommitCheck::Good(checked) => checked,
@@ -82,6 +99,12 @@ impl Context<'_> {
             self.discard_chunk_list(before.list, MAX_PIECES_PER_COMMIT as u64, &[pool])?;
         }
 
+        if let Some((duplicate_key, mut duplicate)) = duplicate {
+            self.release_part_quota(&duplicate)?;
+            duplicate.exempt_from_quota();
+            self.txn.put(duplicate_key, &duplicate);
+        }
+
         self.update_staged_bytes(&staged, |staged, bytes| staged.saturating_add(bytes))?;
         self.txn.put(key, &staged);
         self.charge_part_to_owner(upload, pool, number, &place)?;
@@ -90,6 +113,29 @@ impl Context<'_> {
             new_file: false,
             tickets,
         }))
+    }
+
+    /// Returns the key and the record of an equal part that another of the owner's uploads has charged to the same
+    /// bucket. A resumed upload takes over that charge from the interrupted one.
+    fn find_charged_duplicate(
+        &self,
+        owner: &Actor,
+        upload: UploadId,
+        pool: PoolId,
+        number: u32,
+        staged: &StagedPart,
+    ) -> Result<Option<(Vec<u8>, StagedPart)>, StoreError> {
+        let others = self.derived.waiting.uploads_of(owner);
+        for other in others.filter(|other| *other != upload && staged.bucket.is_some()) {
+            let key = keys::upload_part_key(&other, pool, number);
+            if let Some(part) = self.txn.get::<StagedPart>(&key)?
+                && part.block == staged.block
+                && part.bucket == staged.bucket
+            {
+                return Ok(Some((key, part)));
+            }
+        }
+        Ok(None)
     }
 
     /// Checks that a part fits the byte quota of its target bucket. `before` is the part that it replaces, if

@@ -117,6 +117,7 @@ impl State {
             Query::RulePlan(bucket, rule, cursor) => self.plan_rule(bucket, rule, cursor),
             Query::Groups { pool, first } => self.grades_of_groups(*pool, *first, unavailable),
             Query::Grades(of) => self.grades_of(of, unavailable).map(QueryReply::Grades),
+            Query::PageRoots(file) => self.page_roots(file).map(QueryReply::PageRoots),
             _ => self.answer_under_read_lock(query, unavailable),
         };
 
@@ -265,6 +266,7 @@ impl State {
             | Query::FittedLayout { .. }
             | Query::MovePlan(..)
             | Query::RulePlan(..)
+            | Query::PageRoots(_)
             | Query::Layout
             | Query::Grades(_)
             | Query::Groups { .. } => Err(RpcError::new(
@@ -338,6 +340,22 @@ impl State {
             first,
             chunks,
         })
+    }
+
+    /// Hashes each page of a file's chunk list. Entries are applied between the pages.
+    fn page_roots(&self, id: &FileId) -> Result<Vec<[u8; 32]>, QueryError> {
+        let mut roots = Vec::new();
+        loop {
+            let first = (roots.len() * MAX_CHUNKS_PER_COMMIT) as u64;
+            let read_guard = self.read();
+            let page = self.file_page(id, first)?;
+            drop(read_guard);
+
+            if page.chunks.is_empty() {
+                return Ok(roots);
+            }
+            roots.push(wmall_manifest::merkle_root(&page.chunks));
+        }
     }
 
     fn look_up_object(

@@ -229,6 +229,31 @@ fn future_dated_request_has_to_wait() {
     );
 }
 
+#[test]
+fn sustained_load_is_admitted_after_the_cache_has_filled() {
+    let rejections_at = |level: u32| {
+        let mut m = Machine::new();
+        m.state.write().counters.feature_level = level;
+        (m.state.write().answers).set_size_and_age_limits(100_000, MIN_CACHE_AGE_MS);
+
+        let mut rejections = 0;
+        for _ in 0..40 {
+            m.ahead_ms += 3000;
+            let note = |n: u8| Envelope {
+                by: None,
+                ..operator_action(RequestId::new(now_ms(&m) - u64::from(n), [n; 10]))
+            };
+            let answers = m.apply((0..100).map(note).collect());
+            rejections += answers.iter().filter(|answer| answer.is_err()).count();
+        }
+        rejections
+    };
+
+    let level = wmall_proto::release::CACHE_HEADROOM_LEVEL;
+    assert_eq!(rejections_at(level), 0);
+    assert!(rejections_at(level - 1) > 0, "older members must agree");
+}
+
 /// Members that run different releases may word their errors differently, but must still evict and
 /// reject the same requests.
 #[test]

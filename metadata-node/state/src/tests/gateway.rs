@@ -167,6 +167,68 @@ fn parts_count_towards_the_quota_once() {
 }
 
 #[test]
+fn placed_part_is_charged_its_own_size_and_rewritten_only_if_unchanged() {
+    let mut m = Machine::new();
+    let upload = UploadId([7; 16]);
+    let place = |chunks: &[u64], number, size, expected: Option<&[u64]>| {
+        let purpose = Purpose::PlacedPart {
+            upload,
+            number,
+            size,
+            is_plain: false,
+        };
+        let mut command = store_command(chunks, "x", purpose, "");
+        if let (Command::Store { file, .. }, Some(expected)) = (&mut command, expected)
+            && let Command::Store { file: old, .. } = store_command(expected, "x", purpose, "")
+        {
+            file.condition = Condition::Match(old.id);
+        }
+        command
+    };
+    let size = u64::from(TEST_CHUNK_BYTES);
+    m.change_rules(BucketChange {
+        max_bytes: Some(Some(2 * size)),
+        ..BucketChange::default()
+    });
+    m.run(begin_multipart_command("x", upload)).unwrap();
+
+    let steps = [
+        (place(&[1, 2], 1, size, None), Ok(())),
+        (place(&[2, 3], 2, size, None), Ok(())),
+        (place(&[4], 3, 1, None), Err(ErrorCode::QuotaExceeded)),
+        (place(&[4], 3, 6 << 40, None), Err(ErrorCode::OutOfBounds)),
+        (place(&[2, 4], 2, size, Some(&[2, 3])), Ok(())),
+        (
+            place(&[2, 5], 2, size, Some(&[2, 3])),
+            Err(ErrorCode::PreconditionFailed),
+        ),
+        (
+            store_command(&[1, 2], "x", Purpose::Completion(upload), ""),
+            Err(ErrorCode::OtherRelease),
+        ),
+        (
+            store_command(&[1, 2], "x", Purpose::PlacedCompletion(upload), ""),
+            Ok(()),
+        ),
+    ];
+    for (command, expected) in steps {
+        assert_eq!(ok_or_error_code(m.run(command)), expected);
+        m.assert_recount_matches();
+    }
+
+    m.collect_everything();
+    assert_eq!(
+        [1, 2, 3, 4].map(|n| m.chunk_exists(n)),
+        [true, true, false, false]
+    );
+    assert!(
+        !m.database_contents()
+            .keys()
+            .any(|key| key.starts_with(b"Ez"))
+    );
+}
+
+#[test]
 fn abandoned_upload_expires_in_bounded_steps() {
     let mut m = Machine::new();
     let id = UploadId([7; 16]);

@@ -11,6 +11,7 @@ use wmall_proto::pool::{Bucket, BucketChange};
 use wmall_proto::rpc::NameCommand;
 
 use super::*;
+use crate::command::Operate;
 
 const PART_CHUNKS: u64 = MAX_CHUNKS_PER_COMMIT as u64;
 const PART_BYTES: u64 = PART_CHUNKS * TEST_CHUNK_BYTES as u64;
@@ -273,6 +274,50 @@ fn no_entry_of_a_long_file_touches_more_than_a_part() {
         steps += 1;
     }
     assert_eq!((steps, chunk_reference_count(&m, 3)), (3, 0));
+}
+
+#[test]
+fn resumed_upload_and_copy_count_once_towards_the_quota() {
+    let mut m = Machine::new();
+    let raise = Operate::RaiseFeatureLevel(wmall_proto::release::LARGE_UPLOADS_LEVEL);
+    m.run(Command::Operate(raise)).unwrap();
+    let change = BucketChange {
+        max_bytes: Some(Some(PART_BYTES + u64::from(TEST_CHUNK_BYTES))),
+        ..BucketChange::default()
+    };
+    m.run(Command::ChangeBucket {
+        name: test_bucket_name(),
+        change,
+    })
+    .unwrap();
+
+    let numbers: Vec<u64> = (0..=PART_CHUNKS).collect();
+    let first_part = |upload, numbers: &[u64]| {
+        commit_part_command(test_upload_id(upload), 0, Some(test_bucket_name()), numbers)
+    };
+    for upload in [1, 2] {
+        m.run(first_part(upload, &numbers[..PART_CHUNKS as usize]))
+            .unwrap();
+        assert_eq!(query_test_bucket(&m).staged_bytes, PART_BYTES);
+    }
+    let other_content = m.run(first_part(3, &numbers[1..]));
+    assert_eq!(
+        ok_or_error_code(other_content),
+        Err(ErrorCode::QuotaExceeded)
+    );
+    m.run(final_commit(test_upload_id(2), Some("x"), &numbers).0)
+        .unwrap();
+    assert_eq!(query_test_bucket(&m).staged_bytes, 0);
+
+    // Listing stored chunks is free, until the file is committed under a name.
+    let mut copy = first_part(4, &numbers[..PART_CHUNKS as usize]);
+    if let Command::CommitPart { chunks, .. } = &mut copy {
+        chunks.iter_mut().for_each(|chunk| chunk.promises.clear());
+    }
+    m.run(copy).unwrap();
+    let second_name = m.run(final_commit(test_upload_id(4), Some("y"), &numbers).0);
+    assert_eq!(ok_or_error_code(second_name), Err(ErrorCode::QuotaExceeded));
+    m.assert_recount_matches();
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! The tree has no write-ahead log of its own. After a crash, the owner replays its log from the position of
 //! the last memtable flush ([`OpenLsmTree::flush_memtable`]).
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use lsm_tree::config::PinningPolicy;
-use lsm_tree::{AbstractTree, AnyTree, Cache, Config, Guard, SeqNo, SequenceNumberCounter};
+use lsm_tree::{
+    AbstractTree, AnyTree, Cache, Config, DescriptorTable, Guard, SeqNo, SequenceNumberCounter,
+};
 use wmall_kv::{Changes, Freeze, Pair, Pairs, Store, StoreError};
 
 use super::lookup::PointLookup;
@@ -20,8 +23,42 @@ use super::trust::{
     DatabaseFailureTracker, OnDisk, catch_engine_failure, record_boot_and_directory,
 };
 
-/// Size of the cache for blocks, indexes and filters, in bytes.
-const CACHE_BYTES: u64 = 24 << 20;
+const MIN_CACHE_BYTES: u64 = 24 << 20;
+const MIN_OPEN_TABLES: usize = 256;
+
+/// The limits of the stores in each directory for which [`LsmStore::set_limits_under`] was called.
+static LIMITS: Mutex<BTreeMap<PathBuf, LsmLimits>> = Mutex::new(BTreeMap::new());
+
+/// The resources that one store may use. Internal and unstable.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy)]
+pub struct LsmLimits {
+    /// Size of the cache for blocks, indexes and filters, in bytes.
+    pub cache_bytes: u64,
+    /// Number of table files that stay open.
+    pub open_tables: usize,
+}
+
+impl LsmLimits {
+    /// The limits of a store for which none are set.
+    pub const SMALLEST: Self = Self {
+        cache_bytes: MIN_CACHE_BYTES,
+        open_tables: MIN_OPEN_TABLES,
+    };
+
+    /// Returns the capacity to give the library. It counts only the blocks' bytes, and with their bookkeeping and the
+    /// allocator's rounding, a full cache takes up to half as much again.
+    fn cached_block_bytes(self) -> u64 {
+        (self.cache_bytes / 3 * 2).max(self.cache_bytes.min(MIN_CACHE_BYTES))
+    }
+
+    fn of(directory: &Path) -> Self {
+        let all = LIMITS.lock().unwrap_or_else(PoisonError::into_inner);
+        let nearest = directory.ancestors().find_map(|parent| all.get(parent));
+        nearest.copied().unwrap_or(Self::SMALLEST)
+    }
+}
+
 /// Memtable size in bytes that triggers a flush. This bounds the replay after a crash.
 const MEMTABLE_FLUSH_BYTES: u64 = wmall_kv::BULK_BYTES as u64;
 /// Memtable size in bytes that triggers a flush in a large tree, where each compaction rewrites
@@ -106,6 +143,8 @@ impl OpenLsmTree {
         let config = config
             .filter_block_partitioning_policy(in_parts())
             .index_block_partitioning_policy(in_parts());
+        let open_tables = DescriptorTable::new(LsmLimits::of(directory).open_tables);
+        let config = config.use_descriptor_table(Some(Arc::new(open_tables)));
         let tree = config.use_cache(cache.clone()).open()?;
 
         let next = tree.get_highest_seqno().map_or(0, |highest| highest + 1);
@@ -227,7 +266,8 @@ impl OnDisk for LsmStore {
     const IS_CRASH_SAFE: bool = true;
 
     fn open(folder: &Path) -> Result<Self, StoreError> {
-        let cache = Arc::new(Cache::with_capacity_bytes(CACHE_BYTES));
+        let cache_bytes = LsmLimits::of(folder).cached_block_bytes();
+        let cache = Arc::new(Cache::with_capacity_bytes(cache_bytes));
         let trust = DatabaseFailureTracker::new(folder);
 
         let active = catch_engine_failure("opening", || {
@@ -282,6 +322,14 @@ fn batch_setting_generation(generation: u64) -> Changes {
 }
 
 impl LsmStore {
+    /// Sets the limits of each store that this process opens in or below `directory` from now on. Internal and
+    /// unstable.
+    #[doc(hidden)]
+    pub fn set_limits_under(directory: &Path, limits: LsmLimits) {
+        let mut all = LIMITS.lock().unwrap_or_else(PoisonError::into_inner);
+        all.insert(directory.into(), limits);
+    }
+
     fn active_tree(&self) -> Arc<OpenLsmTree> {
         self.active
             .read()

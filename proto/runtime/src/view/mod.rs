@@ -15,6 +15,8 @@ mod sled_store;
 mod trust;
 
 pub use buffered::Buffered;
+#[doc(hidden)]
+pub use lsm_store::LsmLimits;
 pub use lsm_store::LsmStore;
 pub use sled_store::SledStore;
 pub use trust::OnDisk;

@@ -1,42 +1,32 @@
 //! Downloads files. Chunks are fetched concurrently, and each is verified against its hash before any of its
 //! bytes reach the caller. A slow, unresponsive or corrupt source is replaced by another slot.
-//!
-//! At most [`MAX_BYTES_IN_FLIGHT`] of chunks are in flight.
 
 mod hedge;
 mod parts;
+mod range;
 mod salvage;
 mod shards;
 
-use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio_util::task::AbortOnDropHandle;
-use tracing::Instrument;
-use wmall_base::flips::may_flip;
-use wmall_manifest::Manifest;
-use wmall_manifest::guard::GuardedBytes;
+use tokio::io::AsyncWrite;
+use wmall_manifest::{Excerpt, Manifest};
 use wmall_proto::attributes::Attributes;
+use wmall_proto::chunk::MAX_CHUNKS_PER_COMMIT;
 use wmall_proto::file::{FilePage, FileRecord};
-use wmall_proto::rpc::batch::{MAX_PIECE_BYTES, ResolvedObject};
+use wmall_proto::rpc::batch::ResolvedObject;
 use wmall_proto::rpc::{Query, QueryReply};
-use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, PoolId, RpcError};
-use wmall_transport::progress;
+use wmall_proto::{BucketName, ChunkId, ErrorCode, FileId, ObjectName, PoolId, RpcError};
 
 pub(crate) use hedge::WantedPiece;
+pub use range::RangeDownload;
+use range::Selection;
 
 use crate::error::ClientError;
-use crate::grants::ChunkPositionInFile;
-use crate::seal::{KEY_ID_BYTES, Opener, SealKeys, content_size};
+use crate::seal::{KEY_ID_BYTES, SealKeys, content_size};
 use crate::store::{Client, ClientInner, Progress, unexpected_response};
-
-/// Maximum bytes of chunks in flight.
-const MAX_BYTES_IN_FLIGHT: usize = 48 << 20;
-/// Maximum number of chunks in flight, however small they are.
-const MAX_CHUNKS_IN_FLIGHT: usize = 32;
 
 /// The file or object to download.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,33 +37,17 @@ pub enum Source {
     Object(BucketName, ObjectName),
 }
 
-/// A chunk number and the requested byte range within that chunk.
-struct ChunkSlice {
-    number: usize,
-    within: Range<usize>,
-}
-
-/// A running chunk fetch. Dropping it aborts the fetch.
-type FetchTask = AbortOnDropHandle<Result<Vec<GuardedBytes>, RpcError>>;
-
 /// A download in progress, returned by [`Client::get`]. Yields verified bytes in order. Dropping it cancels
 /// the download.
 pub struct Download {
-    store: Arc<ClientInner>,
     manifest: Arc<Manifest>,
-    pool: PoolId,
-    waiting: VecDeque<ChunkSlice>,
-    running: VecDeque<(Range<usize>, FetchTask)>,
-    /// Progress of the running fetches.
-    fetch_progress: progress::Progress,
-    ready: VecDeque<GuardedBytes>,
-    /// The error of a chunk that could not be read. No later bytes may be returned.
-    failure: Option<RpcError>,
-    length: u64,
-    /// Size of the whole content.
-    size: u64,
-    /// Set for an object of a sealed bucket.
-    sealed: Option<(SealKeys, Opener)>,
+    bytes: RangeDownload,
+}
+
+impl From<Download> for RangeDownload {
+    fn from(download: Download) -> Self {
+        download.bytes
+    }
 }
 
 impl Client {
@@ -86,6 +60,8 @@ impl Client {
     /// An object of a sealed bucket is decrypted, which fails with `Denied` unless this client is
     /// one of the bucket's readers. A file requested by id is returned as stored, without
     /// decryption.
+    ///
+    /// The file's whole manifest is loaded first. For a range of a very large file, use [`Client::get_range`].
     ///
     /// # Errors
     ///
@@ -130,6 +106,60 @@ impl Client {
         let (page, pool, keys) = self.first_manifest_page_with_keys(source).await?;
         let (manifest, pool) = self.complete_manifest(page, pool).await?;
         Download::new(self.inner.clone(), Arc::new(manifest), pool, range, keys)
+    }
+
+    /// Like [`Client::get`], but loads only the part of the file's manifest that the range needs. A short range
+    /// therefore costs the same in a file of any size.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::get`].
+    pub async fn get_range(
+        &self,
+        source: &Source,
+        range: Range<u64>,
+    ) -> Result<RangeDownload, ClientError> {
+        let (page, pool, keys) = self.first_manifest_page_with_keys(source).await?;
+        self.start_range_download(page, pool, range, keys).await
+    }
+
+    /// Like [`Client::get_range`] for a file by id, and decrypts it with `keys`.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::get_sealed`].
+    pub async fn get_sealed_range(
+        &self,
+        file: FileId,
+        range: Range<u64>,
+        keys: SealKeys,
+    ) -> Result<RangeDownload, ClientError> {
+        let (page, pool) = self.first_manifest_page(&Source::File(file)).await?;
+        self.start_range_download(page, pool, range, Some(keys))
+            .await
+    }
+
+    async fn start_range_download(
+        &self,
+        page: FilePage,
+        pool: Option<PoolId>,
+        range: Range<u64>,
+        keys: Option<SealKeys>,
+    ) -> Result<RangeDownload, ClientError> {
+        let selection = Selection::new(page.record.size, Some(range), keys)?;
+        let pool = self.pool_to_read(&page.record, pool).await?;
+
+        let pages = Excerpt::pages_of(page.record.chunk_size, &selection.stored_range());
+        let file = match self.load_excerpt(&page, pool, pages).await? {
+            Some(excerpt) => excerpt,
+            None => Arc::new(self.complete_manifest(page, Some(pool)).await?.0).into(),
+        };
+        Ok(RangeDownload::new(
+            self.inner.clone(),
+            file,
+            pool,
+            selection,
+        ))
     }
 
     /// Like [`Client::get`] for a whole object, and also returns its attributes, which may be empty.
@@ -281,28 +311,76 @@ impl Client {
         pool: Option<PoolId>,
     ) -> Result<(Manifest, PoolId), ClientError> {
         let FilePage {
-            id,
-            record,
-            mut chunks,
-            ..
+            id, record, chunks, ..
         } = page;
-
-        let count = record.chunk_count();
-        while (chunks.len() as u64) < count {
-            let next = self.inner.file_page(id, chunks.len() as u64).await?;
-            if next.chunks.is_empty() {
-                return Err(RpcError::new(
-                    ErrorCode::Corrupt,
-                    format!("the chunk list of file {id} is incomplete"),
-                )
-                .into());
-            }
-            chunks.extend(next.chunks);
-        }
+        let all = 0..record.chunk_count();
+        let chunks = self.fetch_chunk_ids(id, all, chunks).await?;
 
         let manifest = Manifest::verified(id, record.size, record.chunk_size, chunks)?;
         let pool = self.pool_to_read(&record, pool).await?;
         Ok((manifest, pool))
+    }
+
+    /// Given the `first` page of a file's chunk list, returns a verified excerpt with `pages`. Returns `None` if the
+    /// caller should load the whole manifest instead. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn load_excerpt(
+        &self,
+        first: &FilePage,
+        pool: PoolId,
+        pages: Range<usize>,
+    ) -> Result<Option<Excerpt>, ClientError> {
+        let FilePage { id, record, .. } = first;
+        let count = record.chunk_count();
+        let first_of = |page: usize| count.min((page * MAX_CHUNKS_PER_COMMIT) as u64);
+        let numbers = first_of(pages.start)..first_of(pages.end);
+        if numbers == (0..count) || count <= MAX_CHUNKS_PER_COMMIT as u64 {
+            return Ok(None);
+        }
+
+        let roots = match self
+            .inner
+            .read_with_leader_fallback(Query::PageRoots(*id))
+            .await
+        {
+            Ok(QueryReply::PageRoots(roots)) => roots,
+            Ok(_) => return Err(unexpected_response().into()),
+            // An earlier release does not know the query.
+            Err(error) if error.code == ErrorCode::BadRequest => return Ok(None),
+            Err(error) => return Err(error.into()),
+        };
+
+        self.inner.ensure_pool(pool).await?;
+        let known = if numbers.contains(&0) {
+            first.chunks.clone()
+        } else {
+            Vec::new()
+        };
+        let ids = self.fetch_chunk_ids(*id, numbers, known).await?;
+        let excerpt = Excerpt::verified(*id, record.size, record.chunk_size, roots, pages, ids)?;
+        Ok(Some(excerpt))
+    }
+
+    /// Returns the ids of a file's chunks with these `numbers`. `ids` are the first of them.
+    async fn fetch_chunk_ids(
+        &self,
+        file: FileId,
+        numbers: Range<u64>,
+        mut ids: Vec<ChunkId>,
+    ) -> Result<Vec<ChunkId>, RpcError> {
+        loop {
+            let next = numbers.start + ids.len() as u64;
+            if next >= numbers.end {
+                return Ok(ids);
+            }
+
+            let page = self.inner.file_page(file, next).await?;
+            if page.chunks.is_empty() {
+                let reason = format!("the chunk list of file {file} is incomplete");
+                return Err(RpcError::new(ErrorCode::Corrupt, reason));
+            }
+            ids.extend(page.chunks);
+        }
     }
 }
 
@@ -330,44 +408,6 @@ impl ClientInner {
     }
 }
 
-/// Clamps a range to the file's size, or rejects it, following HTTP (RFC 9110, section 14.1.2).
-fn clamp_range(range: Option<Range<u64>>, size: u64) -> Result<Range<u64>, RpcError> {
-    let Some(range) = range else {
-        return Ok(0..size);
-    };
-    if range.start < range.end.min(size) {
-        return Ok(range.start..range.end.min(size));
-    }
-
-    let reason = format!(
-        "cannot read bytes {} to {} of a file of {size} bytes",
-        range.start,
-        range.end.saturating_sub(1)
-    );
-    Err(RpcError::new(ErrorCode::RangeOutOfBounds, reason)
-        .hint("a range must start within the file; both ends are inclusive, so 0-99 is the first 100 bytes"))
-}
-
-/// Splits a byte range of a file into one slice per chunk.
-fn chunk_slices(manifest: &Manifest, range: Range<u64>) -> VecDeque<ChunkSlice> {
-    if range.is_empty() {
-        return VecDeque::new();
-    }
-
-    let size = u64::from(manifest.chunk_size());
-    let first = range.start / size;
-    let last = (range.end - 1) / size;
-    let slice_of = |number: u64| {
-        let start = range.start.saturating_sub(number * size) as usize;
-        let end = (range.end - number * size).min(size) as usize;
-        ChunkSlice {
-            number: number as usize,
-            within: start..end,
-        }
-    };
-    (first..=last).map(slice_of).collect()
-}
-
 impl Download {
     fn new(
         store: Arc<ClientInner>,
@@ -376,33 +416,9 @@ impl Download {
         range: Option<Range<u64>>,
         keys: Option<SealKeys>,
     ) -> Result<Self, ClientError> {
-        let size = keys
-            .as_ref()
-            .map_or(Ok(manifest.size()), |_| content_size(manifest.size()))?;
-        let range = clamp_range(range, size)?;
-        let length = range.end - range.start;
-
-        let sealed = keys.map(|keys| (keys.clone(), keys.opener(size, range.clone())));
-        let waiting = chunk_slices(
-            &manifest,
-            sealed
-                .as_ref()
-                .map_or(range, |(_, opener)| opener.stored_range()),
-        );
-
-        Ok(Self {
-            store,
-            manifest,
-            pool,
-            waiting,
-            running: VecDeque::new(),
-            fetch_progress: progress::Progress::default(),
-            ready: VecDeque::new(),
-            failure: None,
-            length,
-            size,
-            sealed,
-        })
+        let selection = Selection::new(manifest.size(), range, keys)?;
+        let bytes = RangeDownload::new(store, manifest.clone().into(), pool, selection);
+        Ok(Self { manifest, bytes })
     }
 
     /// Starts another download, of a byte range of the same file, without fetching the manifest again.
@@ -412,9 +428,9 @@ impl Download {
     /// `RangeOutOfBounds`, as for [`Client::get`].
     pub fn range(&self, range: Range<u64>) -> Result<Self, ClientError> {
         Self::new(
-            self.store.clone(),
+            self.bytes.store.clone(),
             self.manifest.clone(),
-            self.pool,
+            self.bytes.pool,
             Some(range),
             self.keys().cloned(),
         )
@@ -423,12 +439,12 @@ impl Download {
     /// Returns the size of the whole content. For a sealed object this is the plaintext size, which
     /// is less than the size in the manifest.
     pub fn size(&self) -> u64 {
-        self.size
+        self.bytes.size()
     }
 
     /// Returns the keys that decrypt the file, if it is sealed.
     pub fn keys(&self) -> Option<&SealKeys> {
-        self.sealed.as_ref().map(|(keys, _)| keys)
+        self.bytes.keys()
     }
 
     /// Returns the key that sealed the file, if the file is sealed. Seal local content with this
@@ -450,9 +466,9 @@ impl Download {
         let mut id = [0; KEY_ID_BYTES];
         let range = (self.manifest.size() > 0).then_some(0..KEY_ID_BYTES as u64);
         let start = Self::new(
-            self.store.clone(),
+            self.bytes.store.clone(),
             self.manifest.clone(),
-            self.pool,
+            self.bytes.pool,
             range,
             None,
         )?;
@@ -470,7 +486,7 @@ impl Download {
 
     /// Returns the total number of bytes that this download yields.
     pub fn length(&self) -> u64 {
-        self.length
+        self.bytes.length()
     }
 
     /// Returns the next verified bytes, or `None` at the end.
@@ -483,71 +499,12 @@ impl Download {
     /// `Unavailable` if a chunk could not be read and verified after 40 seconds of retries, or at once if it is
     /// lost. `Denied` if the caller has lost its scope. `Corrupt` if the data changed in this process's memory.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
-        loop {
-            if let Some(part) = self.ready.pop_front() {
-                match self.confirm_and_decrypt(&part) {
-                    Ok(content) if content.is_empty() => continue,
-                    Ok(content) => return Ok(Some(content)),
-                    Err(error) => {
-                        self.ready = VecDeque::new();
-                        self.failure = Some(error);
-                    }
-                }
-            }
-
-            self.failure.clone().map_or(Ok(()), Err)?;
-            if !self.await_next_chunk().await {
-                return Ok(None);
-            }
-        }
-    }
-
-    fn confirm_and_decrypt(&mut self, part: &GuardedBytes) -> Result<Bytes, RpcError> {
-        may_flip("download", &part.unconfirmed());
-        let stored = part.confirm()?;
-        match &mut self.sealed {
-            Some((_, opener)) => opener.push(&stored),
-            None => Ok(stored),
-        }
+        self.bytes.next().await
     }
 
     /// Fetches a small file now, so that reading it later does not wait.
     pub(crate) async fn prefetch(&mut self) {
-        if self.is_small() {
-            self.await_next_chunk().await;
-        }
-    }
-
-    /// Returns whether the file is a single chunk that can be read in a batch.
-    fn is_small(&self) -> bool {
-        self.manifest.chunks().len() == 1 && self.manifest.size() <= MAX_PIECE_BYTES as u64
-    }
-
-    /// Waits for the next chunk, and stores its bytes or its error. Returns false if no chunk is left.
-    async fn await_next_chunk(&mut self) -> bool {
-        self.start_chunk_fetches();
-        // The fetch leaves the queue only when it is complete, in case this future is dropped.
-        let Some((within, task)) = self.running.front_mut() else {
-            return false;
-        };
-
-        let within = within.clone();
-        let fetched = self
-            .fetch_progress
-            .share(task)
-            .await
-            .map_err(RpcError::internal)
-            .flatten();
-        self.running.pop_front();
-
-        match fetched {
-            Ok(parts) => {
-                self.start_chunk_fetches();
-                self.ready = GuardedBytes::slice_all(&parts, within).into();
-            }
-            Err(error) => self.failure = Some(error),
-        }
-        true
+        self.bytes.prefetch().await;
     }
 
     /// Writes the rest of the download to `writer` and flushes it. Returns the number of bytes written;
@@ -557,110 +514,10 @@ impl Download {
     ///
     /// As [`Download::next`]. Also [`ClientError::Local`] if writing fails.
     pub async fn copy_to<W: AsyncWrite + Unpin>(
-        mut self,
+        self,
         writer: &mut W,
         progress: Option<Progress>,
     ) -> Result<u64, ClientError> {
-        let failed = |source| ClientError::Local {
-            what: "writing the output",
-            source,
-        };
-
-        let mut written = 0;
-        while let Some(part) = self.next().await? {
-            writer.write_all(&part).await.map_err(failed)?;
-            written += part.len() as u64;
-            if let Some(progress) = &progress {
-                progress(written);
-            }
-        }
-
-        writer.flush().await.map_err(failed)?;
-        Ok(written)
-    }
-
-    fn start_chunk_fetches(&mut self) {
-        let window = (MAX_BYTES_IN_FLIGHT / self.manifest.chunk_size() as usize)
-            .clamp(2, MAX_CHUNKS_IN_FLIGHT);
-        while self.running.len() < window {
-            let Some(slice) = self.waiting.pop_front() else {
-                return;
-            };
-
-            let store = self.store.clone();
-            let pool = self.pool;
-            let chunk = ChunkPositionInFile::chunk_id_and_position(&self.manifest, slice.number);
-            let length = self.manifest.chunk_length(slice.number);
-            let is_small = self.is_small();
-            let fetch = async move {
-                match is_small {
-                    true => store.fetch_small_chunk(pool, chunk, length).await,
-                    false => Box::pin(store.fetch_chunk(pool, chunk, length)).await,
-                }
-            };
-
-            self.running.push_back((
-                slice.within,
-                AbortOnDropHandle::new(wmall_tasks::spawn(
-                    self.fetch_progress.track(fetch).in_current_span(),
-                )),
-            ));
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use wmall_proto::ChunkId;
-
-    use super::*;
-
-    fn manifest_with_size(size: u64) -> Manifest {
-        let count = size.div_ceil(65_536);
-        let chunks = (0..count).map(|i| ChunkId::of(&i.to_le_bytes())).collect();
-        Manifest::new(size, 65_536, chunks).unwrap()
-    }
-
-    fn chunk_slices_for_range(size: u64, range: Range<u64>) -> Vec<(usize, Range<usize>)> {
-        chunk_slices(&manifest_with_size(size), range)
-            .into_iter()
-            .map(|c| (c.number, c.within))
-            .collect()
-    }
-
-    #[test]
-    fn range_splits_into_chunk_slices() {
-        assert_eq!(chunk_slices_for_range(200_000, 0..200_000).len(), 4);
-        assert_eq!(
-            chunk_slices_for_range(200_000, 65_535..65_537),
-            [(0, 65_535..65_536), (1, 0..1)]
-        );
-        assert_eq!(
-            chunk_slices_for_range(200_000, 70_000..70_010),
-            [(1, 4464..4474)]
-        );
-        assert_eq!(
-            chunk_slices_for_range(200_000, 196_608..200_000),
-            [(3, 0..3392)]
-        );
-        assert_eq!(chunk_slices_for_range(0, 0..0), []);
-    }
-
-    #[test]
-    fn ranges_outside_the_file_are_refused() {
-        assert_eq!(clamp_range(None, 0).unwrap(), 0..0);
-        assert_eq!(clamp_range(Some(0..10), 10).unwrap(), 0..10);
-        assert_eq!(
-            clamp_range(Some(4..u64::MAX), 10).unwrap(),
-            4..10,
-            "it ends where the file does"
-        );
-
-        for bad in [10..11, 5..5, 0..0] {
-            assert_eq!(
-                clamp_range(Some(bad), 10).unwrap_err().code,
-                ErrorCode::RangeOutOfBounds
-            );
-        }
+        self.bytes.copy_to(writer, progress).await
     }
 }

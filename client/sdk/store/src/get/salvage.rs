@@ -58,7 +58,11 @@ impl Client {
                     .and_then(|grant| grant.pass(0));
             }
 
-            let chunk = ChunkPositionInFile::chunk_id_and_position(manifest, number);
+            let position = ChunkPositionInFile {
+                file: manifest.id(),
+                number: number as u64,
+            };
+            let chunk = (*chunk, position);
             let length = manifest.chunk_length(number);
             for part in self.inner.find_chunk(chunk, length, pass).await? {
                 writer.write_all(&part.confirm()?).await.map_err(failed)?;

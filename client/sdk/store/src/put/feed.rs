@@ -10,7 +10,7 @@ use wmall_manifest::guard::{GuardedBytes, confirm_checksum, extend_checksum};
 
 use super::upload::Upload;
 use crate::error::ClientError;
-use crate::seal::{SEGMENT, Sealer};
+use crate::seal::{KEY_ID_BYTES, SEGMENT, Sealer};
 
 /// Maximum bytes that are read and sealed at a time.
 const MAX_SEALING_BUFFER_BYTES: usize = 512 << 10;
@@ -125,6 +125,14 @@ impl ChunkFeed {
 
     pub(super) fn is_sealed(&self) -> bool {
         self.sealing.is_some()
+    }
+
+    pub(super) fn sealer(&mut self) -> Option<&mut Sealer> {
+        self.sealing.as_mut().map(|sealing| &mut sealing.sealer)
+    }
+
+    pub(super) fn key_id(&self) -> Option<[u8; KEY_ID_BYTES]> {
+        self.sealing.as_ref().map(|sealing| sealing.sealer.key_id())
     }
 
     /// Returns an estimate of the memory that the feed holds after `bytes` more are written.

@@ -13,7 +13,7 @@ use wmall_manifest::{Block, Manifest};
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::chunk::{ChunkCommit, MAX_CHUNKS_PER_COMMIT};
 use wmall_proto::rpc::batch::MAX_PIECE_BYTES;
-use wmall_proto::rpc::{Ack, CommitOutcome, CommitRequest, MetadataRequest, Response};
+use wmall_proto::rpc::{Ack, CommitOutcome, CommitRequest, Condition, MetadataRequest, Response};
 use wmall_proto::versions::{Properties, VersionOutcome};
 use wmall_proto::{BucketName, ChunkId, ErrorCode, FileId, PoolId, RpcError, UploadId};
 use wmall_tasks::SpawnBoxed;
@@ -74,6 +74,8 @@ pub(super) struct Upload {
     /// The tags, lock and part list of the object. If set, the file is committed as an object
     /// version with these properties.
     pub(super) properties: Option<Box<Properties>>,
+    /// See [`ObjectWriter::choose_condition_at_commit`](super::ObjectWriter::choose_condition_at_commit).
+    pub(super) choose_condition: Option<Box<dyn Fn() -> Option<Condition> + Send + Sync>>,
 }
 
 /// A chunk that is durable in the cluster.
@@ -125,6 +127,7 @@ impl Upload {
             content_size: None,
             keys: None,
             properties: None,
+            choose_condition: None,
         }
     }
 
@@ -151,6 +154,31 @@ impl Upload {
             claimed: true,
         })))?;
         self.commit_full_parts().await
+    }
+
+    /// Like [`Self::add_existing_chunk`], before all other chunks.
+    pub(super) async fn prepend_existing_chunk(
+        &mut self,
+        id: ChunkId,
+        length: usize,
+    ) -> Result<(), ClientError> {
+        self.flush().await?;
+        if self.committed_parts > 0 {
+            return Err(RpcError::internal("the file's first chunks are committed already").into());
+        }
+
+        let later = std::mem::take(&mut self.done).into_iter();
+        self.done = later.map(|(number, chunk)| (number + 1, chunk)).collect();
+        self.ids.insert(0, id);
+        self.record_durable_chunk(Ok(Ok(DurableChunk {
+            number: 0,
+            commit: ChunkReceipts::default().into_commit(id, length, Vec::new()),
+            claimed: true,
+        })))
+    }
+
+    pub(super) fn last_chunk_id(&self) -> Option<ChunkId> {
+        self.ids.last().copied()
     }
 
     /// Starts uploading a chunk. First waits until the limits on chunks and bytes in flight leave
@@ -377,6 +405,12 @@ impl Upload {
         }
         self.complete_attributes(options, manifest.id())?;
 
+        let condition = self
+            .choose_condition
+            .as_ref()
+            .map_or(Some(options.condition), |choose| choose());
+        let changed =
+            || RpcError::new(ErrorCode::PreconditionFailed, "the object may have changed");
         let commit = CommitRequest::File {
             upload: self.id,
             pool: self.pool,
@@ -384,7 +418,7 @@ impl Upload {
             size,
             chunk_size,
             object: options.object.clone(),
-            condition: options.condition,
+            condition: condition.ok_or_else(changed)?,
             parts: self.committed_parts,
             chunks,
             ack: self.ack,

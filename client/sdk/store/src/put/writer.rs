@@ -1,6 +1,8 @@
 //! Writes an object incrementally, from bytes and from stored files. Its attributes are supplied
 //! last, at commit.
 
+mod placed;
+
 use std::sync::Arc;
 
 use wmall_manifest::{Chunker, Manifest};
@@ -164,10 +166,18 @@ impl ObjectWriter {
         length: u64,
         purpose: Purpose,
     ) -> Result<(), ClientError> {
-        if let (Some(quota), Purpose::Part(upload, number)) = (&mut self.upload.quota, purpose) {
-            quota.part = Some((upload, number));
+        if let Some(quota) = &mut self.upload.quota {
+            quota.part = purpose.part();
         }
-        Ok(self.upload.check_quota(length).await?)
+        let stored = match self.feed.is_sealed() {
+            true => crate::seal::sealed_size(length),
+            false => length,
+        };
+        self.upload.check_quota(stored).await?;
+
+        // The file of a part may also get bytes of its neighbours, for which the part is not charged.
+        self.upload.quota.take_if(|_| purpose.part().is_some());
+        Ok(())
     }
 
     /// Returns an estimate of the memory that the writer holds after `bytes` more are written.

@@ -25,14 +25,7 @@ pub(crate) struct BindingSubject<'a> {
 
 impl BindingSubject<'_> {
     fn mac(&self, key: &SealKey, stored: &Attributes) -> blake3::Hash {
-        let part = match self.purpose {
-            Purpose::Part(upload, number) => Some((upload, number)),
-            Purpose::Object
-            | Purpose::Completion(_)
-            | Purpose::Move { .. }
-            | Purpose::Copy { .. }
-            | Purpose::Repair => None,
-        };
+        let part = self.purpose.part();
         let message = codec::encode(&(self.bucket, self.name, part, self.file, stored));
         blake3::keyed_hash(
             &blake3::derive_key("wmall 2026 binding v1", &key.secret),

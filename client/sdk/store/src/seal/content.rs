@@ -23,6 +23,12 @@ const SEGMENT_OVERHEAD_BYTES: usize = KEY_ID_BYTES + 16;
 /// Bytes of content in a full segment.
 const SEGMENT_PAYLOAD_BYTES: usize = SEGMENT - SEGMENT_OVERHEAD_BYTES;
 
+/// Returns the bytes of content in `stored` bytes of full segments. Internal and unstable.
+#[doc(hidden)]
+pub const fn content_of_segments(stored: u64) -> u64 {
+    stored / SEGMENT as u64 * SEGMENT_PAYLOAD_BYTES as u64
+}
+
 /// Returns the stored size of a sealed file with `content` bytes of plaintext.
 pub fn sealed_size(content: u64) -> u64 {
     content.saturating_add(
@@ -39,7 +45,7 @@ pub fn content_size(stored: u64) -> Result<u64, RpcError> {
     let last = (stored % SEGMENT as u64)
         .checked_sub(SEGMENT_OVERHEAD_BYTES as u64)
         .ok_or_else(damaged_content_error)?;
-    Ok(stored / SEGMENT as u64 * SEGMENT_PAYLOAD_BYTES as u64 + last)
+    Ok(content_of_segments(stored) + last)
 }
 
 fn damaged_content_error() -> RpcError {
@@ -133,6 +139,7 @@ impl SealKeys {
             cipher: None,
             range,
             stored,
+            first_segment: 0,
             segment: Vec::new(),
         }
     }
@@ -157,6 +164,15 @@ impl Sealer {
         self.number = stored / SEGMENT as u64;
         self.sealed_len = self.buffer.len();
         self.number * SEGMENT_PAYLOAD_BYTES as u64
+    }
+
+    /// Leaves out `stored` bytes of full segments. No content may be waiting for its segment to fill up.
+    pub(crate) fn skip(&mut self, stored: u64) {
+        self.seek(self.number * SEGMENT as u64 + stored);
+    }
+
+    pub(crate) fn key_id(&self) -> KeyId {
+        self.id
     }
 
     /// Returns how many bytes of content have been added.
@@ -278,10 +294,22 @@ pub struct Opener {
     range: Range<u64>,
     /// The range of stored bytes that remains to be decrypted. It starts at a segment boundary.
     stored: Range<u64>,
+    /// The number with which the file's first segment was sealed.
+    first_segment: u64,
     segment: Vec<u8>,
 }
 
 impl Opener {
+    /// Decrypts a file whose [`Sealer`] began at the offset `stored`. Internal and unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sealed_from(self, stored: u64) -> Self {
+        Self {
+            first_segment: stored / SEGMENT as u64,
+            ..self
+        }
+    }
+
     /// Returns the byte range of the encrypted file that the caller must read and pass to
     /// [`Self::push`], in order.
     pub fn stored_range(&self) -> Range<u64> {
@@ -334,7 +362,7 @@ impl Opener {
         let start = content.len();
         content.extend_from_slice(sealed);
         let opened = self.cipher.insert(known).1.open_in_place(
-            segment_nonce(number),
+            segment_nonce(self.first_segment + number),
             Aad::empty(),
             &mut content[start..],
         );

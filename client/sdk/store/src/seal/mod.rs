@@ -9,7 +9,7 @@ mod keys;
 mod reader;
 
 pub(crate) use self::binding::BindingSubject;
-pub use self::content::{Opener, SEGMENT, Sealer, content_size, sealed_size};
+pub use self::content::{Opener, SEGMENT, Sealer, content_of_segments, content_size, sealed_size};
 pub use self::file_key::FileKey;
 pub use self::keyring::Keyring;
 pub use self::keys::SealKeys;

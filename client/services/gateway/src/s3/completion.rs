@@ -4,33 +4,26 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use data_encoding::BASE64;
-use futures_util::{StreamExt, TryStreamExt, stream};
 use s3s::crypto::{Checksum, Md5};
 use s3s::dto::ETag;
 use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, dto, s3_error};
 use tokio_util::sync::CancellationToken;
-use wmall_proto::FileId;
-use wmall_proto::attributes::{Attributes, Multipart, Part, Purpose};
-use wmall_proto::file::ObjectRecord;
+use wmall_proto::attributes::{Attributes, MAX_MULTIPART_BYTES, Part, Purpose};
 use wmall_proto::ids::{parse_hex, to_hex};
+use wmall_proto::rpc::Condition;
 use wmall_proto::versions::{VersionOutcome, VersionRef};
+use wmall_proto::{ErrorCode, FileId};
 
-use super::multipart::{
-    CHECKSUM_TYPE_HEADER, MultipartUploadRef, checksum_algorithm_of, with_checksum,
-};
+use super::assembly::{self, ASSEMBLY_MEMORY_BYTES, Assembly};
+use super::multipart::{CHECKSUM_TYPE_HEADER, checksum_algorithm_of, with_checksum};
+use super::upload::MultipartUploadRef;
 use super::write;
 use crate::conditions::header;
-use crate::content::SourceFile;
 use crate::context::RequestContext;
 use crate::digests::{self, CHECKSUM_PREFIX};
 use crate::error::IntoS3;
+use crate::placement::{MIN_PART_BYTES, Sequence};
 use crate::{attributes, properties};
-
-/// Minimum size of every part but the last, in bytes.
-const MIN_PART_BYTES: u64 = 5 << 20;
-const MAX_OBJECT_BYTES: u64 = 5 << 40;
-/// Number of part manifests that are fetched concurrently.
-const MAX_CONCURRENT_MANIFEST_FETCHES: usize = 16;
 
 /// Returns the upload's attributes and the parts that the request lists.
 async fn look_up_requested_parts(
@@ -101,11 +94,86 @@ async fn look_up_requested_parts(
     }
 }
 
-/// Returns the current record of the upload's target object, or `None` if the object is absent or the lookup fails.
-async fn latest_write(call: &RequestContext, upload: &MultipartUploadRef) -> Option<ObjectRecord> {
+/// Returns the condition that the upload's target stays as it is now, or `None` if the caller cannot look it up.
+async fn unchanged_condition(
+    call: &RequestContext,
+    upload: &MultipartUploadRef,
+) -> Option<Condition> {
     let latest = VersionRef::latest(&upload.to.0, &upload.to.1);
-    let (object, _) = call.look_up_version(&latest, false).await.ok()?;
-    Some(object.record)
+    match call.look_up_version(&latest, false).await {
+        Ok((object, _)) => Some(Condition::Match(object.record.file)),
+        Err(error) => (*error.code() == S3ErrorCode::NoSuchKey).then_some(Condition::Absent),
+    }
+}
+
+/// How far a completion goes to get chunks that it can commit. A chunk with too few replicas or shards for a commit may
+/// still be readable, and is then stored again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Rewrite {
+    /// Rewrites the parts whose chunks do not fit the object.
+    MisplacedParts,
+    /// Commits every part again, which copies only the parts with degraded chunks.
+    AllParts,
+    /// Copies all bytes into the object, while the parts still count towards the quota.
+    WholeObject,
+}
+
+/// Rewrites parts one by one, and returns them as they are then.
+async fn rewrite_parts(
+    call: &RequestContext,
+    upload: &MultipartUploadRef,
+    listed: &[dto::CompletedPart],
+    mut parts: Vec<Part>,
+    rewrite: Rewrite,
+) -> S3Result<Vec<Part>> {
+    let grid = assembly::current_grid(call, upload).await?;
+    let mut index: usize = 0;
+    let mut offset = 0;
+
+    while index < parts.len() {
+        let (near, start) = assembly::neighbourhood(&parts, index, offset);
+        let placements = assembly::placements_of(&parts[near.clone()])?;
+        let sequence = Sequence::new(grid, start, &placements);
+
+        if rewrite == Rewrite::AllParts || sequence.lacks_chunks_of(index - near.start) {
+            match assembly::rewrite_part(call, upload, &parts, index, offset).await {
+                Ok(part) => parts[index] = part,
+                // A retry at another gateway may be rewriting the same parts.
+                Err(error) => {
+                    let (_, current) = look_up_requested_parts(call, upload, listed).await?;
+                    if current[near.clone()] == parts[near] {
+                        return Err(error);
+                    }
+                    parts = current;
+                    continue;
+                }
+            }
+        }
+
+        offset += parts[index].size;
+        index += 1;
+    }
+    Ok(parts)
+}
+
+/// Loads the files of the parts. A request that is still joining seams may rewrite a part meanwhile.
+async fn load_current_parts<'a>(
+    call: &'a RequestContext,
+    upload: &MultipartUploadRef,
+    listed: &[dto::CompletedPart],
+    parts: &mut Vec<Part>,
+) -> S3Result<Assembly<'a>> {
+    loop {
+        let error = match Assembly::load(call, upload, parts, 0).await {
+            Ok(assembly) => return Ok(assembly),
+            Err(error) => error,
+        };
+        let (_, current) = look_up_requested_parts(call, upload, listed).await?;
+        if current == *parts {
+            return Err(error);
+        }
+        *parts = current;
+    }
 }
 
 /// Commits the object from its parts. `disconnected` is cancelled once the client no longer waits.
@@ -117,11 +185,11 @@ async fn commit_object_from_parts(
     headers: &http::HeaderMap,
     disconnected: CancellationToken,
 ) -> S3Result<(FileId, VersionOutcome, Attributes)> {
-    let (found, earlier_write) = tokio::join!(
+    let (found, unchanged) = tokio::join!(
         look_up_requested_parts(call, upload, listed),
-        latest_write(call, upload)
+        unchanged_condition(call, upload)
     );
-    let (mut stored, parts) = found?;
+    let (mut stored, mut parts) = found?;
 
     let algorithm = checksum_algorithm_of(&stored)?;
     let full =
@@ -189,69 +257,55 @@ async fn commit_object_from_parts(
     stored.etag = etag.into();
     attributes::add_checksum(&mut stored, sum);
 
-    if size > MAX_OBJECT_BYTES {
+    if size > MAX_MULTIPART_BYTES {
         return Err(s3_error!(
             EntityTooLarge,
             "an object can have at most 5 TiB"
         ));
     }
 
-    // Reserve memory for the chunk ids of the parts and of the object.
-    call.reserve_memory(size >> 16).await?;
-    let options = write::put_options(
-        &upload.to,
-        write::commit_condition(call, &upload.to, headers).await?,
-    );
-    let keys = call.client().seal_keys(&upload.to.0).await.s3()?;
-    // Read the parts from the bucket's pool. Every part is stored there, even if a file with the
-    // same content was first stored in another pool.
-    let pool = call.client().bucket(upload.to.0.clone()).await.s3()?.pool;
+    // The chunk ids of the parts and of the object need memory too.
+    let memory = (4 * size + (64 << 10)).min(ASSEMBLY_MEMORY_BYTES) + (size >> 16);
+    call.reserve_memory(memory).await?;
+    let condition = write::commit_condition(call, &upload.to, headers).await?;
 
     call.long_operation_started.notify_one();
-    let fetch = async |part: Part| {
-        let multipart = Multipart {
-            name: upload.to.1.clone(),
-            id: upload.id,
-        };
-        let file = call
-            .client()
-            .part_manifest(upload.to.0.clone(), multipart, &part)
-            .await
-            .s3()?
-            .into();
-        S3Result::<_>::Ok(SourceFile {
-            file,
-            pool,
-            keys: keys
-                .clone()
-                .map(|keys| keys.for_object(Some(&part.attributes))),
-        })
+    let has_placed_parts = call.client().supports_placed_parts().await.s3()?;
+    let purpose = match has_placed_parts {
+        true => Purpose::PlacedCompletion(upload.id),
+        false => Purpose::Completion(upload.id),
     };
-
-    let fetches: Vec<_> = parts.into_iter().map(fetch).collect();
-    let files: Vec<_> = stream::iter(fetches)
-        .buffered(MAX_CONCURRENT_MANIFEST_FETCHES)
-        .try_collect()
-        .await?;
 
     // A client that has given up may have written or deleted the object since.
-    let before_commit = || async {
-        match disconnected.is_cancelled() && latest_write(call, upload).await != earlier_write {
-            true => Err(s3_error!(OperationAborted, "the object has changed")),
-            false => Ok(()),
+    let condition_at_commit =
+        move || match condition == Condition::None && disconnected.is_cancelled() {
+            true => unchanged,
+            false => Some(condition),
+        };
+
+    let mut rewrite = Rewrite::MisplacedParts;
+    loop {
+        let may_share = rewrite != Rewrite::WholeObject;
+        if has_placed_parts && may_share {
+            parts = Box::pin(rewrite_parts(call, upload, listed, parts, rewrite)).await?;
         }
-    };
-    let (file, version) = write::concatenate(
-        call,
-        options,
-        &files,
-        Purpose::Completion(upload.id),
-        &stored,
-        properties,
-        before_commit,
-    )
-    .await?;
-    Ok((file, version, stored))
+        let assembly = load_current_parts(call, upload, listed, &mut parts).await?;
+
+        let options = write::put_options(&upload.to, condition);
+        let mut writer = call.client().writer(options).await.s3()?;
+        writer.choose_condition_at_commit(condition_at_commit.clone());
+        assembly.write(&mut writer, 0..size, may_share).await?;
+
+        let finishing = writer.finish_version(purpose, stored.clone(), properties.clone());
+        rewrite = match finishing.await {
+            Ok((summary, version)) => return Ok((summary.id, version, stored)),
+            Err(error) if may_share && error.code() == ErrorCode::UploadFenced => match rewrite {
+                Rewrite::MisplacedParts if has_placed_parts => Rewrite::AllParts,
+                _ => Rewrite::WholeObject,
+            },
+            Err(error) => return Err(error).s3(),
+        };
+    }
 }
 
 pub(super) async fn complete_multipart_upload(

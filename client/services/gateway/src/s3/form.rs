@@ -14,7 +14,7 @@ use s3s::{Body, S3Error, S3Result, dto, s3_error};
 use wmall_proto::attributes::Purpose;
 use wmall_proto::versions::MAX_TAGS;
 
-use super::intake::{BodyWriter, MAX_PUT_BYTES};
+use super::intake::{BodySource, BodyWriter, MAX_PUT_BYTES};
 use super::write;
 use crate::attributes::{self, CONTENT_HEADERS, append_header};
 use crate::conditions::header;
@@ -378,6 +378,7 @@ pub(crate) async fn upload(
         options,
         Digests::new(&headers, None)?,
         length.unwrap_or(MAX_PUT_BYTES),
+        BodySource::Client,
     )
     .await?;
 

@@ -1,6 +1,7 @@
 //! The S3 operations other than downloads, and the hooks through which `s3s` finds keys and admits requests.
 
 mod access;
+mod assembly;
 mod buckets;
 mod completion;
 mod deletion;
@@ -11,9 +12,11 @@ mod lifecycle;
 mod listing;
 mod multipart;
 mod objects;
+mod part_intake;
 mod policy;
 mod reply;
 mod settings;
+mod upload;
 mod versions;
 mod write;
 

@@ -3,13 +3,12 @@
 use futures_util::StreamExt;
 use s3s::dto::ETag;
 use s3s::{S3Request, S3Response, S3Result, dto, s3_error};
-use wmall_proto::UploadId;
-use wmall_proto::attributes::{Attributes, MAX_PART_NUMBER, Multipart, Part, Purpose};
-use wmall_proto::ids::to_hex;
-use wmall_proto::rpc::Condition;
+use wmall_proto::attributes::{Attributes, MAX_PART_NUMBER, Multipart, Part};
 
-use super::intake::{self, MAX_PUT_BYTES};
-use super::write::{self, ObjectLocation};
+use super::intake::{self, BodySource, MAX_PUT_BYTES};
+use super::part_intake::{PartIntake, PartTarget};
+use super::upload::MultipartUploadRef;
+use super::write;
 use crate::attributes::{self, system_time_from_ms, write_response_headers};
 use crate::conditions::{header, parse_range};
 use crate::content::MemorySource;
@@ -41,66 +40,30 @@ macro_rules! with_checksum {
 
 pub(super) use with_checksum;
 
-#[derive(Clone)]
-pub(super) struct MultipartUploadRef {
-    pub(super) to: ObjectLocation,
-    pub(super) id: UploadId,
-}
+/// Checks that the caller may upload the part `number`. Also returns the upload's checksum algorithm.
+async fn check_part_upload_allowed(
+    call: &RequestContext,
+    upload: &MultipartUploadRef,
+    number: i32,
+) -> S3Result<(PartTarget, Option<&'static str>)> {
+    let number = u32::try_from(number)
+        .ok()
+        .filter(|number| (1..=MAX_PART_NUMBER).contains(number));
+    let number = number.ok_or_else(|| {
+        s3_error!(
+            InvalidArgument,
+            "the part number must be between 1 and {MAX_PART_NUMBER}"
+        )
+    })?;
 
-impl MultipartUploadRef {
-    pub(super) fn parse(bucket: &str, key: &str, id: &str) -> S3Result<Self> {
-        Ok(Self {
-            to: parse_bucket_and_key(bucket, key)?,
-            id: id
-                .parse()
-                .map_err(|_| s3_error!(NoSuchUpload, "the upload id is malformed"))?,
-        })
-    }
-
-    /// Returns the upload's attributes, one page of its parts, and whether more parts follow.
-    pub(super) async fn parts(
-        &self,
-        call: &RequestContext,
-        after: u32,
-        limit: u32,
-    ) -> S3Result<(Attributes, Vec<Part>, bool)> {
-        call.client()
-            .parts(
-                self.to.0.clone(),
-                Multipart {
-                    name: self.to.1.clone(),
-                    id: self.id,
-                },
-                after,
-                limit,
-            )
-            .await
-            .s3()
-    }
-
-    /// Checks that the caller may upload the part `number`. Returns the `Purpose` with which to
-    /// commit the part, and the upload's checksum algorithm.
-    async fn check_part_upload_allowed(
-        &self,
-        call: &RequestContext,
-        number: i32,
-    ) -> S3Result<(Purpose, Option<&'static str>)> {
-        let number = u32::try_from(number)
-            .ok()
-            .filter(|number| (1..=MAX_PART_NUMBER).contains(number));
-        let number = number.ok_or_else(|| {
-            s3_error!(
-                InvalidArgument,
-                "the part number must be between 1 and {MAX_PART_NUMBER}"
-            )
-        })?;
-
-        write::check_write_access(call, &self.to, None).await?;
-        Ok((
-            Purpose::Part(self.id, number),
-            checksum_algorithm_of(&self.parts(call, MAX_PART_NUMBER, 1).await?.0)?,
-        ))
-    }
+    write::check_write_access(call, &upload.to, None).await?;
+    let (attributes, mut listed, _) = upload.parts(call, number.saturating_sub(2), 1).await?;
+    let target = PartTarget {
+        upload: upload.clone(),
+        number,
+        previous: listed.pop().filter(|part| part.number + 1 == number),
+    };
+    Ok((target, checksum_algorithm_of(&attributes)?))
 }
 
 pub(super) fn checksum_algorithm_of(upload: &Attributes) -> S3Result<Option<&'static str>> {
@@ -176,29 +139,17 @@ pub(super) async fn upload_part(
         ..
     } = request;
     let upload = MultipartUploadRef::parse(&input.bucket, &input.key, &input.upload_id)?;
-    let (purpose, algorithm) = upload
-        .check_part_upload_allowed(call, input.part_number)
-        .await?;
+    let (target, algorithm) = check_part_upload_allowed(call, &upload, input.part_number).await?;
 
-    let options = write::put_options(&upload.to, Condition::None);
+    let length = intake::announced_length(&headers)?;
+    let digests = Digests::new(&headers, algorithm)?;
+    let mut part = PartIntake::begin(call, target, digests, length, BodySource::Client).await?;
+
     let mut stored = Attributes::default();
-    let received = intake::receive_body(
-        call,
-        intake::UploadTarget { options, purpose },
-        &headers,
-        input.body,
-        trailing_headers,
-        algorithm,
-        &mut stored,
-    )
-    .await?;
-
-    let file = received
-        .writer
-        .finish(purpose, stored.clone())
-        .await
-        .s3()?
-        .id;
+    part.body
+        .receive(input.body, length, trailing_headers, &mut stored)
+        .await?;
+    let file = part.commit(stored.clone()).await?;
 
     Ok(S3Response::with_headers(
         dto::UploadPartOutput {
@@ -215,9 +166,7 @@ pub(super) async fn upload_part_copy(
 ) -> S3Result<S3Response<dto::UploadPartCopyOutput>> {
     let S3Request { input, headers, .. } = request;
     let upload = MultipartUploadRef::parse(&input.bucket, &input.key, &input.upload_id)?;
-    let (purpose, algorithm) = upload
-        .check_part_upload_allowed(call, input.part_number)
-        .await?;
+    let (target, algorithm) = check_part_upload_allowed(call, &upload, input.part_number).await?;
     let (_, source) = write::look_up_copy_source(call, &input.copy_source, &headers).await?;
 
     let size = source.record.size;
@@ -238,31 +187,27 @@ pub(super) async fn upload_part_copy(
         return Err(s3_error!(EntityTooLarge, "a part can have at most 5 GiB"));
     }
 
-    write::begin_copy(call, &[source.source()]).await?;
+    let file = call.source_of(&source, range.clone()).await?;
     let no_headers = http::HeaderMap::new();
-    let mut writer = call
-        .client()
-        .writer(write::put_options(&upload.to, Condition::None))
-        .await
-        .s3()?;
-    let mut digests = Digests::new(&no_headers, algorithm)?;
+    let digests = Digests::new(&no_headers, algorithm)?;
+    let from = BodySource::File {
+        chunk_size: file.file.chunk_size(),
+    };
+    let mut part = PartIntake::begin(call, target, digests, range.end - range.start, from).await?;
 
-    let mut parts = call.stream(source.source(), range, MemorySource::Reserved)?;
-    while let Some(bytes) = parts.next().await.transpose()? {
-        digests.update(&bytes);
-        writer.write(&bytes).await.s3()?;
+    call.long_operation_started.notify_one();
+    let mut content = call.stream(file, range, MemorySource::Reserved)?;
+    while let Some(bytes) = content.next().await.transpose()? {
+        part.body.write(&bytes).await?;
     }
 
-    let (md5, sum) = digests.finish(&no_headers)?;
-    let mut stored = Attributes {
-        etag: to_hex(&md5),
-        headers: Vec::new(),
-    };
-    attributes::add_checksum(&mut stored, sum.clone());
-    writer.finish(purpose, stored).await.s3()?;
+    let mut stored = Attributes::default();
+    part.body.verify(&no_headers, &mut stored).await?;
+    part.commit(stored.clone()).await?;
 
+    let sum = attributes::checksum(&stored);
     let result = dto::CopyPartResult {
-        e_tag: Some(ETag::Strong(to_hex(&md5))),
+        e_tag: Some(ETag::Strong(stored.etag)),
         last_modified: Some(system_time_from_ms(wmall_runtime::clock::now_ms()).into()),
         ..Default::default()
     };

@@ -6,10 +6,12 @@ use wmall_client_store::PutOptions;
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::versions::VersionRef;
 
+use super::intake::{self, BodySource, BodyWriter};
 use super::reply::Reply;
-use super::{intake, write};
+use super::write;
 use crate::attributes::{self, etag_of, system_time_from_ms};
 use crate::context::{RequestContext, parse_bucket_and_key};
+use crate::digests::Digests;
 use crate::error::IntoS3;
 
 pub(super) async fn put_object(
@@ -27,19 +29,17 @@ pub(super) async fn put_object(
     let properties = write::check_object_write_request(call, &to, &headers).await?;
     let options = write::put_options(&to, write::commit_condition(call, &to, &headers).await?);
 
-    let received = intake::receive_body(
-        call,
-        intake::UploadTarget {
-            options,
-            purpose: Purpose::Object,
-        },
-        &headers,
-        input.body,
-        trailing_headers,
-        None,
-        &mut stored,
-    )
-    .await?;
+    let length = intake::announced_length(&headers)?;
+    let digests = Digests::new(&headers, None)?;
+    let mut received = BodyWriter::new(call, options, digests, length, BodySource::Client).await?;
+    received
+        .writer
+        .expect_length(length, Purpose::Object)
+        .await
+        .s3()?;
+    received
+        .receive(input.body, length, trailing_headers, &mut stored)
+        .await?;
 
     let written = received
         .writer
@@ -66,7 +66,7 @@ pub(super) async fn copy_object(
     let mut properties = write::check_object_write_request(call, &to, &headers).await?;
     let (from, source) = write::look_up_copy_source(call, &input.copy_source, &headers).await?;
 
-    let file = source.source();
+    let file = call.source_of(&source, 0..source.record.size).await?;
     let etag = etag_of(source.attributes.as_ref(), source.record.file);
     let old = source.attributes.unwrap_or_default();
     let stored = match input
@@ -106,23 +106,14 @@ pub(super) async fn copy_object(
 
     // Keep the chunk size, so that the copy has the same CID.
     let options = PutOptions {
-        chunk_size: Some(source.manifest.chunk_size()),
+        chunk_size: Some(file.file.chunk_size()),
         ..write::put_options(&to, write::commit_condition(call, &to, &headers).await?)
     };
     let stored = Attributes {
         etag: etag.clone(),
         ..stored
     };
-    let (file, version) = write::concatenate(
-        call,
-        options,
-        &[file],
-        Purpose::Object,
-        &stored,
-        properties,
-        async || Ok(()),
-    )
-    .await?;
+    let (file, version) = write::copy_file(call, options, file, &stored, properties).await?;
 
     let result = dto::CopyObjectResult {
         e_tag: Some(ETag::Strong(etag)),

@@ -26,7 +26,7 @@ use crate::properties;
 pub(super) type ObjectLocation = (BucketName, ObjectName);
 
 /// Memory of a writer: the chunks in flight, and the one being filled.
-const WRITER_MEMORY_BYTES: u64 = 24 << 20;
+pub(super) const WRITER_MEMORY_BYTES: u64 = 24 << 20;
 
 /// Returns whether a canned ACL lets anyone read.
 pub(super) fn is_public_acl(acl: &str) -> S3Result<bool> {
@@ -164,20 +164,6 @@ pub(super) fn response_headers(
     headers
 }
 
-/// Reserves the memory for copying from `files`, and marks the request as a long operation.
-pub(super) async fn begin_copy(call: &RequestContext, files: &[SourceFile]) -> S3Result {
-    let size: u64 = files.iter().map(|source| source.file.size()).sum();
-    let chunk = files
-        .iter()
-        .map(|source| u64::from(source.file.chunk_size()))
-        .max()
-        .unwrap_or(0);
-    call.reserve_memory((4 * size + (64 << 10)).min(WRITER_MEMORY_BYTES) + chunk.min(size))
-        .await?;
-    call.long_operation_started.notify_one();
-    Ok(())
-}
-
 /// Translates `If-Match` and `If-None-Match` into a condition that the commit checks atomically.
 pub(super) async fn commit_condition(
     call: &RequestContext,
@@ -254,51 +240,42 @@ pub(super) async fn look_up_copy_source(
     }
 }
 
-/// Commits the concatenation of stored files. Reuses their chunks where possible, and copies only
-/// the remaining bytes. `before_commit` runs once the full chunks are stored.
-pub(super) async fn concatenate<F: Future<Output = S3Result>>(
+/// Commits a copy of a whole file as an object. Reuses its chunks where possible.
+pub(super) async fn copy_file(
     call: &RequestContext,
     options: PutOptions,
-    files: &[SourceFile],
-    purpose: Purpose,
+    source: SourceFile,
     stored: &Attributes,
     properties: Properties,
-    before_commit: impl Fn() -> F,
 ) -> S3Result<(FileId, VersionOutcome)> {
-    begin_copy(call, files).await?;
+    let size = source.file.size();
+    let chunk = u64::from(source.file.chunk_size());
+    call.reserve_memory((4 * size + (64 << 10)).min(WRITER_MEMORY_BYTES) + chunk.min(size))
+        .await?;
+    call.long_operation_started.notify_one();
 
-    let mut may_share = files.iter().all(|source| source.keys.is_none());
+    let mut shareable = source.file.manifest().filter(|_| source.keys.is_none());
     loop {
         let mut writer = call.client().writer(options.clone()).await.s3()?;
-        for (number, source) in files.iter().enumerate() {
-            let shared = if may_share {
-                writer
-                    .share(&source.file, source.pool, number + 1 == files.len())
-                    .await
-                    .s3()?
-            } else {
-                0
-            };
+        let shared = match shareable {
+            Some(manifest) => writer.share(manifest, source.pool, true).await.s3()?,
+            None => 0,
+        };
 
-            let mut parts = call.stream(
-                source.clone(),
-                shared..source.file.size(),
-                MemorySource::Reserved,
-            )?;
-            while let Some(bytes) = parts.next().await {
-                writer.write(&bytes?).await.s3()?;
-            }
+        let mut content = call.stream(source.clone(), shared..size, MemorySource::Reserved)?;
+        while let Some(bytes) = content.next().await {
+            writer.write(&bytes?).await.s3()?;
         }
 
-        writer.flush().await.s3()?;
-        before_commit().await?;
         match writer
-            .finish_version(purpose, stored.clone(), properties.clone())
+            .finish_version(Purpose::Object, stored.clone(), properties.clone())
             .await
         {
-            // A chunk reused from a source file has too few replicas or shards left for a commit,
-            // but may still be readable. Retry without reusing chunks, by copying all bytes.
-            Err(error) if may_share && error.code() == ErrorCode::UploadFenced => may_share = false,
+            // A chunk reused from the source has too few replicas or shards left for a commit, but may still be
+            // readable. Retry by copying all bytes.
+            Err(error) if shareable.is_some() && error.code() == ErrorCode::UploadFenced => {
+                shareable = None
+            }
             result => return result.map(|(summary, version)| (summary.id, version)).s3(),
         }
     }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use tokio::fs::File;
-use wmall_client_store::{ClientError, Source};
+use wmall_client_store::{Client, ClientError, Download, RangeDownload, Source};
 use wmall_runtime::OutFile;
 use wmall_transfer::part_file::{MIN_RESUMABLE_FILE_BYTES, PartFile};
 
@@ -49,6 +49,60 @@ fn prepare_download_path(out: Option<PathBuf>, source: &Source) -> Result<PathBu
     }
 }
 
+/// A download of a whole file, which can be resumed, or of a range.
+enum Started {
+    Whole(Download),
+    Range(RangeDownload),
+}
+
+impl Started {
+    fn length(&self) -> u64 {
+        match self {
+            Self::Whole(download) => download.length(),
+            Self::Range(download) => download.length(),
+        }
+    }
+
+    fn into_bytes(self) -> RangeDownload {
+        match self {
+            Self::Whole(download) => download.into(),
+            Self::Range(download) => download,
+        }
+    }
+}
+
+async fn start_download(
+    store: &Client,
+    source: &Source,
+    args: &GetArgs,
+) -> Result<Started, Failure> {
+    let range = args
+        .range
+        .map(|(first, last)| first..last.map_or(u64::MAX, |last| last.saturating_add(1)));
+    // The range `0-` is the whole file.
+    let part = range.clone().filter(|range| *range != (0..u64::MAX));
+
+    let Some(bucket) = &args.keys_of else {
+        let started = match part {
+            Some(part) => store.get_range(source, part).await.map(Started::Range),
+            None => store.get(source, range).await.map(Started::Whole),
+        };
+        return started.map_err(|error| suggest_recursive(error, &args.source));
+    };
+
+    let Source::File(file) = source else {
+        return Err(Failure::usage(
+            "--keys-of needs a CID; an object is decrypted with its bucket's keys",
+        ));
+    };
+    let keys = store.seal_keys(bucket).await?;
+    let keys = keys.ok_or_else(|| Failure::usage(format!("bucket {bucket} is not sealed")))?;
+    Ok(match part {
+        Some(part) => Started::Range(store.get_sealed_range(*file, part, keys).await?),
+        None => Started::Whole(store.get_sealed(*file, range, keys).await?),
+    })
+}
+
 /// Downloads a file or a directory. An output file appears under its name only once it is complete.
 pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure> {
     if args.recursive {
@@ -60,29 +114,9 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
 
     let source = parse_source_or_suggest_recursive(&args.source)?;
     let store = context.connect().await?;
-    let range = args
-        .range
-        .map(|(first, last)| first..last.map_or(u64::MAX, |last| last.saturating_add(1)));
-    let download = match (&source, &args.keys_of) {
-        (_, None) => store
-            .get(&source, range)
-            .await
-            .map_err(|error| suggest_recursive(error, &args.source))?,
-        (Source::File(file), Some(bucket)) => {
-            let keys = store.seal_keys(bucket).await?;
-            let keys =
-                keys.ok_or_else(|| Failure::usage(format!("bucket {bucket} is not sealed")))?;
-            store.get_sealed(*file, range, keys).await?
-        }
-        _ => {
-            return Err(Failure::usage(
-                "--keys-of needs a CID; an object is decrypted with its bucket's keys",
-            ));
-        }
-    };
+    let download = start_download(&store, &source, &args).await?;
 
     let size = download.length();
-    let is_whole = download.length() == download.size();
     let bar = ProgressDisplay::new("get", size, true, context.quiet);
     let progress = Some(bar.callback());
 
@@ -90,18 +124,19 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
     let failed = |e| Failure::local(format!("cannot write {}", out.display()), &e);
     if out.as_os_str() == "-" {
         download
+            .into_bytes()
             .copy_to(&mut tokio::io::stdout(), progress)
             .await
             .map_err(|error| match error {
                 ClientError::Local { source, .. } => Failure::from_stdout_error(&source),
                 other => other.into(),
             })?;
-    } else if is_whole
+    } else if let Started::Whole(download) = &download
         && size >= MIN_RESUMABLE_FILE_BYTES
         && let Some((part, directory)) = open_part_file(&out, size).map_err(failed)?
     {
         let fetched = part
-            .download_missing_chunks(&download, None, bar.callback())
+            .download_missing_chunks(download, None, bar.callback())
             .await?;
         part.sync_and_rename_to_target()
             .and_then(|()| directory.sync_all())
@@ -117,7 +152,7 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
     } else {
         let mut file = OutFile::create(&out).map_err(failed)?;
         let mut writer = File::from_std(file.file().try_clone().map_err(failed)?);
-        download.copy_to(&mut writer, progress).await?;
+        download.into_bytes().copy_to(&mut writer, progress).await?;
         file.publish().map_err(failed)?;
     }
 
