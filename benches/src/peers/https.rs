@@ -44,8 +44,7 @@ impl TlsCertificateFiles {
     pub(crate) fn clients(&self, port: u16, key: (&str, &str)) -> Result<s3::Clients> {
         let options = ClientOptions::new()
             .with_root_certificate(Certificate::from_pem(&std::fs::read(&self.certificate)?)?)
-            .with_no_system_certificates(true)
-            .with_timeout_disabled();
+            .with_no_system_certificates(true);
         let builder = s3::s3_client_builder(REGION, key)
             .with_client_options(options)
             .with_endpoint(url(port));

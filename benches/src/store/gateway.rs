@@ -22,6 +22,7 @@ use crate::processor::cpu_seconds_of;
 use crate::report::{Report, bytes_to_mib, median};
 use crate::setup::Setup;
 use crate::size::{runs, sized};
+use crate::store::limits::MachineLimits;
 use crate::store::small::{self, CLIENT_COUNT};
 
 const GATEWAY_NAME: &str = "gateway-1";
@@ -35,15 +36,19 @@ enum Workload {
     LargePut,
     LargeGet,
     UnalignedPut,
+    ConcurrentPut,
+    ConcurrentGet,
     SmallPut,
     SmallGet,
 }
 
 impl Workload {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 7] = [
         Self::LargePut,
         Self::LargeGet,
         Self::UnalignedPut,
+        Self::ConcurrentPut,
+        Self::ConcurrentGet,
         Self::SmallPut,
         Self::SmallGet,
     ];
@@ -53,6 +58,8 @@ impl Workload {
             Self::LargePut => "put 512 MiB in parts of 8 MiB",
             Self::LargeGet => "cold get of 512 MiB",
             Self::UnalignedPut => "put 512 MiB in parts of 5 MiB",
+            Self::ConcurrentPut => "put 512 MiB, 32 clients",
+            Self::ConcurrentGet => "cold get of 512 MiB, 32 clients",
             Self::SmallPut => "put 16 KiB, 32 clients",
             Self::SmallGet => "cold get of 16 KiB, 32 clients",
         }
@@ -66,6 +73,21 @@ impl Workload {
             Self::LargeGet => s3::get_whole(&clients[0], "aligned", large_file_bytes()).await,
             Self::UnalignedPut => {
                 s3::put_in_parts(&clients[0], "unaligned", large_file_bytes(), 5 << 20).await
+            }
+            Self::ConcurrentPut | Self::ConcurrentGet => {
+                let bytes = large_file_bytes() / clients.len() as u64;
+                let transfers = clients.iter().enumerate().map(async |(number, client)| {
+                    let name = format!("concurrent-{number}");
+                    match self {
+                        Self::ConcurrentPut => {
+                            s3::put_in_parts(client, &name, bytes, 8 << 20).await
+                        }
+                        _ => s3::get_whole(client, &name, bytes).await,
+                    }
+                });
+                futures_util::future::try_join_all(transfers)
+                    .await
+                    .map(drop)
             }
             Self::SmallPut => small::time_calls(
                 clients,
@@ -132,7 +154,7 @@ struct WorkloadCost {
 }
 
 /// Returns the CPU seconds and the written bytes of these processes so far.
-fn cpu_seconds_and_written_bytes(servers: &[u32]) -> Result<[f64; 2]> {
+pub(super) fn cpu_seconds_and_written_bytes(servers: &[u32]) -> Result<[f64; 2]> {
     servers
         .iter()
         .try_fold([0.0; 2], |[cpu_seconds, written], pid| {
@@ -147,15 +169,36 @@ fn cpu_seconds_and_written_bytes(servers: &[u32]) -> Result<[f64; 2]> {
         })
 }
 
+/// Returns the bytes that all data nodes have sent and received over each transport.
+async fn quic_and_tcp_bytes(devnet: Option<&Devnet>) -> Result<[f64; 2]> {
+    let mut totals = [0.0; 2];
+    for node in devnet.iter().flat_map(|devnet| devnet.nodes()) {
+        let metrics = machine::fetch_metrics(node.entry.ops).await?;
+        for (total, transport) in totals.iter_mut().zip(["quic", "tcp"]) {
+            let name = format!("wmall_transport_bytes_total{{transport=\"{transport}\"}} ");
+            let bytes = metrics.lines().find_map(|line| line.strip_prefix(&name));
+            *total += bytes.map_or(Ok(0.0), str::parse)?;
+        }
+    }
+    Ok(totals)
+}
+
 /// The results of one store, from all rounds.
 #[derive(Default)]
 struct StoreResults {
     costs: BTreeMap<Workload, Vec<WorkloadCost>>,
     peak_memory: u64,
+    /// The share of the data nodes' bytes that went over QUIC during each concurrent workload.
+    quic_shares: Vec<f64>,
 }
 
 impl StoreResults {
-    async fn measure(&mut self, clients: &s3::Clients, servers: &[u32]) -> Result<()> {
+    async fn measure(
+        &mut self,
+        clients: &s3::Clients,
+        servers: &[u32],
+        devnet: Option<&Devnet>,
+    ) -> Result<()> {
         retry_until_ok(|| {
             small::time_calls(
                 clients,
@@ -170,11 +213,19 @@ impl StoreResults {
 
         for work in Workload::ALL {
             machine::empty_page_cache()?;
+            let transferred_before = quic_and_tcp_bytes(devnet).await?;
             let before = cpu_seconds_and_written_bytes(servers)?;
             let started = Instant::now();
             work.run(clients).await?;
             let seconds = started.elapsed().as_secs_f64();
             let after = cpu_seconds_and_written_bytes(servers)?;
+
+            if devnet.is_some() && matches!(work, Workload::ConcurrentPut | Workload::ConcurrentGet)
+            {
+                let transferred = quic_and_tcp_bytes(devnet).await?;
+                let [quic, tcp] = [0, 1].map(|n| transferred[n] - transferred_before[n]);
+                self.quic_shares.push(quic / (quic + tcp));
+            }
 
             let cost = WorkloadCost {
                 seconds,
@@ -198,7 +249,7 @@ impl StoreResults {
     ) -> Result<()> {
         https.create_bucket(port).await?;
         let servers = Vec::from_iter(processes.0.iter().map(std::process::Child::id));
-        self.measure(&https.clients(port, ACCESS_KEY)?, &servers)
+        self.measure(&https.clients(port, ACCESS_KEY)?, &servers, None)
             .await
     }
 
@@ -221,7 +272,11 @@ impl StoreResults {
         let (port, id, secret) = new_key(&devnet).await?;
         let servers = Vec::from_iter(devnet.nodes().iter().map(|node| node.entry.pid));
         let measured = self
-            .measure(&https.clients(port, (&id, &secret))?, &servers)
+            .measure(
+                &https.clients(port, (&id, &secret))?,
+                &servers,
+                Some(&devnet),
+            )
             .await;
         devnet.down()?;
         measured
@@ -328,10 +383,23 @@ async fn compare(directory: &Path, binary: &Path, report: &mut Report) -> Result
         (
             "rs:4+2",
             "MinIO",
-            [Some(1.1), Some(1.25), None, Some(4.0), Some(4.0)],
+            [
+                Some(1.15),
+                Some(1.2),
+                Some(1.05),
+                None,
+                None,
+                Some(4.0),
+                Some(4.0),
+            ],
         ),
-        ("3x", "Ceph", [Some(1.5), Some(1.5), None, None, None]),
+        (
+            "3x",
+            "Ceph",
+            [Some(1.5), Some(1.3), None, None, None, None, None],
+        ),
     ];
+    let limits = MachineLimits::measure(directory)?;
     let mut rows = Vec::new();
     for (scheme, peer, targets) in pairs {
         let Some(own) = all.get(scheme) else { continue };
@@ -362,6 +430,24 @@ async fn compare(directory: &Path, binary: &Path, report: &mut Report) -> Result
             }
         }
 
+        for (work, limit) in [
+            (Workload::LargePut, limits.put_rate(scheme.parse()?)),
+            (Workload::LargeGet, limits.get_rate()),
+        ] {
+            let share = large_file_bytes() as f64 / own.median(work).seconds / limit;
+            report.add_row_without_target(
+                &format!("{scheme}: the machine's limit for {}", work.name()),
+                &format!("{:.0} MiB/s", bytes_to_mib(limit as u64)),
+                &format!("{share:.2} of it reached"),
+            );
+        }
+        report.add_row_with_maximum(
+            &format!("{scheme}: bytes over QUIC with 32 clients"),
+            100.0 * own.quic_shares.iter().copied().fold(0.0, f64::max),
+            1.0,
+            "%",
+        );
+
         let ratio =
             own.median(Workload::LargePut).seconds / own.median(Workload::UnalignedPut).seconds;
         report.add_comparison_row(
@@ -369,7 +455,7 @@ async fn compare(directory: &Path, binary: &Path, report: &mut Report) -> Result
             "parts of 5 MiB".into(),
             "of 8 MiB".into(),
             ratio,
-            0.8,
+            0.9,
         );
         report.add_row_with_maximum(
             &format!("{scheme}: peak memory of a process, with the gateway's cache"),

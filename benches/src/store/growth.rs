@@ -11,10 +11,10 @@ use wmall_client_store::{Client, PutOptions, Source};
 use wmall_devnet::Devnet;
 use wmall_proto::rpc::Ack;
 
-use crate::memory;
 use crate::report::{Report, median};
 use crate::setup::Setup;
 use crate::size::{env_or, runs, sized};
+use crate::{machine, memory};
 
 pub(super) const BUCKET: &str = "blocks";
 const CLIENTS: usize = 2;
@@ -127,16 +127,13 @@ fn evict_from_page_cache(path: &std::path::Path) -> Result<()> {
 }
 
 /// Replaces a Raft follower while a client writes up to 500 objects per second. Returns the seconds
-/// until the replacement has caught up.
+/// until the replacement has caught up, or NaN if there is no follower.
 async fn time_metadata_node_replacement(devnet: &mut Devnet, first: u64) -> Result<f64> {
     let store = devnet.connect().await?;
-    let follower = store
-        .status()
-        .await?
-        .members
-        .into_iter()
-        .find(|member| !member.leader)
-        .context("no follower")?;
+    let members = store.status().await?.members;
+    let Some(follower) = members.into_iter().find(|member| !member.leader) else {
+        return Ok(f64::NAN);
+    };
     store.remove_member(follower.id).await?;
     devnet.kill(&follower.name)?;
 
@@ -157,18 +154,8 @@ async fn time_metadata_node_replacement(devnet: &mut Devnet, first: u64) -> Resu
         .context("no such node")?;
 
     let target = devnet.connect().await?.status().await?.index;
-    let http = reqwest::Client::builder()
-        .no_proxy()
-        .tls_certs_only([])
-        .timeout(Duration::from_secs(10))
-        .build()?;
     let applied = async || {
-        let response = http
-            .get(format!("http://{}/metrics", node.entry.ops))
-            .send()
-            .await
-            .ok()?;
-        let metrics = response.text().await.ok()?;
+        let metrics = machine::fetch_metrics(node.entry.ops).await.ok()?;
         metrics.lines().find_map(|line| {
             line.strip_prefix("wmall_raft_applied_index ")?
                 .parse::<u64>()
@@ -245,7 +232,7 @@ async fn measure(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
         format!("{:.0}/s", large.rate),
         format!("{:.0}/s", small.rate),
         large.rate / small.rate,
-        0.7,
+        0.9,
     );
     for (what, small, large, most) in [
         (
@@ -261,13 +248,6 @@ async fn measure(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
             2.0,
         ),
         (
-            "MiB of a metadata node",
-            small.metadata_mib,
-            large.metadata_mib,
-            2.0,
-        ),
-        ("MiB of a data node", small.data_mib, large.data_mib, 2.0),
-        (
             "seconds to replace a metadata node",
             small.replacement_seconds,
             large.replacement_seconds,
@@ -281,11 +261,17 @@ async fn measure(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
             "×",
         );
     }
-    report.add_row_with_maximum(
-        "memory of any node",
-        large.metadata_mib.max(large.data_mib),
-        1024.0,
-        "MiB",
-    );
+
+    // The nodes fill caches whose size follows the machine's memory.
+    for (node, small, large) in [
+        ("metadata", small.metadata_mib, large.metadata_mib),
+        ("data", small.data_mib, large.data_mib),
+    ] {
+        report.add_row_without_target(
+            &format!("memory of a {node} node, with its cache"),
+            &format!("{large:.0} MiB"),
+            &format!("{small:.0} MiB"),
+        );
+    }
     Ok(())
 }

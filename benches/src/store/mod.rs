@@ -6,11 +6,14 @@ mod backup;
 mod disk;
 mod gateway;
 mod growth;
+mod large;
+mod limits;
 mod planner;
 mod ranges;
 #[path = "../../../tests/src/reboot.rs"]
 mod reboot;
 pub(crate) mod small;
+mod startup;
 
 use crate::setup::Benchmark;
 
@@ -19,7 +22,9 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
     ("backup", backup::run),
     ("gateway", gateway::run),
     ("growth", growth::run),
+    ("large", large::run),
     ("planner", planner::run),
     ("ranges", ranges::run),
     ("small", small::run),
+    ("startup", startup::run),
 ];
