@@ -21,7 +21,8 @@ const CLIENTS: usize = 2;
 
 /// The results at one number of objects.
 struct GrowthResults {
-    /// Objects committed per second while the last tenth of the objects was uploaded.
+    /// Objects committed per second while the second half of the objects was uploaded. A shorter stretch can miss
+    /// the snapshots and compactions, whose intervals grow with the number of objects.
     rate: f64,
     metadata_mib: f64,
     data_mib: f64,
@@ -177,10 +178,15 @@ async fn grow_and_measure_cluster(
     devnet: &mut Devnet,
     Range { start, end }: Range<u64>,
 ) -> Result<GrowthResults> {
-    let mut rate = 0.0;
-    for from in (start..end).step_by(end as usize / 10) {
-        rate = measure_put_rate(devnet, from..from + end / 10).await?;
+    let step = end / 10;
+    let mut second_half_seconds = 0.0;
+    for from in (start..end).step_by(step as usize) {
+        let rate = measure_put_rate(devnet, from..from + step).await?;
+        if from >= end / 2 {
+            second_half_seconds += step as f64 / rate;
+        }
     }
+    let rate = (end / 2) as f64 / second_half_seconds;
     let (metadata, data) = memory::peak_bytes_of_nodes(devnet)?;
 
     let mut times = [Vec::new(), Vec::new()];
@@ -228,7 +234,7 @@ async fn measure(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     let large = grow_and_measure_cluster(devnet, count / 10..count).await?;
 
     report.add_comparison_row(
-        &format!("commit rate, last tenth of {count}"),
+        &format!("commit rate, second half of {count}"),
         format!("{:.0}/s", large.rate),
         format!("{:.0}/s", small.rate),
         large.rate / small.rate,
@@ -254,6 +260,10 @@ async fn measure(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
             12.0,
         ),
     ] {
+        // A single metadata node cannot be replaced.
+        if large.is_nan() {
+            continue;
+        }
         report.add_row_with_maximum(
             &format!("{what}: {large:.1} against {small:.1}"),
             large / small,
