@@ -390,7 +390,7 @@ impl IndexWriter {
 
         let mut after = None;
         loop {
-            let page = self.index.reader().list_piece_keys_in_range(
+            let page = self.index.reader().list_pieces_in_range(
                 pool,
                 (low, high),
                 after.as_ref(),
@@ -398,9 +398,9 @@ impl IndexWriter {
             )?;
             after = page
                 .last()
-                .copied()
+                .map(|(key, _)| *key)
                 .filter(|_| page.len() == MAX_BATCH_SIZE);
-            keys.extend(page);
+            keys.extend(page.into_iter().map(|(key, _)| key));
             if after.is_none() {
                 break;
             }

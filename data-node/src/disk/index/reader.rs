@@ -16,15 +16,15 @@ use super::{IndexEntry, PieceLocation, PieceState};
 #[derive(Clone)]
 pub(crate) struct IndexReader(pub(super) Arc<dyn Store>);
 
+fn decode_or_fail(bytes: &[u8]) -> Result<IndexEntry, StoreError> {
+    decode_entry(bytes).ok_or_else(|| StoreError("an index entry is damaged".into()))
+}
+
 impl IndexReader {
     /// Returns a piece's entry in any state, including trash.
     pub(crate) fn entry(&self, key: &PoolChunk) -> Result<Option<IndexEntry>, StoreError> {
-        let Some(bytes) = self.0.get(&piece_key(key))? else {
-            return Ok(None);
-        };
-        decode_entry(&bytes)
-            .map(Some)
-            .ok_or_else(|| StoreError("an index entry is damaged".into()))
+        let bytes = self.0.get(&piece_key(key))?;
+        bytes.as_deref().map(decode_or_fail).transpose()
     }
 
     /// Returns a piece's location, unless the piece is absent or trash.
@@ -92,14 +92,14 @@ impl IndexReader {
         self.keys_with_prefix(PIECE_PREFIX, after, limit)
     }
 
-    /// Returns up to `limit` keys of pieces of `pool` in an inclusive chunk id range, starting after `after`.
-    pub(crate) fn list_piece_keys_in_range(
+    /// Returns up to `limit` pieces of `pool`, in any state, in an inclusive chunk id range, starting after `after`.
+    pub(crate) fn list_pieces_in_range(
         &self,
         pool: PoolId,
         (low, high): (ChunkId, ChunkId),
         after: Option<&PoolChunk>,
         limit: usize,
-    ) -> Result<Vec<PoolChunk>, StoreError> {
+    ) -> Result<Vec<(PoolChunk, PieceLocation)>, StoreError> {
         // The scan's start is exclusive. Dropping the last byte gives a key that sorts just before the lowest
         // one.
         let mut first = piece_key(&PoolChunk { pool, chunk: low });
@@ -107,10 +107,12 @@ impl IndexReader {
         let after = after.map_or(first, piece_key);
 
         let pairs = self.0.scan(&[PIECE_PREFIX], Some(&after), limit)?;
-        let keys = pairs.iter().filter_map(|(key, _)| parse_key(key));
-        Ok(keys
-            .take_while(|key| key.pool == pool && key.chunk <= high)
-            .collect())
+        pairs
+            .iter()
+            .filter_map(|(key, bytes)| Some((parse_key(key)?, bytes)))
+            .take_while(|(key, _)| key.pool == pool && key.chunk <= high)
+            .map(|(key, bytes)| Ok((key, decode_or_fail(bytes)?.location)))
+            .collect()
     }
 
     /// Returns up to `limit` trash pieces. At startup, these are the pieces whose tombstones may not have

@@ -72,21 +72,20 @@ impl DiskStore {
         let mut live = Vec::new();
         let mut after = None;
         loop {
-            let page = self.fail_on_index_error(self.reader.list_piece_keys_in_range(
+            let page = self.fail_on_index_error(self.reader.list_pieces_in_range(
                 pool,
                 range,
                 after.as_ref(),
                 KEYS_PER_PAGE,
             ))?;
-            for key in &page {
-                let located = self.fail_on_index_error(self.reader.piece_location(key))?;
-                if located.is_some_and(|l| l.state == PieceState::Live && l.can_serve_slot(slot)) {
+            for (key, location) in &page {
+                if location.state == PieceState::Live && location.can_serve_slot(slot) {
                     live.push(key.chunk);
                 }
+                after = Some(*key);
             }
 
-            after = page.last().copied().filter(|_| page.len() == KEYS_PER_PAGE);
-            if after.is_none() {
+            if page.len() < KEYS_PER_PAGE {
                 return Ok(live);
             }
         }
