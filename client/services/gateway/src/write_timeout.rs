@@ -2,18 +2,26 @@
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::Sleep;
 
+/// How many times a blocked write is tried before the timeout.
+const ATTEMPTS_PER_TIMEOUT: u32 = 16;
+
 pub(crate) struct WriteTimeout {
     stream: TcpStream,
     limit: Duration,
-    /// Set while a write is blocked.
-    deadline: Option<Pin<Box<Sleep>>>,
+    blocked: Option<BlockedWrite>,
+}
+
+struct BlockedWrite {
+    next_attempt: Pin<Box<Sleep>>,
+    failed_attempts: u32,
 }
 
 impl WriteTimeout {
@@ -21,7 +29,7 @@ impl WriteTimeout {
         Self {
             stream,
             limit,
-            deadline: None,
+            blocked: None,
         }
     }
 }
@@ -53,19 +61,35 @@ impl AsyncWrite for WriteTimeout {
         let Self {
             stream,
             limit,
-            deadline,
+            blocked,
         } = self.get_mut();
-        let written = Pin::new(stream).poll_write_vectored(context, slices);
+        let written = Pin::new(&mut *stream).poll_write_vectored(context, slices);
         if written.is_ready() {
-            *deadline = None;
+            *blocked = None;
             return written;
         }
 
-        let deadline = deadline.get_or_insert_with(|| Box::pin(tokio::time::sleep(*limit)));
-        deadline
-            .as_mut()
-            .poll(context)
-            .map(|()| Err(io::ErrorKind::TimedOut.into()))
+        // Linux reports a socket as writable only once a third of its buffer is free. A slow reader can take
+        // minutes to free that much, but a write succeeds as soon as there is any room.
+        let interval = *limit / ATTEMPTS_PER_TIMEOUT;
+        let write = blocked.get_or_insert_with(|| BlockedWrite {
+            next_attempt: Box::pin(tokio::time::sleep(interval)),
+            failed_attempts: 0,
+        });
+        while write.failed_attempts < ATTEMPTS_PER_TIMEOUT {
+            ready!(write.next_attempt.as_mut().poll(context));
+            match SockRef::from(&*stream).send_vectored(slices) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    write.failed_attempts += 1;
+                    write.next_attempt.set(tokio::time::sleep(interval));
+                }
+                written => {
+                    *blocked = None;
+                    return Poll::Ready(written);
+                }
+            }
+        }
+        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -83,7 +107,7 @@ impl AsyncWrite for WriteTimeout {
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::AsyncWriteExt;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
 
@@ -103,5 +127,32 @@ mod tests {
                 .kind(),
             io::ErrorKind::TimedOut
         );
+    }
+
+    #[tokio::test]
+    async fn slow_reader_keeps_its_connection() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        // With a small window, each read of the client is acknowledged soon.
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.set_recv_buffer_size(64 << 10).unwrap();
+        let mut client = socket
+            .connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
+        let stream = listener.accept().await.unwrap().0;
+        let mut stream = WriteTimeout::new(stream, Duration::from_secs(2));
+
+        // The client frees 640 KiB per timeout, which is less than a third of the default send buffer of 4 MiB.
+        let reading = async {
+            for _ in 0..40 {
+                client.read_exact(&mut [0; 32 << 10]).await.unwrap();
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        let response = vec![0; 64 << 20];
+        tokio::select! {
+            () = reading => {}
+            written = stream.write_all(&response) => panic!("the write ended with {written:?}"),
+        }
     }
 }
