@@ -3,7 +3,7 @@
 //! A block skips a transaction whose fee cannot be paid, but still stores and archives its bytes. A validator
 //! therefore admits a transaction only if the balance also covers the fees and outgoing amounts of the
 //! account's other transactions that are pending here. Only the fee asset is tracked, and nothing is reserved
-//! on a chain without fees. SECURITY.md states the remaining bound.
+//! on a chain without fees. docs/threat-model.md states the remaining bound.
 
 use std::collections::HashMap;
 

@@ -261,7 +261,7 @@ pub(crate) async fn revoke_identity(
         let name = revoked.name;
         eprintln!(
             "{name} is permanently rejected, but it also had the cluster CA's private key: if that key may \
-             have leaked, the cluster needs a new CA (see SECURITY.md)"
+             have leaked, the cluster needs a new CA (see docs/threat-model.md)"
         );
     }
     Ok(())

@@ -2,7 +2,7 @@
 
 #![expect(
     deprecated,
-    reason = "X25519 recipients are short, and can be derived from validators' keys; see SECURITY.md"
+    reason = "X25519 recipients are short, and can be derived from validators' keys; see docs/threat-model.md"
 )]
 
 use std::fmt;
