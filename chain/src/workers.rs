@@ -3,7 +3,7 @@
 //! [`WorkerQuota`].
 //!
 //! The fixed pool sizes also bound memory. The allocator retains several MiB for each thread that has handled
-//! batches, and Tokio keeps a blocking thread alive as long as it gets occasional work (docs/adr/0049).
+//! batches, and Tokio keeps a blocking thread alive as long as it gets occasional work (docs/design/chain.md).
 
 use std::sync::{Arc, LazyLock};
 

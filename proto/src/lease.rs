@@ -1,5 +1,5 @@
 //! Upload leases, which let disks delete the pieces of a finished or abandoned upload within minutes
-//! (docs/adr/0009-upload-fence.md). Internal and unstable.
+//! (docs/design/storage.md). Internal and unstable.
 //!
 //! A client marks its upload id as *leased*. Such an upload may commit only until the **lease fence** passes its start
 //! time, unless the client has extended the lease. A short upload therefore needs no request and no record.

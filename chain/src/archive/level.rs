@@ -1,4 +1,4 @@
-//! Checks that this release supports the feature level of the archive's store (docs/adr/0039). A validator
+//! Checks that this release supports the feature level of the archive's store (docs/design/metadata.md). A validator
 //! does not register with the store, so it has to query the level.
 //!
 //! Start-up does not wait for the result, because validators must keep running while the store is

@@ -3,7 +3,7 @@
 //! Any message may be dropped, because consensus retransmits what seems to be missing twice a second. A full
 //! queue drops its oldest messages. Under load, view-change and recovery (`Pqc`) messages reach hundreds of
 //! kilobytes, and their retransmissions would saturate a slow peer. A new one therefore replaces the queued
-//! one of its kind, and identical retransmissions are delayed (docs/adr/0049).
+//! one of its kind, and identical retransmissions are delayed (docs/design/chain.md).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};

@@ -2,7 +2,7 @@
 //!
 //! CUBIC treats every loss as congestion, so with 1% random loss it uses only a few percent of a
 //! long link. A floor on the congestion window makes it ignore light loss. A ceiling keeps a bulk
-//! transfer from filling a deep router queue, in which heartbeats and votes would wait. ADR 66
+//! transfer from filling a deep router queue, in which heartbeats and votes would wait. docs/design/network.md
 //! compares this with quinn's BBR.
 
 use std::any::Any;

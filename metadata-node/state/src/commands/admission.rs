@@ -1,7 +1,7 @@
 //! Limits how much data a data node can attract without an operator's approval.
 //!
 //! A node's configuration requests disk weights and a zone. Requests that are typical for the cluster are
-//! granted; the rest stays pending until an operator runs `wmall layout accept` (docs/adr/0027). So whatever
+//! granted; the rest stays pending until an operator runs `wmall layout accept` (docs/design/storage.md). So whatever
 //! weight a node requests, it gets at most three times the typical share of data, and whatever size it
 //! reports, at most thirty times.
 

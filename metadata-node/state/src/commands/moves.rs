@@ -3,7 +3,7 @@
 //! A move assigns the slot to its new disk immediately and marks it dirty. The new disk backfills the whole
 //! placement group, as after a data loss, and its pieces do not count until it has finished. The previous
 //! disk becomes the slot's *source* and counts for the chunks committed before the move. Once the new disk
-//! has no dirty mark and no repair tickets, the source is released and deletes its pieces (docs/adr/0003). A
+//! has no dirty mark and no repair tickets, the source is released and deletes its pieces (docs/design/storage.md). A
 //! slot that moves again before then keeps all its sources until the last move completes.
 
 use std::collections::BTreeMap;

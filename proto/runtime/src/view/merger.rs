@@ -1,7 +1,7 @@
 //! Compacts an LSM tree on a background thread, which the tree owns.
 //!
 //! New tables accumulate until they are about as large as the first level, which is then rewritten together
-//! with them. The size of that level therefore adapts to the size of the writes and of the tree (docs/adr/0035).
+//! with them. The size of that level therefore adapts to the size of the writes and of the tree (docs/design/chain.md).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
