@@ -163,7 +163,7 @@ rustdoc: # Check the code without the features for tests. Rustdoc reuses that wo
 compat: rustdoc ## Compare the public Rust API with the releases
 	python3 -B tests/compat/api.py $(TARGET)/doc tests/releases/v*
 
-docs: program tool-cache ## Build the manual in target/book, and check its links
+docs: program tool-cache ## Build the manual's two books in target/book, and check their links
 	python3 -B tests/ci/figures.py --check
 	./docs/build.sh $(BIN)
 

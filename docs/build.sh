@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# Builds the manual in target/book. Fails on a broken internal link or anchor, and on a page that SUMMARY.md omits.
+# Builds the manual's two books: the store and the validators in target/book, and the business in its docs/business.
+# Fails on a broken internal link or anchor, and on a page that its book's SUMMARY.md omits.
 #
-# The pages are staged in the repository's layout, so the same relative links work in the book and on a Git forge.
+# The pages are staged and built in the repository's layout, so the same relative links work within a book, between the
+# books and on a Git forge.
 set -euo pipefail
 
 MDBOOK=0.5.2
@@ -15,6 +17,7 @@ wmall=$(realpath "$1")
 cd "$(dirname "$0")/.."
 stage=$PWD/target/book-source
 book=$PWD/target/book
+business=docs/business
 
 fail() {
   echo "$*" >&2
@@ -37,10 +40,10 @@ links_of() {
   { grep -oE '\]\([^):#]+[)#]' "$1" || true; } | sed -E 's/^..(.*).$/\1/'
 }
 
-# Prints the pages that belong in the book: those at the top and under docs/, and every README.
+# Prints the pages that belong in a book: those at the top and under docs/, and every README.
 pages() {
   find . \( -name target -o -name node_modules -o -name '.?*' \) -prune -o -name '*.md' -printf '%P\n' \
-    | grep -E '^docs/|^[^/]+$|/README\.md$' | grep -vx docs/SUMMARY.md
+    | grep -E '^docs/|^[^/]+$|/README\.md$' | grep -vE '(^|/)SUMMARY\.md$'
 }
 
 # Stages a page, with the images and source files that it links to.
@@ -53,6 +56,13 @@ stage_page() {
     [[ -f $file && $file != ../* ]] || fail "$page links to $link, which is not a file of the repository"
     cp --parents "$file" "$stage/src"
   done
+}
+
+# Fails unless a staged summary links to every page on standard input. The second argument is the summary's source.
+check_listed() {
+  local summary=$1 source=$2 omitted
+  omitted=$(comm -23 <(sort) <(links_of "$summary" | sort))
+  [ -z "$omitted" ] || fail "add these pages to $source:"$'\n'"$omitted"
 }
 
 need mdbook "$MDBOOK"
@@ -68,10 +78,17 @@ pages | while read -r page; do stage_page "$page"; done
 # make all links relative to the repository's root.
 sed -E -e 's|\]\(\) <!-- generated: (.*) -->|](\1)|' -e 's|\]\(|](docs/|' -e 's|\(docs/\.\./|(|' \
   docs/SUMMARY.md >"$stage/src/SUMMARY.md"
+cp "$business/SUMMARY.md" "$stage/src/$business"
 
-omitted=$(comm -23 <(cd "$stage/src" && pages | grep -vx SUMMARY.md | sort) <(links_of "$stage/src/SUMMARY.md" | sort))
-[ -z "$omitted" ] || fail "add these pages to docs/SUMMARY.md:"$'\n'"$omitted"
+(cd "$stage/src" && pages) | grep -v "^$business/" | check_listed "$stage/src/SUMMARY.md" docs/SUMMARY.md
+pages | sed -n "s|^$business/||p" | check_listed "$business/SUMMARY.md" "$business/SUMMARY.md"
 
+# mdbook empties its destination, so the outer book comes first.
 mdbook build "$stage" --dest-dir "$book"
+MDBOOK_BOOK__SRC=src/$business \
+  MDBOOK_BOOK__TITLE="Wmall Store: the business" \
+  MDBOOK_BOOK__DESCRIPTION="Loyalty points, the mall and the other applications on the ledger of Wmall Store" \
+  mdbook build "$stage" --dest-dir "$book/$business"
+
 find "$book" -name '*.html' -exec lychee --offline --include-fragments --no-progress --root-dir "$book" {} +
-echo "the manual is in target/book/index.html"
+echo "the manual is in target/book/index.html, and the business's book in target/book/$business/index.html"

@@ -16,7 +16,7 @@ from functools import cache
 from pathlib import Path
 
 REPOSITORY = Path(__file__).resolve().parents[2]
-PAGES = ["docs/limits.md", "docs/configuration.md"]
+PAGES = ["docs/limits.md", "docs/business/limits.md", "docs/configuration.md"]
 
 FIGURE = re.compile(
     r"(?P<number>\d[\d,]*(?:\.\d+)?)(?P<rest> ?(?P<unit>[A-Za-z]*)`?<!--(?P<path>\S+) (?P<name>\w+)-->)"
