@@ -61,6 +61,8 @@ install -D -m 644 -t "$tree/usr/share/doc/wmall-store/prometheus" deploy/prometh
 install -D -m 644 -t "$tree/usr/share/doc/wmall-store/grafana" deploy/grafana/*.json
 install -D -m 644 -t "$tree/usr/share/doc/wmall-store/guides" docs/guides/*.md
 install -D -m 644 -t "$tree/usr/share/doc/wmall-store" docs/*.md
+install -D -m 644 -t "$tree/usr/share/doc/wmall-store/business/guides" docs/business/guides/*.md
+install -D -m 644 -t "$tree/usr/share/doc/wmall-store/business" docs/business/*.md
 "$program" man "$tree/usr/share/man/man1"
 gzip -9n "$tree"/usr/share/man/man1/*
 for shell in bash:bash-completion/completions/wmall zsh:zsh/vendor-completions/_wmall fish:fish/vendor_completions.d/wmall.fish; do

@@ -1,4 +1,5 @@
--- The segments and cohorts of the Online Retail data, as docs/guides/data.md defines them. `lines` is lines.csv.gz.
+-- The segments and cohorts of the Online Retail data, as docs/business/guides/data.md defines them. `lines` is
+-- lines.csv.gz.
 WITH orders AS (
   SELECT customer, min(time) AS placed, sum(10 * quantity * unit_price_milli_gbp) AS total
   FROM lines WHERE customer IS NOT NULL AND quantity > 0 AND unit_price_milli_gbp > 0 GROUP BY customer, invoice

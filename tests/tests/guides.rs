@@ -73,6 +73,8 @@ fn all_documented_commands() -> Vec<(String, String)> {
     };
     let files = files_in("docs")
         .chain(files_in("docs/guides"))
+        .chain(files_in("docs/business"))
+        .chain(files_in("docs/business/guides"))
         .chain([repository_root().join("README.md")]);
 
     let commands_in = |path: PathBuf| {

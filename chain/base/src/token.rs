@@ -18,7 +18,7 @@ use wmall_ledger::AccountId;
 #[derive(Clone, PartialEq, Eq)]
 pub struct Token([u8; 32]);
 
-/// What a token may see. docs/guides/explorer.md has the table of roles.
+/// What a token may see. docs/business/guides/explorer.md has the table of roles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TokenRole {

@@ -1,6 +1,6 @@
 //! The interface between a contract and the ledger. Requests and responses are UTF-8, with NUL between their fields.
 
-/// A function that a contract imports from the module `host`. docs/design/contracts.md has the fields of each.
+/// A function that a contract imports from the module `host`. docs/business/design/contracts.md has the fields of each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the manual has a table of them")]

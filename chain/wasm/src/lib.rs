@@ -1,7 +1,8 @@
 //! Runs contracts: validates WebAssembly, injects counters for work, stack and memory, and interprets the result.
 //!
 //! The counters are instructions in the module, so every engine counts alike. The interpreter's own fuel is not used,
-//! because it changes between releases. docs/design/contracts.md lists the charges, which are part of the protocol.
+//! because it changes between releases. docs/business/design/contracts.md lists the charges, which are part of the
+//! protocol.
 
 #![warn(missing_docs)]
 

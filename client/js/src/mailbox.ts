@@ -1,4 +1,4 @@
-/** Messages that are encrypted end to end, and kept by an explorer's mailbox service (docs/design/messages.md). */
+/** End-to-end encrypted messages, kept by an explorer's mailbox service (docs/business/design/messages.md). */
 
 import { ed25519, x25519 } from "@noble/curves/ed25519.js";
 import { blake3 } from "@noble/hashes/blake3.js";

@@ -13,7 +13,7 @@ for (const entry of ["main.tsx", "till.tsx", "owner.tsx", "worker.ts", "style.cs
     minify: true,
     format: "esm",
     charset: "utf8",
-    // `isSupported` in start.tsx, the HTML files and docs/guides/phone.md name the same browsers.
+    // `isSupported` in start.tsx, the HTML files and docs/business/guides/phone.md name the same browsers.
     target: ["chrome110", "safari16.4", "firefox115"],
     // @hpke/common imports `crypto` only where the platform has no Web Crypto.
     external: ["crypto"],

@@ -1,4 +1,4 @@
-//! Lost keys and mistakes on a production devnet, as docs/guides/keys.md handles them.
+//! Lost keys and mistakes on a production devnet, as docs/business/guides/keys.md handles them.
 
 use super::assets::{User, assert_contains, enact_council_decision};
 use super::points::{split_args, start_production_style_chain};

@@ -249,7 +249,7 @@ fn shop_and_buyer_use_sdks_and_duckdb() {
         &scene.shop,
         &format!("data export --shop TEA --dir {}", cluster.path("tables")),
     );
-    let guide = include_str!("../../../docs/guides/data.md")
+    let guide = include_str!("../../../docs/business/guides/data.md")
         .replace("'tables/", &format!("'{}/", cluster.path("tables")));
     for query in guide
         .split("```sql")

@@ -380,7 +380,14 @@ mod tests {
     fn documented_commands_parse() {
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let mut count = 0;
-        for dir in ["", "docs", "docs/guides", "deploy/helm"] {
+        for dir in [
+            "",
+            "docs",
+            "docs/guides",
+            "docs/business",
+            "docs/business/guides",
+            "deploy/helm",
+        ] {
             for entry in std::fs::read_dir(root.join(dir)).unwrap() {
                 let path = entry.unwrap().path();
                 if path.extension().is_none_or(|extension| extension != "md") {

@@ -124,7 +124,7 @@ impl EvmError {
                 "evm_pending",
                 "do not pay again until a block explorer shows what used that nonce",
             ),
-            Self::Ledger(_) | Self::Invalid(_) => ("refused", "see docs/guides/evm.md"),
+            Self::Ledger(_) | Self::Invalid(_) => ("refused", "see docs/business/guides/evm.md"),
         }
     }
 }

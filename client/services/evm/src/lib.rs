@@ -1,7 +1,7 @@
 //! The EVM side of the bridge and of the stablecoin gateways: a client for the contracts, and the two daemons.
 //!
 //! The two chains hold all state that matters, so a daemon can be killed, restored or run twice without paying twice.
-//! docs/design/evm.md describes the protocol.
+//! docs/business/design/evm.md describes the protocol.
 
 #![warn(missing_docs)]
 

@@ -58,7 +58,7 @@ mail_codes! {
 #[error("{reason}")]
 #[non_exhaustive]
 pub struct MailError {
-    /// The machine-readable error code. docs/design/messages.md lists the codes.
+    /// The machine-readable error code. docs/business/design/messages.md lists the codes.
     pub code: String,
     /// The cause.
     pub reason: String,

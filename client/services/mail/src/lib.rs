@@ -2,7 +2,7 @@
 //!
 //! A [`Mailbox`] seals and opens messages with an account's key. A [`MailService`], which the explorer runs, keeps the
 //! ciphertexts in a bucket until they expire, and applies quotas and blocks. The chain is only the directory of keys.
-//! docs/design/messages.md has the rules and the format.
+//! docs/business/design/messages.md has the rules and the format.
 
 #![warn(missing_docs)]
 

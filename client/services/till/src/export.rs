@@ -34,7 +34,7 @@ const MAX_ROWS: u64 = 10_000_000;
 /// The import stops once this many sales of one batch exceed the daily limit.
 const MAX_DAILY_LIMIT_REJECTIONS: usize = 100;
 const REFUND_WITHOUT_SALE_WARNING: &str = "some refunds have only the reference of a sale outside this file, so equal refunds of one sale in different files count once; export a period that includes their sales";
-const BAD_ROW_HINT: &str = "correct the row; docs/guides/till.md lists the accepted forms";
+const BAD_ROW_HINT: &str = "correct the row; docs/business/guides/till.md lists the accepted forms";
 const COLUMNS_HINT: &str = "choose the till with --profile, or name the file's columns, such as --columns reference=invoice,member=customer,amount=total";
 
 /// How to read an export.
@@ -66,7 +66,7 @@ impl ExportOptions {
             invalid_line_error(
                 1,
                 "the profile has no section [file]",
-                "add one; docs/guides/till.md has an example",
+                "add one; docs/business/guides/till.md has an example",
             )
         };
         let FileFields {

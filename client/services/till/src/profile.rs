@@ -114,7 +114,7 @@ pub(crate) struct SignatureFormat {
     pub(crate) covers_url: bool,
 }
 
-/// Paths in a JSON body. docs/guides/till.md describes each field.
+/// Paths in a JSON body. docs/business/guides/till.md describes each field.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct WebhookFields {

@@ -1,7 +1,7 @@
 //! Data services: exports the ledger's events as tables, and computes a shop's insights.
 //!
 //! The computations are pure functions of orders and daily sums; `read` fetches those from a validator.
-//! docs/guides/data.md defines the tables and the figures.
+//! docs/business/guides/data.md defines the tables and the figures.
 
 #![warn(missing_docs)]
 

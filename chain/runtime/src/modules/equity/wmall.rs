@@ -1,5 +1,5 @@
 //! What the modules of protocol 3 share: the asset WMALL, their accounts, and the requests between them.
-//! docs/design/wmall.md describes the rules.
+//! docs/business/design/wmall.md describes the rules.
 
 use wmall_rbft::Quorum;
 

@@ -1,5 +1,5 @@
 //! What the modules share about the asset POINT.
-//! docs/design/points.md describes the protocol.
+//! docs/business/design/points.md describes the protocol.
 
 use wmall_ledger::fee_pot;
 

@@ -73,7 +73,7 @@ errors! {
         { minimum: Part } => "the coupon needs goods for at least {minimum}";
     NotVerified = 1720, "not_verified",
         "the shop sells only to buyers that are verified for this week",
-        "`wmall mall policy show` names the credential; docs/guides/buy.md has the steps";
+        "`wmall mall policy show` names the credential; docs/business/guides/buy.md has the steps";
     Blocked = 1721, "buyer_blocked",
         "the shop takes no orders from this buyer",
         "ask the shop";

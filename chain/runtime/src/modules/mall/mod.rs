@@ -1,5 +1,5 @@
 //! The mall module: shops and their catalogues, orders with payment in escrow, advertising, and market reports.
-//! docs/design/mall.md describes the rules.
+//! docs/business/design/mall.md describes the rules.
 
 mod action;
 mod ads;

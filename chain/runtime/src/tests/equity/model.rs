@@ -1,5 +1,5 @@
 //! Compares random histories of the market, the income, locks and proposals with a naive model that is written from
-//! docs/design/wmall.md. The model visits every holder in every block.
+//! docs/business/design/wmall.md. The model visits every holder in every block.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

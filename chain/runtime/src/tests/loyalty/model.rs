@@ -1,5 +1,5 @@
-//! Compares random histories across all modules with a model that is written from docs/design/points.md, and shares
-//! no code with the modules.
+//! Compares random histories across all modules with a model that is written from docs/business/design/points.md, and
+//! shares no code with the modules.
 
 use std::collections::BTreeSet;
 

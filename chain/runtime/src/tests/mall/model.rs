@@ -1,5 +1,5 @@
-//! Compares random histories of a shop with a model that is written from docs/design/mall.md, and shares no code with
-//! the module.
+//! Compares random histories of a shop with a model that is written from docs/business/design/mall.md, and shares no
+//! code with the module.
 
 use std::collections::BTreeSet;
 

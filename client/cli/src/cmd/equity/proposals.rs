@@ -69,7 +69,7 @@ impl ProposalMotionArgs {
                 self.decisions[index].display()
             ))
             .hint(
-                "docs/guides/association.md lists what can be; validators change only by election",
+                "docs/business/guides/association.md lists what can be; validators change only by election",
             )),
             Err(why) => Err(Failure::usage(why).hint("make two proposals")),
         }

@@ -494,7 +494,7 @@ pub(super) async fn show_cross_chain_transfer(
             "not_found",
             "the token has minted this transfer, but the ledger lacks it",
         )
-        .hint("do not send it again; docs/guides/evm.md has the steps after a successor chain"));
+        .hint("do not send it again; docs/business/guides/evm.md has the steps after a successor chain"));
     }
 
     // Waiting for a lagging replica takes time, so it comes last.

@@ -12,7 +12,7 @@ use crate::cmd::files::read_at_most;
 
 /// The id of the contract under test, which is the first to be deployed in the sandbox.
 const CONTRACT_UNDER_TEST_ID: u32 = 1;
-const TEST_FILE_FORMAT_HINT: &str = "docs/guides/contracts.md describes the test file";
+const TEST_FILE_FORMAT_HINT: &str = "docs/business/guides/contracts.md describes the test file";
 
 /// The content of a test file.
 #[derive(Deserialize)]

@@ -20,7 +20,7 @@ const MIN_WEBHOOK_SECRET_BYTES: usize = 16;
 pub(crate) enum ConnectorCommand {
     /// Accept signed webhooks, queue them on disk, and record them on the ledger.
     ///
-    /// docs/guides/till.md describes the requests. Stopping or killing the connector loses no accepted sale.
+    /// docs/business/guides/till.md describes the requests. Stopping or killing the connector loses no accepted sale.
     #[command(
         after_help = "wmall points connector run --key shop.key --per 1.00 --dir queue --webhook-secret webhook.secret"
     )]

@@ -45,8 +45,8 @@ pub(crate) struct ShopArgs {
 pub(crate) enum DataCommand {
     /// Write the events that your token may see as tables. Running it again adds what is new.
     ///
-    /// The tables are JSON Lines files. docs/guides/data.md describes them, and queries them with DuckDB. Run it at
-    /// least once a year: orders leave the ledger's state after 400 days, and with it the tables of orders.
+    /// The tables are JSON Lines files. docs/business/guides/data.md describes them, and queries them with DuckDB. Run
+    /// it at least once a year: orders leave the ledger's state after 400 days, and with it the tables of orders.
     #[command(after_help = "wmall data export --shop TEA --dir tables")]
     Export(ExportArgs),
     /// Group a shop's customers by recency, frequency and value.

@@ -93,7 +93,7 @@ pub(crate) enum MallCommand {
     ///
     /// The columns are sku, product, name, variant, category, attributes, price, stock, limit, return_days,
     /// description and image. Others are ignored. An empty cell changes nothing, and products that the file does not
-    /// name stay listed. docs/guides/shop.md has the details.
+    /// name stay listed. docs/business/guides/shop.md has the details.
     #[command(after_help = "wmall mall import catalogue.csv --bucket products --key shop.key")]
     Import(ImportArgs),
     /// List a shop's variants with their list prices and main stock, as one validator reports them.

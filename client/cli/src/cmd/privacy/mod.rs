@@ -1,4 +1,4 @@
-//! The chain's privacy commands. docs/guides/privacy.md describes them.
+//! The chain's privacy commands. docs/business/guides/privacy.md describes them.
 
 pub(crate) mod bridge;
 pub(crate) mod channel;

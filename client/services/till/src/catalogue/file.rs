@@ -56,7 +56,8 @@ const PRICE_DIVISOR: i128 = 100_000;
 /// Numbers are parsed as fixed-point values with nine decimals. Dividing by this gives a plain
 /// integer, such as a stock count.
 const COUNT_DIVISOR: i128 = 1_000_000_000;
-pub(super) const BAD_ROW_HINT: &str = "correct the row; docs/guides/shop.md lists the columns";
+pub(super) const BAD_ROW_HINT: &str =
+    "correct the row; docs/business/guides/shop.md lists the columns";
 
 /// The header names of a catalogue's columns.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Turns transactions and orders into rows of JSON Lines. docs/guides/data.md documents every column.
+//! Turns transactions and orders into rows of JSON Lines. docs/business/guides/data.md documents every column.
 
 use std::collections::BTreeMap;
 

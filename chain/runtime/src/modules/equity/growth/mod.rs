@@ -1,5 +1,5 @@
 //! The growth module: invitations, rewards in WMALL for activity that pays fees, and the statements of those who earn or
-//! advertise. docs/design/wmall.md describes the rules.
+//! advertise. docs/business/design/wmall.md describes the rules.
 
 mod action;
 mod error;

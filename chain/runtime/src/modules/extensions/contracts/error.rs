@@ -9,7 +9,7 @@ errors! {
         "`wmall contract ls` lists the contracts";
     InvalidCode = 2401, "invalid_code",
         "the code is not a valid contract",
-        "build it as `wmall contract new` does; docs/design/contracts.md lists the rules",
+        "build it as `wmall contract new` does; docs/business/design/contracts.md lists the rules",
         { reason: String } => "the code is not a valid contract: {reason}";
     UnknownMethod = 2402, "unknown_method",
         "the contract has no such method",

@@ -6,7 +6,7 @@ errors! {
     pub(crate) enum Error;
     NoBridge = 2500, "no_evm_bridge",
         "the chain has no bridge to an EVM chain, or its first committee has not confirmed it",
-        "`wmall evm status` shows the state; docs/guides/evm.md has the steps";
+        "`wmall evm status` shows the state; docs/business/guides/evm.md has the steps";
     Paused = 2501, "evm_paused",
         "the bridge is paused or halted",
         "wait until `wmall evm status` shows it as open";

@@ -1,7 +1,7 @@
 //! The EVM module: WMALL that is locked for an ERC-20 token, and the stablecoin vaults of payment gateways.
 //!
 //! Execution never reads the EVM chain. It counts the statements of a voted committee, and stores their signatures for
-//! any relay. docs/design/evm.md describes the protocol.
+//! any relay. docs/business/design/evm.md describes the protocol.
 
 mod action;
 mod address;

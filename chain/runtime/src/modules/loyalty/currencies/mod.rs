@@ -1,5 +1,5 @@
 //! The currencies module: the currency of POINT, and the exchange rates of other currencies.
-//! docs/design/currencies.md describes the rules.
+//! docs/business/design/currencies.md describes the rules.
 
 mod action;
 mod error;

@@ -1,5 +1,6 @@
-//! Compares random histories of every action that protocol 4 adds with a model that is written from docs/design/mall.md
-//! and docs/design/wmall.md. It shares no code with the modules. The parent directory's model covers the deadlines.
+//! Compares random histories of every action that protocol 4 adds with a model that is written from
+//! docs/business/design/mall.md and docs/business/design/wmall.md. It shares no code with the modules. The parent
+//! directory's model covers the deadlines.
 
 use std::collections::BTreeSet;
 
