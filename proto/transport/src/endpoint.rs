@@ -123,7 +123,12 @@ impl Endpoint {
         let cluster = identity.cluster();
         let budgets = ServerBudgets::default();
         Ok(Self {
-            tcp: TcpPool::new(connector, cluster, revoked.subscribe()),
+            tcp: TcpPool::new(
+                connector,
+                cluster,
+                identity.peer().role,
+                revoked.subscribe(),
+            ),
             sockets,
             credentials,
             cluster,

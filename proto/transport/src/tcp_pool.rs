@@ -21,6 +21,7 @@ use tokio::net::TcpStream;
 use tokio::sync::futures::OwnedNotified;
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 use tokio_rustls::TlsConnector;
+use wmall_proto::Role;
 use wmall_proto::identity::Revocation;
 use wmall_proto::ids::ClusterId;
 use wmall_proto::rpc::{DataRequest, MetadataRequest, Request};
@@ -46,7 +47,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Time after a failed dial during which no new dial is attempted.
 const REDIAL_BACKOFF: Duration = Duration::from_secs(10);
 /// Calls stop waiting for a peer's connections if none has become idle for this long.
-const MAX_TURNOVER_GAP: Duration = Duration::from_millis(250);
+const MAX_TURNOVER_GAP: Duration = Duration::from_secs(1);
+/// The first calls of a node to a peer wait this long for the first connection. A blocked port costs it once.
+const FIRST_DIAL_WAIT: Duration = Duration::from_millis(500);
 /// A call waits at most this long for a connection, and at most a quarter of its timeout.
 const MAX_CONNECTION_WAIT: Duration = Duration::from_secs(2);
 /// If a peer has fewer connections and gets no more, waiting would serialise its calls, so they use QUIC.
@@ -90,6 +93,8 @@ struct PeerConnections {
     /// When a connection last became idle, or a dial began that is likely to succeed. `None` until TCP has worked, and
     /// again after a failure that leaves no connection.
     turnover_at: Option<Instant>,
+    /// When the first dial began.
+    first_dial_at: Option<Instant>,
     /// Wakes the calls that wait for a connection.
     changed: Arc<Notify>,
 }
@@ -133,6 +138,8 @@ async fn wait_for_change(mut changed: Pin<Box<OwnedNotified>>, deadline: Instant
 pub(crate) struct TcpPool {
     connector: TlsConnector,
     cluster: ClusterId,
+    /// Not set for a command, which would pay for a blocked port each time it runs.
+    waits_for_first_dial: bool,
     pub(crate) is_disabled: AtomicBool,
     revoked: watch::Receiver<Arc<[Revocation]>>,
     /// Bounded by the number of nodes in the cluster map.
@@ -143,11 +150,13 @@ impl TcpPool {
     pub(crate) fn new(
         connector: TlsConnector,
         cluster: ClusterId,
+        role: Role,
         revoked: watch::Receiver<Arc<[Revocation]>>,
     ) -> Arc<Self> {
         Arc::new(Self {
             connector,
             cluster,
+            waits_for_first_dial: matches!(role, Role::Data | Role::Gateway),
             is_disabled: AtomicBool::new(false),
             revoked,
             peers: Mutex::default(),
@@ -210,6 +219,7 @@ impl TcpPool {
             && let Ok(descriptor) = FILE_DESCRIPTOR_PERMITS.try_acquire()
         {
             peer.dialling += 1;
+            peer.first_dial_at.get_or_insert_with(Instant::now);
             peer.turnover_at = peer.turnover_at.map(|_| Instant::now());
             let running = self.clone().run_connection(target.clone(), quic.clone());
             wmall_tasks::spawn(async move {
@@ -218,14 +228,20 @@ impl TcpPool {
             });
         }
 
-        match peer.turnover_at {
-            Some(at) if peer.dialling > 0 || peer.established >= MIN_CONNECTIONS_TO_WAIT_FOR => {
-                let mut changed = Box::pin(peer.changed.clone().notified_owned());
-                changed.as_mut().enable();
-                CallStart::Wait(changed, at + MAX_TURNOVER_GAP)
+        let until = match (peer.turnover_at, peer.first_dial_at) {
+            (Some(at), _)
+                if peer.dialling > 0 || peer.established >= MIN_CONNECTIONS_TO_WAIT_FOR =>
+            {
+                at + MAX_TURNOVER_GAP
             }
-            _ => CallStart::Quic,
-        }
+            (None, Some(at)) if peer.dialling > 0 && self.waits_for_first_dial => {
+                at + FIRST_DIAL_WAIT
+            }
+            _ => return CallStart::Quic,
+        };
+        let mut changed = Box::pin(peer.changed.clone().notified_owned());
+        changed.as_mut().enable();
+        CallStart::Wait(changed, until)
     }
 
     /// Dials a TCP connection and carries calls over it until it fails, stays idle for too long, or

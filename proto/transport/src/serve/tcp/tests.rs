@@ -173,6 +173,22 @@ async fn calls_use_quic_while_the_port_does_not_respond() {
 }
 
 #[tokio::test]
+async fn first_call_of_a_node_waits_for_the_first_connection() {
+    // On a loaded machine, a handshake can outlast the wait.
+    for _ in 0..20 {
+        let cluster = TestCluster::new();
+        let (mut pair, _) = ClientAndServer::start(&cluster);
+        drop(pair.open_on_tcp(ACTION_ECHO).await);
+
+        pair.client = Endpoint::client(&cluster.identity(Role::Data, "data-2")).unwrap();
+        if pair.open(ACTION_ECHO).await.is_on_tcp() {
+            return;
+        }
+    }
+    panic!("no first call uses TCP");
+}
+
+#[tokio::test]
 async fn call_waits_for_a_busy_connection_but_not_for_a_stuck_one() {
     let (pair, _) = ClientAndServer::start(&TestCluster::new());
     let mut held = vec![pair.open_on_tcp(ACTION_ECHO).await];
