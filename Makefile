@@ -32,7 +32,7 @@ MINIO   := 2025.01.20
 S3_CLIENTS := awscli=2.36 s3cmd=2.4 nginx=1.31 minio-client=2025.05
 # The oldest Firefox that the web application supports.
 FIREFOX := firefox=115 geckodriver=0.35
-PEERS   := $(if $(filter gateway wan,$(BENCH)),peers)
+PEERS   := $(if $(filter gateway publish wan,$(BENCH)),peers)
 # Benchmarks run on a network with an MTU of 1500, except those that need no network or bring their own.
 ISOLATED := $(if $(filter planner consensus state wan,$(BENCH)),,./benches/isolated.sh)
 # Prebuilt tools, which all checkouts share. Tests find them through the link target/tools.
@@ -143,7 +143,7 @@ check-builds: # Check the smaller builds, each with exactly the features that it
 
 check-scripts: sdk-tools
 	$(TOOLS)/python/bin/ruff check --no-cache tests/model tests/s3 tests/sdk tests/retail tests/ci tests/compat tests/releases \
-	  tests/vectors/protocol_5.py client/python
+	  tests/vectors/protocol_5.py tests/vectors/snapshot.py client/python
 	cd client/python && $(TOOLS)/python/bin/mypy --cache-dir $(TARGET)/mypy src examples ../../tests/ci ../../tests/compat
 	client/js/node_modules/.bin/tsc --noEmit -p client/js
 	client/js/node_modules/.bin/tsc -p client/web/app
@@ -219,10 +219,11 @@ bench-chain: ## Run all ledger benchmarks at all sizes (over an hour, 11 GiB of 
 peers: # Install the stores that the benchmarks compare with. One that fails to install is reported as missing.
 	-$(call conda,peers,garage=$(GARAGE) minio-server=$(MINIO))
 	$(if $(filter gateway,$(BENCH)),@$(NEED); need curl curl; need ceph-mon ceph-mon; need ceph-osd ceph-osd; need radosgw radosgw)
+	$(if $(filter publish,$(BENCH)),@$(NEED); need curl curl; need ldb rocksdb-tools; need restic restic; need rclone rclone; need zstd zstd)
 
 vectors: ## Check the test vectors of docs/formats.md with an independent implementation
 	@$(call pip,vectors,tests/vectors/requirements.txt)
-	for name in receipts consensus ledger protocol_5; do PYTHONPATH=$(TOOLS)/vectors python3 -B tests/vectors/$$name.py; done
+	for name in receipts consensus ledger protocol_5 snapshot; do PYTHONPATH=$(TOOLS)/vectors python3 -B tests/vectors/$$name.py; done
 
 SOAKS := $(addprefix soak-,tests ipv6 power linearizable kills store ledger models retail seeds release builds benches)
 .PHONY: $(SOAKS)
@@ -312,7 +313,7 @@ sdk-tools: tool-cache # Install what builds and checks the SDKs and the contract
 test-tools: tools nextest sdk-tools ## Install the additional tools for `test-all` and `soak`
 	@$(NEED); need promtool prometheus; need amtool prometheus-alertmanager; \
 	need systemd-analyze systemd; need chromium-headless-shell chromium-headless-shell; need curl curl; need openssl openssl; \
-	need rclone rclone; need restic restic; need aria2c aria2; need softhsm2-util softhsm2; \
+	need rclone rclone; need restic restic; need aria2c aria2; need softhsm2-util softhsm2; need ldb rocksdb-tools; \
 	if [ "$$(id -u)" = 0 ]; then need mount mount; need mkfs.ext4 e2fsprogs; need ip iproute2; need faketime faketime; fi
 	@cmp -s tests/s3/requirements.txt $(TOOLS)/s3/requirements.txt || { python3 -m venv $(TOOLS)/s3 \
 	  && $(TOOLS)/s3/bin/pip install -q -r tests/s3/requirements.txt && cp tests/s3/requirements.txt $(TOOLS)/s3/; }

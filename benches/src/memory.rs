@@ -48,10 +48,12 @@ pub(crate) fn peak_bytes_of_nodes(devnet: &Devnet) -> Result<(u64, u64)> {
 
 /// Runs a command to completion while polling its memory. Returns its peak memory in bytes and its stdout.
 pub(crate) fn run_with_peak_memory(binary: &Path, args: &[&str]) -> Result<(u64, String)> {
-    let mut child = Command::new(binary)
-        .args(args)
-        .stdout(Stdio::piped())
-        .spawn()?;
+    peak_memory_of(Command::new(binary).args(args))
+}
+
+/// Like [`run_with_peak_memory`], for a prepared command.
+pub(crate) fn peak_memory_of(command: &mut Command) -> Result<(u64, String)> {
+    let mut child = command.stdout(Stdio::piped()).spawn()?;
 
     let mut highest = 0;
     while child.try_wait()?.is_none() {
@@ -61,6 +63,6 @@ pub(crate) fn run_with_peak_memory(binary: &Path, args: &[&str]) -> Result<(u64,
     }
 
     let output = child.wait_with_output()?;
-    ensure!(output.status.success(), "wmall {args:?} failed");
+    ensure!(output.status.success(), "{command:?} failed");
     Ok((highest, String::from_utf8(output.stdout)?))
 }

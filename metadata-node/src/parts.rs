@@ -209,8 +209,14 @@ impl NodeComponents {
             tls.callers = Some(config.raw.identity_dir.join("ca.pem"));
         }
 
-        let dashboard =
-            settings.map(|own| Dashboard::new(own, parts.insight_source(), parts.endpoint.clone()));
+        let dashboard = settings.map(|own| {
+            Dashboard::new(
+                own,
+                parts.insight_source(),
+                parts.endpoint.clone(),
+                config.raw.identity_dir.clone(),
+            )
+        });
         parts.dashboard = dashboard
             .transpose()
             .map_err(|e| RunError::Dashboard(std::io::Error::other(e)))?;

@@ -15,6 +15,10 @@ pub const MAX_MULTIPART_BYTES: u64 = 5 << 40;
 /// Time after its last part at which a multipart upload expires, in milliseconds.
 pub const MULTIPART_EXPIRY_MS: u64 = 7 * 86_400_000;
 
+/// The attribute that holds an object's SHA-256, in base64. Internal and unstable.
+#[doc(hidden)]
+pub const SHA256_HEADER: &str = "x-amz-checksum-sha256";
+
 /// Metadata that S3 clients store with an object or a part. The metadata nodes do not interpret it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Attributes {

@@ -44,8 +44,8 @@ pub const LEVELS: &[(u32, &str)] = &[
     (
         9,
         "weights that follow the sizes of disks, upload leases, the history of the load, grades that follow failed \
-         reads, accepting a loss, `wmall repair resume`, replacing the CA, backups on the data nodes, and \
-         multipart uploads that complete at once with any part size",
+         reads, accepting a loss, `wmall repair resume`, replacing the CA, backups on the data nodes, \
+         multipart uploads that complete at once with any part size, and snapshots of directories",
     ),
 ];
 
@@ -145,6 +145,9 @@ pub const FEED_ARCHIVE_LEVEL: u32 = 9;
 /// The first level at which the response cache evicts before it is full. Internal and unstable.
 #[doc(hidden)]
 pub const CACHE_HEADROOM_LEVEL: u32 = 9;
+/// The first level with guarded removals, which snapshots of directories need. Internal and unstable.
+#[doc(hidden)]
+pub const GUARDED_REMOVALS_LEVEL: u32 = 9;
 
 /// Oldest feature level that this release supports.
 const OLDEST_LEVEL: u32 = 1;

@@ -16,7 +16,7 @@ from signatures import Json, bounds, generics, path, signature, type_, variant
 # The other automatic traits depend on private fields, and programs rarely rely on them.
 AUTOMATIC = ("Send", "Sync")
 # Crates that are declared unstable. Rustdoc itself leaves out hidden items.
-UNSTABLE = ("wmall_insight", "wmall_keys", "wmall_setup", "wmall_tasks", "wmall_transfer")
+UNSTABLE = ("wmall_insight", "wmall_keys", "wmall_setup", "wmall_snapshot", "wmall_tasks", "wmall_transfer")
 
 
 class Crate:

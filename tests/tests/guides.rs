@@ -13,7 +13,7 @@ use wmall_tests::{repository_root, wmall_binary_path};
 const LINE_BREAK_PLACEHOLDER: char = '\x0b';
 
 /// The journey scripts that have a dedicated test, each with the guides that it covers.
-const GUIDES_BY_JOURNEY_SCRIPT: [(&str, &[&str]); 7] = [
+const GUIDES_BY_JOURNEY_SCRIPT: [(&str, &[&str]); 8] = [
     ("currencies", &["currencies"]),
     ("equity", &["equity", "association"]),
     (
@@ -22,6 +22,7 @@ const GUIDES_BY_JOURNEY_SCRIPT: [(&str, &[&str]); 7] = [
     ),
     ("old-data", &["archive", "mirror"]),
     ("privacy", &["privacy"]),
+    ("snapshots", &["snapshots"]),
     ("extensions", &["evm", "contracts"]),
     ("web", &["explorer", "phone", "till-screen"]),
 ];
@@ -190,6 +191,12 @@ fn currencies_guide_works() {
 #[ignore = "test-all: follows whole guides"]
 fn mall_guides_work() {
     assert_journey_covers_its_guides("mall");
+}
+
+#[test]
+#[ignore = "test-all: needs RocksDB's tools"]
+fn snapshot_guide_works() {
+    assert_journey_covers_its_guides("snapshots");
 }
 
 #[test]

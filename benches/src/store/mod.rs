@@ -9,6 +9,7 @@ mod growth;
 mod large;
 mod limits;
 mod planner;
+mod publish;
 mod ranges;
 #[path = "../../../tests/src/reboot.rs"]
 mod reboot;
@@ -24,6 +25,7 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
     ("growth", growth::run),
     ("large", large::run),
     ("planner", planner::run),
+    ("publish", publish::run),
     ("ranges", ranges::run),
     ("small", small::run),
     ("startup", startup::run),

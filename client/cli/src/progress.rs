@@ -102,12 +102,9 @@ impl ProgressState {
             && last.elapsed() >= PROGRESS_LINE_INTERVAL
         {
             *last = Instant::now();
-            eprintln!(
-                "{}: {} of {}",
-                self.bar.message(),
-                self.bar.position(),
-                self.bar.length().unwrap_or(0)
-            );
+            let total = self.bar.length().map(|total| format!(" of {total}"));
+            let total = total.unwrap_or_default();
+            eprintln!("{}: {}{total}", self.bar.message(), self.bar.position());
         }
     }
 }

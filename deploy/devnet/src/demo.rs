@@ -76,7 +76,7 @@ pub async fn run(
         ))
     })?;
 
-    let outcome = run_steps(&mut devnet, &files, say).await;
+    let outcome = run_steps(&mut devnet, folder, binary, &files, say).await;
     let outcome = match outcome.and(devnet.down()) {
         Ok(()) => crate::demo_repair::run(&folder.join("repair"), binary, say).await,
         failed => failed,
@@ -114,6 +114,8 @@ fn generate_sample_files(directory: &Path) -> Result<Vec<PathBuf>, DevnetError> 
 
 async fn run_steps(
     devnet: &mut Devnet,
+    folder: &Path,
+    binary: &Path,
     files: &[PathBuf],
     say: Say<'_>,
 ) -> Result<(), DevnetError> {
@@ -159,7 +161,16 @@ async fn run_steps(
 
     say("7. Making the bucket public, and fetching a block by its URL, as geth or curl would:");
     store.set_public(bucket.clone(), true).await?;
-    fetch_through_gateway(devnet, &bucket, &stored, say).await?;
+    let mut nodes = devnet.nodes().into_iter().map(|node| node.entry);
+    let gateway = nodes.find(|node| node.kind == NodeKind::Gateway);
+    let gateway = gateway.ok_or_else(|| DevnetError::Plan("the demo has no gateway".into()))?;
+    let gateway_url = format!("http://{}", gateway.address);
+    fetch_through_gateway(&gateway_url, &bucket, &stored, say).await?;
+
+    say(
+        "   A directory is published under one CID. Its second snapshot moves only what has changed:",
+    );
+    crate::demo_snapshots::run(binary, folder, &bucket, &gateway_url, say).await?;
 
     say("8. Waiting for the cluster to detect the crashed node:");
     let deadline = Instant::now() + Duration::from_secs(15);
@@ -311,24 +322,18 @@ async fn show_chunk_proof(
 
 /// Downloads the first file from the gateway over anonymous HTTP.
 async fn fetch_through_gateway(
-    devnet: &Devnet,
+    gateway_url: &str,
     bucket: &BucketName,
     stored: &[UploadedFile],
     say: Say<'_>,
 ) -> Result<(), DevnetError> {
-    let gateway = devnet
-        .nodes()
-        .into_iter()
-        .map(|node| node.entry)
-        .find(|node| node.kind == NodeKind::Gateway);
-    let Some((gateway, file)) = gateway.zip(stored.first()) else {
+    let Some(file) = stored.first() else {
         return Ok(());
     };
 
     let name = file.path.file_name().unwrap_or_default().to_string_lossy();
     let url = format!(
-        "http://{}/{bucket}/{}",
-        gateway.address,
+        "{gateway_url}/{bucket}/{}",
         wmall_gateway::encode_path(&name)
     );
     say(&format!("   GET {url}"));

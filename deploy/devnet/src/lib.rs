@@ -15,6 +15,7 @@ mod cluster;
 pub mod demo;
 mod demo_output;
 mod demo_repair;
+mod demo_snapshots;
 mod error;
 mod files;
 mod gateway;

@@ -36,9 +36,9 @@ pub use file::{FileFacts, file_page};
 pub use message::message_page;
 pub use network::network_page;
 pub use node::node_page;
-#[doc(hidden)]
-pub use objects::bucket_usage_page;
 pub use objects::{bucket_page, buckets_page};
+#[doc(hidden)]
+pub use objects::{bucket_page_with_snapshots, bucket_usage_page};
 #[doc(hidden)]
 pub use overview::OverviewPageInput;
 pub use overview::{

@@ -6,6 +6,7 @@ use wmall_insight::usage::BucketUsage;
 use wmall_proto::BucketName;
 use wmall_proto::file::ObjectEntry;
 use wmall_proto::pool::Bucket;
+use wmall_snapshot::Snapshot;
 
 use crate::{Head, html, render, word, words};
 
@@ -30,6 +31,8 @@ struct ObjectRow {
 struct ObjectListTemplate<'a> {
     title: String,
     head: Head<'a>,
+    /// The table of snapshots, or nothing.
+    snapshots: String,
     objects: Vec<ObjectRow>,
     prefix: &'a str,
     can_download: bool,
@@ -65,6 +68,35 @@ pub fn bucket_page(
     (objects, more): (&[ObjectEntry], bool),
     can_download: bool,
 ) -> String {
+    bucket_page_with_snapshots(head, (bucket, prefix), (objects, more), &[], can_download)
+}
+
+fn snapshot_table(snapshots: &[Snapshot]) -> String {
+    let row = |snapshot: &Snapshot| {
+        vec![
+            snapshot.name.clone(),
+            words::at(snapshot.published_ms),
+            snapshot.labels_text(),
+            words::bytes(snapshot.bytes),
+            words::bytes(snapshot.exclusive_bytes),
+            snapshot.cid.to_string(),
+        ]
+    };
+    let columns = word("snapshot|published|labels|size|held by it alone|CID");
+    html::table(
+        &tables::Table::new(columns, snapshots.iter().map(row)),
+        None,
+    )
+}
+
+/// Like [`bucket_page`], with the bucket's published snapshots. Internal and unstable.
+pub fn bucket_page_with_snapshots(
+    head: Head<'_>,
+    (bucket, prefix): (&BucketName, &str),
+    (objects, more): (&[ObjectEntry], bool),
+    snapshots: &[Snapshot],
+    can_download: bool,
+) -> String {
     let row = |entry: &ObjectEntry| ObjectRow {
         name: entry.name.to_string(),
         size: words::bytes(entry.record.size),
@@ -79,6 +111,7 @@ pub fn bucket_page(
     render(&ObjectListTemplate {
         title: bucket.to_string(),
         head,
+        snapshots: snapshot_table(snapshots),
         objects: objects.iter().map(row).collect(),
         prefix,
         can_download,

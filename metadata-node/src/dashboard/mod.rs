@@ -13,6 +13,7 @@ mod download;
 mod language;
 mod pages;
 mod sessions;
+mod snapshots;
 mod watch;
 
 use std::net::SocketAddr;
@@ -107,6 +108,8 @@ pub(crate) struct Dashboard {
     config: DashboardConfig,
     cluster: ClusterId,
     member: String,
+    /// The member's own identity, with which it reads the catalogs of snapshots.
+    identity_dir: PathBuf,
     state: Arc<State>,
     sessions: Sessions,
     watch: StatusWatch,
@@ -119,6 +122,7 @@ impl Dashboard {
         config: DashboardConfig,
         source: InsightSource,
         endpoint: Endpoint,
+        identity_dir: PathBuf,
     ) -> Result<Arc<Self>, ChainError> {
         let chain = config.chain.as_ref().map(ChainWatch::new).transpose()?;
         let member = source.status.name.to_string();
@@ -130,6 +134,7 @@ impl Dashboard {
             config,
             cluster,
             member,
+            identity_dir,
             state,
             sessions: Sessions::default(),
             watch,

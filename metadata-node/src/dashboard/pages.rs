@@ -16,8 +16,8 @@ use axum::routing::get;
 use wmall_client_light::ChainError;
 use wmall_dashboard::{
     ChartRange, FileFacts, Head, LIVE_PATH, OverviewPageInput, SCRIPT, SCRIPT_PATH, STYLE,
-    STYLE_PATH, block_page, bucket_page, bucket_usage_page, file_page, message_page, network_page,
-    node_page,
+    STYLE_PATH, block_page, bucket_page_with_snapshots, bucket_usage_page, file_page, message_page,
+    network_page, node_page,
 };
 use wmall_insight::language::word;
 use wmall_insight::survey::LeaderHealthReports;
@@ -31,6 +31,7 @@ use wmall_state::QueryError;
 use wmall_transport::Peer;
 
 use super::sessions::SESSION_LIFETIME;
+use super::snapshots::list_snapshots;
 use super::watch::PolledStatus;
 use super::{Dashboard, language};
 use crate::leader::load_history::load_since;
@@ -519,10 +520,20 @@ async fn serve_bucket_page(
         return Err(not_found("list of objects"));
     };
 
-    Ok(Html(bucket_page(
+    let state = dashboard.state.clone();
+    let snapshots = list_snapshots(
+        state,
+        &dashboard.identity_dir,
+        bucket.clone(),
+        prefix.clone(),
+    )
+    .await;
+
+    Ok(Html(bucket_page_with_snapshots(
         dashboard.page_head(&seen, &reader),
         (&bucket, &prefix),
         (&entries, more),
+        &snapshots,
         dashboard.config.store.is_some(),
     )))
 }

@@ -166,6 +166,20 @@ impl Service {
         }
     }
 
+    /// Returns whether the request looks up, by its id, a file that is a current object of a public bucket.
+    fn reads_public_file(&self, request: &MetadataRequest) -> Result<bool, RpcError> {
+        let MetadataRequest::Read {
+            query: Query::File { id, .. },
+            ..
+        } = request
+        else {
+            return Ok(false);
+        };
+
+        let is_published = self.state.is_published(id, true);
+        is_published.map_err(|e| state_database_error(&e))
+    }
+
     /// Checks the caller's scopes. Records a denial in the audit log, unless the caller is anonymous.
     pub(super) fn authorize(
         &self,
@@ -196,6 +210,9 @@ impl Service {
             Credential::Key(..) | Credential::Anonymous
                 if is_follow_up || self.is_allowed_by_bucket_right(caller, request)? =>
             {
+                Ok(())
+            }
+            Credential::Key(..) | Credential::Anonymous if self.reads_public_file(request)? => {
                 Ok(())
             }
             Credential::Anonymous => Err(denied),

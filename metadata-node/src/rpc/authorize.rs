@@ -217,6 +217,7 @@ fn permission_for_name_command(command: &NameCommand) -> RequiredPermission<'_> 
     let bucket = match command {
         NameCommand::Import { .. } => return RequiredPermission::Operator,
         NameCommand::Remove { bucket, .. }
+        | NameCommand::RemoveGuarded { bucket, .. }
         | NameCommand::Restore { bucket, .. }
         | NameCommand::BeginMultipart(bucket, ..)
         | NameCommand::AbortMultipart(bucket, ..)

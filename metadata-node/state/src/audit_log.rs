@@ -211,6 +211,10 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
         Command::Name(NameCommand::Remove { bucket, name, .. }) => {
             format!("rm {bucket}/{name} --purge")
         }
+        Command::Name(NameCommand::RemoveGuarded { bucket, names, .. }) => {
+            let first = names.first().map_or("", |name| name.as_str());
+            format!("purge {} objects, from {bucket}/{first}", names.len())
+        }
         Command::Name(NameCommand::Unpin { file, .. }) => format!("rm {file} --purge"),
         Command::Name(NameCommand::Purge { bucket, versions }) => {
             format!("purge {} removed objects of {bucket}", versions.len())

@@ -249,6 +249,15 @@ pub enum NameCommand {
     AbortMultipart(BucketName, ObjectName, UploadId),
     /// Deletes, tags or locks a version. Requires feature level 7.
     Version(VersionRef, VersionChange),
+    /// Removes objects if the conditions on other objects of the bucket hold. Skips objects that are absent or
+    /// locked. Requires feature level 9. Internal and unstable.
+    #[doc(hidden)]
+    RemoveGuarded {
+        bucket: BucketName,
+        names: Vec<ObjectName>,
+        guards: [(ObjectName, Condition); 2],
+        purge: bool,
+    },
 }
 
 /// A reference that protects an imported file from deletion. Times are milliseconds since the Unix
@@ -288,7 +297,9 @@ impl NameCommand {
     /// recorded in the audit log.
     pub fn is_for_good(&self) -> bool {
         match self {
-            Self::Remove { purge, .. } | Self::Unpin { purge, .. } => *purge,
+            Self::Remove { purge, .. }
+            | Self::RemoveGuarded { purge, .. }
+            | Self::Unpin { purge, .. } => *purge,
             Self::Purge { .. } => true,
             Self::Version(_, change) => change.overrides_lock(),
             Self::Restore { .. }

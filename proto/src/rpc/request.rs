@@ -432,7 +432,7 @@ impl Write {
                 )
             }),
             MetadataRequest::Name {
-                command: NameCommand::Purge { .. },
+                command: NameCommand::Purge { .. } | NameCommand::RemoveGuarded { .. },
                 ..
             } => None,
             MetadataRequest::Name { request, command } => {

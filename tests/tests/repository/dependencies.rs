@@ -10,6 +10,7 @@ use wmall_tests::{imports, repository_root};
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("wmall-proto", &[]),
     ("wmall-manifest", &["wmall-proto"]),
+    ("wmall-snapshot", &["wmall-proto", "wmall-manifest"]),
     ("wmall-kv", &[]),
     ("wmall-placement", &["wmall-proto"]),
     ("wmall-pages", &[]),
@@ -25,7 +26,12 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     (
         "wmall-dashboard",
-        &["wmall-proto", "wmall-pages", "wmall-insight"],
+        &[
+            "wmall-proto",
+            "wmall-pages",
+            "wmall-insight",
+            "wmall-snapshot",
+        ],
     ),
     (
         "wmall-state",
@@ -84,6 +90,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "wmall-runtime",
             "wmall-traces",
             "wmall-placement",
+            "wmall-snapshot",
             "wmall-state",
         ],
     ),
@@ -195,6 +202,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "wmall-client-store",
             "wmall-transport",
             "wmall-runtime",
+            "wmall-snapshot",
         ],
     ),
     (
@@ -296,6 +304,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "wmall-manifest",
             "wmall-proto",
             "wmall-runtime",
+            "wmall-snapshot",
             "wmall-tasks",
         ],
     ),
@@ -311,6 +320,7 @@ const PURE_CRATES: &[&str] = &[
     "wmall-proto",
     "wmall-kv",
     "wmall-manifest",
+    "wmall-snapshot",
     "wmall-placement",
     "wmall-dashboard",
     "wmall-insight",

@@ -15,6 +15,8 @@ const HELP_COMMAND_GROUPS: &[CommandGroup] = &[
             "put",
             "get",
             "sync",
+            "snapshot",
+            "cid",
             "mirror",
             "ls",
             "rm",

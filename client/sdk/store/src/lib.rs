@@ -47,9 +47,9 @@ pub use delivery::AddressFile;
 pub use deprecated::Store;
 pub use error::ClientError;
 pub use get::{Download, RangeDownload, Source};
-#[doc(hidden)]
-pub use put::GuardedInput;
 pub use put::{BeforeCommit, ObjectWriter, PutOptions, PutSummary};
+#[doc(hidden)]
+pub use put::{GuardedInput, Sha256Policy};
 #[doc(hidden)]
 pub use seal::content_of_segments;
 pub use seal::{

@@ -129,6 +129,32 @@ impl Client {
         .await
     }
 
+    /// Removes up to 1,000 objects, or fails with `PreconditionFailed` unless both `guards` hold. Skips objects that are
+    /// absent or locked. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn remove_guarded(
+        &self,
+        bucket: BucketName,
+        names: Vec<ObjectName>,
+        guards: [(ObjectName, Condition); 2],
+        purge: bool,
+    ) -> Result<(), ClientError> {
+        self.send_namespace_command(NameCommand::RemoveGuarded {
+            bucket,
+            names,
+            guards,
+            purge,
+        })
+        .await
+    }
+
+    /// Returns whether the cluster accepts [`Client::remove_guarded`]. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn supports_guarded_removals(&self) -> Result<bool, ClientError> {
+        let level = wmall_proto::release::GUARDED_REMOVALS_LEVEL;
+        Ok(self.inner.has_feature_level(level).await?.unwrap_or(true))
+    }
+
     /// Restores a removed object from a noncurrent `version`, or from the newest one if `version` is `None`.
     ///
     /// # Errors

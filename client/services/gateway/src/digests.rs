@@ -18,6 +18,18 @@ pub(crate) const CHECKSUM_ALGORITHMS: [&str; 5] =
 /// An algorithm's name in lower case, and a checksum in base64.
 pub(crate) type NamedChecksum = (&'static str, String);
 
+/// Returns the value of `Repr-Digest` (RFC 9530).
+pub(crate) fn representation_digest(sha256: &[u8]) -> String {
+    format!("sha-256=:{}:", BASE64.encode(sha256))
+}
+
+/// Returns the SHA-256 of an object's whole content, if it is recorded. The checksum of a multipart upload is a hash of
+/// hashes, and ends with the number of parts.
+pub(crate) fn recorded_sha256(attributes: &wmall_proto::attributes::Attributes) -> Option<Vec<u8>> {
+    let encoded = attributes.header(wmall_proto::attributes::SHA256_HEADER)?;
+    BASE64.decode(encoded).ok()
+}
+
 pub(crate) fn parse_algorithm(name: &str) -> S3Result<&'static str> {
     let known = CHECKSUM_ALGORITHMS
         .into_iter()

@@ -14,12 +14,12 @@ use crate::error::IntoS3;
 use crate::presign::encode_path;
 use crate::s3::LISTING_PAGE_MEMORY_BYTES;
 
-const HTML_HEADER: &str =
+pub(crate) const HTML_HEADER: &str =
     "<!DOCTYPE html>\n<html><head><meta charset=\"utf-8\"><title>Index</title></head><body><pre>\n";
-const HTML_FOOTER: &str = "</pre></body></html>\n";
+pub(crate) const HTML_FOOTER: &str = "</pre></body></html>\n";
 
 /// Returns the link for a name below the prefix, unless a browser would resolve it to somewhere else.
-fn html_link_for_name(name: &str) -> Option<String> {
+pub(crate) fn html_link_for_name(name: &str) -> Option<String> {
     let text = name
         .replace('&', "&amp;")
         .replace('<', "&lt;")

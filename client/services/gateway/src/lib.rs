@@ -2,8 +2,8 @@
 //! request by the caller's access key.
 //!
 //! `server.rs` accepts connections. `front.rs` applies the rules of `guard.rs` and `request_body.rs`, and passes the
-//! request to `s3s`, which verifies the signature. Downloads and HTML indexes are then served by `read.rs`, and all
-//! other operations by `s3/mod.rs`.
+//! request to `s3s`, which verifies the signature. Downloads and HTML indexes are then served by `read.rs`,
+//! published snapshots by `snapshots.rs`, and all other operations by `s3/mod.rs`.
 
 #![warn(missing_docs)]
 
@@ -43,6 +43,7 @@ mod s3;
 mod server;
 mod sessions;
 mod signature_v2;
+mod snapshots;
 mod write_timeout;
 mod xml;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::{StreamExt, stream};
 use http::{Extensions, HeaderMap, Method, StatusCode, Uri};
 use s3s::route::S3Route;
-use s3s::{Body, S3Request, S3Response, S3Result, s3_error};
+use s3s::{Body, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 use wmall_proto::file::ObjectRecord;
 
 use crate::attributes::{CONTENT_HEADERS, append_header, etag_of, system_time_from_ms};
@@ -16,7 +16,8 @@ use crate::error::{IntoS3, with_headers};
 use crate::hosts::CID_PSEUDO_BUCKET_NAME;
 use crate::objects::Object;
 use crate::query::Query;
-use crate::{content, digests, index, parts, properties};
+use crate::snapshots::SnapshotRequest;
+use crate::{content, digests, index, parts, properties, snapshots};
 
 /// Returns whether a request for an object is about something other than its content.
 pub(crate) fn is_about_metadata(query: &Query) -> bool {
@@ -95,28 +96,53 @@ impl S3Route for ReadRoute {
             .remove::<ReadRequest>()
             .ok_or_else(|| s3_error!(InternalError))?;
 
-        if read.is_index {
-            return Box::pin(index::serve_html_index(
-                call,
-                bucket_name(&read.bucket)?,
-                read.key,
-            ))
-            .await;
+        match serve_object_or_index(&call, &read, &method, &headers).await {
+            // A stored object wins over a snapshot's resource. Signed requests see only objects, as S3 clients expect.
+            Err(error)
+                if *error.code() == S3ErrorCode::NoSuchKey && call.session.get().is_none() =>
+            {
+                let request = SnapshotRequest {
+                    call: &call,
+                    method: &method,
+                    headers: &headers,
+                    bucket: &read.bucket,
+                };
+                Box::pin(request.serve(&read.key)).await?.ok_or(error)
+            }
+            response => response,
         }
-
-        let object = look_up_requested_object(&call, &read).await?;
-        let mut response = match (read.query.get("manifest"), read.query.get("proof")) {
-            (None, None) => download(&call, &read.query, &method, &headers, &object).await?,
-            (_, chunk) => manifest_or_proof(&call, &object, chunk).await?,
-        };
-
-        append_header(
-            &mut response.headers,
-            "x-wmall-cid",
-            object.record.file.to_string(),
-        );
-        Ok(response)
     }
+}
+
+async fn serve_object_or_index(
+    call: &Arc<RequestContext>,
+    read: &ReadRequest,
+    method: &Method,
+    headers: &HeaderMap,
+) -> S3Result<S3Response<Body>> {
+    if read.is_index {
+        let bucket = bucket_name(&read.bucket)?;
+        return Box::pin(index::serve_html_index(
+            call.clone(),
+            bucket,
+            read.key.clone(),
+        ))
+        .await;
+    }
+
+    let object = look_up_requested_object(call, read).await?;
+    let mut response = match (read.query.get("manifest"), read.query.get("proof")) {
+        (None, None) => download(call, &read.query, method, headers, &object).await?,
+        (_, chunk) => manifest_or_proof(call, &object, chunk).await?,
+    };
+
+    let cid = object.record.file;
+    let is_immutable = read.bucket == CID_PSEUDO_BUCKET_NAME || snapshots::is_block(&read.key, cid);
+    if is_immutable && call.session.get().is_none() {
+        append_header(&mut response.headers, "cache-control", snapshots::IMMUTABLE);
+    }
+    append_header(&mut response.headers, "x-wmall-cid", cid.to_string());
+    Ok(response)
 }
 
 async fn look_up_requested_object(call: &RequestContext, read: &ReadRequest) -> S3Result<Object> {
@@ -127,13 +153,6 @@ async fn look_up_requested_object(call: &RequestContext, read: &ReadRequest) -> 
                 read.query.get("partNumber").is_some(),
             )
             .await;
-    }
-
-    if call.session.get().is_none() {
-        return Err(s3_error!(
-            AccessDenied,
-            "reading by CID needs an access key"
-        ));
     }
 
     let file = read
@@ -222,6 +241,17 @@ fn content_headers(
         append_header(&mut headers, name, value);
     }
 
+    if let Some(sha256) = object
+        .attributes
+        .as_ref()
+        .and_then(digests::recorded_sha256)
+    {
+        append_header(
+            &mut headers,
+            "repr-digest",
+            digests::representation_digest(&sha256),
+        );
+    }
     if !headers.contains_key("content-type") {
         append_header(&mut headers, "content-type", "application/octet-stream");
     }

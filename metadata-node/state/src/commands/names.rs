@@ -44,6 +44,12 @@ impl Context<'_> {
             } => self
                 .remove_name(&bucket, &name, condition, purge)
                 .map(|_| Response::Done),
+            NameCommand::RemoveGuarded {
+                bucket,
+                names,
+                guards,
+                purge,
+            } => self.remove_guarded(&bucket, &names, &guards, purge),
             NameCommand::Restore {
                 bucket,
                 name,
@@ -65,6 +71,31 @@ impl Context<'_> {
                 self.end_multipart(&id).map(|()| Response::Done)
             }
         }
+    }
+
+    fn remove_guarded(
+        &mut self,
+        bucket: &BucketName,
+        names: &[ObjectName],
+        guards: &[(ObjectName, Condition)],
+        purge: bool,
+    ) -> CommandResult {
+        wmall_proto::rpc::batch::check_limit("names", names.len(), MAX_VERSIONS_PER_PURGE)?;
+        self.require_bucket(bucket)?;
+        for (name, condition) in guards {
+            let current: Option<ObjectRecord> = self.txn.get(&keys::object_key(bucket, name))?;
+            check_condition(bucket, name, current.as_ref(), *condition)?;
+        }
+
+        for name in names {
+            match self.remove_name(bucket, name, Condition::None, purge) {
+                // `remove_name` reports these before it changes anything.
+                Err(CommandError::Answer(error))
+                    if matches!(error.code, ErrorCode::NotFound | ErrorCode::Locked) => {}
+                removed => drop(removed?),
+            }
+        }
+        Ok(Response::Done)
     }
 
     /// Checks the precondition, retention and quotas for pointing a name at a file. Changes nothing.

@@ -513,3 +513,49 @@ fn rule_aborts_old_uploads_and_keeps_objects() {
         );
     }
 }
+
+#[test]
+fn guarded_removal_needs_both_guards_and_skips_held_objects() {
+    let mut m = Machine::at_newest_feature_level();
+    m.run(set_versioning_command(Versioning::Enabled)).unwrap();
+    m.run(set_versioning_command(Versioning::Locking(None)))
+        .unwrap();
+    for (content, name) in (1..).zip(["own", "block", "held"]) {
+        m.put_version(name, content);
+    }
+    m.run(change_version_command(
+        "held",
+        None,
+        VersionChange::Hold(true),
+    ))
+    .unwrap();
+
+    let remove = |own: u64, absent: &str| {
+        Command::Name(NameCommand::RemoveGuarded {
+            bucket: test_bucket_name(),
+            names: Vec::from(["held", "missing", "block"].map(|name| name.parse().unwrap())),
+            guards: [
+                (
+                    "own".parse().unwrap(),
+                    Condition::Match(file_id_of_chunks(&[own])),
+                ),
+                (absent.parse().unwrap(), Condition::Absent),
+            ],
+            purge: true,
+        })
+    };
+    let names = |m: &mut Machine| {
+        let versions = m.visit_all_versions("", 10, |_, _| {});
+        Vec::from_iter(versions.iter().map(|version| version.name.to_string()))
+    };
+
+    for superseded in [remove(9, "next"), remove(1, "held")] {
+        assert_eq!(
+            ok_or_error_code(m.run(superseded)),
+            Err(ErrorCode::PreconditionFailed)
+        );
+        assert_eq!(names(&mut m), ["block", "held", "own"]);
+    }
+    m.run(remove(1, "next")).unwrap();
+    assert_eq!(names(&mut m), ["held", "own"]);
+}

@@ -88,7 +88,7 @@ pub(super) const ERROR_CODES: &[(&str, &str)] = &[
     ),
     (
         "verify_failed",
-        "A file has unreadable chunks or corrupt pieces.",
+        "A file has unreadable chunks or corrupt pieces, or a directory differs from a snapshot.",
     ),
     (
         "verify_incomplete",

@@ -42,6 +42,7 @@ use crate::cmd::objects::migrate::MigrateArgs;
 use crate::cmd::objects::proof::{ProofArgs, VerifyProofArgs};
 use crate::cmd::objects::remove::{RmArgs, UndeleteArgs};
 use crate::cmd::objects::seal::SealCommand;
+use crate::cmd::objects::snapshot::{CidArgs, DirectorySnapshotCommand};
 use crate::cmd::objects::transfer::{GetArgs, PutArgs};
 use crate::cmd::objects::tree::sync::SyncArgs;
 use crate::cmd::objects::verify::VerifyArgs;
@@ -69,6 +70,11 @@ pub(crate) enum Store {
     /// Files are compared by content, and only new and changed files are copied. Symbolic links and special files
     /// are skipped. The exit code is 1 if any file failed.
     Sync(SyncArgs),
+    /// Publish a directory, such as a node's database, under one CID, and fetch only what changed.
+    #[command(subcommand)]
+    Snapshot(LazySubcommands<DirectorySnapshotCommand>),
+    /// Print the CID of a file or a directory, without a cluster.
+    Cid(CidArgs),
     /// Copy a bucket to or from another cluster or an S3 service.
     ///
     /// Objects keep their CIDs and attributes, and sealed objects stay sealed. Nothing is removed without --delete. The
@@ -219,6 +225,12 @@ impl Area for Store {
             Self::Put(args) => boxed(async move || transfer::put(context, args).await),
             Self::Get(args) => boxed(async move || transfer::get(context, args).await),
             Self::Sync(args) => boxed(async move || tree::sync::sync(context, args).await),
+            Self::Snapshot(Lazy(command)) => {
+                boxed(async move || objects::snapshot::run(context, command).await)
+            }
+            Self::Cid(args) => {
+                boxed(async move || objects::snapshot::print_cid_of_path(context, args).await)
+            }
             Self::Mirror(args) => boxed(async move || objects::mirror::run(context, args).await),
             Self::Ls(args) => boxed(async move || list::ls(context, args).await),
             Self::Rm(args) => boxed(async move || remove::rm(context, args).await),

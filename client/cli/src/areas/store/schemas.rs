@@ -38,6 +38,12 @@ pub(super) fn add_store_outputs(all: &mut OutputSchemas) {
     all.add::<Vec<wmall_proto::sharing::Right>>(&["bucket rights ls"]);
     all.add::<wmall_transfer::tree::TransferSummary>(&["put", "get", "rm", "sync", "undelete"]);
     all.add::<Vec<wmall_transfer::tree::PlannedChange>>(&["rm", "sync", "undelete"]);
+    all.add::<wmall_transfer::snapshot::PublishSummary>(&["snapshot publish"]);
+    all.add::<wmall_transfer::snapshot::FetchSummary>(&["snapshot fetch"]);
+    all.add::<Vec<wmall_snapshot::Snapshot>>(&["snapshot ls", "snapshot rm"]);
+    all.add::<Vec<wmall_transfer::snapshot::Change>>(&["snapshot diff"]);
+    all.add::<cmd::objects::snapshot::ShownCid>(&["cid", "snapshot verify"]);
+    all.add::<cmd::objects::snapshot::ShownPublisher>(&["snapshot keygen"]);
     all.add::<Vec<Pool>>(&["pool ls"]);
     all.add::<Vec<cmd::objects::buckets::ShownBucket>>(&["bucket ls", "bucket show"]);
     all.add::<GradeCounts>(&["bucket grades"]);

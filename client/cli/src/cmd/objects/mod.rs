@@ -10,6 +10,7 @@ pub(crate) mod proof;
 pub(crate) mod remove;
 mod rights;
 pub(crate) mod seal;
+pub(crate) mod snapshot;
 pub(crate) mod transfer;
 pub(crate) mod tree;
 pub(crate) mod verify;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use clap::ValueEnum;
 use tokio::fs::File;
 use tokio::io::{AsyncRead, AsyncReadExt};
-use wmall_client_store::{Client, ClientError, PutOptions, PutSummary};
+use wmall_client_store::{Client, ClientError, PutOptions, PutSummary, Sha256Policy};
 use wmall_proto::chunk::MIN_CHUNK_SIZE;
 use wmall_proto::rpc::{Ack, Condition};
 use wmall_proto::{ErrorCode, FileId, ObjectName, PoolName, RpcError, Scheme};
@@ -57,6 +57,9 @@ pub(crate) struct PutArgs {
     /// Store nothing unless the input has exactly this size. Without it, a pipe that breaks looks like a shorter file.
     #[arg(long, value_parser = parse_bytes, value_name = "N", conflicts_with = "recursive")]
     pub(crate) size: Option<u64>,
+    /// Record the file's SHA-256, which gateways then state. [default: in a public bucket without retention]
+    #[arg(long, requires = "object", conflicts_with = "recursive")]
+    pub(crate) sha256: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default, ValueEnum)]
@@ -105,10 +108,24 @@ pub(crate) async fn put(context: &Context, mut args: PutArgs) -> Result<(), Fail
         }
         _ if args.recursive => Err(Failure::usage("-r uploads one directory at a time")),
         target if args.object.is_empty() => {
-            put_single_file(context, &args.file, target.as_deref(), args.size, options).await
+            let sha256 = if args.sha256 {
+                Sha256Policy::Always
+            } else {
+                Sha256Policy::IfPublic
+            };
+            put_single_file(
+                context,
+                &args.file,
+                target.as_deref(),
+                args.size,
+                sha256,
+                options,
+            )
+            .await
         }
         _ if args.if_match.is_some() => Err(Failure::usage("--if-match applies to only one file")),
         _ if args.size.is_some() => Err(Failure::usage("--size applies to only one file")),
+        _ if args.sha256 => Err(Failure::usage("--sha256 applies to only one file")),
         Some(target) if target.ends_with('/') => {
             let files = [args.file]
                 .into_iter()
@@ -133,6 +150,7 @@ async fn put_single_file(
     path: &Path,
     target: Option<&str>,
     expected_size: Option<u64>,
+    sha256: Sha256Policy,
     options: PutOptions,
 ) -> Result<(), Failure> {
     let stdin = path.as_os_str() == "-";
@@ -172,7 +190,7 @@ async fn put_single_file(
 
     let summary = match file {
         Some(input) if !input.initial_metadata.is_file() => {
-            put_stream(&store, input.file, expected_size, options).await?
+            put_stream(&store, input.file, expected_size, sha256, options).await?
         }
         Some(input) => {
             expected_size.map_or(Ok(()), |expected| check_size(input.size(), expected))?;
@@ -181,9 +199,9 @@ async fn put_single_file(
                 chunk_size: options.chunk_size.or(chunk_size),
                 ..options
             };
-            input.put(&store, options).await?
+            input.put(&store, sha256, options).await?
         }
-        None => put_stream(&store, tokio::io::stdin(), expected_size, options).await?,
+        None => put_stream(&store, tokio::io::stdin(), expected_size, sha256, options).await?,
     };
     drop(bar);
     store.close().await;
@@ -206,6 +224,7 @@ async fn put_stream(
     store: &Client,
     input: impl AsyncRead + Unpin,
     expected_size: Option<u64>,
+    sha256: Sha256Policy,
     mut options: PutOptions,
 ) -> Result<PutSummary, ClientError> {
     if let Some(expected) = expected_size {
@@ -214,7 +233,7 @@ async fn put_stream(
 
     // One byte more shows that the input is too long.
     let mut input = input.take(expected_size.map_or(u64::MAX, |size| size.saturating_add(1)));
-    store.put(&mut input, &options).await
+    store.put_with_sha256(&mut input, &options, sha256).await
 }
 
 fn check_size(size: u64, expected: u64) -> Result<(), ClientError> {
@@ -292,7 +311,12 @@ impl InputFile {
 
     /// Uploads the file. Fails without committing if the file changed during the upload, because the result
     /// could mix old and new content.
-    async fn put(mut self, store: &Client, mut options: PutOptions) -> Result<PutSummary, Failure> {
+    async fn put(
+        mut self,
+        store: &Client,
+        sha256: Sha256Policy,
+        mut options: PutOptions,
+    ) -> Result<PutSummary, Failure> {
         let failed = |e| Failure::local(format!("cannot read {}", self.path.display()), &e);
         let handle = self
             .file
@@ -328,7 +352,9 @@ impl InputFile {
                 .into())
         }));
 
-        Ok(store.put_seekable(&mut self.file, &options).await?)
+        Ok(store
+            .put_seekable_with_sha256(&mut self.file, &options, sha256)
+            .await?)
     }
 }
 

@@ -7,6 +7,7 @@
 //!
 //! At most `MAX_BYTES_IN_FLIGHT` (`upload.rs`) of chunks are in flight, whatever the file's size.
 
+mod checksum;
 mod chunk;
 mod claim;
 mod feed;
@@ -21,10 +22,13 @@ mod writer;
 use std::io::SeekFrom;
 
 use tokio::io::{AsyncRead, AsyncSeek, AsyncSeekExt};
+use tokio_util::io::InspectReader;
 use wmall_manifest::{Chunker, check_chunk_size};
+use wmall_proto::attributes::Purpose;
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::{ErrorCode, RpcError};
 
+pub use checksum::Sha256Policy;
 use feed::ChunkFeed;
 pub use feed::GuardedInput;
 use lease::Lease;
@@ -86,10 +90,23 @@ impl Client {
         reader: &mut R,
         options: &PutOptions,
     ) -> Result<PutSummary, ClientError> {
+        self.put_with_sha256(reader, options, Sha256Policy::Never)
+            .await
+    }
+
+    /// Like [`Client::put`], and may record the content's SHA-256 with the object. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn put_with_sha256<R: AsyncRead + Unpin>(
+        &self,
+        reader: &mut R,
+        options: &PutOptions,
+        sha256: Sha256Policy,
+    ) -> Result<PutSummary, ClientError> {
         self.inner.ensure_map_and_time().await?;
+        let records_sha256 = sha256.applies(self, options).await?;
         let lease = Lease::start(&self.inner, options, false)?;
         let stored = self
-            .put_without_deduplication(reader, options, &lease)
+            .put_without_deduplication(reader, options, &lease, records_sha256)
             .await;
         lease.conclude(stored).await
     }
@@ -100,8 +117,12 @@ impl Client {
         reader: &mut R,
         options: &PutOptions,
         lease: &Lease,
+        records_sha256: bool,
     ) -> Result<PutSummary, ClientError> {
-        match self.put_once(reader, options, lease, false).await? {
+        match self
+            .put_once(reader, options, lease, false, records_sha256)
+            .await?
+        {
             UploadAttemptOutcome::Done(summary, _) => Ok(summary),
             UploadAttemptOutcome::NeedChunks => {
                 let reason = "the metadata was restored during the upload, so the uploaded chunks may be lost";
@@ -142,12 +163,25 @@ impl Client {
         reader: &mut R,
         options: &PutOptions,
     ) -> Result<PutSummary, ClientError> {
+        self.put_seekable_with_sha256(reader, options, Sha256Policy::Never)
+            .await
+    }
+
+    /// Like [`Client::put_seekable`], and may record the content's SHA-256 with the object. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn put_seekable_with_sha256<R: AsyncRead + AsyncSeek + Unpin>(
+        &self,
+        reader: &mut R,
+        options: &PutOptions,
+        sha256: Sha256Policy,
+    ) -> Result<PutSummary, ClientError> {
         let failed = |source| ClientError::Local {
             what: "reading the input",
             source,
         };
         let start = reader.stream_position().await.map_err(failed)?;
         self.inner.ensure_map_and_time().await?;
+        let records_sha256 = sha256.applies(self, options).await?;
 
         // Some seekable inputs cannot tell their length.
         if let Some(object) = &options.object
@@ -160,8 +194,9 @@ impl Client {
 
         let lease = Lease::start(&self.inner, options, true)?;
         let uploading = async {
-            if let UploadAttemptOutcome::Done(summary, _) =
-                self.put_once(reader, options, &lease, true).await?
+            if let UploadAttemptOutcome::Done(summary, _) = self
+                .put_once(reader, options, &lease, true, records_sha256)
+                .await?
             {
                 return Ok(summary);
             }
@@ -169,7 +204,7 @@ impl Client {
             // Reuse the upload id, so that the partial commits of this second attempt replace those of
             // the first, and count only once against quotas.
             reader.seek(SeekFrom::Start(start)).await.map_err(failed)?;
-            self.put_without_deduplication(reader, options, &lease)
+            self.put_without_deduplication(reader, options, &lease, records_sha256)
                 .await
         };
         let stored = uploading.await;
@@ -184,6 +219,7 @@ impl Client {
         options: &PutOptions,
         lease: &Lease,
         may_claim: bool,
+        records_sha256: bool,
     ) -> Result<UploadAttemptOutcome, ClientError> {
         let chunk_size = check_chunk_size(options.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE))?;
         let storage = match &options.object {
@@ -205,7 +241,12 @@ impl Client {
         let sealer = upload.keys.as_ref().map(|keys| keys.sealer()).transpose()?;
 
         let mut feed = ChunkFeed::new(Chunker::new(chunk_size), chunk_size, sealer);
-        feed.read_from(&mut upload, reader).await?;
+        let mut sha256 = records_sha256.then(checksum::start);
+        let hash = |bytes: &[u8]| sha256.iter_mut().for_each(|sha256| sha256.update(bytes));
+        feed.read_from(&mut upload, &mut InspectReader::new(reader, hash))
+            .await?;
+
+        upload.annotation = sha256.map(|sha256| (Purpose::Object, checksum::attributes(sha256)));
         let size = feed.finish(&mut upload).await?;
         upload.finish(size, chunk_size, options).await
     }

@@ -3,18 +3,15 @@
 //! Object names are untrusted. Every write and removal goes through directory descriptors that are opened one
 //! level at a time without following symbolic links, so nothing outside the target directory is changed.
 
-mod local_files;
-
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
 
-use wmall_client_store::{Progress, Source};
+use wmall_client_store::{Download, Progress, Source};
 use wmall_proto::ErrorCode;
 use wmall_proto::file::ObjectRecord;
 use wmall_runtime::key_material::protect;
 
-use self::local_files::{open_part_file, remove, rename};
 use super::compare::{AncestorSet, LocalAndRemoteEntry, MergedListing};
 use super::content;
 use super::job::{FileWorkerPool, MAX_SMALL_FILE_BYTES, TransferJob};
@@ -22,6 +19,7 @@ use super::removals::PlannedRemovals;
 use super::report::FileOutcome;
 use super::walk::LocalEntry;
 use crate::error::{TransferCode, TransferError};
+use crate::local_files::{open_part_file, remove, rename};
 use crate::part_file::is_part_file_name;
 
 /// Downloads the new and changed objects, and then removes the local files in `removals`.
@@ -227,6 +225,36 @@ async fn remove_file(job: &TransferJob, workers: &FileWorkerPool, name: String) 
         .record_file_outcome(name, removed.map(|()| FileOutcome::Removed).map_err(failed));
 }
 
+/// Starts the download of a `listed` object. Returns `None` if the object is gone, and the job follows such changes.
+async fn start_download(
+    job: &TransferJob,
+    name: &str,
+    listed: &ObjectRecord,
+) -> Result<Option<Download>, TransferError> {
+    let (bucket, name) = job.remote.bucket_and_object_name(name)?;
+    let current = match job.client.get(&Source::Object(bucket, name), None).await {
+        Err(error) if error.code() == ErrorCode::NotFound => None,
+        download => Some(download?),
+    };
+    let is_listed = |download: &Download| download.manifest().id() == listed.file;
+    if !job.keeps_listed_versions || current.as_ref().is_some_and(is_listed) {
+        return Ok(current);
+    }
+
+    // The content of a sealed object is trusted only under its name.
+    if job.client.seal_keys(&job.remote.bucket).await?.is_none() {
+        match job.client.get(&Source::File(listed.file), None).await {
+            Err(error) if matches!(error.code(), ErrorCode::NotFound | ErrorCode::Denied) => {}
+            download => return Ok(Some(download?)),
+        }
+    }
+
+    let reason = "it was replaced or removed after it was listed";
+    Err(TransferError::new(ErrorCode::Changed, reason).with_hint(
+        "run the command again; `wmall snapshot publish` switches a whole directory at once",
+    ))
+}
+
 /// Downloads one object, unless the local file already has its content.
 async fn download_if_changed(
     job: Arc<TransferJob>,
@@ -250,13 +278,8 @@ async fn download_if_changed(
         _ => {}
     }
 
-    let (bucket, object_name) = job.remote.bucket_and_object_name(&name)?;
-    let source = Source::Object(bucket, object_name);
-    let download = match job.client.get(&source, None).await {
-        Err(error) if error.code() == ErrorCode::NotFound => {
-            return Ok(FileOutcome::Unstored("it was removed meanwhile"));
-        }
-        download => download?,
+    let Some(download) = start_download(&job, &name, &object).await? else {
+        return Ok(FileOutcome::Unstored("it was removed meanwhile"));
     };
 
     let root = job.directory.clone();

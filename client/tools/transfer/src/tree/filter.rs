@@ -65,11 +65,11 @@ pub struct PathFilter {
 }
 
 impl PathFilter {
-    pub(super) fn excludes(&self, path: &str) -> bool {
+    pub(crate) fn excludes(&self, path: &str) -> bool {
         self.exclude.iter().any(|pattern| pattern.matches(path))
     }
 
-    pub(super) fn selects(&self, path: &str) -> bool {
+    pub(crate) fn selects(&self, path: &str) -> bool {
         !self.excludes(path)
             && (self.include.is_empty() || self.include.iter().any(|p| p.matches(path)))
     }

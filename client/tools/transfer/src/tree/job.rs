@@ -86,6 +86,8 @@ pub(super) struct TransferJob {
     /// Whether to upload an unchanged file again if its object is encrypted with an older key of
     /// the bucket.
     pub(super) renews_key: bool,
+    /// Whether a download fetches the version of an object that it has listed, or fails. Otherwise it follows changes.
+    pub(super) keeps_listed_versions: bool,
     /// The files that are known to be unchanged. Set only if the job makes several passes.
     pub(super) match_cache: Option<UnchangedFileCache>,
     threads: Semaphore,
@@ -107,6 +109,7 @@ impl TransferJob {
             min_age: None,
             purges_grown: false,
             renews_key: false,
+            keeps_listed_versions: false,
             match_cache: None,
             threads,
         }

@@ -130,7 +130,9 @@ impl Transfer {
         directory: PathBuf,
         remote: RemotePrefix,
     ) -> Result<Self, TransferError> {
-        let job = Arc::new(TransferJob::new(client, directory, remote));
+        let mut job = TransferJob::new(client, directory, remote);
+        job.keeps_listed_versions = true;
+        let job = Arc::new(job);
         check_prefix_has_objects(&job).await?;
         Ok(Self::new(job, TransferOperation::Copy(Direction::Download)))
     }

@@ -2,8 +2,6 @@
 //! be replaced.
 
 use std::collections::HashSet;
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -13,6 +11,7 @@ use super::content::FileStamp;
 use super::job::TransferJob;
 use super::report::FileOutcome;
 use crate::error::TransferError;
+use crate::local_files::files_open_for_writing;
 
 /// Default of `--min-age` for `--watch` in a bucket with retention.
 const DEFAULT_MIN_AGE_WITH_RETENTION: Duration = Duration::from_secs(600);
@@ -24,19 +23,6 @@ pub(super) struct PartialWriteCheck {
     checks_writers: bool,
     /// The files that were open for writing, and when they were listed.
     open_files: tokio::sync::Mutex<Option<(std::time::Instant, HashSet<PathBuf>)>>,
-}
-
-/// Returns the files that are open for writing, in the processes that this user can inspect.
-fn files_open_for_writing() -> HashSet<PathBuf> {
-    let list = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
-    let descriptors = list("/proc".into()).flat_map(|process| list(process.path().join("fd")));
-    let writable = descriptors.filter(|link| {
-        link.metadata()
-            .is_ok_and(|link| link.permissions().mode() & 0o200 != 0)
-    });
-    writable
-        .filter_map(|link| fs::read_link(link.path()).ok())
-        .collect()
 }
 
 impl PartialWriteCheck {

@@ -1,8 +1,11 @@
-//! Creates, renames and removes files below a directory without following symbolic links.
+//! Creates, renames and removes files below a directory without following symbolic links, and finds the files that
+//! other processes write.
 
-use std::io;
+use std::collections::HashSet;
 use std::os::fd::OwnedFd;
-use std::path::Path;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use rustix::fs::{AtFlags, Mode, OFlags};
 use rustix::io::Errno;
@@ -10,7 +13,7 @@ use wmall_runtime::key_material::protect;
 
 use crate::part_file::PartFile;
 
-fn unlink(root: &Path, path: &str, flags: AtFlags) -> io::Result<()> {
+pub(crate) fn unlink(root: &Path, path: &str, flags: AtFlags) -> io::Result<()> {
     let (directory, name) = open_parent_directory(root, path, false)?;
     Ok(rustix::fs::unlinkat(directory, name, flags)?)
 }
@@ -23,11 +26,11 @@ fn remove_empty_parents(root: &Path, mut path: &str) {
     }
 }
 
-pub(super) fn remove(root: &Path, path: &str) -> io::Result<()> {
+pub(crate) fn remove(root: &Path, path: &str) -> io::Result<()> {
     unlink(root, path, AtFlags::empty()).map(|()| remove_empty_parents(root, path))
 }
 
-pub(super) fn rename(root: &Path, from: &str, to: &str) -> io::Result<()> {
+pub(crate) fn rename(root: &Path, from: &str, to: &str) -> io::Result<()> {
     protect(&root.join(from))?;
     let (old_directory, old) = open_parent_directory(root, from, false)?;
     let (new_directory, new) = open_parent_directory(root, to, true)?;
@@ -41,7 +44,7 @@ pub(super) fn rename(root: &Path, from: &str, to: &str) -> io::Result<()> {
 }
 
 /// Opens the directory that contains `path`, and returns it with the last component of the path.
-fn open_parent_directory<'a>(
+pub(crate) fn open_parent_directory<'a>(
     root: &Path,
     path: &'a str,
     create: bool,
@@ -72,7 +75,7 @@ fn open_parent_directory<'a>(
     Ok((directory, name))
 }
 
-pub(super) fn open_part_file(root: &Path, path: &str, size: u64) -> io::Result<PartFile> {
+pub(crate) fn open_part_file(root: &Path, path: &str, size: u64) -> io::Result<PartFile> {
     let (directory, name) = open_parent_directory(root, path, true)?;
     protect(&root.join(path))?;
     let in_use = || {
@@ -81,4 +84,17 @@ pub(super) fn open_part_file(root: &Path, path: &str, size: u64) -> io::Result<P
         )
     };
     PartFile::open(directory, name.as_ref(), size)?.ok_or_else(in_use)
+}
+
+/// Returns the files that are open for writing, in the processes that this user can inspect.
+pub(crate) fn files_open_for_writing() -> HashSet<PathBuf> {
+    let list = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
+    let descriptors = list("/proc".into()).flat_map(|process| list(process.path().join("fd")));
+    let writable = descriptors.filter(|link| {
+        link.metadata()
+            .is_ok_and(|link| link.permissions().mode() & 0o200 != 0)
+    });
+    writable
+        .filter_map(|link| fs::read_link(link.path()).ok())
+        .collect()
 }

@@ -1,0 +1,217 @@
+//! Finds the snapshot that a user names, and checks it against the CID or the publisher's key that the user trusts.
+
+use std::str::FromStr;
+use std::sync::Arc;
+
+use reqwest::Url;
+use wmall_client_store::Client;
+use wmall_proto::{BucketName, ErrorCode, FileId};
+use wmall_snapshot::{Catalog, Labels, PublisherKey, Snapshot, layout};
+
+use super::http::{HttpSources, is_url_of_name};
+use super::repository::Repository;
+use super::source::BlockSource;
+use super::tree::Tree;
+use crate::error::TransferError;
+
+/// `BUCKET/NAME` or the URL of a name, each with an optional `@CID`, or a CID alone.
+#[derive(Debug, Clone)]
+pub struct SnapshotAddress {
+    pub name: Option<(BucketName, String)>,
+    pub url: Option<Url>,
+    pub cid: Option<FileId>,
+}
+
+impl FromStr for SnapshotAddress {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let text = text.trim();
+        let pinned = text.rsplit_once('@');
+        let pinned = pinned.and_then(|(place, cid)| Some((place, cid.parse().ok()?)));
+        let mut address = Self {
+            name: None,
+            url: None,
+            cid: pinned.map(|(_, cid)| cid),
+        };
+
+        let place = pinned.map_or(text, |(place, _)| place);
+        let usage = "write BUCKET/NAME, a CID, or http(s)://GATEWAY/BUCKET/NAME";
+        match place.trim_end_matches('/').split_once('/') {
+            Some(("http:" | "https:", _)) => {
+                let mut url = Url::parse(place).map_err(|error| error.to_string())?;
+
+                // A browser shows the immutable URL to which the name redirects.
+                let path = url.path().to_string();
+                let (name, rest) = path.split_once(layout::SEPARATOR).unwrap_or((&path, ""));
+                let cid = rest.split('/').next().and_then(|cid| cid.parse().ok());
+                url.set_path(name.trim_end_matches('/'));
+                address.cid = address.cid.or(cid);
+                address.url = Some(url);
+            }
+            Some((bucket, name)) => {
+                let bucket = bucket.parse().map_err(|why| format!("{why}; {usage}"))?;
+                address.name = Some((bucket, name.into()));
+            }
+            None => address.cid = Some(text.parse().map_err(|_| usage)?),
+        }
+        Ok(address)
+    }
+}
+
+/// Where to look for a snapshot, and what it must be.
+pub struct Selection {
+    pub name: Option<(BucketName, String)>,
+    pub urls: Vec<Url>,
+    pub cid: Option<FileId>,
+    pub labels: Labels,
+    pub publisher: Option<PublisherKey>,
+}
+
+pub struct OpenSnapshot {
+    pub tree: Arc<Tree>,
+    /// The catalog's record, if the publisher's key has confirmed it.
+    pub(super) signed: Option<Snapshot>,
+    /// Whether the user asked for the newest snapshot, and not for a particular one.
+    pub(super) is_newest: bool,
+}
+
+impl From<SnapshotAddress> for Selection {
+    fn from(address: SnapshotAddress) -> Self {
+        Self {
+            name: address.name,
+            urls: Vec::from_iter(address.url),
+            cid: address.cid,
+            labels: Labels::new(),
+            publisher: None,
+        }
+    }
+}
+
+impl Selection {
+    /// Demands a particular snapshot.
+    pub fn pin(&mut self, cid: FileId) -> Result<(), TransferError> {
+        match *self.cid.get_or_insert(cid) == cid {
+            true => Ok(()),
+            false => Err(TransferError::usage_error("two different CIDs are given")),
+        }
+    }
+
+    /// Adds another server that has the same snapshots.
+    pub fn add_server(&mut self, server: SnapshotAddress) -> Result<(), TransferError> {
+        let url = server.url.filter(|_| self.name.is_none()).ok_or_else(|| {
+            TransferError::usage_error("--from takes a URL, and goes with a URL or a CID")
+        })?;
+        self.urls.push(url);
+        server.cid.map_or(Ok(()), |cid| self.pin(cid))
+    }
+
+    /// Returns whether the snapshot is read with an account, and not over HTTP.
+    pub fn needs_client(&self) -> bool {
+        self.urls.is_empty()
+    }
+
+    /// Opens the snapshot. `client` must be given if the selection [needs one](Self::needs_client).
+    pub async fn open(&self, client: Option<&Client>) -> Result<OpenSnapshot, TransferError> {
+        let (source, record) = match (client.filter(|_| self.needs_client()), &self.name) {
+            (Some(client), Some((bucket, name))) => {
+                let repository = Repository::new(client.clone(), bucket.clone(), name)?;
+                let catalog = repository.catalog().await?;
+                let catalog = catalog.filter(|catalog| self.find(catalog).is_some());
+                let catalog = catalog.ok_or_else(|| repository.no_such_snapshot())?;
+
+                let record = self.choose(&catalog, |signed| signed == name)?;
+                (BlockSource::Repository(repository, catalog), Some(record))
+            }
+            (Some(client), None) => (BlockSource::Cluster(client.clone()), None),
+            (None, _) => {
+                let servers = HttpSources::new(self.urls.clone())?;
+                let record = self.choose_from_servers(&servers).await?;
+                (BlockSource::Http(servers), record)
+            }
+        };
+
+        let cid = record.as_ref().map(|record| record.cid);
+        let cid = cid.or(self.sufficient_cid()).ok_or_else(|| {
+            TransferError::usage_error("--label and --publisher need BUCKET/NAME or a URL")
+        })?;
+        Ok(OpenSnapshot {
+            tree: Arc::new(Tree::open(Arc::new(source), cid).await?),
+            signed: record.filter(|_| self.publisher.is_some()),
+            is_newest: self.cid.is_none() && self.labels.is_empty(),
+        })
+    }
+
+    /// Returns the CID, if no catalog is needed to confirm the choice.
+    pub fn sufficient_cid(&self) -> Option<FileId> {
+        self.cid
+            .filter(|_| self.labels.is_empty() && self.publisher.is_none())
+    }
+
+    async fn choose_from_servers(
+        &self,
+        servers: &HttpSources,
+    ) -> Result<Option<Snapshot>, TransferError> {
+        if self.sufficient_cid().is_some() {
+            return Ok(None);
+        }
+
+        let choose = |url: &Url, json: Vec<u8>| {
+            self.choose(&Catalog::decode(&json)?, |name| is_url_of_name(url, name))
+        };
+        servers.get(layout::CATALOG, choose).await.map(Some)
+    }
+
+    fn find<'a>(&self, catalog: &'a Catalog) -> Option<&'a Snapshot> {
+        catalog.find(self.cid, &self.labels)
+    }
+
+    /// The name is checked too. Otherwise a server could offer the publisher's snapshot of another chain.
+    fn choose(
+        &self,
+        catalog: &Catalog,
+        is_wanted_name: impl Fn(&str) -> bool,
+    ) -> Result<Snapshot, TransferError> {
+        let snapshot = self.find(catalog).ok_or_else(|| {
+            TransferError::new(ErrorCode::NotFound, "there is no such snapshot")
+                .with_hint("`wmall snapshot ls URL` lists the snapshots")
+        })?;
+
+        match self.publisher {
+            Some(key) if !snapshot.is_signed_by(key) || !is_wanted_name(&snapshot.name) => {
+                let reason = format!("the key has not signed {} for this name", snapshot.cid);
+                let error = TransferError::new(ErrorCode::Unsafe, reason);
+                Err(error.with_hint("check the key and the URL with the publisher"))
+            }
+            _ => Ok(snapshot.clone()),
+        }
+    }
+
+    /// Returns the snapshots that the servers list, oldest first.
+    pub async fn list_on_servers(&self) -> Result<Vec<Snapshot>, TransferError> {
+        let decode = |_: &Url, json: Vec<u8>| Ok(Catalog::decode(&json)?.snapshots);
+        let servers = HttpSources::new(self.urls.clone())?;
+        servers.get(layout::CATALOG, decode).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn urls_of_one_snapshot_are_equivalent() {
+        let cid = FileId([7; 32]);
+        for suffix in [
+            format!("@{cid}"),
+            format!("/@{cid}\n"),
+            format!("/.snapshots/{cid}/"),
+            format!("/.snapshots/{cid}/snapshot.tar"),
+        ] {
+            let text = format!("https://user@host/b/main/net{suffix}");
+            let address: SnapshotAddress = text.parse().unwrap();
+            assert_eq!(address.url.unwrap().path(), "/b/main/net");
+            assert_eq!(address.cid, Some(cid));
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Stores the blocks that a repository lacks.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use wmall_proto::FileId;
+use wmall_snapshot::{Catalog, FileContent, decode_list};
+
+use super::repository::Repository;
+use crate::error::TransferError;
+
+pub(super) struct Uploader {
+    repository: Repository,
+    catalog: Catalog,
+    /// The sorted keys of the blocks that were stored and readable at the start.
+    stored: Vec<FileId>,
+    /// The keys of the blocks whose upload has begun since. If one fails, the whole publication does.
+    added: Mutex<BTreeSet<FileId>>,
+    pub(super) sent_bytes: AtomicU64,
+}
+
+impl Uploader {
+    /// Lists the stored blocks. It does not rely on earlier snapshots, so a publication restores blocks that were
+    /// removed or lost.
+    pub(super) async fn new(
+        repository: Repository,
+        catalog: Catalog,
+    ) -> Result<Self, TransferError> {
+        let client = &repository.client;
+        let chunks = client.status().await?.chunks;
+        let has_losses = chunks.lost + chunks.unavailable > 0;
+
+        let mut stored = Vec::new();
+        let listing = repository.list_blocks(async |key, record| {
+            if !has_losses || client.find_damaged_pools(record.file).await?.is_readable {
+                stored.push(key);
+            }
+            Ok(())
+        });
+        listing.await?;
+
+        stored.sort_unstable();
+        Ok(Self {
+            repository,
+            catalog,
+            stored,
+            added: Mutex::default(),
+            sent_bytes: AtomicU64::new(0),
+        })
+    }
+
+    fn added(&self) -> MutexGuard<'_, BTreeSet<FileId>> {
+        self.added.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn was_stored(&self, id: FileId) -> bool {
+        let key = self.catalog.block_key(id);
+        self.stored.binary_search(&key).is_ok()
+    }
+
+    pub(super) async fn has_content(&self, content: &FileContent) -> Result<bool, TransferError> {
+        if !content.ids.iter().all(|id| self.was_stored(*id)) {
+            return Ok(false);
+        }
+
+        let lists = if content.has_lists() {
+            &content.ids[..]
+        } else {
+            &[]
+        };
+        for (number, list) in (0..).zip(lists) {
+            let key = self.catalog.block_key(*list);
+            let block = self.repository.read_block(key).await?;
+            let ids = decode_list(&block, content.list_length(number))?;
+            if !ids.into_iter().all(|id| self.was_stored(id)) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    pub(super) async fn store(&self, id: FileId, block: &[u8]) -> Result<(), TransferError> {
+        let key = self.catalog.block_key(id);
+        let is_new = !self.was_stored(id) && self.added().insert(key);
+
+        if is_new && self.repository.put_block(key, block).await? {
+            let bytes = block.len() as u64;
+            self.sent_bytes.fetch_add(bytes, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+}
