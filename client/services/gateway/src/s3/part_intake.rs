@@ -28,9 +28,8 @@ use crate::digests::Digests;
 use crate::error::IntoS3;
 use crate::placement::{Grid, Placement};
 
-/// How long a part that has arrived waits for its neighbours. The parts in flight commit in turn, so the last one waits
-/// for all the others.
-const NEIGHBOUR_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a part that has arrived waits for its neighbours.
+const NEIGHBOUR_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct PartTarget {
     pub(super) upload: MultipartUploadRef,
