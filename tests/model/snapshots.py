@@ -5,11 +5,13 @@ import hashlib
 import http.client
 import http.server
 import io
+import mmap
 import os
 import shutil
 import signal
 import subprocess
 import tarfile
+import tempfile
 import threading
 import time
 import urllib.request
@@ -250,12 +252,30 @@ def publish_snapshots(world, rng):
             expect(site.block_bytes(name) == 0, "no unused block stays", name)
 
 
+def expect_read(site, read_bytes, rule):
+    """On tmpfs, every file is read again."""
+    is_tmpfs = subprocess.check_output(["stat", "-f", "-c", "%T", site.source]).strip() == b"tmpfs"
+    published = site.publish("open/db")
+    expect(published["read_bytes"] == (published["bytes"] if is_tmpfs else read_bytes), rule, published)
+
+
+def check_memory_maps(site):
+    for parent in [site.world.directory, "/dev/shm"]:
+        with tempfile.TemporaryDirectory(dir=parent) as directory, open(f"{directory}/data.mdb", "w+b") as file:
+            file.truncate(4096)
+            with mmap.mmap(file.fileno(), 4096) as pages:
+                for generation in [1, 2]:
+                    pages[0] = generation
+                    site.cluster.run(f"snapshot publish {directory} open/mapped")
+                    site.fetch("open/mapped", site.new_directory(), "", describe(directory))
+
+
 def check_change_detection(site, rng):
     table = site.source / "000001.sst"
     table.write_bytes(rng.randbytes(2 * MIB))
     site.publish("open/db")
     os.link(table, site.new_directory() / "checkpoint")
-    expect(site.publish("open/db")["read_bytes"] == 0, "a checkpoint's hard links cause no reading")
+    expect_read(site, 0, "a checkpoint's hard links cause no reading")
 
     current = site.source / "CURRENT"
     current.write_text("one")
@@ -263,7 +283,7 @@ def check_change_detection(site, rng):
     times = current.stat()
     current.write_text("two")
     os.utime(current, ns=(times.st_atime_ns, times.st_mtime_ns))
-    expect(site.publish("open/db")["read_bytes"] == 3, "a write is noticed although its time was set back")
+    expect_read(site, 3, "a write is noticed although its time was set back")
 
     listed = site.listed("open/db")
     (site.source / "000002.sst").write_bytes(rng.randbytes(MIB))
@@ -328,6 +348,8 @@ def check_foreign_files(site, rng):
 
     fetched = site.fetch("open/db", copy, "", {**describe(site.source), "notes": before[0]["notes"]})
     expect(fetched["foreign_files"] == 1 and describe(outside) == before[1], "a fetch writes only its own files")
+    (copy / "000007.log").write_text("a newer write")
+    expect_error(site.cluster.attempt(f"snapshot fetch open/db -O {copy}"), "unsafe", "no log is replayed on a snapshot")
     site.fetch("open/db", copy, "--delete")
 
     (site.source / "000001.sst").rename(site.source / "000003.sst")
@@ -436,6 +458,7 @@ def disturb_snapshots(world, rng):
     with ExitStack() as cleanup:
         site = Site(world, cleanup)
         check_change_detection(site, rng)
+        check_memory_maps(site)
         check_rejected_sources(site)
         check_foreign_files(site, rng)
         check_kills(site, rng)
@@ -454,7 +477,7 @@ def publish_a_sparse_file(world, rng):
         (site.source / "data.mdb").touch()
         overwrite(site.source / "data.mdb", boundary - 100, mark)
         cid = site.publish("open/db")["cid"]
-        expect(site.publish("open/db")["read_bytes"] == 0, "an unchanged file is not read again")
+        expect_read(site, 0, "an unchanged file is not read again")
 
         copy = site.new_directory()
         site.stranger.run(f"snapshot fetch {site.url}/open/db -O {copy}")

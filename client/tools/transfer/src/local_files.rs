@@ -98,3 +98,16 @@ pub(crate) fn files_open_for_writing() -> HashSet<PathBuf> {
         .filter_map(|link| fs::read_link(link.path()).ok())
         .collect()
 }
+
+/// Returns a file below `root` that a process has open for writing, other than this process's own output.
+pub(crate) fn file_open_for_writing_below(root: &Path) -> Option<PathBuf> {
+    let root = root.canonicalize().ok()?;
+    let mut open = files_open_for_writing();
+    for own_output in ["/proc/self/fd/1", "/proc/self/fd/2"]
+        .into_iter()
+        .flat_map(fs::read_link)
+    {
+        open.remove(&own_output);
+    }
+    open.into_iter().find(|path| path.starts_with(&root))
+}

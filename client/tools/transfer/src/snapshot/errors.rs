@@ -52,7 +52,19 @@ pub(super) fn cannot<'a>(
     action: &'static str,
     path: &'a Path,
 ) -> impl Fn(io::Error) -> TransferError + Copy + 'a {
-    move |error| TransferError::local_io_error(format!("cannot {action} {path:?}"), &error)
+    move |cause| {
+        let mut error = TransferError::local_io_error(format!("cannot {action} {path:?}"), &cause);
+        match cause.kind() {
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
+                error.code = ErrorCode::DiskFull.into();
+                error.with_hint("free some space, and run the command again")
+            }
+            io::ErrorKind::PermissionDenied => {
+                error.with_hint("run the command as the directory's owner")
+            }
+            _ => error,
+        }
+    }
 }
 
 pub(super) fn changed_while_read(path: &Path) -> TransferError {

@@ -69,7 +69,7 @@ fn status_error(status: StatusCode) -> TransferError {
         ),
         _ => (
             ErrorCode::NotFound,
-            "the URL must be GATEWAY/BUCKET/NAME; if the snapshot was removed meanwhile, fetch the newest one",
+            "if the snapshot was removed meanwhile, fetch the newest one; otherwise check that the URL is GATEWAY/BUCKET/NAME",
         ),
     };
     TransferError::new(code, format!("the server responded with {status}")).with_hint(hint)

@@ -5,6 +5,7 @@
 //! from which `fetch/mod.rs` updates a directory.
 
 mod address;
+mod block_reader;
 mod cache;
 mod errors;
 mod fetch;

@@ -23,6 +23,7 @@ use super::tasks::blocking;
 use super::uploader::Uploader;
 use super::walk::{LocalKind, SourceDirectory};
 use crate::error::TransferError;
+use crate::local_files::file_open_for_writing_below;
 
 /// The files in which geth, reth and CometBFT keep keys beside their databases.
 const KEY_FILE_NAMES: [&str; 6] = [
@@ -185,6 +186,11 @@ async fn survey_directory(
         }
         Ok(())
     };
+
+    let root = options.directory.path.clone();
+    if let Some(path) = blocking(move || Ok(file_open_for_writing_below(&root))).await? {
+        observer.warn(&format!("a process has {path:?} open for writing; the files of a running database may be inconsistent"));
+    }
 
     // Nightly publications of an unmounted disk would displace every good snapshot.
     let survey = Survey::of(&options.directory, visit).await?;

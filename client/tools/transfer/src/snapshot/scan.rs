@@ -2,26 +2,23 @@
 
 use std::fs::File;
 use std::io::Read;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use aws_lc_rs::digest::{Context, SHA256};
-use rustix::fs::OFlags;
 use tokio::sync::Semaphore;
 use wmall_manifest::Manifest;
 use wmall_proto::{ChunkId, ErrorCode, FileId};
 use wmall_snapshot::{
     BLOCK_BYTES, Entry, EntryKind, FileContent, IDS_PER_LIST, INCOMPLETE_MARKER, Root, TreeBuilder,
-    block_id, check_path, encode_list,
+    block_id, check_path, encode_list, zero_block_id,
 };
 
+use super::block_reader::BlockReader;
 use super::cache::ContentCache;
 use super::errors::{cannot, changed_while_read};
 use super::observer::SnapshotObserver;
-use super::stamp::{Digest, LocalFile, Stamp, digest};
+use super::stamp::{Digest, LocalFile, digest};
 use super::tasks::{TaskQueue, acquire, blocking};
 use super::uploader::Uploader;
 use super::walk::{LocalEntries, LocalKind, SourceDirectory};
@@ -32,10 +29,6 @@ const MAX_FILES_IN_FLIGHT: usize = 128;
 /// Files of several blocks that are read at once. SHA-256 uses one core for each.
 const MAX_LARGE_FILES: usize = 4;
 const MAX_BLOCKS_PER_FILE: usize = 16;
-/// A file is read only once it is this old, so that a later write gets another modification time.
-const TIMESTAMP_GRANULARITY: Duration = Duration::from_millis(100);
-/// A file that is younger may still have dirty pages.
-const WRITEBACK_DELAY: Duration = Duration::from_secs(120);
 
 /// The paths and the attributes of everything in a directory, at one time.
 #[derive(Default, PartialEq)]
@@ -80,61 +73,6 @@ impl Survey {
     }
 }
 
-/// Reads one file from start to end.
-struct BlockReader {
-    path: PathBuf,
-    file: File,
-    stamp: Stamp,
-    sha256: Context,
-}
-
-impl BlockReader {
-    fn open(path: PathBuf, stamp: Stamp) -> Result<Self, TransferError> {
-        let failed = cannot("read", &path);
-        // A pipe may have replaced the file.
-        let flags = OFlags::NONBLOCK.bits() as i32;
-        let file = File::options().read(true).custom_flags(flags).open(&path);
-        let file = file.map_err(failed)?;
-
-        let modified = file.metadata().and_then(|metadata| metadata.modified());
-        if let Ok(age) = modified.map_err(failed)?.elapsed()
-            && age < WRITEBACK_DELAY
-        {
-            // A write through a memory map, as LMDB makes, changes the modification time only if the page is clean.
-            let _ = file.sync_data();
-            std::thread::sleep(TIMESTAMP_GRANULARITY.saturating_sub(age));
-        }
-
-        Ok(Self {
-            path: path.clone(),
-            file,
-            stamp,
-            sha256: Context::new(&SHA256),
-        })
-    }
-
-    fn read_block(&mut self, length: u64) -> Result<Vec<u8>, TransferError> {
-        let mut block = Vec::with_capacity(length as usize);
-        let read = (&self.file).take(length).read_to_end(&mut block);
-        read.map_err(cannot("read", &self.path))?;
-
-        self.check_unchanged()?;
-        self.sha256.update(&block);
-        match block.len() as u64 == length {
-            true => Ok(block),
-            false => Err(changed_while_read(&self.path)),
-        }
-    }
-
-    fn check_unchanged(&self) -> Result<(), TransferError> {
-        let metadata = self.file.metadata().map_err(cannot("read", &self.path))?;
-        match Stamp::of(&metadata).matches(self.stamp) {
-            true => Ok(()),
-            false => Err(changed_while_read(&self.path)),
-        }
-    }
-}
-
 pub(super) struct Scanner {
     directory: SourceDirectory,
     observer: Arc<dyn SnapshotObserver>,
@@ -143,6 +81,7 @@ pub(super) struct Scanner {
     cache: Option<Arc<ContentCache>>,
     memory: Arc<Semaphore>,
     large_files: Arc<Semaphore>,
+    has_stored_zeros: AtomicBool,
     pub(super) read_bytes: AtomicU64,
 }
 
@@ -160,6 +99,7 @@ impl Scanner {
             cache,
             memory: Arc::new(Semaphore::new(MAX_BYTES_IN_FLIGHT)),
             large_files: Arc::new(Semaphore::new(MAX_LARGE_FILES)),
+            has_stored_zeros: AtomicBool::new(false),
             read_bytes: AtomicU64::new(0),
         })
     }
@@ -237,32 +177,42 @@ impl Scanner {
         path: &str,
         file: LocalFile,
     ) -> Result<FileContent, TransferError> {
-        let (Some(cache), Some(uploader)) = (&self.cache, &self.uploader) else {
-            return self.read_content(path, file).await;
-        };
-
-        if let Some(content) = cache.get(path, file.stamp)
+        if let (Some(cache), Some(uploader)) = (&self.cache, &self.uploader)
+            && let Some(content) = cache.get(path, file.stamp)
             && uploader.has_content(&content).await?
         {
             self.observer.advance(file.size);
             return Ok(content);
         }
 
-        let content = self.read_content(path, file).await?;
-        cache.insert(path, file.stamp, content.clone());
+        let _turn = acquire(&self.large_files, (file.size > BLOCK_BYTES).into()).await?;
+        let full_path = self.directory.path.join(path);
+        let reader = blocking(move || BlockReader::open(full_path, file.stamp)).await?;
+        let cache = self.cache.as_ref().filter(|_| reader.has_reliable_times);
+
+        let content = self.read_content(reader, file.size).await?;
+        if let Some(cache) = cache {
+            cache.insert(path, file.stamp, content.clone());
+        }
         Ok(content)
+    }
+
+    /// Stores a block of a file, which is `None` for a hole.
+    async fn store_content(&self, block: Option<Vec<u8>>) -> Result<FileId, TransferError> {
+        match block {
+            Some(block) => self.store(&block).await,
+            None if self.has_stored_zeros.swap(true, Ordering::Relaxed) => Ok(zero_block_id()),
+            None => self.store(&vec![0; BLOCK_BYTES as usize]).await,
+        }
     }
 
     async fn read_content(
         self: &Arc<Self>,
-        path: &str,
-        file: LocalFile,
+        mut reader: BlockReader,
+        size: u64,
     ) -> Result<FileContent, TransferError> {
-        let _turn = acquire(&self.large_files, (file.size > BLOCK_BYTES).into()).await?;
-        let path = self.directory.path.join(path);
-        let mut reader = blocking(move || BlockReader::open(path, file.stamp)).await?;
         let mut content = FileContent {
-            size: file.size,
+            size,
             sha256: [0; 32],
             ids: Vec::new(),
         };
@@ -277,7 +227,7 @@ impl Scanner {
 
             let scanner = self.clone();
             let storing = async move {
-                let id = scanner.store(&block).await?;
+                let id = scanner.store_content(block).await?;
                 scanner.observer.advance(length);
                 drop(memory);
                 Ok(id)
@@ -293,8 +243,7 @@ impl Scanner {
                 content.ids.push(self.store(&encode_list(list)).await?);
             }
         }
-        let sha256 = reader.sha256.finish();
-        content.sha256.copy_from_slice(sha256.as_ref());
+        content.sha256 = blocking(move || reader.finish()).await?;
         Ok(content)
     }
 }

@@ -15,6 +15,8 @@ use crate::error::{TransferCode, TransferError};
 use crate::tree::PathFilter;
 
 const ENTRIES_PER_BATCH: usize = 1000;
+/// The directory at which an ext4 file system is mounted. Its `lost+found` belongs to the file system.
+const EXT4_ROOT_INODE: u64 = 2;
 
 /// What to do with a symbolic link that leads out of the directory. Other links are stored as links.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,6 +90,9 @@ impl Walk {
 
         if prefix.is_empty() {
             names.retain(|(name, _)| name != STATE_DIRECTORY && name != INCOMPLETE_MARKER);
+        }
+        if metadata.ino() == EXT4_ROOT_INODE {
+            names.retain(|(name, _)| name != "lost+found");
         }
         names.sort_unstable_by(|a, b| b.cmp(a));
         self.open.push(OpenDirectory {

@@ -66,6 +66,10 @@ impl SnapshotObserver for PhaseDisplay {
     }
 }
 
+pub(super) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
 pub(super) fn print_cid(context: &Context, cid: FileId) -> Outcome {
     context.format.print(&ShownCid { cid }, |_| cid.to_string())
 }

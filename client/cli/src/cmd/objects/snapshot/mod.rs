@@ -17,7 +17,7 @@ use wmall_transfer::tree::PathFilter;
 
 pub(crate) use self::args::{CidArgs, DirectorySnapshotCommand};
 use self::args::{FetchArgs, PublishArgs, RemoveArgs};
-use self::display::{PhaseDisplay, print_cid, print_snapshots};
+use self::display::{PhaseDisplay, counted, print_cid, print_snapshots};
 pub(crate) use self::display::{ShownCid, ShownPublisher};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_bucket;
@@ -122,12 +122,12 @@ async fn publish(connection: &mut Connection<'_>, args: PublishArgs) -> Outcome 
     let repository = connection.repository(args.name).await?;
     let summary = snapshot::publish(&repository, options, PhaseDisplay::new(context)).await?;
     context.print_notice(format!(
-        "published {} files of {}: read {}, sent {}; removed {} earlier snapshots",
-        summary.files,
+        "published {} of {}: read {}, sent {}; removed {}",
+        counted(summary.files, "file"),
         format_bytes(summary.bytes),
         format_bytes(summary.read_bytes),
         format_bytes(summary.sent_bytes),
-        summary.removed.len()
+        counted(summary.removed.len() as u64, "earlier snapshot")
     ));
     context.format.print(&summary, |_| summary.cid.to_string())
 }
@@ -147,11 +147,11 @@ async fn fetch(connection: &mut Connection<'_>, args: FetchArgs) -> Outcome {
 
     let summary = snapshot::fetch(&opened, options, PhaseDisplay::new(context)).await?;
     context.print_notice(format!(
-        "{} files of {} are complete: fetched {}, removed {} files",
-        summary.files,
+        "completed {} of {}: fetched {}, removed {}",
+        counted(summary.files, "file"),
         format_bytes(summary.bytes),
         format_bytes(summary.fetched_bytes),
-        summary.removed_files
+        counted(summary.removed_files, "file")
     ));
     context.format.print(&summary, |_| summary.cid.to_string())
 }
@@ -222,7 +222,7 @@ async fn verify(
     let Some(path) = directory else {
         let tree = connection.open(&selection).await?.tree;
         snapshot::verify(&tree, PhaseDisplay::new(context)).await?;
-        context.print_notice(format!("all {} files are intact", tree.root().files()));
+        context.print_notice("the snapshot is intact");
         return print_cid(context, tree.cid());
     };
 
@@ -238,7 +238,7 @@ async fn verify(
     let found = snapshot::directory_cid(directory, PhaseDisplay::new(context)).await?;
     if found != expected {
         let reason = format!("the directory has the CID {found}, and not {expected}");
-        let hint = "`wmall snapshot fetch SOURCE -O DIR --delete` makes it equal to the snapshot";
+        let hint = "if the directory is a copy, `wmall snapshot fetch SOURCE -O DIR --delete` discards its changes";
         return Err(Failure::with_error_code("verify_failed", reason).hint(hint));
     }
 
@@ -262,7 +262,10 @@ async fn remove(connection: &mut Connection<'_>, args: RemoveArgs) -> Outcome {
     let repository = connection.repository(args.snapshot).await?;
     let removed =
         snapshot::remove(&repository, removal, args.purge, PhaseDisplay::new(context)).await?;
-    context.print_notice(format!("removed {} snapshots", removed.len()));
+    context.print_notice(format!(
+        "removed {}",
+        counted(removed.len() as u64, "snapshot")
+    ));
     print_snapshots(context, removed)
 }
 

@@ -32,7 +32,7 @@ use super::observer::SnapshotObserver;
 use super::stamp::{Stamp, digest};
 use super::tasks::{TaskQueue, blocking};
 use crate::error::TransferError;
-use crate::local_files::{files_open_for_writing, open_parent_directory, unlink};
+use crate::local_files::{file_open_for_writing_below, open_parent_directory, unlink};
 use crate::tree::PathFilter;
 
 const MAX_FILES_IN_FLIGHT: usize = 32;
@@ -87,9 +87,8 @@ pub async fn fetch(
     let plan = planner.run().await?;
     plan.check_selection()?;
 
-    let cid = snapshot.tree.cid();
     let locked = target.clone();
-    let (mut plan, state) = blocking(move || prepare(&locked, plan, signed, cid)).await?;
+    let (mut plan, state) = blocking(move || prepare(&locked, plan, signed)).await?;
 
     observer.start_phase("fetch", plan.cost.download_bytes);
     let mut writer = Writer {
@@ -113,14 +112,13 @@ pub async fn fetch(
 
     if let Some(first) = &plan.first_foreign_file {
         observer.warn(&format!(
-            "{} files that the snapshot lacks remain, such as {first:?}; a database may misread them, and \
-             --delete removes them",
+            "the directory also has files that the snapshot lacks, such as {first:?} ({} in all); --delete removes them",
             plan.foreign_files
         ));
     }
     let removals = plan.removals.iter();
     Ok(FetchSummary {
-        cid,
+        cid: snapshot.tree.cid(),
         files: plan.files,
         bytes: plan.bytes,
         fetched_bytes: plan.cost.download_bytes,
@@ -153,7 +151,6 @@ fn prepare(
     target: &Target,
     mut plan: Plan,
     signed: Option<(String, u64)>,
-    cid: FileId,
 ) -> Result<(Plan, State), TransferError> {
     let root = &target.path;
     let failed = cannot("write to", root);
@@ -161,7 +158,7 @@ fn prepare(
     if has_changes {
         plan.check_space(target.free_bytes().map_err(failed)?)?;
         check_not_in_use(root)?;
-        target.mark_incomplete(cid).map_err(failed)?;
+        target.mark_incomplete().map_err(failed)?;
     }
 
     for (path, kind, cost) in std::mem::take(&mut plan.large_creations) {
@@ -201,12 +198,7 @@ fn prepare(
 }
 
 fn check_not_in_use(root: &Path) -> Result<(), TransferError> {
-    let root = root.canonicalize().map_err(cannot("read", root))?;
-    let own_outputs = ["/proc/self/fd/1", "/proc/self/fd/2"].map(|fd| std::fs::read_link(fd).ok());
-    let is_inside =
-        |path: &PathBuf| path.starts_with(&root) && !own_outputs.contains(&Some(path.clone()));
-
-    let Some(path) = files_open_for_writing().into_iter().find(is_inside) else {
+    let Some(path) = file_open_for_writing_below(root) else {
         return Ok(());
     };
     let reason = format!("a process has {path:?} open for writing");

@@ -122,7 +122,7 @@ impl<'a> Planner<'a> {
             });
             match (local, entry) {
                 (Some((path, Ok(kind))), None) => self.plan_extra(path, &kind)?,
-                // Such as `lost+found`, which only root can read.
+                // What cannot be read is not a fetch's own, and stays.
                 (Some((_, Err(_))) | None, None) => {}
                 (local, Some(entry)) => {
                     let local = local.map(|(_, kind)| kind).transpose()?;
@@ -256,7 +256,7 @@ impl<'a> Planner<'a> {
         let is_key =
             || matches!(local, LocalKind::File(_)) && protect(&self.root.join(&path)).is_err();
         if !(is_own(claim, local) || (self.deletes && is_selected && !is_key())) {
-            return self.keep_foreign(path, is_directory, is_obstacle);
+            return self.keep_foreign(path, local, is_obstacle);
         }
 
         if let LocalKind::File(file) = local {
@@ -279,7 +279,7 @@ impl<'a> Planner<'a> {
     fn keep_foreign(
         &mut self,
         path: String,
-        is_directory: bool,
+        local: &LocalKind,
         is_obstacle: bool,
     ) -> Result<(), TransferError> {
         if is_obstacle {
@@ -290,12 +290,28 @@ impl<'a> Planner<'a> {
             return Err(error.with_hint("nothing was changed; move it away, or add --delete"));
         }
 
-        if !is_directory {
+        if matches!(local, LocalKind::File(file) if file.size > 0) && is_write_ahead_log(&path) {
+            let path = self.root.join(path);
+            let reason = format!("a database would replay {path:?} on top of the snapshot");
+            return Err(TransferError::new(ErrorCode::Unsafe, reason).with_hint(
+                "nothing was changed; add --delete to discard what the node has written, or --exclude to keep the file",
+            ));
+        }
+
+        if !matches!(local, LocalKind::Directory) {
             self.plan.foreign_files += 1;
             self.plan.first_foreign_file.get_or_insert(path);
         }
         Ok(())
     }
+}
+
+/// Recognises the logs of RocksDB, LevelDB, Pebble and SQLite.
+fn is_write_ahead_log(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    let is_file_number =
+        |stem: &str| stem.len() >= 6 && stem.bytes().all(|byte| byte.is_ascii_digit());
+    name.strip_suffix(".log").is_some_and(is_file_number) || name.ends_with("-wal")
 }
 
 /// Returns whether a local entry is still what a fetch has written. A new owner or mode does not count as a change.

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use bincode::{Decode, Encode};
 use rustix::fs::{AtFlags, FlockOperation, Mode, OFlags};
 use rustix::io::Errno;
-use wmall_proto::{ErrorCode, FileId};
+use wmall_proto::ErrorCode;
 use wmall_snapshot::{INCOMPLETE_MARKER, STATE_DIRECTORY};
 
 use crate::error::TransferError;
@@ -71,10 +71,16 @@ impl Target {
             return Err(TransferError::new(ErrorCode::Busy, reason).with_hint("wait until it ends"));
         }
 
-        Ok(Self {
+        let target = Self {
             path: path.into(),
             state_directory: directory.into(),
-        })
+        };
+
+        // A node must not start on a new directory, however early the fetch fails.
+        if std::fs::read_dir(path).map_err(failed)?.nth(1).is_none() {
+            target.mark_incomplete().map_err(failed)?;
+        }
+        Ok(target)
     }
 
     fn open_state_file(&self, name: &str, flags: OFlags) -> io::Result<File> {
@@ -124,13 +130,13 @@ impl Target {
         log.sync_data()
     }
 
-    pub(super) fn mark_incomplete(&self, cid: FileId) -> io::Result<()> {
+    pub(super) fn mark_incomplete(&self) -> io::Result<()> {
         let marker = self.path.join(INCOMPLETE_MARKER);
         match File::create_new(marker) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             file => writeln!(
                 file?,
-                "This directory is not usable yet. Run `wmall snapshot fetch` again to complete {cid}."
+                "This directory is not usable yet. Run `wmall snapshot fetch` again to complete it."
             )?,
         }
         File::open(&self.path)?.sync_all()
