@@ -32,15 +32,16 @@ fi
 rm -rf "$out/source"
 mkdir "$out/source"
 git archive "$commit" | tar -x -C "$out/source"
-cp -r .cargo "$out/source"
+cp -r .cargo rust-toolchain.toml "$out/source"
 cd "$out/source"
 targets=(-p wmall-cli)
 if [ -z "${PROFILE:-}" ]; then
-  # With the current profile, the cached dependencies are reused. The release's own crates are not optimised.
+  # The release keeps its own versions of the dependencies, so little of the cache fits. To compile quickly, it
+  # optimises only the dependencies that test-profile.toml names.
   sed -i '/^\[profile/,$d' Cargo.toml
   sed -n '/^\[profile/,$p' "$repository/Cargo.toml" >>Cargo.toml
   sed -i '/^wmall-/d' .cargo/test-profile.toml
-  sed -n 's/^name = "\(wmall-.*\)"/[profile.dev.package.\1]\nopt-level = 0/p' Cargo.lock >>Cargo.toml
+  export CARGO_PROFILE_DEV_OPT_LEVEL=0
   targets=(--workspace --bin wmall)
 fi
 # As examples, the programs would also need the test harness.

@@ -1,5 +1,5 @@
 # docker build -f deploy/docker/Dockerfile --build-arg WMALL_COMMIT="$(git rev-parse --short HEAD)" -t wmall-store .
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY . .
 # The commit that `wmall --version` shows; the build context has no .git directory.

@@ -142,7 +142,7 @@ mod tests {
                     let pruned = backups_to_prune(&stored, &current);
                     stored.retain(|one| one.name != name && !pruned.contains(&one.name));
                     stored.push(current);
-                    newest = Some(current).filter(|_| is_complete).or(newest);
+                    newest = is_complete.then_some(current).or(newest);
 
                     prop_assert!(newest.is_none_or(|newest| stored.contains(&newest)));
                     prop_assert!(stored.len() <= MAX_BACKUPS_KEPT + 2);

@@ -220,7 +220,7 @@ impl RpcError {
 
     /// Returns the leader's name from the hint of a `not_leader` error.
     pub fn leader_name(&self) -> Option<&str> {
-        let hint = Some(self.hint.as_str()).filter(|_| self.code == ErrorCode::NotLeader);
+        let hint = (self.code == ErrorCode::NotLeader).then_some(self.hint.as_str());
         hint.map(|hint| hint.split_once('=').map_or(hint, |(name, _)| name))
             .filter(|name| !name.is_empty())
     }

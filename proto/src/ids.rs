@@ -102,7 +102,7 @@ pub fn parse_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
     }
 
     let mut out = [0u8; N];
-    for (slot, pair) in out.iter_mut().zip(bytes.chunks_exact(2)) {
+    for (slot, pair) in out.iter_mut().zip(bytes.as_chunks::<2>().0) {
         let digit = |b: u8| (b as char).to_digit(16);
         *slot = (digit(pair[0])? * 16 + digit(pair[1])?) as u8;
     }
@@ -160,11 +160,15 @@ macro_rules! content_id {
 
 content_id!(
     /// Id of a chunk: the BLAKE3-256 digest of its content, printed as a CID with codec `raw`.
-    ChunkId, CODEC_RAW, "chunk"
+    ChunkId,
+    CODEC_RAW,
+    "chunk"
 );
 content_id!(
     /// Id of a file: a hash of its size, chunk size and Merkle root (see `wmall-manifest`).
-    FileId, CODEC_WMALL_FILE, "file"
+    FileId,
+    CODEC_WMALL_FILE,
+    "file"
 );
 
 impl ChunkId {

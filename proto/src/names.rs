@@ -185,27 +185,39 @@ macro_rules! name {
 
 name!(
     /// Name of a node, such as `metadata-1` or `data-2`. It is also the DNS name in the node's certificate.
-    NodeName, "node", check_label
+    NodeName,
+    "node",
+    check_label
 );
 name!(
     /// Name of a pool, such as `3x` or `rs-4-2`.
-    PoolName, "pool", check_label
+    PoolName,
+    "pool",
+    check_label
 );
 name!(
     /// Name of a bucket. A bucket is a flat namespace of objects that belongs to one pool.
-    BucketName, "bucket", check_label
+    BucketName,
+    "bucket",
+    check_label
 );
 name!(
     /// Name of a zone. A zone is a failure domain defined by the operator.
-    ZoneName, "zone", check_label
+    ZoneName,
+    "zone",
+    check_label
 );
 name!(
     /// A host name, resolved to an IP address by DNS or `/etc/hosts`.
-    HostName, "host", check_host_name
+    HostName,
+    "host",
+    check_host_name
 );
 name!(
     /// Name of an object within its bucket: up to 1024 bytes of UTF-8 without control characters.
-    ObjectName, "object", check_object_name
+    ObjectName,
+    "object",
+    check_object_name
 );
 
 #[cfg(test)]

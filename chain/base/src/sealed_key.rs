@@ -3,13 +3,14 @@
 
 use std::path::Path;
 
+use pkcs8::der::asn1::OctetStringRef;
 use pkcs8::der::pem::{LineEnding, PemLabel};
+use pkcs8::pkcs5::{pbes2, scrypt};
 use pkcs8::spki::AlgorithmIdentifierRef;
-use pkcs8::{EncryptedPrivateKeyInfo, ObjectIdentifier, PrivateKeyInfo, SecretDocument};
-use rand_core::OsRng;
+use pkcs8::{EncryptedPrivateKeyInfoRef, ObjectIdentifier, PrivateKeyInfoRef, SecretDocument};
 
 use crate::files::{FileError, malformed_file_error, read_key, write_new_file};
-use crate::key_file::KeyFile;
+use crate::key_file::{KeyFile, random_bytes};
 
 /// Object identifier of Ed25519 (RFC 8410).
 const ED25519_OID: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
@@ -25,6 +26,20 @@ pub enum SealError {
     /// The passphrase is wrong, or the file was modified. Contains the path.
     #[error("{0}: wrong passphrase, or the file is damaged")]
     Passphrase(String),
+}
+
+/// Chooses a salt and an initialisation vector. OpenSSL gives scrypt at most 32 MiB, so the work of the recommended
+/// N = 2^17 is split into eight passes of 16 MiB.
+fn fresh_parameters() -> Result<pbes2::Parameters, Box<dyn std::error::Error>> {
+    let random = random_bytes()?;
+    let (salt, vector) = random.split_at(16);
+
+    let cost = scrypt::Params::new(14, 8, 8)?;
+    Ok(pbes2::Parameters::generate_scrypt_aes256cbc(
+        cost,
+        salt,
+        vector.try_into()?,
+    )?)
 }
 
 impl KeyFile {
@@ -50,10 +65,13 @@ impl KeyFile {
             parameters: None,
         };
 
-        let sealed = PrivateKeyInfo::new(algorithm, &key).encrypt(OsRng, passphrase);
+        let key = OctetStringRef::new(&key).map_err(|e| failed(&e))?;
+        let parameters = fresh_parameters().map_err(|e| failed(&e))?;
+        let sealed =
+            PrivateKeyInfoRef::new(algorithm, key).encrypt_with_params(parameters, passphrase);
         let text = sealed
             .map_err(|e| failed(&e))?
-            .to_pem(EncryptedPrivateKeyInfo::PEM_LABEL, LineEnding::LF);
+            .to_pem(EncryptedPrivateKeyInfoRef::PEM_LABEL, LineEnding::LF);
         Ok(text.map_err(|e| failed(&e))?.to_string())
     }
 
@@ -84,16 +102,17 @@ impl KeyFile {
     fn decrypt_pem_block(path: &Path, text: &str, passphrase: &str) -> Result<Self, SealError> {
         let wrong_format = || malformed_file_error(path, "not a passphrase-encrypted Ed25519 key");
         let (label, sealed) = SecretDocument::from_pem(text).map_err(|_| wrong_format())?;
-        EncryptedPrivateKeyInfo::validate_pem_label(label).map_err(|_| wrong_format())?;
+        EncryptedPrivateKeyInfoRef::validate_pem_label(label).map_err(|_| wrong_format())?;
         let sealed =
-            EncryptedPrivateKeyInfo::try_from(sealed.as_bytes()).map_err(|_| wrong_format())?;
+            EncryptedPrivateKeyInfoRef::try_from(sealed.as_bytes()).map_err(|_| wrong_format())?;
 
         let opened = sealed.decrypt(passphrase);
         let opened = opened.map_err(|_| SealError::Passphrase(path.display().to_string()))?;
 
-        let key = PrivateKeyInfo::try_from(opened.as_bytes()).map_err(|_| wrong_format())?;
+        let key = PrivateKeyInfoRef::try_from(opened.as_bytes()).map_err(|_| wrong_format())?;
         let seed = key
             .private_key
+            .as_bytes()
             .strip_prefix(&OCTET_STRING_HEADER)
             .filter(|_| key.algorithm.oid == ED25519_OID);
         let seed = seed

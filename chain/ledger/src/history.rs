@@ -24,7 +24,7 @@ fn hash_tagged(tag: u8, hashes: &[&Digest]) -> Digest {
     // Hash one buffer, because feeding a hasher piecewise costs more than the hash itself.
     let mut bytes = [tag; 65];
     let (_, rest) = bytes.split_at_mut(1);
-    for (place, hash) in rest.chunks_exact_mut(32).zip(hashes) {
+    for (place, hash) in rest.as_chunks_mut::<32>().0.iter_mut().zip(hashes) {
         place.copy_from_slice(&hash.0);
     }
 

@@ -60,7 +60,7 @@ pub(crate) fn format_table(
 ) -> String {
     let mut table = Table::new();
     table
-        .load_preset(presets::NOTHING)
+        .load_style(presets::NOTHING)
         .set_header(columns.iter().map(|c| c.to_uppercase()));
     for row in rows {
         table.add_row(row);
@@ -179,7 +179,7 @@ impl PagedListing {
     /// earlier pages.
     fn rows_text(&mut self, rows: impl Iterator<Item = Vec<String>>) -> String {
         let mut table = Table::new();
-        table.load_preset(presets::NOTHING);
+        table.load_style(presets::NOTHING);
         if self.widths.is_none() {
             table.set_header(self.columns.iter().map(|c| c.to_uppercase()));
         }

@@ -124,7 +124,7 @@ pub fn space_breakdown_table(all: &[ByteAccount]) -> Table {
         vec![
             name,
             format_daily_growth(Some(account.bytes)),
-            or_dash(Some(freed).filter(|_| account.bytes > 0)),
+            or_dash((account.bytes > 0).then_some(freed)),
         ]
     };
 

@@ -1,6 +1,8 @@
 //! Adapters for openraft: the log on the journal, the state machine, and the network on the cluster's RPC
 //! transport. They only translate between interfaces; the rules for commands are in the state machine.
 
+#![expect(clippy::result_large_err, reason = "openraft defines the errors")]
+
 mod answers;
 mod appends;
 mod backup_frame;

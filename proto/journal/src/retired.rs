@@ -86,7 +86,9 @@ impl RetiredList {
         }
 
         let mut words = words
-            .chunks_exact(8)
+            .as_chunks::<8>()
+            .0
+            .iter()
             .map(|w| w.iter().rev().fold(0, |n, &b| n << 8 | u64::from(b)));
         let (Some(first), Some(count)) = (words.next(), words.next()) else {
             return Err("the file is too short");

@@ -102,8 +102,9 @@ impl Block {
         }
 
         match head[9] {
-            KIND_PART => Some(Self::Part(decode_ids(body)?))
-                .filter(|_| body.len() == 32 * MAX_CHUNKS_PER_COMMIT),
+            KIND_PART => {
+                (body.len() == 32 * MAX_CHUNKS_PER_COMMIT).then_some(Self::Part(decode_ids(body)?))
+            }
             KIND_ROOT => {
                 let (numbers, body) = body.split_first_chunk::<ROOT_FIELDS_BYTES>()?;
                 let (size, numbers) = numbers.split_first_chunk::<8>()?;

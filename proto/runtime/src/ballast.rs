@@ -160,7 +160,7 @@ mod tests {
         ensure_space_allocated(&file, BALLAST_BYTES).unwrap();
         assert_eq!(held_in(directory.path()), BALLAST_BYTES);
         let content = fs::read(&path).unwrap();
-        let blocks: std::collections::BTreeSet<_> = content.chunks_exact(4096).collect();
+        let blocks: std::collections::BTreeSet<_> = content.as_chunks::<4096>().0.iter().collect();
         assert_eq!(blocks.len(), 256, "equal blocks could be compressed");
 
         sparse();

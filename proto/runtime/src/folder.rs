@@ -1,11 +1,9 @@
 //! Data directory helpers: an exclusive lock (two processes sharing a directory would corrupt it), durable
 //! replacement of a small file, and an atomic swap of two directories.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{File, OpenOptions, TryLockError};
 use std::io::Write;
 use std::path::Path;
-
-use fs4::fs_std::FileExt;
 
 /// An error from locking a data directory.
 #[derive(Debug, thiserror::Error)]
@@ -43,9 +41,10 @@ impl FolderLock {
             .open(path)
             .map_err(failed)?;
 
-        if !file.try_lock_exclusive().map_err(failed)? {
-            return Err(FolderError::Locked(folder.display().to_string()));
-        }
+        file.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => FolderError::Locked(folder.display().to_string()),
+            TryLockError::Error(error) => failed(error),
+        })?;
 
         file.set_len(0)
             .and_then(|()| writeln!(file, "{}", std::process::id()))
@@ -58,7 +57,7 @@ impl Drop for FolderLock {
     fn drop(&mut self) {
         // Unlock explicitly. Closing the file might not release the lock, because a forked child
         // holds a copy of the descriptor until it calls `exec`.
-        let _ = FileExt::unlock(&self.0);
+        let _ = self.0.unlock();
     }
 }
 

@@ -465,7 +465,7 @@ impl Schema {
                     if block
                         .trait_
                         .as_ref()
-                        .is_some_and(|(_, path, _)| path.is_ident("Module")) =>
+                        .is_some_and(|(path, _)| path.is_ident("Module")) =>
                 {
                     let module = sources.parse_module_impl(block, file, &mut schema);
                     schema.modules.push(module);

@@ -50,6 +50,7 @@ fn hasher(algorithm: Option<&str>) -> ChecksumHasher {
         crc64nvme: is("crc64nvme").then(Checksum::new),
         sha1: is("sha1").then(Checksum::new),
         sha256: is("sha256").then(Checksum::new),
+        ..ChecksumHasher::default()
     }
 }
 

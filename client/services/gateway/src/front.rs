@@ -13,6 +13,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use http::{HeaderMap, Method, Request, Response};
 use hyper::body::{Frame, Incoming, SizeHint};
+use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{Body, S3Result, StdError, s3_error};
 use tokio_util::sync::CancellationToken;
@@ -42,6 +43,26 @@ impl s3s::validation::NameValidation for BucketNameValidation {
     }
 }
 
+/// Configures `s3s`. `copied_headers` are those that a request's signed query supplied, so its signature does not list them.
+fn build_service(gateway: &Arc<Gateway>, copied_headers: Vec<String>) -> S3Service {
+    let mut config = S3Config::default();
+    config.xml_max_body_size = s3::MAX_XML_BYTES as usize;
+    config.unsigned_amz_header_allowlist = copied_headers;
+    // The gateway limits sizes itself, and checks each request by its method, query and headers as they arrived.
+    config.put_object_max_size = None;
+    config.operation_id_routing = false;
+    config.normalize_content_length = false;
+
+    let mut service = S3ServiceBuilder::new(s3::Operations);
+    service.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
+    service.set_auth(s3::SecretLookup(gateway.clone()));
+    service.set_access(s3::Operations);
+    service.set_route(ReadRoute);
+    service.set_host(gateway.hosts.clone());
+    service.set_validation(BucketNameValidation);
+    service.build()
+}
+
 /// The entry point of every HTTP request.
 pub(crate) struct Frontend {
     gateway: Arc<Gateway>,
@@ -52,22 +73,9 @@ pub(crate) struct Frontend {
 
 impl Frontend {
     pub(crate) fn new(gateway: Arc<Gateway>) -> Self {
-        let mut limits = s3s::config::S3Config::default();
-        limits.xml_max_body_size = s3::MAX_XML_BYTES as usize;
-
-        let mut service = S3ServiceBuilder::new(s3::Operations);
-        service.set_config(Arc::new(s3s::config::StaticConfigProvider::new(Arc::new(
-            limits,
-        ))));
-        service.set_auth(s3::SecretLookup(gateway.clone()));
-        service.set_access(s3::Operations);
-        service.set_route(ReadRoute);
-        service.set_host(gateway.hosts.clone());
-        service.set_validation(BucketNameValidation);
-
         Self {
+            service: build_service(&gateway, Vec::new()),
             gateway,
-            service: service.build(),
             next_id: u64::from_le_bytes(wmall_runtime::random::bytes()).into(),
         }
     }
@@ -235,6 +243,11 @@ impl Frontend {
             Box::pin(signature_v2::verify(call, &mut head, &query)).await?;
         }
 
+        let service = match guard::copied_headers(&head.headers, &query) {
+            copied if copied.is_empty() => self.service.clone(),
+            copied => build_service(&self.gateway, copied),
+        };
+
         let wants_attributes = query.get("attributes").is_some();
         if matches!(head.method, Method::GET | Method::HEAD)
             && let Some(read) = key.and_then(|key| {
@@ -250,7 +263,7 @@ impl Frontend {
         }
         head.extensions.insert(call.clone());
 
-        let response = self.service.call(Request::from_parts(head, body)).await;
+        let response = service.call(Request::from_parts(head, body)).await;
         let mut response =
             response.map_err(|_| s3_error!(InternalError, "cannot build the response"))?;
 

@@ -1,5 +1,5 @@
-//! Rejects requests before `s3s` sees them. `s3s` itself accepts any region, any lifetime of a presigned URL and unsigned
-//! `x-amz-*` headers, and ignores the headers of features that are not implemented.
+//! Rejects requests before `s3s` sees them. `s3s` itself knows no exception for a request that asks for the region,
+//! takes no headers from the query, and ignores the headers of features that are not implemented.
 
 use http::HeaderMap;
 use s3s::{S3Result, s3_error};
@@ -67,6 +67,12 @@ pub(crate) fn check_request(
         copy_query_to_headers(headers, query)?;
     }
     reject_oversized_or_unsupported_headers(headers).map(|()| signed)
+}
+
+/// Returns the names of the headers that [`check_request`] has taken from the query.
+pub(crate) fn copied_headers(headers: &HeaderMap, query: &Query) -> Vec<String> {
+    let names = query.0.iter().map(|(name, _)| name.to_lowercase());
+    names.filter(|name| headers.contains_key(name)).collect()
 }
 
 fn copy_query_to_headers(headers: &mut HeaderMap, query: &Query) -> S3Result {
@@ -180,8 +186,7 @@ fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result
     let must_be_signed = |name: &&str| {
         *name == "host" || (name.starts_with("x-amz-") && *name != "x-amz-content-sha256")
     };
-    // A header counts as signed only if its values are valid UTF-8, because `s3s` skips other
-    // values when it verifies the signature.
+    // A signature covers only values that are valid UTF-8.
     let is_covered = |name: &str| {
         signed.unwrap_or_default().split(';').any(|s| s == name)
             && headers

@@ -90,6 +90,7 @@ fn parse_and_reserialize(root: &str, text: &str) -> S3Result<String> {
             let supported = dto::CreateBucketConfiguration {
                 bucket: None,
                 location: None,
+                tags: None,
                 ..parse_document(text)?
             };
             serialize_to_string(|out| supported.serialize(out))
@@ -129,10 +130,7 @@ fn for_each_path(text: &str, mut visit: impl FnMut(&str) -> S3Result) -> S3Resul
             .map_err(|error| s3_error!(error, MalformedXML))?
         {
             Event::Start(element) => {
-                path = format!(
-                    "{path}/{}",
-                    String::from_utf8_lossy(element.name().as_ref())
-                );
+                path = format!("{path}/{}", element.name().as_ref());
                 visit(&path[..path.floor_char_boundary(MAX_PATH_BYTES)])?;
             }
             Event::End(_) => path.truncate(path.rfind('/').unwrap_or(0)),

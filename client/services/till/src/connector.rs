@@ -178,7 +178,7 @@ impl ConnectorState {
 
     async fn run_notifier(&self) -> Infallible {
         let Some(notifier) = &self.notifier else {
-            return std::future::pending().await;
+            std::future::pending::<Infallible>().await
         };
         tokio::select! {
             never = self.repeat_with_backoff("read redemptions", || notifier.queue_new_notices(&self.till)) => never,

@@ -301,7 +301,7 @@ fn read_xml(text: &str, mut visit: impl FnMut(Quotation)) -> Result<(), TillErro
 
 fn attribute(element: &BytesStart<'_>, name: &str) -> Option<String> {
     let found = element.try_get_attribute(name).ok()??;
-    Some(String::from_utf8_lossy(&found.value).into())
+    Some(found.value.into())
 }
 
 #[cfg(test)]

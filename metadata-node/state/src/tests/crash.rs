@@ -44,7 +44,7 @@ fn pseudo_random_log() -> Vec<(LogId, bytes::Bytes)> {
             6 => Command::FenceUploads { before_ms: n / 4 },
             7 => Command::Revoke {
                 name: NodeName::new(format!("u{}", roll(4))).unwrap(),
-                role: Some(Role::Client).filter(|_| roll(2) == 0),
+                role: (roll(2) == 0).then_some(Role::Client),
                 by: None,
             },
             8 => Command::SetScopes(User {

@@ -1,6 +1,5 @@
 //! The ledger's side of the EVM bridge.
 
-use proptest::prelude::*;
 use wmall_ledger::TransactionId;
 
 use crate::evm::Attestation::{self, *};

@@ -74,6 +74,7 @@ pub(super) async fn create_bucket(
 
     Ok(S3Response::new(dto::CreateBucketOutput {
         location: Some(format!("/{}", input.bucket)),
+        bucket_arn: None,
     }))
 }
 
@@ -186,6 +187,7 @@ pub(super) async fn list_buckets(
         name: Some(bucket.name.to_string()),
         creation_date: Some(system_time_from_ms(bucket.created_ms).into()),
         bucket_region: None,
+        bucket_arn: None,
     };
     Ok(S3Response::new(dto::ListBucketsOutput {
         buckets: Some(buckets.into_iter().take(limit).map(entry).collect()),

@@ -4,13 +4,16 @@
 //! none, the upload waits once for all the memory that it needs to finish. If uploads kept waiting
 //! for small amounts, they could deadlock, each holding a half-filled chunk.
 
+use std::error::Error;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
 use http::HeaderMap;
 use s3s::dto::StreamingBlob;
-use s3s::{S3Result, TrailingHeaders, s3_error};
+use s3s::stream::aws_chunked_stream::AwsChunkedStreamError;
+use s3s::stream::upload_stream::UploadStreamError;
+use s3s::{S3Error, S3Result, TrailingHeaders, s3_error};
 use wmall_client_store::{ClientError, ObjectWriter, PutOptions};
 use wmall_manifest::guard::{GuardedBytes, extend_checksum};
 use wmall_proto::attributes::Attributes;
@@ -217,14 +220,7 @@ impl<'a> BodyWriter<'a> {
         while self.received <= length
             && let Some(bytes) = body.next().await
         {
-            // The error types of `s3s` are private, so match on their messages.
-            let bytes = bytes.map_err(|error| match error.to_string() {
-                text if text.contains("Sha256Mismatch") => sha256_mismatch(),
-                text if text.contains("SignatureMismatch") => {
-                    s3_error!(SignatureDoesNotMatch, "a chunk's signature is wrong")
-                }
-                _ => s3_error!(IncompleteBody, "the body is truncated or malformed"),
-            })?;
+            let bytes = bytes.map_err(|error| body_error(&*error))?;
             self.write(&bytes).await?;
         }
 
@@ -238,6 +234,19 @@ impl<'a> BodyWriter<'a> {
         let trailers = trailers.and_then(|trailers| trailers.take());
         self.verify(&trailers.unwrap_or_default(), stored).await
     }
+}
+
+/// Translates an error of a request's body, which `s3s` may have wrapped in others.
+fn body_error(error: &(dyn Error + 'static)) -> S3Error {
+    for cause in std::iter::successors(Some(error), |&error| error.source()) {
+        if let Some(UploadStreamError::Sha256Mismatch) = cause.downcast_ref() {
+            return sha256_mismatch();
+        }
+        if let Some(AwsChunkedStreamError::SignatureMismatch) = cause.downcast_ref() {
+            return s3_error!(SignatureDoesNotMatch, "a chunk's signature is wrong");
+        }
+    }
+    s3_error!(IncompleteBody, "the body is truncated or malformed")
 }
 
 /// Returns the length of the content that a request announces.

@@ -55,7 +55,7 @@ impl BufferedTables {
 
     pub(super) fn add_row(&mut self, table: &'static str, row: &Value) {
         let (bytes, rows) = self.0.entry(table).or_default();
-        bytes.extend(row.to_string().bytes().chain([b'\n']));
+        bytes.extend(row.to_string().bytes().chain(*b"\n"));
         *rows += 1;
     }
 
