@@ -84,9 +84,12 @@ fn error_to_string(error: impl ToString) -> String {
 
 /// Returns the server and client configurations, without the tuning for a particular peer.
 pub(super) fn server_and_client_configs() -> Result<(ServerConfig, ClientConfig), String> {
-    let own =
-        rcgen::generate_simple_self_signed(vec![SERVER_NAME.into()]).map_err(error_to_string)?;
-    let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
+    let key_pair =
+        rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(error_to_string)?;
+    let certificate = rcgen::CertificateParams::new([SERVER_NAME.into()])
+        .and_then(|parameters| parameters.self_signed(&key_pair))
+        .map_err(error_to_string)?;
+    let key = PrivatePkcs8KeyDer::from(key_pair.serialize_der());
     let provider = Arc::new(default_provider());
     let tls13 = &[&rustls::version::TLS13];
 
@@ -96,7 +99,7 @@ pub(super) fn server_and_client_configs() -> Result<(ServerConfig, ClientConfig)
         .map_err(error_to_string)?
         .with_no_client_auth();
     let mut server = server
-        .with_single_cert(vec![own.cert.der().clone()], key.into())
+        .with_single_cert(vec![certificate.der().clone()], key.into())
         .map_err(error_to_string)?;
     server.alpn_protocols = vec![ALPN.to_vec()];
 

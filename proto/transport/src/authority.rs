@@ -12,7 +12,8 @@ use wmall_proto::trust::TrustStage;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::certificate::{
-    CA_FILE, GENERATION_PREFIX, MAX_CLOCK_SKEW, cluster_id_from_ca_pem, generation_of_ca,
+    CA_FILE, GENERATION_PREFIX, MAX_CLOCK_SKEW, cluster_id_from_ca_pem, generate_key,
+    generation_of_ca,
 };
 use crate::error::{AuthorityError, IdentityError};
 use crate::files::write_private;
@@ -30,7 +31,7 @@ pub fn create_authority(directory: &Path, cluster: ClusterId) -> Result<Issuer, 
         return Err(AuthorityError::Exists(directory.display().to_string()));
     }
 
-    let key = KeyPair::generate()?;
+    let key = generate_key()?;
     let params = ca_params(cluster, TrustStage::FIRST.generation)?;
     let pem = params.self_signed(&key)?.pem();
 
@@ -44,7 +45,7 @@ pub fn create_issuer(directory: &Path) -> Result<Issuer, AuthorityError> {
     let (cluster, ca) = load_ca(directory)?;
     let generation = generation_of_ca(&read_cas(directory)?.0);
 
-    let issuer_key = KeyPair::generate()?;
+    let issuer_key = generate_key()?;
     let params = issuer_params(cluster, generation)?;
     let certificate = params.signed_by(&issuer_key, &ca)?.pem();
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use rcgen::KeyPair;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use wmall_proto::ids::ClusterId;
@@ -25,6 +26,11 @@ pub(crate) const KEY_FILE: &str = "key.pem";
 
 /// The organizational unit in the name of a CA or an issuer is this prefix and the generation. The first has none.
 pub(crate) const GENERATION_PREFIX: &str = "generation ";
+
+/// Generates the key of a certificate. Encrypted backups depend on the curve.
+pub(crate) fn generate_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+}
 
 /// Extracts the cluster id from the common name of a PEM-encoded CA certificate.
 pub(crate) fn cluster_id_from_ca_pem(pem: &str) -> Option<ClusterId> {

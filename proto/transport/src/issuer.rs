@@ -17,6 +17,7 @@ use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
 use crate::certificate::{
     CA_FILE, CERT_FILE, KEY_FILE, MAX_CLOCK_SKEW, PREVIOUS_CERT_FILE, cluster_id_from_ca_pem,
+    generate_key,
 };
 use crate::error::{AuthorityError, IdentityError};
 use crate::files::{remove_if_exists, write_private};
@@ -156,7 +157,7 @@ impl Issuer {
         subject: &Subject,
         now: SystemTime,
     ) -> Result<(), AuthorityError> {
-        let key = KeyPair::generate()?;
+        let key = generate_key()?;
         let certificate = self.sign_certificate(subject, &key, now)?;
 
         remove_if_exists(&directory.join(PREVIOUS_CERT_FILE))?;

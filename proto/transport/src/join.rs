@@ -15,7 +15,7 @@ use wmall_proto::join::{
 use wmall_proto::share::Bounds;
 use wmall_proto::{ErrorCode, NodeName, RpcError, codec};
 
-use crate::certificate::{CA_FILE, CERT_FILE, KEY_FILE, PREVIOUS_CERT_FILE};
+use crate::certificate::{CA_FILE, CERT_FILE, KEY_FILE, PREVIOUS_CERT_FILE, generate_key};
 use crate::clock::now_ms;
 use crate::connection_id::ephemeral_config;
 use crate::dial::{DialError, Resolver, dial};
@@ -224,7 +224,7 @@ pub async fn join_again(
         Err(crate::IdentityError::Read { source, .. })
             if source.kind() == std::io::ErrorKind::NotFound =>
         {
-            let key = KeyPair::generate().map_err(AuthorityError::from)?;
+            let key = generate_key().map_err(AuthorityError::from)?;
             write_private(&directory.join(KEY_FILE), key.serialize_pem().as_bytes())?;
             key
         }

@@ -19,7 +19,8 @@ use wmall_proto::{ErrorCode, RpcError};
 
 use crate::authority::{CA_KEY_FILE, ca_params, issuer_params, load_ca};
 use crate::certificate::{
-    CA_FILE, cluster_id_from_ca_pem, ends_ms, fingerprint, generation_of_ca, is_endorsement,
+    CA_FILE, cluster_id_from_ca_pem, ends_ms, fingerprint, generate_key, generation_of_ca,
+    is_endorsement,
 };
 use crate::error::{AuthorityError, IdentityError};
 use crate::files::{remove_if_exists, write_private};
@@ -63,7 +64,7 @@ impl NextCa {
         generation: u32,
         endorser: Option<&rcgen::Issuer<'_, KeyPair>>,
     ) -> Result<Self, AuthorityError> {
-        let key = KeyPair::generate()?;
+        let key = generate_key()?;
         let params = ca_params(cluster, generation)?;
         let ca = params.self_signed(&key)?.pem();
         let endorsement = endorser.map(|old| params.signed_by(&key, old));
@@ -73,7 +74,7 @@ impl NextCa {
             key.serialize_pem().as_bytes(),
         )?;
 
-        let issuer_key = KeyPair::generate()?;
+        let issuer_key = generate_key()?;
         let signer = rcgen::Issuer::new(params, key);
         let certificate = issuer_params(cluster, generation)?.signed_by(&issuer_key, &signer)?;
         let issuer = Issuer::from_pem(
