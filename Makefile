@@ -317,6 +317,7 @@ test-tools: tools nextest sdk-tools ## Install the additional tools for `test-al
 	if [ "$$(id -u)" = 0 ]; then need mount mount; need mkfs.ext4 e2fsprogs; need ip iproute2; need faketime faketime; fi
 	@cmp -s tests/s3/requirements.txt $(TOOLS)/s3/requirements.txt || { python3 -m venv $(TOOLS)/s3 \
 	  && $(TOOLS)/s3/bin/pip install -q -r tests/s3/requirements.txt && cp tests/s3/requirements.txt $(TOOLS)/s3/; }
+	@$(call pip,engines,tests/model/requirements.txt)
 	-@command -v minio >/dev/null || $(call conda,minio,minio-server=$(MINIO))
 	@$(call conda,s3-clients,$(S3_CLIENTS))
 	@$(NEED); need gtk-launch libgtk-3-bin; need dbus-binding-tool "libdbus-glib-1-dev-bin libdbus-glib-1-2 libasound2 libxtst6 libx11-xcb1"

@@ -16,6 +16,7 @@ import incidents
 import large  # noqa: F401 (registers its steps)
 import lifetime  # noqa: F401 (registers its steps)
 import recovery  # noqa: F401 (registers its steps)
+import snapshot_upkeep  # noqa: F401 (registers its steps)
 import snapshots  # noqa: F401 (registers its steps)
 import space  # noqa: F401 (registers its steps)
 from checks import check_bucket, check_everything, settle

@@ -95,10 +95,10 @@ def expect_error(result, code, rule):
 class Site:
     """A cluster with the public bucket `open`, a directory to publish, and a stranger without a configuration."""
 
-    def __init__(self, world, cleanup):
+    def __init__(self, world, cleanup, options=""):
         self.world = world
         self.cleanup = cleanup
-        self.cluster = start_cluster(world, cleanup, "--data 3")
+        self.cluster = start_cluster(world, cleanup, f"--data 3 {options}")
         self.stranger = Cluster(world.program, world.directory / "nobody", world.environment, world.transcript.append)
         self.url = f"http://{self.cluster.s3.address}"
         self.cluster.run("bucket create open")
@@ -310,21 +310,27 @@ def check_change_detection(site, rng):
 
 
 def check_rejected_sources(site):
-    def attempt(directory, name="open/db"):
-        return site.cluster.attempt(f"snapshot publish {directory} {name}")
+    def attempt(directory):
+        return site.cluster.attempt(f"snapshot publish {directory} open/db")
 
     expect_error(attempt(site.new_directory()), "unsafe", "an unmounted disk is not published")
     (site.source / "nodekey").write_text("secret")
     expect_error(attempt(site.source), "unsafe", "a node's key is not published")
     (site.source / "nodekey").unlink()
 
-    site.cluster.run("bucket lifecycle set open old --prefix expiring/ --older-than 30d --expire --yes")
-    expect_error(attempt(site.source, "open/expiring/db"), "unsafe", "blocks do not expire")
+    site.stranger.run(f"snapshot keygen {site.source}/signing")
+    expect_error(attempt(site.source), "unsafe", "the publisher's key is not published")
+    (site.source / "signing").unlink()
 
     ancient = site.new_directory()
     (ancient / "bodies").write_text("frozen")
     (site.source / "ancient").symlink_to(ancient)
     expect_error(attempt(site.source), "unsafe", "a linked directory is not skipped silently")
+    site.publish("open/db", "--keep-links")
+    result = site.cluster.attempt(f"snapshot fetch open/db -O {site.new_directory()}")
+    expect_error(result, "unsafe", "a link out of the directory is not created unasked")
+    site.fetch("open/db", site.new_directory(), "--keep-links")
+
     site.publish("open/db", "--follow-links")
     (site.source / "ancient").unlink()
     shutil.copytree(ancient, site.source / "ancient")
@@ -343,8 +349,13 @@ def check_foreign_files(site, rng):
     expect_error(site.cluster.attempt(f"snapshot fetch open/db -O {copy}"), "name_conflict", "links are not followed")
     expect((describe(copy), describe(outside)) == before, "a rejected fetch changes nothing")
     (copy / "ancient").unlink()
-    with open(copy / "notes", "a"):
-        expect_error(site.cluster.attempt(f"snapshot fetch open/db -O {copy}"), "unsafe", "a running node is left alone")
+    # A node in a container has the same file under another path.
+    mounted = site.new_directory()
+    os.link(copy / "notes", mounted / "notes")
+    for directory in [copy, mounted]:
+        with open(directory / "notes", "a"):
+            result = site.cluster.attempt(f"snapshot fetch open/db -O {copy}")
+            expect_error(result, "unsafe", "a running node is left alone")
 
     fetched = site.fetch("open/db", copy, "", {**describe(site.source), "notes": before[0]["notes"]})
     expect(fetched["foreign_files"] == 1 and describe(outside) == before[1], "a fetch writes only its own files")
@@ -356,9 +367,27 @@ def check_foreign_files(site, rng):
     site.publish("open/db")
     expect(site.fetch("open/db", copy)["fetched_bytes"] == 0, "a renamed file is reused")
     overwrite(copy / "000003.sst", 0, rng.randbytes(8))
+    result = site.cluster.attempt(f"snapshot verify open/db {copy}")
+    expect("000003.sst" in str(result.error), "a difference is named", result)
     site.fetch("open/db", copy)
     wanted = {path: kind for path, kind in describe(site.source).items() if path.startswith("ancient")}
     site.fetch("open/db", site.new_directory(), "--include ancient", wanted)
+
+
+def check_node_keys(site):
+    copy = site.new_directory()
+    (copy / "keystore").mkdir()
+    for path in ["nodekey", "keystore/UTC--1", "priv_validator_key.json", "priv_validator_state.json"]:
+        (copy / path).write_text("the node's own")
+    expected = describe(site.source) | describe(copy)
+    site.fetch("open/db", copy, "--delete", expected)
+
+    (site.source / "priv_validator_state.json").write_text("the publisher's")
+    site.publish("open/db")
+    result = site.cluster.attempt(f"snapshot fetch open/db -O {copy} --delete")
+    expect_error(result, "unsafe", "a validator keeps its last signature")
+    site.fetch("open/db", copy, "--delete --exclude priv_validator_state.json", expected)
+    (site.source / "priv_validator_state.json").unlink()
 
 
 def check_kills(site, rng):
@@ -380,6 +409,7 @@ def check_kills(site, rng):
     eventually(lambda: expect(large.exists() and large.stat().st_blocks * 512 > BLOCK_BYTES, "a fetch writes blocks"))
     process.kill()
     process.wait()
+    site.cluster.attempt(f"snapshot fetch open/db -O {copy} --include ancient")
     expect((copy / MARKER).exists(), "an unfinished directory is marked")
     expect_error(site.cluster.attempt(f"snapshot verify open/db {copy}"), "unsafe", "it is never reported as complete")
     fetched = site.fetch("open/db", copy)
@@ -390,7 +420,9 @@ def check_kills(site, rng):
 
 def check_concurrent_writers(site, rng):
     def publish(directory):
-        return site.cluster.json(f"snapshot publish {directory} open/contended --keep 1")["cid"]
+        result = site.cluster.attempt(f"snapshot publish {directory} open/contended --keep 1")
+        expect(result.is_ok or result.error["code"] == "changed", "only a later publication fails another", result)
+        return result.json()["cid"] if result.is_ok else None
 
     directories = [site.new_directory() for _ in range(3)]
     for directory in directories:
@@ -401,6 +433,18 @@ def check_concurrent_writers(site, rng):
             cids = list(pool.map(publish, directories))
         [newest] = site.listed("open/contended")
         site.fetch("open/contended", site.new_directory(), "", describe(directories[cids.index(newest)]))
+
+    older, newer = directories[:2]
+    (older / "large").write_bytes(rng.randbytes(8 * BLOCK_BYTES))
+    before = site.block_bytes("open/contended")
+    process = site.start(f"snapshot publish {older} open/contended")
+    while site.block_bytes("open/contended") == before and process.poll() is None:
+        pass
+    process.send_signal(signal.SIGSTOP)
+    cid = publish(newer)
+    process.send_signal(signal.SIGCONT)
+    process.wait()
+    expect(site.listed("open/contended") == [cid], "a slow publication does not displace a later one")
 
 
 def check_full_quota(site, rng):
@@ -427,16 +471,24 @@ def check_untrusted_servers(site):
     copy = site.new_directory()
     expect_error(site.stranger.attempt(f"snapshot fetch {url} -O {copy} {pinned}"), "unsafe", "signatures are checked")
 
-    site.publish("open/db", f"--key {key} --keep all")
+    site.publish("open/db", f"--key {key} --keep all --label chain=main")
     old_catalog = get(f"{url}/.snapshots/catalog.json")[2]
     (site.source / "CURRENT").write_text("newer")
-    cid = site.publish("open/db", f"--key {key}")["cid"]
+    cid = site.publish("open/db", f"--key {key} --label chain=main")["cid"]
     site.fetch(url, copy, pinned)
 
     stale = site.start_proxy(lambda path, status, body: (200, old_catalog) if path.endswith(".json") else (status, body))
-    for name in ["db", "other"]:
-        result = site.stranger.attempt(f"snapshot fetch {stale}/open/{name} -O {copy} {pinned}")
+    for wanted in ["db", "db --label chain=main", "other"]:
+        result = site.stranger.attempt(f"snapshot fetch {stale}/open/{wanted} -O {copy} {pinned}")
         expect_error(result, "unsafe", "an old snapshot, or that of another name, is rejected")
+
+    site.publish("open/test/db", f"--key {key}")
+    test_copy = site.new_directory()
+    site.fetch(f"{site.url}/open/test/db", test_copy, pinned)
+    site.publish("open/db", f"--key {key}")
+    swapped = site.start_proxy(lambda path, *_: get(site.url + path.replace("/test/", "/"))[::2])
+    result = site.stranger.attempt(f"snapshot fetch {swapped}/open/test/db -O {test_copy} {pinned}")
+    expect_error(result, "unsafe", "a directory keeps to its name")
 
     liar = site.start_proxy(lambda path, status, body: (status, body if path.endswith(cid) else body[::-1]))
     result = site.stranger.attempt(f"snapshot fetch {liar}/open/db@{cid} -O {site.new_directory()}")
@@ -461,6 +513,7 @@ def disturb_snapshots(world, rng):
         check_memory_maps(site)
         check_rejected_sources(site)
         check_foreign_files(site, rng)
+        check_node_keys(site)
         check_kills(site, rng)
         check_concurrent_writers(site, rng)
         check_full_quota(site, rng)

@@ -7,7 +7,8 @@ use wmall_tests::{repository_root, wmall_binary_path};
 
 /// Slow steps that use only a cluster of their own, and that the last tests of this file run.
 const SEPARATE_STEPS: &str = "upload_in_parts complete_after_losing_nodes read_ranges_of_a_long_manifest miss_many_changes replace_a_disk_that_hangs_at_start \
-    publish_snapshots disturb_snapshots publish_a_sparse_file download_ordinary_objects";
+    publish_snapshots disturb_snapshots publish_a_sparse_file download_ordinary_objects \
+    publish_real_databases keep_snapshots_through_incidents";
 
 fn run_model(options: &str) {
     let Some(release) = built_release(V0_4_0_COMMIT) else {
@@ -128,5 +129,13 @@ fn returning_nodes_match_the_model() {
 fn snapshots_match_the_model() {
     run_model(
         "--seed 0 --shrink 0 --replay publish_snapshots::1 disturb_snapshots::1 publish_a_sparse_file::1 download_ordinary_objects::1",
+    );
+}
+
+#[test]
+#[ignore = "test-all: needs Python, MinIO, LevelDB and LMDB"]
+fn snapshots_open_and_survive_incidents() {
+    run_model(
+        "--seed 0 --shrink 0 --replay publish_real_databases::1 keep_snapshots_through_incidents::1",
     );
 }

@@ -218,6 +218,7 @@ fn permission_for_name_command(command: &NameCommand) -> RequiredPermission<'_> 
         NameCommand::Import { .. } => return RequiredPermission::Operator,
         NameCommand::Remove { bucket, .. }
         | NameCommand::RemoveGuarded { bucket, .. }
+        | NameCommand::RenewRetention(bucket, _)
         | NameCommand::Restore { bucket, .. }
         | NameCommand::BeginMultipart(bucket, ..)
         | NameCommand::AbortMultipart(bucket, ..)

@@ -617,7 +617,7 @@ impl Command {
             Self::Name(NameCommand::Remove { .. } | NameCommand::Unpin { .. } | NameCommand::Purge { .. })
             // A shorter undelete period or a smaller quota helps to free space.
             | Self::ChangeBucket { .. }
-            | Self::Name(NameCommand::AbortMultipart(..) | NameCommand::RemoveGuarded { .. })
+            | Self::Name(NameCommand::AbortMultipart(..) | NameCommand::RemoveGuarded { .. } | NameCommand::RenewRetention(..))
             | Self::RemoveKey(_)
             | Self::SetGrants(_)
             | Self::AllowAccess

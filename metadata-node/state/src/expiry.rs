@@ -18,6 +18,12 @@ use crate::history::{StoredVersion, VersionOrMarker};
 use crate::keys;
 use crate::txn::Txn;
 
+/// Returns whether an item is exempt from expiry because it belongs to a published snapshot. A block is written once
+/// and used by later snapshots, so its age says nothing about whether it is needed.
+pub(crate) fn is_part_of_snapshot(name: &ObjectName, item: Item) -> bool {
+    item == Item::Current && wmall_snapshot::layout::classify(name.as_str()).is_some()
+}
+
 /// Maximum number of noncurrent versions that a rule can exempt with `keep`.
 pub(crate) const MAX_KEPT_VERSIONS: u32 = 100;
 
@@ -83,7 +89,7 @@ impl Txn<'_> {
         version: &StoredVersion,
     ) -> Result<Option<Expiry>, StoreError> {
         let rules = self.lifecycle_rules(&bucket.name)?;
-        if rules.is_empty() || version.entry.is_some() {
+        if rules.is_empty() || version.entry.is_some() || is_part_of_snapshot(name, Item::Current) {
             return Ok(None);
         }
 
@@ -185,8 +191,8 @@ impl Txn<'_> {
             .count() as u32)
     }
 
-    /// Returns whether an item is a noncurrent version that cannot be deleted at `now_ms`.
-    pub(crate) fn is_locked(
+    /// Returns whether an item is part of a snapshot, or is a noncurrent version that cannot be deleted at `now_ms`.
+    pub(crate) fn is_spared_from_expiry(
         &self,
         bucket: &Bucket,
         name: &ObjectName,
@@ -194,7 +200,7 @@ impl Txn<'_> {
         now_ms: u64,
     ) -> Result<bool, StoreError> {
         let Item::Numbered(number) = item else {
-            return Ok(false);
+            return Ok(is_part_of_snapshot(name, item));
         };
         let Some(entry) = self.history_entry(&bucket.name, name, VersionId::Number(number))? else {
             return Ok(false);

@@ -4,7 +4,6 @@ use wmall_proto::FileId;
 
 /// Everything about the snapshots of `NAME` is below `NAME/.snapshots/`.
 pub const SEPARATOR: &str = "/.snapshots/";
-/// Blocks sort before the log, so that a mirror copies a snapshot before the catalog that lists it.
 pub const BLOCKS: &str = "blocks/";
 pub const LOG: &str = "log/";
 /// The resource under which a gateway serves the newest entry of the log.
@@ -31,4 +30,29 @@ pub fn log_entry_name(name: &str, sequence: u64) -> String {
 pub fn log_entry_sequence(name: &str, object: &str) -> Option<u64> {
     let digits = object.strip_prefix(&log_prefix(name))?;
     Some(u64::MAX - digits.parse::<u64>().ok()?)
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ObjectKind {
+    Block,
+    LogEntry,
+}
+
+/// Recognises the name of a block or of a log entry, and returns it with the part before `.snapshots/`.
+pub fn classify(object: &str) -> Option<(&str, ObjectKind)> {
+    // A listing of the prefix `NAME/` has no slash before the directory.
+    let (owner, rest) = object.rsplit_once(&SEPARATOR[1..])?;
+    if !owner.is_empty() && !owner.ends_with('/') {
+        return None;
+    }
+
+    if let Some(key) = rest.strip_prefix(BLOCKS) {
+        return key
+            .parse::<FileId>()
+            .ok()
+            .map(|_| (owner, ObjectKind::Block));
+    }
+    let digits = rest.strip_prefix(LOG)?;
+    let is_sequence = digits.len() == 20 && digits.parse::<u64>().is_ok();
+    is_sequence.then_some((owner, ObjectKind::LogEntry))
 }

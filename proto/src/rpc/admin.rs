@@ -258,6 +258,10 @@ pub enum NameCommand {
         guards: [(ObjectName, Condition); 2],
         purge: bool,
     },
+    /// Gives objects the retention that they would get if they were written now. Skips objects that are absent.
+    /// Requires feature level 9. Internal and unstable.
+    #[doc(hidden)]
+    RenewRetention(BucketName, Vec<ObjectName>),
 }
 
 /// A reference that protects an imported file from deletion. Times are milliseconds since the Unix
@@ -305,6 +309,7 @@ impl NameCommand {
             Self::Restore { .. }
             | Self::Repin(_)
             | Self::Import { .. }
+            | Self::RenewRetention(..)
             | Self::BeginMultipart(..)
             | Self::AbortMultipart(..) => false,
         }

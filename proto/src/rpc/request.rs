@@ -432,7 +432,10 @@ impl Write {
                 )
             }),
             MetadataRequest::Name {
-                command: NameCommand::Purge { .. } | NameCommand::RemoveGuarded { .. },
+                command:
+                    NameCommand::Purge { .. }
+                    | NameCommand::RemoveGuarded { .. }
+                    | NameCommand::RenewRetention(..),
                 ..
             } => None,
             MetadataRequest::Name { request, command } => {

@@ -40,6 +40,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "wmall-kv",
             "wmall-manifest",
             "wmall-placement",
+            "wmall-snapshot",
         ],
     ),
     ("wmall-rbft", &[]),
@@ -245,6 +246,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "wmall-manifest",
             "wmall-client-store",
             "wmall-runtime",
+            "wmall-snapshot",
         ],
     ),
     (

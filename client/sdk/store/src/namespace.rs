@@ -148,6 +148,17 @@ impl Client {
         .await
     }
 
+    /// Gives up to 1,000 objects the retention that they would get if they were written now. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn renew_retention(
+        &self,
+        bucket: BucketName,
+        names: Vec<ObjectName>,
+    ) -> Result<(), ClientError> {
+        self.send_namespace_command(NameCommand::RenewRetention(bucket, names))
+            .await
+    }
+
     /// Returns whether the cluster accepts [`Client::remove_guarded`]. Internal and unstable.
     #[doc(hidden)]
     pub async fn supports_guarded_removals(&self) -> Result<bool, ClientError> {

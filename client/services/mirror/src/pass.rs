@@ -1,17 +1,20 @@
 //! One pass of a mirror: copies what the destination lacks, and reports to the clusters.
 
 mod repair;
+mod snapshots;
 
 use std::collections::BTreeSet;
+use std::future::ready;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use futures_util::TryStreamExt;
+use futures_util::{Stream, TryStreamExt};
 use tokio::sync::{Mutex, Semaphore};
 use wmall_proto::copies::UNMONITORED_MAX_LAG_MS;
 use wmall_proto::health::MirrorReport;
 use wmall_proto::{ErrorCode, PoolName};
 use wmall_runtime::clock::now_ms;
+use wmall_snapshot::layout::{self, ObjectKind};
 
 use crate::index::UpToDateCopyIndex;
 use crate::listing::{ListingEntryPair, pair_by_name};
@@ -70,6 +73,16 @@ struct PassOutcome {
     removals: usize,
     /// Whether a listed, non-empty object of the source was gone when the pass looked it up.
     has_vanished: bool,
+}
+
+/// What a pass has copied so far.
+#[derive(Default)]
+struct CopyProgress {
+    outcome: PassOutcome,
+    /// The names with pending removals, up to the `max_delete` limit.
+    surplus: Vec<String>,
+    /// The names of the snapshots of which an object has failed.
+    incomplete_snapshots: BTreeSet<String>,
 }
 
 /// Copies the objects of a source to a destination, with their versions, tags and locks.
@@ -199,15 +212,38 @@ impl Mirror {
     /// Compares and copies all names. Returns the summed outcome, and the names with pending
     /// removals up to the `max_delete` limit.
     async fn copy_all(&self, rules: &PassRules) -> Result<(PassOutcome, Vec<String>)> {
-        let pairs = pair_by_name([self.source.list(), self.destination.list()]);
+        let mut progress = CopyProgress::default();
+        let mut log_entries = Vec::new();
+        let others = self.list_both_sides().try_filter_map(|pair| {
+            if snapshots::owner(&pair, ObjectKind::LogEntry).is_none() {
+                return ready(Ok(Some(pair)));
+            }
+            log_entries.push(pair);
+            ready(Ok(None))
+        });
+
+        self.copy_pairs(rules, others, &mut progress).await?;
+        Box::pin(self.copy_snapshot_logs(rules, log_entries, &mut progress)).await?;
+        Ok((progress.outcome, progress.surplus))
+    }
+
+    fn list_both_sides(&self) -> impl Stream<Item = Result<ListingEntryPair>> {
+        pair_by_name([self.source.list(), self.destination.list()])
+    }
+
+    async fn copy_pairs(
+        &self,
+        rules: &PassRules,
+        pairs: impl Stream<Item = Result<ListingEntryPair>>,
+        progress: &mut CopyProgress,
+    ) -> Result<()> {
         let outcomes = pairs.map_ok(|pair| async move {
             Box::pin(self.check_source_is_not_restored(MAX_RESTORE_CHECK_AGE)).await?;
             Ok(Box::pin(self.mirror_name(rules, pair)).await)
         });
         let mut outcomes = std::pin::pin!(outcomes.try_buffer_unordered(MAX_CONCURRENT_OBJECTS));
 
-        let mut all = PassOutcome::default();
-        let mut surplus = Vec::new();
+        let all = &mut progress.outcome;
         let mut failures_in_a_row = 0;
         while let Some((name, outcome)) = outcomes.try_next().await? {
             match outcome {
@@ -217,11 +253,13 @@ impl Mirror {
                     all.has_vanished |= outcome.has_vanished;
                     all.removals += outcome.removals;
                     if outcome.removals > 0 && Some(all.removals) <= self.options.max_delete {
-                        surplus.push(name);
+                        progress.surplus.push(name);
                     }
                 }
                 Err(why) => {
                     failures_in_a_row += 1;
+                    let snapshot = layout::classify(&name).map(|(owner, _)| owner.to_string());
+                    progress.incomplete_snapshots.extend(snapshot);
                     all.summary.record_failure(name, &why);
                 }
             }
@@ -231,7 +269,7 @@ impl Mirror {
                 self.prepare_pass().await?;
             }
         }
-        Ok((all, surplus))
+        Ok(())
     }
 
     /// Returns whether the pass deletes the versions that only the destination has. On an S3

@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -86,28 +86,38 @@ pub(crate) fn open_part_file(root: &Path, path: &str, size: u64) -> io::Result<P
     PartFile::open(directory, name.as_ref(), size)?.ok_or_else(in_use)
 }
 
-/// Returns the files that are open for writing, in the processes that this user can inspect.
-pub(crate) fn files_open_for_writing() -> HashSet<PathBuf> {
+/// Returns the descriptors that are open for writing, in the processes that this user can inspect.
+fn writable_descriptors() -> impl Iterator<Item = PathBuf> {
     let list = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
-    let descriptors = list("/proc".into()).flat_map(|process| list(process.path().join("fd")));
+    let descriptors = list("/proc".into()).flat_map(move |process| list(process.path().join("fd")));
     let writable = descriptors.filter(|link| {
         link.metadata()
             .is_ok_and(|link| link.permissions().mode() & 0o200 != 0)
     });
-    writable
-        .filter_map(|link| fs::read_link(link.path()).ok())
-        .collect()
+    writable.map(|link| link.path())
+}
+
+pub(crate) fn files_open_for_writing() -> HashSet<PathBuf> {
+    writable_descriptors().flat_map(fs::read_link).collect()
 }
 
 /// Returns a file below `root` that a process has open for writing, other than this process's own output.
 pub(crate) fn file_open_for_writing_below(root: &Path) -> Option<PathBuf> {
-    let root = root.canonicalize().ok()?;
-    let mut open = files_open_for_writing();
-    for own_output in ["/proc/self/fd/1", "/proc/self/fd/2"]
-        .into_iter()
-        .flat_map(fs::read_link)
-    {
-        open.remove(&own_output);
-    }
-    open.into_iter().find(|path| path.starts_with(&root))
+    let identity = |file: fs::Metadata| (file.dev(), file.ino());
+    let own_outputs =
+        ["/proc/self/fd/1", "/proc/self/fd/2"].map(|link| fs::metadata(link).map(identity).ok());
+
+    writable_descriptors().find_map(|descriptor| {
+        let seen = fs::read_link(&descriptor).ok()?;
+
+        // A process in a container sees the directory under another path, so any end of its path may lie below `root`.
+        let ends =
+            (1..seen.iter().count()).map(|start| PathBuf::from_iter(seen.iter().skip(start)));
+        ends.map(|end| root.join(end)).find(|candidate| {
+            let file = candidate.symlink_metadata().map(identity).ok();
+            file.is_some()
+                && !own_outputs.contains(&file)
+                && file == fs::metadata(&descriptor).map(identity).ok()
+        })
+    })
 }

@@ -188,10 +188,11 @@ impl State {
                 "copies of versions",
             ),
             NameCommand::Version(..) => self.check_versions(),
-            NameCommand::RemoveGuarded { .. } => self.require_level(
-                wmall_proto::release::GUARDED_REMOVALS_LEVEL,
-                "snapshots of directories",
-            ),
+            NameCommand::RemoveGuarded { .. } | NameCommand::RenewRetention(..) => self
+                .require_level(
+                    wmall_proto::release::GUARDED_REMOVALS_LEVEL,
+                    "snapshots of directories",
+                ),
             NameCommand::AbortMultipart(..) => self.check_gateways(),
             _ => Ok(()),
         }

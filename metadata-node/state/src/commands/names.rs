@@ -8,7 +8,9 @@ use wmall_proto::file::{FileRecord, ObjectRecord, Pin, TrashRecord};
 use wmall_proto::pool::{Bucket, DEFAULT_UNDELETE_MS};
 use wmall_proto::release::COPY_ORIGINS_LEVEL;
 use wmall_proto::rpc::{Condition, NameCommand, Response};
-use wmall_proto::versions::{KEPT_MS, VersionId, VersionOutcome, VersionRef, Versioning};
+use wmall_proto::versions::{
+    KEPT_MS, Retention, VersionId, VersionOutcome, VersionRef, Versioning,
+};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError};
 
 use super::buckets::check_quota;
@@ -50,6 +52,7 @@ impl Context<'_> {
                 guards,
                 purge,
             } => self.remove_guarded(&bucket, &names, &guards, purge),
+            NameCommand::RenewRetention(bucket, names) => self.renew_retention(&bucket, &names),
             NameCommand::Restore {
                 bucket,
                 name,
@@ -93,6 +96,41 @@ impl Context<'_> {
                 Err(CommandError::Answer(error))
                     if matches!(error.code, ErrorCode::NotFound | ErrorCode::Locked) => {}
                 removed => drop(removed?),
+            }
+        }
+        Ok(Response::Done)
+    }
+
+    /// The bucket's retention counts from an object's time. A version's time is part of its history, so only its
+    /// Object Lock can be renewed.
+    fn renew_retention(&mut self, bucket: &BucketName, names: &[ObjectName]) -> CommandResult {
+        wmall_proto::rpc::batch::check_limit("names", names.len(), MAX_VERSIONS_PER_PURGE)?;
+        self.require_bucket(bucket)?;
+        let versioning = self.txn.versioning(bucket)?;
+
+        for name in names {
+            let key = keys::object_key(bucket, name);
+            let Some(mut object) = self.txn.get::<ObjectRecord>(&key)? else {
+                continue;
+            };
+
+            if versioning == Versioning::Off {
+                object.modified_ms = object.modified_ms.max(self.new_record_timestamp_ms());
+                self.txn.put(key, &object);
+            } else if let Versioning::Locking(Some(default)) = versioning {
+                let mut labels = self.txn.version_labels(&key)?;
+                let binding = labels
+                    .lock
+                    .retention
+                    .filter(|old| old.binds(self.now_ms, false));
+                let until_ms = self.period_end_ms(default.period_ms).min(KEPT_MS);
+
+                labels.lock.retention = Some(Retention {
+                    mode: binding.map_or(default.mode, |old| old.mode),
+                    until_ms: binding.map_or(until_ms, |old| old.until_ms.max(until_ms)),
+                });
+                self.txn
+                    .put_or_remove_default(keys::version_labels_key(&key), &labels)?;
             }
         }
         Ok(Response::Done)

@@ -21,6 +21,7 @@ use wmall_proto::{BucketName, FileId, ObjectName, PoolId};
 
 use super::{MAX_ITEMS_PER_PAGE, QueryError, object_entry};
 use crate::command::{Due, Item};
+use crate::expiry::is_part_of_snapshot;
 use crate::file_pools::{
     check_move_destination, disk_bytes_in_pools, load_pool_by_bucket, unneeded_pools,
 };
@@ -357,7 +358,7 @@ impl State {
                 continue;
             };
             let is_spared = rule.destination().is_none()
-                && txn.is_locked(&bucket, &version.name, version.item, now_ms)?;
+                && txn.is_spared_from_expiry(&bucket, &version.name, version.item, now_ms)?;
             match rule.due_ms(&bucket.rules, &candidate) {
                 Some(due_ms) if due_ms <= now_ms && !is_spared => {
                     plan.objects += 1;
@@ -452,9 +453,9 @@ impl State {
                 .filter(|_| candidate.standing != Standing::Removed)
                 .unwrap_or(0);
             let mut space = disk_bytes_in_pools(&topology, &[bucket.pool], size);
-            let frees = |rule: &&LifecycleRule| {
-                rule.destination().is_some() || !(keeps_expired && version.item == Item::Current)
-            };
+            let stays = (keeps_expired && version.item == Item::Current)
+                || is_part_of_snapshot(&version.name, version.item);
+            let frees = |rule: &&LifecycleRule| rule.destination().is_some() || !stays;
             for rule in rules.iter().filter(frees) {
                 let Some(due_ms) = rule.due_ms(&bucket.rules, &candidate).filter(|_| space > 0)
                 else {
@@ -474,9 +475,10 @@ impl State {
                 space = after;
             }
 
-            let is_locked = txn.is_locked(&bucket, &version.name, version.item, now_ms)?;
+            let is_spared =
+                txn.is_spared_from_expiry(&bucket, &version.name, version.item, now_ms)?;
             let deciding = deciding_rule(
-                if is_locked { &moves } else { &rules },
+                if is_spared { &moves } else { &rules },
                 &bucket.rules,
                 &candidate,
                 now_ms,

@@ -72,7 +72,7 @@ pub struct OpenSnapshot {
     pub tree: Arc<Tree>,
     /// The catalog's record, if the publisher's key has confirmed it.
     pub(super) signed: Option<Snapshot>,
-    /// Whether the user asked for the newest snapshot, and not for a particular one.
+    /// Whether the user asked for the newest snapshot, perhaps among those with a label, and not for a CID.
     pub(super) is_newest: bool,
 }
 
@@ -138,7 +138,7 @@ impl Selection {
         Ok(OpenSnapshot {
             tree: Arc::new(Tree::open(Arc::new(source), cid).await?),
             signed: record.filter(|_| self.publisher.is_some()),
-            is_newest: self.cid.is_none() && self.labels.is_empty(),
+            is_newest: self.cid.is_none(),
         })
     }
 

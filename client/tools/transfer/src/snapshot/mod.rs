@@ -11,6 +11,7 @@ mod errors;
 mod fetch;
 mod http;
 mod inspect;
+mod node_keys;
 mod observer;
 mod prune;
 mod publish;
@@ -25,7 +26,7 @@ mod uploader;
 mod walk;
 
 pub use address::{OpenSnapshot, Selection, SnapshotAddress};
-pub use fetch::{FetchOptions, FetchSummary, fetch};
+pub use fetch::{FetchOptions, FetchSummary, fetch, find_difference};
 pub use inspect::{Change, ChangeKind, Differences, verify};
 pub use observer::SnapshotObserver;
 pub use prune::{Removal, remove};

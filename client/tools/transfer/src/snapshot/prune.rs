@@ -4,6 +4,8 @@ use std::collections::HashMap;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
+use wmall_proto::pool::RETAIN_FOREVER_MS;
+use wmall_proto::versions::Versioning;
 use wmall_proto::{ErrorCode, FileId};
 use wmall_snapshot::{Catalog, Entry, Snapshot};
 
@@ -101,6 +103,14 @@ impl Usage {
         Ok(absent)
     }
 
+    fn used_keys(&self) -> impl Iterator<Item = FileId> {
+        let used = self
+            .blocks
+            .iter()
+            .filter(|block| block.users != Users::None);
+        used.map(|block| block.key)
+    }
+
     fn unused_keys(&self) -> impl Iterator<Item = FileId> {
         let unused = self
             .blocks
@@ -111,7 +121,7 @@ impl Usage {
 
     /// Returns whether the repository still has every block that is in use.
     async fn is_still_stored(&self, repository: &Repository) -> Result<bool, TransferError> {
-        let mut missing = self.blocks.len() - self.unused_keys().count();
+        let mut missing = self.used_keys().count();
         let listing = repository.list_blocks(async |key, _| {
             let found = self.blocks.binary_search_by_key(&key, |block| block.key);
             if found.is_ok_and(|at| self.blocks[at].users != Users::None) {
@@ -180,6 +190,29 @@ impl Commit<'_> {
         Ok(self.catalog)
     }
 
+    /// Protects a new snapshot for the whole retention period, although most of its blocks are older. `usage` has
+    /// marked only that snapshot.
+    async fn renew_retention(
+        &self,
+        usage: &Usage,
+        observer: &dyn SnapshotObserver,
+    ) -> Result<(), TransferError> {
+        let Repository { client, bucket, .. } = self.repository;
+        let retention_ms = client.bucket(bucket.clone()).await?.rules.retention_ms;
+        let is_finite = retention_ms != 0 && retention_ms != RETAIN_FOREVER_MS;
+
+        match client.versioning(bucket.clone()).await? {
+            Versioning::Locking(Some(_)) => {}
+            _ if !is_finite => return Ok(()),
+            Versioning::Off => {}
+            _ => {
+                observer.warn("in a bucket with versioning, retention protects a block from its first publication; a default Object Lock protects each snapshot for its whole period");
+                return Ok(());
+            }
+        }
+        self.repository.renew_retention(usage.used_keys()).await
+    }
+
     /// Returns whether the blocks of every snapshot are known.
     async fn mark_all(
         &self,
@@ -193,6 +226,7 @@ impl Commit<'_> {
         for (position, Snapshot { cid, .. }) in snapshots.iter().enumerate().rev() {
             let is_new = self.adds_snapshot && position + 1 == snapshots.len();
             match usage.mark(&self.catalog, position).await {
+                Ok(0) if is_new => self.renew_retention(usage, observer).await?,
                 Ok(0) => {}
                 Ok(_) if is_new => return Err(superseded()),
                 Err(error) if is_new && error.has_code(ErrorCode::NotFound) => {

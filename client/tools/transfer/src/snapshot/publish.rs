@@ -8,12 +8,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_proto::ids::to_hex;
-use wmall_proto::lifecycle::{Action, LifecycleRule, RuleVersions};
 use wmall_proto::{ErrorCode, FileId};
-use wmall_snapshot::{Labels, Snapshot, check_labels, layout};
+use wmall_snapshot::{Catalog, Labels, Snapshot, check_labels};
 
 use super::cache::ContentCache;
 use super::errors::cannot;
+use super::node_keys::{is_named_like_key, key_in_public_bucket};
 use super::observer::SnapshotObserver;
 use super::prune::Commit;
 use super::repository::{Repository, with_retries};
@@ -24,16 +24,6 @@ use super::uploader::Uploader;
 use super::walk::{LocalKind, SourceDirectory};
 use crate::error::TransferError;
 use crate::local_files::file_open_for_writing_below;
-
-/// The files in which geth, reth and CometBFT keep keys beside their databases.
-const KEY_FILE_NAMES: [&str; 6] = [
-    "discovery-secret",
-    "jwt.hex",
-    "jwtsecret",
-    "node_key.json",
-    "nodekey",
-    "priv_validator_key.json",
-];
 
 pub struct PublishOptions {
     pub directory: SourceDirectory,
@@ -46,7 +36,7 @@ pub struct PublishOptions {
     pub cache_directory: Option<PathBuf>,
     /// Whether to read the files that look unchanged too.
     pub rereads: bool,
-    /// Whether a public bucket may get files that are named like a node's keys.
+    /// Whether a public bucket may get files that look like keys.
     pub allows_keys: bool,
 }
 
@@ -72,30 +62,41 @@ pub async fn publish(
     observer: Arc<dyn SnapshotObserver>,
 ) -> Result<PublishSummary, TransferError> {
     check_labels(&options.labels)?;
-    check_blocks_do_not_expire(repository).await?;
-    let survey = survey_directory(repository, &options, &*observer).await?;
+    let is_public = repository
+        .client
+        .is_public(repository.bucket.clone())
+        .await?;
+    let survey = survey_directory(&options, is_public, &*observer).await?;
     let cache = open_cache(repository, &options, &*observer).await;
 
     let mut read_bytes = 0;
     let mut sent_bytes = 0;
+    let mut began_ms = None;
     let attempt = async || {
         let (claim, mut catalog) = repository.claim().await?;
+        let is_retry = began_ms.is_some();
+        let published_ms = *began_ms.get_or_insert(claim.written_ms);
+
         let uploader = Arc::new(Uploader::new(repository.clone(), catalog.clone()).await?);
         let scanner = Scanner::new(
             options.directory.clone(),
             observer.clone(),
             Some(uploader.clone()),
             cache.clone(),
+            is_public && !options.allows_keys,
         );
         let (cid, root) = scanner.scan(&survey).await?;
         read_bytes += scanner.read_bytes.load(Relaxed);
         sent_bytes += uploader.sent_bytes.load(Relaxed);
         drop((scanner, uploader));
+        if is_retry {
+            check_not_overtaken(&catalog, cid, published_ms)?;
+        }
 
         let mut snapshot = Snapshot {
             cid,
             name: repository.name.clone(),
-            published_ms: claim.written_ms,
+            published_ms,
             labels: options.labels.clone(),
             files: root.files(),
             bytes: root.bytes(),
@@ -133,54 +134,38 @@ pub async fn publish(
     Ok(summary)
 }
 
-/// A block is written once and used by later snapshots, so its age says nothing about whether it is needed.
-async fn check_blocks_do_not_expire(repository: &Repository) -> Result<(), TransferError> {
-    let Repository { bucket, name, .. } = repository;
-    let own = format!("{name}{}", layout::SEPARATOR);
-    let expires_blocks = |rule: &LifecycleRule| {
-        let prefix = &rule.objects.prefix;
-        rule.action == Action::Expire
-            && !rule.filter.is_disabled
-            && rule.filter.tags.is_empty()
-            && !matches!(rule.filter.versions, RuleVersions::Noncurrent { .. })
-            && (own.starts_with(prefix) || prefix.starts_with(&own))
-    };
-
-    let rules = repository.client.lifecycle(bucket.clone()).await?;
-    let Some(LifecycleRule { id, .. }) = rules.into_iter().find(expires_blocks) else {
+/// Fails if a publication that began after `began_ms` has completed, because this one would pass for the newer.
+fn check_not_overtaken(catalog: &Catalog, cid: FileId, began_ms: u64) -> Result<(), TransferError> {
+    let newest = catalog.snapshots.last();
+    let Some(later) = newest.filter(|newest| newest.published_ms > began_ms && newest.cid != cid)
+    else {
         return Ok(());
     };
-    let reason = format!("the lifecycle rule {id:?} would expire blocks that are still in use");
-    Err(TransferError::new(ErrorCode::Unsafe, reason).with_hint(
-        "publish outside the rule's prefix, or remove the rule; --keep removes old snapshots",
-    ))
-}
 
-fn is_key_file(path: &str) -> bool {
-    let mut names = path.rsplit('/');
-    let name = names.next().unwrap_or_default();
-    KEY_FILE_NAMES.contains(&name) || names.next() == Some("keystore")
+    let reason = format!(
+        "a publication that began later has completed, with {}",
+        later.cid
+    );
+    Err(TransferError::new(ErrorCode::Changed, reason)
+        .with_hint("if this directory is the newer one, run the command again"))
 }
 
 async fn survey_directory(
-    repository: &Repository,
     options: &PublishOptions,
+    is_public: bool,
     observer: &dyn SnapshotObserver,
 ) -> Result<Survey, TransferError> {
-    let bucket = repository.bucket.clone();
-    let is_public = repository.client.is_public(bucket).await?;
     let visit = |path: &str, kind: &LocalKind| {
         match kind {
             LocalKind::Special => observer.warn(&format!(
                 "{path:?} is left out, because it is a socket, a pipe or a device"
             )),
-            LocalKind::File(_) if is_key_file(path) && !options.allows_keys => {
-                let reason = format!("{path:?} seems to be a secret key");
+            LocalKind::File(_) if is_named_like_key(path) && !options.allows_keys => {
+                let error = key_in_public_bucket(path);
                 if is_public {
-                    let hint = "the bucket is public: leave the file out with --exclude, or add --allow-keys";
-                    return Err(TransferError::new(ErrorCode::Unsafe, reason).with_hint(hint));
+                    return Err(error);
                 }
-                observer.warn(&reason);
+                observer.warn(&error.reason);
             }
             _ => {}
         }

@@ -15,7 +15,7 @@ use crate::error::TransferError;
 use crate::tree::RemotePrefix;
 
 const NAMES_PER_PAGE: u32 = 1000;
-const NAMES_PER_REMOVAL: usize = 256;
+const NAMES_PER_COMMAND: usize = 256;
 const MAX_ATTEMPTS: u32 = 8;
 
 #[derive(Clone)]
@@ -158,9 +158,17 @@ impl Repository {
             return Ok(None);
         };
 
-        let source = Source::Object(self.bucket.clone(), self.log_entry_name(entry.sequence)?);
+        let name = self.log_entry_name(entry.sequence)?;
+        let source = Source::Object(self.bucket.clone(), name.clone());
         match self.client.read(&source, BLOCK_BYTES).await {
             Err(error) if error.code() == ErrorCode::NotFound => Err(superseded()),
+            // Starting a new catalog unasked would remove the blocks of every earlier snapshot.
+            Err(error) if error.code() == ErrorCode::Unavailable => {
+                let object = format!("{}/{name}", self.bucket);
+                Err(TransferError::from(error).about(&object).with_hint(format!(
+                    "this object lists the snapshots; if it is lost and no mirror can repair it, `wmall lost accept {object}` gives them up, and you can publish again"
+                )))
+            }
             json => Ok(Some((entry, Catalog::decode(&json?)?))),
         }
     }
@@ -264,6 +272,21 @@ impl Repository {
         }
     }
 
+    pub(super) async fn renew_retention(
+        &self,
+        keys: impl Iterator<Item = FileId>,
+    ) -> Result<(), TransferError> {
+        let mut names = keys.flat_map(|key| self.block_name(key));
+        while let batch = Vec::from_iter(names.by_ref().take(NAMES_PER_COMMAND))
+            && !batch.is_empty()
+        {
+            self.client
+                .renew_retention(self.bucket.clone(), batch)
+                .await?;
+        }
+        Ok(())
+    }
+
     /// Removes blocks for as long as `own` is the newest entry of the log.
     pub(super) async fn remove_blocks(
         &self,
@@ -304,7 +327,7 @@ impl Repository {
             (next_name, Condition::Absent),
         ];
 
-        while let batch = Vec::from_iter(names.by_ref().take(NAMES_PER_REMOVAL))
+        while let batch = Vec::from_iter(names.by_ref().take(NAMES_PER_COMMAND))
             && !batch.is_empty()
         {
             self.client

@@ -17,6 +17,7 @@ use wmall_snapshot::{
 use super::block_reader::BlockReader;
 use super::cache::ContentCache;
 use super::errors::{cannot, changed_while_read};
+use super::node_keys::{contains_key, key_in_public_bucket};
 use super::observer::SnapshotObserver;
 use super::stamp::{Digest, LocalFile, digest};
 use super::tasks::{TaskQueue, acquire, blocking};
@@ -79,6 +80,7 @@ pub(super) struct Scanner {
     /// `None` if only the CID is wanted.
     uploader: Option<Arc<Uploader>>,
     cache: Option<Arc<ContentCache>>,
+    rejects_keys: bool,
     memory: Arc<Semaphore>,
     large_files: Arc<Semaphore>,
     has_stored_zeros: AtomicBool,
@@ -91,12 +93,14 @@ impl Scanner {
         observer: Arc<dyn SnapshotObserver>,
         uploader: Option<Arc<Uploader>>,
         cache: Option<Arc<ContentCache>>,
+        rejects_keys: bool,
     ) -> Arc<Self> {
         Arc::new(Self {
             directory,
             observer,
             uploader,
             cache,
+            rejects_keys,
             memory: Arc::new(Semaphore::new(MAX_BYTES_IN_FLIGHT)),
             large_files: Arc::new(Semaphore::new(MAX_LARGE_FILES)),
             has_stored_zeros: AtomicBool::new(false),
@@ -187,7 +191,12 @@ impl Scanner {
 
         let _turn = acquire(&self.large_files, (file.size > BLOCK_BYTES).into()).await?;
         let full_path = self.directory.path.join(path);
-        let reader = blocking(move || BlockReader::open(full_path, file.stamp)).await?;
+        let rejects_keys = self.rejects_keys;
+        let opening = move || match rejects_keys && contains_key(&full_path) {
+            true => Err(key_in_public_bucket(&full_path.to_string_lossy())),
+            false => BlockReader::open(full_path, file.stamp),
+        };
+        let reader = blocking(opening).await?;
         let cache = self.cache.as_ref().filter(|_| reader.has_reliable_times);
 
         let content = self.read_content(reader, file.size).await?;
@@ -254,7 +263,7 @@ pub async fn directory_cid(
     observer: Arc<dyn SnapshotObserver>,
 ) -> Result<FileId, TransferError> {
     let survey = Survey::of(&directory, |_, _| Ok(())).await?;
-    let scanner = Scanner::new(directory, observer, None, None);
+    let scanner = Scanner::new(directory, observer, None, None, false);
     Ok(scanner.scan(&survey).await?.0)
 }
 

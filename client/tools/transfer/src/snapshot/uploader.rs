@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use wmall_proto::FileId;
+use wmall_proto::rpc::Ack;
 use wmall_snapshot::{Catalog, FileContent, decode_list};
 
 use super::repository::Repository;
@@ -28,11 +29,15 @@ impl Uploader {
         catalog: Catalog,
     ) -> Result<Self, TransferError> {
         let client = &repository.client;
-        let chunks = client.status().await?.chunks;
-        let has_losses = chunks.lost + chunks.unavailable > 0;
+        let status = client.status().await?;
+        let has_losses = status.chunks.lost + status.chunks.unavailable > 0;
 
         let mut stored = Vec::new();
         let listing = repository.list_blocks(async |key, record| {
+            // Restored metadata may list deleted blocks, which it has not graded yet.
+            if status.deletion_held && client.check(record.file, Ack::Quorum, 0).await.is_err() {
+                return Ok(());
+            }
             if !has_losses || client.find_damaged_pools(record.file).await?.is_readable {
                 stored.push(key);
             }

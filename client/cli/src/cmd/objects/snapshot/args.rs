@@ -121,7 +121,7 @@ pub(crate) struct PublishArgs {
     /// Read every file, also those whose size and times are unchanged.
     #[arg(long)]
     pub(super) reread: bool,
-    /// Publish files that are named like a node's secret keys, although the bucket is public.
+    /// Publish files that look like secret keys, although the bucket is public.
     #[arg(long)]
     pub(super) allow_keys: bool,
 }
@@ -179,9 +179,12 @@ pub(crate) struct FetchArgs {
     /// Neither fetch nor remove the paths that match this pattern. Can be repeated, and overrides --include.
     #[arg(long, value_name = "PATTERN")]
     pub(super) exclude: Vec<PathPattern>,
-    /// Remove all files that the snapshot lacks, and not only those that an earlier fetch has written.
+    /// Remove all files that the snapshot lacks, and not only those that an earlier fetch has written. Keys stay.
     #[arg(long)]
     pub(super) delete: bool,
+    /// Create symbolic links that lead out of the directory.
+    #[arg(long)]
+    pub(super) keep_links: bool,
     /// Maximum bytes per second, such as 50M.
     #[arg(long, value_name = "N", value_parser = parse_rate)]
     pub(super) bwlimit: Option<NonZeroU64>,

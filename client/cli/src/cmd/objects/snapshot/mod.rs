@@ -142,6 +142,7 @@ async fn fetch(connection: &mut Connection<'_>, args: FetchArgs) -> Outcome {
             exclude: args.exclude,
         },
         deletes: args.delete,
+        keeps_links: args.keep_links,
         bytes_per_second: args.bwlimit,
     };
 
@@ -226,18 +227,28 @@ async fn verify(
         return print_cid(context, tree.cid());
     };
 
-    let expected = match selection.sufficient_cid() {
-        Some(cid) => cid,
-        None => connection.open(&selection).await?.tree.cid(),
+    let (expected, opened) = match selection.sufficient_cid() {
+        Some(cid) => (cid, None),
+        None => {
+            let opened = connection.open(&selection).await?;
+            (opened.tree.cid(), Some(opened))
+        }
     };
     let directory = SourceDirectory {
-        path,
+        path: path.clone(),
         filter: PathFilter::default(),
         links: OutsideLinks::Keep,
     };
     let found = snapshot::directory_cid(directory, PhaseDisplay::new(context)).await?;
     if found != expected {
-        let reason = format!("the directory has the CID {found}, and not {expected}");
+        let mut reason = format!("the directory has the CID {found}, and not {expected}");
+        if let Some(opened) = opened
+            && let Ok(Some(first)) =
+                snapshot::find_difference(&opened, path, PhaseDisplay::new(context)).await
+        {
+            reason += &format!("; it differs at {first:?}");
+        }
+
         let hint = "if the directory is a copy, `wmall snapshot fetch SOURCE -O DIR --delete` discards its changes";
         return Err(Failure::with_error_code("verify_failed", reason).hint(hint));
     }

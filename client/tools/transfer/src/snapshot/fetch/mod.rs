@@ -9,7 +9,7 @@ mod file;
 mod plan;
 mod target;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
@@ -44,6 +44,8 @@ pub struct FetchOptions {
     pub filter: PathFilter,
     /// Whether to remove the files that the snapshot lacks even if no fetch has written them.
     pub deletes: bool,
+    /// Whether to create symbolic links that may lead out of the directory.
+    pub keeps_links: bool,
     pub bytes_per_second: Option<NonZeroU64>,
 }
 
@@ -59,7 +61,7 @@ pub struct FetchSummary {
     pub fetched_bytes: u64,
     /// The files and links that were removed.
     pub removed_files: u64,
-    /// The files that remain although the snapshot lacks them, because no fetch has written them.
+    /// The files other than keys that remain although the snapshot lacks them, because no fetch has written them.
     pub foreign_files: u64,
 }
 
@@ -75,15 +77,14 @@ pub async fn fetch(
     let signed = check_not_older(snapshot, earlier.signed)?;
 
     observer.start_phase("compare", 0);
-    let root = &options.directory;
     let tree = snapshot.tree.clone();
     let job = FileJob::new(
         tree,
         observer.clone(),
-        root.clone(),
+        options.directory.clone(),
         options.bytes_per_second,
     );
-    let planner = Planner::new(&job, root, &options.filter, options.deletes, earlier.claims);
+    let planner = Planner::new(&job, &options, earlier.claims);
     let plan = planner.run().await?;
     plan.check_selection()?;
 
@@ -127,7 +128,28 @@ pub async fn fetch(
     })
 }
 
-/// Rejects a server that offers an old signed snapshot as the newest. Returns the publication to remember.
+/// Returns a path at which a directory differs from a snapshot. Changes nothing.
+pub async fn find_difference(
+    snapshot: &OpenSnapshot,
+    directory: PathBuf,
+    observer: Arc<dyn SnapshotObserver>,
+) -> Result<Option<String>, TransferError> {
+    observer.start_phase("compare", 0);
+    let job = FileJob::new(snapshot.tree.clone(), observer, directory.clone(), None);
+    let options = FetchOptions {
+        directory,
+        filter: PathFilter::default(),
+        deletes: true,
+        keeps_links: true,
+        bytes_per_second: None,
+    };
+
+    let plan = Planner::new(&job, &options, BTreeMap::new()).run().await?;
+    Ok(plan.first_difference)
+}
+
+/// Rejects a server that offers an old signed snapshot, or one of another name, as the newest.
+/// Returns the publication to remember.
 fn check_not_older(
     snapshot: &OpenSnapshot,
     earlier: Option<(String, u64)>,
@@ -136,14 +158,23 @@ fn check_not_older(
         return Ok(earlier);
     };
 
-    let is_later =
-        |(name, at_ms): (String, u64)| name == offered.name && at_ms > offered.published_ms;
-    if snapshot.is_newest && earlier.is_some_and(is_later) {
-        let reason = "the source's newest snapshot is older than the directory's";
-        let hint = format!("use another source, or go back with --cid {}", offered.cid);
-        return Err(TransferError::new(ErrorCode::Unsafe, reason).with_hint(hint));
-    }
-    Ok(Some((offered.name.clone(), offered.published_ms)))
+    let reason = match earlier.filter(|_| snapshot.is_newest) {
+        Some((name, _)) if name != offered.name => {
+            format!(
+                "the directory has a snapshot of {name:?}, and the source offers one of {:?}",
+                offered.name
+            )
+        }
+        Some((_, at_ms)) if at_ms > offered.published_ms => {
+            "the source's snapshot is older than the directory's".into()
+        }
+        _ => return Ok(Some((offered.name.clone(), offered.published_ms))),
+    };
+    let hint = format!(
+        "use another source, or accept it with --cid {}",
+        offered.cid
+    );
+    Err(TransferError::new(ErrorCode::Unsafe, reason).with_hint(hint))
 }
 
 /// Makes the last checks, marks the directory, and carries out the renames and removals.

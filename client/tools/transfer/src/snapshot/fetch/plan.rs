@@ -2,17 +2,16 @@
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashMap};
-use std::path::Path;
 use std::sync::Arc;
 
 use wmall_proto::ErrorCode;
-use wmall_runtime::key_material::protect;
 use wmall_snapshot::{BLOCK_BYTES, Entry, EntryKind, compare_paths, is_below};
 
+use super::FetchOptions;
 use super::file::{FileCost, FileJob, FileWork, Patch};
 use super::target::{Claim, VerifiedFile};
 use crate::error::{TransferCode, TransferError};
-use crate::snapshot::errors::cannot;
+use crate::snapshot::node_keys::is_irreplaceable;
 use crate::snapshot::stamp::{Digest, LocalFile, digest};
 use crate::snapshot::tasks::TaskQueue;
 use crate::snapshot::walk::{LocalEntries, LocalKind, OutsideLinks, SourceDirectory};
@@ -32,6 +31,7 @@ pub(super) struct Plan {
     /// The large files to create.
     pub(super) large_creations: Vec<(String, Digest, FileCost)>,
     pub(super) has_writes: bool,
+    pub(super) first_difference: Option<String>,
     pub(super) cost: FileCost,
     pub(super) freed_bytes: u64,
     /// The selected entries, and the regular files among them.
@@ -60,10 +60,7 @@ struct Comparison {
 
 pub(super) struct Planner<'a> {
     job: &'a Arc<FileJob>,
-    root: &'a Path,
-    filter: &'a PathFilter,
-    /// Whether files that no fetch has written may be removed.
-    deletes: bool,
+    options: &'a FetchOptions,
     earlier_claims: BTreeMap<String, Claim>,
     /// The last local path at which the snapshot has something of another kind.
     obstacle: Option<String>,
@@ -74,16 +71,12 @@ pub(super) struct Planner<'a> {
 impl<'a> Planner<'a> {
     pub(super) fn new(
         job: &'a Arc<FileJob>,
-        root: &'a Path,
-        filter: &'a PathFilter,
-        deletes: bool,
+        options: &'a FetchOptions,
         earlier_claims: BTreeMap<String, Claim>,
     ) -> Self {
         Self {
             job,
-            root,
-            filter,
-            deletes,
+            options,
             earlier_claims,
             obstacle: None,
             comparisons: TaskQueue::new(MAX_FILES_IN_FLIGHT),
@@ -94,7 +87,7 @@ impl<'a> Planner<'a> {
     /// Merges the directory's entries with the snapshot's, which have the same order.
     pub(super) async fn run(mut self) -> Result<Plan, TransferError> {
         let directory = SourceDirectory {
-            path: self.root.into(),
+            path: self.options.directory.clone(),
             filter: PathFilter::default(),
             links: OutsideLinks::Keep,
         };
@@ -118,7 +111,11 @@ impl<'a> Planner<'a> {
             }
 
             let entry = entry.filter(|entry| {
-                is_selected(self.filter, &entry.path, entry.kind == EntryKind::Directory)
+                is_selected(
+                    &self.options.filter,
+                    &entry.path,
+                    entry.kind == EntryKind::Directory,
+                )
             });
             match (local, entry) {
                 (Some((path, Ok(kind))), None) => self.plan_extra(path, &kind)?,
@@ -160,10 +157,26 @@ impl<'a> Planner<'a> {
 
         let claim = match entry.kind {
             EntryKind::Directory => Claim::Directory,
+            EntryKind::Link { target }
+                if !is_present
+                    && !self.options.keeps_links
+                    && may_lead_outside(&entry.path, &target) =>
+            {
+                let reason = format!(
+                    "{:?} is a link to {target:?}, through which a node could write outside the directory",
+                    entry.path
+                );
+                return Err(TransferError::new(ErrorCode::Unsafe, reason).with_hint(
+                    "nothing was changed; add --keep-links to create the link, or --exclude",
+                ));
+            }
             EntryKind::Link { .. } => Claim::Link,
             EntryKind::File { .. } => return self.plan_file(entry, local_file).await,
         };
-        self.plan.has_writes |= !is_present;
+        if !is_present {
+            self.plan.has_writes = true;
+            self.plan.note_difference(&entry.path);
+        }
         self.plan.claims.insert(entry.path, claim);
         Ok(())
     }
@@ -195,12 +208,18 @@ impl<'a> Planner<'a> {
         }
 
         let is_foreign = local.is_some_and(|file| !is_own(claim, &LocalKind::File(file)));
-        let full_path = self.root.join(&path);
+        let root = self.options.directory.clone();
         let job = self.job.clone();
         let comparing = async move {
             let (work, cost) = job.compare(&path, &content, is_executable, local).await?;
-            if is_foreign && matches!(work, FileWork::Patch(_)) {
-                protect(&full_path).map_err(cannot("replace", &full_path))?;
+            if is_foreign && matches!(work, FileWork::Patch(_)) && is_irreplaceable(&root, &path) {
+                let reason = format!(
+                    "the snapshot would replace {:?}, which is a key or a validator's state",
+                    root.join(path)
+                );
+                return Err(TransferError::new(ErrorCode::Unsafe, reason).with_hint(
+                    "nothing was changed; keep the file with --exclude, or move it away",
+                ));
             }
             Ok(Comparison {
                 path,
@@ -238,6 +257,7 @@ impl<'a> Planner<'a> {
             FileWork::Patch(patch) => drop(plan.patches.insert(path.clone(), patch)),
         }
         plan.has_writes = true;
+        plan.note_difference(&path);
         plan.claims.insert(path, Claim::UnfinishedFile);
     }
 
@@ -247,16 +267,29 @@ impl<'a> Planner<'a> {
         let is_directory = matches!(local, LocalKind::Directory);
         let obstacle = self.obstacle.as_deref();
         let is_obstacle = obstacle.is_some_and(|top| top == path || is_below(&path, top));
-        let is_selected = is_selected(self.filter, &path, is_directory);
+        let is_selected = is_selected(&self.options.filter, &path, is_directory);
+        let is_file = matches!(local, LocalKind::File(_));
         if !is_obstacle && !is_selected {
+            if is_file && matches!(claim, Some(Claim::UnfinishedFile)) {
+                let reason = format!(
+                    "an earlier fetch has not finished {path:?}, which is not selected now"
+                );
+                return Err(TransferError::new(ErrorCode::Unsafe, reason)
+                    .with_hint("nothing was changed; select the file too, or remove it"));
+            }
             self.plan.claims.extend(claim.map(|claim| (path, claim)));
             return Ok(());
         }
 
-        let is_key =
-            || matches!(local, LocalKind::File(_)) && protect(&self.root.join(&path)).is_err();
-        if !(is_own(claim, local) || (self.deletes && is_selected && !is_key())) {
-            return self.keep_foreign(path, local, is_obstacle);
+        self.plan.note_difference(&path);
+        if !is_own(claim, local) {
+            let is_key = is_file && is_irreplaceable(&self.options.directory, &path);
+            if is_key && !is_obstacle {
+                return Ok(());
+            }
+            if is_key || !(self.options.deletes && is_selected) {
+                return self.keep_foreign(path, local, is_obstacle);
+            }
         }
 
         if let LocalKind::File(file) = local {
@@ -283,7 +316,7 @@ impl<'a> Planner<'a> {
         is_obstacle: bool,
     ) -> Result<(), TransferError> {
         if is_obstacle {
-            let path = self.root.join(path);
+            let path = self.options.directory.join(path);
             let reason =
                 format!("{path:?} is in the snapshot's way, and no fetch has put it there");
             let error = TransferError::new(TransferCode::NameConflict, reason);
@@ -291,7 +324,7 @@ impl<'a> Planner<'a> {
         }
 
         if matches!(local, LocalKind::File(file) if file.size > 0) && is_write_ahead_log(&path) {
-            let path = self.root.join(path);
+            let path = self.options.directory.join(path);
             let reason = format!("a database would replay {path:?} on top of the snapshot");
             return Err(TransferError::new(ErrorCode::Unsafe, reason).with_hint(
                 "nothing was changed; add --delete to discard what the node has written, or --exclude to keep the file",
@@ -304,6 +337,16 @@ impl<'a> Planner<'a> {
         }
         Ok(())
     }
+}
+
+/// A `..` after a name counts too, because that name may be another link.
+fn may_lead_outside(link: &str, target: &str) -> bool {
+    let components = target.split('/').filter(|name| !matches!(*name, "" | "."));
+    let levels_up = components.clone().take_while(|name| *name == "..").count();
+
+    target.starts_with('/')
+        || levels_up > link.matches('/').count()
+        || components.skip(levels_up).any(|name| name == "..")
 }
 
 /// Recognises the logs of RocksDB, LevelDB, Pebble and SQLite.
@@ -328,6 +371,10 @@ fn is_own(claim: Option<Claim>, local: &LocalKind) -> bool {
 }
 
 impl Plan {
+    fn note_difference(&mut self, path: &str) {
+        self.first_difference.get_or_insert_with(|| path.into());
+    }
+
     pub(super) fn has_changes(&self) -> bool {
         self.has_writes || !self.removals.is_empty()
     }
