@@ -122,7 +122,7 @@ fn sdks_work_outside_the_checkout() {
         ),
         (
             r#"modules=$REPOSITORY/client/js/node_modules
-               "$modules/.bin/tsc" --noEmit --strict --skipLibCheck --module nodenext --typeRoots "$modules/@types" example.ts
+               "$modules/.bin/tsc" --noEmit --strict --skipLibCheck --module nodenext --types node --typeRoots "$modules/@types" example.ts
                node example.mjs"#,
             "node --test sdk.test.mjs",
         ),
@@ -229,7 +229,7 @@ cp "$REPOSITORY"/tests/sdk/holder.* . && python holder.py && NODE_EXTRA_CA_CERTS
 r#"export WMALL_KEY={net}/parties/till/account.key WMALL_TOKEN=$(cat {net}/parties/till/rpc.token) WMALL_MERCHANT=TEA
 export WMALL_CA={authority} NODE_EXTRA_CA_CERTS={authority} WMALL_MEMBER_SECRET={net}/member.secret WMALL_EXPLORER=$(cat {net}/explorer.url)
 cp source/client/*/examples/till.* .
-tsc --strict --skipLibCheck --module nodenext --typeRoots js/node_modules/@types till.ts
+tsc --strict --skipLibCheck --module nodenext --types node --typeRoots js/node_modules/@types till.ts
 node customer.mjs python till.py && node customer.mjs node till.js"#));
 }
 

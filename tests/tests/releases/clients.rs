@@ -94,7 +94,7 @@ impl Release {
             installed.run_shell_script(&format!(
                 r#"cp "$REPOSITORY"/tests/releases/{program}/program.* .
                    python program.py {name}
-                   tsc --strict --skipLibCheck --module nodenext --typeRoots "$REPOSITORY/client/js/node_modules/@types" program.ts
+                   tsc --strict --skipLibCheck --module nodenext --types node --typeRoots "$REPOSITORY/client/js/node_modules/@types" program.ts
                    node program.js {name}"#
             ));
         }
