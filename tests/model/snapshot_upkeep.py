@@ -44,9 +44,9 @@ class Lmdb:
     def write(directory, records):
         import lmdb
 
-        with lmdb.open(str(directory), map_size=256 * MIB, writemap=True) as database:
-            with database.begin(write=True) as transaction:
-                transaction.cursor().putmulti(records.items())
+        database = lmdb.open(str(directory), map_size=256 * MIB, writemap=True)
+        with database, database.begin(write=True) as transaction:
+            transaction.cursor().putmulti(records.items())
 
     @staticmethod
     def read(directory):
