@@ -9,6 +9,9 @@ use wmall_proto::ErrorCode;
 
 use crate::error::TransferError;
 
+/// The allocator keeps several MiB for each thread, so a thread for each file in flight would take most of the memory.
+const MAX_BLOCKING_THREADS: usize = 16;
+
 fn internal_error(why: impl ToString) -> TransferError {
     TransferError::new(ErrorCode::Internal, why.to_string())
 }
@@ -16,6 +19,9 @@ fn internal_error(why: impl ToString) -> TransferError {
 pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, TransferError> + Send + 'static,
 ) -> Result<T, TransferError> {
+    static THREADS: Semaphore = Semaphore::const_new(MAX_BLOCKING_THREADS);
+
+    let _thread = THREADS.acquire().await.map_err(internal_error)?;
     wmall_tasks::blocking(work).await.map_err(internal_error)?
 }
 
