@@ -31,8 +31,27 @@ impl SoftToken {
         let token = Self {
             directory: directory.into(),
         };
-        token.run_util(&["--init-token", "--free", "--label", "bank", "--so-pin", PIN]);
+        token.add_twin();
         token
+    }
+
+    /// Adds an empty token with the same label and PIN.
+    pub fn add_twin(&self) {
+        self.run_util(&["--init-token", "--free", "--label", "bank", "--so-pin", PIN]);
+    }
+
+    /// Compiles `token_double.c`, and returns the library's path.
+    pub fn build_hardware_double(&self) -> PathBuf {
+        let library = self.directory.join("double.so");
+        let mut compiler = Command::new("cc");
+        compiler
+            .args(["-shared", "-fPIC", &format!("-DSOFTHSM={MODULE:?}"), "-o"])
+            .arg(&library)
+            .arg(crate::repository_root().join("tests/src/token_double.c"))
+            .arg("-ldl");
+
+        assert!(compiler.status().unwrap().success());
+        library
     }
 
     /// Returns the variables through which `wmall` finds the token, and the PIN as a systemd credential.
@@ -58,7 +77,6 @@ impl SoftToken {
         let public = Hex(key.public()).to_string();
         let [der, pem] = ["import.der", "import.pem"].map(|name| self.directory.join(name));
 
-        // OpenSSL refuses the memory that an encrypted key file needs, so pass the key in the clear.
         std::fs::write(&der, [&PKCS8_PREFIX[..], &key.seed()].concat()).unwrap();
         let mut convert = Command::new("openssl");
         convert.args(["pkey", "-inform", "DER", "-in"]).arg(&der);

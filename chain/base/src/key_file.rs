@@ -3,15 +3,17 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use ed25519_zebra::{SigningKey, VerificationKey};
 use rustix::rand::{GetRandomFlags, getrandom};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use wmall_ledger::{AccountId, Signed, Transaction, Unsigned, parse_key};
-use wmall_rbft::{Ed25519Signer, PublicKey, Signer};
+use wmall_rbft::{Ed25519Signer, PublicKey, Signature, Signer};
 
 use crate::encoded::Hex;
+use crate::external_key::{ExternalKey, SigningError, with_fallible_signer};
 use crate::files::{FileError, io_error_at, malformed_file_error, read_key, write_new_file};
 
 const FILE_HEADER: &str = "wmall ed25519 secret key v1";
@@ -71,6 +73,8 @@ pub fn add_signature(transaction: &mut Transaction, key: PublicKey, signer: &dyn
 #[derive(Clone)]
 pub struct KeyFile {
     key: SigningKey,
+    /// If set, this key signs, and `key` only yields the keys for encryption. No public function returns such a value.
+    external: Option<Arc<dyn ExternalKey>>,
     account: Option<AccountId>,
     /// The seeds of the keys that this one replaced, newest first.
     pub(crate) previous: Vec<[u8; 32]>,
@@ -122,8 +126,7 @@ impl KeyFile {
     ) -> Result<Self, FileError> {
         let text = read_private_file(path)?;
         if text.starts_with(TOKEN_KEY_HEADER) {
-            let why =
-                "this key is in a PKCS#11 token, which signs only for a validator or the council";
+            let why = "this key is in a PKCS#11 token, and a key file is needed here";
             return Err(malformed_file_error(path, why));
         }
 
@@ -149,6 +152,8 @@ impl KeyFile {
 
     /// Writes the key to a new file with mode 0600. Fails if the file exists.
     pub fn save(&self, path: &Path) -> Result<(), FileError> {
+        self.check_exportable(path)?;
+
         let previous = String::from_iter(
             self.previous
                 .iter()
@@ -166,8 +171,35 @@ impl KeyFile {
     pub fn of_seed(seed: [u8; 32]) -> Self {
         Self {
             key: SigningKey::from(seed),
+            external: None,
             account: None,
             previous: Vec::new(),
+        }
+    }
+
+    /// Returns a key for which `key` signs. `secret` takes the place of its seed wherever a key for encryption is derived,
+    /// and `previous` has the seeds of the keys that it replaced. Internal and unstable.
+    #[doc(hidden)]
+    pub fn of_external(
+        key: Arc<dyn ExternalKey>,
+        secret: [u8; 32],
+        previous: Vec<[u8; 32]>,
+    ) -> Self {
+        Self {
+            external: Some(key),
+            previous,
+            ..Self::of_seed(secret)
+        }
+    }
+
+    /// Fails for an external key, whose copy at `path` would look like a backup and could not sign.
+    pub(crate) fn check_exportable(&self, path: &Path) -> Result<(), FileError> {
+        match self.external {
+            Some(_) => Err(malformed_file_error(
+                path,
+                "a key cannot leave its token; back it up with the vendor's tools",
+            )),
+            None => Ok(()),
         }
     }
 
@@ -178,7 +210,10 @@ impl KeyFile {
 
     /// Returns the public key.
     pub fn public(&self) -> PublicKey {
-        VerificationKey::from(&self.key).into()
+        match &self.external {
+            Some(key) => key.public(),
+            None => VerificationKey::from(&self.key).into(),
+        }
     }
 
     /// Returns the account for which the key signs: the account set by [`Self::for_account`], or
@@ -194,15 +229,35 @@ impl KeyFile {
     #[must_use]
     pub fn for_account(&self, account: AccountId) -> Self {
         Self {
-            key: self.key,
             account: Some(account),
-            previous: self.previous.clone(),
+            ..self.clone()
         }
     }
 
     /// Returns a signer that uses this key.
     pub fn signer(&self) -> Ed25519Signer {
         Ed25519Signer(self.key)
+    }
+
+    /// Signs with a key of any kind. Internal and unstable.
+    #[doc(hidden)]
+    pub fn sign_bytes(&self, bytes: &[u8]) -> Result<Signature, SigningError> {
+        match &self.external {
+            Some(key) => key.sign(bytes),
+            None => Ok(self.signer().sign(bytes)),
+        }
+    }
+
+    /// Calls `build` with the signer of a key of any kind. Internal and unstable.
+    #[doc(hidden)]
+    pub fn with_signer<T>(&self, build: impl FnOnce(&dyn Signer) -> T) -> Result<T, SigningError> {
+        with_fallible_signer(&|bytes| self.sign_bytes(bytes), build)
+    }
+
+    /// Like [`Self::add_to`], for a key of any kind. Internal and unstable.
+    #[doc(hidden)]
+    pub fn try_add_to(&self, transaction: &mut Transaction) -> Result<(), SigningError> {
+        self.with_signer(|signer| add_signature(transaction, self.public(), signer))
     }
 
     /// Signs a transaction as its only signer.

@@ -9,6 +9,7 @@ mod code;
 mod conditions;
 mod config;
 mod encoded;
+mod external_key;
 mod files;
 mod genesis_directory;
 mod key_file;
@@ -29,6 +30,8 @@ pub use code::ApiCode;
 pub use conditions::{ArchiveView, DiskView, RejoinView};
 pub use config::{ChainAccess, ChainConfig};
 pub use encoded::{Bytes, Hex};
+#[doc(hidden)]
+pub use external_key::{ExternalKey, SigningError, with_fallible_signer};
 #[doc(hidden)]
 pub use files::malformed_file_error;
 pub use files::{FileError, read_secret, write_secret};

@@ -45,6 +45,8 @@ fn fresh_parameters() -> Result<pbes2::Parameters, Box<dyn std::error::Error>> {
 impl KeyFile {
     /// Encrypts the key with `passphrase` and writes it to a new file. Fails if the file exists.
     pub fn seal(&self, path: &Path, passphrase: &str) -> Result<(), SealError> {
+        self.check_exportable(path)?;
+
         let blocks: Result<String, _> = self
             .lineage()
             .map(|key| key.encrypt_to_pem_block(path, passphrase))

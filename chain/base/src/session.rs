@@ -1,7 +1,7 @@
 //! Session proofs, which tell apart callers that share one visitor access token. Each caller sends
 //! a signature to prove that it holds its own session key.
 
-use wmall_rbft::{Checker, PublicKey, Signature, Signer, Zip215};
+use wmall_rbft::{Checker, PublicKey, Signature, Zip215};
 
 use crate::encoded::Hex;
 use crate::key_file::KeyFile;
@@ -14,10 +14,10 @@ fn session_signing_digest(chain: Hex) -> [u8; 32] {
 }
 
 /// Returns the header's value: the public key and its signature, in hexadecimal.
-pub fn prove_session(key: &KeyFile, chain: Hex) -> String {
-    let signature = key.signer().sign(&session_signing_digest(chain));
+pub fn prove_session(key: &KeyFile, chain: Hex) -> Result<String, crate::SigningError> {
+    let signature = key.sign_bytes(&session_signing_digest(chain))?;
     let proof = [&key.public()[..], &signature[..]].concat();
-    proof.iter().map(|byte| format!("{byte:02x}")).collect()
+    Ok(proof.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
 /// Returns the key that has signed a proof for this chain, or `None` if the proof is invalid.
@@ -46,7 +46,7 @@ mod tests {
     #[test]
     fn proof_holds_for_one_key_and_one_chain() {
         let key = KeyFile::generate().unwrap();
-        let proof = prove_session(&key, Hex([7; 32]));
+        let proof = prove_session(&key, Hex([7; 32])).unwrap();
         assert_eq!(verify_session(&proof, Hex([7; 32])), Some(key.public()));
         assert_eq!(verify_session(&proof, Hex([8; 32])), None);
         assert_eq!(verify_session(&proof[..191], Hex([7; 32])), None);

@@ -9,6 +9,12 @@ pub enum KeyError {
         "the token rejects the PIN, which is not tried again, because that could lock the token"
     )]
     PinRejected,
+    #[error(
+        "the token is locked or has one attempt left, so the PIN is not tried; correct the PIN, and log in once with the vendor's tool"
+    )]
+    NoSpareAttempt,
+    #[error("the token rejects the login: the PIN is wrong, or its library cannot reach it")]
+    LoginFailed,
     #[error("the token does not respond")]
     Timeout,
     #[error("the token cannot be used: {0}")]

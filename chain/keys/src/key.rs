@@ -1,22 +1,20 @@
 //! One interface for a key in a file and a key in a token.
 
-use std::cell::RefCell;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::Duration;
 
-use wmall_chain_base::{FileError, Hex, KeyFile, read_private_file};
+use wmall_chain_base::{FileError, Hex, KeyFile, read_private_file, with_fallible_signer};
 use wmall_ledger::AccountId;
 use wmall_rbft::{PublicKey, Signature, Signer};
 
 use crate::error::KeyError;
 use crate::pkcs11::TokenSession;
 use crate::token::{PROBE_MESSAGE, TokenKey};
-use crate::token_file::{TokenFile, TokenLocation};
+use crate::token_file::{AccountAddress, HexBytes, TokenFile, TokenLocation};
+use crate::token_secret::TokenSecret;
 
-/// How long [`SigningKey::sign`] waits for a token.
-const SIGN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often [`SigningKey::sign_patiently`] asks whether to keep waiting.
 const WAIT_STEP: Duration = Duration::from_millis(200);
 
@@ -36,19 +34,16 @@ impl From<KeyFile> for SigningKey {
     }
 }
 
-/// Adapts a key to an interface whose signing cannot fail, and keeps the failure for the caller.
-struct RecordingSigner<'a> {
-    key: &'a SigningKey,
-    failure: RefCell<Option<KeyError>>,
-}
-
-impl Signer for RecordingSigner<'_> {
-    fn sign(&self, bytes: &[u8]) -> Signature {
-        self.key.sign(bytes).unwrap_or_else(|error| {
-            self.failure.replace(Some(error));
-            [0; 64]
-        })
-    }
+/// Describes a key that is to be kept in a token.
+pub struct NewTokenKey {
+    pub token: TokenLocation,
+    pub pin: String,
+    /// A key that the token already has. Without it, the token generates one.
+    pub existing: Option<PublicKey>,
+    /// The account for which the key signs, if that is not the key's own.
+    pub account: Option<AccountId>,
+    /// The seeds of the account's earlier keys, newest first.
+    pub previous: Vec<[u8; 32]>,
 }
 
 impl SigningKey {
@@ -74,37 +69,93 @@ impl SigningKey {
         Ok(Self(KeyLocation::Token(Arc::new(key))))
     }
 
-    /// Generates a key inside a token, and writes the file that stands in for it.
-    pub fn generate_in_token(
-        path: &Path,
-        token: TokenLocation,
-        pin: String,
-    ) -> Result<Self, KeyError> {
-        let id = wmall_base::random::bytes::<32>();
-        let public = TokenSession::open(&token, &pin, true)?.generate(&id)?;
-
-        let file = TokenFile {
-            public_key: Hex(public),
-            id: Hex(id),
-            token,
+    /// Generates or finds a key in a token, and writes the file that stands in for it.
+    pub fn create_in_token(path: &Path, new: NewTokenKey) -> Result<Self, KeyError> {
+        let session = TokenSession::open(&new.token, new.existing, &new.pin)?;
+        let (public, id) = match new.existing {
+            Some(public) => (public, session.id_of(public)?),
+            None => session.generate()?,
         };
+
+        let mut file = TokenFile {
+            public_key: Hex(public),
+            id: HexBytes(id),
+            account: new
+                .account
+                .filter(|account| *account != AccountId::of(&public))
+                .map(AccountAddress),
+            previous: None,
+            token: session.location.clone(),
+        };
+        drop(session);
+
+        let mut key = TokenKey::start(file.clone(), Some(new.pin))?;
+        key.sign(PROBE_MESSAGE)?;
+        if !new.previous.is_empty() {
+            let sealed = TokenSecret::of(&key)?.seal(&new.previous);
+            let sealed =
+                sealed.map_err(|_| KeyError::File("cannot encrypt the earlier keys".into()))?;
+            file.previous = Some(HexBytes(sealed));
+        }
+
         file.save(path)
             .map_err(|why| KeyError::File(why.to_string()))?;
-
-        let key = TokenKey::start(file, Some(pin))?;
+        key.file = file;
         Ok(Self(KeyLocation::Token(Arc::new(key))))
+    }
+
+    /// Returns the key in the form that the SDK takes. This uses the token, if the key is in one.
+    pub fn to_account_key(&self) -> Result<KeyFile, KeyError> {
+        let key = match &self.0 {
+            KeyLocation::File(key) => return Ok(KeyFile::clone(key)),
+            KeyLocation::Token(key) => key,
+        };
+
+        let secret = TokenSecret::of(key)?;
+        let previous = key
+            .file
+            .previous
+            .as_ref()
+            .map(|sealed| secret.open(&sealed.0))
+            .transpose();
+        let previous = previous.map_err(|_| {
+            KeyError::File("the field `previous` of the key's file is damaged".into())
+        })?;
+
+        // A key that was adopted from its file keeps the keys for encryption that the chain knows.
+        let mut previous = previous.unwrap_or_default();
+        let secret = match previous.first() {
+            Some(seed) if KeyFile::of_seed(*seed).public() == self.public() => previous.remove(0),
+            _ => secret.0,
+        };
+
+        let external = KeyFile::of_external(key.clone(), secret, previous);
+        Ok(external.for_account(self.account()))
     }
 
     pub fn public(&self) -> PublicKey {
         match &self.0 {
             KeyLocation::File(key) => key.public(),
-            KeyLocation::Token(key) => key.public,
+            KeyLocation::Token(key) => key.file.public_key.0,
         }
     }
 
     pub fn account(&self) -> AccountId {
-        self.file()
-            .map_or_else(|| AccountId::of(&self.public()), KeyFile::account)
+        match &self.0 {
+            KeyLocation::File(key) => key.account(),
+            KeyLocation::Token(key) => key
+                .file
+                .account
+                .map_or_else(|| AccountId::of(&self.public()), |account| account.0),
+        }
+    }
+
+    /// Returns the token that has the key, if the key is in one.
+    pub fn token(&self) -> Option<&TokenLocation> {
+        match &self.0 {
+            KeyLocation::File(_) => None,
+            KeyLocation::Token(key) => Some(&key.file.token),
+        }
     }
 
     /// Returns the key with its secret, unless the key is in a token.
@@ -132,10 +183,7 @@ impl SigningKey {
     pub fn sign(&self, bytes: &[u8]) -> Result<Signature, KeyError> {
         match &self.0 {
             KeyLocation::File(key) => Ok(key.signer().sign(bytes)),
-            KeyLocation::Token(key) => key
-                .request_signature(bytes)?
-                .recv_timeout(SIGN_TIMEOUT)
-                .unwrap_or(Err(KeyError::Timeout)),
+            KeyLocation::Token(key) => key.sign(bytes),
         }
     }
 
@@ -167,11 +215,6 @@ impl SigningKey {
 
     /// Calls `build` with a signer, and discards its result if a signature has failed.
     pub fn with_signer<T>(&self, build: impl FnOnce(&dyn Signer) -> T) -> Result<T, KeyError> {
-        let signer = RecordingSigner {
-            key: self,
-            failure: RefCell::default(),
-        };
-        let built = build(&signer);
-        signer.failure.into_inner().map_or(Ok(built), Err)
+        with_fallible_signer(&|bytes| self.sign(bytes), build)
     }
 }

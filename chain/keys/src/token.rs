@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use cryptoki::object::ObjectHandle;
+use wmall_chain_base::{ExternalKey, SigningError};
 use wmall_rbft::{Checker, PublicKey, Signature, Zip215};
 
 use crate::error::KeyError;
@@ -23,6 +24,10 @@ pub(crate) const PROBE_MESSAGE: &[u8] = b"wmall token probe, which authorises no
 const SLOW_SIGNATURE: Duration = Duration::from_secs(1);
 /// After a failure, requests fail at once for this long, so that callers cannot flood a token with logins.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
+/// A token that reports a wrong PIN like an outage is tried again, but rarely.
+const LOGIN_RETRY_DELAY: Duration = Duration::from_secs(30);
+/// How long [`TokenKey::sign`] waits.
+const SIGN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a program's exit waits for a token that hangs.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -58,7 +63,7 @@ impl Drop for ThreadExit {
 
 /// The handle of the thread, which ends when the handle is dropped.
 pub(crate) struct TokenKey {
-    pub(crate) public: PublicKey,
+    pub(crate) file: TokenFile,
     requests: SyncSender<SignRequest>,
     condition: Arc<Mutex<TokenCondition>>,
     // Dropped after `requests`, whose end stops the thread.
@@ -71,7 +76,7 @@ impl TokenKey {
         let (requests, received) = sync_channel(MAX_QUEUED_REQUESTS);
         let (running, exited) = sync_channel(0);
         let key = Self {
-            public: file.public_key.0,
+            file: file.clone(),
             requests,
             condition: Arc::default(),
             _exit: ThreadExit(Mutex::new(exited)),
@@ -106,6 +111,11 @@ impl TokenKey {
         Ok(receiver)
     }
 
+    pub(crate) fn sign(&self, bytes: &[u8]) -> Result<Signature, KeyError> {
+        let reply = self.request_signature(bytes)?.recv_timeout(SIGN_TIMEOUT);
+        reply.unwrap_or(Err(KeyError::Timeout))
+    }
+
     pub(crate) fn problem(&self) -> Option<String> {
         let condition = lock(&self.condition);
         match condition.busy_since.map(|since| since.elapsed()) {
@@ -115,6 +125,16 @@ impl TokenKey {
             )),
             _ => condition.problem.clone(),
         }
+    }
+}
+
+impl ExternalKey for TokenKey {
+    fn public(&self) -> PublicKey {
+        self.file.public_key.0
+    }
+
+    fn sign(&self, bytes: &[u8]) -> Result<Signature, SigningError> {
+        Self::sign(self, bytes).map_err(|error| SigningError(error.to_string()))
     }
 }
 
@@ -142,6 +162,9 @@ impl TokenThread {
         match &self.last_failure {
             // A rejected PIN is never tried again, because a few attempts lock the token.
             Some((_, KeyError::PinRejected)) => return Err(KeyError::PinRejected),
+            Some((at, KeyError::LoginFailed)) if at.elapsed() < LOGIN_RETRY_DELAY => {
+                return Err(KeyError::LoginFailed);
+            }
             Some((at, error)) if at.elapsed() < RECONNECT_DELAY => return Err(error.clone()),
             _ => {}
         }
@@ -178,7 +201,8 @@ impl TokenThread {
             Some(open) => open,
             None => {
                 let pin = self.pin.as_deref().ok_or(KeyError::NoPin)?;
-                let session = TokenSession::open(&self.file.token, pin, false)?;
+                let session =
+                    TokenSession::open(&self.file.token, Some(self.file.public_key.0), pin)?;
                 let key = session.find_private_key(&self.file.id.0)?;
                 (session, key)
             }

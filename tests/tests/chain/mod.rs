@@ -1,6 +1,7 @@
 //! Tests a chain of real processes whose validators are killed at random under load, halted, wiped, rolled
 //! back to an older data directory, and duplicated.
 
+mod account_keys;
 pub(crate) mod assets;
 mod association;
 mod channels;

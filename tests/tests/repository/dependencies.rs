@@ -252,6 +252,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "wmall-evm",
         &[
+            "wmall-keys",
             "wmall-chain-api",
             "wmall-chain-base",
             "wmall-chain-runtime",

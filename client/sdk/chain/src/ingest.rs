@@ -312,11 +312,17 @@ impl ChainClient {
                     until,
                     body(*number)?,
                 );
-                transactions.push(key.sign(Unsigned {
-                    lane,
-                    max_fee: fee,
-                    ..unsigned
-                }));
+                let mut transaction = wmall_ledger::Transaction {
+                    unsigned: Unsigned {
+                        lane,
+                        max_fee: fee,
+                        signatures: 1,
+                        ..unsigned
+                    },
+                    signatures: Vec::new(),
+                };
+                crate::signing::add_signature_of(key, &mut transaction)?;
+                transactions.push(transaction);
             }
             let ids: Vec<Hex> = transactions
                 .iter()

@@ -62,6 +62,18 @@ pub(crate) async fn estimate_next_block_time(client: &WsClient) -> Result<u64, C
     Ok(block_time.clamp(now, now + MAX_VALID_MS))
 }
 
+/// Fails only for a key in a token.
+pub(crate) fn add_signature_of(
+    key: &KeyFile,
+    transaction: &mut Transaction,
+) -> Result<(), ChainError> {
+    key.try_add_to(transaction)
+        .map_err(|why| ChainError::Access {
+            path: format!("the key of {}", key.account().address()),
+            why: why.to_string(),
+        })
+}
+
 type Prover = dyn Fn(&Binding) -> Result<Vec<u8>, ProofError> + Send + Sync;
 
 /// An action that may need a zero-knowledge proof. The proof is bound to the whole transaction, so
@@ -186,7 +198,7 @@ impl ChainClient {
             transaction.unsigned.max_fee = estimate.map_err(failed)?.fee.saturating_mul(2);
 
             action.attach_proof(&mut transaction.unsigned)?;
-            signers().for_each(|key| key.add_to(&mut transaction));
+            signers().try_for_each(|key| add_signature_of(key, &mut transaction))?;
             Ok(PreparedTransaction {
                 transaction,
                 anchor,

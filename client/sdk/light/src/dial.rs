@@ -76,7 +76,9 @@ impl Dialer {
     /// Internal and unstable.
     #[doc(hidden)]
     pub fn set_session(&self, key: &KeyFile) {
-        if let Ok(mut proof) = HeaderValue::from_str(&prove_session(key, self.chain)) {
+        if let Ok(proof) = prove_session(key, self.chain)
+            && let Ok(mut proof) = HeaderValue::from_str(&proof)
+        {
             proof.set_sensitive(true);
             self.session_proof.get_or_init(|| proof);
         }

@@ -94,7 +94,8 @@ impl Ops for DaemonHealth {
 impl Daemon {
     /// Loads the keys. This contacts neither chain.
     pub fn new(config: Config, chain: ChainClient) -> Result<Self> {
-        let key = KeyFile::load(&config.key).map_err(invalid_error)?;
+        let key = wmall_keys::SigningKey::load(&config.key).map_err(invalid_error)?;
+        let key = key.to_account_key().map_err(invalid_error)?;
         let url = wmall_runtime::text::read(&config.rpc_file)
             .map_err(|why| invalid_error(format!("{}: {why}", config.rpc_file.display())))?;
         config

@@ -9,7 +9,7 @@ use wmall_chain_api::{Hex, KeyFile};
 use wmall_client::{ReaderId, ReaderKey};
 use wmall_ledger::json::Base64;
 use wmall_ledger::{AccountId, encode};
-use wmall_rbft::{Checker, Signer, Zip215};
+use wmall_rbft::{Checker, Zip215};
 
 use crate::error::{MailCode, Result, invalid_input_error, mail_error};
 
@@ -76,7 +76,15 @@ impl Envelope {
             signature: Vec::new(),
             copies: Vec::new(),
         };
-        this.signature = key.signer().sign(&this.id().0).into();
+        let signature = key.sign_bytes(&this.id().0);
+        let signature = signature.map_err(|why| {
+            mail_error(
+                MailCode::Unavailable,
+                why.to_string(),
+                "check the key's token",
+            )
+        })?;
+        this.signature = signature.into();
 
         this.encrypted_for_readers(&salted, readers)
             .ok_or_else(|| invalid_input_error("the recipient's reader key is invalid"))

@@ -3,7 +3,7 @@
 
 use wmall_chain_api::{Hex, KeyFile};
 use wmall_ledger::{AccountId, encode};
-use wmall_rbft::{Checker, PublicKey, Signer, Zip215};
+use wmall_rbft::{Checker, PublicKey, Zip215};
 
 const NONCE_SEPARATOR: &str = "/login#";
 
@@ -29,7 +29,7 @@ pub fn sign_challenge<'a>(
         && nonce.len() == 32
         && challenge.bytes().all(|byte| byte.is_ascii_graphic());
 
-    let signature = key.signer().sign(&sign_in_digest(challenge, account));
+    let signature = key.sign_bytes(&sign_in_digest(challenge, account)).ok()?;
     let [first, second] =
         [signature.first_chunk()?, signature.last_chunk()?].map(|half| Hex(*half));
     is_valid.then(|| {

@@ -141,7 +141,10 @@ impl From<InitError> for Failure {
 impl From<KeyError> for Failure {
     fn from(error: KeyError) -> Self {
         let code = match error {
-            KeyError::NoPin | KeyError::PinRejected => "denied",
+            KeyError::NoPin
+            | KeyError::PinRejected
+            | KeyError::NoSpareAttempt
+            | KeyError::LoginFailed => "denied",
             KeyError::Timeout | KeyError::Token(_) | KeyError::File(_) => "unavailable",
         };
         Self::with_error_code(code, error.to_string())

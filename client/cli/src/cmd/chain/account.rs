@@ -4,6 +4,7 @@ use wmall_chain_api::{ChainApiClient, parse_public_key};
 use wmall_chain_runtime::{account_name, wmall};
 use wmall_ledger::{BadAddress, fee_pot};
 
+use super::protected_key::{open_public_key, open_signing_key};
 use crate::cmd::prelude::*;
 
 /// The option that selects the signing key.
@@ -31,15 +32,16 @@ pub(super) fn key_file_failure(file: &Path, error: &wmall_chain_api::FileError) 
     }
 }
 
+/// Opens a key of any kind, in order to act for its account.
 pub(crate) fn load_key_file(file: &Path) -> Outcome<KeyFile> {
-    KeyFile::load(file).map_err(|error| key_file_failure(file, &error))
+    Ok(open_signing_key(file)?.to_account_key()?)
 }
 
 /// Returns the account's id, loading its key file if necessary.
 pub(crate) fn account_id_of(account: AccountArg) -> Outcome<AccountId> {
     Ok(match account {
         AccountArg::Name(id) => AccountId(id.0),
-        AccountArg::Key(file) => load_key_file(&file)?.account(),
+        AccountArg::Key(file) => open_public_key(&file)?.account(),
     })
 }
 

@@ -17,7 +17,7 @@ use wmall_proto::{Address, MetadataAddress, NodeName, Role};
 use wmall_setup::{create_archive_buckets, write_validator};
 use wmall_transport::Identity;
 
-use super::account::{load_key_file, parse_key};
+use super::account::parse_key;
 use super::genesis::ProtocolArg;
 use crate::cmd::files::create_directory;
 use crate::cmd::nodes::cluster_init::secondary_port;
@@ -192,7 +192,9 @@ fn council_keys(dir: &Path, named: Vec<Hex>) -> Outcome<Vec<Hex>> {
     create_directory(dir)?;
     let path = dir.join("council.key");
     if path.exists() {
-        return Ok(vec![Hex(load_key_file(&path)?.public())]);
+        return Ok(vec![Hex(
+            super::protected_key::open_public_key(&path)?.public()
+        )]);
     }
 
     let key = KeyFile::generate().map_err(chain_creation_failure)?;

@@ -3,8 +3,10 @@
 use wmall_chain_api::SealError;
 use wmall_keys::SigningKey;
 
-use super::account::load_key_file;
-use super::protected_key::{PassphraseArgs, ProtectionArgs, open_public_key};
+use super::account::{load_key_file, parse_key};
+use super::protected_key::{
+    AccountProtectionArgs, EarlierKey, NewKey, PassphraseArgs, open_public_key,
+};
 use super::transaction::ExecuteArgs;
 use crate::cmd::prelude::*;
 
@@ -15,10 +17,13 @@ pub(crate) enum KeyCommand {
         /// Key file to create.
         file: PathBuf,
         /// The existing account that the key will sign for, once its guardians or the council have agreed.
-        #[arg(long, conflicts_with_all = ["encrypt", "pkcs11_module"])]
+        #[arg(long)]
         account: Option<AccountId>,
+        /// Use a key that the token already has: its public key, or the key file from which it was imported.
+        #[arg(long, value_name = "KEY", requires = "pkcs11_module")]
+        adopt: Option<String>,
         #[command(flatten)]
-        protection: ProtectionArgs,
+        protection: AccountProtectionArgs,
     },
     /// Print the public key and the account's address of a key file.
     Show {
@@ -46,11 +51,15 @@ pub(crate) enum KeyCommand {
         passphrase: PassphraseArgs,
     },
     /// Replace an account's key. Its address, funds and roles stay, and the new file opens what the old one did.
+    ///
+    /// The new key is kept like the old one, unless --encrypt or --pkcs11-module is given.
     #[command(after_help = "wmall chain key rotate --key alice.key -O alice-2.key")]
     Rotate {
         /// File to create for the new key.
         #[arg(short = 'O', long, value_name = "FILE")]
         out: PathBuf,
+        #[command(flatten)]
+        protection: AccountProtectionArgs,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -70,24 +79,22 @@ pub(crate) struct KeySummary {
 
 pub(crate) async fn run_key_command(context: &Context, command: KeyCommand) -> Outcome {
     let key: SigningKey = match command {
-        KeyCommand::Rotate { out, execute } => {
-            return super::recovery::rotate_account_key(context, &out, &execute).await;
+        KeyCommand::Rotate {
+            out,
+            protection,
+            execute,
+        } => {
+            return super::recovery::rotate_account_key(context, &out, &protection, &execute).await;
         }
         KeyCommand::New {
-            file, protection, ..
-        } if !protection.is_plain() => {
-            let key = protection.create_key(&file)?;
+            file,
+            account,
+            adopt,
+            protection,
+        } => {
+            let key = create_account_key(&file, account, adopt.as_deref(), &protection)?;
             context.print_notice(format!("created {}", file.display()));
             key
-        }
-        KeyCommand::New { file, account, .. } => {
-            let key =
-                KeyFile::generate().map_err(|e| Failure::local("cannot generate a key", &e))?;
-            let key = key.for_account(account.unwrap_or(key.account()));
-            key.save(&file)
-                .map_err(|e| Failure::local("cannot write the key file", &e))?;
-            context.print_notice(format!("created {}", file.display()));
-            key.into()
         }
         KeyCommand::Show { file } => open_public_key(&file)?,
         KeyCommand::Export {
@@ -128,6 +135,36 @@ pub(crate) async fn run_key_command(context: &Context, command: KeyCommand) -> O
     context.format.print(&shown, |shown| {
         format!("key      {}\naccount  {}", shown.public_key, shown.address)
     })
+}
+
+fn create_account_key(
+    file: &Path,
+    account: Option<AccountId>,
+    adopt: Option<&str>,
+    args: &AccountProtectionArgs,
+) -> Outcome<SigningKey> {
+    // With the key's file, the account can still read what was encrypted to it.
+    let adopted_file = adopt.map(Path::new).filter(|path| path.exists());
+    let earlier = adopted_file.map(EarlierKey::open).transpose()?;
+    let adopted = match &earlier {
+        Some(earlier) => Some(Hex(earlier.key.public())),
+        None => adopt.map(parse_key).transpose().map_err(|why| {
+            Failure::usage(why).hint("--adopt takes a public key, or the path of a key file")
+        })?,
+    };
+
+    let new = NewKey {
+        account,
+        earlier: earlier.as_ref(),
+        adopted,
+        secret_file: args.new_passphrase_file.as_deref(),
+    };
+    let key = args.protection.create_key(file, &new)?;
+
+    if let Err(why) = key.to_account_key() {
+        eprintln!("warning: this key cannot spend: {why}");
+    }
+    Ok(key)
 }
 
 fn encrypted_key_failure(error: SealError) -> Failure {

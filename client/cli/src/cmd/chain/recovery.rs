@@ -5,6 +5,7 @@ use wmall_ledger::show_key;
 
 use super::account::{format_account, parse_key};
 use super::prelude::*;
+use super::protected_key::{AccountProtectionArgs, EarlierKey, NewKey};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RecoveryCommand {
@@ -71,6 +72,7 @@ pub(crate) enum RecoveryCommand {
 pub(super) async fn rotate_account_key(
     context: &Context,
     out: &Path,
+    storage: &AccountProtectionArgs,
     args: &ExecuteArgs,
 ) -> Outcome {
     let chain = context.chain_client()?;
@@ -80,28 +82,35 @@ pub(super) async fn rotate_account_key(
         .await?
         .unwrap_or(vec![old.public()]);
 
-    let new = if out.exists() {
-        load_key_file(out)?
-    } else {
-        old.successor()
-            .map_err(|error| Failure::local("cannot generate a key", &error))?
+    let earlier = EarlierKey::open(&args.sign.key)?;
+    let wanted = NewKey {
+        account: Some(old.account()),
+        earlier: Some(&earlier),
+        adopted: None,
+        secret_file: storage.new_passphrase_file.as_deref(),
+    };
+    let existing = match out.exists() {
+        true => Some(
+            storage
+                .protection
+                .reopen_key(out, &wanted)?
+                .to_account_key()?,
+        ),
+        false => None,
     };
 
-    if new.account() != old.account()
-        || new
-            .lineage()
-            .nth(1)
-            .is_none_or(|replaced| replaced.public() != old.public())
-    {
-        return Err(
-            Failure::usage(format!("{} exists and holds another key", out.display()))
-                .hint("choose a new file for -O"),
-        );
-    }
-
-    if keys == [new.public()] {
-        context.print_notice(format!("{} is already the account's key", out.display()));
-        return Ok(());
+    if let Some(new) = &existing {
+        let replaced = new.lineage().nth(1).map(|replaced| replaced.seed());
+        if new.account() != old.account() || replaced != Some(old.seed()) {
+            return Err(
+                Failure::usage(format!("{} exists and holds another key", out.display()))
+                    .hint("choose a new file for -O"),
+            );
+        }
+        if keys == [new.public()] {
+            context.print_notice(format!("{} is already the account's key", out.display()));
+            return Ok(());
+        }
     }
     if keys != [old.public()] {
         return Err(Failure::usage("this is not the account's only current key").hint(
@@ -109,10 +118,13 @@ pub(super) async fn rotate_account_key(
         ));
     }
 
-    if !out.exists() {
-        new.save(out)
-            .map_err(|error| Failure::local("cannot write the key file", &error))?;
-    }
+    let new = match existing {
+        Some(new) => new,
+        None => storage
+            .protection
+            .create_key(out, &wanted)?
+            .to_account_key()?,
+    };
     context.print_notice(format!(
         "the new key is in {}; back it up, and keep the old one until the change is final",
         out.display()

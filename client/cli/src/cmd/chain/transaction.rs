@@ -77,7 +77,7 @@ impl ExecuteArgs {
         let keys = [&self.sign.key]
             .into_iter()
             .chain(&self.sponsor)
-            .map(|file| Ok(load_key_file(file)?.account()));
+            .map(|file| Ok(super::protected_key::open_public_key(file)?.account()));
         keys.chain(self.as_account.into_iter().chain(self.fee_payer).map(Ok))
             .collect()
     }

@@ -57,7 +57,7 @@ fn init_validator(config: &Config, args: &ValidatorInitArgs) -> Result<Hex, Fail
     }
 
     wmall_chain::init_with_new_key(config, options, |file| {
-        Ok(args.protection.create_key(file)?.public())
+        Ok(args.protection.create_validator_key(file)?.public())
     })
 }
 

@@ -256,18 +256,13 @@ async fn join_channel(
             .map_err(|e| channel_setup_failure(&e))?;
     }
 
-    let key = load_key_file(&config.raw.key)?;
+    let key = crate::cmd::chain::protected_key::open_signing_key(&config.raw.key)?;
     let request = dir.join("ready");
-    let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
-    replace_file_atomically(
-        &request,
-        &encode(&Ready::sign(
-            &id,
-            Epoch(epoch),
-            validator.address.to_string(),
-            signer,
-        )),
-    )?;
+    let ready = key.with_signer(|signer| {
+        let address = validator.address.to_string();
+        Ready::sign(&id, Epoch(epoch), address, (key.public(), signer))
+    })?;
+    replace_file_atomically(&request, &encode(&ready))?;
 
     line(&format!(
         "start validator {} with `wmall --config {} validator run`\nthe channel's council adds it with `wmall chain council seats --add {}`",

@@ -217,7 +217,8 @@ impl CheckedDraft {
     /// [`InvalidDraft::Complete`] if a further signature would make the draft invalid.
     pub fn sign(self, key: &KeyFile) -> Result<Transaction, InvalidDraft> {
         ensure_draft_condition(key.public() == self.signer, InvalidDraft::NotParty)?;
-        self.sign_with(&key.signer())
+        key.with_signer(|signer| self.sign_with(signer))
+            .map_err(|_| InvalidDraft::KeyUnavailable)?
     }
 
     /// Like [`Self::sign`], with the signer of the key that the draft was checked for. Internal and unstable.

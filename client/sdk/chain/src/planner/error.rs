@@ -73,6 +73,8 @@ pub enum InvalidDraft {
     SpendsOwnFunds,
     #[error("the draft's amounts are not encrypted to this key, or do not match its commitments")]
     UnreadableAmounts,
+    #[error("the key's token has not signed; check that it is present")]
+    KeyUnavailable,
 }
 
 /// Why a call of the planner failed.
