@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{DirBuilder, File};
-use std::io;
+use std::io::{self, Seek, SeekFrom};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -23,16 +23,25 @@ struct CachedFile {
 pub(super) struct ContentCache {
     path: PathBuf,
     log: File,
-    /// By the digest of the file's path.
+    /// Where the records begin that this publication has added. They are not kept in memory.
+    added_offset: u64,
+    /// The records of earlier publications, by the digest of the file's path.
     files: Mutex<BTreeMap<Digest, CachedFile>>,
 }
 
-fn rewrite(path: &Path, files: &BTreeMap<Digest, CachedFile>) -> io::Result<()> {
+type Record = (Digest, Stamp, FileContent);
+
+fn rewrite(
+    path: &Path,
+    files: &BTreeMap<Digest, CachedFile>,
+    added: impl IntoIterator<Item = Record>,
+) -> io::Result<()> {
     let mut out = OutFile::create(path)?;
     let records = files
         .iter()
         .map(|(key, file)| (key, file.stamp, &file.content));
     append_records(out.file(), records)?;
+    append_records(out.file(), added)?;
     out.publish()
 }
 
@@ -58,10 +67,14 @@ impl ContentCache {
         }
 
         // A record that a kill has cut short would hide all later ones.
-        rewrite(&path, &files)?;
-        let log = File::options().append(true).open(&path)?;
-        let files = Mutex::new(files);
-        Ok(Self { path, log, files })
+        rewrite(&path, &files, [])?;
+        let log = File::options().read(true).append(true).open(&path)?;
+        Ok(Self {
+            added_offset: log.metadata()?.len(),
+            files: Mutex::new(files),
+            path,
+            log,
+        })
     }
 
     fn files(&self) -> MutexGuard<'_, BTreeMap<Digest, CachedFile>> {
@@ -75,24 +88,22 @@ impl ContentCache {
         file.is_used.then(|| file.content.clone())
     }
 
-    pub(super) fn insert(&self, path: &str, stamp: Stamp, content: FileContent) {
+    pub(super) fn insert(&self, path: &str, stamp: Stamp, content: &FileContent) {
         let key = digest(&path);
         let mut files = self.files();
+        files.remove(&key);
 
         // After a failure, the next publication reads the file again.
-        let _ = append_records(&self.log, [(key, stamp, &content)]);
-        let file = CachedFile {
-            stamp,
-            content,
-            is_used: true,
-        };
-        files.insert(key, file);
+        let _ = append_records(&self.log, [(key, stamp, content)]);
     }
 
     /// Forgets the files that the directory no longer has.
     pub(super) fn prune(&self) -> io::Result<()> {
         let mut files = std::mem::take(&mut *self.files());
         files.retain(|_, file| file.is_used);
-        rewrite(&self.path, &files)
+
+        let mut log = self.log.try_clone()?;
+        log.seek(SeekFrom::Start(self.added_offset))?;
+        rewrite(&self.path, &files, read_records(log))
     }
 }

@@ -67,7 +67,6 @@ pub async fn publish(
         .is_public(repository.bucket.clone())
         .await?;
     let survey = survey_directory(&options, is_public, &*observer).await?;
-    let cache = open_cache(repository, &options, &*observer).await;
 
     let mut read_bytes = 0;
     let mut sent_bytes = 0;
@@ -77,6 +76,8 @@ pub async fn publish(
         let is_retry = began_ms.is_some();
         let published_ms = *began_ms.get_or_insert(claim.written_ms);
 
+        let rereads = options.rereads && !is_retry;
+        let cache = open_cache(repository, &options, rereads, &*observer).await;
         let uploader = Arc::new(Uploader::new(repository.clone(), catalog.clone()).await?);
         let scanner = Scanner::new(
             options.directory.clone(),
@@ -89,6 +90,9 @@ pub async fn publish(
         read_bytes += scanner.read_bytes.load(Relaxed);
         sent_bytes += uploader.sent_bytes.load(Relaxed);
         drop((scanner, uploader));
+
+        // Stale records only take space.
+        let _ = blocking(move || Ok(cache.map(|cache| cache.prune()))).await;
         if is_retry {
             check_not_overtaken(&catalog, cid, published_ms)?;
         }
@@ -127,11 +131,7 @@ pub async fn publish(
             removed,
         })
     };
-    let summary = with_retries(attempt).await?;
-
-    // Stale records only take space.
-    let _ = blocking(move || Ok(cache.map(|cache| cache.prune()))).await;
-    Ok(summary)
+    with_retries(attempt).await
 }
 
 /// Fails if a publication that began after `began_ms` has completed, because this one would pass for the newer.
@@ -190,11 +190,11 @@ async fn survey_directory(
 async fn open_cache(
     repository: &Repository,
     options: &PublishOptions,
+    rereads: bool,
     observer: &dyn SnapshotObserver,
 ) -> Option<Arc<ContentCache>> {
     let name = to_hex(&digest(&(&repository.bucket, &repository.name)));
     let path = options.cache_directory.as_ref()?.join(name);
-    let rereads = options.rereads;
 
     let opening = move || ContentCache::open(path.clone(), rereads).map_err(cannot("write", &path));
     let cache = blocking(opening).await.inspect_err(|error| {

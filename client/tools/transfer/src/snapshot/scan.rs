@@ -201,7 +201,7 @@ impl Scanner {
 
         let content = self.read_content(reader, file.size).await?;
         if let Some(cache) = cache {
-            cache.insert(path, file.stamp, content.clone());
+            cache.insert(path, file.stamp, &content);
         }
         Ok(content)
     }

@@ -1,6 +1,6 @@
 //! Stores the blocks that a repository lacks.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -16,8 +16,9 @@ pub(super) struct Uploader {
     catalog: Catalog,
     /// The sorted keys of the blocks that were stored and readable at the start.
     stored: Vec<FileId>,
-    /// The keys of the blocks whose upload has begun since. If one fails, the whole publication does.
-    added: Mutex<BTreeSet<FileId>>,
+    /// The first halves of the keys of the blocks whose upload has begun since. If one fails, the whole publication does.
+    /// The commit would notice a block that a collision has skipped.
+    added: Mutex<HashSet<[u8; 16]>>,
     pub(super) sent_bytes: AtomicU64,
 }
 
@@ -55,7 +56,7 @@ impl Uploader {
         })
     }
 
-    fn added(&self) -> MutexGuard<'_, BTreeSet<FileId>> {
+    fn added(&self) -> MutexGuard<'_, HashSet<[u8; 16]>> {
         self.added.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -87,7 +88,8 @@ impl Uploader {
 
     pub(super) async fn store(&self, id: FileId, block: &[u8]) -> Result<(), TransferError> {
         let key = self.catalog.block_key(id);
-        let is_new = !self.was_stored(id) && self.added().insert(key);
+        let is_new =
+            !self.was_stored(id) && self.added().insert(std::array::from_fn(|at| key.0[at]));
 
         if is_new && self.repository.put_block(key, block).await? {
             let bytes = block.len() as u64;
