@@ -1,12 +1,9 @@
-//! Lets a [`KeyFile`] stand for a key whose secret is elsewhere, such as in a token. Internal and unstable.
+//! Lets a `KeyFile` stand for a key whose secret is elsewhere, such as in a token. Internal and unstable.
 
 use std::cell::RefCell;
 use std::panic::RefUnwindSafe;
 
 use wmall_rbft::{PublicKey, Signature, Signer};
-
-#[cfg(doc)]
-use crate::KeyFile;
 
 /// Why an external key has not signed.
 #[derive(Debug, thiserror::Error)]
