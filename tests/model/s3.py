@@ -4,6 +4,7 @@ import base64
 import hashlib
 import hmac
 import http.client
+import re
 import time
 from dataclasses import dataclass
 from urllib.parse import quote
@@ -76,7 +77,10 @@ class S3:
 
     def ok(self, method, target, body=b"", headers=None):
         response = self.send(method, target, body, headers)
-        expect(response.status < 300, f"S3 {method} succeeds", f"{target}: {response.status} {response.body[:400]}")
+        # A long completion or copy begins its response with 200, and may end it with an error.
+        is_late_error = method != "GET" and re.match(rb"<\?xml[^>]*>\s*<Error>", response.body)
+        detail = f"{target}: {response.status} {response.body[:400]}"
+        expect(response.status < 300 and not is_late_error, f"S3 {method} succeeds", detail)
         return response
 
     def tags(self, target):
