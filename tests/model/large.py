@@ -172,7 +172,8 @@ def complete_after_losing_nodes(world, rng):
     """Two of five nodes fail before the completion, so that some chunks of the parts have one replica."""
     content = rng.randbytes(20 * PART_BYTES)
     with ExitStack() as cleanup:
-        cluster = start_cluster(world, cleanup, "--data 5", grace="1h", gateways=1, disk_bytes="2G")
+        # The object's manifest may belong to a group with one node left, which takes writes once the others are down.
+        cluster = start_cluster(world, cleanup, "--data 5 --down-grace 20s", grace="1h", gateways=1, disk_bytes="2G")
         cluster.run("pool create spread --scheme 3x --pgs 64")
         cluster.run(f"bucket create large --pool spread --max-bytes {len(content)}")
         completion = upload_unaligned_parts(cluster.s3, "large/object", content)
