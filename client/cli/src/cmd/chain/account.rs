@@ -23,15 +23,6 @@ pub(crate) enum AccountArg {
     Key(PathBuf),
 }
 
-pub(super) fn key_file_failure(file: &Path, error: &wmall_chain_api::FileError) -> Failure {
-    let failure = Failure::local("cannot load the key file", error);
-    if file.exists() {
-        failure
-    } else {
-        failure.hint("check the path; `wmall chain key new FILE` creates a key")
-    }
-}
-
 /// Opens a key of any kind, in order to act for its account.
 pub(crate) fn load_key_file(file: &Path) -> Outcome<KeyFile> {
     Ok(open_signing_key(file)?.to_account_key()?)

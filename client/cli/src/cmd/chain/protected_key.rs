@@ -7,7 +7,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use wmall_chain_api::FileError;
 use wmall_keys::{NewTokenKey, SigningKey, TokenLocation};
 
-use super::account::key_file_failure;
 use crate::cmd::prelude::*;
 
 /// Where a new key is kept. The passphrase or PIN comes from WMALL_KEY_PASSPHRASE_FILE, or from the terminal.
@@ -292,6 +291,15 @@ fn configured_or_typed_secret(file: &Path) -> Result<Option<String>, FileError> 
     let secret = KeyFile::configured_passphrase()?.or_else(typed);
     known.extend(secret.clone().map(|secret| (file.into(), secret)));
     Ok(secret)
+}
+
+fn key_file_failure(file: &Path, error: &FileError) -> Failure {
+    let failure = Failure::local("cannot load the key file", error);
+    if file.exists() {
+        failure
+    } else {
+        failure.hint("check the path; `wmall chain key new FILE` creates a key")
+    }
 }
 
 /// Opens a key of any kind, in order to sign with it.

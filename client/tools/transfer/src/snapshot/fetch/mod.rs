@@ -6,12 +6,12 @@
 //! The snapshot is untrusted. Every write goes through directory descriptors that follow no symbolic link.
 
 mod file;
+mod options;
 mod plan;
 mod target;
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
-use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -24,6 +24,7 @@ use wmall_proto::{ErrorCode, FileId};
 use wmall_snapshot::{Entry, EntryKind};
 
 use self::file::{FileJob, Patch};
+pub use self::options::FetchOptions;
 use self::plan::{Plan, Planner, is_selected};
 use self::target::{Claim, State, Target, VerifiedFile};
 use super::address::OpenSnapshot;
@@ -38,16 +39,6 @@ use crate::tree::PathFilter;
 const MAX_FILES_IN_FLIGHT: usize = 32;
 /// How often finished files are made durable and recorded.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
-
-pub struct FetchOptions {
-    pub directory: PathBuf,
-    pub filter: PathFilter,
-    /// Whether to remove the files that the snapshot lacks even if no fetch has written them.
-    pub deletes: bool,
-    /// Whether to create symbolic links that may lead out of the directory.
-    pub keeps_links: bool,
-    pub bytes_per_second: Option<NonZeroU64>,
-}
 
 /// The result of a fetch.
 #[derive(Debug, Serialize, JsonSchema)]

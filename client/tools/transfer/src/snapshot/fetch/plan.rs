@@ -7,8 +7,8 @@ use std::sync::Arc;
 use wmall_proto::ErrorCode;
 use wmall_snapshot::{BLOCK_BYTES, Entry, EntryKind, compare_paths, is_below};
 
-use super::FetchOptions;
 use super::file::{FileCost, FileJob, FileWork, Patch};
+use super::options::FetchOptions;
 use super::target::{Claim, VerifiedFile};
 use crate::error::{TransferCode, TransferError};
 use crate::snapshot::node_keys::is_irreplaceable;
