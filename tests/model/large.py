@@ -172,7 +172,7 @@ def complete_after_losing_nodes(world, rng):
     """Two of five nodes fail before the completion, so that some chunks of the parts have one replica."""
     content = rng.randbytes(20 * PART_BYTES)
     with ExitStack() as cleanup:
-        # The object's manifest may belong to a group with one node left, which takes writes once the others are down.
+        # The completion may write to a placement group with one live node, which rejects writes until the grace ends.
         cluster = start_cluster(world, cleanup, "--data 5 --down-grace 20s", grace="1h", gateways=1, disk_bytes="2G")
         cluster.run("pool create spread --scheme 3x --pgs 64")
         cluster.run(f"bucket create large --pool spread --max-bytes {len(content)}")
@@ -180,7 +180,15 @@ def complete_after_losing_nodes(world, rng):
 
         cluster.control("kill", rng.sample(cluster.named("data"), 2))
         eventually(lambda: expect(cluster.json("status")["chunks"]["danger"] > 0, "lost replicas are noticed"))
-        eventually(lambda: cluster.s3.ok("POST", *completion))
+
+        def complete():
+            body = cluster.s3.send("POST", *completion).body
+            expect(b"<Code>SlowDown</Code>" not in body, "writes resume", body)
+            return body
+
+        # Any other error must fail the step before backfill can hide it.
+        body = eventually(complete)
+        expect(b"<CompleteMultipartUploadResult" in body, "degraded parts can be completed", body)
         expect(cluster.s3.ok("GET", "large/object").body == content, "what was acknowledged can be read")
 
 
