@@ -23,7 +23,7 @@ struct CachedFile {
 pub(super) struct ContentCache {
     path: PathBuf,
     log: File,
-    /// Where the records begin that this publication has added. They are not kept in memory.
+    /// The offset in `log` of this publication's first record. New records are kept only on disk.
     added_offset: u64,
     /// The records of earlier publications, by the digest of the file's path.
     files: Mutex<BTreeMap<Digest, CachedFile>>,
@@ -90,6 +90,8 @@ impl ContentCache {
 
     pub(super) fn insert(&self, path: &str, stamp: Stamp, content: &FileContent) {
         let key = digest(&path);
+
+        // The lock also keeps concurrent records from interleaving.
         let mut files = self.files();
         files.remove(&key);
 

@@ -16,8 +16,9 @@ pub(super) struct Uploader {
     catalog: Catalog,
     /// The sorted keys of the blocks that were stored and readable at the start.
     stored: Vec<FileId>,
-    /// The first halves of the keys of the blocks whose upload has begun since. If one fails, the whole publication does.
-    /// The commit would notice a block that a collision has skipped.
+    /// The blocks that this publication has started to upload. A failed upload fails the publication.
+    ///
+    /// Keys are truncated to 16 bytes to save memory. A collision would skip an upload, but the commit checks full keys.
     added: Mutex<HashSet<[u8; 16]>>,
     pub(super) sent_bytes: AtomicU64,
 }

@@ -1,4 +1,4 @@
-//! The choices of the user who fetches a snapshot.
+//! The options of `wmall snapshot fetch`.
 
 use std::num::NonZeroU64;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use crate::tree::PathFilter;
 pub struct FetchOptions {
     pub directory: PathBuf,
     pub filter: PathFilter,
-    /// Whether to remove the files that the snapshot lacks even if no fetch has written them.
+    /// Whether to remove every local file that is not in the snapshot, and not only those from an earlier fetch.
     pub deletes: bool,
     /// Whether to create symbolic links that may lead out of the directory.
     pub keeps_links: bool,
