@@ -11,7 +11,7 @@ from cluster import printed_commands
 from damage import lost_names, rot_everywhere, wait_until_stable
 from failure import eventually, expect
 from registry import incident
-from snapshots import BLOCK_BYTES, MIB, Site, describe
+from snapshots import BLOCK_BYTES, MIB, Site, describe, expect_error
 
 ENGINES = Path(__file__).parents[2] / "target/tools/engines"
 
@@ -160,15 +160,44 @@ def check_retention(site):
     document = f"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>{rule}</ObjectLockConfiguration>"
     cluster.s3.ok("PUT", "locked?object-lock", document.encode())
 
-    for bucket, header in [("retained", "last-modified"), ("locked", "x-amz-object-lock-retain-until-date")]:
-        site.publish(f"{bucket}/db")
-        blocks = [f"{bucket}/{entry['name']}" for entry in cluster.json(f"ls {bucket}/db/.snapshots/blocks/")]
-        before = [cluster.s3.ok("HEAD", block).headers[header] for block in blocks]
-        time.sleep(1.1)
+    cluster.run("bucket create versioned --retain 1h")
+    status = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+    cluster.s3.ok("PUT", "versioned?versioning", status.encode())
 
+    def publish_and_mirror(bucket, header):
         site.publish(f"{bucket}/db")
-        after = [cluster.s3.ok("HEAD", block).headers[header] for block in blocks]
-        expect(blocks and not set(before) & set(after), "a publication renews the retention of old blocks", after)
+        cluster.run(f"mirror {bucket} {bucket}-copy --dest-config {cluster.config}")
+        names = [entry["name"] for entry in cluster.json(f"ls {bucket}/db/.snapshots/blocks/")]
+        blocks = [f"{side}/{name}" for side in [bucket, f"{bucket}-copy"] for name in names]
+        return {block: cluster.s3.ok("HEAD", block).headers[header] for block in blocks}
+
+    headers = {"retained": "last-modified", "versioned": "last-modified", "locked": "x-amz-object-lock-retain-until-date"}
+    before = {bucket: publish_and_mirror(bucket, header) for bucket, header in headers.items()}
+    time.sleep(1.1)
+    for bucket, header in headers.items():
+        after = publish_and_mirror(bucket, header)
+        unchanged = after.items() & before[bucket].items()
+        expect(after and not unchanged, "a publication and a mirror renew the retention of old blocks", unchanged)
+
+    (site.source / "CURRENT").write_text("protected")
+    for bucket in headers:
+        site.publish(f"{bucket}/db", "--keep 1")
+        expect_error(cluster.attempt(f"snapshot rm {bucket}/db --all"), "locked", "a protected snapshot cannot be removed")
+        expect(len(site.listed(f"{bucket}/db")) == 2, "a protected snapshot stays listed", bucket)
+
+    versions = cluster.json("ls --versions versioned-copy/db/.snapshots/blocks/")
+    expect(len(versions) == len({entry["name"] for entry in versions}), "a renewal adds no version", versions)
+
+
+def check_versioned_bucket_frees_space(site, rng):
+    cluster = site.cluster
+    directory = site.new_directory()
+    cluster.run("bucket create history --undelete 0s --max-bytes 1M")
+    cluster.run("bucket set history --versioning")
+    for _ in range(5):
+        (directory / "table").write_bytes(rng.randbytes(300_000))
+        eventually(lambda: cluster.run(f"snapshot publish {directory} history/db --keep 1"))
+    cluster.run("snapshot verify history/db")
 
 
 def check_restore(site, rng):
@@ -217,6 +246,7 @@ def keep_snapshots_through_incidents(world, rng):
         check_key_rotation(site, rng)
         check_expiry(site)
         check_retention(site)
+        check_versioned_bucket_frees_space(site, rng)
         check_lost_block(site, rng)
         check_mirror_during_publication(site, rng)
     with ExitStack() as cleanup:

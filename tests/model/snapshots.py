@@ -187,6 +187,8 @@ def check_plain_http(site, name, cid, rng):
     subprocess.run(aria2, input=get(f"{base}aria2.txt")[2], check=True)
     hashes = {path: kind[1] for path, kind in describe(downloaded).items() if kind[0] == "file"}
     expect(hashes == {path: kind[1] for path, kind in files.items()}, "aria2 downloads every file", hashes)
+    prefixed = get(f"{base}aria2.txt", {"x-forwarded-prefix": "/dl/"})[2].decode()
+    expect(prefixed.startswith(f"{site.url}/{name}/"), "only a trusted proxy changes aria2's URLs", prefixed)
 
 
 @incident("cid, snapshot publish, snapshot fetch, snapshot diff, snapshot rm", weight=0.03)
@@ -489,6 +491,13 @@ def check_untrusted_servers(site):
     swapped = site.start_proxy(lambda path, *_: get(site.url + path.replace("/test/", "/"))[::2])
     result = site.stranger.attempt(f"snapshot fetch {swapped}/open/test/db -O {test_copy} {pinned}")
     expect_error(result, "unsafe", "a directory keeps to its name")
+
+    # The directory is new, so only the signature can tell the buckets apart.
+    renamed = site.start_proxy(lambda path, *_: get(site.url + path.replace("/testnet/", "/open/"))[::2])
+    result = site.stranger.attempt(f"snapshot fetch {renamed}/testnet/db -O {site.new_directory()} {pinned}")
+    expect_error(result, "unsafe", "the snapshot of another bucket is rejected")
+    site.fetch(f"{renamed}/testnet/db", site.new_directory(), f"{pinned} --published-as open/db")
+    site.fetch(url, site.new_directory(), f"{pinned} --from {renamed}/testnet/db")
 
     liar = site.start_proxy(lambda path, status, body: (status, body if path.endswith(cid) else body[::-1]))
     result = site.stranger.attempt(f"snapshot fetch {liar}/open/db@{cid} -O {site.new_directory()}")

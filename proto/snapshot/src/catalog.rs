@@ -5,7 +5,7 @@ use std::fmt;
 use std::num::NonZeroU32;
 use std::str::FromStr;
 
-use ed25519_zebra::{Signature, SigningKey, VerificationKey};
+use ed25519_zebra::{Signature, VerificationKey};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use wmall_proto::ids::{parse_hex, to_hex};
@@ -38,6 +38,8 @@ pub fn check_labels(labels: &Labels) -> Result<(), FormatError> {
 #[schemars(rename = "PublishedSnapshot")]
 pub struct Snapshot {
     pub cid: FileId,
+    /// The bucket to which the snapshot was published. A mirror's copy may be in another.
+    pub bucket: String,
     /// The name under which the snapshot was published, without the bucket.
     pub name: String,
     /// When the publication began, in milliseconds since the Unix epoch.
@@ -54,9 +56,16 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    fn signed_bytes(&self) -> Vec<u8> {
-        let fields = (self.cid, &self.name, self.published_ms, &self.labels);
+    /// Returns the message that the publisher signs.
+    pub fn signed_bytes(&self) -> Vec<u8> {
+        let place = (&self.bucket, &self.name);
+        let fields = (self.cid, place, self.published_ms, &self.labels);
         [SIGNATURE_CONTEXT, &codec::encode(&fields)].concat()
+    }
+
+    /// Returns `BUCKET/NAME` of the publication.
+    pub fn published_as(&self) -> String {
+        format!("{}/{}", self.bucket, self.name)
     }
 
     /// Returns the labels as `KEY=VALUE`, separated by spaces.
@@ -65,9 +74,8 @@ impl Snapshot {
         Vec::from_iter(labels.map(|(key, value)| format!("{key}={value}"))).join(" ")
     }
 
-    pub fn sign(&mut self, secret: [u8; 32]) {
-        let signature = SigningKey::from(secret).sign(&self.signed_bytes());
-        self.signature = Some(to_hex(&signature.to_bytes()));
+    pub fn set_signature(&mut self, signature: [u8; 64]) {
+        self.signature = Some(to_hex(&signature));
     }
 
     pub fn is_signed_by(&self, key: PublisherKey) -> bool {
@@ -82,13 +90,7 @@ impl Snapshot {
 
 /// The public key of a publisher.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PublisherKey([u8; 32]);
-
-impl PublisherKey {
-    pub fn of_secret(secret: [u8; 32]) -> Self {
-        Self(VerificationKey::from(&SigningKey::from(secret)).into())
-    }
-}
+pub struct PublisherKey(pub [u8; 32]);
 
 impl fmt::Display for PublisherKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -172,11 +174,14 @@ impl Catalog {
         self.snapshots.push(snapshot);
     }
 
-    /// Removes and returns the snapshots that `keep` does not cover.
-    pub fn expire(&mut self) -> Vec<Snapshot> {
+    /// Removes and returns the snapshots that `keep` does not cover, except those that `is_protected` accepts.
+    pub fn expire(&mut self, is_protected: impl Fn(&Snapshot) -> bool) -> Vec<Snapshot> {
         let keep = self.keep.map_or(usize::MAX, |keep| keep.get() as usize);
-        let expired = self.snapshots.len().saturating_sub(keep);
-        self.snapshots.drain(..expired).collect()
+        let surplus = self.snapshots.len().saturating_sub(keep);
+        let expired = self
+            .snapshots
+            .extract_if(..surplus, |snapshot| !is_protected(snapshot));
+        expired.collect()
     }
 
     /// Returns the newest snapshot that has all of `labels`, and `cid` if it is given.
@@ -190,12 +195,15 @@ impl Catalog {
 
 #[cfg(test)]
 mod tests {
+    use ed25519_zebra::SigningKey;
+
     use super::*;
 
     fn snapshot(number: u8) -> Snapshot {
         Snapshot {
             cid: FileId([number; 32]),
-            name: "mainnet".into(),
+            bucket: "mainnet".into(),
+            name: "geth".into(),
             published_ms: 1,
             labels: Labels::from([("height".into(), number.to_string())]),
             files: 1,
@@ -206,18 +214,21 @@ mod tests {
     }
 
     #[test]
-    fn signature_covers_cid_name_time_and_labels() {
-        let key = PublisherKey::of_secret([7; 32]);
+    fn signature_covers_cid_bucket_name_time_and_labels() {
+        let secret = SigningKey::from([7; 32]);
+        let key = PublisherKey(VerificationKey::from(&secret).into());
         let mut signed = snapshot(1);
         assert!(!signed.is_signed_by(key));
 
-        signed.sign([7; 32]);
+        signed.set_signature(secret.sign(&signed.signed_bytes()).to_bytes());
         assert!(signed.is_signed_by(key));
-        assert!(!signed.is_signed_by(PublisherKey::of_secret([8; 32])));
+        let other = VerificationKey::from(&SigningKey::from([8; 32]));
+        assert!(!signed.is_signed_by(PublisherKey(other.into())));
 
-        let changes: [fn(&mut Snapshot); 4] = [
+        let changes: [fn(&mut Snapshot); 5] = [
             |forged| forged.cid.0[0] ^= 1,
-            |forged| forged.name = "testnet".into(),
+            |forged| forged.bucket = "sepolia".into(),
+            |forged| forged.name = "reth".into(),
             |forged| forged.published_ms += 1,
             |forged| forged.labels.clear(),
         ];
@@ -234,10 +245,11 @@ mod tests {
         catalog.keep = NonZeroU32::new(2);
         for number in [1, 2, 1, 1] {
             catalog.add(snapshot(number));
-            assert_eq!(catalog.expire(), []);
+            assert_eq!(catalog.expire(|_| false), []);
         }
 
         catalog.add(snapshot(3));
-        assert_eq!(catalog.expire(), [snapshot(2)]);
+        assert_eq!(catalog.expire(|_| true), []);
+        assert_eq!(catalog.expire(|_| false), [snapshot(2)]);
     }
 }

@@ -63,6 +63,14 @@ impl FileContent {
         self.block_count() > IDS_PER_LIST
     }
 
+    /// Returns the number of the file's id lists.
+    pub fn list_count(&self) -> u64 {
+        match self.has_lists() {
+            true => self.block_count().div_ceil(IDS_PER_LIST),
+            false => 0,
+        }
+    }
+
     /// Returns the number of ids in one of the file's lists.
     pub fn list_length(&self, number: u64) -> u64 {
         let first = number.saturating_mul(IDS_PER_LIST);
@@ -71,7 +79,7 @@ impl FileContent {
 
     fn is_consistent(&self) -> bool {
         let count = match self.has_lists() {
-            true => self.block_count().div_ceil(IDS_PER_LIST),
+            true => self.list_count(),
             false => self.block_count(),
         };
         self.size <= MAX_FILE_BYTES && self.ids.len() as u64 == count

@@ -159,6 +159,16 @@ impl Client {
             .await
     }
 
+    /// Returns whether a bucket protects new objects for a limited period, which [`Client::renew_retention`] can restart.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub async fn has_renewable_retention(&self, bucket: &BucketName) -> Result<bool, ClientError> {
+        let retention_ms = self.bucket(bucket.clone()).await?.rules.retention_ms;
+        Ok(retention_ms != wmall_proto::pool::RETAIN_FOREVER_MS
+            && self.supports_guarded_removals().await?
+            && self.is_protected(bucket).await?)
+    }
+
     /// Returns whether the cluster accepts [`Client::remove_guarded`]. Internal and unstable.
     #[doc(hidden)]
     pub async fn supports_guarded_removals(&self) -> Result<bool, ClientError> {

@@ -98,7 +98,7 @@ impl ClusterBucket {
         }
     }
 
-    fn prefixed_name(&self, name: &str) -> Result<ObjectName> {
+    pub(crate) fn prefixed_name(&self, name: &str) -> Result<ObjectName> {
         ObjectName::new(format!("{}{name}", self.prefix)).map_err(|why| {
             client_error(ErrorCode::BadRequest, why.to_string(), "rename the object")
         })

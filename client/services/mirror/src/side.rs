@@ -66,6 +66,13 @@ impl Side {
         matches!(self.store, BucketBackend::S3(_))
     }
 
+    pub(crate) fn cluster_bucket(&self) -> Option<&ClusterBucket> {
+        match &self.store {
+            BucketBackend::Cluster(side) => Some(side),
+            BucketBackend::S3(_) => None,
+        }
+    }
+
     pub(crate) async fn send_mirror_report(&self, name: &str, report: MirrorReport) -> Result<()> {
         match &self.store {
             BucketBackend::Cluster(side) => side.send_mirror_report(name, report).await,

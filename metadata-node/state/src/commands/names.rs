@@ -9,7 +9,8 @@ use wmall_proto::pool::{Bucket, DEFAULT_UNDELETE_MS};
 use wmall_proto::release::COPY_ORIGINS_LEVEL;
 use wmall_proto::rpc::{Condition, NameCommand, Response};
 use wmall_proto::versions::{
-    KEPT_MS, Retention, VersionId, VersionOutcome, VersionRef, Versioning,
+    DefaultRetention, KEPT_MS, Retention, VersionChange, VersionId, VersionOutcome, VersionRef,
+    Versioning,
 };
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError};
 
@@ -91,8 +92,8 @@ impl Context<'_> {
         }
 
         for name in names {
-            match self.remove_name(bucket, name, Condition::None, purge) {
-                // `remove_name` reports these before it changes anything.
+            match self.remove_without_keeping(bucket, name, purge) {
+                // These are reported before anything has changed.
                 Err(CommandError::Answer(error))
                     if matches!(error.code, ErrorCode::NotFound | ErrorCode::Locked) => {}
                 removed => drop(removed?),
@@ -101,39 +102,85 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// The bucket's retention counts from an object's time. A version's time is part of its history, so only its
-    /// Object Lock can be renewed.
+    /// Removes an object so that its space is freed. In a bucket with versioning, it would otherwise stay for ever as a
+    /// noncurrent version.
+    fn remove_without_keeping(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        purge: bool,
+    ) -> Result<VersionOutcome, CommandError> {
+        if purge || self.txn.versioning(bucket)? == Versioning::Off {
+            return self.remove_name(bucket, name, Condition::None, purge);
+        }
+
+        let mut current = VersionRef::latest(bucket, name);
+        current.version = Some(self.require_version(&current)?.labels.id);
+        let delete = VersionChange::Delete {
+            condition: Condition::None,
+            bypass: false,
+        };
+        self.change_version(&current, delete)
+    }
+
+    /// Renews the bucket's retention, which counts from an object's time, and its default Object Lock.
     fn renew_retention(&mut self, bucket: &BucketName, names: &[ObjectName]) -> CommandResult {
         wmall_proto::rpc::batch::check_limit("names", names.len(), MAX_VERSIONS_PER_PURGE)?;
-        self.require_bucket(bucket)?;
+        let has_retention = self.require_bucket(bucket)?.rules.retention_ms != 0;
         let versioning = self.txn.versioning(bucket)?;
 
         for name in names {
             let key = keys::object_key(bucket, name);
-            let Some(mut object) = self.txn.get::<ObjectRecord>(&key)? else {
+            let Some(object) = self.txn.get::<ObjectRecord>(&key)? else {
                 continue;
             };
 
-            if versioning == Versioning::Off {
-                object.modified_ms = object.modified_ms.max(self.new_record_timestamp_ms());
-                self.txn.put(key, &object);
-            } else if let Versioning::Locking(Some(default)) = versioning {
-                let mut labels = self.txn.version_labels(&key)?;
-                let binding = labels
-                    .lock
-                    .retention
-                    .filter(|old| old.binds(self.now_ms, false));
-                let until_ms = self.period_end_ms(default.period_ms).min(KEPT_MS);
-
-                labels.lock.retention = Some(Retention {
-                    mode: binding.map_or(default.mode, |old| old.mode),
-                    until_ms: binding.map_or(until_ms, |old| old.until_ms.max(until_ms)),
-                });
-                self.txn
-                    .put_or_remove_default(keys::version_labels_key(&key), &labels)?;
+            if let Versioning::Locking(Some(default)) = versioning {
+                self.renew_object_lock(&key, default)?;
+            }
+            if has_retention {
+                self.renew_object_time(key, object)?;
             }
         }
         Ok(Response::Done)
+    }
+
+    fn renew_object_time(
+        &mut self,
+        key: Vec<u8>,
+        mut object: ObjectRecord,
+    ) -> Result<(), CommandError> {
+        // Mirrors identify a version by its origin, which for a version without a number defaults to its time.
+        if self.txn.version_labels(&key)?.id == VersionId::Null {
+            let origin = self.txn.original_version_number(&key, &object)?;
+            self.txn
+                .put(keys::original_version_number_key(&key), &origin);
+        }
+
+        object.modified_ms = object.modified_ms.max(self.new_record_timestamp_ms());
+        self.txn.put(key, &object);
+        Ok(())
+    }
+
+    fn renew_object_lock(
+        &mut self,
+        key: &[u8],
+        default: DefaultRetention,
+    ) -> Result<(), CommandError> {
+        let mut labels = self.txn.version_labels(key)?;
+        let binding = labels
+            .lock
+            .retention
+            .filter(|old| old.binds(self.now_ms, false));
+        let until_ms = self.period_end_ms(default.period_ms).min(KEPT_MS);
+
+        labels.lock.retention = Some(Retention {
+            mode: binding.map_or(default.mode, |old| old.mode),
+            until_ms: binding.map_or(until_ms, |old| old.until_ms.max(until_ms)),
+        });
+        self.txn
+            .put_or_remove_default(keys::version_labels_key(key), &labels)?;
+        Ok(())
     }
 
     /// Checks the precondition, retention and quotas for pointing a name at a file. Changes nothing.

@@ -214,7 +214,7 @@ impl From<ChainError> for Failure {
                 "check the transaction with `wmall chain tx ID`, or allow more time with --timeout",
             ),
             ChainError::Denied(_) => Self::new(ErrorCode::Denied.as_str(), why, EXIT_DENIED)
-                .hint("ask the validator's operator for an access token (`wmall chain token`)"),
+                .hint("the token may be revoked, or its signer may have lost its seat; ask a member for a new one (`wmall validator token`)"),
             ChainError::Access { .. } => Self::new("bad_config", why, EXIT_BAD_CONFIG).hint(
                 "check the files listed under `access` in the `[chain]` section; see \
                      docs/configuration.md",

@@ -8,7 +8,7 @@ use wmall_client_store::Client;
 use wmall_proto::{BucketName, ErrorCode, FileId};
 use wmall_snapshot::{Catalog, Labels, PublisherKey, Snapshot, layout};
 
-use super::http::{HttpSources, is_url_of_name};
+use super::http::{HttpSources, is_url_of};
 use super::repository::Repository;
 use super::source::BlockSource;
 use super::tree::Tree;
@@ -66,6 +66,8 @@ pub struct Selection {
     pub cid: Option<FileId>,
     pub labels: Labels,
     pub publisher: Option<PublisherKey>,
+    /// The `BUCKET/NAME` that the publisher must have signed, if the source is a copy under another name.
+    pub published_as: Option<String>,
 }
 
 pub struct OpenSnapshot {
@@ -84,6 +86,7 @@ impl From<SnapshotAddress> for Selection {
             cid: address.cid,
             labels: Labels::new(),
             publisher: None,
+            published_as: None,
         }
     }
 }
@@ -120,7 +123,7 @@ impl Selection {
                 let catalog = catalog.filter(|catalog| self.find(catalog).is_some());
                 let catalog = catalog.ok_or_else(|| repository.no_such_snapshot())?;
 
-                let record = self.choose(&catalog, |signed| signed == name)?;
+                let record = self.choose(&catalog)?;
                 (BlockSource::Repository(repository, catalog), Some(record))
             }
             (Some(client), None) => (BlockSource::Cluster(client.clone()), None),
@@ -156,9 +159,7 @@ impl Selection {
             return Ok(None);
         }
 
-        let choose = |url: &Url, json: Vec<u8>| {
-            self.choose(&Catalog::decode(&json)?, |name| is_url_of_name(url, name))
-        };
+        let choose = |json: Vec<u8>| self.choose(&Catalog::decode(&json)?);
         servers.get(layout::CATALOG, choose).await.map(Some)
     }
 
@@ -166,30 +167,54 @@ impl Selection {
         catalog.find(self.cid, &self.labels)
     }
 
-    /// The name is checked too. Otherwise a server could offer the publisher's snapshot of another chain.
-    fn choose(
-        &self,
-        catalog: &Catalog,
-        is_wanted_name: impl Fn(&str) -> bool,
-    ) -> Result<Snapshot, TransferError> {
+    fn choose(&self, catalog: &Catalog) -> Result<Snapshot, TransferError> {
         let snapshot = self.find(catalog).ok_or_else(|| {
             TransferError::new(ErrorCode::NotFound, "there is no such snapshot")
                 .with_hint("`wmall snapshot ls URL` lists the snapshots")
         })?;
 
-        match self.publisher {
-            Some(key) if !snapshot.is_signed_by(key) || !is_wanted_name(&snapshot.name) => {
-                let reason = format!("the key has not signed {} for this name", snapshot.cid);
-                let error = TransferError::new(ErrorCode::Unsafe, reason);
-                Err(error.with_hint("check the key and the URL with the publisher"))
-            }
-            _ => Ok(snapshot.clone()),
+        if let Some(key) = self.publisher {
+            self.check_signature(snapshot, key)?;
+        }
+        Ok(snapshot.clone())
+    }
+
+    fn check_signature(&self, snapshot: &Snapshot, key: PublisherKey) -> Result<(), TransferError> {
+        let cid = snapshot.cid;
+        if !snapshot.is_signed_by(key) {
+            let reason = format!("the key has not signed {cid}");
+            let error = TransferError::new(ErrorCode::Unsafe, reason);
+            return Err(error.with_hint("check the key and the URL with the publisher"));
+        }
+
+        // Without this check, a server could offer the same publisher's snapshot of another chain.
+        if !self.is_wanted_publication(snapshot) {
+            let signed = snapshot.published_as();
+            let reason = format!("the key has signed {cid} as {signed:?}, which is another name");
+            return Err(TransferError::new(ErrorCode::Unsafe, reason).with_hint(
+                "if the source is a mirror or a proxy, add --published-as with the BUCKET/NAME that the publisher has announced",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns whether a snapshot was published under the name that the user has asked for. Only the first URL counts,
+    /// because further servers may have their copies under any name.
+    fn is_wanted_publication(&self, snapshot: &Snapshot) -> bool {
+        match (&self.published_as, &self.name) {
+            (Some(wanted), _) => wanted.trim().trim_end_matches('/') == snapshot.published_as(),
+            (None, _) if self.cid.is_some() => true,
+            (None, Some((bucket, name))) => format!("{bucket}/{name}") == snapshot.published_as(),
+            (None, None) => self
+                .urls
+                .first()
+                .is_some_and(|url| is_url_of(url, snapshot)),
         }
     }
 
     /// Returns the snapshots that the servers list, oldest first.
     pub async fn list_on_servers(&self) -> Result<Vec<Snapshot>, TransferError> {
-        let decode = |_: &Url, json: Vec<u8>| Ok(Catalog::decode(&json)?.snapshots);
+        let decode = |json: Vec<u8>| Ok(Catalog::decode(&json)?.snapshots);
         let servers = HttpSources::new(self.urls.clone())?;
         servers.get(layout::CATALOG, decode).await
     }
@@ -198,6 +223,38 @@ impl Selection {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn signed_name_must_be_the_requested_one() {
+        let snapshot = Snapshot {
+            cid: FileId([7; 32]),
+            bucket: "mainnet".into(),
+            name: "geth".into(),
+            published_ms: 1,
+            labels: Labels::new(),
+            files: 1,
+            bytes: 1,
+            exclusive_bytes: 1,
+            signature: None,
+        };
+
+        for (source, is_wanted) in [
+            ("mainnet/geth", true),
+            ("sepolia/geth", false),
+            ("https://host/mainnet/geth/", true),
+            ("https://mainnet.host/geth", true),
+            ("https://sepolia.host/geth", false),
+            ("https://host/sepolia/geth", false),
+            ("https://host/sepolia/mainnet/geth", false),
+        ] {
+            let mut selection = Selection::from(source.parse::<SnapshotAddress>().unwrap());
+            let found = selection.is_wanted_publication(&snapshot);
+            assert_eq!(found, is_wanted, "{source}");
+
+            selection.published_as = Some("mainnet/geth".into());
+            assert!(selection.is_wanted_publication(&snapshot), "{source}");
+        }
+    }
 
     #[test]
     fn urls_of_one_snapshot_are_equivalent() {

@@ -60,7 +60,7 @@ pub(super) fn cannot<'a>(
                 error.with_hint("free some space, and run the command again")
             }
             io::ErrorKind::PermissionDenied => {
-                error.with_hint("run the command as the directory's owner")
+                error.with_hint("run the command as the directory's owner, who needs permission for every directory on the path; see chmod")
             }
             _ => error,
         }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use percent_encoding::percent_decode_str;
 use reqwest::{StatusCode, Url};
 use wmall_proto::ErrorCode;
-use wmall_snapshot::{BLOCK_BYTES, layout};
+use wmall_snapshot::{BLOCK_BYTES, Snapshot, layout};
 
 use crate::error::{TransferError, format_error_chain};
 
@@ -45,10 +45,15 @@ fn printable(url: &Url) -> String {
     format!("{}{}", url.origin().ascii_serialization(), url.path())
 }
 
-/// Returns whether a server's URL ends with the name under which a snapshot was published.
-pub(super) fn is_url_of_name(url: &Url, name: &str) -> bool {
+/// Returns whether `url` is where a gateway serves the name under which `snapshot` was published. The bucket is in the
+/// path, or at the start of the host name.
+pub(super) fn is_url_of(url: &Url, snapshot: &Snapshot) -> bool {
+    let Snapshot { bucket, name, .. } = snapshot;
     let path = percent_decode_str(url.path()).decode_utf8_lossy();
-    path.ends_with(&format!("/{name}"))
+    let host = url.domain().unwrap_or_default();
+
+    path == format!("/{bucket}/{name}")
+        || (path == format!("/{name}") && host.starts_with(&format!("{bucket}.")))
 }
 
 fn unreachable(error: reqwest::Error) -> TransferError {
@@ -109,7 +114,7 @@ impl HttpSources {
     pub(super) async fn get<T>(
         &self,
         resource: &str,
-        verify: impl Fn(&Url, Vec<u8>) -> Result<T, TransferError>,
+        verify: impl Fn(Vec<u8>) -> Result<T, TransferError>,
     ) -> Result<T, TransferError> {
         let started = Instant::now();
         let mut candidates = Vec::from_iter(0..self.urls.len());
@@ -119,7 +124,7 @@ impl HttpSources {
 
             let url = &self.urls[server];
             let body = self.download(url, resource).await;
-            let outcome = body.and_then(|body| verify(url, body));
+            let outcome = body.and_then(&verify);
             self.end_request(server, outcome.as_ref().err());
             let error = match outcome {
                 Ok(value) => return Ok(value),

@@ -30,7 +30,7 @@ pub use fetch::{FetchOptions, FetchSummary, fetch, find_difference};
 pub use inspect::{Change, ChangeKind, Differences, verify};
 pub use observer::SnapshotObserver;
 pub use prune::{Removal, remove};
-pub use publish::{PublishOptions, PublishSummary, publish};
+pub use publish::{PublishOptions, PublishSummary, Signer, publish};
 pub use repository::Repository;
 pub use scan::{directory_cid, file_cid};
 pub use tree::Tree;

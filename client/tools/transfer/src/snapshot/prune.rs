@@ -4,8 +4,6 @@ use std::collections::HashMap;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-use wmall_proto::pool::RETAIN_FOREVER_MS;
-use wmall_proto::versions::Versioning;
 use wmall_proto::{ErrorCode, FileId};
 use wmall_snapshot::{Catalog, Entry, Snapshot};
 
@@ -95,8 +93,9 @@ impl Usage {
             mark(&page.id);
             for content in tree.page(page).await?.iter().filter_map(Entry::content) {
                 content.ids.iter().for_each(&mut mark);
-                if content.has_lists() {
-                    tree.block_ids(content).await?.iter().for_each(&mut mark);
+                for number in 0..content.list_count() {
+                    let listed = tree.id_list(content, number).await?;
+                    listed.iter().for_each(&mut mark);
                 }
             }
         }
@@ -192,25 +191,12 @@ impl Commit<'_> {
 
     /// Protects a new snapshot for the whole retention period, although most of its blocks are older. `usage` has
     /// marked only that snapshot.
-    async fn renew_retention(
-        &self,
-        usage: &Usage,
-        observer: &dyn SnapshotObserver,
-    ) -> Result<(), TransferError> {
+    async fn renew_retention(&self, usage: &Usage) -> Result<(), TransferError> {
         let Repository { client, bucket, .. } = self.repository;
-        let retention_ms = client.bucket(bucket.clone()).await?.rules.retention_ms;
-        let is_finite = retention_ms != 0 && retention_ms != RETAIN_FOREVER_MS;
-
-        match client.versioning(bucket.clone()).await? {
-            Versioning::Locking(Some(_)) => {}
-            _ if !is_finite => return Ok(()),
-            Versioning::Off => {}
-            _ => {
-                observer.warn("in a bucket with versioning, retention protects a block from its first publication; a default Object Lock protects each snapshot for its whole period");
-                return Ok(());
-            }
+        if client.has_renewable_retention(bucket).await? {
+            self.repository.renew_retention(usage.used_keys()).await?;
         }
-        self.repository.renew_retention(usage.used_keys()).await
+        Ok(())
     }
 
     /// Returns whether the blocks of every snapshot are known.
@@ -226,7 +212,7 @@ impl Commit<'_> {
         for (position, Snapshot { cid, .. }) in snapshots.iter().enumerate().rev() {
             let is_new = self.adds_snapshot && position + 1 == snapshots.len();
             match usage.mark(&self.catalog, position).await {
-                Ok(0) if is_new => self.renew_retention(usage, observer).await?,
+                Ok(0) if is_new => self.renew_retention(usage).await?,
                 Ok(0) => {}
                 Ok(_) if is_new => return Err(superseded()),
                 Err(error) if is_new && error.has_code(ErrorCode::NotFound) => {
@@ -269,13 +255,15 @@ pub async fn remove(
         Removal::All => current.snapshots,
         Removal::AllBut(keep) => {
             current.keep = Some(keep);
-            current.expire()
+            current.expire(|_| false)
         }
         Removal::One(cid) => {
             let found = current.find(Some(cid), &Default::default()).cloned();
             vec![found.ok_or_else(|| repository.no_such_snapshot())?]
         }
     };
+
+    check_unprotected(repository, &removed).await?;
 
     let is_kept = |kept: &Snapshot| removed.iter().all(|snapshot| snapshot.cid != kept.cid);
     let attempt = async || {
@@ -306,6 +294,29 @@ pub async fn remove(
         })),
         outcome => outcome.map(|_| removed),
     }
+}
+
+/// Fails if the bucket still protects one of the snapshots. Its blocks would stay, and nobody could find them.
+async fn check_unprotected(
+    repository: &Repository,
+    snapshots: &[Snapshot],
+) -> Result<(), TransferError> {
+    let protection_ms = repository.protection_ms().await?;
+    let now_ms = wmall_runtime::clock::now_ms();
+    let is_protected = |snapshot: &&Snapshot| {
+        protection_ms > 0 && now_ms < snapshot.published_ms.saturating_add(protection_ms)
+    };
+
+    let Some(protected) = snapshots.iter().find(is_protected) else {
+        return Ok(());
+    };
+    let reason = format!(
+        "the bucket's retention still protects the snapshot {}",
+        protected.cid
+    );
+    Err(TransferError::new(ErrorCode::Locked, reason).with_hint(
+        "`wmall snapshot publish --keep N` removes each snapshot once its retention has ended",
+    ))
 }
 
 fn lacks_space(error: &TransferError) -> bool {

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_proto::ids::to_hex;
+use wmall_proto::pool::RETAIN_FOREVER_MS;
 use wmall_proto::{ErrorCode, FileId};
 use wmall_snapshot::{Catalog, Labels, Snapshot, check_labels};
 
@@ -25,13 +26,15 @@ use super::walk::{LocalKind, SourceDirectory};
 use crate::error::TransferError;
 use crate::local_files::file_open_for_writing_below;
 
+/// Signs a message with the publisher's key. It may block.
+pub type Signer = Arc<dyn Fn(&[u8]) -> Result<[u8; 64], String> + Send + Sync>;
+
 pub struct PublishOptions {
     pub directory: SourceDirectory,
     pub labels: Labels,
     /// A new rule for how many snapshots are kept: a number, or `Some(None)` for all.
     pub keep: Option<Option<NonZeroU32>>,
-    /// The publisher's secret key.
-    pub secret: Option<[u8; 32]>,
+    pub signer: Option<Signer>,
     /// Where the content of unchanged files is remembered.
     pub cache_directory: Option<PathBuf>,
     /// Whether to read the files that look unchanged too.
@@ -68,6 +71,12 @@ pub async fn publish(
         .await?;
     let survey = survey_directory(&options, is_public, &*observer).await?;
 
+    // A protected snapshot stays listed. With no end to the protection, the list would outgrow its limit.
+    let protection_ms = Some(repository.protection_ms().await?);
+    let listed_ms = protection_ms
+        .filter(|ms| *ms != RETAIN_FOREVER_MS)
+        .unwrap_or(0);
+
     let mut read_bytes = 0;
     let mut sent_bytes = 0;
     let mut began_ms = None;
@@ -75,6 +84,13 @@ pub async fn publish(
         let (claim, mut catalog) = repository.claim().await?;
         let is_retry = began_ms.is_some();
         let published_ms = *began_ms.get_or_insert(claim.written_ms);
+        let was_signed = catalog
+            .snapshots
+            .last()
+            .is_some_and(|last| last.signature.is_some());
+        if was_signed && options.signer.is_none() && !is_retry {
+            observer.warn("the last snapshot was signed, and this one is not, so fetches with --publisher will reject it");
+        }
 
         let rereads = options.rereads && !is_retry;
         let cache = open_cache(repository, &options, rereads, &*observer).await;
@@ -99,6 +115,7 @@ pub async fn publish(
 
         let mut snapshot = Snapshot {
             cid,
+            bucket: repository.bucket.to_string(),
             name: repository.name.clone(),
             published_ms,
             labels: options.labels.clone(),
@@ -107,12 +124,14 @@ pub async fn publish(
             exclusive_bytes: 0,
             signature: None,
         };
-        if let Some(secret) = options.secret {
-            snapshot.sign(secret);
+        if let Some(signer) = &options.signer {
+            snapshot.set_signature(sign(signer.clone(), snapshot.signed_bytes()).await?);
         }
         catalog.keep = options.keep.unwrap_or(catalog.keep);
         catalog.add(snapshot);
-        let removed = Vec::from_iter(catalog.expire().iter().map(|expired| expired.cid));
+        let expired =
+            catalog.expire(|old| claim.written_ms < old.published_ms.saturating_add(listed_ms));
+        let removed = Vec::from_iter(expired.iter().map(|expired| expired.cid));
 
         let commit = Commit {
             repository,
@@ -132,6 +151,17 @@ pub async fn publish(
         })
     };
     with_retries(attempt).await
+}
+
+async fn sign(signer: Signer, message: Vec<u8>) -> Result<[u8; 64], TransferError> {
+    let failed = |why| {
+        TransferError::new(
+            ErrorCode::Unavailable,
+            format!("the key cannot sign: {why}"),
+        )
+        .with_hint("run the command again; the blocks are already stored")
+    };
+    blocking(move || signer(&message).map_err(failed)).await
 }
 
 /// Fails if a publication that began after `began_ms` has completed, because this one would pass for the newer.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use wmall_client_store::{Client, PutOptions, Source};
 use wmall_proto::file::{ListEntry, ObjectEntry, ObjectRecord};
 use wmall_proto::rpc::Condition;
+use wmall_proto::versions::Versioning;
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName};
 use wmall_runtime::random;
 use wmall_snapshot::{BLOCK_BYTES, Catalog, Snapshot, layout};
@@ -270,6 +271,16 @@ impl Repository {
                 }
             }
         }
+    }
+
+    /// Returns for how long the bucket protects a new snapshot, by its retention or by its default Object Lock.
+    pub(super) async fn protection_ms(&self) -> Result<u64, TransferError> {
+        let bucket = self.client.bucket(self.bucket.clone()).await?;
+        let lock_ms = match self.client.versioning(self.bucket.clone()).await? {
+            Versioning::Locking(Some(default)) => default.period_ms,
+            _ => 0,
+        };
+        Ok(bucket.rules.retention_ms.max(lock_ms))
     }
 
     pub(super) async fn renew_retention(

@@ -215,6 +215,27 @@ impl Scanner {
         }
     }
 
+    /// Adds the next block to a file. A large file's ids collect in `list`, which is stored whenever it is full, so that
+    /// memory does not grow with the file.
+    async fn add_block_id(
+        &self,
+        content: &mut FileContent,
+        list: &mut Vec<FileId>,
+        id: FileId,
+    ) -> Result<(), TransferError> {
+        if !content.has_lists() {
+            content.ids.push(id);
+            return Ok(());
+        }
+
+        list.push(id);
+        if list.len() as u64 == IDS_PER_LIST {
+            content.ids.push(self.store(&encode_list(list)).await?);
+            list.clear();
+        }
+        Ok(())
+    }
+
     async fn read_content(
         self: &Arc<Self>,
         mut reader: BlockReader,
@@ -226,6 +247,7 @@ impl Scanner {
             ids: Vec::new(),
         };
 
+        let mut list = Vec::new();
         let mut uploads = TaskQueue::new(MAX_BLOCKS_PER_FILE);
         for number in 0..content.block_count() {
             let length = content.block_length(number);
@@ -241,16 +263,16 @@ impl Scanner {
                 drop(memory);
                 Ok(id)
             };
-            content.ids.extend(uploads.push(storing).await?);
+            if let Some(id) = uploads.push(storing).await? {
+                self.add_block_id(&mut content, &mut list, id).await?;
+            }
         }
         while let Some(id) = uploads.next().await? {
-            content.ids.push(id);
+            self.add_block_id(&mut content, &mut list, id).await?;
         }
 
-        if content.has_lists() {
-            for list in std::mem::take(&mut content.ids).chunks(IDS_PER_LIST as usize) {
-                content.ids.push(self.store(&encode_list(list)).await?);
-            }
+        if !list.is_empty() {
+            content.ids.push(self.store(&encode_list(&list)).await?);
         }
         content.sha256 = blocking(move || reader.finish()).await?;
         Ok(content)

@@ -30,7 +30,7 @@ impl BlockSource {
         let (read, hint_if_absent) = match self {
             Self::Http(servers) => {
                 let resource = format!("{}{id}", layout::BLOCKS);
-                return servers.get(&resource, |_, body| verified(id, body)).await;
+                return servers.get(&resource, |body| verified(id, body)).await;
             }
             Self::Repository(repository, catalog) => (
                 repository.read_block(catalog.block_key(id)).await,

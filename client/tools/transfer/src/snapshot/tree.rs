@@ -86,11 +86,20 @@ impl Tree {
         }
 
         let mut ids = Vec::with_capacity(content.block_count() as usize);
-        for (number, list) in (0..).zip(&content.ids) {
-            let block = self.read_cached(*list).await?;
-            ids.extend(decode_list(&block, content.list_length(number))?);
+        for number in 0..content.list_count() {
+            ids.extend(self.id_list(content, number).await?);
         }
         Ok(ids)
+    }
+
+    /// Returns one of the id lists of a large file.
+    pub(super) async fn id_list(
+        &self,
+        content: &FileContent,
+        number: u64,
+    ) -> Result<Vec<FileId>, TransferError> {
+        let block = self.read_cached(content.ids[number as usize]).await?;
+        Ok(decode_list(&block, content.list_length(number))?)
     }
 }
 

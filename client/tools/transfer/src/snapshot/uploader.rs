@@ -71,13 +71,8 @@ impl Uploader {
             return Ok(false);
         }
 
-        let lists = if content.has_lists() {
-            &content.ids[..]
-        } else {
-            &[]
-        };
-        for (number, list) in (0..).zip(lists) {
-            let key = self.catalog.block_key(*list);
+        for number in 0..content.list_count() {
+            let key = self.catalog.block_key(content.ids[number as usize]);
             let block = self.repository.read_block(key).await?;
             let ids = decode_list(&block, content.list_length(number))?;
             if !ids.into_iter().all(|id| self.was_stored(id)) {

@@ -9,6 +9,7 @@ use wmall_snapshot::PublisherKey;
 use wmall_transfer::snapshot::{OutsideLinks, Selection, SnapshotAddress, SourceDirectory};
 use wmall_transfer::tree::{PathFilter, PathPattern};
 
+use super::key::KeygenArgs;
 use crate::cmd::parse::{parse_bytes, parse_file_id, parse_setting};
 use crate::exit::Outcome;
 
@@ -46,10 +47,7 @@ pub(crate) enum DirectorySnapshotCommand {
     /// Remove snapshots, and the blocks that no other snapshot uses.
     Rm(RemoveArgs),
     /// Create a key with which to sign snapshots, and print its public key.
-    Keygen {
-        /// Key file to create.
-        file: PathBuf,
-    },
+    Keygen(KeygenArgs),
 }
 
 /// How a directory becomes a snapshot.
@@ -140,6 +138,10 @@ pub(crate) struct SourceArgs {
     /// Accept only a snapshot that this public key has signed.
     #[arg(long, value_name = "KEY")]
     publisher: Option<PublisherKey>,
+    /// The name under which the publisher must have signed the snapshot, if the source is a mirror with another bucket
+    /// or name. [default: the source's]
+    #[arg(long, value_name = "BUCKET/NAME", requires = "publisher")]
+    published_as: Option<String>,
     /// Another server that has the snapshot. All servers are used at once. Can be repeated.
     #[arg(long, value_name = "URL")]
     from: Vec<SnapshotAddress>,
@@ -150,6 +152,7 @@ impl SourceArgs {
         let mut selection = Selection::from(self.source);
         selection.labels = self.label.into_iter().collect();
         selection.publisher = self.publisher;
+        selection.published_as = self.published_as;
 
         if let Some(cid) = self.cid {
             selection.pin(cid)?;

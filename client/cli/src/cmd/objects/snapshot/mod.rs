@@ -2,13 +2,13 @@
 
 mod args;
 mod display;
+mod key;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use wmall_chain_base::KeyFile;
 use wmall_client_store::Client;
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
-use wmall_snapshot::{PublisherKey, Snapshot};
+use wmall_snapshot::Snapshot;
 use wmall_transfer::snapshot::{
     self, Change, Differences, FetchOptions, OutsideLinks, PublishOptions, Removal, Repository,
     Selection, SnapshotAddress, SourceDirectory,
@@ -45,7 +45,7 @@ pub(crate) async fn run(context: &Context, command: DirectorySnapshotCommand) ->
             Box::pin(verify(&mut connection, source.into_selection()?, dir)).await
         }
         DirectorySnapshotCommand::Rm(args) => Box::pin(remove(&mut connection, args)).await,
-        DirectorySnapshotCommand::Keygen { file } => generate_key(context, &file),
+        DirectorySnapshotCommand::Keygen(args) => generate_key(context, &args),
     };
 
     if let Some(client) = connection.client {
@@ -107,13 +107,11 @@ async fn publish(connection: &mut Connection<'_>, args: PublishArgs) -> Outcome 
         return Err(Failure::usage("write BUCKET/NAME, without a CID"));
     }
 
-    let key = args.key.as_deref().map(KeyFile::load).transpose();
-    let key = key.map_err(|error| Failure::local("cannot read the key", &error))?;
     let options = PublishOptions {
         directory: args.directory.at(args.dir),
         labels: args.label.into_iter().collect(),
         keep: args.keep.map(|keep| keep.0),
-        secret: key.map(|key| key.seed()),
+        signer: args.key.as_deref().map(key::open_signer).transpose()?,
         cache_directory: cache_directory(),
         rereads: args.reread,
         allows_keys: args.allow_keys,
@@ -280,13 +278,9 @@ async fn remove(connection: &mut Connection<'_>, args: RemoveArgs) -> Outcome {
     print_snapshots(context, removed)
 }
 
-fn generate_key(context: &Context, file: &Path) -> Outcome {
-    let key = KeyFile::generate().map_err(|error| Failure::local("cannot create a key", &error))?;
-    let saved = key.save(file);
-    saved.map_err(|error| Failure::local("cannot write the key", &error))?;
-
+fn generate_key(context: &Context, args: &key::KeygenArgs) -> Outcome {
     let shown = ShownPublisher {
-        publisher: PublisherKey::of_secret(key.seed()).to_string(),
+        publisher: key::create_key(args)?.to_string(),
     };
     context.format.print(&shown, |_| shown.publisher.clone())
 }

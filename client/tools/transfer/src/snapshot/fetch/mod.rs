@@ -150,16 +150,16 @@ fn check_not_older(
     };
 
     let reason = match earlier.filter(|_| snapshot.is_newest) {
-        Some((name, _)) if name != offered.name => {
+        Some((name, _)) if name != offered.published_as() => {
             format!(
                 "the directory has a snapshot of {name:?}, and the source offers one of {:?}",
-                offered.name
+                offered.published_as()
             )
         }
         Some((_, at_ms)) if at_ms > offered.published_ms => {
             "the source's snapshot is older than the directory's".into()
         }
-        _ => return Ok(Some((offered.name.clone(), offered.published_ms))),
+        _ => return Ok(Some((offered.published_as(), offered.published_ms))),
     };
     let hint = format!(
         "use another source, or accept it with --cid {}",

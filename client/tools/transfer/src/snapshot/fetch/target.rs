@@ -47,7 +47,7 @@ enum Record {
 #[derive(Default)]
 pub(super) struct State {
     pub(super) claims: BTreeMap<String, Claim>,
-    /// The name and the time of the last snapshot whose signature was checked.
+    /// `BUCKET/NAME` and the time of the last snapshot whose signature was checked.
     pub(super) signed: Option<(String, u64)>,
 }
 
