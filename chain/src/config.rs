@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use wmall_chain_api::{Hex, deserialize_key, deserialize_keys};
+use wmall_chain_base::{is_unset, resolve_if_set};
 use wmall_proto::NodeName;
 use wmall_proto::address::Address;
 use wmall_runtime::config::{self, ConfigError};
@@ -123,12 +124,20 @@ pub struct RpcConfig {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AccessConfig {
-    /// PEM file with the server's certificate and any intermediate certificates.
+    /// PEM file with the server's certificate and any intermediate certificates. If the path is empty, the node
+    /// has only the certificate that it signs with its own key.
+    #[serde(default, skip_serializing_if = "is_unset")]
     pub certificate: PathBuf,
     /// PEM file with the certificate's private key.
+    #[serde(default, skip_serializing_if = "is_unset")]
     pub key: PathBuf,
     /// File with the names and hashes of the access tokens, as written by `wmall chain token`.
+    #[serde(default = "default_tokens")]
     pub tokens: PathBuf,
+}
+
+fn default_tokens() -> PathBuf {
+    "rpc.tokens".into()
 }
 
 fn default_genesis() -> PathBuf {
@@ -222,7 +231,7 @@ impl Config {
             let files = [&mut access.certificate, &mut access.key, &mut access.tokens];
             files
                 .into_iter()
-                .for_each(|relative| config::beside(path, relative));
+                .for_each(|relative| resolve_if_set(path, relative));
         }
         raw.ops.iter_mut().for_each(|ops| ops.beside(path));
 
@@ -295,6 +304,11 @@ impl RawConfig {
             return Err(format!(
                 "{origin:?} in `rpc.allowed_origins` is not SCHEME://HOST[:PORT], without a path or `*`"
             ));
+        }
+
+        let access = self.rpc.as_ref().and_then(|rpc| rpc.access.as_ref());
+        if access.is_some_and(|access| is_unset(&access.certificate) != is_unset(&access.key)) {
+            return Err("`[rpc.access]` needs both `certificate` and `key`, or neither".into());
         }
 
         match &self.rpc {

@@ -1,10 +1,14 @@
 //! The state of consensus as the other components see it. Only the consensus driver writes it.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
-use wmall_rbft::Sequence;
+use bincode::{Decode, Encode};
+use wmall_rbft::{PublicKey, Sequence, SignedVote, ViewChange};
 
+use crate::freshness::{Freshness, MAX_AGE};
 use crate::storage::ledger::Ledger;
 
 /// The state of consensus after its last step.
@@ -22,6 +26,8 @@ pub(crate) struct ConsensusReport {
     pub(crate) state: &'static str,
     /// Whether the validator has lost its vote log and has not rejoined yet.
     pub(crate) has_lost_votes: bool,
+    /// Whether the vote log is a copy, and nobody has confirmed yet that it is current.
+    pub(crate) is_log_unverified: bool,
     /// Number of this validator's batches that are not in an executed block yet.
     pub(crate) open_batches: usize,
     /// Milliseconds by which this validator's clock was ahead of the primary's in recent proposals. Negative
@@ -29,8 +35,18 @@ pub(crate) struct ConsensusReport {
     pub(crate) ahead_ms: i64,
 }
 
+/// The furthest vote and the last view change that one validator has sent to this process.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct LastVotes {
+    pub(crate) vote: Option<SignedVote>,
+    pub(crate) view_change: Option<ViewChange>,
+}
+
 #[derive(Default)]
 pub(crate) struct ConsensusStatus {
+    freshness: Mutex<Freshness>,
+    /// Shows a validator that was restored from a backup what it has forgotten.
+    last_votes: Mutex<BTreeMap<PublicKey, LastVotes>>,
     report: Mutex<ConsensusReport>,
     /// The height to reach before voting, or 0.
     adopting: AtomicU64,
@@ -46,6 +62,39 @@ impl ConsensusStatus {
 
     pub(crate) fn publish(&self, report: ConsensusReport) {
         *self.report.lock().unwrap_or_else(PoisonError::into_inner) = report;
+    }
+
+    pub(crate) fn freshness(&self) -> MutexGuard<'_, Freshness> {
+        self.freshness
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn last_votes(&self) -> MutexGuard<'_, BTreeMap<PublicKey, LastVotes>> {
+        self.last_votes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether this node is known to be close to the chain's head.
+    pub(crate) fn is_current(&self) -> bool {
+        let age = self.freshness().age(Instant::now());
+        age.is_some_and(|age| age <= MAX_AGE)
+    }
+
+    /// Returns the `state` of the node's status. Time counts here, so that a stuck engine cannot look healthy.
+    pub(crate) fn state(&self, has_key: bool) -> &'static str {
+        match self.latest_report().state {
+            state @ ("forked" | "diverged") => state,
+            _ if !has_key => "keyless",
+            "active" | "changing" | "waiting" | "watching" if !self.is_current() => {
+                match self.freshness().unreached_height() {
+                    Some(_) => "updating",
+                    None => "negotiating",
+                }
+            }
+            state => state,
+        }
     }
 
     /// Whether this validator is in the validator set, so that its batches are proposed.

@@ -331,13 +331,15 @@ impl ClusterMetrics {
             .chain(CHAIN_NETWORK.codes.map(|code| (code, Severity::Warning)))
             .chain(wmall_client_light::BACKLOG_CODES.map(|code| (code, Severity::Warning)))
             .chain(wmall_client_light::EXPIRY_CODES.map(|code| (code, Severity::Warning)))
-            .chain([
-                (
-                    wmall_client_light::BACKING_UNREACHABLE_FINDING_CODE,
-                    Severity::Warning,
-                ),
-                (wmall_client_light::UPSTREAM_FAILING, Severity::Warning),
-            ])
+            .chain([(
+                wmall_client_light::BACKING_UNREACHABLE_FINDING_CODE,
+                Severity::Warning,
+            )])
+            .chain(
+                wmall_client_light::NODE_CHECKS
+                    .iter()
+                    .map(|check| (check.code, check.severity)),
+            )
             .filter(|_| chain_findings.is_some());
 
         for (code, severity) in TABLE

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use wmall_chain_api::{Hex, KeyFile};
 
@@ -41,10 +42,11 @@ impl SoftToken {
     }
 
     /// Compiles `token_double.c`, and returns the library's path.
-    pub fn build_hardware_double(&self) -> PathBuf {
+    pub fn build_hardware_double(&self, sign_delay: Duration) -> PathBuf {
         let library = self.directory.join("double.so");
         let mut compiler = Command::new("cc");
         compiler
+            .arg(format!("-DSIGN_DELAY_MS={}", sign_delay.as_millis()))
             .args(["-shared", "-fPIC", &format!("-DSOFTHSM={MODULE:?}"), "-o"])
             .arg(&library)
             .arg(crate::repository_root().join("tests/src/token_double.c"))

@@ -3,18 +3,20 @@
 // - Like YubiHSM, it knows Ed25519 only by its name, and reports a PIN of the wrong length as a bad argument.
 // - Like NetHSM, it reports the PIN "nethsm" as an invalid user type.
 // - Like a smart card, it locks after three wrong PINs. Each is one byte of the file $TOKEN_FAILURES.
+// - Like a token on a network, it takes SIGN_DELAY_MS for a signature.
 #include <dlfcn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 typedef unsigned long Word;
 typedef struct { Word type; const void *value; Word length; } Attribute;
 typedef struct { char texts[96]; Word flags; } TokenInfo;
 typedef struct { unsigned char version[2]; void *functions[68]; } FunctionList;
 
-enum { GET_TOKEN_INFO = 6, LOGIN = 18, GENERATE_KEY_PAIR = 59 };
+enum { GET_TOKEN_INFO = 6, LOGIN = 18, SIGN = 43, GENERATE_KEY_PAIR = 59 };
 enum { ARGUMENTS_BAD = 0x7, PIN_INCORRECT = 0xa0, PIN_LOCKED = 0xa4, USER_TYPE_INVALID = 0x103, CURVE_NOT_SUPPORTED = 0x140 };
 enum { EC_PARAMS = 0x180, FLAG_FINAL_TRY = 0x20000, FLAG_LOCKED = 0x40000, MAX_FAILURES = 3, MAX_ATTRIBUTES = 32 };
 
@@ -50,6 +52,14 @@ static Word login(Word session, Word user, const char *pin, Word length) {
     return result;
 }
 
+static Word sign(Word session, const void *data, Word length, void *signature, Word *signature_length) {
+    // A call without a buffer only asks for the length.
+    if (signature) usleep(SIGN_DELAY_MS * 1000);
+
+    Word (*inner)(Word, const void *, Word, void *, Word *) = softhsm.functions[SIGN];
+    return inner(session, data, length, signature, signature_length);
+}
+
 static Word generate_key_pair(Word session, void *mechanism, const Attribute *public, Word public_count,
                               const Attribute *private, Word private_count, Word *public_key, Word *private_key) {
     static const char name[] = "\x13\x0c" "edwards25519";
@@ -76,6 +86,7 @@ Word C_GetFunctionList(FunctionList **list) {
     exported = softhsm = **list;
     exported.functions[GET_TOKEN_INFO] = get_token_info;
     exported.functions[LOGIN] = login;
+    exported.functions[SIGN] = sign;
     exported.functions[GENERATE_KEY_PAIR] = generate_key_pair;
     *list = &exported;
     return result;

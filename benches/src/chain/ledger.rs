@@ -22,6 +22,7 @@ use wmall_rbft::ChainId;
 use self::load_generator::measure_single_transaction_calls;
 pub(crate) use self::load_generator::{
     LoadResults, TransactionWorkload, run_record_workload, run_workload_from_keys,
+    single_transaction_rate,
 };
 use crate::memory;
 use crate::report::{Report, median};

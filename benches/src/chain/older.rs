@@ -1,7 +1,7 @@
 //! `BENCH=older`: compares the latencies of an idle store and an idle chain with those of an earlier release, `WMALL_OLD_BIN`.
 //!
 //! Each release runs its own cluster and its own CLI. The CLI's startup time hides the latency of
-//! small calls, so they are also measured with the current SDK against both clusters.
+//! small calls, so they are also measured with the current SDK against both clusters. `WMALL_STORE=0` leaves the store out.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -13,11 +13,12 @@ use anyhow::{Context, Result, ensure};
 use tokio::runtime::Runtime;
 use wmall_chain_api::GenesisFiles;
 use wmall_client::{ChainClient, Client, ClientConfig};
+use wmall_devnet::Devnet;
 
-use crate::chain::ledger::time_one_record;
+use crate::chain::ledger::{chain_id_of, single_transaction_rate, time_one_record};
 use crate::report::{Report, median};
 use crate::setup::Setup;
-use crate::size::{runs, sized};
+use crate::size::{env_or, runs, sized};
 use crate::store::small;
 
 /// Number of small transfers per release, by the CLI and by the SDK.
@@ -102,7 +103,14 @@ pub(crate) fn run(setup: &Setup, report: &mut Report) -> Result<()> {
         ])
     };
 
-    compare_chains(runtime, &start("chain", &["--validators", "4"])?, report)?;
+    let chains = start("chain", &["--validators", "4"])?;
+    compare_chains(runtime, &chains, report)?;
+    runtime.block_on(compare_single_transaction_calls(&chains, report))?;
+    drop(chains);
+    if env_or("WMALL_STORE", 1) == 0 {
+        return Ok(());
+    }
+
     let stores = start(
         "store",
         &["--ip", &crate::machine::benchmark_ip_address().to_string()],
@@ -137,6 +145,31 @@ fn compare_chains(
             runtime.block_on(time_one_record(client, chain))
         },
     )
+}
+
+async fn compare_single_transaction_calls(
+    releases: &[ReleaseDevnet; 2],
+    report: &mut Report,
+) -> Result<()> {
+    let count = env_or("WMALL_TRANSACTIONS", sized(30_000, 1000)) as usize;
+    let mut rates = [Vec::new(), Vec::new()];
+    for round in 0..runs() {
+        for index in [round % 2, 1 - round % 2] {
+            let devnet = Devnet::open(&releases[index].directory, &releases[index].binary)?;
+            rates[index]
+                .push(single_transaction_rate(&devnet, &chain_id_of(&devnet)?, count).await?);
+        }
+    }
+
+    let [old, new] = rates.map(median);
+    report.add_comparison_row(
+        "one record per call",
+        format!("{new:.0}/s"),
+        format!("the earlier release: {old:.0}/s"),
+        new / old,
+        1.4,
+    );
+    Ok(())
 }
 
 fn compare_stores(

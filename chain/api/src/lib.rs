@@ -33,7 +33,7 @@ pub use views::{
 pub use wmall_chain_base::{
     AddressSecret, ApiCode, ArchiveEntry, ArchiveRuleEntry, ArchiveView, AssetEntry, BacklogView,
     BalanceEntry, BlockView, Bytes, ChainFile, CouncilEntry, DiskView, FeeView, FileError,
-    GenesisError, Hex, KeyFile, LinkView, ParametersView, PredecessorEntry, ProgressView,
+    GenesisError, Hex, KeyFile, LinkView, ParametersView, PeerView, PredecessorEntry, ProgressView,
     ProtocolView, RejoinView, ReleaseView, ReportView, SealError, SeatView, StatusView, Token,
     TokenRole, deserialize_key, deserialize_keys, parse_public_key,
 };

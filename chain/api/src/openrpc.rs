@@ -196,6 +196,12 @@ fn add_state_methods(document: &mut DocumentBuilder, id: &ParameterWithExample) 
         &[],
         "Returns the round trip, loss and MTU of this node's connection to each validator.",
     );
+    document.add_method::<Vec<wmall_chain_base::PeerView>>(
+        "peers",
+        &[],
+        &[],
+        "Returns this node, the validators and the connected followers, and whether each responds now.",
+    );
     document.add_method::<wmall_chain_base::BacklogView>(
         "backlog",
         &[],

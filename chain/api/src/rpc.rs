@@ -174,6 +174,13 @@ pub trait ChainApi {
         Ok(Vec::new())
     }
 
+    /// Sends a request to each validator and each connected follower, and returns who has responded within two seconds,
+    /// with their names and releases. The first entry is this node.
+    #[method(name = "peers")]
+    async fn peers(&self) -> RpcResult<Vec<wmall_chain_base::PeerView>> {
+        Err(method_not_found_error(()))
+    }
+
     /// Returns the scheduled actions and the disputes that are late or have failed.
     #[method(name = "backlog")]
     async fn backlog(&self) -> RpcResult<wmall_chain_base::BacklogView> {

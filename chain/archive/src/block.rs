@@ -1,8 +1,8 @@
 //! The form in which validators and the archive store a block.
 
 use bincode::{Decode, Encode};
-use wmall_ledger::{Header, Receipt};
-use wmall_rbft::{Batch, Epoch, Proposal, PublicKey, Sequence};
+use wmall_ledger::{Header, NotProven, Receipt, ReceiptRoots};
+use wmall_rbft::{Batch, ChainId, Epoch, Proposal, PublicKey, Sequence};
 
 /// A stored batch. It omits the origin's signature, because many signatures are valid for the same batch.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -33,6 +33,27 @@ impl StoredBlock {
             epoch, sequence, ..
         } = self.header;
         build_proposal(epoch, sequence, self.proposed_ms, &self.batches)
+    }
+
+    /// Verifies that the batches and the receipts match the header. Internal and unstable.
+    #[doc(hidden)]
+    pub fn check_body(&self, chain: &ChainId) -> Result<(), NotProven> {
+        let header = &self.header;
+        if self.proposal().digest(chain) != header.proposal {
+            return Err(NotProven::OtherBlock);
+        }
+
+        let ReceiptRoots {
+            count,
+            transactions,
+            receipts,
+        } = ReceiptRoots::of(self.receipts.iter());
+        match (count, transactions, receipts)
+            == (header.count, header.transactions, header.receipts)
+        {
+            true => Ok(()),
+            false => Err(NotProven::Receipt),
+        }
     }
 
     /// Returns the total size of the batch payloads in bytes.

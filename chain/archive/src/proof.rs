@@ -1,7 +1,7 @@
 //! Proofs that link blocks to a checkpoint signed by the validators.
 
 use bincode::{Decode, Encode};
-use wmall_ledger::{CertifiedCheckpoint, LightClient, NotProven, ReceiptRoots};
+use wmall_ledger::{CertifiedCheckpoint, LightClient, NotProven};
 use wmall_rbft::{Checker, Digest};
 
 use crate::block::StoredBlock;
@@ -38,21 +38,6 @@ impl FinalBlock {
         let header = &block.header;
         client.check_block((header.sequence, &header.hash()), path, checkpoint, checker)?;
 
-        if block.proposal().digest(client.chain()) != header.proposal {
-            return Err(NotProven::OtherBlock);
-        }
-
-        let ReceiptRoots {
-            count,
-            transactions,
-            receipts,
-        } = ReceiptRoots::of(block.receipts.iter());
-        let receipts_match =
-            (count, transactions, receipts) == (header.count, header.transactions, header.receipts);
-        if receipts_match {
-            Ok(())
-        } else {
-            Err(NotProven::Receipt)
-        }
+        block.check_body(client.chain())
     }
 }

@@ -10,7 +10,9 @@ use wmall_proto::Address;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChainConfig {
-    /// RPC addresses of the validators.
+    /// RPC addresses of the validators. With `access` and without its `authorities`, the client learns further addresses
+    /// from the chain, and this may be empty.
+    #[serde(default)]
     pub validators: Vec<Address>,
     /// Directory of the genesis files. A relative path is resolved against the configuration file's
     /// directory.
@@ -24,9 +26,11 @@ pub struct ChainConfig {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChainAccess {
-    /// PEM file with the CA certificates that the validators' TLS certificates chain to.
+    /// PEM file with the CA certificates that the validators' TLS certificates chain to. A validator that the client
+    /// knows by its key needs none, so the path may be empty.
+    #[serde(default, skip_serializing_if = "is_unset")]
     pub authorities: PathBuf,
-    /// File with the access token that `wmall chain token` printed.
+    /// File with the access token that `wmall validator token` or `wmall chain token` printed.
     pub token: PathBuf,
 }
 
@@ -35,8 +39,21 @@ impl ChainConfig {
     pub fn resolve(&mut self, file: &Path) {
         beside(file, &mut self.genesis);
         if let Some(access) = &mut self.access {
-            beside(file, &mut access.authorities);
+            resolve_if_set(file, &mut access.authorities);
             beside(file, &mut access.token);
         }
+    }
+}
+
+/// Whether a setting is absent. Released structs cannot make a field optional, so they hold an empty path. Internal and
+/// unstable.
+pub fn is_unset(path: &Path) -> bool {
+    path.as_os_str().is_empty()
+}
+
+/// Resolves a relative path against the directory that contains `file`, unless it is empty. Internal and unstable.
+pub fn resolve_if_set(file: &Path, path: &mut PathBuf) {
+    if !is_unset(path) {
+        beside(file, path);
     }
 }

@@ -89,7 +89,7 @@ impl KeyFile {
     /// Reads a key file. Rejects a file that other users can access. An encrypted file is opened with
     /// the [configured passphrase](Self::configured_passphrase).
     pub fn load(path: &Path) -> Result<Self, FileError> {
-        Self::load_with_passphrase(path, Self::configured_passphrase)
+        Self::load_with_passphrase(path, || Self::configured_secret_of(path))
     }
 
     /// Returns the first line of the file that `WMALL_KEY_PASSPHRASE_FILE` names, or else of the
@@ -99,13 +99,23 @@ impl KeyFile {
     ///
     /// Fails if that file cannot be read.
     pub fn configured_passphrase() -> Result<Option<String>, FileError> {
+        Self::configured_secret_of(Path::new("key-passphrase"))
+    }
+
+    /// Like [`Self::configured_passphrase`], for the key in `key_file`. If the variable names a directory, each key's
+    /// secret is in the file that has the key file's name. Internal and unstable.
+    #[doc(hidden)]
+    pub fn configured_secret_of(key_file: &Path) -> Result<Option<String>, FileError> {
         let credential = std::env::var_os("CREDENTIALS_DIRECTORY")
             .map(|directory| Path::new(&directory).join("key-passphrase"))
             .filter(|path| path.exists());
         let named = std::env::var_os("WMALL_KEY_PASSPHRASE_FILE").filter(|name| !name.is_empty());
-        let Some(path) = named.map(PathBuf::from).or(credential) else {
+        let Some(mut path) = named.map(PathBuf::from).or(credential) else {
             return Ok(None);
         };
+        if path.is_dir() {
+            path.push(key_file.file_name().unwrap_or_default());
+        }
 
         let text = wmall_base::text::read(&path).map_err(|why| {
             let why =

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::conditions::{ArchiveView, DiskView, RejoinView};
 use crate::encoded::{Bytes, Hex};
+use crate::peer::{PeerView, ReleaseView};
 
 /// The status of a validator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -45,6 +46,7 @@ pub struct StatusView {
     /// - `rejoining`: not voting, because it has lost its vote log.
     /// - `diverged`: not voting, because its state differs from the quorum's.
     /// - `keyless`: the PKCS#11 token with its key is slow or absent.
+    /// - `unverified`: not voting, because its data directory is a copy, and nobody has confirmed that it is current.
     /// - `forked`: stopped, because it has seen two certified histories.
     pub state: String,
     /// The time of the last block, in milliseconds since the Unix epoch.
@@ -131,17 +133,6 @@ pub struct ProtocolView {
     pub support: Bytes,
 }
 
-/// The software release of a validator.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct ReleaseView {
-    /// Version number, such as `0.1.0`.
-    pub version: String,
-    /// The oldest feature level that the release supports.
-    pub oldest_level: u32,
-    /// The newest feature level that the release supports.
-    pub newest_level: u32,
-}
-
 impl StatusView {
     /// Returns the number of validators that must vote for a block.
     pub fn quorum(&self) -> u64 {
@@ -158,7 +149,7 @@ impl StatusView {
             && (is_barred
                 || matches!(
                     &*self.state,
-                    "rejoining" | "diverged" | "forked" | "keyless"
+                    "rejoining" | "diverged" | "forked" | "keyless" | "unverified"
                 ))
     }
 
@@ -192,7 +183,7 @@ impl StatusView {
     pub fn is_behind(&self) -> bool {
         matches!(
             &*self.state,
-            "" | "negotiating" | "updating" | "diverged" | "forked" | "keyless"
+            "" | "negotiating" | "updating" | "diverged" | "forked" | "keyless" | "unverified"
         ) || self.seat.is_none() && self.connected == 0
     }
 }
@@ -267,4 +258,16 @@ pub struct BacklogView {
     /// A notice that the term of the foundation's committee is about to end, or has ended.
     #[serde(default)]
     pub ending_term: Option<String>,
+    /// Why the responding node's state may be out of date, if that has lasted.
+    #[serde(default)]
+    pub staleness: Option<String>,
+    /// The blocks that the responding node should index and cannot get, with the cause.
+    #[serde(default)]
+    pub missing_history: Option<String>,
+    /// A notice that the responding node's TLS certificate is about to expire, or cannot be loaded.
+    #[serde(default)]
+    pub expiring_certificate: Option<String>,
+    /// The validators to which the responding node has no connection. Null for a follower with upstreams.
+    #[serde(default)]
+    pub disconnected_validators: Option<Vec<PeerView>>,
 }

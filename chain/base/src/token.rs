@@ -43,11 +43,30 @@ impl TokenRole {
     /// everything.
     fn token_file_line(self, name: &str, hash: &str) -> String {
         match self {
-            Self::Visitor => format!("{name} visitor {hash}"),
-            Self::Holder(account) => format!("{name} holder:{} {hash}", account.address()),
-            Self::Staff(account) => format!("{name} staff:{} {hash}", account.address()),
             Self::Auditor => format!("{name} {hash}"),
             Self::Operator => format!("{name} {hash} operator"),
+            restricted => format!("{name} {} {hash}", restricted.to_word()),
+        }
+    }
+
+    pub(crate) fn to_word(self) -> String {
+        match self {
+            Self::Visitor => "visitor".into(),
+            Self::Holder(account) => format!("holder:{}", account.address()),
+            Self::Staff(account) => format!("staff:{}", account.address()),
+            Self::Auditor => "auditor".into(),
+            Self::Operator => "operator".into(),
+        }
+    }
+
+    pub(crate) fn from_word(word: &str) -> Option<Self> {
+        match (word, word.split_once(':')) {
+            ("visitor", _) => Some(Self::Visitor),
+            ("auditor", _) => Some(Self::Auditor),
+            ("operator", _) => Some(Self::Operator),
+            (_, Some(("holder", account))) => account.parse().ok().map(Self::Holder),
+            (_, Some(("staff", account))) => account.parse().ok().map(Self::Staff),
+            _ => None,
         }
     }
 
@@ -57,11 +76,10 @@ impl TokenRole {
         match Vec::from_iter(line.split_whitespace())[..] {
             [name, found, "operator", ..] if found == hash => Some((name, Self::Operator)),
             [name, found, ..] if found == hash => Some((name, Self::Auditor)),
-            [name, role, found, ..] if found == hash => match role.split_once(':') {
-                Some(("holder", account)) => Some((name, Self::Holder(account.parse().ok()?))),
-                Some(("staff", account)) => Some((name, Self::Staff(account.parse().ok()?))),
-                _ => (role == "visitor").then_some((name, Self::Visitor)),
-            },
+            [name, role, found, ..] if found == hash => {
+                let is_restricted = |role: &Self| !matches!(role, Self::Auditor | Self::Operator);
+                Some((name, Self::from_word(role).filter(is_restricted)?))
+            }
             _ => None,
         }
     }
@@ -90,60 +108,73 @@ impl Token {
 
     /// Like [`Self::add_to`], for any role.
     pub fn add_with_role(path: &Path, name: &str, role: TokenRole) -> Result<Self, FileError> {
-        let is_valid_name = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
-
-        if !is_valid_name {
-            return Err(malformed_file_error(
-                path,
-                format!(
-                    "invalid token name {name:?}: use one or more printable ASCII characters without spaces"
-                ),
-            ));
-        }
-
-        wmall_base::key_material::protect(path).map_err(io_error_at(path))?;
-        let mut file = File::options()
-            .append(true)
-            .create(true)
-            .mode(0o600)
-            .open(path)
-            .map_err(io_error_at(path))?;
-
-        // The lock serialises concurrent callers, so that none overwrites another's line.
-        file.lock().map_err(io_error_at(path))?;
-        let known = read_text_file(path)?;
-        if known
-            .lines()
-            .any(|line| line.split_whitespace().next() == Some(name))
-        {
-            return Err(malformed_file_error(
-                path,
-                format!("{name} already has a token; remove its line from this file first"),
-            ));
-        }
+        check_token_name(name).map_err(|why| malformed_file_error(path, why))?;
         let token = Self(random_bytes().map_err(io_error_at(path))?);
 
-        let start = if known.is_empty() || known.ends_with('\n') {
-            ""
-        } else {
-            "\n"
-        };
-        let line = format!("{start}{}\n", role.token_file_line(name, &token.hash()));
-
-        // Append instead of rewriting, so that a crash leaves the other tokens intact. The new line
-        // must use the file's encoding, which a byte order mark indicates.
-        let mut add = || {
-            let bytes: Vec<u8> = match std::fs::read(path)?.as_slice() {
-                [0xff, 0xfe, ..] => line.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-                [0xfe, 0xff, ..] => line.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-                _ => line.as_bytes().into(),
-            };
-            file.write_all(&bytes)?;
-            file.sync_all()
-        };
-        add().map_err(io_error_at(path))?;
-        Ok(token)
+        let line = role.token_file_line(name, &token.hash());
+        let has_name = |line: &str| line.split_whitespace().next() == Some(name);
+        match append_to_token_file(path, &line, has_name)? {
+            true => Ok(token),
+            false => Err(malformed_file_error(
+                path,
+                format!("{name} already has a token; remove its line from this file first"),
+            )),
+        }
     }
+}
+
+/// Fails unless a token file can hold this name. Internal and unstable.
+pub fn check_token_name(name: &str) -> Result<(), String> {
+    match !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic()) {
+        true => Ok(()),
+        false => Err(format!(
+            "invalid token name {name:?}: use one or more printable ASCII characters without spaces"
+        )),
+    }
+}
+
+/// Adds a line to a token file, which is created if needed. Returns false, and adds nothing, if `conflicts` accepts one
+/// of the file's lines. Internal and unstable.
+pub fn append_to_token_file(
+    path: &Path,
+    line: &str,
+    conflicts: impl Fn(&str) -> bool,
+) -> Result<bool, FileError> {
+    wmall_base::key_material::protect(path).map_err(io_error_at(path))?;
+    let mut file = File::options()
+        .append(true)
+        .create(true)
+        .mode(0o600)
+        .open(path)
+        .map_err(io_error_at(path))?;
+
+    // The lock serialises concurrent callers, so that none overwrites another's line.
+    file.lock().map_err(io_error_at(path))?;
+    let known = read_text_file(path)?;
+    if known.lines().any(conflicts) {
+        return Ok(false);
+    }
+
+    let start = if known.is_empty() || known.ends_with('\n') {
+        ""
+    } else {
+        "\n"
+    };
+    let line = format!("{start}{line}\n");
+
+    // Append instead of rewriting, so that a crash leaves the other tokens intact. The new line
+    // must use the file's encoding, which a byte order mark indicates.
+    let mut add = || {
+        let bytes: Vec<u8> = match std::fs::read(path)?.as_slice() {
+            [0xff, 0xfe, ..] => line.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            [0xfe, 0xff, ..] => line.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            _ => line.as_bytes().into(),
+        };
+        file.write_all(&bytes)?;
+        file.sync_all()
+    };
+    add().map_err(io_error_at(path))?;
+    Ok(true)
 }
 
 impl fmt::Display for Token {

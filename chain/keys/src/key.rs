@@ -2,8 +2,6 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::mpsc::RecvTimeoutError;
-use std::time::Duration;
 
 use wmall_chain_base::{FileError, Hex, KeyFile, read_private_file, with_fallible_signer};
 use wmall_ledger::AccountId;
@@ -14,9 +12,6 @@ use crate::pkcs11::TokenSession;
 use crate::token::{PROBE_MESSAGE, TokenKey};
 use crate::token_file::{AccountAddress, HexBytes, TokenFile, TokenLocation};
 use crate::token_secret::TokenSecret;
-
-/// How often [`SigningKey::sign_patiently`] asks whether to keep waiting.
-const WAIT_STEP: Duration = Duration::from_millis(200);
 
 #[derive(Clone)]
 enum KeyLocation {
@@ -50,7 +45,7 @@ impl SigningKey {
     /// Reads a key file of any kind, with the [configured](KeyFile::configured_passphrase) passphrase or
     /// PIN. This does not use the token.
     pub fn load(path: &Path) -> Result<Self, FileError> {
-        Self::load_with_secret(path, KeyFile::configured_passphrase)
+        Self::load_with_secret(path, || KeyFile::configured_secret_of(path))
     }
 
     /// Like [`Self::load`]. `secret` is called only if the key needs a passphrase or a PIN.
@@ -174,6 +169,16 @@ impl SigningKey {
         }
     }
 
+    /// Brings [`Self::problem`] up to date, and then calls `done`.
+    pub fn probe_in_background(&self, done: impl FnOnce() + Send + 'static) {
+        match &self.0 {
+            KeyLocation::Token(key) if !key.is_condition_known() => {
+                key.sign_in_background(PROBE_MESSAGE, Box::new(|_| done()))
+            }
+            _ => done(),
+        }
+    }
+
     /// Fails unless the key can sign now.
     pub fn probe(&self) -> Result<(), KeyError> {
         self.sign(PROBE_MESSAGE).map(drop)
@@ -187,29 +192,16 @@ impl SigningKey {
         }
     }
 
-    /// Blocks until the key has signed, through any failures of a token. Returns `None` once
-    /// `keep_waiting` returns false.
-    pub fn sign_patiently(
+    /// Tries once to sign, without blocking, and passes the result to `done`. For a key in a file, that happens before
+    /// this returns. `done` must not own a copy of this key, whose last copy waits for the threads that sign.
+    pub fn sign_in_background(
         &self,
         bytes: &[u8],
-        keep_waiting: impl Fn() -> bool,
-    ) -> Option<Signature> {
-        let KeyLocation::Token(key) = &self.0 else {
-            return self.sign(bytes).ok();
-        };
-
-        let mut pending = None;
-        loop {
-            let request = pending.take().or_else(|| key.request_signature(bytes).ok());
-            match request.as_ref().map(|reply| reply.recv_timeout(WAIT_STEP)) {
-                Some(Ok(Ok(signature))) => return Some(signature),
-                Some(Err(RecvTimeoutError::Timeout)) => pending = request,
-                _ => std::thread::sleep(WAIT_STEP),
-            }
-
-            if !keep_waiting() {
-                return None;
-            }
+        done: impl FnOnce(Result<Signature, KeyError>) + Send + 'static,
+    ) {
+        match &self.0 {
+            KeyLocation::File(_) => done(self.sign(bytes)),
+            KeyLocation::Token(key) => key.sign_in_background(bytes, Box::new(done)),
         }
     }
 

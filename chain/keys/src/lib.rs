@@ -3,14 +3,18 @@
 //!
 //! This crate is internal and unstable.
 
+mod certificate;
 mod error;
 mod key;
 mod library;
 mod pkcs11;
+mod sessions;
 mod token;
 mod token_file;
 mod token_secret;
 
+pub use certificate::authority_pem;
 pub use error::KeyError;
 pub use key::{NewTokenKey, SigningKey};
+pub use token::MAX_CONCURRENT_SIGNATURES;
 pub use token_file::TokenLocation;

@@ -1,56 +1,69 @@
-//! A key in a token, behind a thread that owns the session. A call into a vendor's library can hang, so
-//! no other thread makes one.
+//! A key in a token, behind threads that sign concurrently. A call into a vendor's library can hang, so no other
+//! thread makes one.
 //!
-//! The thread reconnects after any failure. While nobody needs a signature, it signs a probe every few
-//! seconds, so that an absent token is reported before a vote needs it.
+//! While nobody needs a signature, a thread signs a probe every few seconds, so that an absent token is reported before
+//! a vote needs it.
 
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::collections::BTreeMap;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use cryptoki::object::ObjectHandle;
 use wmall_chain_base::{ExternalKey, SigningError};
-use wmall_rbft::{Checker, PublicKey, Signature, Zip215};
+use wmall_rbft::{PublicKey, Signature};
 
 use crate::error::KeyError;
-use crate::pkcs11::TokenSession;
+use crate::sessions::SessionPool;
 use crate::token_file::TokenFile;
 
+/// The number of threads, and so of sessions. A YubiHSM has 16 sessions for all its users.
+pub const MAX_CONCURRENT_SIGNATURES: usize = 8;
 const MAX_QUEUED_REQUESTS: usize = 64;
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+/// Peers can ask for a probe, but not more often than this.
+const MIN_PROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// No protocol signs a message of this form.
 pub(crate) const PROBE_MESSAGE: &[u8] = b"wmall token probe, which authorises nothing";
 /// A token that takes longer for one signature is reported as slow.
 const SLOW_SIGNATURE: Duration = Duration::from_secs(1);
-/// After a failure, requests fail at once for this long, so that callers cannot flood a token with logins.
-const RECONNECT_DELAY: Duration = Duration::from_secs(1);
-/// A token that reports a wrong PIN like an outage is tried again, but rarely.
-const LOGIN_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// How long [`TokenKey::sign`] waits.
 const SIGN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a program's exit waits for a token that hangs.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) type SignatureReceiver = Receiver<Result<Signature, KeyError>>;
+pub(crate) type SignatureCallback = Box<dyn FnOnce(Result<Signature, KeyError>) + Send>;
 
 struct SignRequest {
     bytes: Vec<u8>,
-    reply: SyncSender<Result<Signature, KeyError>>,
+    reply: SignatureCallback,
 }
 
 #[derive(Default)]
 struct TokenCondition {
-    /// When the running call into the library started.
-    busy_since: Option<Instant>,
+    /// When each busy thread started its signature.
+    busy_since: BTreeMap<usize, Instant>,
+    /// When a signature last succeeded or failed.
+    responded_at: Option<Instant>,
     /// What was wrong with the last signature.
     problem: Option<String>,
+}
+
+impl TokenCondition {
+    /// Returns how long the token has had work without finishing any. Many tokens sign one message at a time, so the
+    /// wait of a single request says nothing about the token.
+    fn silence(&self) -> Duration {
+        let oldest = self.busy_since.values().min();
+        oldest.map_or(Duration::ZERO, |oldest| {
+            self.responded_at.unwrap_or(*oldest).max(*oldest).elapsed()
+        })
+    }
 }
 
 fn lock(condition: &Mutex<TokenCondition>) -> MutexGuard<'_, TokenCondition> {
     condition.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Waits on drop until the thread has finalised the library. A library can crash if the process exits
+/// Waits on drop until the threads have finalised the library. A library can crash if the process exits
 /// during that call.
 struct ThreadExit(Mutex<Receiver<()>>);
 
@@ -61,17 +74,17 @@ impl Drop for ThreadExit {
     }
 }
 
-/// The handle of the thread, which ends when the handle is dropped.
+/// The handle of the threads, which end when the handle is dropped.
 pub(crate) struct TokenKey {
     pub(crate) file: TokenFile,
     requests: SyncSender<SignRequest>,
     condition: Arc<Mutex<TokenCondition>>,
-    // Dropped after `requests`, whose end stops the thread.
+    // Dropped after `requests`, whose end stops the threads.
     _exit: ThreadExit,
 }
 
 impl TokenKey {
-    /// Starts the thread. The token is first used by a request or a probe.
+    /// Starts the threads. The token is first used by a request or a probe.
     pub(crate) fn start(file: TokenFile, pin: Option<String>) -> Result<Self, KeyError> {
         let (requests, received) = sync_channel(MAX_QUEUED_REQUESTS);
         let (running, exited) = sync_channel(0);
@@ -82,44 +95,51 @@ impl TokenKey {
             _exit: ThreadExit(Mutex::new(exited)),
         };
 
-        let thread = TokenThread {
-            file,
-            pin,
-            session: None,
-            last_failure: None,
+        let threads = Arc::new(TokenThreads {
+            sessions: SessionPool::new(file, pin),
+            requests: Mutex::new(received),
             condition: key.condition.clone(),
-        };
-        std::thread::Builder::new()
-            .name("token".into())
-            .spawn(move || {
-                thread.run(&received);
-                drop(running);
-            })
-            .map_err(|why| KeyError::Token(format!("cannot start its thread: {why}")))?;
+            _running: running,
+        });
+        for number in 0..MAX_CONCURRENT_SIGNATURES {
+            let threads = threads.clone();
+            std::thread::Builder::new()
+                .name("token".into())
+                .spawn(move || threads.run(number))
+                .map_err(|why| KeyError::Token(format!("cannot start its thread: {why}")))?;
+        }
         Ok(key)
     }
 
-    pub(crate) fn request_signature(&self, bytes: &[u8]) -> Result<SignatureReceiver, KeyError> {
-        let (reply, receiver) = sync_channel(1);
-        let request = SignRequest {
-            bytes: bytes.into(),
-            reply,
-        };
-        self.requests
-            .try_send(request)
-            .map_err(|_| KeyError::Timeout)?;
-        Ok(receiver)
+    pub(crate) fn sign_in_background(&self, bytes: &[u8], reply: SignatureCallback) {
+        let bytes = bytes.into();
+        if let Err(TrySendError::Full(request) | TrySendError::Disconnected(request)) =
+            self.requests.try_send(SignRequest { bytes, reply })
+        {
+            (request.reply)(Err(KeyError::Timeout));
+        }
     }
 
     pub(crate) fn sign(&self, bytes: &[u8]) -> Result<Signature, KeyError> {
-        let reply = self.request_signature(bytes)?.recv_timeout(SIGN_TIMEOUT);
+        let (reply, receiver) = sync_channel(1);
+        // A send fails only if the caller has stopped waiting.
+        self.sign_in_background(bytes, Box::new(move |signed| drop(reply.send(signed))));
+
+        let reply = receiver.recv_timeout(SIGN_TIMEOUT);
         reply.unwrap_or(Err(KeyError::Timeout))
+    }
+
+    /// Whether the token has responded so recently, or is so busy, that a probe would tell nothing new.
+    pub(crate) fn is_condition_known(&self) -> bool {
+        let condition = lock(&self.condition);
+        let is_recent = |at: Instant| at.elapsed() < MIN_PROBE_INTERVAL;
+        !condition.busy_since.is_empty() || condition.responded_at.is_some_and(is_recent)
     }
 
     pub(crate) fn problem(&self) -> Option<String> {
         let condition = lock(&self.condition);
-        match condition.busy_since.map(|since| since.elapsed()) {
-            Some(waited) if waited > SLOW_SIGNATURE => Some(format!(
+        match condition.silence() {
+            waited if waited > SLOW_SIGNATURE => Some(format!(
                 "the token has not responded for {} s",
                 waited.as_secs()
             )),
@@ -138,85 +158,52 @@ impl ExternalKey for TokenKey {
     }
 }
 
-struct TokenThread {
-    file: TokenFile,
-    pin: Option<String>,
-    session: Option<(TokenSession, ObjectHandle)>,
-    last_failure: Option<(Instant, KeyError)>,
+struct TokenThreads {
+    sessions: SessionPool,
+    requests: Mutex<Receiver<SignRequest>>,
     condition: Arc<Mutex<TokenCondition>>,
+    // Dropped after `sessions`, which finalise the library.
+    _running: SyncSender<()>,
 }
 
-impl TokenThread {
-    fn run(mut self, requests: &Receiver<SignRequest>) {
+impl TokenThreads {
+    fn run(&self, number: usize) {
         loop {
-            match requests.recv_timeout(PROBE_INTERVAL) {
-                // A send fails only if the caller has stopped waiting.
-                Ok(request) => drop(request.reply.send(self.sign_and_report(&request.bytes))),
-                Err(RecvTimeoutError::Timeout) => drop(self.sign_and_report(PROBE_MESSAGE)),
+            let requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
+            let received = requests.recv_timeout(PROBE_INTERVAL);
+            drop(requests);
+
+            match received {
+                Ok(request) => (request.reply)(self.sign_and_report(number, &request.bytes)),
+                Err(RecvTimeoutError::Timeout) => drop(self.sign_and_report(number, PROBE_MESSAGE)),
                 Err(RecvTimeoutError::Disconnected) => return,
             }
         }
     }
 
-    fn sign_and_report(&mut self, bytes: &[u8]) -> Result<Signature, KeyError> {
-        match &self.last_failure {
-            // A rejected PIN is never tried again, because a few attempts lock the token.
-            Some((_, KeyError::PinRejected)) => return Err(KeyError::PinRejected),
-            Some((at, KeyError::LoginFailed)) if at.elapsed() < LOGIN_RETRY_DELAY => {
-                return Err(KeyError::LoginFailed);
-            }
-            Some((at, error)) if at.elapsed() < RECONNECT_DELAY => return Err(error.clone()),
-            _ => {}
-        }
+    fn sign_and_report(&self, number: usize, bytes: &[u8]) -> Result<Signature, KeyError> {
+        lock(&self.condition)
+            .busy_since
+            .insert(number, Instant::now());
+        let signed = self.sessions.sign(bytes);
 
-        let started = Instant::now();
-        lock(&self.condition).busy_since = Some(started);
-        let signed = self.sign(bytes);
-        self.last_failure = signed.clone().err().map(|error| (Instant::now(), error));
-
+        let mut condition = lock(&self.condition);
         let problem = match &signed {
             Err(error) => Some(error.to_string()),
-            Ok(_) if started.elapsed() > SLOW_SIGNATURE => {
+            Ok(_) if condition.silence() > SLOW_SIGNATURE => {
                 Some("the token takes over a second for a signature".into())
             }
             Ok(_) => None,
         };
 
-        let mut condition = lock(&self.condition);
         match &problem {
             _ if problem == condition.problem => {}
             Some(problem) => tracing::error!(problem, "the signing key is unavailable"),
             None => tracing::info!("the signing key is available again"),
         }
-        *condition = TokenCondition {
-            busy_since: None,
-            problem,
-        };
+        condition.busy_since.remove(&number);
+        condition.responded_at = Some(Instant::now());
+        condition.problem = problem;
         signed
-    }
-
-    /// Signs `bytes`, and keeps the session only if that succeeds.
-    fn sign(&mut self, bytes: &[u8]) -> Result<Signature, KeyError> {
-        let (session, key) = match self.session.take() {
-            Some(open) => open,
-            None => {
-                let pin = self.pin.as_deref().ok_or(KeyError::NoPin)?;
-                let session =
-                    TokenSession::open(&self.file.token, Some(self.file.public_key.0), pin)?;
-                let key = session.find_private_key(&self.file.id.0)?;
-                (session, key)
-            }
-        };
-
-        // An invalid signature must not reach the vote log, where it would stand for this vote for good.
-        let signature = session.sign(key, bytes)?;
-        if !Zip215.check(&self.file.public_key.0, bytes, &signature) {
-            return Err(KeyError::Token(
-                "its signature does not match the public key".into(),
-            ));
-        }
-
-        self.session = Some((session, key));
-        Ok(signature)
     }
 }

@@ -69,7 +69,9 @@ impl Rbft {
             context: self.vote_context(),
         };
         let is_missed = |sequence: &Sequence| {
-            !log.is_sequence_marked_changed(*sequence) && rules.can_advance_voting_phase(*sequence)
+            let is_queued =
+                log.is_sequence_marked_changed(*sequence) || member.is_vote_postponed(*sequence);
+            !is_queued && rules.can_advance_voting_phase(*sequence)
         };
         match self
             .log

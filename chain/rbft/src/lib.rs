@@ -69,6 +69,8 @@ pub use proposal::{Batch, MAX_BATCH_BYTES, Proposal};
 pub use quorum::{Quorum, QuorumError};
 pub use replica::Rbft;
 pub use sets::ValidatorSets;
+#[doc(hidden)]
+pub use signature::BackgroundSigner;
 pub use signature::{Checker, Ed25519Signer, PublicKey, Signature, Signer, Zip215};
 pub use validators::{MAX_VALIDATORS, ValidatorSet, ValidatorSetError};
 pub use verify::{Rejected, Rules, Verified, verify};

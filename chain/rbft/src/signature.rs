@@ -14,6 +14,25 @@ pub trait Signer: Send {
     fn sign(&self, bytes: &[u8]) -> Signature;
 }
 
+/// Signs with a key that can be slow or absent, such as one in a hardware token. Internal and unstable.
+///
+/// The replica never waits. It postpones a vote whose signature is not ready, and decides on it again when the host
+/// calls [`crate::Rbft::on_signature`]. A signature stays in the signer until then, so it commits the validator to nothing.
+#[doc(hidden)]
+pub trait BackgroundSigner: Send {
+    /// Returns the signature of `bytes` if it is ready. Otherwise starts to sign, if it can.
+    fn try_sign(&self, bytes: &[u8]) -> Option<Signature>;
+
+    /// Announces that the signature of `bytes` will probably be needed.
+    fn prefetch(&self, _bytes: &[u8]) {}
+}
+
+impl BackgroundSigner for Box<dyn Signer> {
+    fn try_sign(&self, bytes: &[u8]) -> Option<Signature> {
+        Some(self.sign(bytes))
+    }
+}
+
 /// Verifies signatures.
 pub trait Checker: Send + Sync {
     /// Whether `signature` is a valid signature of `bytes` by `key`.

@@ -15,6 +15,7 @@ mod report;
 mod rng;
 mod shell;
 mod shrink;
+mod slow_key;
 mod spec;
 mod storm;
 mod streams;

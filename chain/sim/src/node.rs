@@ -9,6 +9,7 @@ use wmall_rbft::{
 
 use crate::keys::SignatureScheme;
 use crate::ledger::{Ledger, Request, decode_requests};
+use crate::slow_key::{SlowKey, SlowSigner};
 
 /// One simulated node.
 pub struct Node {
@@ -19,6 +20,8 @@ pub struct Node {
     pub key: PublicKey,
     /// The signature scheme and key number from which the node's signer is derived.
     pub(super) key_source: (SignatureScheme, usize),
+    /// The requests for signatures, if the node's key is slow.
+    pub(super) slow_key: Option<SlowKey>,
     /// Whether an adversary controls the node.
     pub byzantine: bool,
     /// The consensus core, or `None` while the node is down.
@@ -79,6 +82,7 @@ impl Node {
             index,
             key: keys.public_key_of_node(number),
             key_source: (keys, number),
+            slow_key: None,
             byzantine: false,
             replica: None,
             crashes_in_next_sync: false,
@@ -122,8 +126,18 @@ impl Node {
         let change = self.ledger.change.clone();
 
         let signer = self.signer();
-        let mut replica = Rbft::new(chain, config, (self.key, signer), self.disk.clone())
-            .expect("the configuration should be valid");
+        let durable = self.disk.clone();
+        let replica = match &mut self.slow_key {
+            None => Rbft::new(chain, config, (self.key, signer), durable),
+            Some(key) => {
+                // A restart loses the signatures that were ready.
+                *key = SlowKey::default();
+                let key = key.clone();
+                let signer = Box::new(SlowSigner { key, signer });
+                Rbft::with_background_signer(chain, config, self.key, signer, durable)
+            }
+        };
+        let mut replica = replica.expect("the configuration should be valid");
 
         let known = |(digest, batch): (&Digest, &Batch)| KnownBatch {
             digest: *digest,

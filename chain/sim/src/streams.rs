@@ -12,6 +12,8 @@ pub(super) enum RngStreamId {
     Link(usize, usize),
     /// A node's disk and execution latency, its nonce seed, and when it is isolated.
     Node(usize),
+    /// The latency and the failures of a node's slow key.
+    Key(usize),
     /// An adversary's behaviour.
     Lie(usize),
     /// Client requests.
@@ -58,6 +60,7 @@ impl RngStreams {
                 RngStreamId::Client => [4, 0, 0],
                 RngStreamId::Fault => [5, 0, 0],
                 RngStreamId::Archive => [6, 0, 0],
+                RngStreamId::Key(node) => [7, node, 0],
             };
             let name = (kind << 32 | a << 16 | b) as u64;
             Rng::new(Rng::new(seed ^ name.rotate_left(20)).next_u64() ^ name)

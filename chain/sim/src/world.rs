@@ -65,6 +65,11 @@ pub(super) enum Event {
         life: u64,
         certificate: Box<wmall_rbft::Certificate>,
     },
+    Signed {
+        node: usize,
+        life: u64,
+        bytes: Vec<u8>,
+    },
     Client,
     Fault,
     Crash {
@@ -244,9 +249,16 @@ impl World {
             ValidatorSet::new(Epoch(0), seats.clone()).expect("the keys should form a valid set");
         let ledger = Ledger::new(seats, config);
         // Add two spare nodes that can join the validator set later.
-        let nodes: Vec<Node> = (0..size + 2)
+        let mut nodes: Vec<Node> = (0..size + 2)
             .map(|n| Node::new(n, (keys, n), &set, ledger.clone()))
             .collect();
+        // In one world of five, two thirds of the keys are slow.
+        for node in nodes
+            .iter_mut()
+            .filter(|node| seed % 5 == 3 && node.index % 3 != 2)
+        {
+            node.slow_key = Some(Default::default());
+        }
         let by_key = nodes.iter().map(|n| (n.key, n.index)).collect();
 
         let mut report = Report::for_validator_count(size);
@@ -419,7 +431,7 @@ impl World {
     }
 
     /// Returns a node's possibly skewed clock reading.
-    fn node_clock_time(&self, index: usize) -> Time {
+    pub(super) fn node_clock_time(&self, index: usize) -> Time {
         let node = &self.nodes[index];
         Time(self.now * node.clock_rate / 1000 + node.ahead_ms)
     }
@@ -554,7 +566,11 @@ impl World {
             Event::Executed { node, life, input } if self.is_current_incarnation(node, life) => {
                 self.step_replica(node, *input)
             }
+            Event::Signed { node, life, bytes } if self.is_current_incarnation(node, life) => {
+                self.finish_signature(node, bytes)
+            }
             Event::Executed { .. }
+            | Event::Signed { .. }
             | Event::Synced { .. }
             | Event::BatchSynced { .. }
             | Event::Update { .. } => {}
@@ -708,8 +724,10 @@ impl World {
         }
     }
 
-    /// Checks a node's invariants after a step, and schedules its next tick.
-    fn after_step(&mut self, index: usize) {
+    /// Checks a node's invariants after a step, and schedules its next tick and its signatures.
+    pub(super) fn after_step(&mut self, index: usize) {
+        self.schedule_signatures(index);
+
         let per_peer: usize = self.per_peer_limits().iter().sum();
         let bound = (self.report.size + 2) * (per_peer + self.config.window() as usize);
         let window = self.config.window();

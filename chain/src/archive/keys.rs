@@ -21,6 +21,8 @@ use crate::storage::key_records::KeyRecords;
 use crate::storage::ledger::Ledger;
 
 const KEY_RECORD_PREFIX: &str = "keys/";
+/// Announcements of reader keys are named by their content, so nobody can take another validator's name.
+const ANNOUNCEMENT_PREFIX: &str = "keys/reader-";
 const MAX_RECORD_BYTES: u64 = 1 << 20;
 /// Maximum number of one epoch's keys that are copied into later key records. Without a limit, a
 /// hostile validator could publish so many keys that those records become too large.
@@ -125,11 +127,12 @@ impl ChannelKeys<'_> {
             after = page.last().map(|entry| entry.name.clone());
 
             for entry in page {
-                let (Some(place), file) =
-                    (parse_object_name(entry.name.as_str()), entry.record.file)
-                else {
+                let file = entry.record.file;
+                let place = parse_object_name(entry.name.as_str());
+                if place.is_none() && !entry.name.as_str().starts_with(ANNOUNCEMENT_PREFIX) {
                     continue;
-                };
+                }
+
                 if entry.record.size <= MAX_RECORD_BYTES && !self.records.has_seen_file(&file) {
                     match with_store_timeout(self.store.read(&Source::File(file), MAX_RECORD_BYTES))
                         .await
@@ -137,11 +140,11 @@ impl ChannelKeys<'_> {
                         Ok(bytes) => self.records.add(file, &bytes)?,
                         Err(error) => {
                             tracing::warn!(%error, record = %entry.name, "cannot read a key record of the channel");
-                            listed.unread.insert(place);
+                            listed.unread.extend(place);
                         }
                     }
                 }
-                listed.files.insert(place, file);
+                listed.files.extend(place.map(|place| (place, file)));
             }
 
             if !more {
@@ -160,10 +163,12 @@ impl ChannelKeys<'_> {
         let slot = (0..u32::MAX)
             .find(|slot| !listed.files.contains_key(&(epoch, *slot)))
             .unwrap_or_default();
-        let object = Some((
-            self.bucket.clone(),
-            ObjectName::new(object_name((epoch, slot)))?,
-        ));
+        self.put_unless_taken(object_name((epoch, slot)), bytes)
+            .await
+    }
+
+    async fn put_unless_taken(&self, name: String, bytes: &[u8]) -> Result<(), ArchiveError> {
+        let object = Some((self.bucket.clone(), ObjectName::new(name)?));
         let options = PutOptions {
             object,
             chunk_size: Some(CHUNK_SIZE),
@@ -179,13 +184,44 @@ impl ChannelKeys<'_> {
         }
     }
 
+    /// Like [`Self::list_key_records`]. Also announces this validator's reader key, if the store lacks it.
+    async fn list_and_announce(&self) -> Result<KeyRecordListing, ArchiveError> {
+        let listed = self.list_key_records().await?;
+        let Some(announcement) = self.records.missing_announcement()? else {
+            return Ok(listed);
+        };
+
+        let name = format!("{ANNOUNCEMENT_PREFIX}{}", blake3::hash(&announcement));
+        self.put_unless_taken(name, &announcement).await?;
+        self.list_key_records().await
+    }
+
+    /// Whether a member has announced a reader key for which none of the epoch's records is encrypted.
+    fn has_excluded_member(
+        &self,
+        listed: &KeyRecordListing,
+        epoch: Epoch,
+        members: &[PublicKey],
+    ) -> bool {
+        let files = listed.files.range(slot_range_of_epoch(epoch));
+        let records = files.filter_map(|(_, file)| self.records.get(file));
+        let trusted =
+            records.filter(|record| record.epoch == epoch && members.contains(&record.signer));
+        let readers = Vec::from_iter(trusted.flat_map(|record| record.readers));
+
+        let mut announced = members
+            .iter()
+            .filter_map(|member| self.records.announced_reader(member));
+        announced.any(|reader| !readers.contains(&reader))
+    }
+
     /// Starts to download and decrypt a file.
     pub(super) async fn download_and_decrypt(
         &self,
         file: FileId,
         range: Option<Range<u64>>,
     ) -> Result<Download, ArchiveError> {
-        let listed = self.list_key_records().await?;
+        let listed = self.list_and_announce().await?;
         let keys = Some(self.records.all_keys()).filter(|keys| keys.count() > 0);
         let download = with_store_timeout(self.store.get_sealed(
             file,
@@ -247,7 +283,7 @@ impl ChannelKeys<'_> {
         height: Sequence,
     ) -> Result<SealKeys, ArchiveError> {
         let epochs = EpochMembership::of(ledger)?;
-        let mut listed = self.list_key_records().await?;
+        let mut listed = self.list_and_announce().await?;
 
         // Upload the local copies of key records that the store no longer lists. A restore of its
         // metadata can lose records, which are still needed to decrypt files recovered from the
@@ -270,13 +306,25 @@ impl ChannelKeys<'_> {
             // An epoch may need a second key record. Its first one may come from a new channel
             // member, which did not have the keys of earlier epochs to include.
             let passed = self.trusted_keys(listed.files.range(slot_range_of_epoch(epoch)), &epochs);
-            if listed
+            let has_unread = listed
                 .unread
                 .range(slot_range_of_epoch(epoch))
                 .next()
-                .is_none()
-                && needs_key_record(epoch, &passed, &known)
-            {
+                .is_some();
+            let is_needed = needs_key_record(epoch, &passed, &known)
+                || self.has_excluded_member(&listed, epoch, epochs.members(epoch));
+
+            // A record from before this validator's announcement has the epoch's key. Its readers pass that key on.
+            let awaits_key = self.records.has_own_reader_key()
+                && passed.is_empty()
+                && listed
+                    .files
+                    .range(slot_range_of_epoch(epoch))
+                    .any(|(_, file)| {
+                        let signer = self.records.signer_of_unreadable(file);
+                        signer.is_some_and(|signer| epochs.members(epoch).contains(&signer))
+                    });
+            if is_needed && !has_unread && !awaits_key {
                 known
                     .entry(epoch)
                     .or_insert_with(|| vec![wmall_runtime::random::bytes()]);

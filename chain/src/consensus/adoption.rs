@@ -68,7 +68,7 @@ impl Engine {
         // Treat the votes as lost even if the log already says that they are. A log restored from a
         // backup may hold a rejoin nonce that was used before, and `forget_votes` draws a new one.
         if self.is_log_stale(newer) {
-            self.forget_votes();
+            self.forget_votes("this validator signed a checkpoint in the archive");
         }
     }
 
@@ -87,10 +87,11 @@ impl Engine {
             .any(|certified| proves_log_stale(durable, &key, certified))
     }
 
-    fn forget_votes(&mut self) {
+    /// Treats the vote log as lost. `proof` says what the validator has signed after the log's end.
+    pub(super) fn forget_votes(&mut self, proof: &str) {
         tracing::warn!(
-            "the archive has a checkpoint that this validator signed after its vote log ends; the log is treated \
-             as lost, and the validator does not vote until it has rejoined"
+            proof,
+            "the vote log is out of date; it is treated as lost, and the validator does not vote until it has rejoined"
         );
         self.step(Input::VotesLost(Nonce(u64::from_le_bytes(
             wmall_runtime::random::bytes(),

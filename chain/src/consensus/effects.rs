@@ -15,7 +15,8 @@ use wmall_tasks::SpawnBoxed;
 use super::adoption::adopt_stable_checkpoint;
 use super::batch_bounds::BatchBounds;
 use super::event::LocalEvent;
-use super::{BUSY_BACKOFF, Engine, EngineParts};
+use super::first_vote::FirstVoteCheck;
+use super::{Engine, EngineParts};
 use crate::error::RunError;
 use crate::network::OutgoingMessage;
 use crate::status::ConsensusReport;
@@ -29,14 +30,7 @@ impl Engine {
             Output::Send { to, message } => self.send(to, &message),
             Output::SendBatch { to, digest } => self.send_batch(to, digest),
             Output::StoreBatch(digest, batch) => self.store_batch(digest, batch),
-            Output::Busy(digest) => {
-                self.next_batch_at = Instant::now() + BUSY_BACKOFF;
-                self.in_flight.remove(&digest);
-                self.parts
-                    .mempool
-                    .requeue_transactions(self.submitted.remove(&digest).into_iter().flatten());
-                self.parts.mempool.wake_batch_builder();
-            }
+            Output::Busy(digest) => self.withdraw_batch(digest),
             Output::DropBatch(digest) => {
                 self.pending.remove_batch(&digest);
                 self.in_flight.remove(&digest);
@@ -74,6 +68,10 @@ impl Engine {
                 );
 
                 self.parts.metrics.register_validator_counters(set.size());
+                let mut last_votes = self.parts.status.last_votes();
+                last_votes.retain(|key, _| set.seat_of(key).is_some());
+                drop(last_votes);
+
                 let mut sets = (*self.parts.peers.message_rules().validator_sets()).clone();
                 sets.insert(set);
                 self.parts.peers.message_rules().set_validator_sets(sets);
@@ -91,7 +89,7 @@ impl Engine {
         if let Some(second) = super::equivocation::conflicting_vote(
             message,
             &self.parts.ledger.chain,
-            &self.parts.key,
+            &self.parts.key.key,
         ) {
             self.parts.peers.send(to, &OutgoingMessage::from(&second));
         }
@@ -210,8 +208,13 @@ impl Engine {
             ledger.config.window(),
             &durable,
         );
-        let signer = (key.public(), Box::new(key.clone()) as Box<_>);
-        self.replica = Rbft::new(ledger.chain, parameters.config(), signer, durable)?;
+        self.replica = Rbft::with_background_signer(
+            ledger.chain,
+            parameters.config(),
+            key.public(),
+            Box::new(key.clone()),
+            durable,
+        )?;
         tracing::info!(
             name: "consensus_goes_on_from_a_state_that_was_fetched",
             height = %self.replica.executed(), %epoch,
@@ -288,9 +291,15 @@ impl Engine {
     pub(super) fn publish_status(&self) {
         let replica = &self.replica;
         let set = self.replica.set();
+        let is_log_unverified = self
+            .first_vote
+            .as_ref()
+            .is_some_and(FirstVoteCheck::is_copy);
         let doing = match replica.doing() {
             _ if self.parts.ledger.fork_description().is_some() => "forked",
             _ if self.is_starting => "negotiating",
+            "active" | "changing" | "locating" if is_log_unverified => "unverified",
+            "active" | "changing" if self.first_vote.is_some() => "negotiating",
             // Without a quorum of upstreams, the replica never completes its recovery.
             "negotiating" | "locating" if self.parts.peers.upstreams.reach().is_some() => {
                 "watching"
@@ -304,7 +313,17 @@ impl Engine {
             doing => doing,
         };
 
+        let upstreams = &self.parts.peers.upstreams;
+        let head = match upstreams.nodes.is_empty() {
+            true => replica.known_head().filter(|_| !self.is_starting),
+            false => upstreams.head(replica.epoch()),
+        };
+        let mut freshness = self.parts.status.freshness();
+        freshness.observe(Instant::now(), replica.epoch(), replica.executed(), head);
+        drop(freshness);
+
         self.parts.status.publish(ConsensusReport {
+            is_log_unverified,
             view: replica.view().0,
             epoch: replica.epoch().0,
             seat: set.seat_of(&self.parts.key.public()).map(|seat| seat.0),

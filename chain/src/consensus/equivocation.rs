@@ -2,7 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use wmall_rbft::{ChainId, Digest, Message, Signer, Vote};
+use wmall_keys::SigningKey;
+use wmall_rbft::{ChainId, Digest, Message, Vote};
 
 static EQUIVOCATES: AtomicBool = AtomicBool::new(false);
 
@@ -16,7 +17,7 @@ pub fn begin_equivocating() {
 pub(super) fn conflicting_vote(
     message: &Message,
     chain: &ChainId,
-    signer: &dyn Signer,
+    key: &SigningKey,
 ) -> Option<Message> {
     let Message::Commit(signed) = message else {
         return None;
@@ -25,5 +26,6 @@ pub(super) fn conflicting_vote(
         digest: Digest([0xee; 32]),
         ..signed.vote
     })?;
-    Some(Message::Commit(vote.sign(chain, signed.seat, signer)))
+    let second = key.with_signer(|signer| vote.sign(chain, signed.seat, signer));
+    second.ok().map(Message::Commit)
 }

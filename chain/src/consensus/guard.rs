@@ -4,16 +4,43 @@
 
 use wmall_ledger::CertifiedCheckpoint;
 use wmall_rbft::{
-    Certificate, Durable, Message, PublicKey, Seat, SignedVote, View, ViewChange, Vote, VoteKind,
+    Certificate, Durable, Epoch, Message, PublicKey, Seat, SignedVote, View, ViewChange, Vote,
+    VoteKind,
 };
 
-/// A vote or view change that this validator's key signed, but that its vote log does not contain.
+/// A vote or view change that this validator's key has signed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum UnloggedVote {
+pub(crate) enum OwnVote {
     #[error("this validator voted on block {} in view {}", .0.sequence, .0.view)]
     Vote(Vote),
-    #[error("this validator requested a change to view {0}")]
-    View(View),
+    #[error("this validator requested a change to view {1}")]
+    View(Epoch, View),
+}
+
+impl OwnVote {
+    /// Whether this proves that the vote log is out of date.
+    ///
+    /// The log keeps only the latest vote for each sequence above the stable checkpoint, and nothing of earlier epochs.
+    /// Older votes cannot be checked, and no longer matter.
+    pub(super) fn is_missing_from(&self, durable: &Durable) -> bool {
+        let vote = match self {
+            Self::View(epoch, view) => {
+                return (*epoch, *view) > (durable.set.epoch(), durable.view);
+            }
+            Self::Vote(vote) => vote,
+        };
+        if vote.epoch != durable.set.epoch() || vote.sequence <= durable.low() {
+            return vote.epoch > durable.set.epoch();
+        }
+
+        let last = match vote.kind {
+            VoteKind::Prepare => durable.accepted.get(&vote.sequence).map(|(_, vote)| vote),
+            VoteKind::Commit => durable.prepared.get(&vote.sequence).map(|(_, vote)| vote),
+            // A validator signs a checkpoint only after its log has recorded the block as committed.
+            VoteKind::Checkpoint => return durable.committed.get(&vote.sequence).is_none(),
+        };
+        !last.is_some_and(|last| last.vote.view > vote.view || last.vote == *vote)
+    }
 }
 
 /// Searches a verified message for a vote or view change by this validator that its vote log lacks.
@@ -21,7 +48,7 @@ pub(crate) fn find_unlogged_vote(
     durable: &Durable,
     key: &PublicKey,
     message: &Message,
-) -> Option<UnloggedVote> {
+) -> Option<OwnVote> {
     // Skip the check if this validator already knows that it lost its vote log. It does not vote
     // until it rejoins, and rejoining voids its old votes.
     let own = durable
@@ -63,7 +90,7 @@ pub(crate) fn find_unlogged_vote(
         }
         _ => None,
     };
-    vote.map(UnloggedVote::Vote)
+    vote.map(OwnVote::Vote)
 }
 
 /// Whether a verified checkpoint proves that the vote log is out of date.
@@ -94,15 +121,15 @@ struct VoteGuard<'a> {
 }
 
 impl VoteGuard<'_> {
-    fn unlogged_in_view_change(&self, change: &ViewChange) -> Option<UnloggedVote> {
+    fn unlogged_in_view_change(&self, change: &ViewChange) -> Option<OwnVote> {
         let Durable { set, view, .. } = self.durable;
         if change.seat == self.own_seat && change.epoch == set.epoch() && change.view > *view {
-            return Some(UnloggedVote::View(change.view));
+            return Some(OwnVote::View(change.epoch, change.view));
         }
         let mut prepared = change.prepared.iter();
         prepared
             .find_map(|prepared| self.unlogged_in_certificate(&prepared.certificate))
-            .map(UnloggedVote::Vote)
+            .map(OwnVote::Vote)
     }
 
     fn unlogged_in_certificate(&self, certificate: &Certificate) -> Option<Vote> {
@@ -114,35 +141,19 @@ impl VoteGuard<'_> {
         (vote.seat == self.own_seat && !self.is_accounted_for(&vote.vote)).then_some(vote.vote)
     }
 
-    /// Whether `vote`, which this validator's key signed, is consistent with the vote log.
-    ///
-    /// The log keeps only the latest vote for each sequence above the stable checkpoint. Older
-    /// votes, checkpoint votes and votes of other epochs cannot be checked, and count as
-    /// consistent.
+    /// Whether `vote`, which has this validator's index, is consistent with the vote log. In another epoch, the index may
+    /// have been another validator's.
     fn is_accounted_for(&self, vote: &Vote) -> bool {
-        let Durable {
-            set,
-            accepted,
-            prepared,
-            ..
-        } = self.durable;
-        if vote.epoch != set.epoch() || vote.sequence <= self.durable.low() {
-            return true;
-        }
-
-        let last = match vote.kind {
-            VoteKind::Prepare => accepted.get(&vote.sequence).map(|(_, vote)| vote),
-            VoteKind::Commit => prepared.get(&vote.sequence).map(|(_, vote)| vote),
-            VoteKind::Checkpoint => return true,
-        };
-        last.is_some_and(|last| last.vote.view > vote.view || last.vote == *vote)
+        vote.epoch != self.durable.set.epoch()
+            || vote.kind == VoteKind::Checkpoint
+            || !OwnVote::Vote(*vote).is_missing_from(self.durable)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use wmall_chain_api::KeyFile;
-    use wmall_rbft::{ChainId, Digest, Epoch, Sequence, ValidatorSet};
+    use wmall_rbft::{ChainId, Digest, Sequence, ValidatorSet};
 
     use super::*;
 
@@ -175,7 +186,7 @@ mod tests {
             &keys[0].public(),
             message,
         ) {
-            Some(UnloggedVote::Vote(vote)) => Some(vote.sequence),
+            Some(OwnVote::Vote(vote)) => Some(vote.sequence),
             other => other.map(|_| Sequence(0)),
         };
 
@@ -213,7 +224,7 @@ mod tests {
         };
         assert_eq!(
             change(0, 2),
-            Some(UnloggedVote::View(View(2))),
+            Some(OwnVote::View(Epoch(0), View(2))),
             "the log says that it may vote in view 0"
         );
         assert_eq!((change(0, 0), change(1, 2)), (None, None));

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use wmall_rbft::{Input, Message, PublicKey, Time};
+use wmall_rbft::{Input, Message, PublicKey, SignedVote, Time, Verified};
 
 use super::Engine;
 use super::guard::find_unlogged_vote;
@@ -46,16 +46,8 @@ impl Engine {
                     _ => {}
                 }
 
-                let key = self.parts.key.public();
-                if let Some(promise) =
-                    find_unlogged_vote(self.parts.votes.logged_state(), &key, verified.message())
-                {
-                    return Err(RunError::TwoVoices(format!(
-                        "{promise}, but its vote log has no record of that: the log was restored from an \
-                         older copy, or another process is using its key"
-                    )));
-                }
-
+                self.remember_last_vote(&verified);
+                self.check_for_unlogged_vote(verified.message())?;
                 self.step(Input::Message(*verified));
             }
             PeerEvent::FutureEpoch(from) => self.step(Input::FutureEpoch(from)),
@@ -71,6 +63,52 @@ impl Engine {
             PeerEvent::Twin(peer) => return self.handle_duplicate_key_report(peer),
         }
         Ok(())
+    }
+
+    /// Keeps what the sender has signed last, in case it is restored from a backup and asks (`first_vote.rs`).
+    fn remember_last_vote(&self, verified: &Verified) {
+        let set = self.replica.set();
+        let sender = verified.from();
+        let is_senders = |epoch, seat| epoch == set.epoch() && set.key(seat) == Some(sender);
+        let position = |signed: &SignedVote| {
+            let vote = signed.vote;
+            (vote.epoch, vote.sequence, vote.view, vote.kind as u8)
+        };
+
+        let mut known = self.parts.status.last_votes();
+        match verified.message() {
+            Message::PrePrepare { vote, .. }
+            | Message::Prepare(vote)
+            | Message::Commit(vote)
+            | Message::Checkpoint { vote, .. }
+                if is_senders(vote.vote.epoch, vote.seat) =>
+            {
+                let last = &mut known.entry(*sender).or_default().vote;
+                *last = last.iter().chain([vote]).copied().max_by_key(position);
+            }
+            Message::ViewChange(change) if is_senders(change.epoch, change.seat) => {
+                known.entry(*sender).or_default().view_change = Some(change.clone());
+            }
+            _ => {}
+        }
+    }
+
+    /// Handles a message that has a signature of this validator which its vote log lacks.
+    fn check_for_unlogged_vote(&mut self, message: &Message) -> Result<(), RunError> {
+        let durable = self.parts.votes.logged_state();
+        let Some(unlogged) = find_unlogged_vote(durable, &self.parts.key.public(), message) else {
+            return Ok(());
+        };
+
+        // Before this process has voted, the vote is from an earlier process. Later, a second one may be running.
+        if self.first_vote.is_some() || self.replica.doing() == "negotiating" {
+            self.forget_votes(&unlogged.to_string());
+            return Ok(());
+        }
+        Err(RunError::TwoVoices(format!(
+            "{unlogged}, but its vote log has no record of that: the log was restored from an \
+             older copy, or another process is using its key"
+        )))
     }
 
     /// Handles a peer's report that it is connected to another process with this validator's key. Up to F

@@ -16,9 +16,11 @@ mod effects;
 #[cfg(feature = "testing")]
 pub(crate) mod equivocation;
 mod event;
+mod first_vote;
 mod guard;
 mod messages;
 mod metrics;
+mod peer_evidence;
 mod pending;
 mod quotas;
 mod relay;
@@ -41,8 +43,8 @@ use tokio::task::JoinSet;
 use wmall_ledger::{CertifiedCheckpoint, Transaction};
 use wmall_proto::exact::lower;
 use wmall_rbft::{
-    Certificate, Digest, Epoch, Evidence, Input, KnownBatch, Nonce, Outbox, PublicKey, Rbft,
-    Record, Sequence, Time, Vote,
+    Batch, Certificate, Digest, Epoch, Evidence, Input, KnownBatch, Nonce, Outbox, Output,
+    PublicKey, Rbft, Record, Sequence, Time, Vote,
 };
 use wmall_runtime::Shutdown;
 use wmall_traces::Frame;
@@ -61,6 +63,7 @@ use crate::storage::vote_log::VoteLog;
 use crate::sync::{ArchiveRecovery, MinimumLagToUseArchive, Syncer};
 use batch_bounds::BatchBounds;
 use drift::ClockDrift;
+use first_vote::FirstVoteCheck;
 use pending::PendingTransactions;
 use quotas::SendQuotas;
 
@@ -100,6 +103,8 @@ pub(crate) struct EngineParts {
     pub(crate) syncer: Arc<Syncer>,
     pub(crate) key: EngineSigner,
     pub(crate) votes: VoteLog,
+    /// Whether the data directory was copied or restored since the validator last voted from it.
+    pub(crate) is_copy: bool,
     pub(crate) executor: Executor,
     pub(crate) peers: Arc<Peers>,
     /// Handle for catching up from the archive. `None` if the chain has no archive; stable blocks then count
@@ -121,6 +126,8 @@ pub(crate) struct Engine {
     outbox: Outbox,
     /// True until the archive has been consulted and consensus has started.
     is_starting: bool,
+    /// `None` once the validator may vote.
+    first_vote: Option<FirstVoteCheck>,
     /// When the replica was created, at startup or after a state transfer. Also tags its writes to the vote
     /// log.
     replica_started_at: Instant,
@@ -134,6 +141,8 @@ pub(crate) struct Engine {
     /// that `synced_records` must reach for that record to be durable.
     unsynced_checkpoints: VecDeque<(u64, Certificate)>,
     pending: PendingTransactions,
+    /// Batches of this validator that wait for their signatures, in the order in which they were built.
+    unsigned: VecDeque<(Digest, Batch)>,
     /// Batches of this validator that consensus has not stored yet.
     submitted: BTreeMap<Digest, Vec<Transaction>>,
     /// This validator's batches that are not in an executed block yet, with the time each was submitted.
@@ -186,6 +195,7 @@ impl Engine {
             parts.votes.logged_state(),
         );
         Self {
+            first_vote: Some(FirstVoteCheck::new(parts.is_copy)),
             parameters_epoch: parameters_of,
             bounds,
             evidence: Vec::new(),
@@ -207,6 +217,7 @@ impl Engine {
             synced_records: 0,
             unsynced_checkpoints: VecDeque::new(),
             pending: PendingTransactions::default(),
+            unsigned: VecDeque::new(),
             submitted: BTreeMap::new(),
             in_flight: BTreeMap::new(),
             next_batch_at: Instant::now(),
@@ -237,6 +248,7 @@ impl Engine {
             self.adopt_archive_certificates(&newer);
             self.spawn_archive_follower();
             self.spawn_upstream_pollers();
+            self.start_first_vote_check();
         }
 
         loop {
@@ -247,7 +259,9 @@ impl Engine {
             }
 
             self.resume_voting_if_caught_up();
+            self.allow_votes_if_checked()?;
             while self.tasks.try_join_next().is_some() {}
+            self.submit_signed_batches();
             self.flush()?;
             self.publish_status();
 
@@ -399,8 +413,13 @@ impl Engine {
     }
 
     fn step(&mut self, input: Input) {
+        self.advance_replica(|replica, now| replica.step(now, input));
+    }
+
+    /// Calls the replica, and queues its outputs.
+    fn advance_replica(&mut self, call: impl FnOnce(&mut Rbft, Time) -> Vec<Output>) {
         let before = (self.replica.epoch(), self.replica.view());
-        let outputs = self.replica.step(self.parts.clock.now(), input);
+        let outputs = call(&mut self.replica, self.parts.clock.now());
         if before != (self.replica.epoch(), self.replica.view()) {
             // Reset the estimate of clock drift, because it was measured against the previous
             // primary's clock.
@@ -415,20 +434,19 @@ impl Engine {
 
     /// Appends new records to the vote log, and carries out the outputs that no longer wait for a sync.
     fn flush(&mut self) -> Result<(), RunError> {
-        while !self.parts.key.has_given_up() {
+        loop {
             self.append_records();
             let Some(output) = self.outbox.pop() else {
                 return Ok(());
             };
             self.perform_output(output)?;
         }
-        Ok(())
     }
 
     /// Starts writing the new records to the vote log. `LocalEvent::VotesSynced` reports the
     /// result.
     fn append_records(&mut self) {
-        if self.records.is_empty() || self.parts.key.has_given_up() {
+        if self.records.is_empty() {
             return;
         }
 
@@ -474,6 +492,8 @@ impl Engine {
                     why: error.to_string(),
                 });
             }
+            LocalEvent::Evidence(evidence) => self.on_peer_evidence(evidence),
+            LocalEvent::Signed => self.advance_replica(Rbft::on_signature),
             LocalEvent::Executed(block) => self.on_executed(block?)?,
             LocalEvent::Archive(ArchiveEvent::Archived(sequence)) => {
                 self.step(Input::Archived(sequence))

@@ -1,5 +1,6 @@
 //! Moves client transactions from the mempool into batches, and back when a block skips them.
 
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use wmall_ledger::{Reader, Transaction, join_batch};
@@ -8,7 +9,7 @@ use wmall_tasks::SpawnBoxed;
 
 use super::event::LocalEvent;
 use super::pending::PendingTransactions;
-use super::{Engine, relay};
+use super::{BUSY_BACKOFF, Engine, relay};
 use crate::execution::ExecutedBlock;
 use crate::network::MAX_SUBMIT_REQUEST_BYTES;
 
@@ -21,13 +22,10 @@ const DELAY_PER_BATCH_IN_FLIGHT: Duration = Duration::from_millis(20);
 
 impl Engine {
     /// Builds a batch from the mempool and submits it to consensus. A follower relays the transactions
-    /// instead.
+    /// instead, and so does a validator whose key is unavailable.
     pub(super) fn submit_batch(&mut self) {
-        let has_seat = self
-            .replica
-            .set()
-            .seat_of(&self.parts.key.public())
-            .is_some();
+        let seat = self.replica.set().seat_of(&self.parts.key.public());
+        let builds_batches = seat.is_some() && self.parts.key.key.problem().is_none();
         let ledger = &self.parts.ledger;
         let mempool = &self.parts.mempool;
         let key = &self.parts.key;
@@ -44,7 +42,7 @@ impl Engine {
         let stable = Sequence(ledger.heights().stable);
         // Peers reject larger batches.
         let max = max.min(self.bounds.max_own_batch_bytes(stable));
-        let transactions = mempool.take_batch(if has_seat {
+        let transactions = mempool.take_batch(if builds_batches {
             max
         } else {
             max.min(MAX_SUBMIT_REQUEST_BYTES)
@@ -53,12 +51,15 @@ impl Engine {
         if transactions.is_empty() {
             return;
         }
-        if !has_seat {
+        if !builds_batches {
             return self.spawn_transaction_relay(transactions);
         }
 
-        let batch = Batch::sign(&ledger.chain, key.public(), join_batch(&transactions), key);
-
+        let batch = Batch {
+            origin: key.public(),
+            payload: join_batch(&transactions),
+            signature: [0; 64],
+        };
         if batch.payload.len() < max / 4 {
             self.next_batch_at =
                 Instant::now() + DELAY_PER_BATCH_IN_FLIGHT * self.in_flight.len() as u32;
@@ -67,7 +68,41 @@ impl Engine {
         let digest = batch.digest();
         self.in_flight.insert(digest, Instant::now());
         self.submitted.insert(digest, transactions);
-        self.step(Input::Submit(batch));
+        self.unsigned.push_back((digest, batch));
+        self.submit_signed_batches();
+    }
+
+    /// Has the waiting batches signed concurrently, and submits them in order, because a later batch may have an
+    /// account's next nonces. If the key fails, their transactions return to the mempool.
+    pub(super) fn submit_signed_batches(&mut self) {
+        let mut waiting = VecDeque::new();
+        for (digest, batch) in std::mem::take(&mut self.unsigned) {
+            // A restore or the loss of the seat has requeued the transactions.
+            if !self.submitted.contains_key(&digest) {
+                continue;
+            }
+
+            let bytes = Batch::signing_bytes(&self.parts.ledger.chain, &digest);
+            let has_key_failed = self.parts.key.key.problem().is_some();
+            match self.parts.key.try_sign_batch(&bytes) {
+                Some(signature) if waiting.is_empty() => {
+                    self.step(Input::Submit(Batch { signature, ..batch }))
+                }
+                None if has_key_failed => self.withdraw_batch(digest),
+                _ => waiting.push_back((digest, batch)),
+            }
+        }
+        self.unsigned = waiting;
+    }
+
+    /// Returns the transactions of a batch that consensus has not accepted to the mempool.
+    pub(super) fn withdraw_batch(&mut self, digest: Digest) {
+        self.next_batch_at = Instant::now() + BUSY_BACKOFF;
+        self.in_flight.remove(&digest);
+
+        let transactions = self.submitted.remove(&digest).into_iter().flatten();
+        self.parts.mempool.requeue_transactions(transactions);
+        self.parts.mempool.wake_batch_builder();
     }
 
     /// Removes the transactions whose nonces a block has used, and requeues those it skipped for a missing

@@ -255,10 +255,14 @@ impl ChainExtender {
 
         // The mempool must learn of these transactions before the state shows their nonces as used.
         self.mempool.begin_block(sequence, &receipts);
-        let state = self
-            .ledger
-            .state_mut()
-            .apply_block(&header, writes, has_checkpoint)?;
+        self.ledger.state_mut().apply_writes(&header, writes);
+        let state = if has_checkpoint {
+            // Admission and consensus keep reading meanwhile. Only this thread writes.
+            let layer = self.ledger.state().compute_checkpoint(&header)?;
+            self.ledger.state_mut().add_checkpoint(layer)
+        } else {
+            header.hash()
+        };
 
         let is_fetched = false;
         let block = ExecutedBlock {

@@ -1,7 +1,8 @@
 //! Extends the transaction index backwards until it covers `rpc.index_blocks` blocks.
 //!
 //! An index starts at the first local block, so it is short after a validator was rebuilt from a snapshot, or
-//! after `rpc.index_blocks` was raised. Older blocks come from the archive, a whole segment at a time.
+//! after `rpc.index_blocks` was raised. Older blocks come from the archive, a whole segment at a time. Without
+//! access to an archive, `sync/history.rs` fetches them from peers first.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -21,26 +22,33 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Keeps adding older blocks to the index until it covers `rpc.index_blocks` blocks. Runs until the
 /// validator stops.
 pub(crate) async fn refill_index(index: Arc<TransactionIndex>, blocks: BlockReader) {
-    let mut is_failing = false;
     loop {
         let mut lacking = index.missing_blocks(blocks.ledger.heights().executed);
-        if blocks.pruned.is_none() {
-            let first_local = blocks.ledger.blocks.first_retained_height();
-            lacking.start = lacking.start.max(first_local.0);
-        }
-        if lacking.is_empty() {
-            tokio::time::sleep(IDLE_CHECK_INTERVAL).await;
-            continue;
+        if let Some(fetched) = &blocks.fetched {
+            let first_logged = blocks.ledger.blocks.first_retained_height();
+            let first_local = fetched.complete_from().min(first_logged.0);
+            lacking.start = lacking.start.max(first_local);
         }
 
-        let refilled = index_newest_missing_blocks(&index, &blocks, lacking).await;
-        if let Err(error) = &refilled {
-            if !is_failing {
-                tracing::warn!(%error, first = index.first_block(), "cannot refill the index; retrying");
-            }
-            tokio::time::sleep(RETRY_DELAY).await;
+        let (gap, pause) = match lacking.is_empty() {
+            true => (None, IDLE_CHECK_INTERVAL),
+            false => match index_newest_missing_blocks(&index, &blocks, lacking.clone()).await {
+                Ok(()) => (None, Duration::ZERO),
+                Err(why) => {
+                    let (first, last) = (lacking.start, lacking.end - 1);
+                    let gap = format!("blocks {first} to {last} are missing: {why}");
+                    (Some(gap), RETRY_DELAY)
+                }
+            },
+        };
+
+        // The task that fetches from peers reports its own failures.
+        if blocks.fetched.is_none() {
+            index.report_gap(gap);
         }
-        is_failing = refilled.is_err();
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
     }
 }
 

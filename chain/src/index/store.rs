@@ -49,7 +49,9 @@ const MAX_BLOCKS_PER_INDEX_WRITE: u64 = 32;
 pub(crate) struct TransactionIndex {
     store: Box<dyn Store>,
     /// Maximum number of blocks that the index covers.
-    max_blocks: u64,
+    pub(crate) max_blocks: u64,
+    /// Why the index cannot reach back as far as it should.
+    gap: Mutex<Option<String>>,
     /// The indexed range: the first indexed block, and the next block to index.
     range: watch::Sender<(u64, u64)>,
     /// Held while the range of blocks changes, at either end.
@@ -176,6 +178,7 @@ impl TransactionIndex {
             recipients_from: recipients_from.unwrap_or(blocks.1).into(),
             store: Box::new(store),
             max_blocks: max,
+            gap: Mutex::default(),
             range: watch::Sender::new(blocks),
             writing: Mutex::default(),
         })
@@ -279,7 +282,26 @@ impl TransactionIndex {
     /// Returns the blocks that the index should cover, but that precede its first completely
     /// indexed block.
     pub(crate) fn missing_blocks(&self, executed: u64) -> Range<u64> {
-        (executed + 1).saturating_sub(self.max_blocks).max(1)..self.first_fully_indexed_block()
+        self.oldest_wanted(executed)..self.first_fully_indexed_block()
+    }
+
+    /// Returns the first block that the index should cover.
+    pub(crate) fn oldest_wanted(&self, executed: u64) -> u64 {
+        (executed + 1).saturating_sub(self.max_blocks).max(1)
+    }
+
+    /// Sets or clears the description of the blocks that cannot be added, and logs a new gap.
+    pub(crate) fn report_gap(&self, gap: Option<String>) {
+        let mut known = self.gap.lock().unwrap_or_else(PoisonError::into_inner);
+        if let (None, Some(gap)) = (&*known, &gap) {
+            tracing::warn!(gap, "cannot refill the index; retrying");
+        }
+        *known = gap;
+    }
+
+    pub(crate) fn gap(&self) -> Option<String> {
+        let known = self.gap.lock().unwrap_or_else(PoisonError::into_inner);
+        known.clone()
     }
 
     /// Indexes the consecutive blocks of `heights`, which end where [`Self::missing_blocks`] does. Readers see

@@ -54,6 +54,7 @@ pub async fn run_byzantine_validator(
     let mut attacks = JoinSet::new();
     for victim in victims {
         let own = LocalIdentity {
+            session_keys: Default::default(),
             chain,
             key: key.clone().into(),
             process: [9; 16],
@@ -123,6 +124,7 @@ pub async fn occupy_follower_slots(
         let socket = Socket::bind((victim.ip(), 0).into())?;
         for _ in 0..count {
             let own = LocalIdentity {
+                session_keys: Default::default(),
                 chain: genesis.id(),
                 key: KeyFile::generate()?.into(),
                 process: [9; 16],

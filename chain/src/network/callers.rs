@@ -41,7 +41,7 @@ impl InboundPeers {
     /// to close the connection with.
     pub(super) fn admit_connection(
         &mut self,
-        PeerIdentity { key, process }: PeerIdentity,
+        PeerIdentity { key, process, .. }: PeerIdentity,
         source: IpAddr,
         is_exempt: impl Fn(&PublicKey) -> bool,
     ) -> Result<Arc<InboundPeer>, VarInt> {
@@ -114,6 +114,7 @@ mod tests {
         let peer = PeerIdentity {
             key: [key; 32],
             process: [host; 16],
+            node: None,
         };
         callers.admit_connection(peer, [10, 0, 0, host].into(), |key| {
             key[0] == VALIDATOR_KEY_BYTE

@@ -1,12 +1,13 @@
 //! Decides which peers may connect without being validators, and which of them may relay transactions.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use wmall_chain_api::Hex;
 use wmall_ledger::Reader;
 use wmall_rbft::PublicKey;
 
-use super::NetworkHandles;
+use super::{NetworkHandles, lock};
 use crate::config::FollowersConfig;
 
 /// The access level of a peer.
@@ -24,6 +25,8 @@ pub(crate) struct FollowerPolicy {
     /// Whether RPC clients need access tokens, which relaying through a follower would bypass.
     has_rpc_tokens: bool,
     is_channel: bool,
+    /// The session key of each node that has connected with one.
+    sessions: Mutex<BTreeMap<PublicKey, PublicKey>>,
 }
 
 impl FollowerPolicy {
@@ -38,6 +41,7 @@ impl FollowerPolicy {
             config: Mutex::new(config.clone()),
             has_rpc_tokens,
             is_channel,
+            sessions: Mutex::default(),
         });
 
         let changed = followers.clone();
@@ -66,12 +70,35 @@ impl FollowerPolicy {
             && !self.is_channel
     }
 
+    /// Gives a session key the access of the node that has certified it, if the key lacks that access.
+    pub(super) fn admit_session(
+        &self,
+        session: PublicKey,
+        node: PublicKey,
+        handles: &NetworkHandles,
+    ) {
+        if self.access_level_of_node(&node, handles) > self.access_level_of_node(&session, handles)
+        {
+            lock(&self.sessions).insert(node, session);
+        }
+    }
+
+    pub(super) fn node_of_session(&self, key: &PublicKey) -> Option<PublicKey> {
+        let sessions = lock(&self.sessions);
+        let found = sessions.iter().find(|(_, session)| *session == key);
+        found.map(|(node, _)| *node)
+    }
+
     /// Returns what the peer with this key may do now.
     pub(super) fn access_level_of(
         &self,
         key: &PublicKey,
         handles: &NetworkHandles,
     ) -> PeerAccessLevel {
+        self.access_level_of_node(&self.node_of_session(key).unwrap_or(*key), handles)
+    }
+
+    fn access_level_of_node(&self, key: &PublicKey, handles: &NetworkHandles) -> PeerAccessLevel {
         let is_listed = self
             .config
             .lock()
@@ -178,7 +205,7 @@ mod tests {
             let followers = FollowerPolicy {
                 config,
                 has_rpc_tokens,
-                is_channel: false,
+                ..FollowerPolicy::default()
             };
             assert_eq!(
                 [validator, [1; 32]].map(|key| followers.access_level_of(&key, &handles)),

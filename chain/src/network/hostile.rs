@@ -79,6 +79,7 @@ async fn dialling_oneself_is_not_a_duplicate_key() {
         let connection = peers.socket.connect(raw.listen).unwrap().await.unwrap();
         // The accepting end may close the connection before its `Hello` arrives.
         let _ = LocalIdentity {
+            session_keys: Default::default(),
             process,
             ..peers.own.clone()
         }

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::stream::try_unfold;
+use futures_util::{FutureExt, StreamExt, TryStreamExt};
 use quinn::{Connection, RecvStream};
 use tokio::sync::Semaphore;
 use wmall_chain_api::Hex;
@@ -20,7 +22,7 @@ use super::vote_queue::MAX_SMALL_MESSAGE_BYTES;
 use super::wire::{CLOSE_CODE_NOT_ALLOWED, FrameError, StreamClass, read_message};
 use super::{NetworkHandles, PeerLink, Peers, lock};
 use crate::signatures::decode_and_verify_transactions;
-use crate::workers::WorkerQuota;
+use crate::workers::{PROCESSOR_COUNT, WorkerQuota};
 
 /// Delay before each message from a follower is handled. Its messages are requests, which cost more to serve
 /// than to send.
@@ -40,7 +42,10 @@ impl Peers {
         connection: &Connection,
         peer: PeerIdentity,
     ) {
-        let PeerIdentity { key, process } = peer;
+        let PeerIdentity { key, process, node } = peer;
+        if let Some(node) = node {
+            self.followers.admit_session(key, node, &self.handles);
+        }
         if key == self.own.key.public() {
             // A validator dials itself if another validator publishes its address, by mistake or
             // maliciously. Only a different process id means that the key is in use twice.
@@ -62,8 +67,10 @@ impl Peers {
 
         let from = source(connection.remote_address().ip());
         let contenders = candidate_and_next_validator_keys(&self.handles);
-        let is_exempt =
-            |key: &PublicKey| self.is_validator_in_known_epoch(key) || contenders.contains(key);
+        let is_exempt = |key: &PublicKey| {
+            let node = self.followers.node_of_session(key).unwrap_or(*key);
+            self.is_validator_in_known_epoch(&node) || contenders.contains(&node)
+        };
         let admitted = lock(&self.callers).admit_connection(peer, from, is_exempt);
         let caller = match admitted {
             Ok(caller) => caller,
@@ -181,18 +188,16 @@ impl Peers {
 
         // Limit the bytes from this stream that wait for the engine. A single message may exceed the limit.
         let window = self.socket.flow_control_window() as usize;
-        let mut rejected = 0;
-        let room = Arc::new(Semaphore::new(window));
+        let room = &Arc::new(Semaphore::new(window));
+        let share = &share;
 
-        loop {
-            let bytes =
-                match read_message(&mut stream, class, self.is_validator_in_known_epoch(&from))
-                    .await
-                {
-                    Ok(bytes) => bytes,
-                    Err(FrameError::Ended) => return Ok(()),
-                    Err(error) => return Err(error.to_string()),
-                };
+        let read_next = move |mut stream: RecvStream| async move {
+            let is_validator = self.is_validator_in_known_epoch(&from);
+            let bytes = match read_message(&mut stream, class, is_validator).await {
+                Ok(bytes) => bytes,
+                Err(FrameError::Ended) => return Ok(None),
+                Err(error) => return Err(error.to_string()),
+            };
 
             let queue = match class {
                 _ if !self.is_validator_in_known_epoch(&from) => {
@@ -204,16 +209,26 @@ impl Peers {
             };
 
             let length = u32::try_from(bytes.len().min(window)).unwrap_or(u32::MAX);
-            let permit = room
-                .clone()
-                .acquire_many_owned(length)
-                .await
-                .map_err(|e| e.to_string())?;
+            let permit = room.clone().acquire_many_owned(length).await;
+            let permit = permit.map_err(|e| e.to_string())?;
 
-            let event = match self
-                .verify_message_on_worker(from, class, &share, bytes)
-                .await
-            {
+            let verifying = self.verify_message_on_worker(from, class, share, bytes);
+            let verified = async move { Ok((verifying.await, queue, permit)) };
+            Ok(Some((verified.boxed(), stream)))
+        };
+
+        // One validator may receive most transactions, so its batches are verified on several threads. They stay in order.
+        let concurrency = match class {
+            StreamClass::Batches => *PROCESSOR_COUNT / 2,
+            StreamClass::Votes => 1,
+        };
+        let mut messages = try_unfold(stream, read_next)
+            .boxed()
+            .try_buffered(concurrency);
+
+        let mut rejected = 0;
+        while let Some((verified, queue, permit)) = messages.try_next().await? {
+            let event = match verified {
                 Ok(event) => event,
                 Err(why) => {
                     rejected += 1;
@@ -226,15 +241,16 @@ impl Peers {
             };
 
             if queue.send((event, Some(permit))).await.is_err() {
-                return Ok(());
+                break;
             }
         }
+        Ok(())
     }
 
     /// Verifies a message on the worker pool for its kind, or inline if the message is very small.
     ///
-    /// A stream waits for the result before it reads on, so it has at most one message in the
-    /// pools. `share` also limits a peer to one large `StreamClass::Votes` message at a time, across all
+    /// A stream has at most one message in the pools, or batches for half of the threads. `share`
+    /// also limits a peer to one large `StreamClass::Votes` message at a time, across all
     /// its streams.
     async fn verify_message_on_worker(
         &self,

@@ -14,10 +14,12 @@ use wmall_rbft::{Digest, PublicKey};
 use wmall_traces::Frame;
 
 use super::batch_queue::BatchQueue;
-use super::hello::LocalIdentity;
+use super::hello::{KeyUsed, LocalIdentity};
 use super::socket::Socket;
 use super::vote_queue::{OutgoingMessage, VoteQueue};
-use super::wire::{CLOSE_CODE_DUPLICATE_KEY, CLOSE_CODE_NOT_ALLOWED, StreamClass, write_frame};
+use super::wire::{
+    CLOSE_CODE_DUPLICATE_KEY, CLOSE_CODE_NOT_ALLOWED, CLOSE_CODE_REFUSED, StreamClass, write_frame,
+};
 use crate::storage::batch_log::BatchLog;
 use crate::workers::WorkerPools;
 
@@ -26,6 +28,8 @@ pub(super) const MAX_FOLLOWER_QUEUE_BYTES: usize = 8 << 20;
 /// Initial and maximum backoff between attempts to connect to a peer.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
+/// How often a node that is connected with its session key checks whether its token works again.
+const KEY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The send queues and the current connection for one peer.
@@ -44,6 +48,16 @@ pub(super) struct OutgoingLink {
     dial_failure: Mutex<Option<String>>,
     /// Notified when the peer rejects this process because another one with the same key is connected.
     pub(super) refused_as_twin: Notify,
+}
+
+/// Closes a connection that the session key has opened, so that the node reconnects under its own key.
+async fn close_when_key_returns(connection: &Connection, own: &LocalIdentity) {
+    while connection.close_reason().is_none() {
+        tokio::time::sleep(KEY_CHECK_INTERVAL).await;
+        if own.key.problem().is_none() {
+            connection.close(CLOSE_CODE_REFUSED, b"");
+        }
+    }
 }
 
 impl OutgoingLink {
@@ -123,14 +137,21 @@ impl OutgoingLink {
     }
 
     /// Connects to the first of these addresses where the peer responds, and sends queued messages.
-    /// Reconnects forever.
-    pub(super) async fn run(&self, socket: Socket, addresses: &[String], own: LocalIdentity) {
+    /// Reconnects forever. An upstream is not trusted for anything, so its session key is as good as its own.
+    pub(super) async fn run(
+        &self,
+        socket: Socket,
+        addresses: &[String],
+        own: LocalIdentity,
+        is_upstream: bool,
+    ) {
         let _frame = Frame::enter("link");
         let mut pause = INITIAL_BACKOFF;
         loop {
             for address in addresses {
-                let connection = match self.dial(&socket, address, &own).await {
-                    Ok(connection) => connection,
+                let (connection, used) = match self.dial(&socket, address, &own, is_upstream).await
+                {
+                    Ok(dialled) => dialled,
                     Err(why) => {
                         tracing::debug!(
                             name: "a_validator_is_not_reached",
@@ -143,7 +164,13 @@ impl OutgoingLink {
                 };
 
                 let begun = Instant::now();
-                self.send_until_connection_closes(&connection).await;
+                let sending = self.send_until_connection_closes(&connection);
+                match used {
+                    KeyUsed::Node => sending.await,
+                    KeyUsed::Session => {
+                        _ = tokio::join!(sending, close_when_key_returns(&connection, &own))
+                    }
+                }
                 *self.lock_dial_failure() = self.report_rejection(&connection);
                 if begun.elapsed() > MAX_BACKOFF {
                     pause = INITIAL_BACKOFF;
@@ -180,7 +207,8 @@ impl OutgoingLink {
         socket: &Socket,
         address: &str,
         own: &LocalIdentity,
-    ) -> Result<Connection, String> {
+        is_upstream: bool,
+    ) -> Result<(Connection, KeyUsed), String> {
         let _frame = Frame::enter("dialling");
         let resolving = tokio::time::timeout(DIAL_TIMEOUT, tokio::net::lookup_host(address)).await;
         let resolved = resolving
@@ -210,7 +238,15 @@ impl OutgoingLink {
             };
 
             match connected {
-                Ok((connection, peer)) if peer.key == self.key => return Ok(connection),
+                Ok((connection, (peer, used))) if peer.key == self.key => {
+                    return Ok((connection, used));
+                }
+                Ok((connection, (peer, used))) if peer.node == Some(self.key) => {
+                    match is_upstream {
+                        true => return Ok((connection, used)),
+                        false => last_error = "the peer's key is unavailable".into(),
+                    }
+                }
                 Ok(_) => {
                     last_error = "a peer with a different key is listening at this address".into()
                 }

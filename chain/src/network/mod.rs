@@ -24,6 +24,7 @@ pub(crate) mod lying;
 mod requests;
 mod rules;
 mod socket;
+mod survey;
 mod tls;
 mod upstreams;
 mod vote_queue;
@@ -31,7 +32,7 @@ mod wire;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::mpsc::Sender;
@@ -45,8 +46,11 @@ use wmall_transport::progress;
 use wmall_transport::{Room, admit};
 
 use crate::mempool::TransactionSource;
+use crate::session_key::SessionKeys;
+use crate::status::ConsensusStatus;
 use crate::storage::batch_log::BatchLog;
 use crate::storage::ledger::Ledger;
+use crate::storage::reader::BlockReader;
 use crate::workers::{WorkerPools, WorkerQuota};
 use callers::InboundPeers;
 use follower_limits::FollowerLimits;
@@ -60,10 +64,11 @@ pub(crate) use self::followers::FollowerPolicy;
 pub(crate) use self::hello::Hello;
 pub(crate) use self::inbox::{InboxQueues, PeerEvent, PeerEventWithPermit, create_inbox_queues};
 pub(crate) use self::rules::MessageRules;
-pub(crate) use self::upstreams::Upstreams;
+pub(crate) use self::upstreams::{UpstreamReport, Upstreams};
 pub(crate) use self::vote_queue::OutgoingMessage;
 pub(crate) use self::wire::{
-    ChainTip, MAX_SUBMIT_REQUEST_BYTES, Request, Response, ValidatorReach,
+    ChainTip, MAX_BLOCKS_PER_RESPONSE, MAX_SUBMIT_REQUEST_BYTES, Profile, Request, Response,
+    TARGET_RESPONSE_BYTES, Testimony, ValidatorReach,
 };
 
 /// Limits on incoming connections that have not completed the handshake, in total and per source address.
@@ -104,6 +109,8 @@ pub(crate) struct NetworkHandles {
     pub(crate) batches: Arc<BatchLog>,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) workers: Arc<WorkerPools>,
+    pub(crate) consensus: Arc<ConsensusStatus>,
+    pub(crate) session_keys: Arc<SessionKeys>,
 }
 
 /// The connections to the other validators and to followers.
@@ -121,6 +128,9 @@ pub(crate) struct Peers {
     /// If there are upstreams, they are dialled in place of the validators.
     pub(crate) upstreams: Upstreams,
     to_engine: InboxQueues<Sender<PeerEventWithPermit>>,
+    /// Serves the blocks that the block log no longer has.
+    pub(crate) reader: OnceLock<BlockReader>,
+    survey: survey::Survey,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -150,6 +160,7 @@ impl Peers {
             chain: handles.ledger.chain,
             key,
             process: wmall_runtime::random::bytes(),
+            session_keys: handles.session_keys.clone(),
         };
 
         Ok(Arc::new(Self {
@@ -164,6 +175,8 @@ impl Peers {
             followers,
             upstreams,
             to_engine,
+            reader: OnceLock::new(),
+            survey: survey::Survey::default(),
         }))
     }
 
@@ -192,9 +205,10 @@ impl Peers {
                 let at = addresses.clone();
                 let own = self.own.clone();
                 let this = self.clone();
+                let is_upstream = !self.upstreams.nodes.is_empty();
                 let task = wmall_tasks::spawn(async move {
                     tokio::join!(
-                        dialing.run(socket, &at, own),
+                        dialing.run(socket, &at, own, is_upstream),
                         this.report_duplicate_key_rejections(&dialing),
                         this.read_outgoing_connection(&dialing)
                     );
@@ -289,6 +303,14 @@ impl Peers {
         })
     }
 
+    /// Returns the reach that this node reports to its followers, who take a quorum to mean that they are up to date.
+    fn reach_for_followers(&self) -> Option<ValidatorReach> {
+        let sets = self.handles.rules.validator_sets();
+        let quorum = sets.iter().last()?.quorum() as u64;
+        self.validator_reach()
+            .filter(|reach| reach.connected < quorum || self.handles.consensus.is_current())
+    }
+
     /// Returns the keys of the validators, or of the upstreams, that are currently connected.
     pub(crate) fn connected_validators(&self) -> Vec<PublicKey> {
         let links = lock(&self.links);
@@ -323,6 +345,7 @@ impl Peers {
             .values()
             .filter(|peer| peer.addresses.is_none())
             .map(|peer| peer.link.key)
+            .filter(|key| self.followers.node_of_session(key).is_none())
             .collect()
     }
 

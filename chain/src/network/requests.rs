@@ -1,20 +1,25 @@
 //! Reads the requests of peers, schedules them on worker threads, and paces the responses.
 
-use crate::mempool::TransactionSource;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use quinn::{RecvStream, SendStream};
 use tokio::sync::Mutex;
 use wmall_chain_api::Hex;
 use wmall_ledger::encode;
-use wmall_rbft::PublicKey;
+use wmall_rbft::{PublicKey, Sequence};
 
 use super::followers::PeerAccessLevel;
 use super::followers::candidate_and_next_validator_keys;
 use super::wire::{
-    MIN_BYTES_PER_REQUEST_TIMEOUT, Request, Response, StreamClass, read_request, write_frame,
+    MAX_BLOCKS_PER_RESPONSE, MIN_BYTES_PER_REQUEST_TIMEOUT, Request, Response, StreamClass,
+    TARGET_RESPONSE_BYTES, read_request, write_frame,
 };
 use super::{Peers, REQUEST_TIMEOUT};
+use crate::mempool::TransactionSource;
+
+/// How long a response collects pruned blocks, which may come from the archive one by one.
+const PRUNED_BLOCKS_TIME: Duration = Duration::from_secs(5);
 
 /// Stream priority of responses, lower than that of every message class.
 const RESPONSE_PRIORITY: i32 = -(StreamClass::ALL.len() as i32);
@@ -67,6 +72,34 @@ impl Peers {
         let _ = tokio::time::timeout(limit, sending).await;
     }
 
+    /// Responds to a request for blocks that the block log no longer has.
+    async fn read_pruned_blocks(&self, from: u64, checkpoint: Sequence) -> Option<Response> {
+        let reader = self.reader.get()?;
+        if self.handles.consensus.is_diverged(&reader.ledger) {
+            return None;
+        }
+
+        let deadline = tokio::time::Instant::now() + PRUNED_BLOCKS_TIME;
+        let mut blocks = Vec::new();
+        let mut bytes = 0;
+        for height in (from..=checkpoint.0).take(MAX_BLOCKS_PER_RESPONSE as usize) {
+            let reading = reader.read_in_background(Sequence(height));
+            let Ok(Ok(Some(block))) = tokio::time::timeout_at(deadline, reading).await else {
+                break;
+            };
+
+            bytes += block.payload_bytes();
+            blocks.push(block);
+            if bytes >= TARGET_RESPONSE_BYTES {
+                break;
+            }
+        }
+
+        let last = blocks.last()?.header.sequence.0;
+        let path = reader.ledger.blocks.prove_block_inclusion(last, checkpoint);
+        Some(Response::Blocks(blocks, path.ok()?))
+    }
+
     /// Builds and encodes the response to a request. `follower` is the peer's source address if it is a
     /// follower.
     async fn make_response(
@@ -75,8 +108,15 @@ impl Peers {
         from: &PublicKey,
         follower: Option<IpAddr>,
     ) -> Option<Vec<u8>> {
+        if request == Request::Profile {
+            self.probe_own_key().await;
+        }
+
         let has_transactions = matches!(request, Request::Submit(_));
-        let is_long = matches!(request, Request::Blocks { .. } | Request::File { .. });
+        let is_long = matches!(
+            request,
+            Request::Blocks { .. } | Request::File { .. } | Request::Revocations(_)
+        );
 
         // Followers share one mempool quota, except that each candidate in the validator election
         // has its own. Otherwise other followers could fill the quota and keep out the transaction
@@ -91,7 +131,14 @@ impl Peers {
         let respond = self.handles.respond.clone();
         #[cfg(any(test, feature = "testing"))]
         let directory = self.handles.ledger.directory.clone();
-        let reach = self.validator_reach();
+        let reach = self.reach_for_followers();
+        let first_logged = self.handles.ledger.blocks.first_retained_height();
+        let pruned = match request {
+            Request::Blocks { from, checkpoint } if from < first_logged.0 => {
+                Some((from, checkpoint))
+            }
+            _ => None,
+        };
         let make = move || {
             let mut response = respond(request, &source);
             if let Response::Tip(tip) = &mut response {
@@ -108,7 +155,13 @@ impl Peers {
         } else {
             &workers.reads
         };
-        let response = async { pool.run(make).await.ok() };
+        let response = async {
+            let Some((from, checkpoint)) = pruned else {
+                return pool.run(make).await.ok();
+            };
+            let found = self.read_pruned_blocks(from, checkpoint).await;
+            Some(encode(&found.unwrap_or(Response::Nothing)))
+        };
 
         match follower {
             Some(_) if has_transactions => {

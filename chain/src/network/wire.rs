@@ -6,13 +6,18 @@ use bytes::Bytes;
 use quinn::{RecvStream, SendStream, VarInt};
 use wmall_archive::{SegmentStart, StoredBlock};
 use wmall_ledger::{Checkpoint, decode, encode};
-use wmall_proto::FileId;
-use wmall_rbft::{Certificate, Digest, Epoch, MAX_BATCH_BYTES, MAX_MESSAGE, Sequence};
+use wmall_proto::{FileId, NodeName, Release};
+use wmall_rbft::{Certificate, Digest, Epoch, MAX_BATCH_BYTES, MAX_MESSAGE, PublicKey, Sequence};
 
+use crate::revocations::SignedRevocations;
+use crate::status::LastVotes;
 use crate::storage::snapshots::LocalSnapshot;
 
 /// Maximum bytes of transactions in one `Submit` request.
 pub(crate) const MAX_SUBMIT_REQUEST_BYTES: usize = 256 << 10;
+/// Size in bytes at which a response with blocks or file data is cut off. The last block may exceed it.
+pub(crate) const TARGET_RESPONSE_BYTES: usize = 2 << 20;
+pub(crate) const MAX_BLOCKS_PER_RESPONSE: u64 = 256;
 /// Maximum size of a request, in bytes.
 const MAX_REQUEST_BYTES: usize = MAX_SUBMIT_REQUEST_BYTES + (16 << 10);
 /// Maximum size of a message from a follower, in bytes.
@@ -78,9 +83,34 @@ pub(crate) enum Request {
     },
     /// Requests the certificate that a follower in this epoch needs next.
     Tip(Epoch),
+    /// Requests the last votes that the peer has seen from this validator. Releases before 0.5.0 close the stream.
+    Testimony(PublicKey),
+    /// Requests the peer's name, release and condition. Releases before 0.5.0 close the stream.
+    Profile,
+    /// Requests the peer's revocations of tokens, unless they have this fingerprint. Releases before 0.5.0 close the stream.
+    Revocations([u8; 32]),
 }
 
-/// How well a node is connected to the validators. It has no proof, and is used only for health reports.
+/// What a peer knows about a validator's votes.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Testimony {
+    pub(crate) last_votes: LastVotes,
+    /// Whether the peer's own vote log is known to be current, so that it cannot have forgotten a checkpoint.
+    pub(crate) has_current_log: bool,
+}
+
+/// How a node describes itself. It has no proof.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Profile {
+    pub(crate) name: NodeName,
+    pub(crate) release: Release,
+    /// The port of the RPC server, if other machines can use it.
+    pub(crate) rpc_port: Option<u16>,
+    pub(crate) can_vote: bool,
+}
+
+/// How well a node is connected to the validators. It has no proof, and is used only for health reports. A node that
+/// reaches a quorum reports it only while the node is close to the chain's head.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ValidatorReach {
     /// The number of validators that the nearest node without upstreams is connected to.
@@ -118,6 +148,12 @@ pub(crate) enum Response {
     File(Vec<u8>),
     /// Response to [`Request::Tip`].
     Tip(Box<ChainTip>),
+    /// Response to [`Request::Testimony`].
+    Testimony(Box<Testimony>),
+    /// Response to [`Request::Profile`].
+    Profile(Box<Profile>),
+    /// Response to [`Request::Revocations`].
+    Revocations(SignedRevocations),
 }
 
 /// Why a frame could not be read or written.

@@ -11,6 +11,7 @@ use super::init::InitRecord;
 use crate::config::{Config, NodeConfig};
 use crate::error::RunError;
 use crate::rpc::RemoteAccess;
+use crate::session_key::SessionKeys;
 
 /// Checks the files and addresses that the configuration names. Returns whether the validator is initialised.
 ///
@@ -30,7 +31,10 @@ pub fn check_node(node: &NodeConfig) -> Result<bool, Box<dyn std::error::Error>>
 
     raw.ops.iter().try_for_each(|ops| ops.check_files())?;
     if let Some(access) = raw.rpc.as_ref().and_then(|rpc| rpc.access.as_ref()) {
-        RemoteAccess::load(access).map_err(RunError::Access)?;
+        let access = RemoteAccess::load(access).map_err(RunError::Access)?;
+        if let Some(problem) = access.certificate_problem(&SessionKeys::default()) {
+            tracing::warn!("{problem}");
+        }
     }
 
     let genesis = GenesisFiles::new(&raw.genesis).load()?;

@@ -10,6 +10,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use wmall_chain_api::{FileError, Hex, KeyFile};
+use wmall_chain_base::{ACCEPT_SIGNED_LINE, append_to_token_file};
 use wmall_keys::SigningKey;
 use wmall_rbft::{ChainId, PublicKey};
 use wmall_runtime::folder::write_durably;
@@ -94,13 +95,20 @@ pub fn init_with_new_key<E: From<InitError>>(
     Ok(init_data_dir(config, create_key(&config.raw.key)?, true)?)
 }
 
-/// Fails if the data directory is initialised, and otherwise creates it. The key can be inside it.
+/// Fails if the data directory is initialised, and otherwise creates it. The key can be inside it. Also creates a
+/// missing token file.
 fn prepare_directory(config: &Config, options: InitOptions) -> Result<(), InitError> {
     let directory = &config.raw.data_dir;
     if InitRecord::exists(directory) && !options.rejoin {
         return Err(InitError::Exists(directory.display().to_string()));
     }
-    fs::create_dir_all(directory).map_err(io_error_at(directory))
+    fs::create_dir_all(directory).map_err(io_error_at(directory))?;
+
+    let access = config.raw.rpc.as_ref().and_then(|rpc| rpc.access.as_ref());
+    if let Some(access) = access.filter(|access| !access.tokens.exists()) {
+        append_to_token_file(&access.tokens, ACCEPT_SIGNED_LINE, |_| false)?;
+    }
+    Ok(())
 }
 
 /// Writes the identity record. `fresh` says that the key was just generated.

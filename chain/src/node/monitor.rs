@@ -23,7 +23,7 @@ pub(crate) async fn monitor_validator_status(api: Api) {
 
     loop {
         let signing = api.clone();
-        let _ = wmall_tasks::blocking(move || signing.sign_protocol_support()).await;
+        let _ = wmall_tasks::blocking(move || signing.renew_signatures()).await;
 
         tokio::time::sleep(STATUS_CHECK_INTERVAL).await;
         let status = api.status_view();

@@ -190,6 +190,10 @@ impl Ops for ValidatorOps {
             return Readiness::NotReady(problem);
         }
 
+        if let Some(staleness) = self.api.staleness() {
+            return Readiness::NotReady(staleness);
+        }
+
         let status = self.api.status_view();
         let upstreams = self.api.upstream_problems();
         let degraded = match status.state.as_str() {

@@ -8,13 +8,16 @@ use crate::execution::{ChainExtender, Executor, RecentBlocks};
 use crate::index::TransactionIndex;
 use crate::mempool::Mempool;
 use crate::network::{MessageRules, NetworkHandles, Peers};
+use crate::revocations::Revocations;
 use crate::rpc::RpcHandles;
+use crate::session_key::SessionKeys;
 use crate::status::ConsensusStatus;
 use crate::storage::batch_log::BatchLog;
+use crate::storage::fetched_blocks::FetchedBlocks;
 use crate::storage::ledger::Ledger;
 use crate::storage::reader::{BlockReader, PrunedBlocks};
 use crate::storage::snapshots::SuccessorOpeningState;
-use crate::sync::{PeerRequestHandler, SyncStatus, Syncer};
+use crate::sync::{LocalProfile, PeerRequestHandler, SyncStatus, Syncer};
 use crate::workers::WorkerPools;
 
 /// The components that exist once the data directory is open. Only start-up code and tests see all of them.
@@ -22,6 +25,11 @@ pub(crate) struct ValidatorParts {
     pub(crate) mempool: Arc<Mempool>,
     /// `None` if `rpc.index_blocks` is 0.
     pub(crate) index: Option<Arc<TransactionIndex>>,
+    /// Set if the node has an index, and no access to an archive.
+    pub(crate) fetched: Option<Arc<FetchedBlocks>>,
+    pub(crate) session_keys: Arc<SessionKeys>,
+    pub(crate) revocations: Arc<Revocations>,
+    pub(crate) profile: LocalProfile,
     pub(crate) batches: Arc<BatchLog>,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) rules: Arc<MessageRules>,
@@ -50,11 +58,16 @@ impl ValidatorParts {
             ledger: self.ledger.clone(),
             consensus: self.consensus.clone(),
             archive: self.archive.clone(),
+            profile: self.profile.clone(),
+            revocations: self.revocations.clone(),
+            rules: self.rules.clone(),
         };
         NetworkHandles {
             rules: self.rules.clone(),
             respond: Arc::new(move |request, source| server.respond(request, source)),
             batches: self.batches.clone(),
+            consensus: self.consensus.clone(),
+            session_keys: self.session_keys.clone(),
             ledger: self.ledger.clone(),
             workers: self.workers.clone(),
         }
@@ -65,6 +78,7 @@ impl ValidatorParts {
             ledger: self.ledger.clone(),
             workers: self.workers.clone(),
             pruned,
+            fetched: self.fetched.clone(),
         }
     }
 
@@ -77,7 +91,9 @@ impl ValidatorParts {
     }
 
     pub(crate) fn syncer(&self, peers: Arc<Peers>, executor: Executor) -> Syncer {
+        let unarchived = self.index.as_ref().filter(|_| self.fetched.is_some());
         Syncer {
+            unarchived_history: unarchived.map_or(0, |index| index.max_blocks),
             ledger: self.ledger.clone(),
             peers,
             executor,
@@ -92,6 +108,8 @@ impl ValidatorParts {
         RpcHandles {
             mempool: self.mempool.clone(),
             inherited: self.inherited.clone(),
+            revocations: self.revocations.clone(),
+            session_keys: self.session_keys.clone(),
             index: self.index.clone(),
             peers,
             reader,

@@ -15,6 +15,7 @@ use wmall_runtime::FolderLock;
 use super::start::{OpenedDataDir, open_data_dir, real_disk_opener};
 use crate::config::Config;
 use crate::error::RunError;
+use crate::storage::copy_marker;
 
 /// Prepares a stopped validator to vote again after block `height`.
 ///
@@ -71,5 +72,7 @@ pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
         RunError::Resume(format!("cannot sync {}: {error}", directory.display()))
     })?;
 
-    votes.discard_votes(own_rejoin.map(|(_, nonce)| nonce))
+    votes.discard_votes(own_rejoin.map(|(_, nonce)| nonce))?;
+    copy_marker::mark_in_place(directory)
+        .map_err(|error| RunError::Resume(format!("{}: {error}", directory.display())))
 }

@@ -34,7 +34,7 @@ use crate::index::{refill_index, update_index};
 use crate::network::{FollowerPolicy, Peers, Upstreams, create_inbox_queues};
 use crate::rpc;
 use crate::storage::reader::BlockReader;
-use crate::sync::ArchiveRecovery;
+use crate::sync::{ArchiveRecovery, HistoryFetcher, spread_revocations};
 
 /// Runs a validator until shutdown is requested or a fatal error occurs.
 ///
@@ -76,6 +76,7 @@ pub(crate) async fn run_on_disks(
         parts,
         votes,
         config: parameters,
+        is_copy,
         is_closed,
     } = opened.map_err(|_| RunError::Ended("the task that opens the data directory"))??;
     let _ = parts_sender.send(Arc::downgrade(&parts));
@@ -103,14 +104,16 @@ pub(crate) async fn run_on_disks(
 
     let durable = votes.logged_state().clone();
     let archived = durable.archived;
-    let signer = EngineSigner::new(key.clone(), shutdown.clone());
-    let replica = Rbft::new(
+    let signer = EngineSigner::new(key.clone(), own.clone());
+    let replica = Rbft::with_background_signer(
         chain,
         parameters,
-        (key.public(), Box::new(signer.clone())),
+        key.public(),
+        Box::new(signer.clone()),
         durable,
     )?;
     let (reader, catalog) = open_block_reader(&parts, rule.and(store.as_ref()))?;
+    peers.reader.get_or_init(|| reader.clone());
 
     let metrics = Metrics::of_process(NODE_ROLE_NAME)?;
     let name = config.raw.name.clone();
@@ -181,6 +184,7 @@ pub(crate) async fn run_on_disks(
         syncer: Arc::new(parts.syncer(peers.clone(), executor.clone())),
         key: signer,
         votes,
+        is_copy,
         executor,
         peers: peers.clone(),
         recovery,
@@ -195,10 +199,15 @@ pub(crate) async fn run_on_disks(
         newer_certificates,
     };
 
-    if let Some(index) = &parts.index {
-        tasks.spawn_boxed(update_index(index.clone(), reader.clone()));
-        tasks.spawn_boxed(refill_index(index.clone(), reader));
-    }
+    let access = config.raw.rpc.as_ref().and_then(|rpc| rpc.access.as_ref());
+    let token_file = access.map(|access| access.tokens.clone());
+    tasks.spawn_boxed(spread_revocations(
+        parts.revocations.clone(),
+        peers.clone(),
+        key,
+        token_file,
+    ));
+    start_indexing(&parts, &peers, reader, &mut tasks);
     tasks.spawn_boxed(monitor_validator_status(api));
 
     let outcome = tokio::select! {
@@ -212,8 +221,31 @@ pub(crate) async fn run_on_disks(
     tasks.abort_all();
     peers.close().await;
     parts.ledger.flush().await;
+    parts.fetched.iter().for_each(|fetched| fetched.flush());
     parts.index.iter().for_each(|index| index.flush());
     outcome
+}
+
+/// Starts the tasks that keep the index complete, if the node has one.
+fn start_indexing(
+    parts: &ValidatorParts,
+    peers: &Arc<Peers>,
+    reader: BlockReader,
+    tasks: &mut tokio::task::JoinSet<()>,
+) {
+    let Some(index) = &parts.index else { return };
+    tasks.spawn_boxed(update_index(index.clone(), reader.clone()));
+    tasks.spawn_boxed(refill_index(index.clone(), reader));
+
+    if let Some(fetched) = &parts.fetched {
+        let fetcher = HistoryFetcher {
+            ledger: parts.ledger.clone(),
+            peers: peers.clone(),
+            index: index.clone(),
+            fetched: fetched.clone(),
+        };
+        tasks.spawn_boxed(fetcher.run());
+    }
 }
 
 /// Returns the policy that decides which followers may connect. If the configuration has no

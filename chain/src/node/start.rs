@@ -24,9 +24,13 @@ use crate::execution::ChainExtender;
 use crate::index::TransactionIndex;
 use crate::mempool::Mempool;
 use crate::network::MessageRules;
+use crate::revocations::Revocations;
+use crate::session_key::SessionKeys;
 use crate::status::ConsensusStatus;
 use crate::storage::batch_log::BatchLog;
 use crate::storage::block_log::{BlockLog, log_error};
+use crate::storage::copy_marker;
+use crate::storage::fetched_blocks::FetchedBlocks;
 use crate::storage::key_records::KeyRecords;
 use crate::storage::ledger::Ledger;
 use crate::storage::snapshots::SuccessorOpeningState;
@@ -34,6 +38,7 @@ use crate::storage::snapshots::{InheritedSnapshot, Snapshots};
 use crate::storage::stable::StateHead;
 use crate::storage::state::LedgerState;
 use crate::storage::vote_log::{self, VoteLog, VoteLogOwnership};
+use crate::sync::LocalProfile;
 
 /// Limits on the recent blocks, by count and by bytes, that are read at startup so that their transactions
 /// can be looked up.
@@ -46,6 +51,8 @@ pub(crate) struct OpenedDataDir {
     pub(crate) votes: VoteLog,
     /// Consensus configuration from the current chain parameters.
     pub(crate) config: wmall_rbft::Config,
+    /// Whether the directory was copied or restored since the validator last voted from it.
+    pub(crate) is_copy: bool,
     /// Whether unlisted followers are rejected when the configuration has no `[followers]` section.
     pub(crate) is_closed: bool,
 }
@@ -107,6 +114,12 @@ pub(crate) fn open_data_dir(
         );
         let nonce = Nonce(u64::from_le_bytes(wmall_runtime::random::bytes()));
         votes.append_and_wait(&[Record::Amnesia(nonce)])?;
+    }
+
+    let is_copy = !is_empty && copy_marker::is_copy(directory);
+    if !is_copy {
+        // The marker of an earlier start is as good, so a full disk does not prevent this one.
+        let _ = copy_marker::mark_in_place(directory);
     }
 
     let every = genesis.archive.unwrap_or_default().snapshot_blocks;
@@ -198,8 +211,20 @@ pub(crate) fn open_data_dir(
         parameters.max_batches as usize,
     ));
 
+    let keeps_history = index.is_some() && config.raw.archive.is_none();
+    let fetched = keeps_history.then(|| FetchedBlocks::open(directory));
+    let remote_rpc = config.raw.rpc.as_ref().filter(|rpc| rpc.access.is_some());
+
     let (archive, sync, workers) = Default::default();
     let parts = ValidatorParts {
+        fetched: fetched.transpose()?.map(Arc::new),
+        session_keys: Arc::new(SessionKeys::load(directory, key)),
+        revocations: Arc::new(Revocations::load(directory, chain)),
+        profile: LocalProfile {
+            name: config.raw.name.clone(),
+            rpc_port: remote_rpc.map(|rpc| rpc.listen.port()),
+            key: key.clone(),
+        },
         mempool,
         index,
         batches,
@@ -224,6 +249,7 @@ pub(crate) fn open_data_dir(
         parts: Arc::new(parts),
         votes,
         config: parameters.config(),
+        is_copy,
         is_closed: init_record.rejects_followers_by_default(),
     })
 }
@@ -240,12 +266,11 @@ fn open_channel_key_records(
         return Ok(None);
     }
 
-    // The key that decrypts a channel's archive is derived from the secret of the voting key.
-    let key = key.file().ok_or_else(|| FileError::Malformed {
+    let key = key.to_account_key().map_err(|why| FileError::Malformed {
         path: config.raw.key.display().to_string(),
-        why: "a channel's validator cannot use a token; give it a key file of its own, which can be encrypted".into(),
+        why: format!("a channel's validator needs its token to start, because the token unlocks the archive: {why}"),
     })?;
-    let records = KeyRecords::open(directory, chain, key);
+    let records = KeyRecords::open(directory, chain, &key);
     records.map(|records| Some(Arc::new(records))).map_err(|e| {
         RunError::Folders(format!(
             "cannot read the channel's keys in {}: {e}",

@@ -504,7 +504,7 @@ impl ChainApiServer for Api {
         self.run_blocking(|this| {
             let mut backlog =
                 books::report_overdue_work(&this.node.ledger).map_err(state_unavailable_error)?;
-            backlog.failing_upstreams = this.upstream_problems();
+            this.add_node_problems(&mut backlog);
             Ok(backlog)
         })
         .await
@@ -516,6 +516,10 @@ impl ChainApiServer for Api {
 
     async fn links(&self) -> RpcResult<Vec<LinkView>> {
         Ok(self.node.peers.validator_link_stats())
+    }
+
+    async fn peers(&self) -> RpcResult<Vec<wmall_chain_api::PeerView>> {
+        Ok(self.node.peers.survey().await)
     }
 
     async fn validators(&self) -> RpcResult<ValidatorsView> {

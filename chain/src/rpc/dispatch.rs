@@ -67,6 +67,10 @@ struct RequestEnvelope<'a> {
     params: Option<&'a RawValue>,
 }
 
+fn envelope_of(call: &RawValue) -> Option<RequestEnvelope<'_>> {
+    serde_json::from_str(call.get()).ok()
+}
+
 /// Deserialises a field that is present as `Some`, even if its value is null.
 fn present<'de, D: Deserializer<'de>>(from: D) -> Result<Option<&'de RawValue>, D::Error> {
     Deserialize::deserialize(from).map(Some)
@@ -91,6 +95,7 @@ fn check_parameter_names(
     parameters: Option<&RawValue>,
 ) -> Result<(), ErrorObjectOwned> {
     let named = parameters
+        .filter(|raw| raw.get().starts_with('{'))
         .and_then(|raw| serde_json::from_str::<BTreeMap<String, IgnoredAny>>(raw.get()).ok());
     let Some((named, known)) = named.zip(PARAMETER_NAMES_BY_METHOD.get(method)) else {
         return Ok(());
@@ -168,13 +173,25 @@ impl RpcDispatcher {
             )
         });
 
+        // Most messages are one valid call, which this reads in a single pass.
+        if message.starts_with(b"{")
+            && let Ok(envelope) = serde_json::from_slice(message)
+        {
+            let reply = self
+                .respond_to_call(Some(envelope), caller, busy, stream)
+                .await?;
+            return Some(self.charge_to_response_budget(reply.text));
+        }
+
         let Ok(message) = serde_json::from_slice::<&RawValue>(message) else {
             return Some(
                 self.charge_to_response_budget(error_response("null", ErrorCode::ParseError)),
             );
         };
         let Ok(batch) = serde_json::from_str::<Vec<&RawValue>>(message.get()) else {
-            let reply = self.respond_to_call(message, caller, busy, stream).await?;
+            let reply = self
+                .respond_to_call(envelope_of(message), caller, busy, stream)
+                .await?;
             return Some(self.charge_to_response_budget(reply.text));
         };
 
@@ -200,7 +217,7 @@ impl RpcDispatcher {
                 )
             });
             replies.extend(
-                self.respond_to_call(call, caller, busy.clone().or(over), None)
+                self.respond_to_call(envelope_of(call), caller, busy.clone().or(over), None)
                     .await,
             );
         }
@@ -215,7 +232,7 @@ impl RpcDispatcher {
     /// response.
     async fn respond_to_call(
         &self,
-        call: &RawValue,
+        envelope: Option<RequestEnvelope<'_>>,
         caller: &Extensions,
         rejection: Option<ErrorObjectOwned>,
         stream: Option<&mut Option<SubscriptionNotifications>>,
@@ -229,7 +246,6 @@ impl RpcDispatcher {
         let is_id = |id: &RawValue| {
             id.get().len() <= MAX_REQUEST_ID_BYTES && !id.get().starts_with(['[', '{', 't', 'f'])
         };
-        let envelope = serde_json::from_str::<RequestEnvelope>(call.get()).ok();
         let Some(RequestEnvelope {
             jsonrpc,
             id,

@@ -9,6 +9,7 @@ mod books;
 mod calls;
 mod counted;
 mod dispatch;
+mod epochs;
 mod origin;
 mod pace;
 mod proving;
@@ -32,6 +33,7 @@ use wmall_keys::SigningKey;
 use wmall_ledger::{
     ASSET_TERMS, AccountId, AssetId, MAX_LANES, NEWEST_PROTOCOL, Reader, StateError, encode,
 };
+use wmall_proto::address::{Address, Host};
 use wmall_rbft::{PublicKey, Sequence, Signer};
 use wmall_runtime::ops::Telemetry;
 
@@ -42,6 +44,8 @@ use crate::execution::RecentBlocks;
 use crate::index::{ProductIndex, ReceiptPosition, TransactionIndex, executed_transactions};
 use crate::mempool::Mempool;
 use crate::network::Peers;
+use crate::revocations::Revocations;
+use crate::session_key::SessionKeys;
 use crate::status::ConsensusStatus;
 use crate::storage::ledger::Ledger;
 use crate::storage::reader::BlockReader;
@@ -67,6 +71,8 @@ const MAX_ENTRIES_PER_PROOF_PAGE: usize = 4096;
 pub(crate) struct RpcHandles {
     pub(crate) mempool: Arc<Mempool>,
     pub(crate) index: Option<Arc<TransactionIndex>>,
+    pub(crate) session_keys: Arc<SessionKeys>,
+    pub(crate) revocations: Arc<Revocations>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) reader: BlockReader,
     pub(crate) ledger: Arc<Ledger>,
@@ -87,6 +93,11 @@ pub(crate) struct Api {
     signing_key: SigningKey,
     /// This validator's announcement of its newest protocol version, once its key has signed it.
     support: Arc<OnceLock<Support>>,
+    /// The configured addresses of this node. `None` if it needs no session key.
+    hosts: Option<Arc<[String]>>,
+    /// Set once the server listens for other machines.
+    access: Arc<OnceLock<Arc<RemoteAccess>>>,
+    started: Instant,
     node: Arc<RpcHandles>,
     submissions: Arc<submissions::SubmissionCombiner>,
     /// Since when transactions have been waiting without a new block.
@@ -113,6 +124,26 @@ fn state_unavailable_error(why: StateError) -> ErrorObjectOwned {
     rpc_error(ApiCode::Unavailable, why.to_string())
 }
 
+fn host_of(address: &Address) -> String {
+    match address.host() {
+        Host::Ip(ip) => ip.to_string(),
+        Host::Name(name) => name.to_string(),
+    }
+}
+
+/// Returns the names under which other TLS libraries may reach this node. Wmall's client ignores them.
+fn configured_hosts(config: &RawConfig) -> Vec<String> {
+    let listens = config.rpc.iter().map(|rpc| rpc.listen.ip());
+    let listens = listens
+        .filter(|ip| !ip.is_unspecified())
+        .map(|ip| ip.to_string());
+    let local = ["localhost", "127.0.0.1", "::1"].map(String::from);
+    listens
+        .chain(config.advertise.iter().map(host_of))
+        .chain(local)
+        .collect()
+}
+
 impl Api {
     pub(crate) fn new(config: &RawConfig, key: &SigningKey, handles: RpcHandles) -> Self {
         audit_copy::AuditCopy::remove_stale_copy(&handles.ledger.directory);
@@ -124,12 +155,17 @@ impl Api {
             submissions::SubmissionCombiner::new(handles.mempool.clone(), handles.workers.clone());
         let node = Arc::new(handles);
         let stalled_since = Arc::default();
+        let has_remote_access = config.rpc.as_ref().is_some_and(|rpc| rpc.access.is_some());
 
         let api = Self {
             name,
             key: key.public(),
             signing_key: key.clone(),
             support: Arc::default(),
+            hosts: (has_remote_access || key.token().is_some())
+                .then(|| configured_hosts(config).into()),
+            access: Arc::default(),
+            started: Instant::now(),
             node,
             submissions,
             stalled_since,
@@ -141,13 +177,32 @@ impl Api {
 
         // A token can be absent, and must not keep the validator from reporting that.
         if key.file().is_some() {
-            api.sign_protocol_support();
+            api.renew_signatures();
         }
         api
     }
 
-    /// Signs the announcement of the newest protocol version, unless that is done. Can block on a token.
-    pub(crate) fn sign_protocol_support(&self) {
+    /// Signs what the node shows to its clients, if that is missing or old. Can block on a token.
+    pub(crate) fn renew_signatures(&self) {
+        self.sign_protocol_support();
+
+        let Some(configured) = &self.hosts else {
+            return;
+        };
+        let published = Reader(&self.node.ledger.view()).address(&self.key);
+        let published = published
+            .ok()
+            .flatten()
+            .and_then(|address| address.parse().ok());
+        let mut hosts = configured.to_vec();
+        hosts.extend(published.as_ref().map(host_of));
+
+        if let Err(why) = self.node.session_keys.renew(&self.signing_key, hosts) {
+            tracing::debug!(why, "cannot renew the session key");
+        }
+    }
+
+    fn sign_protocol_support(&self) {
         let chain = &self.node.ledger.chain;
         let sign = |signer: &dyn Signer| Support::sign(chain, NEWEST_PROTOCOL, (self.key, signer));
         if self.support.get().is_none()

@@ -444,6 +444,10 @@ impl ChainApiServer for RestrictedApi {
         self.api.links().await
     }
 
+    async fn peers(&self) -> RpcResult<Vec<wmall_chain_api::PeerView>> {
+        self.api.peers().await
+    }
+
     async fn validators(&self) -> RpcResult<ValidatorsView> {
         self.api.validators().await
     }

@@ -27,7 +27,7 @@ use wmall_chain_api::{ChainApiServer, TokenRole};
 use wmall_runtime::Shutdown;
 use wmall_runtime::metrics::Metrics;
 
-use super::access::{OperatorMarker, RemoteAccess};
+use super::access::{OperatorMarker, RemoteAccess, TokenIssuers};
 use super::counted::RpcCallMetrics;
 use super::dispatch::{MAX_REQUEST_BYTES, RpcDispatcher};
 use super::origin::RequestOrigin;
@@ -90,7 +90,7 @@ pub(crate) async fn serve(
     let methods: Methods = api.clone().into_rpc().into();
     let calls = Arc::new(RpcCallMetrics::new(metrics, &methods)?);
     let budget = Arc::new(ResponseBudget::new());
-    let access = access.map(Arc::new);
+    let access = access.map(|access| api.access.get_or_init(|| Arc::new(access)).clone());
     let allowed_origins = config.allowed_origins.clone().into();
     let endpoint = RpcServerState {
         access,
@@ -142,9 +142,9 @@ impl RpcServerState {
         let Some(access) = self.access.clone() else {
             return self.serve_connection(stream, slot).await;
         };
-        match tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, access.tls_acceptor().accept(stream))
-            .await
-        {
+        let session_keys = self.api.node.session_keys.clone();
+        let handshake = access.accept(stream, &session_keys);
+        match tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, handshake).await {
             Ok(Ok(stream)) => self.serve_connection(stream, slot).await,
             Ok(Err(why)) => tracing::debug!(
                 name: "a_user_speaks_no_tls",
@@ -220,6 +220,12 @@ impl Connection {
         self: Arc<Self>,
         request: HttpRequest<Incoming>,
     ) -> Result<HttpResponse, BoxError> {
+        if let Some(ends) = self.endpoint.api.requested_epoch_ends(&request).await {
+            // The caller has shown no token, so it may not keep its connection.
+            self.refusal.notify_one();
+            return Ok(HttpResponse::new(HttpBody::from(ends)));
+        }
+
         let text = |name| {
             request
                 .headers()
@@ -297,8 +303,16 @@ impl Connection {
 
         let admitted = match &self.endpoint.access {
             Some(access) => {
+                let api = &self.endpoint.api;
+                let sets = api.node.peers.message_rules().validator_sets();
+                let issuers = TokenIssuers {
+                    chain: &api.node.ledger.chain,
+                    own: api.key,
+                    revocations: &api.node.revocations,
+                    validators: sets.iter().last().map_or(&[], |set| set.keys()),
+                };
                 access
-                    .authenticate_token(authorization.map(str::as_bytes))
+                    .authenticate_token(authorization.map(str::as_bytes), issuers)
                     .await
             }
             // Without tokens the server accepts only local clients. A local program gets operator

@@ -4,13 +4,15 @@ use std::sync::{MutexGuard, PoisonError};
 use std::time::Instant;
 
 use wmall_chain_api::{
-    Bytes, DiskView, Hex, ProgressView, ProtocolView, RejoinView, ReleaseView, StatusView,
+    BacklogView, Bytes, DiskView, Hex, ProgressView, ProtocolView, RejoinView, ReleaseView,
+    StatusView,
 };
 use wmall_chain_runtime::{gov, reserve, rewards, settlement};
 use wmall_ledger::{NEWEST_PROTOCOL, Reader, encode};
 use wmall_proto::Release;
 
 use super::Api;
+use crate::freshness::MAX_AGE;
 use crate::mempool;
 use crate::storage::snapshots;
 use crate::storage::view::NextRules;
@@ -21,11 +23,7 @@ impl Api {
         let heights = self.node.ledger.heights();
         let consensus = self.node.consensus.latest_report();
         let reach = self.node.peers.validator_reach();
-        let state = match consensus.state {
-            state @ ("forked" | "diverged") => state,
-            _ if self.key_problem().is_some() => "keyless",
-            state => state,
-        };
+        let state = self.node.consensus.state(self.key_problem().is_none());
         let stalled_ms = self
             .stalled_since()
             .map_or(0, |since| since.elapsed().as_millis() as u64);
@@ -114,6 +112,36 @@ impl Api {
                 support: Bytes(self.support.get().map(encode).unwrap_or_default()),
             }),
         }
+    }
+
+    /// Says why this node's state may be out of date, unless the node has just started.
+    pub(crate) fn staleness(&self) -> Option<String> {
+        let freshness = self.node.consensus.freshness();
+        let age = freshness.age(Instant::now());
+        let age = Some(age.unwrap_or(self.started.elapsed())).filter(|age| *age > MAX_AGE)?;
+
+        let height = self.node.ledger.heights().executed;
+        let seconds = age.as_secs();
+        Some(match freshness.unreached_height() {
+            Some(head) => format!(
+                "it is at block {height}, and has been behind for {seconds} s; block {head} is final"
+            ),
+            None => {
+                format!("it is at block {height}, and no quorum has confirmed that for {seconds} s")
+            }
+        })
+    }
+
+    /// Adds the problems of this node to a report on the ledger.
+    pub(super) fn add_node_problems(&self, report: &mut BacklogView) {
+        let node = &self.node;
+        let access = self.access.get();
+        report.failing_upstreams = self.upstream_problems();
+        report.staleness = self.staleness();
+        report.missing_history = node.index.as_ref().and_then(|index| index.gap());
+        report.expiring_certificate =
+            access.and_then(|access| access.certificate_problem(&node.session_keys));
+        report.disconnected_validators = node.peers.disconnected_validators();
     }
 
     /// Returns two lists for the validator's status:

@@ -4,6 +4,9 @@
 //! A record is a [`Keyring`] whose version is an epoch and whose readers are that epoch's
 //! validators. It contains that epoch's key and the earlier keys that its signer knows. A new
 //! member can therefore read the history, and a former member cannot read anything new.
+//!
+//! Anyone can encrypt to a validator's public key, but a token cannot decrypt. A validator with a token therefore has a
+//! reader key of its own, and **announces** it in a keyring without secrets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Error};
@@ -29,6 +32,7 @@ pub(crate) type EpochSecrets = Vec<(Epoch, [u8; 32])>;
 pub(crate) struct KeyRecord {
     pub(crate) epoch: Epoch,
     pub(crate) signer: PublicKey,
+    pub(crate) readers: Vec<ReaderId>,
     pub(crate) secrets: EpochSecrets,
 }
 
@@ -41,6 +45,10 @@ pub(crate) struct KeyRecords {
     /// The key record in each file seen so far, or `None` for a file that this validator cannot
     /// decrypt.
     known: Mutex<BTreeMap<FileId, Option<KeyRecord>>>,
+    /// The signer of each record that this validator cannot decrypt.
+    unreadable: Mutex<BTreeMap<FileId, PublicKey>>,
+    /// The reader key that each validator has announced.
+    announced: Mutex<BTreeMap<PublicKey, ReaderId>>,
 }
 
 impl KeyRecords {
@@ -52,6 +60,8 @@ impl KeyRecords {
             subject,
             key: key.clone(),
             known: Mutex::default(),
+            unreadable: Mutex::default(),
+            announced: Mutex::default(),
         };
 
         std::fs::create_dir_all(&this.directory)?;
@@ -59,9 +69,12 @@ impl KeyRecords {
             let path = entry?.path();
             let bytes = std::fs::read(&path)?;
             let file = file_id(&bytes[..])?;
-            // A crash can leave a temporary file.
-            if path.ends_with(file.to_string()) {
-                this.lock_known_records().insert(file, this.parse(&bytes));
+            // A crash can leave a temporary file. A copy from before the key moved to a token cannot be decrypted, and
+            // counts as unseen.
+            if path.ends_with(file.to_string())
+                && let Some(record) = this.parse(&bytes)
+            {
+                this.lock_known_records().insert(file, Some(record));
             }
         }
 
@@ -78,12 +91,53 @@ impl KeyRecords {
         Some(KeyRecord {
             epoch: Epoch(keyring.version),
             signer: keyring.signer,
+            readers: keyring.readers,
             secrets,
         })
     }
 
     pub(crate) fn own_key(&self) -> PublicKey {
         self.key.public()
+    }
+
+    fn lock_announced(&self) -> MutexGuard<'_, BTreeMap<PublicKey, ReaderId>> {
+        self.announced
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn lock_unreadable(&self) -> MutexGuard<'_, BTreeMap<FileId, PublicKey>> {
+        self.unreadable
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn signer_of_unreadable(&self, file: &FileId) -> Option<PublicKey> {
+        self.lock_unreadable().get(file).copied()
+    }
+
+    fn announcement_subject(&self) -> String {
+        format!("reader of {}", self.subject)
+    }
+
+    pub(crate) fn announced_reader(&self, validator: &PublicKey) -> Option<ReaderId> {
+        self.lock_announced().get(validator).copied()
+    }
+
+    /// Whether this validator can read only the records that were written after its announcement.
+    pub(crate) fn has_own_reader_key(&self) -> bool {
+        Some(ReaderKey::of_validator(&self.key).id()) != ReaderId::of_validator(&self.own_key())
+    }
+
+    /// Returns this validator's announcement, if it needs one and none has been seen.
+    pub(crate) fn missing_announcement(&self) -> io::Result<Option<Vec<u8>>> {
+        if !self.has_own_reader_key() || self.announced_reader(&self.own_key()).is_some() {
+            return Ok(None);
+        }
+
+        let readers = vec![ReaderKey::of_validator(&self.key).id()];
+        let written = Keyring::write((&self.announcement_subject(), 0), readers, &(), &self.key);
+        written.map(Some).map_err(Error::other)
     }
 
     pub(crate) fn has_seen_file(&self, file: &FileId) -> bool {
@@ -93,6 +147,15 @@ impl KeyRecords {
     /// Marks a file from the store as seen, and keeps a copy if it is a record that this validator
     /// can decrypt.
     pub(crate) fn add(&self, file: FileId, bytes: &[u8]) -> io::Result<()> {
+        if let Some(announcement) = Keyring::read(bytes, &self.announcement_subject())
+            && let [reader] = announcement.readers[..]
+            && self.lock_announced().len() < MAX_RECORDS
+        {
+            self.lock_announced()
+                .entry(announcement.signer)
+                .or_insert(reader);
+        }
+
         // Ignore a file whose id in the store differs from the id computed here, which means that
         // it was stored with another chunk size. A local copy could not be uploaded again under the
         // same id.
@@ -106,6 +169,12 @@ impl KeyRecords {
         let mut known = self.lock_known_records();
         if record.is_some() {
             write_durably(&self.directory, &file.to_string(), bytes, 0o600)?;
+        }
+        if record.is_none()
+            && known.len() < MAX_RECORDS
+            && let Some(keyring) = Keyring::read(bytes, &self.subject)
+        {
+            self.lock_unreadable().insert(file, keyring.signer);
         }
         if record.is_some() || known.len() < MAX_RECORDS {
             known.insert(file, record);
@@ -160,7 +229,11 @@ impl KeyRecords {
         members: &[PublicKey],
         secrets: &EpochSecrets,
     ) -> io::Result<Vec<u8>> {
-        let readers = members.iter().filter_map(ReaderId::of_validator).collect();
+        let reader_of = |member| {
+            self.announced_reader(member)
+                .or_else(|| ReaderId::of_validator(member))
+        };
+        let readers = members.iter().filter_map(reader_of).collect();
         Keyring::write((&self.subject, epoch.0), readers, secrets, &self.key).map_err(Error::other)
     }
 }

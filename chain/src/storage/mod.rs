@@ -3,7 +3,9 @@
 
 pub(crate) mod batch_log;
 pub(crate) mod block_log;
+pub(crate) mod copy_marker;
 pub(crate) mod decoded_batches;
+pub(crate) mod fetched_blocks;
 pub(crate) mod file_id;
 pub(crate) mod key_records;
 pub(crate) mod ledger;

@@ -1,4 +1,4 @@
-//! Reads any executed block: from the block log, or from the archive if the block has been pruned.
+//! Reads any executed block: from the block log, or else from the archive or from the blocks that peers have supplied.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -12,6 +12,7 @@ use wmall_ledger::StateError;
 use wmall_rbft::Sequence;
 use wmall_transport::progress;
 
+use super::fetched_blocks::FetchedBlocks;
 use super::ledger::Ledger;
 use crate::workers::{WorkerPool, WorkerPools};
 
@@ -39,6 +40,8 @@ pub(crate) struct BlockReader {
     pub(crate) workers: Arc<WorkerPools>,
     /// `None` if the chain has no archive, or this node has no access to it.
     pub(crate) pruned: Option<Arc<dyn PrunedBlocks>>,
+    /// Set if the node has an index, and no access to an archive.
+    pub(crate) fetched: Option<Arc<FetchedBlocks>>,
 }
 
 impl BlockReader {
@@ -69,7 +72,12 @@ impl BlockReader {
         }
 
         let ledger = self.ledger.clone();
-        let read = pool.run(move || ledger.blocks.read(height)).await;
+        let fetched = self.fetched.clone();
+        let read_locally = move || {
+            let logged = ledger.blocks.read(height)?;
+            Ok::<_, StateError>(logged.or_else(|| fetched?.read(height)))
+        };
+        let read = pool.run(read_locally).await;
         if let Some(found) = read.map_err(|e| StateError(e.to_string()))?? {
             return Ok(Some(found));
         }

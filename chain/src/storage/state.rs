@@ -38,7 +38,7 @@ const EPOCH_END_KEY_PREFIX: u8 = b'e';
 const PREVIOUS_CHECKPOINTS_KEPT: usize = 640;
 
 /// The pages that changed between the previous checkpoint and one that is not stable yet.
-struct CheckpointLayer {
+pub(crate) struct CheckpointLayer {
     head: StateHead,
     checkpoint: Checkpoint,
     pages: Arc<PageSet>,
@@ -422,14 +422,8 @@ impl LedgerState {
             .collect()
     }
 
-    /// Applies a block's writes. Returns the digest that identifies the resulting state: the checkpoint's
-    /// digest at a checkpoint boundary, otherwise the block's hash.
-    pub(crate) fn apply_block(
-        &mut self,
-        header: &Header,
-        writes: Writes,
-        is_checkpoint: bool,
-    ) -> Result<Digest, StateError> {
+    /// Applies a block's writes. If the block has a checkpoint, [`Self::compute_checkpoint`] must follow.
+    pub(crate) fn apply_writes(&mut self, header: &Header, writes: Writes) {
         let Header {
             sequence,
             epoch,
@@ -457,22 +451,41 @@ impl LedgerState {
         }
 
         Arc::make_mut(&mut self.recent).extend(writes);
-        if !is_checkpoint {
-            return Ok(hash);
-        }
+    }
 
+    /// Updates the trie with the writes since the last checkpoint. This is the slow part of a block, and needs no
+    /// exclusive access.
+    pub(crate) fn compute_checkpoint(
+        &self,
+        header: &Header,
+    ) -> Result<CheckpointLayer, StateError> {
         let updated = update(self, &self.recent)?;
-        let checkpoint = Checkpoint::behind(header, self, (updated.root, updated.leaves))?;
-        let digest = checkpoint.digest();
-
-        self.recent = Arc::default();
-        self.layers.push_back(CheckpointLayer {
+        Ok(CheckpointLayer {
             head: self.head.clone(),
-            checkpoint,
+            checkpoint: Checkpoint::behind(header, self, (updated.root, updated.leaves))?,
             page_bytes: updated.pages.values().flatten().map(Vec::len).sum(),
             pages: Arc::new(updated.pages),
-        });
-        Ok(digest)
+        })
+    }
+
+    /// Adds the checkpoint of the last block, and returns its digest.
+    pub(crate) fn add_checkpoint(&mut self, layer: CheckpointLayer) -> Digest {
+        let digest = layer.checkpoint.digest();
+        self.recent = Arc::default();
+        self.layers.push_back(layer);
+        digest
+    }
+
+    /// Applies a block that has a checkpoint, and returns the checkpoint's digest.
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) fn apply_block_with_checkpoint(
+        &mut self,
+        header: &Header,
+        writes: Writes,
+    ) -> Result<Digest, StateError> {
+        self.apply_writes(header, writes);
+        let layer = self.compute_checkpoint(header)?;
+        Ok(self.add_checkpoint(layer))
     }
 
     /// Atomically writes the pages of a checkpoint that has become stable to the state database.

@@ -4,8 +4,10 @@
 //! Neither source is trusted. Blocks from both pass `verifier.rs` before they are executed.
 
 mod archive;
+mod history;
 mod peers;
 mod progress;
+mod revocations;
 mod segments;
 mod serve;
 mod upstreams;
@@ -21,8 +23,10 @@ use crate::status::ConsensusStatus;
 use crate::storage::ledger::Ledger;
 
 pub(crate) use self::archive::{ArchiveRecovery, MinimumLagToUseArchive};
+pub(crate) use self::history::HistoryFetcher;
 pub(crate) use self::progress::SyncStatus;
-pub(crate) use self::serve::PeerRequestHandler;
+pub(crate) use self::revocations::spread_revocations;
+pub(crate) use self::serve::{LocalProfile, PeerRequestHandler};
 pub(crate) use self::upstreams::poll_upstream;
 
 /// The handles needed to catch up with the chain, whether from peers or from the archive.
@@ -32,6 +36,8 @@ pub(crate) struct Syncer {
     pub(crate) executor: Executor,
     pub(crate) consensus: Arc<ConsensusStatus>,
     pub(crate) status: Arc<SyncStatus>,
+    /// How many blocks this node promises to keep, and could not get back from an archive.
+    pub(crate) unarchived_history: u64,
     /// Held while a snapshot is fetched and restored, so that only one source does that at a time.
     pub(crate) restoring: tokio::sync::Mutex<()>,
     /// The peer that completed the last catch-up. It is asked first, so that a peer that stalls delays

@@ -21,6 +21,8 @@ use crate::storage::snapshots::{NextSnapshotFile, SnapshotDownload};
 
 /// Number of passes over all peers before catch-up fails. Consensus then requests it again.
 const MAX_PASSES_OVER_PEERS: usize = 20;
+/// Number of those passes after which a node that keeps history accepts a snapshot.
+const PASSES_BEFORE_SKIPPING_BLOCKS: usize = 2;
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How long to wait for the first peer to connect. Peers reject a restarted validator while the connections
 /// of its previous process linger.
@@ -67,7 +69,11 @@ pub(crate) async fn sync_to_checkpoint(
             .unwrap_or_else(PoisonError::into_inner)
     };
 
-    for _ in 0..MAX_PASSES_OVER_PEERS {
+    // A snapshot would discard the local blocks, of which the peers may have fewer.
+    let head = ledger.state().head().sequence.0;
+    let prefers_blocks = head > 0 && wanted.0.saturating_sub(head) < syncer.unarchived_history;
+
+    for pass in 0..MAX_PASSES_OVER_PEERS {
         if ledger.state().head().sequence >= wanted {
             return Ok(());
         }
@@ -76,7 +82,9 @@ pub(crate) async fn sync_to_checkpoint(
         // Try the peers with the fewest failures first.
         connected.sort_by_key(|peer| (failures.get(peer).copied(), *last_source() != Some(*peer)));
         for peer in connected {
-            if let Err(why) = restore_snapshot_from_peer(&peer, syncer).await {
+            if (!prefers_blocks || pass >= PASSES_BEFORE_SKIPPING_BLOCKS)
+                && let Err(why) = restore_snapshot_from_peer(&peer, syncer).await
+            {
                 tracing::warn!(
                     name: "failed_to_fetch_a_snapshot_from_another_validator",
                     peer = %Hex(peer), why,

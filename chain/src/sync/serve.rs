@@ -5,30 +5,56 @@ use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 use std::sync::Arc;
 
+use wmall_keys::SigningKey;
+use wmall_proto::{NodeName, Release};
 use wmall_rbft::Sequence;
 
 use crate::archive::ArchiveStatus;
 use crate::mempool::{Mempool, TransactionSource};
-use crate::network::{ChainTip, Request, Response};
+use crate::network::{
+    ChainTip, MAX_BLOCKS_PER_RESPONSE, MessageRules, Profile, Request, Response,
+    TARGET_RESPONSE_BYTES, Testimony,
+};
+use crate::revocations::{Revocations, fingerprint};
 use crate::status::ConsensusStatus;
 use crate::storage::ledger::Ledger;
 
-/// Size in bytes at which a response with blocks or file data is cut off. The last block may exceed it.
-const TARGET_RESPONSE_BYTES: usize = 2 << 20;
-
-const MAX_BLOCKS_PER_RESPONSE: u64 = 256;
+/// What this node tells its peers about itself.
+#[derive(Clone)]
+pub(crate) struct LocalProfile {
+    pub(crate) name: NodeName,
+    pub(crate) rpc_port: Option<u16>,
+    pub(crate) key: SigningKey,
+}
 
 pub(crate) struct PeerRequestHandler {
     pub(crate) mempool: Arc<Mempool>,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) consensus: Arc<ConsensusStatus>,
     pub(crate) archive: Arc<ArchiveStatus>,
+    pub(crate) profile: LocalProfile,
+    pub(crate) revocations: Arc<Revocations>,
+    pub(crate) rules: Arc<MessageRules>,
 }
 
 impl PeerRequestHandler {
+    fn profile(&self) -> Profile {
+        let report = self.consensus.latest_report();
+        let state = self.consensus.state(self.profile.key.problem().is_none());
+        Profile {
+            name: self.profile.name.clone(),
+            release: Release::own(),
+            rpc_port: self.profile.rpc_port,
+            can_vote: report.seat.is_some()
+                && !report.has_lost_votes
+                && matches!(state, "active" | "changing" | "waiting" | "locating"),
+        }
+    }
+
     /// Handles one request from a peer. May block on disk reads.
     pub(crate) fn respond(&self, request: Request, source: &TransactionSource) -> Response {
         match request {
+            Request::Profile => Response::Profile(Box::new(self.profile())),
             // A validator that has diverged from the quorum must not serve its state.
             _ if self.consensus.is_diverged(&self.ledger) => Response::Nothing,
             Request::Checkpoint(sequence) => {
@@ -60,6 +86,23 @@ impl PeerRequestHandler {
                 certificate: super::upstreams::next_certificate(&self.ledger, epoch),
                 reach: None,
             })),
+            Request::Testimony(key) => {
+                let report = self.consensus.latest_report();
+                let last_votes = self.consensus.last_votes().get(&key).cloned();
+                Response::Testimony(Box::new(Testimony {
+                    last_votes: last_votes.unwrap_or_default(),
+                    has_current_log: !report.state.is_empty()
+                        && !report.is_log_unverified
+                        && !report.has_lost_votes,
+                }))
+            }
+            Request::Revocations(known) => {
+                let sets = self.rules.validator_sets();
+                let validators = sets.iter().last().map_or(&[][..], |set| set.keys());
+                Some(self.revocations.of_validators(validators))
+                    .filter(|own| fingerprint(own) != known)
+                    .map_or(Response::Nothing, Response::Revocations)
+            }
             Request::Segment => self
                 .archive
                 .open_segment_start()

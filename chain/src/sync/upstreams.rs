@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use wmall_ledger::{CertifiedCheckpoint, decode};
-use wmall_rbft::{Certificate, Epoch, PublicKey, VoteKind, Zip215};
+use wmall_rbft::{Certificate, Epoch, PublicKey, Sequence, VoteKind, Zip215};
 
-use crate::network::{ChainTip, Peers, Request, Response, ValidatorReach};
+use crate::network::{ChainTip, Peers, Request, Response, UpstreamReport, ValidatorReach};
 use crate::storage::ledger::Ledger;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -43,7 +43,7 @@ async fn request_tip(
     peers: &Peers,
     ledger: &Ledger,
     found: &impl Fn(Certificate),
-) -> Result<ValidatorReach, String> {
+) -> Result<UpstreamReport, String> {
     let sets = peers.message_rules().validator_sets();
     let set = sets.iter().last().ok_or("no validator set is known")?;
     let request = Request::Tip(set.epoch());
@@ -55,22 +55,26 @@ async fn request_tip(
     let is_new = |new: &Certificate| {
         new.vote.epoch == set.epoch() && new.vote.sequence.0 > ledger.heights().stable
     };
+    let mut head = Sequence(0);
     if let Some(certificate) = certificate.filter(is_new) {
         let is_valid = certificate.vote.kind == VoteKind::Checkpoint
             && certificate.verify(&ledger.chain, set, &Zip215).is_ok();
         if !is_valid {
             return Err("it has sent a forged certificate".into());
         }
+        head = certificate.vote.sequence;
         found(certificate);
     }
 
-    match reach {
-        Some(reach) if reach.hops < MAX_HOPS => Ok(ValidatorReach {
+    let reach = reach.filter(|reach| reach.hops < MAX_HOPS);
+    let reach = reach.ok_or("it is out of date, or has no working upstream itself")?;
+    Ok(UpstreamReport {
+        head: (reach.connected >= set.quorum() as u64).then_some((set.epoch(), head)),
+        reach: ValidatorReach {
             connected: reach.connected.min(set.size() as u64),
             hops: reach.hops + 1,
-        }),
-        _ => Err("it has no working upstream itself".into()),
-    }
+        },
+    })
 }
 
 /// Returns the certificate that a follower in `epoch` needs next: the one that ends the epoch, or else

@@ -63,7 +63,7 @@ impl SnapshotBenchmark {
             receipts: none,
             writes: none,
         };
-        let digest = state.apply_block(&header, Writes::new(), true)?;
+        let digest = state.apply_block_with_checkpoint(&header, Writes::new())?;
 
         let epoch = header.epoch;
         let sequence = header.sequence;

@@ -94,6 +94,37 @@ async fn validator_with_corrupt_vote_log_rejoins() {
     }
 }
 
+/// `validator init` leaves a directory that says that its key has never voted. The chain has no archive, so only the peers
+/// know better.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn forgotten_copy_of_new_directory_rejoins() {
+    let mut chain = TestChain::new(4);
+    let born = chain.data_dir(2).join("born.json");
+    let unused = std::fs::read(&born).unwrap();
+    (0..4).for_each(|i| chain.start(i));
+
+    // The chain needs this validator's votes.
+    chain.stop(3).await;
+    chain.submit_records(0, 0..3).await;
+    chain.start(3);
+    chain.submit_records(3, 3..4).await;
+
+    chain.stop(2).await;
+    std::fs::remove_dir_all(chain.data_dir(2)).unwrap();
+    std::fs::create_dir(chain.data_dir(2)).unwrap();
+    std::fs::write(born, unused).unwrap();
+    chain.start(2);
+
+    chain
+        .wait_for_status(2, "it votes in a new epoch", |s| {
+            s.state == "active" && s.epoch == 1
+        })
+        .await;
+    for i in 0..4 {
+        chain.stop(i).await;
+    }
+}
+
 #[test]
 fn foreign_or_copied_vote_log_is_treated_as_lost() {
     let chain = TestChain::new(4);

@@ -277,7 +277,7 @@ async fn blocks_are_fetched_despite_lying_peers() {
 
     assert_eq!(
         stop_corrupting_responses(&chain),
-        ["blocks", "checkpoint"].into()
+        ["blocks", "checkpoint", "tip"].into()
     );
     chain.submit_records(3, 13..15).await;
     chain.stop_all().await;

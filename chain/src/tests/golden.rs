@@ -281,7 +281,7 @@ fn replay_flushes_a_few_large_checkpoints() {
         let writes = [([9; 32], Some(vec![0; bytes]))].into();
         ledger
             .state_mut()
-            .apply_block(&header, writes, true)
+            .apply_block_with_checkpoint(&header, writes)
             .unwrap();
         opened.parts.chain_extender().must_flush_state()
     });

@@ -392,7 +392,9 @@ async fn state_past_stable_is_neither_proven_nor_copied() {
             transactions: Vec::new(),
         };
         let done = wmall_ledger::execute(&wmall_chain_runtime::Modules, &*state, &block).unwrap();
-        state.apply_block(&done.header, done.writes, true).unwrap();
+        state
+            .apply_block_with_checkpoint(&done.header, done.writes)
+            .unwrap();
         state.write_older_layers_to_database().unwrap();
     }
 

@@ -4,13 +4,17 @@ use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use wmall_proto::NodeName;
 use wmall_proto::health::{GatewayReport, GatewayStatus, GatewayTraffic, Traffic};
+use wmall_proto::{NodeName, Release};
+
+/// A gateway that was rolled back reports no release, so its last one expires.
+const RELEASE_LIFETIME: Duration = Duration::from_secs(30);
 
 struct LastReport {
     at: Instant,
     report: GatewayReport,
     traffic: Option<Traffic>,
+    release: Option<(Instant, Release)>,
 }
 
 #[derive(Default)]
@@ -24,12 +28,14 @@ impl GatewayReports {
         reports.retain(|name, _| known.binary_search(name).is_ok());
 
         let traffic = reports.get(name).and_then(|last| last.traffic);
+        let release = reports.remove(name).and_then(|last| last.release);
         reports.insert(
             name.clone(),
             LastReport {
                 at: Instant::now(),
                 report,
                 traffic,
+                release,
             },
         );
     }
@@ -43,6 +49,23 @@ impl GatewayReports {
         {
             last.traffic = Some(traffic);
         }
+    }
+
+    pub(crate) fn record_release(&self, name: &NodeName, release: Release) {
+        let mut reports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(last) = reports.get_mut(name) {
+            last.release = Some((Instant::now(), release));
+        }
+    }
+
+    pub(crate) fn releases(&self, known: Vec<NodeName>) -> Vec<(NodeName, Option<Release>)> {
+        let reports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let with_release = |name: NodeName| {
+            let reported = reports.get(&name).and_then(|last| last.release.clone());
+            let recent = reported.filter(|(at, _)| at.elapsed() < RELEASE_LIFETIME);
+            (name, recent.map(|(_, release)| release))
+        };
+        known.into_iter().map(with_release).collect()
     }
 
     pub(crate) fn traffic(&self, gateway: GatewayStatus) -> GatewayTraffic {

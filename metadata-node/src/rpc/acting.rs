@@ -111,6 +111,25 @@ impl Service {
         Ok(Response::Done)
     }
 
+    pub(super) fn record_release(
+        &self,
+        name: &NodeName,
+        release: wmall_proto::Release,
+    ) -> Result<Response, RpcError> {
+        self.require_leader()?;
+        self.status.gateways.record_release(name, release);
+        Ok(Response::Done)
+    }
+
+    pub(super) fn gateway_releases_response(&self) -> Result<Response, RpcError> {
+        self.require_leader()?;
+        let known = self.state.gateways();
+        let known = known.map_err(|e| state_database_error(&e))?;
+        Ok(Response::GatewayReleases(
+            self.status.gateways.releases(known),
+        ))
+    }
+
     pub(super) fn gateway_statuses_response(&self) -> Result<Response, RpcError> {
         self.require_leader()?;
         self.status

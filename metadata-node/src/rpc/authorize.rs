@@ -104,7 +104,9 @@ fn permission_for_request(request: &MetadataRequest) -> RequiredPermission<'_> {
         | MetadataRequest::LookUpKey(_)
         | MetadataRequest::GatewayBeat(_)
         | MetadataRequest::ReportTraffic(_)
+        | MetadataRequest::ReportRelease(_)
         | MetadataRequest::Gateways
+        | MetadataRequest::GatewayReleases
         | MetadataRequest::Network
         | MetadataRequest::Probe(_)
         | MetadataRequest::Activity

@@ -218,6 +218,11 @@ impl Service {
         })
     }
 
+    fn network_response(&self) -> Result<Response, RpcError> {
+        self.require_leader()?;
+        Ok(Response::Network(self.status.links.latest_measurement()))
+    }
+
     /// Authorises a request and passes it to its handler.
     async fn dispatch(
         &self,
@@ -253,10 +258,10 @@ impl Service {
             MetadataRequest::GatewayBeat(report) => {
                 self.handle_gateway_heartbeat(&peer.node, report).await
             }
+            MetadataRequest::ReportRelease(release) => self.record_release(&peer.node, release),
+            MetadataRequest::GatewayReleases => self.gateway_releases_response(),
             MetadataRequest::Gateways => self.gateway_statuses_response(),
-            MetadataRequest::Network => self
-                .require_leader()
-                .map(|()| Response::Network(self.status.links.latest_measurement())),
+            MetadataRequest::Network => self.network_response(),
             MetadataRequest::Probe(nodes) => Ok(Response::Probed(self.endpoint.probe(nodes).await)),
             MetadataRequest::Activity
             | MetadataRequest::Backup(_)

@@ -177,6 +177,9 @@ pub enum Response {
     /// The milliseconds after which a client changes its lease again. Internal and unstable.
     #[doc(hidden)]
     LeaseChanged(u64),
+    /// The gateways that should be running, each with its release if it has reported one. Internal and unstable.
+    #[doc(hidden)]
+    GatewayReleases(Vec<(crate::NodeName, Option<crate::Release>)>),
 }
 
 impl TryFrom<Response> for Written {

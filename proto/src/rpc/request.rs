@@ -276,6 +276,12 @@ pub enum MetadataRequest {
     /// Writes or reads the metadata's backups on a data node. Internal and unstable.
     #[doc(hidden)]
     Backup(BackupRequest),
+    /// Tells the leader which release a gateway runs. Internal and unstable.
+    #[doc(hidden)]
+    ReportRelease(crate::Release),
+    /// Returns the releases that gateways have reported. Internal and unstable.
+    #[doc(hidden)]
+    GatewayReleases,
 }
 
 /// Requests to data nodes. Data nodes also serve [`MetadataRequest::GetTopology`],
@@ -370,7 +376,7 @@ impl MetadataRequest {
             Self::LookUpKey(_) => CallKind::LookUpKey,
             Self::Store { .. } => CallKind::Store,
             Self::GatewayBeat(_) => CallKind::GatewayBeat,
-            Self::Gateways => CallKind::Gateways,
+            Self::Gateways | Self::GatewayReleases => CallKind::Gateways,
             Self::GrantKey { .. } => CallKind::GrantKey,
             Self::Network => CallKind::Network,
             Self::Probe(_)
@@ -379,7 +385,7 @@ impl MetadataRequest {
                 CallKind::Probe
             }
             Self::StoreVersion { .. } => CallKind::StoreVersion,
-            Self::ReportTraffic(_) => CallKind::ReportTraffic,
+            Self::ReportTraffic(_) | Self::ReportRelease(_) => CallKind::ReportTraffic,
         }
     }
 }

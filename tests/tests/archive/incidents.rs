@@ -4,7 +4,7 @@
 mod every_feature;
 mod infrastructure;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -21,8 +21,6 @@ struct ArchivedChain {
     short_bucket: String,
     /// The hash of each block that was reported to a client as final, by height.
     final_hashes: BTreeMap<u64, Value>,
-    /// The validators that have been restored from a backup.
-    rolled_back: BTreeSet<&'static str>,
 }
 
 impl ArchivedChain {
@@ -52,7 +50,6 @@ impl ArchivedChain {
             long_bucket: long,
             short_bucket: short,
             final_hashes: BTreeMap::new(),
-            rolled_back: BTreeSet::new(),
         }
     }
 
@@ -67,52 +64,8 @@ impl ArchivedChain {
 
     fn wait_for_all_validators(&self, holds: impl Fn(&Value) -> bool) {
         for validator in VALIDATORS {
-            wait_until(validator, WAIT_TIMEOUT, || {
-                self.rejoin_stale_validators();
-                has_status(&self.cluster, validator, &holds)
-            });
+            wait_for_validator_status(&self.cluster, validator, &holds);
         }
-    }
-
-    /// Runs `validator init --rejoin` for each rolled-back validator that exited with that advice,
-    /// and restarts the validator.
-    ///
-    /// A rolled-back validator rejoins automatically only if it signed the checkpoint certificate
-    /// in the archive. Otherwise a peer may send it a vote that it cast before the rollback. It
-    /// then exits, because that vote could equally come from a second process with the same key.
-    fn rejoin_stale_validators(&self) {
-        for validator in self
-            .rolled_back
-            .iter()
-            .filter(|name| self.must_rejoin(name))
-        {
-            eprintln!("{validator} has found a vote that its log lacks");
-            wait_until("the validator exits", WAIT_TIMEOUT, || {
-                self.cluster.process(validator)["running"] == false
-            });
-
-            let config = self.cluster.node_config(validator).display().to_string();
-            let output =
-                self.cluster
-                    .run_as_node(&["--config", &config, "validator", "init", "--rejoin"]);
-            assert!(output.status.success(), "{output:?}");
-
-            self.cluster.control_node("start", validator, &[]);
-            wait_until("the validator logs its start", WAIT_TIMEOUT, || {
-                !self.must_rejoin(validator)
-            });
-        }
-    }
-
-    /// Returns whether a validator's log ends with the error `unsafe` and the advice to rejoin.
-    fn must_rejoin(&self, validator: &str) -> bool {
-        let path = self
-            .cluster
-            .devnet_dir()
-            .join(format!("logs/{validator}.log"));
-        let log = std::fs::read_to_string(path).unwrap();
-        let last_run = log.rsplit("validator up").next().unwrap();
-        last_run.contains("error[unsafe]") && last_run.contains("`wmall validator init --rejoin`")
     }
 
     /// Waits until every validator has adopted the archive's blocks.
@@ -206,8 +159,7 @@ impl ArchivedChain {
         self.control_nodes_concurrently("start", &VALIDATORS);
     }
 
-    fn roll_back(&mut self, validators: &[&'static str]) {
-        self.rolled_back.extend(validators);
+    fn roll_back(&self, validators: &[&str]) {
         self.control_nodes_concurrently("stop", validators);
         validators.iter().for_each(|v| {
             Self::replace_with_copy(
@@ -215,22 +167,7 @@ impl ArchivedChain {
                 &self.data_dir(v),
             )
         });
-
-        let net = self.cluster.path("net");
-        let start = |validator: &str| {
-            let output = self
-                .cluster
-                .run_as_node(&["devnet", "start", validator, "--dir", &net]);
-            assert!(
-                output.status.success() || self.must_rejoin(validator),
-                "{output:?}"
-            );
-        };
-        std::thread::scope(|scope| {
-            for validator in validators {
-                scope.spawn(|| start(validator));
-            }
-        });
+        self.control_nodes_concurrently("start", validators);
     }
 
     fn back_up_metadata(&self) {
@@ -516,7 +453,7 @@ fn stop_view_change_signer(net: &mut ArchivedChain) -> Option<&'static str> {
 
 #[test]
 #[ignore = "test-all"]
-fn rolled_back_non_signer_rejoins_manually() {
+fn rolled_back_non_signer_rejoins() {
     let mut net = ArchivedChain::up(1, &["--data", "3"]);
     net.grow_past_height(0);
     net.back_up_validators();
@@ -527,7 +464,7 @@ fn rolled_back_non_signer_rejoins_manually() {
 
     net.roll_back(&[stale]);
     net.wait_for_all_validators(|v| v["state"] == "active" && v["epoch"] == 1);
-    assert_eq!(count_in_log(&net.cluster, stale, "error[unsafe]"), 1);
+    assert_eq!(count_in_log(&net.cluster, stale, "error[unsafe]"), 0);
 
     net.grow_past_height(net.last_final_height());
     net.assert_final_blocks_are_readable();
@@ -550,10 +487,28 @@ fn fork_during_store_outage_stops_chain() {
     );
     net.wait_for_all_validators(|v| v["first_block"].as_u64() <= Some(1));
 
-    net.cluster
-        .with_observer(|observer| observer.allow_forks(true));
+    // Restored files wait for the store.
     net.control_nodes_concurrently("stop", &net.metadata_nodes);
     net.roll_back(&VALIDATORS);
+    net.wait_for_all_validators(|v| v["state"] == "unverified" && v["connected"] == 4);
+    let health = wmall_fails(&[
+        "--config",
+        &net.cluster.config(),
+        "--timeout",
+        "3s",
+        "health",
+    ]);
+    assert!(health.stderr.contains("VOTE_LOG_UNVERIFIED"), "{health:?}");
+    net.wait_for_all_validators(|v| v["state"] == "unverified");
+
+    // Without its marker, a copy passes for the original, as the snapshot of a disk does.
+    net.cluster
+        .with_observer(|observer| observer.allow_forks(true));
+    net.control_nodes_concurrently("stop", &VALIDATORS);
+    for validator in VALIDATORS {
+        std::fs::remove_file(net.data_dir(validator).join("in-place")).unwrap();
+    }
+    net.control_nodes_concurrently("start", &VALIDATORS);
     assert!(
         grow_chain_to_height(&net.cluster, 0).1 < net.last_final_height(),
         "the chain runs without its store"
@@ -660,11 +615,13 @@ fn final_blocks_survive_random_incidents() {
         net.grow_past_height(net.last_final_height());
 
         infrastructure.assert_follower_agrees(&net);
+        infrastructure.assert_follower_has_history(&net);
         let incident = infrastructure.inject_next_incident(&mut net);
         *counts.entry(incident).or_insert(0) += 1;
     }
 
     infrastructure.assert_follower_agrees(&net);
+    infrastructure.assert_follower_has_history(&net);
     net.assert_final_blocks_are_readable();
     println!(
         "{counts:?}; {} blocks, none lost or contradicted",

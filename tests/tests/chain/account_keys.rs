@@ -201,7 +201,9 @@ fn key_that_was_imported_into_a_token_is_adopted() {
 #[ignore = "test-all: needs SoftHSM"]
 fn hardware_token_is_found_and_never_locked() {
     let holder = Holder::new("unused.toml".into());
-    let module = holder.token.build_hardware_double();
+    let module = holder
+        .token
+        .build_hardware_double(std::time::Duration::ZERO);
     holder.run(&format!(
         "chain key new key {}",
         in_token(module.to_str().unwrap())

@@ -1,10 +1,12 @@
 //! A channel beside the main chain: its sealed archive, its members, and the bridge between the two.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use wmall_chain_api::KeyFile;
 use wmall_client::{Keyring, ReaderKey, SealKeys};
 use wmall_tests::canary::find_files_containing;
+use wmall_tests::softhsm::SoftToken;
 
 use super::assets::{User, assert_contains};
 use super::points::split_args;
@@ -107,12 +109,23 @@ fn download_object(cluster: &Cluster, object: &str) -> Vec<u8> {
 }
 
 #[test]
-#[ignore = "test-all"]
+#[ignore = "test-all: needs SoftHSM"]
 fn channel_archive_is_sealed_to_its_members() {
-    let cluster = Cluster::up_with(&split_args(
+    let mut cluster = Cluster::up_with(&split_args(
         "--metadata 1 --data 3 --validators 4 --channels 1 --segment-blocks 10 --snapshot-blocks 10 --production",
     ));
     (1..=4).for_each(|number| cluster.control_node("stop", &format!("validator-{number}"), &[]));
+
+    // A token cannot decrypt, so this validator needs the others to pass the archive's key on.
+    let token = SoftToken::create(Path::new(&cluster.path("token")));
+    let key_file = cluster
+        .node_config("channel-1-validator-1")
+        .with_file_name("validator.key");
+    std::fs::write(&key_file, token.import(&key_file)).unwrap();
+    cluster.node_environment = token.environment().into();
+    for verb in ["stop", "start"] {
+        cluster.control_node(verb, "channel-1-validator-1", &[]);
+    }
     let channel = ChainCli::for_channel(&cluster);
 
     let genesis = cluster
@@ -194,7 +207,7 @@ fn channel_archive_is_sealed_to_its_members() {
     });
 
     // The validators agreed on one file for each range of blocks.
-    let records = list_object_names(&cluster, &format!("{long}/keys/"));
+    let records = list_object_names(&cluster, &format!("{long}/keys/0"));
     let segments = list_object_names(&cluster, &format!("{long}/segments/"));
     let ranges: Vec<wmall_archive::ArchiveName> =
         segments.iter().map(|name| name.parse().unwrap()).collect();

@@ -9,7 +9,7 @@ use wmall_tests::wmall_binary_path;
 use super::assets::assert_contains;
 use super::*;
 
-/// The first two validators use tokens, and the third an encrypted file.
+/// The first two validators use tokens, of which the second is slow, and the third an encrypted file.
 const NODES: [&str; 4] = ["one", "two", "three", "four"];
 
 /// A directory with a subdirectory and a token for each node, and for the council.
@@ -108,10 +108,13 @@ fn found_chain(machines: &Machines) {
         ),
     );
 
+    let slow_module = machines.tokens["two"].build_hardware_double(Duration::from_millis(100));
+    let in_slow_token = in_token.replace(softhsm::MODULE, slow_module.to_str().unwrap());
+
     let mut addresses = Vec::new();
     for (node, protection) in NODES
         .into_iter()
-        .zip([&in_token, &in_token, "--encrypt", ""])
+        .zip([&in_token, &in_slow_token, "--encrypt", ""])
     {
         let [listen, rpc] = [(); 2].map(|()| wmall_runtime::ports::free().unwrap());
         let config = format!(
@@ -152,6 +155,10 @@ fn validators_wait_for_absent_tokens_and_never_vote_twice() {
 
     // An idle validator notices that its token is gone.
     machines.tokens["one"].set_present(false);
+    // A probe that has just succeeded is not repeated.
+    std::thread::sleep(Duration::from_millis(300));
+    let verdict = machines.try_run("council", "node ok-to-stop four");
+    assert_eq!(verdict.status.code(), Some(5), "{verdict:?}");
     machines.wait_for_states(&["keyless", "active", "active", "active"]);
     let health = machines.json("health").to_string();
     assert_contains(&health, "VALIDATOR_KEY_UNAVAILABLE");
@@ -195,8 +202,8 @@ fn validators_wait_for_absent_tokens_and_never_vote_twice() {
         serde_json::json!([])
     );
 
-    std::fs::write(machines.path("two/key-passphrase"), "1234").unwrap();
-    let checked = machines.try_run("two", "--config two/validator.toml validator check-config");
+    std::fs::write(machines.path("one/key-passphrase"), "1234").unwrap();
+    let checked = machines.try_run("one", "--config one/validator.toml validator check-config");
     assert_contains(&String::from_utf8_lossy(&checked.stderr), "rejects the PIN");
 
     // A wrong PIN signs nothing.

@@ -336,8 +336,12 @@ fn wiped_stale_or_cloned_validator_never_equivocates() {
         [Some(0), Some(78)]
     );
 
-    let mut rolled_back = ExtraNode::run(&config);
-    assert_eq!(rolled_back.wait_for_exit_code(), 5, "{}", rolled_back.log());
+    let rolled_back = ExtraNode::run(&config);
+    wait_until("it waits to rejoin", WAIT_TIMEOUT, || {
+        let status = cluster.run_json_ignoring_exit_code(&["chain", "status"]);
+        status["validators"][3]["state"] == "rejoining"
+    });
+    drop(rolled_back);
 
     // Restore the newest copy, which has all of its votes. Only one validator may rejoin in ten minutes.
     std::fs::remove_dir_all(&data_dir).unwrap();

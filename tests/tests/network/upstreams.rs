@@ -115,6 +115,14 @@ fn follower_needs_only_one_correct_upstream() {
         edge.append_settings(&format!("[followers]\nallow = ['{}']\n", inner.key));
     }
 
+    let key = inner.config.with_file_name("validator.key");
+    let ready = format!(
+        "chain ready --key {} --address h:1 --out {}",
+        key.display(),
+        cluster.path("ready")
+    );
+    cluster.assert_refused(&split_args(&ready), 5, "unsafe");
+
     let operator = User::operator(cluster);
     let payment = format!("chain transfer {} 1", "7".repeat(64));
     let final_height =

@@ -136,6 +136,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "wmall-ledger",
             "wmall-chain-runtime",
             "wmall-chain-api",
+            "wmall-chain-base",
             "wmall-archive",
             "wmall-client-store",
             "wmall-manifest",

@@ -198,18 +198,33 @@ struct SubmissionSettings {
     transactions_per_call: usize,
 }
 
-/// Measures the rate of records from many tills, each of which submits one transaction per call.
-/// The runs alternate with baseline runs of 100 transactions per call.
+/// Returns the rate of records from many tills, each of which submits one transaction per call.
+pub(crate) async fn single_transaction_rate(
+    devnet: &Devnet,
+    chain: &ChainId,
+    count: usize,
+) -> Result<f64> {
+    let tills = SubmissionSettings {
+        per_validator: 32,
+        transactions_per_call: 1,
+    };
+    let keys = (0..sender_count())
+        .map(|_| KeyFile::generate())
+        .collect::<Result<Vec<_>, _>>()?;
+
+    let make = |key: &KeyFile, nonce| signed_record_transaction(chain, key, nonce, RECORD_BYTES);
+    Ok(load_with_callers(devnet, chain, &keys, count, tills, make)
+        .await?
+        .rate)
+}
+
+/// Alternates between runs of one transaction per call, and of 100.
 pub(super) async fn measure_single_transaction_calls(
     devnet: &Devnet,
     chain: &ChainId,
     count: usize,
     report: &mut Report,
 ) -> Result<()> {
-    let tills = SubmissionSettings {
-        per_validator: 32,
-        transactions_per_call: 1,
-    };
     let full = TransactionWorkload {
         accounts: sender_count(),
         count,
@@ -218,16 +233,7 @@ pub(super) async fn measure_single_transaction_calls(
 
     let mut rates = [Vec::new(), Vec::new()];
     for _ in 0..runs() {
-        let keys = (0..sender_count())
-            .map(|_| KeyFile::generate())
-            .collect::<Result<Vec<_>, _>>()?;
-        let make =
-            |key: &KeyFile, nonce| signed_record_transaction(chain, key, nonce, RECORD_BYTES);
-        rates[0].push(
-            load_with_callers(devnet, chain, &keys, count, tills, make)
-                .await?
-                .rate,
-        );
+        rates[0].push(single_transaction_rate(devnet, chain, count).await?);
         rates[1].push(run_record_workload(devnet, chain, full).await?.rate);
     }
 
@@ -237,7 +243,7 @@ pub(super) async fn measure_single_transaction_calls(
         format!("{single:.0}/s"),
         format!("100 per call: {batched:.0}/s"),
         single / batched,
-        0.7,
+        0.75,
     );
     Ok(())
 }

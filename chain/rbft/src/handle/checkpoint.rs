@@ -36,22 +36,33 @@ impl CheckpointHandler<'_> {
             return;
         }
 
-        let vote = self
-            .member
-            .sign_vote(VoteKind::Checkpoint, View(0), sequence, state);
-        let Some(vote) = vote else { return };
-        self.checkpoints.add_own_vote(vote);
-        self.broadcast_vote(vote);
+        if let Some(vote) = self.broadcast_vote(sequence, state) {
+            self.checkpoints.add_own_vote(vote);
+        }
     }
 
-    fn broadcast_vote(&mut self, vote: SignedVote) {
-        self.member.send(
-            To::All,
-            Message::Checkpoint {
-                vote,
-                persisted: self.archive.own_height(),
-            },
-        );
+    /// Signs and broadcasts a vote, which also reports the archived height. Returns `None` if nothing was signed.
+    fn broadcast_vote(&mut self, sequence: Sequence, state: Digest) -> Option<SignedVote> {
+        let vote = self
+            .member
+            .sign_vote(VoteKind::Checkpoint, View(0), sequence, state)?;
+
+        let persisted = self.archive.own_height();
+        self.member
+            .send(To::All, Message::Checkpoint { vote, persisted });
+        Some(vote)
+    }
+
+    /// Casts a vote that has waited for its signature. Returns the certificate if this vote completes it.
+    pub(crate) fn cast_postponed_vote(&mut self, sequence: Sequence) -> Option<Certificate> {
+        // Followers and restarted peers may need the vote for the stable checkpoint too.
+        if sequence == self.member.stable_sequence() {
+            return self.resend_checkpoint_vote();
+        }
+
+        let state = self.checkpoints.state_digest_at(sequence)?;
+        self.cast_checkpoint_vote(sequence, state);
+        self.try_build_certificate(sequence)
     }
 
     /// Resends this replica's newest checkpoint vote, with the current archived height. Casts the
@@ -83,13 +94,7 @@ impl CheckpointHandler<'_> {
             return None;
         };
 
-        let vote = self.member.sign_vote(
-            VoteKind::Checkpoint,
-            View(0),
-            stable.sequence,
-            stable.digest,
-        );
-        vote.into_iter().for_each(|vote| self.broadcast_vote(vote));
+        self.broadcast_vote(stable.sequence, stable.digest);
         None
     }
 

@@ -56,35 +56,17 @@ impl ProposeHandler<'_> {
                 continue;
             }
 
-            let Config {
-                max_batches,
-                pipeline,
-                ..
-            } = *self.member.config();
-            if sequence > done.plus(pipeline) && self.batches.proposable_batch_count() < max_batches
-            {
+            let draft = self.take_valid_draft(sequence);
+            let Some(proposal) = draft.or_else(|| self.new_proposal(sequence, done)) else {
                 return;
-            }
-
-            let batches = self.batches.choose_for_proposal(max_batches);
-            if batches.is_empty() && !self.wants_empty_block() {
-                return;
-            }
-
-            let epoch = self.member.epoch();
-            let time_ms = self.member.now().0;
-            let proposal = Proposal {
-                epoch,
-                sequence,
-                time_ms,
-                batches,
             };
+
             let digest = proposal.digest(self.member.chain());
             let Some(vote) =
                 self.member
                     .sign_vote(VoteKind::Prepare, self.context.view, sequence, digest)
             else {
-                return;
+                return self.proposer.keep_draft(proposal);
             };
 
             self.proposer.record_new_proposal(self.member.now());
@@ -94,6 +76,41 @@ impl ProposeHandler<'_> {
             });
             self.broadcast_pre_prepare(proposal, vote);
         }
+    }
+
+    /// Returns the proposal that has waited for its signature, if it could still be made.
+    fn take_valid_draft(&mut self, sequence: Sequence) -> Option<Proposal> {
+        let draft = self.proposer.take_draft()?;
+        let age_ms = self.member.now().0.saturating_sub(draft.time_ms);
+
+        let is_valid = draft.epoch == self.member.epoch()
+            && draft.sequence == sequence
+            && age_ms <= self.present.timeout(self.member.config())
+            && draft
+                .batches
+                .iter()
+                .all(|batch| self.batches.is_proposable(batch));
+        is_valid.then_some(draft)
+    }
+
+    /// Chooses the content of the block at `sequence`, if a block is due. `done` is the last committed sequence.
+    fn new_proposal(&self, sequence: Sequence, done: Sequence) -> Option<Proposal> {
+        let Config {
+            max_batches,
+            pipeline,
+            ..
+        } = *self.member.config();
+        if sequence > done.plus(pipeline) && self.batches.proposable_batch_count() < max_batches {
+            return None;
+        }
+
+        let batches = self.batches.choose_for_proposal(max_batches);
+        (!batches.is_empty() || self.wants_empty_block()).then(|| Proposal {
+            epoch: self.member.epoch(),
+            sequence,
+            time_ms: self.member.now().0,
+            batches,
+        })
     }
 
     /// Whether an empty block should be proposed now.

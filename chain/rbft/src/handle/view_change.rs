@@ -8,7 +8,7 @@ use crate::outcome::NewViewPlan;
 use crate::signature::PublicKey;
 use crate::state::archive::ArchivedHeights;
 use crate::state::batches::BatchTracker;
-use crate::state::member::{ReplicaContext, injected};
+use crate::state::member::{PostponedStep, ReplicaContext, injected};
 use crate::state::view::{CurrentView, ViewPhase};
 
 /// Sends this replica's `ViewChange` and tallies those of all validators.
@@ -50,7 +50,8 @@ impl ViewHandler<'_> {
         true
     }
 
-    /// Signs and broadcasts a `ViewChange` for the current view. Returns false if the replica may not vote.
+    /// Signs and broadcasts a `ViewChange` for the current view. Returns false if the replica may not vote, or the
+    /// signature is not ready.
     pub(crate) fn broadcast_view_change(&mut self) -> bool {
         let Some(seat) = self.member.own_validator_index().filter(|_| self.may_vote) else {
             return false;
@@ -79,7 +80,11 @@ impl ViewHandler<'_> {
             seat,
             signature: [0; 64],
         };
-        change.signature = self.member.sign(&change.signing_bytes(self.member.chain()));
+        let bytes = change.signing_bytes(self.member.chain());
+        let Some(signature) = self.member.sign(&bytes, PostponedStep::ViewChange) else {
+            return false;
+        };
+        change.signature = signature;
 
         self.present.record_view_change(change.clone());
         self.member.send(To::All, Message::ViewChange(change));
@@ -232,9 +237,11 @@ impl ViewHandler<'_> {
             changes,
             signature: [0; 64],
         };
-        new_view.signature = self
-            .member
-            .sign(&new_view.signing_bytes(self.member.chain()));
+        let bytes = new_view.signing_bytes(self.member.chain());
+        let Some(signature) = self.member.sign(&bytes, PostponedStep::NewView) else {
+            return ViewChangeTally::Waits;
+        };
+        new_view.signature = signature;
         ViewChangeTally::Begins(new_view)
     }
 

@@ -7,6 +7,7 @@
 mod begin;
 mod change;
 mod handlers;
+mod postponed;
 mod progress;
 mod tick;
 
@@ -18,7 +19,7 @@ use crate::handle::vote::VoteContext;
 use crate::ids::{ChainId, Digest, Epoch, Sequence, Time, View};
 use crate::io::{Input, Output, ViewCause};
 use crate::message::Message;
-use crate::signature::{PublicKey, Signer};
+use crate::signature::{BackgroundSigner, PublicKey, Signer};
 use crate::state::agenda::EmptyBlockSchedule;
 use crate::state::archive::ArchivedHeights;
 use crate::state::batches::BatchTracker;
@@ -61,6 +62,19 @@ impl Rbft {
         own: (PublicKey, Box<dyn Signer>),
         durable: Durable,
     ) -> Result<Self, ConfigError> {
+        let (key, signer) = own;
+        Self::with_background_signer(chain, config, key, Box::new(signer), durable)
+    }
+
+    /// Like [`Self::new`], for a key that can be slow or absent. Internal and unstable.
+    #[doc(hidden)]
+    pub fn with_background_signer(
+        chain: ChainId,
+        config: Config,
+        key: PublicKey,
+        signer: Box<dyn BackgroundSigner>,
+        durable: Durable,
+    ) -> Result<Self, ConfigError> {
         config.check()?;
         let executed = durable.low();
         Ok(Self {
@@ -76,7 +90,7 @@ impl Rbft {
             recovery: RecoveryState::default(),
             timers: Timers::new(),
             last_view_change: None,
-            member: ReplicaContext::new(chain, config, own, durable),
+            member: ReplicaContext::new(chain, config, key, signer, durable),
         })
     }
 
@@ -309,6 +323,15 @@ impl Rbft {
     /// Returns the last executed sequence.
     pub fn executed(&self) -> Sequence {
         self.execution.last_executed_sequence()
+    }
+
+    /// Returns the highest sequence that is known to be executed or final, or `None` while the replica waits for a
+    /// quorum to report it. Internal and unstable.
+    #[doc(hidden)]
+    pub fn known_head(&self) -> Option<Sequence> {
+        let ahead = self.checkpoints.certificate_ahead_of_execution();
+        let head = ahead.map_or(self.executed(), |certificate| certificate.vote.sequence);
+        (!self.recovery.is_awaiting_responses()).then_some(head)
     }
 
     /// Returns the sequence of the stable checkpoint.

@@ -116,6 +116,8 @@ impl Rbft {
     /// Retransmits messages that may have been lost.
     fn retransmit_messages(&mut self) {
         let now = self.member.now();
+        // A failed signature is not announced, so this is where it is requested again.
+        self.repeat_postponed_steps();
         self.recovery_handler().resend_recovery_request();
         if !self.present.is_active() {
             self.request_view_change();

@@ -250,6 +250,13 @@ impl BatchTracker {
         self.reports.peers_with_batch(digest)
     }
 
+    /// Whether the batch is ready to be proposed.
+    pub(crate) fn is_proposable(&self, digest: &Digest) -> bool {
+        self.held
+            .get(digest)
+            .is_some_and(|held| held.is_awaiting_commit() && held.is_proposable)
+    }
+
     /// Returns the number of batches that are ready to be proposed.
     pub(crate) fn proposable_batch_count(&self) -> usize {
         self.indexes.ready.values().map(BTreeMap::len).sum()

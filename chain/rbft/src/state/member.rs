@@ -1,6 +1,6 @@
 //! State that every handler needs: the replica's identity, configuration, durable state and pending outputs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::Config;
 use crate::durable::{Durable, Record};
@@ -9,7 +9,7 @@ use crate::ids::{ChainId, Digest, Epoch, Seat, Sequence, Time, View};
 use crate::io::{Output, To};
 use crate::message::Message;
 use crate::proposal::Proposal;
-use crate::signature::{PublicKey, Signature, Signer};
+use crate::signature::{BackgroundSigner, PublicKey, Signature};
 use crate::vote::{SignedVote, Vote, VoteKind};
 
 /// Whether the given bug is injected. Always false without the `testing` feature.
@@ -28,12 +28,23 @@ macro_rules! injected {
 }
 pub(crate) use injected;
 
+/// A step that waits for a signature.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum PostponedStep {
+    ViewChange,
+    NewView,
+    Checkpoint(Sequence),
+    /// The prepare or the commit vote at this sequence.
+    Vote(Sequence),
+}
+
 /// The replica's identity, configuration, durable state and pending outputs.
 pub(crate) struct ReplicaContext {
     chain: ChainId,
     config: Config,
     key: PublicKey,
-    signer: Box<dyn Signer>,
+    signer: Box<dyn BackgroundSigner>,
+    postponed: BTreeSet<PostponedStep>,
     /// The result of applying all persisted records.
     durable: Durable,
     /// This replica's validator index, or `None` if it is not in the current validator set.
@@ -52,7 +63,8 @@ impl ReplicaContext {
     pub(crate) fn new(
         chain: ChainId,
         config: Config,
-        (key, signer): (PublicKey, Box<dyn Signer>),
+        key: PublicKey,
+        signer: Box<dyn BackgroundSigner>,
         durable: Durable,
     ) -> Self {
         Self {
@@ -60,6 +72,7 @@ impl ReplicaContext {
             config,
             key,
             signer,
+            postponed: BTreeSet::new(),
             seat: durable.set.seat_of(&key),
             durable,
             now: Time(0),
@@ -177,26 +190,60 @@ impl ReplicaContext {
         self.durable.low().plus(self.config.window())
     }
 
-    /// Signs a vote. Returns `None` if this replica is not in the validator set.
-    pub(crate) fn sign_vote(
-        &self,
-        kind: VoteKind,
-        view: View,
-        sequence: Sequence,
-        digest: Digest,
-    ) -> Option<SignedVote> {
-        let vote = Vote {
+    fn vote(&self, kind: VoteKind, view: View, sequence: Sequence, digest: Digest) -> Vote {
+        Vote {
             epoch: self.epoch(),
             kind,
             view,
             sequence,
             digest,
-        };
-        Some(vote.sign(&self.chain, self.seat?, &*self.signer))
+        }
     }
 
-    pub(crate) fn sign(&self, bytes: &[u8]) -> Signature {
-        self.signer.sign(bytes)
+    /// Signs a vote. Returns `None` if this replica is not in the validator set, or the signature is not ready.
+    pub(crate) fn sign_vote(
+        &mut self,
+        kind: VoteKind,
+        view: View,
+        sequence: Sequence,
+        digest: Digest,
+    ) -> Option<SignedVote> {
+        let seat = self.seat?;
+        let vote = self.vote(kind, view, sequence, digest);
+        let step = match kind {
+            VoteKind::Checkpoint => PostponedStep::Checkpoint(sequence),
+            VoteKind::Prepare | VoteKind::Commit => PostponedStep::Vote(sequence),
+        };
+
+        let signature = self.sign(&vote.signing_bytes(&self.chain), step);
+        if kind == VoteKind::Prepare && signature.is_none() {
+            // The commit vote follows within a round trip, so a slow key signs both at once.
+            let commit = self.vote(VoteKind::Commit, view, sequence, digest);
+            self.signer.prefetch(&commit.signing_bytes(&self.chain));
+        }
+        signature.map(|signature| SignedVote {
+            vote,
+            seat,
+            signature,
+        })
+    }
+
+    /// Returns the signature of `bytes` if it is ready, and otherwise remembers to repeat `step`.
+    pub(crate) fn sign(&mut self, bytes: &[u8], step: PostponedStep) -> Option<Signature> {
+        let signature = self.signer.try_sign(bytes);
+        if signature.is_none() {
+            self.postponed.insert(step);
+        }
+        signature
+    }
+
+    #[cfg(feature = "testing")]
+    pub(crate) fn is_vote_postponed(&self, sequence: Sequence) -> bool {
+        self.postponed.contains(&PostponedStep::Vote(sequence))
+    }
+
+    pub(crate) fn take_postponed_steps(&mut self) -> BTreeSet<PostponedStep> {
+        std::mem::take(&mut self.postponed)
     }
 
     /// Returns the proposal and prepare vote persisted for `sequence` in the current view, even from before a

@@ -2,12 +2,15 @@
 
 use crate::config::Config;
 use crate::ids::{Sequence, Time};
+use crate::proposal::Proposal;
 
 /// The next sequence to propose, and the time of the last proposal.
 #[derive(Debug)]
 pub(crate) struct Proposer {
     next: Sequence,
     last_at: Time,
+    /// The proposal whose signature is awaited. It must not change meanwhile, or no signature would ever fit.
+    draft: Option<Proposal>,
 }
 
 impl Proposer {
@@ -16,6 +19,7 @@ impl Proposer {
         Self {
             next,
             last_at: Time(0),
+            draft: None,
         }
     }
 
@@ -47,6 +51,14 @@ impl Proposer {
     /// Moves on to the next sequence after resending a proposal that was made before a restart.
     pub(crate) fn record_resent_proposal(&mut self) {
         self.next = self.next.next();
+    }
+
+    pub(crate) fn keep_draft(&mut self, proposal: Proposal) {
+        self.draft = Some(proposal);
+    }
+
+    pub(crate) fn take_draft(&mut self) -> Option<Proposal> {
+        self.draft.take()
     }
 
     /// Advances past a new proposal, and records its time.

@@ -1,8 +1,7 @@
 //! Submits a validator's own system transactions.
 
-use wmall_chain_api::add_signature;
 use wmall_chain_runtime::{Modules, duties, gov};
-use wmall_ledger::{Body, REMEMBERED, Reader, Transaction, Unsigned, estimate};
+use wmall_ledger::{Body, REMEMBERED, Reader, Signed, Transaction, Unsigned, estimate};
 use wmall_rbft::{Evidence, Time};
 
 use crate::consensus::{Engine, EngineParts};
@@ -32,7 +31,7 @@ impl Engine {
             ..
         } = &self.parts;
 
-        let lane = (key.account(), SYSTEM_TRANSACTION_NONCE_LANE);
+        let lane = (key.key.account(), SYSTEM_TRANSACTION_NONCE_LANE);
         let next = ledger.next_nonce(&lane)?;
         // Use the later time: the chain's time lags while it is idle, and is ahead after clocks were set
         // back.
@@ -45,9 +44,12 @@ impl Engine {
                 signatures: 1,
                 ..unsigned
             },
-            signatures: Vec::new(),
+            // The simulation does not verify signatures.
+            signatures: vec![Signed {
+                key: key.public(),
+                signature: [0; 64],
+            }],
         };
-        add_signature(&mut transaction, key.public(), key);
 
         let expected = {
             let state = ledger.state();
@@ -59,7 +61,15 @@ impl Engine {
             return Ok(());
         }
 
-        mempool.add_system_transaction(transaction, next);
+        // Every caller repeats its transaction, so a failed signature needs no retry here.
+        let mempool = mempool.clone();
+        let id = transaction.unsigned.id();
+        key.key.sign_in_background(&id.0, move |signed| {
+            if let Ok(signature) = signed {
+                transaction.signatures[0].signature = signature;
+                mempool.add_system_transaction(transaction, next);
+            }
+        });
         Ok(())
     }
 

@@ -10,6 +10,9 @@ use wmall_runtime::config::ConfigError;
 use crate::exit::Failure;
 use crate::format::Format;
 
+/// The start of the name of the file with the epochs that the client has verified.
+pub(crate) const EPOCH_FILE: &str = "verified-epochs";
+
 /// Global command-line options, available to every command.
 pub(crate) struct Context {
     pub(crate) config: Option<PathBuf>,
@@ -52,8 +55,28 @@ impl Context {
     /// commands check the chain with it, because every build has it.
     pub(crate) fn validators(&self) -> Result<Option<Network>, Failure> {
         let chain = self.client_config()?.chain;
-        let opened = chain.map(|chain| Network::open(&chain, self.finality_timeout()));
-        Ok(opened.transpose()?)
+        let Some(chain) = chain else { return Ok(None) };
+
+        let network = Network::open(&chain, self.finality_timeout())?;
+        self.with_epoch_file(network).map(Some)
+    }
+
+    /// Lets a client use the epochs and the addresses that earlier commands have verified.
+    pub(crate) fn with_epoch_file(&self, network: Network) -> Result<Network, Failure> {
+        let file = self.per_chain_file_path(&network.genesis, EPOCH_FILE)?;
+        Ok(network.with_epoch_file(&file))
+    }
+
+    /// Returns the path of a file that the client keeps for this chain, next to its configuration.
+    pub(crate) fn per_chain_file_path(
+        &self,
+        genesis: &wmall_ledger::Genesis,
+        kind: &str,
+    ) -> Result<PathBuf, Failure> {
+        let chain = wmall_chain_base::Hex::from(genesis.id().0).to_string();
+        Ok(self
+            .client_config_path()?
+            .with_file_name(format!("{kind}-{chain:.16}")))
     }
 
     /// Returns the same options with another configuration file.

@@ -1,7 +1,9 @@
 //! Audits a range of blocks: checks that each block exists, is proven, and links to its parent.
 
 use std::ops::RangeInclusive;
+use std::pin::pin;
 
+use futures_util::TryStreamExt;
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_archive::StoredBlock;
@@ -55,12 +57,11 @@ impl ChainClient {
 
         let last = *heights.end();
         let client = self.network.final_up_to(last).await?;
-        let mut light = None;
 
         if let Some(trusted) = trusted {
             let now = self
                 .network
-                .proven_block(&client, trusted.sequence.0, &mut light)
+                .proven_block(&client, trusted.sequence.0, &mut None)
                 .await?;
             if now.block.header.hash() != trusted.block {
                 let why = format!(
@@ -77,15 +78,11 @@ impl ChainClient {
             last: None,
         };
         let mut previous_hash = None;
-        for height in heights {
-            let header = {
-                let found = self
-                    .network
-                    .proven_block(&client, height, &mut light)
-                    .await?;
-                summary.transactions += found.block.receipts.len() as u64;
-                found.block.header
-            };
+        let mut blocks = pin!(self.network.proven_blocks(&client, heights));
+        while let Some(block) = blocks.try_next().await? {
+            let header = block.header;
+            let height = header.sequence;
+            summary.transactions += block.receipts.len() as u64;
             if previous_hash.is_some_and(|before| before != header.parent) {
                 return Err(ChainError::NotProven(format!(
                     "block {height} does not link to the previous block"
@@ -121,18 +118,30 @@ impl ChainClient {
         mut visit: impl FnMut(StoredBlock) -> Result<bool, ChainError>,
     ) -> Result<(), ChainError> {
         let client = self.network.final_up_to(*heights.end()).await?;
-        let mut light = None;
-        for height in heights {
-            if !visit(
-                self.network
-                    .proven_block(&client, height, &mut light)
-                    .await?
-                    .block,
-            )? {
-                break;
-            }
-        }
+        let mut blocks = pin!(self.network.proven_blocks(&client, heights));
+        while let Some(block) = blocks.try_next().await?
+            && visit(block)?
+        {}
         Ok(())
+    }
+
+    /// Returns the keys of the newest validators that a node proves. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn verified_validators(&self) -> Result<Vec<Hex>, ChainError> {
+        let client = self.network.final_up_to(0).await?;
+        let epoch = client.status().await.map_err(failed)?.epoch;
+        let (_, ends) = self.network.light_at(&client, epoch).await?;
+
+        let next = ends.last().and_then(|end| end.checkpoint.next.clone());
+        let founders = || {
+            self.genesis()
+                .validators
+                .iter()
+                .map(|founder| founder.key)
+                .collect()
+        };
+        let keys: Vec<_> = next.map_or_else(founders, |(_, keys)| keys);
+        Ok(keys.into_iter().map(Hex).collect())
     }
 
     /// Has a validator check the modules' invariants on its final state, and returns the first one that is broken. The

@@ -84,8 +84,9 @@ impl ChainClient {
     /// An [unconfirmed](ChainError::is_unconfirmed) [`ChainError::NotProven`] if no validator holds the
     /// transaction and fewer than F + 1 have responded.
     pub async fn transaction_status(&self, id: Hex) -> Result<TransactionStatus, ChainError> {
+        let addresses = self.network.current_addresses().await;
         let mut responses = FuturesUnordered::new();
-        for validator in &self.network.validators {
+        for validator in &addresses {
             responses.push(async move {
                 let response = async {
                     let (client, status) = self

@@ -116,8 +116,9 @@ impl ChainClient {
     /// is the account's home validator, which is derived from its id, or the nearest validator if
     /// the home validator is unavailable.
     pub(crate) async fn home_validator_index(&self, account: &AccountId) -> usize {
+        let count = self.network.current_addresses().await.len();
         self.network
-            .home_or_nearest(usize::from(account.0[0]) % self.network.validators.len().max(1))
+            .home_or_nearest(usize::from(account.0[0]) % count.max(1))
             .await
     }
 
@@ -170,7 +171,8 @@ impl ChainClient {
         let home = self
             .home_validator_index(&transaction.unsigned.sender)
             .await;
-        let count = self.network.validators.len();
+        let addresses = self.network.addresses();
+        let count = addresses.len();
         let mut last_dial_error =
             ChainError::Unreachable("the configuration lists no validators".into());
         // `rejecting` collects the validators that rejected the transaction permanently.
@@ -184,14 +186,7 @@ impl ChainClient {
         let mut busy = None;
         let mut waits = 0;
 
-        for (tries, validator) in self
-            .network
-            .validators
-            .iter()
-            .cycle()
-            .skip(home)
-            .enumerate()
-        {
+        for (tries, validator) in addresses.iter().cycle().skip(home).enumerate() {
             let left = deadline.saturating_duration_since(Instant::now());
             let is_round_over = tries > 0 && tries % count == 0;
             // Once any validator has accepted the transaction, it may become final even if the others have
@@ -213,7 +208,10 @@ impl ChainClient {
             // Double the timeout each time a validator took the transaction but did not confirm it,
             // because resending sooner does not help a busy chain.
             let wait_limit = left.min(FAILOVER_DELAY * (1 << waits.min(4)));
-            let (client, status) = match self.dial_for_sending(validator, tries, wait_limit).await {
+            let (client, status) = match self
+                .dial_for_sending(validator, tries, count, wait_limit)
+                .await
+            {
                 Ok(dialed) => dialed,
                 Err(why) => {
                     is_any_busy |= matches!(why, ChainError::Refused(_));
@@ -276,9 +274,9 @@ impl ChainClient {
         &self,
         validator: &Address,
         tries: usize,
+        count: usize,
         wait_limit: Duration,
     ) -> Result<(Connection, StatusView), ChainError> {
-        let count = self.network.validators.len();
         // Give the last validator in each pass over the list more time to respond, because all
         // validators may be slow.
         let limit = if (tries + 1).is_multiple_of(count) {

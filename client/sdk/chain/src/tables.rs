@@ -108,7 +108,8 @@ impl ChainClient {
                 .ok()
         };
 
-        let all = join_all(self.network.validators.iter().map(ask_validator))
+        let addresses = self.network.current_addresses().await;
+        let all = join_all(addresses.iter().map(ask_validator))
             .await
             .into_iter()
             .flatten();

@@ -19,31 +19,10 @@ pub const BACKLOG_CODES: [&str; 4] = [
 /// currently allowed to pay that money out.
 pub const BACKING_UNREACHABLE_FINDING_CODE: &str = "BACKING_UNREACHABLE";
 
-/// The code of a health warning: a follower cannot use one of its upstreams.
-pub const UPSTREAM_FAILING: &str = "UPSTREAM_FAILING";
-
 /// The codes of the health warnings about exchange rates, the value of gateways' foreign funds, and
 /// the term of the foundation's committee. Internal and unstable.
 #[doc(hidden)]
 pub const EXPIRY_CODES: [&str; 3] = ["RATE_EXPIRING", "BACKING_SHORT", "COMMITTEE_EXPIRING"];
-
-/// Returns the warning about the failing upstreams in these reports of nodes, each with its name.
-pub(crate) fn upstream_finding<'a>(
-    reports: impl Iterator<Item = (&'a str, &'a BacklogView)>,
-) -> Option<Finding> {
-    let failing = Vec::from_iter(reports.flat_map(|(name, backlog)| {
-        let problems = backlog.failing_upstreams.iter();
-        problems.map(move |problem| format!("{name} cannot follow {problem}"))
-    }));
-
-    (!failing.is_empty()).then(|| Finding {
-        code: UPSTREAM_FAILING,
-        severity: Severity::Warning,
-        what: failing.join("; "),
-        advice: "check that the upstream runs, has this key and address, and lists the follower in `followers.allow`",
-        muted: false,
-    })
-}
 
 pub(crate) fn backlog_findings(
     BacklogView {

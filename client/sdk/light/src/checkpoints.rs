@@ -7,30 +7,16 @@ use jsonrpsee_ws_client::WsClient;
 use wmall_ledger::{CertifiedCheckpoint, LightClient, decode};
 use wmall_rbft::Zip215;
 
-use crate::epochs::{Epochs, read_epoch_file};
+use crate::epochs::{Epochs, advance_light_client_past_epoch, read_epoch_file};
 use crate::error::{ChainError, failed};
 use crate::network::{Followed, Network};
 use crate::rpc::LightApiClient;
 
-/// Verifies that `end` is the last checkpoint of `epoch`, and advances the light client to the next
-/// epoch's validator set.
-fn advance_light_client_past_epoch(
-    light: &mut LightClient,
-    epoch: u64,
-    end: &CertifiedCheckpoint,
-) -> Result<(), ChainError> {
-    if end.checkpoint.epoch.0 != epoch || !end.is_last_of_its_epoch() {
-        return Err(ChainError::NotProven(format!(
-            "the checkpoint is not the last one of epoch {epoch}"
-        )));
-    }
-    Ok(light.follow(end, &Zip215)?)
-}
-
 impl Network {
-    /// Loads the verified epochs from `file` if it is intact, and saves later epochs there.
+    /// Loads the verified epochs from `file` if it is intact, and saves later epochs there. Addresses that are learnt from
+    /// the chain are kept beside it.
     #[must_use]
-    pub fn with_epoch_file(self, file: &Path) -> Self {
+    pub fn with_epoch_file(mut self, file: &Path) -> Self {
         let is_valid = |(newest, ends): &(u64, Vec<CertifiedCheckpoint>)| {
             let Ok(mut light) = LightClient::new(&self.genesis) else {
                 return false;
@@ -48,6 +34,9 @@ impl Network {
             newest,
             file: Some(file.into()),
         };
+
+        self.address_book().load(file.with_extension("addresses"));
+        self.validators = self.addresses();
         self
     }
 

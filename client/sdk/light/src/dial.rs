@@ -2,35 +2,30 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use jsonrpsee::core::client::Error as CallError;
 use jsonrpsee_client_transport::ws::WsHandshakeError;
 use jsonrpsee_ws_client::{HeaderMap, HeaderValue, WsClient, WsClientBuilder};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 use tokio_util::io::InspectReader;
 use wmall_base::text;
 use wmall_chain_base::{
-    ChainAccess, ChainConfig, Hex, KeyFile, SESSION_HEADER, StatusView, Token, prove_session,
+    ChainAccess, ChainConfig, Hex, KeyFile, SESSION_HEADER, SignedToken, StatusView, Token,
+    prove_session,
 };
+use wmall_ledger::Genesis;
 use wmall_proto::Address;
-use wmall_proto::address::Host;
 
+use crate::epochs::Epochs;
 use crate::error::{ChainError, failed};
 use crate::pool::{Connection, ConnectionPool, PooledConnection};
 use crate::rpc::LightApiClient;
+use crate::tcp::{DIAL_TIMEOUT, connect};
+use crate::tls::NodeTls;
 
-/// Timeout for each step of establishing a connection.
-pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for a call that does not wait for a block. After it, the client tries the next validator.
 pub const QUICK_CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Connect timeout for each IP address that a host name resolves to, except the last.
-const PER_ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for the status call on a pooled connection, which a NAT or a restart may have broken.
 const POOLED_CONNECTION_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the cached status of a remote validator may be reused.
@@ -42,7 +37,7 @@ const MAX_RESPONSE_BYTES: u32 = 64 << 20;
 pub struct Dialer {
     /// Timeout for one call.
     timeout: Duration,
-    tls: Option<(TlsConnector, HeaderMap)>,
+    tls: Option<(NodeTls, HeaderMap)>,
     /// A header value which proves that the client holds a session key. It is sent with each new
     /// TLS connection.
     session_proof: OnceLock<HeaderValue>,
@@ -57,18 +52,24 @@ impl Dialer {
     /// Creates a dialer, loading the CA certificates and token that `config` names.
     pub(crate) fn new(
         config: &ChainConfig,
-        chain: Hex,
+        genesis: &Genesis,
+        epochs: Arc<Mutex<Epochs>>,
         timeout: Duration,
     ) -> Result<Self, ChainError> {
-        let tls = config.access.as_ref().map(load_tls_and_token).transpose()?;
+        let load = |access| load_tls_and_token(access, genesis, epochs);
+        let tls = config.access.as_ref().map(load).transpose()?;
         Ok(Self {
             timeout,
             tls,
             session_proof: OnceLock::new(),
-            chain,
+            chain: genesis.id().0.into(),
             genesis_dir: config.genesis.clone(),
             pool: ConnectionPool::default(),
         })
+    }
+
+    pub(crate) fn tls(&self) -> Option<&NodeTls> {
+        self.tls.as_ref().map(|(tls, _)| tls)
     }
 
     /// Makes later connections prove that the client holds `key`. Only the first call has an effect.
@@ -194,23 +195,17 @@ impl Dialer {
         let url = format!("ws://{validator}");
 
         let timed_out = |_| unreachable(&"timed out");
-        let stream = tokio::time::timeout(DIAL_TIMEOUT, connect(validator))
-            .await
-            .map_err(timed_out)?;
-        let stream = stream.map_err(|e| unreachable(&e))?;
-
         let connected = match &self.tls {
             None => {
+                let stream = tokio::time::timeout(DIAL_TIMEOUT, connect(validator)).await;
+                let stream = stream.map_err(timed_out)?.map_err(|e| unreachable(&e))?;
                 builder
                     .build_with_stream(url, InspectReader::new(stream, count))
                     .await
             }
             Some((tls, headers)) => {
-                let secured =
-                    tokio::time::timeout(DIAL_TIMEOUT, tls_handshake(tls, validator, stream))
-                        .await
-                        .map_err(timed_out)?;
-                let stream = secured.map_err(|e| unreachable(&e))?;
+                let stream = tokio::time::timeout(2 * DIAL_TIMEOUT, tls.connect(validator)).await;
+                let stream = stream.map_err(timed_out)?.map_err(|e| unreachable(&e))?;
                 let mut headers = headers.clone();
                 if let Some(proof) = self.session_proof.get() {
                     headers.insert(SESSION_HEADER, proof.clone());
@@ -237,83 +232,34 @@ impl Dialer {
     }
 }
 
-fn host_name_or_ip(validator: &Address) -> String {
-    match validator.host() {
-        Host::Ip(ip) => ip.to_string(),
-        Host::Name(name) => name.to_string(),
-    }
-}
-
-/// Connects to the first resolved address that accepts. Each address has its own timeout, so that a dead one
-/// does not block the rest.
-async fn connect(validator: &Address) -> std::io::Result<TcpStream> {
-    let mut last_error = std::io::ErrorKind::NotFound.into();
-    let mut addresses = tokio::net::lookup_host((host_name_or_ip(validator), validator.port()))
-        .await?
-        .peekable();
-    while let Some(address) = addresses.next() {
-        // Give the last address more time. TCP resends a lost SYN only after a second, which
-        // `PER_ADDRESS_TIMEOUT` does not allow for.
-        let limit = if addresses.peek().is_some() {
-            PER_ADDRESS_TIMEOUT
-        } else {
-            DIAL_TIMEOUT
-        };
-        match tokio::time::timeout(limit, TcpStream::connect(address)).await {
-            Ok(Ok(stream)) => return stream.set_nodelay(true).map(|()| stream),
-            Ok(Err(error)) => last_error = error,
-            Err(_) => last_error = std::io::ErrorKind::TimedOut.into(),
-        }
-    }
-
-    Err(last_error)
-}
-
-async fn tls_handshake(
-    tls: &TlsConnector,
-    validator: &Address,
-    stream: TcpStream,
-) -> std::io::Result<TlsStream<TcpStream>> {
-    let name = ServerName::try_from(host_name_or_ip(validator)).map_err(std::io::Error::other)?;
-    tls.connect(name, stream).await
-}
-
 /// Builds the TLS connector and the authorization header from the files that `access` names.
-fn load_tls_and_token(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
+fn load_tls_and_token(
+    access: &ChainAccess,
+    genesis: &Genesis,
+    epochs: Arc<Mutex<Epochs>>,
+) -> Result<(NodeTls, HeaderMap), ChainError> {
     let file_error = |path: &Path, why: &dyn std::fmt::Display| ChainError::Access {
         path: path.display().to_string(),
         why: why.to_string(),
     };
-    let authorities = &access.authorities;
-    let token = &access.token;
+    let ChainAccess { authorities, token } = access;
+    let tls = NodeTls::new(authorities, genesis.clone(), epochs);
+    let tls = tls.map_err(|why| file_error(authorities, &why))?;
 
-    let mut roots = rustls::RootCertStore::empty();
-    let pem = text::read_trimmed(authorities).map_err(|e| file_error(authorities, &e))?;
-    for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
-        let certificate =
-            certificate.map_err(|_| file_error(authorities, &"not a valid PEM certificate"))?;
-        roots
-            .add(certificate)
-            .map_err(|e| file_error(authorities, &e))?;
-    }
-
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let client =
-        rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let client = client
-        .map_err(|e| file_error(authorities, &e))?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-
-    let shown: Token = text::read(token)
-        .map_err(|e| file_error(token, &e))?
-        .parse()
-        .map_err(|why: String| file_error(token, &why))?;
+    let text = text::read(token).map_err(|e| file_error(token, &e))?;
+    let shown = match (text.parse::<SignedToken>(), text.parse::<Token>()) {
+        (Ok(signed), _) => signed.to_string(),
+        (_, Ok(listed)) => listed.to_string(),
+        (_, Err(why)) => {
+            let why = format!("{why}, or the whole output of `wmall validator token`");
+            return Err(file_error(token, &why));
+        }
+    };
     let mut value =
         HeaderValue::from_str(&format!("Bearer {shown}")).map_err(|e| file_error(token, &e))?;
     value.set_sensitive(true);
     let mut headers = HeaderMap::new();
     headers.insert("authorization", value);
 
-    Ok((TlsConnector::from(Arc::new(client)), headers))
+    Ok((tls, headers))
 }

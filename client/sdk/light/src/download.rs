@@ -1,13 +1,15 @@
 //! Calls that can outlast the usual timeout, such as fetching a block on a slow link.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use futures_util::stream::{self, FuturesOrdered, Stream, StreamExt};
 use jsonrpsee::core::client::Error as CallError;
 use jsonrpsee_ws_client::WsClient;
-use wmall_archive::FinalBlock;
+use wmall_archive::{FinalBlock, StoredBlock};
 use wmall_chain_base::Bytes;
 use wmall_ledger::decode;
 use wmall_proto::Address;
@@ -22,6 +24,9 @@ const STALL_DETECTION_WINDOW: Duration = Duration::from_secs(10);
 const MIN_BYTES_PER_WINDOW: usize = 32 << 10;
 /// Timeout for a long call, which allows for the largest block on the slowest supported link.
 const LONG_CALL_TIMEOUT: Duration = Duration::from_secs(3600);
+/// Limits on the blocks that are requested ahead of the one that is being verified.
+const MAX_BLOCKS_AHEAD: usize = 16;
+const BYTES_AHEAD: usize = 1 << 20;
 
 impl Network {
     /// Connects to the nearest up-to-date validator, for a call that reads its whole state.
@@ -29,7 +34,7 @@ impl Network {
         let (validator, _) = self.choose_validator(self.nearest().await, |_| 0).await?;
 
         self.dialer
-            .dial_with_byte_counter(validator, LONG_CALL_TIMEOUT, Arc::default())
+            .dial_with_byte_counter(&validator, LONG_CALL_TIMEOUT, Arc::default())
             .await
     }
 
@@ -46,16 +51,45 @@ impl Network {
         }
 
         let nearest = self.nearest().await;
-        for validator in self.validators[nearest..]
-            .iter()
-            .chain(&self.validators[..nearest])
-        {
+        let addresses = self.addresses();
+        for validator in addresses.iter().cycle().skip(nearest).take(addresses.len()) {
             if let Some(bytes) = Box::pin(self.download_block(validator, height)).await {
                 return Ok(decode(&bytes.0)?);
             }
         }
 
         Err(failed(CallError::RequestTimeout))
+    }
+
+    /// Downloads and verifies consecutive blocks. Small blocks are requested ahead, so that a round trip is not paid for
+    /// each. Internal and unstable.
+    #[doc(hidden)]
+    pub fn proven_blocks<'a>(
+        &'a self,
+        client: &'a WsClient,
+        heights: RangeInclusive<u64>,
+    ) -> impl Stream<Item = Result<StoredBlock, ChainError>> + 'a {
+        let fetch = move |height| async move { (height, self.fetch_block(client, height).await) };
+        let start = (heights, FuturesOrdered::new(), None, 1);
+
+        stream::try_unfold(
+            start,
+            move |(mut heights, mut requests, mut light, ahead)| async move {
+                let room = usize::saturating_sub(ahead, requests.len());
+                requests.extend(heights.by_ref().take(room).map(fetch));
+                let Some((height, found)) = requests.next().await else {
+                    return Ok(None);
+                };
+
+                let block = self
+                    .verify_block(client, found?, height, &mut light)
+                    .await?
+                    .block;
+                let fitting = BYTES_AHEAD / block.payload_bytes().max(1);
+                let ahead = fitting.clamp(1, MAX_BLOCKS_AHEAD.min(ahead + 1));
+                Ok(Some((block, (heights, requests, light, ahead))))
+            },
+        )
     }
 
     /// Downloads a block from all validators concurrently, and returns the verified hash that each of them proves.

@@ -8,9 +8,25 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use wmall_base::OutFile;
-use wmall_ledger::{CertifiedCheckpoint, decode, encode};
+use wmall_ledger::{CertifiedCheckpoint, LightClient, decode, encode};
+use wmall_rbft::{PublicKey, Zip215};
 
 use crate::error::ChainError;
+
+/// Verifies that `end` is the last checkpoint of `epoch`, and advances the light client to the next
+/// epoch's validator set.
+pub(crate) fn advance_light_client_past_epoch(
+    light: &mut LightClient,
+    epoch: u64,
+    end: &CertifiedCheckpoint,
+) -> Result<(), ChainError> {
+    if end.checkpoint.epoch.0 != epoch || !end.is_last_of_its_epoch() {
+        return Err(ChainError::NotProven(format!(
+            "the checkpoint is not the last one of epoch {epoch}"
+        )));
+    }
+    Ok(light.follow(end, &Zip215)?)
+}
 
 /// What a client has verified about the chain's epochs.
 #[derive(Default)]
@@ -39,10 +55,10 @@ impl Epochs {
         )
     }
 
-    /// Returns the number of validators in the current epoch. Returns `None` in epoch 0, whose
-    /// validators are listed only in the genesis.
-    pub(crate) fn validator_count(&self) -> Option<usize> {
-        Some(self.ends.last()?.checkpoint.next.as_ref()?.1.len())
+    /// Returns the validators of the current epoch. Returns `None` in epoch 0, whose validators are listed only in the
+    /// genesis.
+    pub(crate) fn validators(&self) -> Option<&[PublicKey]> {
+        Some(&self.ends.last()?.checkpoint.next.as_ref()?.1)
     }
 
     /// Records a verified checkpoint, or rejects it as outdated.

@@ -122,7 +122,11 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
             let silent = answers
                 .iter()
                 .filter(|(_, answer)| answer.as_ref().is_err_and(|e| !e.is_other_chain()));
-            let silent: Vec<String> = silent.map(|(address, _)| address.to_string()).collect();
+            let describe = |(address, answer): &(_, Result<_, _>)| match answer {
+                Err(ChainError::Denied(_)) => format!("{address} (it rejects this client's token)"),
+                _ => format!("{address}"),
+            };
+            let silent: Vec<String> = silent.map(describe).collect();
             (!silent.is_empty()).then(|| format!("no response from {}", silent.join(", ")))
         },
     },
@@ -373,11 +377,9 @@ pub fn finding_codes() -> Vec<&'static str> {
         .chain(CHAIN_NETWORK.codes)
         .chain(crate::backlog::BACKLOG_CODES)
         .chain(crate::backlog::EXPIRY_CODES)
-        .chain([
-            crate::backlog::BACKING_UNREACHABLE_FINDING_CODE,
-            crate::backlog::UPSTREAM_FAILING,
-            MAILBOX_FAILING,
-        ])
+        .chain([crate::backlog::BACKING_UNREACHABLE_FINDING_CODE])
+        .chain(crate::NODE_CHECKS.iter().map(|check| check.code))
+        .chain([MAILBOX_FAILING])
         .chain([wmall_proto::health::TOO_FEW_NODES_CHECK.code])
         .chain(wmall_proto::health::SPACE_CODES)
         .chain(wmall_proto::damage::STALL_CODES)
@@ -433,6 +435,9 @@ fn explain_chain_stop(answers: &StatusReports) -> Option<String> {
                 is_cut_off_or_far_behind(answers, s)
             }),
             list_matching_validators("; key unavailable", answers, |s| s.state == "keyless"),
+            list_matching_validators("; restored and unverified", answers, |s| {
+                s.state == "unverified"
+            }),
             list_matching_validators("; vote log lost", answers, |s| s.rejoin.is_some()),
             group_by_reason(answers, |s| {
                 Some(format!(

@@ -5,19 +5,24 @@
 
 #![warn(missing_docs)]
 
+mod addresses;
 mod backlog;
 mod checkpoints;
 mod dial;
+mod discovery;
 mod download;
 mod epochs;
 mod error;
 mod health;
 mod links;
 mod network;
+mod node_checks;
 mod operations;
 mod pool;
 mod rpc;
 mod safety;
+mod tcp;
+mod tls;
 mod witnesses;
 
 #[cfg(test)]
@@ -25,7 +30,7 @@ mod tests;
 
 #[doc(hidden)]
 pub use backlog::EXPIRY_CODES;
-pub use backlog::{BACKING_UNREACHABLE_FINDING_CODE, BACKLOG_CODES, UPSTREAM_FAILING};
+pub use backlog::{BACKING_UNREACHABLE_FINDING_CODE, BACKLOG_CODES};
 pub use dial::{Dialer, QUICK_CALL_TIMEOUT};
 pub use epochs::Epochs;
 pub use error::{ChainError, failed};
@@ -35,7 +40,12 @@ pub use health::{
 };
 pub use links::ChainLinks;
 pub use network::{Followed, Network};
+pub use node_checks::UPSTREAM_FAILING;
+#[doc(hidden)]
+pub use node_checks::{NODE_CHECKS, NodeCheck};
 pub use pool::Connection;
+#[doc(hidden)]
+pub use safety::harm_of_stop_now;
 pub use safety::{harm_of_deletion, harm_of_membership, harm_of_stop};
 pub use witnesses::Witnesses;
 pub use wmall_chain_base::{ChainAccess, ChainConfig};

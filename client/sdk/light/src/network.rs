@@ -1,6 +1,7 @@
 //! Chooses validators, and reads their status and their final blocks.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -8,17 +9,19 @@ use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use jsonrpsee_ws_client::WsClient;
 use wmall_archive::FinalBlock;
-use wmall_chain_base::{ChainConfig, GenesisDirectory, StatusView};
+use wmall_chain_base::{ChainConfig, GenesisDirectory, PeerView, StatusView};
 use wmall_ledger::{CertifiedCheckpoint, Genesis, LightClient};
 use wmall_proto::Address;
 use wmall_rbft::Zip215;
 
+use crate::addresses::AddressBook;
 use crate::dial::{Dialer, QUICK_CALL_TIMEOUT};
 use crate::epochs::Epochs;
 use crate::error::{ChainError, failed};
 use crate::links::ChainLinks;
 use crate::pool::Connection;
 use crate::rpc::LightApiClient;
+use crate::tls::NodeTls;
 
 /// How long the first validator may take to respond before the others are dialled as well.
 const FIRST_VALIDATOR_HEAD_START: Duration = Duration::from_millis(20);
@@ -28,13 +31,16 @@ const HOME_VALIDATOR_HEAD_START: Duration = Duration::from_millis(1500);
 /// How long the choice of the nearest validator is cached.
 const NEAREST_VALIDATOR_CACHE_TTL: Duration = Duration::from_secs(30);
 
+/// Reports on all validators use addresses that are at most this old.
+const REPORT_ADDRESSES_MAX_AGE: Duration = Duration::from_secs(10);
+
 /// A light client that knows an epoch's validators, with the epoch-ending checkpoints that lead to that
 /// epoch.
 pub type Followed = (LightClient, Vec<CertifiedCheckpoint>);
 
 /// The validators of one chain, and the epochs that have been verified.
 pub struct Network {
-    /// RPC addresses of the validators.
+    /// RPC addresses of the validators, as they were known when this was created.
     pub validators: Vec<Address>,
     /// The root of trust for all proofs.
     pub genesis: Genesis,
@@ -45,7 +51,9 @@ pub struct Network {
     /// Caches the results of `first_to_respond`. The key is the index of the preferred validator,
     /// if any. The value is the index of the chosen validator, and when it was chosen.
     nearest: Mutex<BTreeMap<Option<usize>, (usize, Instant)>>,
-    pub(crate) epochs: Mutex<Epochs>,
+    pub(crate) epochs: Arc<Mutex<Epochs>>,
+    pub(crate) address_book: Mutex<AddressBook>,
+    has_warned_of_staleness: AtomicBool,
 }
 
 impl Network {
@@ -64,14 +72,20 @@ impl Network {
         genesis: Genesis,
         timeout: Duration,
     ) -> Result<Self, ChainError> {
-        let dialer = Dialer::new(config, genesis.id().0.into(), timeout)?;
+        let epochs = Arc::<Mutex<Epochs>>::default();
+        let dialer = Dialer::new(config, &genesis, epochs.clone(), timeout)?;
+        let learns = dialer.tls().is_some_and(NodeTls::uses_only_keys);
+        let address_book = AddressBook::new(config.validators.clone(), &genesis, learns);
+
         Ok(Self {
-            validators: config.validators.clone(),
+            validators: address_book.addresses(),
+            address_book: Mutex::new(address_book),
             genesis,
             timeout,
             dialer: Arc::new(dialer),
             nearest: Mutex::default(),
-            epochs: Mutex::default(),
+            has_warned_of_staleness: AtomicBool::new(false),
+            epochs,
         })
     }
 
@@ -86,6 +100,7 @@ impl Network {
     }
 
     async fn first_to_respond(&self, home: Option<usize>) -> usize {
+        let addresses = &self.current_addresses().await;
         let known = self
             .nearest
             .lock()
@@ -100,8 +115,7 @@ impl Network {
         let (first, head_start) = home.map_or((0, FIRST_VALIDATOR_HEAD_START), |home| {
             (home, HOME_VALIDATOR_HEAD_START)
         });
-        if self.validators.len() < 2 || self.validators.get(first).is_none_or(Address::is_loopback)
-        {
+        if addresses.len() < 2 || addresses.get(first).is_none_or(Address::is_loopback) {
             return first;
         }
 
@@ -114,7 +128,7 @@ impl Network {
             .await;
 
             let dialer = self.dialer.clone();
-            let validator = self.validators[index].clone();
+            let validator = addresses[index].clone();
             let dialling = async move {
                 dialer
                     .dial_with_recent_status(&validator, QUICK_CALL_TIMEOUT)
@@ -127,7 +141,7 @@ impl Network {
             (!status.is_behind() && !status.is_cut_off()).then_some(index)
         };
 
-        let dials = FuturesUnordered::from_iter((0..self.validators.len()).map(dial));
+        let dials = FuturesUnordered::from_iter((0..addresses.len()).map(dial));
         let index = dials
             .filter_map(std::future::ready)
             .next()
@@ -158,9 +172,23 @@ impl Network {
         )
     }
 
+    /// Has each node ask its peers now, and returns the nodes' reports. Each starts with the reporting node. Nodes on
+    /// earlier releases are left out. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn peer_reports(&self) -> Vec<Vec<PeerView>> {
+        let ask = |client: WsClient| async move {
+            let (status, peers) =
+                tokio::try_join!(client.status(), client.peers()).map_err(failed)?;
+            self.dialer.ensure_same_chain(status).map(|_| peers)
+        };
+
+        let responses = self.ask_each(ask).await.into_iter();
+        responses.filter_map(|(_, peers)| peers.ok()).collect()
+    }
+
     /// Returns the health findings about scheduled actions, disputes, the EVM bridge and the
     /// backing of POINT, as reported by the validator with the newest block, and about
-    /// the upstreams of followers.
+    /// the nodes themselves.
     pub async fn backlog_findings(&self) -> Vec<wmall_proto::health::Finding> {
         let ask = |client: WsClient| async move {
             let (status, backlog) =
@@ -176,10 +204,7 @@ impl Network {
             .max_by_key(|(status, _)| status.height)
             .map(|(_, backlog)| crate::backlog::backlog_findings(backlog))
             .unwrap_or_default();
-        findings.extend(crate::backlog::upstream_finding(
-            all.iter()
-                .map(|(status, backlog)| (status.name.as_str(), backlog)),
-        ));
+        findings.extend(crate::node_checks::node_findings(&all));
         findings
     }
 
@@ -208,19 +233,20 @@ impl Network {
         &self,
         first: usize,
         lacks: impl Fn(&StatusView) -> u64,
-    ) -> Result<(&Address, Connection), ChainError> {
+    ) -> Result<(Address, Connection), ChainError> {
+        let addresses = self.addresses();
         let mut fallbacks = Vec::new();
         let mut last_error =
             ChainError::Unreachable("the configuration lists no validators".into());
 
-        for i in 0..self.validators.len() {
-            let is_only_one_left = i + 1 == self.validators.len() && fallbacks.is_empty();
+        for i in 0..addresses.len() {
+            let is_only_one_left = i + 1 == addresses.len() && fallbacks.is_empty();
             let limit = if is_only_one_left {
                 self.timeout
             } else {
                 QUICK_CALL_TIMEOUT
             };
-            let validator = &self.validators[(first + i) % self.validators.len()];
+            let validator = &addresses[(first + i) % addresses.len()];
             let mut dialled = self.dialer.dial_with_recent_status(validator, limit).await;
 
             // The status may be cached, and the validator may have caught up since.
@@ -234,23 +260,30 @@ impl Network {
             match dialled {
                 Ok((client, status)) => {
                     match (status.is_behind(), lacks(&status), status.is_cut_off()) {
-                        (false, 0, false) => return Ok((validator, client)),
-                        faults => fallbacks.push((faults, (validator, client))),
+                        (false, 0, false) => {
+                            self.has_warned_of_staleness.store(false, Ordering::Relaxed);
+                            return Ok((validator.clone(), client));
+                        }
+                        faults => fallbacks.push((faults, (validator.clone(), client))),
                     }
                 }
                 Err(error) => {
                     let mut nearest = self.nearest.lock().unwrap_or_else(PoisonError::into_inner);
-                    nearest.retain(|_, (index, _)| self.validators[*index] != *validator);
+                    nearest.retain(|_, (index, _)| addresses.get(*index) != Some(validator));
                     last_error = error;
                 }
             }
         }
 
-        fallbacks
-            .into_iter()
-            .min_by_key(|(faults, _)| *faults)
-            .map(|(_, chosen)| chosen)
-            .ok_or(last_error)
+        let best = fallbacks.into_iter().min_by_key(|(faults, _)| *faults);
+        let ((is_behind, ..), chosen) = best.ok_or(last_error)?;
+        if is_behind && !self.has_warned_of_staleness.swap(true, Ordering::Relaxed) {
+            tracing::warn!(
+                node = %chosen.0,
+                "no node can confirm that it is up to date, so results may be old; see `wmall health`"
+            );
+        }
+        Ok(chosen)
     }
 
     /// Returns a proven block, and the checkpoints that end the epochs before it.
@@ -282,12 +315,8 @@ impl Network {
         ask: impl Fn(WsClient) -> F,
     ) -> Vec<(Address, Result<T, ChainError>)> {
         let answer = async |validator: &Address| ask(self.dialer.dial(validator).await?).await;
-        join_all(
-            self.validators
-                .iter()
-                .map(async |v| (v.clone(), answer(v).await)),
-        )
-        .await
+        let addresses = self.addresses_within(REPORT_ADDRESSES_MAX_AGE).await;
+        join_all(addresses.iter().map(async |v| (v.clone(), answer(v).await))).await
     }
 
     /// Fetches a block and verifies its proof. Caches the light client in `known` for the next call.

@@ -14,6 +14,9 @@ pub trait LightApi {
     #[method(name = "links")]
     async fn links(&self) -> RpcResult<Vec<LinkView>>;
 
+    #[method(name = "peers")]
+    async fn peers(&self) -> RpcResult<Vec<wmall_chain_base::PeerView>>;
+
     #[method(name = "report")]
     async fn report(&self) -> RpcResult<ReportView>;
 

@@ -1,6 +1,8 @@
 //! Checks whether an operator's next step would halt the chain or lose part of its archive.
 
-use wmall_chain_base::{Hex, SeatView, StatusView};
+use std::collections::BTreeSet;
+
+use wmall_chain_base::{Hex, PeerView, SeatView, StatusView};
 use wmall_rbft::{PublicKey, Quorum};
 
 use crate::health::{
@@ -38,6 +40,56 @@ pub fn harm_of_stop(answers: &StatusReports, names: &[&str]) -> Option<String> {
     let is_needed = left < quorum && seated().any(|s| is_named(s) && !s.is_behind());
     is_needed.then(|| {
         format!("only {left} of {size} validators would be voting, and a quorum needs {quorum}")
+    })
+}
+
+/// Like [`harm_of_stop`], from the responses that the validators have just had from each other. `reports` are those of
+/// [`Network::peer_reports`](crate::Network::peer_reports). Internal and unstable.
+pub fn harm_of_stop_now(reports: &[Vec<PeerView>], stopping: &[Hex]) -> Option<String> {
+    let reports = reports
+        .iter()
+        .filter_map(|report| Some((report.first()?, report)));
+    let reports = Vec::from_iter(reports.filter(|(own, _)| own.is_validator));
+    let sizes = reports
+        .iter()
+        .map(|(_, report)| report.iter().filter(|peer| peer.is_validator).count());
+    let size = sizes.max()?;
+    let quorum = Quorum::new(u32::try_from(size).ok()?).ok()?.quorum() as usize;
+
+    let heard = |report: &[PeerView]| {
+        BTreeSet::from_iter(
+            report
+                .iter()
+                .filter(|peer| peer.can_vote)
+                .map(|peer| peer.key),
+        )
+    };
+    // A validator needs the votes of a quorum. Dropping one that lacks them can leave another without a quorum.
+    let voters_without = |stopped: &[Hex]| {
+        let mut voters = BTreeSet::from_iter(reports.iter().flat_map(|(_, report)| heard(report)));
+        voters.retain(|key| !stopped.contains(key));
+        while let Some((short, _)) = reports.iter().find(|(own, report)| {
+            voters.contains(&own.key) && heard(report).intersection(&voters).count() < quorum
+        }) {
+            voters.remove(&short.key);
+        }
+        voters
+    };
+
+    let voters = voters_without(&[]);
+    let is_needed = stopping.iter().any(|key| voters.contains(key));
+    (is_needed && voters_without(stopping).len() < quorum).then(|| {
+        // A validator that is cut off reports all the others.
+        let reporters = reports.iter().filter(|(own, _)| voters.contains(&own.key));
+        let peers = reporters.flat_map(|(_, report)| *report);
+        let silent = peers.filter(|peer| peer.is_validator && !peer.can_vote);
+        let silent = Vec::from_iter(BTreeSet::from_iter(silent.map(PeerView::label))).join(", ");
+
+        let cause = match silent.is_empty() {
+            true => String::new(),
+            false => format!("; not responding or not voting: {silent}"),
+        };
+        format!("the remaining validators could not form a quorum of {quorum} of {size}{cause}")
     })
 }
 
@@ -103,4 +155,53 @@ pub fn harm_of_deletion(answers: &StatusReports, map_version: u64) -> Option<Str
             )),
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the report of validator `own` of four, to which the validators in `heard` have responded.
+    fn report(own: u8, heard: &[u8]) -> Vec<PeerView> {
+        let view = |number: u8| {
+            let mut view = PeerView::new(Hex([number; 32]));
+            view.is_validator = true;
+            view.can_vote = number == own || heard.contains(&number);
+            view
+        };
+        (0..4).map(|offset| view((own + offset) % 4)).collect()
+    }
+
+    #[test]
+    fn stop_needs_a_quorum_that_hears_itself() {
+        let may_stop = |reports: &[Vec<PeerView>], number| {
+            harm_of_stop_now(reports, &[Hex([number; 32])]).is_none()
+        };
+
+        assert!(may_stop(&[report(0, &[1, 2, 3])], 0));
+        assert!(!may_stop(&[report(0, &[1, 2])], 0));
+
+        let cut_off = [
+            report(0, &[1, 2]),
+            report(1, &[0, 2]),
+            report(2, &[0, 1]),
+            report(3, &[]),
+        ];
+        assert!(!may_stop(&cut_off, 0));
+        assert!(may_stop(&cut_off, 3));
+        let harm = harm_of_stop_now(&cut_off, &[Hex([0; 32])]).unwrap();
+        assert!(
+            harm.ends_with(&format!("voting: {}", cut_off[3][0].label())),
+            "{harm}"
+        );
+
+        let broken_link = [
+            report(0, &[1, 2, 3]),
+            report(1, &[0, 3]),
+            report(2, &[0, 3]),
+            report(3, &[0, 1, 2]),
+        ];
+        assert!(!may_stop(&broken_link, 0));
+        assert!(may_stop(&broken_link, 1));
+    }
 }

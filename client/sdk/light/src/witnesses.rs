@@ -37,8 +37,8 @@ impl Witnesses<'_> {
     fn count_and_threshold(&self) -> (usize, usize) {
         let epochs = self.network.epochs();
         let size = epochs
-            .validator_count()
-            .unwrap_or(self.network.genesis.validators.len());
+            .validators()
+            .map_or(self.network.genesis.validators.len(), <[_]>::len);
         let count = self
             .reports
             .values()
@@ -107,8 +107,9 @@ impl Network {
         request: impl Fn(Connection) -> F,
     ) -> Result<T, ChainError> {
         let request = &request;
+        let addresses = self.current_addresses().await;
         let mut responses =
-            FuturesUnordered::from_iter(self.validators.iter().map(|validator| async move {
+            FuturesUnordered::from_iter(addresses.iter().map(|validator| async move {
                 let (client, status) = self.dial_witness(validator, QUICK_CALL_TIMEOUT).await?;
                 Ok::<_, ChainError>((validator, status, request(client).await?))
             }));
@@ -155,8 +156,9 @@ impl Network {
         };
 
         let mut witnesses = self.witnesses();
+        let addresses = self.addresses();
         let mut responses = FuturesUnordered::new();
-        for validator in &self.validators {
+        for validator in &addresses {
             let request = &request;
             responses.push(async move {
                 let (client, status) = self

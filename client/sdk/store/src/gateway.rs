@@ -48,6 +48,33 @@ impl Client {
         }
     }
 
+    /// Tells the leader which release this gateway runs. A leader of an earlier release rejects the call. Internal and
+    /// unstable.
+    #[doc(hidden)]
+    pub async fn report_release(&self) -> Result<(), ClientError> {
+        let request = MetadataRequest::ReportRelease(wmall_proto::Release::own());
+        self.inner.call_leader(request).await?;
+        Ok(())
+    }
+
+    /// Returns the gateways that should be running, each with its release if it has reported one. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn gateway_releases(
+        &self,
+    ) -> Result<Vec<(wmall_proto::NodeName, Option<wmall_proto::Release>)>, ClientError> {
+        if let Ok(Response::GatewayReleases(releases)) = self
+            .inner
+            .call_leader(MetadataRequest::GatewayReleases)
+            .await
+        {
+            return Ok(releases);
+        }
+
+        // A leader of an earlier release knows only the names.
+        let gateways = self.traffic().await?.into_iter();
+        Ok(gateways.map(|gateway| (gateway.name, None)).collect())
+    }
+
     /// Sets whether anonymous callers of a gateway may read and list a bucket.
     pub async fn set_public(&self, bucket: BucketName, public: bool) -> Result<(), ClientError> {
         self.run_admin_command(UserCommand::SetPublic(bucket, public))

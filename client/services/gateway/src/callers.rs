@@ -30,6 +30,21 @@ const MAX_CALLERS: usize = 16_384;
 pub(crate) struct RequestOrigin {
     pub(crate) address: IpAddr,
     pub(crate) is_https: bool,
+    is_proxied: bool,
+}
+
+impl RequestOrigin {
+    /// Returns the path that a trusted proxy puts before the gateway's paths, without a final slash.
+    pub(crate) fn path_prefix(self, headers: &HeaderMap) -> &str {
+        // The prefix becomes part of a line in a list of URLs.
+        let is_path =
+            |text: &&str| text.starts_with('/') && text.bytes().all(|byte| byte.is_ascii_graphic());
+        let prefix = header(headers, "x-forwarded-prefix").filter(|_| self.is_proxied);
+        prefix
+            .filter(is_path)
+            .unwrap_or_default()
+            .trim_end_matches('/')
+    }
 }
 
 struct RateLimiter {
@@ -137,7 +152,8 @@ impl Callers {
                 .any(|network| network.contains(&address))
         };
         let mut address = peer.to_canonical();
-        let scheme = header(headers, "x-forwarded-proto").filter(|_| is_proxy(address));
+        let is_proxied = is_proxy(address);
+        let scheme = header(headers, "x-forwarded-proto").filter(|_| is_proxied);
 
         // Each proxy appends its client's address. Entries before the last untrusted address may be
         // forged.
@@ -156,6 +172,7 @@ impl Callers {
         RequestOrigin {
             address,
             is_https: scheme.map_or(self.has_tls, |scheme| scheme == "https"),
+            is_proxied,
         }
     }
 
@@ -263,6 +280,21 @@ mod tests {
                     .to_string(),
                 expected
             );
+        }
+    }
+
+    #[test]
+    fn only_trusted_proxies_add_a_path_prefix() {
+        for (peer, prefix, expected) in [
+            ("10.0.0.1", "/dl/", "/dl"),
+            ("10.0.0.1", "/a b", ""),
+            ("10.0.0.1", ".example.com", ""),
+            ("192.0.2.1", "/dl", ""),
+        ] {
+            let mut headers = HeaderMap::new();
+            crate::attributes::append_header(&mut headers, "x-forwarded-prefix", prefix);
+            let origin = callers_with_trusted_proxies().origin(peer.parse().unwrap(), &headers);
+            assert_eq!(origin.path_prefix(&headers), expected);
         }
     }
 

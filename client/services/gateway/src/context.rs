@@ -174,12 +174,13 @@ impl RequestContext {
         };
 
         format!(
-            "{}://{host}/{}",
+            "{}://{host}{}/{}",
             if self.origin.is_https {
                 "https"
             } else {
                 "http"
             },
+            self.origin.path_prefix(headers),
             crate::presign::encode_path(&path)
         )
     }

@@ -79,6 +79,10 @@ impl Heartbeat {
                 self.store.report_traffic(traffic)
             );
             let error = mapped.and(reported).err();
+            if error.is_none() {
+                // A leader of an earlier release rejects this.
+                let _ = self.store.report_release().await;
+            }
 
             self.gateway.is_rejected.store(
                 error

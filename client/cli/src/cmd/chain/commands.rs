@@ -197,6 +197,15 @@ pub(crate) enum ChainCommand {
     /// Prints the token once, and adds its hash to the validator's token file.
     #[command(after_help = "wmall chain token /etc/wmall/tokens gateway")]
     Token(TokenArgs),
+    /// Print root certificates for nodes' keys, with which any TLS client can authenticate those nodes.
+    ///
+    /// Wmall's own client needs them only for followers. They never expire.
+    #[command(after_help = "wmall chain authorities $KEY > follower.pem")]
+    Authorities {
+        /// Public keys of validators or followers. [default: the current validators]
+        #[arg(value_parser = super::account::parse_key, value_name = "KEY")]
+        keys: Vec<Hex>,
+    },
     /// Create a new chain that is archived in this cluster.
     ///
     /// Generates the genesis and the key, identity and configuration of every validator, and creates the
@@ -253,21 +262,8 @@ impl Context {
         }
 
         let client = ChainClient::new(chain, self.finality_timeout())?;
-        let file = self.per_chain_file_path(&client, "verified-epochs")?;
+        let file = self.per_chain_file_path(client.genesis(), crate::cmd::context::EPOCH_FILE)?;
         Ok(client.with_epoch_file(&file))
-    }
-
-    /// Returns the path of a file that the client keeps for this chain, next to its configuration.
-    pub(crate) fn per_chain_file_path(
-        &self,
-        chain: &ChainClient,
-        kind: &str,
-    ) -> Result<PathBuf, Failure> {
-        let name = format!(
-            "{kind}-{:.16}",
-            Hex::from(chain.genesis().id().0).to_string()
-        );
-        Ok(self.client_config_path()?.with_file_name(name))
     }
 }
 
@@ -276,6 +272,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
     match command {
         ChainCommand::Key(command) => return key::run_key_command(context, command).await,
         ChainCommand::Token(args) => return token::create_rpc_token(context, args),
+        ChainCommand::Authorities { keys } => return token::print_authorities(context, keys).await,
         ChainCommand::Init(args) => return init::init(context, args, None).await,
         ChainCommand::Genesis(command) => return run_genesis_command(context, command),
         ChainCommand::Verify(args) => return verify::run(context, args),
@@ -286,6 +283,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
     match command {
         ChainCommand::Council(command) => council::run(context, &chain, command).await,
         ChainCommand::Ready { key, address, out } => {
+            super::validator::check_fit_for_seat(&key)?;
             council::write_readiness_statement(
                 &chain,
                 &super::protected_key::open_signing_key(&key)?,
@@ -401,6 +399,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
         ChainCommand::Init(_)
         | ChainCommand::Key(_)
         | ChainCommand::Token(_)
+        | ChainCommand::Authorities { .. }
         | ChainCommand::Genesis(_)
         | ChainCommand::Verify(_) => Ok(()),
     }

@@ -1,8 +1,8 @@
 //! `wmall chain genesis`: creates, extends and verifies a genesis directory.
 
 use wmall_chain_api::{
-    ArchiveEntry, ArchiveRuleEntry, AssetEntry, ChainFile, CouncilEntry, GenesisFiles,
-    PredecessorEntry,
+    ArchiveEntry, ArchiveRuleEntry, AssetEntry, BalanceEntry, ChainFile, CouncilEntry,
+    GenesisFiles, PredecessorEntry,
 };
 use wmall_chain_runtime::Sections;
 use wmall_chain_runtime::channels::{self, channel_name};
@@ -29,8 +29,8 @@ pub(crate) enum GenesisCommand {
         #[arg(long)]
         threshold: Option<u8>,
         /// Asset to create in the genesis: its name, its number of decimal places and the address of the issuing
-        /// account. Repeatable.
-        #[arg(long = "asset", value_name = "NAME:DECIMALS:ISSUER")]
+        /// account, and optionally the issuer's initial balance in base units. Repeatable.
+        #[arg(long = "asset", value_name = "NAME:DECIMALS:ISSUER[:UNITS]")]
         assets: Vec<String>,
         /// Genesis directory of an old chain that has lost too many validators to continue. The new chain
         /// starts from the old chain's latest snapshot, and keeps its accounts, balances and assets.
@@ -257,8 +257,12 @@ pub(super) fn default_genesis_sections(channel: Option<&str>) -> Sections {
 }
 
 fn asset(text: &str) -> Outcome<AssetEntry> {
-    let malformed = || Failure::usage(format!("{text:?} is not NAME:DECIMALS:ISSUER"));
-    let mut parts = text.rsplitn(3, ':');
+    let malformed = || Failure::usage(format!("{text:?} is not NAME:DECIMALS:ISSUER[:UNITS]"));
+    // An account is 64 digits or an address, so it never passes for a number.
+    let last = text.rsplit_once(':').filter(|(_, last)| last.len() < 64);
+    let funded = last.and_then(|(rest, units)| Some((rest, units.parse::<u64>().ok()?)));
+
+    let mut parts = funded.map_or(text, |(rest, _)| rest).rsplitn(3, ':');
     let issuer = parts.next().unwrap_or_default();
     let decimals = parts
         .next()
@@ -266,10 +270,11 @@ fn asset(text: &str) -> Outcome<AssetEntry> {
         .ok_or_else(malformed)?;
     let name = parts.next().ok_or_else(malformed)?.to_string();
 
+    let account = issuer.parse().map_err(Failure::usage)?;
     Ok(AssetEntry {
         name,
         decimals,
-        issuer: issuer.parse().map_err(Failure::usage)?,
-        balances: Vec::new(),
+        issuer: account,
+        balances: Vec::from_iter(funded.map(|(_, units)| BalanceEntry { account, units })),
     })
 }

@@ -124,7 +124,7 @@ pub(super) struct NewKey<'a> {
 impl NewKey<'_> {
     /// Returns the passphrase or the PIN. The secret of one kind of key is never tried for another, because a token
     /// would count it as a failed attempt.
-    fn read_secret(&self, protection: &Protection) -> Outcome<String> {
+    fn read_secret(&self, key_file: &Path, protection: &Protection) -> Outcome<String> {
         let read = |file: Option<&Path>| {
             let passphrase_file = file.map(PathBuf::from);
             PassphraseArgs { passphrase_file }
@@ -139,7 +139,7 @@ impl NewKey<'_> {
             .map(|earlier| (&earlier.protection, &earlier.secret));
         let (known, hint) = match (earlier, protection) {
             (None | Some((Protection::Plain, _)), _) => (
-                KeyFile::configured_passphrase()
+                KeyFile::configured_secret_of(key_file)
                     .map_err(|e| Failure::local("cannot read the passphrase or PIN", &e))?,
                 "set WMALL_KEY_PASSPHRASE_FILE to a file whose first line holds it",
             ),
@@ -198,7 +198,8 @@ impl ProtectionArgs {
         }))
     }
 
-    pub(super) fn create_validator_key(&self, file: &Path) -> Outcome<SigningKey> {
+    /// Creates a key that only signs, such as a validator's or a publisher's.
+    pub(crate) fn create_signing_key(&self, file: &Path) -> Outcome<SigningKey> {
         self.create_key(file, &NewKey::default())
     }
 
@@ -219,7 +220,7 @@ impl ProtectionArgs {
             );
         }
 
-        let secret = new.read_secret(&protection)?;
+        let secret = new.read_secret(file, &protection)?;
         let Protection::Token(token) = protection else {
             let key = new.generate_key_file()?;
             key.seal(file, &secret)
@@ -262,7 +263,7 @@ impl ProtectionArgs {
         }
 
         if !matches!(protection, Protection::Plain) {
-            let secret = new.read_secret(&protection)?;
+            let secret = new.read_secret(file, &protection)?;
             known_secrets().insert(file.into(), secret);
         }
         open_signing_key(file)
@@ -288,7 +289,7 @@ fn configured_or_typed_secret(file: &Path) -> Result<Option<String>, FileError> 
             .is_terminal()
             .then(|| rpassword::prompt_password(prompt).ok())?
     };
-    let secret = KeyFile::configured_passphrase()?.or_else(typed);
+    let secret = KeyFile::configured_secret_of(file)?.or_else(typed);
     known.extend(secret.clone().map(|secret| (file.into(), secret)));
     Ok(secret)
 }

@@ -1,14 +1,17 @@
-//! `wmall validator`: initialises, runs, snapshots and resumes a validator.
+//! `wmall validator`: initialises, runs, snapshots and resumes a validator, and admits its clients and followers.
 
 use std::path::Path;
 
 use clap::{Args, Subcommand};
 use wmall_chain::{Config, InitOptions, NodeConfig};
 use wmall_chain_api::Hex;
+use wmall_runtime::logging::{self, LogConfig};
 
 use super::protected_key::ProtectionArgs;
+use super::token::{self, HolderArgs};
 use crate::cmd::consent;
 use crate::cmd::context::Context;
+use crate::cmd::nodes::config_edit::ConfigEdit;
 use crate::cmd::nodes::node_config;
 use crate::cmd::nodes::role::{self, RoleCommand};
 use crate::cmd::nodes::show_config::show_config;
@@ -30,6 +33,27 @@ pub(crate) struct ValidatorInitArgs {
 pub(crate) enum ValidatorCommand {
     #[command(flatten)]
     Role(RoleCommand<ValidatorInitArgs>),
+    /// Print a token for a client, signed with this node's key.
+    ///
+    /// A validator's token works on every node whose token file has the line `accept signed`, for as long as the
+    /// validator has its seat. A follower's token, and the rights of --operator, apply only to this node.
+    #[command(after_help = "wmall --config validator.toml validator token shop > shop.token")]
+    Token(HolderArgs),
+    /// Reject the signed tokens that have this name.
+    ///
+    /// Tokens that this node has signed stop working on all nodes within seconds. Others stop working on this node.
+    #[command(after_help = "wmall --config validator.toml validator revoke shop")]
+    Revoke {
+        /// The name that was given to `validator token`.
+        name: String,
+    },
+    /// Let a follower connect, by adding its key to `followers.allow`.
+    #[command(after_help = "wmall --config validator.toml validator allow $KEY")]
+    Allow {
+        /// The follower's public key, as `wmall chain key show` prints it.
+        #[arg(value_parser = super::account::parse_key)]
+        key: Hex,
+    },
     /// Take a snapshot of the latest state that a quorum has signed.
     ///
     /// Works on a stopped or running validator. A running validator is not interrupted.
@@ -57,8 +81,40 @@ fn init_validator(config: &Config, args: &ValidatorInitArgs) -> Result<Hex, Fail
     }
 
     wmall_chain::init_with_new_key(config, options, |file| {
-        Ok(args.protection.create_validator_key(file)?.public())
+        Ok(args.protection.create_signing_key(file)?.public())
     })
+}
+
+fn allow_follower(file: &Path, config: &Config, key: Hex) -> Result<(), Failure> {
+    let mut allowed = config.raw.followers.clone().unwrap_or_default().allow;
+    if !allowed.contains(&key) {
+        allowed.push(key);
+        ConfigEdit::open(file)?
+            .set("followers.allow", allowed)?
+            .save()?;
+    }
+    line(&format!(
+        "{key} may follow; a running node applies that after `systemctl reload`, or SIGHUP"
+    ))
+}
+
+/// Fails if the configuration beside a key file shows that the key's node could not vote.
+pub(super) fn check_fit_for_seat(key: &Path) -> Result<(), Failure> {
+    let file = key.with_file_name("validator.toml");
+    let is_same_key = |other: &Path| other.canonicalize().ok() == key.canonicalize().ok();
+
+    match NodeConfig::load(&file) {
+        Ok(node) if is_same_key(&node.config.raw.key) && !node.upstream.is_empty() => {
+            let why = format!(
+                "{} has `upstream`, but a validator must reach all the others",
+                file.display()
+            );
+            Err(Failure::refused_as_unsafe(why).hint(
+                "remove `upstream`, and follow \"Add a follower\" in docs/guides/consortium.md",
+            ))
+        }
+        _ => Ok(()),
+    }
 }
 
 pub(crate) async fn run_validator_command(
@@ -69,6 +125,11 @@ pub(crate) async fn run_validator_command(
     let config = &node.config;
     let command = match command {
         ValidatorCommand::Role(command) => command,
+        ValidatorCommand::Token(holder) => return token::sign_rpc_token(config, &holder),
+        ValidatorCommand::Revoke { name } => return token::revoke_signed_tokens(config, &name),
+        ValidatorCommand::Allow { key } => {
+            return allow_follower(context.node_config_path()?, config, key);
+        }
         ValidatorCommand::Resume { height, yes } => {
             let warning = format!(
                 "This discards the validator's votes above block {height}. Any later final block that is \
@@ -96,11 +157,18 @@ pub(crate) async fn run_validator_command(
     };
 
     match command {
-        RoleCommand::CheckConfig => node_config::report_config_check(
-            context.node_config_path()?,
-            "validator",
-            wmall_chain::check_node(&node),
-        ),
+        RoleCommand::CheckConfig => {
+            // A problem that does not prevent the start is a warning.
+            logging::init(&LogConfig {
+                filter: "warn".into(),
+                ..LogConfig::default()
+            });
+            node_config::report_config_check(
+                context.node_config_path()?,
+                "validator",
+                wmall_chain::check_node(&node),
+            )
+        }
         RoleCommand::ShowConfig => show_config::<wmall_chain::NodeFile>(context),
         RoleCommand::Init(args) => {
             let key = init_validator(config, &args)?;

@@ -60,7 +60,10 @@ pub(crate) async fn run(
         );
     }
 
-    let store = context.connect().await?;
+    let store = match context.connect().await {
+        Err(failure) if command.is_none() => return Err(with_chain_notices(context, failure).await),
+        connected => connected?,
+    };
     let mute = match command {
         None => None,
         Some(HealthCommand::Mute { code, ttl }) => Some(Operation::Mute {
@@ -75,7 +78,10 @@ pub(crate) async fn run(
         return Ok(());
     }
 
-    let survey = fetch_status_and_reports(&store).await?;
+    let survey = match fetch_status_and_reports(&store).await {
+        Ok(survey) => survey,
+        Err(failure) => return Err(with_chain_notices(context, failure).await),
+    };
     let (answers, of_chain, others) = tokio::join!(
         validator_statuses(context),
         chain_health_findings(context),
@@ -91,6 +97,19 @@ pub(crate) async fn run(
         context.print_notice(format!("note: {backup}"));
     }
     outcome
+}
+
+/// Prints the chain's findings, which matter most while the store is down, and returns the store's failure.
+async fn with_chain_notices(context: &Context, failure: Failure) -> Failure {
+    let (statuses, others) =
+        tokio::join!(validator_statuses(context), chain_health_findings(context));
+    for finding in [chain_health(&statuses.unwrap_or_default()), others].concat() {
+        let Finding {
+            code, what, advice, ..
+        } = finding;
+        context.print_notice(format!("{code}: {what}\n  {advice}"));
+    }
+    failure
 }
 
 /// Says which losses of a node or a zone would stop reads or writes.
@@ -147,17 +166,15 @@ pub(crate) async fn validator_statuses(
     let Some(chain) = context.client_config()?.chain else {
         return Ok(Vec::new());
     };
-    Ok(match Network::open(&chain, context.finality_timeout()) {
-        Ok(client) => client.statuses().await,
+    match (
+        Network::open(&chain, context.finality_timeout()),
+        chain.validators.first(),
+    ) {
+        (Ok(network), _) => Ok(context.with_epoch_file(network)?.statuses().await),
         // Report this as a finding, so that a broken chain configuration does not hide the store's findings.
-        Err(error) => chain
-            .validators
-            .into_iter()
-            .next()
-            .map(|address| (address, Err(error)))
-            .into_iter()
-            .collect(),
-    })
+        (Err(error), Some(address)) => Ok(vec![(address.clone(), Err(error))]),
+        (Err(error), None) => Err(error.into()),
+    }
 }
 
 /// Returns measurements of the network links between the store's nodes. The result is empty below

@@ -6,8 +6,9 @@
 use std::time::Duration;
 
 use wmall_chain_base::StatusView;
-use wmall_client_light::{ChainError, Network, harm_of_stop};
+use wmall_client_light::{ChainError, Network, harm_of_stop, harm_of_stop_now};
 use wmall_client_store::Client;
+use wmall_proto::status::StopView;
 use wmall_proto::{Address, NodeName, RpcError};
 
 use crate::cmd::context::Context;
@@ -94,6 +95,44 @@ pub(crate) async fn check_nodes_ok_to_stop(
     context: &Context,
     names: Vec<NodeName>,
 ) -> Result<(), Failure> {
+    let (view, others) = match context.client_config()?.metadata.is_empty() {
+        true => (StopView::default(), names.clone()),
+        false => view_store_without(context, names.clone()).await?,
+    };
+    check_quorum_without_validators(context, &others).await?;
+
+    context.format.print(&view, |view| {
+        let mut lines = Vec::new();
+        if others.len() < names.len() {
+            lines.push(format!(
+                "chunks now:       {}",
+                format_redundancy_grades(&view.now)
+            ));
+            lines.push(format!(
+                "during the stop:  {}",
+                format_redundancy_grades(&view.without)
+            ));
+        }
+        if !others.is_empty() {
+            lines.push("the chain can continue without these validators and followers".into());
+        }
+        if view.harm().is_none() {
+            lines.push("ok to stop".into());
+        }
+        lines.join("\n")
+    })?;
+
+    let hint = "wait until repairs have finished (`wmall status`), or stop fewer nodes at a time";
+    view.harm().map_or(Ok(()), |harm| {
+        Err(Failure::refused_as_unsafe(harm).hint(hint))
+    })
+}
+
+/// Returns what the store would lose without the named processes, and the names that are not the store's.
+async fn view_store_without(
+    context: &Context,
+    names: Vec<NodeName>,
+) -> Result<(StopView, Vec<NodeName>), Failure> {
     let store = context.connect().await?;
     // Get the current map from the leader: a lagging member may not know a node that has just joined.
     store.current_topology().await?;
@@ -105,29 +144,7 @@ pub(crate) async fn check_nodes_ok_to_stop(
 
     let view = store.stop_view(nodes).await;
     store.close().await;
-    let view = view?;
-    check_quorum_without_validators(context, &others).await?;
-
-    context.format.print(&view, |view| {
-        let now = format_redundancy_grades(&view.now);
-        let without = format_redundancy_grades(&view.without);
-        let chain = if others.is_empty() {
-            ""
-        } else {
-            "\nthe chain can continue without these validators and followers"
-        };
-        let verdict = if view.harm().is_none() {
-            "\nok to stop"
-        } else {
-            ""
-        };
-        format!("chunks now:       {now}\nduring the stop:  {without}{chain}{verdict}")
-    })?;
-
-    let hint = "wait until repairs have finished (`wmall status`), or stop fewer nodes at a time";
-    view.harm().map_or(Ok(()), |harm| {
-        Err(Failure::refused_as_unsafe(harm).hint(hint))
-    })
+    Ok((view?, others))
 }
 
 /// Fails if the chain would lose its quorum without the named validators.
@@ -153,7 +170,19 @@ async fn check_quorum_without_validators(
 
     let hint =
         "wait until the other validators are active (`wmall status`), or stop fewer at a time";
-    harm_of_stop(&validators.statuses, &names).map_or(Ok(()), |harm| {
+    if let Some(harm) = harm_of_stop(&validators.statuses, &names) {
+        return Err(Failure::refused_as_unsafe(harm).hint(hint));
+    }
+
+    // A status counts connections, and those outlive a peer by some seconds.
+    let statuses = validators
+        .statuses
+        .iter()
+        .filter_map(|(_, status)| status.as_ref().ok());
+    let stopping = statuses.filter(|status| names.contains(&status.name.as_str()));
+    let stopping = Vec::from_iter(stopping.map(|status| status.key));
+    let reports = validators.client.peer_reports().await;
+    harm_of_stop_now(&reports, &stopping).map_or(Ok(()), |harm| {
         Err(Failure::refused_as_unsafe(harm).hint(hint))
     })
 }

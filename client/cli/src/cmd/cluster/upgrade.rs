@@ -1,9 +1,12 @@
 //! `wmall upgrade`: shows the running releases, checks whether a rolling upgrade can start, and finalizes it.
 
+use std::collections::BTreeSet;
+
 use clap::Subcommand;
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_chain_base::{ReleaseView, StatusView};
+use wmall_chain_base::{PeerView, ReleaseView, StatusView};
+use wmall_client_light::ChainError;
 use wmall_client_store::Client;
 use wmall_proto::health::{MEMBER_BEHIND, MEMBER_SILENT_MS};
 use wmall_proto::job::Operation;
@@ -45,10 +48,11 @@ pub(crate) async fn run(context: &Context, command: UpgradeCommand) -> Result<()
 }
 
 const VALIDATOR_ROLE_NAME: &str = "validator";
+const FOLLOWER_ROLE_NAME: &str = "follower";
 const VALIDATORS_READY_CHECK_LABEL: &str =
     "every validator responds and supports the feature level";
 
-/// A node or validator, and the release that it runs.
+/// A node, gateway, validator or follower, and the release that it runs.
 #[derive(Serialize, JsonSchema)]
 struct Process {
     name: String,
@@ -63,7 +67,7 @@ impl Process {
     }
 }
 
-/// The software release that each metadata node, data node and validator runs.
+/// The software release that each node, gateway, validator and follower runs.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Releases {
     feature_level: u32,
@@ -72,37 +76,77 @@ pub(crate) struct Releases {
     processes: Vec<Process>,
 }
 
+fn release_of(view: ReleaseView) -> Release {
+    Release {
+        version: view.version,
+        oldest_level: view.oldest_level,
+        newest_level: view.newest_level,
+    }
+}
+
 /// Queries the release of each validator in the client configuration.
 async fn fetch_validator_releases(context: &Context) -> Result<Vec<Process>, Failure> {
     let Some(validators) = context.validators()? else {
         return Ok(Vec::new());
     };
+    Ok(validators
+        .statuses()
+        .await
+        .into_iter()
+        .map(configured_process)
+        .collect())
+}
 
-    let statuses = validators.statuses().await;
-    let process = |(address, status): (Address, Result<StatusView, _>)| {
-        let status = status.ok();
-        let name = status
-            .as_ref()
-            .map_or_else(|| address.to_string(), |status| status.name.clone());
-        let release = status.and_then(|status| status.release).map(|release| {
-            let ReleaseView {
-                version,
-                oldest_level,
-                newest_level,
-            } = release;
-            Release {
-                version,
-                oldest_level,
-                newest_level,
-            }
-        });
-        Process {
-            name,
-            role: VALIDATOR_ROLE_NAME,
-            release,
-        }
+fn configured_process((address, status): (Address, Result<StatusView, ChainError>)) -> Process {
+    let status = status.ok();
+    let name = status.as_ref().map(|status| status.name.clone());
+    Process {
+        name: name.unwrap_or_else(|| address.to_string()),
+        role: VALIDATOR_ROLE_NAME,
+        release: status.and_then(|status| status.release).map(release_of),
+    }
+}
+
+/// Returns the configured nodes of the chain, and then the other validators and followers that are connected to them.
+async fn fetch_chain_releases(context: &Context) -> Result<Vec<Process>, Failure> {
+    let Some(network) = context.validators()? else {
+        return Ok(Vec::new());
     };
-    Ok(statuses.into_iter().map(process).collect())
+
+    let mut processes = Vec::new();
+    let mut listed = BTreeSet::new();
+    let mut follower_keys = Vec::new();
+    for (address, status) in network.statuses().await {
+        let is_follower = status.as_ref().is_ok_and(|status| status.seat.is_none());
+        listed.extend(status.iter().map(|status| status.key));
+        follower_keys.extend(status.iter().flat_map(|status| status.followers.clone()));
+
+        let mut process = configured_process((address, status));
+        process.role = if is_follower {
+            FOLLOWER_ROLE_NAME
+        } else {
+            process.role
+        };
+        processes.push(process);
+    }
+
+    // A node of an earlier release reports only its followers' keys.
+    let peers = network.peer_reports().await.into_iter().flatten();
+    let peers = peers.filter(|peer| peer.responds);
+    for peer in peers.chain(follower_keys.into_iter().map(PeerView::new)) {
+        if listed.insert(peer.key) {
+            processes.push(Process {
+                name: peer.name.clone().unwrap_or_else(|| peer.label()),
+                role: if peer.is_validator {
+                    VALIDATOR_ROLE_NAME
+                } else {
+                    FOLLOWER_ROLE_NAME
+                },
+                release: peer.release.map(release_of),
+            });
+        }
+    }
+    Ok(processes)
 }
 
 /// Returns a warning if the store holds a chain's archive but no chain is configured, so that the
@@ -127,7 +171,7 @@ async fn unchecked_validators_warning(
 }
 
 impl Releases {
-    fn from_cluster_status(status: &ClusterStatus, validators: Vec<Process>) -> Self {
+    fn from_cluster_status(status: &ClusterStatus, others: Vec<Process>) -> Self {
         let members = status.members.iter().map(|member| Process {
             name: member.name.clone(),
             role: "metadata node",
@@ -147,7 +191,7 @@ impl Releases {
             .collect::<Option<Vec<u32>>>()
             .and_then(|all| all.into_iter().min());
 
-        processes.extend(validators);
+        processes.extend(others);
         Self {
             feature_level: status.feature_level,
             known_by_all,
@@ -226,10 +270,17 @@ impl Releases {
 }
 
 async fn print_upgrade_status(context: &Context, store: &Client) -> Result<(), Failure> {
-    let releases = Releases::from_cluster_status(
-        &store.status().await?,
-        fetch_validator_releases(context).await?,
-    );
+    let gateways = store.gateway_releases().await?.into_iter();
+    let gateways = gateways.map(|(name, release)| Process {
+        name: name.to_string(),
+        role: "gateway",
+        release,
+    });
+    let others = gateways
+        .chain(fetch_chain_releases(context).await?)
+        .collect();
+
+    let releases = Releases::from_cluster_status(&store.status().await?, others);
     unchecked_validators_warning(context, store)
         .await?
         .iter()

@@ -133,14 +133,8 @@ impl ChainClient {
             "the configuration lists no validators".into(),
         ));
         let mut witnesses = self.network.witnesses();
-        for validator in self
-            .network
-            .validators
-            .iter()
-            .cycle()
-            .skip(home)
-            .take(self.network.validators.len())
-        {
+        let addresses = self.network.addresses();
+        for validator in addresses.iter().cycle().skip(home).take(addresses.len()) {
             let response = async {
                 let (client, status) = self
                     .network

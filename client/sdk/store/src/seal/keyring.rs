@@ -3,8 +3,8 @@
 use bincode::{Decode, Encode};
 use wmall_chain_base::KeyFile;
 use wmall_ledger::{decode, encode};
-use wmall_proto::RpcError;
-use wmall_rbft::{Checker, PublicKey, Signature, Signer, Zip215};
+use wmall_proto::{ErrorCode, RpcError};
+use wmall_rbft::{Checker, PublicKey, Signature, Zip215};
 
 use super::reader::{ReaderId, ReaderKey};
 
@@ -47,7 +47,9 @@ impl Keyring {
             secrets,
         };
 
-        let signature = signer.signer().sign(&keyring.signing_digest());
+        let signature = signer.sign_bytes(&keyring.signing_digest());
+        let signature =
+            signature.map_err(|why| RpcError::new(ErrorCode::Unavailable, why.to_string()))?;
         Ok([KEYRING_MAGIC, &encode(&(keyring, signature))].concat())
     }
 

@@ -374,7 +374,7 @@ pub(crate) async fn write_readiness_statement(
 /// Returns the nonce lane for a new council draft: the lane after the one that this client used
 /// last, or a random lane if that is not known.
 fn next_draft_nonce_lane(context: &Context, chain: &ChainClient) -> Outcome<u8> {
-    let file = context.per_chain_file_path(chain, "council-lane")?;
+    let file = context.per_chain_file_path(chain.genesis(), "council-lane")?;
     let last = std::fs::read_to_string(&file)
         .ok()
         .and_then(|text| text.trim().parse().ok());
