@@ -221,7 +221,7 @@ peers: # Install the stores that the benchmarks compare with. One that fails to 
 	$(if $(filter gateway,$(BENCH)),@$(NEED); need curl curl; need ceph-mon ceph-mon; need ceph-osd ceph-osd; need radosgw radosgw)
 	$(if $(filter publish,$(BENCH)),@$(NEED); need curl curl; need ldb rocksdb-tools; need restic restic; need rclone rclone; need zstd zstd)
 
-vectors: ## Check the test vectors of docs/formats.md with an independent implementation
+vectors: ## Check the test vectors of the format specifications with an independent implementation
 	@$(call pip,vectors,tests/vectors/requirements.txt)
 	for name in receipts consensus ledger protocol_5 snapshot; do PYTHONPATH=$(TOOLS)/vectors python3 -B tests/vectors/$$name.py; done
 

@@ -63,6 +63,12 @@ install -D -m 644 -t "$tree/usr/share/doc/wmall-store/guides" docs/guides/*.md
 install -D -m 644 -t "$tree/usr/share/doc/wmall-store" docs/*.md
 install -D -m 644 -t "$tree/usr/share/doc/wmall-store/business/guides" docs/business/guides/*.md
 install -D -m 644 -t "$tree/usr/share/doc/wmall-store/business" docs/business/*.md
+# The format specifications keep their paths. The package has no docs/ level, so the links to and from them lose one.
+find "$tree/usr/share/doc/wmall-store" -name '*.md' -exec sed -i -E 's|\]\(\.\./([^)]*FORMAT\.md)|](\1|g' {} +
+for page in */FORMAT.md chain/*/FORMAT.md; do
+  install -D -m 644 "$page" "$tree/usr/share/doc/wmall-store/$page"
+  sed -i 's|\.\./docs/|../|g' "$tree/usr/share/doc/wmall-store/$page"
+done
 "$program" man "$tree/usr/share/man/man1"
 gzip -9n "$tree"/usr/share/man/man1/*
 for shell in bash:bash-completion/completions/wmall zsh:zsh/vendor-completions/_wmall fish:fish/vendor_completions.d/wmall.fish; do

@@ -40,10 +40,10 @@ links_of() {
   { grep -oE '\]\([^):#]+[)#]' "$1" || true; } | sed -E 's/^..(.*).$/\1/'
 }
 
-# Prints the pages that belong in a book: those at the top and under docs/, and every README.
+# Prints the pages that belong in a book: those at the top and under docs/, and every README.md and FORMAT.md.
 pages() {
   find . \( -name target -o -name node_modules -o -name '.?*' \) -prune -o -name '*.md' -printf '%P\n' \
-    | grep -E '^docs/|^[^/]+$|/README\.md$' | grep -vE '(^|/)SUMMARY\.md$'
+    | grep -E '^docs/|^[^/]+$|/(README|FORMAT)\.md$' | grep -vE '(^|/)SUMMARY\.md$'
 }
 
 # Stages a page, with the images and source files that it links to.

@@ -44,7 +44,7 @@ pub struct SignedAttestation {
 pub struct BadAttestation;
 
 impl Attestation {
-    /// Returns the canonical bytes to sign. The layout is in `docs/formats.md`.
+    /// Returns the canonical bytes to sign. The layout is in `proto/FORMAT.md`.
     pub fn signing_bytes(&self, cluster: &ClusterId) -> Vec<u8> {
         let mut out = Vec::with_capacity(107);
         out.extend_from_slice(SIGNING_DOMAIN);

@@ -52,7 +52,7 @@ pub struct Signer {
 }
 
 impl Signer {
-    /// Returns the canonical bytes to sign. The layout is in `docs/formats.md`.
+    /// Returns the canonical bytes to sign. The layout is in `proto/FORMAT.md`.
     fn signing_bytes(&self, root: &Hash) -> [u8; STATEMENT_BYTES] {
         let mut out = [0; STATEMENT_BYTES];
         let disk = self.disk.0.to_le_bytes();

@@ -265,7 +265,7 @@ mod hex {
 
 impl AuditRecord {
     /// Returns the BLAKE3 hash of the entry. Text fields are length-prefixed; the layout is in
-    /// `docs/formats.md`.
+    /// `proto/FORMAT.md`.
     pub fn hash(&self) -> [u8; 32] {
         let by = self.by.as_ref().map(Actor::to_string).unwrap_or_default();
         let refused = self.refused.map_or("", ErrorCode::as_str);
@@ -334,7 +334,7 @@ mod tests {
         let hex = crate::ids::to_hex(&line.hash());
         assert_eq!(
             hex, "289a8b3774c6940d4295f2782f214cff47454cab3795b3b9d87129cddbd1c59a",
-            "golden vector of docs/formats.md"
+            "golden vector of proto/FORMAT.md"
         );
 
         let changes: [fn(&mut AuditRecord); 6] = [

@@ -218,7 +218,7 @@ mod tests {
         }
 
         let golden = "wmall-join-1.AQEBAQEBAQEBAQEBAQEBAQICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMBAAAAAQYAAAAAAAAAZGF0YS02AQAAAAAAAAAKAAAAAAAAAG1ldGFkYXRhLTEAAAAAAAAAAAoAAAFZGwAAAAAAAAAACgAAAVobAlTjQg";
-        assert_eq!(text, golden, "golden vector of docs/formats.md");
+        assert_eq!(text, golden, "golden vector of proto/FORMAT.md");
     }
 
     #[test]

@@ -65,7 +65,7 @@ pub struct BadReceipt;
 
 impl Receipt {
     /// Returns the receipt's canonical bytes, which form a leaf of the signed tree. The layout is in
-    /// `docs/formats.md`.
+    /// `proto/FORMAT.md`.
     fn leaf_bytes(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(95);
         out.extend_from_slice(&self.upload.0);
@@ -179,7 +179,7 @@ mod tests {
         SigningKey::from([7u8; 32])
     }
 
-    /// The expected values come from `tests/vectors/receipts.py`, which follows `docs/formats.md`.
+    /// The expected values come from `tests/vectors/receipts.py`, which follows `proto/FORMAT.md`.
     #[test]
     fn bytes_and_signatures_are_pinned() {
         let (cluster, receipt) = sample_cluster_and_receipt();

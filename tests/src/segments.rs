@@ -1,5 +1,5 @@
-//! Reads a data node's disk as `docs/formats.md` specifies, without using the product's code. Tests use it to
-//! check reported figures against what is really on disk, and to corrupt pieces.
+//! Reads a data node's disk as `proto/FORMAT.md` and `data-node/FORMAT.md` specify, without using the product's
+//! code. Tests use it to check reported figures against what is really on disk, and to corrupt pieces.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt;

@@ -16,7 +16,7 @@ def signed_change(seat, votes=many(0, 105)):
 batches, keys = [many(1), many(2)], [many(n) for n in range(1, 5)]
 batch = digest(b"wmall.rbftbatch1" + many(4) + b"payload")
 full = signed_change(2, signed_vote(CHECKPOINT) + signed_vote(PREPARE, 71))
-check("docs/formats.md", {
+check("chain/rbft/FORMAT.md", {
     "prepare": digest(signed_vote(PREPARE)),
     "commit": digest(signed_vote(COMMIT)),
     "checkpoint": digest(signed_vote(CHECKPOINT)),
@@ -49,7 +49,7 @@ records = [
     u64(7),
     u64(70),
 ]
-check("docs/formats.md", {
+check("chain/rbft/FORMAT.md", {
     "records": digest(b"".join(u8(1) + u32(kind) + record for kind, record in enumerate(records))),
     "evidence": digest(u8(1) + u16(2) + cast(PREPARE) + cast(COMMIT)),
 })

@@ -1,4 +1,4 @@
-//! Checks signed and hashed bytes against the test vectors in `docs/formats.md`. Those come from a second
+//! Checks signed and hashed bytes against the test vectors in `FORMAT.md`. Those come from a second
 //! implementation, `tests/vectors/consensus.py`.
 
 use crate::certificate::Certificate;
@@ -11,14 +11,14 @@ use crate::validators::ValidatorSet;
 use crate::vote::tests::{TEST_CHAIN_ID, sample_vote};
 use crate::vote::{SignedVote, Vote, VoteKind};
 
-const FORMATS_DOCUMENT: &str = include_str!("../../../docs/formats.md");
+const FORMATS_DOCUMENT: &str = include_str!("../FORMAT.md");
 
 /// Returns the test vector in the table row that starts with `row`.
 fn test_vector(row: &str) -> &'static str {
     let line = FORMATS_DOCUMENT
         .lines()
         .find(|line| line.starts_with(&format!("| {row}")));
-    let line = line.unwrap_or_else(|| panic!("docs/formats.md has no row {row:?}"));
+    let line = line.unwrap_or_else(|| panic!("FORMAT.md has no row {row:?}"));
     line.rsplit('`').nth(1).unwrap_or_default()
 }
 

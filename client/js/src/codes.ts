@@ -1,4 +1,4 @@
-/** The links in a till's QR codes (docs/formats.md). Their content follows `#`, so it reaches no server. */
+/** The links in a till's QR codes (client/FORMAT.md). Their content follows `#`, so it reaches no server. */
 
 import { hex } from "@scure/base";
 import { parseAccount, parseId, showAccount } from "./addresses.js";

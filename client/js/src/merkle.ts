@@ -1,4 +1,4 @@
-/** Verifies Merkle paths and state proofs, as specified in docs/formats.md. */
+/** Verifies Merkle paths and state proofs, as specified in docs/formats.md and chain/ledger/FORMAT.md. */
 
 import { bytesToNumberBE, equalBytes, numberToBytesBE } from "@noble/curves/utils.js";
 import { blake3 } from "@noble/hashes/blake3.js";

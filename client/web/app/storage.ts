@@ -1,4 +1,4 @@
-/** What the device keeps (docs/formats.md). The wallet, the till and the owner's pages have separate names. */
+/** What the device keeps (client/FORMAT.md). The wallet, the till and the owner's pages have separate names. */
 
 import { base64 } from "@scure/base";
 

@@ -1,5 +1,5 @@
-//! Record types of a disk's journal: pieces, stamps, tombstones and compaction copies. `docs/formats.md`
-//! describes the layout.
+//! Record types of a disk's journal: pieces, stamps, tombstones and compaction copies.
+//! `data-node/FORMAT.md` describes the layout.
 
 use wmall_journal::Position;
 use wmall_proto::chunk::Shard;

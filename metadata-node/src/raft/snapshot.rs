@@ -1,6 +1,6 @@
 //! Snapshot files: the entire state at one log index, verified by a hash before use.
 //!
-//! The layout is in `docs/formats.md`. A file is written under a temporary name, fsynced and renamed, and its
+//! The layout is in `FORMAT.md`. A file is written under a temporary name, fsynced and renamed, and its
 //! directory is fsynced. Only then is openraft told about it and allowed to purge the log entries it covers.
 
 mod streams;

@@ -1,4 +1,4 @@
-//! The on-disk format. All integers are little-endian; see `docs/formats.md` for the layout.
+//! The on-disk format. All integers are little-endian; see `proto/FORMAT.md` for the layout.
 //!
 //! Each record contains its own position, so leftovers of an earlier tail cannot be mistaken for a newer
 //! record. The header checksum is seeded with a random per-segment nonce, so a client cannot forge a record
@@ -217,7 +217,7 @@ mod tests {
         bytes.iter().map(|b| format!("{b:02x}")).collect()
     }
 
-    /// Checks the test vectors in `docs/formats.md`.
+    /// Checks the test vectors in `proto/FORMAT.md`.
     #[test]
     fn headers_match_documented_vectors() {
         let nonce: [u8; 16] = std::array::from_fn(|i| i as u8);

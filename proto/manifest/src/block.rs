@@ -4,7 +4,7 @@
 //! There is one *part* block for every full run of [`MAX_CHUNKS_PER_COMMIT`] chunk ids, and a *root* block
 //! with the ids of the parts, the remaining chunk ids, the size and the chunk size. Blocks depend only on the
 //! manifest, so a file always has the same blocks. A file of one chunk at the default chunk size needs none,
-//! because its id follows from that chunk. The layout is in `docs/formats.md`.
+//! because its id follows from that chunk. The layout is in `proto/FORMAT.md`.
 
 use wmall_proto::chunk::{DEFAULT_CHUNK_SIZE, MAX_CHUNKS_PER_COMMIT};
 use wmall_proto::{ChunkId, FileId};

@@ -130,7 +130,7 @@ mod tests {
         let three = Manifest::new(131_082, 65_536, chunks).unwrap();
 
         let ids = [empty.id(), one.id(), three.id()].map(|id| id.to_string());
-        // Computed by an independent implementation, as described in docs/formats.md.
+        // Computed by an independent implementation, as described in proto/FORMAT.md.
         assert_eq!(
             ids,
             [

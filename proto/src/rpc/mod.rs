@@ -56,7 +56,7 @@ pub enum Response {
     /// Response to a request that succeeded and returns no value.
     Done,
     /// Response to [`MetadataRequest::Snapshot`]. The snapshot file follows, in the format of
-    /// `docs/formats.md`.
+    /// `metadata-node/FORMAT.md`.
     Snapshot {
         /// Number of bytes that follow.
         length: u64,

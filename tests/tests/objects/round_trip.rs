@@ -127,7 +127,7 @@ fn cids_are_stable_and_chunks_are_deduplicated(cluster: &Cluster) {
     let content = seeded_bytes(7, 300_000);
     let file = cluster.write("in", &content);
 
-    // This CID was computed by an independent implementation of docs/formats.md.
+    // This CID was computed by an independent implementation of proto/FORMAT.md.
     let cid = cluster.put(&file, &["--chunk-size", "64K"]);
     assert_eq!(
         cid,

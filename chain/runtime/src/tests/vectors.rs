@@ -1,5 +1,5 @@
-//! Test vectors that the scripts in `tests/vectors/` compute independently from docs/formats.md. They must not
-//! change, or existing chains would no longer replay.
+//! Test vectors that the scripts in `tests/vectors/` compute independently from `chain/ledger/FORMAT.md` and
+//! `chain/runtime/FORMAT.md`. They must not change, or existing chains would no longer replay.
 
 use wmall_ledger::{Checkpoint, Event, Frontier, TransactionId};
 use wmall_rbft::{Ed25519Signer, Nonce};

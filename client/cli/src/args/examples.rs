@@ -406,10 +406,7 @@ mod tests {
                 let in_sentences = text
                     .split('`')
                     .filter_map(|span| span.strip_prefix("wmall "));
-                // formats.md is skipped: its file headers and hash contexts also start with "wmall ".
-                in_sentences
-                    .filter(|_| !path.ends_with("formats.md"))
-                    .for_each(assert_subcommands_and_options_exist);
+                in_sentences.for_each(assert_subcommands_and_options_exist);
 
                 let commands = commands_in_markdown(&text);
                 commands.iter().for_each(|line| assert_parses(line));

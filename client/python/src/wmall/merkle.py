@@ -1,4 +1,4 @@
-"""Verifies Merkle paths and state proofs, as specified in docs/formats.md."""
+"""Verifies Merkle paths and state proofs, as specified in docs/formats.md and chain/ledger/FORMAT.md."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-//! How names, attributes and a bucket's settings are stored on an S3 service (`docs/formats.md`).
+//! How names, attributes and a bucket's settings are stored on an S3 service (`client/FORMAT.md`).
 
 use data_encoding::BASE64;
 use object_store::Attribute;

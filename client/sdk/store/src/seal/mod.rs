@@ -1,4 +1,4 @@
-//! The formats of sealed data: encrypted content, readers' keys, and keyrings. docs/formats.md specifies them.
+//! The formats of sealed data: encrypted content, readers' keys, and keyrings. client/FORMAT.md specifies them.
 
 mod binding;
 mod content;
