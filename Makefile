@@ -40,7 +40,7 @@ TOOLS   := $(or $(CARGO_HOME),$(HOME)/.cargo)/wmall/tools
 # Directory of input files for `make test-real`.
 DATA    ?=
 # invoices.csv of the Online Retail data set. If it exists, `make test-real` imports it, and replays the first month of
-# the files next to it in the mall. `make soak` replays the year. See docs/testing.md.
+# the files next to it in the mall. `make soak` replays the year. See tests/README.md.
 INVOICES ?= $(if $(DATA),$(wildcard $(DATA)/../retail/invoices.csv))
 export WMALL_DATA = $(abspath $(DATA))
 export WMALL_INVOICES = $(abspath $(INVOICES))
@@ -227,7 +227,7 @@ vectors: ## Check the test vectors of the format specifications with an independ
 
 SOAKS := $(addprefix soak-,tests ipv6 power linearizable kills store ledger models retail seeds release builds benches)
 .PHONY: $(SOAKS)
-soak: vectors $(SOAKS) ## Run the long tests and cluster test variants; docs/testing.md has the pieces and results
+soak: vectors $(SOAKS) ## Run the long tests and cluster test variants; tests/README.md has the pieces
 $(SOAKS): test-tools
 
 soak-tests:

@@ -1,6 +1,6 @@
 """Checks that every invariant and compatibility promise has tests, and that they passed in these JUnit reports.
 
-ARCHITECTURE.md numbers the invariants, and docs/testing.md names their tests.
+ARCHITECTURE.md numbers the invariants, and tests/README.md names their tests.
 """
 
 import argparse
@@ -21,7 +21,7 @@ def section(document: str, heading: str) -> str:
 
 def required_tests() -> dict[str, list[str]]:
     """Returns the tests of each row of the table, by the row's first word or number."""
-    rows = re.findall(r"^\| (\w+)[^|]*\| (`.*)\|$", section("docs/testing.md", "Required tests"), re.MULTILINE)
+    rows = re.findall(r"^\| (\w+)[^|]*\| (`.*)\|$", section("tests/README.md", "Required tests"), re.MULTILINE)
     return {subject: re.findall(r"`([^`]+)`", tests) for subject, tests in rows}
 
 
@@ -36,12 +36,12 @@ def problems(passed: list[str]) -> Iterator[str]:
     invariants = re.findall(r"^(\d+)\. ", section("ARCHITECTURE.md", "Invariants"), re.MULTILINE)
     for subject in invariants + PROMISES:
         if subject not in required:
-            yield f"{subject}: docs/testing.md names no test under 'Required tests'"
+            yield f"{subject}: tests/README.md names no test under 'Required tests'"
 
     for subject, tests in required.items():
         for test in tests:
             if not any(name.endswith(f"::{test}") for name in passed):
-                yield f"{subject}: {test} failed or did not run; if it was renamed, update docs/testing.md"
+                yield f"{subject}: {test} failed or did not run; if it was renamed, update tests/README.md"
 
 
 def main() -> None:

@@ -1,4 +1,4 @@
-"""Drives a real cluster with seeded steps, and compares it with a reference model. See docs/testing.md."""
+"""Drives a real cluster with seeded steps, and compares it with a reference model. See tests/README.md."""
 
 import argparse
 import itertools

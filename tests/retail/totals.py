@@ -1,6 +1,6 @@
 """Computes what a replay of the Online Retail data must add to the shop's statements: `totals.py LINES.csv.gz UNTIL`.
 
-It shares no code with the replay, tests/tests/chain/retail.rs. docs/testing.md has the rules that both follow.
+It shares no code with the replay, tests/tests/chain/retail.rs. tests/README.md has the rules that both follow.
 """
 
 import csv

@@ -1,4 +1,4 @@
-//! Runs the model of the store, which is in `tests/model`. See docs/testing.md.
+//! Runs the model of the store, which is in `tests/model`. See tests/README.md.
 
 use std::process::Command;
 

@@ -1,4 +1,4 @@
-//! Checks the segments, cohorts and recommendations on the Online Retail data. docs/testing.md has the method.
+//! Checks the segments, cohorts and recommendations on the Online Retail data. tests/README.md has the method.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! Replays the Online Retail data in the mall, as a catalogue, orders and returns. docs/testing.md has the rules.
+//! Replays the Online Retail data in the mall, as a catalogue, orders and returns. tests/README.md has the rules.
 
 use std::collections::BTreeMap;
 use std::process::Command;
