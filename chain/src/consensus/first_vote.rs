@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use wmall_rbft::{PublicKey, ValidatorSet};
 
-/// How long a validator waits for the peers that do not respond.
+/// How long a validator that has reached a quorum waits for the peers that have not responded.
 pub(super) const PEER_WAIT: Duration = Duration::from_secs(2);
 
 /// What the archive says about the vote log.
@@ -24,7 +24,8 @@ pub(super) enum ArchiveEvidence {
 /// The state of the check, until it has passed.
 pub(super) struct FirstVoteCheck {
     is_copy: bool,
-    pub(super) started: Instant,
+    /// When the replica first reached a quorum of its peers.
+    quorum_since: Option<Instant>,
     /// The peers that have responded, each with whether its own vote log is current.
     pub(super) heard: BTreeMap<PublicKey, bool>,
 }
@@ -33,13 +34,22 @@ impl FirstVoteCheck {
     pub(super) fn new(is_copy: bool) -> Self {
         Self {
             is_copy,
-            started: Instant::now(),
+            quorum_since: None,
             heard: BTreeMap::new(),
         }
     }
 
     pub(super) fn is_copy(&self) -> bool {
         self.is_copy
+    }
+
+    /// Returns how long the peers have had to respond. Time without a quorum does not count, or a validator that starts
+    /// before its network would vote without having asked anyone.
+    pub(super) fn time_with_quorum(&mut self, has_quorum: bool, now: Instant) -> Duration {
+        if has_quorum {
+            self.quorum_since.get_or_insert(now);
+        }
+        now - self.quorum_since.unwrap_or(now)
     }
 
     pub(super) fn has_passed(
@@ -72,6 +82,20 @@ mod tests {
 
     use super::ArchiveEvidence::{NoArchive, NotCompared, Reached};
     use super::*;
+
+    #[test]
+    fn wait_for_peers_starts_with_the_quorum() {
+        let mut check = FirstVoteCheck::new(false);
+        let started = Instant::now();
+        let connected = started + 10 * PEER_WAIT;
+
+        assert!(check.time_with_quorum(false, started).is_zero());
+        assert!(check.time_with_quorum(true, connected).is_zero());
+        assert_eq!(
+            check.time_with_quorum(true, connected + PEER_WAIT),
+            PEER_WAIT
+        );
+    }
 
     #[test]
     fn copy_votes_only_with_a_witness_that_was_not_restored() {

@@ -119,9 +119,6 @@ impl Engine {
         if !parts.peers.upstreams.nodes.is_empty() {
             return;
         }
-        if let Some(check) = &mut self.first_vote {
-            check.started = Instant::now();
-        }
 
         let asking = ask_peers(
             parts.peers.clone(),
@@ -149,9 +146,11 @@ impl Engine {
 
     /// Lets consensus sign votes once the check has passed.
     pub(super) fn allow_votes_if_checked(&mut self) -> Result<(), RunError> {
-        let Some(check) = &self.first_vote else {
+        let Some(check) = &mut self.first_vote else {
             return Ok(());
         };
+        let has_quorum = self.replica.doing() != "negotiating";
+        let waited = check.time_with_quorum(has_quorum, Instant::now());
 
         let parts = &self.parts;
         let archive = match parts.recovery {
@@ -164,12 +163,7 @@ impl Engine {
         // A validator that has lost its votes rejoins in a new epoch, and a follower with upstreams never votes.
         let has_passed = parts.votes.logged_state().amnesia.is_some()
             || !parts.peers.upstreams.nodes.is_empty()
-            || check.has_passed(
-                self.replica.set(),
-                &parts.key.public(),
-                archive,
-                check.started.elapsed(),
-            );
+            || check.has_passed(self.replica.set(), &parts.key.public(), archive, waited);
         if !has_passed {
             return Ok(());
         }
