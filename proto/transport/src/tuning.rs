@@ -1,5 +1,5 @@
-//! QUIC settings. Loopback connections use nearly the largest possible UDP datagrams; other paths use MTU
-//! discovery.
+//! QUIC settings. Loopback connections use nearly the largest UDP datagrams that the interface carries; other paths use
+//! MTU discovery.
 //!
 //! Each connection is limited to [`MAX_STREAMS`] open calls and at most [`MAX_WINDOW_BYTES`] bytes in flight (see
 //! [`fair_share_window_bytes`]).
@@ -7,7 +7,7 @@
 mod socket;
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 pub(crate) use self::socket::{bind, open};
@@ -30,8 +30,15 @@ const MIN_WINDOW_BUDGET_DIVISOR: u64 = 8;
 const STREAM_WINDOW_BYTES: u64 = 16 << 20;
 /// Socket buffer size in bytes below which large datagrams are dropped too often to be worthwhile.
 pub(crate) const MIN_ADEQUATE_BUFFER_BYTES: usize = 1 << 20;
-/// UDP payload size in bytes on loopback.
-const LOOPBACK_MTU: u16 = 65_000;
+/// UDP payload size in bytes on loopback. The interface can have a smaller MTU than Linux's default, and a handshake in
+/// datagrams that exceed it would never complete.
+static LOOPBACK_MTU: LazyLock<u16> = LazyLock::new(|| {
+    let payload = socket::loopback_interface_mtu().map_or(u32::MAX, |mtu| {
+        mtu.saturating_sub(IPV6_AND_UDP_HEADER_BYTES)
+    });
+    payload.clamp(1200, 65_000) as u16
+});
+const IPV6_AND_UDP_HEADER_BYTES: u32 = 48;
 /// The largest possible UDP payload in bytes. A datagram that the kernel has coalesced also fits.
 const MAX_UDP_PAYLOAD_BYTES: u16 = 65_527;
 /// Upper bound for MTU discovery. GSO sends ten datagrams per call and the kernel accepts at most 64 KiB, so
@@ -113,8 +120,9 @@ fn set_path_settings(config: &mut TransportConfig, peer: IpAddr, small_buffers: 
         cubic.initial_window(LOOPBACK_INITIAL_WINDOW_BYTES);
         config.congestion_controller_factory(Arc::new(cubic));
 
+        let buffer_limit = if small_buffers { 8_952 } else { u16::MAX };
         config
-            .initial_mtu(if small_buffers { 8_952 } else { LOOPBACK_MTU })
+            .initial_mtu(buffer_limit.min(*LOOPBACK_MTU))
             .mtu_discovery_config(None)
             .enable_segmentation_offload(false);
     } else {

@@ -566,3 +566,25 @@ fn renumbered_cluster_restarts_from_config_files() {
     ]);
     taken.expect(1, "already_exists");
 }
+
+#[test]
+#[ignore = "test-all: needs root"]
+fn local_cluster_starts_with_a_small_loopback_mtu() {
+    if !wmall_tests::power::is_root() {
+        return;
+    }
+
+    let directory = tempfile::tempdir().unwrap();
+    let script = r#"
+        ip link set lo mtu 1500 up
+        trap '"$0" devnet down --dir net' EXIT
+        "$0" devnet up --detach --dir net --metadata 1 --data 1 --scheme 1x"#;
+    let output = std::process::Command::new("unshare")
+        .args(["--net", "sh", "-ec", script])
+        .arg(wmall_tests::wmall_binary_path())
+        .current_dir(&directory)
+        .output()
+        .unwrap();
+
+    assert!(output.status.success(), "{output:?}");
+}

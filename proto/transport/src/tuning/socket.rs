@@ -74,3 +74,16 @@ pub(crate) fn open(address: SocketAddr) -> std::io::Result<UdpSocket> {
         bound => Ok(bound?),
     }
 }
+
+/// Returns the MTU of the loopback interface, if the kernel reports it.
+#[cfg(target_os = "linux")]
+pub(super) fn loopback_interface_mtu() -> Option<u32> {
+    let socket = UdpSocket::bind((std::net::Ipv4Addr::LOCALHOST, 0)).ok()?;
+    socket.connect(socket.local_addr().ok()?).ok()?;
+    sockopt::ip_mtu(&socket).ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn loopback_interface_mtu() -> Option<u32> {
+    None
+}
