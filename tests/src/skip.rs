@@ -18,7 +18,7 @@ pub fn unless(can_run: bool, reason: &str) -> bool {
 pub fn real_data_path_or_skip(variable: &str) -> Option<String> {
     let path = |variable| std::env::var(variable).ok().filter(|path| !path.is_empty());
     let found = path(variable);
-    let reason = format!("{variable} names no real data; see docs/testing.md");
+    let reason = format!("{variable} names no real data; see tests/README.md");
 
     // Once CI has any real data, it must have all of it.
     if path("WMALL_DATA").is_some() {

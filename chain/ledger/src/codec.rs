@@ -34,8 +34,9 @@ pub fn encode<T: Encode>(value: &T) -> Vec<u8> {
         .unwrap_or_default()
 }
 
-/// Returns the encoded size of a value in bytes.
-pub(crate) fn encoded_len<T: Encode>(value: &T) -> usize {
+/// Returns the encoded size of a value in bytes, without encoding it. Internal and unstable.
+#[doc(hidden)]
+pub fn encoded_len<T: Encode>(value: &T) -> usize {
     let config = bincode::config::standard().with_fixed_int_encoding();
     let mut encoder = EncoderImpl::new(SizeWriter::default(), config);
     // Cannot fail, for the same reason as in `encode`.

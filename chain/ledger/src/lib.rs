@@ -79,6 +79,8 @@ pub use bill::FEE_TOO_LOW;
 pub use block::{Block, Event, Header, Outcome, Receipt, ReceiptRoots, Skipped};
 pub use checkpoint::Checkpoint;
 pub use citation::{Citation, Citing};
+#[doc(hidden)]
+pub use codec::encoded_len;
 pub use codec::{Malformed, decode, encode};
 pub use context::{BLOCK_WORK, Context, TRANSACTION_WORK};
 pub use dry_run::dry_run;

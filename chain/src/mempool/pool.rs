@@ -11,7 +11,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use wmall_chain_runtime::Modules;
-use wmall_ledger::{AccountId, BLOCK_PROOF_WEIGHT, Runtime, Transaction, TransactionId, encode};
+use wmall_ledger::{
+    AccountId, BLOCK_PROOF_WEIGHT, Runtime, Transaction, TransactionId, encoded_len,
+};
 use wmall_rbft::Time;
 
 use crate::storage::ledger::NonceLane;
@@ -196,7 +198,7 @@ impl TransactionPool {
         let unsigned = &transaction.unsigned;
         let lane = (unsigned.sender, unsigned.lane);
         let nonce = unsigned.nonce;
-        let bytes = encode(&transaction).len();
+        let bytes = encoded_len(&transaction);
 
         let (count, held) = self.sources.get(source).copied().unwrap_or_default();
         if source.0.is_some()
@@ -336,7 +338,7 @@ impl TransactionPool {
         waiting.next = waiting.next.min(nonce);
         waiting.executed = waiting.executed.min(nonce);
 
-        let bytes = encode(&transaction).len();
+        let bytes = encoded_len(&transaction);
         self.insert_entry(
             lane,
             WaitingTransaction {

@@ -7,7 +7,7 @@
 
 use std::collections::HashMap;
 
-use wmall_ledger::{AccountId, FeeRule, Reader, State, StateError, Transaction, encode};
+use wmall_ledger::{AccountId, FeeRule, Reader, State, StateError, Transaction, encoded_len};
 
 /// The amount of the fee asset that one transaction can take from one account.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub(crate) fn balance_reservations_for(
     };
 
     let rule = rule.with_proof(wmall_chain_runtime::surcharge(&unsigned.body));
-    let bytes = encode(transaction).len();
+    let bytes = encoded_len(transaction);
     // The fee depends on how many leaves the transaction adds to the state trie. The upper bound is
     // one per account that it names, plus six if it places a hold on funds.
     let leaves = wmall_chain_runtime::accounts(unsigned).len() as u64 + 6;

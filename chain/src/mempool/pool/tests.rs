@@ -147,7 +147,7 @@ fn pool_and_batch_respect_their_limits() {
         Err(PoolRejection::Full)
     );
 
-    let one = encode(&unsigned_test_transaction(0, 0)).len() + 8;
+    let one = encoded_len(&unsigned_test_transaction(0, 0)) + 8;
     assert_eq!(take_batch(&mut pool, 8 + 2 * one), [(0, 0), (1, 0)]);
     assert_eq!(take_batch(&mut pool, 8 + 2 * one), [(2, 0), (3, 0)]);
     assert_eq!(take_batch(&mut pool, 8 + 2 * one), []);
