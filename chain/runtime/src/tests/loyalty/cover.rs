@@ -179,7 +179,7 @@ fn upgrade_reconciles_and_forbids_point_burns() {
         ),
     ];
     chain.execute_block_unchecked(&Modules, both);
-    assert!(crate::check_invariants(&chain.state).is_err());
+    assert_eq!(crate::check_invariants(&chain.state), Ok(()));
 
     chain.advance_time(1);
     chain.fails(ALICE, burn, "backed_asset");

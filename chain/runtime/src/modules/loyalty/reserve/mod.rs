@@ -194,11 +194,13 @@ impl Module for Reserve {
             .iter()
             .map(|gateway| gateway.attested)
             .chain(listings.iter().map(|listing| listing.minted));
-        if sum_as_u128([
-            state.supply(point)?,
-            state.get(&money::LEGACY_BURNT_POINT, &())?.unwrap_or(0),
-        ]) != sum_as_u128(backing)
-        {
+        let backing = sum_as_u128(backing);
+        let recorded_burns = state.get(&money::LEGACY_BURNT_POINT, &())?.unwrap_or(0);
+        let issued = sum_as_u128([state.supply(point)?, recorded_burns]);
+
+        // Holders could burn POINT before protocol 4, and only its migration records how much.
+        let has_unrecorded_burns = !state.is_active(Rule::BackedPoint)?;
+        if issued > backing || issued < backing && !has_unrecorded_burns {
             return Ok(Some(
                 "the supply of POINT differs from attested money plus basket mints".into(),
             ));
