@@ -59,6 +59,17 @@ fn wechat_trade_bill_counts_each_successful_refund() {
 }
 
 #[test]
+fn default_profile_reads_common_chinese_headers() {
+    for header in ["小票号,会员号,金额", "订单编号,会员卡号,消费金额"] {
+        assert_eq!(points("default", &[header, "P1,88,45.00"]), (45, 0));
+    }
+
+    // The amount that was paid counts, and not the one before a discount.
+    let both = ["小票号,会员号,金额,实收金额", "P1,88,45.00,40.00"];
+    assert_eq!(points("default", &both), (40, 0));
+}
+
+#[test]
 fn sale_refunded_in_fractions_keeps_no_point() {
     let bill = [
         "支付宝交易号,业务类型,对方账户,商家实收（元）,退款批次号",
