@@ -282,4 +282,25 @@ fn order_is_placed_shipped_returned_and_rated() {
             .len(),
         2
     );
+
+    refund_lost_parcel(cluster, &shop, &alice);
+}
+
+/// A shop that agrees with a dispute needs neither an arbiter nor a return.
+fn refund_lost_parcel(cluster: &Cluster, shop: &User, buyer: &User) {
+    // The penalty has left the stake too low.
+    shop.send_and_wait(cluster, &split_args("mall open --address-bucket addresses"));
+
+    let before = buyer.balance(cluster, 1);
+    for (user, step) in [
+        (buyer, "place TEA MUG"),
+        (shop, "accept 3"),
+        (shop, "ship 3"),
+        (buyer, "dispute 3 --reason lost"),
+        (shop, "refund 3"),
+    ] {
+        user.send_and_wait(cluster, &split_args(&format!("order {step}")));
+    }
+
+    assert_eq!(buyer.balance(cluster, 1), before);
 }

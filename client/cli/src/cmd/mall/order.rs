@@ -454,15 +454,10 @@ async fn refund_action(
         )
     };
 
-    let has_return = async || {
-        Ok::<_, Failure>(
-            chain
-                .mall_order(order)
-                .await?
-                .lines
-                .iter()
-                .any(|line| line.returning > 0),
-        )
+    let step = Step::Refund { restock };
+    let has_return_or_dispute = async || {
+        let state = chain.mall_order(order).await?.order.state;
+        Ok::<_, Failure>(step.party(state).is_some())
     };
 
     Ok(match is_all {
@@ -476,16 +471,13 @@ async fn refund_action(
             return Err(Failure::usage("--reference needs goods, --amount or --all")
                 .hint("a return is refunded only once, so leave the reference out"));
         }
-        false if chain.protocol().await? >= 5 && !has_return().await? => {
+        false if chain.protocol().await? >= 5 && !has_return_or_dispute().await? => {
             return Err(Failure::usage(format!(
                 "the buyer has announced no return for order {order}"
             ))
             .hint("name the goods to refund, or give --amount or --all"));
         }
-        false => Act::Update {
-            order,
-            step: Step::Refund { restock },
-        },
+        false => Act::Update { order, step },
     })
 }
 
