@@ -8,7 +8,7 @@ use wmall_rbft::{BackgroundSigner, Signature, Signer};
 use crate::streams::RngStreamId;
 use crate::world::{Event, World};
 
-/// One in this many signatures fails until the world is healed.
+/// One in this many signing requests fails, until the simulation stops injecting faults.
 const FAILURE_ODDS: u64 = 16;
 const MAX_SIGNING_MS: u64 = 150;
 

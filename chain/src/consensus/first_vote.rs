@@ -65,7 +65,8 @@ impl FirstVoteCheck {
             return false;
         }
 
-        // So many validators include a signer of every certificate.
+        // Any `size - quorum + 1` validators overlap every quorum, so they include a signer of
+        // each certificate.
         let witnesses = others().filter(|key| self.heard.get(*key) == Some(&true));
         let has_witnesses = witnesses.count() > set.size() - set.quorum();
         !self.is_copy

@@ -93,7 +93,8 @@ pub(crate) struct Api {
     signing_key: SigningKey,
     /// This validator's announcement of its newest protocol version, once its key has signed it.
     support: Arc<OnceLock<Support>>,
-    /// The configured addresses of this node. `None` if it needs no session key.
+    /// The host names and IP addresses from the configuration, for this node's TLS certificate.
+    /// `None` if the node has neither remote RPC nor a hardware token, and so needs no session key.
     hosts: Option<Arc<[String]>>,
     /// Set once the server listens for other machines.
     access: Arc<OnceLock<Arc<RemoteAccess>>>,

@@ -63,7 +63,7 @@ impl FileContent {
         self.block_count() > IDS_PER_LIST
     }
 
-    /// Returns the number of the file's id lists.
+    /// Returns how many lists the file's block ids are split into, or 0 if the file needs no lists.
     pub fn list_count(&self) -> u64 {
         match self.has_lists() {
             true => self.block_count().div_ceil(IDS_PER_LIST),

@@ -24,7 +24,7 @@ pub(crate) struct AddressBook {
     pub(crate) configured: Vec<Address>,
     /// `None` if the client uses only the configured addresses.
     learnt: Option<BTreeMap<PublicKey, Address>>,
-    /// The epoch and the time of the last attempt to learn.
+    /// The epoch and the time at which the client last tried to fetch the validators' addresses.
     refreshed: Option<(u64, SystemTime)>,
     file: Option<PathBuf>,
 }
