@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bincode::{Decode, Encode};
+use wmall_chain_base::SignedToken;
 use wmall_keys::SigningKey;
 use wmall_ledger::{decode, encode};
 use wmall_rbft::{ChainId, Checker, PublicKey, Signature, Zip215};
@@ -105,12 +106,7 @@ impl Revocations {
     /// Signs the revocations of a token file that are not signed yet. Can block on a PKCS#11 token.
     pub(crate) fn sign_listed(&self, token_file: &str, key: &SigningKey) {
         let revoked =
-            token_file.lines().filter_map(
-                |line| match Vec::from_iter(line.split_whitespace())[..] {
-                    ["revoked", name] => Some(TokenName::new(key.public(), name)),
-                    _ => None,
-                },
-            );
+            SignedToken::revoked_names(token_file).map(|name| TokenName::new(key.public(), name));
 
         let new = revoked.filter(|name| self.has_room_for(name));
         let sign =

@@ -57,6 +57,22 @@ impl SignedToken {
     pub fn revocation_line(name: &str) -> String {
         format!("revoked {name}")
     }
+
+    /// Returns the names that a token file revokes. Any whitespace separates the words of a line.
+    pub fn revoked_names(token_file: &str) -> impl Iterator<Item = &str> {
+        let words = token_file
+            .lines()
+            .map(|line| Vec::from_iter(line.split_whitespace()));
+        words.filter_map(|words| match words[..] {
+            ["revoked", name] => Some(name),
+            _ => None,
+        })
+    }
+
+    /// Returns whether a token file revokes the signed tokens with this name.
+    pub fn is_revoked_in(token_file: &str, name: &str) -> bool {
+        Self::revoked_names(token_file).any(|revoked| revoked == name)
+    }
 }
 
 impl fmt::Display for SignedToken {

@@ -52,7 +52,7 @@ impl TokenIssuers<'_> {
         let role = token.verify(self.chain)?;
 
         match role {
-            _ if has_line(&SignedToken::revocation_line(&token.name)) => None,
+            _ if SignedToken::is_revoked_in(file, &token.name) => None,
             _ if self
                 .revocations
                 .contains(&TokenName::new(token.issuer, &token.name)) =>

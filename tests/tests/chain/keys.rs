@@ -141,6 +141,35 @@ fn found_chain(machines: &Machines) {
 
 #[test]
 #[ignore = "test-all: needs SoftHSM"]
+fn revoked_name_gets_no_new_token_however_its_line_is_spaced() {
+    let machines = &Machines::new();
+    found_chain(machines);
+    let config = machines.path("one/validator.toml");
+    let access = "[rpc.access]\ntokens = 'rpc-tokens'\n";
+    std::fs::write(&config, std::fs::read_to_string(&config).unwrap() + access).unwrap();
+
+    let tokens = machines.path("one/rpc-tokens");
+    let typed = " revoked \t shop\r\n";
+    std::fs::write(&tokens, typed).unwrap();
+    let validator = |arguments| format!("--config one/validator.toml validator {arguments}");
+
+    machines.run("one", &validator("token till"));
+    machines.run("one", &validator("revoke till"));
+    machines.run("one", &validator("revoke shop"));
+    assert_eq!(
+        std::fs::read_to_string(&tokens).unwrap(),
+        format!("{typed}revoked till\n")
+    );
+
+    for arguments in ["token shop", "token till"] {
+        let refused = machines.try_run("one", &validator(arguments));
+        assert!(refused.stdout.is_empty());
+        assert_contains(&String::from_utf8_lossy(&refused.stderr), "is revoked");
+    }
+}
+
+#[test]
+#[ignore = "test-all: needs SoftHSM"]
 fn validators_wait_for_absent_tokens_and_never_vote_twice() {
     let machines = &Machines::new();
     found_chain(machines);

@@ -79,11 +79,6 @@ fn token_file(config: &Config) -> Outcome<&Path> {
     Ok(&access.ok_or_else(missing)?.tokens)
 }
 
-/// Compares two lines of a token file as nodes read them: any whitespace separates words.
-fn has_same_words(line: &str, other: &str) -> bool {
-    line.split_whitespace().eq(other.split_whitespace())
-}
-
 pub(super) fn sign_rpc_token(config: &Config, holder: &HolderArgs) -> Outcome {
     let name = &holder.name;
     let role = holder.role()?;
@@ -92,8 +87,7 @@ pub(super) fn sign_rpc_token(config: &Config, holder: &HolderArgs) -> Outcome {
     let known = token_file(config)
         .ok()
         .and_then(|file| wmall_runtime::text::read(file).ok());
-    let revocation = SignedToken::revocation_line(name);
-    if known.is_some_and(|known| known.lines().any(|line| has_same_words(line, &revocation))) {
+    if known.is_some_and(|known| SignedToken::is_revoked_in(&known, name)) {
         return Err(
             Failure::usage(format!("the name {name} is revoked")).hint("choose another name")
         );
@@ -114,8 +108,10 @@ pub(super) fn revoke_signed_tokens(config: &Config, name: &str) -> Outcome {
     let file = token_file(config)?;
     let revocation = SignedToken::revocation_line(name);
 
-    append_to_token_file(file, &revocation, |line| has_same_words(line, &revocation))
-        .map_err(|e| Failure::local("cannot revoke the token", &e))?;
+    append_to_token_file(file, &revocation, |line| {
+        SignedToken::is_revoked_in(line, name)
+    })
+    .map_err(|e| Failure::local("cannot revoke the token", &e))?;
     line(&format!(
         "this node rejects new connections with a signed token of {name}; while it runs, it tells all nodes to reject those that it has signed"
     ))
