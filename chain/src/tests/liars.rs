@@ -1,5 +1,7 @@
 //! Tests of the SDK against a lying validator, and against retired validators.
 
+use std::sync::{Arc, Mutex};
+
 use jsonrpsee::core::client::{ClientT, Error as CallError};
 use jsonrpsee::server::{RpcModule, ServerHandle};
 use jsonrpsee::types::ErrorObjectOwned;
@@ -130,6 +132,62 @@ async fn liar_cannot_hide_or_duplicate_payment() {
     chain.stop_all().await;
 }
 
+/// Has the council reorder the seats, and adds a block in the new epoch.
+async fn start_second_epoch(chain: &TestChain) {
+    let mut keys: Vec<_> = chain
+        .genesis
+        .validators
+        .iter()
+        .map(|validator| validator.key)
+        .collect();
+    keys.rotate_left(1);
+    chain
+        .submit_council_decision(
+            0,
+            council::Act::Membership {
+                keys,
+                joining: Vec::new(),
+            },
+        )
+        .await;
+    chain
+        .wait_for_status(0, "the next epoch", |s| s.epoch == 1)
+        .await;
+    chain.submit_records(0, 1..2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn audit_requests_a_proof_again_if_its_epoch_has_ended_meanwhile() {
+    let mut chain = TestChain::with_genesis(4, |file| file.parameters.checkpoint_interval = 2);
+    (0..4).for_each(|i| chain.start(i));
+    chain.submit_records(0, 0..1).await;
+    let node = chain.connect_rpc_client(0).await;
+    let early = json!(node.block_proof(1).await.unwrap());
+    start_second_epoch(&chain).await;
+
+    let responses = Arc::new(Mutex::new(Vec::new()));
+    let queued = responses.clone();
+    let delay = move |name: &str, response| match name {
+        "chain_blockProof" => queued.lock().unwrap().pop().map_or(response, Ok),
+        _ => response,
+    };
+    let (proxy, _server) = start_lying_proxy(chain.rpc_address(0), delay).await;
+    let client = chain.sdk_client(&[proxy], TEST_TIMEOUT);
+    let progress: wmall_client::Progress = Arc::new(|_| {});
+    let current = client.audit(1..=1, None, &progress).await.unwrap();
+
+    *responses.lock().unwrap() = vec![early.clone()];
+    let repeated = client.audit(1..=1, None, &progress).await.unwrap();
+    assert_eq!(repeated.last, current.last);
+
+    // A retired validator has nothing newer to offer.
+    *responses.lock().unwrap() = vec![early; 2];
+    let rejected = client.audit(1..=1, None, &progress).await.unwrap_err();
+    assert!(matches!(rejected, ChainError::NotProven(_)), "{rejected}");
+
+    chain.stop_all().await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ended_epoch_proof_is_rejected_across_clients() {
     let mut chain = TestChain::with_genesis(4, |file| file.parameters.checkpoint_interval = 2);
@@ -162,26 +220,7 @@ async fn ended_epoch_proof_is_rejected_across_clients() {
     };
     let (_, before) = client(&[retired]).holdings(&account).await.unwrap();
 
-    let mut keys: Vec<_> = chain
-        .genesis
-        .validators
-        .iter()
-        .map(|validator| validator.key)
-        .collect();
-    keys.rotate_left(1);
-    chain
-        .submit_council_decision(
-            0,
-            council::Act::Membership {
-                keys,
-                joining: Vec::new(),
-            },
-        )
-        .await;
-    chain
-        .wait_for_status(0, "the next epoch", |s| s.epoch == 1)
-        .await;
-    chain.submit_records(0, 1..2).await;
+    start_second_epoch(&chain).await;
 
     client(&[chain.rpc_address(0)])
         .holdings(&account)

@@ -81,8 +81,15 @@ impl Network {
                     return Ok(None);
                 };
 
+                // A node serves requests in any order, so a later block's proof can predate the end of an epoch that
+                // an earlier block's proof has shown.
+                let mut found = found?;
+                if self.epochs().is_outdated(&found.checkpoint) {
+                    found = self.fetch_block(client, height).await?;
+                }
+
                 let block = self
-                    .verify_block(client, found?, height, &mut light)
+                    .verify_block(client, found, height, &mut light)
                     .await?
                     .block;
                 let fitting = BYTES_AHEAD / block.payload_bytes().max(1);

@@ -61,6 +61,19 @@ impl Epochs {
         Some(&self.ends.last()?.checkpoint.next.as_ref()?.1)
     }
 
+    /// Returns whether a checkpoint belongs to an epoch that is known to have ended.
+    pub(crate) fn is_outdated(&self, certified: &CertifiedCheckpoint) -> bool {
+        let epoch = certified.checkpoint.epoch.0;
+
+        // Still accept the checkpoint that ended the previous epoch. On an idle chain, it remains
+        // the newest checkpoint that validators can offer.
+        let is_last_end = self
+            .ends
+            .last()
+            .is_some_and(|end| end.checkpoint == certified.checkpoint);
+        epoch < self.newest || epoch < self.current() && !is_last_end
+    }
+
     /// Records a verified checkpoint, or rejects it as outdated.
     pub(crate) fn record_verified_checkpoint(
         &mut self,
@@ -69,13 +82,7 @@ impl Epochs {
         let epoch = certified.checkpoint.epoch.0;
         let before = (self.current(), self.newest);
 
-        // Still accept the checkpoint that ended the previous epoch. On an idle chain, it remains
-        // the newest checkpoint that validators can offer.
-        let is_last_end = self
-            .ends
-            .last()
-            .is_some_and(|end| end.checkpoint == certified.checkpoint);
-        if epoch < self.newest || epoch < self.current() && !is_last_end {
+        if self.is_outdated(certified) {
             let file = self
                 .file
                 .as_ref()
