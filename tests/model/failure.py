@@ -31,11 +31,14 @@ def require(holds):
 
 def eventually(check):
     """Repeats a check until it passes."""
-    deadline = time.monotonic() + patience
+    started = time.monotonic()
     while True:
         try:
             return check()
         except Violation:
-            if time.monotonic() > deadline:
+            waited = time.monotonic() - started
+            if waited > patience:
                 raise
-        time.sleep(0.4)
+
+        # A check starts processes, so a long wait would otherwise take CPU time from the cluster that it waits for.
+        time.sleep(min(max(waited / 10, 0.4), 1))
