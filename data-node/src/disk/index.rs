@@ -432,6 +432,15 @@ impl Index {
         Ok(())
     }
 
+    /// Returns the commit feed position that the index will have once `batch` is written.
+    pub(crate) fn feed_position(&self, batch: &IndexBatch) -> Result<Option<u64>, StoreError> {
+        let position_and_epoch = match batch.0.get(FEED_POSITION_KEY) {
+            Some(changed) => changed.as_deref().and_then(decode_u64_pair),
+            None => self.reader.feed_position_and_epoch()?,
+        };
+        Ok(position_and_epoch.map(|(position, _)| position))
+    }
+
     pub(crate) fn set_feed_position(&self, batch: &mut IndexBatch, position: u64, epoch: u64) {
         batch.0.insert(
             FEED_POSITION_KEY.to_vec(),

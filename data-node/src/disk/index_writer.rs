@@ -54,6 +54,8 @@ pub(super) enum IndexOp {
     Feed(DiskId, Vec<FeedItem>, Option<(u64, u64)>, Arc<()>),
     /// Reconciles these pieces with their commit status, as reported by the metadata nodes.
     Known(Vec<PoolChunk>, PiecesKnown, Option<Arc<OpenLeases>>),
+    /// Like `Known`, but only if the commit feed is still at this position.
+    KnownAt(u64, Vec<PoolChunk>, PiecesKnown),
     /// Starts recording the leased uploads of each piece.
     TrackLeases,
     /// Removes a piece whose tombstone has become durable.
@@ -266,6 +268,12 @@ impl IndexWriter {
             }
             IndexOp::Known(asked, known, leases) => {
                 self.apply_commit_statuses(&asked, &known, leases.as_deref())?
+            }
+            IndexOp::KnownAt(position, asked, known) => {
+                // A full reconciliation scan follows the feed without storing its position.
+                if !self.stats.is_reconciling() && index.feed_position(batch)? == Some(position) {
+                    self.apply_commit_statuses(&asked, &known, None)?
+                }
             }
             IndexOp::TrackLeases => index.tracks_leases = true,
             IndexOp::Tombstoned(tombstone) => {

@@ -434,6 +434,20 @@ impl DiskStore {
         let _ = self.index_ops.send(IndexOp::Known(asked, known, leases));
     }
 
+    /// Like `queue_commit_statuses`, for a caller that runs beside the commit feed. `position` must have been read before
+    /// the status. If the feed has advanced since, the status is dropped: a placement group may have returned to this
+    /// disk, and backfill may already have counted the pieces that the status calls surplus.
+    pub(crate) fn queue_commit_statuses_at(
+        &self,
+        position: u64,
+        asked: Vec<PoolChunk>,
+        known: PiecesKnown,
+    ) {
+        let _ = self
+            .index_ops
+            .send(IndexOp::KnownAt(position, asked, known));
+    }
+
     /// Returns the commit feed position and epoch, or `None` if the index has never followed the feed.
     pub(crate) fn feed_position_and_epoch(&self) -> Result<Option<(u64, u64)>, StoreError> {
         self.fail_on_index_error(self.reader.feed_position_and_epoch())

@@ -221,6 +221,7 @@ impl RangeComparer {
                 });
             };
 
+            let position = claim.feed;
             match self
                 .metadata
                 .call(&MetadataRequest::CheckRange(claim).into())
@@ -237,7 +238,11 @@ impl RangeComparer {
                 }
                 Response::Range(RangeVerdict::Chunks(wanted)) => {
                     let differences = find_differences(disk, slot, &range, live, wanted).await?;
-                    self.resolve_differences(disk, id, differences).await?;
+                    self.resolve_differences(disk, id, position, differences)
+                        .await?;
+                    if disk.feed_position() != Some(position) {
+                        outcome = ComparisonOutcome::NotNow;
+                    }
                 }
                 _ => {
                     return Err(RpcError::internal(
@@ -254,11 +259,13 @@ impl RangeComparer {
         })
     }
 
-    /// Reports the missing pieces, and asks the metadata nodes about the others.
+    /// Reports the missing pieces, and asks the metadata nodes about the others. `position` is the feed position of the
+    /// comparison.
     async fn resolve_differences(
         &self,
         disk: &DiskStore,
         id: DiskId,
+        position: u64,
         differences: Differences,
     ) -> Result<(), RpcError> {
         let Differences { missing, doubtful } = differences;
@@ -286,7 +293,7 @@ impl RangeComparer {
                     // Ignore the upload fence in this response. Only the heartbeat loop may advance
                     // the fence, because it first checks the value against this node's clock.
                     known.fenced_before_ms = 0;
-                    disk.queue_commit_statuses(doubtful, known, None);
+                    disk.queue_commit_statuses_at(position, doubtful, known);
                 }
                 _ => {
                     return Err(RpcError::internal(

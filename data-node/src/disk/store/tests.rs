@@ -430,6 +430,33 @@ async fn piece_rewritten_during_move_survives_tombstone() {
 }
 
 #[tokio::test]
+async fn commit_status_from_before_the_feed_advanced_deletes_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    Superblock::format(directory.path()).unwrap();
+    let disk = open_registered_disk(directory.path());
+    let content = vec![1u8; 100];
+    put(&disk, &content).await;
+    let report_as_surplus = |position| {
+        let known = PiecesKnown {
+            committed: Vec::new(),
+            fenced_before_ms: 20,
+            deletion_held: false,
+        };
+        disk.queue_commit_statuses_at(position, vec![chunk_key_of(&content)], known);
+        wait_idle(&disk);
+    };
+
+    disk.apply_feed(Vec::new(), Some((5, 0)));
+    wait_idle(&disk);
+    disk.apply_feed(Vec::new(), Some((6, 0)));
+    report_as_surplus(5);
+    assert_eq!(disk.usage().pieces, 1);
+
+    report_as_surplus(6);
+    assert_eq!(disk.usage().pieces, 0);
+}
+
+#[tokio::test]
 async fn unknown_pieces_are_deleted_unless_on_hold() {
     let directory = tempfile::tempdir().unwrap();
     Superblock::format(directory.path()).unwrap();
