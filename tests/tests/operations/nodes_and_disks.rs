@@ -580,42 +580,44 @@ fn capacity_forecast_follows_usage() {
     cluster.reconfigure("metadata-1", |config| {
         config.insert("usage_sample_every".into(), "200ms".into());
     });
+
+    // With samples this close, a pause in the writes rightly ends the forecast of growth. Each check therefore keeps
+    // writing, and judges a single response.
     let seed = std::cell::Cell::new(0);
-    cluster.wait_status("growth is seen", WAIT_TIMEOUT, |s| {
-        put_file_with_next_seed(&cluster, &seed);
-        s["forecast"]["growth_per_day"].as_i64() > Some(0)
+    let write_until = |command: &[&str], what: &str, holds: fn(&Value) -> bool| {
+        cluster.wait_json(command, what, WAIT_TIMEOUT, |response| {
+            put_file_with_next_seed(&cluster, &seed);
+            holds(response)
+        });
+    };
+
+    write_until(&["status"], "status reports growth", |status| {
+        let summary = status["summary"].as_str().unwrap();
+        status["forecast"]["growth_per_day"].as_i64() > Some(0)
+            && summary.contains("will reach 0.70 in 0 days")
     });
+    write_until(&["capacity", "forecast"], "there are dates", |forecast| {
+        if forecast["growth_per_day"].as_i64() <= Some(0) {
+            return false;
+        }
 
-    let forecast = cluster.run_json(&["capacity", "forecast"]);
-    let crossings = forecast["crossings"].as_array().unwrap();
-    let at: Vec<u64> = crossings
-        .iter()
-        .map(|c| c["p50_ms"].as_u64().unwrap())
-        .collect();
-    assert!(at.len() == 3 && at.is_sorted(), "{forecast}");
-    assert!(
-        forecast["writes_stop"]["p50_ms"].as_u64() > Some(at[0]),
-        "{forecast}"
-    );
-    assert!(
-        forecast["peers"]["in_90_days"].as_u64() > Some(0)
-            || forecast["peers"]["in_90_days"].is_null()
-    );
-
-    let findings = cluster.run_json_ignoring_exit_code(&["health"]);
-    assert!(
-        findings
-            .as_array()
-            .unwrap()
-            .iter()
-            .any(|f| f["code"] == "CAPACITY_SOON"),
-        "{findings}"
-    );
-    let summary = cluster.run_json(&["status"])["summary"]
-        .as_str()
-        .unwrap()
-        .to_string();
-    assert!(summary.contains("will reach 0.70 in 0 days"), "{summary}");
+        let crossings = forecast["crossings"].as_array().unwrap();
+        let at = Vec::from_iter(crossings.iter().map(|c| c["p50_ms"].as_u64()));
+        assert!(
+            at.len() == 3 && at[0].is_some() && at.is_sorted(),
+            "{forecast}"
+        );
+        assert!(
+            forecast["writes_stop"]["p50_ms"].as_u64() > at[0],
+            "{forecast}"
+        );
+        assert_ne!(forecast["peers"]["in_90_days"], 0, "{forecast}");
+        true
+    });
+    write_until(&["health"], "health warns", |findings| {
+        let mut findings = findings.as_array().unwrap().iter();
+        findings.any(|finding| finding["code"] == "CAPACITY_SOON")
+    });
     assert!(
         cluster
             .run(&["capacity", "forecast"])
