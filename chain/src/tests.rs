@@ -315,6 +315,18 @@ impl TestChain {
         assert_eq!(view.code, Some(0), "{view:?}");
     }
 
+    /// Returns the keys of the validators in the genesis, in the order of their seats.
+    fn founder_keys(&self) -> Vec<wmall_rbft::PublicKey> {
+        Vec::from_iter(self.genesis.validators.iter().map(|founder| founder.key))
+    }
+
+    /// Submits a decision that starts a new epoch with these validators, none of which is new.
+    async fn assign_seats(&self, nonce: u64, keys: Vec<wmall_rbft::PublicKey>) {
+        let joining = Vec::new();
+        self.submit_council_decision(nonce, council::Act::Membership { keys, joining })
+            .await;
+    }
+
     /// Returns a signed transaction of the user that adds a record to the topic `t`.
     pub(crate) fn signed_record_transaction(&self, nonce: u64) -> Bytes {
         self.sign_as_user(
@@ -549,23 +561,10 @@ async fn new_validator_joins_after_many_epochs() {
     chain.allow_follower(added);
     (0..4).for_each(|i| chain.start(i));
 
-    let mut keys: Vec<_> = chain
-        .genesis
-        .validators
-        .iter()
-        .map(|validator| validator.key)
-        .collect();
+    let mut keys = chain.founder_keys();
     for epoch in 0..EPOCH_COUNT {
         keys.rotate_left(1);
-        chain
-            .submit_council_decision(
-                epoch,
-                council::Act::Membership {
-                    keys: keys.clone(),
-                    joining: Vec::new(),
-                },
-            )
-            .await;
+        chain.assign_seats(epoch, keys.clone()).await;
         chain
             .wait_for_status(0, "the next epoch", |s| s.epoch == epoch + 1)
             .await;

@@ -132,24 +132,11 @@ async fn liar_cannot_hide_or_duplicate_payment() {
     chain.stop_all().await;
 }
 
-/// Has the council reorder the seats, and adds a block in the new epoch.
+/// Starts epoch 1 by rotating the seats, and waits for a final block in that epoch.
 async fn start_second_epoch(chain: &TestChain) {
-    let mut keys: Vec<_> = chain
-        .genesis
-        .validators
-        .iter()
-        .map(|validator| validator.key)
-        .collect();
+    let mut keys = chain.founder_keys();
     keys.rotate_left(1);
-    chain
-        .submit_council_decision(
-            0,
-            council::Act::Membership {
-                keys,
-                joining: Vec::new(),
-            },
-        )
-        .await;
+    chain.assign_seats(0, keys).await;
     chain
         .wait_for_status(0, "the next epoch", |s| s.epoch == 1)
         .await;

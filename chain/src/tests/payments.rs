@@ -32,21 +32,8 @@ async fn fees_start_with_their_epoch_and_are_reserved() {
         .submit_council_decision(0, council::Act::Parameters(parameters))
         .await;
 
-    let keys = chain
-        .genesis
-        .validators
-        .iter()
-        .map(|validator| validator.key)
-        .collect();
-    chain
-        .submit_council_decision(
-            1,
-            council::Act::Membership {
-                keys,
-                joining: Vec::new(),
-            },
-        )
-        .await;
+    let keys = chain.founder_keys();
+    chain.assign_seats(1, keys).await;
     for i in 0..4 {
         chain
             .wait_for_status(i, "the next epoch", |s| s.epoch == 1)
