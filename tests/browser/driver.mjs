@@ -19,8 +19,6 @@ const config = ["--config", `${net}/client.toml`];
 const inspected = new Set();
 export { axe };
 const DESKTOP = { width: 1100, height: 800 };
-// The other rules judge the markup, which is the same for each width and colour scheme.
-const APPEARANCE_RULES = ["color-contrast", "link-in-text-block", "scrollable-region-focusable"];
 
 export const wmall = (...args) => execFileSync(program, [...config, ...args], { encoding: "utf8", stdio: "pipe" }).trim();
 export const keyOf = (name) => `${net}/accounts/${name}.key`;
@@ -149,9 +147,9 @@ export class User {
     if (inspected.has(kind)) return;
     inspected.add(kind);
     await page.evaluate(axe);
-    for (const [colorScheme, viewport, runOnly] of [["dark", { width: 360, height: 740 }, APPEARANCE_RULES], ["light", DESKTOP]]) {
+    for (const [colorScheme, viewport] of [["dark", { width: 360, height: 740 }], ["light", DESKTOP]]) {
       await Promise.all([page.emulateMedia({ colorScheme }), page.setViewportSize(viewport)]);
-      const { violations } = await page.evaluate(`axe.run(${JSON.stringify({ resultTypes: ["violations"], runOnly })})`);
+      const { violations } = await page.evaluate("axe.run({ resultTypes: ['violations'] })");
       problems.push(...violations.map(({ id, nodes }) => `${kind}, ${colorScheme}: ${id}: ${nodes[0].html}`));
       const isClipped = () => [document.documentElement, ...document.querySelectorAll(".wide")].some((box) => box.scrollWidth > box.clientWidth);
       if (await page.evaluate(isClipped)) problems.push(`${kind} is clipped at ${viewport.width} pixels`);
